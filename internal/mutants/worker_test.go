@@ -1,0 +1,50 @@
+package mutants
+
+// kafkaFenceMutants are of transactions under a tenure, and of the worker.
+var kafkaFenceMutants = []mutant{
+	{"a transaction carries the live generation", "kafka/seams.go", []string{
+		"	return *m, true\n", "	member, generation := g.o.cl.GroupMetadata()\n	return groupMeta{member, generation}, true\n"}, "TestCapturedInCallbacks", ""},
+	{"what stays cannot commit while another slot drains", "kafka/group.go", []string{"	o.capture(cl.GroupMetadata())", "	_ = cl"}, "TestStaysWhileAnotherDrains|TestCapturedInCallbacks", ""},
+	{"a slot that is given up commits under the generation without it", "kafka/group.go", []string{
+		"	grants := o.taken(gone)\n	o.mu.Lock()\n	o.capture(cl.GroupMetadata())", "	o.mu.Lock()\n	o.capture(cl.GroupMetadata())\n	o.mu.Unlock()\n	grants := o.taken(gone)\n	o.mu.Lock()"}, "TestCapturedInCallbacks", ""},
+	{"a tenure commits in the name of a later member id", "kafka/group.go", []string{"if member != o.session.member {", "if false {"}, "TestCapturedForItsMember", ""},
+	{"a transaction carries the generation of its end", "kafka/txn_commit.go", []string{
+		"tx.id, tx.epoch, tx.meta, tx.mark)", "tx.id, tx.epoch, func() groupMeta { m, _ := w.g.meta(); return m }(), tx.mark)"}, "TestMetadataOfTheStart", ""},
+	{"a transaction commits no offset", "kafka/txn_commit.go", []string{
+		"offsets = w.ask(ctx, tx, func() error {", "offsets = w.ask(ctx, tx, func() error { if tx != nil { return nil };"}, "TestLateTakeOver", ""},
+	{"an offset is committed in nobody's name", "kafka/txn_client.go", []string{
+		`	if meta.member == "" || meta.generation < 0 {`, `	if false {`}, "TestNoMemberNoCommit", ""},
+	{"the slot's state is read before InitProducerID", "kafka/worker.go", []string{
+		"	if w.cfg.Transactions == nil {\n		return nil\n	}\n", "	if w.cfg.Transactions == nil || g.tenure().State() != ownership.Held {\n		return nil\n	}\n",
+		"		err := p.begin(ctx)\n		if err == nil {\n", "		err := p.begin(ctx)\n		if err == nil {\n			err = w.prepare(ctx, p.g)\n		}\n		if err == nil {\n"},
+		"TestInitProducerBeforeReading", ""},
+	{"a transaction whose end is unknown has failed", "kafka/txn_commit.go", []string{
+		"		w.unknown(tx, err)\n		w.settle(ctx)\n", "		w.abort(ctx, tx, err)\n"}, "TestUnknownEnd", ""},
+	{"the next transaction follows an unanswered copy in its epoch", "kafka/txn_commit.go", []string{
+		"w.mustInit || tx.dirty.Load()", "w.mustInit"}, "TestUnansweredCopyCostsTheEpoch", ""},
+	{"a fenced producer is proof of a newer owner", "kafka/txn_commit.go", []string{
+		"if ended == nil || m == fenced && !byOthers {", "if _ = byOthers; ended == nil && m != fenced {"}, "TestLateTakeOver", ""},
+	{"who was put out within a write is not told that it is stale", "kafka/txn_commit.go", []string{"	if putOut != nil {", "	if false {"}, "TestPutOutWhileTheCoordinatorIsBusy", ""},
+	{"who was fenced takes over again without a proof", "kafka/claiming.go", []string{
+		"	o.confirming.Unlock()\n	o.proofBell.ring()\n}\n\n// prepareAnew", "	o.confirming.Unlock()\n	o.prepareAnew()\n}\n\n// prepareAnew",
+		"!o.session.lastProven.Before(g.read) && g.life", "g.life"}, "TestProofBeforeTakingOverAgain", ""},
+	{"a transaction that its own tenure has left open is waited for", "kafka/worker_feed.go", []string{
+		"					a.p.unstable(got.err)\n", ""}, "TestTransactionLeftOpen", ""},
+	{"a generation that a deposed coordinator refuses is never tried again", "kafka/txn_commit.go", []string{
+		"(now != old || pace.next == time.Second)", "now != old"}, "TestRefusedByTheDeposed", ""},
+	{"who leaves before the end is committed with those that stay", "kafka/txn_commit.go", []string{
+		"c.mark != nil && c.left != nil", "c == nil"}, "TestLeftBeforeTheEnd", ""},
+	{"work begins at an offset of records that were lost", "kafka/worker_partition.go", []string{".WithEpoch(epoch)", ""}, "TestTruncatedBelowTheOffset", ""},
+	{"an offset without records is committed outside of transactions", "kafka/worker_partition.go", []string{
+		"	v, err := w.write(ctx, records, &at)\n", "	if len(records) == 0 {\n		return p.Commit(ctx, through)\n	}\n	v, err := w.write(ctx, records, &at)\n"}, "TestLateCopyOfAnOffset", ""},
+	{"the end of the log, where a group begins, is where it ends when somebody looks", "kafka/worker_feed.go", []string{
+		"got.offset < 0 && f.first.moves()", "got.offset < -1 && f.first.moves()"}, "TestBeginsAtTheEnd", ""},
+	{"a writer who leaves takes the next one's transaction along", "kafka/txn_group.go", []string{
+		"	if ctx.Err() != nil { // all had left", "	if false { // all had left"}, "TestNobodyHearsOfAnothersContext", ""},
+	{"a transaction is committed though time was up for its offset", "kafka/txn_commit.go", []string{
+		"	if err == nil || offsets != nil &&", "	if offsets != nil &&"}, "TestNothingWithoutItsOffset", ""},
+	{"a producer asks for its next epoch within a transaction", "kafka/txn_commit.go", []string{
+		"	w.open = true\n", "	w.open = false\n"}, "TestEveryCodeInEveryAnswer", ""},
+	{"a partition that nobody leads stops who shares the transaction", "kafka/txn_commit.go", []string{
+		"errors.Is(cause, errLate) && len(tx.stuck) > 0", "errors.Is(cause, errLate) && len(tx.stuck) < 0"}, "TestPartitionThatNobodyLeads", ""},
+}
