@@ -49,6 +49,9 @@ type Tenure struct {
 	freeErr  error
 	events   []Transition // not yet told to the hooks, in order
 	telling  bool         // somebody is telling them
+
+	drainUntil time.Time // end of the drain; zero unless the tenure is draining
+	commit     *period   // result of CommitContext; nil until it is called
 }
 
 // period is one period of Held, as its work sees it.
@@ -56,6 +59,11 @@ type period struct {
 	context.Context
 	cancel context.CancelCauseFunc
 	tenure *Tenure
+}
+
+func (t *Tenure) newPeriod() *period {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	return &period{Context: ctx, cancel: cancel, tenure: t}
 }
 
 // Err looks at the clock first, so that work which slept is told at once even
@@ -142,10 +150,9 @@ func (t *Tenure) Context() context.Context {
 
 func (t *Tenure) context() context.Context {
 	if t.period == nil {
-		ctx, cancel := context.WithCancelCause(context.Background())
-		t.period = &period{Context: ctx, cancel: cancel, tenure: t}
+		t.period = t.newPeriod()
 		if t.term.state != Held {
-			cancel(t.notHeld(0))
+			t.period.cancel(t.notHeld(0))
 		}
 	}
 	return t.period
@@ -242,6 +249,9 @@ func (t *Tenure) tick(now time.Time) {
 func (t *Tenure) apply(now time.Time, ev event, cause error) {
 	before := t.term
 	t.term = before.step(now, ev)
+	if t.draining() && (ev.kind == evDoubt || ev.kind == evLose || !now.Before(t.drainUntil)) {
+		t.endDrain()
+	}
 	if t.term.state == before.state {
 		return
 	}
@@ -268,6 +278,7 @@ func (t *Tenure) apply(now time.Time, ev event, cause error) {
 	if t.term.state != Held && t.period != nil {
 		t.period.cancel(t.notHeld(0))
 	}
+	t.checkCommit()
 	if t.term.state == Held {
 		t.period = nil // the next caller of Context gets the new period's
 	}
@@ -292,6 +303,7 @@ func (t *Tenure) maybeFree(now time.Time) {
 		return
 	}
 	t.freeing, t.freeNow = true, true
+	t.endDrain()
 }
 
 func (t *Tenure) reportFreed(err error) {
@@ -381,6 +393,8 @@ func (t *Tenure) nextDeadline() time.Time {
 	switch {
 	case t.freeing:
 		return time.Time{}
+	case t.draining():
+		return t.drainUntil
 	case t.term.state.Terminal():
 		return t.term.safe.Add(t.delay)
 	case t.term.state == Held && t.stall > 0 && t.progress.Add(t.stall).Before(t.term.safe):

@@ -97,7 +97,7 @@ func (o *Ownership) endTenures() []*grant {
 	}
 	o.mu.Unlock()
 	for _, g := range list {
-		g.driver.End(ownership.ErrClosed)
+		g.driver.Drain(ownership.ErrClosed, o.timing.Drain)
 	}
 	return list
 }
