@@ -144,7 +144,7 @@ func Check(ctx context.Context, session *gocql.Session, cfg Config) (Report, err
 		return r, fmt.Errorf("cassandra.Check: %w", err)
 	}
 	a.checkNodes(ctx, &r)
-	slices.SortStableFunc(r.Findings, func(x, y Finding) int { return int(y.Severity) - int(x.Severity) })
+	r.sort()
 	return r, nil
 }
 
@@ -165,16 +165,9 @@ func (a *admin) report(ctx context.Context) (Report, error) {
 	if err != nil {
 		return r, err
 	}
-	a.checkPolicy(&r, a.policy(ctx))
-	if v := s.oldest(); !v.atLeast(4, 0) {
-		r.add(Error, "cluster", fmt.Sprintf("there is a node of version %d.%d", v.major, v.minor),
-			"SERIAL reads and refused writes are not linearizable before 4.0, so two owners could hold one resource", "upgrade every node to 4.1 or later")
-	}
-	if !s.keyspace.found {
-		r.add(Error, "keyspace "+a.cfg.Keyspace, "it does not exist", "there is nowhere to keep ownership", "run CreateSchema with Replication set, or create it")
+	if a.checkCluster(ctx, &r, s); !s.keyspace.found {
 		return r, nil
 	}
-	a.checkKeyspace(&r, s)
 	complete := true
 	for _, name := range []string{SessionTable, OwnershipTable, MetaTable} {
 		complete = a.checkTable(&r, s, name) && complete
@@ -197,6 +190,25 @@ func (a *admin) report(ctx context.Context) (Report, error) {
 		}
 	}
 	return r, nil
+}
+
+// checkCluster runs the checks that ownership and the fence share.
+func (a *admin) checkCluster(ctx context.Context, r *Report, s seen) {
+	a.checkPolicy(r, a.policy(ctx))
+	if v := s.oldest(); !v.atLeast(4, 0) {
+		r.add(Error, "cluster", fmt.Sprintf("there is a node of version %d.%d", v.major, v.minor),
+			"SERIAL reads and refused writes are not linearizable before 4.0, so two owners could hold one resource", "upgrade every node to 4.1 or later")
+	}
+	if !s.keyspace.found {
+		r.add(Error, "keyspace "+a.cfg.Keyspace, "it does not exist", "there is nowhere to keep ownership", "run CreateSchema with Replication set, or create it")
+		return
+	}
+	a.checkKeyspace(r, s)
+}
+
+// sort puts errors before warnings.
+func (r *Report) sort() {
+	slices.SortStableFunc(r.Findings, func(x, y Finding) int { return int(y.Severity) - int(x.Severity) })
 }
 
 // flatten lists the errors that errors.Join joined.

@@ -53,6 +53,8 @@ type FenceConfig struct {
 	Observe bool
 	// Hooks hear of every verdict: see [fence.HookVerdict].
 	Hooks ownership.Hooks
+	// AllowSingleReplica stops [Fence.Check] from reporting a keyspace with one replica. Use it for development only.
+	AllowSingleReplica bool
 }
 
 // Fence guards one table of the user's: every partition keeps the highest token
@@ -108,13 +110,14 @@ func newFenceTexts(table string, keys, clustering []string) fenceTexts {
 	for i, k := range keys {
 		where[i] = qb.EqNamed(quote(k), keyParam(i))
 	}
+	// USING TTL 0 overrides default_time_to_live, which would erase the fence.
 	return fenceTexts{
 		// The number of the last write survives a takeover, so that the old owner
 		// can still find out what became of its last write.
-		raise: built(qb.Update(table).Set(FenceColumn).Where(where...).If(qb.LtNamed(FenceColumn, "above"))),
+		raise: built(qb.Update(table).TTL(0).Set(FenceColumn).Where(where...).If(qb.LtNamed(FenceColumn, "above"))),
 		// fence < ? is false on null, so the first takeover of a partition has a form of its own.
-		found: built(qb.Update(table).Set(FenceColumn).SetLit(FenceSeqColumn, "0").Where(where...).If(qb.EqLit(FenceColumn, "null"))),
-		advance: built(qb.Update(table).SetNamed(FenceSeqColumn, "next").Set(FenceBatchColumn).Where(where...).
+		found: built(qb.Update(table).TTL(0).Set(FenceColumn).SetLit(FenceSeqColumn, "0").Where(where...).If(qb.EqLit(FenceColumn, "null"))),
+		advance: built(qb.Update(table).TTL(0).SetNamed(FenceSeqColumn, "next").Set(FenceBatchColumn).Where(where...).
 			If(qb.EqNamed(FenceColumn, "expected"), qb.EqNamed(FenceSeqColumn, "last"))),
 		record: built(record.Columns(OpTokenColumn, OpBatchColumn).Unique().TTLNamed(ttlParam)),
 		look:   built(qb.Select(table).Columns(FenceColumn, FenceSeqColumn, FenceBatchColumn).Where(where...).Limit(1)),
@@ -156,6 +159,7 @@ func NewFence(ctx context.Context, session *gocql.Session, cfg FenceConfig) (*Fe
 	if err := f.examine(ctx); err != nil {
 		return nil, fmt.Errorf("cassandra.NewFence: %w", err)
 	}
+	f.reportFindings(ctx)
 	return f, nil
 }
 
@@ -221,7 +225,7 @@ func unknownType(t tableInfo) string {
 
 // examine reads the table's shape and refuses what cannot be fenced.
 func (f *Fence) examine(ctx context.Context) error {
-	a := &admin{client: f.client, cfg: Config{Keyspace: f.cfg.Keyspace, Serial: f.cfg.Serial, DataCenter: f.cfg.DataCenter}, timeout: f.cfg.RequestTimeout}
+	a := f.admin()
 	name := "table " + f.name()
 	t, found, err := a.lookTable(ctx, f.cfg.Keyspace, f.cfg.Table, version{})
 	if err != nil {
@@ -238,9 +242,6 @@ func (f *Fence) examine(ctx context.Context) error {
 	faults := missingColumns(f.name(), t, fenceColumns, "AddColumns")
 	if len(t.clustering) == 0 {
 		faults = append(faults, ownership.Invalid(name, "without a clustering column", "must have one, for the fence's columns are static", "add one to its primary key"))
-	}
-	if t.defaultTTL != 0 {
-		faults = append(faults, ownership.Invalid("default_time_to_live of "+name, t.defaultTTL, "must be 0, or the fence would expire", "set TTLs on the statements that need one"))
 	}
 	faults = append(faults, f.examineOperations(t))
 	var r Report
@@ -321,7 +322,7 @@ func (f *Fence) partition(key []any) (values, route, error) {
 		v[keyParam(i)] = marshaled(bytes.Clone(b))
 	}
 	if err := errors.Join(faults...); err != nil {
-		return nil, route{}, err
+		return nil, route{}, &statementError{err}
 	}
 	b, err := partitionKey(f.types, key)
 	return v, route{keyspace: f.cfg.Keyspace, key: b}, err

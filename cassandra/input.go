@@ -144,7 +144,7 @@ func plain(t gocql.TypeInfo) bool {
 func (w *Writer) examine(ctx context.Context, s Statement) (shape, error) {
 	f := w.f
 	if s.err != nil {
-		return shape{}, &inputError{s.err}
+		return shape{}, &statementError{s.err}
 	}
 	f.mu.Lock()
 	known, ok := f.shapes[s.text]
@@ -153,7 +153,7 @@ func (w *Writer) examine(ctx context.Context, s Statement) (shape, error) {
 		return known, nil
 	}
 	if err := checkStatement(s.text, f.table); err != nil {
-		return shape{}, err
+		return shape{}, &statementError{err}
 	}
 	info, err := w.prepareSoon(ctx, s.text)
 	if err != nil && ctx.Err() == nil && blameFor(err) != innocent {
@@ -230,7 +230,7 @@ func (w *Writer) newCall(ctx context.Context, id *string, stmts []Statement) (*c
 // often, whatever the caller does with its own meanwhile.
 func (w *Writer) bind(c *call, sh shape, s Statement, used map[string][]use) error {
 	if len(sh.args) != len(s.args) {
-		return &inputError{fmt.Errorf("it has %s and got %s; give one value for each marker", counted(len(sh.args), "marker"), counted(len(s.args), "value"))}
+		return &statementError{fmt.Errorf("it has %s and got %s; give one value for each marker", counted(len(sh.args), "marker"), counted(len(s.args), "value"))}
 	}
 	sent := make([]any, len(sh.args))
 	for i, a := range sh.args {
@@ -239,7 +239,7 @@ func (w *Writer) bind(c *call, sh shape, s Statement, used map[string][]use) err
 		}
 		b, err := marshal(a.TypeInfo, s.args[i])
 		if err != nil {
-			return &inputError{fmt.Errorf("value of %s: %w", a.Name, err)}
+			return &statementError{fmt.Errorf("value of %s: %w", a.Name, err)}
 		}
 		sent[i] = marshaled(bytes.Clone(b))
 		c.bytes += len(b)

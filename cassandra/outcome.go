@@ -162,7 +162,10 @@ func explainInput(err error) error {
 	var request gocql.RequestError
 	if errors.As(err, &marshal) || errors.As(err, &request) &&
 		(request.Code() == gocql.ErrCodeInvalid || request.Code() == gocql.ErrCodeSyntax) {
-		return &inputError{err}
+		if isMissing(err) {
+			return &inputError{err}
+		}
+		return &statementError{err}
 	}
 	return explain(err)
 }

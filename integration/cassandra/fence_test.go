@@ -461,7 +461,7 @@ func TestFenceTableFaults(t *testing.T) {
 		cfg   cassandra.FenceConfig
 		parts []string
 	}{
-		{cassandra.FenceConfig{Keyspace: ks, Table: "bad"}, []string{"column fence", "without a column fence_seq", "without a column fence_batch", "default_time_to_live", "AddColumns"}},
+		{cassandra.FenceConfig{Keyspace: ks, Table: "bad"}, []string{"column fence", "without a column fence_seq", "without a column fence_batch", "AddColumns"}},
 		{cassandra.FenceConfig{Keyspace: ks, Table: "narrow"}, []string{"clustering column", "without a column fence_seq"}},
 		{cassandra.FenceConfig{Keyspace: ks, Table: "nosuch"}, []string{"must exist"}},
 		{cassandra.FenceConfig{Keyspace: "no_such", Table: "x"}, []string{"keyspace no_such is missing", "must exist"}},

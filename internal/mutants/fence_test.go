@@ -24,7 +24,7 @@ var fenceMutants = []mutant{
 	{"a lower token takes over", "cassandra/fence.go", []string{
 		`If(qb.LtNamed(FenceColumn, "above"))`, `If(qb.NeNamed(FenceColumn, "above"))`}, contract + "/StrictTakeover", fakeTests},
 	{"a takeover starts the sequence anew", "cassandra/fence.go", []string{
-		`raise: built(qb.Update(table).Set(FenceColumn)`, `raise: built(qb.Update(table).Set(FenceColumn).SetLit(FenceSeqColumn, "0")`},
+		`raise: built(qb.Update(table).TTL(0).Set(FenceColumn)`, `raise: built(qb.Update(table).TTL(0).Set(FenceColumn).SetLit(FenceSeqColumn, "0")`},
 		contract + "/UnknownIsTakenOver", fakeTests},
 	{"operation rows are written whatever is there", "cassandra/fence.go", []string{
 		`Columns(OpTokenColumn, OpBatchColumn).Unique()`, `Columns(OpTokenColumn, OpBatchColumn)`}, contract + "/Duplicate", fakeTests},
