@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"time"
 
@@ -57,6 +58,7 @@ func logOptions(cfg Config) []kgo.Opt {
 		kgo.KeepControlRecords(),       // they count in offsets
 		kgo.KeepRetryableFetchErrors(), // the first of a topic that is gone tells: see same
 		kgo.FetchIsolationLevel(kgo.ReadUncommitted()),
+		kgo.AlwaysRetryEOF(),
 		kgo.Rack(""), // from the leader: a follower tells the end late
 		kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
@@ -220,7 +222,7 @@ func (l *claimsLog) read(ctx context.Context, onChange func(change)) {
 		fetches.EachError(func(_ string, _ int32, e error) {
 			switch {
 			case err != nil:
-			case kerr.IsRetriable(e):
+			case retriableFetch(e):
 				look = true
 			default:
 				err = fmt.Errorf("%w: %w", errDoubt, explain(e))
@@ -466,4 +468,10 @@ func (l *claimsLog) holder(ctx context.Context, slot string) (ownership.Holder, 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.f.holder(slot), nil
+}
+
+// retriableFetch reports whether a fetch error leaves the reader's position valid.
+func retriableFetch(err error) bool {
+	var network *net.OpError
+	return kerr.IsRetriable(err) || kgo.IsRetryableBrokerErr(err) || errors.As(err, &network)
 }

@@ -114,13 +114,22 @@ func (o *Ownership) assigned(_ context.Context, cl *kgo.Client, added map[string
 	o.proofBell.ring()
 }
 
-// revoked is the client's callback before it gives slots up. Its return permits the
-// transfer, so their tenures have ended by then, and their work too (DESIGN 6).
+// revoked is the OnPartitionsRevoked callback. The group transfers the slots once it returns,
+// so it waits for their work to end.
 func (o *Ownership) revoked(_ context.Context, cl *kgo.Client, gone map[string][]int32) {
-	grants := o.taken(gone)
+	member, generation := cl.GroupMetadata()
 	o.mu.Lock()
-	o.capture(cl.GroupMetadata()) // before the work drains: the group takes commits of what stays under no other
+	// Revoked slots get the new generation too, so that their work can commit while it drains.
+	// The cooperative assignor leaves them unassigned in this generation, and the next one
+	// cannot start until this member rejoins or is evicted.
+	o.capture(member, generation)
+	evicted := member != o.session.member
 	o.mu.Unlock()
+	if evicted { // Another member may own the slots already.
+		o.lost(context.Background(), cl, gone)
+		return
+	}
+	grants := o.taken(gone)
 	for _, g := range grants {
 		o.endTenure(g, ErrReassigned)
 	}
@@ -196,7 +205,7 @@ func (o *Ownership) taken(gone map[string][]int32) (grants []*grant) {
 // is given back at once.
 func (o *Ownership) endTenure(g *grant, cause error) {
 	g.stop()
-	g.driver.End(cause)
+	g.driver.Drain(cause, o.timing.Drain)
 	o.disown(g)
 }
 

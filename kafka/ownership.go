@@ -105,6 +105,10 @@ func open(ctx context.Context, cfg Config, with seams, opts ...kgo.Opt) (*Owners
 		o.clock = clock.System()
 	}
 	o.notes.bell = make(bell, 1)
+	resilient, err := outageOptions(o.timing.RequestTimeout, opts)
+	if err != nil {
+		return nil, err
+	}
 	log, err := openLog(ctx, cfg, 0, o.logChanged, opts...)
 	if err != nil {
 		return nil, err
@@ -112,7 +116,7 @@ func open(ctx context.Context, cfg Config, with seams, opts ...kgo.Opt) (*Owners
 	o.setLog(log)
 	o.closing, o.beginClosing = context.WithCancelCause(context.Background())
 	o.background, o.endBackground = context.WithCancel(context.Background())
-	if o.cl, err = newClient(o.timing.RequestTimeout, opts, o.groupOptions()...); err != nil {
+	if o.cl, err = newClient(o.timing.RequestTimeout, opts, append(resilient, o.groupOptions()...)...); err != nil {
 		o.endBackground()
 		log.close()
 		return nil, err

@@ -277,10 +277,7 @@ func TestCapturedInCallbacks(t *testing.T) {
 		synctest.Wait() // for the work to drain
 		stays := a.assignedSlots()[0]
 		for _, g := range grants {
-			want := before
-			if g.resource == stays {
-				want = live()
-			}
+			want := live() // also for the revoked slot, whose work may commit while it drains
 			if got := *g.metadata.Load(); got != want || live().generation <= before.generation {
 				t.Errorf("%s: captured %v, want %v; %s stays, in %v", g.resource, got, want, stays, live())
 			}

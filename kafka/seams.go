@@ -54,7 +54,7 @@ type groupMeta struct {
 // defeats the fence). ok is false once the tenure is over.
 func (g *grant) meta() (groupMeta, bool) {
 	m := g.metadata.Load()
-	if m == nil || g.tenure().State().Terminal() {
+	if m == nil || finished(g.tenure()) {
 		return groupMeta{}, false
 	}
 	return *m, true
@@ -88,3 +88,6 @@ func (o *Ownership) grantOf(t interface{ Resource() string }) *grant {
 	}
 	return nil
 }
+
+// finished reports whether t has ended and is not draining, so that it can never commit again.
+func finished(t *ownership.Tenure) bool { return t.State().Terminal() && t.CanCommit() != nil }

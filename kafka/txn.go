@@ -201,7 +201,7 @@ func (f *Fence) TakeOver(ctx context.Context, t *ownership.Tenure) (*Writer, err
 	}
 	// Checked, taken over, checked again: a process that slept in between has fenced
 	// the owner, without harm, and must not believe.
-	if err := t.Ensure(0); err != nil {
+	if err := t.CanCommit(); err != nil {
 		return nil, err
 	}
 	var s standing = g
@@ -212,7 +212,7 @@ func (f *Fence) TakeOver(ctx context.Context, t *ownership.Tenure) (*Writer, err
 	if err != nil {
 		return nil, err
 	}
-	if err := t.Ensure(0); err != nil {
+	if err := t.CanCommit(); err != nil {
 		return nil, err
 	}
 	return w, nil
@@ -288,8 +288,8 @@ func (w *Writer) install(ctx context.Context) (fence.Verdict, error) {
 		return fence.NotApplied, err
 	}
 	for {
-		if err := w.tenure.Err(); err != nil {
-			return fail(err)
+		if finished(w.tenure) {
+			return fail(w.tenure.Err())
 		}
 		id, epoch, err := w.f.initProducer(ctx, w.txnID, -1, -1)
 		if err == nil {

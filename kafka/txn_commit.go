@@ -83,7 +83,7 @@ func (w *Writer) commit(ctx context.Context, calls []*txnCall) {
 		w.finish(calls, brokenVerdict(err), err)
 		return
 	}
-	period := w.tenure.Context()
+	period := w.tenure.CommitContext()
 	if err := w.held(); err != nil {
 		w.finish(calls, fence.NotApplied, err)
 		return
@@ -513,10 +513,10 @@ func (w *Writer) blame(tx *txn, a *answerError) {
 func renewed(ctx context.Context, g standing, old groupMeta) bool {
 	var pace pace
 	for {
-		if now, ok := g.meta(); ok && (now != old || pace.next == time.Second) && g.tenure().Ensure(0) == nil {
+		if now, ok := g.meta(); ok && (now != old || pace.next == time.Second) && g.tenure().CanCommit() == nil {
 			return true
 		}
-		if g.tenure().State().Terminal() || pace.wait(ctx) != nil {
+		if finished(g.tenure()) || pace.wait(ctx) != nil {
 			return false
 		}
 	}
@@ -565,7 +565,7 @@ func (w *Writer) stale(m meaning, cause error) error {
 func staleError(where string, t *ownership.Tenure, m meaning, cause error) error {
 	ended := t.Err()
 	byOthers := errors.Is(ended, ownership.ErrRefused) || errors.Is(ended, ownership.ErrExpired) || errors.Is(ended, ErrReassigned)
-	if ended == nil || m == fenced && !byOthers {
+	if !finished(t) || m == fenced && !byOthers {
 		return nil
 	}
 	return fmt.Errorf("%w: %w: %w", &fence.StaleError{Resource: where, Token: t.Token(), Applied: ownership.NotApplied}, cause, ended)

@@ -72,7 +72,7 @@ type txnEntrant struct {
 // submit puts a call into the queue, makes sure that somebody sends it, and waits for
 // its verdict.
 func (w *Writer) submit(ctx context.Context, c *txnCall) (fence.Verdict, error) {
-	period := w.tenure.Context()
+	period := w.tenure.CommitContext()
 	w.mu.Lock()
 	if !w.fits(len(c.records), c.bytes) || len(w.entrants) > 0 {
 		e := &txnEntrant{rows: len(c.records), bytes: c.bytes, in: make(chan struct{})}

@@ -27,7 +27,7 @@ type topicPage struct {
 }
 
 const (
-	topicAge    = 5 * time.Minute        // until partitions that were added are seen
+	topicAge    = 10 * time.Second       // until partitions that were added are seen
 	topicMinAge = 100 * time.Millisecond // between two questions about one topic
 )
 

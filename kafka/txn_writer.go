@@ -202,7 +202,7 @@ func (w *Writer) tell(v fence.Verdict, err error) (fence.Verdict, error) {
 }
 
 // held is the look at the clock before anything is sent.
-func (w *Writer) held() error { return w.tenure.Ensure(0) }
+func (w *Writer) held() error { return w.tenure.CanCommit() }
 
 // leftOpen reports whether a transaction may be open that nobody is ending. What is the
 // sender's is read here when there is none.

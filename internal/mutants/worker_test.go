@@ -4,9 +4,8 @@ package mutants
 var kafkaFenceMutants = []mutant{
 	{"a transaction carries the live generation", "kafka/seams.go", []string{
 		"	return *m, true\n", "	member, generation := g.o.cl.GroupMetadata()\n	return groupMeta{member, generation}, true\n"}, "TestCapturedInCallbacks", ""},
-	{"what stays cannot commit while another slot drains", "kafka/group.go", []string{"	o.capture(cl.GroupMetadata())", "	_ = cl"}, "TestStaysWhileAnotherDrains|TestCapturedInCallbacks", ""},
-	{"a slot that is given up commits under the generation without it", "kafka/group.go", []string{
-		"	grants := o.taken(gone)\n	o.mu.Lock()\n	o.capture(cl.GroupMetadata())", "	o.mu.Lock()\n	o.capture(cl.GroupMetadata())\n	o.mu.Unlock()\n	grants := o.taken(gone)\n	o.mu.Lock()"}, "TestCapturedInCallbacks", ""},
+	{"what stays cannot commit while another slot drains", "kafka/group.go", []string{"	o.capture(member, generation)\n	evicted", "	_ = generation\n	evicted"}, "TestStaysWhileAnotherDrains|TestCapturedInCallbacks", ""},
+	{"draining work cannot commit", "kafka/group.go", []string{"g.driver.Drain(cause, o.timing.Drain)", "g.driver.End(cause)"}, "TestWriteDuringDrain", ""},
 	{"a tenure commits in the name of a later member id", "kafka/group.go", []string{"if member != o.session.member {", "if false {"}, "TestCapturedForItsMember", ""},
 	{"a transaction carries the generation of its end", "kafka/txn_commit.go", []string{
 		"tx.id, tx.epoch, tx.meta, tx.mark)", "tx.id, tx.epoch, func() groupMeta { m, _ := w.g.meta(); return m }(), tx.mark)"}, "TestMetadataOfTheStart", ""},
@@ -23,7 +22,7 @@ var kafkaFenceMutants = []mutant{
 	{"the next transaction follows an unanswered copy in its epoch", "kafka/txn_commit.go", []string{
 		"w.mustInit || tx.dirty.Load()", "w.mustInit"}, "TestUnansweredCopyCostsTheEpoch", ""},
 	{"a fenced producer is proof of a newer owner", "kafka/txn_commit.go", []string{
-		"if ended == nil || m == fenced && !byOthers {", "if _ = byOthers; ended == nil && m != fenced {"}, "TestLateTakeOver", ""},
+		"if !finished(t) || m == fenced && !byOthers {", "if _ = byOthers; ended == nil && m != fenced {"}, "TestLateTakeOver", ""},
 	{"who was put out within a write is not told that it is stale", "kafka/txn_commit.go", []string{"	if putOut != nil {", "	if false {"}, "TestPutOutWhileTheCoordinatorIsBusy", ""},
 	{"who was fenced takes over again without a proof", "kafka/claiming.go", []string{
 		"	o.confirming.Unlock()\n	o.proofBell.ring()\n}\n\n// prepareAnew", "	o.confirming.Unlock()\n	o.prepareAnew()\n}\n\n// prepareAnew",
