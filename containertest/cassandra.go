@@ -10,7 +10,6 @@ import (
 
 	"github.com/gocql/gocql"
 	"github.com/testcontainers/testcontainers-go"
-	"github.com/testcontainers/testcontainers-go/wait"
 
 	"github.com/tenure-go/tenure/cassandra"
 )
@@ -45,7 +44,7 @@ func StartCassandra(ctx context.Context, cfg cassandra.Config, options ...testco
 			"JVM_EXTRA_OPTS": "-Dcassandra.skip_wait_for_gossip_to_settle=0 -Dcassandra.ring_delay_ms=500" +
 				" -Dcassandra.config.allow_system_properties=true -Dcassandra.settings.paxos_variant=v2",
 		}),
-		testcontainers.WithWaitStrategyAndDeadline(startLimit, wait.ForLog("Starting listening for CQL clients")),
+		waitForLog("Starting listening for CQL clients"),
 	}, options...))
 	if err != nil {
 		return nil, fmt.Errorf("containertest.StartCassandra: %w", err)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/testcontainers/testcontainers-go"
-	"github.com/testcontainers/testcontainers-go/wait"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -72,7 +71,7 @@ exec /etc/kafka/docker/run`),
 			"KAFKA_BROKER_HEARTBEAT_INTERVAL_MS":     "500",
 			"KAFKA_HEAP_OPTS":                        "-Xms256m -Xmx384m",
 		}),
-		testcontainers.WithWaitStrategyAndDeadline(startLimit, wait.ForLog("Kafka Server started")),
+		waitForLog("Kafka Server started"),
 	}, options...))
 	if err != nil {
 		return nil, fmt.Errorf("containertest.StartKafka: %w", err)

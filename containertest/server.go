@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 	"github.com/testcontainers/testcontainers-go"
+	"github.com/testcontainers/testcontainers-go/wait"
 )
 
 // A server is one container, and where clients reach it.
@@ -95,4 +96,10 @@ func (s server) Address() string { return s.address }
 // Close ends the server at once and removes it with its data.
 func (s server) Close() error {
 	return testcontainers.TerminateContainer(s.container, testcontainers.StopTimeout(0))
+}
+
+// waitForLog waits up to startLimit for a line in the server's log. A log strategy has its own timeout, 60 s by
+// default, which the outer deadline does not extend.
+func waitForLog(line string) testcontainers.CustomizeRequestOption {
+	return testcontainers.WithWaitStrategyAndDeadline(startLimit, wait.ForLog(line).WithStartupTimeout(startLimit))
 }
