@@ -45,6 +45,7 @@ var leaseMutants = []mutant{
 	{"a forced certificate is not waited out", "ownership/lease/death.go", []string{"row.Wait+o.cfg.LockDelay", "o.cfg.LockDelay"}, "TestForcedCertificateIsWaitedOut", ""},
 	{"a forced certificate asks for no wait", "ownership/lease/revoke.go", []string{"s.TTL+o.timing.Skew", "0"}, "TestForcedCertificateIsWaitedOut", ""},
 	{"the lock-delay is forgotten", "ownership/lease/death.go", []string{"o.deaths.record(id, o.clock.Now().Add(o.cfg.LockDelay))", "o.deaths.record(id, o.clock.Now())"}, "TestLockDelay", ""},
+	{"a certificate's age ignores clock skew", "ownership/lease/death.go", []string{"row.Age-o.timing.Skew", "row.Age"}, "TestLockDelayAcrossShortLivedProcesses", ""},
 	{"a claim replaces whatever is there", "ownership/memory/store.go", []string{"ok != r.Found || ok && g.Attempt != r.Over", "ok != r.Found && false && g.Attempt != r.Over",
 		"if now.Fence != c.Fence {", "if false {"}, "TestClaimReplacesTheJudgedRowOnly", ""},
 	{"TokenFloor is ignored", "ownership/lease/claim.go", []string{"c.o.cfg.TokenFloor) + 1", "0) + 1"}, "TestTokenFloor", ""},

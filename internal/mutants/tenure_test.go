@@ -7,6 +7,8 @@ var tenureMutants = []mutant{
 	{"a grant goes back before its work has stopped", "ownership/tenure.go", []string{
 		"if (!t.ended || t.working > 0) && now.Before(t.term.safe.Add(t.delay)) {", "if false {"},
 		"TestWorkStopsBeforeTheRelease|TestCloseInOrder", "ownership/lease"},
+	{"a drain outlasts the safe deadline", "ownership/drain.go", []string{"min(limit, t.term.safe.Sub(now))", "limit"}, "TestDrainPermitsCommitsUntilItEnds", ""},
+	{"a drain survives a loss", "ownership/tenure.go", []string{"ev.kind == evDoubt || ev.kind == evLose || ", ""}, "TestDrainPermitsCommitsUntilItEnds", ""},
 	{"the end is not the end", "ownership/state.go", []string{"case t.state.Terminal():\n		return t //", "case false:\n		return t //"}, "TestStep", ""},
 	{"a deadline moves backwards", "ownership/state.go", []string{"t.safe = later(t.safe, ev.safe)", "t.safe = ev.safe"}, "TestStep|TestDeadlinesNeverMoveBackwards", ""},
 	{"a proof that comes too late is a licence", "ownership/state.go", []string{"case now.Before(ev.safe):", "case true:"}, "TestStep|TestLateProof", ""},

@@ -146,7 +146,10 @@ func (o *Ownership) settleDeath(ctx context.Context, id ID) (alive bool, ready t
 func (o *Ownership) judge(id ID, row Session) (alive bool, ready time.Time, settled bool) {
 	switch {
 	case row.Dead:
-		return false, o.deaths.record(id, o.clock.Now().Add(row.Wait+o.cfg.LockDelay)), true
+		// The delay counts from the certificate's write. Otherwise a process that lives shorter than the delay
+		// could never acquire the resource.
+		elapsed := max(0, row.Age-o.timing.Skew)
+		return false, o.deaths.record(id, o.clock.Now().Add(row.Wait+o.cfg.LockDelay-elapsed)), true
 	case row.Alive():
 		return true, time.Time{}, true
 	}

@@ -161,6 +161,9 @@ type Session struct {
 	Dead bool
 	// Wait is what its certificate asks claimants to let pass.
 	Wait time.Duration
+	// Age is a lower bound on the time since the certificate was written, by the servers' clocks. If a store leaves
+	// it 0, each process counts Wait and LockDelay from the moment it first reads the certificate.
+	Age time.Duration
 	// Revoked is the revocation that an operator wrote, or zero.
 	Revoked ID
 }

@@ -362,3 +362,26 @@ func numbered(prefix string, n int) []string {
 	}
 	return list
 }
+
+// Processes that start, call TryAcquire once and exit get a crashed owner's resource once LockDelay has passed.
+func TestLockDelayAcrossShortLivedProcesses(t *testing.T) {
+	const delay = 30 * time.Second
+	for _, later := range []time.Duration{2 * skew, 40 * 24 * time.Hour} {
+		scenario(t, func(w *world) {
+			start := func() *process { return w.process("job", func(c *lease.Config) { c.LockDelay = delay }) }
+			crashed := start()
+			crashed.acquire("a")
+			crashed.crash()
+			for _, pause := range []time.Duration{ttl, delay} { // the second try is within the clock skew
+				w.pass(pause)
+				p := start()
+				p.refused("a")
+				if err := p.Close(w.within(time.Minute)); err != nil {
+					w.Fatal(err)
+				}
+			}
+			time.Sleep(later)
+			start().try("a")
+		})
+	}
+}

@@ -15,8 +15,8 @@ import (
 	"github.com/tenure-go/tenure/ownership/lease/storetest/faults"
 )
 
-// certificateTTL is how long a death certificate outlives any request in flight.
-const certificateTTL = 24 * time.Hour
+// certificateTTL is how long a death certificate is kept. Its age tells an infrequent caller that LockDelay has passed.
+const certificateTTL = 400 * 24 * time.Hour
 
 // StoreOptions say how a [Store] behaves. The zero value is fine.
 type StoreOptions struct {
@@ -147,7 +147,11 @@ func (d *data) row(id lease.ID) *sessionRow {
 // session is what a reader sees. The caller holds mu.
 func (d *data) session(id lease.ID) lease.Session {
 	if r := d.row(id); r != nil {
-		return r.Session
+		s := r.Session
+		if s.Dead {
+			s.Age = certificateTTL - d.clock.Until(r.until)
+		}
+		return s
 	}
 	return lease.Session{ID: id}
 }
