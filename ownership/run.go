@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"reflect"
 	"sync"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/retry"
 )
 
 // Run keeps acquiring resource and running body under it, until body finishes.
@@ -45,7 +46,7 @@ func Run(ctx context.Context, own Ownership, resource string, body func(ctx cont
 		return err
 	}
 	defer leave()
-	var wait backoff
+	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: maxBackoff}
 	for {
 		began := time.Now()
 		t, err := own.Acquire(ctx, resource)
@@ -60,8 +61,11 @@ func Run(ctx context.Context, own Ownership, resource string, body func(ctx cont
 		if final || errors.Is(err, ErrClosed) {
 			return err
 		}
-		if !wait.pause(ctx, time.Since(began)) {
-			return context.Cause(ctx)
+		if time.Since(began) >= maxBackoff { // a tenure that is lost at once counts as a failure
+			backoff.Reset()
+		}
+		if err := backoff.Wait(ctx); err != nil {
+			return err
 		}
 	}
 }
@@ -203,27 +207,4 @@ type turnKey struct {
 
 var turns sync.Map // turnKey → chan struct{}, closed when the turn ends
 
-// backoff grows from 100 ms to 5 s, with full jitter, so that processes which
-// lost together do not come back together.
-type backoff struct {
-	ceiling time.Duration
-}
-
 const maxBackoff = 5 * time.Second
-
-// pause waits before the next try. Only a try that lasted counts as a success: a
-// tenure that is granted and lost at once, over and over, is trouble too.
-func (b *backoff) pause(ctx context.Context, lasted time.Duration) bool {
-	if lasted >= maxBackoff {
-		b.ceiling = 0
-	}
-	b.ceiling = min(max(2*b.ceiling, 100*time.Millisecond), maxBackoff)
-	timer := time.NewTimer(rand.N(b.ceiling) + time.Millisecond)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

@@ -4,20 +4,20 @@ package mutants
 var leaseMutants = []mutant{
 	// DESIGN 5, open and renew.
 	{"a session id is inserted twice", "ownership/lease/session.go", []string{
-		"	var pace backoff\n	for {\n		s := &session{\n			id: NewID(), o: o,",
-		"	var pace backoff\n	id := NewID()\n	for {\n		s := &session{\n			id: id, o: o,"}, "TestSessionIDIsInsertedOnce", ""},
-	{"the deadline counts from the response", "ownership/lease/renew.go", []string{"s.prove(r.target, r.first)", "s.prove(r.target, o.clock.Now())"},
+		"	for {\n		s := &session{\n			id: NewID(), o: o,",
+		"	id := NewID()\n	for {\n		s := &session{\n			id: id, o: o,"}, "TestSessionIDIsInsertedOnce", ""},
+	{"the deadline counts from the response", "ownership/lease/renew.go", []string{"s.confirm(r.target, r.first)", "s.confirm(r.target, o.clock.Now())"},
 		"TestDeadlineCountsFromBeforeTheSend", ""},
 	{"the first deadline counts from the response", "ownership/lease/session.go", []string{
-		"if res.Outcome == ownership.Unknown {\n			d := doubt", "s.sent = o.clock.Now()\n		if res.Outcome == ownership.Unknown {\n			d := doubt"},
+		"if res.Outcome == ownership.Unknown {\n			d := unknownReporter", "s.sent = o.clock.Now()\n		if res.Outcome == ownership.Unknown {\n			d := unknownReporter"},
 		"TestDeadlineCountsFromBeforeTheSend", ""},
-	{"the deadline counts from the last copy", "ownership/lease/renew.go", []string{"s.prove(r.target, r.first)", "s.prove(r.target, sent)"},
+	{"the deadline counts from the last copy", "ownership/lease/renew.go", []string{"s.confirm(r.target, r.first)", "s.confirm(r.target, sent)"},
 		"TestDeadlineCountsFromTheFirstCopy", ""},
 	{"a copy that was not sent counts", "ownership/lease/renew.go", []string{"if r.first.Equal(sent) {", "if false {"}, "TestRejectedCopyDoesNotCount", ""},
 	{"a grant's deadline counts from its claim", "ownership/lease/claim.go", []string{
 		"g.driver.Confirm(safe, end)", "_ = safe\n			g.driver.Confirm(o.timing.Safe(o.clock.Now()), end)"}, "TestGrantLivesAsLongAsItsSession", ""},
 	{"a renewal is retried blindly, under a fresh seq", "ownership/lease/renew.go", []string{
-		"r.doubt.arises(res.Err)", "r.doubt.arises(res.Err)\n		r.target++\n		break"}, "TestSeqIsNeverSkipped|TestOneFaultAnywhere/Renew", ""},
+		"r.unknown.report(res.Err)", "r.unknown.report(res.Err)\n		r.target++\n		break"}, "TestSeqIsNeverSkipped|TestOneFaultAnywhere/Renew", ""},
 	{"a renewal ignores dead", "ownership/lease/renew.go", []string{"case row.Dead:", "case false:"}, "TestDeadIsLookedAtFirst", ""},
 	{"every copy of a process makes the same seq", "ownership/lease/renew.go", []string{"r.from, r.target = s.seq, s.next", "s.next = s.seq + 1\n	r.from, r.target = s.seq, s.next"},
 		"TestCopyOfAProcess", ""},
@@ -32,42 +32,42 @@ var leaseMutants = []mutant{
 	{"a claim ignores the fence", "ownership/memory/store.go", []string{"if now.Fence != c.Fence {", "if false {"},
 		"TestClaimThatTheFenceHasPassed|TestRefusedSecondCopyIsNotFinal", ""},
 	{"two claims of one bucket are in flight", "ownership/lease/bucket.go", []string{"make(chan struct{}, 1)", "make(chan struct{}, 2)"}, "TestOneChangeInFlight", ""},
-	{"a takeover needs no certificate", "ownership/lease/death.go", []string{"res := o.store.Kill(rctx, id, nil, 0)", "res := Applied[Session]()"},
+	{"a takeover needs no certificate", "ownership/lease/takeover.go", []string{"res := o.store.Kill(rctx, id, nil, 0)", "res := Applied[Session]()"},
 		"TestTakeoverWritesACertificateFirst|TestSessionThatOnlyLooksExpiredIsNotOverrun", ""},
 	{"a certificate leaves seq alone", "ownership/memory/store.go", []string{"Seq: -1, TTL: c.TTL", "Seq: c.Seq, TTL: c.TTL"}, "TestTakeoverWritesACertificateFirst", ""},
-	{"every resource asks for a certificate", "ownership/lease/death.go", []string{"q := d.inquiries[id]", "q := (*inquiry)(nil)"}, "TestOneCertificateForADeadProcess", ""},
+	{"every resource asks for a certificate", "ownership/lease/takeover.go", []string{"q := d.checks[id]", "q := (*sessionCheck)(nil)"}, "TestOneCertificateForADeadProcess", ""},
 	{"an inquiry about a session locks its bucket", "ownership/lease/claim.go", []string{
-		"	c.o.buckets.give(c.bucket)\n	v.alive", "	v.alive", "b, ended := c.o.buckets.take(ctx, c.bucket.name)", "b, ended := c.bucket, error(nil)"},
+		"	c.o.buckets.unlock(c.bucket)\n	v.alive", "	v.alive", "b, ended := c.o.buckets.lock(ctx, c.bucket.name)", "b, ended := c.bucket, error(nil)"},
 		"TestStuckInquiryHoldsUpNoNeighbour", ""},
-	{"an inquiry that was given up is everybody's answer", "ownership/lease/death.go", []string{"if !q.abandoned {", "if true {"}, "TestInquiryGivenUpIsTakenOver", ""},
-	{"a certificate is remembered by what a refusal calls it", "ownership/lease/death.go", []string{"o.deaths.record(id, o.clock.Now().Add(row.Wait", "o.deaths.record(row.ID, o.clock.Now().Add(row.Wait"},
+	{"an inquiry that was given up is everybody's answer", "ownership/lease/takeover.go", []string{"if !q.abandoned {", "if true {"}, "TestInquiryGivenUpIsTakenOver", ""},
+	{"a certificate is remembered by what a refusal calls it", "ownership/lease/takeover.go", []string{"o.deadSessions.record(id, o.clock.Now().Add(row.Wait", "o.deadSessions.record(row.ID, o.clock.Now().Add(row.Wait"},
 		"TestCertificatesAreToldApart", ""},
-	{"a forced certificate is not waited out", "ownership/lease/death.go", []string{"row.Wait+o.cfg.LockDelay", "o.cfg.LockDelay"}, "TestForcedCertificateIsWaitedOut", ""},
+	{"a forced certificate is not waited out", "ownership/lease/takeover.go", []string{"row.Wait+o.cfg.LockDelay", "o.cfg.LockDelay"}, "TestForcedCertificateIsWaitedOut", ""},
 	{"a forced certificate asks for no wait", "ownership/lease/revoke.go", []string{"s.TTL+o.timing.Skew", "0"}, "TestForcedCertificateIsWaitedOut", ""},
-	{"the lock-delay is forgotten", "ownership/lease/death.go", []string{"o.deaths.record(id, o.clock.Now().Add(o.cfg.LockDelay))", "o.deaths.record(id, o.clock.Now())"}, "TestLockDelay", ""},
-	{"a certificate's age ignores clock skew", "ownership/lease/death.go", []string{"row.Age-o.timing.Skew", "row.Age"}, "TestLockDelayAcrossShortLivedProcesses", ""},
+	{"the lock-delay is forgotten", "ownership/lease/takeover.go", []string{"o.deadSessions.record(id, o.clock.Now().Add(o.cfg.LockDelay))", "o.deadSessions.record(id, o.clock.Now())"}, "TestLockDelay", ""},
+	{"a certificate's age ignores clock skew", "ownership/lease/takeover.go", []string{"row.Age-o.timing.Skew", "row.Age"}, "TestLockDelayAcrossShortLivedProcesses", ""},
 	{"a claim replaces whatever is there", "ownership/memory/store.go", []string{"ok != r.Found || ok && g.Attempt != r.Over", "ok != r.Found && false && g.Attempt != r.Over",
 		"if now.Fence != c.Fence {", "if false {"}, "TestClaimReplacesTheJudgedRowOnly", ""},
 	{"TokenFloor is ignored", "ownership/lease/claim.go", []string{"c.o.cfg.TokenFloor) + 1", "0) + 1"}, "TestTokenFloor", ""},
-	{"a hint bears a verdict", "ownership/lease/claim.go", []string{"if len(taken) > 0 && how == plainly {", "if false {"}, "TestOldHintIsNoVerdict", ""},
-	{"calls take their slots in any order", "ownership/lease/many.go", []string{"slices.Sorted(slices.Values(resources))", "slices.Clone(resources)"}, "TestManyCrosswise", ""},
+	{"a hint bears a verdict", "ownership/lease/claim.go", []string{"if len(taken) > 0 && how == plainRead {", "if false {"}, "TestOldHintIsNoVerdict", ""},
+	{"calls take their slots in any order", "ownership/lease/claim_many.go", []string{"slices.Sorted(slices.Values(resources))", "slices.Clone(resources)"}, "TestManyCrosswise", ""},
 	{"what a store refuses as invalid is tried for ever", "ownership/lease/lease.go", []string{"case errors.Is(err, ownership.ErrInvalid):", "case false:"}, "TestInvalidForTheStore", ""},
 
 	// Unknown outcomes of claims.
 	{"a read-back reads the rows before the fence", "ownership/lease/unknown_test.go", []string{
 		"fence, err := s.Store.Grants(ctx, bucket, nil)", "fence, err := s.Store.Grants(ctx, bucket, resources)",
 		"Fence: fence.Fence, Rows: rows.Rows}", "Fence: rows.Fence, Rows: fence.Rows}"}, "TestClaimLandsDuringTheReadBack", ""},
-	{"a read-back looks for the owner's name", "ownership/lease/resolve.go", []string{"if g.Attempt == claim.Attempt {", "if g.Owner == claim.Owner {"}, "TestReadBackLooksForTheAttempt", ""},
-	{"a refused second copy is final", "ownership/lease/resolve.go", []string{"&& c.moveFence(ctx, claim) == ownership.Applied {", "{"}, "TestRefusedSecondCopyIsNotFinal", ""},
-	{"a lost claim gets a fresh attempt at once", "ownership/lease/resolve.go", []string{
-		"res := c.sendAgain(ctx, claim)", "claim.Attempt = NewID()\n			res := c.sendAgain(ctx, claim)"}, "TestClaimThatWasLostIsSentAgain", ""},
+	{"a read-back looks for the owner's name", "ownership/lease/claim_resolve.go", []string{"if g.Attempt == claim.Attempt {", "if g.Owner == claim.Owner {"}, "TestReadBackLooksForTheAttempt", ""},
+	{"a refused second copy is final", "ownership/lease/claim_resolve.go", []string{"&& c.moveFence(ctx, claim) == ownership.Applied {", "{"}, "TestRefusedSecondCopyIsNotFinal", ""},
+	{"a lost claim gets a fresh attempt at once", "ownership/lease/claim_resolve.go", []string{
+		"res := c.resend(ctx, claim)", "claim.Attempt = NewID()\n			res := c.resend(ctx, claim)"}, "TestClaimThatWasLostIsSentAgain", ""},
 	{"an abandoned claim is forgotten", "ownership/lease/claim.go", []string{
 		"			c.abandon(claim, wanted)\n", "",
-		"return nil, without(slots, wanted), errors.Join(append(held, acquireError(wanted, err))...)",
-		"return nil, slots, errors.Join(append(held, acquireError(wanted, err))...)"}, "TestCancelledAnywhere/SecondAcquire|TestAbandonedClaim", ""},
-	{"an abandoned claim is found, and left", "ownership/lease/resolve.go", []string{
+		"return nil, without(reserved, wanted), errors.Join(append(held, acquireError(wanted, err))...)",
+		"return nil, reserved, errors.Join(append(held, acquireError(wanted, err))...)"}, "TestCancelledAnywhere/SecondAcquire|TestAbandonedClaim", ""},
+	{"an abandoned claim is found, and left", "ownership/lease/claim_resolve.go", []string{
 		"if c.o.releaseRows(ctx, c.session, c.bucket, ours) == nil {", "if true {"}, "TestCancelledAnywhere/SecondAcquire", ""},
-	{"strays are left", "ownership/lease/claim.go", []string{"len(strays) > 0 {", "len(strays) < 0 {"}, "TestOwnerRemovesStrays/.*/AtTheClaim|TestOneFaultAnywhere/AcquireOverAStray", ""},
+	{"strays are left", "ownership/lease/claim.go", []string{"len(orphans) > 0 {", "len(orphans) < 0 {"}, "TestOwnerRemovesStrays/.*/AtTheClaim|TestOneFaultAnywhere/AcquireOverAStray", ""},
 	{"a stray in the place of a grant is left", "ownership/lease/release.go", []string{"now.Attempt == g.Attempt || now.Session == s.id", "now.Attempt == g.Attempt"},
 		"TestOwnerRemovesStrays/.*/AtTheRelease", ""},
 
@@ -85,7 +85,7 @@ var leaseMutants = []mutant{
 	{"an audit compares attempts only", "ownership/lease/audit.go", []string{"(row.Attempt != g.attempt || row.Session != s.id || row.Token != g.token)", "row.Attempt != g.attempt"},
 		"TestAuditComparesTokenAndSession", ""},
 	{"Close deletes the session before the work has drained", "ownership/lease/close.go", []string{
-		"	settled := o.quiet(ctx)\n", "	settled := o.quiet(ctx)\n	if s := o.sessions.current(); s != nil {\n		_ = o.endSession(ctx, s)\n	}\n"}, "TestCloseInOrder", ""},
+		"	settled := o.awaitIdle(ctx)\n", "	settled := o.awaitIdle(ctx)\n	if s := o.sessions.current(); s != nil {\n		_ = o.endSession(ctx, s)\n	}\n"}, "TestCloseInOrder", ""},
 	{"Close deletes the session though work goes on", "ownership/lease/close.go", []string{"		if err == nil {\n			err = o.endSession(ctx, s)", "		{\n			_ = o.endSession(o.background, s)"},
 		"TestCloseOfWorkThatGoesOn", ""},
 	{"Close forgets a tenure", "ownership/lease/close.go", []string{"for _, g := range list {", "for _, g := range list[min(1, len(list)):] {"}, "TestCloseInOrder|TestOneFaultAnywhere/Close", ""},
@@ -99,7 +99,7 @@ var leaseMutants = []mutant{
 	{"a revocation that has lapsed is acknowledged for ever", "ownership/lease/renew.go", []string{"case a.revoked != r.acknowledge:", "case a.revoked != r.acknowledge && !a.revoked.IsZero():"},
 		"TestRevocationThatLapses", ""},
 	{"an unknown revocation is called failed", "ownership/lease/revoke.go", []string{"if d.open {", "if false {"}, "TestRevokeUnknown", ""},
-	{"waiters come at once", "ownership/lease/pace.go", []string{"return d/2 + rand.N(d+1)", "return d"}, "TestWaitersSpreadOut", ""},
+	{"waiters come at once", "internal/retry/retry.go", []string{"return d/2 + rand.N(max(d, 0)+1)", "return d"}, "TestWaitersSpreadOut", ""},
 	{"a holder whose session is gone is the holder", "ownership/lease/holder.go", []string{"if s.Alive() {", "if true {"}, "TestHolder", ""},
-	{"knowledge is kept for ever", "ownership/lease/bucket.go", []string{"b.free == nil || len(b.free) >= maxKnown", "b.free == nil"}, "TestMemoryOfManyNames", ""},
+	{"knowledge is kept for ever", "ownership/lease/bucket.go", []string{"b.free == nil || len(b.free) >= maxCached", "b.free == nil"}, "TestMemoryOfManyNames", ""},
 }

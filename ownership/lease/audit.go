@@ -13,7 +13,7 @@ import (
 // or restored: that tenure is lost.
 func (s *session) audit() {
 	for {
-		grants := s.carried()
+		grants := s.listGrants()
 		if len(grants) == 0 && !s.sleep(s.o.cfg.AuditEvery) {
 			return
 		}

@@ -7,33 +7,33 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// buckets is what this process knows of each bucket, and the lock that keeps one
-// change in flight for each: racing ones time each other out on a consensus log.
+// buckets holds each bucket's cached state and lock. The lock allows one write in flight per bucket, because
+// concurrent Paxos rounds on one partition make each other time out.
 type buckets struct {
 	mu     sync.Mutex
 	byName map[string]*bucket
 }
 
-// maxKnown bounds each kind of knowledge that is only kept to save a read.
-const maxKnown = 10_000
+// maxCached bounds each cache in this package.
+const maxCached = 10_000
 
-// bucket is one bucket. What it knows is touched by the holder of its lock only,
-// and never trusted: a claim states what it relies on, and the store checks that.
+// bucket is the cached state of one bucket, guarded by its lock. A stale cache is harmless: the store checks a
+// claim's conditions.
 type bucket struct {
 	name  string
 	lock  chan struct{} // holds one token while locked
 	users int           // under buckets.mu
 
-	known bool // fence is worth trying
+	known bool // fence is cached
 	fence ownership.Token
-	// highest is the highest fence that this process was ever told. The store's
-	// own falls below it only by truncation or a restore; a token does not.
+	// highest is the highest fence that this process has seen. New tokens exceed it even if the store was
+	// truncated or restored.
 	highest ownership.Token
 	free    map[string]bool // rows left free; true: there is a marker to be replaced
 }
 
-// take locks the bucket; give unlocks it, from any goroutine.
-func (bs *buckets) take(ctx context.Context, name string) (*bucket, error) {
+// lock locks the bucket. Any goroutine may call unlock.
+func (bs *buckets) lock(ctx context.Context, name string) (*bucket, error) {
 	bs.mu.Lock()
 	b := bs.byName[name]
 	if b == nil {
@@ -59,7 +59,7 @@ func (bs *buckets) take(ctx context.Context, name string) (*bucket, error) {
 	}
 }
 
-func (bs *buckets) give(b *bucket) {
+func (bs *buckets) unlock(b *bucket) {
 	<-b.lock
 	bs.leave(b)
 }
@@ -68,24 +68,24 @@ func (bs *buckets) leave(b *bucket) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
 	b.users--
-	if b.users == 0 && (!b.known || len(bs.byName) > maxKnown) {
+	if b.users == 0 && (!b.known || len(bs.byName) > maxCached) {
 		delete(bs.byName, b.name)
 	}
 }
 
-// learn takes over what the authority told of the rows wanted. If it left
-// anything out that a claim needs, learn returns nil: look again.
-func (b *bucket) learn(state Bucket, wanted []*slot) map[string]Grant {
+// update caches the store's answer and returns the wanted rows. It returns nil if the answer is incomplete and the
+// caller must read again.
+func (b *bucket) update(state Bucket, wanted []*reservation) map[string]Grant {
 	rows := make(map[string]Grant, len(wanted))
 	b.known = !state.Partial || state.Fence > 0
 	for _, s := range wanted {
-		row, told := state.Row(s.resource)
-		b.known = b.known && told
+		row, known := state.Row(s.resource)
+		b.known = b.known && known
 		rows[s.resource] = row
 	}
 	b.fence, b.highest = state.Fence, max(b.highest, state.Fence)
 	for r, row := range rows {
-		b.note(r, b.known && row.Free(), row.Found)
+		b.setFree(r, b.known && row.Free(), row.Found)
 	}
 	if !b.known {
 		return nil
@@ -93,9 +93,8 @@ func (b *bucket) learn(state Bucket, wanted []*slot) map[string]Grant {
 	return rows
 }
 
-// recall returns the rows wanted if all are known to be free, so that a claim
-// need not look first.
-func (b *bucket) recall(wanted []*slot) map[string]Grant {
+// cachedFree returns the wanted rows if all are cached as free, which saves the claim a read.
+func (b *bucket) cachedFree(wanted []*reservation) map[string]Grant {
 	if !b.known {
 		return nil
 	}
@@ -110,17 +109,17 @@ func (b *bucket) recall(wanted []*slot) map[string]Grant {
 	return rows
 }
 
-// note remembers whether a row is free, and if a marker is there in that case.
-func (b *bucket) note(resource string, free, marker bool) {
+// setFree caches whether a row is free, and whether it has a free marker.
+func (b *bucket) setFree(resource string, free, marker bool) {
 	if !free {
 		delete(b.free, resource)
 		return
 	}
-	if b.free == nil || len(b.free) >= maxKnown {
+	if b.free == nil || len(b.free) >= maxCached {
 		b.free = map[string]bool{}
 	}
 	b.free[resource] = marker
 }
 
-// forget drops the knowledge, so that the next claim looks first.
-func (b *bucket) forget() { b.known, b.fence, b.free = false, 0, nil }
+// invalidate clears the cache, so that the next claim reads first.
+func (b *bucket) invalidate() { b.known, b.fence, b.free = false, 0, nil }

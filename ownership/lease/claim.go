@@ -10,31 +10,30 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// claim tries to own the slots' resources, all of one bucket. Each slot ends up
-// with a grant, is given up, or stays taken until the background has settled
-// what became of it. The error accounts for every resource not granted.
-func (o *Ownership) claim(ctx context.Context, name string, slots []*slot) ([]*grant, error) {
+// claim tries to acquire reserved resources of one bucket. Each reservation gets a grant, is cancelled, or stays
+// until the background has resolved its claim. The error covers every resource that was not granted.
+func (o *Ownership) claim(ctx context.Context, name string, reserved []*reservation) ([]*grant, error) {
 	sess, err := o.sessions.get(ctx, o)
 	if err != nil {
-		o.vacate(slots...)
-		return nil, acquireError(slots, err)
+		o.unreserve(reserved...)
+		return nil, acquireError(reserved, err)
 	}
-	b, err := o.buckets.take(ctx, name)
+	b, err := o.buckets.lock(ctx, name)
 	if err != nil {
-		o.vacate(slots...)
-		return nil, acquireError(slots, err)
+		o.unreserve(reserved...)
+		return nil, acquireError(reserved, err)
 	}
 	sess.claimBegins()
-	c := &claiming{
+	c := &claimer{
 		o: o, session: sess, bucket: b, started: o.clock.Now(),
-		judged: map[ID]verdict{}, doubt: doubt{o: o, op: "claim", on: name},
+		sessions: map[ID]sessionStatus{}, unknown: unknownReporter{o: o, op: "claim", on: name},
 	}
-	got, rest, err := c.run(ctx, slots)
+	got, rest, err := c.run(ctx, reserved)
 	sess.claimEnds()
 	if !c.unlocked {
-		o.buckets.give(c.bucket)
+		o.buckets.unlock(c.bucket)
 	}
-	o.vacate(rest...)
+	o.unreserve(rest...)
 	held := got[:0]
 	for _, g := range got {
 		if lost := o.awaitHeld(ctx, g); lost != nil {
@@ -46,19 +45,19 @@ func (o *Ownership) claim(ctx context.Context, name string, slots []*slot) ([]*g
 	return held, err
 }
 
-func acquireError(slots []*slot, err error) error {
-	if len(slots) == 1 {
-		return fmt.Errorf("acquiring %s: %w", slots[0].resource, err)
+func acquireError(reserved []*reservation, err error) error {
+	if len(reserved) == 1 {
+		return fmt.Errorf("acquiring %s: %w", reserved[0].resource, err)
 	}
-	return fmt.Errorf("acquiring %s and %d more: %w", slots[0].resource, len(slots)-1, err)
+	return fmt.Errorf("acquiring %s and %d more: %w", reserved[0].resource, len(reserved)-1, err)
 }
 
-// awaitHeld waits until a fresh grant is held: at once, unless the session itself
-// is in doubt. If that does not come the grant is given back.
+// awaitHeld waits until a new grant is Held, which is immediate unless the session is past its safe deadline. On
+// failure it releases the grant.
 func (o *Ownership) awaitHeld(ctx context.Context, g *grant) error {
 	t := g.driver.Tenure()
 	for {
-		proven := g.session.proof() // before the look, so that none is missed
+		renewed := g.session.nextRenewal() // subscribe first, so that no renewal is missed
 		if safe, end, cause := g.session.deadlines(); cause == nil {
 			g.driver.Confirm(safe, end)
 		} else {
@@ -72,7 +71,7 @@ func (o *Ownership) awaitHeld(ctx context.Context, g *grant) error {
 			return nil
 		}
 		select {
-		case <-proven:
+		case <-renewed:
 		case <-ctx.Done():
 			_ = t.Release(canceled)
 			return context.Cause(ctx)
@@ -87,116 +86,120 @@ var canceled = func() context.Context {
 	return ctx
 }()
 
-// claiming is one locked bucket with a claim on it.
-type claiming struct {
+// claimer runs one claim while it holds the bucket's lock.
+type claimer struct {
 	o        *Ownership
 	session  *session
 	bucket   *bucket
 	started  time.Time
-	rows     map[string]Grant // as last told
-	judged   map[ID]verdict   // their sessions: one read for each, not one for each row
-	doubt    doubt
-	unlocked bool // the lock is not the caller's to give up any more: see find and abandon
+	rows     map[string]Grant     // as last read
+	sessions map[ID]sessionStatus // the holders' sessions, each read once
+	unknown  unknownReporter
+	unlocked bool // the caller must not unlock the bucket; see checkSession and abandon
 }
 
-// verdict is what was found out about a session.
-type verdict struct {
+// sessionStatus is the result of checking a holder's session.
+type sessionStatus struct {
 	alive bool
 	ready time.Time // if not alive: since when its grants may be claimed
 }
 
-// look is how the rows are to be read before the next claim.
-type look int
+// readMode says how the rows are read before the next claim.
+type readMode int
 
 const (
-	noLook look = iota
-	plainly
-	// linearizably, where a plain read may be older than what is known already,
-	// or would have to bear a verdict: only a claim may rely on a hint.
-	linearizably
+	noRead readMode = iota
+	plainRead
+	// linearizableRead is needed when a plain read could be older than the cache, and before reporting a resource
+	// as held. A claim may rely on a stale read, because the store checks its conditions.
+	linearizableRead
 )
 
-// run claims what is free until every slot is granted or held by somebody else.
-// It returns what it got, and the slots that are to be given up.
-func (c *claiming) run(ctx context.Context, slots []*slot) (got []*grant, rest []*slot, err error) {
+// run claims until every resource is granted or known to be held. It returns the grants, and the reservations that
+// the caller must cancel.
+func (c *claimer) run(ctx context.Context, reserved []*reservation) (got []*grant, rest []*reservation, err error) {
 	var (
-		pace   backoff
-		held   []error
-		wanted = slots
-		next   = plainly
+		backoff  = newBackoff(c.o.cfg.PollEvery / 4)
+		refusals int
+		held     []error
+		wanted   = reserved
+		next     = plainRead
 	)
-	fail := func(err error) ([]*grant, []*slot, error) {
-		return nil, slots, errors.Join(append(held, acquireError(wanted, err))...)
+	fail := func(err error) ([]*grant, []*reservation, error) {
+		return nil, reserved, errors.Join(append(held, acquireError(wanted, err))...)
 	}
-	if c.rows = c.bucket.recall(wanted); c.rows != nil {
-		next = noLook
+	if c.rows = c.bucket.cachedFree(wanted); c.rows != nil {
+		next = noRead
 	}
 	for {
 		if err := c.endedBy(ctx); err != nil {
 			return fail(err)
 		}
 		how := next
-		if next = noLook; how != noLook {
-			if err := c.look(ctx, wanted, how); err != nil {
+		if next = noRead; how != noRead {
+			if err := c.read(ctx, wanted, how); err != nil {
 				return fail(err)
 			}
 		}
-		if strays := c.strays(); len(strays) > 0 {
-			// It fails by what endedBy says, too, or because the store will not have it.
-			if err := c.o.releaseRows(ctx, c.session, c.bucket, strays); errors.Is(err, ownership.ErrInvalid) {
+		if orphans := c.orphans(); len(orphans) > 0 {
+			// Return permanent store errors here. The next iteration handles cancellation and session loss.
+			if err := c.o.releaseRows(ctx, c.session, c.bucket, orphans); errors.Is(err, ownership.ErrInvalid) {
 				return fail(err)
 			}
-			next = linearizably
+			next = linearizableRead
 			continue
 		}
-		free, taken, err := c.sort(ctx, wanted)
+		free, taken, err := c.splitFree(ctx, wanted)
 		if err != nil {
 			return fail(err)
 		}
-		if len(taken) > 0 && how == plainly {
-			next = linearizably
+		if len(taken) > 0 && how == plainRead {
+			next = linearizableRead
 			continue
 		}
 		held = append(held, taken...)
 		if len(free) == 0 {
-			return nil, slots, errors.Join(held...)
+			return nil, reserved, errors.Join(held...)
 		}
 		wanted = free
 		claim := c.build(wanted)
 		switch res := c.send(ctx, claim); {
 		case res.Outcome == ownership.Applied:
-			return c.granted(claim, wanted), without(slots, wanted), errors.Join(held...)
+			return c.granted(claim, wanted), without(reserved, wanted), errors.Join(held...)
 		case res.Outcome == ownership.Unknown:
 			c.abandon(claim, wanted)
 			err := fmt.Errorf("%w: it is undone in the background: %w", ownership.ErrUnknown, res.Err)
-			return nil, without(slots, wanted), errors.Join(append(held, acquireError(wanted, err))...)
-		case res.Err != nil: // nothing was applied and nothing learned
+			return nil, without(reserved, wanted), errors.Join(append(held, acquireError(wanted, err))...)
+		case res.Err != nil: // not applied, and no state returned
 			return fail(res.Err)
 		default:
-			clear(c.judged)
-			if c.rows = c.bucket.learn(res.Current, wanted); c.rows == nil {
-				next = linearizably
+			clear(c.sessions)
+			if c.rows = c.bucket.update(res.Current, wanted); c.rows == nil {
+				next = linearizableRead
 			}
 		}
-		if err := pace.pauseAfter(ctx, 3, c.o.cfg.PollEvery/4); err != nil {
+		if refusals++; refusals <= 3 { // a refusal returns the current state, so the first retries need no backoff
+			continue
+		}
+		if err := backoff.Wait(ctx); err != nil {
 			return fail(err)
 		}
 	}
 }
 
-// without returns the slots that are not among granted.
-func without(slots, granted []*slot) []*slot {
-	return slices.DeleteFunc(slices.Clone(slots), func(s *slot) bool { return slices.Contains(granted, s) })
+// without returns the reservations that are not in granted.
+func without(reserved, granted []*reservation) []*reservation {
+	return slices.DeleteFunc(slices.Clone(reserved), func(s *reservation) bool { return slices.Contains(granted, s) })
 }
 
-// look reads the rows.
-func (c *claiming) look(ctx context.Context, slots []*slot, how look) error {
-	names := make([]string, len(slots))
-	for i, s := range slots {
+// read loads the rows into c.rows.
+func (c *claimer) read(ctx context.Context, reserved []*reservation, how readMode) error {
+	names := make([]string, len(reserved))
+	for i, s := range reserved {
 		names[i] = s.resource
 	}
 	read := c.o.store.Grants
-	if how == plainly {
+	if how == plainRead {
 		read = c.o.store.Peek
 	}
 	rctx, cancel := c.o.request(ctx)
@@ -205,15 +208,14 @@ func (c *claiming) look(ctx context.Context, slots []*slot, how look) error {
 	if err != nil {
 		return fmt.Errorf("reading bucket %s: %w", c.bucket.name, err)
 	}
-	state.Partial = false // a read tells everything
-	c.rows = c.bucket.learn(state, slots)
+	state.Partial = false // a read returns every row
+	c.rows = c.bucket.update(state, reserved)
 	return nil
 }
 
-// strays returns rows that name our session though no tenure of ours is there: a
-// claim that we gave up on landed after all, or a hand edit. Nobody else cleans
-// up a grant of a living session.
-func (c *claiming) strays() []Grant {
+// orphans returns rows that name this session but have no tenure, left by an abandoned claim or a manual edit. No
+// other process removes a live session's grant.
+func (c *claimer) orphans() []Grant {
 	var list []Grant
 	for _, g := range c.rows {
 		if !g.Free() && g.Session == c.session.id {
@@ -223,23 +225,21 @@ func (c *claiming) strays() []Grant {
 	return list
 }
 
-// sort splits the slots into those that can be claimed and those that somebody
-// holds, and makes sure that a dead holder is dead for good (DESIGN 5, takeover).
-// The claim replaces exactly the row that was judged here, so that nobody who
-// came since is overrun.
-func (c *claiming) sort(ctx context.Context, slots []*slot) (free []*slot, taken []error, err error) {
-	for _, s := range slots {
+// splitFree separates claimable resources from held ones, and certifies the death of expired holders (DESIGN 5,
+// takeover). The claim is conditional on exactly these rows, so it cannot replace a newer owner.
+func (c *claimer) splitFree(ctx context.Context, reserved []*reservation) (free []*reservation, taken []error, err error) {
+	for _, s := range reserved {
 		g := c.rows[s.resource]
 		if g.Free() {
 			free = append(free, s)
 			continue
 		}
-		v, ok := c.judged[g.Session]
+		v, ok := c.sessions[g.Session]
 		if !ok {
-			if v, err = c.find(ctx, g.Session); err != nil {
-				return nil, nil, fmt.Errorf("finding out whether %s still holds %s: %w", g.Owner, g.Resource, err)
+			if v, err = c.checkSession(ctx, g.Session); err != nil {
+				return nil, nil, fmt.Errorf("checking whether %s still holds %s: %w", g.Owner, g.Resource, err)
 			}
-			c.judged[g.Session] = v
+			c.sessions[g.Session] = v
 		}
 		if !v.alive && !c.o.clock.Now().Before(v.ready) {
 			free = append(free, s)
@@ -250,18 +250,16 @@ func (c *claiming) sort(ctx context.Context, slots []*slot) (free []*slot, taken
 	return free, taken, nil
 }
 
-// find finds out about a session, without the bucket's lock: where the sessions'
-// rows do not answer, grants of the bucket can still be given back and claimed. No
-// change of ours is open here, and the slots keep others of this process away from
-// the rows. What other processes do to them meanwhile the claim notices, for it
-// states each row as it was judged.
-func (c *claiming) find(ctx context.Context, id ID) (v verdict, err error) {
-	if ready, dead := c.o.deaths.known(id); dead {
-		return verdict{ready: ready}, nil
+// checkSession checks a holder's session. It unlocks the bucket meanwhile, so that a slow session read does not
+// block the bucket's other claims and releases. That is safe: no write of this claim is in flight, the
+// reservations exclude this process's other calls, and the claim's conditions detect changes by other processes.
+func (c *claimer) checkSession(ctx context.Context, id ID) (v sessionStatus, err error) {
+	if ready, dead := c.o.deadSessions.known(id); dead {
+		return sessionStatus{ready: ready}, nil
 	}
-	c.o.buckets.give(c.bucket)
-	v.alive, v.ready, err = c.o.deaths.find(ctx, c.o, id)
-	b, ended := c.o.buckets.take(ctx, c.bucket.name)
+	c.o.buckets.unlock(c.bucket)
+	v.alive, v.ready, err = c.o.deadSessions.checkSession(ctx, c.o, id)
+	b, ended := c.o.buckets.lock(ctx, c.bucket.name)
 	if ended != nil {
 		c.unlocked = true
 		return v, ended
@@ -270,9 +268,8 @@ func (c *claiming) find(ctx context.Context, id ID) (v verdict, err error) {
 	return v, err
 }
 
-// build makes the request. Its attempt is fresh: one that was refused for good
-// is never looked for again.
-func (c *claiming) build(wanted []*slot) Claim {
+// build makes the request, with a new attempt id.
+func (c *claimer) build(wanted []*reservation) Claim {
 	b := c.bucket
 	claim := Claim{
 		Bucket: b.name, Fence: b.fence, Next: max(b.fence, b.highest, c.o.cfg.TokenFloor) + 1,
@@ -286,30 +283,29 @@ func (c *claiming) build(wanted []*slot) Claim {
 	return claim
 }
 
-// send sends the claim and finds out what became of it, if ctx and the session
-// last long enough for that.
-func (c *claiming) send(ctx context.Context, claim Claim) Result[Bucket] {
+// send sends the claim and resolves an unknown outcome while ctx and the session last.
+func (c *claimer) send(ctx context.Context, claim Claim) Result[Bucket] {
 	rctx, cancel := c.o.request(ctx)
 	res := c.o.store.Claim(rctx, claim)
 	cancel()
 	if res.Outcome == ownership.Unknown {
-		c.doubt.arises(res.Err)
+		c.unknown.report(res.Err)
 		if res = c.resolve(ctx, claim, res.Err); res.Outcome != ownership.Unknown {
-			c.doubt.ends(res.Outcome)
+			c.unknown.resolved(res.Outcome)
 		}
 	}
 	c.report(claim, res.Outcome, res.Err)
 	return res
 }
 
-// granted makes tenures of a claim that was applied.
-func (c *claiming) granted(claim Claim, slots []*slot) []*grant {
+// granted creates the tenures of an applied claim.
+func (c *claimer) granted(claim Claim, reserved []*reservation) []*grant {
 	o := c.o
 	c.bucket.known, c.bucket.fence, c.bucket.highest = true, claim.Next, claim.Next
-	got := make([]*grant, 0, len(slots))
-	for _, s := range slots {
-		c.bucket.note(s.resource, false, false)
-		g := &grant{resource: s.resource, bucket: c.bucket.name, token: claim.Next, attempt: claim.Attempt, session: c.session, slot: s}
+	got := make([]*grant, 0, len(reserved))
+	for _, s := range reserved {
+		c.bucket.setFree(s.resource, false, false)
+		g := &grant{resource: s.resource, bucket: c.bucket.name, token: claim.Next, attempt: claim.Attempt, session: c.session, reservation: s}
 		g.driver = ownership.NewDriver(ownership.DriverConfig{
 			Resource: s.resource, Owner: o.owner, Token: claim.Next, Stall: o.timing.Stall, Delay: o.cfg.LockDelay, Hooks: o.hooks, Clock: o.clock,
 			Free: func(done func(error)) { o.releases.push(o, g, done) },
@@ -319,11 +315,11 @@ func (c *claiming) granted(claim Claim, slots []*slot) []*grant {
 		o.mu.Unlock()
 		got = append(got, g)
 	}
-	c.session.carry(got)
+	c.session.addGrants(got)
 	return got
 }
 
-func (c *claiming) report(claim Claim, outcome ownership.Outcome, err error) {
+func (c *claimer) report(claim Claim, outcome ownership.Outcome, err error) {
 	e := ownership.ClaimEvent{Owner: c.o.owner, Outcome: outcome, Latency: c.o.clock.Now().Sub(c.started), Err: err}
 	for _, r := range claim.Rows {
 		e.Resources = append(e.Resources, r.Resource)

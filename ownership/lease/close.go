@@ -9,11 +9,9 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Close implements [ownership.Ownership]. The order is the point: no tenure is
-// held, work is cancelled, it drains, grants go back, and only when all of that
-// is done is the session deleted. While work drains the session is renewed, so
-// that nobody is let in; if it does not drain in time, renewal stops and the
-// session runs out under it.
+// Close implements [ownership.Ownership]. It ends the tenures, waits for their work, releases the grants and then
+// deletes the session. The session is renewed while work drains. If the work does not end in time, renewal stops
+// and the session expires.
 func (o *Ownership) Close(ctx context.Context) error {
 	if o == nil || o.store == nil {
 		return nil // New failed, so nothing is open
@@ -22,7 +20,7 @@ func (o *Ownership) Close(ctx context.Context) error {
 		return fmt.Errorf("closing: %w", errNilContext)
 	}
 	o.mu.Lock()
-	if o.shut {
+	if o.stopped {
 		o.mu.Unlock()
 		select {
 		case <-o.closed:
@@ -31,10 +29,9 @@ func (o *Ownership) Close(ctx context.Context) error {
 			return fmt.Errorf("closing: %w", context.Cause(ctx))
 		}
 	}
-	o.shut = true
+	o.stopped = true
 	o.mu.Unlock()
-	// A hook of the user's that panics in here passes through. Renewal ends all the
-	// same: a process that has closed must not hold for ever.
+	// Deferred, so that renewal stops even if a user's hook panics.
 	defer close(o.closed)
 	defer o.endBackground()
 	if err := o.close(ctx); err != nil {
@@ -53,14 +50,14 @@ func (o *Ownership) close(ctx context.Context) error {
 
 	o.beginClosing(ownership.ErrClosed)
 	o.endTenures()
-	settled := o.quiet(ctx)
-	grants := o.endTenures() // a claim that was under way may have been applied
-	working, leaving := drain(ctx, grants)
-	err := leftovers(working, leaving, settled)
+	settled := o.awaitIdle(ctx)
+	grants := o.endTenures() // a claim that was in flight may have been applied
+	working, releasing := drain(ctx, grants)
+	err := unreleasedError(working, releasing, settled)
 	if s := o.sessions.current(); s != nil {
 		close(s.stop)
 		select {
-		case <-s.done: // a renewal under way is resolved first: its seq decides
+		case <-s.done: // the delete needs the seq of a renewal in flight
 		case <-ctx.Done():
 		}
 		if err == nil {
@@ -73,24 +70,23 @@ func (o *Ownership) close(ctx context.Context) error {
 		}
 	}
 
-	// What is still open ends here, whatever the network does.
+	// Cancel whatever is still in flight.
 	open := fmt.Errorf("%w before its outcome was known: %w", ownership.ErrClosed, ownership.ErrUnknown)
 	o.releases.close(open)
 	o.endBackground()
 	for _, g := range working {
 		g.driver.Abandon(open)
 	}
-	o.quiet(context.Background()) // calls that ctx did not wait for have ended with o.closing
+	o.awaitIdle(context.Background()) // calls that ctx did not wait for have ended with o.closing
 	o.goroutines.Wait()
 	return err
 }
 
-// endTenures ends every tenure of this process and cancels its work, and returns
-// all grants that have not been given back.
+// endTenures starts the drain of every tenure and returns the grants that have not been released.
 func (o *Ownership) endTenures() []*grant {
 	o.mu.Lock()
 	var list []*grant
-	for _, s := range o.slots {
+	for _, s := range o.reserved {
 		if s.grant != nil {
 			list = append(list, s.grant)
 		}
@@ -102,10 +98,10 @@ func (o *Ownership) endTenures() []*grant {
 	return list
 }
 
-// quiet waits until no user's call is inside and no abandoned claim is open.
-func (o *Ownership) quiet(ctx context.Context) bool {
+// awaitIdle waits until no API call or abandoned claim remains.
+func (o *Ownership) awaitIdle(ctx context.Context) bool {
 	o.mu.Lock()
-	if o.calls == 0 && o.settles == 0 {
+	if o.calls == 0 && o.abandoned == 0 {
 		o.mu.Unlock()
 		return true
 	}
@@ -120,9 +116,9 @@ func (o *Ownership) quiet(ctx context.Context) bool {
 	}
 }
 
-// drain waits until all grants have been given back, and returns those whose work
-// goes on and those whose release is under way when ctx ends.
-func drain(ctx context.Context, grants []*grant) (working, leaving []*grant) {
+// drain waits until all grants are released. If ctx ends first, it returns the grants whose work still runs and
+// those whose release is in flight.
+func drain(ctx context.Context, grants []*grant) (working, releasing []*grant) {
 	for _, g := range grants {
 		freed := g.driver.Freed()
 		select {
@@ -133,35 +129,34 @@ func drain(ctx context.Context, grants []*grant) (working, leaving []*grant) {
 				continue
 			default:
 			}
-			if g.leaving.Load() {
-				leaving = append(leaving, g)
+			if g.releasing.Load() {
+				releasing = append(releasing, g)
 			} else {
 				working = append(working, g)
 			}
 		}
 	}
-	return working, leaving
+	return working, releasing
 }
 
-// leftovers says what will end with the session only, so that it must not be
-// deleted.
-func leftovers(working, leaving []*grant, settled bool) error {
-	var faults []error
+// unreleasedError describes the grants that remain. The session must not be deleted while there are any.
+func unreleasedError(working, releasing []*grant, settled bool) error {
+	var errs []error
 	if len(working) > 0 {
-		faults = append(faults, fmt.Errorf("not released: %s: %w; what is granted ends with the session", naming(working), ownership.ErrDraining))
+		errs = append(errs, fmt.Errorf("not released: %s: %w; the grants expire with the session", describeGrants(working), ownership.ErrDraining))
 	}
-	if len(leaving) > 0 {
-		faults = append(faults, fmt.Errorf("releasing %s: %w; what is granted ends with the session", naming(leaving), ownership.ErrUnknown))
+	if len(releasing) > 0 {
+		errs = append(errs, fmt.Errorf("releasing %s: %w; the grants expire with the session", describeGrants(releasing), ownership.ErrUnknown))
 	}
 	if !settled {
-		faults = append(faults, fmt.Errorf("a claim given up is not settled: %w; its grant, if there is one, ends with the session",
+		errs = append(errs, fmt.Errorf("a cancelled claim is unresolved: %w; its grant, if any, expires with the session",
 			ownership.ErrUnknown))
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
-// naming names the first of some grants, and says how many more there are.
-func naming(grants []*grant) string {
+// describeGrants names the first grant and counts the rest.
+func describeGrants(grants []*grant) string {
 	text := fmt.Sprintf("%s (token %d)", grants[0].resource, grants[0].token)
 	if more := len(grants) - 1; more > 0 {
 		text += fmt.Sprintf(" and %d more", more)
@@ -175,8 +170,8 @@ func (o *Ownership) endSession(ctx context.Context, s *session) error {
 	s.mu.Lock()
 	seq, next := s.seq, s.next
 	s.mu.Unlock()
-	d := doubt{o: o, op: "close"}
-	var pace backoff
+	d := unknownReporter{o: o, op: "close"}
+	backoff := newBackoff(o.timing.RequestTimeout / 4)
 	for {
 		rctx, cancel := o.request(ctx)
 		res := o.store.End(rctx, Session{ID: s.id, Owner: o.ownerText, Seq: seq})
@@ -184,10 +179,10 @@ func (o *Ownership) endSession(ctx context.Context, s *session) error {
 		row, err := res.Current, res.Err
 		switch res.Outcome {
 		case ownership.Applied:
-			d.ends(ownership.Applied)
+			d.resolved(ownership.Applied)
 			return nil
 		case ownership.Unknown:
-			d.arises(res.Err)
+			d.report(res.Err)
 		}
 		if err != nil {
 			rctx, cancel := o.request(ctx)
@@ -196,15 +191,15 @@ func (o *Ownership) endSession(ctx context.Context, s *session) error {
 		}
 		switch {
 		case err == nil && !row.Alive():
-			d.ends(ownership.Applied)
+			d.resolved(ownership.Applied)
 			return nil
 		case err == nil && row.Seq == next:
 			seq = next // a renewal whose answer was lost had been applied
 		case err == nil && row.Seq != seq:
-			return fmt.Errorf("session %s is left alone: %w: it %w", s.id, ownership.ErrRefused, notOurs(row))
+			return fmt.Errorf("session %s was not deleted: %w: it %w", s.id, ownership.ErrRefused, notOurs(row))
 		}
-		if !errors.Is(err, ownership.ErrInvalid) { // else the store will not have it, now or later
-			cause := pace.pause(ctx, o.timing.RequestTimeout/4)
+		if !errors.Is(err, ownership.ErrInvalid) { // ErrInvalid is permanent
+			cause := backoff.Wait(ctx)
 			if cause == nil {
 				continue
 			}

@@ -12,43 +12,38 @@ import (
 
 // Config says how an [Ownership] works on a Store. Zero values mean defaults.
 type Config struct {
-	// Store is the authority.
+	// Store holds the sessions and grants.
 	Store Store
-	// Owner is the name of this process for people; see [ownership.Owner]. It
-	// need not be unique.
+	// Owner is a readable name for this process; see [ownership.Owner]. It need not be unique.
 	Owner string
-	// Timing is the arithmetic of the lease. Granularity is raised to the
-	// store's.
+	// Timing sets the TTL and the timeouts. Granularity is raised to the store's.
 	Timing ownership.Timing
 	Hooks  ownership.Hooks
-	// PollEvery is how often a waiting Acquire and a Watch look for a change, on
-	// average: each pause is jittered by half. A look is one plain read. Default
-	// 250 ms; from 1 ms to 1 hour.
+	// PollEvery is the mean interval at which a waiting Acquire and a Watch poll for a change, with plain reads.
+	// Default 250 ms; from 1 ms to 1 hour.
 	PollEvery time.Duration
-	// AuditEvery is how often every row of ours is looked at, by plain reads
-	// spread over the time: it notices hand edits, truncation, restored backups.
-	// Default 1 minute; from 10 ms to 24 hours.
+	// AuditEvery is how often the process rereads its own grants, to detect manual edits, truncation and restored
+	// backups. Default 1 minute; from 10 ms to 24 hours.
 	AuditEvery time.Duration
-	// TokenFloor is for an authority whose data were lost or restored from a
-	// backup: every token granted is above it. Default 0; at most [MaxTokenFloor].
+	// TokenFloor makes every new token greater than this value. Set it after the store lost data or was restored
+	// from a backup. Default 0; at most [MaxTokenFloor].
 	TokenFloor ownership.Token
-	// LockDelay is how long a resource that has no fence is kept from its next owner
-	// where the work of the last one is not known to have ended: after a crash, and
-	// after the deadline of work that ignores the end of its tenure. A release is
-	// neither. Close waits for such work so much longer, within Timing.Drain. Give it
-	// to every process. Default 0; at most 24 hours.
+	// LockDelay protects resources that cannot check a token. It delays the next grant when the previous owner's
+	// work may still run: after a crash, counted from when any process first detects it, and after the deadline of
+	// work that ignores its cancelled context. A release is not delayed. Close waits that much longer for such
+	// work, within Timing.Drain. Set the same value in every process. Default 0; at most 24 hours.
 	LockDelay time.Duration
-	// Clock is the seam for tests of this module; the zero value is the system's.
+	// Clock is for this module's tests. Leave it zero.
 	Clock clock.Clock
 }
 
-// MaxTokenFloor leaves tokens enough above it for ever.
+// MaxTokenFloor is the highest accepted Config.TokenFloor.
 const MaxTokenFloor ownership.Token = 1 << 62
 
 // withDefaults fills in what is zero.
 func (c Config) withDefaults() Config {
 	if v := reflect.ValueOf(c.Store); v.Kind() == reflect.Pointer && v.IsNil() {
-		c.Store = nil // a fault to report, too
+		c.Store = nil // validate reports it
 	}
 	if c.PollEvery == 0 {
 		c.PollEvery = 250 * time.Millisecond
@@ -56,7 +51,7 @@ func (c Config) withDefaults() Config {
 	if c.AuditEvery == 0 {
 		c.AuditEvery = time.Minute
 	}
-	if c.Store != nil && c.Timing.Granularity >= 0 { // a negative one is a fault to report
+	if c.Store != nil && c.Timing.Granularity >= 0 { // validate reports a negative value
 		c.Timing.Granularity = max(c.Timing.Granularity, c.Store.Limits().Granularity)
 	}
 	c.Timing = c.Timing.WithDefaults()
@@ -66,35 +61,35 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// validate reports every fault at once.
+// validate reports all invalid fields together.
 func (c Config) validate() error {
-	var faults []error
+	var errs []error
 	between := func(field string, d, low, high time.Duration) {
 		if d < low || d > high {
-			faults = append(faults, ownership.Invalid(field, d, fmt.Sprintf("must be from %v to %v", low, high), "check its unit"))
+			errs = append(errs, ownership.Invalid(field, d, fmt.Sprintf("must be from %v to %v", low, high), "check its unit"))
 		}
 	}
 	if c.Store == nil {
-		faults = append(faults, ownership.Invalid("Store", "nil", "must not be nil", "give it an authority"))
+		errs = append(errs, ownership.Invalid("Store", "nil", "must not be nil", "pass a lease.Store"))
 	}
 	if err := ownership.CheckOwner(c.Owner); err != nil {
-		faults = append(faults, err)
+		errs = append(errs, err)
 	}
 	if err := c.Timing.Validate(); err != nil {
-		faults = append(faults, err)
+		errs = append(errs, err)
 	}
 	if c.Store != nil {
 		if unit := c.Store.Limits().WholeTTL; unit > 0 && c.Timing.TTL > 0 && c.Timing.TTL%unit != 0 {
-			faults = append(faults, ownership.Invalid("Timing.TTL", c.Timing.TTL,
-				fmt.Sprintf("must be a multiple of %v, the unit in which this authority counts", unit), "round it up"))
+			errs = append(errs, ownership.Invalid("Timing.TTL", c.Timing.TTL,
+				fmt.Sprintf("must be a multiple of %v, the store's TTL resolution", unit), "round it up"))
 		}
 	}
 	between("PollEvery", c.PollEvery, time.Millisecond, time.Hour)
 	between("AuditEvery", c.AuditEvery, 10*time.Millisecond, 24*time.Hour)
 	between("LockDelay", c.LockDelay, 0, ownership.MaxTTL)
 	if c.TokenFloor < 0 || c.TokenFloor > MaxTokenFloor {
-		faults = append(faults, ownership.Invalid("TokenFloor", c.TokenFloor, fmt.Sprintf("must be from 0 to %d", MaxTokenFloor),
-			"give it the highest token that a resource has seen"))
+		errs = append(errs, ownership.Invalid("TokenFloor", c.TokenFloor, fmt.Sprintf("must be from 0 to %d", MaxTokenFloor),
+			"use the highest token that a resource has seen"))
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }

@@ -7,23 +7,24 @@ import (
 	"iter"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Holder implements [ownership.Ownership]: the row, then its session; if that is
-// dead, the row again, for the resource may have changed hands in between.
+// Holder implements [ownership.Ownership] with linearizable reads of the grant and its session. If the session is
+// dead it reads the grant again, because another process may have claimed it in between.
 func (o *Ownership) Holder(ctx context.Context, resource string) (ownership.Holder, error) {
 	if err := ownership.CheckResource(resource); err != nil {
-		return ownership.Holder{}, fmt.Errorf("asking for the holder: %w", err)
+		return ownership.Holder{}, fmt.Errorf("reading the holder: %w", err)
 	}
 	ctx, leave, err := o.enter(ctx)
 	if err != nil {
-		return ownership.Holder{}, fmt.Errorf("asking for the holder of %s: %w", resource, err)
+		return ownership.Holder{}, fmt.Errorf("reading the holder of %s: %w", resource, err)
 	}
 	defer leave()
 	_, _, h, err := o.holder(ctx, resource)
 	if err != nil {
-		return ownership.Holder{}, fmt.Errorf("asking for the holder of %s: %w", resource, err)
+		return ownership.Holder{}, fmt.Errorf("reading the holder of %s: %w", resource, err)
 	}
 	return h, nil
 }
@@ -76,15 +77,15 @@ func (o *Ownership) Watch(ctx context.Context, resource string) iter.Seq2[owners
 		}
 		bucket := o.store.Bucket(resource)
 		var (
-			last  ownership.Holder
-			first = true
-			row   Grant
-			look  time.Time // when to ask for the session again
+			last     ownership.Holder
+			first    = true
+			row      Grant
+			readMode time.Time // when to ask for the session again
 		)
 		for {
 			// Counted in only for the requests: a watcher that is busy with what
 			// it was given does not hold up Close.
-			next, seen, err := o.watchOnce(ctx, bucket, resource, first, row, &look)
+			next, seen, err := o.watchOnce(ctx, bucket, resource, first, row, &readMode)
 			switch {
 			case ctx.Err() != nil && !errors.Is(err, ownership.ErrClosed):
 				return
@@ -110,7 +111,7 @@ func (o *Ownership) Watch(ctx context.Context, resource string) iter.Seq2[owners
 }
 
 // watchOnce looks once. seen is nil when nothing has changed.
-func (o *Ownership) watchOnce(ctx context.Context, bucket, resource string, first bool, last Grant, look *time.Time) (ownership.Holder, *Grant, error) {
+func (o *Ownership) watchOnce(ctx context.Context, bucket, resource string, first bool, last Grant, readMode *time.Time) (ownership.Holder, *Grant, error) {
 	ctx, leave, err := o.enter(ctx)
 	if err != nil {
 		return ownership.Holder{}, nil, err
@@ -125,11 +126,11 @@ func (o *Ownership) watchOnce(ctx context.Context, bucket, resource string, firs
 		}
 		row, known := state.Row(resource)
 		changed := known && row.Attempt != last.Attempt
-		if !changed && (row.Free() || o.clock.Now().Before(*look)) {
+		if !changed && (row.Free() || o.clock.Now().Before(*readMode)) {
 			return ownership.Holder{}, nil, nil
 		}
 	}
-	*look = o.clock.Now().Add(o.timing.TTL / 4) // a session that ends changes no row
+	*readMode = o.clock.Now().Add(o.timing.TTL / 4) // a session that ends changes no row
 	row, _, h, err := o.holder(ctx, resource)
 	if err != nil {
 		return ownership.Holder{}, nil, whyEnded(ctx, err)
@@ -149,5 +150,5 @@ func (o *Ownership) pauseWatch(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(o.closing, func() { cancel(ownership.ErrClosed) })()
-	return sleep(ctx, jitter(o.cfg.PollEvery))
+	return retry.Sleep(ctx, retry.Jitter(o.cfg.PollEvery))
 }

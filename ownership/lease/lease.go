@@ -23,33 +23,32 @@ type Ownership struct {
 	owner     ownership.Owner
 	ownerText string
 
-	// closing ends when Close begins; every call by a user ends with it.
+	// closing is cancelled when Close starts. It cancels every API call.
 	closing      context.Context
 	beginClosing context.CancelCauseFunc
-	// background ends when Close is done; all goroutines of ours end with it.
+	// background is cancelled when Close finishes. It stops every goroutine.
 	background    context.Context
 	endBackground context.CancelFunc
 	goroutines    sync.WaitGroup
 	closed        chan struct{} // Close is done, closeErr is set
 	closeErr      error
 
-	sessions sessionKeeper
-	buckets  buckets
-	deaths   deaths
-	releases releaseQueue
+	sessions     sessionManager
+	buckets      buckets
+	deadSessions deadSessions
+	releases     releaseQueue
 
-	mu      sync.Mutex
-	calls   int           // of users, under way
-	settles int           // abandoned claims that are being settled
-	idle    chan struct{} // closed when both are 0, for Close; nil: nobody waits
-	shut    bool          // no further calls
-	slots   map[string]*slot
+	mu        sync.Mutex
+	calls     int           // API calls in progress
+	abandoned int           // abandoned claims being resolved
+	idle      chan struct{} // closed when both are 0, for Close; nil: nobody waits
+	stopped   bool          // Close has started
+	reserved  map[string]*reservation
 }
 
 var _ ownership.Ownership = (*Ownership)(nil)
 
-// New returns an Ownership. It validates cfg, reports all faults at once, and
-// sends nothing: the session opens with the first claim.
+// New validates cfg and returns an Ownership. It sends no request: the first claim opens the session.
 func New(cfg Config) (*Ownership, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
@@ -57,7 +56,7 @@ func New(cfg Config) (*Ownership, error) {
 	}
 	o := &Ownership{
 		cfg: cfg, store: cfg.Store, limits: cfg.Store.Limits(), timing: cfg.Timing, clock: cfg.Clock, hooks: cfg.Hooks,
-		owner: ownership.NewOwner(cfg.Owner), closed: make(chan struct{}), slots: map[string]*slot{},
+		owner: ownership.NewOwner(cfg.Owner), closed: make(chan struct{}), reserved: map[string]*reservation{},
 	}
 	o.limits.MaxBatch = max(o.limits.MaxBatch, 1)
 	o.ownerText = o.owner.String()
@@ -66,7 +65,7 @@ func New(cfg Config) (*Ownership, error) {
 	return o, nil
 }
 
-// Owner returns who this process is in every grant it holds.
+// Owner returns the identity that this process writes into its grants.
 func (o *Ownership) Owner() ownership.Owner { return o.owner }
 
 // Session returns the id of the current session, or "" when none is open.
@@ -90,43 +89,45 @@ func (o *Ownership) Acquire(ctx context.Context, resource string) (*ownership.Te
 		return fail(err)
 	}
 	defer leave()
-	var pace backoff
+	backoff := newBackoff(o.cfg.PollEvery)
+	failures := 0
 	began := o.clock.Now()
 	for {
 		t, err := o.acquireOnce(ctx, resource)
 		if err == nil {
 			return t, nil
 		}
-		rival := (*rivalError)(nil)
+		held := (*heldError)(nil)
 		switch {
 		case ctx.Err() != nil:
-			return fail(ended(ctx, err))
-		case errors.Is(err, ownership.ErrInvalid): // the store will not have it, now or later
+			return fail(withCause(ctx, err))
+		case errors.Is(err, ownership.ErrInvalid): // a permanent store error
 			return fail(err)
-		case errors.As(err, &rival):
-			pace.reset()
-			if o.waitFor(ctx, rival.grant) != nil {
-				return fail(ended(ctx, rival))
+		case errors.As(err, &held):
+			backoff.Reset()
+			failures = 0
+			if o.waitFor(ctx, held.grant) != nil {
+				return fail(withCause(ctx, held))
 			}
 		default:
-			// Trouble with the authority is waited out: no outcome of ours is
-			// open here, claim has settled or handed over what it sent.
-			e := ownership.TroubleEvent{Resource: resource, Owner: o.owner, Attempt: pace.n + 1, Waited: o.clock.Now().Sub(began), Err: err}
+			// Retrying is safe: claim has resolved its request or passed it to the background.
+			failures++
+			e := ownership.TroubleEvent{Resource: resource, Owner: o.owner, Attempt: failures, Waited: o.clock.Now().Sub(began), Err: err}
 			ownership.Each(o.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
-			if pace.pause(ctx, o.cfg.PollEvery) != nil {
-				return fail(ended(ctx, err))
+			if backoff.Wait(ctx) != nil {
+				return fail(withCause(ctx, err))
 			}
 		}
 	}
 }
 
-// acquireOnce makes one attempt, after any other of this process has ended.
+// acquireOnce makes one attempt, after any other claim or tenure of the resource in this process has ended.
 func (o *Ownership) acquireOnce(ctx context.Context, resource string) (*ownership.Tenure, error) {
 	s, err := o.reserve(ctx, resource, true)
 	if err != nil {
 		return nil, err
 	}
-	got, err := o.claim(ctx, o.store.Bucket(resource), []*slot{s})
+	got, err := o.claim(ctx, o.store.Bucket(resource), []*reservation{s})
 	if len(got) == 0 {
 		return nil, err
 	}
@@ -144,10 +145,10 @@ func (o *Ownership) TryAcquire(ctx context.Context, resource string) (*ownership
 
 var errNilContext = ownership.Invalid("ctx", "nil", "must not be nil", "pass context.Background() if there is no other")
 
-// enter counts a user's call in and binds its context to the life of o.
+// enter registers an API call and returns a context that Close cancels.
 func (o *Ownership) enter(ctx context.Context) (_ context.Context, leave func(), _ error) {
 	if o == nil || o.store == nil {
-		return nil, nil, ownership.Invalid("Ownership", "nil", "must come from New", "look at the error that New returned")
+		return nil, nil, ownership.Invalid("Ownership", "nil", "must come from New", "check the error that New returned")
 	}
 	if ctx == nil {
 		return nil, nil, errNilContext
@@ -157,7 +158,7 @@ func (o *Ownership) enter(ctx context.Context) (_ context.Context, leave func(),
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.shut {
+	if o.stopped {
 		return nil, nil, ownership.ErrClosed
 	}
 	o.calls++
@@ -173,17 +174,16 @@ func (o *Ownership) enter(ctx context.Context) (_ context.Context, leave func(),
 	}, nil
 }
 
-// noteIdle tells Close that nobody is inside and nothing is being settled. The
-// caller holds mu.
+// noteIdle wakes Close when no call or abandoned claim remains. The caller holds mu.
 func (o *Ownership) noteIdle() {
-	if o.idle != nil && o.calls == 0 && o.settles == 0 {
+	if o.idle != nil && o.calls == 0 && o.abandoned == 0 {
 		close(o.idle)
 		o.idle = nil
 	}
 }
 
-// ended says why ctx ended, and what err has to add to that.
-func ended(ctx context.Context, err error) error {
+// withCause returns the cause of ctx, combined with err.
+func withCause(ctx context.Context, err error) error {
 	cause := context.Cause(ctx)
 	switch {
 	case err == nil:
@@ -194,20 +194,19 @@ func ended(ctx context.Context, err error) error {
 	return fmt.Errorf("%w: %w", cause, err)
 }
 
-// request bounds one request to the store. The cause tells its end from that of the
-// caller's context.
+// request applies RequestTimeout, with a cause that distinguishes it from the caller's deadline.
 func (o *Ownership) request(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, o.timing.RequestTimeout, errNoAnswer)
 }
 
-var errNoAnswer = errors.New("the authority did not answer within Timing.RequestTimeout")
+var errNoAnswer = errors.New("the store did not answer within Timing.RequestTimeout")
 
 // Driver returns the driver of the tenure that this process has of resource, or
 // nil. It is for the test kit of package memory.
 func (o *Ownership) Driver(_ kit.Key, resource string) *ownership.Driver {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if s := o.slots[resource]; s != nil && s.grant != nil {
+	if s := o.reserved[resource]; s != nil && s.grant != nil {
 		return s.grant.driver
 	}
 	return nil

@@ -10,16 +10,15 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// releaseQueue takes grants whose work has ended and gives them back, those of
-// one bucket together, and one batch of a bucket at a time: a bucket that does not
-// answer holds up no other. It runs goroutines only while there is something to do.
+// releaseQueue releases grants whose work has ended. It batches them by bucket, with one batch in flight per
+// bucket, so an unavailable bucket does not block the others. Its goroutines run only while it has work.
 type releaseQueue struct {
 	mu      sync.Mutex
 	queued  map[string][]pendingRelease // by bucket
 	ready   []string                    // buckets that have something queued and are not busy
 	busy    map[string]bool
 	workers int
-	shut    error // set when nothing more is sent
+	stopped error // set when nothing more is sent
 }
 
 type pendingRelease struct {
@@ -29,11 +28,11 @@ type pendingRelease struct {
 
 // push queues a grant; it does not wait.
 func (q *releaseQueue) push(o *Ownership, g *grant, done func(error)) {
-	g.leaving.Store(true)
+	g.releasing.Store(true)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.shut != nil {
-		done(q.shut)
+	if q.stopped != nil {
+		done(q.stopped)
 		return
 	}
 	if q.queued == nil {
@@ -43,29 +42,27 @@ func (q *releaseQueue) push(o *Ownership, g *grant, done func(error)) {
 		q.ready = append(q.ready, g.bucket)
 	}
 	q.queued[g.bucket] = append(q.queued[g.bucket], pendingRelease{g, done})
-	q.hire(o)
+	q.startWorker(o)
 }
 
-// hire starts a worker if there is something to do and room for one. The caller
-// holds mu.
-func (q *releaseQueue) hire(o *Ownership) {
-	if q.shut == nil && q.workers < concurrency && len(q.ready) > 0 {
+// startWorker starts a worker if there is work and the limit allows one. The caller holds mu.
+func (q *releaseQueue) startWorker(o *Ownership) {
+	if q.stopped == nil && q.workers < concurrency && len(q.ready) > 0 {
 		q.workers++
 		o.goroutines.Go(func() { q.work(o) })
 	}
 }
 
-// count changes the number of workers that get on with it.
+// count adjusts the number of workers that count towards the concurrency limit.
 func (q *releaseQueue) count(o *Ownership, by int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.workers += by
-	q.hire(o)
+	q.startWorker(o)
 }
 
-// work empties the queue, a bucket at a time. A worker whose bucket does not answer
-// in time does not count until it does: as many as there are such buckets, the
-// others go on.
+// work releases batches until the queue is empty. A worker whose bucket times out stops counting towards the
+// limit, so other buckets proceed.
 func (q *releaseQueue) work(o *Ownership) {
 	for {
 		name, batch := q.next(o.limits.MaxBatch)
@@ -86,7 +83,7 @@ func (q *releaseQueue) work(o *Ownership) {
 	}
 }
 
-// next takes a batch of a bucket, or, if there is none, signs the worker off.
+// next returns the next batch. If there is none, it deregisters the worker.
 func (q *releaseQueue) next(limit int) (bucket string, batch []pendingRelease) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -110,17 +107,17 @@ func (q *releaseQueue) next(limit int) (bucket string, batch []pendingRelease) {
 func (q *releaseQueue) close(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.shut = err
+	q.stopped = err
 }
 
-// release gives grants of one bucket back and says so to whoever waits.
+// release releases grants of one bucket and reports each outcome.
 func (o *Ownership) release(ctx context.Context, name string, batch []pendingRelease) {
 	rows := map[*session][]Grant{}
 	for _, p := range batch {
 		rows[p.grant.session] = append(rows[p.grant.session], p.grant.row())
 	}
 	results := map[*session]error{}
-	b, err := o.buckets.take(ctx, name)
+	b, err := o.buckets.lock(ctx, name)
 	for s, of := range rows {
 		if err != nil {
 			results[s] = fmt.Errorf("%w: %w", ownership.ErrUnknown, err)
@@ -129,27 +126,26 @@ func (o *Ownership) release(ctx context.Context, name string, batch []pendingRel
 		}
 	}
 	if err == nil {
-		o.buckets.give(b)
+		o.buckets.unlock(b)
 	}
 	for _, p := range batch {
 		p.grant.session.discard(p.grant)
-		o.vacate(p.grant.slot)
+		o.unreserve(p.grant.reservation)
 		p.done(results[p.grant.session])
 	}
 }
 
-// releaseRows removes rows of the session by their attempts, and returns nil when
-// they are known to be gone: removed, or, since the authority has refused the
-// session, nobody's. It goes on until that is known, the session is over or the store
-// refuses for good. The caller has the bucket's lock, and the slots of the resources.
+// releaseRows removes the session's rows, conditional on their attempt ids. It returns nil once they are removed
+// or the store has refused the session. It retries until then, or until the session ends or the store returns a
+// permanent error. The caller holds the bucket's lock and the reservations.
 func (o *Ownership) releaseRows(ctx context.Context, s *session, b *bucket, rows []Grant) error {
-	d := doubt{o: o, op: "release", on: b.name}
-	var pace backoff
+	d := unknownReporter{o: o, op: "release", on: b.name}
+	backoff := newBackoff(o.timing.RequestTimeout)
 	var cause error
 	for {
 		switch over := s.ended(); {
 		case errors.Is(over, ownership.ErrRefused):
-			d.ends(ownership.Applied)
+			d.resolved(ownership.Applied)
 			return nil
 		case over != nil:
 			return fmt.Errorf("releasing %s: %w: %w", rows[0].Resource, ownership.ErrUnknown, errors.Join(over, cause))
@@ -163,23 +159,22 @@ func (o *Ownership) releaseRows(ctx context.Context, s *session, b *bucket, rows
 		switch {
 		case res.Outcome == ownership.Applied:
 			for _, g := range rows {
-				b.note(g.Resource, true, o.limits.KeepsRows)
+				b.setFree(g.Resource, true, o.limits.KeepsRows)
 			}
-			d.ends(ownership.Applied)
+			d.resolved(ownership.Applied)
 			return nil
-		case errors.Is(res.Err, ownership.ErrInvalid): // the store will not have it, now or later
+		case errors.Is(res.Err, ownership.ErrInvalid): // a permanent store error
 			err := fmt.Errorf("releasing %s, which ends with the session: %w", rows[0].Resource, res.Err)
 			if d.open {
 				err = fmt.Errorf("%w: %w", ownership.ErrUnknown, err)
 			}
 			return err
-		case res.Outcome == ownership.NotApplied && res.Err != nil: // nothing was learned
+		case res.Outcome == ownership.NotApplied && res.Err != nil: // not sent; retry
 		default:
-			// Unknown, or refused because a row is not ours any more: what is still
-			// ours is sent again. A copy that arrives late harms nobody, for no
-			// other grant ever has that attempt (DESIGN 8.3).
+			// The outcome is unknown, or one row changed owner: resend the rows that are still ours. A delayed
+			// duplicate is harmless, because attempt ids are unique (DESIGN 8.3).
 			if res.Outcome == ownership.Unknown {
-				d.arises(res.Err)
+				d.report(res.Err)
 			}
 			left, err := o.stillOurs(ctx, s, b, rows)
 			if err != nil {
@@ -187,21 +182,20 @@ func (o *Ownership) releaseRows(ctx context.Context, s *session, b *bucket, rows
 				break
 			}
 			if len(left) == 0 {
-				d.ends(ownership.Applied)
+				d.resolved(ownership.Applied)
 				return nil
 			}
 			if len(left) < len(rows) {
-				pace.reset()
+				backoff.Reset()
 			}
 			rows = left
 		}
-		_ = pace.pause(ctx, o.timing.RequestTimeout)
+		_ = backoff.Wait(ctx)
 	}
 }
 
-// stillOurs returns those rows that have their attempt at the authority. A row
-// that names our session with any other attempt is ours to remove as well: no
-// tenure and no claim of ours can be there while this grant has the slot.
+// stillOurs returns the rows that still have our attempt id, or our session id. The latter are orphans, because
+// the reservation excludes any other local claim.
 func (o *Ownership) stillOurs(ctx context.Context, s *session, b *bucket, rows []Grant) ([]Grant, error) {
 	names := make([]string, len(rows))
 	for i, g := range rows {
@@ -217,7 +211,7 @@ func (o *Ownership) stillOurs(ctx context.Context, s *session, b *bucket, rows [
 	var left []Grant
 	for _, g := range rows {
 		now := state.Rows[g.Resource]
-		b.note(g.Resource, now.Free(), now.Found)
+		b.setFree(g.Resource, now.Free(), now.Found)
 		if !now.Free() && (now.Attempt == g.Attempt || now.Session == s.id) {
 			left = append(left, now)
 		}

@@ -10,8 +10,7 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// renew keeps the session alive until it is refused, has gone without proof for
-// too long, or is told to stop.
+// renew renews the session until the store refuses, the grace period ends or Close stops it.
 func (s *session) renew() {
 	defer close(s.done)
 	for {
@@ -24,9 +23,8 @@ func (s *session) renew() {
 	}
 }
 
-// sleepUntil waits for an instant of the seam's clock; false: stop. It looks at that
-// clock more often: timers stand still in a suspend, and who wakes up with little of
-// the lease left has to renew at once.
+// sleepUntil waits until t, and returns false if renewal must stop. It rechecks the clock in steps, because timers
+// pause during a system suspend and a resumed process must renew at once.
 func (s *session) sleepUntil(t time.Time) bool {
 	for {
 		if !s.sleep(min(max(0, s.o.clock.Until(t)), s.o.timing.RenewEvery/4)) {
@@ -58,16 +56,15 @@ func (s *session) sleep(d time.Duration) bool {
 	}
 }
 
-// renewOnce moves the session to its next seq, whatever it takes, and reports
-// whether it lives.
+// renewOnce retries one renewal until it succeeds or the session ends, and reports whether the session is alive.
 func (s *session) renewOnce() bool {
 	o := s.o
-	r := &renewal{session: s, doubt: doubt{o: o, op: "renew"}}
+	r := &renewal{session: s, unknown: unknownReporter{o: o, op: "renew"}}
 	s.mu.Lock()
-	s.next = following(s.seq, o.clock.Now())
+	s.next = nextSeq(s.seq, o.clock.Now())
 	r.from, r.target = s.seq, s.next
 	s.mu.Unlock()
-	var pace backoff
+	backoff := newBackoff(0)
 	for {
 		sent := o.clock.Now()
 		safe, end, _ := s.deadlines()
@@ -75,99 +72,94 @@ func (s *session) renewOnce() bool {
 			s.lose(fmt.Errorf("%w: session %s was not renewed for %v", ownership.ErrExpired, s.id, o.timing.TTL+o.timing.Grace))
 			return false
 		}
-		if !sent.Before(safe) { // after a suspend the tenures' own timers are as late as it was long
-			for _, g := range s.carried() {
+		if !sent.Before(safe) { // after a suspend the tenures' timers are late, so make them check the clock
+			for _, g := range s.listGrants() {
 				g.driver.Tenure().State()
 			}
 		}
 		a := r.send(sent)
 		if a.outcome == ownership.Applied {
-			s.prove(r.target, r.first)
+			s.confirm(r.target, r.first)
 		}
 		s.report(a, sent)
 		switch {
 		case a.outcome == ownership.Applied:
-			r.doubt.ends(ownership.Applied)
+			r.unknown.resolved(ownership.Applied)
 			return !s.isOver()
 		case a.refusal != nil:
-			r.doubt.ends(ownership.NotApplied)
+			r.unknown.resolved(ownership.NotApplied)
 			s.lose(fmt.Errorf("%w: session %s %w", ownership.ErrRefused, s.id, a.refusal))
 			return false
 		case a.revoked != r.acknowledge:
-			if r.acknowledge = a.revoked; !a.revoked.IsZero() { // zero: it has lapsed
+			if r.acknowledge = a.revoked; !a.revoked.IsZero() { // zero: the revocation expired
 				s.revoke(a.revoked)
 			}
-			continue // at once: the session goes on for the others
+			continue // retry at once to keep the other tenures
 		}
-		// Half of what the lease has left, so that servers which come back in time
-		// are asked in time.
-		limit := o.timing.RenewEvery / 2
+		// Back off for at most half of the remaining lease, so that a store that recovers in time gets a retry.
+		backoff.Max = o.timing.RenewEvery / 2
 		if left := o.clock.Until(safe); left > 0 {
-			limit = min(limit, max(left/2, o.timing.RequestTimeout/8))
+			backoff.Max = min(backoff.Max, max(left/2, o.timing.RequestTimeout/8))
 		}
-		if !s.sleep(pace.next(limit)) {
+		if !s.sleep(backoff.Next()) {
 			return false
 		}
 	}
 }
 
-// following returns the seq of the next renewal: in its upper bits how many there
-// were, in the lower ones a random number. A virtual machine that was copied while
-// it ran has the session twice. Whichever copy renews first goes on, and the other
-// finds a seq that it did not make, and not what looks like a lost answer to its own.
-// The generators of both may be in one state for a while; their clocks differ.
-func following(seq int64, now time.Time) int64 {
+// nextSeq returns the seq of the next renewal: a counter in the upper bits and a random number in the lower 16. If
+// a virtual machine is cloned, the clone that renews second finds a seq that it did not choose, instead of
+// mistaking it for its own lost response. The clock is mixed in because the clones' generators may share their
+// state.
+func nextSeq(seq int64, now time.Time) int64 {
 	const bits = 16
 	var b [2]byte
 	_, _ = rand.Read(b[:]) // never fails (Go 1.24)
 	return (seq>>bits+1)<<bits | int64(uint16(b[0])<<8|uint16(b[1])^uint16(now.UnixNano()))
 }
 
-// renewal is the way of one session to one seq. All its copies say the same, but
-// for what they acknowledge, so at most one of them applies.
+// renewal advances a session to one seq. Its retries have the same condition, so at most one applies.
 type renewal struct {
 	session      *session
 	from, target int64
-	// first is when the earliest copy was sent that may be applied. Deadlines
-	// count from there, for it may be that one which did (DESIGN 5, unknown
-	// outcome). Zero: none is under way.
+	// first is when the earliest request that may have applied was sent. Deadlines count from it (DESIGN 5,
+	// unknown outcome). It is zero if no such request exists.
 	first       time.Time
 	acknowledge ID
-	doubt       doubt
+	unknown     unknownReporter
 }
 
-// answer is what one copy of a renewal came to.
-type answer struct {
+// renewResult is the result of one renewal request.
+type renewResult struct {
 	outcome ownership.Outcome
 	err     error
 	refusal error // not nil: it can never apply, and the session is over
 	revoked ID    // by an operator, as far as is known
 }
 
-// send sends a copy and, if its outcome is unknown, reads back. Both together take
-// no longer than RenewEvery if the copy alone does not: Timing promises that two
-// copies can be lost and the third is still in time. What the next copy is
-// answered tells as much as a read.
-func (r *renewal) send(sent time.Time) answer {
+// send sends one request and reads the session back if the outcome is unknown. The read ends within RenewEvery of
+// the send, because Timing promises that a third request is in time after two are lost. Skipping the read is safe:
+// the next request's response carries the same state.
+func (r *renewal) send(sent time.Time) renewResult {
 	s, o := r.session, r.session.o
 	if r.first.IsZero() {
 		r.first = sent
 	}
-	rctx, cancel := context.WithTimeoutCause(o.background, r.patience(sent), errNoAnswer)
+	rctx, cancel := context.WithTimeoutCause(o.background, r.timeout(sent), errNoAnswer)
 	res := o.store.Renew(rctx, Session{ID: s.id, Owner: o.ownerText, Seq: r.target, TTL: o.timing.TTL, Found: true}, r.from, r.acknowledge)
 	cancel()
-	a := answer{outcome: res.Outcome, err: res.Err, revoked: r.acknowledge}
+	a := renewResult{outcome: res.Outcome, err: res.Err, revoked: r.acknowledge}
 	switch {
 	case res.Outcome == ownership.Applied:
 		return a
 	case res.Outcome == ownership.NotApplied && res.Err == nil:
-		r.judge(res.Current, &a)
+		r.interpret(res.Current, &a)
 	case res.Outcome == ownership.NotApplied:
 		if r.first.Equal(sent) {
-			r.first = time.Time{} // no copy is under way: the next is the first
+			r.first = time.Time{} // nothing was sent, so deadlines count from the next request
 		}
 	default:
-		r.doubt.arises(res.Err)
+		r.unknown.report(res.Err)
 		left := min(o.timing.RequestTimeout, o.clock.Until(sent.Add(o.timing.RenewEvery)))
 		if left <= 0 {
 			break
@@ -176,16 +168,15 @@ func (r *renewal) send(sent time.Time) answer {
 		row, err := o.store.Session(rctx, s.id)
 		cancel()
 		if err == nil {
-			r.judge(row, &a)
+			r.interpret(row, &a)
 		}
 	}
 	return a
 }
 
-// patience is how long a copy is waited for. Where RequestTimeout is longer than
-// RenewEvery, that is half of what the lease has left at most: else two lost copies
-// would take it all, and the third would be too late.
-func (r *renewal) patience(sent time.Time) time.Duration {
+// timeout returns the timeout of one request. If RequestTimeout exceeds RenewEvery, it is capped at half of the
+// remaining lease, so that two lost requests leave time for a third.
+func (r *renewal) timeout(sent time.Time) time.Duration {
 	timing := r.session.o.timing
 	safe, _, _ := r.session.deadlines()
 	if left := safe.Sub(sent); left > 0 && timing.RequestTimeout > timing.RenewEvery {
@@ -194,15 +185,15 @@ func (r *renewal) patience(sent time.Time) time.Duration {
 	return timing.RequestTimeout
 }
 
-// judge reads the outcome from the session's row.
-func (r *renewal) judge(row Session, a *answer) {
+// interpret derives the outcome from the session's row.
+func (r *renewal) interpret(row Session, a *renewResult) {
 	switch {
 	case row.Dead:
 		a.refusal = errors.New("was declared dead")
 	case !row.Found:
 		a.refusal = errors.New("has expired")
 	case row.Seq == r.target:
-		*a = answer{outcome: ownership.Applied}
+		*a = renewResult{outcome: ownership.Applied}
 	case row.Seq != r.from:
 		a.refusal = notOurs(row)
 	default:
@@ -214,7 +205,7 @@ func notOurs(row Session) error {
 	return fmt.Errorf("stands at renewal %d, which this process did not make: is it a copy of another, of a virtual machine for example?", row.Seq)
 }
 
-func (s *session) report(a answer, sent time.Time) {
+func (s *session) report(a renewResult, sent time.Time) {
 	o := s.o
 	now := o.clock.Now()
 	s.mu.Lock()

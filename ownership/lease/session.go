@@ -10,23 +10,22 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// sessionKeeper has the one session of the process, and opens a new one, under a
-// fresh id, when it is needed.
-type sessionKeeper struct {
+// sessionManager holds the process's session, and opens a new one with a new id when needed.
+type sessionManager struct {
 	mu      sync.Mutex
 	now     *session
-	opening chan struct{} // closed when the attempt under way has ended; nil: none
+	opening chan struct{} // closed when the attempt in flight has ended; nil: none
 }
 
 // current returns the session that is open, or nil.
-func (k *sessionKeeper) current() *session {
+func (k *sessionManager) current() *session {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.now
 }
 
 // get returns the open session, or opens one.
-func (k *sessionKeeper) get(ctx context.Context, o *Ownership) (*session, error) {
+func (k *sessionManager) get(ctx context.Context, o *Ownership) (*session, error) {
 	for {
 		k.mu.Lock()
 		if k.now != nil {
@@ -63,7 +62,7 @@ func (k *sessionKeeper) get(ctx context.Context, o *Ownership) (*session, error)
 }
 
 // drop forgets s, if it is still the current one.
-func (k *sessionKeeper) drop(s *session) {
+func (k *sessionManager) drop(s *session) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.now == s {
@@ -71,48 +70,46 @@ func (k *sessionKeeper) drop(s *session) {
 	}
 }
 
-// session is the liveness of this process at the authority. One goroutine renews
-// it, and so carries all its grants; another audits them.
+// session is this process's lease in the store. One goroutine renews it, and another audits its grants.
 type session struct {
 	id   ID
 	o    *Ownership
-	over chan struct{} // closed when it can prove nothing any more
+	over chan struct{} // closed when the session ends
 	stop chan struct{} // closed by Close: no further renewal
 	done chan struct{} // the renewing goroutine has returned
 
 	mu      sync.Mutex
 	seq     int64     // last one known to be applied
-	next    int64     // that of the renewal under way, or of the last one
-	sent    time.Time // when the request that proved it was first sent
+	next    int64     // seq of the current or last renewal
+	sent    time.Time // when the last successful renewal was first sent
 	cause   error     // why it is over; nil while it is not
 	grants  map[*grant]struct{}
-	claims  int           // under way: they may yet bring grants
-	revoked []ID          // met while some were, for the grants that they bring
-	proven  chan struct{} // closed and replaced at each proof, and at the end
+	claims  int           // claims in flight
+	revoked []ID          // revocations received while claims were in flight
+	renewed chan struct{} // closed and replaced at each renewal, and at the end
 }
 
-// openSession inserts a session. An id whose insert may still be under way is
-// never used again (DESIGN 5, open): its row would come back to life under a
-// process that has given it up.
+// openSession inserts a session. Each try uses a new id (DESIGN 5, open): a delayed duplicate insert could
+// otherwise revive a session that has ended.
 func (o *Ownership) openSession(ctx context.Context) (*session, error) {
-	var pace backoff
+	backoff := newBackoff(o.timing.RequestTimeout / 2)
 	for {
 		s := &session{
 			id: NewID(), o: o, grants: map[*grant]struct{}{}, sent: o.clock.Now(),
-			over: make(chan struct{}), stop: make(chan struct{}), done: make(chan struct{}), proven: make(chan struct{}),
+			over: make(chan struct{}), stop: make(chan struct{}), done: make(chan struct{}), renewed: make(chan struct{}),
 		}
 		rctx, cancel := o.request(ctx)
 		res := o.store.Open(rctx, Session{ID: s.id, Owner: o.ownerText, TTL: o.timing.TTL, Found: true})
 		cancel()
 		if res.Outcome == ownership.Unknown {
-			d := doubt{o: o, op: "open"}
-			d.arises(res.Err)
+			d := unknownReporter{o: o, op: "open"}
+			d.report(res.Err)
 			rctx, cancel := o.request(ctx)
 			row, err := o.store.Session(rctx, s.id)
 			cancel()
 			if err == nil && row.Alive() {
 				res = Applied[Session]()
-				d.ends(ownership.Applied)
+				d.resolved(ownership.Applied)
 			}
 		}
 		switch {
@@ -121,31 +118,31 @@ func (o *Ownership) openSession(ctx context.Context) (*session, error) {
 		case res.Outcome == ownership.NotApplied && res.Err != nil:
 			return nil, fmt.Errorf("opening a session: %w", res.Err)
 		}
-		if err := pace.pause(ctx, o.timing.RequestTimeout/2); err != nil {
+		if err := backoff.Wait(ctx); err != nil {
 			return nil, fmt.Errorf("opening a session: %w", errors.Join(err, res.Err))
 		}
 	}
 }
 
-// start lets a fresh session be renewed.
+// start starts the renewal and audit goroutines.
 func (s *session) start() {
-	s.tell(ownership.SessionEvent{Open: true})
+	s.emit(ownership.SessionEvent{Open: true})
 	s.o.goroutines.Go(s.renew)
 	s.o.goroutines.Go(s.audit)
 }
 
-// deadlines returns what the last proof permits, or why there will be no other.
+// deadlines returns the deadlines from the last renewal, and why the session has ended, if it has.
 func (s *session) deadlines() (safe, end time.Time, over error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.o.timing.Safe(s.sent), s.o.timing.End(s.sent), s.cause
 }
 
-// proof returns a channel that is closed at the next proof, or at the end.
-func (s *session) proof() <-chan struct{} {
+// nextRenewal returns a channel that is closed at the next successful renewal or when the session ends.
+func (s *session) nextRenewal() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.proven
+	return s.renewed
 }
 
 // ended returns why the session is over, or nil.
@@ -157,8 +154,8 @@ func (s *session) ended() error {
 
 func (s *session) isOver() bool { return s.ended() != nil }
 
-// claimBegins and claimEnds count the claims under way: a revocation may reach
-// this process before the answer to the claim that won what it takes away.
+// claimBegins and claimEnds count claims in flight, because a revocation can arrive before the response to the
+// claim that it revokes.
 func (s *session) claimBegins() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -173,9 +170,8 @@ func (s *session) claimEnds() {
 	}
 }
 
-// carry adds grants. A session that has ended meanwhile ends them, as does a
-// revocation that was faster.
-func (s *session) carry(grants []*grant) {
+// addGrants adds grants. It ends their tenures if the session has ended or a revocation arrived first.
+func (s *session) addGrants(grants []*grant) {
 	s.mu.Lock()
 	for _, g := range grants {
 		s.grants[g] = struct{}{}
@@ -201,8 +197,8 @@ func (s *session) discard(g *grant) {
 	delete(s.grants, g)
 }
 
-// carried returns all grants that have not been given back.
-func (s *session) carried() []*grant {
+// listGrants returns the grants that have not been released.
+func (s *session) listGrants() []*grant {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	list := make([]*grant, 0, len(s.grants))
@@ -212,43 +208,41 @@ func (s *session) carried() []*grant {
 	return list
 }
 
-// revoke ends the tenures that a revocation means, those of claims under way too.
+// revoke ends the tenures that a revocation names, including those of claims in flight.
 func (s *session) revoke(r ID) {
 	s.mu.Lock()
 	if s.claims > 0 {
 		s.revoked = append(s.revoked, r)
 	}
 	s.mu.Unlock()
-	for _, g := range s.carried() {
+	for _, g := range s.listGrants() {
 		if g.revokedBy(r) {
 			g.driver.Lose(ownership.ErrRevoked)
 		}
 	}
 }
 
-// prove records that the request first sent at the given instant kept the
-// session alive, and tells every tenure.
-func (s *session) prove(seq int64, sent time.Time) {
+// confirm records a successful renewal that was first sent at sent, and extends every tenure.
+func (s *session) confirm(seq int64, sent time.Time) {
 	s.mu.Lock()
 	s.seq, s.sent = seq, sent
 	s.mu.Unlock()
 	safe, end := s.o.timing.Safe(sent), s.o.timing.End(sent)
-	for _, g := range s.carried() {
+	for _, g := range s.listGrants() {
 		g.driver.Confirm(safe, end)
 	}
 	s.signal()
 }
 
-// signal wakes whoever waits for a proof, after the tenures know of it.
+// signal wakes the callers of nextRenewal.
 func (s *session) signal() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	close(s.proven)
-	s.proven = make(chan struct{})
+	close(s.renewed)
+	s.renewed = make(chan struct{})
 }
 
-// lose ends the session, and every tenure with it. Nothing is sent: a grant left
-// in the table names a session that is, or will be, dead.
+// lose ends the session and its tenures. It sends nothing: the remaining grants expire with the session.
 func (s *session) lose(cause error) {
 	s.mu.Lock()
 	if s.cause != nil {
@@ -258,18 +252,18 @@ func (s *session) lose(cause error) {
 	s.cause = cause
 	s.mu.Unlock()
 	s.o.sessions.drop(s)
-	for _, g := range s.carried() {
+	for _, g := range s.listGrants() {
 		g.driver.Lose(cause)
 	}
 	close(s.over)
 	s.signal()
-	if cause == ownership.ErrClosed { // alone: an orderly Close
+	if cause == ownership.ErrClosed { // unwrapped only after an orderly Close
 		cause = nil
 	}
-	s.tell(ownership.SessionEvent{Cause: cause})
+	s.emit(ownership.SessionEvent{Cause: cause})
 }
 
-func (s *session) tell(e ownership.SessionEvent) {
+func (s *session) emit(e ownership.SessionEvent) {
 	e.Session, e.Owner = s.id.String(), s.o.owner
 	ownership.Each(s.o.hooks, func(h ownership.HookSession) { h.OnSession(e) })
 }

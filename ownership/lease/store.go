@@ -10,19 +10,17 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Store is what an authority must be able to do: compare-and-set on two kinds of
-// rows, sessions under a time to live and grants under a counter, and a
-// linearizable read of either. This package does the rest.
+// Store is the storage that this package needs: compare-and-set and linearizable reads of two kinds of rows,
+// sessions with a TTL and grants with a token counter.
 //
-// Every change answers in one of three ways, and an implementation that cannot
-// tell says unknown. A change may also be applied after its call has returned
-// Unknown, for instance when a server worked on it late; never after NotApplied.
-// No method retries a change, and all return when ctx ends.
+// Every write returns Applied, NotApplied or Unknown. A store that cannot tell must return Unknown. A write may
+// take effect after its call returned Unknown, but never after NotApplied. No method retries a write, and every
+// method returns when ctx ends.
 //
-// A Store is safe for concurrent use; the caller keeps at most one change in
-// flight for each session and each bucket.
+// A Store must be safe for concurrent use. The caller keeps at most one write in flight per session and per
+// bucket.
 type Store interface {
-	// Limits are facts about the store, constant while it lives.
+	// Limits returns the store's limits, which never change.
 	Limits() Limits
 
 	// Bucket returns the name of the bucket that holds the resource's row. It is
@@ -38,18 +36,14 @@ type Store interface {
 	// no revocation). It clears the revocation. s.Seq is above from.
 	Renew(ctx context.Context, s Session, from int64, acknowledge ID) Result[Session]
 
-	// Kill writes a death certificate: dead, with seq -1, so that no renewal
-	// begun earlier can apply later. expect is the seq that the row must have,
-	// nil for a session that is absent or has expired; a living session is
-	// killed only by its exact seq. A refusal tells ID, Dead and Wait: the caller
-	// judges by them. wait is stored: who meets the certificate
-	// lets it pass before claiming. The certificate outlives any request in
-	// flight by far (a day).
+	// Kill writes a death certificate: it sets dead, and seq to -1, so that a renewal that started earlier cannot
+	// apply later. expect is the seq that the row must have, or nil for an absent or expired session. A refusal
+	// must return ID, Dead and Wait. wait is stored, and claimants let it pass before they claim. The store must
+	// keep the certificate for at least a day.
 	Kill(ctx context.Context, id ID, expect *int64, wait time.Duration) Result[Session]
 
-	// Revoke writes a revocation into a living session that has none yet; the
-	// owner meets it at the next renewal. The cell expires with the TTL. To the
-	// store a revocation is an opaque ID; see [Ownership.Revoke].
+	// Revoke writes a revocation into a live session that has none. The owner sees it at its next renewal. The
+	// cell expires after ttl. The store treats a revocation as an opaque ID; see [Ownership.Revoke].
 	Revoke(ctx context.Context, id ID, revocation ID, ttl time.Duration) Result[Session]
 
 	// End deletes the session if seq equals s.Seq and it is not dead.
@@ -74,14 +68,14 @@ type Store interface {
 	// order matters: a claim that lands between the two then shows in the rows.
 	Grants(ctx context.Context, bucket string, resources []string) (Bucket, error)
 
-	// Peek is a plain read of the same, a hint only: it may be old.
+	// Peek is Grants with a plain read. The result may be stale.
 	Peek(ctx context.Context, bucket string, resources []string) (Bucket, error)
 
-	// PeekSession is a plain read of a session, a hint only.
+	// PeekSession is Session with a plain read. The result may be stale.
 	PeekSession(ctx context.Context, id ID) (Session, error)
 }
 
-// Limits are facts about a store.
+// Limits describes what a store supports.
 type Limits struct {
 	// Granularity is by how much a TTL can end early: see [ownership.Timing].
 	Granularity time.Duration
@@ -89,20 +83,19 @@ type Limits struct {
 	WholeTTL time.Duration
 	// MaxBatch is how many rows one Claim or Release may carry; at least 1.
 	MaxBatch int
-	// KeepsRows: a released row stays as a free marker (Found, zero Attempt)
-	// instead of being removed. It spares a claim the look.
+	// KeepsRows reports that a release leaves a free marker (Found, zero Attempt) instead of deleting the row. The
+	// next claim then needs no read first.
 	KeepsRows bool
 }
 
-// Result is the answer to a change.
+// Result is the outcome of a write.
 type Result[T any] struct {
 	Outcome ownership.Outcome
 	// Current is the state that refused the change. It is set when Outcome is
 	// NotApplied and Err is nil.
 	Current T
-	// Err says why the outcome is Unknown, or, with NotApplied, why the change
-	// cannot have been sent or was rejected unseen, in which case nothing was
-	// learned of the state.
+	// Err says why the outcome is Unknown. With NotApplied it says why the write was not sent or not evaluated,
+	// and Current is not set.
 	Err error
 }
 
@@ -157,9 +150,9 @@ type Session struct {
 	// Found: the row exists with a live seq. A row that only has other cells left
 	// counts as not found.
 	Found bool
-	// Dead: it was declared dead, and never renews again. Looked at first.
+	// Dead reports that the row is a death certificate. It takes precedence over Found and Seq.
 	Dead bool
-	// Wait is what its certificate asks claimants to let pass.
+	// Wait is how long claimants must wait after the certificate was written.
 	Wait time.Duration
 	// Age is a lower bound on the time since the certificate was written, by the servers' clocks. If a store leaves
 	// it 0, each process counts Wait and LockDelay from the moment it first reads the certificate.
@@ -196,8 +189,7 @@ type Bucket struct {
 	Partial bool
 }
 
-// Row returns the resource's row, and whether the bucket tells: with Partial, a
-// missing row is not known to be absent.
+// Row returns the resource's row and whether its state is known. With Partial, a missing row may exist.
 func (b Bucket) Row(resource string) (Grant, bool) {
 	if g, ok := b.Rows[resource]; ok {
 		return g, true

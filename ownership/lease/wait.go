@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -14,14 +15,14 @@ import (
 func (o *Ownership) waitFor(ctx context.Context, seen Grant) error {
 	bucket := o.store.Bucket(seen.Resource)
 	sessionPause := max(o.cfg.PollEvery, o.timing.TTL/8)
-	nextSession := o.clock.Now().Add(jitter(sessionPause))
+	nextSession := o.clock.Now().Add(retry.Jitter(sessionPause))
 	for {
-		pause := jitter(o.cfg.PollEvery)
-		ready, dead := o.deaths.known(seen.Session)
+		pause := retry.Jitter(o.cfg.PollEvery)
+		ready, dead := o.deadSessions.known(seen.Session)
 		if dead { // its grants can be had at that very instant
 			pause = min(pause, o.clock.Until(ready))
 		}
-		if err := sleep(ctx, pause); err != nil {
+		if err := retry.Sleep(ctx, pause); err != nil {
 			return err
 		}
 		if dead && !o.clock.Now().Before(ready) {
@@ -48,7 +49,7 @@ func (o *Ownership) waitFor(ctx context.Context, seen Grant) error {
 		if dead || o.clock.Now().Before(nextSession) {
 			continue
 		}
-		nextSession = o.clock.Now().Add(jitter(sessionPause))
+		nextSession = o.clock.Now().Add(retry.Jitter(sessionPause))
 		rctx, cancel = o.request(ctx)
 		s, err := o.store.PeekSession(rctx, seen.Session)
 		cancel()

@@ -8,21 +8,17 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// resolve finds out what became of a claim whose outcome is unknown, for as long
-// as ctx and the session live. The rules, each of which a model broke without:
+// resolve determines the outcome of a claim that returned Unknown, by these rules:
 //
-//   - Read the fence first, then the rows. The other way round a claim that lands
-//     in between looks refused.
-//   - Our attempt in a row: granted. Never by owner name.
-//   - Fence beyond the claim's, without us: refused for good, for its condition
-//     can never hold again.
-//   - Fence unmoved: it may yet arrive. Send the very same again.
-//   - A refused second copy proves nothing about the first: while the fence is
-//     unmoved only moving it without a grant settles the matter.
+//   - Read the fence before the rows. Otherwise a claim that applies in between looks refused.
+//   - If a row has our attempt id, the claim applied. The owner name proves nothing.
+//   - If the fence has moved and no row is ours, the claim can never apply.
+//   - If the fence has not moved, the claim may still arrive. Resend it unchanged.
+//   - A refused resend proves nothing about the first request. Only moving the fence invalidates that one.
 //
-// The answer is Unknown only if ctx or the session ended first.
-func (c *claiming) resolve(ctx context.Context, claim Claim, cause error) Result[Bucket] {
-	var pace backoff
+// The result is Unknown only if ctx or the session ends first.
+func (c *claimer) resolve(ctx context.Context, claim Claim, cause error) Result[Bucket] {
+	backoff := newBackoff(c.o.timing.RequestTimeout / 4)
 	for {
 		if err := c.endedBy(ctx); err != nil {
 			return Unknown[Bucket](errors.Join(cause, err))
@@ -36,7 +32,7 @@ func (c *claiming) resolve(ctx context.Context, claim Claim, cause error) Result
 		case state.Fence != claim.Fence:
 			return Refused(state)
 		default:
-			res := c.sendAgain(ctx, claim)
+			res := c.resend(ctx, claim)
 			if res.Outcome == ownership.Applied {
 				return res
 			}
@@ -47,15 +43,15 @@ func (c *claiming) resolve(ctx context.Context, claim Claim, cause error) Result
 				cause = res.Err
 			}
 		}
-		_ = pace.pause(ctx, c.o.timing.RequestTimeout/4)
+		_ = backoff.Wait(ctx)
 	}
 }
 
 // errSessionOver says that the session a request belonged to has ended.
 var errSessionOver = errors.New("the session ended")
 
-// endedBy says what put an end to claiming in the foreground.
-func (c *claiming) endedBy(ctx context.Context) error {
+// endedBy returns an error if ctx or the session has ended.
+func (c *claimer) endedBy(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
@@ -66,7 +62,7 @@ func (c *claiming) endedBy(ctx context.Context) error {
 }
 
 // readBack reads the claim's rows and returns those that name its attempt.
-func (c *claiming) readBack(ctx context.Context, claim Claim) (ours []Grant, state Bucket, err error) {
+func (c *claimer) readBack(ctx context.Context, claim Claim) (ours []Grant, state Bucket, err error) {
 	names := make([]string, len(claim.Rows))
 	for i, r := range claim.Rows {
 		names[i] = r.Resource
@@ -85,60 +81,57 @@ func (c *claiming) readBack(ctx context.Context, claim Claim) (ours []Grant, sta
 	return ours, state, nil
 }
 
-// sendAgain sends another copy, the same to the letter: the two cannot both apply,
-// for the first to do so moves the fence.
-func (c *claiming) sendAgain(ctx context.Context, claim Claim) Result[Bucket] {
+// resend resends the claim unchanged. At most one request applies, because it moves the fence.
+func (c *claimer) resend(ctx context.Context, claim Claim) Result[Bucket] {
 	rctx, cancel := c.o.request(ctx)
 	defer cancel()
 	res := c.o.store.Claim(rctx, claim)
 	if res.Outcome == ownership.Unknown {
-		c.doubt.arises(res.Err)
+		c.unknown.report(res.Err)
 	}
 	return res
 }
 
-// moveFence raises the fence without a grant, so that no copy of the claim can
-// apply any more. The token it burns is granted to nobody.
-func (c *claiming) moveFence(ctx context.Context, claim Claim) ownership.Outcome {
+// moveFence raises the fence without a grant, so that a delayed claim cannot apply. The skipped token is never
+// granted.
+func (c *claimer) moveFence(ctx context.Context, claim Claim) ownership.Outcome {
 	rctx, cancel := c.o.request(ctx)
 	defer cancel()
 	res := c.o.store.Claim(rctx, Claim{
 		Bucket: claim.Bucket, Fence: claim.Fence, Next: claim.Fence + 1,
 		Session: claim.Session, Attempt: claim.Attempt, Owner: claim.Owner})
 	if res.Outcome == ownership.Unknown {
-		move := doubt{o: c.o, op: "move fence", on: claim.Bucket}
-		move.arises(res.Err) // where the fence stands answers it
+		move := unknownReporter{o: c.o, op: "move fence", on: claim.Bucket}
+		move.report(res.Err) // the next read of the fence resolves it
 	}
 	return res.Outcome
 }
 
-// abandon hands an unknown claim, its bucket and its slots to the background.
-func (c *claiming) abandon(claim Claim, slots []*slot) {
+// abandon passes an unresolved claim, with its bucket lock and reservations, to a background goroutine.
+func (c *claimer) abandon(claim Claim, reserved []*reservation) {
 	o := c.o
 	c.unlocked = true
 	o.mu.Lock()
-	o.settles++
+	o.abandoned++
 	o.mu.Unlock()
 	o.goroutines.Go(func() {
 		if outcome := c.undo(o.background, claim); outcome != ownership.Unknown {
-			c.doubt.ends(outcome)
+			c.unknown.resolved(outcome)
 		}
-		c.bucket.forget()
-		o.buckets.give(c.bucket)
-		o.vacate(slots...)
+		c.bucket.invalidate()
+		o.buckets.unlock(c.bucket)
+		o.unreserve(reserved...)
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		o.settles--
+		o.abandoned--
 		o.noteIdle()
 	})
 }
 
-// undo brings an abandoned claim to release or to impossibility: nobody else
-// cleans up a grant of a living session. It ends without either only when the
-// session or the Ownership does; then the grant, if there is one, names a session
-// that ends.
-func (c *claiming) undo(ctx context.Context, claim Claim) ownership.Outcome {
-	var pace backoff
+// undo releases or invalidates an abandoned claim, because no other process removes a live session's grant. It
+// returns Unknown only if the session or the Ownership ends first; any grant then expires with the session.
+func (c *claimer) undo(ctx context.Context, claim Claim) ownership.Outcome {
+	backoff := newBackoff(c.o.timing.RequestTimeout)
 	for c.endedBy(ctx) == nil {
 		if c.moveFence(ctx, claim) == ownership.Applied {
 			return ownership.NotApplied
@@ -153,7 +146,7 @@ func (c *claiming) undo(ctx context.Context, claim Claim) ownership.Outcome {
 		case state.Fence != claim.Fence:
 			return ownership.NotApplied
 		}
-		_ = pace.pause(ctx, c.o.timing.RequestTimeout)
+		_ = backoff.Wait(ctx)
 	}
 	return ownership.Unknown
 }

@@ -1,0 +1,12 @@
+package lease
+
+import (
+	"time"
+
+	"github.com/tenure-go/tenure/internal/retry"
+)
+
+// newBackoff returns the backoff for retried store requests.
+func newBackoff(limit time.Duration) retry.Backoff {
+	return retry.Backoff{Min: 10 * time.Millisecond, Max: limit}
+}
