@@ -77,10 +77,10 @@ var update = flag.Bool("update", false, "write docs/mutants.md anew")
 // docs/mutants.md is the list of today.
 func TestTable(t *testing.T) {
 	var b bytes.Buffer
-	b.WriteString("# Broken on purpose\n\n" +
+	b.WriteString("# Mutation tests\n\n" +
 		"Each line is a variant of the library with one rule taken out, and the tests that must fail on it.\n" +
-		"CI builds every variant and runs them: `go test -tags mutants -timeout 45m ./internal/mutants`.\n" +
-		"This page is made from the list there: `go test ./internal/mutants -run TestTable -update`.\n")
+		"`.ci/run mutants` runs a sample, and `.ci/run full mutants` runs all. A build error or a timeout does not count as caught.\n" +
+		"This page is generated: `go test ./internal/mutants -run TestTable -update`.\n")
 	for _, g := range groups {
 		fmt.Fprintf(&b, "\n## %s\n\n| the variant | in | caught by |\n|---|---|---|\n", g.title)
 		for _, m := range g.mutants {

@@ -4,52 +4,42 @@ package mutants
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
+	"flag"
 	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
-	"regexp"
-	"strconv"
-	"strings"
 	"testing"
-	"time"
 )
 
-// TestMutants breaks the module in every way of the list and runs the tests that
-// must see it.
+var every = flag.Int("every", 1, "run only every nth mutant of each group")
+
+// TestMutants builds each mutant and requires one of its tests to fail. A build error or a timeout does not count.
 func TestMutants(t *testing.T) {
 	for _, g := range groups {
-		for _, m := range g.mutants {
+		for i, m := range g.mutants {
 			t.Run(m.rule, func(t *testing.T) {
+				if i%*every != 0 {
+					t.Skip("left out: not in the sample")
+				}
 				t.Parallel()
 				pkg := cmp.Or(m.pkg, g.pkg, path.Dir(m.file))
-				out, err := m.run(t, pkg, 3)
-				if err == nil { // the schedule may have hidden it
-					out, err = m.run(t, pkg, 20)
-				}
-				switch {
-				case strings.Contains(out, "[build failed]") || strings.Contains(out, "[setup failed]"):
-					t.Fatalf("the mutant does not compile:\n%s", out)
-				case strings.Contains(out, "no tests to run"):
-					t.Fatalf("there is no test %s", m.tests)
-				case err == nil:
-					t.Fatalf("it survives %s", m.tests)
-				}
-				if failed := regexp.MustCompile(`(?m)^\s*--- FAIL: (\S+)`).FindStringSubmatch(out); failed != nil {
-					t.Logf("caught by %s", failed[1])
-				} else {
-					t.Logf("caught by %s", m.tests) // it hung, or the bubble could not end
+				// Up to 20 runs, because the goroutine schedule can hide a fault.
+				cmd := exec.CommandContext(t.Context(), m.build(t, pkg), "-test.run", m.tests, "-test.count=20", "-test.failfast", "-test.timeout=2m")
+				cmd.Dir = filepath.Join(root, pkg)
+				cmd.Env = append(os.Environ(), "TENURE_FAULT_PAIRS=1") // all fault pairs, not a sample
+				out, _ := cmd.CombinedOutput()
+				if err := caught(string(out)); err != nil {
+					t.Fatalf("%s: %v\n%.3000s", m.tests, err, out)
 				}
 			})
 		}
 	}
 }
 
-// run runs the mutant's tests of a package over an overlay of the changed file, so
-// many times, or until one fails.
-func (m mutant) run(t *testing.T, pkg string, times int) (string, error) {
+// build compiles the tests of pkg with the mutant's edits and returns the binary's path.
+func (m mutant) build(t *testing.T, pkg string) string {
 	t.Helper()
 	path, text, err := m.mutated()
 	if err != nil {
@@ -67,13 +57,13 @@ func (m mutant) run(t *testing.T, pkg string, times int) (string, error) {
 	if err := os.WriteFile(file, overlay, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "go", "test", "-vet=off", "-count="+strconv.Itoa(times), "-failfast", "-timeout=60s",
-		"-ldflags=-w", "-gcflags=-dwarf=false", // without debug information a build takes a third less
-		"-overlay", file, "-run", m.tests, "./"+pkg)
+	binary := filepath.Join(t.TempDir(), "mutant.test")
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", binary, "-vet=off",
+		"-ldflags=-s -w", "-gcflags=-N -l -dwarf=false", // the build takes longer than the test
+		"-overlay", file, "./"+pkg)
 	cmd.Dir = root
-	cmd.Env = append(os.Environ(), "TENURE_FAULT_PAIRS=1") // nothing is left to the draw of a sample
-	out, err := cmd.CombinedOutput()
-	return string(out), err
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("the mutant does not compile: %v\n%s", err, out)
+	}
+	return binary
 }
