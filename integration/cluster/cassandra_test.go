@@ -73,6 +73,7 @@ func setting(t *testing.T, c *Cluster, name string) (v string) {
 }
 
 func TestCassandraSurvivesFaults(t *testing.T) {
+	FullOnly(t)
 	c := start(t, Cassandra{CASTimeout: 1500 * time.Millisecond})
 	if !c.CanFault() {
 		t.Skip("freezes and kills nodes, which needs servers started here: unset " + cassandraVariables.addresses)
@@ -141,6 +142,7 @@ func TestCassandraSurvivesFaults(t *testing.T) {
 }
 
 func TestCassandra41(t *testing.T) {
+	FullOnly(t)
 	c := start(t, Cassandra{Version: "4.1.10", Nodes: 1, Paxos: "v1", CommitLogSync: "batch"})
 	if c.CanFault() {
 		if v := setting(t, c, "paxos_variant"); v != "v1" {
@@ -160,6 +162,7 @@ func TestCassandra41(t *testing.T) {
 }
 
 func TestCassandraLogin(t *testing.T) {
+	FullOnly(t)
 	for name, cfg := range map[string]Cassandra{
 		"5.0.6":  {Nodes: 1, Auth: true},
 		"4.1.10": {Version: "4.1.10", Nodes: 1, Auth: true},
@@ -204,6 +207,7 @@ func TestCassandraLogin(t *testing.T) {
 
 // Cassandra itself keeps a login on one node: without that node nobody could log in.
 func TestCassandraLoginWithItsNodeDead(t *testing.T) {
+	FullOnly(t)
 	c := start(t, Cassandra{Version: "4.1.10", Auth: true})
 	if !c.CanFault() {
 		t.Skip("kills a node, which needs servers started here: unset " + cassandraVariables.addresses)

@@ -18,7 +18,7 @@
 // [Run] is needed: it ends the clusters. The first test that asks for a description ([Cassandra], [Kafka]) starts its
 // cluster; all later ones of the same test process share it. ForTest hands it over whole, whatever the test before did to
 // it. So tests keep their data apart by keyspace, or by topic and group, and none runs in parallel to one that faults
-// nodes. Start gives a cluster of one's own, to be closed by the caller.
+// nodes. Start gives a cluster of one's own, to be closed by the caller. [Share] shares clusters between test processes.
 //
 // With goleak: what this package runs is one goroutine from the first cluster to the last Close, however many nodes there
 // are. A check in one test begins with goleak.IgnoreCurrent() after ForTest; a check of the whole process comes after Run.

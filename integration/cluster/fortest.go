@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"sync"
 	"testing"
 )
@@ -79,6 +80,9 @@ func (cfg Kafka) ForTest(t testing.TB) *Cluster {
 // forTest is ForTest of the description key, which has the faults err.
 func forTest(t testing.TB, key any, err error, start func(context.Context) (*Cluster, error)) *Cluster {
 	t.Helper()
+	if isShared(key) {
+		start = func(ctx context.Context) (*Cluster, error) { return connectShared(ctx, key == commonKafka) }
+	}
 	var c *Cluster
 	if err == nil {
 		// Not bound to the test: what it starts is for all.
@@ -122,4 +126,12 @@ func share(key any, start func() (*Cluster, error)) (*Cluster, error) {
 		shared.clusters[key] = s
 	}
 	return s.cluster, s.err
+}
+
+// FullOnly skips a long test unless TENURE_SIZE is full. .ci/run counts the test as skipped.
+func FullOnly(t testing.TB) {
+	t.Helper()
+	if os.Getenv("TENURE_SIZE") != "full" {
+		t.Skip("left out: set TENURE_SIZE=full to run this long test")
+	}
 }

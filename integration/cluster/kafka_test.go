@@ -124,6 +124,7 @@ func leader(t *testing.T, address, topic string) (id int) {
 }
 
 func TestKafkaSurvivesFaults(t *testing.T) {
+	FullOnly(t)
 	began := time.Now()
 	c := startKafka(t, Kafka{BrokerSession: 3 * time.Second})
 	if !c.CanFault() {
@@ -192,6 +193,7 @@ func TestKafkaSurvivesFaults(t *testing.T) {
 
 // Logins and ACLs: denied without, allowed with.
 func TestKafkaLogin(t *testing.T) {
+	FullOnly(t)
 	c := startKafka(t, Kafka{Brokers: 1, Auth: true})
 	user, password := c.Credentials()
 	admin := client(t, c, user, password)

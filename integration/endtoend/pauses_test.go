@@ -14,6 +14,7 @@ import (
 // and how often they do so needlessly: default timings, pauses of the coordinator
 // and of all nodes at once.
 func TestPausesOfServers(t *testing.T) {
+	cluster.FullOnly(t)
 	b := newBed(t, cluster.Cassandra{}, func(c *cassandra.Config) { c.Timing = ownership.Timing{} })
 	if !b.cluster.CanFault() {
 		t.Skip("the servers come from the environment and cannot be frozen; unset TENURE_CASSANDRA to run this on processes of its own")
