@@ -1,0 +1,178 @@
+// Command service is the program that the upgrade test builds twice, against the released library and against the
+// current one. It must use only the released API.
+//
+//	service setup|run NAME CASSANDRA_HOSTS KAFKA_BROKERS
+//
+// It copies topic NAME-in to NAME-out in transactions, sums NAME-out by key into a table, and increments a fenced
+// counter under a Cassandra lock. It prints each tenure's resource and token, and stops on SIGTERM.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"log/slog"
+	"os"
+	"os/signal"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/gocql/gocql"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/sink"
+)
+
+var (
+	timing = ownership.Timing{TTL: 6 * time.Second}
+	hooks  = ownership.Hooks{tokenPrinter{}, ownership.NewLogHook(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})))}
+)
+
+type tokenPrinter struct{}
+
+func (tokenPrinter) OnTransition(e ownership.Transition) {
+	if e.From == ownership.Acquiring && e.To == ownership.Held {
+		fmt.Println(e.Tenure.Resource(), e.Tenure.Token(), time.Now().UnixNano())
+	}
+}
+
+type service struct {
+	name    string
+	cfg     cassandra.Config
+	db      *gocql.Session
+	brokers []kgo.Opt
+}
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	s := service{name: os.Args[2], brokers: []kgo.Opt{kgo.SeedBrokers(strings.Split(os.Args[4], ",")...), kgo.FetchIsolationLevel(kgo.ReadCommitted())}}
+	s.cfg = cassandra.Config{Keyspace: s.name, Owner: "service", Timing: timing, Hooks: hooks, Replication: map[string]int{"datacenter1": 3}}
+	var err error
+	if s.db, err = cassandra.Connect(ctx, gocql.NewCluster(strings.Split(os.Args[3], ",")...), s.cfg); err != nil {
+		log.Fatal(err)
+	}
+	defer s.db.Close()
+	jobs := []func(context.Context) error{s.copyRecords, s.sumRecords, s.count}
+	if os.Args[1] == "setup" {
+		jobs = append(jobs[:0], s.setup)
+	}
+	done := make(chan error)
+	for _, job := range jobs {
+		go func() { done <- job(ctx) }()
+	}
+	for range jobs {
+		if err := <-done; err != nil && ctx.Err() == nil {
+			log.Fatal(err)
+		}
+	}
+}
+
+func (s service) group(topic string) kafka.Config {
+	return kafka.Config{Group: s.name + topic, Topics: []string{s.name + topic}, Owner: "service", Timing: timing, Hooks: hooks}
+}
+
+func (s service) setup(ctx context.Context) error {
+	err := cassandra.CreateSchema(ctx, s.db, s.cfg)
+	for _, cql := range []string{
+		"CREATE TABLE IF NOT EXISTS " + s.name + ".totals (name text, row int, total bigint, PRIMARY KEY (name, row))",
+		cassandra.AddColumns(s.name, "totals"), sink.AddColumns(s.name, "totals"), sink.CreateOffsetTable(s.name),
+	} {
+		err = errors.Join(err, s.db.Query(cql).WithContext(ctx).Exec())
+	}
+	return errors.Join(err, kafka.CreateClaimsTopic(ctx, s.group("-in"), s.brokers...), kafka.CreateClaimsTopic(ctx, s.group("-out"), s.brokers...))
+}
+
+func (s service) copyRecords(ctx context.Context) error {
+	work := func(ctx context.Context, p *kafka.Partition) error {
+		for {
+			batch, err := p.Next(ctx)
+			if err != nil {
+				return err
+			}
+			var out []*kgo.Record
+			for _, r := range batch {
+				out = append(out, &kgo.Record{Topic: s.name + "-out", Key: r.Key, Value: r.Value})
+			}
+			if _, err := p.CommitWith(ctx, batch[len(batch)-1], out...); err != nil {
+				return err
+			}
+		}
+	}
+	w, err := kafka.NewWorker(ctx, kafka.WorkerConfig{Config: s.group("-in"), Transactions: &kafka.FenceConfig{}, Work: work}, s.brokers...)
+	if err != nil {
+		return err
+	}
+	<-ctx.Done()
+	return w.Close(context.WithoutCancel(ctx))
+}
+
+func (s service) table() cassandra.FenceConfig {
+	return cassandra.FenceConfig{Keyspace: s.name, Table: "totals"}
+}
+
+func (s service) selectTotal() string {
+	return "SELECT total FROM " + s.name + ".totals WHERE name = ? AND row = 0"
+}
+
+func (s service) setTotal(name string, total int64) cassandra.Statement {
+	return cassandra.CQL("UPDATE "+s.name+".totals SET total = ? WHERE name = ? AND row = 0", total, name)
+}
+
+func (s service) sumRecords(ctx context.Context) error {
+	cfg := sink.Config{
+		Kafka: s.group("-out"), Client: s.brokers, Session: s.db, Table: s.table(),
+		Key: func(r *kgo.Record) []any { return []any{string(r.Key)} },
+	}
+	return sink.RunStateful(ctx, cfg, func(ctx context.Context, state *sink.State) (sink.Apply, error) {
+		var total int64
+		if err := state.Query(ctx, s.selectTotal(), state.Key...).Scan(&total); err != nil && !errors.Is(err, gocql.ErrNotFound) {
+			return nil, err
+		}
+		return func(r *kgo.Record) ([]cassandra.Statement, error) {
+			n, err := strconv.ParseInt(string(r.Value), 10, 64)
+			total += n
+			return []cassandra.Statement{s.setTotal(string(r.Key), total)}, err
+		}, nil
+	})
+}
+
+// count prints each value that it stores, like a token, so the test sees a lost update as a number that does not rise.
+func (s service) count(ctx context.Context) error {
+	own, err := cassandra.New(ctx, s.db, s.cfg)
+	if err != nil {
+		return err
+	}
+	defer own.Close(context.WithoutCancel(ctx))
+	table, err := cassandra.NewFence(ctx, s.db, s.table())
+	if err != nil {
+		return err
+	}
+	increment := func(ctx context.Context, t *ownership.Tenure) error {
+		w, err := table.TakeOver(ctx, t, "counter")
+		if err != nil {
+			return err
+		}
+		var n int64
+		if err := w.Query(ctx, s.selectTotal(), "counter").Scan(&n); err != nil && !errors.Is(err, gocql.ErrNotFound) {
+			return err
+		}
+		sent := time.Now()
+		if _, err = w.Write(ctx, s.setTotal("counter", n+1)); err == nil {
+			fmt.Println("counter", n+1, sent.UnixNano())
+		}
+		return err
+	}
+	for ; ctx.Err() == nil; time.Sleep(300 * time.Millisecond) {
+		if err := ownership.Run(ctx, own, "lock", increment); err != nil {
+			log.Print(err)
+		}
+	}
+	return nil
+}
