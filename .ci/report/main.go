@@ -5,7 +5,7 @@
 //
 // It exits 1 if a test failed, if a package did not build, if none ran, or if one
 // was skipped for any other reason than a capability that an adapter declares not
-// to have ("not applicable: …"): under CI nothing else may be skipped.
+// to have ("not applicable: …") or the size of the run ("left out: …").
 package main
 
 import (
@@ -83,6 +83,9 @@ func (c *counts) read(r io.Reader, show bool) {
 		case "pass":
 			if e.Test != "" {
 				c.passed++
+				if show && e.Elapsed >= 20 && !strings.Contains(e.Test, "/") {
+					fmt.Printf("slow %s %.0fs\n", e.Test, e.Elapsed)
+				}
 			} else if show {
 				fmt.Printf("ok   %s %v\n", e.Package, time.Duration(e.Elapsed*float64(time.Second)))
 			}
@@ -99,7 +102,7 @@ func (c *counts) read(r io.Reader, show bool) {
 		case "skip":
 			if e.Test != "" {
 				c.skipped++
-				if strings.Contains(text(output[key]), "not applicable: ") {
+				if strings.Contains(text(output[key]), "not applicable: ") || strings.Contains(text(output[key]), "left out: ") {
 					break
 				}
 				c.missing++

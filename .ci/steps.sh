@@ -1,0 +1,85 @@
+# The step runner of .ci/run, and the functions that its steps share.
+
+readonly skipped=77 # exit status of a step that did not run
+
+skip() { echo "left out: $1"; exit $skipped; }
+retry() { "$@" || { sleep 5; "$@"; } || { sleep 30; "$@"; }; }
+
+in_modules() {
+  local module rc=0
+  for module in $(git ls-files '*go.mod'); do (cd "$(dirname "$module")" && "$@") || rc=1; done
+  return $rc
+}
+
+# install_packages PACKAGE...: installs missing Debian packages, one lane at a time.
+install_packages() (
+  command -v apt-get >/dev/null || exit 0 # the tests name what is missing
+  flock 9
+  ! dpkg-query -W -f '${db:Status-Status}\n' "$@" 2>&1 | grep -vx installed >/dev/null ||
+    { apt-get update -qq && DEBIAN_FRONTEND=noninteractive retry apt-get install -y -qq --no-install-recommends "$@" >/dev/null; }
+) 9>"$logs/apt.lock"
+
+# tests DIR ARGUMENT...: runs go test, keeps its events for the total, and prints failures and figures.
+tests() {
+  local dir=$1
+  shift
+  (cd "$dir" && ${wrapper:-} go test -json -timeout "$(sized 20m 4h)" "$@") | tee -a "$logs/$step.json" | "$logs/report" "$step"
+}
+
+# suites ARGUMENT...: runs integration packages one at a time, on shared clusters.
+suites() {
+  ls /usr/lib/jvm/*17*/bin/java >/dev/null 2>&1 || install_packages openjdk-17-jre-headless || return
+  command -v mvn >/dev/null || install_packages maven || return
+  command -v npm >/dev/null || install_packages nodejs npm || return
+  wrapper="go run -race ./cluster/share" tests integration -race -p 1 "$@"
+}
+
+# count STEP pass|fail|skip: adds a step to the total, as an event of go test.
+count() {
+  printf '{"Action":"%s","Package":"ci","Test":"%s","Output":"%s"}\n' output "$1" "left out: " "$2" "$1" "" >>"$logs/$1.json"
+}
+
+run_steps() {
+  local step start result
+  for step; do
+    start=$SECONDS
+    ("step_$step") >"$logs/$step.log" 2>&1 </dev/null
+    case $? in 0) result=pass ;; "$skipped") result=skip ;; *) result=fail ;; esac
+    count "$step" $result
+    printf '\n=== %s: %s (%ds)\n%s\n' "$step" $result $((SECONDS - start)) "$(cat "$logs/$step.log")"
+  done
+}
+
+main() {
+  local step lane pids=() rc=0
+  if [ "${1:-}" = list ]; then printf '%s\n' "${all[@]}"; return; fi
+  for step; do
+    declare -F "step_$step" >/dev/null || { echo "unknown step '$step'; the steps are: ${all[*]}" >&2; return 2; }
+  done
+  logs=$(mktemp -d)
+  trap 'rm -rf "$logs"' EXIT
+  go build -o "$logs/report" ./.ci/report || return
+
+  if [ $# -gt 0 ]; then
+    run_steps "$@"
+  elif [ "$TENURE_SIZE" = full ]; then
+    run_steps "${all[@]}"
+  else
+    run_steps "${first[@]}"
+    for lane in "${lanes[@]}"; do
+      (
+        trap 'exit 130' INT
+        [ "$lane" != "${lanes[-1]}" ] || renice -n 19 $BASHPID >/dev/null # the last lane has no deadlines to meet
+        run_steps $lane
+      ) &
+      pids+=($!)
+    done
+    for lane in "${pids[@]}"; do wait "$lane" || rc=1; done
+  fi
+
+  for step in "${all[@]}"; do
+    [ -e "$logs/$step.json" ] || { echo "=== $step: skip (run it with .ci/run $step)"; count "$step" skip; }
+  done
+  printf '\n=== done after %ds\n' "$SECONDS"
+  "$logs/report" total "$logs"/*.json && return $rc
+}
