@@ -105,7 +105,7 @@ func differs(def any) func([]any) bool {
 // or at one that only kgo finds.
 func nowhere(value []any) bool {
 	first, _ := value[0].(kgo.Offset)
-	return firstPlaceOf(first).at < -2
+	return parseStartOffset(first).at < -2
 }
 
 func foreignBalancers(value []any) bool {

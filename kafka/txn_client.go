@@ -237,7 +237,7 @@ func (f *Fence) commitOffset(ctx context.Context, txnID string, id int64, epoch 
 	t := kmsg.NewTxnOffsetCommitRequestTopic()
 	t.Topic = at.topic
 	p := kmsg.NewTxnOffsetCommitRequestTopicPartition()
-	p.Partition, p.Offset, p.LeaderEpoch = at.partition, at.offset, at.epoch
+	p.Partition, p.Offset, p.LeaderEpoch, p.Metadata = at.partition, at.offset, at.epoch, &at.metadata
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
@@ -255,8 +255,9 @@ func (f *Fence) commitOffset(ctx context.Context, txnID string, id int64, epoch 
 // offsetMark is how far the slot's records were worked on.
 type offsetMark struct {
 	topicPartition
-	offset int64
-	epoch  int32
+	offset   int64
+	epoch    int32
+	metadata string // see topicInfo.offsetMetadata
 }
 
 // produce appends batches of partitions that one broker leads, and notes where they

@@ -310,8 +310,8 @@ func TestNoPermissionToWrite(t *testing.T) {
 // with all of them.
 func TestOffsetOfATransaction(t *testing.T) {
 	w, at := &Writer{f: &Fence{}}, topicPartition{"work", 0}
-	tx := w.newTxn([]*txnCall{{}, {mark: &offsetMark{at, 10, 1}}, {mark: &offsetMark{at, 5, 1}}, {}}, groupMeta{})
-	if tx.mark != (offsetMark{at, 10, 1}) {
+	tx := w.newTxn([]*txnCall{{}, {mark: &offsetMark{at, 10, 1, ""}}, {mark: &offsetMark{at, 5, 1, ""}}, {}}, groupMeta{})
+	if tx.mark != (offsetMark{at, 10, 1, ""}) {
 		t.Errorf("%+v", tx.mark)
 	}
 }

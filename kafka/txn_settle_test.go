@@ -110,7 +110,7 @@ func TestUnknownEndOfAnOffset(t *testing.T) {
 		s.net.next(kmsg.EndTxn, slices.Repeat([]loss{loseRequest}, 100)...)
 		ctx, cancel := context.WithTimeout(testContext(t), time.Second)
 		defer cancel()
-		v, err := w.write(ctx, nil, &offsetMark{topicPartition{"orders", 0}, 7, -1})
+		v, err := w.write(ctx, nil, &offsetMark{topicPartition{"orders", 0}, 7, -1, ""})
 		if v != fence.Unknown {
 			t.Error(v, err)
 		}

@@ -527,7 +527,7 @@ func TestLeftBeforeTheEnd(t *testing.T) {
 		ctx, leave := context.WithCancel(testContext(t))
 		left := make(chan error)
 		go func() {
-			_, err := w.write(ctx, text("left"), &offsetMark{topicPartition{"orders", 0}, 7, -1})
+			_, err := w.write(ctx, text("left"), &offsetMark{topicPartition{"orders", 0}, 7, -1, ""})
 			left <- err
 		}()
 		var stays sync.WaitGroup
@@ -575,7 +575,7 @@ func TestNothingWithoutItsOffset(t *testing.T) {
 			busy := s.c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.TxnOffsetCommit}, Err: kerr.CoordinatorLoadInProgress, Count: -1})
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
-			v, err := w.write(ctx, text("alone"), &offsetMark{topicPartition{"orders", 0}, 7, -1})
+			v, err := w.write(ctx, text("alone"), &offsetMark{topicPartition{"orders", 0}, 7, -1, ""})
 			busy.Remove()
 			if v == fence.Unknown {
 				v, err = w.Settle(testContext(t), err)

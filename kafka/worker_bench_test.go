@@ -165,7 +165,7 @@ func BenchmarkWorker(b *testing.B) {
 		defer cl.Close()
 		var began time.Time
 		for n := 0; n < total; {
-			got := cl.PollRecords(ctx, maxFeed).NumRecords()
+			got := cl.PollRecords(ctx, maxPollRecords).NumRecords()
 			if n == 0 {
 				began = time.Now()
 			}

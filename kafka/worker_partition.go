@@ -5,472 +5,288 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/ownership"
-	"github.com/tenure-go/tenure/ownership/fence"
 )
 
-// Partition is one partition at work, under one tenure: what Work is given. Its
-// methods are for the goroutine of Work; commits are safe for concurrent use.
+// ErrRecordsLost is reported to OnTrouble when records were deleted or truncated from the log before the worker read
+// them. The worker continues with the records that remain.
+var ErrRecordsLost = errors.New("records were removed from the log")
+
+// Partition is one Kafka partition under one tenure. Next, Poll and StartAt are for the goroutine of Work. The other
+// methods are safe for concurrent use.
 type Partition struct {
 	w *Worker
 	g *grant
 
-	arrived chan struct{} // holds one: there may be records
-	room    chan struct{} // holds one: some were taken
+	changed chan struct{} // wakes Next and Poll
+	taken   chan struct{} // wakes a fetcher that waits for buffer space
 
-	mu      sync.Mutex
-	writer  *Writer   // nil: no transactions
-	queue   []fetched // nothing is copied
-	queued  int       // records in it
-	bytes   int       // of them
-	paused  bool
-	start   int64 // the committed offset when Work was called; -1: there was none
-	handed  int64 // offset of the last record that Next returned; -1: none
-	commits int64 // that were accepted
-	over    error // why no more records come
+	mu        sync.Mutex
+	writer    *Writer // nil without transactions
+	buffer    recordBuffer
+	paused    bool
+	fetchErr  error     // why fetching has stopped
+	topic     topicInfo // the topic that this call of Work reads
+	announced int       // the partition count that Work last saw
+	start     int64     // the committed offset when Work was called, or -1
+	committed int64     // the last committed offset, or -1
 }
 
-// Tenure returns the tenure that the partition is owned under. Its token goes along
-// with every effect outside of Kafka (package fence).
+// Batch is the result of [Partition.Poll].
+type Batch struct {
+	// Records are in offset order. There are none if only Next or Partitions has changed.
+	Records []*kgo.Record
+	// Next is the offset to resume at once Records are processed. It is past the transaction markers and aborted records
+	// that follow them. It is -1 while nothing has been read and no offset was committed or given to StartAt.
+	Next int64
+	// Gap reports that the batch does not continue the previous one, because the log was truncated or records expired.
+	// Offsets that transactions or compaction leave unused are not a gap.
+	Gap bool
+	// Partitions is the topic's partition count, which the worker refreshes every few seconds.
+	Partitions int
+}
+
+// Tenure returns the partition's tenure. Pass its token with every effect outside Kafka (package fence).
 func (p *Partition) Tenure() *ownership.Tenure { return p.g.tenure() }
 
-// Topic returns the topic.
+// Topic returns the topic's name.
 func (p *Partition) Topic() string { return p.g.slot.topic }
 
-// ID returns the number of the partition in its topic.
+// TopicID returns the id of the topic that this call of Work reads. If the topic is recreated, Next and Poll fail before
+// they return a record of the new one.
+func (p *Partition) TopicID() [16]byte {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.topic.id
+}
+
+// ID returns the partition's number.
 func (p *Partition) ID() int32 { return p.g.slot.partition }
 
-// Start returns the group's committed offset, with which this call of Work begins, or
-// -1 if there was none.
+// Start returns the group's committed offset at the start of this call of Work, or -1 if there was none.
 func (p *Partition) Start() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.start
 }
 
-// Writer returns what writes into Kafka under the tenure, without an offset; nil
-// without WorkerConfig.Transactions. [Partition.CommitWith] shares its transactions.
+// Writer returns the fenced producer that [Partition.CommitWith] uses, for writes that commit no offset. It is nil
+// without WorkerConfig.Transactions.
 func (p *Partition) Writer() *Writer {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.writer
 }
 
-func (p *Partition) at() topicPartition { return topicPartition{p.Topic(), p.ID()} }
+func (p *Partition) key() topicPartition { return topicPartition{p.Topic(), p.ID()} }
 
-// begin lets the records come, from what is committed on.
-func (p *Partition) begin(ctx context.Context) error {
-	err := p.w.feed.begin(ctx, p)
-	if errors.Is(err, errNoOffset) {
-		if err = p.commitFirst(ctx); err != nil {
-			return fmt.Errorf("committing the first offset: %w", err)
-		}
-		err = p.w.feed.begin(ctx, p)
-	}
-	if err != nil {
-		return fmt.Errorf("reading the committed offset: %w", err)
-	}
-	return nil
-}
-
-// commitFirst commits the place where the work begins. "The end" is another one whenever it
-// begins anew, here or elsewhere: what came meanwhile would be missed, until something is
-// committed.
-func (p *Partition) commitFirst(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, p.w.fence.timeout)
-	defer cancel()
-	isolation, _ := p.w.feed.cl.OptValue(kgo.FetchIsolationLevel).(int8)
-	first, err := p.w.feed.first.find(func(which int64) (int64, error) { return p.w.fence.offsetOf(ctx, p.at(), which, isolation) })
-	if err != nil {
-		return err
-	}
-	at := offsetMark{p.at(), first, -1}
-	if w := p.Writer(); w != nil {
-		_, err = w.write(ctx, nil, &at)
-	} else {
-		_, err = p.commitAt(ctx, at)
-	}
-	return err
-}
-
-// unstable hears that an open transaction holds the committed offset back. If that is one
-// which this very tenure has left, nobody ends it before its timeout: the writer would, with
-// its next write, but that waits for the offset. To prepare the slot anew ends it, too.
-func (p *Partition) unstable(err error) {
-	if w := p.Writer(); w != nil && w.leftOpen() {
-		p.g.again(fmt.Errorf("a transaction of this tenure was left open: %w", err))
-	}
-}
-
-// from notes where the work begins, and says where that is. By the epoch the brokers tell
-// whether the log was truncated since, below the offset: then it begins there, for other
-// records have taken the place of those that were worked on.
-func (p *Partition) from(committed int64, epoch int32) kgo.Offset {
-	p.mu.Lock()
-	p.start, p.handed = committed, -1
-	p.mu.Unlock()
-	if committed >= 0 {
-		return kgo.NewOffset().WithEpoch(epoch).At(committed)
-	}
-	return p.w.feed.first.offset
-}
-
-// clear drops what is queued. Nothing is on its way meanwhile: see feeder.
-func (p *Partition) clear() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.queue, p.queued, p.bytes, p.paused, p.over = nil, 0, 0, false, nil
-}
-
-// end makes Next fail.
-func (p *Partition) end(why error) {
-	p.mu.Lock()
-	p.over = why
-	p.mu.Unlock()
-	p.wake()
-}
-
-func (p *Partition) wake() {
-	select {
-	case p.arrived <- struct{}{}:
-	default:
-	}
-}
-
-func (p *Partition) ended() error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.over
-}
-
-// progress counts commits, for the backoff.
-func (p *Partition) progress() int64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.commits
-}
-
-// put queues records, and reports whether there are enough now.
-func (p *Partition) put(records []*kgo.Record) (full bool) {
-	size := sizeOf(records)
-	p.mu.Lock()
-	p.queue = append(p.queue, fetched{records, size})
-	p.queued, p.bytes = p.queued+len(records), p.bytes+size
-	full = !p.paused && p.crowded()
-	p.mu.Unlock()
-	p.wake()
-	return full
-}
-
-func (p *Partition) full() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.crowded()
-}
-
-// crowded reports whether enough records wait, and roomy whether more may come again. p.mu
-// is held.
-func (p *Partition) crowded() bool {
-	return p.queued >= p.w.cfg.MaxBuffered || p.bytes >= int(p.w.feed.share.Load())
-}
-
-func (p *Partition) roomy() bool {
-	return p.queued <= p.w.cfg.MaxBuffered/2 && p.bytes <= int(p.w.feed.share.Load())/2
-}
-
-// fetched are records that came together, and what they take.
-type fetched struct {
-	records []*kgo.Record
-	bytes   int
-}
-
-func sizeOf(records []*kgo.Record) (n int) {
-	for _, r := range records {
-		n += recordSize(r)
-	}
-	return n
-}
-
-// regulate says whether the fetching is to pause or to go on now.
-func (p *Partition) regulate() (pause, resume bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	switch {
-	case !p.paused && p.crowded():
-		p.paused = true
-		return true, false
-	case p.paused && p.roomy():
-		p.paused = false
-		return false, true
-	}
-	return false, false
-}
-
-// Next waits for records and returns them, in order, WorkerConfig.MaxBatch at most.
-// They are the caller's. It tells the watchdog that the work is alive. An error says
-// that ctx has ended, that the partition is not owned any more, that its topic was deleted,
-// or created anew, or that what follows cannot be fetched: return.
+// Next waits for records and returns at least one and at most WorkerConfig.MaxBatch, in order. The caller may keep them.
+// Calling Next counts as progress for the watchdog. While all delivered records are committed, Next also commits past
+// transaction markers and aborted records, so the group's lag reaches 0.
+//
+// Next fails when ctx ends, the tenure is not held, the topic was deleted or recreated, or fetching failed permanently.
+// Work should then return the error.
 func (p *Partition) Next(ctx context.Context) ([]*kgo.Record, error) {
-	t := p.g.tenure()
 	for {
-		t.Progress()
-		if err := t.Ensure(0); err != nil {
-			return nil, err
+		batch, changed, err := p.tryPoll(ctx)
+		if err != nil || len(batch.Records) > 0 {
+			return batch.Records, err
 		}
-		if ctx.Err() != nil {
-			return nil, context.Cause(ctx)
+		if changed {
+			continue
 		}
-		over := p.ended() // what came before that is handed out first
-		if batch := p.take(); len(batch) > 0 {
-			return batch, nil
+		var retryCommit <-chan time.Time
+		if err := p.commitMarkers(ctx); err != nil {
+			retryCommit = time.After(time.Second)
 		}
-		if over != nil {
-			return nil, over
-		}
-		if err := p.idle(ctx); err != nil {
-			return nil, err
-		}
+		p.awaitChange(ctx, retryCommit)
 	}
 }
 
-// idle waits until there may be records, without being taken for stalled.
-func (p *Partition) idle(ctx context.Context) error {
-	stall := p.g.o.timing.Stall
-	var alive <-chan struct{}
-	if stall > 0 {
-		wait, cancel := context.WithTimeout(ctx, stall/4)
-		defer cancel()
-		alive = wait.Done()
+// Poll is [Partition.Next] for work that stores its own offset. It also returns, without records, when the position has
+// passed transaction markers or aborted records, and when partitions were added. It commits nothing.
+func (p *Partition) Poll(ctx context.Context) (Batch, error) {
+	for {
+		if batch, changed, err := p.tryPoll(ctx); changed || err != nil {
+			return batch, err
+		}
+		p.awaitChange(ctx, nil)
 	}
+}
+
+// tryPoll takes the next batch without waiting. Buffered records come before a fetch error.
+func (p *Partition) tryPoll(ctx context.Context) (batch Batch, changed bool, err error) {
+	if ctx == nil {
+		return Batch{}, false, errNilContext
+	}
+	p.Tenure().Progress()
+	if err := p.Tenure().Ensure(0); err != nil {
+		return Batch{}, false, err
+	}
+	if ctx.Err() != nil {
+		return Batch{}, false, context.Cause(ctx)
+	}
+	p.mu.Lock()
+	if p.buffer.empty() && p.announced == p.topic.partitions {
+		defer p.mu.Unlock()
+		return Batch{}, false, p.fetchErr
+	}
+	batch = p.buffer.take(p.w.cfg.MaxBatch)
+	batch.Partitions, p.announced = p.topic.partitions, p.topic.partitions
+	if batch.Gap && len(batch.Records) > 0 {
+		p.committed = min(p.committed, batch.Records[0].Offset) // a truncated log reuses committed offsets
+	}
+	resume := p.paused && p.buffer.belowLowWater(p.limits())
+	p.mu.Unlock()
+	wake(p.taken)
+	if resume {
+		p.w.fetcher.submit(fetchCommand{p: p, op: fetchThrottle})
+	}
+	return batch, true, nil
+}
+
+// awaitChange waits until tryPoll may have a result, or must run again to satisfy the watchdog.
+func (p *Partition) awaitChange(ctx context.Context, timeout <-chan time.Time) {
 	select {
-	case <-p.arrived:
-	case <-alive:
+	case <-p.changed:
+	case <-timeout:
+	case <-p.progressDue():
 	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-p.g.tenure().Context().Done():
+	case <-p.Tenure().Context().Done():
+	}
+}
+
+func (p *Partition) progressDue() <-chan time.Time {
+	if stall := p.g.o.timing.Stall; stall > 0 {
+		return time.After(stall / 4)
 	}
 	return nil
 }
 
-// take returns all that has piled up, over many fetches: work that is slower than the
-// fetches catches up by larger batches. Between two fetches records can be missing, where
-// the log has lost its beginning; work that minds looks at the first of a batch.
-func (p *Partition) take() []*kgo.Record {
-	p.mu.Lock()
-	var batch []*kgo.Record
-	for len(p.queue) > 0 && len(batch) < p.w.cfg.MaxBatch {
-		next := &p.queue[0]
-		first := next.records
-		if len(batch) > 0 && first[0].Offset != p.handed+1 {
-			break
+// receive waits for c and reports progress meanwhile: waiting for brokers or for a backoff is not stalled work.
+func receive[T any](ctx context.Context, p *Partition, c <-chan T) (value T, err error) {
+	for {
+		p.Tenure().Progress()
+		select {
+		case <-p.progressDue():
+		case value = <-c:
+			p.Tenure().Progress()
+			return value, nil
+		case <-ctx.Done():
+			return value, context.Cause(ctx)
 		}
-		n := min(len(first), p.w.cfg.MaxBatch-len(batch))
-		if batch == nil {
-			batch = first[:n:n]
-		} else {
-			batch = append(batch, first[:n]...)
-		}
-		share := next.bytes * n / len(first) // to look at each record once more slows the worker down
-		p.queued, p.bytes = p.queued-n, p.bytes-share
-		if next.records, next.bytes = first[n:], next.bytes-share; n == len(first) {
-			next.records = nil // or the array keeps them
-			p.queue = p.queue[1:]
-		}
-		p.handed = batch[len(batch)-1].Offset
 	}
-	resume := p.paused && p.roomy()
-	p.mu.Unlock()
-	select {
-	case p.room <- struct{}{}:
-	default:
-	}
-	if resume {
-		p.w.feed.change(feedChange{p: p, kind: feedRegulate})
-	}
-	return batch
 }
 
-// StartAt makes the next record handed out the first one at or after offset: for work
-// that keeps its own offset, next to its effects. It is for before the first Next of a
-// call of Work; at any other time it is refused.
+func wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// StartAt seeks to the first record at or after offset, for work that stores its own offset. It is refused once this
+// call of Work has received records.
 func (p *Partition) StartAt(ctx context.Context, offset int64) error {
 	if ctx == nil {
 		return errNilContext
 	}
 	if offset < 0 {
-		return ownership.Invalid("offset", offset, "must not be negative", "leave it out to begin with what is committed")
+		return ownership.Invalid("offset", offset, "must not be negative", "omit StartAt to start at the committed offset")
 	}
 	p.mu.Lock()
-	late := p.handed >= 0
+	late := p.buffer.delivered >= 0
 	p.mu.Unlock()
 	if late {
-		return ownership.Invalid("offset", offset, "must be given before the first Next", "return from Work to begin anew")
+		return ownership.Invalid("offset", offset, "must be given before the first Next", "return an error from Work to start again")
 	}
-	return p.w.feed.start(ctx, p, kgo.NewOffset().At(offset))
+	seek := fetchCommand{p: p, op: fetchStart, at: kgo.EpochOffset{Epoch: -1, Offset: offset}, done: make(chan struct{})}
+	p.w.fetcher.submit(seek)
+	_, err := receive(ctx, p, seek.done)
+	return err
 }
 
-// mark checks up to which record is to be committed.
-func (p *Partition) mark(through *kgo.Record) (offsetMark, error) {
-	if through == nil {
-		return offsetMark{}, ownership.Invalid("through", "nil", "must be a record", "pass the last one that was worked on")
-	}
+// report calls OnTrouble. A hook that panics or exits must not end the fetcher or the retry loop.
+func (p *Partition) report(attempt int, err error) {
+	_ = usercode.Call(func() error {
+		p.g.o.trouble(ownership.TroubleEvent{Resource: p.g.resource, Attempt: attempt, Err: err})
+		return nil
+	})
+}
+
+// The fetcher calls the remaining methods.
+
+// seek empties the buffer for a fetch that starts at the given position.
+func (p *Partition) seek(at kgo.EpochOffset) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if errors.Is(p.over, errNewTopic) {
-		return offsetMark{}, p.over
-	}
-	if through.Topic != p.Topic() || through.Partition != p.ID() || through.Offset > p.handed {
-		return offsetMark{}, ownership.Invalid("through", fmt.Sprintf("offset %d of %s", through.Offset, slotName(through.Topic, through.Partition)),
-			fmt.Sprintf("must be one that Next has returned, of %s up to offset %d", p.g.slot.name, p.handed), "pass the last one that was worked on")
-	}
-	return offsetMark{topicPartition{p.Topic(), p.ID()}, through.Offset + 1, through.LeaderEpoch}, nil
+	p.buffer, p.paused, p.fetchErr = newRecordBuffer(at), false, nil
 }
 
-// Commit commits the offset after the record, under the tenure: it is refused when the
-// partition is not owned any more. The verdicts are those of [Writer.Write]; after
-// Unknown the same commit may be sent again, which changes nothing if it was done.
-//
-// One call at a time: of two for one partition, the lower offset may win. So may a copy
-// that a broker did not answer in time, if it takes it up later still; then records come
-// again. [Partition.CommitWith] is safe from such a copy, also without records; but there too,
-// commit in the order of the offsets.
-//
-// Offsets of a topic that was deleted are refused, but not before that is noticed, which takes
-// seconds: whoever creates a topic anew stops its workers first, or records of it may be skipped.
-func (p *Partition) Commit(ctx context.Context, through *kgo.Record) (fence.Verdict, error) {
-	stamp := fence.StampOf(p.g.tenure())
-	v, err := p.commit(ctx, through)
-	if err != nil {
-		err = fmt.Errorf("committing an offset of %s: %w", p.g.slot.name, err)
-	}
-	p.w.fence.report(stamp, v, err)
-	return v, err
-}
-
-func (p *Partition) commit(ctx context.Context, through *kgo.Record) (fence.Verdict, error) {
-	if ctx == nil {
-		return fence.NotApplied, errNilContext
-	}
-	at, err := p.mark(through)
-	if err != nil {
-		return fence.NotApplied, err
-	}
-	if ctx.Err() != nil {
-		return fence.NotApplied, endOf(ctx)
-	}
-	return p.commitAt(ctx, at)
-}
-
-func (p *Partition) commitAt(ctx context.Context, at offsetMark) (fence.Verdict, error) {
-	var pace pace
-	var unsure error // of a copy that was not answered
-	fail := func(err error) (fence.Verdict, error) {
-		if unsure != nil {
-			return fence.Unknown, unknownOutcome(unsure, err)
-		}
-		return fence.NotApplied, err
-	}
-	t := p.g.tenure()
-	for {
-		if err := t.Ensure(0); err != nil {
-			return fail(err)
-		}
-		meta, ok := p.g.meta()
-		if !ok {
-			return fail(t.Ensure(0))
-		}
-		err := p.w.fence.commitPlain(ctx, meta, at)
-		switch m := meaningOfError(err); {
-		case err == nil:
-			p.wasCommitted()
-			return fence.Accepted, nil
-		case errors.Is(err, errNoMember):
-			return fail(err)
-		case errors.Is(err, kerr.UnknownTopicOrPartition):
-			return fail(fmt.Errorf("%w: %w", errNewTopic, err)) // the next copy may meet a new one
-		case m == transient:
-			// All others are also said of what is in the log: of a coordinator that was deposed,
-			// or has too few replicas, and its successor has the offset.
-			if !errors.Is(err, kerr.CoordinatorLoadInProgress) && !errors.Is(err, kerr.ThrottlingQuotaExceeded) {
-				unsure = err
-			}
-		case m == outOfGroup, m == regrouped:
-			if m == outOfGroup {
-				p.g.again(err)
-			}
-			if renewed(ctx, p.g, meta) {
-				continue
-			}
-			if stale := staleError("the group, for offsets of "+p.g.slot.name, p.g.tenure(), m, err); stale != nil && unsure == nil {
-				return fence.Stale, stale
-			}
-			return fail(errors.Join(t.Ensure(0), err))
-		case unforeseen(err):
-			return fence.Unknown, unknownOutcome(unsure, err)
-		default:
-			return fail(err)
-		}
-		if waited := pace.wait(ctx); waited != nil {
-			return fail(fmt.Errorf("%w: %w", waited, err))
-		}
-	}
-}
-
-func (p *Partition) wasCommitted() {
+func (p *Partition) dropBuffered() {
 	p.mu.Lock()
-	p.commits++
+	defer p.mu.Unlock()
+	p.buffer.drop()
+}
+
+// fail makes Next and Poll return err once the buffer is empty.
+func (p *Partition) fail(err error) {
+	p.mu.Lock()
+	p.fetchErr = err
 	p.mu.Unlock()
-	p.g.tenure().Progress()
+	wake(p.changed)
 }
 
-// CommitWith appends records and commits the offset after the record through, both or
-// neither, under the tenure: exactly once, for readers of what is committed. It needs
-// WorkerConfig.Transactions. The verdicts are those of [Writer.Write]; settle what is
-// Unknown with the Settle of [Partition.Writer]. Where there is nothing to write, leave the
-// records out: the offset is committed in the same way.
-func (p *Partition) CommitWith(ctx context.Context, through *kgo.Record, records ...*kgo.Record) (fence.Verdict, error) {
-	w := p.Writer()
-	if w == nil {
-		return fence.NotApplied, ownership.Invalid("WorkerConfig.Transactions", "nil", "must be set for writes into Kafka", "set it to &FenceConfig{}")
+func (p *Partition) setPartitionCount(n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if n > p.topic.partitions { // a lower count is stale metadata
+		p.topic.partitions = n
+		wake(p.changed)
 	}
-	at, err := p.mark(through)
-	if err != nil {
-		return fence.NotApplied, err
-	}
-	v, err := w.write(ctx, records, &at)
-	if v == fence.Accepted {
-		p.wasCommitted()
-	}
-	return w.tell(v, err)
 }
 
-// commitPlain commits an offset outside of any transaction, in the name of the captured
-// member and generation.
-func (f *Fence) commitPlain(ctx context.Context, meta groupMeta, at offsetMark) error {
-	if meta.member == "" || meta.generation < 0 {
-		return errNoMember
+// put buffers a fetch that has records, and reports a gap before them.
+func (p *Partition) put(fetch kgo.FetchPartition) {
+	first := fetch.Records[0].Offset
+	p.mu.Lock()
+	expected := p.buffer.fetched
+	p.mu.Unlock()
+	gap := isGap(expected, first, fetch.LogStartOffset)
+	if gap {
+		p.report(1, fmt.Errorf("%w: expected offset %d of %s, continuing at %d; check the topic's retention and unclean leader elections",
+			ErrRecordsLost, expected, p.g.slot.name, first))
 	}
-	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Group, req.MemberID, req.Generation = f.group, meta.member, meta.generation
-	t := kmsg.NewOffsetCommitRequestTopic()
-	t.Topic = at.topic
-	p := kmsg.NewOffsetCommitRequestTopicPartition()
-	p.Partition, p.Offset, p.LeaderEpoch = at.partition, at.offset, at.epoch
-	t.Partitions = append(t.Partitions, p)
-	req.Topics = append(req.Topics, t)
-	ctx, cancel := context.WithTimeout(ctx, f.timeout)
-	defer cancel()
-	resp, err := req.RequestWith(ctx, f.cl)
-	if err == nil {
-		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-			return errors.New("OffsetCommit: the answer names no partition")
-		}
-		err = checkCode("OffsetCommit", resp.Topics[0].Partitions[0].ErrorCode)
+	s := newSegment(fetch.Records, gap, p.w.fetcher.keepMarkers)
+	p.mu.Lock()
+	p.buffer.put(s)
+	p.mu.Unlock()
+	wake(p.changed)
+}
+
+func (p *Partition) limits() (records, bytes int) {
+	return p.w.cfg.MaxBuffered, int(p.w.fetcher.bytesPerPartition.Load())
+}
+
+func (p *Partition) needsPause() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.paused && p.buffer.aboveHighWater(p.limits())
+}
+
+// throttle decides whether fetching pauses or resumes.
+func (p *Partition) throttle() (pause, resume bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	pause = !p.paused && p.buffer.aboveHighWater(p.limits())
+	resume = p.paused && p.buffer.belowLowWater(p.limits())
+	if pause || resume {
+		p.paused = pause
 	}
-	return opError("OffsetCommit", err)
+	return pause, resume
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -135,6 +136,20 @@ func (y *tally) len() int {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	return len(y.counts)
+}
+
+// wantOnce checks that n records were delivered, each once.
+func (y *tally) wantOnce(t *testing.T, n int) {
+	t.Helper()
+	y.mu.Lock()
+	defer y.mu.Unlock()
+	total := 0
+	for _, count := range y.counts {
+		total += count
+	}
+	if total != n || len(y.counts) != n {
+		t.Errorf("%d deliveries of %d records, want %d", total, len(y.counts), n)
+	}
 }
 
 func (y *tally) enter(p int32) (leave func()) {
@@ -303,8 +318,7 @@ func TestOneBadPartition(t *testing.T) {
 						case 2:
 							panic("bad record")
 						case 3:
-							t.Log("again")
-							return errors.New("bad record")
+							runtime.Goexit()
 						}
 					}
 					y.add(batch...)
@@ -315,11 +329,17 @@ func TestOneBadPartition(t *testing.T) {
 			}
 			c.OnFailure = func(f Failure) Decision {
 				failures = append(failures, fmt.Sprint(f.Partition.ID(), " ", f.Try, " ", errors.Is(f.Err, ErrPanicked)))
+				switch f.Try {
+				case 1:
+					panic("in OnFailure")
+				case 2:
+					runtime.Goexit()
+				}
 				return Retry
 			}
 		})
 		w.until("all is done", func() bool { return y.len() == 150 })
-		if got := strings.Join(failures, ", "); got != "1 1 false, 1 2 true, 1 3 false" {
+		if got := strings.Join(failures, ", "); got != "1 1 false, 1 2 true, 1 3 true" {
 			t.Error(got)
 		}
 		for value, n := range y.counts {

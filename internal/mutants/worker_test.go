@@ -27,17 +27,24 @@ var kafkaFenceMutants = []mutant{
 	{"who was fenced takes over again without a proof", "kafka/claiming.go", []string{
 		"	o.confirming.Unlock()\n	o.proofBell.ring()\n}\n\n// prepareAnew", "	o.confirming.Unlock()\n	o.prepareAnew()\n}\n\n// prepareAnew",
 		"!o.session.lastProven.Before(g.read) && g.life", "g.life"}, "TestProofBeforeTakingOverAgain", ""},
-	{"a transaction that its own tenure has left open is waited for", "kafka/worker_feed.go", []string{
-		"					a.p.unstable(got.err)\n", ""}, "TestTransactionLeftOpen", ""},
+	{"a transaction that its own tenure has left open is waited for", "kafka/worker_start_offset.go", []string{
+		"				r.p.startDelayed(result.err)\n", ""}, "TestTransactionLeftOpen", ""},
 	{"a generation that a deposed coordinator refuses is never tried again", "kafka/txn_commit.go", []string{
 		"(now != old || pace.next == time.Second)", "now != old"}, "TestRefusedByTheDeposed", ""},
 	{"who leaves before the end is committed with those that stay", "kafka/txn_commit.go", []string{
 		"c.mark != nil && c.left != nil", "c == nil"}, "TestLeftBeforeTheEnd", ""},
-	{"work begins at an offset of records that were lost", "kafka/worker_partition.go", []string{".WithEpoch(epoch)", ""}, "TestTruncatedBelowTheOffset", ""},
-	{"an offset without records is committed outside of transactions", "kafka/worker_partition.go", []string{
+	{"work begins at an offset of records that were lost", "kafka/worker_fetch.go", []string{".WithEpoch(at.Epoch)", ""}, "TestTruncatedBelowTheOffset", ""},
+	{"an offset without records is committed outside of transactions", "kafka/worker_commit.go", []string{
 		"	v, err := w.write(ctx, records, &at)\n", "	if len(records) == 0 {\n		return p.Commit(ctx, through)\n	}\n	v, err := w.write(ctx, records, &at)\n"}, "TestLateCopyOfAnOffset", ""},
-	{"the end of the log, where a group begins, is where it ends when somebody looks", "kafka/worker_feed.go", []string{
-		"got.offset < 0 && f.first.moves()", "got.offset < -1 && f.first.moves()"}, "TestBeginsAtTheEnd", ""},
+	{"the end of the log, where a group begins, is where it ends when somebody looks", "kafka/worker_start_offset.go", []string{
+		"offset.Offset >= 0 || !f.", "offset.Offset >= -1 || !f."}, "TestBeginsAtTheEnd", ""},
+	{"the worker reads aborted records", "kafka/worker_fetch.go", []string{"kgo.ReadCommitted()", "kgo.ReadUncommitted()"}, "TestWorkerIsolation", ""},
+	{"the worker commits past markers while records are uncommitted", "kafka/worker_commit.go", []string{"p.committed < p.buffer.skipFrom || ", ""}, "TestMarkersWaitForCommit", ""},
+	{"an old topic's offset applies to the recreated topic", "kafka/worker_start_offset.go", []string{"case topic.recreatedSince(offset.metadata):", "case false:"}, "TestTopicRecreatedDuringBatch", ""},
+	{"a fetch without a topic id is trusted", "kafka/worker_metadata.go", []string{"		fetched.TopicID = topic.id\n", ""}, "TestTopicRecreatedDuringBatch", ""},
+	{"an added partition starts at the end of its log", "kafka/worker_start_offset.go", []string{" || int(p.ID()) >= first.partitions", ""}, "TestWorkerConsumesAddedPartitions", ""},
+	{"expired records are skipped without a report", "kafka/worker_buffer.go", []string{" || first > expected && logStart > expected", ""}, "TestExpiredRecordsAreReported", ""},
+	{"a Suspect tenure commits an offset", "kafka/worker_commit.go", []string{"err := t.CanCommit(); err != nil", "err := t.Err(); err != nil"}, "TestNoCommitWhileSuspect", ""},
 	{"a writer who leaves takes the next one's transaction along", "kafka/txn_group.go", []string{
 		"	if ctx.Err() != nil { // all had left", "	if false { // all had left"}, "TestNobodyHearsOfAnothersContext", ""},
 	{"a transaction is committed though time was up for its offset", "kafka/txn_commit.go", []string{

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -31,9 +30,9 @@ func TestFeedingGoesOn(t *testing.T) {
 		w.until("all is done", func() bool { return y.len() == 3 })
 		for i := range 2 {
 			h.mu.Lock()
-			c := feedChange{p: h.parts[fmt.Sprint("work/", i)], kind: feedStop, done: make(chan struct{})}
+			c := fetchCommand{p: h.partitions[fmt.Sprint("work/", i)], op: fetchStop, done: make(chan struct{})}
 			h.mu.Unlock()
-			h.Worker.feed.change(c)
+			h.fetcher.submit(c)
 			<-c.done
 		}
 		w.feed(3, 1, 1)
@@ -69,7 +68,7 @@ func TestBackPressure(t *testing.T) {
 		w.until("the other is done", func() bool { return y.len() == 2000 })
 		p := slow.Load()
 		p.mu.Lock()
-		n := p.queued
+		n := p.buffer.records
 		p.mu.Unlock()
 		if n < 50 || n > 200 {
 			t.Errorf("%d records wait", n)
@@ -82,30 +81,6 @@ func TestBackPressure(t *testing.T) {
 			}
 		}
 	})
-}
-
-// Few records that are large fill a partition up as many small ones do.
-func TestLargeRecordsFillUp(t *testing.T) {
-	f := &feeder{}
-	f.share.Store(10_000)
-	p := &Partition{w: &Worker{cfg: WorkerConfig{MaxBatch: 1, MaxBuffered: 100}, feed: f}, room: make(chan struct{}, 1), arrived: make(chan struct{}, 1), handed: -1}
-	fetch := func() bool { return p.put([]*kgo.Record{{Value: make([]byte, 4000)}, {Value: make([]byte, 4000)}}) }
-	if fetch() || !fetch() {
-		t.Error("four of 4,000 bytes are too much, and two are not")
-	}
-	if pause, _ := p.regulate(); !pause {
-		t.Error("the fetching goes on")
-	}
-	for left := 3; left >= 0; left-- {
-		f.changes = nil
-		p.take()
-		if resumes := len(f.changes) > 0; resumes != (left <= 1) {
-			t.Errorf("with %d left it resumes: %v", left, resumes)
-		}
-	}
-	if p.bytes != 0 {
-		t.Errorf("%d bytes of nothing", p.bytes)
-	}
 }
 
 // What was fetched for a partition that nobody works on any more is not kept.
@@ -121,12 +96,12 @@ func TestNothingIsKept(t *testing.T) {
 		})
 		time.Sleep(10 * time.Second)
 		h.mu.Lock()
-		p := h.parts["work/0"]
+		p := h.partitions["work/0"]
 		h.mu.Unlock()
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if p.handed < 0 || len(p.queue) > 0 {
-			t.Errorf("%d records are kept, after offset %d", p.queued, p.handed)
+		if p.buffer.delivered < 0 || !p.buffer.empty() {
+			t.Errorf("%d records are kept, after offset %d", p.buffer.records, p.buffer.delivered)
 		}
 	})
 }
@@ -415,51 +390,27 @@ func TestAnswerToNobody(t *testing.T) {
 			return s != nil && s.served != 0 && s.grant == nil
 		})
 		h.mu.Lock()
-		p := h.parts["work/0"]
+		p := h.partitions["work/0"]
 		h.mu.Unlock()
 		offsets := newGate(w, nil, kmsg.OffsetFetch)
 		offsets.close()
 		ctx, cancel := testCancel(w)
 		begun := make(chan error, 1)
-		go func() { begun <- h.Worker.feed.begin(ctx, p) }()
+		go func() { begun <- p.begin(ctx) }()
 		w.until("the offset is asked for", func() bool { return offsets.waiting() > 0 })
 		cancel()
 		if err := <-begun; !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
-		h.Worker.feed.change(feedChange{p: p, kind: feedStop}) // as work does when it ends
+		h.fetcher.submit(fetchCommand{p: p, op: fetchStop}) // as work does when it ends
 		offsets.open()
 		time.Sleep(time.Second) // answered by now
 		w.feed(1, 0, 5)
 		time.Sleep(10 * time.Second)
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if p.queued > 0 {
-			t.Errorf("%d records were fetched, of a partition that nobody works on", p.queued)
+		if p.buffer.records > 0 {
+			t.Errorf("%d records were fetched, of a partition that nobody works on", p.buffer.records)
 		}
 	})
-}
-
-// What several fetches have brought comes in one batch, up to MaxBatch and up to a gap.
-func TestBatchesOverFetches(t *testing.T) {
-	p := &Partition{w: &Worker{cfg: WorkerConfig{MaxBatch: 4, MaxBuffered: 100}}, room: make(chan struct{}, 1)}
-	for _, fetch := range [][]int64{{0}, {1, 2}, {3, 4, 5}, {9}, {10}} {
-		var records []*kgo.Record
-		for _, offset := range fetch {
-			records = append(records, &kgo.Record{Offset: offset})
-		}
-		p.queue = append(p.queue, fetched{records: records})
-		p.queued += len(records)
-	}
-	var got [][]int64
-	for batch := p.take(); len(batch) > 0; batch = p.take() {
-		var offsets []int64
-		for _, r := range batch {
-			offsets = append(offsets, r.Offset)
-		}
-		got = append(got, offsets)
-	}
-	if want := [][]int64{{0, 1, 2, 3}, {4, 5}, {9, 10}}; !reflect.DeepEqual(got, want) || p.queued != 0 {
-		t.Errorf("got %v, want %v; %d are left", got, want, p.queued)
-	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -14,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -116,7 +118,7 @@ func TestCommitOfAnOldTopic(t *testing.T) {
 								if noticed {
 									recreate(t, w)
 									w.feed(1, 100, 50)
-									w.until("the worker knows", func() bool { return p.ended() != nil })
+									w.until("the worker knows", func() bool { p.mu.Lock(); defer p.mu.Unlock(); return p.fetchErr != nil })
 								} else {
 									w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.OffsetCommit, kmsg.TxnOffsetCommit}, Topic: "work", Err: kerr.UnknownTopicOrPartition, Count: 1})
 								}
@@ -156,5 +158,106 @@ func recreate(t *testing.T, w *world) {
 	}
 	if _, err := w.admin().CreateTopic(w.ctx(), 1, 1, nil, "work"); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// withoutFetchTopicIDs makes fetches name topics as they do before Kafka 3.1.
+func withoutFetchTopicIDs() kgo.Opt {
+	versions := kversion.Stable()
+	versions.SetMaxKeyVersion(kmsg.Fetch.Int16(), 12)
+	return kgo.MaxVersions(versions)
+}
+
+func (h *hand) reported(err error) bool {
+	h.node.mu.Lock()
+	defer h.node.mu.Unlock()
+	return strings.Contains(strings.Join(h.node.events, "\n"), err.Error())
+}
+
+// The brokers accept the commit of a batch whose topic was recreated. No worker may apply that offset to the new topic.
+func TestTopicRecreatedDuringBatch(t *testing.T) {
+	for name, c := range map[string]struct {
+		transactions *FenceConfig
+		opts         []kgo.Opt
+		restart      bool
+	}{
+		"plain":                 {},
+		"transactions":          {transactions: &FenceConfig{}},
+		"restart":               {restart: true},
+		"transactions, restart": {transactions: &FenceConfig{}, restart: true},
+		"no ids in fetches":     {opts: []kgo.Opt{withoutFetchTopicIDs()}},
+		"start at the end":      {opts: []kgo.Opt{kgo.ConsumeStartOffset(kgo.NewOffset().AtEnd().Relative(-50))}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, 1)
+				w.feed(1, 0, 50)
+				y, committed := newTally(), make(chan struct{})
+				h := w.hire("a", func(cfg *WorkerConfig) {
+					cfg.Transactions = c.transactions
+					cfg.Work = func(ctx context.Context, p *Partition) error {
+						if !isClosed(committed) {
+							batch, err := p.Next(ctx)
+							if err != nil {
+								return err
+							}
+							recreate(t, w)
+							if err := commitBatch(ctx, p, batch); err != nil && !errors.Is(err, errNewTopic) {
+								t.Error(err)
+							}
+							close(committed)
+						}
+						if c.restart {
+							return nil
+						}
+						return y.each(ctx, p)
+					}
+				}, c.opts...)
+				<-committed
+				w.feed(1, 100, 80)
+				if c.restart {
+					_ = h.Close(w.ctx())
+					h = w.hire("b", func(cfg *WorkerConfig) { cfg.Work = y.each })
+				}
+				w.untilCommitted(1, 80)
+				time.Sleep(3 * topicRefreshInterval)
+				y.wantOnce(t, 80)
+				if !h.reported(errNewTopic) {
+					t.Error("the recreation was not reported")
+				}
+			})
+		})
+	}
+}
+
+func TestOffsetMetadata(t *testing.T) {
+	topic := topicInfo{cluster: "c", id: [16]byte{1}}
+	for metadata, want := range map[string]bool{
+		"tenure/1 cluster=c topic=01000000000000000000000000000000":      false,
+		"tenure/1 cluster=c topic=02000000000000000000000000000000":      true,
+		"tenure/1 cluster=mirror topic=02000000000000000000000000000000": false,
+		"kgo-member-id": false,
+		"":              false,
+	} {
+		if got := topic.recreatedSince(metadata); got != want {
+			t.Errorf("%q: recreated is %v", metadata, got)
+		}
+	}
+}
+
+// An added partition is consumed within 30 s and from its first record, even by a group that started at the end.
+func TestWorkerConsumesAddedPartitions(t *testing.T) {
+	for _, start := range []kgo.Offset{kgo.NewOffset().AtStart(), kgo.NewOffset().AtEnd()} {
+		synctest.Test(t, func(t *testing.T) {
+			w, y := newWorld(t, 1), newTally()
+			w.hire("a", func(c *WorkerConfig) { c.Work = y.each }, kgo.ConsumeStartOffset(start))
+			time.Sleep(11 * time.Second)
+			if _, err := w.admin().UpdatePartitions(w.ctx(), 3, "work"); err != nil {
+				t.Fatal(err)
+			}
+			w.feed(3, 0, 5)
+			time.Sleep(30 * time.Second)
+			y.wantOnce(t, 15)
+		})
 	}
 }

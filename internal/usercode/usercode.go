@@ -1,0 +1,36 @@
+// Package usercode runs callbacks so that a panic or runtime.Goexit in them becomes an error.
+package usercode
+
+import (
+	"errors"
+	"fmt"
+	"runtime/debug"
+)
+
+var (
+	// ErrPanicked matches the error of a callback that did not return.
+	ErrPanicked = errors.New("the work panicked")
+	// ErrGoexit is the error of a callback that called runtime.Goexit, as testing.T.FailNow does.
+	ErrGoexit = fmt.Errorf("%w: runtime.Goexit was called", ErrPanicked)
+)
+
+// Call runs f and waits for it. It uses a new goroutine, because runtime.Goexit cannot be recovered.
+func Call(f func() error) error {
+	result := make(chan error, 1)
+	go func() {
+		err := ErrGoexit
+		defer func() { result <- err }()
+		err = Recover(f)
+	}()
+	return <-result
+}
+
+// Recover runs f in the caller's goroutine and converts only a panic. It is for hot loops that run inside a Call.
+func Recover(f func() error) (err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = fmt.Errorf("%w: %v\n%s", ErrPanicked, r, debug.Stack())
+		}
+	}()
+	return f()
+}

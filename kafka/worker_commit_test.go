@@ -1,0 +1,239 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+// transactionalProducer returns a function that writes one transaction of n distinct records to partition 0.
+func (w *world) transactionalProducer() func(n int, end kgo.TransactionEndTry) {
+	cl, err := kgo.NewClient(append(w.opts(w.net.DialContext), kgo.TransactionalID("input"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.t.Cleanup(cl.Close)
+	sent := 0
+	return func(n int, end kgo.TransactionEndTry) {
+		w.t.Helper()
+		var records []*kgo.Record
+		for range n {
+			sent++
+			records = append(records, &kgo.Record{Topic: "work", Value: fmt.Append(nil, sent)})
+		}
+		if err := errors.Join(cl.BeginTransaction(), cl.ProduceSync(w.ctx(), records...).FirstErr(), cl.EndTransaction(w.ctx(), end)); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+}
+
+func commitBatch(ctx context.Context, p *Partition, batch []*kgo.Record) (err error) {
+	if last := batch[len(batch)-1]; p.Writer() == nil {
+		_, err = p.Commit(ctx, last)
+	} else {
+		_, err = p.CommitWith(ctx, last)
+	}
+	return err
+}
+
+// Aborted records and markers are delivered only on request, and the lag reaches 0 either way.
+func TestWorkerIsolation(t *testing.T) {
+	for _, transactions := range []*FenceConfig{nil, {}} {
+		for want, opts := range map[int32][]kgo.Opt{5: nil, 15: {kgo.FetchIsolationLevel(kgo.ReadUncommitted())}, 8: {kgo.KeepControlRecords()}} {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, 1)
+				var got atomic.Int32
+				w.hire("a", func(c *WorkerConfig) {
+					c.Transactions = transactions
+					c.Work = func(ctx context.Context, p *Partition) error {
+						for {
+							batch, err := p.Next(ctx)
+							if err != nil {
+								return err
+							}
+							got.Add(int32(len(batch)))
+							if err := commitBatch(ctx, p, batch); err != nil {
+								return err
+							}
+						}
+					}
+				}, opts...)
+				produce := w.transactionalProducer()
+				for i, end := range []kgo.TransactionEndTry{kgo.TryAbort, kgo.TryCommit, kgo.TryAbort} {
+					produce(5, end)
+					w.untilCommitted(1, int64(6*i+6))
+				}
+				if got.Load() != want {
+					t.Errorf("%d records were delivered, want %d", got.Load(), want)
+				}
+			})
+		}
+	}
+}
+
+// Work may call Next again before it commits. The worker must not commit those records for it.
+func TestMarkersWaitForCommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		produce := w.transactionalProducer()
+		produce(5, kgo.TryCommit)
+		commits := make(chan func() error, 1)
+		w.hire("a", func(c *WorkerConfig) {
+			c.Work = func(ctx context.Context, p *Partition) error {
+				for {
+					batch, err := p.Next(ctx)
+					if err != nil {
+						return err
+					}
+					commits <- func() error { return commitBatch(ctx, p, batch) }
+				}
+			}
+		})
+		commit := <-commits
+		produce(5, kgo.TryAbort)
+		time.Sleep(10 * time.Second)
+		if got := w.offsets(); len(got) > 0 {
+			t.Errorf("committed %v before the work did", got)
+		}
+		if err := commit(); err != nil || w.offsets()[0] != 12 {
+			t.Errorf("committed %v, want 12: %v", w.offsets(), err)
+		}
+	})
+}
+
+func TestSmallTransactionsShareBatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, y := newWorld(t, 1), newTally()
+		var batches atomic.Int32
+		w.hire("a", func(c *WorkerConfig) {
+			c.Work = func(ctx context.Context, p *Partition) error {
+				for {
+					batch, err := p.Next(ctx)
+					if err != nil {
+						return err
+					}
+					batches.Add(1)
+					y.add(batch...)
+					time.Sleep(300 * time.Millisecond)
+				}
+			}
+		})
+		produce := w.transactionalProducer()
+		tick := time.Tick(48 * time.Millisecond)
+		for range 80 {
+			<-tick
+			produce(1, kgo.TryCommit)
+		}
+		time.Sleep(time.Second)
+		y.wantOnce(t, 80)
+		if n := batches.Load(); n > 14 {
+			t.Errorf("%d batches, want at most 14", n)
+		}
+	})
+}
+
+// Expired records are reported. An expired marker is not.
+func TestExpiredRecordsAreReported(t *testing.T) {
+	for _, lost := range []int{0, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			w, y := newWorld(t, 1), newTally()
+			produce := w.transactionalProducer()
+			produce(5, kgo.TryCommit)
+			a := w.hire("a", func(c *WorkerConfig) { c.Work = y.each })
+			w.untilCommitted(1, 5)
+			_ = a.Close(w.ctx())
+			w.feed(1, 0, lost)
+			var expired kadm.Offsets
+			expired.AddOffset("work", 0, int64(6+lost), -1)
+			if _, err := w.admin().DeleteRecords(w.ctx(), expired); err != nil {
+				t.Fatal(err)
+			}
+			produce(5, kgo.TryAbort)
+			produce(5, kgo.TryCommit)
+			b := w.hire("b", func(c *WorkerConfig) { c.Work = y.each })
+			w.untilCommitted(1, int64(18+lost))
+			y.wantOnce(t, 10)
+			if got := b.reported(ErrRecordsLost); got != (lost > 0) {
+				t.Errorf("%d records expired; reported = %v", lost, got)
+			}
+		})
+	}
+}
+
+// On Close and on a revoke the batch in flight commits, so the next owner does not receive it again.
+func TestBatchInFlightCommits(t *testing.T) {
+	for _, transactions := range []*FenceConfig{nil, {}} {
+		synctest.Test(t, func(t *testing.T) {
+			w, y := newWorld(t, 2), newTally()
+			w.feed(2, 0, 100)
+			var committed atomic.Int32
+			a := w.hire("a", func(c *WorkerConfig) {
+				c.Transactions = transactions
+				c.Work = func(ctx context.Context, p *Partition) error {
+					batch, err := p.Next(ctx)
+					if err != nil {
+						return err
+					}
+					y.add(batch...)
+					<-ctx.Done()
+					time.Sleep(time.Second)
+					if err := commitBatch(context.WithoutCancel(ctx), p, batch); err != nil {
+						t.Error(err)
+					}
+					committed.Add(1)
+					return nil
+				}
+			})
+			w.until("both batches are in flight", func() bool { return y.len() == 200 })
+			w.hire("b", func(c *WorkerConfig) { c.Work, c.Transactions = y.each, transactions })
+			w.until("one partition is revoked", func() bool { return committed.Load() == 1 })
+			time.Sleep(5 * time.Second)
+			if err := a.Close(w.ctx()); err != nil {
+				t.Error(err)
+			}
+			w.feed(2, 100, 1)
+			w.untilCommitted(2, 101)
+			y.wantOnce(t, 202)
+		})
+	}
+}
+
+func TestNoCommitWhileSuspect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.feed(1, 0, 5)
+		done := make(chan struct{})
+		w.hire("a", func(c *WorkerConfig) {
+			c.Work = func(ctx context.Context, p *Partition) error {
+				batch, err := p.Poll(ctx)
+				if err != nil || isClosed(done) {
+					return err
+				}
+				defer close(done)
+				if _, err := p.CommitOffset(ctx, batch.Next+1); !errors.Is(err, ownership.ErrInvalid) {
+					t.Errorf("an undelivered offset: %v", err)
+				}
+				time.Sleep(time.Second) // no heartbeat is in flight
+				p.g.driver.Doubt(errors.New("a heartbeat is late"))
+				if v, err := p.CommitOffset(context.WithoutCancel(ctx), batch.Next); v != fence.NotApplied {
+					t.Error(v, err)
+				}
+				return nil
+			}
+		})
+		<-done
+		if got := w.offsets(); len(got) > 0 {
+			t.Errorf("committed %v", got)
+		}
+	})
+}

@@ -1,0 +1,282 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+const (
+	// defaultFetchWait is below kgo's 5 s because a new partition is fetched only after the broker's current wait.
+	defaultFetchWait = 500 * time.Millisecond
+	// maxPollRecords keeps a busy partition from delaying the others.
+	maxPollRecords = 10_000
+	// resumeInterval bounds a stall in kgo 1.22.3, which can stop fetching from a broker after two quick assignment changes.
+	resumeInterval = 10 * time.Second
+	// maxPauseDelay is how long the poll loop waits for buffer space before it pauses a partition.
+	maxPauseDelay = 20 * time.Millisecond
+
+	maxBufferedBytes     = 256 << 20 // for all partitions together
+	minBytesPerPartition = 1 << 20   // one fetch of a partition
+)
+
+// fetcher fetches the records of all partitions of a [Worker]. Its client is not a group member, so fetching and
+// decompression cannot delay heartbeats, and only tenures decide what is fetched.
+//
+// One goroutine polls and applies commands between polls. So no record that was polled before a command arrives after it.
+type fetcher struct {
+	cl                *kgo.Client
+	fence             *Fence // its client reads offsets and metadata
+	topics            []string
+	startOffset       startOffset
+	keepMarkers       bool // the user set kgo.KeepControlRecords
+	bytesPerPartition atomic.Int64
+	stop              context.CancelFunc
+	closed            chan struct{}
+	startRequested    chan struct{}
+	refreshed         chan map[string]topicInfo // from watchTopics to the poll loop
+
+	mu         sync.Mutex
+	commands   []fetchCommand
+	cancelPoll context.CancelFunc
+	starts     []startRequest
+	firstSeen  map[string]topicInfo
+
+	active map[topicPartition]*Partition // owned by the poll loop
+}
+
+type fetchCommand struct {
+	p         *Partition
+	op        fetchOp
+	at        kgo.EpochOffset // for fetchStart; offset -1 is the start of the log
+	done      chan struct{}   // optional; closed when the command has been applied
+	cancelled <-chan struct{} // optional
+}
+
+type fetchOp uint8
+
+const (
+	fetchStart fetchOp = iota
+	fetchStop
+	fetchThrottle
+)
+
+func newFetcher(fence *Fence, topics []string, opts []kgo.Opt) (*fetcher, error) {
+	defaults := []kgo.Opt{kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(defaultFetchWait), kgo.DialTimeout(fence.timeout)}
+	// Markers are the only sign that the client has passed the end of a transaction.
+	cl, err := kgo.NewClient(slices.Concat(defaults, opts, []kgo.Opt{kgo.KeepControlRecords()})...)
+	if err != nil {
+		return nil, ownership.Invalid("opts", "refused by kgo", "must make a client", err.Error())
+	}
+	start, _ := cl.OptValue(kgo.ConsumeStartOffset).(kgo.Offset)
+	f := &fetcher{
+		cl: cl, fence: fence, topics: slices.Clone(topics), startOffset: parseStartOffset(start),
+		keepMarkers:    fence.cl.OptValue(kgo.KeepControlRecords) == true,
+		startRequested: make(chan struct{}, 1), refreshed: make(chan map[string]topicInfo, 1),
+		firstSeen: map[string]topicInfo{}, active: map[topicPartition]*Partition{},
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	f.stop, f.closed = stop, make(chan struct{})
+	go f.run(ctx)
+	return f, nil
+}
+
+func (f *fetcher) run(ctx context.Context) {
+	var loops sync.WaitGroup
+	loops.Go(func() { f.startLoop(ctx) })
+	loops.Go(func() { f.watchTopics(ctx) })
+	f.pollLoop(ctx)
+	loops.Wait()
+	f.cl.Close()
+	close(f.closed)
+}
+
+func (f *fetcher) close() {
+	f.stop()
+	<-f.closed
+}
+
+// submit queues commands and interrupts the current poll.
+func (f *fetcher) submit(commands ...fetchCommand) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, c := range commands {
+		// The caller of a cancelled start may have queued its stop already, and nothing would stop the partition again.
+		if !isClosed(c.cancelled) {
+			f.commands = append(f.commands, c)
+		}
+	}
+	if f.cancelPoll != nil {
+		f.cancelPoll()
+	}
+}
+
+func (f *fetcher) pollLoop(ctx context.Context) {
+	var resumed time.Time
+	for ctx.Err() == nil {
+		poll, cancel := context.WithTimeout(ctx, resumeInterval)
+		f.mu.Lock()
+		commands := f.commands
+		f.commands, f.cancelPoll = nil, cancel
+		f.mu.Unlock()
+		select {
+		case topics := <-f.refreshed:
+			f.applyMetadata(topics)
+		default:
+		}
+		f.apply(commands)
+		if time.Since(resumed) >= resumeInterval {
+			f.cl.ResumeFetchPartitions(nil)
+			resumed = time.Now()
+		}
+		fetches := f.cl.PollRecords(poll, maxPollRecords)
+		cancel()
+		full := f.deliver(ctx, fetches)
+		fetches.EachError(f.handleError)
+		f.pauseSlow(ctx, full)
+	}
+}
+
+// deliver buffers fetched records and returns the partitions whose buffers are full.
+func (f *fetcher) deliver(ctx context.Context, fetches kgo.Fetches) (full []*Partition) {
+	for _, fetch := range fetches {
+		for _, topic := range fetch.Topics {
+			for _, fetched := range topic.Partitions {
+				p := f.active[topicPartition{topic.Topic, fetched.Partition}]
+				if p == nil || len(fetched.Records) == 0 {
+					continue
+				}
+				if err := f.verifyTopicID(ctx, p, &topic); err != nil {
+					f.dropTopic(topic.Topic, err)
+					break
+				}
+				if p.put(fetched); p.needsPause() {
+					full = append(full, p)
+				}
+			}
+		}
+	}
+	return full
+}
+
+// handleError reports a fetch error, and fails the affected partitions unless the client recovers by itself.
+func (f *fetcher) handleError(topic string, partition int32, err error) {
+	if topic == "" { // the poll was interrupted
+		return
+	}
+	err = fmt.Errorf("fetching: %w", explain(err))
+	_, truncated := errors.AsType[*kgo.ErrDataLoss](err)
+	for key, p := range f.active {
+		if key.topic == topic && (partition < 0 || key.partition == partition) {
+			p.report(1, err)
+			if !kerr.IsRetriable(err) && !truncated {
+				p.fail(err)
+			}
+		}
+	}
+	if errors.Is(err, kerr.UnknownTopicID) {
+		f.dropTopic(topic, errNewTopic)
+	}
+}
+
+// dropTopic fails all partitions of a topic and purges it from the client, which never adopts a new topic id by itself.
+func (f *fetcher) dropTopic(topic string, cause error) {
+	for key, p := range f.active {
+		if key.topic == topic {
+			delete(f.active, key)
+			p.dropBuffered()
+			p.fail(fmt.Errorf("fetching %s: %w", p.g.slot.name, cause))
+		}
+	}
+	f.cl.PurgeTopicsFromClient(topic)
+}
+
+// pauseSlow pauses the partitions that are still full after a short wait. Pausing discards the client's prefetched
+// records, so work that keeps up on average must not be paused.
+func (f *fetcher) pauseSlow(ctx context.Context, full []*Partition) {
+	if len(full) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxPauseDelay)
+	defer cancel()
+	for _, p := range full {
+		for ctx.Err() == nil && p.needsPause() {
+			select {
+			case <-p.taken:
+			case <-ctx.Done():
+			}
+		}
+		f.submit(fetchCommand{p: p, op: fetchThrottle})
+	}
+}
+
+// apply runs commands, with one client call for all removals and one for all additions.
+func (f *fetcher) apply(commands []fetchCommand) {
+	remove, start := map[string][]int32{}, map[topicPartition]kgo.EpochOffset{}
+	for _, c := range commands {
+		key := c.p.key()
+		switch c.op {
+		case fetchStart:
+			if f.active[key] != nil {
+				remove[key.topic] = append(remove[key.topic], key.partition)
+			}
+			f.active[key], start[key] = c.p, c.at
+			c.p.seek(c.at)
+		case fetchStop:
+			if f.active[key] == c.p {
+				delete(f.active, key)
+				delete(start, key)
+				remove[key.topic] = append(remove[key.topic], key.partition)
+			}
+			c.p.dropBuffered()
+		case fetchThrottle:
+			if f.active[key] == c.p {
+				switch pause, resume := c.p.throttle(); {
+				case pause:
+					f.cl.PauseFetchPartitions(map[string][]int32{key.topic: {key.partition}})
+				case resume:
+					f.cl.ResumeFetchPartitions(map[string][]int32{key.topic: {key.partition}})
+				}
+			}
+		}
+	}
+	f.bytesPerPartition.Store(max(minBytesPerPartition, maxBufferedBytes/int64(max(1, len(f.active)))))
+	if len(remove) > 0 {
+		f.cl.RemoveConsumePartitions(remove)
+	}
+	if len(start) > 0 {
+		f.addPartitions(start)
+	}
+	for _, c := range commands {
+		if c.done != nil {
+			close(c.done)
+		}
+	}
+}
+
+func (f *fetcher) addPartitions(start map[topicPartition]kgo.EpochOffset) {
+	add, resume := map[string]map[int32]kgo.Offset{}, map[string][]int32{}
+	for key, at := range start {
+		offset := kgo.NewOffset().AtStart()
+		if at.Offset >= 0 {
+			// With the epoch, the client detects a truncation below the offset and resumes where the log diverged.
+			offset = kgo.NewOffset().WithEpoch(at.Epoch).At(at.Offset)
+		}
+		if add[key.topic] == nil {
+			add[key.topic] = map[int32]kgo.Offset{}
+		}
+		add[key.topic][key.partition] = offset
+		resume[key.topic] = append(resume[key.topic], key.partition)
+	}
+	f.cl.ResumeFetchPartitions(resume)
+	f.cl.AddConsumePartitions(add)
+}

@@ -1,0 +1,201 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tenure-go/tenure/internal/retry"
+)
+
+// topicRefreshInterval is how often a worker checks for recreated topics and added partitions.
+const topicRefreshInterval = 5 * time.Second
+
+var errNewTopic = errors.New("the topic was deleted or recreated, so its earlier offsets are invalid")
+
+// Log describes a partition's log.
+type Log struct {
+	// TopicID changes when the topic is recreated. Offsets are meaningful only within one id.
+	TopicID [16]byte
+	// Partitions is the topic's partition count.
+	Partitions int
+	// Start is the log start offset.
+	Start int64
+	// End is the offset after the last record (the high watermark).
+	End int64
+}
+
+// Log asks the brokers for the current state of the partition's log, so that work can validate an offset that it stored
+// itself. Transient errors are retried until ctx ends.
+func (p *Partition) Log(ctx context.Context) (Log, error) {
+	if ctx == nil {
+		return Log{}, errNilContext
+	}
+	for backoff := workerBackoff(); ; {
+		l, err := p.describeLog(ctx)
+		if err == nil {
+			return l, nil
+		}
+		err = fmt.Errorf("describing the log of %s: %w", p.g.slot.name, err)
+		if meaningOfError(err) != transient {
+			return Log{}, err
+		}
+		if cancelled := backoff.Wait(ctx); cancelled != nil {
+			return Log{}, fmt.Errorf("%w: %w", cancelled, err)
+		}
+	}
+}
+
+func (p *Partition) describeLog(ctx context.Context) (l Log, err error) {
+	f := p.w.fence
+	ctx, cancel := context.WithTimeout(ctx, f.timeout)
+	defer cancel()
+	if l.Start, err = f.offsetOf(ctx, p.key(), -2, 0); err != nil {
+		return l, err
+	}
+	if l.End, err = f.offsetOf(ctx, p.key(), -1, 0); err != nil {
+		return l, err
+	}
+	// The id is read last, so that the offsets of a new topic never appear under the old id.
+	topic := p.w.fetcher.describe(ctx, f.cl, p.Topic())[p.Topic()]
+	l.TopicID, l.Partitions = topic.id, topic.partitions
+	return l, topic.err
+}
+
+type topicInfo struct {
+	cluster    string
+	id         [16]byte // zero if the brokers assign no topic ids
+	partitions int
+	err        error
+}
+
+func differentTopics(a, b [16]byte) bool { return a != b && a != [16]byte{} && b != [16]byte{} }
+
+// offsetMetadata returns the text that is stored with a committed offset. Brokers store offsets by topic name, so they
+// accept an old topic's offset for a recreated topic. The text lets the next reader detect that.
+func (t topicInfo) offsetMetadata() string {
+	if t.id == [16]byte{} {
+		return ""
+	}
+	return fmt.Sprintf("%s%x", t.offsetMetadataPrefix(), t.id)
+}
+
+func (t topicInfo) offsetMetadataPrefix() string { return "tenure/1 cluster=" + t.cluster + " topic=" }
+
+// recreatedSince reports whether an offset with this metadata belongs to an earlier topic of the same name. Offsets from
+// other consumers, from tools and from mirrored clusters are trusted.
+func (t topicInfo) recreatedSince(metadata string) bool {
+	return t.id != [16]byte{} && strings.HasPrefix(metadata, t.offsetMetadataPrefix()) && metadata != t.offsetMetadata()
+}
+
+// describe sends one Metadata request. The result has an entry, perhaps with an error, for each topic.
+func (f *fetcher) describe(ctx context.Context, broker kmsg.Requestor, topics ...string) map[string]topicInfo {
+	ctx, cancel := context.WithTimeout(ctx, f.fence.timeout)
+	defer cancel()
+	req := kmsg.NewPtrMetadataRequest()
+	for _, topic := range topics {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &topic})
+	}
+	resp, err := req.RequestWith(ctx, broker)
+	found := make(map[string]topicInfo, len(topics))
+	for _, topic := range topics {
+		found[topic] = topicInfo{err: opError("Metadata", cmp.Or(err, errors.New("the response omits the topic")))}
+	}
+	if err != nil {
+		return found
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, t := range resp.Topics {
+		if t.Topic == nil {
+			continue
+		}
+		info := topicInfo{id: t.TopicID, partitions: len(t.Partitions), err: checkCode("Metadata", t.ErrorCode)}
+		if resp.ClusterID != nil {
+			info.cluster = *resp.ClusterID
+		}
+		found[*t.Topic] = info
+		if _, seen := f.firstSeen[*t.Topic]; !seen && info.err == nil {
+			f.firstSeen[*t.Topic] = info
+		}
+	}
+	return found
+}
+
+// watchTopics passes fresh metadata to the poll loop.
+func (f *fetcher) watchTopics(ctx context.Context) {
+	for ctx.Err() == nil {
+		select {
+		case f.refreshed <- f.describe(ctx, f.fence.cl, f.topics...):
+			f.submit()
+		case <-ctx.Done():
+		}
+		_ = retry.Sleep(ctx, topicRefreshInterval)
+	}
+}
+
+// applyMetadata detects the changes that fetches do not reveal.
+func (f *fetcher) applyMetadata(topics map[string]topicInfo) {
+	for key, p := range f.active {
+		switch topic := topics[key.topic]; {
+		case errors.Is(topic.err, kerr.UnknownTopicOrPartition):
+			p.report(1, topic.err) // deleted, or the broker is still loading its metadata
+		case topic.err != nil:
+		case differentTopics(topic.id, p.TopicID()):
+			f.dropTopic(key.topic, errNewTopic)
+		default:
+			p.setPartitionCount(topic.partitions)
+		}
+	}
+}
+
+// verifyTopicID checks that fetched records belong to the topic that the partition started on. Fetches carry no topic id
+// before Kafka 3.1, so it then fills the id in from the leader's metadata: an id that is unchanged after the fetch was
+// unchanged during it.
+func (f *fetcher) verifyTopicID(ctx context.Context, p *Partition, fetched *kgo.FetchTopic) error {
+	pinned := p.TopicID()
+	if fetched.TopicID == [16]byte{} && pinned != [16]byte{} {
+		leader, _, _ := f.cl.PartitionLeader(p.Topic(), p.ID())
+		topic := f.describe(ctx, f.cl.Broker(int(leader)), p.Topic())[p.Topic()]
+		if unanswered(topic.err) {
+			topic = f.describe(ctx, f.fence.cl, p.Topic())[p.Topic()]
+		}
+		if topic.err != nil {
+			return fmt.Errorf("verifying the topic id: %w", topic.err)
+		}
+		fetched.TopicID = topic.id
+	}
+	if differentTopics(fetched.TopicID, pinned) {
+		return errNewTopic
+	}
+	return nil
+}
+
+// offsetOf sends one ListOffsets request. which is -2 for the start of the log, -1 for its end, or a timestamp.
+func (f *Fence) offsetOf(ctx context.Context, at topicPartition, which int64, isolation int8) (int64, error) {
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.ReplicaID, req.IsolationLevel = -1, isolation
+	t := kmsg.NewListOffsetsRequestTopic()
+	t.Topic = at.topic
+	p := kmsg.NewListOffsetsRequestTopicPartition()
+	p.Partition, p.CurrentLeaderEpoch, p.Timestamp = at.partition, -1, which
+	t.Partitions = append(t.Partitions, p)
+	req.Topics = append(req.Topics, t)
+	resp, err := req.RequestWith(ctx, f.cl)
+	if err == nil && (len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1) {
+		err = errors.New("the response names no partition")
+	} else if err == nil {
+		err = checkCode("ListOffsets", resp.Topics[0].Partitions[0].ErrorCode)
+	}
+	if err != nil {
+		return 0, opError("ListOffsets", err)
+	}
+	return resp.Topics[0].Partitions[0].Offset, nil
+}

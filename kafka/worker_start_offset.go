@@ -1,0 +1,260 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tenure-go/tenure/internal/retry"
+)
+
+const (
+	// startLinger lets partitions that are claimed together share one OffsetFetch and their first fetch.
+	startLinger = 2 * time.Millisecond
+	// slowStart is how long a transient error may delay a start unreported. Brokers need a moment to end a transaction.
+	slowStart = 1500 * time.Millisecond
+)
+
+// startRequest asks startLoop to start fetching a partition at its committed offset.
+type startRequest struct {
+	ctx    context.Context
+	p      *Partition
+	since  time.Time
+	result chan startResult // buffered
+}
+
+// startResult has one of its fields set.
+type startResult struct {
+	started chan struct{} // closed when fetching has started
+	initial *startOffset  // there is no usable offset; commit this one first
+	err     error
+}
+
+type committedOffset struct {
+	kgo.EpochOffset // offset -1 if there is none
+	metadata        string
+	err             error
+}
+
+// begin starts fetching at the committed offset. It waits for open transactions that include the offset.
+func (p *Partition) begin(ctx context.Context) error {
+	for initialized := false; ; initialized = true {
+		req := startRequest{ctx, p, time.Now(), make(chan startResult, 1)}
+		p.w.fetcher.requestStart(req)
+		result, err := receive(ctx, p, req.result)
+		if err := cmp.Or(err, result.err); err != nil {
+			return fmt.Errorf("reading the committed offset: %w", err)
+		}
+		if result.initial == nil {
+			_, err := receive(ctx, p, result.started)
+			return err
+		}
+		if initialized {
+			return errors.New("the initial offset was deleted right after its commit")
+		}
+		if err := p.commitInitial(ctx, *result.initial); err != nil {
+			return fmt.Errorf("committing the initial offset: %w", err)
+		}
+	}
+}
+
+// commitInitial resolves a start offset and commits it. Otherwise "the end of the log" would move with each restart, and
+// the records in between would be skipped.
+func (p *Partition) commitInitial(ctx context.Context, start startOffset) error {
+	ctx, cancel := context.WithTimeout(ctx, p.w.fence.timeout)
+	defer cancel()
+	isolation, _ := p.w.fetcher.cl.OptValue(kgo.FetchIsolationLevel).(int8)
+	offset, err := start.resolve(func(which int64) (int64, error) { return p.w.fence.offsetOf(ctx, p.key(), which, isolation) })
+	if err != nil {
+		return err
+	}
+	p.mu.Lock()
+	at := offsetMark{p.key(), offset, -1, p.topic.offsetMetadata()}
+	p.mu.Unlock()
+	return p.autoCommit(ctx, at)
+}
+
+func (f *fetcher) requestStart(requests ...startRequest) {
+	f.mu.Lock()
+	f.starts = append(f.starts, requests...)
+	f.mu.Unlock()
+	wake(f.startRequested)
+}
+
+// startLoop serves start requests in batches.
+func (f *fetcher) startLoop(ctx context.Context) {
+	for backoff := workerBackoff(); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-f.startRequested:
+		}
+		_ = retry.Sleep(ctx, startLinger)
+		f.mu.Lock()
+		requests := f.starts
+		f.starts = nil
+		f.mu.Unlock()
+		requests = slices.DeleteFunc(requests, func(r startRequest) bool { return r.ctx.Err() != nil })
+		if len(requests) == 0 {
+			continue
+		}
+		if failed := f.tryStart(ctx, requests); len(failed) == 0 {
+			backoff.Reset()
+		} else if backoff.Wait(ctx) == nil {
+			f.requestStart(failed...)
+		}
+	}
+}
+
+// tryStart answers requests, and returns those that failed with a transient error.
+func (f *fetcher) tryStart(ctx context.Context, requests []startRequest) (failed []startRequest) {
+	// Topic ids are read before offsets: if a topic is recreated in between, the first fetch detects it.
+	topics := f.describe(ctx, f.fence.cl, f.topics...)
+	offsets, fetchErr := f.fetchOffsets(ctx, requests)
+	var starts []fetchCommand
+	for _, r := range requests {
+		topic, offset := topics[r.p.Topic()], offsets[r.p.key()]
+		result := startResult{err: cmp.Or(topic.err, fetchErr, offset.err)}
+		if meaningOfError(result.err) == transient {
+			if time.Since(r.since) >= slowStart {
+				r.since = time.Now()
+				r.p.startDelayed(result.err)
+			}
+			failed = append(failed, r)
+			continue
+		}
+		if result.err == nil {
+			r.p.pin(topic, offset)
+			if result.initial = f.initialOffset(r.p, topic, offset); result.initial == nil {
+				result.started = make(chan struct{})
+				starts = append(starts, fetchCommand{p: r.p, op: fetchStart, at: offset.EpochOffset, done: result.started, cancelled: r.ctx.Done()})
+			}
+		}
+		r.result <- result
+	}
+	f.submit(starts...)
+	return failed
+}
+
+// initialOffset returns the offset to commit before the partition starts, or nil if none is needed.
+func (f *fetcher) initialOffset(p *Partition, topic topicInfo, offset committedOffset) *startOffset {
+	f.mu.Lock()
+	first := f.firstSeen[p.Topic()]
+	f.mu.Unlock()
+	logStart := parseStartOffset(kgo.NewOffset().AtStart())
+	switch {
+	case topic.recreatedSince(offset.metadata):
+		return &logStart
+	case offset.Offset >= 0 || !f.startOffset.dependsOnTime():
+		return nil
+	case differentTopics(first.id, topic.id) || int(p.ID()) >= first.partitions:
+		return &logStart // every record of the partition is newer than the worker
+	}
+	return &f.startOffset
+}
+
+// pin records the topic and the offset at which the next call of Work starts.
+func (p *Partition) pin(topic topicInfo, offset committedOffset) {
+	p.mu.Lock()
+	recreated := differentTopics(p.topic.id, topic.id) || topic.recreatedSince(offset.metadata)
+	p.topic, p.announced, p.start, p.committed = topic, topic.partitions, offset.Offset, offset.Offset
+	p.mu.Unlock()
+	if recreated {
+		p.report(1, fmt.Errorf("starting %s: %w", p.g.slot.name, errNewTopic))
+	}
+}
+
+// startDelayed reports a start that keeps failing. If this tenure's own open transaction blocks the offset, only the next
+// write would end it, and that write waits for the offset. Taking over the transactional id again breaks the cycle.
+func (p *Partition) startDelayed(err error) {
+	p.report(1, fmt.Errorf("reading the committed offset: %w", err))
+	if w := p.Writer(); errors.Is(err, kerr.UnstableOffsetCommit) && w != nil && w.leftOpen() {
+		p.g.again(fmt.Errorf("a transaction of this tenure was left open: %w", err))
+	}
+}
+
+func (f *fetcher) fetchOffsets(ctx context.Context, requests []startRequest) (map[topicPartition]committedOffset, error) {
+	ctx, cancel := context.WithTimeout(ctx, f.fence.timeout)
+	defer cancel()
+	offsets, byTopic := map[topicPartition]committedOffset{}, map[string][]int32{}
+	for _, r := range requests {
+		offsets[r.p.key()] = committedOffset{err: errors.New("OffsetFetch: the response omits the partition")}
+		byTopic[r.p.Topic()] = append(byTopic[r.p.Topic()], r.p.ID())
+	}
+	group := kmsg.NewOffsetFetchRequestGroup()
+	group.Group = f.fence.group
+	for topic, partitions := range byTopic {
+		group.Topics = append(group.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: topic, Partitions: partitions})
+	}
+	req := kmsg.NewPtrOffsetFetchRequest()
+	req.RequireStable, req.Groups = true, append(req.Groups, group)
+	resp, err := req.RequestWith(ctx, f.fence.cl)
+	if err != nil {
+		return nil, opError("OffsetFetch", err)
+	}
+	if len(resp.Groups) != 1 {
+		return nil, errors.New("OffsetFetch: the response omits the group")
+	}
+	for _, t := range resp.Groups[0].Topics {
+		for _, p := range t.Partitions {
+			offset := committedOffset{EpochOffset: kgo.EpochOffset{Epoch: p.LeaderEpoch, Offset: p.Offset}, err: checkCode("OffsetFetch", p.ErrorCode)}
+			if p.Metadata != nil {
+				offset.metadata = *p.Metadata
+			}
+			offsets[topicPartition{t.Topic, p.Partition}] = offset
+		}
+	}
+	return offsets, checkCode("OffsetFetch", resp.Groups[0].ErrorCode)
+}
+
+// startOffset is the configured start of a partition that has no committed offset.
+type startOffset struct {
+	offset       kgo.Offset
+	at, relative int64 // -1 is the end of the log, -2 its start
+}
+
+func parseStartOffset(o kgo.Offset) startOffset {
+	var fields struct{ At, Relative int64 }
+	text, _ := o.MarshalJSON() // kgo has no accessor for these
+	_ = json.Unmarshal(text, &fields)
+	return startOffset{o, fields.At, fields.Relative}
+}
+
+// dependsOnTime reports whether the offset depends on when it is resolved. All but the start of the log do.
+func (f startOffset) dependsOnTime() bool { return f.at != -2 || f.relative > 0 }
+
+// resolve returns the offset. listOffset returns the start of the log (-2), its end (-1), or the first offset at or
+// after a timestamp, which is -1 if there is none.
+func (f startOffset) resolve(listOffset func(which int64) (int64, error)) (int64, error) {
+	start, err := listOffset(-2)
+	if err != nil {
+		return 0, err
+	}
+	end, err := listOffset(-1)
+	if err != nil {
+		return 0, err
+	}
+	at := f.at
+	switch {
+	case f.offset == f.offset.AfterMilli(f.at):
+		if at, err = listOffset(max(1, f.at)); err != nil {
+			return 0, err
+		}
+		if at < 0 {
+			at = end
+		}
+	case at == -1:
+		at = end
+	case at == -2:
+		at = start
+	}
+	return max(start, min(end, at+f.relative)), nil
+}
