@@ -18,7 +18,12 @@ func TestQueryAfterAlterTable(t *testing.T) {
 	c := cqlfake.Start(t, cqlfake.Options{Nodes: 1})
 	cfg.Replication = map[string]int{"datacenter1": 1}
 	cfg.AllowSingleReplica = true
-	s, other := session(t, c, cfg), session(t, c, cfg)
+	configured, other := session(t, c, cfg), session(t, c, cfg)
+	s, err := c.ClusterConfig().CreateSession() // Query must be safe without Configure
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
 	if err := CreateSchema(t.Context(), s, cfg); err != nil {
 		t.Fatal(err)
 	}
@@ -44,9 +49,12 @@ func TestQueryAfterAlterTable(t *testing.T) {
 		return maps.Clone(row)
 	}
 	read(w.Query(t.Context(), all, "a"))
+	read(configured.Query(all, "a"))
 	execute(t, other, "ALTER TABLE app.ledger ADD note text")
 	read(other.Query(all, "a"))
-	if row := read(w.Query(t.Context(), all, "a")); row["total"] != "right" {
-		t.Errorf("read %v, want a total that is right", row)
+	for _, q := range []*gocql.Query{w.Query(t.Context(), all, "a"), configured.Query(all, "a")} {
+		if row := read(q); row["total"] != "right" {
+			t.Errorf("read %v, want a total that is right", row)
+		}
 	}
 }

@@ -312,7 +312,7 @@ func (a *admin) checkKeyspace(r *Report, s seen) {
 	}
 	switch {
 	case deciding == 1 && !a.cfg.AllowSingleReplica:
-		r.add(Error, subject, "it has one replica", "a lost disk loses the tokens, which then start again", "use 3, or, for development, set AllowSingleReplica in the Config of every process")
+		r.add(Error, subject, "it has one replica", "a lost disk loses the tokens, which then start again", "use 3, or, for development, set AllowSingleReplica in every process")
 	case deciding == 2:
 		r.add(Warning, subject, "it has two replicas", "both must be up: two are no safer than one against an outage", "use 3")
 	}
@@ -383,7 +383,7 @@ func (a *admin) checkTable(r *Report, s seen, name string) bool {
 func (a *admin) checkOptions(r *Report, subject, name string, t tableInfo) {
 	alter := func(option string) string { return "ALTER TABLE … WITH " + option }
 	if t.defaultTTL != 0 {
-		r.add(Error, subject, fmt.Sprintf("default_time_to_live is %d", t.defaultTTL), "tokens would expire and start again", alter("default_time_to_live = 0"))
+		r.add(Warning, subject, fmt.Sprintf("default_time_to_live is %d", t.defaultTTL), "this version overrides it, but tokens written by older versions would expire", alter("default_time_to_live = 0"))
 	}
 	if c := t.compaction["class"]; strings.HasSuffix(c, "TimeWindowCompactionStrategy") {
 		r.add(Error, subject, "its compaction is TimeWindowCompactionStrategy", "that drops whole files by age and never merges the cells of a row that is rewritten for ever", alter("compaction = {'class': 'LeveledCompactionStrategy'}"))

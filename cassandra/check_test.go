@@ -116,7 +116,7 @@ func TestCheckTable(t *testing.T) {
 		want        map[string]Severity
 	}{
 		{"as created", SessionTable, func(*tableInfo) {}, true, nil},
-		{"default TTL", OwnershipTable, func(t *tableInfo) { t.defaultTTL = 60 }, true, map[string]Severity{"default_time_to_live is 60": Error}},
+		{"default TTL", OwnershipTable, func(t *tableInfo) { t.defaultTTL = 60 }, true, map[string]Severity{"default_time_to_live is 60": Warning}},
 		{"time windows", OwnershipTable, func(t *tableInfo) { t.compaction["class"] = "a.b.TimeWindowCompactionStrategy" }, true, map[string]Severity{"TimeWindow": Error}},
 		{"missing and wrong columns", OwnershipTable, func(t *tableInfo) {
 			delete(t.columns, "attempt")

@@ -1,7 +1,9 @@
 package cassandra
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,51 +16,46 @@ func sortedNodes(byID map[string]Node) []Node {
 	return slices.SortedFunc(maps.Values(byID), func(a, b Node) int { return strings.Compare(a.Address, b.Address) })
 }
 
-// checkNodes asks every node for its settings and its clock.
+// checkNodes checks the settings and the clock of every node. Only the settings need a permission.
 func (a *admin) checkNodes(ctx context.Context, r *Report) {
-	byID := map[string]Node{}
-	var mu sync.Mutex
-	faults := map[string]error{}
-	reach := func(n Node) {
-		got, err := a.inspect(ctx, n.ID)
-		mu.Lock()
-		defer mu.Unlock()
-		if err != nil {
-			faults[n.ID] = err
-			return
+	found := askEachNode(r, "settings", func(to route) (map[string]string, string, error) { return a.readSettings(ctx, to, settings...) })
+	clocks := askEachNode(r, "clock", func(to route) (interval, string, error) { return a.readClock(ctx, to) })
+	for i := range r.Nodes {
+		n := &r.Nodes[i]
+		if n.Settings, n.clock = found[n.ID], clocks[n.ID]; n.Settings != nil {
+			a.checkNode(r, *n)
 		}
-		for _, known := range r.Nodes {
-			if known.ID == got.ID {
-				known.Settings, known.clock = got.Settings, got.clock
-				byID[known.ID] = known
-			}
-		}
-	}
-	// With our host policy each goes to its node. With another one they go round,
-	// in turns, until everyone was met or there is little hope.
-	for range tries {
-		missing := slices.DeleteFunc(slices.Clone(r.Nodes), func(n Node) bool { return byID[n.ID].Settings != nil })
-		var wg sync.WaitGroup
-		for _, n := range missing {
-			wg.Go(func() { reach(n) })
-		}
-		wg.Wait()
-	}
-	for i, n := range r.Nodes {
-		met, ok := byID[n.ID]
-		if !ok {
-			why := "no request reached it; use a session from Connect"
-			if err := faults[n.ID]; err != nil {
-				why = err.Error()
-			}
-			r.Unchecked = append(r.Unchecked, fmt.Sprintf("settings and clock of node %s: %s", n.Address, why))
-			continue
-		}
-		r.Nodes[i] = met
-		a.checkNode(r, met)
 	}
 	a.checkClocks(r)
 	a.checkVariants(r)
+}
+
+// askEachNode collects one answer per node id and lists the other nodes in r.Unchecked. Under a foreign host policy
+// any node may answer a request, so it runs several rounds.
+func askEachNode[T any](r *Report, what string, read func(route) (T, string, error)) map[string]T {
+	var mu sync.Mutex
+	answers, errs := map[string]T{}, map[string]error{}
+	missing := slices.Clone(r.Nodes)
+	for range tries {
+		var wg sync.WaitGroup
+		for _, n := range missing {
+			wg.Go(func() {
+				answer, id, err := read(route{only: n.ID})
+				mu.Lock()
+				defer mu.Unlock()
+				if errs[n.ID] = err; err == nil {
+					answers[id] = answer
+				}
+			})
+		}
+		wg.Wait()
+		missing = slices.DeleteFunc(missing, func(n Node) bool { _, ok := answers[n.ID]; return ok })
+	}
+	for _, n := range missing {
+		err := cmp.Or(errs[n.ID], errors.New("no request reached it; use a session from Connect"))
+		r.Unchecked = append(r.Unchecked, fmt.Sprintf("%s of node %s: %v", what, n.Address, err))
+	}
+	return answers
 }
 
 func (a *admin) checkNode(r *Report, n Node) {

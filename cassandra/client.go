@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
 
 	"github.com/gocql/gocql"
 )
@@ -24,6 +27,9 @@ type client struct {
 	session *gocql.Session
 	serial  gocql.SerialConsistency
 	commit  gocql.Consistency
+
+	// gocql failed to decode the response to a batch: one with whole rows, or one with primary keys only.
+	rowsUndecodable, keysUndecodable atomic.Bool
 }
 
 // newClient returns a client whose conditional statements run at serial.
@@ -59,7 +65,18 @@ func change[R any](ctx context.Context, c *client, r route, to destinations[R], 
 		if len(stmts) == 1 {
 			return collect(c.conditional(ctx, stmts[0]), to, true)
 		}
-		return collectBatch(c.session, c.batch(ctx, stmts), to)
+		undecodable := &c.keysUndecodable
+		if slices.ContainsFunc(stmts, func(s statement) bool { return s.returnsRows }) {
+			undecodable = &c.rowsUndecodable
+		}
+		if undecodable.Load() {
+			return collect(c.conditional(ctx, joinBatch(stmts)), to, true)
+		}
+		a, err := collectBatch(c.session, c.batch(ctx, stmts), to)
+		if errors.Is(err, errUndecodable) {
+			undecodable.Store(true)
+		}
+		return a, err
 	})
 }
 
@@ -71,7 +88,11 @@ func read[R any](ctx context.Context, c *client, r route, level gocql.Consistenc
 			RetryPolicy(nil). // the caller decides, and knows what a stale answer costs
 			PageSize(0).      // pages of a SERIAL read are not one snapshot
 			NoSkipMetadata()
-		return collect(q.Iter(), to, false)
+		a, err := collect(q.Iter(), to, false)
+		if r.only != "" && tripOf(ctx).policy != nil {
+			a.host = r.only // gocql invents host ids under DisableInitialHostLookup
+		}
+		return a, err
 	})
 }
 
@@ -133,7 +154,7 @@ func guard[T any](ctx context.Context, f func(context.Context) (T, error)) (T, e
 		var o outcome
 		defer func() {
 			if p := recover(); p != nil {
-				o.err = fmt.Errorf("the driver panicked: %v", p)
+				o.err = fmt.Errorf("%w: %v", errPanic, p)
 			}
 			done <- o
 		}()
@@ -188,7 +209,9 @@ func collect[R any](iter *gocql.Iter, to destinations[R], conditional bool) (ans
 		}
 		into := make([]any, slots)
 		for i, c := range columns {
-			into[i] = byName[c.Name] // nil skips it
+			if c.TypeInfo.Type() != gocql.TypeTuple {
+				into[i] = byName[c.Name] // nil skips it
+			}
 		}
 		if !iter.Scan(into...) {
 			break
@@ -210,9 +233,14 @@ func collect[R any](iter *gocql.Iter, to destinations[R], conditional bool) (ans
 
 // collectBatch sends a batch. gocql gives out its answer only with the first row
 // scanned, into a map that it fills up with columns it was not asked for.
-func collectBatch[R any](session *gocql.Session, b *gocql.Batch, to destinations[R]) (answer[R], error) {
+func collectBatch[R any](session *gocql.Session, b *gocql.Batch, to destinations[R]) (_ answer[R], err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("%w: %v", errUndecodable, p)
+		}
+	}()
 	var first R
-	applied, iter, err := session.MapExecuteBatchCAS(b, to(&first)) // panics when the scan fails: see guard
+	applied, iter, err := session.MapExecuteBatchCAS(b, to(&first)) // panics when the scan fails
 	if err != nil {
 		return answer[R]{}, err
 	}
@@ -225,4 +253,46 @@ func collectBatch[R any](session *gocql.Session, b *gocql.Batch, to destinations
 	}
 	rest, err := collect(iter, to, false)
 	return answer[R]{rows: append([]R{first}, rest.rows...), columns: columns}, err
+}
+
+var (
+	errPanic       = errors.New("the driver panicked")
+	errUndecodable = errors.New("gocql cannot decode a column of the response")
+)
+
+// joinBatch turns a batch into one BEGIN BATCH statement. gocql decodes every column in the response to a gocql.Batch,
+// and fails on vectors, custom types and some map keys. In the response to a query it can skip them.
+func joinBatch(stmts []statement) (joined statement) {
+	texts := make([]string, len(stmts))
+	for i, s := range stmts {
+		texts[i], joined.args = s.cql, append(joined.args, s.args...)
+	}
+	joined.cql = "BEGIN UNLOGGED BATCH " + strings.Join(texts, "; ") + "; APPLY BATCH"
+	return joined
+}
+
+// awaitSchema waits until all nodes report the same schema version.
+func (c *client) awaitSchema(ctx context.Context) error {
+	_, err := guard(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, c.session.AwaitSchemaAgreement(ctx) })
+	return err
+}
+
+// maxIn is the longest IN list sent. It is the usual value of in_select_cartesian_product_fail_threshold.
+const maxIn = 25
+
+// inChunks calls read with consecutive chunks of keys, each short enough for an IN list. It halves the chunks if the
+// server has a stricter guardrail.
+func inChunks[K any](keys []K, read func([]K) error) error {
+	for size := maxIn; len(keys) > 0; {
+		n := min(size, len(keys))
+		switch err := read(keys[:n]); {
+		case err == nil:
+			keys = keys[n:]
+		case n > 1 && strings.Contains(err.Error(), "cartesian"):
+			size = n / 2
+		default:
+			return err
+		}
+	}
+	return nil
 }

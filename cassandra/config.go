@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/gocql/gocql"
@@ -110,7 +111,7 @@ func (c Config) withDefaults() Config {
 var keyspaceName = regexp.MustCompile(`^[A-Za-z0-9_]{1,48}$`)
 
 // quote makes an identifier of a checked name, whatever its case.
-func quote(name string) string { return `"` + name + `"` }
+func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
 func checkKeyspace(name string) error {
 	if keyspaceName.MatchString(name) {

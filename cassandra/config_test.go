@@ -138,7 +138,7 @@ func TestConfigure(t *testing.T) {
 		t.Fatal(err)
 	}
 	p, ok := cluster.PoolConfig.HostSelectionPolicy.(*hostPolicy)
-	if !ok || p.rest != mine {
+	if !ok || p.HostSelectionPolicy != mine {
 		t.Errorf("the policy is %T", cluster.PoolConfig.HostSelectionPolicy)
 	}
 	if cluster.ProtoVersion != 4 || cluster.Timeout != 2*time.Second || cluster.WriteTimeout != 2*time.Second || cluster.ReconnectInterval != 5*time.Second {

@@ -53,7 +53,10 @@ func configure(cluster *gocql.ClusterConfig, cfg Config) error {
 		return err
 	}
 	cluster.ProtoVersion = 4
-	cluster.PoolConfig.HostSelectionPolicy = newHostPolicy(cfg.DataCenter, cluster.PoolConfig.HostSelectionPolicy)
+	cluster.DisableSkipMetadata = true
+	policy := newHostPolicy(cfg.DataCenter, cluster.PoolConfig.HostSelectionPolicy)
+	policy.noHostLookup = cluster.DisableInitialHostLookup
+	cluster.PoolConfig.HostSelectionPolicy = policy
 	if cluster.Timeout > 0 { // 0: no timeout
 		cluster.Timeout = max(cluster.Timeout, cfg.Timing.RequestTimeout)
 	}

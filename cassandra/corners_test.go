@@ -65,9 +65,11 @@ func TestSilenceIsNobodysContext(t *testing.T) {
 	onShelf(t, nil, func(s *shelf) {
 		s.want(s.write(s.Context(), put(1, "first")), fence.Accepted, nil) // the statement is known from here on
 		s.fail(cqlfake.Fault{Times: maxSends, Answer: cqlfake.NoAnswer})
-		got := s.write(s.Context(), put(1, "a"))
-		if s.want(got, fence.NotApplied, got.err); errors.Is(got.err, context.DeadlineExceeded) || !strings.Contains(got.err.Error(), "no answer within") {
-			s.Error(got.err)
+		hook := &eventLog{}
+		s.f.cfg.Hooks = ownership.Hooks{hook}
+		s.want(s.write(s.Context(), put(1, "a")), fence.Accepted, nil)
+		if err := errors.Join(hook.troubles...); errors.Is(err, context.DeadlineExceeded) || !strings.Contains(fmt.Sprint(err), "no answer within") {
+			s.Error(err)
 		}
 	})
 }

@@ -41,11 +41,11 @@ func TestDriverRepeatsNothing(t *testing.T) {
 				s := lease.Session{ID: lease.NewID(), Owner: "p", TTL: time.Minute}
 				n.must(n.store.Open(t.Context(), s).Outcome)
 				claim := func(ctx context.Context, r string) ownership.Outcome {
-					fence, err := n.store.Grants(t.Context(), n.store.Bucket(r), nil)
+					bucket, err := n.store.Grants(t.Context(), n.store.Bucket(r), nil)
 					if err != nil {
 						t.Fatal(err)
 					}
-					return n.store.Claim(ctx, lease.Claim{Bucket: n.store.Bucket(r), Fence: fence.Fence, Next: fence.Fence + 1, Session: s.ID,
+					return n.store.Claim(ctx, lease.Claim{Bucket: n.store.Bucket(r), Fence: bucket.Fence, Next: bucket.Fence + 1, Session: s.ID,
 						Attempt: lease.NewID(), Owner: "p", Rows: []lease.ClaimRow{{Resource: r}}}).Outcome
 				}
 				n.must(claim(t.Context(), "a"))

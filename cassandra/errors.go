@@ -1,7 +1,9 @@
 package cassandra
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/tenure-go/tenure/ownership"
@@ -30,4 +32,26 @@ func truncate(s string, limit int) string {
 		return s
 	}
 	return strings.ToValidUTF8(s[:limit/2]+"…"+s[len(s)-limit/2:], "")
+}
+
+// ErrTombstones means that the server refuses to check the fence, because too many deleted or expired cells precede the
+// partition's first live row. Retrying does not help until they are purged.
+var ErrTombstones = errors.New("the partition starts with more tombstones than tombstone_failure_threshold allows; " +
+	"repair the table and lower its gc_grace_seconds so that they can be purged, or raise the threshold")
+
+// explain converts the error of one request on the fenced table. ctx is the caller's context: a request timeout must
+// not look like its deadline.
+func (f *Fence) explain(ctx context.Context, err error) error {
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		return fmt.Errorf("no answer within FenceConfig.RequestTimeout = %v", f.cfg.RequestTimeout)
+	}
+	switch causeOf(err) {
+	case causeStatement:
+		return &statementError{err}
+	case causeMissingTable, causeUnknownName:
+		return &inputError{fmt.Errorf("%w; check the table's schema and that all nodes agree on it", err)}
+	case causeTombstones:
+		return fmt.Errorf("%w: %w", ErrTombstones, err)
+	}
+	return explain(err)
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -17,9 +16,18 @@ import (
 	"github.com/gocql/gocql"
 	"github.com/scylladb/gocqlx/v2/qb"
 
+	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+// Columns of a fenced table, all static: the highest token that the partition
+// has accepted, the number of its last write, and that write's id.
+const (
+	FenceColumn      = "fence"       // bigint: the highest token
+	FenceSeqColumn   = "fence_seq"   // bigint: the number of the last write
+	FenceBatchColumn = "fence_batch" // uuid: the id of the last write
 )
 
 // FenceConfig describes a table that is to be fenced.
@@ -55,6 +63,9 @@ type FenceConfig struct {
 	Hooks ownership.Hooks
 	// AllowSingleReplica stops [Fence.Check] from reporting a keyspace with one replica. Use it for development only.
 	AllowSingleReplica bool
+	// MaxWriteBytes limits the encoded size of one call. The default is 15/16 of the server's max_mutation_size or
+	// native_transport_max_frame_size, whichever is lower, or 15 MiB if the user cannot read system_views.settings.
+	MaxWriteBytes int
 }
 
 // Fence guards one table of the user's: every partition keeps the highest token
@@ -70,8 +81,8 @@ type FenceConfig struct {
 type Fence struct {
 	*client
 	cfg      FenceConfig
-	table    fencedTable
-	keys     []string // the partition key's columns
+	table    cqlcheck.Table
+	columns  map[string]columnInfo // as NewFence found them
 	types    []gocql.TypeInfo
 	texts    fenceTexts
 	rowTypes []gocql.TypeInfo // of the clustering key, if operations are recorded
@@ -178,6 +189,9 @@ func (c FenceConfig) validate(session *gocql.Session) error {
 	if c.Retention != 0 && (c.Retention < minRetention || c.Retention%time.Second != 0 || c.Retention > maxTTL*time.Second) {
 		faults = append(faults, ownership.Invalid("Retention", c.Retention, fmt.Sprintf("must be whole seconds, from %v to %v", minRetention, maxTTL*time.Second), "leave it 0 to do without operation ids"))
 	}
+	if c.MaxWriteBytes < 0 {
+		faults = append(faults, ownership.Invalid("MaxWriteBytes", c.MaxWriteBytes, "must not be negative", "leave it 0 to use the server's limit"))
+	}
 	if c.OperationKey != nil && c.Retention == 0 {
 		faults = append(faults, ownership.Invalid("Retention", 0, "must be set where OperationKey is", "say how long operation ids are remembered"))
 	}
@@ -201,26 +215,10 @@ func missingColumns(table string, t tableInfo, must map[string]columnInfo, state
 		case got == columnInfo{}:
 			faults = append(faults, ownership.Invalid("table "+table, "without a column "+c, "must have it, "+wanted, "run the statement of "+statement))
 		case got != want:
-			faults = append(faults, ownership.Invalid("column "+c+" of table "+table, got.kind+" "+got.cql, "must be "+wanted, "the fence needs this name for itself: rename yours"))
+			faults = append(faults, ownership.Invalid("column "+c+" of table "+table, got.kind+" "+got.cql, "must be "+wanted, "the fence reserves this name, so copy the data to a table that does not use it"))
 		}
 	}
 	return faults
-}
-
-// unreadable matches types that gocql 1.7.0 cannot read: vectors, those of the user's own
-// classes, and maps whose keys Go cannot have as keys.
-var unreadable = regexp.MustCompile(`vector<|^'|map<(blob|inet|frozen<)`)
-
-// unknownType names a column that gocql cannot read. Where a batch has an IF NOT EXISTS or
-// IF EXISTS, the server refuses it with whole rows, and then gocql cannot even tell that it
-// did. What a user-defined type has in it is not seen here.
-func unknownType(t tableInfo) string {
-	for _, c := range slices.Sorted(maps.Keys(t.columns)) {
-		if unreadable.MatchString(t.columns[c].cql) {
-			return c
-		}
-	}
-	return ""
 }
 
 // examine reads the table's shape and refuses what cannot be fenced.
@@ -239,24 +237,28 @@ func (f *Fence) examine(ctx context.Context) error {
 		}
 		return ownership.Invalid(name, "missing", "must exist", "create it, with the columns that AddColumns names")
 	}
-	faults := missingColumns(f.name(), t, fenceColumns, "AddColumns")
-	if len(t.clustering) == 0 {
-		faults = append(faults, ownership.Invalid(name, "without a clustering column", "must have one, for the fence's columns are static", "add one to its primary key"))
+	if err := checkFenceable(name, t); err != nil {
+		return err
 	}
+	faults := missingColumns(f.name(), t, fenceColumns, "AddColumns")
 	faults = append(faults, f.examineOperations(t))
 	var r Report
 	a.checkPolicy(&r, a.policy(ctx))
 	if err := errors.Join(append(faults, r.Err())...); err != nil {
 		return err
 	}
-	f.keys, f.table = t.partition, fencedTable{keyspace: f.cfg.Keyspace, name: f.cfg.Table, partition: t.partition, clustering: t.clustering}
-	for name, c := range t.columns {
-		if _, ours := fenceColumns[name]; c.kind == "static" && !ours {
-			f.table.static = append(f.table.static, name)
-		}
+	f.columns = t.columns
+	f.table = cqlcheck.Table{
+		Keyspace: f.cfg.Keyspace, Name: f.cfg.Table, Partition: t.partition, Clustering: t.clustering,
+		Reserved: slices.Collect(maps.Keys(fenceColumns)), Operations: f.cfg.Retention > 0,
 	}
-	f.table.unknown, f.table.operations = unknownType(t), f.cfg.Retention > 0
-	f.texts = newFenceTexts(quote(f.cfg.Keyspace)+"."+quote(f.cfg.Table), f.keys, t.clustering)
+	if f.table.Operations {
+		f.table.Reserved = append(f.table.Reserved, OpTokenColumn, OpBatchColumn)
+	}
+	if f.cfg.MaxWriteBytes == 0 {
+		f.cfg.MaxWriteBytes = a.maxWriteBytes(ctx)
+	}
+	f.texts = newFenceTexts(quote(f.cfg.Keyspace)+"."+quote(f.cfg.Table), f.table.Partition, t.clustering)
 	if f.types, err = f.examineTypes(ctx, f.texts.look.cql); err != nil || f.cfg.Retention == 0 {
 		return err
 	}
@@ -264,7 +266,7 @@ func (f *Fence) examine(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f.rowTypes = types[len(f.keys):][:len(t.clustering)]
+	f.rowTypes = types[len(f.table.Partition):][:len(t.clustering)]
 	return f.probeOperations()
 }
 
@@ -299,9 +301,9 @@ func (f *Fence) PartitionKey(key ...any) ([]byte, error) {
 // partition checks the values of a partition key, and returns them under the
 // names of their parameters together with the route there.
 func (f *Fence) partition(key []any) (values, route, error) {
-	if len(key) != len(f.keys) {
-		return nil, route{}, ownership.Invalid("partition key", fmt.Sprintf("%v", key),
-			fmt.Sprintf("must have %s: %s", counted(len(f.keys), "value"), strings.Join(f.keys, ", ")), "")
+	if len(key) != len(f.table.Partition) {
+		return nil, route{}, &statementError{ownership.Invalid("partition key", fmt.Sprintf("%v", key),
+			fmt.Sprintf("must have %s: %s", counted(len(f.table.Partition), "value"), strings.Join(f.table.Partition, ", ")), "")}
 	}
 	v := values{}
 	var faults []error
@@ -309,15 +311,15 @@ func (f *Fence) partition(key []any) (values, route, error) {
 		b, err := marshal(f.types[i], k)
 		switch {
 		case err != nil:
-			faults = append(faults, ownership.Invalid(f.keys[i], fmt.Sprintf("%v (%T)", k, k), "must be "+f.types[i].Type().String(), err.Error()))
+			faults = append(faults, ownership.Invalid(f.table.Partition[i], fmt.Sprintf("%v (%T)", k, k), "must be "+f.types[i].Type().String(), err.Error()))
 		case b == nil:
-			faults = append(faults, ownership.Invalid(f.keys[i], "null", "must not be null, as a part of the partition key", ""))
-		case len(b) == 0 && len(f.keys) == 1: // the server takes an empty part, but no empty key
-			faults = append(faults, ownership.Invalid(f.keys[i], "empty", "must not be empty, as the whole partition key", ""))
+			faults = append(faults, ownership.Invalid(f.table.Partition[i], "null", "must not be null, as a part of the partition key", ""))
+		case len(b) == 0 && len(f.table.Partition) == 1: // the server takes an empty part, but no empty key
+			faults = append(faults, ownership.Invalid(f.table.Partition[i], "empty", "must not be empty, as the whole partition key", ""))
 		case len(b) > math.MaxUint16:
-			faults = append(faults, ownership.Invalid(f.keys[i], fmt.Sprintf("%d bytes long", len(b)), "must have at most 65535, as a part of the partition key", ""))
+			faults = append(faults, ownership.Invalid(f.table.Partition[i], fmt.Sprintf("%d bytes long", len(b)), "must have at most 65535, as a part of the partition key", ""))
 		case (f.types[i].Type() == gocql.TypeVarchar || f.types[i].Type() == gocql.TypeText) && !utf8.Valid(b):
-			faults = append(faults, ownership.Invalid(f.keys[i], fmt.Sprintf("%q", b), "must be valid UTF-8", ""))
+			faults = append(faults, ownership.Invalid(f.table.Partition[i], fmt.Sprintf("%q", b), "must be valid UTF-8", ""))
 		}
 		v[keyParam(i)] = marshaled(bytes.Clone(b))
 	}
@@ -325,19 +327,29 @@ func (f *Fence) partition(key []any) (values, route, error) {
 		return nil, route{}, &statementError{err}
 	}
 	b, err := partitionKey(f.types, key)
-	return v, route{keyspace: f.cfg.Keyspace, key: b}, err
-}
-
-// explain is explainInput for one request that was made under ctx. The end of the
-// request's own time is not that of a caller's context, nor to be taken for it.
-func (f *Fence) explain(ctx context.Context, err error) error {
-	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		return fmt.Errorf("no answer within FenceConfig.RequestTimeout = %v", f.cfg.RequestTimeout)
+	if len(b) > math.MaxUint16 {
+		return nil, route{}, &statementError{ownership.Invalid("partition key", fmt.Sprintf("%d bytes long", len(b)), "must have at most 65535", "")}
 	}
-	return explainInput(err)
+	return v, route{keyspace: f.cfg.Keyspace, key: b}, err
 }
 
 // report tells the hooks of a verdict.
 func (f *Fence) report(stamp fence.Stamp, v fence.Verdict, err error) {
 	ownership.Each(f.cfg.Hooks, func(h fence.HookVerdict) { h.OnVerdict(fence.VerdictEvent{Stamp: stamp, Verdict: v, Err: err}) })
+}
+
+// checkFenceable rejects tables that no ALTER TABLE can prepare for a fence.
+func checkFenceable(name string, t tableInfo) error {
+	if len(t.clustering) == 0 {
+		return ownership.Invalid(name, "without a clustering column", "must have one, because the fence columns are static", "copy the data to a new table that has one")
+	}
+	for column, c := range t.columns {
+		switch {
+		case c.cql == "counter":
+			return ownership.Invalid(name, "a counter table", "must support conditional writes", "copy the data to a new table with bigint columns")
+		case c.kind == "partition_key" && strings.HasPrefix(c.cql, "frozen<tuple<") && strings.Contains(c.cql, ","):
+			return ownership.Invalid("partition key column "+column+" of "+name, c.cql, "must not be a tuple, which gocql cannot bind to one marker", "copy the data to a new table with a composite partition key")
+		}
+	}
+	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/gocql/gocql"
 
@@ -146,9 +145,6 @@ func (s *store) Peek(ctx context.Context, bucket string, resources []string) (le
 	return s.readBucket(ctx, bucket, resources, s.commit)
 }
 
-// readChunk is how many rows one read asks for: they come in one page.
-const readChunk = 100
-
 func (s *store) readBucket(ctx context.Context, bucket string, resources []string, level gocql.Consistency) (lease.Bucket, error) {
 	b := lease.Bucket{Name: bucket, Rows: map[string]lease.Grant{}}
 	fetch := func(stmt statement) error {
@@ -167,12 +163,11 @@ func (s *store) readBucket(ctx context.Context, bucket string, resources []strin
 	}
 	// The fence in a read of its own, for the rows bring it only if one of them
 	// exists; and first, so that a claim which lands in between shows in the rows.
-	err := fetch(s.texts.bucketFence.bind(values{"bucket": bucket}))
-	for chunk := range slices.Chunk(resources, readChunk) {
-		if err != nil {
-			break
-		}
-		err = fetch(s.texts.bucketRows.bind(values{"bucket": bucket, "resource": chunk}))
+	if err := fetch(s.texts.bucketFence.bind(values{"bucket": bucket})); err != nil {
+		return b, err
 	}
+	err := inChunks(resources, func(chunk []string) error {
+		return fetch(s.texts.bucketRows.bind(values{"bucket": bucket, "resource": chunk}))
+	})
 	return b, err
 }

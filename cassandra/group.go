@@ -40,13 +40,14 @@ const (
 
 // call is a write on its way.
 type call struct {
-	stmts   []statement
-	op      *record // the row of its operation id; nil: it has none
-	rows    int
-	bytes   int
-	touches []string // rows that it changes
-	alone   bool     // what it touches is not known, or it has conditions: a group of its own
-	done    chan struct{}
+	stmts        []statement
+	op           *record // the row of its operation id; nil: it has none
+	rows         int
+	bytes        int
+	touches      []string // rows that it changes
+	alone        bool     // what it touches is not known, or it has conditions: a group of its own
+	done         chan struct{}
+	failedBefore bool // a server failure has already been retried
 
 	// Under Writer.mu.
 	state   callState
@@ -113,7 +114,7 @@ func (w *Writer) over() context.Context {
 	if w.tenure == nil || w.f.cfg.Observe {
 		return context.Background()
 	}
-	return w.tenure.Context()
+	return w.tenure.CommitContext()
 }
 
 func (w *Writer) awaitRoom(ctx, over context.Context, e *entrant) error {
@@ -202,7 +203,7 @@ func (w *Writer) drop(c *call, why error) {
 	if i := slices.Index(w.queue, c); i >= 0 {
 		w.queue = slices.Delete(w.queue, i, i+1)
 	}
-	w.end(c, fence.NotApplied, why)
+	w.end(c, fence.NotApplied, withCause(why, w.cause))
 	w.disregard(0) // it may have been the last
 }
 

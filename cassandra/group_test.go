@@ -46,7 +46,7 @@ func onShelf(t *testing.T, change func(*FenceConfig), test func(*shelf)) {
 		execute(t, s.session, "CREATE TABLE app.shop (id text, k text, v text, PRIMARY KEY (id, k))")
 		execute(t, s.session, AddColumns("app", "shop"))
 		execute(t, s.session, AddOperationColumns("app", "shop"))
-		fc := FenceConfig{Keyspace: "app", Table: "shelf"}
+		fc := FenceConfig{Keyspace: "app", Table: "shelf", MaxWriteBytes: 2 * MaxQueuedBytes}
 		if change != nil {
 			change(&fc)
 		}
@@ -261,7 +261,6 @@ func TestGroupsLeaveAloneWhatTheyCannotJudge(t *testing.T) {
 		"INSERT INTO app.shelf (id, k, v) VALUES ('a', ?, 'alone')",
 		"INSERT INTO app.shelf (id, k, v) VALUES (?, 5, 'alone')",
 		"INSERT INTO app.shelf (id, k, v) VALUES (?, ?, 'alone') IF NOT EXISTS",
-		"INSERT INTO app.shelf (id, k, v) VALUES (:id, :k, 'alone')",
 		"DELETE FROM app.shelf WHERE id = ? AND k > ?",
 	} {
 		onShelf(t, nil, func(s *shelf) {

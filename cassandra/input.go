@@ -2,16 +2,19 @@ package cassandra
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/gocql/gocql"
 	"github.com/scylladb/gocqlx/v2"
 
+	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -68,64 +71,34 @@ func (f *Fence) prepare(ctx context.Context, r route, cql string) (gocql.QueryIn
 	})
 }
 
-// shape is what the text of a statement, and the server's view of it, tell about
-// all statements of that text.
+// shape holds what all statements with one text have in common.
 type shape struct {
-	args []gocql.ColumnInfo
-	// Which values are those of the partition key, and of the clustering key of the
-	// one row that it changes. nil: not all are bound, or it is not one row.
-	key, row []int
-	static   bool // it changes, or may, columns that all rows share
-	erases   bool // it deletes whole rows
-	inserts  bool
-	alone    bool // what it changes, or whether it does, cannot be told from its values
+	*cqlcheck.Statement
+	args     []gocql.ColumnInfo
+	key, row []int // marker positions of the partition and clustering key; nil if the values do not identify one
+	static   bool  // the statement may change static columns
+	alone    bool  // the statement has a condition, or its values do not identify the rows it changes
 }
 
 // maxShapes bounds the memory of shapes, for texts that have values in them.
 const maxShapes = 1000
 
-// shapeOf judges a statement whose text was checked. What it cannot judge is
-// alone, which is safe: see call.
-func shapeOf(cql string, info gocql.QueryInfo, t fencedTable) shape {
-	all, m := words(cql)
-	_, _, list := target(all)
-	named := func(columns []string) bool {
-		return slices.ContainsFunc(list, func(w word) bool { return slices.Contains(columns, w.text) })
+// shapeOf works out which rows a statement changes. When in doubt it keeps the statement out of shared batches.
+func (f *Fence) shapeOf(parsed *cqlcheck.Statement, args []gocql.ColumnInfo) shape {
+	s := shape{Statement: parsed, args: args}
+	if parsed.Markers == len(args) {
+		s.key, s.row = s.KeyMarkers(f.table.Partition), s.KeyMarkers(f.table.Clustering)
 	}
-	s := shape{args: info.Args, static: named(t.static), erases: erases(list), inserts: list[0].is("insert")}
-	if !m.named { // else the names are those of markers, not of columns
-		s.key, s.row = bound(info.Args, t.partition), bound(info.Args, t.clustering)
+	if slices.ContainsFunc(s.row, func(i int) bool { return !plain(args[i].TypeInfo) }) {
+		s.row = nil
 	}
-	if s.row != nil && !slices.ContainsFunc(s.row, func(i int) bool { return !plain(info.Args[i].TypeInfo) }) {
-		s.alone = m.ranges
-	} else {
-		s.row, s.static = nil, true
-		s.alone = m.ranges || named(t.clustering)
+	s.static, s.alone = s.row == nil, s.key == nil || s.Conditional
+	for _, name := range s.Columns() {
+		c, known := f.columns[name]
+		s.static = s.static || c.kind == "static" || !known // a column added after NewFence may be static
+		s.alone = s.alone || s.row == nil && slices.Contains(f.table.Clustering, name)
 	}
-	s.alone = s.alone || s.key == nil || slices.ContainsFunc(list, func(w word) bool { return w.is("if") })
 	return s
-}
-
-// bound returns the places of the values of the columns, if each has one.
-func bound(args []gocql.ColumnInfo, columns []string) []int {
-	var places []int
-	for _, name := range columns {
-		place := -1
-		for i, a := range args {
-			if a.Name != name {
-				continue
-			}
-			if place >= 0 {
-				return nil
-			}
-			place = i
-		}
-		if place < 0 {
-			return nil
-		}
-		places = append(places, place)
-	}
-	return places
 }
 
 // plain reports whether values of a type are equal only if their bytes are.
@@ -152,22 +125,20 @@ func (w *Writer) examine(ctx context.Context, s Statement) (shape, error) {
 	if ok {
 		return known, nil
 	}
-	if err := checkStatement(s.text, f.table); err != nil {
+	parsed, err := f.table.Check(s.text)
+	if err != nil {
 		return shape{}, &statementError{err}
 	}
-	info, err := w.prepareSoon(ctx, s.text)
-	if err != nil && ctx.Err() == nil && blameFor(err) != innocent {
-		info, err = w.prepareSoon(ctx, s.text) // through another node
-	}
+	args, err := w.prepareWithRetry(ctx, parsed)
 	if err != nil {
-		return shape{}, f.explain(ctx, err)
+		return shape{}, err
 	}
-	for _, c := range info.Args {
-		if c.Keyspace != f.cfg.Keyspace || c.Table != f.cfg.Table {
-			return shape{}, notFenced(c.Keyspace+"."+c.Table, f.name())
+	for _, c := range args {
+		if err := cmp.Or(f.table.CheckName(c.Keyspace, c.Table), checkBindable(c)); err != nil {
+			return shape{}, &statementError{err}
 		}
 	}
-	made := shapeOf(s.text, info, f.table)
+	made := f.shapeOf(parsed, args)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.shapes == nil || len(f.shapes) >= maxShapes {
@@ -177,10 +148,48 @@ func (w *Writer) examine(ctx context.Context, s Statement) (shape, error) {
 	return made, nil
 }
 
-func (w *Writer) prepareSoon(ctx context.Context, cql string) (gocql.QueryInfo, error) {
-	ctx, cancel := context.WithTimeout(ctx, w.f.cfg.RequestTimeout)
+// prepareWithRetry returns the statement's markers. It retries while ctx and the tenure last.
+func (w *Writer) prepareWithRetry(ctx context.Context, s *cqlcheck.Statement) ([]gocql.ColumnInfo, error) {
+	var retries retrier
+	for misspelled := false; ; {
+		try, cancel := context.WithTimeout(ctx, w.f.cfg.RequestTimeout)
+		info, err := w.f.prepare(try, w.route, s.Text)
+		cancel()
+		if err == nil {
+			return info.Args, nil
+		}
+		if causeOf(err) == causeUnknownName {
+			if misspelled {
+				return nil, &statementError{err}
+			}
+			if misspelled = w.f.mayBeMisspelled(ctx, s, err); misspelled {
+				continue
+			}
+		}
+		if err := w.awaitRetry(ctx, &retries, w.f.explain(ctx, err)); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// mayBeMisspelled reports whether the statement can be blamed for an unknown name. It cannot while nodes disagree on
+// the schema, nor for a column that the table had when the fence was created.
+func (f *Fence) mayBeMisspelled(ctx context.Context, s *cqlcheck.Statement, err error) bool {
+	isNew := func(name string) bool { return f.columns[name] == columnInfo{} }
+	if strings.HasPrefix(err.Error(), "Undefined column") && !slices.ContainsFunc(s.Columns(), isNew) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, f.cfg.RequestTimeout)
 	defer cancel()
-	return w.f.prepare(ctx, w.route, cql)
+	return f.awaitSchema(ctx) == nil
+}
+
+// checkBindable rejects a marker for a whole tuple. gocql counts it as one marker per element, then fails or panics.
+func checkBindable(c gocql.ColumnInfo) error {
+	if t, ok := c.TypeInfo.(gocql.TupleTypeInfo); ok && len(t.Elems) > 1 {
+		return ownership.Invalid("marker "+c.Name, "a whole tuple", "must be a type that gocql can bind", "use one marker per element, as in (?, ?)")
+	}
+	return nil
 }
 
 // forget drops all shapes: the table may have changed.
@@ -190,47 +199,103 @@ func (f *Fence) forget() {
 	f.shapes = nil
 }
 
-// newCall looks at the statements of a write. Whatever is wrong with them is
-// known, all of it, before any is sent: afterwards the error of one would be that
-// of its group, and could leave the outcome unknown.
+// MaxStatements is the largest number of statements in one call. Larger batches exceed the server's timeouts.
+const MaxStatements = 10_000
+
+// maxReported is the number of invalid statements after which validation stops.
+const maxReported = 3
+
+// newCall validates and encodes a write before it is queued, so that its errors cannot fail a shared batch.
 func (w *Writer) newCall(ctx context.Context, id *string, stmts []Statement) (*call, error) {
 	c := &call{done: make(chan struct{}), rows: len(stmts)}
-	var faults []error
+	_, err := w.bindAll(ctx, c, stmts)
 	if len(stmts) == 0 {
-		faults = append(faults, ownership.Invalid("statements", "none", "must be at least one", ""))
+		err = &statementError{ownership.Invalid("statements", "none", "must be at least one", "")}
 	}
-	if id != nil {
-		var err error
-		if c.op, err = w.f.operation(*id); err != nil {
-			faults = append(faults, err)
-		} else {
-			c.rows, c.bytes = c.rows+1, c.bytes+perStatement+len(c.op.key)
-		}
+	if id == nil {
+		return c, err
 	}
-	used := map[string][]use{}
+	op, opErr := w.f.operation(*id)
+	if opErr != nil {
+		return c, errors.Join(opErr, err)
+	}
+	if slices.Contains(c.touches, op.key) {
+		err = errors.Join(err, &statementError{ownership.Invalid("operation", fmt.Sprintf("%.60q", *id), "must not write to the row that records it", "let FenceConfig.OperationKey keep operations and data apart")})
+	}
+	c.op, c.touches = op, append(c.touches, op.key)
+	c.rows, c.bytes = c.rows+1, c.bytes+perStatement+len(op.key)
+	return c, err
+}
+
+// bindAll adds the statements to c and enforces the size limits.
+func (w *Writer) bindAll(ctx context.Context, c *call, stmts []Statement) ([]shape, error) {
+	if len(stmts) > MaxStatements {
+		return nil, &statementError{ownership.Invalid("number of statements", len(stmts), fmt.Sprintf("must be at most MaxStatements = %d", MaxStatements), "split the write")}
+	}
+	var faults []error
+	shapes, used := make([]shape, len(stmts)), rowUses{}
 	for i, s := range stmts {
-		sh, err := w.examine(ctx, s)
-		if err == nil {
-			err = w.bind(c, sh, s, used)
+		if ctx.Err() != nil {
+			return nil, endOf(ctx)
 		}
-		if err != nil {
-			faults = append(faults, fmt.Errorf("statement %d: %w", i+1, err))
+		if err := w.f.checkSize(max(c.bytes, len(s.text))); err != nil {
+			return nil, err
+		}
+		var err error
+		if shapes[i], err = w.examine(ctx, s); err == nil {
+			if err = w.bind(c, shapes[i], s, used); err == nil {
+				continue
+			}
+			err = &statementError{err}
+		}
+		if err = fmt.Errorf("statement %d: %w", i+1, err); !errors.Is(err, ErrStatement) {
+			return nil, err
+		}
+		if faults = append(faults, err); len(faults) == maxReported {
+			break
 		}
 	}
-	if c.op != nil {
-		if slices.Contains(c.touches, c.op.key) {
-			faults = append(faults, ownership.Invalid("operation", fmt.Sprintf("%.60q", *id), "must not write to the row that records it", "let FenceConfig.OperationKey keep operations and data apart"))
-		}
-		c.touches = append(c.touches, c.op.key)
+	return shapes, cmp.Or(errors.Join(faults...), w.f.checkSize(c.bytes))
+}
+
+func (f *Fence) checkSize(bytes int) error {
+	if bytes <= f.cfg.MaxWriteBytes {
+		return nil
 	}
-	return c, errors.Join(faults...)
+	return &statementError{ownership.Invalid("size of the write", fmt.Sprintf("at least %d bytes", bytes),
+		fmt.Sprintf("must be at most FenceConfig.MaxWriteBytes = %d", f.cfg.MaxWriteBytes), "split the write, or raise the limit together with the server's max_mutation_size")}
+}
+
+// rowUses records how the statements of one call use each row.
+type rowUses map[rowUse]bool
+
+type rowUse struct {
+	row     string
+	deletes bool
+	insert  string // the text of an INSERT
+}
+
+// add rejects a statement that is certain to lose data, because all statements of a call share one timestamp.
+func (u rowUses) add(row string, s shape) error {
+	insert := rowUse{row: row, insert: s.Text}
+	switch {
+	case u[rowUse{row: row, deletes: !s.DeletesRows()}]:
+		return cqlcheck.Invalid(s.Text, "must not be in a call that both deletes and writes its row", "use two calls, because a deletion wins over a write with the same timestamp")
+	case s.Kind != cqlcheck.Insert:
+	case u[insert]:
+		return cqlcheck.Invalid(s.Text, "must not insert the same row twice in one call", "use two calls or drop the first insert, because the greater value wins at equal timestamps")
+	default:
+		u[insert] = true
+	}
+	u[rowUse{row: row, deletes: s.DeletesRows()}] = true
+	return nil
 }
 
 // bind adds a statement to a call, with its values as they are sent, however
 // often, whatever the caller does with its own meanwhile.
-func (w *Writer) bind(c *call, sh shape, s Statement, used map[string][]use) error {
+func (w *Writer) bind(c *call, sh shape, s Statement, used rowUses) error {
 	if len(sh.args) != len(s.args) {
-		return &statementError{fmt.Errorf("it has %s and got %s; give one value for each marker", counted(len(sh.args), "marker"), counted(len(s.args), "value"))}
+		return fmt.Errorf("it has %s and got %s; give one value for each marker", counted(len(sh.args), "marker"), counted(len(s.args), "value"))
 	}
 	sent := make([]any, len(sh.args))
 	for i, a := range sh.args {
@@ -239,60 +304,42 @@ func (w *Writer) bind(c *call, sh shape, s Statement, used map[string][]use) err
 		}
 		b, err := marshal(a.TypeInfo, s.args[i])
 		if err != nil {
-			return &statementError{fmt.Errorf("value of %s: %w", a.Name, err)}
+			return fmt.Errorf("value of %s: %w", a.Name, err)
 		}
 		sent[i] = marshaled(bytes.Clone(b))
 		c.bytes += len(b)
 	}
 	for i, at := range sh.key {
 		if own := w.key[i]; !equal(sent[at], own) {
-			return ownership.Invalid("partition key", w.f.keys[i]+" = "+short(s.args[at]),
+			return ownership.Invalid("partition key", w.f.table.Partition[i]+" = "+short(s.args[at]),
 				"must be that of "+w.where, "one write is one atomic step in one partition")
 		}
 	}
 	c.bytes += perStatement
-	if len(sent) == 0 {
-		c.bytes += len(s.text) // it is sent as it is
+	if len(sent) == 0 || len(sh.Text) > longText {
+		c.bytes += len(sh.Text)
 	}
 	c.alone = c.alone || sh.alone
 	if sh.row != nil {
 		key, ok := rowKey(sent, sh.row)
-		for _, u := range used[key] {
-			if err := u.loses(sh, s.text); err != nil {
-				return err
-			}
+		if err := used.add(key, sh); err != nil {
+			return err
 		}
-		used[key] = append(used[key], use{sh.erases, s.text})
 		c.touches = append(c.touches, key)
 		c.alone = c.alone || !ok
 	}
 	if sh.static {
 		c.touches = append(c.touches, staticRow)
 	}
-	c.stmts = append(c.stmts, statement{cql: s.text, args: sent})
-	return nil
-}
-
-// use is what a statement of the call does to a row.
-type use struct {
-	erases bool
-	text   string
-}
-
-// loses says what another statement on the same row is sure to lose, or to make
-// lost: see Write.
-func (u use) loses(sh shape, text string) error {
-	switch {
-	case u.erases || sh.erases:
-		return refuseStatement(text, "must not be in one call with another on the same row, of which one deletes it", "make two calls: a deletion wins against what has its timestamp")
-	case sh.inserts && u.text == text:
-		return refuseStatement(text, "must not insert the same row twice in one call", "make two calls, or leave the first out: of equal timestamps the greater value stays, cell by cell")
-	}
+	c.stmts = append(c.stmts, statement{cql: sh.Text, args: sent, returnsRows: sh.Conditional})
 	return nil
 }
 
 // perStatement is what a statement weighs beside its values, about.
 const perStatement = 32
+
+// longText is the length above which a statement is assumed to carry its data in literals.
+const longText = 1 << 10
 
 // staticRow stands for the columns that all rows share; no clustering key is
 // encoded like it.
@@ -329,5 +376,10 @@ func marshal(t gocql.TypeInfo, v any) (b []byte, err error) {
 			err = fmt.Errorf("marshaling a %T panicked: %v", v, p)
 		}
 	}()
+	if reflect.TypeOf(v) == namedValueType {
+		return nil, errors.New("batches do not support gocql.NamedValue; pass plain values in the order of the markers")
+	}
 	return gocql.Marshal(t, v)
 }
+
+var namedValueType = reflect.TypeOf(gocql.NamedValue("", nil))

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/scylladb/gocqlx/v2"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -84,7 +86,7 @@ func TestPlainWritesAreRefused(t *testing.T) {
 	onShelf(t, nil, func(s *shelf) {
 		for _, cql := range []string{
 			"INSERT INTO app.shelf (id, k, v) VALUES ('a', 1, 'plain')", "TRUNCATE app.shelf", "", "BEGIN BATCH",
-			"/* SELECT */ DELETE FROM app.shelf WHERE id = 'a'", "-- SELECT", "SELECT v FROM app.shelf -- ",
+			"/* SELECT */ DELETE FROM app.shelf WHERE id = 'a'", "-- SELECT",
 		} {
 			if err := s.w.Query(s.Context(), cql).Exec(); !errors.Is(err, ownership.ErrInvalid) || !strings.Contains(err.Error(), "must be a SELECT") {
 				s.Errorf("%q: %v", cql, err)
@@ -101,7 +103,7 @@ func TestPlainWritesAreRefused(t *testing.T) {
 			s.Error(got.err)
 		}
 		var v string
-		if err := s.w.Query(s.Context(), "SELECT v FROM app.shelf WHERE id = ? AND k = 1", "a").Scan(&v); err != nil || v != "x" {
+		if err := s.w.Query(s.Context(), "/* trace */ SELECT v FROM app.shelf WHERE id = ? AND k = 1 -- x", "a").Scan(&v); err != nil || v != "x" {
 			s.Errorf("%q, %v", v, err)
 		}
 	})
@@ -110,7 +112,8 @@ func TestPlainWritesAreRefused(t *testing.T) {
 // What a text tells about the rows that a statement changes. Where it is in doubt,
 // the statement is alone.
 func TestShapeOf(t *testing.T) {
-	table := fencedTable{keyspace: "ks", name: "t", partition: []string{"id"}, clustering: []string{"k", "l"}, static: []string{"total"}}
+	f := &Fence{table: cqlcheck.Table{Partition: []string{"id"}, Clustering: []string{"k", "l"}},
+		columns: map[string]columnInfo{"id": {}, "k": {}, "l": {}, "v": {}, "total": {kind: "static"}}}
 	types := map[string]gocql.Type{"l": gocql.TypeText, "d": gocql.TypeDecimal}
 	for _, c := range []struct {
 		cql, args string
@@ -129,7 +132,8 @@ func TestShapeOf(t *testing.T) {
 		{"UPDATE t SET v = ? WHERE id = ? AND k = 1 AND l = ?", "v id l", "alone"},
 		{"UPDATE t SET v = ? WHERE id = ? AND k = ? AND l = ? IF v = ?", "v id k l v", "alone"},
 		{"INSERT INTO t (id, k, l) VALUES (?, ?, ?) IF NOT EXISTS", "id k l", "alone"},
-		{"INSERT INTO t (id, k, l, v) VALUES (:id, :v, :l, :k)", "id v l k", "alone"},
+		{"INSERT INTO t (id, k, l, v) VALUES (:id, :v, :l, :k)", "id v l k", "row"},
+		{"UPDATE t SET added = ? WHERE id = ? AND k = ? AND l = ?", "added id k l", "row static"},
 		{"DELETE FROM t WHERE id = ? AND k = ? AND (l) = (?)", "id k l", "row"},
 		{"UPDATE t SET v = ? WHERE id = ? AND k = ? AND l = ? AND l = ?", "v id k l l", "alone"},
 	} {
@@ -142,7 +146,7 @@ func TestShapeOf(t *testing.T) {
 				info.Args[i].TypeInfo = gocql.NewNativeType(4, gocql.TypeInt, "")
 			}
 		}
-		sh := shapeOf(c.cql, info, table)
+		sh := f.shapeOf(parse(t, c.cql), info.Args)
 		var got []string
 		if sh.row != nil {
 			got = append(got, "row")
@@ -158,10 +162,10 @@ func TestShapeOf(t *testing.T) {
 		}
 	}
 	// 1.0 and 1.00 are one row, of different bytes.
-	table.clustering = []string{"d"}
+	f.table.Clustering = []string{"d"}
 	info := gocql.QueryInfo{Args: []gocql.ColumnInfo{
 		{Name: "id", TypeInfo: gocql.NewNativeType(4, gocql.TypeText, "")}, {Name: "d", TypeInfo: gocql.NewNativeType(4, gocql.TypeDecimal, "")}}}
-	if !shapeOf("INSERT INTO t (id, d) VALUES (?, ?)", info, table).alone {
+	if !f.shapeOf(parse(t, "INSERT INTO t (id, d) VALUES (?, ?)"), info.Args).alone {
 		t.Error("a row under a decimal is told by its bytes")
 	}
 }
@@ -171,4 +175,39 @@ func TestShow(t *testing.T) {
 	if got := show([]any{"eu", 7, true, strings.Repeat("x", 100)}); got != "(eu, 7, true, "+strings.Repeat("x", 60)+")" {
 		t.Error(got)
 	}
+}
+
+func parse(t *testing.T, cql string) *cqlcheck.Statement {
+	t.Helper()
+	s, err := cqlcheck.Parse(cql)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func TestInvalidWritesGetShortErrors(t *testing.T) {
+	onShelf(t, func(c *FenceConfig) { c.MaxWriteBytes = 1 << 20 }, func(s *shelf) {
+		const update = "UPDATE app.shelf SET n = ? WHERE id = ? AND k = ?"
+		long := strings.Repeat("x", 1<<19)
+		for want, stmts := range map[string][]Statement{
+			"MaxStatements":     slices.Repeat([]Statement{CQL(update, 1, "a", 1)}, 100_000),
+			"must be an INSERT": slices.Repeat([]Statement{CQL("nonsense")}, MaxStatements),
+			"value of n":        slices.Repeat([]Statement{CQL(update, long, "a", 1)}, 100),
+			"MaxWriteBytes":     {put(1, long), put(2, long)},
+			"NamedValue":        {CQL(update, gocql.NamedValue("n", 1), "a", 1)},
+			"typo":              {CQL("UPDATE app.shelf SET typo = 1 WHERE id = 'a' AND k = 1")},
+			"partition key":     {CQL(update, 1, long, 1)},
+		} {
+			_, _, merge := s.w.Merge(s.Context(), stmts)
+			for _, err := range []error{merge, s.write(s.Context(), stmts...).err} {
+				if !errors.Is(err, ErrStatement) || !strings.Contains(err.Error(), want) || len(err.Error()) > 2000 {
+					s.Errorf("%s: %.2100v", want, err)
+				}
+			}
+		}
+		if sent := s.sizes(); len(sent) > 0 {
+			s.Errorf("sent %v", sent)
+		}
+	})
 }

@@ -1,7 +1,9 @@
 package cassandra
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -228,31 +230,49 @@ func (r *settingRow) destinations() map[string]any {
 // settings of a node that matter to ownership.
 var settings = []string{"paxos_variant", "commitlog_sync", "cas_contention_timeout", "native_transport_timeout"}
 
-// inspect asks one node, or, under a foreign host policy, whichever answers, for
-// its settings and its clock. It returns the node's id.
-func (a *admin) inspect(ctx context.Context, id string) (Node, error) {
-	r := route{only: id}
-	n := Node{ID: id}
+// readSettings returns the named settings of one node, and that node's id.
+func (a *admin) readSettings(ctx context.Context, r route, names ...string) (map[string]string, string, error) {
 	ans, err := ask(ctx, a, r, gocql.One, (*settingRow).destinations,
-		built(qb.Select("system_views.settings").Columns("name", "value").Where(qb.In("name"))).bind(values{"name": settings}))
+		built(qb.Select("system_views.settings").Columns("name", "value").Where(qb.In("name"))).bind(values{"name": names}))
+	if causeOf(err) == causeDenied {
+		err = fmt.Errorf("%w; GRANT SELECT ON system_views.settings to this user", cmp.Or(errors.Unwrap(err), err))
+	}
 	if err != nil {
-		return n, err
+		return nil, "", err
 	}
-	n.ID, n.Settings = ans.host, map[string]string{}
+	found := map[string]string{}
 	for _, row := range ans.rows {
-		n.Settings[orZero(row.name)] = orZero(row.value)
+		found[orZero(row.name)] = orZero(row.value)
 	}
+	return found, ans.host, nil
+}
+
+// readClock measures the clock offset of one node, and returns that node's id.
+func (a *admin) readClock(ctx context.Context, r route) (interval, string, error) {
 	before := time.Now()
-	clock, err := ask(ctx, a, r, gocql.One, (*settingRow).destinations,
+	ans, err := ask(ctx, a, r, gocql.One, (*settingRow).destinations,
 		built(qb.Select("system.local").Columns("toUnixTimestamp(now()) AS millis")).bind(nil))
 	after := time.Now()
-	if err != nil || len(clock.rows) == 0 || clock.host != n.ID {
-		return n, err
+	if err != nil || len(ans.rows) == 0 {
+		return interval{}, "", err
 	}
-	// The server read its clock between before and after; its milliseconds are cut off.
-	server := time.UnixMilli(orZero(clock.rows[0].millis))
-	n.clock = interval{low: server.Sub(after), high: server.Add(time.Millisecond).Sub(before), known: true}
-	return n, nil
+	// The server read its clock between before and after, and truncated it to milliseconds.
+	server := time.UnixMilli(orZero(ans.rows[0].millis))
+	return interval{low: server.Sub(after), high: server.Add(time.Millisecond).Sub(before), known: true}, ans.host, nil
+}
+
+// maxWriteBytes returns the size of the largest write that the server accepts, less a margin for its own encoding.
+// It assumes Cassandra's default for a setting that it cannot read.
+func (a *admin) maxWriteBytes(ctx context.Context) int {
+	const mutation, frame = "max_mutation_size", "native_transport_max_frame_size"
+	found, _, _ := a.readSettings(ctx, route{}, mutation, frame)
+	size := func(name string) int {
+		var n int
+		var unit string
+		_, _ = fmt.Sscanf(found[name], "%d%s", &n, &unit)
+		return cmp.Or(n*map[string]int{"B": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30}[unit], 16<<20)
+	}
+	return min(size(mutation), size(frame)) / 16 * 15
 }
 
 // interval bounds how far a server's clock is ahead of ours.

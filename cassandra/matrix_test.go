@@ -48,7 +48,7 @@ func TestGroupsInTrouble(t *testing.T) {
 		}
 	}
 	t.Logf("verdicts: %v", verdicts)
-	for _, v := range []fence.Verdict{fence.Accepted, fence.Stale, fence.NotApplied, fence.Unknown} {
+	for _, v := range []fence.Verdict{fence.Accepted, fence.Stale, fence.Unknown} {
 		if verdicts[v] == 0 {
 			t.Errorf("no run reached %v", v)
 		}
@@ -66,7 +66,7 @@ func (s *shelf) trouble(fault cqlfake.Fault, nth, size int, takeover string, ver
 	overtake := func() {
 		newer = s.takeOver(2)
 		for range 2 {
-			s.want(s.do(newer, rand(), sell("newer", "x")), fence.Accepted, nil)
+			s.want(s.do(newer, uniqueID(), sell("newer", "x")), fence.Accepted, nil)
 		}
 	}
 	if takeover == "before" {
@@ -114,12 +114,12 @@ func (s *shelf) trouble(fault cqlfake.Fault, nth, size int, takeover string, ver
 		switch {
 		case g.Verdict == fence.Unknown && i%2 == 0 && takeover != "never" && !errors.Is(g.err, ownership.ErrInvalid):
 			// Alone in its group, without an id, and covered by what the newer owner wrote.
-		case g.Verdict == fence.Unknown, there != (g.Verdict == fence.Accepted), (g.err == nil) != there:
+		case g.Verdict == fence.Unknown, g.Verdict == fence.NotApplied, there != (g.Verdict == fence.Accepted), (g.err == nil) != there:
 			s.Errorf("request %d: write %d: %v, %v, and it is there: %v", nth, i, g.Verdict, g.err, there)
 		}
 		verdicts[g.Verdict]++
 	}
-	s.want(s.do(newer, rand(), sell("last", "x")), fence.Accepted, nil)
+	s.want(s.do(newer, uniqueID(), sell("last", "x")), fence.Accepted, nil)
 	synctest.Wait()
 	s.idle()
 }

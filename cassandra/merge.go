@@ -2,8 +2,6 @@ package cassandra
 
 import (
 	"context"
-	"fmt"
-	"regexp"
 	"slices"
 
 	"github.com/gocql/gocql"
@@ -26,20 +24,12 @@ func (w *Writer) Merge(ctx context.Context, writes ...[]Statement) (stmts []Stat
 	if err := checkContext(ctx); err != nil {
 		return nil, 0, err
 	}
-	m := merger{last: map[string]place{}}
+	m := merger{last: map[string]place{}, maxBytes: min(maxGroupBytes, w.f.cfg.MaxWriteBytes)}
 	for _, write := range writes {
 		c := &call{rows: len(write)}
-		var shapes []shape
-		used := map[string][]use{}
-		for i, s := range write {
-			sh, err := w.examine(ctx, s)
-			if err == nil {
-				err = w.bind(c, sh, s, used)
-			}
-			if err != nil {
-				return m.rest(), n, fmt.Errorf("statement %d: %w", i+1, err)
-			}
-			shapes = append(shapes, sh)
+		shapes, err := w.bindAll(ctx, c, write)
+		if err != nil {
+			return m.rest(), n, err
 		}
 		if !m.add(write, shapes, c) {
 			break
@@ -54,10 +44,10 @@ func (w *Writer) Merge(ctx context.Context, writes ...[]Statement) (stmts []Stat
 
 // merger puts the statements of writes into one step.
 type merger struct {
-	stmts []*Statement     // nil: overwritten
-	last  map[string]place // what changed a row, and may be overwritten
-	rows  int              // those of stmts that are left
-	bytes int
+	stmts           []*Statement     // nil: overwritten
+	last            map[string]place // what changed a row, and may be overwritten
+	rows            int              // those of stmts that are left
+	bytes, maxBytes int
 }
 
 // place is where the statement is that changed a row.
@@ -68,7 +58,7 @@ type place struct {
 
 // add takes a write in, or reports that it must wait for the next step.
 func (m *merger) add(write []Statement, shapes []shape, c *call) bool {
-	if len(m.stmts) > 0 && (c.alone || m.rows+c.rows > maxGroupRows || m.bytes+c.bytes > maxGroupBytes) {
+	if len(m.stmts) > 0 && (c.alone || m.rows+c.rows > maxGroupRows || m.bytes+c.bytes > m.maxBytes) {
 		return false
 	}
 	touched := make([][]string, len(write))
@@ -123,13 +113,8 @@ func touches(args []any, sh shape) (rows []string) {
 	return rows
 }
 
-// assigns matches an UPDATE that sets columns to bound values and does nothing else.
-// It begins at the start, for a literal may look like it.
-var assigns = regexp.MustCompile(`(?i)^\s*update\s+("[^"]+"|\w+)(\s*\.\s*("[^"]+"|\w+))?\s+(using\s+ttl\s+(\?|\d+)\s+)?set\s+"?\w+"?\s*=\s*\?\s*(,\s*"?\w+"?\s*=\s*\?\s*)*\swhere\s`)
-
 // overwrites reports whether nothing is left of an earlier statement of the same text on
 // the same row.
 func overwrites(s Statement, sh shape) bool {
-	return !sh.alone && !slices.Contains(s.args, any(gocql.UnsetValue)) &&
-		(sh.inserts || !sh.erases && assigns.MatchString(s.text))
+	return !sh.alone && !slices.Contains(s.args, any(gocql.UnsetValue)) && sh.Overwrites()
 }

@@ -87,7 +87,7 @@ func TestOverwrites(t *testing.T) {
 		"UPDATE m SET l = l + ?, v = 'UPDATE m SET a = ? WHERE id' WHERE id = ?":   false,
 		"UPDATE m USING TTL ? SET l = l + ?, v = $$ SET a = ? WHERE $$ WHERE id=?": false,
 	} {
-		if got := overwrites(Statement{text: cql}, shape{}); got != want {
+		if got := overwrites(Statement{text: cql}, shape{Statement: parse(t, cql)}); got != want {
 			t.Errorf("%s: %v", cql, got)
 		}
 	}

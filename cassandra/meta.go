@@ -94,7 +94,7 @@ func (a *admin) readMeta(ctx context.Context) (agreement, error) {
 // says: processes that disagree about Serial must not both be first.
 func (a *admin) storeMeta(ctx context.Context) error {
 	want := a.cfg.agreement()
-	s := built(qb.Insert(qualified(a.cfg.Keyspace, schemaMeta).Name()).
+	s := built(qb.Insert(qualified(a.cfg.Keyspace, schemaMeta).Name()).TTL(0).
 		Columns("id", "format", "buckets", "serial", "datacenter").Unique()).
 		bind(values{"id": metaID, "format": want.format, "buckets": want.buckets, "serial": want.serial, "datacenter": want.dataCenter})
 	return a.settleMeta(ctx, s)
@@ -192,7 +192,7 @@ func (a *admin) readFormat(ctx context.Context) (int, error) {
 
 // advanceFormat counts the format up, unless somebody has. The next read tells.
 func (a *admin) advanceFormat(ctx context.Context, from int) error {
-	return a.settleMeta(ctx, built(qb.Update(qualified(a.cfg.Keyspace, schemaMeta).Name()).SetNamed("format", "next").
+	return a.settleMeta(ctx, built(qb.Update(qualified(a.cfg.Keyspace, schemaMeta).Name()).TTL(0).SetNamed("format", "next").
 		Where(qb.Eq("id")).If(qb.EqNamed("format", "expected"))).
 		bind(values{"id": metaID, "next": from + 1, "expected": from}))
 }

@@ -81,7 +81,7 @@ func (w *Writer) notHeld() error {
 	if w.tenure == nil {
 		return nil
 	}
-	return w.tenure.Ensure(0)
+	return w.tenure.CanCommit()
 }
 
 // held reports why the tenure does not permit a send, if it does not.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -89,7 +88,7 @@ func (f *Fence) operation(id string) (*record, error) {
 	refuse := func(got any, rule string) error {
 		return ownership.Invalid(fmt.Sprintf("OperationKey(%.60q)", id), got, rule, "correct FenceConfig.OperationKey")
 	}
-	columns := f.table.clustering
+	columns := f.table.Clustering
 	if len(values) != len(columns) {
 		return nil, refuse(fmt.Sprintf("%v", values), fmt.Sprintf("must have %s: %s", counted(len(columns), "value"), strings.Join(columns, ", ")))
 	}
@@ -129,12 +128,8 @@ func (f *Fence) examineOperations(t tableInfo) error {
 	faults := missingColumns(f.name(), t, operationColumns, "AddOperationColumns")
 	for _, c := range t.clustering {
 		if cql := t.columns[c].cql; strings.Contains(cql, "tuple<") {
-			faults = append(faults, ownership.Invalid("column "+c+" of table "+f.name(), cql, "must not be a tuple, which the driver does not read back", "choose another clustering column for a table with operations"))
+			faults = append(faults, ownership.Invalid("column "+c+" of table "+f.name(), cql, "must not be a tuple, which the driver does not read back", "leave Retention 0, or copy the data to a table with another clustering key"))
 		}
-	}
-	if c := unknownType(t); c != "" { // an operation that was done before is refused by IF NOT EXISTS
-		faults = append(faults, ownership.Invalid("column "+c+" of table "+f.name(), t.columns[c].cql,
-			"must not be of a type that the driver cannot read, in a table with operations", "move it to a table of its own"))
 	}
 	if f.cfg.OperationKey == nil {
 		if len(t.clustering) != 1 || t.columns[t.clustering[0]].cql != "text" {
@@ -175,22 +170,18 @@ func recordKeys(calls []*call) []*record {
 	return list
 }
 
-// maxRead is how many rows of operations one request reads.
-const maxRead = 64
-
 // lookRecords reads the rows of operations, linearizably.
 func (s *served) lookRecords(ctx context.Context, rows []*record) (records, error) {
 	found := records{}
-	for some := range slices.Chunk(rows, maxRead) {
-		try, cancel := context.WithTimeout(ctx, s.f.cfg.RequestTimeout)
-		a, err := read(try, s.f.client, s.route, gocql.Consistency(s.f.serial), s.f.destinations, s.f.lookRecords(s.key, some))
-		cancel()
-		if err != nil {
-			return nil, s.f.explain(ctx, err)
-		}
-		for _, r := range a.rows {
+	err := inChunks(rows, func(chunk []*record) error {
+		read, err := s.read(ctx, gocql.Consistency(s.f.serial), s.f.lookRecords(s.key, chunk))
+		for _, r := range read {
 			found.add(r)
 		}
+		return err
+	})
+	if err != nil {
+		return nil, err
 	}
 	return found, nil
 }
@@ -199,10 +190,10 @@ func (s *served) lookRecords(ctx context.Context, rows []*record) (records, erro
 func (f *Fence) lookRecords(key values, rows []*record) statement {
 	var names, where []string
 	var st statement
-	for _, c := range f.table.clustering {
+	for _, c := range f.table.Clustering {
 		names = append(names, quote(c))
 	}
-	for i, k := range f.keys {
+	for i, k := range f.table.Partition {
 		where = append(where, quote(k)+"=?")
 		st.args = append(st.args, key[keyParam(i)])
 	}
@@ -229,8 +220,8 @@ type fenceRow struct {
 // destinations says where the columns of such a row go.
 func (f *Fence) destinations(r *fenceRow) map[string]any {
 	to := r.cells.destinations()
-	r.row = make([]marshaled, len(f.table.clustering))
-	for i, c := range f.table.clustering {
+	r.row = make([]marshaled, len(f.table.Clustering))
+	for i, c := range f.table.Clustering {
 		to[c] = &r.row[i]
 	}
 	if f.cfg.Retention > 0 {

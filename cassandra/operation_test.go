@@ -9,8 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/gocql/gocql"
-
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -291,7 +289,7 @@ func TestOperationRowsSettleWhatIsCovered(t *testing.T) {
 		s.want(told{v, err}, fence.Unknown, ownership.ErrUnknown)
 		newer := s.takeOver(2)
 		for range 3 {
-			s.want(s.do(newer, rand(), sell("y", "y")), fence.Accepted, nil)
+			s.want(s.do(newer, uniqueID(), sell("y", "y")), fence.Accepted, nil)
 		}
 		time.Sleep(2 * time.Hour)
 		v, err = s.w.Settle(s.Context(), err)
@@ -306,7 +304,7 @@ func TestOperationRowsSettleWhatIsCovered(t *testing.T) {
 	})
 }
 
-func rand() string { return newBatch().String() }
+func uniqueID() string { return newBatch().String() }
 
 // What is wrong with operations is said before anything is sent.
 func TestOperationInput(t *testing.T) {
@@ -394,44 +392,4 @@ func TestOperationConfig(t *testing.T) {
 			}
 		}
 	})
-}
-
-// Of a table with a vector, as Cassandra 5.0 has them, the driver cannot read which
-// operations were done before: each would be not applied, for ever.
-func TestOperationsBesideAVector(t *testing.T) {
-	if _, err := gocql.NewNativeType(4, gocql.TypeCustom, "org.apache.cassandra.db.marshal.VectorType(org.apache.cassandra.db.marshal.FloatType , 3)").NewWithError(); err == nil {
-		t.Error("the driver has learned to read vectors")
-	}
-	table := tableInfo{clustering: []string{"k"}, columns: map[string]columnInfo{"k": {"clustering", "text"}, "v": {"regular", "vector<float, 3>"},
-		"w": {"static", "'org.example.Type'"}, OpTokenColumn: {"regular", "bigint"}, OpBatchColumn: {"regular", "uuid"}}}
-	f := &Fence{cfg: FenceConfig{Keyspace: "app", Table: "shop", Retention: time.Hour}}
-	err := f.examineOperations(table)
-	wantFaults(t, err, "column v of table app.shop is vector<float, 3>: it must not be of a type that the driver cannot read")
-	for cql, bad := range map[string]bool{"map<blob, int>": true, "map<inet, int>": true, "frozen<map<frozen<list<int>>, int>>": true, "list<frozen<map<blob, int>>>": true,
-		"map<text, frozen<list<blob>>>": false, "set<blob>": false, "frozen<place>": false} {
-		table := tableInfo{clustering: []string{"k"}, columns: map[string]columnInfo{"k": {"clustering", "text"}, "v": {"regular", cql}, OpTokenColumn: {"regular", "bigint"}, OpBatchColumn: {"regular", "uuid"}}}
-		if err := f.examineOperations(table); errors.Is(err, ownership.ErrInvalid) != bad {
-			t.Errorf("%s: %v", cql, err)
-		}
-	}
-	f.cfg.Retention = 0
-	if err := f.examineOperations(table); err != nil {
-		t.Error(err)
-	}
-	// So it is with conditions of the caller's own.
-	fenced := fencedTable{keyspace: "app", name: "shop", partition: []string{"id"}, clustering: []string{"k"}, unknown: unknownType(table)}
-	for cql, refused := range map[string]bool{
-		"INSERT INTO app.shop (id, k) VALUES (?, ?) IF NOT EXISTS":     true,
-		"UPDATE app.shop SET n = ? WHERE id = ? AND k = ? IF EXISTS":   true,
-		"UPDATE app.shop SET n = ? WHERE id = ? AND k = ? IF n = null": false,
-		"INSERT INTO app.shop (id, k, exists) VALUES (?, ?, ?)":        false,
-	} {
-		if err := checkStatement(cql, fenced); errors.Is(err, ownership.ErrInvalid) != refused {
-			t.Errorf("%s: %v", cql, err)
-		}
-		fenced := fenced
-		if fenced.unknown = ""; checkStatement(cql, fenced) != nil {
-			t.Errorf("%s is refused without a reason", cql)
-		}
-	}
 }

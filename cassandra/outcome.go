@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/gocql/gocql"
 
@@ -88,6 +87,7 @@ func blameFor(err error) blame {
 	case err == nil,
 		errors.As(err, &notSent),
 		errors.As(err, &marshal),
+		errors.Is(err, errUndecodable),
 		errors.Is(err, context.Canceled), // our caller lost interest
 		errors.Is(err, gocql.ErrNoConnections),
 		errors.Is(err, gocql.ErrSessionClosed),
@@ -96,7 +96,7 @@ func blameFor(err error) blame {
 		return innocent
 	case errors.Is(err, errHurry):
 		return doubtful
-	case isMissing(err):
+	case causeOf(err) == causeMissingTable:
 		return guilty // other nodes may have the table: one can miss a schema change
 	case errors.As(err, &request):
 		switch request.Code() {
@@ -119,7 +119,7 @@ func explain(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, gocql.ErrNoConnections):
-		return fmt.Errorf("no node can be reached: %w; check that Cassandra is up and the addresses are right", err)
+		return fmt.Errorf("no node can be reached: %w; check that Cassandra is up and the addresses are right, and that they include DataCenter if it is set", err)
 	case errors.Is(err, gocql.ErrSessionClosed):
 		return fmt.Errorf("the gocql session is closed: %w; close what uses it first, and the session after that", err)
 	case errors.Is(err, gocql.ErrNoStreams):
@@ -140,7 +140,7 @@ func explain(err error) error {
 	case gocql.ErrCodeBootstrapping:
 		return fmt.Errorf("the node is still joining: %w", err)
 	case gocql.ErrCodeInvalid, gocql.ErrCodeConfig:
-		if isMissing(err) {
+		if causeOf(err) == causeMissingTable {
 			return fmt.Errorf("the schema is missing: %w; run CreateSchema once", err)
 		}
 	}
@@ -155,21 +155,6 @@ func (e *inputError) Error() string        { return e.err.Error() }
 func (e *inputError) Unwrap() error        { return e.err }
 func (e *inputError) Is(target error) bool { return target == ownership.ErrInvalid }
 
-// explainInput does what explain does, for statements on a table of the user's,
-// where what the server calls invalid is their input, and CreateSchema no remedy.
-func explainInput(err error) error {
-	var marshal gocql.MarshalError
-	var request gocql.RequestError
-	if errors.As(err, &marshal) || errors.As(err, &request) &&
-		(request.Code() == gocql.ErrCodeInvalid || request.Code() == gocql.ErrCodeSyntax) {
-		if isMissing(err) {
-			return &inputError{err}
-		}
-		return &statementError{err}
-	}
-	return explain(err)
-}
-
 // explainStore does what explain does, for the algorithm of package lease. That
 // waits out whatever is not [ownership.ErrInvalid], and a session that was closed
 // does not open again.
@@ -178,22 +163,4 @@ func explainStore(err error) error {
 		return &inputError{explain(err)}
 	}
 	return explain(err)
-}
-
-// isMissing recognises the server's words for a keyspace or table that is not there.
-func isMissing(err error) bool {
-	var request gocql.RequestError
-	if !errors.As(err, &request) || request.Code() != gocql.ErrCodeInvalid && request.Code() != gocql.ErrCodeConfig {
-		return false
-	}
-	m := strings.ToLower(request.Message())
-	return strings.Contains(m, "does not exist") || strings.Contains(m, "unconfigured table") || strings.Contains(m, "doesn't exist")
-}
-
-// isBehind recognises a replica that does not know a table yet, or not as it is by now; the node
-// that was asked does (RequestFailureReason in the protocol's version 5, words in version 4).
-func isBehind(err error) bool {
-	var request gocql.RequestError
-	return errors.As(err, &request) && (request.Code() == gocql.ErrCodeReadFailure || request.Code() == gocql.ErrCodeWriteFailure) &&
-		strings.Contains(request.Message(), "INCOMPATIBLE_SCHEMA")
 }

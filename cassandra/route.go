@@ -14,9 +14,10 @@ import (
 // driver, which would prepare the statement on some node first, a frozen one
 // perhaps.
 type route struct {
-	keyspace string
-	key      []byte // of the partition, as the server hashes it; nil: anywhere
-	only     string // id of the one host that may coordinate; empty: any
+	keyspace    string
+	key         []byte // of the partition, as the server hashes it; nil: anywhere
+	only        string // id of the one host that may coordinate; empty: any
+	identifying bool   // the request reads the identity of that host
 }
 
 // trip is one request under way. It travels in the request's context, and the

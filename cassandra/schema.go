@@ -69,7 +69,7 @@ const tries = 3
 func insist(ctx context.Context, timeout time.Duration, send func(context.Context) error) error {
 	patience, cancel := context.WithTimeout(ctx, schemaTimeout)
 	defer cancel()
-	pace := pace{}
+	backoff := newBackoff()
 	for left := tries; ; left-- {
 		try, cancel := context.WithTimeout(ctx, timeout)
 		err := send(try)
@@ -78,8 +78,8 @@ func insist(ctx context.Context, timeout time.Duration, send func(context.Contex
 		case err == nil, ctx.Err() != nil,
 			classify(err) == ownership.NotApplied && blameFor(err) == innocent && !errors.Is(err, gocql.ErrNoConnections):
 			return err
-		case isBehind(err):
-			if pace.wait(patience) != nil {
+		case causeOf(err) == causeReplicaSchema:
+			if backoff.Wait(patience) != nil {
 				return err
 			}
 			left = tries
@@ -134,10 +134,7 @@ func (a *admin) create(ctx context.Context) error {
 		}
 	}
 	if len(ddl) > 0 {
-		_, err := guard(ctx, func(ctx context.Context) (struct{}, error) {
-			return struct{}{}, a.session.AwaitSchemaAgreement(ctx)
-		})
-		if err != nil {
+		if err := a.awaitSchema(ctx); err != nil {
 			return fmt.Errorf("waiting for all nodes to agree on the schema: %w; call CreateSchema again when they are up", explain(err))
 		}
 	}
@@ -185,7 +182,7 @@ func (a *admin) checkTokens(ctx context.Context, s seen) error {
 	wait, cancel := context.WithTimeout(ctx, schemaTimeout)
 	defer cancel()
 	_, err := a.readMeta(wait)
-	for pace := (pace{}); isMissing(err) && pace.wait(wait) == nil; { // listed, and not opened yet: it is just being made
+	for backoff := newBackoff(); causeOf(err) == causeMissingTable && backoff.Wait(wait) == nil; { // listed, and not opened yet: it is just being made
 		_, err = a.readMeta(wait)
 	}
 	switch {

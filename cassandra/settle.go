@@ -2,7 +2,6 @@ package cassandra
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -45,13 +44,22 @@ type pending struct {
 const maxSends = 3
 
 // takeOver installs the token and reads where the sequence stands.
-func (w *Writer) takeOver(ctx context.Context) (fence.Verdict, error) {
+func (w *Writer) takeOver(ctx context.Context) (verdict fence.Verdict, _ error) {
 	var (
-		pace   pace
-		first  bool  // there is no fence yet
-		unsure error // of a copy that may have installed the token, or may yet
+		retries retrier
+		first   bool  // there is no fence yet
+		unsure  error // of a copy that may have installed the token, or may yet
 	)
 	w.under = w.stamp.Token
+	defer func() {
+		switch {
+		case unsure == nil:
+		case verdict == fence.Accepted:
+			w.reportUnknown(opTakeOver, nil, ownership.Applied)
+		case verdict == fence.Stale:
+			w.reportUnknown(opTakeOver, nil, ownership.NotApplied)
+		}
+	}()
 	// Nothing that happens after such a copy makes it "not applied".
 	fail := func(err error) (fence.Verdict, error) {
 		if unsure != nil {
@@ -89,24 +97,16 @@ func (w *Writer) takeOver(ctx context.Context) (fence.Verdict, error) {
 			}
 			continue
 		}
-		if final(r) {
-			return fail(r.err)
-		}
 		if r.outcome == ownership.Unknown {
+			if unsure == nil {
+				w.reportUnknown(opTakeOver, r.err, ownership.Unknown)
+			}
 			unsure = r.err
 		}
-		if err := pace.wait(ctx); err != nil {
-			return fence.Unknown, unknown(r.err, err)
+		if err := w.awaitRetry(ctx, &retries, r.err); err != nil {
+			return fail(err)
 		}
 	}
-}
-
-// final reports whether a request would be refused again, unseen, for the same
-// reason: bad CQL, a missing permission, a closed session.
-func final(r reply) bool {
-	var notSent *notSentError
-	return r.outcome == ownership.NotApplied && r.err != nil && (blameFor(r.err) == innocent || isMissing(r.err)) &&
-		!errors.Is(r.err, gocql.ErrNoConnections) && !errors.As(r.err, &notSent)
 }
 
 // readSequence finds out where the sequence stands under our token. With again,
@@ -114,7 +114,7 @@ func final(r reply) bool {
 // what that one has under way is then shut out, by moving the sequence on. The
 // token is installed, so no failure from here on is "not applied".
 func (w *Writer) readSequence(ctx context.Context, again bool) (fence.Verdict, error) {
-	var pace pace
+	var retries retrier
 	batch := newBatch()
 	for {
 		now, err := w.p.look(ctx)
@@ -140,16 +140,10 @@ func (w *Writer) readSequence(ctx context.Context, again bool) (fence.Verdict, e
 				w.seq = next
 				return fence.Accepted, nil
 			}
-			if final(r) {
-				return fence.Unknown, unknown(nil, r.err)
-			}
 			err = r.err
 		}
-		if errors.Is(err, gocql.ErrSessionClosed) {
+		if err := w.awaitRetry(ctx, &retries, err); err != nil {
 			return fence.Unknown, unknown(nil, err)
-		}
-		if waited := pace.wait(ctx); waited != nil {
-			return fence.Unknown, unknown(err, waited)
 		}
 	}
 }
@@ -176,10 +170,11 @@ func (w *Writer) commit(ctx context.Context, calls []*call) {
 	case r.outcome == ownership.Applied:
 		w.accepted(p)
 	case r.outcome == ownership.NotApplied && r.err != nil:
-		w.failed(p, r.err)
+		w.failed(ctx, p, r.err)
 	case r.outcome == ownership.NotApplied:
 		w.refused(ctx, p, r)
 	default:
+		w.reportUnknown(opWrite, r.err, ownership.Unknown)
 		w.pending, p.cause = p, r.err
 		w.trouble(r.err)
 		w.settle(ctx)
@@ -188,21 +183,12 @@ func (w *Writer) commit(ctx context.Context, calls []*call) {
 
 // accepted ends a group that was applied.
 func (w *Writer) accepted(p *pending) {
-	w.seq = p.last + 1
+	w.seq, w.retries = p.last+1, retrier{}
+	w.trouble(nil)
 	if w.under > w.stamp.Token {
 		w.would(p.calls, fence.Stale, w.stale(w.under, ownership.Unknown))
 	}
 	w.finish(p.calls, fence.Accepted, nil)
-}
-
-// failed deals with a group that was not applied because of err, which may be the
-// fault of one. Where there are several, they are sent again in smaller groups.
-func (w *Writer) failed(p *pending, err error) {
-	if w.f.forget(); len(p.calls) > 1 && (errors.Is(err, ownership.ErrInvalid) || p.giveUp && !errors.Is(err, ownership.ErrNotHeld)) {
-		w.requeue(p.calls, (len(p.calls)+1)/2)
-		return
-	}
-	w.finish(p.calls, fence.NotApplied, err)
 }
 
 // refused judges a batch that was sent once and refused. The batch's id comes
@@ -260,9 +246,10 @@ func (r records) of(c *call) (recorded, bool) {
 
 // settle finds out what became of the pending group, until ctx ends.
 func (w *Writer) settle(ctx context.Context) {
-	var pace pace
+	var retries retrier
 	for {
 		now, err := w.p.look(ctx)
+		unreadable := err != nil || w.pending.giveUp
 		if err == nil {
 			f := w.judge(now)
 			if f == open {
@@ -276,7 +263,7 @@ func (w *Writer) settle(ctx context.Context) {
 				return
 			}
 		}
-		if errors.Is(err, gocql.ErrSessionClosed) { // nothing can be asked any more
+		if unreadable && !retries.allow(err) {
 			w.breakWith(w.pending, fence.Unknown, err)
 			w.pending = nil
 			return
@@ -284,7 +271,7 @@ func (w *Writer) settle(ctx context.Context) {
 		if err != nil {
 			w.trouble(err)
 		}
-		if pace.wait(ctx) != nil {
+		if !w.backOff(ctx, &retries, err) {
 			return
 		}
 	}
@@ -334,11 +321,12 @@ func (w *Writer) conclude(ctx context.Context, f fate, now cells) bool {
 		w.landed(ctx, p, now)
 		return true
 	case voided:
+		w.reportUnknown(opWrite, nil, ownership.NotApplied)
 		w.seq = p.last + 1
 		if len(p.found) > 0 {
 			w.refusedCalls(p, p.found)
 		} else {
-			w.failed(p, p.cause)
+			w.failed(ctx, p, p.cause)
 		}
 		return true
 	case vanished:
@@ -358,6 +346,9 @@ func (w *Writer) conclude(ctx context.Context, f fate, now cells) bool {
 	if f == covered {
 		outcome = p.byRecords(found, w.f.now().Sub(p.first) <= w.f.cfg.Retention/2)
 	}
+	if outcome == ownership.NotApplied {
+		w.reportUnknown(opWrite, nil, outcome)
+	}
 	switch {
 	case outcome == ownership.Applied:
 		w.landed(ctx, p, now)
@@ -375,6 +366,7 @@ func (w *Writer) conclude(ctx context.Context, f fate, now cells) bool {
 
 // landed ends a group that was applied before others came, if they did.
 func (w *Writer) landed(ctx context.Context, p *pending, now cells) {
+	w.reportUnknown(opWrite, nil, ownership.Applied)
 	w.accepted(p)
 	switch {
 	case now.token() == w.under && orZero(now.seq) == w.seq: // nobody did
@@ -425,7 +417,7 @@ func (w *Writer) again(ctx context.Context, now *cells) error {
 		now.seq, now.batch = &next, &batch
 	case r.err != nil && !p.giveUp:
 		p.cause = r.err
-		p.giveUp = final(r)
+		p.giveUp = permanent(r.err)
 	case r.outcome == ownership.NotApplied && r.err == nil && !p.giveUp && r.now.token() == w.under && orZero(r.now.seq) == p.last:
 		// Refused by a condition of its own, which may not have held when the first
 		// copy was sent, or may hold when that arrives. So it is for an operation that
@@ -445,10 +437,7 @@ func (w *Writer) stale(current ownership.Token, had ownership.Outcome) error {
 
 // unknown is the error of an outcome that was not found out in time.
 func unknown(cause, ended error) error {
-	if cause == nil {
-		return fmt.Errorf("%w: %w", ownership.ErrUnknown, ended)
-	}
-	return fmt.Errorf("%w: %w: %w", ownership.ErrUnknown, ended, cause)
+	return fmt.Errorf("%w: %w", ownership.ErrUnknown, withCause(ended, cause))
 }
 
 // newBatch returns the id of a batch.

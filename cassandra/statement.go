@@ -13,6 +13,8 @@ type statement struct {
 	cql   string
 	names []string
 	args  []any
+	// returnsRows marks a condition whose failure returns columns of the user's, which gocql may be unable to decode.
+	returnsRows bool
 }
 
 // template is the text of a statement with named parameters, built once.

@@ -3,7 +3,9 @@ package cassandra
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -39,11 +41,11 @@ func TestStatementTexts(t *testing.T) {
 		"end":     `DELETE FROM "ks".tenure_session WHERE id=? IF seq=? AND dead=null AND ttl!=-1`,
 		"session": `SELECT owner,seq,ttl,dead,revoked FROM "ks".tenure_session WHERE id=?`,
 
-		"fence":  `UPDATE "ks".tenure_ownership SET fence=? WHERE bucket=? IF fence=?`,
-		"insert": `INSERT INTO "ks".tenure_ownership (bucket,resource,held,session,attempt,owner) VALUES (?,?,?,?,?,?) IF NOT EXISTS`,
-		"take": `UPDATE "ks".tenure_ownership SET held=?,session=?,attempt=?,owner=? WHERE bucket=? AND resource=?` +
+		"fence":  `UPDATE "ks".tenure_ownership USING TTL 0 SET fence=? WHERE bucket=? IF fence=?`,
+		"insert": `INSERT INTO "ks".tenure_ownership (bucket,resource,held,session,attempt,owner) VALUES (?,?,?,?,?,?) IF NOT EXISTS USING TTL 0`,
+		"take": `UPDATE "ks".tenure_ownership USING TTL 0 SET held=?,session=?,attempt=?,owner=? WHERE bucket=? AND resource=?` +
 			` IF attempt=? AND held!=-1 AND session!=ffffffff-ffff-ffff-ffff-ffffffffffff AND owner!='#'`,
-		"freeRow":     `UPDATE "ks".tenure_ownership SET held=0,session=?,attempt=?,owner='' WHERE bucket=? AND resource=? IF attempt=?`,
+		"freeRow":     `UPDATE "ks".tenure_ownership USING TTL 0 SET held=0,session=?,attempt=?,owner='' WHERE bucket=? AND resource=? IF attempt=?`,
 		"deleteRow":   `DELETE FROM "ks".tenure_ownership WHERE bucket=? AND resource=? IF attempt=?`,
 		"bucket":      `SELECT resource,fence,held,session,attempt,owner FROM "ks".tenure_ownership WHERE bucket=?`,
 		"bucketFence": `SELECT fence FROM "ks".tenure_ownership WHERE bucket=? LIMIT 1`,
@@ -68,7 +70,7 @@ func TestStatementTexts(t *testing.T) {
 func TestTTLGuard(t *testing.T) {
 	eachTemplate(newTexts("ks"), func(name string, tm template) {
 		at := strings.Index(tm.cql, "TTL")
-		if at < 0 {
+		if at < 0 || strings.Contains(tm.cql, OwnershipTable) { // grants must never expire
 			return
 		}
 		if !strings.HasPrefix(tm.cql[at:], "TTL ?") {
@@ -141,5 +143,24 @@ func TestGuard(t *testing.T) {
 	_, err = send(ended, route{}, func(context.Context) (int, error) { t.Error("sent"); return 0, nil })
 	if classify(err) != ownership.NotApplied || !errors.Is(err, context.Canceled) {
 		t.Errorf("%v; want it not sent", err)
+	}
+}
+
+func TestInListsRespectGuardrails(t *testing.T) {
+	keys := rand.New(rand.NewPCG(1, 1)).Perm(100)
+	for limit, wantRefusals := range map[int]int{25: 0, 10: 2} {
+		var got []int
+		refusals := 0
+		err := inChunks(keys, func(chunk []int) error {
+			if len(chunk) > limit {
+				refusals++
+				return errors.New("Guardrail in_select_cartesian_product violated")
+			}
+			got = append(got, chunk...)
+			return nil
+		})
+		if err != nil || refusals != wantRefusals || !slices.Equal(got, keys) {
+			t.Errorf("limit %d: %v, %d refusals, read %v", limit, err, refusals, got)
+		}
 	}
 }

@@ -86,14 +86,14 @@ func newTexts(keyspace string) texts {
 		end:     built(qb.Delete(session.Name()).Where(id).If(qb.EqNamed("seq", "expected"), notDead, tellTTL)),
 		session: built(session.SelectBuilder("owner", "seq", "ttl", "dead", "revoked")),
 
-		fence: built(qb.Update(owned.Name()).SetNamed("fence", "next").Where(bucket).If(qb.EqNamed("fence", "expected"))),
-		insert: built(qb.Insert(owned.Name()).
+		fence: built(qb.Update(owned.Name()).TTL(0).SetNamed("fence", "next").Where(bucket).If(qb.EqNamed("fence", "expected"))),
+		insert: built(qb.Insert(owned.Name()).TTL(0).
 			Columns("bucket", "resource", "held", "session", "attempt", "owner").Unique()),
-		take: built(qb.Update(owned.Name()).Set("held", "session", "attempt", "owner").Where(row...).
+		take: built(qb.Update(owned.Name()).TTL(0).Set("held", "session", "attempt", "owner").Where(row...).
 			If(append([]qb.Cmp{qb.EqNamed("attempt", "over")}, tellGrant...)...)),
 		// A marker instead of a deletion where a bucket has many rows: tombstones
 		// would slow its reads down until the next compaction.
-		freeRow: built(qb.Update(owned.Name()).SetLit("held", "0").SetNamed("session", "none").SetNamed("attempt", "none").
+		freeRow: built(qb.Update(owned.Name()).TTL(0).SetLit("held", "0").SetNamed("session", "none").SetNamed("attempt", "none").
 			SetLit("owner", "''").Where(row...).If(qb.EqNamed("attempt", "expected"))),
 		deleteRow: built(qb.Delete(owned.Name()).Where(row...).If(qb.EqNamed("attempt", "expected"))),
 

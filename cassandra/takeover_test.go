@@ -9,6 +9,7 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -68,7 +69,7 @@ func TestValuesAreCopied(t *testing.T) {
 	if &m[0] != &b[0] {
 		t.Log("gocql copies by itself")
 	}
-	key, _, err := (&Fence{cfg: FenceConfig{Keyspace: "k", Table: "t"}, keys: []string{"id"},
+	key, _, err := (&Fence{cfg: FenceConfig{Keyspace: "k", Table: "t"}, table: cqlcheck.Table{Partition: []string{"id"}},
 		types: []gocql.TypeInfo{gocql.NewNativeType(4, gocql.TypeBlob, "")}}).partition([]any{b})
 	if err != nil {
 		t.Fatal(err)
@@ -82,7 +83,7 @@ func TestValuesAreCopied(t *testing.T) {
 
 // A key that the server would refuse later is refused at once.
 func TestPartitionKeyTheServerRefuses(t *testing.T) {
-	f := &Fence{cfg: FenceConfig{Keyspace: "k", Table: "t"}, keys: []string{"id"}, types: []gocql.TypeInfo{gocql.NewNativeType(4, gocql.TypeVarchar, "")}}
+	f := &Fence{cfg: FenceConfig{Keyspace: "k", Table: "t"}, table: cqlcheck.Table{Partition: []string{"id"}}, types: []gocql.TypeInfo{gocql.NewNativeType(4, gocql.TypeVarchar, "")}}
 	for key, want := range map[string]string{strings.Repeat("x", 65536): "65536 bytes long: it must have at most 65535", "\xff": "must be valid UTF-8", "": "must not be empty"} {
 		_, err := f.PartitionKey(key)
 		wantFaults(t, err, want)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -59,7 +60,8 @@ type Writer struct {
 	// The sender's.
 	under   ownership.Token // that batches go under: the stamp's, except where the fence only observes
 	seq     int64           // number of the last write
-	pending *pending        // the group whose outcome is unknown
+	retries retrier
+	pending *pending // the group whose outcome is unknown
 }
 
 // partition is the fence's view of one partition. Every change is sent once.
@@ -127,7 +129,7 @@ func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Te
 		f: f, stamp: stamp, tenure: t, where: fmt.Sprintf("%s partition %s", f.name(), show(key)), route: r,
 		p: &served{f: f, key: v, route: r}, nudge: make(chan struct{}, 1),
 	}
-	for i := range f.keys {
+	for i := range f.table.Partition {
 		w.key = append(w.key, v[keyParam(i)].(marshaled))
 	}
 	verdict, err := w.takeOver(ctx)
@@ -273,8 +275,9 @@ func (w *Writer) tell(v fence.Verdict, err error) (fence.Verdict, error) {
 // that. The execution of what is no SELECT is an [ownership.ErrInvalid], and nothing
 // is sent: a write past the fence would not be stopped by it.
 func (w *Writer) Query(ctx context.Context, cql string, args ...any) *gocql.Query {
+	cql, err := cqlcheck.Select(cql)
+	err = errors.Join(checkContext(ctx), err)
 	q := w.f.session.Query(cql, args...)
-	err := errors.Join(checkContext(ctx), checkQuery(cql))
 	if ctx == nil {
 		ctx = context.Background()
 	}
@@ -283,8 +286,9 @@ func (w *Writer) Query(ctx context.Context, cql string, args ...any) *gocql.Quer
 	}
 	return q.WithContext(context.WithValue(ctx, tripKey{}, &trip{route: w.route, users: true})).
 		Consistency(gocql.Consistency(w.f.serial)).
-		PageSize(0).     // pages are not one snapshot
-		NoSkipMetadata() // what was told of the columns when it was prepared is wrong after an ALTER TABLE
+		RetryPolicy(&gocql.SimpleRetryPolicy{NumRetries: tries - 1}). // the session's policy could downgrade the consistency
+		PageSize(0).                                                  // pages are not one snapshot
+		NoSkipMetadata()                                              // what was told of the columns when it was prepared is wrong after an ALTER TABLE
 }
 
 // served is a partition on a real server.
@@ -324,7 +328,9 @@ func (s *served) advance(ctx context.Context, token ownership.Token, last *int64
 			for i, x := range c.op.row {
 				v[rowParam(i)] = x
 			}
-			stmts = append(stmts, s.f.texts.record.bind(v))
+			record := s.f.texts.record.bind(v)
+			record.returnsRows = true
+			stmts = append(stmts, record)
 		}
 		stmts = append(stmts, c.stmts...)
 	}
@@ -335,7 +341,7 @@ func (s *served) change(ctx context.Context, stmts ...statement) reply {
 	try, cancel := context.WithTimeout(ctx, s.f.cfg.RequestTimeout)
 	defer cancel()
 	a, err := change(try, s.f.client, s.route, s.f.destinations, stmts...)
-	r := reply{outcome: ownership.NotApplied, err: s.f.explain(ctx, err)}
+	r := reply{outcome: ownership.NotApplied, err: s.diagnose(ctx, s.f.explain(ctx, err))}
 	switch {
 	case err != nil:
 		r.outcome = classify(err)
@@ -351,26 +357,26 @@ func (s *served) change(ctx context.Context, stmts ...statement) reply {
 }
 
 func (s *served) look(ctx context.Context) (cells, error) {
-	try, cancel := context.WithTimeout(ctx, s.f.cfg.RequestTimeout)
-	defer cancel()
-	a, err := read(try, s.f.client, s.route, gocql.Consistency(s.f.serial), s.f.destinations, s.f.texts.look.bind(s.key))
-	if err != nil || len(a.rows) == 0 {
-		return cells{}, s.f.explain(ctx, err)
+	rows, err := s.read(ctx, gocql.Consistency(s.f.serial), s.f.texts.look.bind(s.key))
+	if err != nil || len(rows) == 0 {
+		return cells{}, s.diagnose(ctx, err)
 	}
-	return a.rows[0].cells, nil
+	return rows[0].cells, nil
 }
 
-// pace waits between tries: longer each time, and never past ctx.
-type pace struct{ next time.Duration }
+func (s *served) read(ctx context.Context, level gocql.Consistency, stmt statement) ([]fenceRow, error) {
+	try, cancel := context.WithTimeout(ctx, s.f.cfg.RequestTimeout)
+	defer cancel()
+	a, err := read(try, s.f.client, s.route, level, s.f.destinations, stmt)
+	return a.rows, s.f.explain(ctx, err)
+}
 
-func (p *pace) wait(ctx context.Context) error {
-	p.next = min(max(2*p.next, 20*time.Millisecond), time.Second)
-	timer := time.NewTimer(p.next)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return endOf(ctx)
+// diagnose looks for tombstones behind a replica failure. Paxos gives the reason as UNKNOWN, but a plain read names it.
+func (s *served) diagnose(ctx context.Context, err error) error {
+	if causeOf(err) == causeServerFailure {
+		if _, plain := s.read(ctx, s.f.commit, s.f.texts.look.bind(s.key)); causeOf(plain) == causeTombstones {
+			return plain
+		}
 	}
+	return err
 }

@@ -26,6 +26,8 @@ func TestFenceBadValues(t *testing.T) {
 		"no text":              {f.set(f.region, 1, 1, "\xff\xfe")},
 		"no clustering key":    {cassandra.CQL(insert, f.region, 1, nil, "x")},
 		"negative TTL":         {cassandra.CQL(insert+" USING TTL ?", f.region, 1, 1, "x", -5)},
+		"no text in a set":     {cassandra.CQL("UPDATE "+f.cfg.Keyspace+".shard SET tags = ? WHERE region = ? AND n = 1 AND k = 1", []string{"\xff"}, f.region)},
+		"division by zero":     {cassandra.CQL("UPDATE "+f.cfg.Keyspace+".shard SET total = 1 / (int) ? WHERE region = ? AND n = 1", 0, f.region)},
 		"TTL of 34 years":      {cassandra.CQL(insert+" USING TTL ?", f.region, 1, 1, "x", 1<<30)},
 		"more than a mutation": {f.set(f.region, 1, 1, strings.Repeat("x", 5<<20))},
 		"more than a frame":    {f.set(f.region, 1, 1, strings.Repeat("x", 20<<20))},
@@ -44,7 +46,7 @@ func TestFenceBadValues(t *testing.T) {
 			}
 			v, err := w.Write(t.Context(), s...)
 			others.Wait()
-			if v != fence.NotApplied || errors.Is(err, ownership.ErrUnknown) {
+			if v != fence.NotApplied || errors.Is(err, ownership.ErrUnknown) || !errors.Is(err, cassandra.ErrStatement) || len(err.Error()) > 2000 {
 				t.Errorf("%v, %v; want not applied", v, err)
 			}
 			if got := f.rows(f.region, 1); fmt.Sprint(got) != fmt.Sprint(want) {

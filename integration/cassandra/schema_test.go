@@ -106,7 +106,7 @@ func TestCreateSchemaConcurrently(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		refused(t, s, cfg, "default_time_to_live is 60", "column attempt is missing", "column id is missing", "tenure_meta: it does not exist", "run CreateSchema")
+		refused(t, s, cfg, "column attempt is missing", "column id is missing", "tenure_meta: it does not exist", "run CreateSchema")
 	})
 }
 

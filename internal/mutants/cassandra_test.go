@@ -5,16 +5,17 @@ package mutants
 var cassandraMutants = []mutant{
 	// Statements.
 	{"a claim's batch ignores the fence", "cassandra/tables.go", []string{
-		`fence: built(qb.Update(owned.Name()).SetNamed("fence", "next").Where(bucket).If(qb.EqNamed("fence", "expected"))),`,
-		`fence: built(qb.Update(owned.Name()).SetNamed("fence", "next").Where(bucket).If(qb.NeLit("fence", "-1"))),`},
+		`fence: built(qb.Update(owned.Name()).TTL(0).SetNamed("fence", "next").Where(bucket).If(qb.EqNamed("fence", "expected"))),`,
+		`fence: built(qb.Update(owned.Name()).TTL(0).SetNamed("fence", "next").Where(bucket).If(qb.NeLit("fence", "-1"))),`},
 		"TestAdapterStore/per_resource", fakeTests},
 	{"tokens restart after a release", "cassandra/tables.go", []string{
 		`deleteRow: built(qb.Delete(owned.Name()).Where(row...).If(qb.EqNamed("attempt", "expected"))),`,
 		`deleteRow: built(qb.Delete(owned.Name()).Columns("fence", "held", "session", "attempt", "owner").Where(row...).If(qb.EqNamed("attempt", "expected"))),`},
 		"TestAdapterStore/per_resource", fakeTests},
 	{"tokens expire with the session", "cassandra/tables.go", []string{
-		`qb.Update(owned.Name()).SetNamed("fence", "next").Where(bucket)`, `qb.Update(owned.Name()).TTL(10*time.Second).SetNamed("fence", "next").Where(bucket)`,
+		`qb.Update(owned.Name()).TTL(0).SetNamed("fence", "next").Where(bucket)`, `qb.Update(owned.Name()).TTL(10*time.Second).SetNamed("fence", "next").Where(bucket)`,
 		"import (\n", "import (\n	\"time\"\n\n"}, "TestTokensOutliveSessions", ""},
+	{"tokens expire under a default TTL", "cassandra/tables.go", []string{`.TTL(0).SetNamed("fence"`, `.SetNamed("fence"`}, "TestTokensSurviveDefaultTTL", ""},
 	{"a claim overwrites a row that has changed", "cassandra/tables.go", []string{
 		`If(append([]qb.Cmp{qb.EqNamed("attempt", "over")}, tellGrant...)...)`, `If(append([]qb.Cmp{qb.NeNamed("attempt", "over")}, tellGrant...)...)`},
 		"TestAdapterStore/per_resource", fakeTests},
@@ -46,17 +47,7 @@ var cassandraMutants = []mutant{
 	{"a session has no TTL", "cassandra/tables.go", []string{
 		`renew: built(qb.Update(session.Name()).TTLNamed(ttlParam).`, `renew: built(qb.Update(session.Name()).`}, "TestAdapterStore/per_resource", fakeTests},
 	{"the store's read-back reads the rows before the fence", "cassandra/grants.go", []string{
-		`	err := fetch(s.texts.bucketFence.bind(values{"bucket": bucket}))
-	for chunk`, `	var err error
-	for chunk`,
-		`		err = fetch(s.texts.bucketRows.bind(values{"bucket": bucket, "resource": chunk}))
-	}
-`, `		err = fetch(s.texts.bucketRows.bind(values{"bucket": bucket, "resource": chunk}))
-	}
-	if err == nil {
-		err = fetch(s.texts.bucketFence.bind(values{"bucket": bucket}))
-	}
-`}, "TestReadsAreSerial", ""},
+		`if err := fetch(s.texts.bucketFence`, `defer fetch(s.texts.bucketFence`, "})); err != nil {\n\t\treturn b, err\n\t}", "}))"}, "TestReadsAreSerial", ""},
 	{"the same resource twice in a claim", "cassandra/grants.go", []string{"if seen[r.Resource] {", "if false {"}, "TestClaimStatements", ""},
 	{"a TTL below a second becomes none", "cassandra/statement.go", []string{"if ttl < time.Second || ttl%time.Second != 0 {", "if false {"}, "TestTTLIsNeverRounded", ""},
 
@@ -84,6 +75,8 @@ var cassandraMutants = []mutant{
 		"return s.readSession(ctx, id, gocql.Consistency(s.serial))", "return s.readSession(ctx, id, s.commit)"}, "TestReadsAreSerial", ""},
 	{"a silent coordinator is asked again and again", "cassandra/outcome.go", []string{
 		"	return guilty // silence, a broken connection\n", "	return innocent\n"}, "TestPolicyAvoidsTheSilent|TestBlame", ""},
+	{"a host of an unknown data centre coordinates", "cassandra/policy.go", []string{`|| p.dc == dc`, `|| p.dc == dc || h.DataCenter() == ""`}, "TestPolicyDataCenter", ""},
+	{"a panic in gocql's replica map ends the process", "cassandra/replicas.go", []string{"_ = recover()", ""}, "TestKeyspaceInAnotherDataCenter", ""},
 }
 
 const fakeTests = "cassandra/cqlfake"

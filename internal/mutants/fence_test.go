@@ -48,20 +48,18 @@ var fenceMutants = []mutant{
 
 	// Unknown outcomes.
 	{"an unknown write counts as failed", "cassandra/settle.go", []string{
-		"		w.pending, p.cause = p, r.err\n		w.trouble(r.err)\n		w.settle(ctx)\n", "		w.failed(p, r.err)\n"}, contract + "/UnknownIsSettled", fakeTests},
+		"		w.pending, p.cause = p, r.err\n		w.trouble(r.err)\n		w.settle(ctx)\n", "		w.failed(ctx, p, r.err)\n"}, contract + "/UnknownIsSettled", fakeTests},
 	{"a new batch is sent while one is unknown", "cassandra/group.go", []string{
 		"		if w.pending != nil {\n", "		if w.pending != nil && len(w.queue) == 0 {\n"}, contract + "/NextWriteWaits", fakeTests},
 	{"operation rows are compared before the batch id", "cassandra/settle.go", []string{
-		"		now, err := w.p.look(ctx)\n		if err == nil {\n			f := w.judge(now)\n", `		if found, err := w.p.lookRecords(ctx, recordKeys(w.pending.calls)); err == nil && len(found) > 0 {
+		"		now, err := w.p.look(ctx)\n		unreadable", `		if found, err := w.p.lookRecords(ctx, recordKeys(w.pending.calls)); err == nil && len(found) > 0 {
 			p := w.pending
 			w.pending, w.seq = nil, p.last+1
 			w.refusedCalls(p, found)
 			return
 		}
 		now, err := w.p.look(ctx)
-		if err == nil {
-			f := w.judge(now)
-`}, contract + "/UnknownIsSettled", fakeTests},
+		unreadable`}, contract + "/UnknownIsSettled", fakeTests},
 	{"a duplicate wins over stale", "cassandra/settle.go", []string{
 		"	case token > w.under:\n		w.endStale(ctx, p, r.now, r.found)\n", "	case len(r.found) > 0:\n		w.refusedCalls(p, r.found)\n	case token > w.under:\n		w.endStale(ctx, p, r.now, r.found)\n"},
 		contract + "/StaleWinsOverDuplicate", fakeTests},
@@ -109,7 +107,13 @@ var fenceMutants = []mutant{
 		"		w.drop(c, why)\n	case sent:\n", "		w.drop(c, why)\n	case sent:\n		w.broken = why\n"},
 		contract + "/CancelledInAGroup", fakeTests},
 	{"what is read after an ALTER TABLE is taken for the columns of before", "cassandra/writer.go", []string{
-		"		PageSize(0).     // pages are not one snapshot\n		NoSkipMetadata()", "		PageSize(0)"}, "TestQueryAfterAlterTable", ""},
+		"NoSkipMetadata()", "PageSize(0)"}, "TestQueryAfterAlterTable", ""},
+	{"Query inherits the session's retry policy", "cassandra/writer.go", []string{"RetryPolicy(&gocql.SimpleRetryPolicy{NumRetries: tries - 1}).", ""}, "TestQueryIsNeverDowngraded", ""},
+	{"a configured session caches result metadata", "cassandra/connect.go", []string{"DisableSkipMetadata = true", "DisableSkipMetadata = false"}, "TestQueryAfterAlterTable", ""},
+	{"the fence expires under a default TTL", "cassandra/fence.go", []string{".TTL(0).Set(FenceColumn).Where", ".Set(FenceColumn).Where"}, "TestFenceSurvivesDefaultTTL", ""},
+	{"a partition delete is accepted", "cassandra/internal/cqlcheck/rules.go", []string{"return slices.Contains(t.Clustering, r.Column)", "return true"}, "TestCheckStatement", "cassandra/internal/cqlcheck"},
+	{"a missing table is blamed on the statement", "cassandra/cause.go", []string{"case missingTable.MatchString(message):", "case false:"}, "TestPermanentErrorsArePromptAndBlameCorrectly", ""},
+	{"a draining tenure cannot write to a table", "cassandra/observe.go", []string{"CanCommit()", "Ensure(0)"}, "TestWriteDuringDrain", ""},
 }
 
 // contract is the suite of fences, on the fence for Cassandra tables.

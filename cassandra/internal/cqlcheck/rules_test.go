@@ -1,60 +1,34 @@
-package cassandra
+package cqlcheck
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/tenure-go/tenure/ownership"
 )
 
-func TestWords(t *testing.T) {
-	for cql, want := range map[string]string{
-		"": "[]",
-		"INSERT INTO Ks.\"T\" (a, b) VALUES (?, :fence)":                 "[insert into ks T a b values]",
-		"UPDATE t SET v = 'fence ''x'' y' -- fence\nWHERE a = 1":         "[update t set v where a]",
-		"UPDATE t /* fence */ SET v = $$fence$$, w = 0xab // fence":      "[update t set v w]",
-		"DELETE \"a\"\"b\" FROM t WHERE id = 5132b130-ae79-11e4-ab27-08": "[delete a\"b from t where id ae79 ab27]",
-		"x = 'open":      "[x]",
-		"x /* open":      "[x]",
-		"x $$ open":      "[x]",
-		"\"open":         "[open]",
-		"\"":             "[]",
-		"É = fence_seq2": "[fence_seq2]",
-	} {
-		var got []string
-		list, _ := words(cql)
-		for _, w := range list {
-			got = append(got, w.text)
-		}
-		if fmt.Sprint(got) != want {
-			t.Errorf("%q: %v, want %v", cql, got, want)
-		}
-	}
-}
-
 // Newer servers have another way to write a range.
 func TestBetweenIsARange(t *testing.T) {
-	err := checkStatement("DELETE FROM t WHERE a = ? AND k BETWEEN 'a' AND ?", fencedTable{keyspace: "ks", name: "t", clustering: []string{"k"}, operations: true})
+	err := checkStatement("DELETE FROM t WHERE a = ? AND k BETWEEN 'a' AND ?", Table{Keyspace: "ks", Name: "t", Clustering: []string{"k"}, Operations: true})
 	if !errors.Is(err, ownership.ErrInvalid) {
 		t.Errorf("%v; want a range to be refused, for operations can be in it", err)
 	}
 }
 
-func FuzzWords(f *testing.F) {
-	for _, s := range []string{"", "'", "\"", "$$", "--", "/*", ":", "a.b = 'c'", "\"\"\"", "x\xff'"} {
+func FuzzCheck(f *testing.F) {
+	for _, s := range []string{"UPDATE t USING TTL ? SET a[1] = {b: (int) f(:c)} WHERE (c) > (1) IF EXISTS", "DELETE a FROM t WHERE c = 1", "INSERT INTO t (c) VALUES (?)", "", "'", "\"", "$$", "--", "/*", ":", "a.b = 'c'", "\"\"\"", "x\xff'"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		_ = checkStatement(s, fencedTable{keyspace: "k", name: "t", clustering: []string{"c"}}) // must not panic or hang
+		_ = checkStatement(s, Table{Keyspace: "k", Name: "t", Clustering: []string{"c"}}) // must not panic or hang
 	})
 }
 
 // What the server takes in a conditional batch, and would get past the fence, is
 // refused here. Each was tried on a real one.
 func TestCheckStatement(t *testing.T) {
-	table := fencedTable{keyspace: "ks", name: "shard", clustering: []string{"k", "L"}}
+	table := Table{Keyspace: "ks", Name: "shard", Clustering: []string{"k", "L"}}
 	for _, cql := range []string{
 		"INSERT INTO shard (a, k, v) VALUES (?, ?, ?)",
 		"insert into ks.shard (a, k, v) values (1, 2, 'USING TIMESTAMP fence')  IF NOT EXISTS USING TTL 60",
@@ -70,6 +44,10 @@ func TestCheckStatement(t *testing.T) {
 		"UPDATE shard USING TTL 5 SET timestamp = 1 WHERE a = 1 AND k = 2",
 		"UPDATE shard SET v = :fence WHERE a = 1 AND k = 2",
 		"UPDATE KS . \"shard\" SET v = 1.5 WHERE a = 1 AND k = 2",
+		"/* audit */ INSERT INTO shard (a, k) VALUES (1, 2);",
+		"-- audit\nINSERT/**/INTO shard (a, k) VALUES (1, 2) // fence",
+		"UPDATE shard SET u = {fence: 1}, u.fence = 2 WHERE a = 1 AND k = 2",
+		"DELETE FROM shard WHERE a = (int) ? AND (k = (frozen<list<int>>) [1])",
 		"DELETE shard FROM ks.shard WHERE a = 1 AND k = 2",
 	} {
 		if err := checkStatement(cql, table); err != nil {
@@ -83,7 +61,6 @@ func TestCheckStatement(t *testing.T) {
 		"UPDATE \"Shard\" SET v = 1 WHERE a = 1":         "table is Shard: it must be ks.shard",
 		"DELETE shard FROM ks.other WHERE a = 1":         "table is ks.other: it must be ks.shard",
 		"INSERT INTO shard . \"fence\" (a) VALUES (1.5)": "table is shard.fence",
-		"UPDATE shard SET v = ks.fence WHERE a = 1":      "name fence;",
 		"":                            "INSERT, UPDATE or DELETE",
 		"SELECT * FROM shard":         "INSERT, UPDATE or DELETE",
 		"TRUNCATE shard":              "INSERT, UPDATE or DELETE",
@@ -99,14 +76,18 @@ func TestCheckStatement(t *testing.T) {
 		"DELETE fence FROM shard WHERE a = 1":                                      "name fence;",
 		"DELETE FROM shard WHERE a = 1":                                            "whole partition",
 		"DELETE FROM ks.shard WHERE a = 1 AND \"K\" = 2":                           "whole partition",
-		"DELETE FROM shard WHERE a = 'k' /* k */":                                  "comment",
-		"/* audit */ INSERT INTO shard (a, k) VALUES (1, 2)":                       "comment",
-		"-- audit\nINSERT INTO shard (a, k) VALUES (1, 2)":                         "comment",
-		"INSERT/**/INTO shard (a, k) VALUES (1, 2)":                                "comment",
-		"UPDATE shard SET total = 1 --\r, fence = 1 \n WHERE a = 1":                "comment",
-		"UPDATE shard SET total = 1 //\r, fence_seq = 1 \n WHERE a = 1":            "comment",
-		"INSERT INTO shard --\r JSON '{}'":                                         "comment",
-		"DELETE --\rFROM shard WHERE a = 1":                                        "comment",
+		"DELETE FROM shard WHERE a = 'k' /* k */":                                  "whole partition",
+		"UPDATE shard SET total = 1 --\r, fence = 1 \n WHERE a = 1":                "name fence;",
+		"UPDATE shard SET total = 1 //\r, fence_seq = 1 \n WHERE a = 1":            "fence_seq",
+		"INSERT INTO shard --\r JSON '{}'":                                         "JSON",
+		"DELETE --\rFROM shard WHERE a = 1":                                        "whole partition",
+		"DELETE FROM shard WHERE a = {k: 1}":                                       "whole partition",
+		"DELETE FROM shard WHERE a = k(1)":                                         "whole partition",
+		"DELETE FROM shard WHERE a = (k) 1":                                        "whole partition",
+		"DELETE FROM shard WHERE a = 1 AND (k) = ?":                                "its own value",
+		"DELETE FROM shard WHERE a = 1 AND k = 1; DELETE FROM shard":               "the end of the statement",
+		"DELETE FROM shard WHERE a = 1 /* AND k = 1":                               "close every quote",
+		"DELETE FROM shard WHERE a = " + strings.Repeat("[", 1000):                 "nesting",
 		"DELETE FROM shard WHERE a = : k":                                          "whole partition",
 		"DELETE FROM shard WHERE a = :\"k\"":                                       "whole partition",
 		"INSERT INTO shard (a, k) VALUES (1, 2) USING TTL : x AND TIMESTAMP : y":   "TIMESTAMP",
@@ -121,10 +102,16 @@ func TestCheckStatement(t *testing.T) {
 		}
 	}
 	// A table may have a name of the fence's words.
-	if err := checkStatement("INSERT INTO fence.fence_seq (a, k) VALUES (1, 2)", fencedTable{keyspace: "fence", name: "fence_seq", clustering: []string{"k"}}); err != nil {
+	if err := checkStatement("INSERT INTO fence.fence_seq (a, k) VALUES (1, 2)", Table{Keyspace: "fence", Name: "fence_seq", Clustering: []string{"k"}}); err != nil {
 		t.Error(err)
 	}
-	if err := checkStatement("UPDATE fence SET fence = 1 WHERE a = 1", fencedTable{keyspace: "ks", name: "fence", clustering: []string{"k"}}); err == nil {
+	if err := checkStatement("UPDATE fence SET fence = 1 WHERE a = 1", Table{Keyspace: "ks", Name: "fence", Clustering: []string{"k"}}); err == nil {
 		t.Error("the column of a table of the same name is not noticed")
 	}
+}
+
+func checkStatement(cql string, t Table) error {
+	t.Reserved = []string{"fence", "fence_seq", "fence_batch"}
+	_, err := t.Check(cql)
+	return err
 }

@@ -1,0 +1,29 @@
+package cassandra
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Values of ownership.UnknownEvent.Op. Package kafka uses the same ones.
+const (
+	opWrite    = "end transaction"
+	opTakeOver = "take over"
+)
+
+// reportUnknown tells the hooks that an outcome is unknown, or how it was resolved.
+func (w *Writer) reportUnknown(op string, err error, resolved ownership.Outcome) {
+	e := ownership.UnknownEvent{Op: op, Resource: w.stamp.Resource, Err: err, Resolved: resolved}
+	ownership.Each(w.f.cfg.Hooks, func(h ownership.HookUnknown) { h.OnUnknown(e) })
+}
+
+// reportTrouble tells the hooks about a failure that will be retried.
+func (w *Writer) reportTrouble(r *retrier, err error) {
+	e := ownership.TroubleEvent{Resource: w.stamp.Resource, Attempt: r.attempts, Waited: time.Since(r.began), Err: fmt.Errorf("%s: %w", w.where, err)}
+	if w.tenure != nil {
+		e.Owner = w.tenure.Owner()
+	}
+	ownership.Each(w.f.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+}

@@ -1,0 +1,50 @@
+package cassandra
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+// eventLog records OnTrouble and OnUnknown events.
+type eventLog struct {
+	mu       sync.Mutex
+	troubles []error
+	unknowns []string
+}
+
+func (l *eventLog) OnTrouble(e ownership.TroubleEvent) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.troubles = append(l.troubles, e.Err)
+}
+
+func (l *eventLog) OnUnknown(e ownership.UnknownEvent) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.unknowns = append(l.unknowns, fmt.Sprintf("%s %s: %v", e.Op, e.Resource, e.Resolved))
+}
+
+func TestUnknownOutcomesReachHooks(t *testing.T) {
+	hook := &eventLog{}
+	onShelf(t, func(c *FenceConfig) { c.Hooks = ownership.Hooks{hook} }, func(s *shelf) {
+		s.fail(cqlfake.Fault{Answer: cqlfake.Timeout, Apply: true})
+		s.want(s.write(s.Context(), put(1, "a")), fence.Accepted, nil)
+		s.fail(cqlfake.Fault{Answer: cqlfake.Timeout, Times: maxSends})
+		s.want(s.write(s.Context(), put(2, "a")), fence.Accepted, nil)
+		s.c.Inject(cqlfake.Fault{Table: "shelf", Answer: cqlfake.Timeout})
+		s.takeOver(2)
+		want := []string{
+			"end transaction r: unknown", "end transaction r: applied", "end transaction r: unknown", "end transaction r: not applied",
+			"take over r: unknown", "take over r: applied",
+		}
+		if !slices.Equal(hook.unknowns, want) {
+			s.Errorf("%q, want %q", hook.unknowns, want)
+		}
+	})
+}

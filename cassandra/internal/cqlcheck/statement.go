@@ -1,0 +1,107 @@
+// Package cqlcheck parses INSERT, UPDATE and DELETE statements and decides which of them are safe on a fenced table.
+// It checks structure only. The server checks names and types.
+package cqlcheck
+
+import "slices"
+
+// Kind is the first keyword of a statement.
+type Kind uint8
+
+// The kinds of statement that [Parse] accepts.
+const (
+	Insert Kind = iota + 1
+	Update
+	Delete
+)
+
+// Statement is a parsed write. Names are as the server stores them: unquoted names are in lower case.
+type Statement struct {
+	Text            string // without comments and the final semicolon; send this text, not the original
+	Kind            Kind
+	Keyspace, Table string       // Keyspace is empty if the statement names none
+	JSON            bool         // INSERT JSON, which has no Assignments
+	TTL, Timestamp  *Term        // the USING clause; nil if absent
+	Assignments     []Assignment // inserted, updated or deleted columns
+	Where           []Relation
+	Conditional     bool // there is an IF clause, including IF EXISTS and IF NOT EXISTS
+	If              []Relation
+	Functions       []string // every function called, as name or keyspace.name
+	Markers         int      // number of bind markers
+}
+
+// Assignment is a change to one column.
+type Assignment struct {
+	Column   string
+	Element  bool // only c[key] or c.field changes
+	Relative bool // the new value depends on the old one, as in c = c + x and c -= x
+	Value    Term // empty in a DELETE
+}
+
+// Relation is one comparison in a WHERE or IF clause. The parser splits (a, b) = (x, y) into one relation per column.
+type Relation struct {
+	Column   string
+	Operator string // =, !=, <, <=, >, >=, in, contains or between
+	Value    Term
+	Packed   bool // Value covers a whole list of columns, as in (a, b) = ?
+}
+
+// Term is a value in a statement.
+type Term struct {
+	Text   string
+	Marker int // position among the statement's markers if the term is exactly one marker, otherwise -1
+
+	elements []Term // of a tuple literal
+}
+
+// DeletesRows reports whether s deletes whole rows rather than columns.
+func (s *Statement) DeletesRows() bool { return s.Kind == Delete && len(s.Assignments) == 0 }
+
+// Assigns reports whether s changes the column.
+func (s *Statement) Assigns(column string) bool {
+	return slices.ContainsFunc(s.Assignments, func(a Assignment) bool { return a.Column == column })
+}
+
+// Columns returns every column that s names.
+func (s *Statement) Columns() (names []string) {
+	for _, a := range s.Assignments {
+		names = append(names, a.Column)
+	}
+	for _, r := range slices.Concat(s.Where, s.If) {
+		names = append(names, r.Column)
+	}
+	return names
+}
+
+// KeyValue returns the value of a primary key column, if s restricts the column to exactly one value.
+func (s *Statement) KeyValue(column string) (value Term, ok bool) {
+	n := 0
+	for _, a := range s.Assignments {
+		if s.Kind == Insert && a.Column == column {
+			value, ok, n = a.Value, true, n+1
+		}
+	}
+	for _, r := range s.Where {
+		if r.Column == column {
+			value, ok, n = r.Value, r.Operator == "=" && !r.Packed, n+1
+		}
+	}
+	return value, ok && n == 1
+}
+
+// KeyMarkers returns the marker positions of the given key columns, or nil unless each is bound to one marker.
+func (s *Statement) KeyMarkers(columns []string) (markers []int) {
+	for _, c := range columns {
+		v, ok := s.KeyValue(c)
+		if !ok || v.Marker < 0 {
+			return nil
+		}
+		markers = append(markers, v.Marker)
+	}
+	return markers
+}
+
+// Overwrites reports whether a second execution on the same row replaces everything that the first one wrote.
+func (s *Statement) Overwrites() bool {
+	partial := func(a Assignment) bool { return a.Element || a.Relative || a.Value.Marker < 0 }
+	return s.Kind == Insert || s.Kind == Update && !slices.ContainsFunc(s.Assignments, partial)
+}
