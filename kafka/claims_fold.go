@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -158,15 +159,17 @@ func (f *fold) outruns(t ownership.Token) bool {
 	return err == nil && next > t
 }
 
-// holder returns who holds a slot, as far as the log tells: whoever was proven
-// last, under the highest token, and has not said that it ended.
-func (f *fold) holder(slot string) ownership.Holder {
-	h := ownership.Holder{Resource: slot}
-	if s := f.slots[slot]; s != nil {
-		h.Fence = max(s.token, s.note.token)
-		if s.note.held {
-			h.Owner, h.Token = ownership.ParseOwner(s.note.owner), s.note.token
-		}
+// holder returns the holder of a resource in a slot: the tenure with the highest token, unless it has
+// ended. A newer tenure of the whole slot covers a name that is not held by the same process.
+func (f *fold) holder(slot, resource string) ownership.Holder {
+	own, whole := cmp.Or(f.slots[resource], &slotState{}), cmp.Or(f.slots[slot], &slotState{})
+	status := own.note
+	if !whole.note.isSummary() && whole.note.token > status.token && !(status.held && status.owner == whole.note.owner) {
+		status = whole.note
+	}
+	h := ownership.Holder{Resource: resource, Fence: max(own.token, status.token)}
+	if status.held {
+		h.Owner, h.Token = ownership.ParseOwner(status.owner), status.token
 	}
 	return h
 }

@@ -313,7 +313,7 @@ func TestHolderFromTheLog(t *testing.T) {
 	want := func(what string, token, fence ownership.Token) {
 		t.Helper()
 		f, _ := l.read(t)
-		if h := f.holder("a"); h.Token != token || h.Fence != fence || (h.Owner == ownership.Owner{}) != (token == 0) {
+		if h := f.holder("a", "a"); h.Token != token || h.Fence != fence || (h.Owner == ownership.Owner{}) != (token == 0) {
 			t.Errorf("%s: %+v, want token %d, fence %d", what, h, token, fence)
 		}
 	}

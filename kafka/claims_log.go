@@ -26,20 +26,22 @@ var errDoubt = errors.New("the claims log can no longer be relied on")
 //
 // All methods are safe for concurrent use.
 type claimsLog struct {
-	cl    *kgo.Client
-	admin *kadm.Client
-	topic string
-	id    string
-	done  chan struct{} // closed when the reader has stopped
-	stop  context.CancelCauseFunc
+	cl      *kgo.Client
+	connect func(context.Context) (*kgo.Client, error)
+	admin   *kadm.Client
+	topic   string
+	id      string
+	done    chan struct{} // closed when the reader has stopped
+	stop    context.CancelCauseFunc
 
-	mu      sync.Mutex
-	f       *fold
-	next    int64           // offset after the last record read
-	known   ownership.Token // highest base or token seen
-	err     error           // why it is over
-	changed chan struct{}   // closed at the next record, or the end
-	waiting map[string]chan ownership.Token
+	mu        sync.Mutex
+	f         *fold
+	next      int64           // offset after the last record read
+	lastValid int64           // of the last valid record
+	known     ownership.Token // highest base or token seen
+	err       error           // why it is over
+	changed   chan struct{}   // closed at the next record, or the end
+	waiting   map[string]chan ownership.Token
 }
 
 // grantedClaim is a claim that was read back.
@@ -81,13 +83,16 @@ func logOptions(cfg Config) []kgo.Opt {
 // block, nor call the log.
 func openLog(ctx context.Context, cfg Config, known ownership.Token, onChange func(change), opts ...kgo.Opt) (*claimsLog, error) {
 	running, stop := context.WithCancelCause(context.Background())
-	cl, err := newClient(cfg.Timing.RequestTimeout, opts, append(logOptions(cfg), kgo.WithContext(running))...)
+	connect := func(ctx context.Context) (*kgo.Client, error) {
+		return newClient(cfg.Timing.RequestTimeout, opts, append(logOptions(cfg), kgo.WithContext(ctx))...)
+	}
+	cl, err := connect(running)
 	if err != nil {
 		stop(nil)
 		return nil, err
 	}
 	l := &claimsLog{
-		cl: cl, admin: kadm.NewClient(cl), topic: cfg.ClaimsTopic, known: max(known, cfg.TokenFloor),
+		connect: connect, cl: cl, admin: kadm.NewClient(cl), topic: cfg.ClaimsTopic, known: max(known, cfg.TokenFloor),
 		done: make(chan struct{}), changed: make(chan struct{}), waiting: map[string]chan ownership.Token{},
 	}
 	if l.id, err = checkTopic(ctx, l.admin, cfg); err != nil {
@@ -212,37 +217,43 @@ func (l *claimsLog) append(ctx context.Context, records ...record) ([]*kgo.Recor
 	return list, nil
 }
 
-// read follows the log until it is over.
+// read follows the log until it is closed or becomes invalid.
 func (l *claimsLog) read(ctx context.Context, onChange func(change)) {
 	defer close(l.done)
-	for {
-		fetches := l.cl.PollFetches(ctx)
-		err := context.Cause(ctx)
-		look := false
-		fetches.EachError(func(_ string, _ int32, e error) {
-			switch {
-			case err != nil:
-			case retriableFetch(e):
-				look = true
-			default:
-				err = fmt.Errorf("%w: %w", errDoubt, explain(e))
+	var err error
+	for err == nil {
+		var records []*kgo.Record
+		records, err = l.poll(ctx, l.cl)
+		for i := 0; i < len(records) && err == nil; i++ {
+			var c change
+			if c, err = l.one(records[i]); err == nil && onChange != nil {
+				onChange(c)
 			}
-		})
-		// Records that come along with an error are not read: they may follow a gap.
-		for iter := fetches.RecordIter(); err == nil && !iter.Done(); {
-			err = l.one(iter.Next(), onChange)
-		}
-		if err == nil && look {
-			err = l.same(ctx)
-		}
-		if err != nil {
-			l.mu.Lock()
-			l.err = err
-			close(l.changed)
-			l.mu.Unlock()
-			return
 		}
 	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.err = err
+	close(l.changed)
+}
+
+// poll fetches the next records. It drops records that arrive with a fatal error, as they may follow a gap.
+func (l *claimsLog) poll(ctx context.Context, cl *kgo.Client) ([]*kgo.Record, error) {
+	fetches := cl.PollFetches(ctx)
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	for _, e := range fetches.Errors() {
+		if !retriableFetch(e.Err) {
+			return nil, fmt.Errorf("%w: %w", errDoubt, explain(e.Err))
+		}
+	}
+	if fetches.Err() != nil {
+		if err := l.same(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return fetches.Records(), nil
 }
 
 // same reports, after an error of the reader that may pass, whether the topic is
@@ -267,30 +278,26 @@ func (l *claimsLog) same(ctx context.Context) error {
 	return fmt.Errorf("%w: the topic %s is not there any more", errDoubt, l.topic)
 }
 
-func (l *claimsLog) one(r *kgo.Record, onChange func(change)) error {
+// one applies a record to the state. A control record's key is not ours, so it counts as foreign.
+func (l *claimsLog) one(r *kgo.Record) (change, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	c, err := l.f.add(position{r.LeaderEpoch, r.Offset}, r.Key, r.Value)
+	if err != nil {
+		return c, fmt.Errorf("%w: %w", errDoubt, err)
+	}
 	l.next = r.Offset + 1
-	if !r.Attrs.IsControl() {
-		c, err := l.f.add(position{r.LeaderEpoch, r.Offset}, r.Key, r.Value)
-		if err != nil {
-			return fmt.Errorf("%w: %w", errDoubt, err)
-		}
-		l.known = max(l.known, c.grant)
-		if c.kind == kindBase {
-			l.known = max(l.known, ownership.Token(l.f.base))
-		}
-		if w := l.waiting[c.attempt]; w != nil && c.grant > 0 {
-			delete(l.waiting, c.attempt)
-			w <- c.grant // has room for one
-		}
-		if onChange != nil {
-			onChange(c)
-		}
+	if c.kind != kindForeign && c.kind != kindDamaged {
+		l.lastValid = r.Offset
+	}
+	l.known = max(l.known, c.grant, ownership.Token(l.f.base))
+	if w := l.waiting[c.attempt]; w != nil && c.grant > 0 {
+		delete(l.waiting, c.attempt)
+		w <- c.grant // Buffered.
 	}
 	close(l.changed)
 	l.changed = make(chan struct{})
-	return nil
+	return c, nil
 }
 
 // stuckAfter is far longer than the reading of what was appended takes, and short
@@ -350,10 +357,14 @@ func (l *claimsLog) passed(offset int64) (<-chan struct{}, error) {
 	return l.changed, nil
 }
 
-// reach returns when the record at an offset, which is there, has been read.
-func (l *claimsLog) reach(ctx context.Context, offset int64) error {
+// publish appends records and waits until the reader has applied them.
+func (l *claimsLog) publish(ctx context.Context, records ...record) error {
+	appended, err := l.append(ctx, records...)
+	if err != nil {
+		return err
+	}
 	for {
-		changed, err := l.passed(offset + 1)
+		changed, err := l.passed(appended[len(appended)-1].Offset + 1)
 		if err != nil || changed == nil {
 			return err
 		}
@@ -449,25 +460,58 @@ func (l *claimsLog) over() (known ownership.Token, err error) {
 	return l.known, l.err
 }
 
-// tells returns who holds a slot, as far as the log was read, and the attempt of
-// that tenure.
-func (l *claimsLog) tells(slot string) (h ownership.Holder, attempt string) {
+// tells returns the holder of a resource in a slot, according to the records read so far.
+func (l *claimsLog) tells(slot, resource string) ownership.Holder {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if s := l.f.slots[slot]; s != nil && s.note.held {
-		attempt = s.note.attempt
-	}
-	return l.f.holder(slot), attempt
+	return l.f.holder(slot, resource)
 }
 
-// holder returns who holds a slot, as of the moment of the call.
-func (l *claimsLog) holder(ctx context.Context, slot string) (ownership.Holder, error) {
-	if err := l.sync(ctx); err != nil {
-		return ownership.Holder{}, err
-	}
+// heldByOthers returns the status records of the tenures that other processes hold.
+func (l *claimsLog) heldByOthers(self ownership.Owner) (held []record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.f.holder(slot), nil
+	owner := self.String()
+	for _, s := range l.f.slots {
+		if s.note.held && s.note.owner != owner {
+			held = append(held, s.note)
+		}
+	}
+	return held
+}
+
+// replay reads the log again from its start to its current end and calls visit for each record.
+func (l *claimsLog) replay(ctx context.Context, visit func(c change, written time.Time)) error {
+	if err := l.sync(ctx); err != nil {
+		return err
+	}
+	// Compaction removes a valid record only if a later one replaces it, so this offset is always reached.
+	l.mu.Lock()
+	last := l.lastValid
+	l.mu.Unlock()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	cl, err := l.connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	defer stop(nil) // Runs first, so that Close waits for no broker.
+	defer context.AfterFunc(l.cl.Context(), func() { stop(errDoubt) })()
+	for state := newFold(l.id); state.last.offset < last; {
+		records, err := l.poll(ctx, cl)
+		if err != nil {
+			return err
+		}
+		for _, r := range records {
+			c, err := state.add(position{r.LeaderEpoch, r.Offset}, r.Key, r.Value)
+			if err != nil {
+				return err
+			}
+			visit(c, r.Timestamp)
+		}
+	}
+	return nil
 }
 
 // retriableFetch reports whether a fetch error leaves the reader's position valid.

@@ -73,7 +73,8 @@ func TestClaimsAreReadBack(t *testing.T) {
 	// Another reader, after compaction, comes to the same.
 	c.Compact()
 	other := openTestLog(t, 0, opts)
-	h, err := other.holder(testContext(t), "payments/7")
+	err = other.sync(testContext(t))
+	h := other.tells("payments/7", "payments/7")
 	if err != nil || h.Fence != last || !h.Vacant() {
 		t.Errorf("%+v, %v; want fence %d, vacant: nobody has proven anything", h, err, last)
 	}

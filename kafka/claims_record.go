@@ -299,3 +299,15 @@ func (r record) check() error {
 	}
 	return errors.Join(faults...)
 }
+
+// summaryAttempt marks a summary record. No real attempt is all zeros.
+const summaryAttempt = "00000000000000000000000000000000"
+
+// summaryRecord returns a status record for a slot that says whether owner holds any name in it.
+// Processes of the first release look names up by slot and would otherwise report them vacant.
+func summaryRecord(slot string, owner ownership.Owner, token ownership.Token, held bool) record {
+	return record{kind: kindNote, slot: slot, attempt: summaryAttempt, owner: owner.String(), token: token, held: held}
+}
+
+// isSummary reports whether r is a summary record rather than the status of a tenure.
+func (r record) isSummary() bool { return r.attempt == summaryAttempt }

@@ -135,7 +135,7 @@ func TestTopicFaults(t *testing.T) {
 		{"as created", func(*topicFacts, *Config) {}, nil},
 		{"unclean election is not told", func(f *topicFacts, _ *Config) { delete(f.settings, uncleanEnabled) }, nil},
 		{"both policies", func(f *topicFacts, _ *Config) { f.settings[cleanupPolicy] = "compact,delete" }, []string{`cleanup.policy is "compact,delete"`}},
-		{"nothing is told", func(f *topicFacts, _ *Config) { f.settings = nil }, []string{"cleanup.policy", "min.insync.replicas"}},
+		{"nothing is told", func(f *topicFacts, _ *Config) { f.settings = nil }, nil},
 		{"no id", func(f *topicFacts, _ *Config) { f.id = noID }, []string{"id is none"}},
 		{"all in sync", func(f *topicFacts, _ *Config) { f.settings[minInSync] = "3" }, []string{"min.insync.replicas is 3: it must be less than the number of replicas, 3"}},
 		{"no number", func(f *topicFacts, _ *Config) { f.settings[minInSync] = "x" }, []string{`min.insync.replicas is "x"`}},
@@ -146,7 +146,12 @@ func TestTopicFaults(t *testing.T) {
 	} {
 		facts, cfg := good(), validConfig().withDefaults()
 		c.change(&facts, &cfg)
-		err := errors.Join(topicFaults(cfg, facts)...)
+		var r Report
+		r.checkClaimsTopic(cfg, facts)
+		if len(r.Unchecked) != 3-len(facts.settings) {
+			t.Errorf("%s: unchecked %q", c.what, r.Unchecked)
+		}
+		err := r.Err()
 		if len(c.want) == 0 {
 			if err != nil {
 				t.Errorf("%s: %v", c.what, err)
@@ -165,17 +170,17 @@ func TestBrokerFaults(t *testing.T) {
 	settings := func(least, most, own int) map[string]string {
 		return map[string]string{"group.min.session.timeout.ms": strconv.Itoa(least), "group.max.session.timeout.ms": strconv.Itoa(most), "broker.session.timeout.ms": strconv.Itoa(own)}
 	}
-	wantFaults(t, errors.Join(brokerFaults(cfg, "2", settings(11_000, 60_000, 9_000))...),
+	wantFaults(t, brokerReport(cfg, settings(11_000, 60_000, 9_000)).Err(),
 		"must be at least group.min.session.timeout.ms = 11s on broker 2", "must be at least 4/3 of broker.session.timeout.ms = 9s, plus Margin = 250ms: 12.25s on broker 2")
-	wantFaults(t, errors.Join(brokerFaults(cfg, "2", settings(1, 9_000, 1))...), "must be at most group.max.session.timeout.ms = 9s")
-	if err := errors.Join(brokerFaults(cfg, "2", settings(10_000, 10_000, 7_312))...); err != nil {
+	wantFaults(t, brokerReport(cfg, settings(1, 9_000, 1)).Err(), "must be at most group.max.session.timeout.ms = 9s")
+	if err := brokerReport(cfg, settings(10_000, 10_000, 7_312)).Err(); err != nil {
 		t.Error(err)
 	}
-	if err := errors.Join(brokerFaults(cfg, "2", nil)...); err != nil {
+	if err := brokerReport(cfg, nil).Err(); err != nil {
 		t.Error(err)
 	}
 	cfg.AllowShortSession = true
-	if err := errors.Join(brokerFaults(cfg, "2", settings(1, 60_000, 9_000))...); err != nil {
+	if err := brokerReport(cfg, settings(1, 60_000, 9_000)).Err(); err != nil {
 		t.Error(err)
 	}
 }
@@ -187,7 +192,7 @@ func TestCheckNamesFaultsOfEveryKind(t *testing.T) {
 	cfg.Topics = append(cfg.Topics, "a b")
 	wantFaults(t, Check(testContext(t), cfg, append(opts, kgo.InstanceID("i"))...), `Topics[1] is "a b"`, "option kgo.InstanceID is set")
 	cfg.Topics = []string{"payments", "paymnets"}
-	wantFaults(t, Check(testContext(t), cfg, opts...), "topic payments-claims is not there", "topic paymnets is not there: it must exist", "on broker 0", "on broker 1", "on broker 2")
+	wantFaults(t, Check(testContext(t), cfg, opts...), "topic payments-claims is missing", "topic paymnets is missing: it must exist", "on broker 0", "on broker 1", "on broker 2")
 }
 
 func TestUnreachableBrokers(t *testing.T) {
@@ -251,6 +256,53 @@ func TestStartWhileABrokerIsDown(t *testing.T) {
 			t.Logf("silent %v: New took %v", silent, time.Since(began))
 			if err := own.Close(w.ctx()); err != nil && !silent { // it may not be able to say that it leaves
 				t.Error(err)
+			}
+		})
+	}
+}
+
+func brokerReport(cfg Config, settings map[string]string) (r Report) {
+	r.checkBroker(cfg, "2", settings)
+	return r
+}
+
+func TestZooKeeperSessionIsAWarning(t *testing.T) {
+	cfg := validConfig().withDefaults()
+	settings := map[string]string{"zookeeper.session.timeout.ms": "18000", "broker.session.timeout.ms": "9000"}
+	if r := brokerReport(cfg, settings); r.Err() != nil || !strings.HasPrefix(r.String(), "warning: Timing.TTL is 15s: it must be at least 4/3 of zookeeper.session.timeout.ms = 18s") {
+		t.Errorf("ZooKeeper mode: %v", r)
+	}
+	settings["process.roles"] = "broker"
+	if r := brokerReport(cfg, settings); len(r.Findings) > 0 {
+		t.Errorf("KRaft mode: %v", r)
+	}
+}
+
+func TestStartWithoutDescribeConfigs(t *testing.T) {
+	for _, c := range []struct {
+		resource kmsg.ConfigResourceType
+		code     int16
+		want     string
+	}{
+		{kmsg.ConfigResourceTypeBroker, kerr.ClusterAuthorizationFailed.Code, "the brokers' session timeouts"},
+		{kmsg.ConfigResourceTypeBroker, kerr.InvalidRequest.Code, "the brokers' session timeouts"},
+		{kmsg.ConfigResourceTypeBroker, 0, "the brokers' session timeouts"},
+		{kmsg.ConfigResourceTypeTopic, kerr.TopicAuthorizationFailed.Code, minInSync},
+		{kmsg.ConfigResourceTypeTopic, 0, minInSync},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 1)
+			w.cluster.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				w.cluster.KeepControl()
+				asked, resp := req.(*kmsg.DescribeConfigsRequest).Resources[0], req.ResponseKind().(*kmsg.DescribeConfigsResponse)
+				resp.Resources = []kmsg.DescribeConfigsResponseResource{{ResourceType: asked.ResourceType, ResourceName: asked.ResourceName, ErrorCode: c.code}}
+				return resp, nil, asked.ResourceType == c.resource
+			})
+			a := w.start("a")
+			a.acquire("work/0")
+			want := "not checked: " + c.want
+			if r, err := Inspect(w.ctx(), w.cfg, a.opts...); err != nil || !strings.Contains(r.String(), want) || a.heard(want) != 1 {
+				t.Errorf("%+v: report %q, error %v, %d hook calls", c, r, err, a.heard(want))
 			}
 		})
 	}

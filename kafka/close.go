@@ -83,11 +83,9 @@ func (o *Ownership) close(ctx context.Context) error {
 	}
 
 	// What is still open ends here, whatever the network does.
-	open := fmt.Errorf("%w before its outcome was known: %w", ownership.ErrClosed, ownership.ErrUnknown)
-	o.notes.close(open)
 	o.endBackground()
 	for _, g := range working {
-		g.driver.Abandon(open)
+		g.driver.Abandon(errClosedUnknown)
 	}
 	o.goroutines.Wait()
 	if o.log != nil { // nobody changes it any more
@@ -160,3 +158,5 @@ func (o *Ownership) leaveGroup(ctx context.Context, member string) error {
 	}
 	return nil
 }
+
+var errClosedUnknown = fmt.Errorf("%w before the request completed: %w", ownership.ErrClosed, ownership.ErrUnknown)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -296,72 +295,6 @@ func TestContextsWithoutNetwork(t *testing.T) {
 	})
 }
 
-// Names are mapped onto slots, and those that share one share its tenure.
-func TestSlots(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
-		w.cfg.Topics, w.cfg.Slots = nil, 3
-		for range 2 {
-			if err := CreateSlotsTopic(w.ctx(), w.cfg, w.opts(w.net.DialContext)...); err != nil {
-				t.Fatal(err)
-			}
-		}
-		a := w.start("a")
-		names := []string{"shard-7", "the nightly job"}
-		one, _ := a.slotOf(names[0])
-		for i := 0; ; i++ { // a name that shares its slot, and one that does not
-			n := fmt.Sprint("x", i)
-			if s, _ := a.slotOf(n); s == one {
-				names[1] = n
-				break
-			}
-		}
-		x := a.acquire(names[0])
-		if x.Resource() != names[0] {
-			t.Errorf("%s", x.Resource())
-		}
-		_, err := a.TryAcquire(w.ctx(), names[1])
-		var held *ownership.HeldError
-		if !errors.As(err, &held) || held.Holder.Token != x.Token() || held.Holder.Resource != names[1] {
-			t.Errorf("%v", err)
-		}
-		for _, n := range append(names, one) {
-			if h, err := a.Holder(w.ctx(), n); err != nil || h.Token != x.Token() || h.Resource != n {
-				t.Errorf("%+v, %v", h, err)
-			}
-		}
-		_ = x.Release(w.ctx())
-		y := a.acquire(names[1])
-		if y.Resource() != names[1] || y.Token() <= x.Token() {
-			t.Errorf("%s, token %d after %d", y.Resource(), y.Token(), x.Token())
-		}
-		events, err := a.History(w.ctx(), one)
-		var story []string
-		for _, e := range events {
-			story = append(story, string(e.Kind))
-		}
-		if got := strings.Join(story, " "); err != nil || got != "claimed held ended claimed held" {
-			t.Errorf("%s, %v", got, err)
-		}
-		_ = y.Release(w.ctx())
-
-		w.cfg.Slots = 4
-		_, err = w.tryStart("b")
-		wantFaults(t, err, "topic g-slots: partitions is 3: it must be Slots = 4")
-		w.cfg.Topics = []string{"work"}
-		_, err = w.tryStart("b")
-		wantFaults(t, err, "Topics is [\"work\"]: it must be empty")
-	})
-}
-
-func TestHashSlotNeverChanges(t *testing.T) {
-	for name, want := range map[string]int32{"": 37, "shard-7": 615, "the nightly job": 370} {
-		if got := hashSlot(name, 1000); got != want {
-			t.Errorf("hashSlot(%q) = %d, want %d", name, got, want)
-		}
-	}
-}
-
 // All faults together, before the group is joined.
 func TestNewNamesAllFaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -373,7 +306,7 @@ func TestNewNamesAllFaults(t *testing.T) {
 		cfg = w.cfg
 		cfg.Topics, cfg.ClaimsTopic = []string{"work", "wrok"}, "claims"
 		_, err = New(w.ctx(), cfg, w.opts(w.net.DialContext)...)
-		wantFaults(t, err, "topic claims is not there", "topic wrok is not there")
+		wantFaults(t, err, "topic claims is missing", "topic wrok is missing")
 		ctx, cancel := context.WithTimeout(w.ctx(), time.Second)
 		defer cancel()
 		if _, err = New(ctx, w.cfg, kgo.SeedBrokers("127.0.0.1:1"), kgo.Dialer(w.net.DialContext)); err == nil || errors.Is(err, ownership.ErrInvalid) {

@@ -99,7 +99,7 @@ func checkTopicName(field, name string) error {
 	if topicName.MatchString(name) && name != "." && name != ".." {
 		return nil
 	}
-	return ownership.Invalid(field, fmt.Sprintf("%.60q", name), "must be 1 to 249 letters, digits, dots, underscores and hyphens, and not . or ..", "name a topic")
+	return ownership.Invalid(field, fmt.Sprintf("%.70s", fmt.Sprintf("%.60q", name)), "must be 1 to 249 letters, digits, dots, underscores and hyphens, and not . or ..", "name a topic")
 }
 
 // maxGroup bounds a group's name: brokers take more, people do not.

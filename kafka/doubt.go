@@ -46,17 +46,7 @@ func (o *Ownership) doubtAll(why error) {
 	for _, g := range grants {
 		g.driver.Doubt(why)
 	}
-	o.watch.touchAll()
-}
-
-// grants returns all grants there are. The caller holds mu.
-func (o *Ownership) grants() (list []*grant) {
-	for _, s := range o.slots {
-		if s.grant != nil {
-			list = append(list, s.grant)
-		}
-	}
-	return list
+	o.wakeWatchers()
 }
 
 // reopen opens a new log, however long that takes, and ends what was claimed in the
@@ -75,7 +65,7 @@ func (o *Ownership) reopen(ctx context.Context, known ownership.Token, why error
 					o.lose(g, fmt.Errorf("%w: %w", errAnew, why))
 				}
 			}
-			o.watch.touchAll()
+			o.wakeWatchers()
 			o.tendBell.ring()
 			return true
 		}
@@ -87,4 +77,14 @@ func (o *Ownership) reopen(ctx context.Context, known ownership.Token, why error
 			return false
 		}
 	}
+}
+
+// currentLog returns the open claims log, or an error while it is being reopened.
+func (o *Ownership) currentLog() (*claimsLog, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.log == nil {
+		return nil, fmt.Errorf("the claims log is being reopened: %w", o.doubt)
+	}
+	return o.log, nil
 }

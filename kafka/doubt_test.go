@@ -236,17 +236,15 @@ func TestLateNote(t *testing.T) {
 		if _, err := a.log.append(w.ctx(), late); err != nil {
 			t.Fatal(err)
 		}
-		key, _ := late.encode()
 		w.until("the owner's note is the last", func() bool {
-			all, err := readAll(w.ctx(), a.cfg, w.opts(w.net.DialContext))
+			var last record
+			err := a.log.replay(w.ctx(), func(c change, _ time.Time) {
+				if c.kind == kindNote {
+					last = c.record
+				}
+			})
 			if err != nil {
 				t.Fatal(err)
-			}
-			var last record
-			for _, r := range all {
-				if string(r.Key) == string(key) {
-					last, _ = decode(r.Key, r.Value)
-				}
 			}
 			return last.token == x.Token() && last.held
 		})

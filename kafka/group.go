@@ -92,14 +92,11 @@ func (o *Ownership) assigned(_ context.Context, cl *kgo.Client, added map[string
 			// member id: for the group they are new, and so are their tenures.
 			o.assignments++
 			s.assignment = o.assignments
-			if s.grant != nil {
-				lost = append(lost, s.grant)
-			}
+			lost = s.appendGrants(lost)
 			s.wake()
 		}
 	}
 	o.capture(member, generation)
-	o.signal()
 	o.mu.Unlock()
 	for _, g := range lost {
 		o.lose(g, fmt.Errorf("%w: the slot is assigned anew, to member %s", ownership.ErrRefused, member))
@@ -160,8 +157,8 @@ func (o *Ownership) capture(member string, generation int32) {
 		return // assigned ends those tenures
 	}
 	o.session.meta = groupMeta{member, generation}
-	for _, s := range o.slots {
-		if g := s.grant; g != nil && g.assignment == s.assignment {
+	for _, g := range o.grants() {
+		if g.assignment == g.slot.assignment {
 			g.metadata.Store(&groupMeta{member, generation})
 		}
 	}
@@ -190,32 +187,10 @@ func (o *Ownership) taken(gone map[string][]int32) (grants []*grant) {
 				continue
 			}
 			s.given, s.assignment = false, 0
-			if s.grant != nil {
-				grants = append(grants, s.grant)
-			}
+			grants = s.appendGrants(grants)
 			s.wake()
-			o.drop(s)
+			o.prune(s, s.name)
 		}
 	}
-	o.signal()
 	return grants
-}
-
-// endTenure ends a tenure in order: its work is told, and what nobody has been given
-// is given back at once.
-func (o *Ownership) endTenure(g *grant, cause error) {
-	g.stop()
-	g.driver.Drain(cause, o.timing.Drain)
-	o.disown(g)
-}
-
-// disown releases a tenure that is in nobody's hands.
-func (o *Ownership) disown(g *grant) {
-	o.mu.Lock()
-	mine := !g.taken
-	g.taken = true
-	o.mu.Unlock()
-	if mine {
-		_ = g.tenure().Release(ended)
-	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -29,6 +30,7 @@ type world struct {
 	net     kfake.VirtualNetwork
 	cluster *kfake.Cluster
 	cfg     Config
+	dial    dialer // used by nodes
 }
 
 // newWorld starts three brokers with the claims topic, and a work topic of so many
@@ -36,6 +38,7 @@ type world struct {
 func newWorld(t testing.TB, partitions int, opts ...kfake.Opt) *world {
 	t.Helper()
 	w := &world{t: t}
+	w.dial = w.net.DialContext
 	opts = append([]kfake.Opt{
 		kfake.NumBrokers(3), kfake.Ports(9001, 9002, 9003), kfake.ListenFn(w.net.Listen), kfake.SeedTopics(int32(partitions), "work"),
 	}, opts...)
@@ -100,7 +103,7 @@ func (w *world) tryStart(name string, change ...func(*Config, *seams)) (*node, e
 	}
 	cfg.Hooks = append(cfg.Hooks, n)
 	var err error
-	n.Ownership, err = open(w.ctx(), cfg, with, w.opts(n.line.dialer(w.net.DialContext))...)
+	n.Ownership, err = open(w.ctx(), cfg, with, w.opts(n.line.dialer(w.dial))...)
 	if err != nil {
 		return nil, err
 	}
@@ -152,6 +155,19 @@ func (n *node) note(format string, args ...any) {
 	if len(n.events) < 500 {
 		n.events = append(n.events, time.Now().Format("15:04:05.000 ")+fmt.Sprintf(format, args...))
 	}
+}
+
+func (n *node) OnClaim(e ownership.ClaimEvent) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.note("claim %v: %v", e.Outcome, e.Resources)
+}
+
+// heard counts the hook events whose description contains text.
+func (n *node) heard(text string) int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return strings.Count(strings.Join(n.events, "\n"), text)
 }
 
 // entered returns the states that a tenure has entered.

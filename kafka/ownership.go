@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -50,7 +49,7 @@ type Ownership struct {
 	proofBell, tendBell bell
 	preparing           chan struct{} // a place for each prepare under way
 	notes               noter
-	watch               watch
+	producers           producerRegistry
 
 	// confirming is held while tenures are chosen for a proof and told of it, and
 	// while tenures are put in doubt. It is taken before mu. Hooks run under it.
@@ -64,10 +63,12 @@ type Ownership struct {
 	assignments uint64
 	pullers     int      // calls of Tenures under way
 	pushed      []*grant // that became Held, for them
-	changed     chan struct{}
-	log         *claimsLog // nil while it is in doubt
-	doubt       error      // why
-	topicID     [16]byte   // of the claims topic
+	changed     broadcast
+	watchers    map[string]*broadcast // by slot
+	minToken    ownership.Token       // raised base
+	log         *claimsLog            // nil while it is in doubt
+	doubt       error                 // why
+	topicID     [16]byte              // of the claims topic
 }
 
 var _ ownership.Ownership = (*Ownership)(nil)
@@ -92,18 +93,20 @@ func New(ctx context.Context, cfg Config, opts ...kgo.Opt) (*Ownership, error) {
 // open is New for the other parts of this package.
 func open(ctx context.Context, cfg Config, with seams, opts ...kgo.Opt) (*Ownership, error) {
 	cfg = cfg.withDefaults()
-	if err := check(ctx, cfg, opts); err != nil {
+	report, err := inspect(ctx, cfg, opts)
+	if err := errors.Join(report.Err(), err); err != nil {
 		return nil, err
 	}
 	o := &Ownership{
 		cfg: cfg, timing: cfg.Timing, clock: cfg.clock, hooks: cfg.Hooks, owner: ownership.NewOwner(cfg.Owner), seams: with, opts: opts,
 		killed: make(chan struct{}), closed: make(chan struct{}), proved: make(chan struct{}),
 		proofBell: make(bell, 1), tendBell: make(bell, 1), preparing: make(chan struct{}, prepareParallel),
-		slots: map[string]*slot{},
+		slots: map[string]*slot{}, watchers: map[string]*broadcast{},
 	}
 	if !o.clock.Valid() {
 		o.clock = clock.System()
 	}
+	o.reportStartup(report)
 	o.notes.bell = make(bell, 1)
 	resilient, err := outageOptions(o.timing.RequestTimeout, opts)
 	if err != nil {
@@ -113,7 +116,9 @@ func open(ctx context.Context, cfg Config, with seams, opts ...kgo.Opt) (*Owners
 	if err != nil {
 		return nil, err
 	}
+	o.mu.Lock()
 	o.setLog(log)
+	o.mu.Unlock()
 	o.closing, o.beginClosing = context.WithCancelCause(context.Background())
 	o.background, o.endBackground = context.WithCancel(context.Background())
 	if o.cl, err = newClient(o.timing.RequestTimeout, opts, append(resilient, o.groupOptions()...)...); err != nil {
@@ -129,7 +134,7 @@ func open(ctx context.Context, cfg Config, with seams, opts ...kgo.Opt) (*Owners
 	}()
 	o.goroutines.Go(func() { o.tend(o.background) })
 	o.goroutines.Go(func() { o.followLog(o.background) })
-	o.goroutines.Go(func() { o.notes.run(o.background, o) })
+	o.goroutines.Go(func() { o.publishLoop(o.background) })
 	return o, nil
 }
 
@@ -150,149 +155,6 @@ func (o *Ownership) Member() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.session.member
-}
-
-// Acquire implements [ownership.Ownership]: it waits until the group has assigned
-// the slot to this process, and the claim of it is proven. A slot of which this
-// process has a tenure is waited for, until that is released. The holder is in the
-// claims log when Acquire returns, unless the brokers do not take the note of it
-// within Timing.RequestTimeout.
-func (o *Ownership) Acquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
-	return o.acquire(ctx, resource, true)
-}
-
-// TryAcquire implements [ownership.Ownership].
-func (o *Ownership) TryAcquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
-	return o.acquire(ctx, resource, false)
-}
-
-func (o *Ownership) acquire(ctx context.Context, resource string, wait bool) (*ownership.Tenure, error) {
-	fail := func(err error) (*ownership.Tenure, error) {
-		return nil, fmt.Errorf("acquiring %s: %w", resource, err)
-	}
-	if o == nil || o.cl == nil {
-		return nil, fmt.Errorf("acquiring: %w", errNotOpen)
-	}
-	name, err := o.slotOf(resource)
-	if err != nil {
-		return nil, fmt.Errorf("acquiring: %w", err)
-	}
-	ctx, leave, err := o.enter(ctx)
-	if err != nil {
-		return fail(err)
-	}
-	defer leave()
-	if !wait {
-		var stop context.CancelFunc
-		ctx, stop = context.WithTimeoutCause(ctx, 3*o.timing.RequestTimeout, errSlow)
-		defer stop()
-	}
-	for {
-		g, err := o.want(ctx, name, resource, wait)
-		if err != nil {
-			return fail(err)
-		}
-		if o.handOver(ctx, g) {
-			return g.tenure(), nil
-		}
-		if !wait {
-			return fail(fmt.Errorf("%w: %w", ErrNotAssigned, g.tenure().Err()))
-		}
-	}
-}
-
-// want waits until the slot has a tenure of that name which is Held and nobody's,
-// and takes it. If wait is false it gives up as soon as that is up to anybody else.
-func (o *Ownership) want(ctx context.Context, name, resource string, wait bool) (*grant, error) {
-	w := &waiter{resource: resource}
-	o.mu.Lock()
-	s := o.slotAt(name)
-	s.waiting = append(s.waiting, w)
-	o.mu.Unlock()
-	o.tendBell.ring()
-	defer func() {
-		o.mu.Lock()
-		s.forget(w)
-		o.drop(s)
-		o.signal() // loops over Tenures have left to it what it may not have taken
-		o.mu.Unlock()
-		o.tendBell.ring() // a claim that nobody waits for any more is given back
-	}()
-	for {
-		o.mu.Lock()
-		if g := s.grant; g != nil && g.held && !g.taken && g.resource == resource {
-			g.taken = true
-			o.mu.Unlock()
-			return g, nil
-		}
-		g, assigned, changed, failed := s.grant, s.assignment != 0, s.change(), w.err
-		mine := g != nil && (g.taken || g.resource != resource)
-		leaving := g != nil && isClosed(g.leaving)
-		o.mu.Unlock()
-		switch {
-		case wait:
-		case mine && !leaving:
-			return nil, heldHere(g, resource)
-		case !assigned:
-			return nil, o.notAssigned(ctx, name, resource)
-		case failed != nil:
-			return nil, failed
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return nil, o.whyWaiting(context.Cause(ctx), g, assigned, failed, resource)
-		}
-	}
-}
-
-// whyWaiting adds to the end of a context what it was waiting for.
-func (o *Ownership) whyWaiting(cause error, g *grant, assigned bool, failed error, resource string) error {
-	switch {
-	case errors.Is(cause, ownership.ErrClosed):
-		return cause
-	case g != nil && g.taken:
-		return fmt.Errorf("%w: %w", cause, heldHere(g, resource))
-	case failed != nil:
-		return fmt.Errorf("%w: %w", cause, failed)
-	case !assigned:
-		return fmt.Errorf("%w: %w; it assigns only partitions that exist", cause, o.whyNotAssigned())
-	}
-	return fmt.Errorf("%w: the claim was not proven: %w", cause, ownership.ErrUnknown)
-}
-
-// notAssigned is the answer to an attempt for a slot of another member, or of nobody.
-func (o *Ownership) notAssigned(ctx context.Context, name, resource string) error {
-	h, err := o.holder(ctx, name, resource)
-	switch {
-	case err != nil:
-		return fmt.Errorf("%w, and its holder is not known: %w", o.whyNotAssigned(), err)
-	case h.Vacant() || h.Owner == o.owner:
-		return o.whyNotAssigned()
-	}
-	return fmt.Errorf("%w: %w", o.whyNotAssigned(), &ownership.HeldError{Holder: h})
-}
-
-func heldHere(g *grant, resource string) error {
-	return &ownership.HeldError{Holder: ownership.Holder{Resource: resource, Owner: g.o.owner, Token: g.token, Fence: g.token}}
-}
-
-// handOver waits a moment until others can read who holds the slot, and reports
-// whether the tenure is still good to be handed out; if not it is given back.
-func (o *Ownership) handOver(ctx context.Context, g *grant) bool {
-	late := time.NewTimer(o.timing.RequestTimeout)
-	defer late.Stop()
-	select {
-	case <-g.noted:
-	case <-late.C:
-	case <-g.tenure().Done():
-	case <-ctx.Done():
-	}
-	if g.tenure().State().Terminal() {
-		_ = g.tenure().Release(ended)
-		return false
-	}
-	return true
 }
 
 // ended is a context that says "do not wait".
@@ -332,11 +194,23 @@ func (o *Ownership) enter(ctx context.Context) (_ context.Context, leave func(),
 	}, nil
 }
 
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
+// withResource validates a call about one resource, runs do under a context that Close cancels, and
+// prefixes any error with op.
+func (o *Ownership) withResource(ctx context.Context, op, resource string, do func(ctx context.Context, slot string) error) error {
+	if o == nil || o.cl == nil {
+		return fmt.Errorf("%s a resource: %w", op, errNotOpen)
 	}
+	slot, err := o.slotOf(resource)
+	if err != nil {
+		return fmt.Errorf("%s a resource: %w", op, err)
+	}
+	ctx, leave, err := o.enter(ctx)
+	if err == nil {
+		defer leave()
+		err = do(ctx, slot)
+	}
+	if err != nil {
+		return fmt.Errorf("%s %s: %w", op, resource, err)
+	}
+	return nil
 }

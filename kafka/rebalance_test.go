@@ -125,7 +125,7 @@ func (c *crew) shared(partitions int, nodes ...*node) {
 			held := 0
 			n.Ownership.mu.Lock()
 			for _, s := range n.slots {
-				if s.grant != nil && s.grant.held && s.grant.assignment == s.assignment {
+				if s.grant != nil && s.grant.wasHeld() && s.grant.assignment == s.assignment {
 					held++
 				}
 			}

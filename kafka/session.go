@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -64,16 +65,6 @@ func (o *Ownership) whyNotAssigned() error {
 	return ErrNotAssigned
 }
 
-// bell wakes one goroutine. Rung twice before it wakes, it is heard once.
-type bell chan struct{}
-
-func (b bell) ring() {
-	select {
-	case b <- struct{}{}:
-	default:
-	}
-}
-
 // pin makes member the one that tenures are of, and reports whether it is another
 // than before. The caller holds mu.
 func (o *Ownership) pin(member string) (fresh bool) {
@@ -116,20 +107,21 @@ func (o *Ownership) prove(ctx context.Context) {
 // next is due.
 func (o *Ownership) proveOnce(ctx context.Context) time.Duration {
 	o.mu.Lock()
-	member, id, offset := o.session.member, o.topicID, int64(0)
-	if o.log != nil {
-		offset = o.log.position()
-	}
+	member, id, log := o.session.member, o.topicID, o.log
 	o.mu.Unlock()
 	if member == "" {
 		return o.timing.RenewEvery // until a callback pins one
+	}
+	offset, reap := int64(0), func() {}
+	if log != nil {
+		offset, reap = log.position(), o.findDeadHolders(log)
 	}
 	began := o.clock.Now()
 	p, err := o.attempt(ctx, member, id, offset)
 	if ctx.Err() != nil {
 		return o.timing.RenewEvery
 	}
-	return o.answered(member, p, err, began)
+	return o.answered(member, p, err, began, reap)
 }
 
 // attempt sends a Heartbeat and an OffsetCommit in the pinned member's name, with
@@ -186,7 +178,7 @@ func (o *Ownership) attempt(ctx context.Context, member string, id [16]byte, off
 
 // answered takes in what a proof came to, tells tenures and hooks, and returns when
 // the next one is due.
-func (o *Ownership) answered(member string, p proof, err error, began time.Time) time.Duration {
+func (o *Ownership) answered(member string, p proof, err error, began time.Time, onProven func()) time.Duration {
 	// Held over from choosing the tenures to confirming them: a doubt about the log
 	// must not come between, or its tenures would be Held again (doubt).
 	o.confirming.Lock()
@@ -211,8 +203,9 @@ func (o *Ownership) answered(member string, p proof, err error, began time.Time)
 	}
 	safe, end := o.deadlines()
 	left := o.clock.Until(safe)
-	grants := o.provable()
-	tenures := len(o.grants())
+	grants := o.grants()
+	tenures := len(grants)
+	grants = slices.DeleteFunc(grants, func(g *grant) bool { return !o.speaksFor(g) })
 	o.mu.Unlock()
 	if v == proven {
 		for _, g := range grants {
@@ -222,6 +215,7 @@ func (o *Ownership) answered(member string, p proof, err error, began time.Time)
 	o.confirming.Unlock()
 	if v == proven {
 		o.prepareAnew()
+		onProven()
 	}
 
 	outcome := ownership.Applied
@@ -236,7 +230,7 @@ func (o *Ownership) answered(member string, p proof, err error, began time.Time)
 	ownership.Each(o.hooks, func(h ownership.HookRenewal) { h.OnRenewal(e) })
 	o.tendBell.ring()
 	if v != proven || troubled {
-		o.watch.touchAll() // watchers say so, or go on
+		o.wakeWatchers() // watchers say so, or go on
 	}
 	if v == proven {
 		return max(0, o.clock.Until(p.heartbeatSent.Add(o.timing.RenewEvery)))
@@ -250,63 +244,6 @@ func (o *Ownership) answered(member string, p proof, err error, began time.Time)
 	return next
 }
 
-// provable returns the grants that a proof sent at lastProven speaks for. The caller
-// holds mu.
-func (o *Ownership) provable() []*grant {
-	var list []*grant
-	for _, s := range o.slots {
-		if g := s.grant; g != nil && o.speaksFor(g) {
-			list = append(list, g)
-		}
-	}
-	return list
-}
-
-// speaksFor reports whether the last good proof is one for g: sent after g's claim
-// was read back, for otherwise a claim that landed late, behind the next owner's,
-// would be Held with the higher token. The caller holds mu.
-func (o *Ownership) speaksFor(g *grant) bool {
-	return g.ready && g.log == o.log && g.assignment == g.slot.assignment && !o.session.lastProven.Before(g.read)
-}
-
-// confirm tells one tenure of a proof. The caller holds confirming.
-func (o *Ownership) confirm(g *grant, safe, end time.Time) {
-	if g.driver.Confirm(safe, end) != ownership.Held {
-		return
-	}
-	o.mu.Lock()
-	first := !g.held
-	g.held = true
-	if first {
-		if o.pullers > 0 {
-			o.pushed = append(o.pushed, g)
-		}
-		g.slot.wake()
-		o.signal()
-	}
-	o.mu.Unlock()
-	if first {
-		o.wasHeld(g)
-	}
-}
-
-// wasHeld follows once after a tenure became Held for the first time.
-func (o *Ownership) wasHeld(g *grant) {
-	o.watch.announce(g)
-	o.notes.put(g.slot.name, pendingNote{record: g.note(true), done: func(error) { close(g.noted) }})
-	e := ownership.ClaimEvent{Resources: []string{g.resource}, Owner: o.owner, Token: g.token, Outcome: ownership.Applied, Latency: o.clock.Now().Sub(g.claimSent)}
-	ownership.Each(o.hooks, func(h ownership.HookClaim) { h.OnClaim(e) })
-	if o.seams.held != nil {
-		o.mu.Lock()
-		mine := !g.taken
-		g.taken = true
-		o.mu.Unlock()
-		if mine {
-			o.seams.held(g)
-		}
-	}
-}
-
 // expel ends every tenure of a member id that the group does not know any more. The
 // client joins again under another; what it is assigned then is claimed anew.
 func (o *Ownership) expel(member string, cause error) {
@@ -316,44 +253,17 @@ func (o *Ownership) expel(member string, cause error) {
 		return
 	}
 	o.session.member, o.session.failed = "", cause
-	lost := o.unassign()
+	for _, s := range o.slots {
+		s.assignment = 0
+		s.wake()
+	}
+	lost := o.grants()
 	o.mu.Unlock()
 	for _, g := range lost {
 		o.lose(g, cause)
 	}
 	o.tell(ownership.SessionEvent{Session: member, Cause: cause})
 	o.cl.ForceRebalance() // if the client does not know yet
-}
-
-// unassign marks all slots as not claimable until the client's next session, and
-// returns the grants that end with that. The caller holds mu.
-func (o *Ownership) unassign() (lost []*grant) {
-	for _, s := range o.slots {
-		s.assignment = 0
-		if s.grant != nil {
-			lost = append(lost, s.grant)
-		}
-		s.wake()
-	}
-	o.signal()
-	return lost
-}
-
-// lose ends a tenure for good.
-func (o *Ownership) lose(g *grant, cause error) {
-	g.stop()
-	g.driver.Lose(cause)
-	o.disown(g)
-}
-
-func (o *Ownership) tell(e ownership.SessionEvent) {
-	e.Owner = o.owner
-	ownership.Each(o.hooks, func(h ownership.HookSession) { h.OnSession(e) })
-}
-
-func (o *Ownership) trouble(e ownership.TroubleEvent) {
-	e.Owner = o.owner
-	ownership.Each(o.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
 }
 
 // joinClock is the group's balancer, which also notes when a JoinGroup is made up, the

@@ -228,7 +228,7 @@ func TestRevokedWhileClaiming(t *testing.T) {
 			a.Ownership.mu.Lock()
 			defer a.Ownership.mu.Unlock()
 			g := a.slots[stayed].grant
-			return g != nil && g.held && (a.slots[moved] == nil || !a.slots[moved].claiming)
+			return g != nil && g.wasHeld() && (a.slots[moved] == nil || !a.slots[moved].claiming)
 		})
 		a.Ownership.mu.Lock()
 		if s := a.slots[moved]; s != nil && s.grant != nil { // seen now: b's claim would end it
@@ -330,7 +330,7 @@ func TestLeftToNobody(t *testing.T) {
 			a.Ownership.mu.Lock()
 			defer a.Ownership.mu.Unlock()
 			g := a.slots["work/0"].grant
-			return g != nil && g.held
+			return g != nil && g.wasHeld()
 		})
 		synctest.Wait() // the loop has looked
 		asks.open()

@@ -1,121 +1,119 @@
 package kafka
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// slot is one partition, as this process sees it. Its fields are guarded by
-// Ownership.mu.
+// slot is this process's view of one partition. Ownership.mu guards its mutable fields.
 type slot struct {
-	name      string // "topic/partition"
-	topic     string
-	partition int32
+	resourceState                           // The slot as a resource, named "topic/partition".
+	hashed        map[string]*resourceState // Other resources that hash to the slot and are in use.
+	topic         string
+	partition     int32
 
-	// assignment numbers the unbroken time for which the group gives this slot to one
-	// member id of this process; 0: it does not. A claim made under another number is a
-	// ghost.
+	// assignment identifies an unbroken period in which the group assigns the slot to one member
+	// id of this process. It is 0 while there is none. A claim is valid only within its assignment.
 	assignment uint64
-	given      bool   // the client has it, under whichever member id
-	served     uint64 // the assignment whose tenure was released: it is not pushed again
-	claiming   bool   // a claim of it is under way
-	grant      *grant // until its work has ended
-	waiting    []*waiter
-	changed    chan struct{} // closed at the next change; nil until somebody waits
-	stale      staleNote
+	given      bool            // The kgo client lists the slot as assigned, under any member id.
+	served     uint64          // The assignment in which the user released the slot. Tenures skips it.
+	summary    ownership.Token // Token of the last summary record, or 0 once that record has been ended.
 }
 
-// waiter is one call that wants a slot, by the name that it has for it.
-type waiter struct {
-	resource string
-	err      error // why the last claim failed
-	tries    int
+// resourceState tracks the claim, the grant and the waiters of one resource. Ownership.mu guards it.
+type resourceState struct {
+	name     string
+	claiming bool   // A claim is in flight.
+	grant    *grant // Set until the tenure's work has ended.
+	waiters  int    // Acquire calls in progress.
+	failures int    // Consecutive failed claims.
+	changed  broadcast
+	claimErr error // Error of the last failed claim.
 }
 
-// grant is a claim that was read back, with its tenure.
-type grant struct {
-	o          *Ownership
-	slot       *slot
-	assignment uint64
-	resource   string // what its tenure is called: the name that was asked for
-	token      ownership.Token
-	attempt    string
-	log        *claimsLog // the one it was claimed in
-	read       time.Time  // when the claim was known to be there: proofs sent later count
-	claimSent  time.Time
-	driver     *ownership.Driver
-	metadata   atomic.Pointer[groupMeta]
-	leaving    chan struct{}   // closed when its work has ended
-	noted      chan struct{}   // closed when the log says that it is held
-	life       context.Context // ends when the tenure is taken away: for prepare
-	stop       context.CancelFunc
+func (r *resourceState) idle() bool { return !r.claiming && r.grant == nil && r.waiters == 0 }
 
-	// Guarded by Ownership.mu.
-	ready bool // prepared: a proof makes it Held
-	anew  bool // to be prepared anew, after the next proof
-	held  bool // it was Held once
-	taken bool // handed out: whoever has it calls Release
-	void  bool // nobody ever got it
-
-	told bool // the log is told that it is held; guarded by watch.mu
+// resources yields the slot's own resource and then the hashed ones.
+func (s *slot) resources(yield func(*resourceState) bool) {
+	if yield(&s.resourceState) {
+		maps.Values(s.hashed)(yield)
+	}
 }
 
-// tenure returns what users see.
-func (g *grant) tenure() *ownership.Tenure { return g.driver.Tenure() }
+// resource returns the state of a resource in s, creating it if necessary.
+func (s *slot) resource(name string) *resourceState {
+	if name == s.name {
+		return &s.resourceState
+	}
+	if s.hashed[name] == nil {
+		s.hashed[name] = &resourceState{name: name}
+	}
+	return s.hashed[name]
+}
 
-// wake tells whoever waits that something about the slot has changed. The caller
-// holds Ownership.mu.
+// appendGrants appends the grants of all resources in s to list.
+func (s *slot) appendGrants(list []*grant) []*grant {
+	for r := range s.resources {
+		if r.grant != nil {
+			list = append(list, r.grant)
+		}
+	}
+	return list
+}
+
+// wake wakes every Acquire call that waits for a resource in s.
 func (s *slot) wake() {
-	if s.changed != nil {
-		close(s.changed)
-		s.changed = nil
+	for r := range s.resources {
+		r.changed.notify()
 	}
 }
 
-// change returns a channel that is closed at the next change. The caller holds
-// Ownership.mu.
-func (s *slot) change() <-chan struct{} {
-	if s.changed == nil {
-		s.changed = make(chan struct{})
-	}
-	return s.changed
-}
-
-func (s *slot) forget(w *waiter) {
-	s.waiting = slices.DeleteFunc(s.waiting, func(x *waiter) bool { return x == w })
-}
-
-// idle reports whether nothing would be lost with s.
-func (s *slot) idle() bool {
-	return !s.given && !s.claiming && s.grant == nil && len(s.waiting) == 0 && s.changed == nil
-}
-
-// slotAt returns the state of a slot, made when it is first heard of. The caller
-// holds mu.
+// slotAt returns the state of a slot, creating it if necessary. The caller holds mu.
 func (o *Ownership) slotAt(name string) *slot {
 	s := o.slots[name]
 	if s == nil {
 		topic, partition, _ := splitSlot(name)
-		s = &slot{name: name, topic: topic, partition: partition}
+		s = &slot{resourceState: resourceState{name: name}, hashed: map[string]*resourceState{}, topic: topic, partition: partition}
 		o.slots[name] = s
 	}
 	return s
 }
 
-// drop forgets a slot that holds nothing. The caller holds mu.
-func (o *Ownership) drop(s *slot) {
-	if s.idle() {
+// prune deletes the state of a resource and of its slot if they are unused. The caller holds mu.
+func (o *Ownership) prune(s *slot, resource string) {
+	if r := s.hashed[resource]; r != nil && r.idle() {
+		delete(s.hashed, resource)
+	}
+	if !s.given && s.idle() && len(s.hashed) == 0 {
 		delete(o.slots, s.name)
 	}
+}
+
+// grants returns all current grants. The caller holds mu.
+func (o *Ownership) grants() (list []*grant) {
+	for _, s := range o.slots {
+		list = s.appendGrants(list)
+	}
+	return list
+}
+
+// grantFor returns the current grant of a resource, or nil. The caller holds mu.
+func (o *Ownership) grantFor(resource string) *grant {
+	if s := o.slots[resource]; s != nil {
+		return s.grant
+	}
+	name, _ := o.slotOf(resource)
+	if s := o.slots[name]; s != nil && s.hashed[resource] != nil {
+		return s.hashed[resource].grant
+	}
+	return nil
 }
 
 func slotName(topic string, partition int32) string {

@@ -8,11 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/ownership"
-	"github.com/tenure-go/tenure/ownership/fence"
 )
 
 // ErrFenced says that the transactional id of the slot was taken over. That is no
@@ -94,15 +92,14 @@ type Fence struct {
 	v2         bool // transactions of version 2
 	compressor kgo.Compressor
 	topics     topicBook
+	producers  *producerRegistry
 	running    context.Context
 	stop       context.CancelCauseFunc
 	senders    sync.WaitGroup
 	gone       chan struct{} // closed when Close is done
 
-	mu      sync.Mutex
-	closed  bool
-	writers map[string]*Writer       // the newest of each transactional id
-	turns   map[string]chan struct{} // of those who take one over: each holds one
+	mu     sync.Mutex
+	closed bool
 }
 
 // NewFence connects to the brokers of own, with the same options. ctx bounds that.
@@ -115,7 +112,7 @@ func NewFence(ctx context.Context, own *Ownership, cfg FenceConfig) (*Fence, err
 	if err != nil {
 		return nil, fmt.Errorf("kafka.NewFence: %w", err)
 	}
-	f.own = own
+	f.own, f.producers = own, &own.producers
 	return f, nil
 }
 
@@ -126,14 +123,14 @@ func newFence(ctx context.Context, of Config, cfg FenceConfig, opts ...kgo.Opt) 
 	}
 	f := &Fence{
 		cfg: cfg, group: of.Group, mark: topicPartition{of.ClaimsTopic, 0}, timeout: of.Timing.RequestTimeout, hooks: of.Hooks,
-		gone: make(chan struct{}), writers: map[string]*Writer{}, turns: map[string]chan struct{}{},
+		gone: make(chan struct{}), producers: &producerRegistry{},
 	}
 	f.compressor, _ = kgo.DefaultCompressor(cfg.Compression...)
 	var err error
 	if f.cl, f.v2, err = openTxnClient(ctx, f.timeout, opts); err != nil {
 		return nil, err
 	}
-	f.topics.cl, f.topics.topics = f.cl, map[string]*topicPage{}
+	f.topics.cl, f.topics.timeout, f.topics.topics = f.cl, f.timeout, map[string]*topicPage{}
 	f.running, f.stop = context.WithCancelCause(context.Background())
 	return f, nil
 }
@@ -177,147 +174,7 @@ type standing interface {
 	// again puts the tenure in doubt, until it was prepared and proven anew.
 	again(cause error)
 	tenure() *ownership.Tenure
+	assignmentID() uint64
 	// putOut returns the group's word that the tenure is over, or nil.
 	putOut() error
-}
-
-// TakeOver makes the tenure's process the only one that can write in the name of the
-// slot: it ends the old owner's transaction, if one is open. Only then may anything be
-// read that writes are to be based on, for until then the old owner's can still be
-// committed. Read with kgo.FetchIsolationLevel(kgo.ReadCommitted()).
-//
-// The tenure must be one of the fence's Ownership. A second call for one tenure
-// replaces the Writer of the first.
-func (f *Fence) TakeOver(ctx context.Context, t *ownership.Tenure) (*Writer, error) {
-	if ctx == nil || t == nil {
-		return nil, ownership.Invalid("ctx or tenure", "nil", "must not be nil", "pass the tenure that Acquire returned")
-	}
-	g := f.own.grantOf(t)
-	if g == nil {
-		if err := t.Err(); err != nil {
-			return nil, fmt.Errorf("taking over the transactional id of %s: %w", t.Resource(), err)
-		}
-		return nil, ownership.Invalid("tenure", t.Resource(), "must be one of the Ownership that the fence was made of", "pass the tenure that its Acquire returned")
-	}
-	// Checked, taken over, checked again: a process that slept in between has fenced
-	// the owner, without harm, and must not believe.
-	if err := t.CanCommit(); err != nil {
-		return nil, err
-	}
-	var s standing = g
-	if g.o.seams.prepare == nil {
-		s = unprepared{g}
-	}
-	w, err := f.takeOver(ctx, s, g.slot.name)
-	if err != nil {
-		return nil, err
-	}
-	if err := t.CanCommit(); err != nil {
-		return nil, err
-	}
-	return w, nil
-}
-
-// unprepared is a grant whose transactional id its user takes over, when the tenure is
-// held. So in doubt it needs a proof alone, of a later moment than the doubt.
-type unprepared struct{ *grant }
-
-func (g unprepared) again(cause error) {
-	g.o.confirming.Lock()
-	g.o.mu.Lock()
-	g.read = g.o.clock.Now()
-	g.o.mu.Unlock()
-	g.driver.Doubt(cause)
-	g.o.confirming.Unlock()
-	g.o.proofBell.ring()
-}
-
-// takeOver does so for a tenure that need not be held yet.
-func (f *Fence) takeOver(ctx context.Context, g standing, slot string) (*Writer, error) {
-	w := &Writer{
-		f: f, g: g, stamp: fence.StampOf(g.tenure()), tenure: g.tenure(), txnID: f.group + "/" + slot,
-		nudge: make(chan struct{}, 1), partitioners: map[string]kgo.TopicPartitioner{},
-	}
-	w.where = "transactional id " + w.txnID
-	if !f.begin() {
-		return nil, fmt.Errorf("taking over %s: %w", w.where, ownership.ErrClosed)
-	}
-	defer f.senders.Done()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(f.running, func() { cancel(ownership.ErrClosed) })()
-
-	// One at a time, or the newer Writer may end up with the older epoch.
-	f.mu.Lock()
-	turn := f.turns[w.txnID]
-	if turn == nil {
-		turn = make(chan struct{}, 1)
-		f.turns[w.txnID] = turn
-	}
-	f.mu.Unlock()
-	select {
-	case turn <- struct{}{}:
-		defer func() { <-turn }()
-	case <-ctx.Done():
-		return nil, fmt.Errorf("taking over %s: %w", w.where, endOf(ctx))
-	}
-	f.mu.Lock()
-	old := f.writers[w.txnID]
-	f.writers[w.txnID] = w
-	f.mu.Unlock()
-	if old != nil {
-		old.replace()
-	}
-	verdict, err := w.install(ctx)
-	f.report(w.stamp, verdict, err)
-	if err != nil {
-		return nil, fmt.Errorf("taking over %s: %w", w.where, err)
-	}
-	return w, nil
-}
-
-// install takes the transactional id, unconditionally: who may do so was decided by
-// the group. What was open is ended when it returns.
-func (w *Writer) install(ctx context.Context) (fence.Verdict, error) {
-	var pace pace
-	unsure := false // of an earlier copy
-	fail := func(err error) (fence.Verdict, error) {
-		if unsure {
-			return fence.Unknown, fmt.Errorf("%w: %w", ownership.ErrUnknown, err)
-		}
-		return fence.NotApplied, err
-	}
-	for {
-		if finished(w.tenure) {
-			return fail(w.tenure.Err())
-		}
-		id, epoch, err := w.f.initProducer(ctx, w.txnID, -1, -1)
-		if err == nil {
-			w.producer(id, epoch)
-			return fence.Accepted, nil
-		}
-		unsure = unsure || meaningOfError(err) == transient || unforeseen(err)
-		if meaningOfError(err) != transient {
-			return fail(err)
-		}
-		if waited := pace.wait(ctx); waited != nil {
-			if errors.Is(err, kerr.ConcurrentTransactions) {
-				err = fmt.Errorf("the old owner's transaction is still being ended: %w", err)
-			}
-			return fail(fmt.Errorf("%w: %w", waited, err))
-		}
-	}
-}
-
-// producer notes under which id and epoch the writer produces from now on.
-func (w *Writer) producer(id int64, epoch int16) {
-	if id != w.id || epoch != w.epoch || w.sequences == nil {
-		w.id, w.epoch, w.sequences = id, epoch, map[topicPartition]int32{}
-	}
-}
-
-func (f *Fence) report(s fence.Stamp, v fence.Verdict, err error) {
-	ownership.Each(f.hooks, func(h fence.HookVerdict) {
-		h.OnVerdict(fence.VerdictEvent{Stamp: s, Verdict: v, Err: err})
-	})
 }

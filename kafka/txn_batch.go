@@ -132,7 +132,7 @@ func (f *Fence) checkRecords(records []*kgo.Record) (faults []error) {
 	good := "" // the last topic's name that was checked
 	for i, r := range records {
 		if len(faults) >= maxFaults {
-			return append(faults, fmt.Errorf("and perhaps more, of %d records", len(records)))
+			return append(faults[:maxFaults], fmt.Errorf("and perhaps more, of %d records", len(records)))
 		}
 		field := func(name string) string { return fmt.Sprintf("records[%d]%s", i, name) }
 		if r == nil {
@@ -158,4 +158,4 @@ func (f *Fence) checkRecords(records []*kgo.Record) (faults []error) {
 }
 
 // maxFaults is how many faults of one write are told.
-const maxFaults = 16
+const maxFaults = 5

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -393,4 +394,44 @@ type pace struct{ next time.Duration }
 func (p *pace) wait(ctx context.Context) error {
 	p.next = min(max(2*p.next, 5*time.Millisecond), time.Second)
 	return pause(ctx, p.next)
+}
+
+// maxRequestBytes keeps a Produce request well below the brokers' default socket.request.max.bytes.
+const maxRequestBytes = 16 << 20
+
+// produceNext sends the first batch of each partition, to all leaders in parallel, and returns the
+// result for each batch that it tried.
+func (f *Fence) produceNext(ctx context.Context, txnID string, batches []*batch, maxAge time.Duration) map[*batch]error {
+	results, seen := map[*batch]error{}, map[topicPartition]bool{}
+	byLeader, size := map[int32][]*batch{}, map[int32]int{}
+	for _, b := range batches {
+		if seen[b.topicPartition] {
+			continue
+		}
+		seen[b.topicPartition] = true
+		if leader, err := f.topics.leader(ctx, b.topicPartition, maxAge); err != nil {
+			results[b] = err
+		} else if size[leader] < maxRequestBytes {
+			byLeader[leader], size[leader] = append(byLeader[leader], b), size[leader]+len(b.raw)
+		}
+	}
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	for leader, batches := range byLeader {
+		send := func() {
+			errs := f.produce(ctx, leader, txnID, batches)
+			mu.Lock()
+			defer mu.Unlock()
+			for i, b := range batches {
+				results[b] = errs[i]
+			}
+		}
+		if len(byLeader) == 1 {
+			send()
+		} else {
+			all.Go(send)
+		}
+	}
+	all.Wait()
+	return results
 }

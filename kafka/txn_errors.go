@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // meaning is what an error code says about a transaction, in whatever answer it comes.
@@ -146,13 +148,23 @@ func (e *answerError) Error() string {
 		about = " " + slotName(e.topic, e.partition)
 	}
 	if e.message != "" {
-		more = " (" + e.message + ")"
+		more = fmt.Sprintf(" (%.300s)", e.message)
 	}
 	return fmt.Sprintf("%s%s: %s%s; %s", e.op, about, e.kerr.Error(), more, meaningOf(e.kerr).remedy)
 }
 
 // Unwrap makes errors.Is with the errors of kerr work.
 func (e *answerError) Unwrap() error { return e.kerr }
+
+// Is matches ownership.ErrInvalid if the records or the configuration caused the error.
+func (e *answerError) Is(target error) bool {
+	switch e.kerr {
+	case kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.InvalidTimestamp,
+		kerr.InvalidTopicException, kerr.UnsupportedCompressionType, kerr.InvalidTransactionTimeout:
+		return target == ownership.ErrInvalid
+	}
+	return false
+}
 
 // check turns an error code into an error, or nil.
 func checkCode(op string, c int16) error {

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -310,8 +311,41 @@ func TestNoPermissionToWrite(t *testing.T) {
 // with all of them.
 func TestOffsetOfATransaction(t *testing.T) {
 	w, at := &Writer{f: &Fence{}}, topicPartition{"work", 0}
-	tx := w.newTxn([]*txnCall{{}, {mark: &offsetMark{at, 10, 1, ""}}, {mark: &offsetMark{at, 5, 1, ""}}, {}}, groupMeta{})
+	tx := &txn{calls: []*txnCall{{}, {mark: &offsetMark{at, 10, 1, ""}}, {mark: &offsetMark{at, 5, 1, ""}}, {}}}
+	w.producer = &producer{}
+	w.encode(tx)
 	if tx.mark != (offsetMark{at, 10, 1, ""}) {
 		t.Errorf("%+v", tx.mark)
 	}
+}
+
+func TestPermanentErrorsArePromptAndShort(t *testing.T) {
+	eachProtocol(t, func(t *testing.T, s *txnStage) {
+		w, _ := s.writer(1)
+		check := func(name string, n int, record func(i int) *kgo.Record) {
+			records := make([]*kgo.Record, n)
+			for i := range records {
+				records[i] = record(i)
+			}
+			began := time.Now()
+			v, err := w.Write(testContext(t), records...)
+			if v != fence.NotApplied || !errors.Is(err, ownership.ErrInvalid) || len(err.Error()) > 2000 || time.Since(began) > time.Second {
+				t.Errorf("%s: %v after %v: %.3000v", name, v, time.Since(began), err)
+			}
+		}
+		huge, long := make([]byte, 10<<20), strings.Repeat("\x00", 1<<20)
+		check("nil", 100_000, func(int) *kgo.Record { return nil })
+		check("too large", 100_000, func(int) *kgo.Record { return &kgo.Record{Topic: "out", Value: huge} })
+		check("bad names", 100, func(int) *kgo.Record { return &kgo.Record{Topic: long} })
+		check("unknown topics", 100_000, func(i int) *kgo.Record { return &kgo.Record{Topic: fmt.Sprint("t", i)} })
+		out := func(int) *kgo.Record { return &kgo.Record{Topic: "out"} }
+		for _, code := range []*kerr.Error{kerr.MessageTooLarge, kerr.InvalidRecord} {
+			s.c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: code, Count: 1})
+			check(code.Message, 1, out)
+		}
+		if _, err := kadm.NewClient(s.member).DeleteTopic(testContext(t), "out"); err != nil {
+			t.Fatal(err)
+		}
+		check("deleted topic", 1, out)
+	})
 }

@@ -55,6 +55,8 @@ func (s *fakeStanding) hold() {
 
 func (s *fakeStanding) tenure() *ownership.Tenure { return s.driver.Tenure() }
 
+func (s *fakeStanding) assignmentID() uint64 { return 1 }
+
 func (s *fakeStanding) putOut() error {
 	if err := s.tenure().Err(); errors.Is(err, ownership.ErrRefused) {
 		return err

@@ -42,13 +42,13 @@ type txnCall struct {
 	partitions []int32
 	mark       *offsetMark // the slot's offset that goes with it; nil: none
 	bytes      int
+	period     context.Context
 	done       chan struct{}
 
 	// Under Writer.mu.
 	state   callState
 	waiters int   // callers that wait for the verdict
 	most    int   // size of the groups that it may be in; 0: any
-	tries   int   // how often it was sent and undone
 	left    error // why its own caller left, once it has
 	undone  error // why it was not committed and will not be, before it has a verdict
 	verdict fence.Verdict
@@ -71,8 +71,8 @@ type txnEntrant struct {
 
 // submit puts a call into the queue, makes sure that somebody sends it, and waits for
 // its verdict.
-func (w *Writer) submit(ctx context.Context, c *txnCall) (fence.Verdict, error) {
-	period := w.tenure.CommitContext()
+func (w *Writer) submit(ctx, period context.Context, c *txnCall) (fence.Verdict, error) {
+	c.period = period
 	w.mu.Lock()
 	if !w.fits(len(c.records), c.bytes) || len(w.entrants) > 0 {
 		e := &txnEntrant{rows: len(c.records), bytes: c.bytes, in: make(chan struct{})}
@@ -197,7 +197,7 @@ func (w *Writer) leave(c *txnCall, why error) (fence.Verdict, error) {
 		c.left = why
 		w.disregard(1)
 		if c.undone != nil {
-			return w.renounced(c.undone, putOut)
+			return w.renounced(fmt.Errorf("%w: %w", why, c.undone), putOut)
 		}
 		return fence.Unknown, &txnUnsettled{w: w, call: c, err: unknownOutcome(w.cause, why)}
 	}
@@ -284,26 +284,18 @@ func (w *Writer) finish(calls []*txnCall, v fence.Verdict, err error) {
 	}
 }
 
-// maxTries is how often a write is sent again that a broker's trouble has undone.
-const maxTries = 8
-
 // requeue puts calls of a transaction that was undone back to where they came from:
 // the head of the queue. Those whose caller has left are not sent again, nor those
 // that were tried often.
-func (w *Writer) requeue(calls []*txnCall, most int, count bool, cause error) {
+func (w *Writer) requeue(calls []*txnCall, most int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var back []*txnCall
 	for _, c := range calls {
-		if count {
-			c.tries++
-		}
 		switch {
 		case c.state == over:
 		case c.left != nil:
 			w.end(c, fence.NotApplied, c.left)
-		case c.tries >= maxTries:
-			w.end(c, fence.NotApplied, cause)
 		default:
 			c.state = queued
 			if most > 0 {

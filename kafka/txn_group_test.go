@@ -21,7 +21,7 @@ func TestNobodyHearsOfAnothersContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newTxnStage(t, FenceConfig{})
 		w, _ := s.writer(1)
-		c, err := w.newCall(t.Context(), text("a"), nil)
+		c, err := w.newCall(t.Context(), text("a"), nil, topicAge)
 		if err != nil {
 			t.Fatal(err)
 		}

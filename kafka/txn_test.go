@@ -371,7 +371,7 @@ func TestTakeOverTwiceAtOnce(t *testing.T) {
 			}
 		}
 		both.Wait()
-		if v, err := s.fence.writers["payments/orders/0"].Write(testContext(t), text("a")...); v != fence.Accepted {
+		if v, err := s.fence.producers.get("payments/orders/0").writers[0].Write(testContext(t), text("a")...); v != fence.Accepted {
 			t.Errorf("%v, %v", v, err)
 		}
 	})

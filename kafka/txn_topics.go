@@ -1,8 +1,10 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,7 +17,8 @@ import (
 
 // topicBook knows the partitions of topics, and who leads them.
 type topicBook struct {
-	cl *kgo.Client
+	cl      *kgo.Client
+	timeout time.Duration
 
 	mu     sync.Mutex
 	topics map[string]*topicPage
@@ -31,72 +34,54 @@ const (
 	topicMinAge = 100 * time.Millisecond // between two questions about one topic
 )
 
-// pages returns what is known of the topics, and asks where that is too old. Errors
-// are those of topics that cannot be written to, all of them.
-func (b *topicBook) pages(ctx context.Context, topics map[string]time.Duration) (map[string]*topicPage, []error) {
-	found := make(map[string]*topicPage, len(topics))
-	req := kmsg.NewPtrMetadataRequest()
+// leaders returns the leader of each partition of a topic, or -1 for none, from metadata at most maxAge old.
+func (b *topicBook) leaders(ctx context.Context, topic string, maxAge time.Duration) ([]int32, error) {
 	now := time.Now()
 	b.mu.Lock()
-	for topic, age := range topics {
-		if p := b.topics[topic]; p != nil && now.Sub(p.asked) < age {
-			found[topic] = p
-			continue
-		}
-		t := kmsg.NewMetadataRequestTopic()
-		t.Topic = kmsg.StringPtr(topic)
-		req.Topics = append(req.Topics, t)
-	}
+	cached := b.topics[topic]
 	b.mu.Unlock()
-	if len(req.Topics) == 0 {
-		return found, nil
+	if cached != nil && now.Sub(cached.asked) < maxAge {
+		return cached.leaders, nil
 	}
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
+	ctx, cancel := context.WithTimeout(ctx, b.timeout)
+	defer cancel()
 	resp, err := req.RequestWith(ctx, b.cl)
-	if err != nil {
-		return found, []error{fmt.Errorf("asking for topics: %w", err)}
+	op := fmt.Sprintf("Metadata of %.60q", topic)
+	if err != nil || len(resp.Topics) != 1 {
+		return nil, opError(op, cmp.Or(err, errNotNamed))
 	}
-	var faults []error
+	t := resp.Topics[0]
+	if t.ErrorCode == kerr.UnknownTopicOrPartition.Code {
+		return nil, ownership.Invalid("topic", fmt.Sprintf("%.60q", topic), "must exist", "create it")
+	}
+	if t.ErrorCode != 0 || len(t.Partitions) == 0 {
+		return nil, checkCode(op, cmp.Or(t.ErrorCode, kerr.LeaderNotAvailable.Code))
+	}
+	leaders := slices.Repeat([]int32{-1}, len(t.Partitions))
+	for _, p := range t.Partitions {
+		if int(p.Partition) < len(leaders) {
+			leaders[p.Partition] = p.Leader
+		}
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, t := range resp.Topics {
-		if t.Topic == nil {
-			continue
-		}
-		switch kerr.ErrorForCode(t.ErrorCode) {
-		case nil:
-		case kerr.UnknownTopicOrPartition:
-			faults = append(faults, ownership.Invalid("topic", fmt.Sprintf("%.60q", *t.Topic), "must be there", "create it"))
-			continue
-		default:
-			faults = append(faults, &answerError{op: "asking for a topic", kerr: kerr.TypedErrorForCode(t.ErrorCode), topic: *t.Topic, partition: -1})
-			continue
-		}
-		p := &topicPage{leaders: make([]int32, len(t.Partitions)), asked: now}
-		for i := range p.leaders {
-			p.leaders[i] = -1
-		}
-		for _, x := range t.Partitions {
-			if int(x.Partition) < len(p.leaders) {
-				p.leaders[x.Partition] = x.Leader
-			}
-		}
-		b.topics[*t.Topic], found[*t.Topic] = p, p
-	}
-	return found, faults
+	b.topics[topic] = &topicPage{leaders, now}
+	return leaders, nil
 }
 
 // leader returns who leads a partition, asked for anew if that is older than age.
 func (b *topicBook) leader(ctx context.Context, at topicPartition, age time.Duration) (int32, error) {
-	pages, faults := b.pages(ctx, map[string]time.Duration{at.topic: age})
-	if len(faults) > 0 {
-		return -1, faults[0]
+	leaders, err := b.leaders(ctx, at.topic, age)
+	if err != nil {
+		return -1, err
 	}
-	p := pages[at.topic]
-	if p == nil || int(at.partition) >= len(p.leaders) {
+	if int(at.partition) >= len(leaders) {
 		return -1, &answerError{op: "looking for the leader", kerr: kerr.UnknownTopicOrPartition, topic: at.topic, partition: at.partition}
 	}
-	if p.leaders[at.partition] < 0 {
+	if leaders[at.partition] < 0 {
 		return -1, &answerError{op: "looking for the leader", kerr: kerr.LeaderNotAvailable, topic: at.topic, partition: at.partition}
 	}
-	return p.leaders[at.partition], nil
+	return leaders[at.partition], nil
 }

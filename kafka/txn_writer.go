@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/ownership"
@@ -42,12 +43,16 @@ type Writer struct {
 	nudge        chan struct{}      // holds one: there may be enough
 
 	// The sender's.
-	id        int64
-	epoch     int16
-	sequences map[topicPartition]int32 // next, in this epoch
-	open      bool                     // a transaction may be
-	mustInit  bool                     // before the next transaction
-	pending   *txn                     // whose outcome is unknown
+	producer  *producer
+	pending   *txn // whose outcome is unknown
+	maybeOpen bool
+}
+
+func newWriter(f *Fence, g standing, txnID string) *Writer {
+	return &Writer{
+		f: f, g: g, stamp: fence.StampOf(g.tenure()), tenure: g.tenure(), txnID: txnID, where: "transactional id " + txnID,
+		nudge: make(chan struct{}, 1), partitioners: map[string]kgo.TopicPartitioner{},
+	}
 }
 
 // Stamp returns the stamp that the writer writes under.
@@ -98,25 +103,27 @@ func (w *Writer) write(ctx context.Context, records []*kgo.Record, at *offsetMar
 			return fence.NotApplied, errors.Join(faults...)
 		}
 	}
-	c, err := w.newCall(ctx, records, at)
-	if err != nil {
-		return fence.NotApplied, err
-	}
-	return w.submit(ctx, c)
+	return w.submitWithRetry(ctx, records, at)
 }
 
-// newCall asks for the topics, and chooses the partitions.
-func (w *Writer) newCall(ctx context.Context, records []*kgo.Record, at *offsetMark) (*txnCall, error) {
-	topics := map[string]time.Duration{}
+// newCall chooses the partition of each record, using metadata that is at most maxAge old.
+func (w *Writer) newCall(ctx context.Context, records []*kgo.Record, at *offsetMark, maxAge time.Duration) (*txnCall, error) {
 	c := &txnCall{records: records, mark: at, done: make(chan struct{})}
 	now := time.Now()
+	var faults []error
+	leaders := map[string][]int32{}
 	for _, r := range records {
-		topics[r.Topic] = topicAge
 		c.bytes += recordSize(r)
+		if _, seen := leaders[r.Topic]; seen || len(faults) >= maxFaults {
+			continue
+		}
+		var err error
+		if leaders[r.Topic], err = w.f.topics.leaders(ctx, r.Topic, maxAge); errors.Is(err, ownership.ErrInvalid) || meaningOfError(err) == refused {
+			faults = append(faults, err)
+		} else if err != nil {
+			return nil, outageError{err}
+		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, w.f.timeout)
-	defer cancel()
-	pages, faults := w.f.topics.pages(ctx, topics)
 	if len(faults) > 0 {
 		return nil, errors.Join(faults...)
 	}
@@ -133,7 +140,7 @@ func (w *Writer) newCall(ctx context.Context, records []*kgo.Record, at *offsetM
 			p = w.f.cfg.Partitioner.ForTopic(r.Topic)
 			w.partitioners[r.Topic] = p
 		}
-		n := len(pages[r.Topic].leaders)
+		n := len(leaders[r.Topic])
 		var at int
 		if by, ok := p.(kgo.TopicBackupPartitioner); ok { // its Partition panics
 			at = by.PartitionByBackup(r, n, &noBackup{left: n})
@@ -141,10 +148,13 @@ func (w *Writer) newCall(ctx context.Context, records []*kgo.Record, at *offsetM
 			at = p.Partition(r, n)
 		}
 		if at < 0 || at >= n {
-			if faults = append(faults, ownership.Invalid(fmt.Sprintf("records[%d].Partition", i), at, fmt.Sprintf("must be from 0 to %d in topic %s", n-1, r.Topic), "choose another, or another FenceConfig.Partitioner")); len(faults) >= maxFaults {
+			if faults = append(faults, ownership.Invalid(fmt.Sprintf("records[%d].Partition", i), at, fmt.Sprintf("must be from 0 to %d in topic %.60s", n-1, r.Topic), "choose another, or another FenceConfig.Partitioner")); len(faults) >= maxFaults {
 				break
 			}
 			continue
+		}
+		if leaders[r.Topic][at] < 0 { // Wait outside the queue, so that other writes go on.
+			return nil, outageError{fmt.Errorf("%s: %w", slotName(r.Topic, int32(at)), kerr.LeaderNotAvailable)}
 		}
 		c.partitions[i] = int32(at)
 	}
@@ -209,7 +219,7 @@ func (w *Writer) held() error { return w.tenure.CanCommit() }
 func (w *Writer) leftOpen() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return !w.sending && (w.pending != nil || w.mustInit)
+	return !w.sending && (w.pending != nil || w.maybeOpen)
 }
 
 // refusal says why the writer is of no use any more.

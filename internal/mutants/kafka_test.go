@@ -14,7 +14,9 @@ var kafkaMutants = []mutant{
 		`return basePrefix + strconv.FormatInt(r.base, 10) + "/" + r.nonce`, `return basePrefix + r.topic`,
 		"	\"strconv\"\n", ""}, "TestCompactionChangesNothing", ""},
 	{"a base of another topic counts", "kafka/claims_fold.go", []string{"case r.topic != f.topic:", "case false:"}, "TestTokensRise", ""},
-	{"who holds a token below a raise keeps it", "kafka/claiming.go", []string{"case g.log == log && g.token < raised:", "case false:"}, "TestRaise", ""},
+	{"who holds a token below a raise keeps it", "kafka/reconcile.go", []string{
+		"case g.log == log && g.token < o.minToken:", "case false:",
+	}, "TestRaise", ""},
 	{"tokens are forgotten with their topic", "kafka/doubt.go", []string{"openLog(ctx, o.cfg, known,", "openLog(ctx, o.cfg, min(known, 0),"}, "TestClaimsTopicRecreated", ""},
 	{"Config.TokenFloor is ignored", "kafka/claims_log.go", []string{"known: max(known, cfg.TokenFloor)", "known: known"}, "TestBaseAndRaise", ""},
 
@@ -22,10 +24,12 @@ var kafkaMutants = []mutant{
 	{"a claim that was not read back was not appended", "kafka/claims_log.go", []string{
 		`fmt.Errorf("%w: %d of %d claims were not read back: %w", ownership.ErrUnknown,`, `fmt.Errorf("%d of %d claims were not appended: %w",`},
 		"TestUnknownAppend", ""},
-	{"a claim is good for a slot that was taken away", "kafka/claiming.go", []string{
-		"if t.slot.assignment != t.assignment || t.slot.grant != nil", "if t.slot.grant != nil"}, "TestRevokedWhileClaiming", ""},
-	{"a claim needs no proof after it", "kafka/session.go", []string{
-		" && !o.session.lastProven.Before(g.read)", ""}, "TestProofFromBeforeTheClaim", ""},
+	{"a claim is good for a slot that was taken away", "kafka/reconcile.go", []string{
+		"t.slot.assignment == t.assignment && ", "",
+	}, "TestRevokedWhileClaiming", ""},
+	{"a claim needs no proof after it", "kafka/grant.go", []string{
+		"g.slot.assignment && !o.session.lastProven.Before(g.read)", "g.slot.assignment",
+	}, "TestProofFromBeforeTheClaim", ""},
 
 	// Proofs and deadlines.
 	{"a heartbeat alone is a proof", "kafka/proof.go", []string{
@@ -43,8 +47,9 @@ var kafkaMutants = []mutant{
 	{"a member that was put out names its old slots under their own generation", "kafka/group.go", []string{
 		"			return 0\n", "			return min(generation, s.meta.generation)\n"}, "TestClaimsOfAGroupThatWasDeleted", ""},
 	{"a coordinator that says nothing is asked for ever", "kafka/options.go", []string{"l.cl.ForceMetadataRefresh()", "_ = l"}, "TestSilentCoordinator", ""},
-	{"a tenure has no deadline", "kafka/session.go", []string{
-		"if g.driver.Confirm(safe, end) !=", "if g.driver.Confirm(safe.Add(time.Hour), end.Add(time.Hour)) !="}, "TestCrash", ""},
+	{"a tenure has no deadline", "kafka/grant.go", []string{
+		"if g.driver.Confirm(safe, end) !=", "if g.driver.Confirm(safe.Add(time.Hour), end.Add(time.Hour)) !=",
+	}, "TestCrash", ""},
 	{"the group's deadline counts from the response", "kafka/session.go", []string{
 		"	p.heartbeatBroker, p.heartbeatCode = shard", "	p.heartbeatSent = o.clock.Now()\n	p.heartbeatBroker, p.heartbeatCode = shard"}, "TestDeadlineFromTheSend", ""},
 	{"what stays is proven with the generation of its first proof", "kafka/session.go", []string{
@@ -57,7 +62,9 @@ var kafkaMutants = []mutant{
 	o.mu.Unlock()
 	heartbeat := kmsg.NewPtrHeartbeatRequest()
 `}, "TestRevokeDrains", ""},
-	{"a proof lifts a doubt about the log", "kafka/session.go", []string{"g.ready && g.log == o.log && ", "g.ready && "}, "TestDoubtIsNotProvenAway", ""},
+	{"a proof lifts a doubt about the log", "kafka/grant.go", []string{
+		" && g.log == o.log", "",
+	}, "TestDoubtIsNotProvenAway", ""},
 
 	// The group.
 	{"tenures do not end inside the revoke callback", "kafka/group.go", []string{
@@ -67,10 +74,27 @@ var kafkaMutants = []mutant{
 	{"what the client gives up by itself is given away while its work goes on", "kafka/group.go", []string{
 		"ownership.ErrRefused))\n	}\n	o.drained(grants)\n", "ownership.ErrRefused))\n	}\n"}, "TestNobodyBeforeTheDeadline", ""},
 	{"a member that joined anew keeps its tenures", "kafka/group.go", []string{"(fresh || s.assignment == 0)", "s.assignment == 0"}, "TestMemberReplaced", ""},
-	{"a claim that nobody wants counts as released by its owner", "kafka/claiming.go", []string{"g.taken, g.void = true, true", "g.taken = true"}, "TestUnwantedClaim", ""},
+	{"a claim that nobody wants counts as released by its owner", "kafka/grant.go", []string{
+		"g.slot.grant && g.state == grantDelivered", "g.slot.grant",
+	}, "TestUnwantedClaim", ""},
 	{"a process leaves the group while its work goes on", "kafka/close.go", []string{
 		`if len(working) == 0 && member != "" {`, `if member != "" {`, "o.leaveGroup(ctx, member)", "o.leaveGroup(context.Background(), member)"}, "TestCloseDoesNotLeaveWork", ""},
 	{"a client whose work was given up joins again", "kafka/close.go", []string{
 		"	o.stopClient(ownership.ErrClosed)\n	close(o.killed)\n", "	close(o.killed)\n	time.Sleep(time.Second)\n	o.stopClient(ownership.ErrClosed)\n"}, "TestCloseWhileASlotIsTakenAway", ""},
 	{"static membership is accepted", "kafka/options.go", []string{`{"InstanceID", given,`, `{"InstanceID", func([]any) bool { return false },`}, "TestOptionsThatAreRefused", ""},
+	{"a refused connection drops the assignment", "kafka/options.go", []string{
+		"&net.OpError{Op: \"dial\", Err: temporaryError{err}}", "err",
+	}, "TestShortOutage", ""},
+	{"a name's takeover fences the other names in its slot", "kafka/producer_epoch.go", []string{
+		"len(u.writers) > 0", "false",
+	}, "TestNamesInOneSlotAreIndependent", ""},
+	{"an unresolved commit completes under another name's tenure", "kafka/writer_resolve.go", []string{
+		"tx.writer.held()", "w.held()",
+	}, "TestUnresolvedCommitOfAnotherName", ""},
+	{"a revoke ends only one name in the slot", "kafka/slots.go", []string{
+		"list = append(list, r.grant)", "list = append(list, r.grant)\nif s.assignment == 0 {\nbreak\n}",
+	}, "TestEveryNameRuns", ""},
+	{"a withdrawn write is committed", "kafka/txn_commit.go", []string{
+		"c.mark != nil || c.undone != nil", "c.mark != nil",
+	}, "TestWithdrawnWrite", ""},
 }

@@ -2,10 +2,13 @@ package mutants
 
 // kafkaFenceMutants are of transactions under a tenure, and of the worker.
 var kafkaFenceMutants = []mutant{
-	{"a transaction carries the live generation", "kafka/seams.go", []string{
-		"	return *m, true\n", "	member, generation := g.o.cl.GroupMetadata()\n	return groupMeta{member, generation}, true\n"}, "TestCapturedInCallbacks", ""},
+	{"a transaction carries the live generation", "kafka/grant.go", []string{
+		"return *g.metadata.Load(), true", "member, generation := g.o.cl.GroupMetadata()\n\treturn groupMeta{member, generation}, true",
+	}, "TestCapturedInCallbacks", ""},
 	{"what stays cannot commit while another slot drains", "kafka/group.go", []string{"	o.capture(member, generation)\n	evicted", "	_ = generation\n	evicted"}, "TestStaysWhileAnotherDrains|TestCapturedInCallbacks", ""},
-	{"draining work cannot commit", "kafka/group.go", []string{"g.driver.Drain(cause, o.timing.Drain)", "g.driver.End(cause)"}, "TestWriteDuringDrain", ""},
+	{"draining work cannot commit", "kafka/grant.go", []string{
+		"g.driver.Drain(cause, o.timing.Drain)", "g.driver.End(cause)",
+	}, "TestWriteDuringDrain", ""},
 	{"a tenure commits in the name of a later member id", "kafka/group.go", []string{"if member != o.session.member {", "if false {"}, "TestCapturedForItsMember", ""},
 	{"a transaction carries the generation of its end", "kafka/txn_commit.go", []string{
 		"tx.id, tx.epoch, tx.meta, tx.mark)", "tx.id, tx.epoch, func() groupMeta { m, _ := w.g.meta(); return m }(), tx.mark)"}, "TestMetadataOfTheStart", ""},
@@ -18,24 +21,35 @@ var kafkaFenceMutants = []mutant{
 		"		err := p.begin(ctx)\n		if err == nil {\n", "		err := p.begin(ctx)\n		if err == nil {\n			err = w.prepare(ctx, p.g)\n		}\n		if err == nil {\n"},
 		"TestInitProducerBeforeReading", ""},
 	{"a transaction whose end is unknown has failed", "kafka/txn_commit.go", []string{
-		"		w.unknown(tx, err)\n		w.settle(ctx)\n", "		w.abort(ctx, tx, err)\n"}, "TestUnknownEnd", ""},
+		"\tcase notExecuted(err):", "\tcase err != nil:",
+	}, "TestUnknownEnd", ""},
 	{"the next transaction follows an unanswered copy in its epoch", "kafka/txn_commit.go", []string{
-		"w.mustInit || tx.dirty.Load()", "w.mustInit"}, "TestUnansweredCopyCostsTheEpoch", ""},
-	{"a fenced producer is proof of a newer owner", "kafka/txn_commit.go", []string{
-		"if !finished(t) || m == fenced && !byOthers {", "if _ = byOthers; ended == nil && m != fenced {"}, "TestLateTakeOver", ""},
-	{"who was put out within a write is not told that it is stale", "kafka/txn_commit.go", []string{"	if putOut != nil {", "	if false {"}, "TestPutOutWhileTheCoordinatorIsBusy", ""},
-	{"who was fenced takes over again without a proof", "kafka/claiming.go", []string{
-		"	o.confirming.Unlock()\n	o.proofBell.ring()\n}\n\n// prepareAnew", "	o.confirming.Unlock()\n	o.prepareAnew()\n}\n\n// prepareAnew",
-		"!o.session.lastProven.Before(g.read) && g.life", "g.life"}, "TestProofBeforeTakingOverAgain", ""},
+		"= tx.dirty.Load()", "= false",
+	}, "TestUnansweredCopyCostsTheEpoch", ""},
+	{"a fenced producer is proof of a newer owner", "kafka/writer_verdict.go", []string{
+		"if !finished(t) || m == fenced && !byOthers {", "if _ = byOthers; ended == nil && m != fenced {",
+	}, "TestLateTakeOver", ""},
+	{"who was put out within a write is not told that it is stale", "kafka/writer_verdict.go", []string{
+		"\tif putOut != nil {", "\tif false {",
+	}, "TestPutOutWhileTheCoordinatorIsBusy", ""},
+	{"who was fenced takes over again without a proof", "kafka/grant_prepare.go", []string{
+		"g.readiness = needsProof", "o.startPrepare(g)",
+	}, "TestProofBeforeTakingOverAgain", ""},
 	{"a transaction that its own tenure has left open is waited for", "kafka/worker_start_offset.go", []string{
-		"				r.p.startDelayed(result.err)\n", ""}, "TestTransactionLeftOpen", ""},
-	{"a generation that a deposed coordinator refuses is never tried again", "kafka/txn_commit.go", []string{
-		"(now != old || pace.next == time.Second)", "now != old"}, "TestRefusedByTheDeposed", ""},
+		"\t\t\t\tr.p.startDelayed(result.err)\n", "",
+	}, "TestTransactionLeftOpen", ""},
+	{"a generation that a deposed coordinator refuses is never tried again", "kafka/writer_verdict.go", []string{
+		">= 2*time.Second", ">= time.Hour",
+	}, "TestRefusedByTheDeposed", ""},
 	{"who leaves before the end is committed with those that stay", "kafka/txn_commit.go", []string{
-		"c.mark != nil && c.left != nil", "c == nil"}, "TestLeftBeforeTheEnd", ""},
-	{"work begins at an offset of records that were lost", "kafka/worker_fetch.go", []string{".WithEpoch(at.Epoch)", ""}, "TestTruncatedBelowTheOffset", ""},
+		"c.mark != nil || c.undone", "c.undone",
+	}, "TestLeftBeforeTheEnd", ""},
+	{"work begins at an offset of records that were lost", "kafka/worker_fetch.go", []string{
+		".WithEpoch(at.Epoch)", "",
+	}, "TestTruncatedBelowTheOffset", ""},
 	{"an offset without records is committed outside of transactions", "kafka/worker_commit.go", []string{
-		"	v, err := w.write(ctx, records, &at)\n", "	if len(records) == 0 {\n		return p.Commit(ctx, through)\n	}\n	v, err := w.write(ctx, records, &at)\n"}, "TestLateCopyOfAnOffset", ""},
+		"\tv, err := w.write(ctx, records, &at)\n", "\tif len(records) == 0 {\n\t\treturn p.Commit(ctx, through)\n\t}\n\tv, err := w.write(ctx, records, &at)\n",
+	}, "TestLateCopyOfAnOffset", ""},
 	{"the end of the log, where a group begins, is where it ends when somebody looks", "kafka/worker_start_offset.go", []string{
 		"offset.Offset >= 0 || !f.", "offset.Offset >= -1 || !f."}, "TestBeginsAtTheEnd", ""},
 	{"the worker reads aborted records", "kafka/worker_fetch.go", []string{"kgo.ReadCommitted()", "kgo.ReadUncommitted()"}, "TestWorkerIsolation", ""},
@@ -50,7 +64,9 @@ var kafkaFenceMutants = []mutant{
 	{"a transaction is committed though time was up for its offset", "kafka/txn_commit.go", []string{
 		"	if err == nil || offsets != nil &&", "	if offsets != nil &&"}, "TestNothingWithoutItsOffset", ""},
 	{"a producer asks for its next epoch within a transaction", "kafka/txn_commit.go", []string{
-		"	w.open = true\n", "	w.open = false\n"}, "TestEveryCodeInEveryAnswer", ""},
-	{"a partition that nobody leads stops who shares the transaction", "kafka/txn_commit.go", []string{
-		"errors.Is(cause, errLate) && len(tx.stuck) > 0", "errors.Is(cause, errLate) && len(tx.stuck) < 0"}, "TestPartitionThatNobodyLeads", ""},
+		"p.open = true", "p.open = false",
+	}, "TestEveryCodeInEveryAnswer", ""},
+	{"a partition that nobody leads stops who shares the transaction", "kafka/writer_verdict.go", []string{
+		"len(tx.stuck) > 0", "len(tx.stuck) < 0",
+	}, "TestPartitionThatNobodyLeads", ""},
 }

@@ -1,0 +1,117 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Severity says whether a [Finding] prevents startup.
+type Severity uint8
+
+const (
+	// Warning marks a risk to availability. [New] starts and reports it to OnTrouble.
+	Warning Severity = iota + 1
+	// Error marks a setup that is unsafe or cannot work. [New] refuses it.
+	Error
+)
+
+// String returns "warning" or "error".
+func (s Severity) String() string {
+	if s == Warning {
+		return "warning"
+	}
+	return "error"
+}
+
+// Finding is one problem with the topics or brokers. It is an error that matches [ownership.ErrInvalid].
+type Finding struct {
+	Severity Severity
+	// InvalidError names the setting, its value, the rule and the remedy.
+	*ownership.InvalidError
+}
+
+// Unwrap returns the InvalidError.
+func (f Finding) Unwrap() error { return f.InvalidError }
+
+// Report is the result of [Inspect].
+type Report struct {
+	// Findings are the problems found, errors first.
+	Findings []Finding
+	// Unchecked says what could not be checked, and why.
+	Unchecked []string
+}
+
+// Err joins the findings of severity Error, or returns nil.
+func (r Report) Err() error {
+	var errs []error
+	for _, f := range r.Findings {
+		if f.Severity == Error {
+			errs = append(errs, f)
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// String returns one line for each finding and each unchecked item.
+func (r Report) String() string {
+	var b strings.Builder
+	for _, f := range r.Findings {
+		fmt.Fprintf(&b, "%s: %s\n", f.Severity, f.Error())
+	}
+	for _, u := range r.Unchecked {
+		fmt.Fprintln(&b, "not checked: "+u)
+	}
+	return b.String()
+}
+
+func (r *Report) add(s Severity, field string, value any, rule, remedy string) {
+	r.Findings = append(r.Findings, Finding{s, &ownership.InvalidError{Field: field, Value: fmt.Sprint(value), Rule: rule, Remedy: remedy}})
+}
+
+// Inspect compares cfg with the claims topic, the owned topics and the brokers' timeouts. It changes
+// nothing. Settings that the brokers withhold, for example for lack of a DescribeConfigs ACL, are
+// listed as unchecked. An error means that cfg or opts are invalid or that the cluster did not answer.
+func Inspect(ctx context.Context, cfg Config, opts ...kgo.Opt) (Report, error) {
+	r, err := inspect(ctx, cfg.withDefaults(), opts)
+	if err != nil {
+		return r, fmt.Errorf("kafka.Inspect: %w", err)
+	}
+	return r, nil
+}
+
+// Check runs [Inspect] and returns everything that would make [New] fail.
+func Check(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
+	if err := check(ctx, cfg.withDefaults(), opts); err != nil {
+		return fmt.Errorf("kafka.Check: %w", err)
+	}
+	return nil
+}
+
+func check(ctx context.Context, cfg Config, opts []kgo.Opt) error {
+	r, err := inspect(ctx, cfg, opts)
+	return errors.Join(r.Err(), err)
+}
+
+func inspect(ctx context.Context, cfg Config, opts []kgo.Opt) (r Report, err error) {
+	err = withAdmin(ctx, cfg, cfg.validate(), opts, func(admin *kadm.Client) error {
+		if _, err := r.inspectClaimsTopic(ctx, admin, cfg); err != nil {
+			return err
+		}
+		topics, err := admin.ListTopicsWithInternal(ctx, cfg.Topics...)
+		if err != nil {
+			return fmt.Errorf("describing the topics: %w", explain(err))
+		}
+		return errors.Join(r.checkOwnedTopics(cfg, topics), r.inspectBrokers(ctx, admin, cfg))
+	})
+	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
+	return r, err
+}

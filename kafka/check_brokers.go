@@ -1,0 +1,65 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+// inspectBrokers checks Timing.TTL against each broker that reveals its configuration. A process must
+// be able to start while a broker is down, and on a cluster that hides its configuration.
+func (r *Report) inspectBrokers(ctx context.Context, admin *kadm.Client, cfg Config) error {
+	brokers, err := admin.ListBrokers(ctx)
+	if err != nil {
+		return fmt.Errorf("listing the brokers: %w", explain(err))
+	}
+	rctx, cancel := context.WithTimeout(ctx, cfg.Timing.RequestTimeout)
+	defer cancel()
+	configs, err := admin.DescribeBrokerConfigs(rctx, brokers.NodeIDs()...)
+	for _, c := range configs {
+		settings := settingsOf(c.Configs)
+		if c.Err != nil || len(settings) == 0 {
+			err = fmt.Errorf("broker %s: %w", c.Name, cmp.Or(c.Err, errNotReported))
+		}
+		r.checkBroker(cfg, c.Name, settings)
+	}
+	if err != nil {
+		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the brokers' session timeouts: %v", explain(err)))
+	}
+	return context.Cause(ctx)
+}
+
+var errNotReported = errors.New("not reported by DescribeConfigs")
+
+func (r *Report) checkBroker(cfg Config, broker string, settings map[string]string) {
+	millis := func(name string) (time.Duration, bool) {
+		n, err := strconv.ParseUint(settings[name], 10, 32)
+		return time.Duration(n) * time.Millisecond, err == nil
+	}
+	add := func(s Severity, rule, remedy string) {
+		r.add(s, "Timing.TTL", cfg.Timing.TTL, rule+" on broker "+broker, remedy)
+	}
+	if least, ok := millis("group.min.session.timeout.ms"); ok && cfg.Timing.TTL < least {
+		add(Error, fmt.Sprintf("must be at least group.min.session.timeout.ms = %v", least), "raise the TTL or lower the setting")
+	}
+	if most, ok := millis("group.max.session.timeout.ms"); ok && cfg.Timing.TTL > most {
+		add(Error, fmt.Sprintf("must be at most group.max.session.timeout.ms = %v", most), "lower the TTL or raise the setting")
+	}
+	// A frozen broker blocks the group's offset commits until the controller fences it, which takes
+	// up to 4/3 of the broker's own session. ZooKeeper's default session exceeds our default TTL.
+	session, severity := "broker.session.timeout.ms", Error
+	if settings["process.roles"] == "" && settings["zookeeper.session.timeout.ms"] != "" {
+		session, severity = "zookeeper.session.timeout.ms", Warning
+	}
+	if frozen, ok := millis(session); ok && !cfg.AllowShortSession {
+		if least := frozen*4/3 + cfg.Timing.Margin; cfg.Timing.TTL < least {
+			add(severity, fmt.Sprintf("must be at least 4/3 of %s = %v, plus Margin = %v: %v", session, frozen, cfg.Timing.Margin, least),
+				"raise the TTL or lower the setting, or one frozen broker can end all tenures; AllowShortSession accepts the risk")
+		}
+	}
+}

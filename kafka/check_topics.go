@@ -1,0 +1,142 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Settings of the claims topic that tokens depend on.
+const (
+	cleanupPolicy  = "cleanup.policy"
+	minInSync      = "min.insync.replicas"
+	uncleanEnabled = "unclean.leader.election.enable"
+)
+
+// noID is the topic id of brokers that have none.
+const noID = "00000000000000000000000000000000"
+
+// topicFacts is what the brokers say of the claims topic.
+type topicFacts struct {
+	id                   string
+	partitions, replicas int
+	settings             map[string]string
+	denied               error // Why there are no settings, if an ACL is missing.
+}
+
+func settingsOf(configs []kadm.Config) map[string]string {
+	m := map[string]string{}
+	for _, c := range configs {
+		if c.Value != nil {
+			m[c.Key] = *c.Value
+		}
+	}
+	return m
+}
+
+// checkTopic returns the id of the claims topic, or everything that is wrong with the topic.
+func checkTopic(ctx context.Context, admin *kadm.Client, cfg Config) (id string, err error) {
+	var r Report
+	id, err = r.inspectClaimsTopic(ctx, admin, cfg)
+	return id, errors.Join(err, r.Err())
+}
+
+func (r *Report) inspectClaimsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (id string, err error) {
+	detail, id, err := describe(ctx, admin, cfg.ClaimsTopic)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		r.add(Error, "topic "+cfg.ClaimsTopic, "missing", "must exist", "create it with CreateClaimsTopic, or check the topic name and its Describe ACL")
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	return id, r.inspectClaimsConfig(ctx, admin, cfg, detail)
+}
+
+// inspectClaimsConfig checks an existing claims topic. It gives a lagging broker five seconds to learn of it.
+func (r *Report) inspectClaimsConfig(ctx context.Context, admin *kadm.Client, cfg Config, detail kadm.TopicDetail) error {
+	for tries := 100; ; tries-- {
+		configs, err := admin.DescribeTopicConfigs(ctx, cfg.ClaimsTopic)
+		var c kadm.ResourceConfig
+		if err == nil {
+			c, err = configs.On(cfg.ClaimsTopic, nil)
+		}
+		switch err = cmp.Or(err, c.Err); {
+		case err == nil, errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
+			r.checkClaimsTopic(cfg, topicFacts{
+				id: hex.EncodeToString(detail.ID[:]), partitions: len(detail.Partitions), replicas: len(detail.Partitions[0].Replicas),
+				settings: settingsOf(c.Configs), denied: explain(err),
+			})
+			return nil
+		case tries == 0, !errors.Is(err, kerr.UnknownTopicOrPartition), pause(ctx, 50*time.Millisecond) != nil:
+			return fmt.Errorf("reading the configuration of topic %s: %w", cfg.ClaimsTopic, explain(err))
+		}
+	}
+}
+
+func (r *Report) checkClaimsTopic(cfg Config, t topicFacts) {
+	fail := func(field string, value any, rule, remedy string) {
+		r.add(Error, "topic "+cfg.ClaimsTopic+": "+field, value, rule, remedy)
+	}
+	setting := func(name string) (string, bool) {
+		v, ok := t.settings[name]
+		if !ok {
+			r.Unchecked = append(r.Unchecked, fmt.Sprintf("%s of topic %s: %v", name, cfg.ClaimsTopic, cmp.Or(t.denied, errNotReported)))
+		}
+		return v, ok
+	}
+	const alter, development = "alter the topic's configuration", ", or set AllowSingleReplica for development"
+	if t.id == noID {
+		fail("id", "none", "must have one", "upgrade the brokers and their metadata version to Kafka 2.8 or later")
+	}
+	if t.partitions != 1 {
+		fail("partitions", t.partitions, "must be 1, because tokens are positions in one log", "choose another ClaimsTopic")
+	}
+	if v, ok := setting(cleanupPolicy); ok && v != "compact" {
+		fail(cleanupPolicy, strconv.Quote(v), `must be "compact", because deleting records can lower tokens`, alter)
+	}
+	if v, ok := setting(uncleanEnabled); ok && v != "false" {
+		fail(uncleanEnabled, strconv.Quote(v), `must be "false", because an unclean election loses claims`, alter)
+	}
+	if t.replicas < 3 && !cfg.AllowSingleReplica {
+		fail("replicas", t.replicas, "must be at least 3", "add replicas"+development)
+	}
+	v, ok := setting(minInSync)
+	switch n, err := strconv.Atoi(v); {
+	case !ok:
+	case err != nil || n < 1:
+		fail(minInSync, strconv.Quote(v), "must be a positive number", alter)
+	case n < 2 && !cfg.AllowSingleReplica:
+		fail(minInSync, n, "must be at least 2, so that claims survive the loss of a disk", alter+development)
+	case t.replicas > 1 && n >= t.replicas:
+		fail(minInSync, n, fmt.Sprintf("must be less than the number of replicas, %d, so that claims succeed while a broker is down", t.replicas), alter)
+	}
+}
+
+// checkOwnedTopics checks Config.Topics, or the slots topic.
+func (r *Report) checkOwnedTopics(cfg Config, topics kadm.TopicDetails) error {
+	remedy := "create it, or check the topic name and its Describe ACL"
+	if cfg.Slots > 0 {
+		remedy = "create it with CreateSlotsTopic"
+	}
+	var errs []error
+	for _, name := range cfg.Topics {
+		switch t := topics[name]; {
+		case t.Err != nil && !errors.Is(t.Err, kerr.UnknownTopicOrPartition):
+			errs = append(errs, fmt.Errorf("describing topic %s: %w", name, explain(t.Err)))
+		case t.Err != nil || len(t.Partitions) == 0:
+			r.add(Error, "topic "+name, "missing", "must exist", remedy)
+		case cfg.Slots > 0 && len(t.Partitions) != cfg.Slots:
+			r.add(Error, "topic "+name+": partitions", len(t.Partitions), fmt.Sprintf("must be Slots = %d", cfg.Slots),
+				"set Slots to the partition count; changing the count remaps resources")
+		}
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,236 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// grant is a claim that was read back from the claims log, together with its tenure.
+//
+//	assigned → claim appended → read back → prepared → membership proven → Held
+type grant struct {
+	o          *Ownership
+	slot       *slot
+	assignment uint64
+	resource   string
+	token      ownership.Token
+	attempt    string
+	log        *claimsLog // The log in which the claim was made.
+	claimSent  time.Time
+	driver     *ownership.Driver
+	metadata   atomic.Pointer[groupMeta]
+	leaving    chan struct{}   // Closed when the work has ended.
+	noted      chan struct{}   // Closed when the log records the tenure as held.
+	life       context.Context // Ends with the tenure and bounds the prepare callback.
+	stop       context.CancelFunc
+
+	// Guarded by Ownership.mu.
+	state      grantState
+	readiness  readiness
+	read       time.Time // Only a proof sent at or after this time confirms the grant.
+	superseded error     // Set when the log shows that the token is obsolete.
+}
+
+// grantState says who must release a grant's tenure. Only confirm, take and discard change it.
+//
+//	unconfirmed ─confirm→ available ─take→ delivered
+//	     │ discard            │ discard
+//	     ↓                    ↓
+//	 abandoned            withdrawn
+type grantState uint8
+
+const (
+	grantUnconfirmed grantState = iota // The tenure has not been Held yet.
+	grantAvailable                     // It has been Held, and no caller has taken it.
+	grantDelivered                     // A caller has it and will release it.
+	grantAbandoned                     // This package released it before it was Held.
+	grantWithdrawn                     // This package released it after it was Held.
+)
+
+// readiness tracks the prepare callback: preparing → prepared → needsProof → preparing.
+type readiness uint8
+
+const (
+	prepared   readiness = iota // A proof makes the tenure Held.
+	preparing                   // The callback is running.
+	needsProof                  // The callback must run again, but only after a new proof.
+)
+
+// take moves an available grant to the caller and reports whether it did. The caller holds mu.
+func (g *grant) take() bool {
+	if g.state != grantAvailable {
+		return false
+	}
+	g.state = grantDelivered
+	return true
+}
+
+// discard prevents delivery. If it returns true, the caller must release the tenure. The caller holds mu.
+func (g *grant) discard() bool {
+	switch g.state {
+	case grantUnconfirmed:
+		g.state = grantAbandoned
+	case grantAvailable:
+		g.state = grantWithdrawn
+	default:
+		return false
+	}
+	return true
+}
+
+// wasHeld reports whether the tenure was ever published as held. The caller holds mu.
+func (g *grant) wasHeld() bool { return g.state != grantUnconfirmed && g.state != grantAbandoned }
+
+func (g *grant) tenure() *ownership.Tenure { return g.driver.Tenure() }
+
+func (g *grant) assignmentID() uint64 { return g.assignment }
+
+// newGrant creates the tenure of a claim that was read back, in state Acquiring. The caller holds mu.
+func (o *Ownership) newGrant(t claimTask, c grantedClaim, log *claimsLog, began, read time.Time) *grant {
+	g := &grant{
+		o: o, slot: t.slot, assignment: t.assignment, resource: t.resource.name, token: c.token, attempt: c.attempt,
+		log: log, claimSent: began, read: read, leaving: make(chan struct{}), noted: make(chan struct{}),
+	}
+	meta := o.session.meta
+	g.metadata.Store(&meta)
+	g.life, g.stop = context.WithCancel(o.closing)
+	g.driver = ownership.NewDriver(ownership.DriverConfig{
+		Resource: g.resource, Owner: o.owner, Token: c.token, Stall: o.timing.Stall, Hooks: o.hooks, Clock: o.cfg.clock,
+		Free: func(done func(error)) { o.free(g, done) },
+	})
+	if o.seams.prepare != nil {
+		o.startPrepare(g)
+	}
+	return g
+}
+
+// speaksFor reports whether the last successful proof confirms g. The proof must have been sent after
+// the claim was read back: otherwise a delayed claim, appended behind the next owner's, would become
+// Held with the higher token. The caller holds mu.
+func (o *Ownership) speaksFor(g *grant) bool {
+	return g.readiness == prepared && g.log == o.log && g.assignment == g.slot.assignment && !o.session.lastProven.Before(g.read)
+}
+
+// confirm extends a tenure's deadlines, and offers it to callers the first time. The caller holds confirmMu.
+func (o *Ownership) confirm(g *grant, safe, end time.Time) {
+	if g.driver.Confirm(safe, end) != ownership.Held {
+		return
+	}
+	o.mu.Lock()
+	if g.state != grantUnconfirmed {
+		o.mu.Unlock()
+		return
+	}
+	g.state = grantAvailable
+	o.publishHeld(g)
+	toCallback := o.seams.held != nil && g.take()
+	if o.pullers > 0 && g == g.slot.grant {
+		o.pushed = append(o.pushed, g)
+	}
+	g.slot.resource(g.resource).changed.notify()
+	o.changed.notify()
+	o.mu.Unlock()
+	o.reportClaim(ownership.ClaimEvent{Resources: []string{g.resource}, Token: g.token, Outcome: ownership.Applied}, g.claimSent)
+	if toCallback {
+		o.seams.held(g)
+	}
+}
+
+// endTenure ends a tenure in an orderly way: its work is cancelled but may commit for Timing.Drain.
+func (o *Ownership) endTenure(g *grant, cause error) {
+	g.stop()
+	g.driver.Drain(cause, o.timing.Drain)
+	o.disown(g)
+}
+
+// lose ends a tenure at once.
+func (o *Ownership) lose(g *grant, cause error) {
+	g.stop()
+	g.driver.Lose(cause)
+	o.disown(g)
+}
+
+// disown releases a tenure unless a caller has it.
+func (o *Ownership) disown(g *grant) {
+	o.mu.Lock()
+	discarded := g.discard()
+	o.mu.Unlock()
+	if discarded {
+		_ = g.tenure().Release(ended)
+	}
+}
+
+// free removes a grant whose tenure and work have ended. The resource can be claimed again at once.
+func (o *Ownership) free(g *grant, done func(error)) {
+	g.stop()
+	cause := g.tenure().Err()
+	o.mu.Lock()
+	g.discard()
+	close(g.leaving)
+	if g == g.slot.grant && g.state == grantDelivered && errors.Is(cause, ownership.ErrReleased) {
+		g.slot.served = g.assignment
+	}
+	r := g.slot.resource(g.resource)
+	r.grant = nil
+	r.changed.notify()
+	wasHeld := g.wasHeld()
+	if wasHeld {
+		o.publishEnded(g, done)
+	}
+	o.prune(g.slot, g.resource)
+	o.mu.Unlock()
+	if !wasHeld {
+		done(nil)
+		o.reportClaim(ownership.ClaimEvent{Resources: []string{g.resource}, Outcome: ownership.NotApplied, Err: cause}, g.claimSent)
+	}
+	o.tendBell.ring()
+}
+
+// meta returns the member id and generation for a commit that starts now; ok is false once the tenure
+// can no longer commit. They are captured in rebalance callbacks. The client's live generation would
+// defeat the fence, because Kafka does not check that the member owns the partition.
+func (g *grant) meta() (_ groupMeta, ok bool) {
+	if finished(g.tenure()) {
+		return groupMeta{}, false
+	}
+	return *g.metadata.Load(), true
+}
+
+// grantOf returns the grant of a tenure that o handed out, or nil.
+func (o *Ownership) grantOf(t *ownership.Tenure) *grant {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if g := o.grantFor(t.Resource()); g != nil && g.tenure() == t {
+		return g
+	}
+	return nil
+}
+
+// putOut returns the group's word that the tenure is over, or nil. A process that slept
+// past its lease and its grace ended the tenure by its own clock, before it was told.
+func (g *grant) putOut() error {
+	err := g.tenure().Err()
+	if errors.Is(err, ownership.ErrRefused) {
+		return err
+	}
+	g.o.mu.Lock()
+	defer g.o.mu.Unlock()
+	if errors.Is(err, ownership.ErrExpired) && g.slot.assignment != g.assignment {
+		return fmt.Errorf("%w: the slot is not this member's any more: %w", ownership.ErrRefused, err)
+	}
+	return nil
+}
+
+// finished reports whether t has ended and is not draining, so that it can never commit again.
+func finished(t *ownership.Tenure) bool { return t.State().Terminal() && t.CanCommit() != nil }
+
+// groupMeta is a member id and a generation, as a transaction commits offsets with.
+type groupMeta struct {
+	member     string
+	generation int32
+}

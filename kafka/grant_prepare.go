@@ -1,0 +1,100 @@
+package kafka
+
+import (
+	"context"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// seams let a Worker take part in the life of each grant. New uses none.
+type seams struct {
+	// all claims every assigned slot, and claims it again after a loss, until the user releases it.
+	// Otherwise a resource is claimed only while a caller waits for it.
+	all bool
+	// prepare, if set, runs after a claim is read back and before its tenure can become Held.
+	// Errors go to OnTrouble and are retried for as long as the claim is valid.
+	prepare func(ctx context.Context, g *grant) error
+	// held, if set, receives each grant when it first becomes Held and must release it. It must not block.
+	held func(g *grant)
+}
+
+// prepareParallel limits concurrent prepare callbacks. More InitProducerID requests in flight gain nothing.
+const prepareParallel = 64
+
+// startPrepare runs the prepare callback in the background until it succeeds or the grant ends.
+// The caller holds mu.
+func (o *Ownership) startPrepare(g *grant) {
+	g.readiness = preparing
+	o.goroutines.Go(func() {
+		began, backoff := o.clock.Now(), retry.Backoff{Min: 50 * time.Millisecond, Max: o.timing.RequestTimeout}
+		for try := 1; g.life.Err() == nil; try++ {
+			switch err := o.prepare(g); {
+			case g.life.Err() != nil:
+			case err == nil:
+				o.markPrepared(g)
+				return
+			default:
+				o.trouble(ownership.TroubleEvent{Resource: g.resource, Attempt: try, Waited: o.clock.Now().Sub(began), Err: err})
+				_ = backoff.Wait(g.life)
+			}
+		}
+	})
+}
+
+// prepare calls the callback once. The timeout keeps an unresponsive broker from exhausting the semaphore.
+func (o *Ownership) prepare(g *grant) error {
+	select {
+	case o.preparing <- struct{}{}:
+		defer func() { <-o.preparing }()
+	case <-g.life.Done():
+		return g.life.Err()
+	}
+	ctx, cancel := context.WithTimeout(g.life, 3*o.timing.RequestTimeout)
+	defer cancel()
+	return o.seams.prepare(ctx, g)
+}
+
+// markPrepared lets proofs confirm g, including the last one if it is recent enough.
+func (o *Ownership) markPrepared(g *grant) {
+	o.confirming.Lock()
+	defer o.confirming.Unlock()
+	o.mu.Lock()
+	g.readiness = prepared
+	covered := o.speaksFor(g)
+	safe, end := o.deadlines()
+	o.mu.Unlock()
+	if covered {
+		o.confirm(g, safe, end)
+	}
+	o.proofBell.ring()
+}
+
+// again makes the tenure Suspect until membership is proven again and the prepare callback has run
+// again, in that order. A fenced producer uses it: if a newer owner exists the proof fails, so this
+// process does not take the transactional id back from it.
+func (g *grant) again(cause error) {
+	o := g.o
+	o.confirming.Lock()
+	defer o.confirming.Unlock()
+	o.mu.Lock()
+	if g.readiness == prepared && o.seams.prepare != nil {
+		g.readiness = needsProof
+	}
+	g.read = o.clock.Now()
+	o.mu.Unlock()
+	g.driver.Doubt(cause)
+	o.proofBell.ring()
+}
+
+// prepareAnew prepares the grants that were waiting for the proof that just succeeded.
+func (o *Ownership) prepareAnew() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, g := range o.grants() {
+		if g.readiness == needsProof && !o.session.lastProven.Before(g.read) {
+			o.startPrepare(g)
+		}
+	}
+}

@@ -1,0 +1,37 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tenure-go/tenure/internal/retry"
+)
+
+func TestHistoryWithSlowFetches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		a := w.start("a")
+		_ = a.acquire("work/0").Release(w.ctx())
+		var delay atomic.Int64
+		delay.Store(int64(2500 * time.Millisecond))
+		w.cluster.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+			w.cluster.SleepControl(func() { _ = retry.Sleep(t.Context(), time.Duration(delay.Load())) })
+			return nil, nil, false
+		})
+		ctx, cancel := context.WithTimeout(w.ctx(), time.Minute)
+		defer cancel()
+		if events, err := a.History(ctx, "work/0"); err != nil || len(events) != 3 {
+			t.Errorf("got %v, %v, want three events", events, err)
+		}
+		delay.Store(int64(time.Hour))
+		if events, err := a.History(ctx, "work/0"); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, %v, want the context's error", events, err)
+		}
+	})
+}

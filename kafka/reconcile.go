@@ -1,0 +1,157 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// claimTask is one resource in a batch of claims.
+type claimTask struct {
+	slot       *slot
+	resource   *resourceState
+	assignment uint64
+}
+
+func (o *Ownership) tend(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-o.tendBell:
+			o.tendOnce()
+		}
+	}
+}
+
+// tendOnce claims, in one batch, every resource that is assigned and wanted. It also releases grants
+// that no caller wants and ends those that the log has superseded.
+func (o *Ownership) tendOnce() {
+	var unwanted []*grant
+	batch, superseded := map[string]claimTask{}, map[*grant]error{}
+	o.mu.Lock()
+	log, meta := o.log, o.session.meta
+	canClaim := log != nil && o.closing.Err() == nil && o.session.member != "" && !o.session.m.overdue()
+	for _, s := range o.slots {
+		wantSlot := (o.pullers > 0 || o.seams.all) && s.served != s.assignment
+		for r := range s.resources {
+			wanted := r.waiters > 0 || wantSlot && r.name == s.name
+			switch g := r.grant; {
+			case g == nil:
+				if canClaim && wanted && s.assignment != 0 && !r.claiming {
+					r.claiming = true
+					batch[r.name] = claimTask{s, r, s.assignment}
+				}
+			case g.log == log && g.token < o.minToken:
+				superseded[g] = fmt.Errorf("%w: token %d is below the log's new base, %d", errAnew, g.token, o.minToken)
+			case g.superseded != nil:
+				superseded[g] = g.superseded
+			case !wanted && g.discard():
+				unwanted = append(unwanted, g)
+			}
+		}
+	}
+	o.mu.Unlock()
+	for g, cause := range superseded {
+		o.lose(g, cause)
+	}
+	for _, g := range unwanted {
+		_ = g.tenure().Release(ended)
+	}
+	if len(batch) > 0 {
+		o.goroutines.Go(func() { o.claim(log, meta, batch) })
+	}
+}
+
+// claim appends a batch of claims and creates a grant for each that is read back while still valid.
+func (o *Ownership) claim(log *claimsLog, meta groupMeta, batch map[string]claimTask) {
+	began := o.clock.Now()
+	ctx, cancel := context.WithTimeout(o.closing, 3*o.timing.RequestTimeout)
+	granted, err := log.claim(ctx, o.owner, meta.member, meta.generation, o.timing.RequestTimeout, slices.Sorted(maps.Keys(batch)))
+	cancel()
+	read := o.clock.Now()
+
+	var orphaned []string
+	o.mu.Lock()
+	for _, c := range granted {
+		t := batch[c.slot]
+		delete(batch, c.slot)
+		t.resource.claiming, t.resource.failures, t.resource.claimErr = false, 0, nil
+		if t.slot.assignment == t.assignment && log == o.log && o.closing.Err() == nil {
+			t.resource.grant = o.newGrant(t, c, log, began, read)
+			o.proofBell.ring()
+		} else {
+			orphaned = append(orphaned, c.slot)
+			o.prune(t.slot, c.slot)
+		}
+	}
+	o.mu.Unlock()
+	if len(orphaned) > 0 {
+		o.reportClaim(ownership.ClaimEvent{Resources: orphaned, Outcome: ownership.NotApplied, Err: cmp.Or(context.Cause(o.closing), ErrNotAssigned)}, began)
+	}
+	if len(batch) > 0 {
+		o.claimFailed(batch, began, err)
+	}
+	o.tendBell.ring()
+}
+
+// claimFailed reports failed claims to waiters and hooks, and allows a retry after a delay.
+func (o *Ownership) claimFailed(batch map[string]claimTask, began time.Time, err error) {
+	outcome := ownership.NotApplied
+	if errors.Is(err, ownership.ErrUnknown) {
+		outcome = ownership.Unknown
+	}
+	o.reportClaim(ownership.ClaimEvent{Resources: slices.Sorted(maps.Keys(batch)), Outcome: outcome, Err: err}, began)
+	if o.closing.Err() != nil {
+		return
+	}
+	for name, t := range batch {
+		o.mu.Lock()
+		t.resource.failures++
+		t.resource.claimErr = err
+		t.resource.changed.notify()
+		e := ownership.TroubleEvent{Resource: name, Attempt: t.resource.failures, Waited: o.clock.Now().Sub(began), Err: err}
+		o.mu.Unlock()
+		o.trouble(e)
+	}
+	_ = retry.Sleep(o.closing, o.timing.RenewEvery/4)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for name, t := range batch {
+		t.resource.claiming = false
+		o.prune(t.slot, name)
+	}
+}
+
+// logChanged compares each record of the claims log with this process's grants. The log's reader calls it.
+func (o *Ownership) logChanged(c change) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if c.raised {
+		o.minToken = max(o.minToken, ownership.Token(c.base))
+		o.tendBell.ring()
+	}
+	if c.kind != kindNote {
+		return
+	}
+	switch g := o.grantFor(c.slot); {
+	case g == nil:
+	case c.token < g.token && g.wasHeld():
+		o.notes.put(g.note(true), nil) // Compaction would keep the delayed record instead of ours.
+	case c.token > g.token && c.held:
+		// Another process holds a higher token, so the group's exclusivity was violated.
+		g.superseded = fmt.Errorf("%w: the claims log shows %s as the holder with token %d", ownership.ErrRefused, c.owner, c.token)
+		o.tendBell.ring()
+	}
+	if slot, _ := o.slotOf(c.slot); o.watchers[slot] != nil {
+		o.watchers[slot].notify()
+		delete(o.watchers, slot)
+	}
+}
