@@ -301,11 +301,10 @@ func TestCapturedForItsMember(t *testing.T) {
 		g.metadata.Store(&old)
 		a.session.member = old.member
 		a.Ownership.mu.Unlock()
-		a.revoked(w.ctx(), a.cl, nil)
-		if got, _ := g.meta(); got != old {
+		a.rebalanced(a.cl)
+		if got := *g.metadata.Load(); got != old {
 			t.Errorf("captured %v for a tenure of %v", got, old)
 		}
-		a.assigned(w.ctx(), a.cl, nil)
 		if x.State() != ownership.Lost {
 			t.Errorf("it is %v", x.State())
 		}

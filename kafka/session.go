@@ -22,47 +22,12 @@ type session struct {
 	meta       groupMeta
 	client     *kgo.Client // that meta is of; nil before the first assignment
 	m          membership
-	joining    time.Time // when the last JoinGroup was made up
-	unassigned bool      // since then no assignment has come
-	lastProven time.Time // the last good proof's, of its heartbeat
-	failed     error     // why the last proof was none
+	joining    time.Time       // when the last JoinGroup was made up
+	unassigned bool            // since then no assignment has come
+	plan       map[string]bool // The slots in the last SyncGroup response.
+	lastProven time.Time       // the last good proof's, of its heartbeat
+	failed     error           // why the last proof was none
 	out        outage
-}
-
-// outage is how long the group has not had this process as a member, and why. The client
-// goes on joining by itself, so without this nobody would hear of it.
-type outage struct {
-	err   error // nil: it is a member, or has not been refused
-	tries int
-	since time.Time
-}
-
-// refusals are told whenever the client is put out of the group, or not let in.
-type refusals struct{ o *Ownership }
-
-func (r refusals) OnGroupManageError(err error) {
-	o := r.o
-	err = fmt.Errorf("not in the group: %w", explain(err))
-	o.mu.Lock()
-	out := &o.session.out
-	if out.err == nil {
-		out.since = o.clock.Now()
-	}
-	out.err = err
-	out.tries++
-	e := ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: out.tries, Waited: o.clock.Now().Sub(out.since), Err: err}
-	o.mu.Unlock()
-	o.trouble(e)
-}
-
-// whyNotAssigned is why a slot is not this process's.
-func (o *Ownership) whyNotAssigned() error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if err := o.session.out.err; err != nil {
-		return fmt.Errorf("%w: %w", ErrNotAssigned, err)
-	}
-	return ErrNotAssigned
 }
 
 // pin makes member the one that tenures are of, and reports whether it is another
@@ -264,21 +229,4 @@ func (o *Ownership) expel(member string, cause error) {
 	}
 	o.tell(ownership.SessionEvent{Session: member, Cause: cause})
 	o.cl.ForceRebalance() // if the client does not know yet
-}
-
-// joinClock is the group's balancer, which also notes when a JoinGroup is made up, the
-// latest moment that is sure to be before it was sent, and when the assignment is there.
-type joinClock struct {
-	kgo.GroupBalancer
-	noted  func(generation int32) int32
-	synced func()
-}
-
-func (b joinClock) JoinGroupMetadata(interests []string, owned map[string][]int32, generation int32) []byte {
-	return b.GroupBalancer.JoinGroupMetadata(interests, owned, b.noted(generation))
-}
-
-func (b joinClock) ParseSyncAssignment(assignment []byte) (map[string][]int32, error) {
-	b.synced()
-	return b.GroupBalancer.ParseSyncAssignment(assignment)
 }

@@ -22,7 +22,7 @@ type slot struct {
 	// assignment identifies an unbroken period in which the group assigns the slot to one member
 	// id of this process. It is 0 while there is none. A claim is valid only within its assignment.
 	assignment uint64
-	given      bool            // The kgo client lists the slot as assigned, under any member id.
+	given      bool            // The next JoinGroup lists the slot as owned, even after an eviction.
 	served     uint64          // The assignment in which the user released the slot. Tenures skips it.
 	summary    ownership.Token // Token of the last summary record, or 0 once that record has been ended.
 }

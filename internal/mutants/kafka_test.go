@@ -42,10 +42,12 @@ var kafkaMutants = []mutant{
 	{"a rebalance bounds no deadline", "kafka/proof.go", []string{"if r := m.stable.Add(m.rebalance); r.Before(d) {", "if r := m.stable.Add(m.rebalance); false {"}, "TestProofs", ""},
 	{"who has no assignment yet is through with the rebalance", "kafka/session.go", []string{
 		"	p.unassigned = o.session.unassigned\n", ""}, "TestDeadlineWithoutAssignment", ""},
-	{"a member that was put out names its old slots under the newest generation", "kafka/group.go", []string{
-		"			return 0\n", "			return generation\n"}, "TestClaimsOfOneThatWasPutOut", ""},
-	{"a member that was put out names its old slots under their own generation", "kafka/group.go", []string{
-		"			return 0\n", "			return min(generation, s.meta.generation)\n"}, "TestClaimsOfAGroupThatWasDeleted", ""},
+	{"a member that was put out names its old slots under the newest generation", "kafka/group_join.go", []string{
+		"\t\t\tgeneration = 0\n", "",
+	}, "TestClaimsOfOneThatWasPutOut", ""},
+	{"a member that was put out names its old slots under their own generation", "kafka/group_join.go", []string{
+		"generation = 0\n", "generation = min(generation, s.meta.generation)\n",
+	}, "TestClaimsOfAGroupThatWasDeleted", ""},
 	{"a coordinator that says nothing is asked for ever", "kafka/options.go", []string{"l.cl.ForceMetadataRefresh()", "_ = l"}, "TestSilentCoordinator", ""},
 	{"a tenure has no deadline", "kafka/grant.go", []string{
 		"if g.driver.Confirm(safe, end) !=", "if g.driver.Confirm(safe.Add(time.Hour), end.Add(time.Hour)) !=",
@@ -67,13 +69,18 @@ var kafkaMutants = []mutant{
 	}, "TestDoubtIsNotProvenAway", ""},
 
 	// The group.
-	{"tenures do not end inside the revoke callback", "kafka/group.go", []string{
-		"		o.endTenure(g, ErrReassigned)\n	}\n", "		_ = g\n	}\n	grants = nil\n"}, "TestJoinAndLeave", ""},
-	{"the revoke callback does not wait for the work", "kafka/group.go", []string{
-		"		o.endTenure(g, ErrReassigned)\n	}\n	o.drained(grants)\n", "		o.endTenure(g, ErrReassigned)\n	}\n"}, "TestRevokeDrains", ""},
-	{"what the client gives up by itself is given away while its work goes on", "kafka/group.go", []string{
-		"ownership.ErrRefused))\n	}\n	o.drained(grants)\n", "ownership.ErrRefused))\n	}\n"}, "TestNobodyBeforeTheDeadline", ""},
-	{"a member that joined anew keeps its tenures", "kafka/group.go", []string{"(fresh || s.assignment == 0)", "s.assignment == 0"}, "TestMemberReplaced", ""},
+	{"tenures do not end inside the revoke callback", "kafka/rebalance.go", []string{
+		"\t\to.revoke(grants)\n", "",
+	}, "TestJoinAndLeave", ""},
+	{"the revoke callback does not wait for the work", "kafka/rebalance.go", []string{
+		"ErrReassigned)\n\t}\n\to.awaitWork(grants)", "ErrReassigned)\n\t}",
+	}, "TestRevokeDrains", ""},
+	{"what the client gives up by itself is given away while its work goes on", "kafka/rebalance.go", []string{
+		"ErrRefused))\n\t}\n\to.awaitWork(grants)", "ErrRefused))\n\t}",
+	}, "TestNobodyBeforeTheDeadline", ""},
+	{"a member that joined anew keeps its tenures", "kafka/rebalance.go", []string{
+		"fresh || s.assignment == 0", "s.assignment == 0",
+	}, "TestMemberReplaced", ""},
 	{"a claim that nobody wants counts as released by its owner", "kafka/grant.go", []string{
 		"g.slot.grant && g.state == grantDelivered", "g.slot.grant",
 	}, "TestUnwantedClaim", ""},

@@ -5,11 +5,15 @@ var kafkaFenceMutants = []mutant{
 	{"a transaction carries the live generation", "kafka/grant.go", []string{
 		"return *g.metadata.Load(), true", "member, generation := g.o.cl.GroupMetadata()\n\treturn groupMeta{member, generation}, true",
 	}, "TestCapturedInCallbacks", ""},
-	{"what stays cannot commit while another slot drains", "kafka/group.go", []string{"	o.capture(member, generation)\n	evicted", "	_ = generation\n	evicted"}, "TestStaysWhileAnotherDrains|TestCapturedInCallbacks", ""},
+	{"what stays cannot commit while another slot drains", "kafka/rebalance.go", []string{
+		"\to.capture(member, generation)\n", "",
+	}, "TestStaysWhileAnotherDrains|TestCapturedInCallbacks", ""},
 	{"draining work cannot commit", "kafka/grant.go", []string{
 		"g.driver.Drain(cause, o.timing.Drain)", "g.driver.End(cause)",
 	}, "TestWriteDuringDrain", ""},
-	{"a tenure commits in the name of a later member id", "kafka/group.go", []string{"if member != o.session.member {", "if false {"}, "TestCapturedForItsMember", ""},
+	{"a tenure commits in the name of a later member id", "kafka/rebalance.go", []string{
+		"if member != o.session.member {", "if false {",
+	}, "TestCapturedForItsMember", ""},
 	{"a transaction carries the generation of its end", "kafka/txn_commit.go", []string{
 		"tx.id, tx.epoch, tx.meta, tx.mark)", "tx.id, tx.epoch, func() groupMeta { m, _ := w.g.meta(); return m }(), tx.mark)"}, "TestMetadataOfTheStart", ""},
 	{"a transaction commits no offset", "kafka/txn_commit.go", []string{

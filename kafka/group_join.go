@@ -1,0 +1,122 @@
+package kafka
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// groupOptions configure the group member. They override the user's options.
+func (o *Ownership) groupOptions() []kgo.Opt {
+	ctx, stop := context.WithCancelCause(context.Background())
+	o.stopClient = stop
+	return []kgo.Opt{
+		// A client whose context has ended sends no LeaveGroup, so Close decides whether to leave.
+		kgo.WithContext(ctx),
+		kgo.ConsumerGroup(o.cfg.Group),
+		kgo.ConsumeTopics(o.cfg.Topics...),
+		kgo.Balancers(balancer{kgo.CooperativeStickyBalancer(), o}),
+		kgo.SessionTimeout(o.timing.TTL),
+		kgo.RebalanceTimeout(o.cfg.RebalanceTimeout),
+		// kgo's heartbeats only detect rebalances. Deadlines come from heartbeatLoop.
+		kgo.HeartbeatInterval(min(o.timing.RenewEvery, 3*time.Second)),
+		kgo.DisableAutoCommit(),
+		kgo.OnPartitionsAssigned(func(_ context.Context, cl *kgo.Client, _ map[string][]int32) { o.rebalanced(cl) }),
+		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) { o.evicted(o.unassignExcept(nil)) }),
+		kgo.WithHooks(refusals{o}),
+		// If kgo gave up before our own deadlines, it would end tenures that can still be confirmed.
+		kgo.RetryTimeout(o.timing.TTL + o.timing.Grace),
+		kgo.RequestRetries(math.MaxInt32),
+	}
+}
+
+// balancer is the cooperative-sticky assignor, except that the Ownership keeps the assignment and kgo
+// sees an empty one. The group client therefore fetches neither records nor offsets: kgo drops the
+// whole assignment if its OffsetFetch meets a single network error.
+type balancer struct {
+	kgo.GroupBalancer
+	o *Ownership
+}
+
+// JoinGroupMetadata lists the slots that this process owns.
+//
+// An evicted member lists them under generation 0, below that of any live member. If two members list
+// a slot, the assignor gives it to the newer generation, or to either on a tie, without waiting for
+// a revoke. Even the member's old generation is unsafe, because a deleted group restarts at 1.
+func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, generation int32) []byte {
+	b.o.mu.Lock()
+	defer b.o.mu.Unlock()
+	s := &b.o.session
+	s.joining, s.unassigned = b.o.clock.Now(), true
+	if s.client != nil {
+		if member, _ := s.client.GroupMetadata(); member != s.meta.member {
+			generation = 0
+		}
+	}
+	owned := map[string][]int32{}
+	for _, slot := range b.o.slots {
+		if slot.given {
+			owned[slot.topic] = append(owned[slot.topic], slot.partition)
+		}
+	}
+	for _, partitions := range owned {
+		slices.Sort(partitions)
+	}
+	return b.GroupBalancer.JoinGroupMetadata(interests, owned, generation)
+}
+
+// ParseSyncAssignment stores the assignment for rebalanced.
+func (b balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, error) {
+	plan, err := b.GroupBalancer.ParseSyncAssignment(assignment)
+	b.o.mu.Lock()
+	defer b.o.mu.Unlock()
+	b.o.session.plan, b.o.session.unassigned = map[string]bool{}, false
+	for topic, partitions := range plan {
+		for _, p := range partitions {
+			b.o.session.plan[slotName(topic, p)] = true
+		}
+	}
+	return map[string][]int32{}, err
+}
+
+// outage is how long the group has not had this process as a member, and why. The client
+// goes on joining by itself, so without this nobody would hear of it.
+type outage struct {
+	err   error // nil: it is a member, or has not been refused
+	tries int
+	since time.Time
+}
+
+// refusals are told whenever the client is put out of the group, or not let in.
+type refusals struct{ o *Ownership }
+
+func (r refusals) OnGroupManageError(err error) {
+	o := r.o
+	err = fmt.Errorf("not in the group: %w", explain(err))
+	o.mu.Lock()
+	out := &o.session.out
+	if out.err == nil {
+		out.since = o.clock.Now()
+	}
+	out.err = err
+	out.tries++
+	e := ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: out.tries, Waited: o.clock.Now().Sub(out.since), Err: err}
+	o.mu.Unlock()
+	o.trouble(e)
+}
+
+// whyNotAssigned is why a slot is not this process's.
+func (o *Ownership) whyNotAssigned() error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if err := o.session.out.err; err != nil {
+		return fmt.Errorf("%w: %w", ErrNotAssigned, err)
+	}
+	return ErrNotAssigned
+}

@@ -1,0 +1,123 @@
+package kafka
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// rebalanced applies the assignment of a new generation. kgo does not rejoin until it returns, so the
+// generation is stable and no other member can get a revoked slot while its work drains.
+func (o *Ownership) rebalanced(cl *kgo.Client) {
+	member, generation := cl.GroupMetadata()
+	o.mu.Lock()
+	// Revoked slots get the new generation too, so that their work can commit while it drains.
+	// The cooperative assignor leaves them unassigned in this generation.
+	o.capture(member, generation)
+	plan, sameMember, revoking := o.session.plan, member == o.session.member, false
+	for _, s := range o.slots {
+		revoking = revoking || s.given && !plan[s.name]
+	}
+	o.mu.Unlock()
+	if grants := o.unassignExcept(plan); sameMember {
+		o.revoke(grants)
+	} else {
+		o.evicted(grants) // Another member may own these slots already.
+	}
+	o.assign(cl, groupMeta{member, generation}, plan)
+	if revoking {
+		cl.ForceRebalance() // The second round of a cooperative rebalance hands the slots over.
+	}
+}
+
+// unassignExcept marks every slot outside keep as unassigned and returns the grants of those slots.
+func (o *Ownership) unassignExcept(keep map[string]bool) (grants []*grant) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, s := range o.slots {
+		if s.given && !keep[s.name] {
+			s.given, s.assignment = false, 0
+			grants = s.appendGrants(grants)
+			s.wake()
+			o.prune(s, s.name)
+		}
+	}
+	return grants
+}
+
+// revoke drains tenures and waits for their work.
+func (o *Ownership) revoke(grants []*grant) {
+	for _, g := range grants {
+		o.endTenure(g, ErrReassigned)
+	}
+	o.awaitWork(grants)
+}
+
+// evicted ends tenures after a fatal group error. It waits for their work, because the group may still
+// have this member and will reassign the slots as soon as it rejoins.
+func (o *Ownership) evicted(grants []*grant) {
+	for _, g := range grants {
+		o.lose(g, fmt.Errorf("%w: this process is no longer a member of the group", ownership.ErrRefused))
+	}
+	o.awaitWork(grants)
+}
+
+// awaitWork waits until each grant's work has ended or its safe deadline has passed. It returns early
+// once Close has stopped the client, which then never rejoins.
+func (o *Ownership) awaitWork(grants []*grant) {
+	for _, g := range grants {
+		select {
+		case <-g.leaving:
+		case <-o.killed:
+			return
+		}
+	}
+}
+
+// assign starts an assignment for each new slot in plan. Under a new member id every slot is new.
+func (o *Ownership) assign(cl *kgo.Client, meta groupMeta, plan map[string]bool) {
+	o.mu.Lock()
+	old := o.session.member
+	fresh := o.pin(meta.member)
+	o.session.client, o.session.out = cl, outage{}
+	o.session.m.joined(o.session.joining)
+	var lost []*grant
+	for name := range plan {
+		if s := o.slotAt(name); fresh || s.assignment == 0 {
+			o.assignments++
+			s.given, s.assignment = true, o.assignments
+			lost = s.appendGrants(lost)
+			s.wake()
+		}
+	}
+	o.capture(meta.member, meta.generation)
+	o.mu.Unlock()
+	for _, g := range lost {
+		o.lose(g, fmt.Errorf("%w: the slot was assigned again, to member %s", ownership.ErrRefused, meta.member))
+	}
+	if fresh {
+		if old != "" {
+			o.tell(ownership.SessionEvent{Session: old, Cause: fmt.Errorf("%w: this process rejoined as member %s", ownership.ErrRefused, meta.member)})
+		}
+		o.tell(ownership.SessionEvent{Session: meta.member, Open: true})
+	}
+	o.tendBell.ring()
+	o.proofBell.ring()
+}
+
+// capture sets the generation that commits carry from now on. Only a rebalance may call it, after
+// SyncGroup. Tenures of an earlier member id keep their metadata, because other members may have owned
+// their slots since. The caller holds mu.
+func (o *Ownership) capture(member string, generation int32) {
+	if member != o.session.member {
+		return
+	}
+	o.session.meta = groupMeta{member, generation}
+	for _, g := range o.grants() {
+		if g.assignment == g.slot.assignment {
+			g.metadata.Store(&groupMeta{member, generation})
+		}
+	}
+}
