@@ -194,7 +194,7 @@ func TestMemberReplaced(t *testing.T) {
 		a.cl.ForceRebalance()
 		w.until("there is a new member", func() bool { m := a.Member(); return m != "" && m != member })
 		w.until("the tenure of the old one is over", func() bool { return x.State().Terminal() })
-		if !errors.Is(x.Err(), ownership.ErrRefused) || x.State() != ownership.Lost || !strings.Contains(x.Err().Error(), "assigned anew") {
+		if !errors.Is(x.Err(), ownership.ErrRefused) || x.State() != ownership.Lost || !strings.Contains(x.Err().Error(), "assigned again") {
 			t.Errorf("%v", x.Err())
 		}
 		c.shared(2, a)

@@ -163,7 +163,7 @@ func TestClientForgets(t *testing.T) {
 		fault := w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Heartbeat}, Err: kerr.UnknownServerError, Count: -1})
 		<-x.Done()
 		fault.Remove()
-		if !errors.Is(x.Err(), ownership.ErrRefused) || !strings.Contains(x.Err().Error(), "not a member") {
+		if !errors.Is(x.Err(), ownership.ErrRefused) || !strings.Contains(x.Err().Error(), "no longer a member") {
 			t.Errorf("%v", x.Err())
 		}
 		c.shared(4, a, b)
