@@ -51,7 +51,7 @@ run_steps() {
 }
 
 main() {
-  local step lane pids=() rc=0
+  local step lane pids=() left_out=() rc=0
   if [ "${1:-}" = list ]; then printf '%s\n' "${all[@]}"; return; fi
   for step; do
     declare -F "step_$step" >/dev/null || { echo "unknown step '$step'; the steps are: ${all[*]}" >&2; return 2; }
@@ -78,8 +78,8 @@ main() {
   fi
 
   for step in "${all[@]}"; do
-    [ -e "$logs/$step.json" ] || { echo "=== $step: skip (run it with .ci/run $step)"; count "$step" skip; }
+    [ -e "$logs/$step.json" ] || { left_out+=("$step"); count "$step" skip; }
   done
-  printf '\n=== done after %ds\n' "$SECONDS"
+  printf '\n=== done after %ds; steps left out: %s\n' "$SECONDS" "${left_out[*]:-none}"
   "$logs/report" total "$logs"/*.json && return $rc
 }

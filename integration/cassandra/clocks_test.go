@@ -24,6 +24,7 @@ import (
 // one of them. Within the bound no two tenures are Held at one instant; beyond it
 // they are, and the fence refuses the one that was overrun.
 func TestClocksThatDisagree(t *testing.T) {
+	cluster.FullOnly(t)
 	const bound = time.Second
 	cfg := server()
 	cfg.ClockAhead = [3]time.Duration{0, bound / 2, 8 * bound}

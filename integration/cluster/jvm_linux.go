@@ -81,6 +81,7 @@ func (m *jvms) server(i int, files map[string]string, arguments []string) (*jvm,
 	temporary := filepath.Join(s.folder, "tmp")
 	s.arguments = append([]string{
 		ownerMark + s.folder,
+		"-XX:-BytecodeVerificationRemote", // shortens the start
 		// Whatever the JVM and its libraries write goes with the folder.
 		"-Djava.io.tmpdir=" + temporary, "-Djna.tmpdir=" + temporary, "-XX:-UsePerfData",
 	}, arguments...)
@@ -242,5 +243,5 @@ func tail(file string, lines int) string {
 	for ; lines > 0 && end >= 0; lines-- {
 		end = bytes.LastIndexByte(text[:end], '\n')
 	}
-	return string(text[end+1:])
+	return string(text[min(end+1, len(text)):])
 }
