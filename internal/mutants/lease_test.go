@@ -80,7 +80,7 @@ var leaseMutants = []mutant{
 		"TestReleaseThatWasNeverAnswered|TestReleaseUnderWayAtClose", ""},
 	{"a stuck bucket takes all workers", "ownership/lease/release.go", []string{"len(q.queued[g.bucket]) == 0 && !q.busy[g.bucket]", "len(q.queued[g.bucket]) == 0"}, "TestStuckBucketHoldsUpNoOther", ""},
 	{"there is no audit", "ownership/lease/session.go", []string{"	s.o.goroutines.Go(s.audit)\n", ""}, "TestAudit", ""},
-	{"an audit convicts by a plain read", "ownership/lease/audit.go", []string{"row, differs := s.differs(s.o.store.Grants, g)", "row, differs := s.differs(s.o.store.Peek, g)"},
+	{"an audit convicts by a plain read", "ownership/lease/audit.go", []string{"s.mismatches(s.o.store.Grants,", "s.mismatches(s.o.store.Peek,"},
 		"TestAuditByAnOldReadConvictsNobody", ""},
 	{"an audit compares attempts only", "ownership/lease/audit.go", []string{"(row.Attempt != g.attempt || row.Session != s.id || row.Token != g.token)", "row.Attempt != g.attempt"},
 		"TestAuditComparesTokenAndSession", ""},

@@ -3,56 +3,64 @@ package lease
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// audit looks at every row of ours now and then. Only the session that a row
-// names may change it, so a row that says otherwise was edited by hand, truncated
-// or restored: that tenure is lost.
+// audit rereads this session's grants, in batches spread over AuditEvery. Only this session may change them, so a row that
+// differs was edited by hand, truncated or restored, and its tenure is lost.
 func (s *session) audit() {
 	for {
-		grants := s.listGrants()
-		if len(grants) == 0 && !s.sleep(s.o.cfg.AuditEvery) {
+		byBucket := map[string][]*grant{}
+		for _, g := range s.listGrants() {
+			byBucket[g.bucket] = append(byBucket[g.bucket], g)
+		}
+		var batches [][]*grant
+		for _, grants := range byBucket {
+			batches = slices.AppendSeq(batches, slices.Chunk(grants, s.o.limits.MaxBatch))
+		}
+		if len(batches) == 0 && !s.sleep(s.o.cfg.AuditEvery) {
 			return
 		}
-		for _, g := range grants {
-			if !s.sleep(s.o.cfg.AuditEvery / time.Duration(len(grants))) {
+		for _, batch := range batches {
+			if !s.sleep(s.o.cfg.AuditEvery / time.Duration(len(batches))) {
 				return
 			}
-			s.auditOne(g)
+			s.auditBatch(batch)
 		}
 	}
 }
 
-func (s *session) auditOne(g *grant) {
-	if g.over() {
-		return
+func (s *session) auditBatch(grants []*grant) {
+	grants, _ = s.mismatches(s.o.store.Peek, grants)
+	grants, state := s.mismatches(s.o.store.Grants, grants) // the plain read may have been stale
+	for _, g := range grants {
+		row := state.Rows[g.resource]
+		g.driver.Lose(fmt.Errorf("%w: the row of %s names attempt %s of %q under token %d, though only its own session may change it",
+			ownership.ErrRefused, g.resource, row.Attempt, row.Owner, row.Token))
 	}
-	if _, differs := s.differs(s.o.store.Peek, g); !differs {
-		return
-	}
-	row, differs := s.differs(s.o.store.Grants, g) // the plain read may have been old
-	if !differs || g.over() {
-		return
-	}
-	g.driver.Lose(fmt.Errorf("%w: the row of %s names attempt %s of %q under token %d, though only its own session may change it",
-		ownership.ErrRefused, g.resource, row.Attempt, row.Owner, row.Token))
 }
 
-// over reports whether the tenure has ended. Its row may be gone then.
+// over reports whether the tenure has ended, in which case its row may have been released.
 func (g *grant) over() bool { return g.driver.Tenure().State().Terminal() }
 
-// differs reads the grant's row and reports whether it is known not to be as the
-// claim wrote it.
-func (s *session) differs(read func(context.Context, string, []string) (Bucket, error), g *grant) (Grant, bool) {
-	rctx, cancel := s.o.request(s.o.background)
-	defer cancel()
-	state, err := read(rctx, g.bucket, []string{g.resource})
-	if err != nil {
-		return Grant{}, false
+// mismatches reads the rows of one bucket's grants, and returns the grants whose row is known to differ.
+func (s *session) mismatches(read func(context.Context, string, []string) (Bucket, error), grants []*grant) ([]*grant, Bucket) {
+	if grants = slices.DeleteFunc(grants, (*grant).over); len(grants) == 0 {
+		return nil, Bucket{}
 	}
-	row, known := state.Row(g.resource)
-	return row, known && (row.Attempt != g.attempt || row.Session != s.id || row.Token != g.token)
+	names := make([]string, len(grants))
+	for i, g := range grants {
+		names[i] = g.resource
+	}
+	ctx, cancel := s.o.request(s.o.background)
+	defer cancel()
+	state, err := read(ctx, grants[0].bucket, names)
+	return slices.DeleteFunc(grants, func(g *grant) bool {
+		row, known := state.Row(g.resource)
+		differs := known && (row.Attempt != g.attempt || row.Session != s.id || row.Token != g.token)
+		return err != nil || !differs || g.over()
+	}), state
 }

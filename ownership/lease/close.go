@@ -72,7 +72,7 @@ func (o *Ownership) close(ctx context.Context) error {
 
 	// Cancel whatever is still in flight.
 	open := fmt.Errorf("%w before its outcome was known: %w", ownership.ErrClosed, ownership.ErrUnknown)
-	o.releases.close(open)
+	o.releases.close(o, open)
 	o.endBackground()
 	for _, g := range working {
 		g.driver.Abandon(open)

@@ -37,6 +37,9 @@ type Config struct {
 	Clock clock.Clock
 }
 
+// DefaultPollEvery is the default of Config.PollEvery.
+const DefaultPollEvery = 250 * time.Millisecond
+
 // MaxTokenFloor is the highest accepted Config.TokenFloor.
 const MaxTokenFloor ownership.Token = 1 << 62
 
@@ -46,7 +49,7 @@ func (c Config) withDefaults() Config {
 		c.Store = nil // validate reports it
 	}
 	if c.PollEvery == 0 {
-		c.PollEvery = 250 * time.Millisecond
+		c.PollEvery = DefaultPollEvery
 	}
 	if c.AuditEvery == 0 {
 		c.AuditEvery = time.Minute

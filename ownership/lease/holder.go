@@ -2,12 +2,8 @@ package lease
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"iter"
-	"time"
 
-	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -60,95 +56,4 @@ func (o *Ownership) holder(ctx context.Context, resource string) (Grant, Session
 func holderOf(g Grant, fence ownership.Token) ownership.Holder {
 	return ownership.Holder{
 		Resource: g.Resource, Owner: ownership.ParseOwner(g.Owner), Token: g.Token, Fence: max(fence, g.Token)}
-}
-
-// Watch implements [ownership.Ownership]. It looks every PollEvery by a plain
-// read; what it yields comes from a linearizable one.
-func (o *Ownership) Watch(ctx context.Context, resource string) iter.Seq2[ownership.Holder, error] {
-	return func(yield func(ownership.Holder, error) bool) {
-		if err := ownership.CheckResource(resource); err != nil {
-			yield(ownership.Holder{}, fmt.Errorf("watching: %w", err))
-			return
-		}
-		if ctx == nil || o == nil || o.store == nil {
-			_, _, err := o.enter(ctx)
-			yield(ownership.Holder{}, fmt.Errorf("watching %s: %w", resource, err))
-			return
-		}
-		bucket := o.store.Bucket(resource)
-		var (
-			last     ownership.Holder
-			first    = true
-			row      Grant
-			readMode time.Time // when to ask for the session again
-		)
-		for {
-			// Counted in only for the requests: a watcher that is busy with what
-			// it was given does not hold up Close.
-			next, seen, err := o.watchOnce(ctx, bucket, resource, first, row, &readMode)
-			switch {
-			case ctx.Err() != nil && !errors.Is(err, ownership.ErrClosed):
-				return
-			case err != nil:
-				final := errors.Is(err, ownership.ErrClosed) || errors.Is(err, ownership.ErrInvalid)
-				if !yield(ownership.Holder{}, fmt.Errorf("watching %s: %w", resource, err)) || final {
-					return
-				}
-			case seen != nil:
-				row = *seen
-				if first || next.Owner != last.Owner || next.Token != last.Token {
-					first, last = false, next
-					if !yield(next, nil) {
-						return
-					}
-				}
-			}
-			if err := o.pauseWatch(ctx); err != nil && !errors.Is(err, ownership.ErrClosed) {
-				return
-			}
-		}
-	}
-}
-
-// watchOnce looks once. seen is nil when nothing has changed.
-func (o *Ownership) watchOnce(ctx context.Context, bucket, resource string, first bool, last Grant, readMode *time.Time) (ownership.Holder, *Grant, error) {
-	ctx, leave, err := o.enter(ctx)
-	if err != nil {
-		return ownership.Holder{}, nil, err
-	}
-	defer leave()
-	if !first {
-		rctx, cancel := o.request(ctx)
-		state, err := o.store.Peek(rctx, bucket, []string{resource})
-		cancel()
-		if err != nil {
-			return ownership.Holder{}, nil, whyEnded(ctx, err)
-		}
-		row, known := state.Row(resource)
-		changed := known && row.Attempt != last.Attempt
-		if !changed && (row.Free() || o.clock.Now().Before(*readMode)) {
-			return ownership.Holder{}, nil, nil
-		}
-	}
-	*readMode = o.clock.Now().Add(o.timing.TTL / 4) // a session that ends changes no row
-	row, _, h, err := o.holder(ctx, resource)
-	if err != nil {
-		return ownership.Holder{}, nil, whyEnded(ctx, err)
-	}
-	return h, &row, nil
-}
-
-// whyEnded prefers why ctx ended over what a request made of it.
-func whyEnded(ctx context.Context, err error) error {
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	return err
-}
-
-func (o *Ownership) pauseWatch(ctx context.Context) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(o.closing, func() { cancel(ownership.ErrClosed) })()
-	return retry.Sleep(ctx, retry.Jitter(o.cfg.PollEvery))
 }

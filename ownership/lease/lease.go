@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/tenure-go/tenure/internal/clock"
+	"github.com/tenure-go/tenure/internal/hint"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/internal/kit"
 )
@@ -16,6 +17,7 @@ import (
 type Ownership struct {
 	cfg       Config
 	store     Store
+	hints     hint.Store // nil if the store has none
 	limits    Limits
 	timing    ownership.Timing
 	clock     clock.Clock
@@ -37,6 +39,7 @@ type Ownership struct {
 	buckets      buckets
 	deadSessions deadSessions
 	releases     releaseQueue
+	pollers      pollers
 
 	mu        sync.Mutex
 	calls     int           // API calls in progress
@@ -59,6 +62,8 @@ func New(cfg Config) (*Ownership, error) {
 		owner: ownership.NewOwner(cfg.Owner), closed: make(chan struct{}), reserved: map[string]*reservation{},
 	}
 	o.limits.MaxBatch = max(o.limits.MaxBatch, 1)
+	o.hints, _ = cfg.Store.(hint.Store)
+	o.pollers.bySession = map[ID]*poller{}
 	o.ownerText = o.owner.String()
 	o.closing, o.beginClosing = context.WithCancelCause(context.Background())
 	o.background, o.endBackground = context.WithCancel(context.Background())

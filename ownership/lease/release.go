@@ -4,11 +4,37 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/tenure-go/tenure/ownership"
 )
+
+// ReleaseMany is [ownership.Tenure.Release] for several tenures. Those of one bucket are released together, with one
+// request per Limits.MaxBatch of them. It waits for all, and returns the first error.
+func (o *Ownership) ReleaseMany(ctx context.Context, tenures []*ownership.Tenure) error {
+	if o == nil || slices.Contains(tenures, nil) {
+		return ownership.Invalid("Ownership or tenure", "nil", "must not be nil", "check the errors of New and Acquire")
+	}
+	if ctx == nil {
+		return errNilContext
+	}
+	func() {
+		o.releases.pause(o, +1)
+		defer o.releases.pause(o, -1)
+		for _, t := range tenures {
+			_ = t.Release(canceled)
+		}
+	}()
+	var first error
+	for _, t := range tenures {
+		if err := t.Release(ctx); first == nil {
+			first = err
+		}
+	}
+	return first
+}
 
 // releaseQueue releases grants whose work has ended. It batches them by bucket, with one batch in flight per
 // bucket, so an unavailable bucket does not block the others. Its goroutines run only while it has work.
@@ -18,6 +44,7 @@ type releaseQueue struct {
 	ready   []string                    // buckets that have something queued and are not busy
 	busy    map[string]bool
 	workers int
+	paused  int   // ReleaseMany calls that are still queueing
 	stopped error // set when nothing more is sent
 }
 
@@ -47,9 +74,19 @@ func (q *releaseQueue) push(o *Ownership, g *grant, done func(error)) {
 
 // startWorker starts a worker if there is work and the limit allows one. The caller holds mu.
 func (q *releaseQueue) startWorker(o *Ownership) {
-	if q.stopped == nil && q.workers < concurrency && len(q.ready) > 0 {
+	if q.stopped == nil && q.paused == 0 && q.workers < concurrency && len(q.ready) > 0 {
 		q.workers++
 		o.goroutines.Go(func() { q.work(o) })
+	}
+}
+
+// pause keeps new workers from starting (+1), or lets them start again (-1).
+func (q *releaseQueue) pause(o *Ownership, by int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.paused += by
+	for range q.ready {
+		q.startWorker(o)
 	}
 }
 
@@ -104,9 +141,11 @@ func (q *releaseQueue) next(limit int) (bucket string, batch []pendingRelease) {
 }
 
 // close makes every later push fail with err.
-func (q *releaseQueue) close(err error) {
+func (q *releaseQueue) close(o *Ownership, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.paused = 0
+	q.startWorker(o) // for grants that were queued during a pause
 	q.stopped = err
 }
 
@@ -139,6 +178,7 @@ func (o *Ownership) release(ctx context.Context, name string, batch []pendingRel
 // or the store has refused the session. It retries until then, or until the session ends or the store returns a
 // permanent error. The caller holds the bucket's lock and the reservations.
 func (o *Ownership) releaseRows(ctx context.Context, s *session, b *bucket, rows []Grant) error {
+	defer s.releaseLog.add(ctx, rows)
 	d := unknownReporter{o: o, op: "release", on: b.name}
 	backoff := newBackoff(o.timing.RequestTimeout)
 	var cause error

@@ -78,6 +78,8 @@ type session struct {
 	stop chan struct{} // closed by Close: no further renewal
 	done chan struct{} // the renewing goroutine has returned
 
+	releaseLog releaseLogWriter
+
 	mu      sync.Mutex
 	seq     int64     // last one known to be applied
 	next    int64     // seq of the current or last renewal
@@ -175,6 +177,9 @@ func (s *session) addGrants(grants []*grant) {
 	s.mu.Lock()
 	for _, g := range grants {
 		s.grants[g] = struct{}{}
+	}
+	if len(s.grants) >= releaseLogMinGrants {
+		s.releaseLog.start(s)
 	}
 	cause, revoked := s.cause, s.revoked
 	s.mu.Unlock()

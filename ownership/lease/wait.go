@@ -4,59 +4,54 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// waitFor returns nil when it is worth trying to claim the resource again: its
-// row has changed, or its holder's session seems to be gone. Otherwise it returns
-// why ctx ended. What it reads are hints; the claim decides. Pauses are jittered,
-// so that N waiters do not come at once.
+// waitFor returns nil when a claim may succeed: the row is free, or its holder's session has ended. It uses plain reads,
+// and the claim decides. It returns an error only when ctx ends.
 func (o *Ownership) waitFor(ctx context.Context, seen Grant) error {
-	bucket := o.store.Bucket(seen.Resource)
-	sessionPause := max(o.cfg.PollEvery, o.timing.TTL/8)
-	nextSession := o.clock.Now().Add(retry.Jitter(sessionPause))
+	w := o.newWaiter(seen.Resource)
+	defer w.close()
+	w.follow(seen.Session, true)
 	for {
-		pause := retry.Jitter(o.cfg.PollEvery)
+		limit := ownership.MaxTTL
 		ready, dead := o.deadSessions.known(seen.Session)
-		if dead { // its grants can be had at that very instant
-			pause = min(pause, o.clock.Until(ready))
+		if dead {
+			limit = o.clock.Until(ready)
 		}
-		if err := retry.Sleep(ctx, pause); err != nil {
+		alive, err := w.wait(ctx, limit)
+		if err != nil || dead && !o.clock.Now().Before(ready) {
 			return err
 		}
-		if dead && !o.clock.Now().Before(ready) {
-			return nil
-		}
-		rctx, cancel := o.request(ctx)
-		state, err := o.store.Peek(rctx, bucket, []string{seen.Resource})
-		cancel()
-		switch {
-		case errors.Is(err, ownership.ErrInvalid): // the claim says why
+		switch row, err := o.peek(ctx, seen); {
+		case errors.Is(err, ownership.ErrInvalid): // the claim reports it
 			return nil
 		case err != nil:
-			continue // trouble with the authority is waited out
-		}
-		if row, known := state.Row(seen.Resource); known && row.Attempt != seen.Attempt {
-			if row.Free() || o.isOurs(row.Session) {
+			w.readFailed()
+		case row.Attempt == seen.Attempt:
+			if !alive && !dead {
 				return nil
 			}
-			// Another waiter was faster: wait for that one. Trying again here would
-			// cost N waiters N linearizable reads at each of N handovers.
-			seen = row
-			continue
-		}
-		if dead || o.clock.Now().Before(nextSession) {
-			continue
-		}
-		nextSession = o.clock.Now().Add(retry.Jitter(sessionPause))
-		rctx, cancel = o.request(ctx)
-		s, err := o.store.PeekSession(rctx, seen.Session)
-		cancel()
-		if err == nil && !s.Alive() {
+		case row.Free() || row.Session.IsZero() || o.isOurs(row.Session):
 			return nil
+		default:
+			// Another waiter won, so wait for that one. A claim here would cost N waiters N linearizable reads at
+			// each of N handovers.
+			seen = row
+			w.follow(seen.Session, true)
 		}
 	}
+}
+
+// peek rereads a row with a plain read. It returns last if the store's answer leaves the row out.
+func (o *Ownership) peek(ctx context.Context, last Grant) (Grant, error) {
+	ctx, cancel := o.request(ctx)
+	defer cancel()
+	state, err := o.store.Peek(ctx, o.store.Bucket(last.Resource), []string{last.Resource})
+	if row, known := state.Row(last.Resource); known {
+		return row, err
+	}
+	return last, err
 }
 
 // isOurs reports whether id is this process's session.

@@ -1,0 +1,164 @@
+package lease
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/retry"
+)
+
+// pollers runs one goroutine per holder that this process waits for. It reads the holder's session and release log on
+// behalf of every Acquire and Watch.
+type pollers struct {
+	mu        sync.Mutex
+	bySession map[ID]*poller
+}
+
+type poller struct {
+	session ID
+	waiters map[*waiter]struct{}
+	stop    context.CancelFunc
+}
+
+// waiter tells one Acquire or Watch when to read its resource's row again.
+type waiter struct {
+	o        *Ownership
+	resource string
+	wake     chan struct{}
+	poller   *poller // nil while the resource has no holder
+
+	// Guarded by pollers.mu.
+	alive   bool // the holder's session, as last read
+	covered bool // the poller reads the holder's release log
+	synced  bool // the row was last read while covered, so the log shows any later release
+}
+
+func (o *Ownership) newWaiter(resource string) *waiter {
+	return &waiter{o: o, resource: resource, wake: make(chan struct{}, 1)}
+}
+
+// follow subscribes to a holder's session, or only unsubscribes if the id is zero. A caller that subscribes must be
+// inside Ownership.enter, so that Close waits for the poller.
+func (w *waiter) follow(session ID, alive bool) {
+	o, ps := w.o, &w.o.pollers
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	w.alive = alive
+	if p := w.poller; p != nil {
+		if p.session == session {
+			return
+		}
+		if delete(p.waiters, w); len(p.waiters) == 0 {
+			p.stop()
+			delete(ps.bySession, p.session)
+		}
+	}
+	w.poller, w.covered, w.synced = ps.bySession[session], false, false
+	if session.IsZero() {
+		return
+	}
+	if w.poller == nil {
+		ctx, stop := context.WithCancel(o.closing)
+		p := &poller{session: session, waiters: map[*waiter]struct{}{}, stop: stop}
+		w.poller, ps.bySession[session] = p, p
+		o.goroutines.Go(func() { p.run(ctx, o) })
+	}
+	w.poller.waiters[w] = struct{}{}
+}
+
+func (w *waiter) close() { w.follow(ID{}, false) }
+
+// wait returns when the row is due to be read, at the latest after limit, and reports whether the holder's session is
+// alive. A synced waiter still reads its row every AuditEvery, in case a hint was lost.
+func (w *waiter) wait(ctx context.Context, limit time.Duration) (alive bool, err error) {
+	mu, interval := &w.o.pollers.mu, w.o.cfg.PollEvery
+	mu.Lock()
+	if w.synced {
+		interval = max(interval, w.o.cfg.AuditEvery)
+	}
+	mu.Unlock()
+	select {
+	case <-ctx.Done():
+		return false, context.Cause(ctx)
+	case <-w.wake:
+	case <-time.After(min(limit, retry.Jitter(interval))):
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	w.synced = w.covered
+	return w.alive, nil
+}
+
+// readFailed makes the next wait a short one.
+func (w *waiter) readFailed() {
+	w.o.pollers.mu.Lock()
+	defer w.o.pollers.mu.Unlock()
+	w.synced = false
+}
+
+func (w *waiter) notify() {
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
+}
+
+// maxLogFailures is how many reads of a release log may fail in a row before the waiters poll their rows. One failure
+// must not multiply the load on a slow store.
+const maxLogFailures = 3
+
+func (p *poller) run(ctx context.Context, o *Ownership) {
+	sessionEvery := max(o.cfg.PollEvery, o.timing.TTL/8)
+	nextSession := o.clock.Now().Add(retry.Jitter(sessionEvery))
+	tryLog, seen, failures := true, 0, 0
+	// The interval is a little below PollEvery, to make up for the log's extra write and read in a handover.
+	for retry.Sleep(ctx, retry.Jitter(o.cfg.PollEvery*7/8)) == nil {
+		if !o.clock.Now().Before(nextSession) {
+			p.readSession(ctx, o)
+			nextSession, tryLog = o.clock.Now().Add(retry.Jitter(sessionEvery)), true
+		}
+		if o.hints == nil || !tryLog || !p.needsLog(o) {
+			continue
+		}
+		log, found, err := o.readReleaseLog(ctx, p.session)
+		if err == nil {
+			failures = 0
+		} else if failures++; failures < maxLogFailures {
+			continue
+		}
+		p.each(o, func(w *waiter) {
+			w.covered = found && w.alive // another process may claim a dead holder's rows without a release
+			if w.synced && (!w.covered || log.mayHaveReleased(w.resource, seen)) {
+				w.notify()
+			}
+		})
+		tryLog, seen = found, max(seen, log.Count)
+	}
+}
+
+// needsLog is false for a single waiter that polls its row, which costs the same as polling the log.
+func (p *poller) needsLog(o *Ownership) (needed bool) {
+	p.each(o, func(w *waiter) { needed = w.covered || len(p.waiters) > 1 })
+	return needed
+}
+
+func (p *poller) readSession(ctx context.Context, o *Ownership) {
+	ctx, cancel := o.request(ctx)
+	defer cancel()
+	s, err := o.store.PeekSession(ctx, p.session)
+	p.each(o, func(w *waiter) {
+		if err == nil && w.alive != s.Alive() {
+			w.alive, w.covered = s.Alive(), false
+			w.notify()
+		}
+	})
+}
+
+func (p *poller) each(o *Ownership, f func(*waiter)) {
+	o.pollers.mu.Lock()
+	defer o.pollers.mu.Unlock()
+	for w := range p.waiters {
+		f(w)
+	}
+}
