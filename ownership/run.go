@@ -88,7 +88,7 @@ func checkRun(ctx context.Context, own Ownership, resource string, body func(con
 		faults = append(faults, Invalid("own", "nil", "must be an Ownership", "open one with an adapter"))
 	}
 	if body == nil {
-		faults = append(faults, Invalid("body", "nil", "must be a function", "pass the work to do while the resource is held"))
+		faults = append(faults, errNilBody)
 	}
 	return errors.Join(append(faults, CheckResource(resource))...)
 }
@@ -107,6 +107,26 @@ func serve(ctx context.Context, t *Tenure, body func(context.Context, *Tenure) e
 		defer cancel()
 		_ = t.Release(release)
 	}()
+	return servePeriods(ctx, t, body)
+}
+
+// Run runs body under this tenure, as the package's [Run] does: it cancels body when the tenure is not Held, and restarts
+// it when the tenure is Held again. It is for tenures that were acquired in bulk. It returns body's result if body
+// finishes, a *[NotHeldError] if the tenure ends, or the cause of ctx. The caller must then call [Tenure.Release].
+func (t *Tenure) Run(ctx context.Context, body func(ctx context.Context, t *Tenure) error) error {
+	if ctx == nil {
+		return errNilContext
+	}
+	if body == nil {
+		return errNilBody
+	}
+	_, err := servePeriods(ctx, t, body)
+	return err
+}
+
+var errNilBody = Invalid("body", "nil", "must be a function", "pass the work to do while the resource is held")
+
+func servePeriods(ctx context.Context, t *Tenure, body func(context.Context, *Tenure) error) (finished bool, err error) {
 	for {
 		if err := t.awaitHeld(ctx); err != nil {
 			return false, err

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"hash/fnv"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/clock"
+	"github.com/tenure-go/tenure/internal/hint"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/lease/storetest/faults"
@@ -52,6 +54,7 @@ type data struct {
 	opts  StoreOptions
 	fault error // of opts; every request is answered with it
 	clock clock.Clock
+	hints hint.Memory
 
 	mu       sync.Mutex
 	sessions map[lease.ID]*sessionRow
@@ -266,7 +269,7 @@ func (d *data) checkRows(bucket string, resources []string) error {
 		return ownership.Invalid("resources", len(resources), fmt.Sprintf("must be at most %d in one batch", d.opts.MaxBatch), "split them")
 	}
 	for i, r := range resources {
-		if d.Bucket(r) != bucket {
+		if d.Bucket(r) != bucket && !strings.HasPrefix(bucket, shardPrefix) {
 			return ownership.Invalid("bucket", bucket, fmt.Sprintf("must be %s for resource %q", d.Bucket(r), r), "ask Bucket")
 		}
 		if slices.Contains(resources[:i], r) {

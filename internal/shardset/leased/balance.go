@@ -1,0 +1,185 @@
+package leased
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/shardset/plan"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// balancer carries out a member's part of the plan. Its fields belong to one goroutine.
+type balancer struct {
+	*member
+	reads, claims *failures
+	published     string
+
+	peers                 []ownership.Owner // the members that are not draining
+	unsettledAt, settleAt time.Time
+	wantedAt              time.Time // when the wanted shards last changed
+	progressAt            time.Time // when this member last had no shard waiting for a receiver
+	skipHandshake         bool
+}
+
+func newBalancer(m *member) *balancer {
+	return &balancer{member: m, reads: m.newFailures(m.set.name, m.Self()), claims: m.newFailures(m.set.name, m.Self()), published: m.encodeRecord()}
+}
+
+// round is what a member does after one read of the records.
+type round struct {
+	claim   []int // unowned shards
+	want    []int // shards that other members will release
+	blocked error // why an unowned shard cannot be claimed
+	giving  bool  // a receiver is expected to ask for a shard soon
+}
+
+func (b *balancer) run(ctx context.Context) {
+	for fresh := true; ; {
+		s := b.latest.Load()
+		var r round
+		if fresh {
+			r = b.decide(s)
+			b.claimUnowned(ctx, r)
+		}
+		b.publish()
+		b.pause(ctx, r, len(s.members))
+		err := b.refresh(ctx, b.member)
+		if ctx.Err() != nil {
+			return
+		}
+		b.reads.record(err)
+		fresh = err == nil
+	}
+}
+
+func (b *balancer) publish() {
+	if current := b.encodeRecord(); current != b.published {
+		b.published = current
+		b.publisher.Changed()
+	}
+}
+
+// pause waits until the next read of the records is due. Meanwhile it claims wanted shards as they are released.
+func (b *balancer) pause(ctx context.Context, r round, members int) {
+	active, idle := b.activePoll(members), retry.Jitter(b.idlePoll(members))
+	if len(r.want) > 0 {
+		b.receive(ctx, r.want, b.wantedAt, min(idle, max(2*active, time.Since(b.wantedAt))))
+		return
+	}
+	if r.giving {
+		idle = active
+	} else if untilSettled := time.Until(b.settleAt); untilSettled > 0 {
+		idle = min(idle, untilSettled)
+	}
+	select {
+	case <-ctx.Done():
+	case <-time.After(idle):
+	case <-b.wake:
+		_ = retry.Sleep(ctx, b.activePoll(0)/2) // changes come in bursts
+	}
+}
+
+// settled reports whether a rebalance may run. Continuous changes of the membership postpone it by at most five times
+// settleTime.
+func (b *balancer) settled(s *snapshot) bool {
+	var peers []ownership.Owner
+	for i, r := range s.records {
+		if !r.Draining {
+			peers = append(peers, s.members[i])
+		}
+	}
+	now, settle := time.Now(), b.settleTime(len(s.members))
+	if !slices.Equal(peers, b.peers) {
+		if !now.Before(b.settleAt) {
+			b.unsettledAt = now
+		}
+		b.peers, b.settleAt = peers, now.Add(settle)
+	}
+	return !now.Before(b.settleAt) || now.Sub(b.unsettledAt) > 5*settle
+}
+
+// decide picks this member's next moves, and starts the outgoing ones.
+func (b *balancer) decide(s *snapshot) (r round) {
+	self, settled := slices.Index(s.members, b.Self()), b.settled(s)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var outgoing []plan.Move
+	for _, move := range s.plan.Moves {
+		due := move.From == plan.None || settled || s.records[move.From].Draining
+		switch {
+		case !due:
+		case move.From == self:
+			outgoing = append(outgoing, move)
+		case move.To != self || b.record.Draining:
+		case b.running[move.Shard] != nil:
+			if move.From == plan.None {
+				r.blocked = fmt.Errorf("claiming %s again: %w", b.set.resource(move.Shard), ownership.ErrDraining)
+			}
+		case move.From == plan.None:
+			r.claim = append(r.claim, move.Shard)
+		case len(r.want) < b.maxMoves:
+			r.want = append(r.want, move.Shard)
+		}
+	}
+	if b.claims.event.Attempt > 0 { // a member that cannot claim must not make others stop their work
+		r.want = nil
+	}
+	if !slices.Equal(r.want, b.record.Wants) {
+		b.record.Wants, b.wantedAt = r.want, time.Now()
+	}
+	r.giving = b.give(s, outgoing)
+	if b.record.Draining && len(b.running) == 0 {
+		b.markDrained()
+	}
+	return r
+}
+
+// give hands over the shards whose receiver is ready, within maxMoves. It reports whether to expect more requests soon.
+// The caller holds mu.
+func (b *balancer) give(s *snapshot, moves []plan.Move) bool {
+	moving := 0
+	for shard, w := range b.running {
+		if w.batch != nil && b.tokens[shard] != 0 {
+			moving++
+		}
+	}
+	var workers []*worker
+	for _, move := range moves {
+		w := b.running[move.Shard]
+		if w == nil || w.batch != nil {
+			continue
+		}
+		if move.To == plan.None || moving < b.maxMoves && (b.skipHandshake || slices.Contains(s.records[move.To].Wants, move.Shard)) {
+			workers = append(workers, w)
+			moving++
+		}
+	}
+	if len(workers) > 0 {
+		b.handOver(workers)
+	}
+	if moving > 0 || len(moves) == 0 {
+		b.progressAt = time.Now()
+	}
+	// A frozen receiver must not block a shutdown.
+	stalled := time.Since(b.progressAt) > 2*b.settleTime(len(s.members))
+	b.skipHandshake = b.skipHandshake || stalled && b.record.Draining
+	return len(moves) > 0 && !stalled
+}
+
+// claimUnowned claims the round's unowned shards. If claims keep failing, the member pauses for a TTL, so that the plan
+// assigns those shards to the others.
+func (b *balancer) claimUnowned(ctx context.Context, r round) {
+	err := b.claimAll(ctx, r.claim)
+	if ctx.Err() != nil {
+		return
+	}
+	if err == nil {
+		err = r.blocked
+	}
+	if b.claims.record(err); b.claims.event.Waited > b.cfg.Timing.TTL/4 {
+		b.update(func() { b.pausedUntil = time.Now().Add(b.cfg.Timing.TTL) })
+	}
+}

@@ -1,0 +1,110 @@
+package leased
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/lease"
+)
+
+// claimConcurrency is how many buckets a member claims at once.
+const claimConcurrency = 8
+
+// claimAll claims shards by bucket. It starts no further bucket after an error.
+func (m *member) claimAll(ctx context.Context, shards []int) error {
+	var claims sync.WaitGroup
+	semaphore, failed := make(chan struct{}, claimConcurrency), make(chan error, claimConcurrency)
+	for _, group := range m.set.byBucket(shards) {
+		if semaphore <- struct{}{}; len(failed) > 0 {
+			break
+		}
+		claims.Go(func() {
+			if err := m.claim(ctx, group); err != nil {
+				failed <- err
+			}
+			<-semaphore
+		})
+	}
+	claims.Wait()
+	close(failed)
+	return <-failed
+}
+
+// claim claims shards of one bucket and starts their work. A shard that is still held is no error: its owner's record can
+// expire before its session does.
+func (m *member) claim(ctx context.Context, shards []int) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*m.cfg.Timing.RequestTimeout)
+	defer cancel()
+	tenures, err := m.own.TryAcquireMany(ctx, m.set.resources(shards))
+	for _, t := range tenures {
+		m.start(t)
+	}
+	if errors.Is(err, ownership.ErrHeld) {
+		return nil
+	}
+	return err
+}
+
+// receive polls the rows of wanted shards for up to limit, and claims those that are released. The polling slows down
+// with the time since the shards were first wanted, and with the number of buckets.
+func (m *member) receive(ctx context.Context, shards []int, since time.Time, limit time.Duration) {
+	polling, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	var polls sync.WaitGroup
+	buckets := m.set.byBucket(shards)
+	for bucket, group := range buckets {
+		polls.Go(func() {
+			interval := time.Duration(len(buckets)) * max(2*time.Millisecond, time.Since(since)/50)
+			for len(group) > 0 && retry.Sleep(polling, interval) == nil {
+				group = m.claimReleased(ctx, bucket, group)
+			}
+		})
+	}
+	polls.Wait()
+}
+
+// claimReleased polls once and returns the shards to poll again. If a claim fails, its shards become unowned, and the
+// balancer retries them and reports the error.
+func (m *member) claimReleased(ctx context.Context, bucket string, shards []int) []int {
+	request, cancel := m.request(ctx)
+	defer cancel()
+	state, err := m.store.Peek(request, bucket, m.set.resources(shards))
+	if err != nil {
+		return shards
+	}
+	var released []int
+	shards = slices.DeleteFunc(shards, func(shard int) bool {
+		free := state.Rows[m.set.resource(shard)].Free()
+		if free {
+			released = append(released, shard)
+		}
+		return free
+	})
+	if len(released) > 0 {
+		_ = m.claim(context.WithValue(ctx, polledKey{}, state), released)
+	}
+	return shards
+}
+
+// polledKey is the context key of a lease.Bucket that was just read. It saves the claim a read while the shard is unowned.
+type polledKey struct{}
+
+// setStore applies a set's bucket rule. It hides the store's hints, because nothing reads a member's release log.
+type setStore struct {
+	lease.Store
+	set set
+}
+
+func (s setStore) Bucket(resource string) string { return s.set.bucket(s.set.shard(resource)) }
+
+func (s setStore) Peek(ctx context.Context, bucket string, resources []string) (lease.Bucket, error) {
+	if state, ok := ctx.Value(polledKey{}).(lease.Bucket); ok {
+		return state, nil
+	}
+	return s.Store.Peek(ctx, bucket, resources)
+}

@@ -1,0 +1,116 @@
+package leased
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/shardset"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/lease"
+)
+
+// format is the version of a set's definition, bucket rule and member records.
+const format = 1
+
+const maxBucketSize = 128
+
+// set is a set's definition. It is stored as a grant that is never released, in a bucket named after the set, with
+// definitionText as its owner.
+type set struct {
+	name string
+	size int
+}
+
+const definitionText = "shard set, format %d, size %d"
+
+func (s set) resource(shard int) string { return s.name + "/" + strconv.Itoa(shard) }
+
+func (s set) resources(shards []int) []string {
+	names := make([]string, len(shards))
+	for i, shard := range shards {
+		names[i] = s.resource(shard)
+	}
+	return names
+}
+
+// shard is the inverse of resource.
+func (s set) shard(resource string) int {
+	n, _ := strconv.Atoi(resource[len(s.name)+1:])
+	return n
+}
+
+// bucket returns the bucket of a shard. The rule is part of the stored format: another rule would give a shard two rows.
+// A bucket holds adjacent shards. A small set has about 16 buckets, so that members rarely contend for one.
+func (s set) bucket(shard int) string {
+	return s.name + "/bucket-" + strconv.Itoa(shard/min((s.size+15)/16, maxBucketSize))
+}
+
+func (s set) byBucket(shards []int) map[string][]int {
+	groups := map[string][]int{}
+	for _, shard := range shards {
+		bucket := s.bucket(shard)
+		groups[bucket] = append(groups[bucket], shard)
+	}
+	return groups
+}
+
+// scope is the hint scope of the member records.
+func (s set) scope() string { return "members/" + s.name }
+
+// readSet returns size 0 if the set does not exist. A plain read suffices, because a definition never changes.
+func (b *backend) readSet(ctx context.Context, name string) (set, error) {
+	state, err := b.store.Peek(ctx, name, []string{name})
+	s, row := set{name: name}, state.Rows[name]
+	if err != nil || !row.Found {
+		return s, err
+	}
+	var version int
+	if _, err := fmt.Sscanf(row.Owner, definitionText, &version, &s.size); err != nil || version != format || s.size < 1 || s.size > shardset.MaxSize {
+		return s, ownership.Invalid("the stored definition", fmt.Sprintf("%.60q", row.Owner), fmt.Sprintf("must have format %d", format), "upgrade Tenure")
+	}
+	return s, nil
+}
+
+// define stores the definition if it is missing, and otherwise checks it.
+func (b *backend) define(ctx context.Context, want set) error {
+	stored, err := b.readSet(ctx, want.name)
+	switch {
+	case err != nil || stored == want:
+		return err
+	case stored.size > 0:
+		return ownership.Invalid("Size", want.size, fmt.Sprintf("must be %d, the stored size", stored.size), "to change the size, use a new Name")
+	}
+	res := b.store.Claim(ctx, lease.Claim{
+		Bucket: want.name, Next: 1, Attempt: lease.NewID(), Rows: []lease.ClaimRow{{Resource: want.name}},
+		Owner: fmt.Sprintf(definitionText, format, want.size),
+	})
+	switch {
+	case res.Outcome == ownership.Unknown:
+		return fmt.Errorf("creating the set: %w: %w", ownership.ErrUnknown, res.Err)
+	case res.Outcome == ownership.NotApplied && res.Err == nil:
+		return errors.New("another member is creating the set")
+	}
+	return res.Err
+}
+
+// retryAtStart retries a start-up step for up to a TTL, unless its error is permanent.
+func (b *backend) retryAtStart(ctx context.Context, step func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, b.cfg.Timing.TTL)
+	defer cancel()
+	backoff := retry.Backoff{Min: 20 * time.Millisecond, Max: time.Second}
+	for {
+		request, cancel := b.request(ctx)
+		err := step(request)
+		cancel()
+		if err == nil || errors.Is(err, ownership.ErrInvalid) {
+			return err
+		}
+		if cause := backoff.Wait(ctx); cause != nil {
+			return fmt.Errorf("%w: %w", cause, err)
+		}
+	}
+}
