@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/gocql/gocql"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/sink"
@@ -29,11 +29,7 @@ func TestChanges(t *testing.T) {
 	for name, c := range map[string]change{
 		"expired": {sink.Expired, 8, func(w *world) {
 			w.send(&kgo.Record{Topic: topic, Value: []byte("100")}, &kgo.Record{Topic: topic, Value: []byte("100")})
-			gone := kadm.Offsets{}
-			gone.AddOffset(topic, 0, 8, -1)
-			if _, err := w.admin.DeleteRecords(w.ctx(), gone); err != nil {
-				w.t.Fatal(err)
-			}
+			w.expire(8)
 		}},
 		"truncated": {sink.Truncated, 6, func(w *world) {
 			w.exec("UPDATE app.ledger SET source_offset = 9 WHERE place = 'p0' IF source_offset = 6")
@@ -64,7 +60,7 @@ func TestChanges(t *testing.T) {
 				a.end()
 				c.do(w)
 				b := w.start("b")
-				if got := hears[*sink.Change](b); got.Kind != c.kind || got.Topic != topic || got.Stored < 6 || got.Next != c.next && got.Partition == 0 {
+				if got := hears[*sink.Change](b); got.Kind != c.kind || got.Topic != topic || got.Stored < 6 && got.Partition < 2 || got.Next != c.next && got.Partition == 0 {
 					w.t.Errorf("%+v; want %s, to go on with %d", got, c.kind, c.next)
 				}
 				w.settled()
@@ -94,11 +90,7 @@ func TestRecordsGoWhileItRuns(t *testing.T) {
 		closed.Store(true)
 		time.Sleep(10 * time.Second) // those under way have ended
 		w.send(&kgo.Record{Topic: topic, Value: []byte("100")}, &kgo.Record{Topic: topic, Value: []byte("100")})
-		gone := kadm.Offsets{}
-		gone.AddOffset(topic, 0, 8, -1)
-		if _, err := w.admin.DeleteRecords(w.ctx(), gone); err != nil {
-			w.t.Fatal(err)
-		}
+		w.expire(8)
 		w.send(&kgo.Record{Topic: topic, Value: []byte("100")})
 		closed.Store(false)
 		if got := hears[*sink.Change](x); got.Kind != sink.Expired || got.Stored != 6 || got.Next != 8 {
@@ -126,21 +118,14 @@ func TestRecordsGoTwice(t *testing.T) {
 			w.kafka.KeepControl()
 			return nil, errors.New("no fetching now"), closed.Load()
 		})
-		expire := func(before int64) {
-			gone := kadm.Offsets{}
-			gone.AddOffset(topic, 0, before, -1)
-			if _, err := w.admin.DeleteRecords(w.ctx(), gone); err != nil {
-				w.t.Fatal(err)
-			}
-		}
 		closed.Store(true)
 		time.Sleep(10 * time.Second) // those under way have ended
 		w.send(&kgo.Record{Topic: topic, Value: []byte("100")}, &kgo.Record{Topic: topic, Value: []byte("100")})
-		expire(9)
+		w.expire(9)
 		w.send(&kgo.Record{Topic: topic, Value: []byte("100")})
 		closed.Store(false)
 		time.Sleep(10 * time.Second) // the record at offset 9 waits for its turn
-		expire(10)
+		w.expire(10)
 		close(gate)
 		if got := hears[*sink.Change](x); got.Kind != sink.Expired || got.Stored != 7 || got.Next != 10 {
 			w.t.Errorf("%+v; want offsets 7 to 9 to be gone", got)
@@ -243,6 +228,84 @@ func TestKeyMoves(t *testing.T) {
 		}
 		w.run("b", load, func(cfg *sink.Config) { cfg.Accept = func(sink.Change) bool { return true } })
 		w.sent["x sum"] = 101
+		w.settled()
+	})
+}
+
+// Before Kafka 3.1 a fetch names its topic, so it continues in a recreated topic at the old offset.
+func TestRecreatedWithoutTopicIDsInFetches(t *testing.T) {
+	layouts(t, func(w *world) {
+		versions := kversion.Stable()
+		versions.SetMaxKeyVersion(kmsg.Fetch.Int16(), 12)
+		var accept atomic.Bool
+		w.pay(50)
+		a := w.start("a", func(cfg *sink.Config) {
+			cfg.Client = append(cfg.Client, kgo.MaxVersions(versions))
+			cfg.Accept = func(sink.Change) bool { return accept.Load() }
+		})
+		w.settled()
+		must(w.admin.DeleteTopics(w.ctx(), topic))
+		must(w.admin.CreateTopics(w.ctx(), 2, 1, nil, topic))
+		w.pay(80)
+		if got := hears[*sink.Change](a); got.Kind != sink.Recreated || w.offset(0) != 50 {
+			w.t.Errorf("%v; the offset is %d", got, w.offset(0))
+		}
+		accept.Store(true)
+		w.settled()
+	})
+}
+
+// Neither an added partition nor an old one is written before Accept allows it, by a running or a restarted sink.
+func TestAddedPartitionsWaitForAccept(t *testing.T) {
+	layouts(t, func(w *world) {
+		var asked [3]atomic.Bool
+		var accept atomic.Bool
+		w.cfg.Accept = func(c sink.Change) bool {
+			asked[c.Partition].Store(c.Kind == sink.Repartitioned)
+			return accept.Load()
+		}
+		wantBlocked := func() {
+			time.Sleep(30 * time.Second)
+			for p := range asked {
+				if !asked[p].Swap(false) {
+					w.t.Errorf("Accept was not asked about partition %d", p)
+				}
+			}
+			w.settled()
+		}
+		w.pay(3)
+		a := w.start("a")
+		w.settled()
+		must(w.admin.UpdatePartitions(w.ctx(), 3, topic))
+		added := &kgo.Record{Topic: topic, Partition: 2, Key: []byte("a0"), Value: []byte("1")}
+		w.send(added)
+		wantBlocked()
+		a.end()
+		w.start("b")
+		wantBlocked()
+		accept.Store(true)
+		w.owe(added)
+		w.settled()
+	})
+}
+
+// After an unclean election the log has already grown back past the stored offset.
+func TestTruncatedAndRegrown(t *testing.T) {
+	inWorld(t, false, func(w *world) {
+		w.pay(6)
+		a := w.start("a")
+		w.settled()
+		w.kafka.ControlKey(int16(kmsg.OffsetForLeaderEpoch), func(r kmsg.Request) (kmsg.Response, error, bool) {
+			resp := r.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
+			resp.Topics = []kmsg.OffsetForLeaderEpochResponseTopic{{Topic: topic, Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{{EndOffset: 4}}}}
+			return resp, nil, true
+		})
+		if err := w.kafka.MoveTopicPartition(topic, 0, 0); err != nil {
+			w.t.Fatal(err)
+		}
+		if got := hears[*sink.Change](a); got.Kind != sink.Truncated || got.Stored != 6 || got.Next != 4 {
+			w.t.Errorf("%v; want a truncation from 6 to 4", got)
+		}
 		w.settled()
 	})
 }

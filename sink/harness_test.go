@@ -51,8 +51,8 @@ const (
 
 // layouts runs a test in both.
 func layouts(t *testing.T, test func(w *world)) {
-	t.Run("together", func(t *testing.T) { inWorld(t, false, test) })
-	t.Run("spread", func(t *testing.T) { inWorld(t, true, test) })
+	t.Run("colocated", func(t *testing.T) { inWorld(t, false, test) })
+	t.Run("keyed", func(t *testing.T) { inWorld(t, true, test) })
 }
 
 func inWorld(t *testing.T, keyed bool, test func(w *world)) {
@@ -84,7 +84,7 @@ func inWorld(t *testing.T, keyed bool, test func(w *world)) {
 			Kafka:   kafka.Config{Group: "ledger", Topics: []string{topic}, Replicas: 1, AllowSingleReplica: true, AllowShortSession: true},
 			Client:  []kgo.Opt{kgo.SeedBrokers(w.kafka.ListenAddrs()...), kgo.Dialer(w.net.DialContext), kgo.FetchMaxWait(5 * time.Second), kgo.DisableClientMetrics()},
 			Session: connect(), // what is cut off there is not the test's own
-			Table:   cassandra.FenceConfig{Keyspace: "app", Table: "ledger"},
+			Table:   cassandra.FenceConfig{Keyspace: "app", Table: "ledger", AllowSingleReplica: true},
 		}
 		if keyed {
 			w.cfg.Key = func(r *kgo.Record) []any { return []any{w.place(r)} }
@@ -139,9 +139,7 @@ func (w *world) pay(n int) {
 		}
 	}
 	w.send(records...)
-	for _, r := range records {
-		w.owe(r)
-	}
+	w.owe(records...)
 }
 
 func (w *world) send(records ...*kgo.Record) {
@@ -157,11 +155,13 @@ func (w *world) cl() *kgo.Client {
 	return cl
 }
 
-// owe notes what a payment should do.
-func (w *world) owe(r *kgo.Record) {
-	w.log = append(w.log, r)
-	w.sent[w.place(r)+" "+entryOf(r)] = amountOf(r)
-	w.sent[w.place(r)+" balance "+string(r.Key)] += amountOf(r)
+// owe adds payments to the expected ledger.
+func (w *world) owe(records ...*kgo.Record) {
+	for _, r := range records {
+		w.log = append(w.log, r)
+		w.sent[w.place(r)+" "+entryOf(r)] = amountOf(r)
+		w.sent[w.place(r)+" balance "+string(r.Key)] += amountOf(r)
+	}
 }
 
 func entryOf(r *kgo.Record) string { return fmt.Sprint("entry ", r.Offset) }

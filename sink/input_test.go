@@ -133,3 +133,24 @@ func TestLoadReturnsNothing(t *testing.T) {
 		w.settled()
 	})
 }
+
+func TestUnsafeKeyspaceIsReported(t *testing.T) {
+	layouts(t, func(w *world) {
+		w.cfg.Kafka.Owner = "check"
+		if report, err := sink.Check(w.ctx(), w.cfg); err != nil || report.Err() != nil {
+			w.t.Fatal(report, err)
+		}
+		w.exec("ALTER KEYSPACE app WITH durable_writes = false")
+		if report, err := sink.Check(w.ctx(), w.cfg); err != nil || !strings.Contains(fmt.Sprint(report.Findings), "durable_writes") {
+			w.t.Error(report, err)
+		}
+		a := w.start("a", func(cfg *sink.Config) { cfg.Table.Hooks = nil })
+		w.until("Kafka.Hooks hear of it", func() bool {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			return strings.Contains(fmt.Sprint(a.trouble), "durable_writes")
+		})
+		w.pay(1)
+		w.settled()
+	})
+}

@@ -4,7 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
+	"slices"
+	"sync"
 
 	"github.com/gocql/gocql"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -14,121 +15,122 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Config says from where to where.
-type Config struct {
-	// Kafka is the group and its topics; see [kafka.Config].
-	Kafka kafka.Config
-	// Client says how to reach the brokers; see [kafka.NewWorker].
-	Client []kgo.Opt
-	// Session is of Cassandra, from [cassandra.Connect]. It stays yours, and must be open
-	// until Run has returned.
-	Session *gocql.Session
-	// Table is where the effects go. It needs the columns of [cassandra.AddColumns] and
-	// [AddColumns]; Retention and Observe must not be set.
-	Table cassandra.FenceConfig
-
-	// Partition returns the partition key of the table's partition that has the state of a
-	// Kafka partition: a partition of its own for each, and always the same. Default: the
-	// number of the Kafka partition, where Topics is one topic.
-	Partition func(topic string, partition int32) []any
-	// Key spreads the state of a Kafka partition over partitions of the table: it returns
-	// the partition key of the one that has the effects of a record, or nil for a record
-	// without any. What has the same key must be in the same Kafka partition. It needs the
-	// table of [CreateOffsetTable], too. Default: nil, all goes by Partition, which costs
-	// less.
-	Key func(r *kgo.Record) []any
-
-	// Reject decides about a record whose effects cannot be written: its Apply failed, or
-	// its statements are not valid, or have a condition that does not hold. What it returns
-	// is written in the stead of the effects, which can be nothing, and the record is done
-	// with. An error stops the partition, and no other, until it is tried again after a
-	// pause. Default: the partition stops.
-	Reject func(r *kgo.Record, err error) ([]cassandra.Statement, error)
-	// Accept decides whether to go on where the source is not what it was: see [Change].
-	// Default: no; the partition stops until it is.
-	Accept func(Change) bool
-}
-
-// Apply returns what a record does to the table: INSERT, UPDATE and DELETE statements,
-// all of one partition of it, or none. It is called for one record after the other, in
-// order, and again for those that were not committed when ownership moved or a write
-// failed; so it must have no effects of its own, other than on what Load made. When it
-// returns an error, it must have left that as it was.
+// Apply returns the INSERT, UPDATE and DELETE statements for a record, or none. It is called for the records of a
+// partition in order, and concurrently for different partitions. It is called again for records that were not committed,
+// so it must change nothing except the state that [Load] created. An error rejects the record, unless it is one that
+// [ErrRetry] describes.
 //
-// Statements of many records share one step. What every record changes, such as a balance or
-// a static column, is best set by an UPDATE of its own, of the form SET balance = ?: then the
-// last one of a step stands for all. Otherwise each needs a step of its own; see
-// [cassandra.Writer.Merge]. [Run] calls it from many goroutines at once, one for each
-// partition of the table.
+// With Config.Table, all statements must write to the record's partition of that table. To let many records share a
+// lightweight transaction, set a value that every record changes with a separate statement of the form
+// SET balance = ?. See [cassandra.Writer.Merge].
 type Apply func(r *kgo.Record) ([]cassandra.Statement, error)
 
-// Load returns the Apply of one partition of the table, which was just taken over: nobody
-// else can write there any more. It is for effects that depend on what is stored. It is
-// called again whenever what Apply knows may not be what is stored.
+// Load reads the stored state after a takeover, when no other process can change it, and returns an Apply that keeps the
+// state in memory. Load is called again whenever that memory may differ from what is stored.
 type Load func(ctx context.Context, s *State) (Apply, error)
 
-// Run consumes the topics and writes what apply makes of each record, exactly once, until
-// ctx ends. Then it drains, for Kafka.Timing.Drain at most, and returns nil; or what is
-// left over, if that is not enough. Everything that is wrong with cfg, the tables, the
-// topics or the brokers is reported at once, before anything is consumed. Later trouble is
-// told to the hooks of Kafka, and tried again.
+// State gives [Load] access to the stored state.
+type State struct {
+	// Key is the partition key in Config.Table.
+	Key []any
+	// Tenure is the tenure of the Kafka partition.
+	Tenure *ownership.Tenure
+
+	store store
+}
+
+// Query returns a query that sees all committed writes. See [cassandra.Writer.Query].
+func (s *State) Query(ctx context.Context, cql string, args ...any) *gocql.Query {
+	return s.store.Query(ctx, cql, args...)
+}
+
+// Run consumes the topics and writes the statements of each record exactly once, until ctx ends. It then commits the
+// batches in flight and returns nil, or an error if it could not stop within Kafka.Timing.Drain.
+//
+// Invalid configuration, tables or topics are returned together before anything is consumed. The findings of [Check] and
+// all later errors go to the OnTrouble hooks, and the errors are retried.
 func Run(ctx context.Context, cfg Config, apply Apply) error {
-	var fault error
+	var invalid error
 	if apply == nil {
-		fault = ownership.Invalid("apply", "nil", "must be a function", "return the statements of a record")
+		invalid = ownership.Invalid("apply", "nil", "must be a function", "return the statements of a record")
 	}
-	return run(ctx, "sink.Run", cfg, func(context.Context, *State) (Apply, error) { return apply, nil }, fault)
+	return prefixed("sink.Run", run(ctx, cfg, func(context.Context, *State) (Apply, error) { return apply, nil }, invalid))
 }
 
-// RunStateful does what [Run] does, for effects that depend on what is stored.
+// RunStateful is [Run] for statements that depend on stored state.
 func RunStateful(ctx context.Context, cfg Config, load Load) error {
-	var fault error
+	var invalid error
 	if load == nil {
-		fault = ownership.Invalid("load", "nil", "must be a function", "use Run for effects that depend on the record alone")
+		invalid = ownership.Invalid("load", "nil", "must be a function", "use Run for statements that depend on the record alone")
 	}
-	return run(ctx, "sink.RunStateful", cfg, load, fault)
+	return prefixed("sink.RunStateful", run(ctx, cfg, load, invalid))
 }
 
-// run is both; fault is what is wrong with the function that was given.
-func run(ctx context.Context, name string, cfg Config, load Load, fault error) error {
-	fail := func(err error) error { return fmt.Errorf("%s: %w", name, err) }
-	if ctx == nil {
-		return fail(ownership.Invalid("ctx", "nil", "must not be nil", "pass context.Background() if there is no other"))
-	}
-	s, err := newSinker(ctx, cfg, load)
-	if err := errors.Join(fault, cfg.validate(), err, kafka.Check(ctx, cfg.Kafka, cfg.Client...)); err != nil {
-		return fail(err)
-	}
-	// Where records are gone it goes on with the first that is there; and looks: see follows.
-	start := kgo.NewOffset().AtStart()
-	opts := append(cfg.Client[:len(cfg.Client):len(cfg.Client)], kgo.ConsumeStartOffset(start), kgo.ConsumeResetOffset(start))
-	w, err := kafka.NewWorker(ctx, kafka.WorkerConfig{Config: cfg.Kafka, Work: s.work}, opts...)
+// Check inspects a deployment without joining the group, writing or calling hooks. The error is the one that would stop
+// [Run] from starting. The report lists Cassandra settings that weaken the guarantee, such as a single replica,
+// durable_writes = false, or SimpleStrategy under LOCAL_SERIAL.
+func Check(ctx context.Context, cfg Config) (cassandra.Report, error) {
+	cfg.Kafka.Hooks, cfg.Table.Hooks = nil, nil
+	s, err := open(ctx, cfg)
 	if err != nil {
-		return fail(err)
+		return cassandra.Report{}, prefixed("sink.Check", err)
+	}
+	report, err := s.layout.check(ctx)
+	return report, prefixed("sink.Check", err)
+}
+
+func prefixed(name string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", name, err)
+}
+
+// runner is one call of Run.
+type runner struct {
+	cfg    Config
+	load   Load
+	layout layout
+
+	partitionCounts sync.Map // topic name to the first partition count seen
+	rewinds         sync.Map // text of a stored position to the lower offset at which its log continued
+}
+
+// layout decides where positions and data are stored.
+type layout interface {
+	// takeOver fences out the previous owner of a Kafka partition. It returns the store of the partition's position and
+	// the function that writes its records.
+	takeOver(ctx context.Context, p *kafka.Partition) (store, writeFunc, error)
+	// storedSource reads the source text of any Kafka partition without taking it over. It is "" if there is none.
+	storedSource(ctx context.Context, topic string, partition int32) (string, error)
+	check(ctx context.Context) (cassandra.Report, error)
+}
+
+// writeFunc writes at least one record and moves the position to end.
+type writeFunc func(ctx context.Context, records []*kgo.Record, end position) error
+
+func open(ctx context.Context, cfg Config) (s *runner, err error) {
+	if ctx == nil {
+		return nil, ownership.Invalid("ctx", "nil", "must not be nil", "pass context.Background() if there is no other")
+	}
+	s = &runner{cfg: cfg.withDefaults()}
+	s.layout, err = s.openTableLayout(ctx)
+	return s, errors.Join(cfg.validate(), err, kafka.Check(ctx, cfg.Kafka, cfg.Client...))
+}
+
+func run(ctx context.Context, cfg Config, load Load, invalid error) error {
+	s, err := open(ctx, cfg)
+	if err := errors.Join(invalid, err); err != nil {
+		return err
+	}
+	s.load = load
+	// An offset that is out of range resets to the start of the log, which consume then sees as a gap.
+	start := kgo.NewOffset().AtStart()
+	opts := append(slices.Clip(cfg.Client), kgo.ConsumeStartOffset(start), kgo.ConsumeResetOffset(start))
+	w, err := kafka.NewWorker(ctx, kafka.WorkerConfig{Config: cfg.Kafka, Work: s.consume}, opts...)
+	if err != nil {
+		return err
 	}
 	<-ctx.Done()
-	if err := w.Close(context.WithoutCancel(ctx)); err != nil {
-		return fail(err)
-	}
-	return nil
+	return w.Close(context.WithoutCancel(ctx))
 }
-
-func (c Config) validate() error {
-	var faults []error
-	if c.Table.Retention != 0 {
-		faults = append(faults, ownership.Invalid("Table.Retention", c.Table.Retention, "must be 0", "the offset says what was done: operation ids are not needed"))
-	}
-	if c.Table.Observe {
-		faults = append(faults, ownership.Invalid("Table.Observe", true, "must be false", "a fence that lets everything through makes nothing exactly once"))
-	}
-	if c.Key != nil && c.Partition != nil {
-		faults = append(faults, ownership.Invalid("Key", "set", "must not be set together with Partition", "choose one of the layouts"))
-	}
-	if c.Key == nil && c.Partition == nil && len(c.Kafka.Topics) > 1 {
-		faults = append(faults, ownership.Invalid("Partition", "nil", "must be set for more than one topic", "return a partition key for each topic and partition"))
-	}
-	return errors.Join(faults...)
-}
-
-// committing is how often the group's offset follows, for tools that show the lag.
-const committing = 5 * time.Second

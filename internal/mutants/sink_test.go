@@ -1,35 +1,34 @@
 package mutants
 
-// sinkMutants are of Kafka into Cassandra: DESIGN 5, last point.
+// sinkMutants break the sink's exactly-once rules.
 var sinkMutants = []mutant{
-	{"the offset is not in the condition", "sink/position.go", []string{
-		`WHERE %s IF %s = ? AND %s = ?", of, SourceColumn, OffsetColumn, its, SourceColumn, OffsetColumn)`, `WHERE %s", of, SourceColumn, OffsetColumn, its)`,
-		"return cassandra.CQL(t.advance, append(args, from.source, from.next)...)", "return cassandra.CQL(t.advance, args...)"},
-		"TestOffsetSetByHand", ""},
-	{"the offset is read before the token is installed", "sink/place.go", []string{
-		"	w, err := in.fence.TakeOver(ctx, t, key...)\n", "	var early position\n	_ = s.cfg.Session.Query(in.read, key...).Scan(&early.source, &early.next)\n	w, err := in.fence.TakeOver(ctx, t, key...)\n",
-		"	l.at, err = in.look(ctx, w, key)\n", "	l.at = early\n"},
+	{"the offset is not in the condition", "sink/table.go", []string{
+		` IF %[2]s = ? AND %[3]s = ?"`, `"`, "	args = append(args, s.stored.source, s.stored.next)\n", ""}, "TestOffsetSetByHand", ""},
+	{"the offset is read before the token is installed", "sink/table.go", []string{
+		"	w, err := t.fence.TakeOver(", "	var early position\n	_ = t.s.cfg.Session.Query(t.selectPosition, key...).Scan(&early.source, &early.next)\n	w, err := t.fence.TakeOver(",
+		"	s.stored, err = s.readPosition(ctx)\n", "	s.stored = early\n"},
 		"TestTokenBeforeOffset", ""},
-	{"the effects and the offset are two writes", "sink/place.go", []string{
-		"	verdict, err := l.w.Write(ctx, all...)\n", "	if len(stmts) > 0 {\n		if v, err := l.w.Write(ctx, stmts...); v != fence.Accepted {\n			return err\n		}\n	}\n	verdict, err := l.w.Write(ctx, all[0])\n"},
+	{"the statements and the offset are two writes", "sink/table.go", []string{
+		"	verdict, err := s.Write(ctx, all...)\n", "	if len(stmts) > 0 {\n		if v, err := s.Write(ctx, stmts...); v != fence.Accepted {\n			return err\n		}\n	}\n	verdict, err := s.Write(ctx, all[0])\n"},
 		"TestUnknownOutcomes|TestLateWriteIsRefused|TestOffsetSetByHand", ""},
-	{"the source's offset advances before the effects are known", "sink/work.go", []string{
-		"			if err := k.absorb(ctx, records); err != nil {\n				return err\n			}\n			return home.move(ctx, at(source, records[len(records)-1].Offset+1))\n",
-		"			if err := home.move(ctx, at(source, records[len(records)-1].Offset+1)); err != nil {\n				return err\n			}\n			return k.absorb(ctx, records)\n"},
-		"TestOffsetFollowsEffects", ""},
-	{"what is delivered again takes effect again", "sink/spread.go", []string{
+	{"the partition's offset advances before its keys are written", "sink/keyed.go", []string{
+		"		groups, n, cause :=", "		_ = w.offsets.commit(ctx, end)\n		groups, n, cause :="}, "TestOffsetFollowsEffects", ""},
+	{"a redelivered record is applied again", "sink/keyed.go", []string{
 		"records[0].Offset < next {", "records[0].Offset < next && false {"}, "TestLateWriteIsRefused|TestOffsetSetByHand", ""},
-	{"an offset does not say of which topic it is", "sink/spread.go", []string{
-		"	case ok && was.id != is.id && was.topic == is.topic: // of a topic that is no more\n		return 0, nil\n", ""}, "TestChanges/recreated", ""},
-	{"a topic that was created anew goes unnoticed", "sink/change.go", []string{"	case was.id != is.id:\n", "	case false:\n"}, "TestChanges/recreated", ""},
-	{"records that are gone are skipped in silence", "sink/change.go", []string{"	case next < l.Start:\n", "	case false:\n"}, "TestChanges/expired", ""},
-	{"records that go while it runs are skipped", "sink/work.go", []string{"err == nil && next < log.Start", "err == nil && next < log.Start && false"}, "TestRecordsGoWhileItRuns", ""},
-	{"a truncated log goes unnoticed", "sink/change.go", []string{"	case next > l.End:\n", "	case false:\n"}, "TestChanges/truncated", ""},
-	{"keys move in silence", "sink/change.go", []string{"	case was.of != is.of:\n", "	case false:\n"}, "TestChanges/repartitioned", ""},
-	{"changes are accepted unasked", "sink/work.go", []string{"s.cfg.Accept == nil || !s.cfg.Accept(*c)", "s.cfg.Accept != nil && !s.cfg.Accept(*c)"}, "TestChanges$", ""},
-	{"the first start ignores the group's offset", "sink/work.go", []string{"was, next := is, p.Start()", "was, next := is, int64(-1)"}, "TestGroupOffset", ""},
-	{"what a rejected record did to the state in memory stays", "sink/place.go", []string{"			l.apply = nil\n", ""}, "TestRejected", ""},
-	{"a rejected record is skipped though nobody said so", "sink/place.go", []string{"	if l.s.cfg.Reject == nil {\n		return bad\n", "	if l.s.cfg.Reject == nil {\n		return nil\n"}, "TestRejected", ""},
+	{"a key's offset applies to a recreated topic", "sink/keyed.go", []string{"case ok && was.topicID != is.topicID && was.topic == is.topic:", "case false:"}, "TestChanges/recreated", ""},
+	{"a recreated topic is not detected", "sink/change.go", []string{"case was.topicID != is.topicID:", "case false:"}, "TestChanges/recreated", ""},
+	{"records that expired before a start are skipped", "sink/change.go", []string{"case next < l.Start:", "case false:"}, "TestChanges/expired", ""},
+	{"records that expire under a running sink are skipped", "sink/consume.go", []string{"case batch.Gap:", "case false:"}, "TestRecordsGoWhileItRuns", ""},
+	{"a truncated log is not detected", "sink/change.go", []string{"case next > l.End:", "case false:"}, "TestChanges/truncated", ""},
+	{"a new partition count is not detected", "sink/change.go", []string{"case was.partitions != is.partitions:", "case false:"}, "TestChanges/repartitioned", ""},
+	{"an added partition is written without Accept", "sink/consume.go", []string{"return zero.partitions, err", "return current.partitions, err"}, "TestAddedPartitionsWaitForAccept", ""},
+	{"changes are accepted by default", "sink/consume.go", []string{"s.cfg.Accept == nil || !s.cfg.Accept(*c)", "s.cfg.Accept != nil && !s.cfg.Accept(*c)"}, "TestChanges$", ""},
+	{"the first start ignores the group's offset", "sink/consume.go", []string{"current, p.Start()", "current, int64(-1)"}, "TestGroupOffset", ""},
+	{"the position expires with the table's default TTL", "sink/table.go", []string{" USING TTL 0", ""}, "TestPositionOutlivesDefaultTTL", ""},
+	{"the state is not reloaded after a rejected record", "sink/apply.go", []string{"		a.apply = nil\n", ""}, "TestRejected", ""},
+	{"a bad record is skipped without Reject", "sink/reject.go", []string{"		return cause\n", "		return nil\n"}, "TestRejected", ""},
+	{"a record is rejected for a node's outdated schema", "sink/reject.go", []string{"errors.Is(err, cassandra.ErrStatement)", "errors.Is(err, ownership.ErrInvalid)"}, "TestServerErrorsAreNotRejected", ""},
+	{"a record is rejected for an outage in Apply", "sink/apply.go", []string{" || isTransient(cause)", ""}, "TestTransientApplyErrorsAreNotRejected", ""},
 
 	// What it needs of its neighbours.
 	{"a merged write forgets what a later one leaves alone", "cassandra/merge.go", []string{

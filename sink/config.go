@@ -1,0 +1,79 @@
+package sink
+
+import (
+	"errors"
+
+	"github.com/gocql/gocql"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Config names the source topics and the target tables.
+type Config struct {
+	// Kafka describes the consumer group and its topics.
+	Kafka kafka.Config
+	// Client holds the franz-go options, as for [kafka.NewWorker]. The default isolation level is read_committed. Start
+	// and reset offsets are ignored: a new sink starts at the group's offset, or else at the start of the log.
+	Client []kgo.Opt
+	// Session comes from [cassandra.Connect]. Keep it open until Run has returned.
+	Session *gocql.Session
+	// Table is the target of the co-located and keyed layouts. It needs the columns of [cassandra.AddColumns] and
+	// [AddColumns]. Retention and Observe must not be set. If its Hooks have no OnTrouble, Kafka.Hooks get those events.
+	Table cassandra.FenceConfig
+
+	// Partition maps a Kafka partition to a partition key of Table. The mapping must be one-to-one and must never
+	// change. Default, for a single topic: the Kafka partition's number.
+	Partition func(topic string, partition int32) []any
+	// Key selects the keyed layout. It returns the partition key of Table that a record writes to, or nil to ignore the
+	// record. Records with the same key must be in the same Kafka partition. It needs the table of [CreateOffsetTable].
+	Key func(r *kgo.Record) []any
+
+	// Reject handles a record that cannot be written: Apply or Key failed on it, its key, statements or values are
+	// invalid or too large, or its condition does not hold. Outages, permissions and schema disagreement never reach
+	// Reject. The returned statements, if any, are written instead of the record's and under the same rules; a record
+	// without a valid Key can have none. An error blocks the partition, and the record is retried with backoff. That is
+	// also the default. Reject can be called concurrently, and more than once for a record.
+	Reject func(r *kgo.Record, err error) ([]cassandra.Statement, error)
+	// Accept decides whether a partition continues after a [Change]. Default: it stays blocked.
+	Accept func(Change) bool
+}
+
+func (c Config) validate() error {
+	var faults []error
+	if c.Table.Retention != 0 {
+		faults = append(faults, ownership.Invalid("Table.Retention", c.Table.Retention, "must be 0", "the sink deduplicates by offset and needs no operation ids"))
+	}
+	if c.Table.Observe {
+		faults = append(faults, ownership.Invalid("Table.Observe", true, "must be false", "exactly-once writes need an enforcing fence"))
+	}
+	if c.Key != nil && c.Partition != nil {
+		faults = append(faults, ownership.Invalid("Key", "set", "must not be set together with Partition", "choose one of the layouts"))
+	}
+	if c.Key == nil && c.Partition == nil && len(c.Kafka.Topics) > 1 {
+		faults = append(faults, ownership.Invalid("Partition", "nil", "must be set for more than one topic", "return a partition key for each topic and partition"))
+	}
+	return errors.Join(faults...)
+}
+
+func (c Config) withDefaults() Config {
+	if c.Partition == nil {
+		c.Partition = func(_ string, partition int32) []any { return []any{partition} }
+	}
+	c.Table.Hooks = c.withTroubleHooks(c.Table.Hooks)
+	return c
+}
+
+// withTroubleHooks adds the OnTrouble methods of Kafka.Hooks to hooks that have none.
+func (c Config) withTroubleHooks(hooks ownership.Hooks) ownership.Hooks {
+	for _, h := range hooks {
+		if _, ok := h.(ownership.HookTrouble); ok {
+			return hooks
+		}
+	}
+	var added ownership.Hooks
+	ownership.Each(c.Kafka.Hooks, func(h ownership.HookTrouble) { added = append(added, struct{ ownership.HookTrouble }{h}) })
+	return append(added, hooks...)
+}

@@ -1,0 +1,132 @@
+package sink_test
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/gocql/gocql"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/sink"
+)
+
+const insertEntry = "INSERT INTO app.ledger (place, entry, amount) VALUES (?, ?, ?)"
+
+// Each callback calls runtime.Goexit once, as t.FailNow does. The partition restarts and loses nothing.
+func TestCallbacksExit(t *testing.T) {
+	layouts(t, func(w *world) {
+		var exited [5]atomic.Bool
+		exitOnce := func(i int) {
+			if !exited[i].Swap(true) {
+				runtime.Goexit()
+			}
+		}
+		w.pay(3)
+		a := w.start("a")
+		w.settled()
+		a.end()
+		must(w.admin.UpdatePartitions(w.ctx(), 3, topic))
+		w.pay(6)
+		w.run("b", func(ctx context.Context, s *sink.State) (sink.Apply, error) {
+			exitOnce(0)
+			apply, err := w.load(ctx, s)
+			return func(r *kgo.Record) ([]cassandra.Statement, error) { exitOnce(1); return apply(r) }, err
+		}, func(cfg *sink.Config) {
+			cfg.Accept = func(sink.Change) bool { exitOnce(2); return true }
+			cfg.Reject = func(_ *kgo.Record, err error) ([]cassandra.Statement, error) { exitOnce(3); return nil, err }
+			if cfg.Key != nil {
+				cfg.Key = func(r *kgo.Record) []any { exitOnce(4); return w.cfg.Key(r) }
+			} else if cfg.Partition != nil {
+				cfg.Partition = func(topic string, p int32) []any { exitOnce(4); return w.cfg.Partition(topic, p) }
+			}
+		})
+		w.settled()
+	})
+}
+
+func TestServerErrorsAreNotRejected(t *testing.T) {
+	layouts(t, func(w *world) {
+		w.pay(3)
+		w.start("a", w.neverReject)
+		w.settled()
+		for _, e := range []cqlfake.Error{
+			{Code: gocql.ErrCodeInvalid, Message: "table ledger does not exist"},
+			{Code: gocql.ErrCodeInvalid, Message: "unconfigured table ledger"},
+			{Code: gocql.ErrCodeInvalid, Message: "Undefined column name amount in table app.ledger"},
+			{Code: gocql.ErrCodeUnauthorized, Message: "User app has no MODIFY permission on <table app.ledger>"},
+		} {
+			for _, times := range []int{1, 12} {
+				f := w.cql.Inject(cqlfake.Fault{Table: "app.ledger", Kind: cqlfake.KindBatch, Err: &e, Times: times})
+				w.pay(1)
+				w.settled()
+				if f.Hits() != times {
+					w.t.Errorf("%q was answered %d times, want %d", e.Message, f.Hits(), times)
+				}
+			}
+		}
+	})
+}
+
+func TestTransientApplyErrorsAreNotRejected(t *testing.T) {
+	layouts(t, func(w *world) {
+		errs := []error{sink.ErrRetry, context.DeadlineExceeded, gocql.ErrNoConnections, w.db.Query("SELECT * FROM app.missing").Exec(), nil}
+		var calls atomic.Int32
+		w.send(&kgo.Record{Topic: topic, Key: []byte("a0"), Value: []byte("poison")})
+		w.pay(3)
+		w.run("a", w.poisoned(func(*kgo.Record) ([]cassandra.Statement, error) { return nil, errs[calls.Add(1)-1] }), w.neverReject)
+		w.settled()
+	})
+}
+
+// rejectsEach sends n bad records between good ones, and checks that each is rejected once.
+func (w *world) rejectsEach(n int, load sink.Load) {
+	var rejected atomic.Int32
+	for i := range n {
+		w.pay(1)
+		w.send(&kgo.Record{Topic: topic, Key: []byte("a0"), Value: []byte("poison"), Headers: make([]kgo.RecordHeader, i)})
+	}
+	w.pay(1)
+	w.run("a", load, func(cfg *sink.Config) {
+		cfg.Reject = func(r *kgo.Record, err error) ([]cassandra.Statement, error) {
+			if rejected.Add(1); string(r.Value) != "poison" || len(err.Error()) > 2000 {
+				w.t.Errorf("rejected %q: %.3000v", r.Value, err)
+			}
+			return nil, nil
+		}
+	})
+	w.settled()
+	if got := int(rejected.Load()); got != n {
+		w.t.Errorf("%d records were rejected, want %d", got, n)
+	}
+}
+
+func TestBadValuesAreRejected(t *testing.T) {
+	layouts(t, func(w *world) {
+		values := [][]any{{nil, 1}, {"x", "no number"}, {"x", int64(1) << 40}, {"\xff", 1}, {strings.Repeat("x", 70_000), 1}, {strings.Repeat("x", 20<<20), 1}, {"x"}}
+		w.rejectsEach(len(values)+1, w.poisoned(func(r *kgo.Record) ([]cassandra.Statement, error) {
+			if len(r.Headers) == len(values) {
+				runtime.Goexit()
+			}
+			return []cassandra.Statement{cassandra.CQL(insertEntry, append([]any{w.place(r)}, values[len(r.Headers)]...)...)}, nil
+		}))
+	})
+}
+
+func TestBadKeysAreRejected(t *testing.T) {
+	inWorld(t, true, func(w *world) {
+		keys := [][]any{{""}, {nil}, {"\xff"}, {strings.Repeat("x", 70_000)}, {fmt.Sprint}, {"a", "b"}}
+		w.cfg.Key = func(r *kgo.Record) []any {
+			if string(r.Value) == "poison" {
+				return keys[len(r.Headers)] // panics for the last record
+			}
+			return []any{w.place(r)}
+		}
+		w.rejectsEach(len(keys)+1, w.load)
+	})
+}

@@ -1,0 +1,117 @@
+package sink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+// table is a fenced table whose partitions each store a position.
+type table struct {
+	s     *runner
+	fence *cassandra.Fence
+
+	selectPosition, selectSource, updatePosition string
+}
+
+func (s *runner) openTableLayout(ctx context.Context) (layout, error) {
+	data, err := s.openTable(ctx, s.cfg.Table)
+	if s.cfg.Key == nil || s.cfg.Session == nil {
+		return colocatedLayout{data}, err
+	}
+	cfg := s.cfg.Table
+	cfg.Table = OffsetTable
+	offsets, offsetsErr := s.openTable(ctx, cfg)
+	if errors.Is(offsetsErr, ownership.ErrInvalid) {
+		offsetsErr = fmt.Errorf("%w; run the statement of sink.CreateOffsetTable", offsetsErr)
+	}
+	return keyedLayout{data, offsets}, errors.Join(err, offsetsErr)
+}
+
+func (s *runner) openTable(ctx context.Context, cfg cassandra.FenceConfig) (*table, error) {
+	f, err := cassandra.NewFence(ctx, s.cfg.Session, cfg)
+	if s.cfg.Session == nil || cfg.Keyspace == "" {
+		return nil, err
+	}
+	where, schemaErr := inspectTable(ctx, s.cfg.Session, cfg.Keyspace, cfg.Table)
+	name := quote(cfg.Keyspace) + "." + quote(cfg.Table)
+	return &table{
+		s: s, fence: f,
+		selectPosition: fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s LIMIT 1", SourceColumn, OffsetColumn, name, where),
+		selectSource:   fmt.Sprintf("SELECT %s FROM %s WHERE %s LIMIT 1", quote(SourceColumn), name, where),
+		// TTL 0 overrides the table's default TTL. The condition detects an offset that an operator has moved.
+		updatePosition: fmt.Sprintf("UPDATE %s USING TTL 0 SET %s = ?, %s = ? WHERE %s IF %[2]s = ? AND %[3]s = ?", name, SourceColumn, OffsetColumn, where),
+	}, errors.Join(err, schemaErr)
+}
+
+// readSource uses a quorum read, because a serial read would contend with the writes of the partition's owner.
+func (t *table) readSource(ctx context.Context, key []any) (text string, err error) {
+	level := gocql.Quorum
+	if t.s.cfg.Table.Serial == gocql.LocalSerial {
+		level = gocql.LocalQuorum
+	}
+	err = t.s.cfg.Session.Query(t.selectSource, key...).WithContext(ctx).Consistency(level).RetryPolicy(nil).Scan(&text)
+	if err != nil && !errors.Is(err, gocql.ErrNotFound) {
+		return "", fmt.Errorf("reading the stored source: %w", err)
+	}
+	return text, nil
+}
+
+// tableStore is the store of one partition of a table.
+type tableStore struct {
+	*cassandra.Writer
+	table  *table
+	tenure *ownership.Tenure
+	key    []any
+	stored position
+}
+
+func (t *table) takeOver(ctx context.Context, tenure *ownership.Tenure, key []any) (*tableStore, error) {
+	w, err := t.fence.TakeOver(ctx, tenure, key...)
+	if err != nil {
+		return nil, err
+	}
+	s := &tableStore{Writer: w, table: t, tenure: tenure, key: key}
+	s.stored, err = s.readPosition(ctx)
+	return s, err
+}
+
+func (s *tableStore) String() string { return fmt.Sprintf("table partition %.100s", fmt.Sprint(s.key)) }
+
+func (s *tableStore) position() position { return s.stored }
+
+func (s *tableStore) readPosition(ctx context.Context) (p position, err error) {
+	err = s.Query(ctx, s.table.selectPosition, s.key...).Scan(&p.source, &p.next)
+	if err != nil && !errors.Is(err, gocql.ErrNotFound) {
+		return p, fmt.Errorf("reading the stored offset: %w", err)
+	}
+	return p, nil
+}
+
+func (s *tableStore) commit(ctx context.Context, to position, stmts ...cassandra.Statement) error {
+	args := append([]any{to.source, to.next}, s.key...)
+	args = append(args, s.stored.source, s.stored.next)
+	all := append([]cassandra.Statement{cassandra.CQL(s.table.updatePosition, args...)}, stmts...)
+	verdict, err := s.Write(ctx, all...)
+	if verdict == fence.Unknown {
+		verdict, err = s.table.s.settle(ctx, s.tenure, s.Settle, err)
+	}
+	if verdict == fence.Accepted {
+		s.stored = to
+		return nil
+	}
+	if errors.Is(err, cassandra.ErrCondition) { // the failed condition may be the position's, which no record is to blame for
+		if now, err := s.readPosition(ctx); err != nil {
+			return err
+		} else if !now.equal(s.stored) {
+			return fmt.Errorf("the position of %v was moved from %v to %v; restarting there", s, s.stored, now)
+		}
+	}
+	return err
+}
