@@ -83,6 +83,9 @@ func (b brokers) coordinators(ctx context.Context, address string) error {
 			if err != nil {
 				return err
 			}
+			if resp.Version < 4 {
+				return kerr.ErrorForCode(resp.ErrorCode)
+			}
 			return kerr.ErrorForCode(resp.Coordinators[0].ErrorCode)
 		})
 		if err == nil {

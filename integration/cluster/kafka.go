@@ -7,6 +7,7 @@ import (
 	"io"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -15,7 +16,7 @@ import (
 // one second on. The node id of broker i is i. A cluster from the environment is taken as it is: only Auth is compared with
 // it.
 type Kafka struct {
-	// Version is a release 4.x.y; default 4.1.1.
+	// Version is a release 4.x.y; default 4.1.1. A release 2.8.y starts as one JVM process with ZooKeeper, and without Auth.
 	Version string
 	// Brokers is 1 or 3; default 3. One takes about 450 MB. With three, topics have three replicas by default, and need
 	// two in sync.
@@ -32,7 +33,10 @@ type Kafka struct {
 	Log io.Writer
 }
 
-var kafkaRelease = regexp.MustCompile(`^4\.[0-9]+\.[0-9]+$`)
+var kafkaRelease = regexp.MustCompile(`^(4\.[0-9]+|2\.8)\.[0-9]+$`)
+
+// usesZooKeeper reports a release whose KRaft mode has no transactions.
+func (cfg Kafka) usesZooKeeper() bool { return strings.HasPrefix(cfg.Version, "2.") }
 
 // resolve returns cfg with its defaults filled in, or all its faults.
 func (cfg Kafka) resolve() (Kafka, error) {
@@ -50,10 +54,13 @@ func (cfg Kafka) resolve() (Kafka, error) {
 		faults = append(faults, fmt.Errorf("cluster: Kafka.%s is %v: it must be %s", field, value, rule))
 	}
 	if !kafkaRelease.MatchString(cfg.Version) {
-		fault("Version", strconv.Quote(cfg.Version), "a release 4.x.y, as 4.1.1")
+		fault("Version", strconv.Quote(cfg.Version), "a release 4.x.y or 2.8.y, as 4.1.1")
 	}
 	if cfg.Brokers != 1 && cfg.Brokers != 3 {
 		fault("Brokers", cfg.Brokers, "1 or 3")
+	}
+	if cfg.usesZooKeeper() && (cfg.Brokers != 1 || cfg.Auth) {
+		fault("Version", strconv.Quote(cfg.Version), "a release 4.x.y unless Brokers is 1 and Auth is false")
 	}
 	if d := cfg.BrokerSession; d != 0 && (d < time.Second || d > time.Hour || d%time.Millisecond != 0) {
 		fault("BrokerSession", d, "a whole number of milliseconds from 1s to 1h, or 0 for the server's default")

@@ -35,15 +35,45 @@ func (cfg Kafka) processes(ctx context.Context, say func(string, ...any)) (*Clus
 	if err != nil {
 		return nil, err
 	}
+	if cfg.usesZooKeeper() {
+		return cfg.withZooKeeper(ctx, machine, say)
+	}
 	id := newClusterID()
 	return cfg.bring(ctx, "JVM processes", id, machine.network, machine.release, func(ctx context.Context) ([]server, error) {
 		return cfg.format(ctx, machine, id)
 	}, say)
 }
 
+// withZooKeeper starts one broker, and a ZooKeeper from the same jars on the controller's port.
+func (cfg Kafka) withZooKeeper(ctx context.Context, machine *jvms, say func(string, ...any)) (*Cluster, error) {
+	var zooKeeper *process
+	release := func() error {
+		if zooKeeper != nil {
+			zooKeeper.kill()
+			keep.forget(zooKeeper)
+		}
+		return machine.release()
+	}
+	return cfg.bring(ctx, "JVM processes", "", machine.network, release, func(context.Context) ([]server, error) {
+		folder := machine.nodeFolder(0)
+		broker, err := machine.server(0, map[string]string{
+			"server.properties": cfg.properties(machine.addresses(), 0, folder),
+			"zoo.cfg":           fmt.Sprintf("dataDir=%s/zookeeper\nclientPortAddress=%s\nclientPort=%d\nadmin.enableServer=false\n", folder, machine.address(0), controllerPort),
+		}, cfg.arguments(machine.lib, "kafka.Kafka", "server.properties"))
+		if err != nil {
+			return nil, err
+		}
+		zooKeeper, err = machine.tool(0, cfg.arguments(machine.lib, "org.apache.zookeeper.server.ZooKeeperServerMain", "zoo.cfg"))
+		return []server{broker}, err
+	}, say)
+}
+
 // containers starts the image's own scripts, with our settings in the place of its own: what formats the folder when the
 // image starts by itself knows no logins.
 func (cfg Kafka) containers(ctx context.Context, say func(string, ...any)) (*Cluster, error) {
+	if cfg.usesZooKeeper() {
+		return nil, fmt.Errorf("%w: apache/kafka has no image of %s", ErrNoServer, cfg.Version)
+	}
 	machine, err := newContainers(ctx, "apache/kafka:"+cfg.Version, cfg.Brokers, kafkaPort, say)
 	if err != nil {
 		return nil, err
@@ -159,12 +189,19 @@ func (cfg Kafka) properties(addresses []string, i int, folder string) string {
 	if cfg.Auth {
 		clients, listeners = "SASL_PLAINTEXT", fmt.Sprintf(",REPLICATION://%s:%d", addresses[i], replicaPort)
 	}
-	line("process.roles=broker,controller")
-	line("node.id=%d", i)
-	line("controller.quorum.voters=%s", strings.Join(voters, ","))
-	line("listeners=%s://%s:%d%s,CONTROLLER://%s:%d", clients, addresses[i], kafkaPort, listeners, addresses[i], controllerPort)
+	if cfg.usesZooKeeper() {
+		line("zookeeper.connect=%s:%d", addresses[i], controllerPort)
+		line("zookeeper.connection.timeout.ms=60000")
+		line("broker.id=%d", i)
+		line("listeners=%s://%s:%d", clients, addresses[i], kafkaPort)
+	} else {
+		line("controller.listener.names=CONTROLLER")
+		line("process.roles=broker,controller")
+		line("node.id=%d", i)
+		line("controller.quorum.voters=%s", strings.Join(voters, ","))
+		line("listeners=%s://%s:%d%s,CONTROLLER://%s:%d", clients, addresses[i], kafkaPort, listeners, addresses[i], controllerPort)
+	}
 	line("advertised.listeners=%s://%s:%d%s", clients, addresses[i], kafkaPort, listeners)
-	line("controller.listener.names=CONTROLLER")
 	line("listener.security.protocol.map=%s:%[1]s,CONTROLLER:PLAINTEXT,REPLICATION:PLAINTEXT", clients)
 	if cfg.Auth {
 		line("inter.broker.listener.name=REPLICATION")

@@ -145,15 +145,7 @@ func (b *bed) play(t *testing.T, p plan) []string {
 	for i := range workers {
 		s.start(i)
 	}
-	defer func() {
-		if t.Failed() {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			for _, l := range s.last {
-				t.Log(l)
-			}
-		}
-	}()
+	defer s.logIfFailed()
 	ctx, cancel := context.WithTimeout(t.Context(), p.length+10*time.Minute)
 	defer cancel()
 	until(t, 2*time.Minute, "all workers are in the group", func() bool {

@@ -59,15 +59,20 @@ var names atomic.Int64
 
 func newBed(t testing.TB, layout layout) *bed {
 	t.Helper()
-	b := &bed{
-		kafka:     cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t),
-		cassandra: cluster.Cassandra{}.ForTest(t),
-	}
+	return newBedOn(t, cluster.Kafka{BrokerSession: 3 * time.Second}, layout)
+}
+
+func newBedOn(t testing.TB, brokers cluster.Kafka, layout layout) *bed {
+	t.Helper()
+	b := &bed{kafka: brokers.ForTest(t), cassandra: cluster.Cassandra{}.ForTest(t)}
 	id := fmt.Sprintf("%d_%d", time.Now().Unix(), names.Add(1))
 	b.spec = workerSpec{
 		Brokers: b.kafka.Addresses(), Nodes: b.cassandra.Addresses(), Layout: layout, Keyspace: "sink_" + id,
 		// The shortest timing that a frozen broker does not end.
 		Kafka: kafka.Config{Group: "ledger-" + id, Topics: []string{"payments-" + id}, Timing: ownership.Timing{TTL: 5 * time.Second, Drain: 4 * time.Second}},
+	}
+	if len(b.spec.Brokers) == 1 {
+		b.spec.Kafka.Replicas, b.spec.Kafka.AllowSingleReplica = 1, true
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -77,7 +82,7 @@ func newBed(t testing.TB, layout layout) *bed {
 	t.Cleanup(b.db.Close)
 	ledger := b.spec.Keyspace + ".ledger"
 	texts := []string{
-		"CREATE KEYSPACE " + b.spec.Keyspace + " WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 3}",
+		"CREATE KEYSPACE " + b.spec.Keyspace + " WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': " + strconv.Itoa(min(3, len(b.spec.Nodes))) + "}",
 		"CREATE TABLE " + ledger + " (place text, entry text, amount bigint, balance bigint, PRIMARY KEY (place, entry))",
 	}
 	if layout != unfenced {
@@ -90,7 +95,7 @@ func newBed(t testing.TB, layout layout) *bed {
 	must(t, err)
 	t.Cleanup(cl.Close)
 	b.admin = kadm.NewClient(cl)
-	_, err = b.admin.CreateTopic(ctx, partitions, 3, nil, b.spec.topic())
+	_, err = b.admin.CreateTopic(ctx, partitions, -1, nil, b.spec.topic())
 	must(t, err)
 	must(t, b.claims(ctx))
 	return b

@@ -35,6 +35,7 @@ type workerSpec struct {
 	Keyspace       string
 	Kafka          kafka.Config
 	Layout         layout
+	CopyTo         string // if set, the process copies its topic there instead of running a sink
 }
 
 // layout is where the ledger of a Kafka partition is.
@@ -116,6 +117,9 @@ func serveAsWorker(spec string) {
 }
 
 func (s workerSpec) serve(ctx context.Context, l *line, tell teller) error {
+	if s.CopyTo != "" {
+		return s.copy(ctx)
+	}
 	starting, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	db, err := s.connect(starting, l)
