@@ -6,13 +6,11 @@ import (
 	"github.com/tenure-go/tenure/internal/clock"
 )
 
-// Driver drives one tenure: it is the adapter's side of a [Tenure], and there is
-// no way from a Tenure to its Driver. An adapter that is a [lease.Store] never
-// meets one; package lease drives its tenures.
+// Driver is the adapter's side of a [Tenure]. Applications cannot reach it from the Tenure. An adapter that
+// implements [lease.Store] needs no Driver.
 //
-// All methods are safe for concurrent use and never block on the network. They
-// call Free and the hooks before they return, so call them without holding a lock
-// that those might want.
+// All methods are safe for concurrent use and send no request. They may call Free and the hooks, so do not hold a
+// lock that those need.
 //
 // [lease.Store]: https://pkg.go.dev/github.com/tenure-go/tenure/ownership/lease#Store
 type Driver struct {
@@ -27,14 +25,12 @@ type DriverConfig struct {
 	// Stall is [Timing].Stall: 0 means no watchdog.
 	Stall time.Duration
 	Hooks Hooks
-	// Delay is by how much Free comes later where the work has not ended by its
-	// deadline. 0 is right for resources that check the token.
+	// Delay postpones Free if the work has not ended by its safe deadline. Use 0 for resources that check the
+	// token.
 	Delay time.Duration
-	// Free gives the grant back. It is called at most once, when the tenure is
-	// over and its work has ended or the last deadline it was told has passed, and
-	// Delay after that; never while work may go on. It must not block. It calls done
-	// once, from any goroutine, when the outcome is known: nil when the grant is gone,
-	// whoever removed it. nil means that there is nothing to give back.
+	// Free releases the grant. It is called at most once, after the tenure has ended and either its work has ended
+	// or its safe deadline plus Delay has passed. It must not block. It must call done once, from any goroutine,
+	// with nil if the grant is gone. Free may be nil.
 	Free func(done func(error))
 	// Clock is for this module's own tests; leave it zero. Under testing/synctest
 	// the zero value follows the bubble.
@@ -62,11 +58,9 @@ func (d *Driver) Tenure() *Tenure { return d.t }
 // taken before the request that proves ownership is sent.
 func (d *Driver) Now() time.Time { return d.t.clock.Now() }
 
-// Confirm reports a proof by the authority that nobody was let in meanwhile.
-// safe is until when the owner may act on it; end is when, without another
-// proof, the tenure is lost for good (the hard deadline plus the grace). Both
-// count from before the request was sent, and neither moves backwards. It
-// returns the resulting state: not Held if the proof came too late.
+// Confirm reports that the backend has confirmed uninterrupted ownership. safe is the new safe deadline, and end
+// is when the tenure is lost without another confirmation. Compute both from before the request was sent. Neither
+// moves backwards. Confirm returns the resulting state, which is not Held if it came too late.
 func (d *Driver) Confirm(safe, end time.Time) State {
 	now := d.t.lock()
 	defer d.t.unlock()
@@ -81,9 +75,8 @@ func (d *Driver) Doubt(cause error) { d.apply(evDoubt, cause) }
 // Lose ends the tenure for good: a refusal, a rival, a revocation.
 func (d *Driver) Lose(cause error) { d.apply(evLose, cause) }
 
-// End ends the tenure as its owner's own Release would, without saying that its
-// work has ended: the first half of a shutdown. Freed follows when the work ends,
-// or when the deadline that it was told has passed.
+// End ends the tenure like Release, but without reporting that its work has ended. Free is called when the work
+// ends or the safe deadline passes.
 func (d *Driver) End(cause error) { d.apply(evRelease, cause) }
 
 func (d *Driver) apply(kind eventKind, cause error) {
@@ -95,10 +88,8 @@ func (d *Driver) apply(kind eventKind, cause error) {
 // Freed is closed when Free was called and has reported its outcome.
 func (d *Driver) Freed() <-chan struct{} { return d.t.freed }
 
-// Abandon ends the tenure, if it has not ended, and stops its timer. Free will
-// not be called, unless it was already: for a claim that came to nothing, and for
-// an adapter that closes and leaves the grant to the end of its session. Release
-// then returns cause, which must not be nil, unless the grant is known to be gone.
+// Abandon ends the tenure and stops its timer without calling Free. Use it for a failed claim, or to let a grant
+// expire with its session. Release then returns cause, which must not be nil, unless the grant is already gone.
 func (d *Driver) Abandon(cause error) {
 	now := d.t.lock()
 	defer d.t.unlock()

@@ -35,9 +35,8 @@ var (
 	ErrHeld = errors.New("the resource is held")
 	// ErrClosed: the Ownership was closed, or is closing.
 	ErrClosed = errors.New("the ownership is closed")
-	// ErrDraining: the tenure is over but its work is not, so its grant has not
-	// been given back yet. That follows by itself once the work ends, or once
-	// the deadline that the work was told has passed.
+	// ErrDraining: the tenure has ended but its work has not. The grant is released when the work ends or its safe
+	// deadline passes.
 	ErrDraining = errors.New("the work has not ended yet")
 	// ErrUnknown: a request was sent and its outcome is not known: it may or may
 	// not have been applied. It goes on being resolved in the background.
@@ -47,7 +46,7 @@ var (
 	ErrInvalid = errors.New("invalid")
 )
 
-// InvalidError names one fault of the input.
+// InvalidError describes one invalid argument or field.
 type InvalidError struct {
 	Field  string // what was given, as the caller knows it
 	Value  string // its value, shortened

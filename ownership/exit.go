@@ -7,14 +7,11 @@ import (
 	"time"
 )
 
-// ExitOnLoss is a [Hook] that ends the process when a tenure that was held is
-// lost. It is for work that cannot be cancelled: better no process than one that
-// goes on without its resource. Release and Close do not trigger it, not even
-// while the tenure is in doubt.
+// ExitOnLoss is a [Hook] that exits the process when a tenure is lost. Use it for work that cannot be cancelled.
+// Release and Close never trigger it.
 type ExitOnLoss struct {
-	// OnSuspect ends the process as soon as the tenure is in doubt. A tenure in
-	// doubt can be proven again until it is lost, but somebody else may be let in
-	// meanwhile: set it where no fence would refuse what the work still writes.
+	// OnSuspect exits as soon as the tenure is Suspect, when another process may already take over. Set it if no
+	// fence protects the work's writes.
 	OnSuspect bool
 	// After is how long the process has left to stop by itself; 0 ends it at
 	// once, before any deferred function runs.

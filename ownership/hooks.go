@@ -2,22 +2,17 @@ package ownership
 
 import "time"
 
-// Hook is any value that implements one or more of the Hook… interfaces. There
-// is one small interface an event, so that new events break nobody.
+// Hook is a value that implements one or more of the Hook interfaces, such as [HookTransition].
 //
-// Hooks are called in the order of the events of one tenure or session, in the
-// goroutine that caused or found out the first of them: a renewal waits for them,
-// and so does a caller of State. So they must return soon, and not panic. They may
-// call the tenure's methods, but must not wait for what may be waiting for them:
-// a Release needs a context that has ended, or a goroutine of its own, and Close a
-// goroutine of its own.
+// Hooks run synchronously, in event order per tenure or session, so renewals and calls of State wait for them. A
+// hook must return quickly and must not panic. It may call the tenure's methods, but it must call Close from a new
+// goroutine, and Release from a new goroutine or with a cancelled context.
 type Hook any
 
-// Hooks is a list of hooks; each event goes to all that ask for it.
+// Hooks is a list of hooks. Each event goes to every hook that implements its interface.
 type Hooks []Hook
 
-// HookTransition hears of every change of a tenure's state, after the state is
-// stored and its work cancelled.
+// HookTransition is called for every change of a tenure's state, after the work's context was cancelled.
 type HookTransition interface {
 	OnTransition(Transition)
 }
@@ -31,7 +26,7 @@ type Transition struct {
 	InState   time.Duration // how long the tenure was in From
 }
 
-// HookClaim hears of every claim, when its outcome is known or given up.
+// HookClaim is called for every claim that was sent, whatever its outcome.
 type HookClaim interface {
 	OnClaim(ClaimEvent)
 }
@@ -46,25 +41,23 @@ type ClaimEvent struct {
 	Err       error
 }
 
-// HookTrouble hears of what is tried again, and would fail in silence without a
-// listener: every attempt of a waiting Acquire that failed for another reason than a
-// rival (the authority does not answer, its schema is missing), and in package kafka
-// a group that does not let this process in, and whatever fails in a Worker: its Work,
-// or the fetching of records.
+// HookTrouble is called for errors that Tenure retries and does not return, such as an unreachable backend, a
+// failed group join, or failed work of a Worker, sink or shard. It also receives warnings about the cluster's
+// configuration. Without this hook these are not logged.
 type HookTrouble interface {
 	OnTrouble(TroubleEvent)
 }
 
-// TroubleEvent is one attempt that failed; another follows.
+// TroubleEvent is a retried error or a warning.
 type TroubleEvent struct {
-	Resource string // or the Kafka topic or group that the trouble is with
+	Resource string // or the affected table, topic, group or shard set
 	Owner    Owner
-	Attempt  int           // counts from 1, anew after a rival was seen
+	Attempt  int           // consecutive failures, from 1
 	Waited   time.Duration // since Acquire was called, or the trouble began; 0 from a Worker
 	Err      error
 }
 
-// HookRenewal hears of every renewal of a session.
+// HookRenewal is called for every renewal request of a session.
 type HookRenewal interface {
 	OnRenewal(RenewalEvent)
 }
@@ -80,12 +73,12 @@ type RenewalEvent struct {
 	Err       error
 }
 
-// HookSession hears of sessions that open and end.
+// HookSession is called when a session opens or ends.
 type HookSession interface {
 	OnSession(SessionEvent)
 }
 
-// SessionEvent is the begin or the end of a session.
+// SessionEvent is the start or the end of a session.
 type SessionEvent struct {
 	Session string
 	Owner   Owner
@@ -93,11 +86,8 @@ type SessionEvent struct {
 	Cause   error // why it ended; nil for an orderly Close
 }
 
-// HookUnknown hears of every request whose outcome is unknown, and again when it
-// is resolved.
-//
-// One that nobody waits for any more, because the caller's context ended, is
-// resolved without a word unless package lease resolves it in the background.
+// HookUnknown is called when a request's outcome is unknown, and again when it is resolved. The second call may be
+// missing if the caller's context ends first.
 type HookUnknown interface {
 	OnUnknown(UnknownEvent)
 }

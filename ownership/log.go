@@ -27,10 +27,9 @@ const (
 	KeyWaited    = "waited"
 )
 
-// NewLogHook returns a [Hook] that writes every event to log: loss and trouble
-// as warnings, changes of hands as information, renewals and claims as debug. Of an
-// attempt that fails again and again the 1st, 2nd, 4th, 8th… are warnings. A nil log
-// stands for slog.Default() at the time of the call.
+// NewLogHook returns a [Hook] that logs every event: losses and errors at level Warn, ownership changes at Info,
+// renewals and claims at Debug. Of a rapidly repeated error only attempts 1, 2, 4, 8 and so on are warnings. A nil
+// log means slog.Default().
 func NewLogHook(log *slog.Logger) Hook {
 	if log == nil {
 		log = slog.Default()

@@ -27,8 +27,8 @@ const (
 	MaxOwner    = 256
 )
 
-// Owner names one process: a name for people and a nonce that makes it unlike
-// every other process of the same name. Two Owners with equal names are rivals.
+// Owner identifies a process by a readable name and a random nonce. Processes with equal names still exclude each
+// other.
 type Owner struct {
 	Name  string
 	Nonce string
@@ -60,7 +60,7 @@ func ParseOwner(s string) Owner {
 	return Owner{Name: s}
 }
 
-// Holder says who holds a resource, as the authority last told.
+// Holder describes who holds a resource.
 type Holder struct {
 	// Resource is the name asked for.
 	Resource string
@@ -68,10 +68,8 @@ type Holder struct {
 	Owner Owner
 	// Token is the holder's, 0 when the resource is vacant.
 	Token Token
-	// Fence is the highest token known to have been granted where this
-	// resource's tokens are counted, 0 when none ever was. It never decreases,
-	// and the next grant is higher. It may be above Token: neighbours can share
-	// a counter.
+	// Fence is the highest token known to have been granted by this resource's counter, or 0. It never decreases,
+	// and the next grant is higher. It can exceed Token, because resources can share a counter.
 	Fence Token
 }
 

@@ -5,39 +5,31 @@ import (
 	"iter"
 )
 
-// Ownership hands out tenures. Implementations come from an adapter, such as
-// package cassandra, or from package memory for tests; all of them pass package
-// ownershiptest. All methods are safe for concurrent use and return when ctx
-// ends, whatever the network does.
+// Ownership grants tenures. Packages cassandra, kafka and memory implement it, and pass package ownershiptest. All
+// methods are safe for concurrent use and return when ctx ends.
 type Ownership interface {
-	// Acquire waits until the resource is ours. Errors: ctx's, [ErrClosed],
-	// [ErrInvalid]. Trouble with the authority is waited out, so bound ctx if
-	// that should end. A ctx that ends leaves no grant behind: what was under
-	// way is resolved in the background.
+	// Acquire waits until this process owns the resource. It retries backend errors and reports them to
+	// [HookTrouble]. It fails only with the error of ctx, [ErrClosed] or [ErrInvalid]. If ctx ends, a claim in
+	// flight is undone in the background.
 	Acquire(ctx context.Context, resource string) (*Tenure, error)
 
-	// TryAcquire makes one attempt. If somebody holds the resource, another
-	// tenure of this process included, the error is a *[HeldError]. One that is
-	// [ErrUnknown] says that the attempt was sent and ctx ended before its
-	// outcome was known; it is undone in the background.
+	// TryAcquire makes one attempt. If the resource is held, even by this process, the error is a *[HeldError].
+	// [ErrUnknown] means that ctx ended with the claim in flight; the claim is undone in the background.
 	TryAcquire(ctx context.Context, resource string) (*Tenure, error)
 
-	// Holder returns who holds the resource: a linearizable read. Vacancy is an
-	// answer, not an error.
+	// Holder returns the resource's holder. A vacant resource is not an error. On Cassandra and in memory the read
+	// is linearizable. On Kafka it is eventually consistent, because owners publish their status asynchronously.
+	// Never use Holder to decide whether to write.
 	Holder(ctx context.Context, resource string) (Holder, error)
 
-	// Watch yields the holder now, and again whenever it has changed, until ctx
-	// ends. A slow reader misses states in between but always gets the latest,
-	// and never an older one after a newer. An error is yielded and the watch
-	// goes on; [ErrClosed] and [ErrInvalid] end it.
+	// Watch yields the current holder and then each change, until ctx ends. A slow reader may miss intermediate
+	// states, but gets the latest, and never an older state after a newer one. The watch continues after yielding
+	// an error, except [ErrClosed] and [ErrInvalid].
 	Watch(ctx context.Context, resource string) iter.Seq2[Holder, error]
 
-	// Close ends everything, in this order: no tenure is held any more, all work
-	// is cancelled, waits until it has ended (each tenure's Release is called,
-	// or its body of [Run] has returned), gives the grants back. A tenure that
-	// nobody releases is waited for until its Deadline. If ctx, or
-	// [Timing].Drain, ends first, grants whose work has not ended are left to
-	// run out with the session, and the error is [ErrDraining]. After Close no
-	// goroutine is left. It is idempotent.
+	// Close cancels all work, waits for it to end and releases the grants. Work ends when its body of [Run]
+	// returns or its tenure's Release is called. Until then it can still commit; see [Tenure.CanCommit]. Close
+	// waits for a tenure at most until its Deadline. If ctx or [Timing].Drain ends first, the remaining grants
+	// expire with the session, and the error is [ErrDraining]. Close is idempotent and leaves no goroutine.
 	Close(ctx context.Context) error
 }

@@ -11,32 +11,22 @@ import (
 	"github.com/tenure-go/tenure/internal/retry"
 )
 
-// Run keeps acquiring resource and running body under it, until body finishes.
+// Run acquires resource and runs body while it is held, until body finishes. Use it for leader election.
 //
-//   - body runs only while the tenure is held. Its context is cancelled the moment
-//     that ends, with a *[NotHeldError] as the cause; it carries ctx's values.
-//   - If the tenure was in doubt and is proven again, body starts anew under the
-//     same token. After a loss Run acquires again, with backoff and jitter, and
-//     body starts anew under a new, higher token.
-//   - If body returns while its context is alive, Run releases the tenure and
-//     returns what body returned, nil or an error: it tries nothing again. The
-//     next process has the resource then, so a job on a schedule waits inside its
-//     body. If body returns after its context was cancelled, whatever it returns
-//     means "stopped", not "finished".
-//   - A call of [Tenure.Release] while the tenure is held, by body or by anybody
-//     else, ends the work for good: Run returns what body then returns. In doubt, or
-//     after a loss, it ends that tenure only, and Run acquires again.
-//   - Run returns when ctx ends (with its cause and, if it was waiting for the
-//     resource, what it was waiting for) and when own is closed (with [ErrClosed]).
-//     In both cases body has returned before, and the tenure was given back, as far
-//     as the authority confirms that within 10 s.
-//   - Two calls for the same resource of the same Ownership never have bodies
-//     running at once, even if the first ignores its cancelled context; the
-//     second waits for its turn, and meanwhile watches whether own is closed. So a
-//     body must not call Run for its own resource: that call would wait for the body.
+//   - The context of body has the values of ctx. It is cancelled when the tenure leaves Held, with a
+//     *[NotHeldError] as the cause, and Run then ignores what body returns.
+//   - If a Suspect tenure is confirmed, Run restarts body with the same token. After a loss it acquires the
+//     resource again, with backoff, and restarts body with a higher token.
+//   - If body returns while its context is alive, Run releases the tenure and returns body's result without a
+//     retry. Another process can then acquire the resource, so a periodic job should wait inside body.
+//   - If [Tenure.Release] is called while the tenure is Held, Run returns body's result. In other states Release
+//     ends only that tenure, and Run acquires again.
+//   - Run returns the cause of ctx when ctx ends, and [ErrClosed] when own is closed. It first waits for body, and
+//     for up to 10 s for the release.
+//   - Two calls for one resource of one Ownership never run their bodies at once, even if the first ignores its
+//     context. So body must not call Run for its own resource.
 //
-// Bad input is reported at once, with [ErrInvalid]. A panic of body is not
-// caught; the tenure is released on its way.
+// Invalid arguments return [ErrInvalid]. If body panics, Run releases the tenure and the panic continues.
 func Run(ctx context.Context, own Ownership, resource string, body func(ctx context.Context, t *Tenure) error) error {
 	if err := checkRun(ctx, own, resource, body); err != nil {
 		return err

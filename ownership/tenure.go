@@ -9,16 +9,13 @@ import (
 	"github.com/tenure-go/tenure/internal/clock"
 )
 
-// Tenure is one unbroken period of ownership of one resource, by one owner,
-// under one token. It is never revived: after Lost or Released, acquire again.
+// Tenure is one continuous period of ownership of one resource, by one owner, with one token. After Lost or
+// Released, acquire a new one.
 //
-// All methods are safe for concurrent use, and every one of them looks at the
-// clock before it answers: a process that slept through its lease reads "not
-// held" from its first call, before anything has been sent or received.
+// All methods are safe for concurrent use. They check the clock first, so a process that was paused past its lease
+// sees "not held" on its first call.
 //
-// Whoever acquired a tenure calls [Tenure.Release] when the work under it has
-// ended, also after it was lost: that is what tells the library that the work
-// is over. [Run] does both.
+// Call [Tenure.Release] when the work has ended, even after a loss. [Run] does that for you.
 type Tenure struct {
 	resource string
 	owner    Owner
@@ -81,9 +78,7 @@ func (t *Tenure) Resource() string { return t.resource }
 // Owner returns who owns it: this process.
 func (t *Tenure) Owner() Owner { return t.owner }
 
-// Token returns the fencing token, fixed when the tenure was granted. It goes
-// along with every write to the resource (package fence), also when the tenure
-// is not held any more: the resource decides.
+// Token returns the fencing token, which never changes. Send it with every write; see package fence.
 func (t *Tenure) Token() Token { return t.token }
 
 // State returns the state at this instant of the clock.
@@ -93,20 +88,17 @@ func (t *Tenure) State() State {
 	return t.term.state
 }
 
-// Deadline returns the safe deadline: until then the owner may act without
-// further proof. It moves forward with every renewal and never backwards. In any
-// state but Held it lies in the past or does not count. The value is meant for
-// time.Until at once: across a suspend of the machine it goes stale, while
-// [Tenure.Ensure] does not.
+// Deadline returns the safe deadline, until which the owner may act without another renewal. It only moves
+// forward, and is meaningful only in state Held. Use the value at once: a system suspend invalidates it.
+// [Tenure.Ensure] has no such limit.
 func (t *Tenure) Deadline() time.Time {
 	t.lock()
 	defer t.unlock()
 	return t.clock.Wall(t.term.safe)
 }
 
-// Ensure returns nil if the tenure is held now and nobody else is let in for at
-// least d more, even if no renewal succeeds; otherwise a *[NotHeldError]. It is a
-// cheap local check, no substitute for the fence: the process may sleep right
+// Ensure returns nil if the tenure is Held and no other process can acquire the resource for at least d, and a
+// *[NotHeldError] otherwise. It is a local check and does not replace a fence, because the process may pause right
 // after it.
 func (t *Tenure) Ensure(d time.Duration) error {
 	now := t.lock()
@@ -135,13 +127,10 @@ func (t *Tenure) Err() error {
 // stays open through Suspect; work listens to [Tenure.Context] instead.
 func (t *Tenure) Done() <-chan struct{} { return t.done }
 
-// Context returns the context of the current period of Held. It is cancelled the
-// moment the tenure is not held, with a *[NotHeldError] as its cause; in any
-// other state it is cancelled already. A tenure that was in doubt and is proven
-// again has a new one: call Context again.
+// Context returns a context that is cancelled when the tenure leaves Held, with a *[NotHeldError] as its cause. In
+// other states it is already cancelled. If a Suspect tenure becomes Held again, call Context for a new one.
 //
-// Its Err looks at the clock. A context derived from it does so no more, and
-// after a suspend of the machine learns of the end a moment later than this one.
+// Its Err checks the clock. A derived context does not, and is cancelled slightly later after a system suspend.
 func (t *Tenure) Context() context.Context {
 	t.lock()
 	defer t.unlock()
@@ -158,27 +147,21 @@ func (t *Tenure) context() context.Context {
 	return t.period
 }
 
-// Progress tells the watchdog that the work is alive. Only with [Timing].Stall
-// set is there one: without a call for so long the tenure is lost, although its
-// process lives and renews.
+// Progress resets the watchdog. If [Timing].Stall is set and Progress is not called for that long, the tenure is
+// lost.
 func (t *Tenure) Progress() {
 	now := t.lock()
 	defer t.unlock()
 	t.progress = now
 }
 
-// Release ends the tenure: not held, work cancelled, and, once the work has
-// ended, the grant given back so that others need not wait for the lease to run
-// out. Calling it says that the caller's own work under the tenure has ended; if
-// a body of [Run] is at work, Release waits for it. It is idempotent, and
-// harmless after a loss: a late release never touches the next owner's grant.
+// Release ends the tenure and releases its grant, so that other processes need not wait for the TTL. Call it only
+// when your work has ended; if a body of [Run] is running, Release cancels it and waits. It is idempotent, and
+// never affects a later owner's grant.
 //
-// It returns nil when the grant is known to be gone. An error that is
-// [ErrDraining] says that ctx ended first, or that ctx is the context of the very
-// body that is at work: the grant is given back by itself later. One that is
-// [ErrUnknown] says that the authority has not answered: it is asked again in the
-// background until the session ends. In either case the tenure is over for this
-// process.
+// It returns nil when the grant is gone. [ErrDraining] means that the work has not returned, because ctx ended
+// first or the body itself called Release; the grant is released later. [ErrUnknown] means that the backend has
+// not answered; the release is retried in the background until the session ends. In every case the tenure is over.
 func (t *Tenure) Release(ctx context.Context) error {
 	if ctx == nil {
 		return t.releaseError(errNilContext)

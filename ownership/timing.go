@@ -6,55 +6,44 @@ import (
 	"time"
 )
 
-// Timing holds every duration of a lease. The zero value of a field means its
-// default; [Timing.WithDefaults] fills them in.
+// Timing holds the durations of a lease. A zero field means its default; see [Timing.WithDefaults].
 //
-// The safe deadline of a renewal is the moment before its request was sent, plus
-// TTL, minus Granularity, Skew and Margin. Validate proves that two renewals in
-// a row can be lost and the third still comes in time:
+// A renewal's safe deadline is its send time plus TTL, minus Granularity, Skew and Margin. Validate checks that a
+// third renewal is in time after two are lost:
 //
 //	3 · RenewEvery + RequestTimeout ≤ TTL − Granularity − Skew − Margin
 //
-// The shortest TTL is Granularity + [MinTTL], so 2 s for Cassandra, which counts
-// whole seconds. The defaults fit any TTL, but shrink with a short one: below
-// Granularity + 7 s RequestTimeout can be less than 2 s, and a server that is merely
-// slow makes renewals unknown. With every fifth answer lost, four in a row, which
-// end a session at the very shortest TTL, come one time in 600. Stay above that
-// unless a takeover must be faster.
+// The shortest TTL is Granularity + [MinTTL], which is 2 s on Cassandra. The defaults shrink with the TTL. Below
+// Granularity + 7 s, RequestTimeout can fall under 2 s, and a slow server or four lost responses in a row can end
+// a session. Use such a TTL only if failover must be that fast.
 type Timing struct {
-	// TTL is how long the authority keeps a session that is not renewed: the
+	// TTL is how long the backend keeps a session that is not renewed: the
 	// longest time a resource stays blocked after its owner died. Default 15 s,
 	// at most [MaxTTL].
 	TTL time.Duration
 	// RenewEvery is the pause between renewals. Default: TTL/4, or less if that
 	// is needed for the rule above.
 	RenewEvery time.Duration
-	// RequestTimeout bounds each request to the authority. Default 2 s, or a third
-	// of [Timing.Usable] if that is less. It should exceed the authority's own
+	// RequestTimeout bounds each request to the backend. Default 2 s, or a third
+	// of [Timing.Usable] if that is less. It should exceed the server's own
 	// time-out, so that a slow answer arrives as an answer.
 	RequestTimeout time.Duration
-	// Granularity is by how much the authority may drop a lease early because it
-	// counts in coarse units: a fact of the store, filled in by its adapter (1 s
-	// for Cassandra, 0 for memory). Set it only to be more careful.
+	// Granularity is how early the backend may expire a lease because of its TTL resolution. The adapter sets it:
+	// 1 s on Cassandra.
 	Granularity time.Duration
-	// Skew bounds the difference between the wall clocks of any two servers of
-	// the authority. Default 500 ms, or (TTL − Granularity)/20 if that is less.
-	// Watch NTP: beyond this bound two owners can believe at once, and only the
-	// fence refuses.
+	// Skew bounds the clock difference between any two servers. Default 500 ms, or (TTL − Granularity)/20 if that
+	// is less. Monitor NTP: beyond this bound two tenures can be Held at once, and only a fence protects the data.
 	Skew time.Duration
 	// Margin is for everything else: the time between a check and what follows
 	// it, timers that fire late. Default 250 ms, or (TTL − Granularity)/40 if that
 	// is less.
 	Margin time.Duration
-	// Grace is how long past the hard deadline (send + TTL) a tenure stays
-	// Suspect, hoping for proof, before it is Lost. Default: one TTL.
+	// Grace is how long after send + TTL a tenure stays Suspect before it is Lost. Default: one TTL.
 	Grace time.Duration
-	// Drain bounds how long Close waits for work to end, beside its context.
-	// Default: one TTL.
+	// Drain bounds how long work may take to commit and return after Close or a rebalance. Default: one TTL.
 	Drain time.Duration
-	// Stall, if not 0, is the watchdog: a tenure whose work has not called
-	// Progress for so long is lost, so that stuck work does not stay in office.
-	// At least RenewEvery. Default 0: no watchdog.
+	// Stall enables the watchdog: a tenure is lost if its work does not call Progress for this long. At least
+	// RenewEvery. Default 0: no watchdog.
 	Stall time.Duration
 }
 
@@ -70,9 +59,8 @@ const (
 
 const defaultTTL = 15 * time.Second
 
-// WithDefaults returns t with every zero field set to its default. A fault of one
-// field does not spread: what depends on it gets a default that has none, so that
-// Validate names the fault and nothing else.
+// WithDefaults returns t with every zero field set to its default. Defaults that depend on an invalid field stay
+// valid, so that Validate reports only that field.
 func (t Timing) WithDefaults() Timing {
 	def := func(d *time.Duration, v time.Duration) {
 		if *d == 0 {

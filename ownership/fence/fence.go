@@ -7,8 +7,7 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Stamp is what a write carries to the resource: under which token it was made.
-// It is a value; it never changes after the grant.
+// Stamp identifies the tenure under which a write is made.
 type Stamp struct {
 	Resource string
 	Owner    string
@@ -70,27 +69,21 @@ func (v Verdict) String() string {
 // ErrStale is matched by every *[StaleError].
 var ErrStale = errors.New("the token is stale")
 
-// StaleError is the refusal of a token below the highest one that the resource
-// has seen. It is final: stop, drop the tenure, acquire anew. If nobody newer is
-// at work, which Ahead tells where it can be known, the authority has lost its
-// tokens (a restored backup, a truncated table): give it a TokenFloor above
-// Current.
+// StaleError reports a token below the highest one that the store has accepted. Stop writing and acquire the
+// resource again. If no newer owner exists (see Ahead), the backend has lost its tokens through a restore or
+// truncation: set its TokenFloor above Current.
 type StaleError struct {
-	// Resource is what refused, in the fence's own words: a table and partition.
+	// Resource names what refused the write, such as a table and partition.
 	Resource string
 	// Token is the one that the write carried.
 	Token ownership.Token
 	// Current is the higher one that the resource holds; 0 if it did not say.
 	Current ownership.Token
-	// Applied says whether the operation had taken effect nevertheless, by an earlier
-	// delivery, as far as the resource can know: by the operation's id, or because
-	// this was the only delivery. Unknown, the zero value: it did not say.
+	// Applied says whether an earlier delivery of the operation took effect. It is Unknown if the store cannot
+	// tell.
 	Applied ownership.Outcome
-	// Ahead says that the tenure was still held when the refusal came. So nobody
-	// newer can be at work, unless clocks differ by more than was allowed for
-	// (ownership.Timing.Skew): the resource knows a higher token than the authority
-	// ever gave. The authority has lost tokens, or they were changed by hand, or two
-	// resources share this place.
+	// Ahead reports that the tenure was still Held when the write was refused. Either clocks differ by more than
+	// ownership.Timing.Skew, or the backend lost tokens, or tokens were edited, or two resources share one fence.
 	Ahead bool
 }
 
@@ -116,8 +109,7 @@ func (e *StaleError) Error() string {
 // Is makes errors.Is(err, ErrStale) true.
 func (e *StaleError) Is(target error) bool { return target == ErrStale }
 
-// HookVerdict hears of every verdict of a fence; it is one of the hooks of
-// [ownership.Hooks].
+// HookVerdict is called for every verdict of a fence. Add it to [ownership.Hooks].
 type HookVerdict interface {
 	OnVerdict(VerdictEvent)
 }
@@ -127,7 +119,7 @@ type VerdictEvent struct {
 	Stamp   Stamp
 	Verdict Verdict
 	Err     error
-	// Observed marks a verdict that the fence would have given, but did not: it only
-	// observes, and let the write through. What became of that is another event.
+	// Observed marks the verdict that a fence in observe mode would have given. The write was sent anyway, and its
+	// result is a separate event.
 	Observed bool
 }

@@ -1,18 +1,10 @@
-// Package memory keeps ownership in this process: for tests, examples, and
-// programs of a single node that want the same code path as the others.
+// Package memory implements ownership inside one process, for tests and single-node programs. It stores nothing
+// durably and excludes only goroutines of this process.
 //
-// [New] makes a whole [lease.Ownership] in one line. [NewStore] makes the store
-// alone; several Ownerships on views of one Store ([Store.Client]) are rivals, as
-// processes on one cluster would be, and every view takes faults of its own:
-// lost requests, lost answers, answers that come late, silence.
+// [New] returns a [lease.Ownership], and [Shards] a backend for shard sets. To simulate several processes, give
+// each a [Store.Client] of one [Store]. Each client can inject its own faults: lost requests, lost or late
+// responses, and outages.
 //
-// [NewControlled] also returns a [Control], with which a test of one's own code
-// forces doubt, loss and takeover of a resource at will. A fence refuses the old
-// owner once the rival's token was shown to it; with package cassandra, by
-// TakeOverAs. An example is in package cassandra/cqlfake.
-//
-// # What it is not
-//
-// Nothing is kept beyond the process, and nothing outside of it is kept out: it
-// arbitrates between goroutines only.
+// [NewControlled] also returns a [Control], with which a test forces doubt, loss or takeover. To make a Cassandra
+// fence refuse the old owner, install the new token with TakeOverAs; package cassandra/cqlfake has an example.
 package memory
