@@ -7,7 +7,7 @@
 //
 //	go run ./cmd/demo                                  needs nothing but Go
 //	go run ./cmd/demo --unfenced                       the damage
-//	go run ./cmd/demo --stay                           play on, by the buttons of the live page
+//	go run ./cmd/demo --stay                           run rounds until Ctrl-C
 //	go run ./cmd/demo --kafka 10.0.0.1:9092 --cassandra 10.0.0.2    on real servers
 //
 // # How it is built

@@ -43,18 +43,18 @@ func parse(args []string, getenv func(string) string, out io.Writer) (options, e
 	o := options{}
 	fs := flag.NewFlagSet("demo", flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
-	brokers := fs.String("kafka", "", "`brokers` to play on, host[:port],… (user and password: $KAFKA_USER, $KAFKA_PASSWORD; SASL/PLAIN)")
-	nodes := fs.String("cassandra", "", "`nodes` to play on, host[:port],… (user and password: $CASSANDRA_USER, $CASSANDRA_PASSWORD)")
+	brokers := fs.String("kafka", "", "`brokers` to use, host[:port],… (user and password: $KAFKA_USER, $KAFKA_PASSWORD; SASL/PLAIN)")
+	nodes := fs.String("cassandra", "", "`nodes` to use, host[:port],… (user and password: $CASSANDRA_USER, $CASSANDRA_PASSWORD)")
 	fs.StringVar(&o.keyspace, "keyspace", "tenure_demo", "Cassandra keyspace; made if it is not there")
 	fs.BoolVar(&o.unfenced, "unfenced", false, "write to a ledger that checks no token, and show the damage")
-	fs.Uint64Var(&o.seed, "seed", 0, "of the plan of faults (default: another one each time)")
+	fs.Uint64Var(&o.seed, "seed", 0, "seed of the fault schedule (default: random)")
 	fs.StringVar(&o.page, "page", "127.0.0.1:0", "`address` of the live page; empty: no page")
-	fs.BoolVar(&o.stay, "stay", false, "keep the page, and play on by its buttons, until Ctrl-C")
+	fs.BoolVar(&o.stay, "stay", false, "run one round after another until Ctrl-C")
 	fs.StringVar(&o.report, "report", "", "`file` to write the page to at the end, with all that happened")
 	fs.BoolVar(&o.json, "json", false, "print one JSON object a line")
-	fs.StringVar(&o.workers, "workers", "", "start no workers: those of elsewhere come to this `address`, which tells them how to reach the servers, passwords included")
+	fs.StringVar(&o.workers, "workers", "", "listen on this `address` for remote workers, and send them the server addresses and passwords")
 	fs.StringVar(&o.join, "join", "", "be a worker of the demo whose --workers is this `address`")
-	fs.StringVar(&o.name, "name", "", "of the worker that joins: a `letter`")
+	fs.StringVar(&o.name, "name", "", "name of the joining worker, one `letter`")
 
 	var faults []error
 	for args := args; ; args = fs.Args()[1:] {

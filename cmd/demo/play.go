@@ -93,8 +93,9 @@ func (s *session) round(ctx context.Context, r *round, v *view, web *page) (next
 	if err != nil || next != nil || !s.stay {
 		return next, result, err
 	}
-	for { // the page stays, and can begin anew
-		o, err := s.next(ctx, nil)
+	pause := time.After(roundPause)
+	for { // the page can start the next round early
+		o, err := s.next(ctx, pause)
 		if err != nil {
 			return nil, result, err
 		}
@@ -102,6 +103,8 @@ func (s *session) round(ctx context.Context, r *round, v *view, web *page) (next
 		switch o.Do {
 		case "fence":
 			fenced = !fenced
+		case "":
+			return &fenced, result, nil
 		case "again":
 		default:
 			o.answer <- errors.New("the round is over")
@@ -147,6 +150,9 @@ func (s *session) direct(ctx context.Context, r *round) (next *bool, err error) 
 		}
 	}
 }
+
+// roundPause is how long --stay shows a result before it starts the next round.
+const roundPause = 8 * time.Second
 
 // idleTimeout ends a round that somebody directed, and left.
 const idleTimeout = 2 * time.Minute

@@ -55,6 +55,15 @@ function place(e, x, from, to) {
   e.style.width = width + '%';
 }
 
+const isGone = (w) => w.condition === 'dead' || w.condition === 'left';
+
+// ownerOf returns the name of a partition's owner, or '' if its last tenure or its last owner has ended.
+function ownerOf(partition) {
+  const p = state.partitions[partition];
+  const lasts = state.spans.some((s) => s.token === p.token && s.partition === partition && !s.to);
+  return lasts && !state.workers.some((w) => w.name === p.owner && isGone(w)) ? p.owner : '';
+}
+
 function drawLanes() {
   const x = scale(), t = now();
   state.partitions.forEach((p, i) => {
@@ -69,14 +78,15 @@ function drawLanes() {
       add(e, 'div', 'track');
     });
     const left = p.deadline - t, good = left > 0 && p.state === 'held';
+    const owner = ownerOf(i);
     const badge = lane.querySelector('.badge');
-    badge.className = 'badge ' + (p.owner ? hue(p.owner) : '');
-    write(badge, p.owner || '–');
-    write(lane.querySelector('.token'), p.owner ? 'token ' + p.token : 'nobody yet');
+    badge.className = 'badge ' + (owner ? hue(owner) : '');
+    write(badge, owner || '–');
+    write(lane.querySelector('.token'), owner ? 'token ' + p.token : 'no owner');
     const bar = lane.querySelector('.left');
-    bar.className = 'left ' + (p.owner ? hue(p.owner) : '');
+    bar.className = 'left ' + (owner ? hue(owner) : '');
     bar.firstChild.style.width = (good ? Math.min(100, 100 * left / state.session) : 0) + '%';
-    const over = state.phase === 'finished' || !p.owner;
+    const over = state.phase === 'finished' || !owner;
     bar.hidden = over;
     write(lane.querySelector('.seconds'), over ? '' : good ? (left / 1000).toFixed(1) + ' s' : 'run out');
 
@@ -139,10 +149,10 @@ function drawWorkers() {
       add(e, 'p');
       add(e, 'div', 'buttons');
     });
-    const gone = w.condition === 'dead' || w.condition === 'left';
+    const gone = isGone(w);
     card.classList.toggle('gone', gone);
     write(card.querySelector('.condition'), w.condition);
-    const owned = state.partitions.flatMap((p, i) => p.owner === w.name && state.spans.some((s) => s.token === p.token && s.partition === i && !s.to) ? [i] : []);
+    const owned = state.partitions.flatMap((p, i) => ownerOf(i) === w.name ? [i] : []);
     write(card.querySelector('p'), gone ? w.place : w.place + ', ' + (owned.length ? 'owns ' + owned.join(', ') : 'owns nothing'));
     const buttons = card.querySelector('.buttons');
     const wanted = (state.phase === 'paying' && key && !saved && !state.elsewhere && actions[w.condition]) || [];

@@ -54,6 +54,7 @@ await page.locator('.track .refused').first().waitFor();
 
 await page.getByRole('button', { name: 'Audit now' }).click();
 await page.getByRole('heading', { name: 'Nothing lost, nothing credited twice' }).waitFor();
+await page.waitForFunction(() => [...document.querySelectorAll('.lane .token')].every((e) => e.textContent === 'no owner'));
 await look(page, 'audit');
 await look(phone, 'audit-phone');
 
@@ -61,6 +62,9 @@ await look(phone, 'audit-phone');
 const guest = await open(address.split('#')[0], 390, 844, 'light');
 assert.equal(await guest.locator('button:visible').count(), 0);
 await guest.getByText('the buttons need the key').waitFor();
+
+// With --stay the next round starts without a click.
+await page.getByText('Round 1, with a fence').waitFor();
 
 assert.deepEqual(complaints, []);
 await browser.close();
