@@ -9,6 +9,7 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -76,7 +77,7 @@ func TestCheckKeyspace(t *testing.T) {
 		{"one is accepted", simple("1"), nodesIn("a"), func(c *Config) { c.AllowSingleReplica = true }, nil},
 		{"one full, one transient", network("a", "2/1"), nodesIn("a", "a"), nil, map[string]Severity{"one replica": Error}},
 		{"two", network("a", "2"), nodesIn("a", "a"), nil, map[string]Severity{"two replicas": Warning}},
-		{"no quorum of nodes", network("a", "3"), nodesIn("a"), nil, map[string]Severity{"3 replicas in a and finds 1 node": Error}},
+		{"no quorum of nodes", network("a", "3"), nodesIn("a"), nil, map[string]Severity{"3 replicas in a but has 1 node": Error}},
 		{"two data centres", network("a", "3", "b", "3"), six, nil, map[string]Severity{"6 replicas in 2 data centres": Warning}},
 		{"local", network("a", "3", "b", "3"), six, local, nil},
 		{"local, one there", network("a", "1", "b", "3"), six, local, map[string]Severity{"one replica": Error}},
@@ -86,12 +87,12 @@ func TestCheckKeyspace(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var r Report
-			checker(c.change).checkKeyspace(&r, seen{nodes: c.nodes, keyspace: keyspaceInfo{found: true, durable: true, replication: c.replication}})
+			checker(c.change).checkKeyspace(&r, clusterInfo{nodes: c.nodes, keyspace: sysschema.Keyspace{Found: true, Durable: true, Replication: c.replication}})
 			wantFindings(t, r, c.want)
 		})
 	}
 	var r Report
-	checker(nil).checkKeyspace(&r, seen{keyspace: keyspaceInfo{found: true, replication: map[string]string{"class": "Odd"}}})
+	checker(nil).checkKeyspace(&r, clusterInfo{keyspace: sysschema.Keyspace{Found: true, Replication: map[string]string{"class": "Odd"}}})
 	wantFindings(t, r, map[string]Severity{"durable_writes": Error})
 	if len(r.Unchecked) != 1 || !strings.Contains(r.String(), "not checked: replication") {
 		t.Errorf("an unknown strategy: %v", r)
@@ -99,11 +100,11 @@ func TestCheckKeyspace(t *testing.T) {
 }
 
 // soundTable is the table as CreateSchema makes it.
-func soundTable(name string) tableInfo {
-	t := tableInfo{speculative: "99p", repair: "BLOCKING", gcGrace: 864000, columns: map[string]columnInfo{},
-		caching: map[string]string{"keys": "ALL", "rows_per_partition": "NONE"}, compaction: map[string]string{"class": "LeveledCompactionStrategy"}}
-	for c, info := range columns[name] {
-		t.columns[c] = info
+func soundTable(name string) sysschema.Table {
+	t := sysschema.Table{SpeculativeRetry: "99p", ReadRepair: "BLOCKING", GCGrace: 864000, Columns: map[string]sysschema.Column{},
+		Caching: map[string]string{"keys": "ALL", "rows_per_partition": "NONE"}, Compaction: map[string]string{"class": "LeveledCompactionStrategy"}}
+	for c, info := range requiredColumns[name] {
+		t.Columns[c] = info
 	}
 	return t
 }
@@ -111,36 +112,36 @@ func soundTable(name string) tableInfo {
 func TestCheckTable(t *testing.T) {
 	for _, c := range []struct {
 		name, table string
-		spoil       func(*tableInfo)
+		spoil       func(*sysschema.Table)
 		sound       bool
 		want        map[string]Severity
 	}{
-		{"as created", SessionTable, func(*tableInfo) {}, true, nil},
-		{"default TTL", OwnershipTable, func(t *tableInfo) { t.defaultTTL = 60 }, true, map[string]Severity{"default_time_to_live is 60": Warning}},
-		{"time windows", OwnershipTable, func(t *tableInfo) { t.compaction["class"] = "a.b.TimeWindowCompactionStrategy" }, true, map[string]Severity{"TimeWindow": Error}},
-		{"missing and wrong columns", OwnershipTable, func(t *tableInfo) {
-			delete(t.columns, "attempt")
-			t.columns["fence"] = columnInfo{"regular", "int"}
+		{"as created", SessionTable, func(*sysschema.Table) {}, true, nil},
+		{"default TTL", OwnershipTable, func(t *sysschema.Table) { t.DefaultTTL = 60 }, true, map[string]Severity{"default_time_to_live is 60": Warning}},
+		{"time windows", OwnershipTable, func(t *sysschema.Table) { t.Compaction["class"] = "a.b.TimeWindowCompactionStrategy" }, true, map[string]Severity{"TimeWindow": Error}},
+		{"missing and wrong columns", OwnershipTable, func(t *sysschema.Table) {
+			delete(t.Columns, "attempt")
+			t.Columns["fence"] = sysschema.Column{Kind: "regular", Type: "int"}
 		}, false, map[string]Severity{"column attempt is missing": Error, "column fence is regular int, not static bigint": Error}},
-		{"a column too many", MetaTable, func(t *tableInfo) { t.columns["x"] = columnInfo{"regular", "text"} }, true, map[string]Severity{"column x": Warning}},
-		{"caches, read repair, speculation", SessionTable, func(t *tableInfo) {
-			t.caching["rows_per_partition"], t.repair, t.speculative = "ALL", "NONE", "NEVER"
+		{"a column too many", MetaTable, func(t *sysschema.Table) { t.Columns["x"] = sysschema.Column{Kind: "regular", Type: "text"} }, true, map[string]Severity{"column x": Warning}},
+		{"caches, read repair, speculation", SessionTable, func(t *sysschema.Table) {
+			t.Caching["rows_per_partition"], t.ReadRepair, t.SpeculativeRetry = "ALL", "NONE", "NEVER"
 		}, true, map[string]Severity{"caching": Warning, "read_repair": Warning, "speculative_retry": Warning}},
-		{"grace of sessions", SessionTable, func(t *tableInfo) { t.gcGrace = 5 }, true, map[string]Severity{"gc_grace_seconds is 5": Warning}},
-		{"grace of grants", OwnershipTable, func(t *tableInfo) { t.gcGrace = 3600 }, true, map[string]Severity{"gc_grace_seconds is 3600": Warning}},
+		{"grace of sessions", SessionTable, func(t *sysschema.Table) { t.GCGrace = 5 }, true, map[string]Severity{"gc_grace_seconds is 5": Warning}},
+		{"grace of grants", OwnershipTable, func(t *sysschema.Table) { t.GCGrace = 3600 }, true, map[string]Severity{"gc_grace_seconds is 3600": Warning}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			info := soundTable(c.table)
 			c.spoil(&info)
 			var r Report
-			if got := checker(nil).checkTable(&r, seen{tables: map[string]tableInfo{c.table: info}}, c.table); got != c.sound {
+			if got := checker(nil).checkTable(&r, clusterInfo{tables: map[string]sysschema.Table{c.table: info}}, c.table); got != c.sound {
 				t.Errorf("sound: %v, want %v", got, c.sound)
 			}
 			wantFindings(t, r, c.want)
 		})
 	}
 	var r Report
-	if checker(nil).checkTable(&r, seen{}, SessionTable) {
+	if checker(nil).checkTable(&r, clusterInfo{}, SessionTable) {
 		t.Error("a missing table is sound")
 	}
 	wantFindings(t, r, map[string]Severity{"does not exist": Error})
@@ -153,8 +154,8 @@ func TestCheckTable(t *testing.T) {
 	}
 	for want, r := range map[string]Report{
 		"nothing was checked\n":                  {},
-		"1 node, nothing to complain about\n":    {Nodes: nodesIn("a")},
-		"2 nodes, nothing to complain about\n":   {Nodes: nodesIn("a", "a")},
+		"1 node, no problems found\n":            {Nodes: nodesIn("a")},
+		"2 nodes, no problems found\n":           {Nodes: nodesIn("a", "a")},
 		"not checked: clocks of node 10.0.0.1\n": {Unchecked: []string{"clocks of node 10.0.0.1"}},
 	} {
 		if got := r.String(); got != want {
@@ -165,10 +166,10 @@ func TestCheckTable(t *testing.T) {
 
 func TestCheckNodes(t *testing.T) {
 	a := checker(nil)
-	ms := func(low, high int) interval {
-		return interval{low: time.Duration(low) * time.Millisecond, high: time.Duration(high) * time.Millisecond, known: true}
+	ms := func(low, high int) sysschema.ClockOffset {
+		return sysschema.ClockOffset{Low: time.Duration(low) * time.Millisecond, High: time.Duration(high) * time.Millisecond, Known: true}
 	}
-	node := func(i int, clock interval, settings ...string) Node {
+	node := func(i int, clock sysschema.ClockOffset, settings ...string) Node {
 		n := nodesIn("a", "a", "a")[i]
 		n.clock, n.Settings = clock, map[string]string{}
 		for j := 0; j < len(settings); j += 2 {
@@ -179,13 +180,13 @@ func TestCheckNodes(t *testing.T) {
 	r := Report{Nodes: []Node{
 		node(0, ms(-3, 4), "paxos_variant", "v2", "commitlog_sync", "batch", "cas_contention_timeout", "1800ms", "native_transport_timeout", "12s"),
 		node(1, ms(700, 720), "paxos_variant", "v1_without_linearizable_reads", "commitlog_sync", "periodic", "cas_contention_timeout", "2s", "native_transport_timeout", "60s"),
-		node(2, interval{}, "paxos_variant", "v1", "cas_contention_timeout", "1800"),
+		node(2, sysschema.ClockOffset{}, "paxos_variant", "v1", "cas_contention_timeout", "1800"),
 	}}
 	for _, n := range r.Nodes {
 		a.checkNode(&r, n)
 	}
 	a.checkClocks(&r)
-	a.checkVariants(&r)
+	a.checkPaxosVariants(&r)
 	wantFindings(t, r, map[string]Severity{
 		"10.0.0.1: paxos_variant is v1_without_linearizable_reads": Error,
 		"10.0.0.1: commitlog_sync is periodic":                     Warning,
@@ -198,16 +199,16 @@ func TestCheckNodes(t *testing.T) {
 }
 
 func TestVersions(t *testing.T) {
-	for text, want := range map[string]version{"5.0.6": {5, 0}, "4.1.10-SNAPSHOT": {4, 1}, "4.0": {4, 0}, "6": {6, 0}, "x": {}} {
-		if got := parseVersion(text); got != want {
+	for text, want := range map[string]sysschema.Version{"5.0.6": {Major: 5, Minor: 0}, "4.1.10-SNAPSHOT": {Major: 4, Minor: 1}, "4.0": {Major: 4, Minor: 0}, "6": {Major: 6, Minor: 0}, "x": {}} {
+		if got := sysschema.ParseVersion(text); got != want {
 			t.Errorf("%q: %v, want %v", text, got, want)
 		}
 	}
-	s := seen{nodes: []Node{{Version: "5.0.6"}, {Version: "4.1.10"}, {Version: "5.1.0"}}}
-	if got := s.oldest(); got != (version{4, 1}) {
+	s := clusterInfo{nodes: []Node{{Version: "5.0.6"}, {Version: "4.1.10"}, {Version: "5.1.0"}}}
+	if got := s.oldest(); got != (sysschema.Version{Major: 4, Minor: 1}) {
 		t.Errorf("oldest %v", got)
 	}
-	for v, want := range map[version]string{{4, 1}: "LeveledCompactionStrategy", {5, 0}: "UnifiedCompactionStrategy"} {
+	for v, want := range map[sysschema.Version]string{{Major: 4, Minor: 1}: "LeveledCompactionStrategy", {Major: 5, Minor: 0}: "UnifiedCompactionStrategy"} {
 		for table, cql := range createTables("ks", v) {
 			for _, part := range []string{want, `"ks".` + table, "default_time_to_live = 0", "'rows_per_partition': 'NONE'", "99p", "BLOCKING"} {
 				if !strings.Contains(cql, part) {

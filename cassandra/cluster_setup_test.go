@@ -109,7 +109,7 @@ func TestTokensSurviveDefaultTTL(t *testing.T) {
 }
 
 func TestFenceSurvivesDefaultTTL(t *testing.T) {
-	onShelf(t, nil, func(s *shelf) {
+	withFixture(t, nil, func(s *fixture) {
 		execute(s.T, s.session, "ALTER TABLE app.shelf WITH default_time_to_live = 3")
 		for _, key := range []string{"a", "new"} {
 			w, err := s.f.TakeOverAs(s.Context(), fence.Stamp{Token: 2}, key)
@@ -164,22 +164,4 @@ func TestFenceReportsUnsafeKeyspace(t *testing.T) {
 			wantFaults(t, r.Err(), want)
 		})
 	}
-}
-
-func TestQueryIsNeverDowngraded(t *testing.T) {
-	onShelf(t, nil, func(s *shelf) {
-		db := connectWith(s.T, s.c, threefold(), func(c *gocql.ClusterConfig) {
-			c.RetryPolicy = &gocql.DowngradingConsistencyRetryPolicy{ConsistencyLevelsToTry: []gocql.Consistency{gocql.One}}
-		})
-		var err error
-		if s.f, err = NewFence(s.Context(), db, s.f.cfg); err != nil {
-			s.Fatal(err)
-		}
-		w := s.takeOver(2)
-		s.c.Inject(cqlfake.Fault{Table: "shelf", Answer: cqlfake.Timeout})
-		weak := s.c.Inject(cqlfake.Fault{Table: "shelf", Times: -1, If: func(r cqlfake.Request) bool { return r.Consistency == gocql.One }})
-		if err := w.Query(s.Context(), "SELECT v FROM app.shelf WHERE id = ?", "a").Exec(); err != nil || weak.Hits() > 0 {
-			s.Errorf("%v, %d reads at ONE", err, weak.Hits())
-		}
-	})
 }

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"math"
+	"net"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -110,7 +112,7 @@ func TestOthersRefuseBadInput(t *testing.T) {
 	wantFaults(t, err, "session", "Table", "RequestTimeout")
 	for _, ours := range []string{SessionTable, OwnershipTable, MetaTable} {
 		_, err = NewFence(t.Context(), &gocql.Session{}, FenceConfig{Keyspace: "k", Table: ours})
-		wantFaults(t, err, `Table is "`+ours+`": it must be a table of yours; that one is kept by this package`)
+		wantFaults(t, err, `Table is "`+ours+`": it must be an application table; this package manages that table`)
 	}
 }
 
@@ -137,7 +139,7 @@ func TestConfigure(t *testing.T) {
 	if err := Configure(cluster, cfg); err != nil {
 		t.Fatal(err)
 	}
-	p, ok := cluster.PoolConfig.HostSelectionPolicy.(*hostPolicy)
+	p, ok := cluster.PoolConfig.HostSelectionPolicy.(*cqlclient.Policy)
 	if !ok || p.HostSelectionPolicy != mine {
 		t.Errorf("the policy is %T", cluster.PoolConfig.HostSelectionPolicy)
 	}
@@ -176,3 +178,8 @@ func TestConnectEnds(t *testing.T) {
 		t.Errorf("%v; want it to say that there is no address", err)
 	}
 }
+
+// dialer lets a test decide what a dial does.
+type dialer func(context.Context) error
+
+func (d dialer) DialContext(ctx context.Context, _, _ string) (net.Conn, error) { return nil, d(ctx) }

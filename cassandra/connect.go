@@ -4,36 +4,31 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// reconnectEvery is how soon a node that went down is tried again. gocql waits a
-// minute, in which a lost quorum could be back without anybody noticing.
+// reconnectEvery replaces gocql's reconnect interval of a minute, which is longer than a lease.
 const reconnectEvery = 5 * time.Second
 
-// Configure prepares a gocql configuration for ownership, in place. Of cfg it
-// looks at Keyspace, Serial, DataCenter and Timing. It sets
+// Configure prepares a gocql configuration for this package, in place. It uses Keyspace, Serial, DataCenter and
+// Timing of cfg, and sets:
 //
-//   - PoolConfig.HostSelectionPolicy: requests of this package go to one replica
-//     of their partition until it stops answering, under LOCAL_SERIAL within
-//     DataCenter only. All other queries go by the policy that was set before
-//   - ProtoVersion to 4 if it is 0
-//   - Timeout to at least Timing.RequestTimeout, WriteTimeout to that if it is 0,
-//     so that a connection to a frozen node does not block its other users
-//   - ReconnectInterval to at most 5 s
+//   - PoolConfig.HostSelectionPolicy, so that this package's requests go to one replica of their partition until it
+//     stops responding, and stay in DataCenter. Other queries use the policy that was set before.
+//   - DisableSkipMetadata. Otherwise a prepared SELECT * reads values into the wrong columns after [AddColumns].
+//   - ProtoVersion to 4.
+//   - Timeout to at least Timing.RequestTimeout, and WriteTimeout to that value if it is 0.
+//   - ReconnectInterval to at most 5 s.
 //
-// Keep Timeout near Timing.RequestTimeout: gocql prepares a statement without
-// looking at the context, so that a lost answer to a PREPARE holds up that
-// statement on that connection for all of Timeout (11 s by default).
+// Keep Timeout close to Timing.RequestTimeout. gocql ignores the context while it prepares a statement, so a lost
+// response blocks that statement on that connection for all of Timeout (11 s by default).
 //
-// All else is left alone; what statements of this package need, such as no
-// retries, they carry themselves. Use a configuration for one session only, as
-// gocql demands of every host selection policy.
+// A host policy cannot be shared, so use the configuration for one session only.
 func Configure(cluster *gocql.ClusterConfig, cfg Config) error {
 	if err := configure(cluster, cfg); err != nil {
 		return fmt.Errorf("cassandra.Configure: %w", err)
@@ -43,21 +38,21 @@ func Configure(cluster *gocql.ClusterConfig, cfg Config) error {
 
 func configure(cluster *gocql.ClusterConfig, cfg Config) error {
 	cfg = cfg.withDefaults()
-	faults := []error{cfg.validateLayout(), cfg.Timing.Validate()}
+	errs := []error{cfg.validateLayout(), cfg.Timing.Validate()}
 	if cluster == nil {
-		faults = append(faults, ownership.Invalid("cluster", "nil", "must not be nil", "make one with gocql.NewCluster"))
+		errs = append(errs, ownership.Invalid("cluster", "nil", "must not be nil", "make one with gocql.NewCluster"))
 	} else if cluster.ProtoVersion != 0 && cluster.ProtoVersion != 4 {
-		faults = append(faults, ownership.Invalid("ProtoVersion", cluster.ProtoVersion, "must be 4", "leave it 0"))
+		errs = append(errs, ownership.Invalid("ProtoVersion", cluster.ProtoVersion, "must be 4", "leave it 0"))
 	}
-	if err := errors.Join(faults...); err != nil {
+	if err := errors.Join(errs...); err != nil {
 		return err
 	}
 	cluster.ProtoVersion = 4
 	cluster.DisableSkipMetadata = true
-	policy := newHostPolicy(cfg.DataCenter, cluster.PoolConfig.HostSelectionPolicy)
-	policy.noHostLookup = cluster.DisableInitialHostLookup
+	policy := cqlclient.NewPolicy(cfg.DataCenter, cluster.PoolConfig.HostSelectionPolicy)
+	policy.NoHostLookup = cluster.DisableInitialHostLookup
 	cluster.PoolConfig.HostSelectionPolicy = policy
-	if cluster.Timeout > 0 { // 0: no timeout
+	if cluster.Timeout > 0 { // 0 disables the timeout
 		cluster.Timeout = max(cluster.Timeout, cfg.Timing.RequestTimeout)
 	}
 	if cluster.WriteTimeout == 0 {
@@ -69,12 +64,11 @@ func configure(cluster *gocql.ClusterConfig, cfg Config) error {
 	return nil
 }
 
-// Connect opens a session on a copy of cluster that went through [Configure]. It
-// returns when ctx ends, and its errors say what to do; those of gocql itself
-// lose their types here. Closing the session is up to the caller.
+// Connect opens a session on a copy of cluster, after applying [Configure]. It returns when ctx ends. The caller
+// must close the session.
 //
-// A majority of the nodes is enough to begin with. A frozen one can still cost
-// ConnectTimeout, 11 s by default, when gocql tries it first.
+// A majority of the nodes is enough. A frozen node can still cost ConnectTimeout (11 s by default) if gocql tries
+// it first.
 func Connect(ctx context.Context, cluster *gocql.ClusterConfig, cfg Config) (*gocql.Session, error) {
 	own := &gocql.ClusterConfig{}
 	if cluster == nil {
@@ -82,46 +76,8 @@ func Connect(ctx context.Context, cluster *gocql.ClusterConfig, cfg Config) (*go
 	} else {
 		*own = *cluster
 	}
-	if err := given(ctx, configure(own, cfg)); err != nil {
+	if err := joinContextError(ctx, configure(own, cfg)); err != nil {
 		return nil, fmt.Errorf("cassandra.Connect: %w", err)
 	}
-	opened := make(chan *gocql.Session, 1)
-	session, err := guard(ctx, func(context.Context) (*gocql.Session, error) {
-		defer close(opened)
-		s, err := own.CreateSession()
-		opened <- s
-		return s, err
-	})
-	if err != nil && ctx.Err() != nil {
-		go func() { // gocql goes on connecting, bounded by its ConnectTimeout
-			if late := <-opened; late != nil {
-				late.Close()
-			}
-		}()
-	}
-	if err != nil {
-		return nil, fmt.Errorf("connecting to %s: %w", strings.Join(own.Hosts, ", "), explainConnect(err))
-	}
-	return session, nil
-}
-
-// explainConnect does what explain does, for errors that gocql made text of.
-func explainConnect(err error) error {
-	text := strings.ToLower(err.Error())
-	switch {
-	case err == context.DeadlineExceeded: // a cause of the caller's own would say more
-		return fmt.Errorf("no node has answered in time: %w; check that Cassandra is up and the addresses are right", err)
-	case errors.Is(err, gocql.ErrNoHosts):
-		return fmt.Errorf("no address was given: %w; pass some to gocql.NewCluster", err)
-	case strings.Contains(text, "provided username") || strings.Contains(text, "credential") || strings.Contains(text, "authentication"):
-		return fmt.Errorf("the login failed: %w; check the user and password of the cluster's Authenticator", err)
-	case errors.Is(err, gocql.ErrNoConnectionsStarted): // a node answered before
-		return fmt.Errorf("no node lets this session in: %w; check that the keyspace exists, if ClusterConfig.Keyspace names one", err)
-	case strings.Contains(text, "failed to resolve any of the provided hostnames"):
-		return fmt.Errorf("no address can be resolved: %w; check how the hosts are spelled, and the name server", err)
-	case strings.Contains(text, "unable to dial") || strings.Contains(text, "connection refused") ||
-		strings.Contains(text, "unable to connect") || strings.Contains(text, "i/o timeout"):
-		return fmt.Errorf("no node answers: %w; check that Cassandra is up and the addresses are right", err)
-	}
-	return explain(err)
+	return cqlclient.Open(ctx, own)
 }

@@ -24,7 +24,7 @@ func TestConnectWhileANodeIsFrozen(t *testing.T) {
 	for i := range 3 {
 		synctest.Test(t, func(t *testing.T) {
 			t.Cleanup(func() { time.Sleep(time.Minute) }) // what gocql leaves behind
-			c, cfg := cqlfake.Start(t, cqlfake.Options{Nodes: 3}), threefold()
+			c, cfg := cqlfake.Start(t, cqlfake.Options{Nodes: 3}), testConfig()
 			c.Inject(cqlfake.Fault{Node: c.Nodes()[i], Kind: cqlfake.Everything, Times: -1, Answer: cqlfake.NoAnswer})
 			defer c.Heal()
 			began, cluster := time.Now(), c.ClusterConfig()
@@ -51,7 +51,7 @@ func TestConnectToSilence(t *testing.T) {
 		defer cancel()
 		cluster := c.ClusterConfig()
 		cluster.Logger = log.New(io.Discard, "", 0)
-		_, err := Connect(ctx, cluster, threefold())
+		_, err := Connect(ctx, cluster, testConfig())
 		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "check that Cassandra is up") {
 			t.Errorf("%v", err)
 		}
@@ -62,7 +62,7 @@ func TestConnectToSilence(t *testing.T) {
 // itself again. In real time, for a lock that is never released lets no bubble go on.
 func TestConnectionBreaksWhileReplicasAreLookedUp(t *testing.T) {
 	c := cqlfake.Start(t, cqlfake.Options{Nodes: 3})
-	s := session(t, c, threefold())
+	s := session(t, c, testConfig())
 	execute(t, s, "CREATE KEYSPACE app WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 3}")
 	execute(t, s, "CREATE TABLE app.t (id int, row int, PRIMARY KEY (id, row))")
 	execute(t, s, AddColumns("app", "t"))
@@ -70,7 +70,7 @@ func TestConnectionBreaksWhileReplicasAreLookedUp(t *testing.T) {
 	net := &brittle{Cluster: c, broken: make(chan struct{})}
 	cluster := c.ClusterConfig()
 	cluster.Dialer, cluster.Logger = net, log.New(io.Discard, "", 0)
-	if err := Configure(cluster, threefold()); err != nil {
+	if err := Configure(cluster, testConfig()); err != nil {
 		t.Fatal(err)
 	}
 	s, err := cluster.CreateSession()

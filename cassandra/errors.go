@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -45,13 +46,72 @@ func (f *Fence) explain(ctx context.Context, err error) error {
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		return fmt.Errorf("no answer within FenceConfig.RequestTimeout = %v", f.cfg.RequestTimeout)
 	}
-	switch causeOf(err) {
-	case causeStatement:
+	switch cqlclient.CauseOf(err) {
+	case cqlclient.CauseStatement:
 		return &statementError{err}
-	case causeMissingTable, causeUnknownName:
-		return &inputError{fmt.Errorf("%w; check the table's schema and that all nodes agree on it", err)}
-	case causeTombstones:
+	case cqlclient.CauseMissingTable, cqlclient.CauseUnknownName:
+		return &cqlclient.InvalidError{Err: fmt.Errorf("%w; check the table's schema and that all nodes agree on it", err)}
+	case cqlclient.CauseTombstones:
 		return fmt.Errorf("%w: %w", ErrTombstones, err)
 	}
-	return explain(err)
+	return cqlclient.Explain(err)
+}
+
+var (
+	// ErrCondition means that the token was valid, but an IF condition in the caller's statements was false.
+	ErrCondition = errors.New("an IF condition of the statements is false; read the current state before retrying")
+	// ErrRival means that another Writer has written to the partition under the same token. This Writer is unusable;
+	// take over again.
+	ErrRival = errors.New("another writer uses the same token; take over again, and share one Writer")
+	// ErrFenceGone means that TRUNCATE, an unfenced partition delete or a restored backup removed the fence. Take over
+	// again.
+	ErrFenceGone = errors.New("the fence of the partition is gone; take over again")
+)
+
+var errNilContext = ownership.Invalid("ctx", "nil", "must not be nil", "pass context.Background()")
+
+func checkContext(ctx context.Context) error {
+	if ctx == nil {
+		return errNilContext
+	}
+	return nil
+}
+
+func formatKey(key []any) string {
+	parts := make([]string, len(key))
+	for i, k := range key {
+		parts[i] = formatValue(k)
+	}
+	return "(" + strings.Join(parts, ", ") + ")"
+}
+
+// formatValue truncates a value for an error. A precision on %v would pad numbers instead.
+func formatValue(v any) string { return fmt.Sprintf("%.60s", fmt.Sprint(v)) }
+
+// joinContextError adds an error for a nil ctx to other validation errors.
+func joinContextError(ctx context.Context, errs error) error {
+	if ctx == nil {
+		return errors.Join(errNilContext, errs)
+	}
+	return errs
+}
+
+func plural(n int, thing string) string {
+	if n == 1 {
+		return "1 " + thing
+	}
+	return fmt.Sprintf("%d %ss", n, thing)
+}
+
+// unknownError reports an outcome that was still unknown when waiting ended.
+func unknownError(cause, ended error) error {
+	return fmt.Errorf("%w: %w", ownership.ErrUnknown, withCause(ended, cause))
+}
+
+// withCause adds the last failure to the reason why waiting ended. It returns nil if reason is nil.
+func withCause(reason, last error) error {
+	if reason == nil || last == nil || errors.Is(reason, last) {
+		return reason
+	}
+	return fmt.Errorf("%w: %w", reason, last)
 }

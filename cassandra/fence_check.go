@@ -7,6 +7,7 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -29,11 +30,7 @@ func (f *Fence) Check(ctx context.Context) (Report, error) {
 		return Report{}, err
 	}
 	a := f.admin()
-	var s seen
-	var err error
-	if s.nodes, err = a.nodes(ctx); err == nil {
-		s.keyspace, err = a.lookKeyspace(ctx)
-	}
+	s, err := a.readCluster(ctx)
 	if err != nil {
 		return Report{}, fmt.Errorf("checking the keyspace of %s: %w", f.name(), err)
 	}
@@ -58,7 +55,7 @@ func (f *Fence) reportFindings(ctx context.Context) {
 }
 
 func (f *Fence) admin() *admin {
-	return &admin{client: f.client, timeout: f.cfg.RequestTimeout, cfg: Config{
+	return &admin{Reader: sysschema.Reader{Client: f.client, Timeout: f.cfg.RequestTimeout}, cfg: Config{
 		Keyspace: f.cfg.Keyspace, Serial: f.cfg.Serial, DataCenter: f.cfg.DataCenter, AllowSingleReplica: f.cfg.AllowSingleReplica,
 	}}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
 )
 
 // Values of ownership.UnknownEvent.Op. Package kafka uses the same ones.
@@ -21,9 +22,20 @@ func (w *Writer) reportUnknown(op string, err error, resolved ownership.Outcome)
 
 // reportTrouble tells the hooks about a failure that will be retried.
 func (w *Writer) reportTrouble(r *retrier, err error) {
-	e := ownership.TroubleEvent{Resource: w.stamp.Resource, Attempt: r.attempts, Waited: time.Since(r.began), Err: fmt.Errorf("%s: %w", w.where, err)}
+	e := ownership.TroubleEvent{Resource: w.stamp.Resource, Attempt: r.attempts, Waited: time.Since(r.began), Err: fmt.Errorf("%s: %w", w.location, err)}
 	if w.tenure != nil {
 		e.Owner = w.tenure.Owner()
 	}
 	ownership.Each(w.f.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+}
+
+func (f *Fence) reportVerdict(stamp fence.Stamp, v fence.Verdict, err error) {
+	ownership.Each(f.cfg.Hooks, func(h fence.HookVerdict) { h.OnVerdict(fence.VerdictEvent{Stamp: stamp, Verdict: v, Err: err}) })
+}
+
+// reportObserved reports the verdict that an enforcing fence would have given.
+func (f *Fence) reportObserved(stamp fence.Stamp, v fence.Verdict, err error) {
+	ownership.Each(f.cfg.Hooks, func(h fence.HookVerdict) {
+		h.OnVerdict(fence.VerdictEvent{Stamp: stamp, Verdict: v, Err: err, Observed: true})
+	})
 }

@@ -32,7 +32,7 @@ func (l *eventLog) OnUnknown(e ownership.UnknownEvent) {
 
 func TestUnknownOutcomesReachHooks(t *testing.T) {
 	hook := &eventLog{}
-	onShelf(t, func(c *FenceConfig) { c.Hooks = ownership.Hooks{hook} }, func(s *shelf) {
+	withFixture(t, func(c *FenceConfig) { c.Hooks = ownership.Hooks{hook} }, func(s *fixture) {
 		s.fail(cqlfake.Fault{Answer: cqlfake.Timeout, Apply: true})
 		s.want(s.write(s.Context(), put(1, "a")), fence.Accepted, nil)
 		s.fail(cqlfake.Fault{Answer: cqlfake.Timeout, Times: maxSends})

@@ -7,65 +7,60 @@ import (
 	"github.com/gocql/gocql"
 )
 
-// Merge puts writes together that are to take effect one after the other, so that one
-// call of [Writer.Write] applies them in one atomic step, with one timestamp: as many of
-// them, from the first on, as that allows. It returns their statements, and how many
-// writes they are of.
+// Merge combines the first n of a sequence of writes into statements for one [Writer.Write], with the same result
+// as applying them in order.
 //
-// A statement that a later one of the same text overwrites, because it sets the same
-// columns of the same row to plain values, is left out, as nobody could see what it
-// wrote. Where later writes touch a row in another way, or have conditions, or are too
-// many or too large for one step, the step ends before them.
+// It drops a statement if a later one with the same text overwrites the same columns of the same row. It stops
+// before a write that changes an earlier row in any other way, has a condition, or exceeds the batch limits.
 //
-// The error is that of the write after those n, if it is one that can not be written,
-// as [Writer.Write] would say; those before it are good. Nothing is sent but texts to
-// prepare, which happens once for each.
+// A non-nil error belongs to writes[n]; the first n writes are still valid. Merge prepares statements but executes
+// none.
 func (w *Writer) Merge(ctx context.Context, writes ...[]Statement) (stmts []Statement, n int, err error) {
 	if err := checkContext(ctx); err != nil {
 		return nil, 0, err
 	}
-	m := merger{last: map[string]place{}, maxBytes: min(maxGroupBytes, w.f.cfg.MaxWriteBytes)}
+	m := merger{last: map[string]lastWrite{}, maxBytes: min(maxBatchBytes, w.f.cfg.MaxWriteBytes)}
 	for _, write := range writes {
-		c := &call{rows: len(write)}
-		shapes, err := w.bindAll(ctx, c, write)
+		c := &call{}
+		prepared, err := w.bindAll(ctx, c, write)
 		if err != nil {
-			return m.rest(), n, err
+			return m.statements(), n, err
 		}
-		if !m.add(write, shapes, c) {
+		if !m.add(write, prepared, c) {
 			break
 		}
 		n++
-		if c.alone {
+		if c.Alone {
 			break
 		}
 	}
-	return m.rest(), n, nil
+	return m.statements(), n, nil
 }
 
-// merger puts the statements of writes into one step.
+// merger accumulates the statements of one batch.
 type merger struct {
-	stmts           []*Statement     // nil: overwritten
-	last            map[string]place // what changed a row, and may be overwritten
-	rows            int              // those of stmts that are left
+	stmts           []*Statement         // nil where overwritten
+	last            map[string]lastWrite // by row
+	rows            int                  // number of non-nil stmts
 	bytes, maxBytes int
 }
 
-// place is where the statement is that changed a row.
-type place struct {
-	at    int
-	whole bool // another one of its text overwrites it
+// lastWrite identifies the latest statement that changed a row.
+type lastWrite struct {
+	index       int
+	replaceable bool // a statement with the same text may replace it
 }
 
-// add takes a write in, or reports that it must wait for the next step.
-func (m *merger) add(write []Statement, shapes []shape, c *call) bool {
-	if len(m.stmts) > 0 && (c.alone || m.rows+c.rows > maxGroupRows || m.bytes+c.bytes > m.maxBytes) {
+// add appends a write, or returns false if it belongs in the next batch.
+func (m *merger) add(write []Statement, prepared []preparedStatement, c *call) bool {
+	if len(m.stmts) > 0 && (c.Alone || m.rows+c.Rows > maxBatchRows || m.bytes+c.Bytes > m.maxBytes) {
 		return false
 	}
 	touched := make([][]string, len(write))
-	for i, sh := range shapes {
-		touched[i] = touches(c.stmts[i].args, sh)
+	for i, ps := range prepared {
+		touched[i] = changedRows(c.Value.stmts[i].Args, ps)
 		for _, row := range touched[i] {
-			if old, ok := m.last[row]; ok && !(old.whole && m.stmts[old.at].text == write[i].text && overwrites(write[i], sh)) {
+			if old, ok := m.last[row]; ok && !(old.replaceable && m.stmts[old.index].text == write[i].text && overwrites(write[i], ps)) {
 				return false
 			}
 		}
@@ -77,21 +72,21 @@ func (m *merger) add(write []Statement, shapes []shape, c *call) bool {
 			old, ok := m.last[row]
 			switch {
 			case !ok:
-				m.last[row] = place{before + i, len(touched[i]) == 1}
-			case old.at < before:
-				m.stmts[old.at] = nil
+				m.last[row] = lastWrite{before + i, len(touched[i]) == 1}
+			case old.index < before:
+				m.stmts[old.index] = nil
 				m.rows--
-				m.last[row] = place{before + i, true}
-			default: // twice in one write, which are not one after the other
-				m.last[row] = place{before + i, false}
+				m.last[row] = lastWrite{before + i, true}
+			default: // one write changes the row twice
+				m.last[row] = lastWrite{before + i, false}
 			}
 		}
 	}
-	m.rows, m.bytes = m.rows+c.rows, m.bytes+c.bytes
+	m.rows, m.bytes = m.rows+c.Rows, m.bytes+c.Bytes
 	return true
 }
 
-func (m *merger) rest() []Statement {
+func (m *merger) statements() []Statement {
 	var list []Statement
 	for _, s := range m.stmts {
 		if s != nil {
@@ -101,20 +96,19 @@ func (m *merger) rest() []Statement {
 	return list
 }
 
-// touches returns what a statement changes, as in call.touches.
-func touches(args []any, sh shape) (rows []string) {
-	if sh.row != nil {
-		key, _ := rowKey(args, sh.row)
+// changedRows returns the keys of the rows that a statement changes.
+func changedRows(args []any, ps preparedStatement) (rows []string) {
+	if ps.row != nil {
+		key, _ := rowKey(args, ps.row)
 		rows = append(rows, key)
 	}
-	if sh.static {
+	if ps.static {
 		rows = append(rows, staticRow)
 	}
 	return rows
 }
 
-// overwrites reports whether nothing is left of an earlier statement of the same text on
-// the same row.
-func overwrites(s Statement, sh shape) bool {
-	return !sh.alone && !slices.Contains(s.args, any(gocql.UnsetValue)) && sh.Overwrites()
+// overwrites reports whether s fully replaces an earlier statement with the same text and row.
+func overwrites(s Statement, ps preparedStatement) bool {
+	return !ps.unbatchable && !slices.Contains(s.args, any(gocql.UnsetValue)) && ps.Overwrites()
 }

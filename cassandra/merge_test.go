@@ -14,8 +14,8 @@ import (
 // mergeTable returns writers to partitions of a table that has all kinds of columns.
 func mergeTable(t *testing.T) (s *gocql.Session, writer func(id int) *Writer) {
 	t.Helper()
-	cfg := threefold()
-	s = faked(t, 1, cfg)
+	cfg := testConfig()
+	s = fakeSession(t, 1, cfg)
 	execute(t, s, "CREATE KEYSPACE app WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 1}")
 	execute(t, s, "CREATE TABLE app.m (id int, row int, a int, b int, c set<int>, s int STATIC, PRIMARY KEY (id, row))")
 	execute(t, s, AddColumns("app", "m"))
@@ -67,12 +67,12 @@ func TestMerge(t *testing.T) {
 			}
 		})
 	}
-	many := make([][]Statement, 2*maxGroupRows)
+	many := make([][]Statement, 2*maxBatchRows)
 	for i := range many {
 		many[i] = []Statement{set(i, i)}
 	}
-	if _, n, err := w.Merge(t.Context(), many...); n != maxGroupRows || err != nil {
-		t.Errorf("%d of many (%v); want %d", n, err, maxGroupRows)
+	if _, n, err := w.Merge(t.Context(), many...); n != maxBatchRows || err != nil {
+		t.Errorf("%d of many (%v); want %d", n, err, maxBatchRows)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestOverwrites(t *testing.T) {
 		"UPDATE m SET l = l + ?, v = 'UPDATE m SET a = ? WHERE id' WHERE id = ?":   false,
 		"UPDATE m USING TTL ? SET l = l + ?, v = $$ SET a = ? WHERE $$ WHERE id=?": false,
 	} {
-		if got := overwrites(Statement{text: cql}, shape{Statement: parse(t, cql)}); got != want {
+		if got := overwrites(Statement{text: cql}, preparedStatement{Statement: parse(t, cql)}); got != want {
 			t.Errorf("%s: %v", cql, got)
 		}
 	}

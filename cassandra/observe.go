@@ -3,101 +3,45 @@ package cassandra
 import (
 	"context"
 
-	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
-// A fence that only observes installs tokens and sends every write as one that
-// enforces does. But what that one would refuse is reported, and then sent again
-// under whatever token is installed. So such a writer follows the partition's
-// fence instead of breaking on it: under is the token that its batches go under.
+// In observe mode a rejected batch is reported, then sent again under the token that is installed.
 
-// judgement is a verdict with its error.
-type judgement struct {
+// shadowVerdict is the verdict that an enforcing fence would have given.
+type shadowVerdict struct {
 	verdict fence.Verdict
 	err     error
 }
 
-// letThrough is what a fence that observes does in place of refusing a group that
-// was not applied: it notes the refusal, and puts the calls back to be sent again.
-// A fence that enforces does nothing.
-func (w *Writer) letThrough(ctx context.Context, p *pending, v fence.Verdict, why error, now cells) bool {
+// requeueIfObserving records a rejection and requeues the batch in observe mode. Otherwise it returns false.
+func (w *Writer) requeueIfObserving(ctx context.Context, p *sentBatch, v fence.Verdict, reason error, current fenceState) bool {
 	if !w.f.cfg.Observe {
 		return false
 	}
-	w.would(p.calls, v, why)
-	w.follow(ctx, now)
-	w.requeue(p.calls, 0)
+	w.setShadowVerdict(p.calls, v, reason)
+	w.adoptFence(ctx, current)
+	w.queue.Requeue(p.calls, 0)
 	return true
 }
 
-// follow makes what is installed the writer's own; where nothing is, or less than
-// the writer's token, it takes over again.
-func (w *Writer) follow(ctx context.Context, now cells) {
-	if now.fence == nil || now.seq == nil || now.token() < w.stamp.Token {
+// adoptFence continues from the installed token and sequence number. It takes over again if the token is missing or
+// lower than the writer's.
+func (w *Writer) adoptFence(ctx context.Context, current fenceState) {
+	if current.fence == nil || current.seq == nil || current.token() < w.stamp.Token {
 		if _, err := w.takeOver(ctx); err != nil {
-			w.trouble(err) // the next batch is refused, and leads here again
+			w.queue.SetLastError(err) // the next batch is rejected and retries the takeover
 		}
 		return
 	}
-	w.under, w.seq = now.token(), *now.seq
+	w.batchToken, w.seq = current.token(), *current.seq
 }
 
-// would notes for calls what a fence that enforces would have answered.
-func (w *Writer) would(calls []*call, v fence.Verdict, why error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+// setShadowVerdict keeps the first shadow verdict of each call, unless the new one is Stale.
+func (w *Writer) setShadowVerdict(calls []*call, v fence.Verdict, reason error) {
 	for _, c := range calls {
-		if c.would == nil || v == fence.Stale {
-			c.would = &judgement{v, why}
+		if c.Value.shadow == nil || v == fence.Stale {
+			c.Value.shadow = &shadowVerdict{v, reason}
 		}
 	}
-}
-
-// tellWould tells the hooks of what was noted for a call, once.
-func (w *Writer) tellWould(c *call) {
-	if !w.f.cfg.Observe {
-		return
-	}
-	w.mu.Lock()
-	j := c.would
-	c.would = nil
-	w.mu.Unlock()
-	if j != nil {
-		w.f.observed(w.stamp, j.verdict, j.err)
-	}
-}
-
-// observed tells the hooks what a fence that enforces would have answered.
-func (f *Fence) observed(stamp fence.Stamp, v fence.Verdict, err error) {
-	ownership.Each(f.cfg.Hooks, func(h fence.HookVerdict) {
-		h.OnVerdict(fence.VerdictEvent{Stamp: stamp, Verdict: v, Err: err, Observed: true})
-	})
-}
-
-// notHeld reports why the tenure does not permit a send, if it does not, whether
-// or not the fence enforces that.
-func (w *Writer) notHeld() error {
-	if w.tenure == nil {
-		return nil
-	}
-	return w.tenure.CanCommit()
-}
-
-// held reports why the tenure does not permit a send, if it does not.
-func (w *Writer) held() error {
-	if w.f.cfg.Observe {
-		return nil
-	}
-	return w.notHeld()
-}
-
-// coveredUp ends a group of which nobody knows any more what became of it.
-func (w *Writer) coveredUp(ctx context.Context, p *pending, why error, now cells) {
-	if w.f.cfg.Observe {
-		w.follow(ctx, now)
-		w.finish(p.calls, fence.Unknown, forGood(why))
-		return
-	}
-	w.breakWith(p, fence.Unknown, why)
 }

@@ -41,7 +41,7 @@ func (h *heard) take() []string {
 	return list
 }
 
-func (s *shelf) wantHeard(h *heard, want ...string) {
+func (s *fixture) wantHeard(h *heard, want ...string) {
 	s.Helper()
 	if got := h.take(); fmt.Sprint(got) != fmt.Sprint(want) {
 		s.Errorf("heard %q, want %q", got, want)
@@ -55,7 +55,7 @@ func TestObserve(t *testing.T) {
 	config := func(observe bool) func(*FenceConfig) {
 		return func(c *FenceConfig) { c.Observe, c.Hooks = observe, ownership.Hooks{h} }
 	}
-	onShelf(t, config(true), func(s *shelf) {
+	withFixture(t, config(true), func(s *fixture) {
 		s.wantHeard(h, "+1 accepted")
 		s.want(s.write(s.Context(), put(1, "a")), fence.Accepted, nil)
 		s.wantHeard(h, "+1 accepted")
@@ -103,14 +103,14 @@ func TestObserve(t *testing.T) {
 	})
 	h.take()
 	// Many at once, of two owners who do not know of each other: all is written.
-	onShelf(t, config(true), func(s *shelf) {
+	withFixture(t, config(true), func(s *fixture) {
 		writers := []*Writer{s.w, s.takeOver(2)}
 		h.take()
 		var wg sync.WaitGroup
 		for i := range 40 {
 			wg.Go(func() {
 				v, err := writers[i%2].Write(s.Context(), put(i, "x"))
-				s.want(told{v, err}, fence.Accepted, nil)
+				s.want(writeResult{v, err}, fence.Accepted, nil)
 			})
 		}
 		wg.Wait()
@@ -123,7 +123,7 @@ func TestObserve(t *testing.T) {
 		}
 	})
 	// A tenure that is over writes on, too.
-	onShelf(t, config(true), func(s *shelf) {
+	withFixture(t, config(true), func(s *fixture) {
 		own, err := memory.New("worker")
 		if err != nil {
 			s.Fatal(err)

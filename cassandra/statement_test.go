@@ -1,166 +1,341 @@
 package cassandra
 
 import (
-	"context"
 	"errors"
-	"math/rand/v2"
-	"reflect"
+	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/gocql/gocql"
+	"github.com/scylladb/gocqlx/v2"
+
+	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
+	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
 	"github.com/tenure-go/tenure/ownership"
-	"github.com/tenure-go/tenure/ownership/lease"
+	"github.com/tenure-go/tenure/ownership/fence"
 )
 
-// each calls f with every template of a store, by name.
-func eachTemplate(t texts, f func(name string, t template)) {
-	v := reflect.ValueOf(t)
-	for i := range v.NumField() {
-		f(v.Type().Field(i).Name, template{cql: v.Field(i).Field(0).String(), names: stringsOf(v.Field(i).Field(1))})
-	}
-}
-
-func stringsOf(v reflect.Value) []string {
-	var list []string
-	for i := range v.Len() {
-		list = append(list, v.Index(i).String())
-	}
-	return list
-}
-
-// The statements as the server gets them. What they are for is said where they
-// are built; a change here is a change of the protocol.
-func TestStatementTexts(t *testing.T) {
-	want := map[string]string{
-		"open":    `INSERT INTO "ks".tenure_session (id,owner,seq,ttl) VALUES (?,?,?,?) IF NOT EXISTS USING TTL ?`,
-		"renew":   `UPDATE "ks".tenure_session USING TTL ? SET owner=?,seq=?,ttl=?,revoked=null WHERE id=? IF seq=? AND dead=null AND revoked=? AND ttl!=-1`,
-		"kill":    `UPDATE "ks".tenure_session USING TTL ? SET seq=-1,dead=true,ttl=? WHERE id=? IF seq=? AND dead=null AND ttl!=-1`,
-		"revoke":  `UPDATE "ks".tenure_session USING TTL ? SET revoked=? WHERE id=? IF seq>=0 AND dead=null AND revoked=null AND ttl!=-1`,
-		"end":     `DELETE FROM "ks".tenure_session WHERE id=? IF seq=? AND dead=null AND ttl!=-1`,
-		"session": `SELECT owner,seq,ttl,dead,revoked FROM "ks".tenure_session WHERE id=?`,
-
-		"fence":  `UPDATE "ks".tenure_ownership USING TTL 0 SET fence=? WHERE bucket=? IF fence=?`,
-		"insert": `INSERT INTO "ks".tenure_ownership (bucket,resource,held,session,attempt,owner) VALUES (?,?,?,?,?,?) IF NOT EXISTS USING TTL 0`,
-		"take": `UPDATE "ks".tenure_ownership USING TTL 0 SET held=?,session=?,attempt=?,owner=? WHERE bucket=? AND resource=?` +
-			` IF attempt=? AND held!=-1 AND session!=ffffffff-ffff-ffff-ffff-ffffffffffff AND owner!='#'`,
-		"freeRow":     `UPDATE "ks".tenure_ownership USING TTL 0 SET held=0,session=?,attempt=?,owner='' WHERE bucket=? AND resource=? IF attempt=?`,
-		"deleteRow":   `DELETE FROM "ks".tenure_ownership WHERE bucket=? AND resource=? IF attempt=?`,
-		"bucket":      `SELECT resource,fence,held,session,attempt,owner FROM "ks".tenure_ownership WHERE bucket=?`,
-		"bucketFence": `SELECT fence FROM "ks".tenure_ownership WHERE bucket=? LIMIT 1`,
-		"bucketRows":  `SELECT resource,held,session,attempt,owner FROM "ks".tenure_ownership WHERE bucket=? AND resource IN ?`,
-	}
-	eachTemplate(newTexts("ks"), func(name string, got template) {
-		if strings.TrimSpace(got.cql) != want[name] {
-			t.Errorf("%s:\n  %s\nwant\n  %s", name, got.cql, want[name])
-		}
-		if strings.Count(got.cql, "?") != len(got.names) {
-			t.Errorf("%s: %d markers, names %v", name, strings.Count(got.cql, "?"), got.names)
-		}
-		delete(want, name)
-	})
-	for name := range want {
-		t.Errorf("%s: there is no such statement", name)
-	}
-}
-
-// USING TTL 0 means for ever. No statement can carry it: every TTL is a named
-// parameter, and those are looked at last of all.
-func TestTTLGuard(t *testing.T) {
-	eachTemplate(newTexts("ks"), func(name string, tm template) {
-		at := strings.Index(tm.cql, "TTL")
-		if at < 0 || strings.Contains(tm.cql, OwnershipTable) { // grants must never expire
-			return
-		}
-		if !strings.HasPrefix(tm.cql[at:], "TTL ?") {
-			t.Fatalf("%s has a literal TTL", name)
-		}
-		if i := strings.Count(tm.cql[:at], "?"); tm.names[i] != ttlParam {
-			t.Fatalf("%s: its TTL is named %q", name, tm.names[i])
-		}
-		for _, bad := range []any{0, -1, nil, maxTTL + 1, int64(5), "5"} {
-			_, err := change(t.Context(), nil, route{}, (*sessionRow).destinations, tm.bind(values{ttlParam: bad}))
-			if classify(err) != ownership.NotApplied || !errors.Is(err, ownership.ErrInvalid) {
-				t.Errorf("%s under TTL %v: %v", name, bad, err)
+// One statement that the server refuses only when it comes to it does not fail the
+// group that it is in.
+func TestOneBadStatementFailsItselfAlone(t *testing.T) {
+	for _, refusal := range []*cqlfake.Error{
+		{Code: cqlfake.CodeInvalid, Message: "no such column any more"},
+		{Code: cqlfake.CodeWriteFailure}, // as of a mutation that is too large, or a function that fails
+	} {
+		withFixture(t, nil, func(s *fixture) {
+			s.fail(cqlfake.Fault{Times: -1, Err: refusal, If: func(r cqlfake.Request) bool {
+				for _, st := range r.Statements {
+					for _, v := range st.Values {
+						if string(v.Bytes) == "bad" {
+							return true
+						}
+					}
+				}
+				return false
+			}})
+			var all []<-chan writeResult
+			for k := range 20 {
+				v := "good"
+				if k == 13 {
+					v = "bad"
+				}
+				all = append(all, s.start(func() writeResult { return s.write(s.Context(), put(k, v)) }))
 			}
-		}
-		if err := tm.bind(values{ttlParam: 1}).checkTTL(); err != nil {
-			t.Errorf("%s under TTL 1: %v", name, err)
-		}
-	})
-}
-
-// No TTL is rounded: 999 ms must not become 0 (a bug of a known lock).
-func TestTTLIsNeverRounded(t *testing.T) {
-	s := &store{texts: newTexts("ks")}
-	for _, ttl := range []time.Duration{0, -time.Second, 1, time.Millisecond, 999 * time.Millisecond, 1500 * time.Millisecond, time.Second + 1} {
-		n := lease.Session{ID: lease.NewID(), Owner: "o", TTL: ttl}
-		for what, r := range map[string]lease.Result[lease.Session]{
-			"Open": s.Open(t.Context(), n), "Renew": s.Renew(t.Context(), n, 0, lease.ID{}), "Revoke": s.Revoke(t.Context(), n.ID, lease.NewID(), ttl),
-		} {
-			if r.Outcome != ownership.NotApplied || !errors.Is(r.Err, ownership.ErrInvalid) {
-				t.Errorf("%s under %v: %v, %v", what, ttl, r.Outcome, r.Err)
+			for k, a := range all {
+				got := <-a
+				if k != 13 {
+					s.want(got, fence.Accepted, nil)
+				} else if got.Verdict != fence.NotApplied || got.err == nil {
+					s.Errorf("the bad one: %v, %v", got.Verdict, got.err)
+				}
 			}
-		}
-	}
-	for d, want := range map[time.Duration]int{-1: 0, 0: 0, 1: 1, time.Second: 1, time.Second + 1: 2, 1 << 62: maxTTL} {
-		if got := secondsUp(d); got != want {
-			t.Errorf("secondsUp(%v) = %d, want %d", d, got, want)
-		}
-	}
-}
-
-// guard returns at the end of its context, whatever the driver does, and passes
-// on a panic as an error.
-func TestGuard(t *testing.T) {
-	release := make(chan struct{})
-	defer close(release)
-	why := errors.New("enough")
-	ctx, cancel := context.WithCancelCause(t.Context())
-	entered := make(chan struct{})
-	go func() {
-		<-entered
-		cancel(why)
-	}()
-	_, err := guard(ctx, func(context.Context) (int, error) {
-		close(entered)
-		<-release // as gocql on a full socket
-		return 1, nil
-	})
-	if !errors.Is(err, context.Canceled) || !errors.Is(err, why) || classify(err) != ownership.Unknown {
-		t.Errorf("%v; want the context's end, its cause, and an unknown outcome", err)
-	}
-	_, err = guard(t.Context(), func(context.Context) (int, error) { panic("driver") })
-	if err == nil || !strings.Contains(err.Error(), "driver") || classify(err) != ownership.Unknown {
-		t.Errorf("%v; want the panic", err)
-	}
-	if v, err := guard(t.Context(), func(context.Context) (int, error) { return 7, nil }); v != 7 || err != nil {
-		t.Errorf("%v, %v", v, err)
-	}
-	ended, cancelEnded := context.WithCancel(t.Context())
-	cancelEnded()
-	_, err = send(ended, route{}, func(context.Context) (int, error) { t.Error("sent"); return 0, nil })
-	if classify(err) != ownership.NotApplied || !errors.Is(err, context.Canceled) {
-		t.Errorf("%v; want it not sent", err)
-	}
-}
-
-func TestInListsRespectGuardrails(t *testing.T) {
-	keys := rand.New(rand.NewPCG(1, 1)).Perm(100)
-	for limit, wantRefusals := range map[int]int{25: 0, 10: 2} {
-		var got []int
-		refusals := 0
-		err := inChunks(keys, func(chunk []int) error {
-			if len(chunk) > limit {
-				refusals++
-				return errors.New("Guardrail in_select_cartesian_product violated")
+			if got := s.rows(); len(got) != 19 || got[13] != "" {
+				s.Errorf("the partition holds %v", got)
 			}
-			got = append(got, chunk...)
-			return nil
+			s.want(s.write(s.Context(), put(13, "good")), fence.Accepted, nil)
 		})
-		if err != nil || refusals != wantRefusals || !slices.Equal(got, keys) {
-			t.Errorf("limit %d: %v, %d refusals, read %v", limit, err, refusals, got)
+	}
+}
+
+// Statements of another partition are refused before they are queued.
+func TestAnotherPartition(t *testing.T) {
+	withFixture(t, nil, func(s *fixture) {
+		prepared := s.c.Inject(cqlfake.Fault{Kind: cqlfake.KindPrepare, Times: -1, Statement: regexp.MustCompile("app.shelf")})
+		got := s.write(s.Context(), CQL("INSERT INTO app.shelf (id, k, v) VALUES (?, ?, ?)", "b", 1, "x"))
+		s.want(got, fence.NotApplied, ownership.ErrInvalid)
+		if !strings.Contains(fmt.Sprint(got.err), "partition key is id = b: it must be that of app.shelf partition (a)") {
+			s.Error(got.err)
 		}
+		if len(s.sizes()) != 0 {
+			s.Error("it was sent")
+		}
+		n := prepared.Hits()
+		for range 10 {
+			s.want(s.write(s.Context(), put(1, "x")), fence.Accepted, nil)
+		}
+		if prepared.Hits() > n+1 {
+			s.Errorf("%d requests to prepare one text", prepared.Hits()-n)
+		}
+	})
+}
+
+// A write that would go past the fence is refused, whatever it is handed to.
+func TestPlainWritesAreRefused(t *testing.T) {
+	withFixture(t, nil, func(s *fixture) {
+		for _, cql := range []string{
+			"INSERT INTO app.shelf (id, k, v) VALUES ('a', 1, 'plain')", "TRUNCATE app.shelf", "", "BEGIN BATCH",
+			"/* SELECT */ DELETE FROM app.shelf WHERE id = 'a'", "-- SELECT",
+		} {
+			if err := s.w.Query(s.Context(), cql).Exec(); !errors.Is(err, ownership.ErrInvalid) || !strings.Contains(err.Error(), "must be a SELECT") {
+				s.Errorf("%q: %v", cql, err)
+			}
+		}
+		if len(s.rows()) != 0 {
+			s.Errorf("the partition holds %v", s.rows())
+		}
+		x := gocqlx.NewSession(s.session)
+		q := x.Query("INSERT INTO app.shelf (id, k, v) VALUES (?, ?, ?)", []string{"id", "k", "v"}).BindMap(map[string]any{"id": "a", "k": 1, "v": "x"})
+		s.want(s.write(s.Context(), Bound(q)), fence.Accepted, nil)
+		got := s.write(s.Context(), Bound(q.WithTimestamp(12)))
+		if s.want(got, fence.NotApplied, ownership.ErrInvalid); !strings.Contains(fmt.Sprint(got.err), "must not set a timestamp") {
+			s.Error(got.err)
+		}
+		var v string
+		if err := s.w.Query(s.Context(), "/* trace */ SELECT v FROM app.shelf WHERE id = ? AND k = 1 -- x", "a").Scan(&v); err != nil || v != "x" {
+			s.Errorf("%q, %v", v, err)
+		}
+	})
+}
+
+// What a text tells about the rows that a statement changes. Where it is in doubt,
+// the statement is alone.
+func TestShapeOf(t *testing.T) {
+	f := &Fence{table: cqlcheck.Table{Partition: []string{"id"}, Clustering: []string{"k", "l"}},
+		columns: map[string]sysschema.Column{"id": {}, "k": {}, "l": {}, "v": {}, "total": {Kind: "static"}}}
+	types := map[string]gocql.Type{"l": gocql.TypeText, "d": gocql.TypeDecimal}
+	for _, c := range []struct {
+		cql, args string
+		want      string // "row", "static" or both; else alone
+	}{
+		{"INSERT INTO t (id, k, l, v) VALUES (?, ?, ?, ?)", "id k l v", "row"},
+		{"INSERT INTO t (l, v, id, k) VALUES (?, 'IF', ?, ?) USING TTL ?", "l id k [ttl]", "row"},
+		{"UPDATE t SET v = ? WHERE id = ? AND k = ? AND l = ?", "v id k l", "row"},
+		{"UPDATE t SET v = ?, total = ? WHERE id = ? AND k = ? AND l = ?", "v total id k l", "row static"},
+		{"UPDATE t SET total = ? WHERE id = ?", "total id", "static"},
+		{"DELETE total FROM t WHERE id = ?", "id", "static"},
+		{"DELETE FROM t WHERE id = ? AND k = ? AND l = ?", "id k l", "row"},
+		{"DELETE FROM t WHERE id = ? AND k = ?", "id k", "alone"},
+		{"DELETE FROM t WHERE id = ? AND k = ? AND l > ?", "id k l", "alone"},
+		{"UPDATE t SET total = 1 WHERE id = 'x'", "", "alone"},
+		{"UPDATE t SET v = ? WHERE id = ? AND k = 1 AND l = ?", "v id l", "alone"},
+		{"UPDATE t SET v = ? WHERE id = ? AND k = ? AND l = ? IF v = ?", "v id k l v", "alone"},
+		{"INSERT INTO t (id, k, l) VALUES (?, ?, ?) IF NOT EXISTS", "id k l", "alone"},
+		{"INSERT INTO t (id, k, l, v) VALUES (:id, :v, :l, :k)", "id v l k", "row"},
+		{"UPDATE t SET added = ? WHERE id = ? AND k = ? AND l = ?", "added id k l", "row static"},
+		{"DELETE FROM t WHERE id = ? AND k = ? AND (l) = (?)", "id k l", "row"},
+		{"UPDATE t SET v = ? WHERE id = ? AND k = ? AND l = ? AND l = ?", "v id k l l", "alone"},
+	} {
+		info := gocql.QueryInfo{}
+		for _, name := range strings.Fields(c.args) {
+			info.Args = append(info.Args, gocql.ColumnInfo{Name: name, TypeInfo: gocql.NewNativeType(4, types[name], "")})
+		}
+		for i, a := range info.Args {
+			if types[a.Name] == 0 {
+				info.Args[i].TypeInfo = gocql.NewNativeType(4, gocql.TypeInt, "")
+			}
+		}
+		sh := f.analyze(parse(t, c.cql), info.Args)
+		var got []string
+		if sh.row != nil {
+			got = append(got, "row")
+		}
+		if sh.static {
+			got = append(got, "static")
+		}
+		if sh.unbatchable {
+			got = []string{"alone"}
+		}
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("%s\n  is %q, want %q", c.cql, got, c.want)
+		}
+	}
+	// 1.0 and 1.00 are one row, of different bytes.
+	f.table.Clustering = []string{"d"}
+	info := gocql.QueryInfo{Args: []gocql.ColumnInfo{
+		{Name: "id", TypeInfo: gocql.NewNativeType(4, gocql.TypeText, "")}, {Name: "d", TypeInfo: gocql.NewNativeType(4, gocql.TypeDecimal, "")}}}
+	if !f.analyze(parse(t, "INSERT INTO t (id, d) VALUES (?, ?)"), info.Args).unbatchable {
+		t.Error("a row under a decimal is told by its bytes")
+	}
+}
+
+// People read keys as they wrote them, and not all of a long one.
+func TestShow(t *testing.T) {
+	if got := formatKey([]any{"eu", 7, true, strings.Repeat("x", 100)}); got != "(eu, 7, true, "+strings.Repeat("x", 60)+")" {
+		t.Error(got)
+	}
+}
+
+func parse(t *testing.T, cql string) *cqlcheck.Statement {
+	t.Helper()
+	s, err := cqlcheck.Parse(cql)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func TestInvalidWritesGetShortErrors(t *testing.T) {
+	withFixture(t, func(c *FenceConfig) { c.MaxWriteBytes = 1 << 20 }, func(s *fixture) {
+		const update = "UPDATE app.shelf SET n = ? WHERE id = ? AND k = ?"
+		long := strings.Repeat("x", 1<<19)
+		for want, stmts := range map[string][]Statement{
+			"MaxStatements":     slices.Repeat([]Statement{CQL(update, 1, "a", 1)}, 100_000),
+			"must be an INSERT": slices.Repeat([]Statement{CQL("nonsense")}, MaxStatements),
+			"value of n":        slices.Repeat([]Statement{CQL(update, long, "a", 1)}, 100),
+			"MaxWriteBytes":     {put(1, long), put(2, long)},
+			"NamedValue":        {CQL(update, gocql.NamedValue("n", 1), "a", 1)},
+			"typo":              {CQL("UPDATE app.shelf SET typo = 1 WHERE id = 'a' AND k = 1")},
+			"partition key":     {CQL(update, 1, long, 1)},
+		} {
+			_, _, merge := s.w.Merge(s.Context(), stmts)
+			for _, err := range []error{merge, s.write(s.Context(), stmts...).err} {
+				if !errors.Is(err, ErrStatement) || !strings.Contains(err.Error(), want) || len(err.Error()) > 2000 {
+					s.Errorf("%s: %.2100v", want, err)
+				}
+			}
+		}
+		if sent := s.sizes(); len(sent) > 0 {
+			s.Errorf("sent %v", sent)
+		}
+	})
+}
+
+// A type may be called like a column, and a cast to it chooses no rows.
+func TestDeletionByACast(t *testing.T) {
+	withFixture(t, nil, func(s *fixture) {
+		execute(s.T, s.session, `CREATE TABLE app.odd (id text, "text" int, v text, PRIMARY KEY (id, "text"))`)
+		execute(s.T, s.session, AddColumns("app", "odd"))
+		f, err := NewFence(s.Context(), s.session, FenceConfig{Keyspace: "app", Table: "odd"})
+		if err != nil {
+			s.Fatal(err)
+		}
+		w, err := f.TakeOverAs(s.Context(), fence.Stamp{Token: 7}, "a")
+		if err != nil {
+			s.Fatal(err)
+		}
+		for _, cql := range []string{
+			`DELETE FROM app.odd WHERE id = (text)'a'`, `DELETE FROM app.odd WHERE id = (text) ?`,
+			`DELETE FROM app.odd WHERE id = ( text )$$a$$ IF EXISTS`, `DELETE FROM app.odd WHERE id = (text)(text)'a'`,
+		} {
+			if v, err := w.Write(s.Context(), CQL(cql)); v != fence.NotApplied || !errors.Is(err, ownership.ErrInvalid) {
+				s.Errorf("%s: %v, %v", cql, v, err)
+			}
+		}
+		if v, err := w.Write(s.Context(), CQL(`DELETE FROM app.odd WHERE id = 'a' AND (text) > (1)`)); v != fence.Accepted {
+			s.Errorf("a range: %v, %v", v, err)
+		}
+		if _, err := f.TakeOverAs(s.Context(), fence.Stamp{Token: 3}, "a"); !errors.Is(err, fence.ErrStale) {
+			s.Errorf("token 3 after 7: %v", err)
+		}
+	})
+}
+
+// Where operations are recorded no range of rows is deleted: theirs can be in it.
+// What had been done would be done again, and an outcome that they tell would be
+// told wrongly.
+func TestRangeDeletionsForgetNoOperation(t *testing.T) {
+	withFixture(t, func(c *FenceConfig) { c.Table, c.Retention = "shop", time.Hour }, func(s *fixture) {
+		for _, stmt := range []Statement{
+			CQL("DELETE FROM app.shop WHERE id = ? AND k >= ?", "a", "b"),
+			CQL("DELETE FROM app.shop WHERE id = ? AND k < 'q'", "a"),
+			CQL("DELETE FROM app.shop WHERE id = ? AND (k) > ('a')", "a"),
+		} {
+			s.want(s.write(s.Context(), stmt), fence.NotApplied, ownership.ErrInvalid)
+		}
+		s.want(s.write(s.Context(), CQL("DELETE FROM app.shop WHERE id = ? AND k = ?", "a", "b")), fence.Accepted, nil)
+	})
+}
+
+// All statements of a call have one timestamp: what is sure to lose something is
+// refused.
+func TestOneRowTwiceInACall(t *testing.T) {
+	remove := func(k int) Statement { return CQL("DELETE FROM app.shelf WHERE id = ? AND k = ?", "a", k) }
+	update := CQL("UPDATE app.shelf SET v = ? WHERE id = ? AND k = ?", "x", "a", 5)
+	withFixture(t, nil, func(s *fixture) {
+		for name, stmts := range map[string][]Statement{
+			"deleted, then inserted": {remove(5), put(5, "new")},
+			"updated, then deleted":  {update, remove(5)},
+			"inserted twice":         {put(6, "b"), put(5, "x"), put(6, "a")},
+		} {
+			got := s.write(s.Context(), stmts...)
+			if got.Verdict != fence.NotApplied || !errors.Is(got.err, ownership.ErrInvalid) {
+				s.Errorf("%s: %v, %v", name, got.Verdict, got.err)
+			}
+		}
+		s.want(s.write(s.Context(), remove(5), put(6, "a"), put(7, "b"), remove(8)), fence.Accepted, nil)
+		s.want(s.write(s.Context(), put(5, "x"), update), fence.Accepted, nil)
+	})
+}
+
+// Bad input of a fence is ErrInvalid, whoever notices it, and changes nothing.
+func TestFenceInput(t *testing.T) {
+	cfg := testConfig()
+	s := fakeSession(t, 3, cfg)
+	_, err := NewFence(t.Context(), s, FenceConfig{Keyspace: "app", Table: "ledger"})
+	wantFaults(t, err, "keyspace app is missing: it must exist")
+	if err := CreateSchema(t.Context(), s, cfg); err != nil {
+		t.Fatal(err)
+	}
+	_, err = NewFence(t.Context(), s, FenceConfig{Keyspace: "app", Table: "ledger"})
+	wantFaults(t, err, "table app.ledger is missing: it must exist")
+	execute(t, s, "CREATE TABLE app.ledger (id text, k int, v text, PRIMARY KEY (id, k))")
+	execute(t, s, AddColumns("app", "ledger"))
+	f, err := NewFence(t.Context(), s, FenceConfig{Keyspace: "app", Table: "ledger"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	stamp := fence.Stamp{Resource: "r", Owner: "o", Token: 1}
+	_, err = f.TakeOverAs(t.Context(), stamp, "")
+	wantFaults(t, err, "id is empty: it must not be empty")
+	_, err = f.TakeOverAs(t.Context(), stamp)
+	wantFaults(t, err, "must have 1 value: id")
+	_, err = f.TakeOverAs(t.Context(), stamp, 5.5)
+	wantFaults(t, err, "id is 5.5")
+	w, err := f.TakeOverAs(t.Context(), stamp, "a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const insert = "INSERT INTO app.ledger (id, k, v) VALUES (?, ?, ?)"
+	for name, c := range map[string]struct {
+		s    Statement
+		want string
+	}{
+		"missing table":     {CQL("INSERT INTO app.other (id, k) VALUES ('a', 1)"), "table is app.other: it must be app.ledger"},
+		"missing keyspace":  {CQL("INSERT INTO nowhere.ledger (id, k) VALUES ('a', 1)"), "table is nowhere.ledger: it must be app.ledger"},
+		"no keyspace":       {CQL("INSERT INTO ledger (id, k, v) VALUES (?, ?, ?)", "a", 1, "x"), "keyspace"},
+		"syntax":            {CQL("INSERT INTO app.ledger (id, k VALUES (1)"), "statement 1"},
+		"unknown column":    {CQL("UPDATE app.ledger SET w = ? WHERE id = ? AND k = ?", "x", "a", 1), "w"},
+		"another partition": {CQL(insert, "b", 1, "x"), "partition"},
+		"wrong type":        {CQL(insert, "a", "one", "x"), "value of k"},
+		"too few values":    {CQL(insert, "a"), "statement 1: it has 3 markers and got 1 value; give one value for each marker"},
+		"failed binding":    {Statement{err: errors.New("no field v")}, "no field v"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v, err := w.Write(t.Context(), c.s)
+			if v != fence.NotApplied {
+				t.Errorf("verdict %v", v)
+			}
+			wantFaults(t, err, c.want)
+			if strings.Contains(err.Error(), "CreateSchema") {
+				t.Errorf("%v; CreateSchema does not help", err)
+			}
+		})
+	}
+	if v, err := w.Write(t.Context(), CQL(insert, "a", 1, "x")); v != fence.Accepted {
+		t.Fatalf("%v, %v; want the writer to go on", v, err)
 	}
 }

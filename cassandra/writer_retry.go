@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -13,8 +14,6 @@ import (
 
 // maxSchemaErrors is how often a schema error is accepted as a node lagging behind. The attempts take about a second.
 const maxSchemaErrors = 7
-
-func newBackoff() retry.Backoff { return retry.Backoff{Min: 20 * time.Millisecond, Max: time.Second} }
 
 // retrier tracks the consecutive failures of one request.
 type retrier struct {
@@ -25,7 +24,7 @@ type retrier struct {
 
 // allow reports whether a retry can succeed after err.
 func (r *retrier) allow(err error) bool {
-	if c := causeOf(err); c == causeMissingTable || c == causeUnknownName {
+	if c := cqlclient.CauseOf(err); c == cqlclient.CauseMissingTable || c == cqlclient.CauseUnknownName {
 		r.schemaErrors++
 		return r.schemaErrors < maxSchemaErrors
 	}
@@ -34,8 +33,8 @@ func (r *retrier) allow(err error) bool {
 
 // permanent reports whether the same request would fail again on any node.
 func permanent(err error) bool {
-	switch causeOf(err) {
-	case causeStatement, causeDenied, causeClosed, causeTombstones:
+	switch cqlclient.CauseOf(err) {
+	case cqlclient.CauseStatement, cqlclient.CauseDenied, cqlclient.CauseClosed, cqlclient.CauseTombstones:
 		return true
 	}
 	return errors.Is(err, ErrCondition) || errors.Is(err, ownership.ErrNotHeld)
@@ -44,7 +43,7 @@ func permanent(err error) bool {
 // backOff reports a failed attempt to the hooks and waits. It returns false if ctx ends first. err may be nil.
 func (w *Writer) backOff(ctx context.Context, r *retrier, err error) bool {
 	if r.attempts++; r.attempts == 1 {
-		r.backoff, r.began = newBackoff(), time.Now()
+		r.backoff, r.began = cqlclient.NewBackoff(), time.Now()
 	}
 	if err != nil && ctx.Err() == nil {
 		w.reportTrouble(r, err)
@@ -59,36 +58,28 @@ func (w *Writer) awaitRetry(ctx context.Context, r *retrier, err error) error {
 		return err
 	}
 	if !w.backOff(ctx, r, err) {
-		return withCause(endOf(ctx), err)
+		return withCause(cqlclient.ContextError(ctx), err)
 	}
-	return withCause(w.held(), err)
+	return withCause(w.enforceHeld(), err)
 }
 
-// withCause adds the last failure to the reason why waiting ended. It returns nil if reason is nil.
-func withCause(reason, last error) error {
-	if reason == nil || last == nil || errors.Is(reason, last) {
-		return reason
-	}
-	return fmt.Errorf("%w: %w", reason, last)
-}
-
-// failed handles a batch that provably was not applied. Outages are retried while the callers and the tenure last.
+// retryOrFail handles a batch that provably was not applied. Outages are retried while the callers and the tenure last.
 // If one call may have caused the failure, the batch is bisected to find it.
-func (w *Writer) failed(ctx context.Context, p *pending, err error) {
-	why, retryable := causeOf(err), w.retries.allow(err)
-	if why != causeOutage {
-		w.f.forget()
+func (w *Writer) retryOrFail(ctx context.Context, p *sentBatch, err error) {
+	reason, retryable := cqlclient.CauseOf(err), w.retries.allow(err)
+	if reason != cqlclient.CauseOutage {
+		w.f.clearPrepared()
 	}
-	if len(p.calls) > 1 && (why == causeStatement || why == causeUnknownName || p.giveUp && !errors.Is(err, ownership.ErrNotHeld)) {
-		w.requeue(p.calls, (len(p.calls)+1)/2)
+	if len(p.calls) > 1 && (reason == cqlclient.CauseStatement || reason == cqlclient.CauseUnknownName || p.cancelling && !errors.Is(err, ownership.ErrNotHeld)) {
+		w.queue.Requeue(p.calls, (len(p.calls)+1)/2)
 		return
 	}
-	if c := p.calls[0]; why == causeServerFailure {
+	if c := p.calls[0]; reason == cqlclient.CauseServerFailure {
 		// The write kept failing, yet the empty batch that cancelled it succeeded. Once, that can be the end of an outage.
-		retryable, c.failedBefore = !c.failedBefore, true
-		if !retryable && c.bytes > maxGroupBytes {
+		retryable, c.Value.failedBefore = !c.Value.failedBefore, true
+		if !retryable && c.Bytes > maxBatchBytes {
 			err = &statementError{fmt.Errorf("the server accepts small writes but fails this one of %d bytes: %w; "+
-				"split it, and set FenceConfig.MaxWriteBytes below the server's max_mutation_size", c.bytes, err)}
+				"split it, and set FenceConfig.MaxWriteBytes below the server's max_mutation_size", c.Bytes, err)}
 		}
 	}
 	if !retryable {
@@ -96,7 +87,7 @@ func (w *Writer) failed(ctx context.Context, p *pending, err error) {
 		w.finish(p.calls, fence.NotApplied, err)
 		return
 	}
-	w.trouble(err)
-	w.requeue(p.calls, 0)
+	w.queue.SetLastError(err)
+	w.queue.Requeue(p.calls, 0)
 	w.backOff(ctx, &w.retries, err)
 }

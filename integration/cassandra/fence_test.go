@@ -464,7 +464,7 @@ func TestFenceTableFaults(t *testing.T) {
 		{cassandra.FenceConfig{Keyspace: ks, Table: "narrow"}, []string{"clustering column", "new table"}},
 		{cassandra.FenceConfig{Keyspace: ks, Table: "nosuch"}, []string{"must exist"}},
 		{cassandra.FenceConfig{Keyspace: "no_such", Table: "x"}, []string{"keyspace no_such is missing", "must exist"}},
-		{cassandra.FenceConfig{Keyspace: ks, Table: "tenure_ownership"}, []string{"must be a table of yours"}},
+		{cassandra.FenceConfig{Keyspace: ks, Table: "tenure_ownership"}, []string{"must be an application table"}},
 		{cassandra.FenceConfig{Keyspace: "a b", Table: "", RequestTimeout: -1, DataCenter: "dc"}, []string{"Keyspace", "Table", "RequestTimeout", "DataCenter"}},
 	} {
 		_, err := cassandra.NewFence(t.Context(), f.session, c.cfg)

@@ -159,7 +159,7 @@ func TestNewOnNothing(t *testing.T) {
 	single.AllowSingleReplica = false
 	refused(t, s, single, "it has one replica", "AllowSingleReplica")
 	s.Close()
-	refused(t, s, cfg, "the gocql session is closed", "close what uses it first")
+	refused(t, s, cfg, "the gocql session is closed", "close the session last")
 }
 
 func TestConnectErrors(t *testing.T) {

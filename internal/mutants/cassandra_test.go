@@ -4,79 +4,84 @@ package mutants
 // DESIGN 5, against cqlfake.
 var cassandraMutants = []mutant{
 	// Statements.
-	{"a claim's batch ignores the fence", "cassandra/tables.go", []string{
-		`fence: built(qb.Update(owned.Name()).TTL(0).SetNamed("fence", "next").Where(bucket).If(qb.EqNamed("fence", "expected"))),`,
-		`fence: built(qb.Update(owned.Name()).TTL(0).SetNamed("fence", "next").Where(bucket).If(qb.NeLit("fence", "-1"))),`},
+	{"a claim's batch ignores the fence", "cassandra/internal/leasestore/statements.go", []string{
+		`fence: cqlclient.Build(qb.Update(owned.Name()).TTL(0).SetNamed("fence", "next").Where(bucket).If(qb.EqNamed("fence", "expected"))),`,
+		`fence: cqlclient.Build(qb.Update(owned.Name()).TTL(0).SetNamed("fence", "next").Where(bucket).If(qb.NeLit("fence", "-1"))),`},
 		"TestAdapterStore/per_resource", fakeTests},
-	{"tokens restart after a release", "cassandra/tables.go", []string{
-		`deleteRow: built(qb.Delete(owned.Name()).Where(row...).If(qb.EqNamed("attempt", "expected"))),`,
-		`deleteRow: built(qb.Delete(owned.Name()).Columns("fence", "held", "session", "attempt", "owner").Where(row...).If(qb.EqNamed("attempt", "expected"))),`},
+	{"tokens restart after a release", "cassandra/internal/leasestore/statements.go", []string{
+		`deleteRow: cqlclient.Build(qb.Delete(owned.Name()).Where(row...).If(qb.EqNamed("attempt", "expected"))),`,
+		`deleteRow: cqlclient.Build(qb.Delete(owned.Name()).Columns("fence", "held", "session", "attempt", "owner").Where(row...).If(qb.EqNamed("attempt", "expected"))),`},
 		"TestAdapterStore/per_resource", fakeTests},
-	{"tokens expire with the session", "cassandra/tables.go", []string{
+	{"tokens expire with the session", "cassandra/internal/leasestore/statements.go", []string{
 		`qb.Update(owned.Name()).TTL(0).SetNamed("fence", "next").Where(bucket)`, `qb.Update(owned.Name()).TTL(10*time.Second).SetNamed("fence", "next").Where(bucket)`,
 		"import (\n", "import (\n	\"time\"\n\n"}, "TestTokensOutliveSessions", ""},
-	{"tokens expire under a default TTL", "cassandra/tables.go", []string{`.TTL(0).SetNamed("fence"`, `.SetNamed("fence"`}, "TestTokensSurviveDefaultTTL", ""},
-	{"a claim overwrites a row that has changed", "cassandra/tables.go", []string{
-		`If(append([]qb.Cmp{qb.EqNamed("attempt", "over")}, tellGrant...)...)`, `If(append([]qb.Cmp{qb.NeNamed("attempt", "over")}, tellGrant...)...)`},
+	{"tokens expire under a default TTL", "cassandra/internal/leasestore/statements.go", []string{`.TTL(0).SetNamed("fence"`, `.SetNamed("fence"`}, "TestTokensSurviveDefaultTTL", ""},
+	{"a claim overwrites a row that has changed", "cassandra/internal/leasestore/statements.go", []string{
+		`If(append([]qb.Cmp{qb.EqNamed("attempt", "over")}, returnGrant...)...)`, `If(append([]qb.Cmp{qb.NeNamed("attempt", "over")}, returnGrant...)...)`},
 		"TestAdapterStore/per_resource", fakeTests},
-	{"a release removes whatever is there", "cassandra/tables.go", []string{
-		`deleteRow: built(qb.Delete(owned.Name()).Where(row...).If(qb.EqNamed("attempt", "expected"))),`,
-		`deleteRow: built(qb.Delete(owned.Name()).Where(row...).If(qb.NeNamed("attempt", "expected"))),`},
+	{"a release removes whatever is there", "cassandra/internal/leasestore/statements.go", []string{
+		`deleteRow: cqlclient.Build(qb.Delete(owned.Name()).Where(row...).If(qb.EqNamed("attempt", "expected"))),`,
+		`deleteRow: cqlclient.Build(qb.Delete(owned.Name()).Where(row...).If(qb.NeNamed("attempt", "expected"))),`},
 		"TestAdapterStore/per_resource", fakeTests},
-	{"a release frees whatever is there", "cassandra/tables.go", []string{
+	{"a release frees whatever is there", "cassandra/internal/leasestore/statements.go", []string{
 		`SetLit("owner", "''").Where(row...).If(qb.EqNamed("attempt", "expected"))),`, `SetLit("owner", "''").Where(row...).If(qb.NeLit("held", "-1"))),`,
 	}, "TestAdapterStore/hashed", fakeTests},
-	{"a renewal leaves a cell out", "cassandra/tables.go", []string{`Set("owner", "seq", "ttl").SetLit("revoked", "null")`, `Set("seq", "ttl").SetLit("revoked", "null")`},
+	{"a renewal leaves a cell out", "cassandra/internal/leasestore/statements.go", []string{`Set("owner", "seq", "ttl").SetLit("revoked", "null")`, `Set("seq", "ttl").SetLit("revoked", "null")`},
 		"TestAdapterStore/per_resource/.*Renew", fakeTests},
-	{"a renewal's statement does not look at dead", "cassandra/tables.go", []string{
-		`If(qb.EqNamed("seq", "expected"), notDead, qb.EqNamed("revoked", "acknowledged"), tellTTL)),`,
-		`If(qb.EqNamed("seq", "expected"), qb.EqNamed("revoked", "acknowledged"), tellTTL)),`}, "TestStatementTexts", ""},
-	{"a renewal's statement does not look at seq", "cassandra/tables.go", []string{
-		`If(qb.EqNamed("seq", "expected"), notDead, qb.EqNamed("revoked", "acknowledged"), tellTTL)),`,
-		`If(notDead, qb.EqNamed("revoked", "acknowledged"), tellTTL)),`}, "TestAdapterStore/per_resource", fakeTests},
-	{"a certificate's statement leaves seq alone", "cassandra/tables.go", []string{
-		`SetLit("seq", "-1").SetLit("dead", "true")`, `SetLit("dead", "true")`}, "TestStatementTexts", ""},
-	{"a certificate kills the living", "cassandra/tables.go", []string{
+	{"a renewal's statement does not look at dead", "cassandra/internal/leasestore/statements.go", []string{
+		`If(qb.EqNamed("seq", "expected"), notDead, qb.EqNamed("revoked", "acknowledged"), returnTTL)),`,
+		`If(qb.EqNamed("seq", "expected"), qb.EqNamed("revoked", "acknowledged"), returnTTL)),`}, "TestStatementTexts", storeTests},
+	{"a renewal's statement does not look at seq", "cassandra/internal/leasestore/statements.go", []string{
+		`If(qb.EqNamed("seq", "expected"), notDead, qb.EqNamed("revoked", "acknowledged"), returnTTL)),`,
+		`If(notDead, qb.EqNamed("revoked", "acknowledged"), returnTTL)),`}, "TestAdapterStore/per_resource", fakeTests},
+	{"a certificate's statement leaves seq alone", "cassandra/internal/leasestore/statements.go", []string{
+		`SetLit("seq", "-1").SetLit("dead", "true")`, `SetLit("dead", "true")`}, "TestStatementTexts", storeTests},
+	{"a certificate kills the living", "cassandra/internal/leasestore/statements.go", []string{
 		`SetLit("seq", "-1").SetLit("dead", "true").Set("ttl").Where(id).
-			If(qb.EqNamed("seq", "expected"), notDead, tellTTL)),`,
+			If(qb.EqNamed("seq", "expected"), notDead, returnTTL)),`,
 		`SetLit("seq", "-1").SetLit("dead", "true").Set("ttl").Where(id).
-			If(notDead, tellTTL)),`}, "TestAdapterStore/per_resource", fakeTests},
-	{"a session's insert overwrites", "cassandra/tables.go", []string{
-		`Columns("id", "owner", "seq", "ttl").Unique().TTLNamed(ttlParam)`, `Columns("id", "owner", "seq", "ttl").TTLNamed(ttlParam)`},
+			If(notDead, returnTTL)),`}, "TestAdapterStore/per_resource", fakeTests},
+	{"a session's insert overwrites", "cassandra/internal/leasestore/statements.go", []string{
+		`Columns("id", "owner", "seq", "ttl").Unique().TTLNamed(cqlclient.TTLParam)`, `Columns("id", "owner", "seq", "ttl").TTLNamed(cqlclient.TTLParam)`},
 		"TestAdapterStore/per_resource", fakeTests},
-	{"a session has no TTL", "cassandra/tables.go", []string{
-		`renew: built(qb.Update(session.Name()).TTLNamed(ttlParam).`, `renew: built(qb.Update(session.Name()).`}, "TestAdapterStore/per_resource", fakeTests},
-	{"the store's read-back reads the rows before the fence", "cassandra/grants.go", []string{
-		`if err := fetch(s.texts.bucketFence`, `defer fetch(s.texts.bucketFence`, "})); err != nil {\n\t\treturn b, err\n\t}", "}))"}, "TestReadsAreSerial", ""},
-	{"the same resource twice in a claim", "cassandra/grants.go", []string{"if seen[r.Resource] {", "if false {"}, "TestClaimStatements", ""},
-	{"a TTL below a second becomes none", "cassandra/statement.go", []string{"if ttl < time.Second || ttl%time.Second != 0 {", "if false {"}, "TestTTLIsNeverRounded", ""},
+	{"a session has no TTL", "cassandra/internal/leasestore/statements.go", []string{
+		`renew: cqlclient.Build(qb.Update(session.Name()).TTLNamed(cqlclient.TTLParam).`, `renew: cqlclient.Build(qb.Update(session.Name()).`}, "TestAdapterStore/per_resource", fakeTests},
+	{"the store's read-back reads the rows before the fence", "cassandra/internal/leasestore/grants.go", []string{
+		`if err := fetch(s.stmts.bucketFence`, `defer fetch(s.stmts.bucketFence`, "})); err != nil {\n\t\treturn b, err\n\t}", "}))"}, "TestReadsAreSerial", ""},
+	{"the same resource twice in a claim", "cassandra/internal/leasestore/grants.go", []string{"if seen[r.Resource] {", "if false {"}, "TestClaimStatements", storeTests},
+	{"a TTL below a second becomes none", "cassandra/internal/leasestore/sessions.go", []string{"if ttl < time.Second || ttl%time.Second != 0 {", "if false {"}, "TestTTLIsNeverRounded", storeTests},
 
 	// The driver, and what its errors mean.
-	{"a lightweight transaction is retried blindly", "cassandra/client.go", []string{
-		"		RetryPolicy(nil). // with one, gocql repeats a CAS and hides that the first was applied\n", "		RetryPolicy(&gocql.SimpleRetryPolicy{NumRetries: 3}).\n",
+	{"a lightweight transaction is retried blindly", "cassandra/internal/cqlclient/client.go", []string{
+		"		RetryPolicy(nil). // a retry would hide that the first attempt was applied\n", "		RetryPolicy(&gocql.SimpleRetryPolicy{NumRetries: 3}).\n",
 		"		Idempotent(false).\n", "		Idempotent(true).\n"}, "TestDriverRepeatsNothing", ""},
-	{"the session's retry policy is left on", "cassandra/client.go", []string{
-		"		RetryPolicy(nil). // with one, gocql repeats a CAS and hides that the first was applied\n", ""}, "TestDriverRepeatsNothing", ""},
-	{"the session's retry policy is left on for batches", "cassandra/client.go", []string{
+	{"the session's retry policy is left on", "cassandra/internal/cqlclient/client.go", []string{
+		"		RetryPolicy(nil). // a retry would hide that the first attempt was applied\n", ""}, "TestDriverRepeatsNothing", ""},
+	{"the session's retry policy is left on for batches", "cassandra/internal/cqlclient/client.go", []string{
 		"		RetryPolicy(nil).\n		SpeculativeExecutionPolicy", "		SpeculativeExecutionPolicy"}, "TestDriverRepeatsNothing", ""},
-	{"a write timeout counts as refused", "cassandra/outcome.go", []string{
+	{"a write timeout counts as refused", "cassandra/internal/cqlclient/outcome.go", []string{
 		"			gocql.ErrCodeBootstrapping:\n			return ownership.NotApplied\n", "			gocql.ErrCodeBootstrapping, gocql.ErrCodeWriteTimeout:\n			return ownership.NotApplied\n"},
-		"TestClassify", ""},
-	{"overloaded counts as refused", "cassandra/outcome.go", []string{
+		"TestClassify", clientTests},
+	{"overloaded counts as refused", "cassandra/internal/cqlclient/outcome.go", []string{
 		"			gocql.ErrCodeBootstrapping:\n			return ownership.NotApplied\n", "			gocql.ErrCodeBootstrapping, gocql.ErrCodeOverloaded:\n			return ownership.NotApplied\n"},
-		"TestClassify", ""},
-	{"unavailable at the commit's level counts as refused", "cassandra/outcome.go", []string{"if isSerial(unavailable.Consistency) {", "if true {"}, "TestClassify", ""},
-	{"the end of a context counts as refused", "cassandra/outcome.go", []string{
+		"TestClassify", clientTests},
+	{"unavailable at the commit's level counts as refused", "cassandra/internal/cqlclient/outcome.go", []string{"if isSerial(unavailable.Consistency) {", "if true {"}, "TestClassify", clientTests},
+	{"the end of a context counts as refused", "cassandra/internal/cqlclient/outcome.go", []string{
 		"		errors.Is(err, gocql.ErrUseStmt):\n		return ownership.NotApplied\n",
-		"		errors.Is(err, gocql.ErrUseStmt), errors.Is(err, context.DeadlineExceeded):\n		return ownership.NotApplied\n"}, "TestClassify", ""},
-	{"a closed session is waited for", "cassandra/outcome.go", []string{
-		"	if errors.Is(err, gocql.ErrSessionClosed) {\n		return &inputError", "	if false {\n		return &inputError"}, "TestClosedSessionEndsTheWait", ""},
-	{"a read is not linearizable", "cassandra/store.go", []string{
-		"return s.readSession(ctx, id, gocql.Consistency(s.serial))", "return s.readSession(ctx, id, s.commit)"}, "TestReadsAreSerial", ""},
-	{"a silent coordinator is asked again and again", "cassandra/outcome.go", []string{
-		"	return guilty // silence, a broken connection\n", "	return innocent\n"}, "TestPolicyAvoidsTheSilent|TestBlame", ""},
-	{"a host of an unknown data centre coordinates", "cassandra/policy.go", []string{`|| p.dc == dc`, `|| p.dc == dc || h.DataCenter() == ""`}, "TestPolicyDataCenter", ""},
-	{"a panic in gocql's replica map ends the process", "cassandra/replicas.go", []string{"_ = recover()", ""}, "TestKeyspaceInAnotherDataCenter", ""},
+		"		errors.Is(err, gocql.ErrUseStmt), errors.Is(err, context.DeadlineExceeded):\n		return ownership.NotApplied\n",
+		"import (\n", "import (\n\"context\"\n"}, "TestClassify", clientTests},
+	{"a closed session is waited for", "cassandra/internal/leasestore/store.go", []string{
+		"cqlclient.CauseOf(err) == cqlclient.CauseClosed", "false"}, "TestClosedSessionEndsTheWait", ""},
+	{"a read is not linearizable", "cassandra/internal/leasestore/sessions.go", []string{
+		"return s.readSession(ctx, id, s.client.Serial())", "return s.readSession(ctx, id, s.client.Quorum)"}, "TestReadsAreSerial", ""},
+	{"a silent coordinator is asked again and again", "cassandra/internal/cqlclient/host_health.go", []string{
+		"	return hostFailed // a timeout or a broken connection\n", "	return hostOK\n"}, "TestPolicyAvoidsTheSilent|TestBlame", clientTests},
+	{"a host of an unknown data centre coordinates", "cassandra/internal/cqlclient/coordinator.go", []string{`|| p.DataCenter == dc`, `|| p.DataCenter == dc || h.DataCenter() == ""`}, "TestPolicyDataCenter", clientTests},
+	{"a panic in gocql's replica map ends the process", "cassandra/internal/cqlclient/replicas.go", []string{"_ = recover()", ""}, "TestKeyspaceInAnotherDataCenter", ""},
 }
 
-const fakeTests = "cassandra/cqlfake"
+const (
+	fakeTests   = "cassandra/cqlfake"
+	storeTests  = "cassandra/internal/leasestore"
+	clientTests = "cassandra/internal/cqlclient"
+)

@@ -4,116 +4,108 @@ package mutants
 // package fence.
 var fenceMutants = []mutant{
 	// Statements.
-	{"a write's condition does not look at the token", "cassandra/fence.go", []string{
+	{"a write's condition does not look at the token", "cassandra/fence_lwt.go", []string{
 		`If(qb.EqNamed(FenceColumn, "expected"), qb.EqNamed(FenceSeqColumn, "last"))`, `If(qb.NeLit(FenceColumn, "-1"), qb.EqNamed(FenceSeqColumn, "last"))`},
 		contract + "/LowerTokenRefused", fakeTests},
-	{"a write's condition does not look at fence_seq", "cassandra/fence.go", []string{
+	{"a write's condition does not look at fence_seq", "cassandra/fence_lwt.go", []string{
 		`If(qb.EqNamed(FenceColumn, "expected"), qb.EqNamed(FenceSeqColumn, "last"))`, `If(qb.EqNamed(FenceColumn, "expected"), qb.GtOrEqLit(FenceSeqColumn, "0"))`},
 		contract + "/UnknownIsSettled", fakeTests},
-	{"the check is split from the write", "cassandra/writer.go", []string{
-		"calls []*call) reply {\n	guard := s.f.texts.advance", `calls []*call) reply {
-	if now, err := s.look(ctx); err == nil && (now.token() != token || orZero(now.seq) != orZero(last)) {
-		return reply{outcome: ownership.NotApplied, now: now}
-	}
-	t := s.f.texts.advance
-	t.cql, t.names = t.cql[:strings.Index(t.cql, " IF ")]+" IF fence!=-1", t.names[:len(t.names)-2]
-	guard := t`},
+	{"the token check is separate from the write", "cassandra/fence_lwt.go", []string{
+		"guard := s.f.stmts.advance", "if now, err := s.readFence(ctx); err == nil && (now.token() != token || cqlclient.OrZero(now.seq) != cqlclient.OrZero(last)) {\nreturn casResult{outcome: ownership.NotApplied, state: now} }\nguard := s.f.stmts.advance",
+		"If(qb.EqNamed(FenceColumn, \"expected\"), qb.EqNamed(FenceSeqColumn, \"last\"))", "If(qb.NeLit(FenceColumn, \"-1\"))"},
 		contract + "/TakeOverAtEveryPoint", fakeTests},
-	{"a takeover needs a token as high, not higher", "cassandra/fence.go", []string{
+	{"a takeover needs a token as high, not higher", "cassandra/fence_lwt.go", []string{
 		`If(qb.LtNamed(FenceColumn, "above"))`, `If(qb.LtOrEqNamed(FenceColumn, "above"))`}, "TestAdapterFenceSameToken", fakeTests},
-	{"a lower token takes over", "cassandra/fence.go", []string{
+	{"a lower token takes over", "cassandra/fence_lwt.go", []string{
 		`If(qb.LtNamed(FenceColumn, "above"))`, `If(qb.NeNamed(FenceColumn, "above"))`}, contract + "/StrictTakeover", fakeTests},
-	{"a takeover starts the sequence anew", "cassandra/fence.go", []string{
-		`raise: built(qb.Update(table).TTL(0).Set(FenceColumn)`, `raise: built(qb.Update(table).TTL(0).Set(FenceColumn).SetLit(FenceSeqColumn, "0")`},
+	{"a takeover starts the sequence anew", "cassandra/fence_lwt.go", []string{
+		`raiseToken: cqlclient.Build(qb.Update(table).TTL(0).Set(FenceColumn)`, `raiseToken: cqlclient.Build(qb.Update(table).TTL(0).Set(FenceColumn).SetLit(FenceSeqColumn, "0")`},
 		contract + "/UnknownIsTakenOver", fakeTests},
-	{"operation rows are written whatever is there", "cassandra/fence.go", []string{
+	{"operation rows are written whatever is there", "cassandra/fence_lwt.go", []string{
 		`Columns(OpTokenColumn, OpBatchColumn).Unique()`, `Columns(OpTokenColumn, OpBatchColumn)`}, contract + "/Duplicate", fakeTests},
-	{"operation rows are without the token", "cassandra/fence.go", []string{
+	{"operation rows are without the token", "cassandra/fence_lwt.go", []string{
 		`record.Columns(OpTokenColumn, OpBatchColumn)`, `record.Columns(OpBatchColumn)`}, "TestOperationTakesEffectOnce", ""},
-	{"operation rows stay for ever", "cassandra/fence.go", []string{`.Unique().TTLNamed(ttlParam)`, `.Unique()`}, "TestOperationTakesEffectOnce", ""},
+	{"operation rows stay for ever", "cassandra/fence_lwt.go", []string{`.Unique().TTLNamed(cqlclient.TTLParam)`, `.Unique()`}, "TestOperationTakesEffectOnce", ""},
 
-	// Taking over.
-	{"the token is installed after reading", "cassandra/settle.go", []string{
-		"		r := w.p.raise(ctx, w.stamp.Token, first)\n", "		seen, _ := w.p.look(ctx)\n		r := w.p.raise(ctx, w.stamp.Token, first)\n",
-		"		case r.outcome == ownership.Applied:\n			return w.readSequence(ctx, false)\n",
-		"		case r.outcome == ownership.Applied:\n			w.seq = orZero(seen.seq)\n			return fence.Accepted, nil\n"},
+	// Takeover.
+	{"the token is installed after reading", "cassandra/fence_takeover.go", []string{
+		"r := w.partition.installToken", "seen, _ := w.partition.readFence(ctx)\nr := w.partition.installToken",
+		"Applied:\n\t\t\treturn w.readSequence(ctx, false)", "Applied:\nw.seq = cqlclient.OrZero(seen.seq)\nreturn fence.Accepted, nil"},
 		contract + "/WriteAtEveryPoint", fakeTests},
-	{"the same token is not let in again", "cassandra/settle.go", []string{
-		"			case now > w.stamp.Token:\n", "			case now >= w.stamp.Token:\n"}, contract + "/SameTokenAgain", fakeTests},
-	{"an earlier writer of the same token goes on", "cassandra/settle.go", []string{
-		"return w.readSequence(ctx, true)", "return w.readSequence(ctx, false)"}, "TestSettle/same_token_again", ""},
-	{"a takeover that got lost counts as failed", "cassandra/settle.go", []string{"		if unsure != nil {", "		if false {"}, "TestTakeOverThatMayHaveInstalled", ""},
-	{"the fence never says that it is ahead", "cassandra/settle.go", []string{
-		"Ahead: w.tenure != nil && w.tenure.Ensure(0) == nil", "Ahead: false"}, contract + "/Ahead", fakeTests},
+	{"the same token cannot take over again", "cassandra/fence_takeover.go", []string{
+		"case current > w.stamp.Token:", "case current >= w.stamp.Token:"},
+		contract + "/SameTokenAgain", fakeTests},
+	{"an earlier writer with the same token is not excluded", "cassandra/fence_takeover.go", []string{
+		"w.readSequence(ctx, true)", "w.readSequence(ctx, false)"},
+		"TestSettle/same_token_again", ""},
+	{"an unknown takeover counts as failed", "cassandra/fence_takeover.go", []string{
+		"if unknownCause != nil {", "if false {"},
+		"TestTakeOverThatMayHaveInstalled", ""},
+	{"StaleError.Ahead is never set", "cassandra/writer_verdict.go", []string{
+		"Ahead: w.tenure != nil && w.tenure.Ensure(0) == nil", "Ahead: false"},
+		contract + "/Ahead", fakeTests},
 
 	// Unknown outcomes.
-	{"an unknown write counts as failed", "cassandra/settle.go", []string{
-		"		w.pending, p.cause = p, r.err\n		w.trouble(r.err)\n		w.settle(ctx)\n", "		w.failed(ctx, p, r.err)\n"}, contract + "/UnknownIsSettled", fakeTests},
-	{"a new batch is sent while one is unknown", "cassandra/group.go", []string{
-		"		if w.pending != nil {\n", "		if w.pending != nil && len(w.queue) == 0 {\n"}, contract + "/NextWriteWaits", fakeTests},
-	{"operation rows are compared before the batch id", "cassandra/settle.go", []string{
-		"		now, err := w.p.look(ctx)\n		unreadable", `		if found, err := w.p.lookRecords(ctx, recordKeys(w.pending.calls)); err == nil && len(found) > 0 {
-			p := w.pending
-			w.pending, w.seq = nil, p.last+1
-			w.refusedCalls(p, found)
-			return
-		}
-		now, err := w.p.look(ctx)
-		unreadable`}, contract + "/UnknownIsSettled", fakeTests},
-	{"a duplicate wins over stale", "cassandra/settle.go", []string{
-		"	case token > w.under:\n		w.endStale(ctx, p, r.now, r.found)\n", "	case len(r.found) > 0:\n		w.refusedCalls(p, r.found)\n	case token > w.under:\n		w.endStale(ctx, p, r.now, r.found)\n"},
+	{"an unknown write counts as failed", "cassandra/writer_commit.go", []string{
+		"w.pending, p.cause = p, r.err", "w.finish(calls, fence.NotApplied, r.err)"},
+		contract + "/UnknownIsSettled", fakeTests},
+	{"a new batch is sent while one is unknown", "internal/groupcommit/sender.go", []string{
+		"if pending {", "if pending && len(q.calls) == 0 {"},
+		contract + "/NextWriteWaits", fakeTests},
+	{"operation rows are compared before the batch id", "cassandra/writer_resolve.go", []string{
+		"resolveOnce(ctx context.Context) error {\n", "resolveOnce(ctx context.Context) error {\np := w.pending\nif found, _ := w.partition.readOperations(ctx, operationRows(p.calls)); len(found) > 0 { w.pending, w.seq = nil, p.last+1; w.handleFailedConditions(p, found); return nil }\n"},
+		contract + "/UnknownIsSettled", fakeTests},
+	{"a duplicate wins over stale", "cassandra/writer_verdict.go", []string{
+		"case token > w.batchToken:", "case len(r.found) > 0:\nw.handleFailedConditions(p, r.found)\ncase token > w.batchToken:"},
 		contract + "/StaleWinsOverDuplicate", fakeTests},
-	{"a refused copy is final", "cassandra/settle.go", []string{
-		"				err = w.again(ctx, &now)\n", `				err = w.again(ctx, &now)
-				if p := w.pending; p.cause == ErrCondition {
-					w.pending = nil
-					w.finish(p.calls, fence.NotApplied, p.cause)
-					return
-				}
-`}, "TestSettle/conditions_of_its_own", ""},
-	{"a write is given up without moving the sequence on", "cassandra/settle.go", []string{
-		"			if f == open {\n", `			if f == open && w.pending.giveUp {
-				p := w.pending
-				w.pending = nil
-				w.finish(p.calls, fence.NotApplied, p.cause)
-				return
-			}
-			if f == open {
-`}, "TestSettle", ""},
-	{"what the server said of a copy is forgotten", "cassandra/settle.go", []string{
-		"	case r.outcome == ownership.Applied:\n		now.seq, now.batch = &next, &batch\n", ""}, "TestSettle", ""},
-	{"a look that does not show a write settles it", "cassandra/settle.go", []string{
-		"		return open\n", "		return missed\n"}, contract + "/UnknownIsSettled", fakeTests},
-	{"what others have written over was not applied", "cassandra/settle.go", []string{"		return covered\n", "		return missed\n"}, contract + "/UnknownIsTakenOver", fakeTests},
-	{"a resent write is a new one", "cassandra/settle.go", []string{
-		"	calls, batch := p.calls, p.batch\n	if p.giveUp {", "	p.batch = newBatch()\n	calls, batch := p.calls, p.batch\n	if p.giveUp {"}, "TestSettle", ""},
+	{"a rejected resend is final", "cassandra/writer_resolve.go", []string{
+		"resolveOnce(ctx context.Context) error {\n", "resolveOnce(ctx context.Context) error {\nif p := w.pending; p.cause == ErrCondition { w.pending = nil; w.finish(p.calls, fence.NotApplied, p.cause); return nil }\n"},
+		"TestSettle/conditions_of_its_own", ""},
+	{"a write is cancelled without advancing the sequence", "cassandra/writer_resolve.go", []string{
+		"// Use the response at once", "if p := w.pending; p.cancelling { w.pending = nil; w.finish(p.calls, fence.NotApplied, p.cause); return nil }\n//"},
+		"TestSettle", ""},
+	{"the response to a resend is ignored", "cassandra/writer_resolve.go", []string{
+		"current.seq, current.batch = &next, &batch", ""},
+		"TestSettle", ""},
+	{"a read that does not show a write resolves it", "cassandra/writer_resolve.go", []string{
+		"return batchUndecided", "return batchSuperseded"},
+		contract + "/UnknownIsSettled", fakeTests},
+	{"an overwritten batch counts as not applied", "cassandra/writer_resolve.go", []string{
+		"return batchOverwritten", "return batchSuperseded"},
+		contract + "/UnknownIsTakenOver", fakeTests},
+	{"a resent batch gets a new id", "cassandra/writer_resolve.go", []string{
+		"calls, batch := p.calls, p.id", "p.id = newBatchID()\ncalls, batch := p.calls, p.id"},
+		"TestSettle", ""},
 
-	// Groups.
-	{"an operation id is twice in one group", "cassandra/group.go", []string{
-		"		if c.op != nil && ids[c.op.key] != nil {\n", "		if false {\n",
-		"			touched[row] = true // by those", "			touched[row] = c.op == nil || row != c.op.key // by those"},
+	// Group commit.
+	{"an operation id appears twice in one batch", "cassandra/statement.go", []string{
+		"op, op.key, append(c.Keys, op.key)", "op, \"\", c.Keys"},
 		contract + "/TwinsInAGroup", fakeTests},
-	{"two writes of a row are in one group", "cassandra/group.go", []string{
-		"		if slices.ContainsFunc(c.touches, func(row string) bool { return touched[row] }) {\n", "		if false {\n"}, "TestGroupsKeepTheOrderOfARow", ""},
-	{"a duplicate fails its group", "cassandra/settle.go", []string{
-		"	case len(rest) < len(p.calls):\n		w.requeue(rest, 0)\n", "	case len(rest) < len(p.calls):\n		w.finish(rest, fence.NotApplied, ErrCondition)\n"},
+	{"two writes of a row share a batch", "internal/groupcommit/sender.go", []string{
+		"return keys[key]", "return false"},
+		"TestGroupsKeepTheOrderOfARow", ""},
+	{"a duplicate fails its batch", "cassandra/writer_verdict.go", []string{
+		"w.queue.Requeue(rest, 0)", "w.finish(rest, fence.NotApplied, ErrCondition)"},
 		contract + "/DuplicateInAGroup", fakeTests},
-	{"a caller who leaves is told that nothing was applied", "cassandra/group.go", []string{
-		"		return fence.Unknown, &unsettledError{w: w, call: c, err: unknown(w.cause, why)}\n", "		return fence.NotApplied, why\n"},
+	{"a cancelled caller is told that a sent write was not applied", "internal/groupcommit/caller.go", []string{
+		"return fence.Unknown, fmt.Errorf(\"%w: %w\", ownership.ErrUnknown, reason)", "return fence.NotApplied, reason"},
 		contract + "/CancelledInAGroup", fakeTests},
-	{"a caller who leaves takes the next one along", "cassandra/group.go", []string{
-		"	if ctx.Err() != nil { // all had left", "	if false { // all had left"}, "TestNobodyHearsOfAnothersContext", ""},
-	{"a caller who leaves takes the whole group along", "cassandra/group.go", []string{
-		"		w.drop(c, why)\n	case sent:\n", "		w.drop(c, why)\n	case sent:\n		w.broken = why\n"},
+	{"a cancelled caller fails the next caller", "internal/groupcommit/sender.go", []string{
+		"if ctx.Err() != nil { // earlier", "if false { // earlier"},
+		"TestCancelledStepTakesNoCalls", "internal/groupcommit"},
+	{"a cancelled caller breaks the queue", "internal/groupcommit/caller.go", []string{
+		"c.abandoned = reason", "c.abandoned, q.broken = reason, reason"},
 		contract + "/CancelledInAGroup", fakeTests},
-	{"what is read after an ALTER TABLE is taken for the columns of before", "cassandra/writer.go", []string{
+
+	// Tables, sessions and errors.
+	{"what is read after an ALTER TABLE is taken for the columns of before", "cassandra/internal/cqlclient/query.go", []string{
 		"NoSkipMetadata()", "PageSize(0)"}, "TestQueryAfterAlterTable", ""},
-	{"Query inherits the session's retry policy", "cassandra/writer.go", []string{"RetryPolicy(&gocql.SimpleRetryPolicy{NumRetries: tries - 1}).", ""}, "TestQueryIsNeverDowngraded", ""},
+	{"Query inherits the session's retry policy", "cassandra/internal/cqlclient/query.go", []string{"RetryPolicy(&gocql.SimpleRetryPolicy{NumRetries: Attempts - 1}).", ""}, "TestQueryIsNeverDowngraded", ""},
 	{"a configured session caches result metadata", "cassandra/connect.go", []string{"DisableSkipMetadata = true", "DisableSkipMetadata = false"}, "TestQueryAfterAlterTable", ""},
-	{"the fence expires under a default TTL", "cassandra/fence.go", []string{".TTL(0).Set(FenceColumn).Where", ".Set(FenceColumn).Where"}, "TestFenceSurvivesDefaultTTL", ""},
+	{"the fence expires under a default TTL", "cassandra/fence_lwt.go", []string{".TTL(0).Set(FenceColumn).Where", ".Set(FenceColumn).Where"}, "TestFenceSurvivesDefaultTTL", ""},
 	{"a partition delete is accepted", "cassandra/internal/cqlcheck/rules.go", []string{"return slices.Contains(t.Clustering, r.Column)", "return true"}, "TestCheckStatement", "cassandra/internal/cqlcheck"},
-	{"a missing table is blamed on the statement", "cassandra/cause.go", []string{"case missingTable.MatchString(message):", "case false:"}, "TestPermanentErrorsArePromptAndBlameCorrectly", ""},
-	{"a draining tenure cannot write to a table", "cassandra/observe.go", []string{"CanCommit()", "Ensure(0)"}, "TestWriteDuringDrain", ""},
+	{"a missing table is blamed on the statement", "cassandra/internal/cqlclient/error_cause.go", []string{"case missingTable.MatchString(message):", "case false:"}, "TestPermanentErrorsArePromptAndBlameCorrectly", ""},
+	{"a draining tenure cannot write to a table", "cassandra/writer.go", []string{"CanCommit()", "Ensure(0)"}, "TestWriteDuringDrain", ""},
 }
 
 // contract is the suite of fences, on the fence for Cassandra tables.

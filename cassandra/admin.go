@@ -1,0 +1,68 @@
+package cassandra
+
+import (
+	"context"
+	"time"
+
+	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+)
+
+// admin inspects and creates the schema.
+type admin struct {
+	sysschema.Reader
+	cfg Config
+}
+
+func newAdmin(session *gocql.Session, cfg Config) *admin {
+	// Allow at least a second: CreateSchema does not validate Timing, and a connection's first request is slow.
+	return &admin{cfg: cfg, Reader: sysschema.Reader{Client: cqlclient.New(session, cfg.Serial), Timeout: max(cfg.Timing.RequestTimeout, time.Second)}}
+}
+
+// clusterInfo is a snapshot of the system tables.
+type clusterInfo struct {
+	nodes    []Node
+	keyspace sysschema.Keyspace
+	tables   map[string]sysschema.Table
+}
+
+// oldest returns the lowest version of any node.
+func (s clusterInfo) oldest() sysschema.Version {
+	var v sysschema.Version
+	for i, n := range s.nodes {
+		if w := sysschema.ParseVersion(n.Version); i == 0 || v.AtLeast(w.Major, w.Minor) {
+			v = w
+		}
+	}
+	return v
+}
+
+// ownershipTables are the tables that New needs.
+var ownershipTables = []string{SessionTable, OwnershipTable, MetaTable}
+
+// readCluster reads the nodes, the keyspace and those of the named tables that exist.
+func (a *admin) readCluster(ctx context.Context, tables ...string) (clusterInfo, error) {
+	s := clusterInfo{tables: map[string]sysschema.Table{}}
+	nodes, err := a.ReadNodes(ctx)
+	if err != nil {
+		return s, err
+	}
+	for _, n := range nodes {
+		s.nodes = append(s.nodes, Node{ID: n.ID, Address: n.Address, DataCenter: n.DataCenter, Version: n.Version})
+	}
+	if s.keyspace, err = a.ReadKeyspace(ctx, a.cfg.Keyspace); err != nil || !s.keyspace.Found {
+		return s, err
+	}
+	for _, name := range tables {
+		t, found, err := a.ReadTable(ctx, a.cfg.Keyspace, name, s.oldest())
+		if err != nil {
+			return s, err
+		}
+		if found {
+			s.tables[name] = t
+		}
+	}
+	return s, nil
+}

@@ -1,0 +1,91 @@
+package cassandra
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+func (a *admin) checkKeyspace(r *Report, s clusterInfo) {
+	subject := "keyspace " + a.cfg.Keyspace
+	if !s.keyspace.Durable {
+		r.add(Error, subject, "durable_writes is false", "a crash can lose tokens, so that old ones become valid again", "ALTER KEYSPACE … WITH durable_writes = true")
+	}
+	byDC, known := sysschema.Replicas(s.keyspace)
+	if !known {
+		r.Unchecked = append(r.Unchecked, "replication of "+subject+": its class is "+s.keyspace.Replication["class"])
+		return
+	}
+	deciding, nodes := 0, map[string]int{}
+	for _, n := range s.nodes {
+		nodes[n.DataCenter]++
+		nodes[""]++
+	}
+	for _, dc := range slices.Sorted(maps.Keys(byDC)) {
+		if a.cfg.Serial == gocql.LocalSerial && dc != a.cfg.DataCenter {
+			continue // not part of the Paxos quorum
+		}
+		deciding += byDC[dc]
+		if n := byDC[dc]; n > 0 && nodes[dc] < n/2+1 {
+			r.add(Error, subject, fmt.Sprintf("it needs %s%s but has %s", plural(n, "replica"), inDataCenter(dc), plural(nodes[dc], "node")),
+				"a quorum is impossible", "lower the replication or add nodes")
+		}
+	}
+	_, simple := byDC[""]
+	switch {
+	case a.cfg.Serial == gocql.LocalSerial && simple:
+		r.add(Error, subject, "its replication is SimpleStrategy", "LOCAL_SERIAL needs replicas placed by data centre", "use NetworkTopologyStrategy")
+		return
+	case a.cfg.Serial == gocql.LocalSerial && byDC[a.cfg.DataCenter] == 0:
+		r.add(Error, subject, fmt.Sprintf("it has no replica in DataCenter %q", a.cfg.DataCenter), "a local quorum is impossible", "replicate the keyspace there, or choose one of "+strings.Join(slices.Sorted(maps.Keys(byDC)), ", "))
+		return
+	case a.cfg.Serial == gocql.Serial && len(byDC) > 1:
+		r.add(Warning, subject, fmt.Sprintf("%d replicas in %d data centres form one quorum", deciding, len(byDC)),
+			fmt.Sprintf("%d of them must be up, and every request crosses data centres", deciding/2+1), "choose LOCAL_SERIAL and one data centre if its loss may stop ownership")
+	}
+	switch {
+	case deciding == 1 && !a.cfg.AllowSingleReplica:
+		r.add(Error, subject, "it has one replica", "losing one disk loses the tokens", "use 3, or, for development, set AllowSingleReplica in every process")
+	case deciding == 2:
+		r.add(Warning, subject, "it has two replicas", "a quorum needs both, so one failed node stops all writes", "use 3")
+	}
+}
+
+func inDataCenter(dc string) string {
+	if dc == "" {
+		return ""
+	}
+	return " in " + dc
+}
+
+// checkReplication rejects a replication factor above the number of nodes, which the server would accept.
+func (a *admin) checkReplication(nodes []Node) error {
+	in := map[string]int{}
+	for _, n := range nodes {
+		in[n.DataCenter]++
+	}
+	var errs []error
+	for _, dc := range slices.Sorted(maps.Keys(a.cfg.Replication)) {
+		switch n := a.cfg.Replication[dc]; {
+		case len(nodes) == 0 || n <= in[dc]: // an empty list means that the nodes are unknown
+		case in[dc] == 0:
+			errs = append(errs, ownership.Invalid("Replication", fmt.Sprintf("%q: %d", dc, n), "must name data centres that have nodes",
+				"use "+strings.Join(slices.Sorted(maps.Keys(in)), ", ")))
+		default:
+			remedy := "lower it, or add nodes first"
+			if in[dc] == 1 {
+				remedy = "add nodes first, or, for development, use 1 and set AllowSingleReplica in the Config of every process"
+			}
+			errs = append(errs, ownership.Invalid("Replication", fmt.Sprintf("%q: %d", dc, n),
+				fmt.Sprintf("must be at most %d, the number of nodes there", in[dc]), remedy))
+		}
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,184 @@
+package cassandra
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/scylladb/gocqlx/v2/qb"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// fenceStatements read and write the fence columns.
+type fenceStatements struct {
+	raiseToken, initToken, advance, readFence, recordOperation cqlclient.Template
+}
+
+func newFenceStatements(table string, keys, clustering []string) fenceStatements {
+	record := qb.Insert(table)
+	for i, k := range keys {
+		record.NamedColumn(cqlclient.Quote(k), keyParam(i))
+	}
+	for i, k := range clustering {
+		record.NamedColumn(cqlclient.Quote(k), rowParam(i))
+	}
+	where := make([]qb.Cmp, len(keys))
+	for i, k := range keys {
+		where[i] = qb.EqNamed(cqlclient.Quote(k), keyParam(i))
+	}
+	// USING TTL 0 overrides default_time_to_live, which would erase the fence.
+	return fenceStatements{
+		// The sequence number survives a takeover, so that the previous owner can still resolve its last write.
+		raiseToken: cqlclient.Build(qb.Update(table).TTL(0).Set(FenceColumn).Where(where...).If(qb.LtNamed(FenceColumn, "above"))),
+		// fence < ? is false for null, so the first takeover needs its own statement.
+		initToken: cqlclient.Build(qb.Update(table).TTL(0).Set(FenceColumn).SetLit(FenceSeqColumn, "0").Where(where...).If(qb.EqLit(FenceColumn, "null"))),
+		advance: cqlclient.Build(qb.Update(table).TTL(0).SetNamed(FenceSeqColumn, "next").Set(FenceBatchColumn).Where(where...).
+			If(qb.EqNamed(FenceColumn, "expected"), qb.EqNamed(FenceSeqColumn, "last"))),
+		recordOperation: cqlclient.Build(record.Columns(OpTokenColumn, OpBatchColumn).Unique().TTLNamed(cqlclient.TTLParam)),
+		readFence:       cqlclient.Build(qb.Select(table).Columns(FenceColumn, FenceSeqColumn, FenceBatchColumn).Where(where...).Limit(1)),
+	}
+}
+
+func keyParam(i int) string { return fmt.Sprintf("key_%d", i) }
+
+func rowParam(i int) string { return fmt.Sprintf("row_%d", i) }
+
+// partition is the fence's storage for one partition. No method retries.
+type partition interface {
+	// installToken replaces a lower token or, if first is set, a missing one.
+	installToken(ctx context.Context, token ownership.Token, first bool) casResult
+	// advance applies the calls and sets the sequence number to next, if the fence holds token and last (nil for null).
+	advance(ctx context.Context, token ownership.Token, last *int64, next int64, batch cqlclient.UUID, calls []*call) casResult
+	// readFence reads the fence columns linearizably.
+	readFence(ctx context.Context) (fenceState, error)
+	// readOperations reads operation rows linearizably.
+	readOperations(ctx context.Context, rows []*operationRow) (operationStates, error)
+}
+
+// fenceState holds the fence columns; nil is null.
+type fenceState struct {
+	fence, seq *int64
+	batch      *cqlclient.UUID
+}
+
+func (c *fenceState) destinations() map[string]any {
+	return map[string]any{FenceColumn: &c.fence, FenceSeqColumn: &c.seq, FenceBatchColumn: &c.batch}
+}
+
+func (c fenceState) token() ownership.Token { return ownership.Token(cqlclient.OrZero(c.fence)) }
+
+// casResult is the result of a conditional write. If a condition failed, outcome is NotApplied, err is nil, and
+// state and found hold what the server returned. That may omit the batch id.
+type casResult struct {
+	outcome ownership.Outcome
+	state   fenceState
+	found   operationStates
+	err     error
+}
+
+// lwtPartition implements partition with lightweight transactions.
+type lwtPartition struct {
+	f     *Fence
+	key   cqlclient.Values
+	route cqlclient.Route
+}
+
+// withKey adds the partition key to more.
+func (s *lwtPartition) withKey(more cqlclient.Values) cqlclient.Values {
+	maps.Copy(more, s.key)
+	return more
+}
+
+func (s *lwtPartition) installToken(ctx context.Context, token ownership.Token, first bool) casResult {
+	t := s.f.stmts.raiseToken
+	if first {
+		t = s.f.stmts.initToken
+	}
+	return s.cas(ctx, t.Bind(s.withKey(cqlclient.Values{FenceColumn: int64(token), "above": int64(token)})))
+}
+
+func (s *lwtPartition) advance(ctx context.Context, token ownership.Token, last *int64, next int64, batch cqlclient.UUID, calls []*call) casResult {
+	guard := s.f.stmts.advance.Bind(s.withKey(cqlclient.Values{
+		FenceBatchColumn: batch, "next": next, "expected": int64(token), "last": last,
+	}))
+	stmts := []cqlclient.Statement{guard}
+	for _, c := range calls {
+		if c.Value.op != nil {
+			v := s.withKey(cqlclient.Values{OpTokenColumn: int64(token), OpBatchColumn: batch, cqlclient.TTLParam: int(s.f.cfg.Retention / time.Second)})
+			for i, x := range c.Value.op.row {
+				v[rowParam(i)] = x
+			}
+			record := s.f.stmts.recordOperation.Bind(v)
+			record.ReturnsRows = true
+			stmts = append(stmts, record)
+		}
+		stmts = append(stmts, c.Value.stmts...)
+	}
+	return s.cas(ctx, stmts...)
+}
+
+func (s *lwtPartition) cas(ctx context.Context, stmts ...cqlclient.Statement) casResult {
+	try, cancel := context.WithTimeout(ctx, s.f.cfg.RequestTimeout)
+	defer cancel()
+	a, err := cqlclient.CAS(try, s.f.client, s.route, s.f.destinations, stmts...)
+	r := casResult{outcome: ownership.NotApplied, err: s.diagnose(ctx, s.f.explain(ctx, err))}
+	switch {
+	case err != nil:
+		r.outcome = cqlclient.OutcomeOf(err)
+	case a.Applied:
+		r.outcome = ownership.Applied
+	case len(a.Rows) > 0:
+		r.state, r.found = a.Rows[0].fenceState, operationStates{} // every row carries the static columns
+		for _, row := range a.Rows {
+			r.found.add(row)
+		}
+	}
+	return r
+}
+
+func (s *lwtPartition) readFence(ctx context.Context) (fenceState, error) {
+	rows, err := s.read(ctx, s.f.client.Serial(), s.f.stmts.readFence.Bind(s.key))
+	if err != nil || len(rows) == 0 {
+		return fenceState{}, s.diagnose(ctx, err)
+	}
+	return rows[0].fenceState, nil
+}
+
+func (s *lwtPartition) read(ctx context.Context, level cqlclient.Consistency, stmt cqlclient.Statement) ([]fenceRow, error) {
+	try, cancel := context.WithTimeout(ctx, s.f.cfg.RequestTimeout)
+	defer cancel()
+	a, err := cqlclient.Read(try, s.f.client, s.route, level, s.f.destinations, stmt)
+	return a.Rows, s.f.explain(ctx, err)
+}
+
+// diagnose looks for tombstones behind a replica failure. Paxos gives the reason as UNKNOWN, but a plain read names it.
+func (s *lwtPartition) diagnose(ctx context.Context, err error) error {
+	if cqlclient.CauseOf(err) == cqlclient.CauseServerFailure {
+		if _, plain := s.read(ctx, s.f.client.Quorum, s.f.stmts.readFence.Bind(s.key)); cqlclient.CauseOf(plain) == cqlclient.CauseTombstones {
+			return plain
+		}
+	}
+	return err
+}
+
+// fenceRow holds the columns of a row that the fence reads.
+type fenceRow struct {
+	fenceState
+	row []cqlclient.Raw // the clustering key; null in the static row
+	operationState
+}
+
+func (f *Fence) destinations(r *fenceRow) map[string]any {
+	to := r.fenceState.destinations()
+	r.row = make([]cqlclient.Raw, len(f.table.Clustering))
+	for i, c := range f.table.Clustering {
+		to[c] = &r.row[i]
+	}
+	if f.cfg.Retention > 0 {
+		to[OpTokenColumn], to[OpBatchColumn] = &r.operationState.token, &r.operationState.batch
+	}
+	return to
+}

@@ -1,0 +1,60 @@
+package cassandra
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+
+	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+// scripted is a partition that answers a takeover as a test says.
+type scripted struct {
+	raises func(n int) casResult
+	n      int
+	now    fenceState
+}
+
+func (s *scripted) installToken(context.Context, ownership.Token, bool) casResult {
+	s.n++
+	return s.raises(s.n)
+}
+
+func (s *scripted) advance(context.Context, ownership.Token, *int64, int64, gocql.UUID, []*call) casResult {
+	return casResult{outcome: ownership.NotApplied, err: gocql.ErrSessionClosed}
+}
+
+func (s *scripted) readOperations(context.Context, []*operationRow) (operationStates, error) {
+	return nil, nil
+}
+
+func (s *scripted) readFence(context.Context) (fenceState, error) { return s.now, nil }
+
+// A token that may have been installed, or was, is never reported as not applied,
+// whatever happens afterwards (DESIGN 8.4).
+func TestTakeOverThatMayHaveInstalled(t *testing.T) {
+	token := int64(7)
+	for name, p := range map[string]*scripted{
+		"LostThenClosed": {raises: func(n int) casResult {
+			if n == 1 {
+				return casResult{outcome: ownership.Unknown, err: errors.New("timeout")}
+			}
+			return casResult{outcome: ownership.NotApplied, err: gocql.ErrSessionClosed}
+		}},
+		"InstalledThenClosed": {raises: func(int) casResult { return casResult{outcome: ownership.Applied} }, now: fenceState{fence: &token}},
+		"InstalledThenGone":   {raises: func(int) casResult { return casResult{outcome: ownership.Applied} }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := &Writer{f: &Fence{}, stamp: fence.Stamp{Token: 7}, partition: p}
+				if v, err := w.takeOver(t.Context()); v != fence.Unknown || !errors.Is(err, ownership.ErrUnknown) {
+					t.Errorf("%s, %v; want unknown", v, err)
+				}
+			})
+		})
+	}
+}

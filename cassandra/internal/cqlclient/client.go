@@ -1,0 +1,171 @@
+// Package cqlclient is the only code that sends requests through gocql. It routes them, decodes responses and
+// classifies errors.
+package cqlclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"github.com/gocql/gocql"
+)
+
+// Client sends statements on a gocql session. It adds these guarantees to the driver's:
+//
+//   - A conditional statement is sent once, whatever the session's retry, idempotence and speculation settings.
+//   - Columns are matched by name, and null differs from zero.
+//   - Every call returns when its context ends, even if gocql is blocked on a socket or on a PREPARE.
+//   - A panic in the driver or in a marshaler becomes an error.
+type Client struct {
+	session *gocql.Session
+	serial  gocql.SerialConsistency
+	Quorum  gocql.Consistency
+
+	// gocql failed to decode the response to a batch: one with whole rows, or one with primary keys only.
+	rowsUndecodable, keysUndecodable atomic.Bool
+}
+
+// New returns a client that uses the given serial consistency.
+func New(session *gocql.Session, serial gocql.SerialConsistency) *Client {
+	c := &Client{session: session, serial: serial, Quorum: gocql.Quorum}
+	if serial == gocql.LocalSerial {
+		c.Quorum = gocql.LocalQuorum
+	}
+	return c
+}
+
+// Serial returns the consistency level of linearizable reads.
+func (c *Client) Serial() Consistency { return Consistency(c.serial) }
+
+// Global returns a client that uses SERIAL and QUORUM on the same session.
+func (c *Client) Global() *Client { return New(c.session, gocql.Serial) }
+
+// One is the consistency level for a node's local tables.
+const One = gocql.One
+
+// CAS sends a conditional statement, or several statements on one partition as an atomic conditional batch.
+func CAS[R any](ctx context.Context, c *Client, r Route, to Destinations[R], stmts ...Statement) (Result[R], error) {
+	for _, s := range stmts {
+		if err := s.CheckTTL(); err != nil {
+			return Result[R]{}, &notSentError{err}
+		}
+	}
+	return send(ctx, r, func(ctx context.Context) (Result[R], error) {
+		if len(stmts) == 1 {
+			return scanRows(c.executeCAS(ctx, stmts[0]), to, true)
+		}
+		undecodable := &c.keysUndecodable
+		if slices.ContainsFunc(stmts, func(s Statement) bool { return s.ReturnsRows }) {
+			undecodable = &c.rowsUndecodable
+		}
+		if undecodable.Load() {
+			return scanRows(c.executeCAS(ctx, joinBatch(stmts)), to, true)
+		}
+		a, err := executeBatch(c.session, c.newBatch(ctx, stmts), to)
+		if errors.Is(err, errUndecodable) {
+			undecodable.Store(true)
+		}
+		return a, err
+	})
+}
+
+// Read sends a SELECT. For a linearizable read pass [Client.Serial]; gocql ignores SerialConsistency on a SELECT.
+func Read[R any](ctx context.Context, c *Client, r Route, level gocql.Consistency, to Destinations[R], s Statement) (Result[R], error) {
+	return send(ctx, r, func(ctx context.Context) (Result[R], error) {
+		q := c.session.Query(s.CQL, s.Args...).WithContext(ctx).
+			Consistency(level).
+			RetryPolicy(nil). // a retry policy could downgrade the consistency
+			PageSize(0).      // pages of a SERIAL read are not one snapshot
+			NoSkipMetadata()
+		a, err := scanRows(q.Iter(), to, false)
+		if r.Host != "" && requestOf(ctx).policy != nil {
+			a.Host = r.Host // gocql invents host ids under DisableInitialHostLookup
+		}
+		return a, err
+	})
+}
+
+func (c *Client) executeCAS(ctx context.Context, s Statement) *gocql.Iter {
+	return c.session.Query(s.CQL, s.Args...).WithContext(ctx).
+		Consistency(c.Quorum).
+		SerialConsistency(c.serial).
+		RetryPolicy(nil). // a retry would hide that the first attempt was applied
+		Idempotent(false).
+		SetSpeculativeExecutionPolicy(&gocql.NonSpeculativeExecution{}).
+		DefaultTimestamp(false). // the ballot is the timestamp
+		NoSkipMetadata().        // the prepared metadata of a CAS has no columns
+		Iter()
+}
+
+func (c *Client) newBatch(ctx context.Context, stmts []Statement) *gocql.Batch {
+	b := c.session.NewBatch(gocql.UnloggedBatch).WithContext(ctx).
+		SerialConsistency(c.serial).
+		RetryPolicy(nil).
+		SpeculativeExecutionPolicy(&gocql.NonSpeculativeExecution{}).
+		DefaultTimestamp(false)
+	b.Cons = c.Quorum
+	for _, s := range stmts {
+		b.Query(s.CQL, s.Args...)
+	}
+	return b
+}
+
+// send runs f with the route and reports the result to the host policy. gocql does not report an expired context,
+// which is the only symptom of a frozen node.
+func send[T any](ctx context.Context, r Route, f func(context.Context) (T, error)) (T, error) {
+	if ctx.Err() != nil {
+		var none T
+		return none, &notSentError{ContextError(ctx)}
+	}
+	t := &requestState{route: r}
+	v, err := interruptible(context.WithValue(ctx, requestKey{}, t), f)
+	t.report(err)
+	return v, err
+}
+
+// ContextError returns ctx.Err together with its cause.
+func ContextError(ctx context.Context) error {
+	if cause := context.Cause(ctx); !errors.Is(cause, ctx.Err()) {
+		return fmt.Errorf("%w: %w", ctx.Err(), cause)
+	}
+	return ctx.Err()
+}
+
+// interruptible runs f, and returns early if ctx ends.
+func interruptible[T any](ctx context.Context, f func(context.Context) (T, error)) (T, error) {
+	type outcome struct {
+		v   T
+		err error
+	}
+	done := make(chan outcome, 1)
+	go func() {
+		var o outcome
+		defer func() {
+			if p := recover(); p != nil {
+				o.err = fmt.Errorf("%w: %v", errPanic, p)
+			}
+			done <- o
+		}()
+		o.v, o.err = f(ctx)
+	}()
+	ended := func(o outcome) (T, error) {
+		if o.err != nil && o.err == ctx.Err() { // the driver omits the cause
+			o.err = ContextError(ctx)
+		}
+		return o.v, o.err
+	}
+	select {
+	case o := <-done:
+		return ended(o)
+	case <-ctx.Done():
+	}
+	select {
+	case o := <-done: // prefer a result that arrived at the same time
+		return ended(o)
+	default:
+		var none T
+		return none, ContextError(ctx)
+	}
+}

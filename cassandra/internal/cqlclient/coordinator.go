@@ -1,0 +1,121 @@
+package cqlclient
+
+import (
+	"cmp"
+	"hash/fnv"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gocql/gocql"
+)
+
+// Policy chooses the coordinator. Every process sends the requests for a partition to the same replica, because
+// Paxos rounds from two coordinators time each other out. A coordinator that stops responding is avoided for a while.
+// The embedded policy is the user's. It routes all other queries of the session.
+type Policy struct {
+	gocql.HostSelectionPolicy
+	DataCenter   string // the only data centre that may coordinate; empty for any
+	NoHostLookup bool   // the session has DisableInitialHostLookup
+	now          func() time.Time
+	session      *gocql.Session
+
+	mu          sync.Mutex
+	partitioner string
+	hosts       []*gocql.HostInfo       // in the same order in every process; replaced, never modified
+	up          map[string]bool         // ids of connected hosts
+	upChanged   chan struct{}           // closed when up or identities change
+	rings       map[string]*ring        // by keyspace
+	identities  map[string]*identity    // by gocql's host id
+	penalties   map[string]*hostPenalty // by gocql's host id
+}
+
+// NewPolicy wraps the user's policy, or gocql's default if user is nil.
+func NewPolicy(dc string, user gocql.HostSelectionPolicy) *Policy {
+	if user == nil {
+		user = gocql.RoundRobinHostPolicy()
+	}
+	return &Policy{
+		HostSelectionPolicy: user, DataCenter: dc, now: time.Now, up: map[string]bool{}, upChanged: make(chan struct{}),
+		rings: map[string]*ring{}, identities: map[string]*identity{}, penalties: map[string]*hostPenalty{},
+	}
+}
+
+// Pick implements [gocql.HostSelectionPolicy].
+func (p *Policy) Pick(q gocql.ExecutableQuery) gocql.NextHost {
+	if q == nil || requestOf(q.Context()) == nil {
+		return p.HostSelectionPolicy.Pick(q)
+	}
+	t := requestOf(q.Context())
+	if p.NoHostLookup && !t.route.identifying {
+		p.identifyHosts(q.Context(), t.route)
+	}
+	hosts := p.healthyFirst(p.candidates(t.route, p.replicas(q, t.route)))
+	return func() gocql.SelectedHost {
+		if len(hosts) == 0 {
+			return nil
+		}
+		h := hosts[0]
+		hosts = hosts[1:]
+		t.setHost(p, h.HostID())
+		if t.route.Host == "" {
+			p.probe(h.HostID())
+		}
+		if !t.userExecuted {
+			return selectHost(h, nil)
+		}
+		attempt := &requestState{} // a retry policy can make several
+		attempt.setHost(p, h.HostID())
+		// gocql marks a host with nil when the context has ended.
+		return selectHost(h, func(err error) { attempt.report(cmp.Or(err, q.Context().Err())) })
+	}
+}
+
+// candidates returns the hosts that may coordinate: the replicas, then the others in an order derived from the key.
+func (p *Policy) candidates(r Route, replicas []*gocql.HostInfo) []*gocql.HostInfo {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	hash := fnv.New32a()
+	_, _ = hash.Write(r.Key)
+	hosts, n := replicas, len(p.hosts)
+	for i := range n {
+		if h := p.hosts[(int(hash.Sum32()%uint32(n))+i)%n]; !slices.Contains(replicas, h) {
+			hosts = append(hosts, h)
+		}
+	}
+	return slices.DeleteFunc(hosts, func(h *gocql.HostInfo) bool { return !h.IsUp() || !p.eligible(h, r) })
+}
+
+// eligible reports whether h may coordinate a request. The caller holds p.mu.
+func (p *Policy) eligible(h *gocql.HostInfo, r Route) bool {
+	id, dc := h.HostID(), h.DataCenter()
+	if known := p.identities[id]; known != nil && known.dc != "" {
+		id, dc = known.id, known.dc
+	}
+	if r.Host != "" {
+		return r.Host == id
+	}
+	return p.DataCenter == "" || p.DataCenter == dc
+}
+
+// selectedHost is a picked host. The client reports outcomes itself, so Mark matters only for queries that the user executes.
+type selectedHost struct {
+	gocql.SelectedHost
+	report func(error)
+}
+
+// selectHost obtains the driver's own SelectedHost for h, which has whatever methods a fork of gocql adds.
+func selectHost(h *gocql.HostInfo, report func(error)) gocql.SelectedHost {
+	single := gocql.RoundRobinHostPolicy()
+	single.AddHost(h)
+	if selected := single.Pick(nil)(); selected != nil {
+		return selectedHost{selected, report}
+	}
+	return nil // h has just gone down
+}
+
+func (c selectedHost) Mark(err error) {
+	if c.report != nil {
+		c.report(err)
+	}
+}

@@ -1,0 +1,76 @@
+package cqlclient
+
+import (
+	"errors"
+	"regexp"
+	"strings"
+
+	"github.com/gocql/gocql"
+)
+
+// Cause says why a request failed. It decides whether a retry can help and who is to blame.
+type Cause uint8
+
+const (
+	CauseNone          Cause = iota // no error
+	CauseOutage                     // a timeout, overload, lost connection or unavailable replicas
+	CauseReplicaSchema              // a replica has not received a schema change yet
+	CauseMissingTable               // the coordinator does not know the table or keyspace
+	CauseUnknownName                // the coordinator does not know a column, field, type or function
+	CauseServerFailure              // a node failed and did not say why
+	CauseTombstones                 // a read exceeded tombstone_failure_threshold
+	CauseStatement                  // the statement or its values are invalid
+	CauseDenied                     // permissions or the cluster's configuration forbid the request
+	CauseClosed                     // the session is closed
+)
+
+// Protocol 4 has one code for all invalid requests, so these patterns match the message. They are anchored because
+// messages can quote the user's values.
+var (
+	missingTable = regexp.MustCompile(`(?i)^(unconfigured table|unknown (keyspace|table)|(keyspace|table) (\S+ )?(does not|doesn't) exist)`)
+	unknownName  = regexp.MustCompile(`(?i)^(undefined (column )?name|unknown (identifier|column|field|type|function))`)
+	clusterRule  = regexp.MustCompile(`(?i)^(guardrail \w*(disk_usage|consistency_levels|cartesian_product)|consistency level)`)
+)
+
+// CauseOf classifies an error of the driver or the server.
+func CauseOf(err error) Cause {
+	var marshal gocql.MarshalError
+	var request gocql.RequestError
+	switch {
+	case err == nil:
+		return CauseNone
+	case errors.Is(err, gocql.ErrSessionClosed):
+		return CauseClosed
+	case errors.As(err, &marshal), errors.Is(err, gocql.ErrTooManyStmts), errors.Is(err, gocql.ErrFrameTooBig):
+		return CauseStatement
+	case errors.Is(err, errPanic):
+		return CauseServerFailure
+	case !errors.As(err, &request):
+		return CauseOutage
+	}
+	switch message := request.Message(); request.Code() {
+	case gocql.ErrCodeInvalid, gocql.ErrCodeConfig:
+		switch {
+		case missingTable.MatchString(message):
+			return CauseMissingTable
+		case unknownName.MatchString(message):
+			return CauseUnknownName
+		case clusterRule.MatchString(message), request.Code() == gocql.ErrCodeConfig:
+			return CauseDenied
+		}
+		return CauseStatement
+	case gocql.ErrCodeSyntax, gocql.ErrCodeFunctionFailure:
+		return CauseStatement
+	case gocql.ErrCodeUnauthorized, gocql.ErrCodeCredentials:
+		return CauseDenied
+	case gocql.ErrCodeReadFailure, gocql.ErrCodeWriteFailure, gocql.ErrCodeServer, gocql.ErrCodeProtocol:
+		switch {
+		case strings.Contains(message, "INCOMPATIBLE_SCHEMA"):
+			return CauseReplicaSchema
+		case strings.Contains(message, "READ_TOO_MANY_TOMBSTONES"):
+			return CauseTombstones
+		}
+		return CauseServerFailure
+	}
+	return CauseOutage
+}

@@ -1,0 +1,63 @@
+package cqlclient
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Explain wraps a driver error with its meaning and a remedy.
+func Explain(err error) error {
+	var unavailable *gocql.RequestErrUnavailable
+	var request gocql.RequestError
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, gocql.ErrNoConnections):
+		return fmt.Errorf("no node can be reached: %w; check that Cassandra is up and the addresses are right, and that they include DataCenter if it is set", err)
+	case errors.Is(err, gocql.ErrSessionClosed):
+		return fmt.Errorf("the gocql session is closed: %w; close the session last", err)
+	case errors.Is(err, gocql.ErrNoStreams):
+		return fmt.Errorf("the connection has no free stream: %w; raise ClusterConfig.NumConns", err)
+	case errors.As(err, &unavailable):
+		return fmt.Errorf("too few replicas are up: %d of the %d that %v needs: %w",
+			unavailable.Alive, unavailable.Required, levelName(unavailable.Consistency), err)
+	case !errors.As(err, &request):
+		return err
+	}
+	switch request.Code() {
+	case gocql.ErrCodeUnauthorized:
+		return fmt.Errorf("permission denied: %w; grant this user SELECT and MODIFY on the keyspace, and CREATE and ALTER to whoever runs CreateSchema", err)
+	case gocql.ErrCodeCredentials:
+		return fmt.Errorf("wrong user or password: %w; check ClusterConfig.Authenticator", err)
+	case gocql.ErrCodeOverloaded:
+		return fmt.Errorf("the node is overloaded: %w; reduce the load", err)
+	case gocql.ErrCodeBootstrapping:
+		return fmt.Errorf("the node is still bootstrapping: %w", err)
+	case gocql.ErrCodeInvalid, gocql.ErrCodeConfig:
+		if CauseOf(err) == CauseMissingTable {
+			return fmt.Errorf("the schema is missing: %w; run CreateSchema once", err)
+		}
+	}
+	return err
+}
+
+// levelName also names the serial levels, which gocql.Consistency does not.
+func levelName(c gocql.Consistency) string {
+	if isSerial(c) {
+		return gocql.SerialConsistency(c).String()
+	}
+	return c.String()
+}
+
+// InvalidError makes a permanent server or driver error match [ownership.ErrInvalid].
+type InvalidError struct{ Err error }
+
+func (e *InvalidError) Error() string { return e.Err.Error() }
+
+func (e *InvalidError) Unwrap() error { return e.Err }
+
+func (e *InvalidError) Is(target error) bool { return target == ownership.ErrInvalid }

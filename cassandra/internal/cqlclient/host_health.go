@@ -1,0 +1,136 @@
+package cqlclient
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/gocql/gocql"
+)
+
+// hostPenalty tracks a host that has failed.
+type hostPenalty struct {
+	strikes hostHealth
+	backoff time.Duration // 0 until the host is first avoided
+	failed  time.Time     // time of the last failure
+	until   time.Time     // end of the avoidance
+}
+
+const (
+	firstAvoidance = 10 * time.Second
+	maxAvoidance   = time.Minute
+)
+
+// healthyFirst moves avoided hosts to the end, the most recent failure last. Requests then rotate even if all hosts
+// are avoided.
+func (p *Policy) healthyFirst(hosts []*gocql.HostInfo) []*gocql.HostInfo {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := p.now()
+	failed := func(h *gocql.HostInfo) time.Time {
+		if s := p.penalties[h.HostID()]; s != nil && now.Before(s.until) {
+			return s.failed
+		}
+		return time.Time{}
+	}
+	slices.SortStableFunc(hosts, func(a, b *gocql.HostInfo) int { return failed(a).Compare(failed(b)) })
+	return hosts
+}
+
+// probe lets one request try an avoided host again. Other requests avoid the host until that one succeeds.
+func (p *Policy) probe(host string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if s := p.penalties[host]; s != nil && s.backoff > 0 {
+		if now := p.now(); !now.Before(s.until) {
+			s.until = now.Add(s.backoff)
+		}
+	}
+}
+
+// report records the result of a request that host coordinated.
+func (p *Policy) report(host string, err error) {
+	health := healthAfter(err)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if health == hostOK {
+		if err == nil {
+			delete(p.penalties, host)
+		}
+		return
+	}
+	s := p.penalties[host]
+	if s == nil {
+		s = &hostPenalty{}
+		p.penalties[host] = s
+	}
+	if s.strikes += health; s.strikes < hostFailed {
+		return
+	}
+	s.strikes = 0
+	s.backoff = min(max(2*s.backoff, firstAvoidance), maxAvoidance)
+	s.failed = p.now()
+	s.until = s.failed.Add(s.backoff)
+}
+
+// hostHealth is what an error implies about the coordinator.
+type hostHealth uint8
+
+const (
+	hostOK       hostHealth = iota // it responded, or received no request
+	hostDegraded                   // it reported a replica problem; twice in a row counts as failed
+	hostFailed                     // it did not respond, or cannot serve requests
+)
+
+func healthAfter(err error) hostHealth {
+	var notSent *notSentError
+	var marshal gocql.MarshalError
+	var request gocql.RequestError
+	switch {
+	case err == nil,
+		errors.As(err, &notSent),
+		errors.As(err, &marshal),
+		errors.Is(err, errUndecodable),
+		errors.Is(err, context.Canceled),
+		errors.Is(err, gocql.ErrNoConnections),
+		errors.Is(err, gocql.ErrSessionClosed),
+		errors.Is(err, gocql.ErrTooManyStmts),
+		errors.Is(err, gocql.ErrUseStmt):
+		return hostOK
+	case errors.Is(err, errShortTimeout):
+		return hostDegraded
+	case CauseOf(err) == CauseMissingTable:
+		return hostFailed // this node may have missed a schema change
+	case errors.As(err, &request):
+		switch request.Code() {
+		case gocql.ErrCodeUnavailable, gocql.ErrCodeWriteTimeout, gocql.ErrCodeReadTimeout, gocql.ErrCodeWriteFailure,
+			gocql.ErrCodeReadFailure, gocql.ErrCodeCASWriteUnknown:
+			return hostDegraded
+		case gocql.ErrCodeServer, gocql.ErrCodeOverloaded, gocql.ErrCodeBootstrapping:
+			return hostFailed
+		}
+		return hostOK
+	}
+	return hostFailed // a timeout or a broken connection
+}
+
+// minResponseTime is the shortest timeout that marks a host as failed. Shorter ones mark it as degraded, because
+// RequestTimeout may be configured below this value.
+const minResponseTime = 250 * time.Millisecond
+
+var errShortTimeout = errors.New("no response within a short timeout")
+
+// report passes the request's result to the policy.
+func (t *requestState) report(err error) {
+	t.mu.Lock()
+	p, host, chosen := t.policy, t.host, t.pickedAt
+	t.mu.Unlock()
+	if p == nil {
+		return
+	}
+	if errors.Is(err, context.DeadlineExceeded) && p.now().Sub(chosen) < minResponseTime {
+		err = errShortTimeout
+	}
+	p.report(host, err)
+}

@@ -1,0 +1,53 @@
+package cqlclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/gocql/gocql"
+)
+
+// Open creates a session. Unlike gocql, it returns when ctx ends.
+func Open(ctx context.Context, cluster *gocql.ClusterConfig) (*gocql.Session, error) {
+	opened := make(chan *gocql.Session, 1)
+	session, err := interruptible(ctx, func(context.Context) (*gocql.Session, error) {
+		defer close(opened)
+		s, err := cluster.CreateSession()
+		opened <- s
+		return s, err
+	})
+	if err != nil && ctx.Err() != nil {
+		go func() { // gocql keeps connecting until its ConnectTimeout
+			if late := <-opened; late != nil {
+				late.Close()
+			}
+		}()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("connecting to %s: %w", strings.Join(cluster.Hosts, ", "), explainConnect(err))
+	}
+	return session, nil
+}
+
+// explainConnect is Explain for connection errors, which gocql flattens to text.
+func explainConnect(err error) error {
+	text := strings.ToLower(err.Error())
+	switch {
+	case err == context.DeadlineExceeded: // only without a custom cause
+		return fmt.Errorf("no node has answered in time: %w; check that Cassandra is up and the addresses are right", err)
+	case errors.Is(err, gocql.ErrNoHosts):
+		return fmt.Errorf("no address was given: %w; pass some to gocql.NewCluster", err)
+	case strings.Contains(text, "provided username") || strings.Contains(text, "credential") || strings.Contains(text, "authentication"):
+		return fmt.Errorf("the login failed: %w; check the user and password of the cluster's Authenticator", err)
+	case errors.Is(err, gocql.ErrNoConnectionsStarted): // the control connection succeeded
+		return fmt.Errorf("no node accepted the session: %w; check that the keyspace exists, if ClusterConfig.Keyspace names one", err)
+	case strings.Contains(text, "failed to resolve any of the provided hostnames"):
+		return fmt.Errorf("no address can be resolved: %w; check the host names and DNS", err)
+	case strings.Contains(text, "unable to dial") || strings.Contains(text, "connection refused") ||
+		strings.Contains(text, "unable to connect") || strings.Contains(text, "i/o timeout"):
+		return fmt.Errorf("no node answers: %w; check that Cassandra is up and the addresses are right", err)
+	}
+	return Explain(err)
+}

@@ -1,0 +1,85 @@
+package cqlclient
+
+import "github.com/gocql/gocql"
+
+// ring maps the partitions of one keyspace to their replicas, using gocql's token-aware policy. That policy can panic
+// or deadlock under its lock during an update, so each change builds a new one in the background.
+type ring struct {
+	policy            gocql.HostSelectionPolicy // nil until built
+	current, building bool
+}
+
+// invalidateRings schedules a rebuild of every ring. The caller holds p.mu.
+func (p *Policy) invalidateRings() {
+	for _, r := range p.rings {
+		r.current = false
+	}
+}
+
+// replicas returns the live replicas of a partition in ring order, or nothing while they are unknown.
+func (p *Policy) replicas(q gocql.ExecutableQuery, to Route) (hosts []*gocql.HostInfo) {
+	policy := p.ringOf(to.Keyspace)
+	if policy == nil {
+		return nil
+	}
+	next := policy.Pick(routedQuery{q, to})
+	for h := next(); h != nil; h = next() {
+		hosts = append(hosts, h.Info())
+	}
+	return hosts
+}
+
+func (p *Policy) ringOf(keyspace string) gocql.HostSelectionPolicy {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if keyspace == "" || p.partitioner == "" {
+		return nil
+	}
+	r := p.rings[keyspace]
+	if r == nil {
+		r = &ring{}
+		p.rings[keyspace] = r
+	}
+	if !r.current && !r.building {
+		r.current, r.building = true, true
+		go p.buildRing(r, keyspace, p.partitioner, p.hosts)
+	}
+	return r.policy
+}
+
+func (p *Policy) buildRing(r *ring, keyspace, partitioner string, hosts []*gocql.HostInfo) {
+	policy := gocql.TokenAwareHostPolicy(noFallback{gocql.RoundRobinHostPolicy()})
+	var err error
+	defer func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		r.policy, r.building, r.current = policy, false, r.current && err == nil
+	}()
+	defer ignorePanic()
+	policy.Init(p.session)
+	addHosts(policy, hosts)
+	policy.SetPartitioner(partitioner) // from here on, the policy knows at least the primary replicas
+	if _, err = p.session.KeyspaceMetadata(keyspace); err == nil {
+		policy.KeyspaceChanged(gocql.KeyspaceUpdateEvent{Keyspace: keyspace})
+	}
+}
+
+// ignorePanic is deferred around gocql's metadata code, which panics on some schemas and when a host filter hides a
+// keyspace's data centre (CASSGO-122). Routing works without the metadata.
+func ignorePanic() { _ = recover() }
+
+// noFallback makes a token-aware policy return replicas only.
+type noFallback struct{ gocql.HostSelectionPolicy }
+
+func (noFallback) Pick(gocql.ExecutableQuery) gocql.NextHost {
+	return func() gocql.SelectedHost { return nil }
+}
+
+// routedQuery supplies the routing key, so that gocql does not prepare the statement to find it.
+type routedQuery struct {
+	gocql.ExecutableQuery
+	route Route
+}
+
+func (q routedQuery) GetRoutingKey() ([]byte, error) { return q.route.Key, nil }
+func (q routedQuery) Keyspace() string               { return q.route.Keyspace }

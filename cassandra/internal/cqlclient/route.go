@@ -1,0 +1,55 @@
+package cqlclient
+
+import (
+	"context"
+	"encoding/binary"
+	"sync"
+	"time"
+)
+
+// Route tells the host policy where a request belongs. gocql would find out by preparing the statement on an
+// arbitrary node, which may be frozen.
+type Route struct {
+	Keyspace    string
+	Key         []byte // see RoutingKey; nil for any partition
+	Host        string // id of the required coordinator; empty for any
+	identifying bool   // the request reads the identity of that host
+}
+
+// requestState travels in a request's context. The policy records its choice of host there.
+type requestState struct {
+	route Route
+	// userExecuted is set if the user executes the query, so that only gocql can report the result.
+	userExecuted bool
+
+	mu       sync.Mutex
+	policy   *Policy
+	host     string // id of the last coordinator picked
+	pickedAt time.Time
+}
+
+type requestKey struct{}
+
+// requestOf returns nil for a query that did not come from this package.
+func requestOf(ctx context.Context) *requestState {
+	t, _ := ctx.Value(requestKey{}).(*requestState)
+	return t
+}
+
+func (t *requestState) setHost(p *Policy, host string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.policy, t.host, t.pickedAt = p, host, p.now()
+}
+
+// RoutingKey encodes the values of a partition key as the server hashes them.
+func RoutingKey(parts []Raw) (key []byte) {
+	if len(parts) == 1 {
+		return parts[0]
+	}
+	for _, b := range parts {
+		key = binary.BigEndian.AppendUint16(key, uint16(len(b)))
+		key = append(append(key, b...), 0)
+	}
+	return key
+}

@@ -1,0 +1,144 @@
+package cqlclient
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gocql/gocql"
+)
+
+// Init implements [gocql.HostSelectionPolicy]. Like the other event methods, it also notifies the user's policy.
+func (p *Policy) Init(s *gocql.Session) {
+	p.session = s
+	p.HostSelectionPolicy.Init(s)
+}
+
+func (p *Policy) SetPartitioner(name string) {
+	p.mu.Lock()
+	p.partitioner = name
+	p.invalidateRings()
+	p.mu.Unlock()
+	p.HostSelectionPolicy.SetPartitioner(name)
+}
+
+func (p *Policy) KeyspaceChanged(e gocql.KeyspaceUpdateEvent) {
+	p.mu.Lock()
+	if r := p.rings[e.Keyspace]; r != nil {
+		r.current = false
+	}
+	p.mu.Unlock()
+	defer ignorePanic()
+	// A token-aware policy fetches the metadata under its lock, and deadlocks if the connection breaks meanwhile.
+	// Fetching it first fills gocql's cache.
+	if _, err := p.session.KeyspaceMetadata(e.Keyspace); err == nil {
+		p.HostSelectionPolicy.KeyspaceChanged(e)
+	}
+}
+
+// AddHosts passes the initial hosts on in one call. A token-aware policy can panic on a partial ring.
+func (p *Policy) AddHosts(hosts []*gocql.HostInfo) {
+	for _, h := range hosts {
+		p.setMember(h, true)
+	}
+	addHosts(p.HostSelectionPolicy, hosts)
+}
+
+func addHosts(policy gocql.HostSelectionPolicy, hosts []*gocql.HostInfo) {
+	if bulk, ok := policy.(interface{ AddHosts([]*gocql.HostInfo) }); ok {
+		bulk.AddHosts(hosts)
+		return
+	}
+	for _, h := range hosts {
+		policy.AddHost(h)
+	}
+}
+
+func (p *Policy) AddHost(h *gocql.HostInfo) {
+	p.setMember(h, true)
+	p.HostSelectionPolicy.AddHost(h)
+}
+
+func (p *Policy) RemoveHost(h *gocql.HostInfo) {
+	p.setMember(h, false)
+	p.HostSelectionPolicy.RemoveHost(h)
+	p.setUp(h, false)
+}
+
+func (p *Policy) HostUp(h *gocql.HostInfo) {
+	p.setMember(h, true)
+	p.HostSelectionPolicy.HostUp(h)
+	p.setUp(h, true)
+}
+
+// HostDown keeps the host in the list, so that the order of the others does not change.
+func (p *Policy) HostDown(h *gocql.HostInfo) {
+	p.HostSelectionPolicy.HostDown(h)
+	p.setUp(h, false)
+}
+
+func (p *Policy) setMember(h *gocql.HostInfo, member bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if member && slices.Contains(p.hosts, h) {
+		return
+	}
+	p.hosts = slices.DeleteFunc(slices.Clone(p.hosts), func(o *gocql.HostInfo) bool { return o.HostID() == h.HostID() })
+	if member {
+		p.hosts = append(p.hosts, h)
+	}
+	sortKey := (*gocql.HostInfo).HostID
+	if p.NoHostLookup { // the ids are random
+		sortKey = (*gocql.HostInfo).ConnectAddressAndPort
+	}
+	slices.SortFunc(p.hosts, func(a, b *gocql.HostInfo) int { return strings.Compare(sortKey(a), sortKey(b)) })
+	p.invalidateRings()
+}
+
+func (p *Policy) setUp(h *gocql.HostInfo, up bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if up {
+		p.up[h.HostID()] = true
+	} else {
+		delete(p.up, h.HostID())
+		delete(p.identities, h.HostID()) // another node may return at this address
+	}
+	delete(p.penalties, h.HostID())
+	close(p.upChanged)
+	p.upChanged = make(chan struct{})
+}
+
+// Ready implements [gocql.ReadyPolicy], unless the user's policy does. gocql needs half a minute to give up on a frozen
+// node, so a session opens once a majority of the eligible hosts is connected and the others have had 250 ms.
+func (p *Policy) Ready() bool {
+	if r, ok := p.HostSelectionPolicy.(gocql.ReadyPolicy); ok {
+		return r.Ready()
+	}
+	for grace := time.After(250 * time.Millisecond); ; {
+		up, all, changed := p.connected()
+		if up == all {
+			return all > 0
+		}
+		select {
+		case <-changed:
+		case <-grace:
+			return up > all/2
+		}
+	}
+}
+
+// connected counts the eligible hosts and how many of them are connected.
+func (p *Policy) connected() (up, all int, changed <-chan struct{}) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, h := range p.hosts {
+		if p.eligible(h, Route{}) {
+			all++
+			if p.up[h.HostID()] {
+				up++
+			}
+		}
+	}
+	return up, all, p.upChanged
+}

@@ -1,0 +1,63 @@
+// Package leasestore stores sessions and grants in Cassandra for package lease.
+package leasestore
+
+import (
+	"time"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/lease"
+)
+
+// Store implements [lease.Store]. Every change is one lightweight transaction, sent once.
+type Store struct {
+	client   *cqlclient.Client
+	keyspace string
+	buckets  Buckets
+	stmts    statements
+}
+
+var _ lease.Store = (*Store)(nil)
+
+// Granularity is how early a TTL can expire, because the server truncates the write time to seconds.
+const Granularity = time.Second
+
+// maxBatch bounds the rows in one claim. Larger batches are no faster.
+const maxBatch = 250
+
+// certificateTTL is the lifetime of a death certificate in seconds. It outlasts any request in flight.
+const certificateTTL = 24 * 60 * 60
+
+// New returns a store on the tables of keyspace. It sends no request.
+func New(c *cqlclient.Client, keyspace string, buckets Buckets) *Store {
+	return &Store{client: c, keyspace: keyspace, buckets: buckets, stmts: newStatements(keyspace)}
+}
+
+// Limits implements [lease.Store].
+func (s *Store) Limits() lease.Limits {
+	return lease.Limits{Granularity: Granularity, WholeTTL: time.Second, MaxBatch: maxBatch, KeepsRows: !s.buckets.perResource()}
+}
+
+// Bucket implements [lease.Store].
+func (s *Store) Bucket(resource string) string { return s.buckets.of(resource) }
+
+// result converts a CAS response to applied, not applied or unknown.
+func result[T any](applied bool, err error, current func() T) lease.Result[T] {
+	switch {
+	case err != nil && cqlclient.OutcomeOf(err) == ownership.NotApplied:
+		return lease.NotSent[T](storeError(err))
+	case err != nil:
+		return lease.Unknown[T](storeError(err))
+	case applied:
+		return lease.Applied[T]()
+	}
+	return lease.Refused(current())
+}
+
+// storeError marks a closed session as [ownership.ErrInvalid], because package lease retries every other error.
+func storeError(err error) error {
+	if cqlclient.CauseOf(err) == cqlclient.CauseClosed {
+		return &cqlclient.InvalidError{Err: cqlclient.Explain(err)}
+	}
+	return cqlclient.Explain(err)
+}

@@ -1,0 +1,24 @@
+// Package sysschema reads nodes, schema, settings and clocks from Cassandra's system tables.
+package sysschema
+
+import (
+	"context"
+	"time"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+)
+
+// Reader sends reads with retries.
+type Reader struct {
+	*cqlclient.Client
+	Timeout time.Duration // of one attempt
+}
+
+// Read sends a SELECT with retries.
+func Read[R any](ctx context.Context, a Reader, r cqlclient.Route, level cqlclient.Consistency, to cqlclient.Destinations[R], s cqlclient.Statement) (res cqlclient.Result[R], err error) {
+	err = cqlclient.Retry(ctx, a.Timeout, func(ctx context.Context) error {
+		res, err = cqlclient.Read(ctx, a.Client, r, level, to, s)
+		return err
+	})
+	return res, cqlclient.Explain(err)
+}

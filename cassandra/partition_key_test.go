@@ -1,0 +1,44 @@
+package cassandra
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
+)
+
+// What is sent, however often, is what the caller gave at first.
+func TestValuesAreCopied(t *testing.T) {
+	b := []byte("before")
+	m, err := gocql.Marshal(gocql.NewNativeType(4, gocql.TypeBlob, ""), b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if &m[0] != &b[0] {
+		t.Log("gocql copies by itself")
+	}
+	key, _, err := (&Fence{cfg: FenceConfig{Keyspace: "k", Table: "t"}, table: cqlcheck.Table{Partition: []string{"id"}},
+		keyTypes: []gocql.TypeInfo{gocql.NewNativeType(4, gocql.TypeBlob, "")}}).encodeKey([]any{b})
+	if err != nil {
+		t.Fatal(err)
+	}
+	copy(b, "after!")
+	sent, err := gocql.Marshal(gocql.NewNativeType(4, gocql.TypeBlob, ""), key[keyParam(0)])
+	if err != nil || string(sent) != "before" {
+		t.Errorf("the key that is sent is %q, %v; want the one that was given", sent, err)
+	}
+}
+
+// A key that the server would refuse later is refused at once.
+func TestPartitionKeyTheServerRefuses(t *testing.T) {
+	f := &Fence{cfg: FenceConfig{Keyspace: "k", Table: "t"}, table: cqlcheck.Table{Partition: []string{"id"}}, keyTypes: []gocql.TypeInfo{gocql.NewNativeType(4, gocql.TypeVarchar, "")}}
+	for key, want := range map[string]string{strings.Repeat("x", 65536): "65536 bytes long: it must have at most 65535", "\xff": "must be valid UTF-8", "": "must not be empty"} {
+		_, err := f.PartitionKey(key)
+		wantFaults(t, err, want)
+	}
+	if _, err := f.PartitionKey(strings.Repeat("x", 65535)); err != nil {
+		t.Error(err)
+	}
+}

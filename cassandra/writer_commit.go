@@ -1,0 +1,63 @@
+package cassandra
+
+import (
+	"context"
+	"time"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+	"github.com/tenure-go/tenure/ownership/lease"
+)
+
+// sentBatch is a batch that has been sent at least once.
+type sentBatch struct {
+	calls     []*call
+	last      int64 // the sequence number that it expects
+	id        cqlclient.UUID
+	sends     int
+	firstSent time.Time
+	cause     error           // the last failure
+	found     operationStates // operation rows that rejected a resend
+	// cancelling means that an empty batch with cancelID is sent instead, to advance the sequence number.
+	cancelling bool
+	cancelID   cqlclient.UUID
+}
+
+func newBatchID() cqlclient.UUID { return cqlclient.UUID(lease.NewID()) }
+
+// commit sends validated calls as one conditional batch.
+func (w *Writer) commit(ctx context.Context, calls []*call) {
+	if err := w.enforceHeld(); err != nil {
+		w.finish(calls, fence.NotApplied, err)
+		return
+	}
+	if calls = w.queue.MarkSent(calls); len(calls) == 0 {
+		return
+	}
+	p := &sentBatch{calls: calls, last: w.seq, id: newBatchID(), sends: 1, firstSent: w.f.clock.Now(), cancelID: newBatchID()}
+	began := time.Now()
+	r := w.partition.advance(ctx, w.batchToken, &p.last, p.last+1, p.id, calls)
+	w.queue.RecordBatch(len(calls), time.Since(began))
+	switch {
+	case r.outcome == ownership.Applied:
+		w.finishAccepted(p)
+	case r.outcome == ownership.NotApplied && r.err != nil:
+		w.retryOrFail(ctx, p, r.err)
+	case r.outcome == ownership.NotApplied:
+		w.handleRejection(ctx, p, r)
+	default:
+		w.reportUnknown(opWrite, r.err, ownership.Unknown)
+		w.pending, p.cause = p, r.err
+		w.queue.SetLastError(r.err)
+	}
+}
+
+func (w *Writer) finishAccepted(p *sentBatch) {
+	w.seq, w.retries = p.last+1, retrier{}
+	w.queue.SetLastError(nil)
+	if w.batchToken > w.stamp.Token {
+		w.setShadowVerdict(p.calls, fence.Stale, w.staleError(w.batchToken, ownership.Unknown))
+	}
+	w.finish(p.calls, fence.Accepted, nil)
+}
