@@ -49,7 +49,8 @@ func TestLateWriteIsRefused(t *testing.T) {
 			return strings.HasPrefix(r.Statements[0].Text, "SELECT fence,")
 		}})
 		w.putOut("a")
-		w.start("b")
+		// A long fetch of the idle partition must not delay the takeover of the other one's keys.
+		w.start("b", func(cfg *sink.Config) { cfg.Client = append(cfg.Client, kgo.FetchMaxWait(100*time.Millisecond)) })
 		w.settled()
 		w.until("the old owner hears that it is stale", a.isStale)
 	})
