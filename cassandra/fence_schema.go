@@ -121,7 +121,7 @@ func missingColumns(table string, t sysschema.Table, must map[string]sysschema.C
 // markerTypes returns the types of a statement's bind markers.
 func (f *Fence) markerTypes(ctx context.Context, cql string) (types []cqlclient.Type, err error) {
 	err = cqlclient.Retry(ctx, f.cfg.RequestTimeout, func(ctx context.Context) error {
-		args, err := f.client.Prepare(ctx, cqlclient.Route{}, cql)
+		args, err := f.client.Prepare(ctx, cqlclient.Route{Keyspace: f.cfg.Keyspace}, cql) // also starts the replica lookup
 		for _, c := range args {
 			types = append(types, c.TypeInfo)
 		}

@@ -63,12 +63,9 @@ func (w *Writer) takeOver(ctx context.Context) (verdict fence.Verdict, _ error) 
 	)
 	w.batchToken = w.stamp.Token
 	defer func() {
-		switch {
-		case unknownCause == nil:
-		case verdict == fence.Accepted:
+		// Stale resolves nothing: the token may have been installed before the higher one.
+		if verdict == fence.Accepted && unknownCause != nil {
 			w.reportUnknown(opTakeOver, nil, ownership.Applied)
-		case verdict == fence.Stale:
-			w.reportUnknown(opTakeOver, nil, ownership.NotApplied)
 		}
 	}()
 	// After an unknown outcome, no later failure proves that the token was not installed.

@@ -75,14 +75,14 @@ func (f *Fence) operationRow(id string) (*operationRow, error) {
 	case f.cfg.Retention == 0:
 		return nil, ownership.Invalid("FenceConfig.Retention", 0, "must be set to use operation ids", "set it, and run the statement of AddOperationColumns")
 	case id == "":
-		return nil, ownership.Invalid("operation id", "empty", "must not be empty", "use Write for a write without an id")
+		return nil, &statementError{ownership.Invalid("operation id", "empty", "must not be empty", "use Write for a write without an id")}
 	}
 	values, err := f.operationKey(id)
 	if err != nil {
 		return nil, err
 	}
 	refuse := func(got any, rule string) error {
-		return ownership.Invalid(fmt.Sprintf("OperationKey(%.60q)", id), got, rule, "correct FenceConfig.OperationKey")
+		return &statementError{ownership.Invalid(fmt.Sprintf("OperationKey(%.60q)", id), got, rule, "correct FenceConfig.OperationKey")}
 	}
 	columns := f.table.Clustering
 	if len(values) != len(columns) {

@@ -95,9 +95,9 @@ func (w *Writer) pendingStatus(current fenceState) batchStatus {
 }
 
 // finishPending gives the pending batch its verdict. It fails if it needs operation rows and cannot read them.
-func (w *Writer) finishPending(ctx context.Context, f batchStatus, current fenceState) error {
+func (w *Writer) finishPending(ctx context.Context, status batchStatus, current fenceState) error {
 	p := w.pending
-	switch f {
+	switch status {
 	case batchApplied:
 		w.finishResolved(ctx, p, current)
 		return nil
@@ -116,14 +116,14 @@ func (w *Writer) finishPending(ctx context.Context, f batchStatus, current fence
 	}
 	var found operationStates
 	higher := current.token() > w.batchToken
-	if rows := operationRows(p.calls); len(rows) > 0 && (f == batchOverwritten || higher) {
+	if rows := operationRows(p.calls); len(rows) > 0 && (status == batchOverwritten || higher) {
 		var err error
-		if found, err = w.partition.readOperations(ctx, rows); err != nil && f == batchOverwritten {
+		if found, err = w.partition.readOperations(ctx, rows); err != nil && status == batchOverwritten {
 			return err
 		}
 	}
 	outcome := ownership.NotApplied
-	if f == batchOverwritten {
+	if status == batchOverwritten {
 		outcome = p.outcomeFromOperations(found, w.f.clock.Now().Sub(p.firstSent) <= w.f.cfg.Retention/2)
 	}
 	if outcome == ownership.NotApplied {

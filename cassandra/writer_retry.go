@@ -66,15 +66,16 @@ func (w *Writer) awaitRetry(ctx context.Context, r *retrier, err error) error {
 // retryOrFail handles a batch that provably was not applied. Outages are retried while the callers and the tenure last.
 // If one call may have caused the failure, the batch is bisected to find it.
 func (w *Writer) retryOrFail(ctx context.Context, p *sentBatch, err error) {
-	reason, retryable := cqlclient.CauseOf(err), w.retries.allow(err)
-	if reason != cqlclient.CauseOutage {
+	w.queue.SetLastError(nil) // a permanent error must not reach later calls
+	cause, retryable := cqlclient.CauseOf(err), w.retries.allow(err)
+	if cause != cqlclient.CauseOutage {
 		w.f.clearPrepared()
 	}
-	if len(p.calls) > 1 && (reason == cqlclient.CauseStatement || reason == cqlclient.CauseUnknownName || p.cancelling && !errors.Is(err, ownership.ErrNotHeld)) {
+	if len(p.calls) > 1 && (cause == cqlclient.CauseStatement || cause == cqlclient.CauseUnknownName || p.cancelling && !errors.Is(err, ownership.ErrNotHeld)) {
 		w.queue.Requeue(p.calls, (len(p.calls)+1)/2)
 		return
 	}
-	if c := p.calls[0]; reason == cqlclient.CauseServerFailure {
+	if c := p.calls[0]; cause == cqlclient.CauseServerFailure {
 		// The write kept failing, yet the empty batch that cancelled it succeeded. Once, that can be the end of an outage.
 		retryable, c.Value.failedBefore = !c.Value.failedBefore, true
 		if !retryable && c.Bytes > maxBatchBytes {

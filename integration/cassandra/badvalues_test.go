@@ -3,9 +3,12 @@ package cassandra_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/ownership"
@@ -31,6 +34,11 @@ func TestFenceBadValues(t *testing.T) {
 		"TTL of 34 years":      {cassandra.CQL(insert+" USING TTL ?", f.region, 1, 1, "x", 1<<30)},
 		"more than a mutation": {f.set(f.region, 1, 1, strings.Repeat("x", 5<<20))},
 		"more than a frame":    {f.set(f.region, 1, 1, strings.Repeat("x", 20<<20))},
+		"unset clustering key": {cassandra.CQL(insert, f.region, 1, gocql.UnsetValue, "x")},
+		"null in a set":        {cassandra.CQL("UPDATE "+f.cfg.Keyspace+".shard SET tags = ? WHERE region = ? AND n = 1 AND k = 1", []*string{nil}, f.region)},
+		"unknown column":       {cassandra.CQL("UPDATE "+f.cfg.Keyspace+".shard SET typo = 1 WHERE region = ? AND n = 1", f.region)},
+		"unknown function":     {cassandra.CQL("UPDATE "+f.cfg.Keyspace+".shard SET total = typo() WHERE region = ? AND n = 1", f.region)},
+		"another partition":    {cassandra.CQL("UPDATE "+f.cfg.Keyspace+".shard SET total = 1 WHERE region = ? AND n = 2", f.region)},
 		"too many statements":  many,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -54,4 +62,26 @@ func TestFenceBadValues(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A write that the server cannot take is blamed on its statement and leaves the partition usable.
+func TestFenceValueLimits(t *testing.T) {
+	f := newFenced(t)
+	name, _ := f.table("p int, c text, d text, v text, l list<int>, id timeuuid", "p, c, d", cassandra.FenceConfig{})
+	w := f.takeOver(1, 1)
+	update := func(set string, args ...any) cassandra.Statement {
+		return cassandra.CQL("UPDATE "+name+" SET "+set+" WHERE p = 1 AND c = ? AND d = 'd'", args...)
+	}
+	for what, s := range map[string]cassandra.Statement{
+		"long clustering key": update("v = 'v'", strings.Repeat("x", 70_000)),
+		"list index":          update("l[5] = 1", "c"),
+		"invalid JSON":        update("l = fromJson(?)", "[", "c"),
+		"invalid timeuuid":    update("id = ?", gocql.UUID{}, "c"),
+	} {
+		if v, err := w.Write(t.Context(), s); v != fence.NotApplied || !errors.Is(err, cassandra.ErrStatement) {
+			t.Errorf("%s: %v, %v", what, v, err)
+		}
+		f.accepted(w, update("v = 'v'", "c"))
+	}
+	f.accepted(w, slices.Repeat([]cassandra.Statement{update("v = 'v'", "c")}, cassandra.MaxStatements)...)
 }
