@@ -81,7 +81,7 @@ func (m *jvms) server(i int, files map[string]string, arguments []string) (*jvm,
 	temporary := filepath.Join(s.folder, "tmp")
 	s.arguments = append([]string{
 		ownerMark + s.folder,
-		"-XX:-BytecodeVerificationRemote", // shortens the start
+		"-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote", // shortens the start
 		// Whatever the JVM and its libraries write goes with the folder.
 		"-Djava.io.tmpdir=" + temporary, "-Djna.tmpdir=" + temporary, "-XX:-UsePerfData",
 	}, arguments...)
