@@ -103,7 +103,7 @@ func (f *Fence) operationRow(id string) (*operationRow, error) {
 		r.row, args, positions = append(r.row, m), append(args, m), append(positions, i)
 	}
 	r.key, _ = rowKey(args, positions)
-	return r, nil
+	return r, checkClusteringSize(args, positions, 0)
 }
 
 // operationKey calls the user's function and converts a panic to an error.

@@ -134,6 +134,9 @@ func (w *Writer) bind(c *call, ps preparedStatement, s Statement, used rowUses) 
 		sent[i] = cqlclient.Raw(bytes.Clone(b))
 		c.Bytes += len(b)
 	}
+	if err := checkClusteringSize(sent, ps.clusteringMarkers, ps.clusteringLiteralBytes); err != nil {
+		return err
+	}
 	for i, at := range ps.key {
 		if own := w.key[i]; !equal(sent[at], own) {
 			return ownership.Invalid("partition key", w.f.table.Partition[i]+" = "+formatValue(s.args[at]),

@@ -18,6 +18,10 @@ type preparedStatement struct {
 	key, row    []int // marker positions of the partition and clustering key; nil if the values do not identify one
 	static      bool  // the statement may change static columns
 	unbatchable bool  // the statement has a condition, or its values do not identify the rows it changes
+
+	// For the size of the clustering key.
+	clusteringMarkers      []int
+	clusteringLiteralBytes int
 }
 
 // maxPrepared bounds the statement cache, because texts with literals are all different.
@@ -28,6 +32,7 @@ func (f *Fence) analyze(parsed *cqlcheck.Statement, args []cqlclient.Column) pre
 	s := preparedStatement{Statement: parsed, args: args}
 	if parsed.Markers == len(args) {
 		s.key, s.row = s.KeyMarkers(f.table.Partition), s.KeyMarkers(f.table.Clustering)
+		s.clusteringMarkers, s.clusteringLiteralBytes = s.ValueSize(f.table.Clustering)
 	}
 	if slices.ContainsFunc(s.row, func(i int) bool { return !cqlclient.ComparesByBytes(args[i].TypeInfo) }) {
 		s.row = nil

@@ -339,3 +339,17 @@ func TestFenceInput(t *testing.T) {
 		t.Fatalf("%v, %v; want the writer to go on", v, err)
 	}
 }
+
+func TestClusteringKeyLimit(t *testing.T) {
+	inShop(t, func(s *fixture) {
+		const insert = "INSERT INTO app.shop (id, k) VALUES ('a', "
+		long := strings.Repeat("x", 1<<16)
+		for _, stmt := range []Statement{
+			CQL(insert+"?)", long), CQL(insert+"(text) ?)", long), CQL(insert + "'" + long + "')"), CQL("DELETE FROM app.shop WHERE id = 'a' AND k = :key", long),
+		} {
+			wantFaults(s.T, s.write(s.Context(), stmt).err, "clustering key is 655")
+		}
+		s.want(s.do(s.w, long, sell("x", "y")), fence.NotApplied, ErrStatement)
+		s.want(s.write(s.Context(), CQL(insert+"?)", long[1:])), fence.Accepted, nil)
+	})
+}

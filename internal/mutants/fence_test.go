@@ -105,6 +105,7 @@ var fenceMutants = []mutant{
 	{"the fence expires under a default TTL", "cassandra/fence_lwt.go", []string{".TTL(0).Set(FenceColumn).Where", ".Set(FenceColumn).Where"}, "TestFenceSurvivesDefaultTTL", ""},
 	{"a partition delete is accepted", "cassandra/internal/cqlcheck/rules.go", []string{"return slices.Contains(t.Clustering, r.Column)", "return true"}, "TestCheckStatement", "cassandra/internal/cqlcheck"},
 	{"a missing table is blamed on the statement", "cassandra/internal/cqlclient/error_cause.go", []string{"case missingTable.MatchString(message):", "case false:"}, "TestPermanentErrorsArePromptAndBlameCorrectly", ""},
+	{"an oversized clustering key is sent", "cassandra/statement_limits.go", []string{"math.MaxUint16", "math.MaxInt32"}, "TestClusteringKeyLimit", ""},
 	{"a draining tenure cannot write to a table", "cassandra/writer.go", []string{"CanCommit()", "Ensure(0)"}, "TestWriteDuringDrain", ""},
 }
 

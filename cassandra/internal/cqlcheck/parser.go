@@ -236,11 +236,14 @@ func (p *parser) term() Term {
 	if p.depth++; p.depth > maxDepth {
 		p.fail(fmt.Sprintf("at most %d levels of nesting", maxDepth))
 	}
-	start := p.peek().start
+	start, firstMarker := p.peek().start, p.s.Markers
 	t := p.operand()
 	for p.accept("+", "-", "*", "/", "%") {
 		p.operand()
 		t = Term{Marker: -1}
+	}
+	for i := firstMarker; t.Marker < 0 && i < p.s.Markers; i++ {
+		t.nested = append(t.nested, i)
 	}
 	p.depth--
 	t.Text = p.text[start:max(start, p.tokens[p.pos-1].end)]

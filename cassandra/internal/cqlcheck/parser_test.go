@@ -16,8 +16,8 @@ func TestParse(t *testing.T) {
 		Assignments: []Assignment{
 			{Column: "a", Value: Term{Text: "?", Marker: 1}},
 			{Column: "l", Relative: true, Value: Term{Text: "[now()] + l", Marker: -1}},
-			{Column: "m", Element: true, Value: Term{Text: "{1: :v}", Marker: -1}},
-			{Column: "s", Relative: true, Value: Term{Text: "ks.f(?)", Marker: -1}},
+			{Column: "m", Element: true, Value: Term{Text: "{1: :v}", Marker: -1, nested: []int{2}}},
+			{Column: "s", Relative: true, Value: Term{Text: "ks.f(?)", Marker: -1, nested: []int{3}}},
 		},
 		Where: []Relation{
 			{Column: "p", Operator: "=", Value: Term{Text: "?", Marker: 4}},

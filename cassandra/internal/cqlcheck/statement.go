@@ -2,7 +2,10 @@
 // It checks structure only. The server checks names and types.
 package cqlcheck
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // Kind is the first keyword of a statement.
 type Kind uint8
@@ -51,6 +54,7 @@ type Term struct {
 	Marker int // position among the statement's markers if the term is exactly one marker, otherwise -1
 
 	elements []Term // of a tuple literal
+	nested   []int  // markers inside a compound term
 }
 
 // DeletesRows reports whether s deletes whole rows rather than columns.
@@ -104,4 +108,30 @@ func (s *Statement) KeyMarkers(columns []string) (markers []int) {
 func (s *Statement) Overwrites() bool {
 	partial := func(a Assignment) bool { return a.Element || a.Relative || a.Value.Marker < 0 }
 	return s.Kind == Insert || s.Kind == Update && !slices.ContainsFunc(s.Assignments, partial)
+}
+
+// ValueSize describes the values that s assigns to or selects by the given columns: the markers that they contain, and
+// the approximate number of bytes in their literals.
+func (s *Statement) ValueSize(columns []string) (markers []int, literalBytes int) {
+	add := func(column string, t Term) {
+		if !slices.Contains(columns, column) {
+			return
+		}
+		markers = append(markers, t.nested...)
+		switch {
+		case t.Marker >= 0:
+			markers = append(markers, t.Marker)
+		case strings.HasPrefix(t.Text, "0x"):
+			literalBytes += len(t.Text)/2 - 1
+		default:
+			literalBytes += len(strings.Trim(t.Text, "'"))
+		}
+	}
+	for _, a := range s.Assignments {
+		add(a.Column, a.Value)
+	}
+	for _, r := range s.Where {
+		add(r.Column, r.Value)
+	}
+	return markers, literalBytes
 }

@@ -12,42 +12,36 @@ import (
 
 // Harness says how to test one fence.
 type Harness struct {
-	// New returns a fresh place: no token is installed there, and no effect made. It
-	// is called several times a test, from within the test's bubble when VirtualTime
-	// is set. What places share is the harness's business.
+	// New returns an empty place without a token. A test may call it several times. With VirtualTime it runs inside the
+	// bubble.
 	New func(t testing.TB) *Place
-	// Declines lists what the fence, or the harness, cannot do. Tests that need it are
-	// skipped, or ask for less.
+	// Declines lists unsupported capabilities. Tests that need them are skipped or reduced.
 	Declines []Capability
 	// VirtualTime runs each test in a testing/synctest bubble: for fences without
 	// sockets. Otherwise tests run in parallel, in real time.
 	VirtualTime bool
 }
 
-// Place is one place that a fence guards: a partition, a row, a file. A func may be
-// nil if the capability that it belongs to is declined.
+// Place is the unit that a fence protects, such as a partition, row or file. A function may be nil if its
+// capability is declined.
 type Place struct {
-	// TakeOver installs the stamp's token, as a process does that nobody else knows
-	// of: two of them share nothing but the place. In a context that has ended it fails.
+	// TakeOver installs the stamp's token as an independent process would. It must fail if ctx has ended.
 	TakeOver func(ctx context.Context, s fence.Stamp) (Writer, error)
-	// Hold is TakeOver by a tenure. It is for Tenures.
+	// Hold is TakeOver with a tenure. The Tenures capability requires it.
 	Hold func(ctx context.Context, t *ownership.Tenure) (Writer, error)
-	// Strike makes something happen to requests about this place, reads included: to
-	// the nth from now on, counted from 1, and to the next ones up to times; a
-	// negative times means all until Release. It is for Faults.
+	// Strike injects a failure into times consecutive requests, including reads, starting with the nth from now
+	// (counted from 1). A negative times lasts until Release. The Faults capability requires it.
 	Strike func(nth, times int, how Failure) *Strike
 }
 
 // Writer is how one owner writes to a place.
 type Writer interface {
-	// Write makes the effect once. op is the id of the operation, empty if there is
-	// none. Effects have a name each, of letters, digits and -.
+	// Write applies the effect once. op is the operation id, or empty. Effect names consist of letters, digits and
+	// hyphens.
 	Write(ctx context.Context, op, effect string) (fence.Verdict, error)
-	// Settle finds out what became of a write whose verdict was Unknown, by the error
-	// that came with it, and returns that verdict. It is for Faults.
+	// Settle returns the verdict of the write that returned Unknown with err. The Faults capability requires it.
 	Settle(ctx context.Context, err error) (fence.Verdict, error)
-	// Read returns how often each effect has been made, of all that the place has: what
-	// an owner reads to base its writes on. It is linearizable, and need not be fenced.
+	// Read returns how often each effect was applied. It must be linearizable, but need not be fenced.
 	Read(ctx context.Context) (map[string]int, error)
 }
 
@@ -56,21 +50,19 @@ type Failure string
 
 // The failures that [Place].Strike knows.
 const (
-	LoseRequest Failure = "lose request" // it is never carried out, and never answered
-	LoseAnswer  Failure = "lose answer"  // it is carried out, and never answered
-	HoldRequest Failure = "hold request" // it is carried out on Release, whether or not its client is still there
-	HoldAnswer  Failure = "hold answer"  // it is carried out, and answered on Release
+	LoseRequest Failure = "lose request" // it is never executed, and never answered
+	LoseAnswer  Failure = "lose answer"  // it is executed, and never answered
+	HoldRequest Failure = "hold request" // it is executed on Release, whether or not its client is still there
+	HoldAnswer  Failure = "hold answer"  // it is executed, and answered on Release
 )
 
 var failures = []Failure{LoseRequest, LoseAnswer, HoldRequest, HoldAnswer}
 
-// Strike is a failure in force.
+// Strike is an injected failure.
 type Strike struct {
-	// Hit is closed when the first request is where the failure wants it: held, lost,
-	// or carried out and not answered.
+	// Hit is closed when the failure has affected its first request.
 	Hit <-chan struct{}
-	// Release ends the failure, lets go what is held, and returns when that has been
-	// carried out. It may be called more than once.
+	// Release ends the failure and waits until held requests have been executed. It is idempotent.
 	Release func()
 }
 
@@ -81,16 +73,14 @@ type Capability string
 const (
 	// Operations: writes may carry operation ids, and take effect once for each.
 	Operations Capability = "operations"
-	// Outcomes: a refusal of a stale operation says whether it had taken effect, by the
-	// first refusal that a writer gets. Without it that is never said wrongly.
+	// Outcomes: a writer's first stale verdict says whether the operation had been applied. Other fences may answer
+	// Unknown, but never wrongly.
 	Outcomes Capability = "outcomes"
-	// Groups: a Writer is for many goroutines at once, whose writes may share a commit.
+	// Groups: a Writer is safe for concurrent use, and writes may share a commit.
 	Groups Capability = "groups"
-	// Faults: Place.Strike. A fence that is called within the process, and cannot be
-	// unknown, declines it.
+	// Faults: the place implements Strike. An in-process fence without unknown outcomes declines it.
 	Faults Capability = "faults"
-	// Tenures: Place.Hold, and a refusal that says when the place is ahead of its
-	// authority.
+	// Tenures: the place implements Hold and sets StaleError.Ahead.
 	Tenures Capability = "tenures"
 )
 
