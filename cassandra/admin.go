@@ -42,6 +42,9 @@ func (s clusterInfo) oldest() sysschema.Version {
 // ownershipTables are the tables that New needs.
 var ownershipTables = []string{SessionTable, OwnershipTable, MetaTable}
 
+// shardTables are the tables that Shards also needs. Keyspaces of older releases lack them.
+var shardTables = []string{HintTable, ShardTable}
+
 // readCluster reads the nodes, the keyspace and those of the named tables that exist.
 func (a *admin) readCluster(ctx context.Context, tables ...string) (clusterInfo, error) {
 	s := clusterInfo{tables: map[string]sysschema.Table{}}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/gocql/gocql"
 
@@ -35,14 +36,15 @@ func Check(ctx context.Context, session *gocql.Session, cfg Config) (Report, err
 	return r, nil
 }
 
-func (a *admin) verify(ctx context.Context) error {
-	r, err := a.checkSchema(ctx)
+func (a *admin) verify(ctx context.Context, extraTables ...string) error {
+	r, err := a.checkSchema(ctx, extraTables...)
 	return errors.Join(err, r.Err())
 }
 
 // checkSchema runs the checks that any one node can answer.
-func (a *admin) checkSchema(ctx context.Context) (Report, error) {
-	s, err := a.readCluster(ctx, ownershipTables...)
+func (a *admin) checkSchema(ctx context.Context, extraTables ...string) (Report, error) {
+	tables := slices.Concat(ownershipTables, extraTables)
+	s, err := a.readCluster(ctx, tables...)
 	r := Report{Nodes: s.nodes}
 	if err != nil {
 		return r, err
@@ -51,13 +53,13 @@ func (a *admin) checkSchema(ctx context.Context) (Report, error) {
 		return r, nil
 	}
 	complete := true
-	for _, name := range ownershipTables {
+	for _, name := range tables {
 		complete = a.checkTable(&r, s, name) && complete
 	}
 	if !complete {
 		return r, nil
 	}
-	stored, err := a.readMeta(ctx)
+	stored, err := a.readMeta(ctx, metaID)
 	switch {
 	case errors.Is(err, errMetaEmpty):
 		r.add(Error, "table "+MetaTable, "it is empty", "the shared settings are missing", "run CreateSchema again")

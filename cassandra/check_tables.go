@@ -10,16 +10,20 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
 )
 
+var grantColumns = map[string]sysschema.Column{
+	"bucket": {Kind: "partition_key", Type: "text"}, "resource": {Kind: "clustering", Type: "text"}, "fence": {Kind: "static", Type: "bigint"}, "held": {Kind: "regular", Type: "bigint"},
+	"session": {Kind: "regular", Type: "uuid"}, "attempt": {Kind: "regular", Type: "uuid"}, "owner": {Kind: "regular", Type: "text"},
+}
+
 // requiredColumns lists the columns of each ownership table.
 var requiredColumns = map[string]map[string]sysschema.Column{
 	SessionTable: {
 		"id": {Kind: "partition_key", Type: "uuid"}, "owner": {Kind: "regular", Type: "text"}, "seq": {Kind: "regular", Type: "bigint"}, "ttl": {Kind: "regular", Type: "int"},
 		"dead": {Kind: "regular", Type: "boolean"}, "revoked": {Kind: "regular", Type: "uuid"},
 	},
-	OwnershipTable: {
-		"bucket": {Kind: "partition_key", Type: "text"}, "resource": {Kind: "clustering", Type: "text"}, "fence": {Kind: "static", Type: "bigint"}, "held": {Kind: "regular", Type: "bigint"},
-		"session": {Kind: "regular", Type: "uuid"}, "attempt": {Kind: "regular", Type: "uuid"}, "owner": {Kind: "regular", Type: "text"},
-	},
+	OwnershipTable: grantColumns,
+	ShardTable:     grantColumns,
+	HintTable:      {"scope": {Kind: "partition_key", Type: "text"}, "name": {Kind: "clustering", Type: "text"}, "value": {Kind: "regular", Type: "text"}},
 	MetaTable: {
 		"id": {Kind: "partition_key", Type: "text"}, "format": {Kind: "regular", Type: "int"}, "buckets": {Kind: "regular", Type: "int"}, "serial": {Kind: "regular", Type: "text"},
 		"datacenter": {Kind: "regular", Type: "text"},
@@ -79,7 +83,7 @@ func (a *admin) checkOptions(r *Report, subject, name string, t sysschema.Table)
 	case name == SessionTable && grace < a.cfg.Timing.TTL:
 		r.add(Warning, subject, fmt.Sprintf("gc_grace_seconds is %d, less than Timing.TTL = %v", t.GCGrace, a.cfg.Timing.TTL),
 			"an ended session can reappear for the rest of its TTL and block its resources", alter(fmt.Sprintf("gc_grace_seconds = %d", int(max(gcGrace, 2*a.cfg.Timing.TTL)/time.Second))))
-	case name == OwnershipTable && grace < 24*time.Hour:
+	case (name == OwnershipTable || name == ShardTable) && grace < 24*time.Hour:
 		r.add(Warning, subject, fmt.Sprintf("gc_grace_seconds is %d", t.GCGrace), "without a repair within that time a released row can reappear as held", alter("gc_grace_seconds = 864000"))
 	}
 }

@@ -18,8 +18,11 @@ import (
 // see [Migrate].
 const FormatVersion = 1
 
-// metaID is the key of the meta table's only row.
-const metaID = "tenure"
+// The meta table's rows. Each is written after its grant table was created, so a row without the table means lost tokens.
+const (
+	metaID       = "tenure" // for OwnershipTable; its settings are the ones that count
+	shardsMetaID = "shards" // for ShardTable
+)
 
 // sharedSettings are the stored settings that all processes must agree on.
 type sharedSettings struct {
@@ -66,19 +69,19 @@ func (a sharedSettings) compare(c Config) error {
 
 func (a *admin) metaTable() string { return cqlclient.Quote(a.cfg.Keyspace) + "." + MetaTable }
 
-func (a *admin) metaRoute() cqlclient.Route {
-	return cqlclient.Route{Keyspace: a.cfg.Keyspace, Key: []byte(metaID)}
+func (a *admin) metaRoute(id string) cqlclient.Route {
+	return cqlclient.Route{Keyspace: a.cfg.Keyspace, Key: []byte(id)}
 }
 
 var errMetaEmpty = errors.New("the meta table is empty: CreateSchema has not finished; call it again")
 
 // readMeta reads the stored settings. If LOCAL_QUORUM finds none, it tries QUORUM, because the row may not have
 // replicated yet.
-func (a *admin) readMeta(ctx context.Context) (sharedSettings, error) {
-	s := cqlclient.Build(qb.Select(a.metaTable()).Columns("format", "buckets", "serial", "datacenter").Where(qb.Eq("id"))).Bind(cqlclient.Values{"id": metaID})
-	res, err := sysschema.Read(ctx, a.Reader, a.metaRoute(), a.Quorum, (*metaRow).destinations, s)
+func (a *admin) readMeta(ctx context.Context, id string) (sharedSettings, error) {
+	s := cqlclient.Build(qb.Select(a.metaTable()).Columns("format", "buckets", "serial", "datacenter").Where(qb.Eq("id"))).Bind(cqlclient.Values{"id": id})
+	res, err := sysschema.Read(ctx, a.Reader, a.metaRoute(id), a.Quorum, (*metaRow).destinations, s)
 	if err == nil && len(res.Rows) == 0 && a.Quorum != a.Global().Quorum {
-		res, err = sysschema.Read(ctx, a.Reader, a.metaRoute(), a.Global().Quorum, (*metaRow).destinations, s)
+		res, err = sysschema.Read(ctx, a.Reader, a.metaRoute(id), a.Global().Quorum, (*metaRow).destinations, s)
 	}
 	switch {
 	case err != nil:
@@ -92,13 +95,13 @@ func (a *admin) readMeta(ctx context.Context) (sharedSettings, error) {
 
 // storeMeta writes the settings unless they exist. It always uses SERIAL, so that two processes that disagree on
 // Serial cannot both succeed.
-func (a *admin) storeMeta(ctx context.Context) error {
+func (a *admin) storeMeta(ctx context.Context, id string) error {
 	want := a.cfg.sharedSettings()
 	s := cqlclient.Build(qb.Insert(a.metaTable()).TTL(0).
 		Columns("id", "format", "buckets", "serial", "datacenter").Unique()).
-		Bind(cqlclient.Values{"id": metaID, "format": want.format, "buckets": want.buckets, "serial": want.serial, "datacenter": want.dataCenter})
+		Bind(cqlclient.Values{"id": id, "format": want.format, "buckets": want.buckets, "serial": want.serial, "datacenter": want.dataCenter})
 	err := cqlclient.Retry(ctx, cqlclient.SchemaTimeout, func(ctx context.Context) error {
-		_, err := cqlclient.CAS(ctx, a.Global(), a.metaRoute(), (*metaRow).destinations, s)
+		_, err := cqlclient.CAS(ctx, a.Global(), a.metaRoute(id), (*metaRow).destinations, s)
 		return err
 	})
 	if err != nil {
@@ -114,7 +117,7 @@ func Migrate(ctx context.Context, session *gocql.Session, cfg Config) error {
 	if err := joinContextError(ctx, cfg.validateStore(session)); err != nil {
 		return fmt.Errorf("cassandra.Migrate: %w", err)
 	}
-	stored, err := newAdmin(session, cfg).readMeta(ctx)
+	stored, err := newAdmin(session, cfg).readMeta(ctx, metaID)
 	if err = cmp.Or(err, stored.checkFormat()); err != nil {
 		return fmt.Errorf("cassandra.Migrate: %w", err)
 	}

@@ -43,11 +43,15 @@ func NewStore(session *gocql.Session, cfg Config) (lease.Store, error) {
 
 // build validates c and constructs the ownership. It sends no request and starts no goroutine.
 func (c Config) build(session *gocql.Session) (*lease.Ownership, error) {
-	own, err := lease.New(lease.Config{
+	own, err := lease.New(c.leaseConfig(session))
+	return own, errors.Join(c.validateStore(session), errors.Unwrap(err))
+}
+
+func (c Config) leaseConfig(session *gocql.Session) lease.Config {
+	return lease.Config{
 		Store: c.store(session), Owner: c.Owner, Timing: c.Timing, Hooks: c.Hooks,
 		PollEvery: c.PollEvery, AuditEvery: c.AuditEvery, TokenFloor: c.TokenFloor, LockDelay: c.LockDelay,
-	})
-	return own, errors.Join(c.validateStore(session), errors.Unwrap(err))
+	}
 }
 
 func (c Config) store(session *gocql.Session) *leasestore.Store {

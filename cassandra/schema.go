@@ -22,6 +22,8 @@ const (
 	SessionTable   = leasestore.SessionTable   // live processes
 	OwnershipTable = leasestore.OwnershipTable // grants and token counters
 	MetaTable      = "tenure_meta"             // settings shared by all processes
+	ShardTable     = leasestore.ShardTable     // grants and token counters of shard sets
+	HintTable      = leasestore.HintTable      // members of shard sets, and recent releases
 )
 
 // gcGrace is the session table's gc_grace_seconds. It exceeds ordinary TTLs, so a tombstone outlives the row it
@@ -31,8 +33,10 @@ const gcGrace = time.Hour
 // CreateSchema creates the missing ownership tables, and the keyspace if cfg.Replication is set. It stores Serial,
 // DataCenter, Buckets and the format version, and fails if different values are already stored.
 //
-// It does not recreate a dropped tenure_ownership table unless cfg.TokenFloor is set, because tokens would restart
+// It does not recreate a dropped grant table unless cfg.TokenFloor is set, because tokens would restart
 // from 1. TokenFloor is not stored, so every process needs it from then on.
+//
+// If only the tables for [Shards] are missing and the role may not create them, it calls OnTrouble and succeeds.
 //
 // CreateSchema is idempotent. Processes that use [Connect] may call it concurrently. All nodes should be up, or
 // gocql waits a minute for each schema change.
@@ -49,7 +53,7 @@ func CreateSchema(ctx context.Context, session *gocql.Session, cfg Config) error
 }
 
 func (a *admin) create(ctx context.Context) error {
-	s, err := a.readCluster(ctx, ownershipTables...)
+	s, err := a.readCluster(ctx, slices.Concat(ownershipTables, shardTables)...)
 	if err != nil {
 		return err
 	}
@@ -68,15 +72,36 @@ func (a *admin) create(ctx context.Context) error {
 	if a.checkKeyspace(&r, s); r.Err() != nil {
 		return r.Err() // fail before creating anything
 	}
-	if err := a.checkTokensNotLost(ctx, s); err != nil {
+	if err := errors.Join(a.checkTokensNotLost(ctx, s, OwnershipTable, metaID), a.checkTokensNotLost(ctx, s, ShardTable, shardsMetaID)); err != nil {
 		return err
 	}
-	for name, create := range createTables(a.cfg.Keyspace, s.oldest()) {
+	if err := a.applySchema(ctx, append(ddl, a.missingTables(s, ownershipTables)...), metaID); err != nil {
+		return err
+	}
+	if err := a.verify(ctx); err != nil {
+		return err
+	}
+	err = a.applySchema(ctx, a.missingTables(s, shardTables), shardsMetaID)
+	if cqlclient.CauseOf(err) != cqlclient.CauseDenied {
+		return err
+	}
+	e := ownership.TroubleEvent{Resource: a.cfg.Keyspace, Attempt: 1, Err: fmt.Errorf("shard sets and shared polling are unavailable: %w", err)}
+	ownership.Each(a.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+	return nil
+}
+
+// missingTables returns the statements that create those of the tables that do not exist.
+func (a *admin) missingTables(s clusterInfo, tables []string) (ddl []string) {
+	for _, name := range tables {
 		if _, ok := s.tables[name]; !ok {
-			ddl = append(ddl, create)
+			ddl = append(ddl, createTables(a.cfg.Keyspace, s.oldest())[name])
 		}
 	}
-	slices.Sort(ddl) // KEYSPACE before TABLE
+	return ddl
+}
+
+// applySchema runs the statements and then writes a meta row.
+func (a *admin) applySchema(ctx context.Context, ddl []string, id string) error {
 	for _, cql := range ddl {
 		if err := a.ChangeSchema(ctx, cql); err != nil {
 			return err
@@ -87,25 +112,22 @@ func (a *admin) create(ctx context.Context) error {
 			return fmt.Errorf("waiting for all nodes to agree on the schema: %w; call CreateSchema again when they are up", cqlclient.Explain(err))
 		}
 	}
-	if err := a.storeMeta(ctx); err != nil {
-		return err
-	}
-	return a.verify(ctx)
+	return a.storeMeta(ctx, id)
 }
 
-// checkTokensNotLost fails if the meta row exists but the ownership table does not. It reads the table's schema
+// checkTokensNotLost fails if a meta row exists but its grant table does not. It reads the table's schema
 // again, because another process may have just created both.
-func (a *admin) checkTokensNotLost(ctx context.Context, s clusterInfo) error {
+func (a *admin) checkTokensNotLost(ctx context.Context, s clusterInfo, table, id string) error {
 	_, meta := s.tables[MetaTable]
-	_, owned := s.tables[OwnershipTable]
+	_, owned := s.tables[table]
 	if !meta || owned || a.cfg.TokenFloor > 0 {
 		return nil
 	}
 	wait, cancel := context.WithTimeout(ctx, cqlclient.SchemaTimeout)
 	defer cancel()
-	_, err := a.readMeta(wait)
+	_, err := a.readMeta(wait, id)
 	for backoff := cqlclient.NewBackoff(); cqlclient.CauseOf(err) == cqlclient.CauseMissingTable && backoff.Wait(wait) == nil; { // a new table is listed before it is readable
-		_, err = a.readMeta(wait)
+		_, err = a.readMeta(wait, id)
 	}
 	switch {
 	case errors.Is(err, errMetaEmpty):
@@ -113,10 +135,10 @@ func (a *admin) checkTokensNotLost(ctx context.Context, s clusterInfo) error {
 	case err != nil:
 		return err
 	}
-	if _, found, err := a.ReadTable(ctx, a.cfg.Keyspace, OwnershipTable, s.oldest()); err != nil || found {
+	if _, found, err := a.ReadTable(ctx, a.cfg.Keyspace, table, s.oldest()); err != nil || found {
 		return err
 	}
-	return Finding{Severity: Error, Subject: fmt.Sprintf("table %s.%s", a.cfg.Keyspace, OwnershipTable),
+	return Finding{Severity: Error, Subject: fmt.Sprintf("table %s.%s", a.cfg.Keyspace, table),
 		Problem:     "it does not exist, though the keyspace was set up before",
 		Consequence: "its tokens are lost and would start again from 1",
 		Remedy:      "set TokenFloor above the highest token of any fenced table, or restore it"}
@@ -162,14 +184,22 @@ func createTables(keyspace string, oldest sysschema.Version) map[string]string {
 	create := func(table, columns, more string) string {
 		return fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s.%s (%s) WITH %s%s", cqlclient.Quote(keyspace), table, columns, options, more)
 	}
+	// Keep the default gc_grace_seconds: purging a tombstone before a repair would revive a released row.
+	grants := func(table string) string {
+		return create(table,
+			"bucket text, resource text, fence bigint STATIC, held bigint, session uuid, attempt uuid, owner text, PRIMARY KEY (bucket, resource)",
+			" AND comment = 'Tenure: who owns what. Never TRUNCATE it or delete a partition: tokens would start again'")
+	}
 	return map[string]string{
 		SessionTable: create(SessionTable,
 			"id uuid PRIMARY KEY, owner text, seq bigint, ttl int, dead boolean, revoked uuid",
 			fmt.Sprintf(" AND gc_grace_seconds = %d AND comment = 'Tenure: live processes, under a TTL'", int(gcGrace/time.Second))),
-		// Keep the default gc_grace_seconds: purging a tombstone before a repair would revive a released row.
-		OwnershipTable: create(OwnershipTable,
-			"bucket text, resource text, fence bigint STATIC, held bigint, session uuid, attempt uuid, owner text, PRIMARY KEY (bucket, resource)",
-			" AND comment = 'Tenure: who owns what. Never TRUNCATE it or delete a partition: tokens would start again'"),
+		OwnershipTable: grants(OwnershipTable),
+		ShardTable:     grants(ShardTable),
+		// Every hint has a TTL and none is deleted, so expired cells need no grace period and never count as tombstones.
+		// The periodic flush lets compaction drop them from a table that is too small to fill a memtable.
+		HintTable: create(HintTable, "scope text, name text, value text, PRIMARY KEY (scope, name)",
+			" AND gc_grace_seconds = 0 AND memtable_flush_period_in_ms = 3600000 AND comment = 'Tenure: advisory records, under a TTL'"),
 		MetaTable: create(MetaTable,
 			"id text PRIMARY KEY, format int, buckets int, serial text, datacenter text",
 			" AND comment = 'Tenure: what all processes agree on'"),

@@ -85,7 +85,7 @@ func TestCheckTokensLooksAgain(t *testing.T) {
 	early := c.Inject(cqlfake.Fault{Table: "app.tenure_meta", Times: 2, Err: &cqlfake.Error{
 		Code: gocql.ErrCodeInvalid, Message: "table tenure_meta does not exist"}})
 	old := clusterInfo{keyspace: sysschema.Keyspace{Found: true}, tables: map[string]sysschema.Table{MetaTable: {}}}
-	if err := newAdmin(s, cfg).checkTokensNotLost(t.Context(), old); err != nil {
+	if err := newAdmin(s, cfg).checkTokensNotLost(t.Context(), old, OwnershipTable, metaID); err != nil {
 		t.Errorf("%v; want the table to be found", err)
 	}
 	if early.Hits() != 2 {

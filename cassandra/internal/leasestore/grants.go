@@ -73,7 +73,7 @@ func (s *Store) Release(ctx context.Context, bucket string, grants []lease.Grant
 		return lease.Applied[lease.Bucket]()
 	}
 	t := s.stmts.freeRow
-	if s.buckets.perResource() {
+	if !s.keepsRows {
 		t = s.stmts.deleteRow
 	}
 	stmts := make([]cqlclient.Statement, 0, len(grants))
@@ -154,7 +154,7 @@ func (s *Store) readBucket(ctx context.Context, bucket string, resources []strin
 		}
 		return storeError(err)
 	}
-	if s.buckets.perResource() { // the bucket has one row
+	if s.smallBuckets {
 		err := fetch(s.stmts.bucket.Bind(cqlclient.Values{"bucket": bucket}))
 		return b, err
 	}

@@ -32,11 +32,23 @@ func sessionOf(id lease.ID, rows []sessionRow) lease.Session {
 	s.Dead = cqlclient.OrZero(r.dead) || s.Seq < 0
 	length := time.Duration(cqlclient.OrZero(r.ttl)) * time.Second
 	if s.Dead {
-		s.Wait = length
+		s.Wait, s.Age = length, certificateAge(cqlclient.OrZero(r.deadTTL))
 	} else {
 		s.TTL = length
 	}
 	return s
+}
+
+// certificateAge returns a lower bound on a certificate's age from its remaining TTL, which is 0 if it was not read.
+func certificateAge(remaining int) time.Duration {
+	written := certificateTTL
+	switch {
+	case remaining == 0:
+		return 0
+	case remaining < 30*oldCertificateTTL: // the margin covers a reader whose clock is behind the writer's
+		written = oldCertificateTTL
+	}
+	return max(0, time.Duration(written-remaining)*time.Second-Granularity)
 }
 
 // Open implements [lease.Store].

@@ -11,6 +11,8 @@ import (
 const (
 	SessionTable   = "tenure_session"
 	OwnershipTable = "tenure_ownership"
+	ShardTable     = "tenure_shards"
+	HintTable      = "tenure_hints"
 )
 
 // sessionMeta describes the table with one row per live process. A row's cells share one TTL. A death certificate
@@ -21,11 +23,10 @@ var sessionMeta = table.Metadata{
 	PartKey: []string{"id"},
 }
 
-// ownershipMeta describes the table with one partition per bucket and one row per resource. fence is the bucket's
+// ownershipMeta describes the grant tables, with one partition per bucket and one row per resource. fence is the bucket's
 // highest token, and held is the grant's token (token is a reserved word). Cells are written with TTL 0, and
 // partitions are never deleted.
 var ownershipMeta = table.Metadata{
-	Name:    OwnershipTable,
 	Columns: []string{"bucket", "resource", "fence", "held", "session", "attempt", "owner"},
 	PartKey: []string{"bucket"},
 	SortKey: []string{"resource"},
@@ -55,8 +56,10 @@ func qualified(keyspace string, m table.Metadata) *table.Table {
 	return table.New(m)
 }
 
-func newStatements(keyspace string) statements {
-	session, owned := qualified(keyspace, sessionMeta), qualified(keyspace, ownershipMeta)
+func newStatements(keyspace, grantTable string) statements {
+	grants := ownershipMeta
+	grants.Name = grantTable
+	session, owned := qualified(keyspace, sessionMeta), qualified(keyspace, grants)
 	id := qb.Eq("id")
 	bucket, row := qb.Eq("bucket"), owned.PrimaryKeyCmp()
 	notDead := qb.EqLit("dead", "null")
@@ -74,7 +77,7 @@ func newStatements(keyspace string) statements {
 		revoke: cqlclient.Build(qb.Update(session.Name()).TTLNamed(cqlclient.TTLParam).Set("revoked").Where(id).
 			If(qb.GtOrEqLit("seq", "0"), notDead, qb.EqLit("revoked", "null"), returnTTL)),
 		end:     cqlclient.Build(qb.Delete(session.Name()).Where(id).If(qb.EqNamed("seq", "expected"), notDead, returnTTL)),
-		session: cqlclient.Build(session.SelectBuilder("owner", "seq", "ttl", "dead", "revoked")),
+		session: cqlclient.Build(session.SelectBuilder("owner", "seq", "ttl", "dead", "revoked", "ttl(dead) AS dead_ttl")),
 
 		fence: cqlclient.Build(qb.Update(owned.Name()).TTL(0).SetNamed("fence", "next").Where(bucket).If(qb.EqNamed("fence", "expected"))),
 		insert: cqlclient.Build(qb.Insert(owned.Name()).TTL(0).
@@ -99,11 +102,12 @@ type sessionRow struct {
 	seq     *int64
 	ttl     *int
 	dead    *bool
+	deadTTL *int
 	revoked *cqlclient.UUID
 }
 
 func (r *sessionRow) destinations() map[string]any {
-	return map[string]any{"owner": &r.owner, "seq": &r.seq, "ttl": &r.ttl, "dead": &r.dead, "revoked": &r.revoked}
+	return map[string]any{"owner": &r.owner, "seq": &r.seq, "ttl": &r.ttl, "dead": &r.dead, "dead_ttl": &r.deadTTL, "revoked": &r.revoked}
 }
 
 // grantRow holds a resource's columns and its bucket's counter.

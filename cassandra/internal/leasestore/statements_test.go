@@ -37,7 +37,7 @@ func TestStatementTexts(t *testing.T) {
 		"kill":    `UPDATE "ks".tenure_session USING TTL ? SET seq=-1,dead=true,ttl=? WHERE id=? IF seq=? AND dead=null AND ttl!=-1`,
 		"revoke":  `UPDATE "ks".tenure_session USING TTL ? SET revoked=? WHERE id=? IF seq>=0 AND dead=null AND revoked=null AND ttl!=-1`,
 		"end":     `DELETE FROM "ks".tenure_session WHERE id=? IF seq=? AND dead=null AND ttl!=-1`,
-		"session": `SELECT owner,seq,ttl,dead,revoked FROM "ks".tenure_session WHERE id=?`,
+		"session": `SELECT owner,seq,ttl,dead,revoked,ttl(dead) AS dead_ttl FROM "ks".tenure_session WHERE id=?`,
 
 		"fence":  `UPDATE "ks".tenure_ownership USING TTL 0 SET fence=? WHERE bucket=? IF fence=?`,
 		"insert": `INSERT INTO "ks".tenure_ownership (bucket,resource,held,session,attempt,owner) VALUES (?,?,?,?,?,?) IF NOT EXISTS USING TTL 0`,
@@ -49,7 +49,7 @@ func TestStatementTexts(t *testing.T) {
 		"bucketFence": `SELECT fence FROM "ks".tenure_ownership WHERE bucket=? LIMIT 1`,
 		"bucketRows":  `SELECT resource,held,session,attempt,owner FROM "ks".tenure_ownership WHERE bucket=? AND resource IN ?`,
 	}
-	eachTemplate(newStatements("ks"), func(name string, got cqlclient.Template) {
+	eachTemplate(newStatements("ks", OwnershipTable), func(name string, got cqlclient.Template) {
 		if strings.TrimSpace(got.CQL) != want[name] {
 			t.Errorf("%s:\n  %s\nwant\n  %s", name, got.CQL, want[name])
 		}
@@ -66,7 +66,7 @@ func TestStatementTexts(t *testing.T) {
 // USING TTL 0 means for ever. No statement can carry it: every TTL is a named
 // parameter, and those are looked at last of all.
 func TestTTLGuard(t *testing.T) {
-	eachTemplate(newStatements("ks"), func(name string, tm cqlclient.Template) {
+	eachTemplate(newStatements("ks", OwnershipTable), func(name string, tm cqlclient.Template) {
 		at := strings.Index(tm.CQL, "TTL")
 		if at < 0 || strings.Contains(tm.CQL, OwnershipTable) { // grants must never expire
 			return
@@ -91,7 +91,7 @@ func TestTTLGuard(t *testing.T) {
 
 // No TTL is rounded: 999 ms must not become 0 (a bug of a known lock).
 func TestTTLIsNeverRounded(t *testing.T) {
-	s := &Store{stmts: newStatements("ks")}
+	s := &Store{stmts: newStatements("ks", OwnershipTable)}
 	for _, ttl := range []time.Duration{0, -time.Second, 1, time.Millisecond, 999 * time.Millisecond, 1500 * time.Millisecond, time.Second + 1} {
 		n := lease.Session{ID: lease.NewID(), Owner: "o", TTL: ttl}
 		for what, r := range map[string]lease.Result[lease.Session]{

@@ -15,6 +15,9 @@ type Store struct {
 	keyspace string
 	buckets  Buckets
 	stmts    statements
+	hints    hintStatements
+	// keepsRows makes a release leave a free marker. smallBuckets makes a read fetch the whole bucket.
+	keepsRows, smallBuckets bool
 }
 
 var _ lease.Store = (*Store)(nil)
@@ -25,17 +28,31 @@ const Granularity = time.Second
 // maxBatch bounds the rows in one claim. Larger batches are no faster.
 const maxBatch = 250
 
-// certificateTTL is the lifetime of a death certificate in seconds. It outlasts any request in flight.
-const certificateTTL = 24 * 60 * 60
+// certificateTTL is the lifetime of a death certificate in seconds. The remaining TTL gives its age, which tells even a
+// yearly job that LockDelay has passed. Older releases write oldCertificateTTL.
+const (
+	oldCertificateTTL = 24 * 60 * 60
+	certificateTTL    = 400 * oldCertificateTTL
+)
 
 // New returns a store on the tables of keyspace. It sends no request.
 func New(c *cqlclient.Client, keyspace string, buckets Buckets) *Store {
-	return &Store{client: c, keyspace: keyspace, buckets: buckets, stmts: newStatements(keyspace)}
+	return &Store{
+		client: c, keyspace: keyspace, buckets: buckets, stmts: newStatements(keyspace, OwnershipTable), hints: newHintStatements(keyspace),
+		keepsRows: !buckets.perResource(), smallBuckets: buckets.perResource(),
+	}
+}
+
+// NewForShards returns a store whose grants are in ShardTable. Each set applies its own bucket rule.
+func NewForShards(c *cqlclient.Client, keyspace string) *Store {
+	s := New(c, keyspace, 0)
+	s.stmts, s.keepsRows = newStatements(keyspace, ShardTable), true
+	return s
 }
 
 // Limits implements [lease.Store].
 func (s *Store) Limits() lease.Limits {
-	return lease.Limits{Granularity: Granularity, WholeTTL: time.Second, MaxBatch: maxBatch, KeepsRows: !s.buckets.perResource()}
+	return lease.Limits{Granularity: Granularity, WholeTTL: time.Second, MaxBatch: maxBatch, KeepsRows: s.keepsRows}
 }
 
 // Bucket implements [lease.Store].

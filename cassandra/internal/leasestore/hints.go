@@ -1,0 +1,55 @@
+package leasestore
+
+import (
+	"context"
+
+	"github.com/scylladb/gocqlx/v2/qb"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/hint"
+)
+
+var _ hint.Store = (*Store)(nil)
+
+// hintStatements are the store's only unconditional statements. The hints table has no lightweight transactions.
+type hintStatements struct{ put, list cqlclient.Template }
+
+func newHintStatements(keyspace string) hintStatements {
+	table := cqlclient.Quote(keyspace) + "." + HintTable
+	return hintStatements{
+		put:  cqlclient.Build(qb.Update(table).TTLNamed(cqlclient.TTLParam).TimestampNamed("version").Set("value").Where(qb.Eq("scope"), qb.Eq("name"))),
+		list: cqlclient.Build(qb.Select(table).Columns("name", "value").Where(qb.Eq("scope"))),
+	}
+}
+
+type hintRow struct{ name, value *string }
+
+func (r *hintRow) destinations() map[string]any {
+	return map[string]any{"name": &r.name, "value": &r.value}
+}
+
+// PutHint implements [hint.Store].
+func (s *Store) PutHint(ctx context.Context, h hint.Hint) error {
+	ttl, err := wholeSeconds(h.TTL)
+	if err == nil {
+		_, err = s.sendHint(ctx, h.Scope, s.hints.put.Bind(cqlclient.Values{
+			"scope": h.Scope, "name": h.Key, "value": h.Value, "version": h.Version, cqlclient.TTLParam: ttl,
+		}))
+	}
+	return err
+}
+
+// Hints implements [hint.Store].
+func (s *Store) Hints(ctx context.Context, scope string) (map[string]string, error) {
+	rows, err := s.sendHint(ctx, scope, s.hints.list.Bind(cqlclient.Values{"scope": scope}))
+	values := make(map[string]string, len(rows))
+	for _, r := range rows {
+		values[cqlclient.OrZero(r.name)] = cqlclient.OrZero(r.value)
+	}
+	return values, err
+}
+
+func (s *Store) sendHint(ctx context.Context, scope string, stmt cqlclient.Statement) ([]hintRow, error) {
+	res, err := cqlclient.Read(ctx, s.client, s.bucketRoute(scope), s.client.Quorum, (*hintRow).destinations, stmt)
+	return res.Rows, storeError(err)
+}

@@ -1,0 +1,30 @@
+package cassandra
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/cassandra/internal/leasestore"
+	"github.com/tenure-go/tenure/internal/shardset/leased"
+	"github.com/tenure-go/tenure/ownership/shard"
+)
+
+// Shards returns a backend for shard sets in cfg.Keyspace. It checks the cluster as [New] does, and also needs
+// [ShardTable] and [HintTable]. [CreateSchema] adds them to an existing keyspace while its owners keep running.
+//
+// Keep the session open until every member and router is closed. A process that only routes needs no cfg.Owner.
+func Shards(ctx context.Context, session *gocql.Session, cfg Config) (shard.Backend, error) {
+	cfg = cfg.withDefaults()
+	backend, err := leased.New(leasestore.NewForShards(cqlclient.New(session, cfg.Serial), cfg.Keyspace), cfg.leaseConfig(session))
+	if err = joinContextError(ctx, errors.Join(cfg.validateStore(session), errors.Unwrap(err))); err == nil {
+		err = newAdmin(session, cfg).verify(ctx, shardTables...)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cassandra.Shards: %w", err)
+	}
+	return backend, nil
+}
