@@ -29,7 +29,7 @@ func (o *Ownership) acquire(ctx context.Context, resource string, wait bool) (t 
 	err = o.withResource(ctx, "acquiring", resource, func(ctx context.Context, slot string) error {
 		if !wait {
 			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeoutCause(ctx, 3*o.timing.RequestTimeout, errSlow)
+			ctx, cancel = context.WithTimeoutCause(ctx, 3*o.timing.RequestTimeout, errTryTimeout)
 			defer cancel()
 		}
 		for {
@@ -37,7 +37,7 @@ func (o *Ownership) acquire(ctx context.Context, resource string, wait bool) (t 
 			switch {
 			case err != nil:
 				return err
-			case o.handOver(ctx, g):
+			case o.awaitPublished(ctx, g):
 				t = g.tenure()
 				return nil
 			case !wait:
@@ -57,15 +57,15 @@ func (o *Ownership) awaitGrant(ctx context.Context, slot, resource string, wait 
 	r.waiters++
 	oldFailures := r.failures
 	o.mu.Unlock()
-	o.tendBell.ring()
+	o.reconcileNow.notify()
 	defer func() {
 		o.mu.Lock()
 		r.waiters--
 		o.prune(s, resource)
 		r.changed.notify()
-		o.changed.notify() // Tenures may now take a grant that it left for this caller.
+		o.offerChanged.notify() // Tenures may now take a grant that it left for this caller.
 		o.mu.Unlock()
-		o.tendBell.ring() // Release a grant that no caller wants any more.
+		o.reconcileNow.notify() // Release a grant that no caller wants any more.
 	}()
 	starvation := starvationCheck{o: o, slot: slot, resource: resource, began: o.clock.Now()}
 	tick := time.NewTicker(o.timing.TTL / starvationSamples)
@@ -109,7 +109,7 @@ func (o *Ownership) waitError(cause, blocked error, assigned bool) error {
 	case blocked != nil:
 		return fmt.Errorf("%w: %w", cause, blocked)
 	case !assigned:
-		return fmt.Errorf("%w: %w; it assigns only partitions that exist", cause, o.whyNotAssigned())
+		return fmt.Errorf("%w: %w; it assigns only partitions that exist", cause, o.notAssignedError())
 	}
 	return fmt.Errorf("%w: the claim was not confirmed: %w", cause, ownership.ErrUnknown)
 }
@@ -119,11 +119,11 @@ func (o *Ownership) assignedElsewhere(ctx context.Context, slot, resource string
 	h, err := o.holder(ctx, slot, resource)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w, and its holder is unknown: %w", o.whyNotAssigned(), err)
+		return fmt.Errorf("%w, and its holder is unknown: %w", o.notAssignedError(), err)
 	case h.Vacant() || h.Owner == o.owner:
-		return o.whyNotAssigned()
+		return o.notAssignedError()
 	}
-	return fmt.Errorf("%w: %w", o.whyNotAssigned(), &ownership.HeldError{Holder: h})
+	return fmt.Errorf("%w: %w", o.notAssignedError(), &ownership.HeldError{Holder: h})
 }
 
 // starvationSamples is how often per TTL a waiting Acquire looks at the holder.
@@ -139,12 +139,12 @@ type starvationCheck struct {
 
 func (c *starvationCheck) sample(assigned bool) {
 	log, err := c.o.currentLog()
-	if assigned || err != nil || c.o.Member() == "" || !log.tells(c.slot, c.resource).Vacant() {
+	if assigned || err != nil || c.o.Member() == "" || !log.Holder(c.slot, c.resource).Vacant() {
 		c.vacant = 0
 		return
 	}
 	if c.vacant++; c.vacant%starvationSamples == 0 {
-		c.o.trouble(ownership.TroubleEvent{
+		c.o.reportTrouble(ownership.TroubleEvent{
 			Resource: c.resource, Attempt: c.vacant / starvationSamples, Waited: c.o.clock.Now().Sub(c.began),
 			Err: fmt.Errorf("%w, and no other member has acquired the resource (slot %s); "+
 				"ask for the same resources in every member, or give this one its own Group", ErrNotAssigned, c.slot),
@@ -152,19 +152,19 @@ func (c *starvationCheck) sample(assigned bool) {
 	}
 }
 
-// handOver waits a moment until others can read who holds the slot, and reports
-// whether the tenure is still good to be handed out; if not it is given back.
-func (o *Ownership) handOver(ctx context.Context, g *grant) bool {
+// awaitPublished waits briefly until other processes can see the holder. If the tenure has ended
+// meanwhile, it releases the tenure and returns false.
+func (o *Ownership) awaitPublished(ctx context.Context, g *grant) bool {
 	late := time.NewTimer(o.timing.RequestTimeout)
 	defer late.Stop()
 	select {
-	case <-g.noted:
+	case <-g.published:
 	case <-late.C:
 	case <-g.tenure().Done():
 	case <-ctx.Done():
 	}
 	if g.tenure().State().Terminal() {
-		_ = g.tenure().Release(ended)
+		_ = g.tenure().Release(noWait)
 		return false
 	}
 	return true

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -108,7 +109,7 @@ func inspect(ctx context.Context, cfg Config, opts []kgo.Opt) (r Report, err err
 		}
 		topics, err := admin.ListTopicsWithInternal(ctx, cfg.Topics...)
 		if err != nil {
-			return fmt.Errorf("describing the topics: %w", explain(err))
+			return fmt.Errorf("describing the topics: %w", kclient.WithRemedy(err))
 		}
 		return errors.Join(r.checkOwnedTopics(cfg, topics), r.inspectBrokers(ctx, admin, cfg))
 	})

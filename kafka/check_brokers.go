@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
 )
 
 // inspectBrokers checks Timing.TTL against each broker that reveals its configuration. A process must
@@ -16,7 +18,7 @@ import (
 func (r *Report) inspectBrokers(ctx context.Context, admin *kadm.Client, cfg Config) error {
 	brokers, err := admin.ListBrokers(ctx)
 	if err != nil {
-		return fmt.Errorf("listing the brokers: %w", explain(err))
+		return fmt.Errorf("listing the brokers: %w", kclient.WithRemedy(err))
 	}
 	rctx, cancel := context.WithTimeout(ctx, cfg.Timing.RequestTimeout)
 	defer cancel()
@@ -29,7 +31,7 @@ func (r *Report) inspectBrokers(ctx context.Context, admin *kadm.Client, cfg Con
 		r.checkBroker(cfg, c.Name, settings)
 	}
 	if err != nil {
-		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the brokers' session timeouts: %v", explain(err)))
+		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the brokers' session timeouts: %v", kclient.WithRemedy(err)))
 	}
 	return context.Cause(ctx)
 }

@@ -11,6 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
 )
 
 // Settings of the claims topic that tokens depend on.
@@ -20,11 +23,10 @@ const (
 	uncleanEnabled = "unclean.leader.election.enable"
 )
 
-// noID is the topic id of brokers that have none.
-const noID = "00000000000000000000000000000000"
+// noTopicID is reported by brokers that do not support topic ids.
+const noTopicID = "00000000000000000000000000000000"
 
-// topicFacts is what the brokers say of the claims topic.
-type topicFacts struct {
+type topicDescription struct {
 	id                   string
 	partitions, replicas int
 	settings             map[string]string
@@ -41,15 +43,8 @@ func settingsOf(configs []kadm.Config) map[string]string {
 	return m
 }
 
-// checkTopic returns the id of the claims topic, or everything that is wrong with the topic.
-func checkTopic(ctx context.Context, admin *kadm.Client, cfg Config) (id string, err error) {
-	var r Report
-	id, err = r.inspectClaimsTopic(ctx, admin, cfg)
-	return id, errors.Join(err, r.Err())
-}
-
 func (r *Report) inspectClaimsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (id string, err error) {
-	detail, id, err := describe(ctx, admin, cfg.ClaimsTopic)
+	detail, id, err := kclient.DescribeTopic(ctx, admin, cfg.ClaimsTopic)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		r.add(Error, "topic "+cfg.ClaimsTopic, "missing", "must exist", "create it with CreateClaimsTopic, or check the topic name and its Describe ACL")
 		return "", nil
@@ -70,18 +65,18 @@ func (r *Report) inspectClaimsConfig(ctx context.Context, admin *kadm.Client, cf
 		}
 		switch err = cmp.Or(err, c.Err); {
 		case err == nil, errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
-			r.checkClaimsTopic(cfg, topicFacts{
+			r.checkClaimsTopic(cfg, topicDescription{
 				id: hex.EncodeToString(detail.ID[:]), partitions: len(detail.Partitions), replicas: len(detail.Partitions[0].Replicas),
-				settings: settingsOf(c.Configs), denied: explain(err),
+				settings: settingsOf(c.Configs), denied: kclient.WithRemedy(err),
 			})
 			return nil
-		case tries == 0, !errors.Is(err, kerr.UnknownTopicOrPartition), pause(ctx, 50*time.Millisecond) != nil:
-			return fmt.Errorf("reading the configuration of topic %s: %w", cfg.ClaimsTopic, explain(err))
+		case tries == 0, !errors.Is(err, kerr.UnknownTopicOrPartition), retry.Sleep(ctx, 50*time.Millisecond) != nil:
+			return fmt.Errorf("reading the configuration of topic %s: %w", cfg.ClaimsTopic, kclient.WithRemedy(err))
 		}
 	}
 }
 
-func (r *Report) checkClaimsTopic(cfg Config, t topicFacts) {
+func (r *Report) checkClaimsTopic(cfg Config, t topicDescription) {
 	fail := func(field string, value any, rule, remedy string) {
 		r.add(Error, "topic "+cfg.ClaimsTopic+": "+field, value, rule, remedy)
 	}
@@ -93,7 +88,7 @@ func (r *Report) checkClaimsTopic(cfg Config, t topicFacts) {
 		return v, ok
 	}
 	const alter, development = "alter the topic's configuration", ", or set AllowSingleReplica for development"
-	if t.id == noID {
+	if t.id == noTopicID {
 		fail("id", "none", "must have one", "upgrade the brokers and their metadata version to Kafka 2.8 or later")
 	}
 	if t.partitions != 1 {
@@ -130,7 +125,7 @@ func (r *Report) checkOwnedTopics(cfg Config, topics kadm.TopicDetails) error {
 	for _, name := range cfg.Topics {
 		switch t := topics[name]; {
 		case t.Err != nil && !errors.Is(t.Err, kerr.UnknownTopicOrPartition):
-			errs = append(errs, fmt.Errorf("describing topic %s: %w", name, explain(t.Err)))
+			errs = append(errs, fmt.Errorf("describing topic %s: %w", name, kclient.WithRemedy(t.Err)))
 		case t.Err != nil || len(t.Partitions) == 0:
 			r.add(Error, "topic "+name, "missing", "must exist", remedy)
 		case cfg.Slots > 0 && len(t.Partitions) != cfg.Slots:

@@ -9,22 +9,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Close implements [ownership.Ownership]. When all work has ended, and the log says
-// so, it leaves the group, so that others need not wait. If work goes on past ctx or
-// Timing.Drain it does not leave: the group then keeps the slots until the session
-// has run out, which is after the deadlines that the work was told.
+// Close implements [ownership.Ownership]. Work can still commit while it drains. When all work has ended,
+// Close leaves the group, so other members take over at once. If work outlasts ctx or Timing.Drain, Close
+// does not leave: the slots then move when the session expires, which is after the work's safe deadline.
 func (o *Ownership) Close(ctx context.Context) error {
 	if o == nil || o.cl == nil {
-		return nil // New failed, so nothing is open
+		return nil // New failed.
 	}
 	if ctx == nil {
 		return fmt.Errorf("closing: %w", errNilContext)
 	}
 	o.mu.Lock()
-	if o.shut {
+	if o.closeCalled {
 		o.mu.Unlock()
 		select {
 		case <-o.closed:
@@ -33,10 +33,9 @@ func (o *Ownership) Close(ctx context.Context) error {
 			return fmt.Errorf("closing: %w", context.Cause(ctx))
 		}
 	}
-	o.shut = true
+	o.closeCalled = true
 	o.mu.Unlock()
-	// A hook of the user's that panics in here passes through. Proofs end all the
-	// same: a process that has closed must not hold for ever.
+	// Stop the heartbeats even if a hook panics, or this process would keep its slots for ever.
 	defer close(o.closed)
 	defer o.endBackground()
 	if err := o.close(ctx); err != nil {
@@ -53,50 +52,48 @@ func (o *Ownership) close(ctx context.Context) error {
 	})
 	defer timeout.Stop()
 
-	o.beginClosing(ownership.ErrClosed) // no grant is made from here on
+	o.beginClosing(ownership.ErrClosed) // No grant is created after this.
 	o.mu.Lock()
 	grants := o.grants()
 	o.mu.Unlock()
 	for _, g := range grants {
-		o.endTenure(g, ownership.ErrClosed)
+		o.drain(g, ownership.ErrClosed)
 	}
-	working, leaving := drainGrants(ctx, grants) // while it is proven, so that nobody is let in
-	err := leftovers(working, leaving)
-	o.proving()
-	<-o.proved
+	working, unpublished := drainGrants(ctx, grants) // Heartbeats continue, so the slots stay here.
+	err := drainError(working, unpublished)
+	o.stopHeartbeats()
+	<-o.heartbeatsDone
 
-	// The client first: a callback that waits for work lets it join again, and the group
-	// would give the slot away.
+	// Stop the client before unblocking its callbacks, or it would rejoin and give up slots that are in use.
 	o.stopClient(ownership.ErrClosed)
-	close(o.killed)
+	close(o.clientStopped)
 	o.cl.Close()
 	member, _ := o.cl.GroupMetadata()
 	if len(working) == 0 && member != "" {
 		err = errors.Join(err, o.leaveGroup(ctx, member))
 	}
 	o.mu.Lock()
-	pinned := o.session.member
+	session := o.session.member
 	o.session.member = ""
 	o.mu.Unlock()
-	if pinned != "" {
-		o.tell(ownership.SessionEvent{Session: pinned, Cause: err})
+	if session != "" {
+		o.reportSession(ownership.SessionEvent{Session: session, Cause: err})
 	}
 
-	// What is still open ends here, whatever the network does.
 	o.endBackground()
 	for _, g := range working {
 		g.driver.Abandon(errClosedUnknown)
 	}
 	o.goroutines.Wait()
-	if o.log != nil { // nobody changes it any more
-		o.log.close()
+	if o.log != nil { // Every goroutine that sets it has ended.
+		o.log.Close()
 	}
 	return err
 }
 
-// drainGrants waits until the work of all grants has ended and the log says so, and
-// returns those of which the one or the other is not so when ctx ends.
-func drainGrants(ctx context.Context, grants []*grant) (working, leaving []*grant) {
+// drainGrants waits until each grant's work has ended and its end is published. It returns the grants that
+// are still working or unpublished when ctx ends.
+func drainGrants(ctx context.Context, grants []*grant) (working, unpublished []*grant) {
 	for _, g := range grants {
 		freed := g.driver.Freed()
 		select {
@@ -106,35 +103,34 @@ func drainGrants(ctx context.Context, grants []*grant) (working, leaving []*gran
 		}
 		switch {
 		case isClosed(freed):
-		case isClosed(g.leaving):
-			leaving = append(leaving, g)
+		case isClosed(g.workEnded):
+			unpublished = append(unpublished, g)
 		default:
 			working = append(working, g)
 		}
 	}
-	return working, leaving
+	return working, unpublished
 }
 
-func leftovers(working, leaving []*grant) error {
-	var faults []error
+func drainError(working, unpublished []*grant) error {
+	var errs []error
 	if len(working) > 0 {
-		faults = append(faults, fmt.Errorf("%d tenures, %s (token %d) among them, have not been released: %w; their slots stay with this member until its session ends",
+		errs = append(errs, fmt.Errorf("%d tenures, including %s (token %d), have not been released: %w; their slots stay with this member until its session ends",
 			len(working), working[0].resource, working[0].token, ownership.ErrDraining))
 	}
-	if len(leaving) > 0 {
-		faults = append(faults, fmt.Errorf("that %d tenures, %s (token %d) among them, have ended may not be in the claims log: %w",
-			len(leaving), leaving[0].resource, leaving[0].token, ownership.ErrUnknown))
+	if len(unpublished) > 0 {
+		errs = append(errs, fmt.Errorf("the end of %d tenures, including %s (token %d), may be missing from the claims log: %w",
+			len(unpublished), unpublished[0].resource, unpublished[0].token, ownership.ErrUnknown))
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
-// leaveGroup takes the member out of the group. The member's own client is closed
-// already: it would wait for a rebalance that is under way, which can take as long as
-// the slowest member drains.
+// leaveGroup sends LeaveGroup on a new client. The group client would first wait for a rebalance in
+// progress, which lasts as long as the slowest member drains.
 func (o *Ownership) leaveGroup(ctx context.Context, member string) error {
-	ctx, cancel := context.WithTimeout(ctx, 3*o.timing.RequestTimeout) // the first broker that is asked can be silent
+	ctx, cancel := context.WithTimeout(ctx, 3*o.timing.RequestTimeout) // The first broker may not respond.
 	defer cancel()
-	cl, err := newClient(o.timing.RequestTimeout, o.opts)
+	cl, err := kclient.New(o.timing.RequestTimeout, o.opts)
 	if err == nil {
 		defer cl.Close()
 		req := kmsg.NewPtrLeaveGroupRequest()
@@ -149,14 +145,12 @@ func (o *Ownership) leaveGroup(ctx context.Context, member string) error {
 				code = resp.Members[0].ErrorCode
 			}
 			if err = kerr.ErrorForCode(code); errors.Is(err, kerr.UnknownMemberID) {
-				err = nil // out already
+				err = nil // Already evicted.
 			}
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("leaving the group, which member %s does by itself when its session ends: %w: %w", member, ownership.ErrUnknown, explain(err))
+		return fmt.Errorf("leaving the group (member %s expires with its session): %w: %w", member, ownership.ErrUnknown, kclient.WithRemedy(err))
 	}
 	return nil
 }
-
-var errClosedUnknown = fmt.Errorf("%w before the request completed: %w", ownership.ErrClosed, ownership.ErrUnknown)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -55,8 +56,8 @@ func TestConfigFaultsAllAtOnce(t *testing.T) {
 		Group: strings.Repeat("g", 256), Topics: []string{"a b", "x", "x", "..", "claims"}, ClaimsTopic: "claims", Replicas: 2,
 		Owner: "", Timing: ownership.Timing{TTL: 4*time.Second + 1}, RebalanceTimeout: time.Second, TokenFloor: -1,
 	}.withDefaults().validate()
-	wantFaults(t, err, `Topics is "claims": it must not hold the claims topic`, "Replicas is 2: it must be from 3", "TokenFloor is -1",
-		"Group is", `Topics[0] is "a b"`, `Topics[2] is "x": it must not be there twice`, `Topics[3] is ".."`, `Owner is ""`,
+	wantFaults(t, err, `Topics is "claims": it must not include the claims topic`, "Replicas is 2: it must be from 3", "TokenFloor is -1",
+		"Group is", `Topics[0] is "a b"`, `Topics[2] is "x": it must not be listed twice`, `Topics[3] is ".."`, `Owner is ""`,
 		"Timing.TTL is 4.000000001s: it must be whole milliseconds", "RebalanceTimeout is 1s: it must be at least Timing.TTL + Timing.RequestTimeout")
 
 	err = Config{Topics: []string{"x"}, Owner: "o", Timing: ownership.Timing{TTL: -1}, RebalanceTimeout: -1}.withDefaults().validate()
@@ -123,7 +124,7 @@ func TestOptionsThatAreRefused(t *testing.T) {
 			[]string{"DefaultProduceTopicAlways", "ManualFlushing", "StopProducerOnDataLossDetected"}},
 		{[]kgo.Opt{kgo.WithContext(t.Context())}, []string{"WithContext"}},
 	} {
-		err := checkOptions(c.opts)
+		err := kclient.CheckOptions(c.opts)
 		if len(c.want) == 0 {
 			if err != nil {
 				t.Errorf("%v", err)
@@ -135,9 +136,9 @@ func TestOptionsThatAreRefused(t *testing.T) {
 		}
 		wantFaults(t, err, c.want...)
 	}
-	wantFaults(t, checkOptions([]kgo.Opt{nil}), "opts[0] is nil")
-	wantFaults(t, checkOptions([]kgo.Opt{kgo.FetchMaxWait(1)}), "opts is refused by kgo: it must make a client; max fetch wait")
-	wantFaults(t, checkOptions([]kgo.Opt{kgo.SeedBrokers()}), "opts is refused by kgo")
+	wantFaults(t, kclient.CheckOptions([]kgo.Opt{nil}), "opts[0] is nil")
+	wantFaults(t, kclient.CheckOptions([]kgo.Opt{kgo.FetchMaxWait(1)}), "opts is refused by kgo: it must be valid kgo options; max fetch wait")
+	wantFaults(t, kclient.CheckOptions([]kgo.Opt{kgo.SeedBrokers()}), "opts is refused by kgo")
 }
 
 // How long to dial is for the user to say, and otherwise no longer than a request takes.
@@ -146,7 +147,7 @@ func TestDialTimeout(t *testing.T) {
 		users []kgo.Opt
 		want  time.Duration
 	}{{nil, time.Second}, {[]kgo.Opt{kgo.DialTimeout(time.Minute)}, time.Minute}} {
-		cl, err := newClient(time.Second, c.users)
+		cl, err := kclient.New(time.Second, c.users)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -42,7 +42,7 @@ type testGroup struct {
 }
 
 func (g *testGroup) start(s ownershiptest.Spec) (*ownershiptest.Process, error) {
-	n, err := g.tryStart(s.Owner, func(c *Config, _ *seams) { c.Timing, c.Hooks = s.Timing, s.Hooks })
+	n, err := g.tryStart(s.Owner, func(c *Config, _ *grantCallbacks) { c.Timing, c.Hooks = s.Timing, s.Hooks })
 	if err != nil {
 		return nil, err
 	}
@@ -51,8 +51,8 @@ func (g *testGroup) start(s ownershiptest.Spec) (*ownershiptest.Process, error) 
 	g.mu.Unlock()
 	return &ownershiptest.Process{
 		Ownership: n.Ownership,
-		Cut:       n.line.cut,
-		Heal:      n.line.heal,
+		Cut:       n.link.cut,
+		Heal:      n.link.heal,
 		Suspend:   n.clock.Suspend,
 		Drop:      n.drop,
 		Assigned:  func(ctx context.Context) (string, error) { return g.assigned(ctx, n) },
@@ -78,7 +78,7 @@ func (g *testGroup) assigned(ctx context.Context, n *node) (string, error) {
 		g.mu.Lock()
 		total, running, least := 0, 0, slots
 		for _, x := range g.nodes {
-			if x.closing.Err() == nil && !x.line.isDead() {
+			if x.closing.Err() == nil && !x.link.isDead() {
 				slots := len(x.assignedSlots())
 				total, least, running = total+slots, min(least, slots), running+1
 			}

@@ -53,7 +53,7 @@ func TestSteadyCost(t *testing.T) {
 			n := &node{w: w, states: map[*ownership.Tenure][]ownership.State{}}
 			held := make(chan *grant, partitions)
 			var err error
-			n.Ownership, err = open(w.ctx(), w.cfg, seams{all: true, held: func(g *grant) { held <- g }}, append(w.opts(w.net.DialContext), kgo.WithHooks(&count))...)
+			n.Ownership, err = open(w.ctx(), w.cfg, grantCallbacks{claimAll: true, held: func(g *grant) { held <- g }}, append(w.opts(w.net.DialContext), kgo.WithHooks(&count))...)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -108,7 +108,7 @@ func BenchmarkClaimMany(b *testing.B) {
 		var opened openedAt
 		cfg.Hooks = ownership.Hooks{&opened}
 		began := time.Now()
-		o, err := open(b.Context(), cfg, seams{all: true, held: func(g *grant) { held <- g }}, opts...)
+		o, err := open(b.Context(), cfg, grantCallbacks{claimAll: true, held: func(g *grant) { held <- g }}, opts...)
 		if err != nil {
 			b.Fatal(err)
 		}

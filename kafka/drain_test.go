@@ -1,43 +1,18 @@
 package kafka
 
 import (
+	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
-
-// fence opens a Fence on the node.
-func (n *node) fence() *Fence {
-	n.w.t.Helper()
-	f, err := NewFence(n.w.ctx(), n.Ownership, FenceConfig{})
-	if err != nil {
-		n.w.t.Fatal(err)
-	}
-	n.w.t.Cleanup(f.Close)
-	return f
-}
-
-func (w *world) takeOver(f *Fence, t *ownership.Tenure) *Writer {
-	w.t.Helper()
-	writer, err := f.TakeOver(w.ctx(), t)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	return writer
-}
-
-// wantWrite writes one record to the work topic and checks the verdict.
-func (w *world) wantWrite(writer *Writer, want fence.Verdict) {
-	w.t.Helper()
-	if v, err := writer.Write(w.ctx(), &kgo.Record{Topic: "work"}); v != want {
-		w.t.Errorf("write for %s: got %v (%v), want %v", writer.Stamp().Resource, v, err, want)
-	}
-}
 
 func TestWriteDuringDrain(t *testing.T) {
 	for _, how := range []string{"close", "revoke"} {
@@ -62,6 +37,85 @@ func TestWriteDuringDrain(t *testing.T) {
 				w.wantWrite(draining, fence.Accepted)
 				time.Sleep(w.cfg.Timing.Drain)
 				w.wantWrite(draining, fence.NotApplied)
+			})
+		})
+	}
+}
+
+// The callback's return permits the transfer. So the work of a tenure that is revoked
+// has ended when another's begins, if it ends by the deadline that it was told: measured
+// on one clock, the overlap is nothing. Work that never ends is waited for until then. What
+// stays is proven all the while, with the live generation.
+func TestRevokeDrains(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 4)
+		u := newOverlapChecker(t)
+		a := w.start("a", u.watched)
+		held := map[string]*ownership.Tenure{}
+		for _, slot := range []string{"work/0", "work/1", "work/2", "work/3"} {
+			held[slot] = a.acquire(slot)
+		}
+		b := w.start("b", u.watched)
+		ended := make(chan string, 4)
+		for slot, x := range held {
+			go func() { <-x.Done(); ended <- slot }()
+		}
+		first, second := <-ended, <-ended
+		time.Sleep(w.cfg.withDefaults().Timing.TTL * 2 / 3)
+		if moved := b.assignedSlots(); len(moved) > 0 {
+			t.Errorf("%v was given away before its work had ended", moved)
+		}
+		_ = held[first].Release(w.ctx())
+		for _, slot := range []string{first, second} { // second never ends its work
+			y := b.acquire(slot)
+			if y.Token() <= held[slot].Token() {
+				t.Errorf("%s: token %d after %d", slot, y.Token(), held[slot].Token())
+			}
+			defer y.Release(context.Background()) //nolint:errcheck // the end of the test
+		}
+		if early := time.Until(held[second].Deadline()); early > 0 {
+			t.Errorf("the transfer came %v before the deadline that the second's work was told", early)
+		}
+		for slot, x := range held { // what stayed was never in doubt, all the while
+			if slot != first && slot != second && (x.State() != ownership.Held || len(a.entered(x)) != 1) {
+				t.Errorf("%s went through %v", slot, a.entered(x))
+			}
+			_ = x.Release(w.ctx())
+		}
+	})
+}
+
+// Until its deadline the work of a tenure may go on, as Ensure has told it that nobody else is
+// let in, however short Timing.Drain is: neither when the group takes the slot away, nor when
+// the client gives up what it has while it is still a member.
+func TestNoHandoverBeforeDeadline(t *testing.T) {
+	for _, how := range []string{"revoked", "lost"} {
+		t.Run(how, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, 2)
+				w.cfg.Timing.Drain = time.Second
+				a := w.start("a")
+				held := []*ownership.Tenure{a.acquire("work/0"), a.acquire("work/1")}
+				if how == "lost" {
+					var refuse atomic.Bool
+					w.cluster.ControlKey(int16(kmsg.Heartbeat), func(r kmsg.Request) (kmsg.Response, error, bool) {
+						w.cluster.KeepControl()
+						if !refuse.Load() {
+							return nil, nil, false
+						}
+						resp := r.ResponseKind().(*kmsg.HeartbeatResponse)
+						resp.ErrorCode = kerr.IllegalGeneration.Code
+						return resp, nil, true
+					})
+					refuse.Store(true)
+					w.until("the client gives up what it has", func() bool { return held[0].State().Terminal() })
+					refuse.Store(false)
+				}
+				b := w.start("b")
+				w.afterDeadline(held, b)
+				for _, x := range held {
+					_ = x.Release(w.ctx())
+				}
 			})
 		})
 	}

@@ -7,17 +7,17 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
-// TakeOver makes the tenure's process the only one that can write in the name of the
-// slot: it ends the old owner's transaction, if one is open. Only then may anything be
-// read that writes are to be based on, for until then the old owner's can still be
-// committed. Read with kgo.FetchIsolationLevel(kgo.ReadCommitted()).
+// TakeOver fences the resource's earlier owners, ends their open transaction and returns a Writer. Read
+// the state that writes depend on only afterwards, with kgo.ReadCommitted(): until then an earlier owner
+// can still commit.
 //
-// The tenure must be one of the fence's Ownership. A second call for one tenure
-// replaces the Writer of the first.
+// The tenure must come from the Fence's Ownership. A second call for a resource replaces its earlier
+// Writer. Writers of other resources keep working.
 func (f *Fence) TakeOver(ctx context.Context, t *ownership.Tenure) (*Writer, error) {
 	if ctx == nil || t == nil {
 		return nil, ownership.Invalid("ctx or tenure", "nil", "must not be nil", "pass the tenure that Acquire returned")
@@ -27,10 +27,9 @@ func (f *Fence) TakeOver(ctx context.Context, t *ownership.Tenure) (*Writer, err
 		if err := t.Err(); err != nil {
 			return nil, fmt.Errorf("taking over the transactional id of %s: %w", t.Resource(), err)
 		}
-		return nil, ownership.Invalid("tenure", t.Resource(), "must be one of the Ownership that the fence was made of", "pass the tenure that its Acquire returned")
+		return nil, ownership.Invalid("tenure", t.Resource(), "must come from the Ownership passed to NewFence", "pass the tenure that its Acquire returned")
 	}
-	// Checked, taken over, checked again: a process that slept in between has fenced
-	// the owner, without harm, and must not believe.
+	// Check before and after: a process that was paused in between must not get a Writer.
 	if err := t.CanCommit(); err != nil {
 		return nil, err
 	}
@@ -45,10 +44,10 @@ func (f *Fence) TakeOver(ctx context.Context, t *ownership.Tenure) (*Writer, err
 }
 
 // takeOver is TakeOver for a tenure that may still be Acquiring.
-func (f *Fence) takeOver(ctx context.Context, g standing, slot string) (*Writer, error) {
-	w := newWriter(f, g, f.group+"/"+slot)
-	if !f.begin() {
-		return nil, fmt.Errorf("taking over %s: %w", w.where, ownership.ErrClosed)
+func (f *Fence) takeOver(ctx context.Context, g grantView, slot string) (*Writer, error) {
+	w := newWriter(f, g, f.client.Group+"/"+slot)
+	if !f.addSender() {
+		return nil, fmt.Errorf("taking over %s: %w", w.label, ownership.ErrClosed)
 	}
 	defer f.senders.Done()
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -56,10 +55,10 @@ func (f *Fence) takeOver(ctx context.Context, g standing, slot string) (*Writer,
 	defer context.AfterFunc(f.running, func() { cancel(ownership.ErrClosed) })()
 
 	verdict, err := w.install(ctx)
-	f.report(w.stamp, verdict, err)
+	reportVerdict(f.hooks, w.stamp, verdict, err)
 	if err != nil {
-		w.setBroken(err)
-		return nil, fmt.Errorf("taking over %s: %w", w.where, err)
+		w.queue.Break(err)
+		return nil, fmt.Errorf("taking over %s: %w", w.label, err)
 	}
 	return w, nil
 }
@@ -83,11 +82,11 @@ func (w *Writer) install(ctx context.Context) (fence.Verdict, error) {
 	if p := w.producer; p.usable {
 		// Another name has fenced earlier owners already. An epoch bump still waits until this name's
 		// last commit is visible, and if it is interrupted the other names can repeat it.
-		p.mustInit = true
+		p.needsEpoch = true
 		switch err := w.bumpEpoch(ctx, &txn{}); {
 		case err == nil:
 			return fence.Accepted, nil
-		case meaningOfError(err) != fenced:
+		case txnclient.Classify(err) != txnclient.Fenced:
 			return fence.NotApplied, err
 		}
 	}
@@ -96,7 +95,7 @@ func (w *Writer) install(ctx context.Context) (fence.Verdict, error) {
 
 // fenceOthers sends an unconditional InitProducerID, which also ends any open transaction.
 func (w *Writer) fenceOthers(ctx context.Context) (fence.Verdict, error) {
-	var pace pace
+	backoff := txnclient.Backoff()
 	var unknown error // The first attempt that may have been applied.
 	fail := func(err error) (fence.Verdict, error) {
 		if unknown != nil {
@@ -105,25 +104,25 @@ func (w *Writer) fenceOthers(ctx context.Context) (fence.Verdict, error) {
 		return fence.NotApplied, err
 	}
 	for !finished(w.tenure) {
-		err := w.initProducer(ctx, -1, -1)
+		err := w.initProducer(ctx, txnclient.ProducerID{TxnID: w.txnID, ID: -1, Epoch: -1})
 		if err == nil {
 			if unknown != nil {
-				w.tellUnknown("take over", unknown, ownership.Applied)
+				w.reportUnknown("take over", unknown, ownership.Applied)
 			}
 			return fence.Accepted, nil
 		}
-		if unknown == nil && (meaningOfError(err) == transient || unforeseen(err)) {
+		if unknown == nil && (txnclient.Classify(err) == txnclient.Transient || txnclient.Unexpected(err)) {
 			unknown = err
-			w.tellUnknown("take over", err, ownership.Unknown)
+			w.reportUnknown("take over", err, ownership.Unknown)
 		}
-		if meaningOfError(err) != transient {
+		if txnclient.Classify(err) != txnclient.Transient {
 			return fail(err)
 		}
-		if waited := pace.wait(ctx); waited != nil {
+		if cancelled := backoff.Wait(ctx); cancelled != nil {
 			if errors.Is(err, kerr.ConcurrentTransactions) {
 				err = fmt.Errorf("the previous owner's transaction is still being ended: %w", err)
 			}
-			return fail(fmt.Errorf("%w: %w", waited, err))
+			return fail(fmt.Errorf("%w: %w", cancelled, err))
 		}
 	}
 	return fail(w.tenure.Err())

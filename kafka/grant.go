@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -20,19 +22,19 @@ type grant struct {
 	resource   string
 	token      ownership.Token
 	attempt    string
-	log        *claimsLog // The log in which the claim was made.
+	log        *claimlog.Log // The log in which the claim was made.
 	claimSent  time.Time
 	driver     *ownership.Driver
-	metadata   atomic.Pointer[groupMeta]
-	leaving    chan struct{}   // Closed when the work has ended.
-	noted      chan struct{}   // Closed when the log records the tenure as held.
-	life       context.Context // Ends with the tenure and bounds the prepare callback.
-	stop       context.CancelFunc
+	metadata   atomic.Pointer[txnclient.GroupMeta]
+	workEnded  chan struct{}   // Closed when the work has ended.
+	published  chan struct{}   // Closed when the log records the tenure as held.
+	ctx        context.Context // Ends with the tenure and bounds the prepare callback.
+	cancel     context.CancelFunc
 
 	// Guarded by Ownership.mu.
 	state      grantState
 	readiness  readiness
-	read       time.Time // Only a proof sent at or after this time confirms the grant.
+	proveAfter time.Time // Only a proof sent at or after this time confirms the grant.
 	superseded error     // Set when the log shows that the token is obsolete.
 }
 
@@ -91,29 +93,29 @@ func (g *grant) tenure() *ownership.Tenure { return g.driver.Tenure() }
 func (g *grant) assignmentID() uint64 { return g.assignment }
 
 // newGrant creates the tenure of a claim that was read back, in state Acquiring. The caller holds mu.
-func (o *Ownership) newGrant(t claimTask, c grantedClaim, log *claimsLog, began, read time.Time) *grant {
+func (o *Ownership) newGrant(t claimTask, c claimlog.Claim, log *claimlog.Log, began, read time.Time) *grant {
 	g := &grant{
-		o: o, slot: t.slot, assignment: t.assignment, resource: t.resource.name, token: c.token, attempt: c.attempt,
-		log: log, claimSent: began, read: read, leaving: make(chan struct{}), noted: make(chan struct{}),
+		o: o, slot: t.slot, assignment: t.assignment, resource: t.resource.name, token: c.Token, attempt: c.Attempt,
+		log: log, claimSent: began, proveAfter: read, workEnded: make(chan struct{}), published: make(chan struct{}),
 	}
 	meta := o.session.meta
 	g.metadata.Store(&meta)
-	g.life, g.stop = context.WithCancel(o.closing)
+	g.ctx, g.cancel = context.WithCancel(o.closing)
 	g.driver = ownership.NewDriver(ownership.DriverConfig{
-		Resource: g.resource, Owner: o.owner, Token: c.token, Stall: o.timing.Stall, Hooks: o.hooks, Clock: o.cfg.clock,
+		Resource: g.resource, Owner: o.owner, Token: c.Token, Stall: o.timing.Stall, Hooks: o.hooks, Clock: o.cfg.clock,
 		Free: func(done func(error)) { o.free(g, done) },
 	})
-	if o.seams.prepare != nil {
+	if o.callbacks.prepare != nil {
 		o.startPrepare(g)
 	}
 	return g
 }
 
-// speaksFor reports whether the last successful proof confirms g. The proof must have been sent after
+// proofCovers reports whether the last successful proof confirms g. The proof must have been sent after
 // the claim was read back: otherwise a delayed claim, appended behind the next owner's, would become
 // Held with the higher token. The caller holds mu.
-func (o *Ownership) speaksFor(g *grant) bool {
-	return g.readiness == prepared && g.log == o.log && g.assignment == g.slot.assignment && !o.session.lastProven.Before(g.read)
+func (o *Ownership) proofCovers(g *grant) bool {
+	return g.readiness == prepared && g.log == o.log && g.assignment == g.slot.assignment && !o.session.lastProven.Before(g.proveAfter)
 }
 
 // confirm extends a tenure's deadlines, and offers it to callers the first time. The caller holds confirmMu.
@@ -128,52 +130,52 @@ func (o *Ownership) confirm(g *grant, safe, end time.Time) {
 	}
 	g.state = grantAvailable
 	o.publishHeld(g)
-	toCallback := o.seams.held != nil && g.take()
-	if o.pullers > 0 && g == g.slot.grant {
-		o.pushed = append(o.pushed, g)
+	toCallback := o.callbacks.held != nil && g.take()
+	if o.subscribers > 0 && g == g.slot.grant {
+		o.offered = append(o.offered, g)
 	}
 	g.slot.resource(g.resource).changed.notify()
-	o.changed.notify()
+	o.offerChanged.notify()
 	o.mu.Unlock()
 	o.reportClaim(ownership.ClaimEvent{Resources: []string{g.resource}, Token: g.token, Outcome: ownership.Applied}, g.claimSent)
 	if toCallback {
-		o.seams.held(g)
+		o.callbacks.held(g)
 	}
 }
 
-// endTenure ends a tenure in an orderly way: its work is cancelled but may commit for Timing.Drain.
-func (o *Ownership) endTenure(g *grant, cause error) {
-	g.stop()
+// drain ends a tenure in an orderly way: its work is cancelled but may commit for Timing.Drain.
+func (o *Ownership) drain(g *grant, cause error) {
+	g.cancel()
 	g.driver.Drain(cause, o.timing.Drain)
-	o.disown(g)
+	o.releaseUndelivered(g)
 }
 
 // lose ends a tenure at once.
 func (o *Ownership) lose(g *grant, cause error) {
-	g.stop()
+	g.cancel()
 	g.driver.Lose(cause)
-	o.disown(g)
+	o.releaseUndelivered(g)
 }
 
-// disown releases a tenure unless a caller has it.
-func (o *Ownership) disown(g *grant) {
+// releaseUndelivered releases a tenure unless a caller has it.
+func (o *Ownership) releaseUndelivered(g *grant) {
 	o.mu.Lock()
 	discarded := g.discard()
 	o.mu.Unlock()
 	if discarded {
-		_ = g.tenure().Release(ended)
+		_ = g.tenure().Release(noWait)
 	}
 }
 
 // free removes a grant whose tenure and work have ended. The resource can be claimed again at once.
 func (o *Ownership) free(g *grant, done func(error)) {
-	g.stop()
+	g.cancel()
 	cause := g.tenure().Err()
 	o.mu.Lock()
 	g.discard()
-	close(g.leaving)
+	close(g.workEnded)
 	if g == g.slot.grant && g.state == grantDelivered && errors.Is(cause, ownership.ErrReleased) {
-		g.slot.served = g.assignment
+		g.slot.releasedIn = g.assignment
 	}
 	r := g.slot.resource(g.resource)
 	r.grant = nil
@@ -188,15 +190,15 @@ func (o *Ownership) free(g *grant, done func(error)) {
 		done(nil)
 		o.reportClaim(ownership.ClaimEvent{Resources: []string{g.resource}, Outcome: ownership.NotApplied, Err: cause}, g.claimSent)
 	}
-	o.tendBell.ring()
+	o.reconcileNow.notify()
 }
 
 // meta returns the member id and generation for a commit that starts now; ok is false once the tenure
 // can no longer commit. They are captured in rebalance callbacks. The client's live generation would
 // defeat the fence, because Kafka does not check that the member owns the partition.
-func (g *grant) meta() (_ groupMeta, ok bool) {
+func (g *grant) meta() (_ txnclient.GroupMeta, ok bool) {
 	if finished(g.tenure()) {
-		return groupMeta{}, false
+		return txnclient.GroupMeta{}, false
 	}
 	return *g.metadata.Load(), true
 }
@@ -211,9 +213,9 @@ func (o *Ownership) grantOf(t *ownership.Tenure) *grant {
 	return nil
 }
 
-// putOut returns the group's word that the tenure is over, or nil. A process that slept
-// past its lease and its grace ended the tenure by its own clock, before it was told.
-func (g *grant) putOut() error {
+// evictionError returns an error if the group has ended the tenure. That includes a tenure that expired
+// locally before the process learned of its eviction.
+func (g *grant) evictionError() error {
 	err := g.tenure().Err()
 	if errors.Is(err, ownership.ErrRefused) {
 		return err
@@ -228,9 +230,3 @@ func (g *grant) putOut() error {
 
 // finished reports whether t has ended and is not draining, so that it can never commit again.
 func finished(t *ownership.Tenure) bool { return t.State().Terminal() && t.CanCommit() != nil }
-
-// groupMeta is a member id and a generation, as a transaction commits offsets with.
-type groupMeta struct {
-	member     string
-	generation int32
-}

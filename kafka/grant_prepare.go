@@ -8,11 +8,11 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// seams let a Worker take part in the life of each grant. New uses none.
-type seams struct {
-	// all claims every assigned slot, and claims it again after a loss, until the user releases it.
+// grantCallbacks let a Worker take part in the life of each grant. New uses none.
+type grantCallbacks struct {
+	// claimAll claims every assigned slot, and claims it again after a loss, until the user releases it.
 	// Otherwise a resource is claimed only while a caller waits for it.
-	all bool
+	claimAll bool
 	// prepare, if set, runs after a claim is read back and before its tenure can become Held.
 	// Errors go to OnTrouble and are retried for as long as the claim is valid.
 	prepare func(ctx context.Context, g *grant) error
@@ -20,8 +20,8 @@ type seams struct {
 	held func(g *grant)
 }
 
-// prepareParallel limits concurrent prepare callbacks. More InitProducerID requests in flight gain nothing.
-const prepareParallel = 64
+// maxConcurrentPrepares limits concurrent prepare callbacks. More InitProducerID requests in flight gain nothing.
+const maxConcurrentPrepares = 64
 
 // startPrepare runs the prepare callback in the background until it succeeds or the grant ends.
 // The caller holds mu.
@@ -29,15 +29,15 @@ func (o *Ownership) startPrepare(g *grant) {
 	g.readiness = preparing
 	o.goroutines.Go(func() {
 		began, backoff := o.clock.Now(), retry.Backoff{Min: 50 * time.Millisecond, Max: o.timing.RequestTimeout}
-		for try := 1; g.life.Err() == nil; try++ {
+		for try := 1; g.ctx.Err() == nil; try++ {
 			switch err := o.prepare(g); {
-			case g.life.Err() != nil:
+			case g.ctx.Err() != nil:
 			case err == nil:
 				o.markPrepared(g)
 				return
 			default:
-				o.trouble(ownership.TroubleEvent{Resource: g.resource, Attempt: try, Waited: o.clock.Now().Sub(began), Err: err})
-				_ = backoff.Wait(g.life)
+				o.reportTrouble(ownership.TroubleEvent{Resource: g.resource, Attempt: try, Waited: o.clock.Now().Sub(began), Err: err})
+				_ = backoff.Wait(g.ctx)
 			}
 		}
 	})
@@ -46,54 +46,54 @@ func (o *Ownership) startPrepare(g *grant) {
 // prepare calls the callback once. The timeout keeps an unresponsive broker from exhausting the semaphore.
 func (o *Ownership) prepare(g *grant) error {
 	select {
-	case o.preparing <- struct{}{}:
-		defer func() { <-o.preparing }()
-	case <-g.life.Done():
-		return g.life.Err()
+	case o.prepareLimit <- struct{}{}:
+		defer func() { <-o.prepareLimit }()
+	case <-g.ctx.Done():
+		return g.ctx.Err()
 	}
-	ctx, cancel := context.WithTimeout(g.life, 3*o.timing.RequestTimeout)
+	ctx, cancel := context.WithTimeout(g.ctx, 3*o.timing.RequestTimeout)
 	defer cancel()
-	return o.seams.prepare(ctx, g)
+	return o.callbacks.prepare(ctx, g)
 }
 
 // markPrepared lets proofs confirm g, including the last one if it is recent enough.
 func (o *Ownership) markPrepared(g *grant) {
-	o.confirming.Lock()
-	defer o.confirming.Unlock()
+	o.confirmMu.Lock()
+	defer o.confirmMu.Unlock()
 	o.mu.Lock()
 	g.readiness = prepared
-	covered := o.speaksFor(g)
+	covered := o.proofCovers(g)
 	safe, end := o.deadlines()
 	o.mu.Unlock()
 	if covered {
 		o.confirm(g, safe, end)
 	}
-	o.proofBell.ring()
+	o.heartbeatNow.notify()
 }
 
-// again makes the tenure Suspect until membership is proven again and the prepare callback has run
+// revalidate makes the tenure Suspect until membership is proven again and the prepare callback has run
 // again, in that order. A fenced producer uses it: if a newer owner exists the proof fails, so this
 // process does not take the transactional id back from it.
-func (g *grant) again(cause error) {
+func (g *grant) revalidate(cause error) {
 	o := g.o
-	o.confirming.Lock()
-	defer o.confirming.Unlock()
+	o.confirmMu.Lock()
+	defer o.confirmMu.Unlock()
 	o.mu.Lock()
-	if g.readiness == prepared && o.seams.prepare != nil {
+	if g.readiness == prepared && o.callbacks.prepare != nil {
 		g.readiness = needsProof
 	}
-	g.read = o.clock.Now()
+	g.proveAfter = o.clock.Now()
 	o.mu.Unlock()
 	g.driver.Doubt(cause)
-	o.proofBell.ring()
+	o.heartbeatNow.notify()
 }
 
-// prepareAnew prepares the grants that were waiting for the proof that just succeeded.
-func (o *Ownership) prepareAnew() {
+// prepareRevalidated prepares the grants that were waiting for the proof that just succeeded.
+func (o *Ownership) prepareRevalidated() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, g := range o.grants() {
-		if g.readiness == needsProof && !o.session.lastProven.Before(g.read) {
+		if g.readiness == needsProof && !o.session.lastProven.Before(g.proveAfter) {
 			o.startPrepare(g)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -29,7 +30,7 @@ func (o *Ownership) groupOptions() []kgo.Opt {
 		kgo.DisableAutoCommit(),
 		kgo.OnPartitionsAssigned(func(_ context.Context, cl *kgo.Client, _ map[string][]int32) { o.rebalanced(cl) }),
 		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) { o.evicted(o.unassignExcept(nil)) }),
-		kgo.WithHooks(refusals{o}),
+		kgo.WithHooks(groupErrorHook{o}),
 		// If kgo gave up before our own deadlines, it would end tenures that can still be confirmed.
 		kgo.RetryTimeout(o.timing.TTL + o.timing.Grace),
 		kgo.RequestRetries(math.MaxInt32),
@@ -53,15 +54,15 @@ func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, ge
 	b.o.mu.Lock()
 	defer b.o.mu.Unlock()
 	s := &b.o.session
-	s.joining, s.unassigned = b.o.clock.Now(), true
+	s.joinSent, s.syncing = b.o.clock.Now(), true
 	if s.client != nil {
-		if member, _ := s.client.GroupMetadata(); member != s.meta.member {
+		if member, _ := s.client.GroupMetadata(); member != s.meta.Member {
 			generation = 0
 		}
 	}
 	owned := map[string][]int32{}
 	for _, slot := range b.o.slots {
-		if slot.given {
+		if slot.listed {
 			owned[slot.topic] = append(owned[slot.topic], slot.partition)
 		}
 	}
@@ -76,7 +77,7 @@ func (b balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, er
 	plan, err := b.GroupBalancer.ParseSyncAssignment(assignment)
 	b.o.mu.Lock()
 	defer b.o.mu.Unlock()
-	b.o.session.plan, b.o.session.unassigned = map[string]bool{}, false
+	b.o.session.plan, b.o.session.syncing = map[string]bool{}, false
 	for topic, partitions := range plan {
 		for _, p := range partitions {
 			b.o.session.plan[slotName(topic, p)] = true
@@ -85,37 +86,36 @@ func (b balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, er
 	return map[string][]int32{}, err
 }
 
-// outage is how long the group has not had this process as a member, and why. The client
-// goes on joining by itself, so without this nobody would hear of it.
-type outage struct {
-	err   error // nil: it is a member, or has not been refused
+// joinFailure tracks consecutive failures to join the group, which kgo would retry silently.
+type joinFailure struct {
+	err   error // Nil while joining succeeds.
 	tries int
 	since time.Time
 }
 
-// refusals are told whenever the client is put out of the group, or not let in.
-type refusals struct{ o *Ownership }
+// groupErrorHook reports evictions and failed joins to OnTrouble.
+type groupErrorHook struct{ o *Ownership }
 
-func (r refusals) OnGroupManageError(err error) {
+func (r groupErrorHook) OnGroupManageError(err error) {
 	o := r.o
-	err = fmt.Errorf("not in the group: %w", explain(err))
+	err = fmt.Errorf("not in the group: %w", kclient.WithRemedy(err))
 	o.mu.Lock()
-	out := &o.session.out
-	if out.err == nil {
-		out.since = o.clock.Now()
+	failure := &o.session.joinFailure
+	if failure.err == nil {
+		failure.since = o.clock.Now()
 	}
-	out.err = err
-	out.tries++
-	e := ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: out.tries, Waited: o.clock.Now().Sub(out.since), Err: err}
+	failure.err = err
+	failure.tries++
+	e := ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: failure.tries, Waited: o.clock.Now().Sub(failure.since), Err: err}
 	o.mu.Unlock()
-	o.trouble(e)
+	o.reportTrouble(e)
 }
 
-// whyNotAssigned is why a slot is not this process's.
-func (o *Ownership) whyNotAssigned() error {
+// notAssignedError returns ErrNotAssigned with the last join error, if any.
+func (o *Ownership) notAssignedError() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if err := o.session.out.err; err != nil {
+	if err := o.session.joinFailure.err; err != nil {
 		return fmt.Errorf("%w: %w", ErrNotAssigned, err)
 	}
 	return ErrNotAssigned

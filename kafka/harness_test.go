@@ -10,8 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/ownership"
@@ -76,7 +78,7 @@ type node struct {
 	w     *world
 	name  string
 	clock clock.Manual
-	line  line
+	link  link
 
 	mu     sync.Mutex
 	events []string
@@ -85,7 +87,7 @@ type node struct {
 }
 
 // start starts a process; change may alter its configuration.
-func (w *world) start(name string, change ...func(*Config, *seams)) *node {
+func (w *world) start(name string, change ...func(*Config, *grantCallbacks)) *node {
 	w.t.Helper()
 	n, err := w.tryStart(name, change...)
 	if err != nil {
@@ -94,21 +96,21 @@ func (w *world) start(name string, change ...func(*Config, *seams)) *node {
 	return n
 }
 
-func (w *world) tryStart(name string, change ...func(*Config, *seams)) (*node, error) {
+func (w *world) tryStart(name string, change ...func(*Config, *grantCallbacks)) (*node, error) {
 	n := &node{w: w, name: name, states: map[*ownership.Tenure][]ownership.State{}}
-	cfg, with := w.cfg, seams{}
+	cfg, with := w.cfg, grantCallbacks{}
 	cfg.Owner, cfg.clock = name, n.clock.Clock()
 	for _, c := range change {
 		c(&cfg, &with)
 	}
 	cfg.Hooks = append(cfg.Hooks, n)
 	var err error
-	n.Ownership, err = open(w.ctx(), cfg, with, w.opts(n.line.dialer(w.dial))...)
+	n.Ownership, err = open(w.ctx(), cfg, with, w.opts(n.link.dialer(w.dial))...)
 	if err != nil {
 		return nil, err
 	}
 	w.t.Cleanup(func() {
-		n.line.heal()
+		n.link.heal()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		_ = n.Close(ctx)
@@ -211,18 +213,18 @@ func (n *node) acquire(slot string) *ownership.Tenure {
 	return t
 }
 
-// line is a process's network: it can be cut, so that nothing arrives and nobody is
+// link is a process's network: it can be cut, so that nothing arrives and nobody is
 // told.
-type line struct {
+type link struct {
 	mu    sync.Mutex
 	dead  bool
 	deaf  bool          // connections are made, and nothing else
 	thawn chan struct{} // closed by heal
-	conns map[*lineConn]struct{}
+	conns map[*linkConn]struct{}
 	sent  atomic.Int64 // writes
 }
 
-func (l *line) dialer(dial dialer) dialer {
+func (l *link) dialer(dial dialer) dialer {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		if err := l.wait(ctx.Done()); err != nil {
 			return nil, err
@@ -231,18 +233,18 @@ func (l *line) dialer(dial dialer) dialer {
 		if err != nil {
 			return nil, err
 		}
-		lc := &lineConn{Conn: c, l: l}
+		lc := &linkConn{Conn: c, l: l}
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if l.conns == nil {
-			l.conns = map[*lineConn]struct{}{}
+			l.conns = map[*linkConn]struct{}{}
 		}
 		l.conns[lc] = struct{}{}
 		return lc, nil
 	}
 }
 
-func (l *line) cut() {
+func (l *link) cut() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.dead, l.thawn = true, make(chan struct{})
@@ -250,7 +252,7 @@ func (l *line) cut() {
 
 // heal lets new connections through. Those of before are reset: what was written into
 // them never arrived.
-func (l *line) heal() {
+func (l *link) heal() {
 	l.mu.Lock()
 	if !l.dead {
 		l.mu.Unlock()
@@ -267,7 +269,7 @@ func (l *line) heal() {
 }
 
 // wait returns when the line is not cut.
-func (l *line) wait(stop <-chan struct{}) error {
+func (l *link) wait(stop <-chan struct{}) error {
 	for {
 		l.mu.Lock()
 		dead, thawn := l.dead, l.thawn
@@ -283,12 +285,12 @@ func (l *line) wait(stop <-chan struct{}) error {
 	}
 }
 
-type lineConn struct {
+type linkConn struct {
 	net.Conn
-	l *line
+	l *link
 }
 
-func (c *lineConn) Write(b []byte) (int, error) {
+func (c *linkConn) Write(b []byte) (int, error) {
 	c.l.sent.Add(1)
 	if c.l.isDead() {
 		return len(b), nil // gone, and nobody is told
@@ -296,7 +298,7 @@ func (c *lineConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func (c *lineConn) Read(b []byte) (int, error) {
+func (c *linkConn) Read(b []byte) (int, error) {
 	for {
 		n, err := c.Conn.Read(b)
 		if err != nil || !c.l.isDead() {
@@ -307,7 +309,7 @@ func (c *lineConn) Read(b []byte) (int, error) {
 	}
 }
 
-func (c *lineConn) Close() error {
+func (c *linkConn) Close() error {
 	c.l.mu.Lock()
 	delete(c.l.conns, c)
 	c.l.mu.Unlock()
@@ -315,14 +317,94 @@ func (c *lineConn) Close() error {
 }
 
 // open returns how many connections there are.
-func (l *line) open() int {
+func (l *link) open() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.conns)
 }
 
-func (l *line) isDead() bool {
+func (l *link) isDead() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.dead || l.deaf
+}
+
+// fakeBrokers starts kfake. It is more lenient than brokers: it has no in-sync
+// replicas, no unclean elections, keeps no setting of them, and loses no tail.
+func fakeBrokers(t *testing.T, brokers int, opts ...kfake.Opt) (*kfake.Cluster, []kgo.Opt) {
+	t.Helper()
+	c, err := kfake.NewCluster(append([]kfake.Opt{kfake.NumBrokers(brokers), kfake.SeedTopics(1, "payments")}, opts...)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c, []kgo.Opt{kgo.SeedBrokers(c.ListenAddrs()...)}
+}
+
+func testContext(t *testing.T) context.Context {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+func admin(t *testing.T, opts []kgo.Opt) *kadm.Client {
+	t.Helper()
+	cl, err := kgo.NewClient(opts...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(cl.Close)
+	return kadm.NewClient(cl)
+}
+
+// gate holds requests of some kinds up, before the brokers look at them.
+type gate struct {
+	w    *world
+	mu   sync.Mutex
+	shut chan struct{} // closed when it opens; nil: open
+	met  int
+}
+
+// newGate makes an open gate for the requests that pass says.
+func newGate(w *world, pass func(kmsg.Request) bool, keys ...kmsg.Key) *gate {
+	g := &gate{w: w}
+	for _, k := range keys {
+		w.cluster.ControlKey(int16(k), func(r kmsg.Request) (kmsg.Response, error, bool) {
+			w.cluster.KeepControl()
+			g.mu.Lock()
+			shut := g.shut
+			if pass != nil && !pass(r) {
+				shut = nil
+			}
+			if shut != nil {
+				g.met++
+			}
+			g.mu.Unlock()
+			if shut != nil {
+				w.cluster.SleepControl(func() { <-shut })
+			}
+			return nil, nil, false
+		})
+	}
+	return g
+}
+
+func (g *gate) close() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.shut = make(chan struct{})
+}
+
+func (g *gate) open() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	close(g.shut)
+	g.shut = nil
+}
+
+func (g *gate) waiting() int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.met
 }

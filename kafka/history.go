@@ -4,24 +4,24 @@ import (
 	"context"
 	"time"
 
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Event is one thing that the claims log says of a slot.
+// Event is one entry of a resource's [Ownership.History].
 type Event struct {
 	Kind  EventKind
 	Slot  string // "topic/partition"
 	Owner ownership.Owner
 	Token ownership.Token
-	Time  time.Time // when it was written, by the clock of whoever wrote it
+	Time  time.Time // By the writer's clock.
 }
 
-// EventKind is what happened.
+// EventKind is the type of an Event.
 type EventKind string
 
-// What the claims log tells. A claim that no Held follows never came to anything, or
-// its note is not there yet. Ended may be missing where the owner died and nobody has
-// followed.
+// Event kinds. A claim without a later Held was never confirmed, or its status is not published yet. Ended
+// is missing if the owner crashed and no member has been assigned the slot since.
 const (
 	Claimed EventKind = "claimed"
 	Held    EventKind = "held"
@@ -39,14 +39,14 @@ func (o *Ownership) History(ctx context.Context, resource string) ([]Event, erro
 		if err != nil {
 			return err
 		}
-		return log.replay(ctx, func(c change, written time.Time) {
-			if in, _ := o.slotOf(c.slot); c.isSummary() || c.slot != resource && c.slot != slot && in != resource {
+		return log.Replay(ctx, func(c claimlog.Change, written time.Time) {
+			if in, _ := o.slotOf(c.Resource); c.IsSummary() || c.Resource != resource && c.Resource != slot && in != resource {
 				return
 			}
-			e := Event{Kind: Ended, Slot: slot, Owner: ownership.ParseOwner(c.owner), Token: max(c.grant, c.token), Time: written}
-			if c.kind == kindClaim {
+			e := Event{Kind: Ended, Slot: slot, Owner: ownership.ParseOwner(c.Owner), Token: max(c.Granted, c.Token), Time: written}
+			if c.Kind == claimlog.KindClaim {
 				e.Kind = Claimed
-			} else if c.held {
+			} else if c.Held {
 				e.Kind = Held
 			}
 			if e.Token > 0 {

@@ -30,10 +30,10 @@ func (o *Ownership) Holder(ctx context.Context, resource string) (h ownership.Ho
 func (o *Ownership) holder(ctx context.Context, slot, resource string) (ownership.Holder, error) {
 	log, err := o.currentLog()
 	if err == nil {
-		err = log.sync(ctx)
+		err = log.Sync(ctx)
 	}
 	if err == nil {
-		return log.tells(slot, resource), nil
+		return log.Holder(slot, resource), nil
 	}
 	if ctx.Err() != nil && !errors.Is(err, context.Cause(ctx)) {
 		err = errors.Join(context.Cause(ctx), err)
@@ -90,7 +90,7 @@ func (o *Ownership) watch(ctx context.Context, slot, resource string, yield func
 func (o *Ownership) watchedHolder(ctx context.Context, slot, resource string, fresh bool) (ownership.Holder, error) {
 	o.mu.Lock()
 	safe, _ := o.deadlines()
-	failed := o.session.failed
+	failed := o.session.proofErr
 	o.mu.Unlock()
 	log, err := o.currentLog()
 	switch {
@@ -103,7 +103,7 @@ func (o *Ownership) watchedHolder(ctx context.Context, slot, resource string, fr
 		defer cancel()
 		return o.holder(ctx, slot, resource)
 	}
-	return log.tells(slot, resource), nil
+	return log.Holder(slot, resource), nil
 }
 
 // slotChanged returns a channel that is closed at the next status record for a resource in the slot.

@@ -8,14 +8,15 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 )
 
 // Status records in the claims log say which tenures are held and which have ended. Holder, Watch and
 // History read them. Safety does not depend on them, so they are appended in the background.
 
-// note returns the status record of g.
-func (g *grant) note(held bool) record {
-	return record{kind: kindNote, slot: g.resource, attempt: g.attempt, owner: g.o.owner.String(), token: g.token, held: held}
+// status returns the status record of g.
+func (g *grant) status(held bool) claimlog.Record {
+	return claimlog.Record{Kind: claimlog.KindStatus, Resource: g.resource, Attempt: g.attempt, Owner: g.o.owner.String(), Token: g.token, Held: held}
 }
 
 // publishHeld records that g is held. The caller holds mu, which keeps a resource's records in order.
@@ -23,31 +24,31 @@ func (o *Ownership) publishHeld(g *grant) {
 	// If the slot itself is claimed, its own status record takes the place of the summary.
 	if s := g.slot; s.grant == nil && !s.claiming && g.token > s.summary {
 		s.summary = g.token
-		o.notes.put(summaryRecord(s.name, o.owner, s.summary, true), nil)
+		o.statusQueue.put(claimlog.Summary(s.name, o.owner, s.summary, true), nil)
 	}
-	o.notes.put(g.note(true), func(error) { close(g.noted) })
+	o.statusQueue.put(g.status(true), func(error) { close(g.published) })
 }
 
 // publishEnded records that g, already removed from its slot, has ended. The caller holds mu.
 func (o *Ownership) publishEnded(g *grant, done func(error)) {
 	if s := g.slot; s.summary != 0 && !slices.ContainsFunc(s.appendGrants(nil), (*grant).wasHeld) {
-		o.notes.put(summaryRecord(s.name, o.owner, s.summary, false), nil)
+		o.statusQueue.put(claimlog.Summary(s.name, o.owner, s.summary, false), nil)
 		s.summary = 0
 	}
-	o.notes.put(g.note(false), done)
+	o.statusQueue.put(g.status(false), done)
 }
 
 // findDeadHolders finds tenures of other processes that the log shows as held in slots assigned here.
 // Call reap after a proof that was sent later has succeeded: the proof shows that those tenures are
 // over, and reap records their end.
-func (o *Ownership) findDeadHolders(log *claimsLog) (reap func()) {
-	assignment := func(r record) uint64 {
-		if name, _ := o.slotOf(r.slot); o.slots[name] != nil && o.grantFor(r.slot) == nil {
+func (o *Ownership) findDeadHolders(log *claimlog.Log) (reap func()) {
+	assignment := func(r claimlog.Record) uint64 {
+		if name, _ := o.slotOf(r.Resource); o.slots[name] != nil && o.grantFor(r.Resource) == nil {
 			return o.slots[name].assignment
 		}
 		return 0
 	}
-	held, dead := log.heldByOthers(o.owner), map[record]uint64{}
+	held, dead := log.HeldByOthers(o.owner), map[claimlog.Record]uint64{}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, r := range held {
@@ -60,39 +61,39 @@ func (o *Ownership) findDeadHolders(log *claimsLog) (reap func()) {
 		defer o.mu.Unlock()
 		for r, a := range dead {
 			if assignment(r) == a {
-				r.held = false
-				o.notes.put(r, nil)
+				r.Held = false
+				o.statusQueue.put(r, nil)
 			}
 		}
 	}
 }
 
-// noter queues status records for publishLoop.
-type noter struct {
-	bell bell
+// statusQueue queues status records for publishLoop.
+type statusQueue struct {
+	added signal
 
-	mu     sync.Mutex
-	queued []pendingNote
-	shut   error
+	mu       sync.Mutex
+	queued   []pendingStatus
+	closeErr error
 }
 
-type pendingNote struct {
-	record record
+type pendingStatus struct {
+	record claimlog.Record
 	done   func(error) // Optional. Receives the outcome of this record or of one that replaced it.
 }
 
-func (p *noter) put(r record, done func(error)) {
+func (p *statusQueue) put(r claimlog.Record, done func(error)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.queued = append(p.queued, pendingNote{r, done})
-	if p.shut != nil {
-		p.finish(1, p.shut)
+	p.queued = append(p.queued, pendingStatus{r, done})
+	if p.closeErr != nil {
+		p.finish(1, p.closeErr)
 	}
-	p.bell.ring()
+	p.added.notify()
 }
 
 // finish removes the first n records and reports their outcome. The caller holds p.mu.
-func (p *noter) finish(n int, err error) {
+func (p *statusQueue) finish(n int, err error) {
 	for _, s := range p.queued[:n] {
 		if s.done != nil {
 			s.done(err)
@@ -103,7 +104,7 @@ func (p *noter) finish(n int, err error) {
 
 // publishLoop appends queued records until ctx ends. It retries after any error, because a duplicate is harmless.
 func (o *Ownership) publishLoop(ctx context.Context) {
-	p := &o.notes
+	p := &o.statusQueue
 	backoff := retry.Backoff{Min: 50 * time.Millisecond, Max: o.timing.RequestTimeout}
 	for ctx.Err() == nil {
 		p.mu.Lock()
@@ -113,7 +114,7 @@ func (o *Ownership) publishLoop(ctx context.Context) {
 		case len(batch) == 0:
 			select {
 			case <-ctx.Done():
-			case <-p.bell:
+			case <-p.added:
 			}
 		case o.publish(ctx, batch) != nil:
 			_ = backoff.Wait(ctx)
@@ -126,23 +127,23 @@ func (o *Ownership) publishLoop(ctx context.Context) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.shut = errClosedUnknown
-	p.finish(len(p.queued), p.shut)
+	p.closeErr = errClosedUnknown
+	p.finish(len(p.queued), p.closeErr)
 }
 
 // publish appends, for each resource in batch, the last record with the highest token.
-func (o *Ownership) publish(ctx context.Context, batch []pendingNote) error {
+func (o *Ownership) publish(ctx context.Context, batch []pendingStatus) error {
 	log, err := o.currentLog()
 	if err != nil {
 		return err
 	}
-	newest := map[string]record{}
+	newest := map[string]claimlog.Record{}
 	for _, s := range batch {
-		if s.record.token >= newest[s.record.slot].token {
-			newest[s.record.slot] = s.record
+		if s.record.Token >= newest[s.record.Resource].Token {
+			newest[s.record.Resource] = s.record
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, o.timing.RequestTimeout)
 	defer cancel()
-	return log.publish(ctx, slices.Collect(maps.Values(newest))...)
+	return log.Publish(ctx, slices.Collect(maps.Values(newest))...)
 }

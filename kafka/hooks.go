@@ -13,23 +13,23 @@ func (o *Ownership) reportClaim(e ownership.ClaimEvent, began time.Time) {
 	ownership.Each(o.hooks, func(h ownership.HookClaim) { h.OnClaim(e) })
 }
 
-func (o *Ownership) tell(e ownership.SessionEvent) {
+func (o *Ownership) reportSession(e ownership.SessionEvent) {
 	e.Owner = o.owner
 	ownership.Each(o.hooks, func(h ownership.HookSession) { h.OnSession(e) })
 }
 
-func (o *Ownership) trouble(e ownership.TroubleEvent) {
+func (o *Ownership) reportTrouble(e ownership.TroubleEvent) {
 	e.Owner = o.owner
 	ownership.Each(o.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
 }
 
-func (w *Writer) tellUnknown(op string, err error, resolved ownership.Outcome) {
+func (w *Writer) reportUnknown(op string, err error, resolved ownership.Outcome) {
 	e := ownership.UnknownEvent{Op: op, Resource: w.stamp.Resource, Err: err, Resolved: resolved}
 	ownership.Each(w.f.hooks, func(h ownership.HookUnknown) { h.OnUnknown(e) })
 }
 
-func (f *Fence) report(s fence.Stamp, v fence.Verdict, err error) {
-	ownership.Each(f.hooks, func(h fence.HookVerdict) {
+func reportVerdict(hooks ownership.Hooks, s fence.Stamp, v fence.Verdict, err error) {
+	ownership.Each(hooks, func(h fence.HookVerdict) {
 		h.OnVerdict(fence.VerdictEvent{Stamp: s, Verdict: v, Err: err})
 	})
 }
@@ -37,9 +37,9 @@ func (f *Fence) report(s fence.Stamp, v fence.Verdict, err error) {
 // reportStartup passes the startup check's warnings and unchecked items to OnTrouble.
 func (o *Ownership) reportStartup(r Report) {
 	for _, f := range r.Findings {
-		o.trouble(ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: 1, Err: f})
+		o.reportTrouble(ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: 1, Err: f})
 	}
 	for _, u := range r.Unchecked {
-		o.trouble(ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: 1, Err: errors.New("not checked: " + u)})
+		o.reportTrouble(ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: 1, Err: errors.New("not checked: " + u)})
 	}
 }

@@ -4,20 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
+	"io"
 	"net"
 	"os"
 	"slices"
-	"sync"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kfake"
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -57,8 +55,8 @@ func TestShortOutage(t *testing.T) {
 					writer := w.takeOver(a.fence(), x)
 					for range 2 { // without and with cached metadata
 						down.Store(true)
-						a.line.cut()
-						a.line.heal()
+						a.link.cut()
+						a.link.heal()
 						time.AfterFunc(length, func() { down.Store(false) })
 						w.wantWrite(writer, fence.Accepted)
 						time.Sleep(time.Minute)
@@ -73,50 +71,73 @@ func TestShortOutage(t *testing.T) {
 	}
 }
 
-func TestUnappliedWriteIsRetried(t *testing.T) {
-	for _, fault := range []kfake.Fault{
-		{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.NotEnoughReplicas},
-		{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.TransactionAbortable},
-		{Keys: []kmsg.Key{kmsg.TxnOffsetCommit}, Err: kerr.CoordinatorLoadInProgress},
-	} {
-		eachProtocol(t, func(t *testing.T, s *txnStage) {
-			w, _ := s.writer(1)
-			fault.Count = -1
-			h := s.c.Fault(fault)
-			time.AfterFunc(40*time.Second, func() { h.Remove() })
-			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-			defer cancel()
-			if v, err := w.Write(ctx, text("impatient")...); v != fence.NotApplied || !errors.Is(err, fault.Err) || !errors.Is(err, ctx.Err()) {
-				t.Error(v, err)
+// The group's coordinator freezes: it takes connections and says nothing. When the brokers
+// have another, tenures go on, though nobody has refused a connection.
+func TestSilentCoordinator(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		node := w.cluster.CoordinatorFor(w.cfg.Group)
+		port := fmt.Sprint(":", 9001+node)
+		var silent link
+		dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+			switch {
+			case !strings.HasSuffix(address, port):
+				return w.net.DialContext(ctx, network, address)
+			case !silent.isDead():
+				return silent.dialer(w.net.DialContext)(ctx, network, address)
 			}
-			if v, err := w.Write(testContext(t), text("patient")...); v != fence.Accepted {
-				t.Error(v, err)
-			}
-			if got := s.committed("out"); !maps.Equal(got, map[string]int{"patient": 1}) {
-				t.Errorf("%v: committed %v", fault.Err, got)
-			}
-		})
-	}
+			here, there := net.Pipe()
+			go func() { _, _ = io.Copy(io.Discard, there) }()
+			return here, nil
+		}
+		seeds := slices.DeleteFunc(slices.Clone(w.cluster.ListenAddrs()), func(a string) bool { return strings.HasSuffix(a, port) })
+		a, err := open(w.ctx(), w.cfg, grantCallbacks{}, append(w.opts(dial), kgo.SeedBrokers(seeds...))...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		x, err := a.Acquire(w.ctx(), "work/0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		work := x.Context()
+		silent.mu.Lock()
+		silent.deaf = true
+		silent.mu.Unlock()
+		if err := w.cluster.RemoveNode(node); err != nil { // the others choose another
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		if work.Err() != nil {
+			t.Errorf("%v", context.Cause(work))
+		}
+		_ = x.Release(w.ctx())
+		_ = a.Close(w.ctx())
+	})
 }
 
-// A caller that gives up during an outage is told NotApplied, so its records must not be committed
-// with those of the callers that stay.
-func TestWithdrawnWrite(t *testing.T) {
-	eachProtocol(t, func(t *testing.T, s *txnStage) {
-		w, _ := s.writer(1)
-		h := s.c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.NotEnoughReplicas, Count: -1})
-		w.want, w.until = 2, time.Now().Add(time.Second)
-		var staying sync.WaitGroup
-		staying.Go(func() { _, _ = w.Write(testContext(t), text("stays")...) })
-		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-		defer cancel()
-		if v, err := w.Write(ctx, text("leaves")...); v != fence.NotApplied {
-			t.Error(v, err)
+// The client forgets what it has when a request of its own has failed as often as the
+// application's options allow. Deadlines say how long tenures go on, and nothing else.
+func TestFewRetries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		var l link
+		a, err := open(w.ctx(), w.cfg, grantCallbacks{}, append(w.opts(l.dialer(w.net.DialContext)), kgo.RequestRetries(0))...)
+		if err != nil {
+			t.Fatal(err)
 		}
-		h.Remove()
-		staying.Wait()
-		if got := s.committed("out"); !maps.Equal(got, map[string]int{"stays": 1}) {
-			t.Errorf("committed %v", got)
+		x, err := a.Acquire(w.ctx(), "work/0")
+		if err != nil {
+			t.Fatal(err)
 		}
+		work := x.Context()
+		l.cut()
+		time.Sleep(5 * time.Second)
+		l.heal()
+		time.Sleep(time.Minute)
+		if work.Err() != nil {
+			t.Errorf("%v", context.Cause(work))
+		}
+		_ = x.Release(w.ctx())
+		_ = a.Close(w.ctx())
 	})
 }

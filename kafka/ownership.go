@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"sync"
@@ -10,109 +9,105 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/clock"
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Ownership implements [ownership.Ownership] over the assignment of a consumer
-// group. All methods are safe for concurrent use.
+// Ownership implements [ownership.Ownership] on a consumer group. It is safe for concurrent use.
 //
-// The group chooses who owns a slot. So Acquire waits until the group has assigned
-// it to this process; TryAcquire of a slot that is assigned elsewhere, or not yet, is
-// [ErrNotAssigned], and a *[ownership.HeldError] too if the claims log names a
-// holder. Release ends a tenure and leaves the slot with this process, which alone
-// may acquire it again; to give slots to other members, Close.
+// The group decides which process has each slot. Releasing a tenure leaves the slot with this process;
+// only Close or a rebalance moves it to another.
 type Ownership struct {
-	cfg    Config
-	timing ownership.Timing
-	clock  clock.Clock
-	hooks  ownership.Hooks
-	owner  ownership.Owner
-	seams  seams
-	opts   []kgo.Opt // the user's
+	cfg       Config
+	timing    ownership.Timing
+	clock     clock.Clock
+	hooks     ownership.Hooks
+	owner     ownership.Owner
+	callbacks grantCallbacks
+	opts      []kgo.Opt // The user's options.
 
-	cl         *kgo.Client // the group's member
-	stopClient context.CancelCauseFunc
-	killed     chan struct{} // closed when nobody waits for anything any more
+	cl            *kgo.Client // The group member.
+	stopClient    context.CancelCauseFunc
+	clientStopped chan struct{} // Closed once cl can no longer rejoin.
 
-	// closing ends when Close begins; every call by a user ends with it.
+	// closing ends when Close begins, and cancels the user's calls.
 	closing      context.Context
 	beginClosing context.CancelCauseFunc
-	// background ends when Close is done; all goroutines of ours end with it.
-	background    context.Context
-	endBackground context.CancelFunc
-	proving       context.CancelFunc // stops proofs
-	proved        chan struct{}      // closed when no proof is sent any more
-	goroutines    sync.WaitGroup
-	closed        chan struct{} // Close is done, closeErr is set
-	closeErr      error
+	// background ends after the drain, and stops the goroutines.
+	background     context.Context
+	endBackground  context.CancelFunc
+	stopHeartbeats context.CancelFunc
+	heartbeatsDone chan struct{}
+	goroutines     sync.WaitGroup
+	closed         chan struct{} // Closed after closeErr is set.
+	closeErr       error
 
-	proofBell, tendBell bell
-	preparing           chan struct{} // a place for each prepare under way
-	notes               noter
-	producers           producerRegistry
+	heartbeatNow, reconcileNow signal
+	prepareLimit               chan struct{} // Semaphore for prepare callbacks.
+	statusQueue                statusQueue
+	producers                  producerRegistry
 
-	// confirming is held while tenures are chosen for a proof and told of it, and
-	// while tenures are put in doubt. It is taken before mu. Hooks run under it.
-	confirming sync.Mutex
+	// confirmMu keeps an older proof from confirming a tenure that is just being made Suspect. Take it before
+	// mu. Hooks run under it.
+	confirmMu sync.Mutex
 
-	// mu guards what follows, and slots. No driver, hook or seam is called under it.
-	mu          sync.Mutex
-	shut        bool
-	session     session
-	slots       map[string]*slot
-	assignments uint64
-	pullers     int      // calls of Tenures under way
-	pushed      []*grant // that became Held, for them
-	changed     broadcast
-	watchers    map[string]*broadcast // by slot
-	minToken    ownership.Token       // raised base
-	log         *claimsLog            // nil while it is in doubt
-	doubt       error                 // why
-	topicID     [16]byte              // of the claims topic
+	// mu guards the fields below. Never call a driver, hook or callback under it.
+	mu           sync.Mutex
+	closeCalled  bool
+	session      session
+	slots        map[string]*slot
+	assignments  uint64
+	subscribers  int      // Running Tenures loops.
+	offered      []*grant // Available grants for those loops.
+	offerChanged broadcast
+	watchers     map[string]*broadcast // By slot name.
+	minToken     ownership.Token       // The log's raised base. Lower tokens are obsolete.
+	log          *claimlog.Log         // Nil while it is being reopened.
+	logErr       error                 // Why log is nil.
+	topicID      [16]byte              // The claims topic's id.
 }
 
 var _ ownership.Ownership = (*Ownership)(nil)
 
-// New joins the group and returns the Ownership of what it is assigned. The claims
-// topic must be there (see [CreateClaimsTopic]), and Topics, or the slots topic (see
-// [CreateSlotsTopic]). cfg, opts and the brokers are checked as [Check] does, and all
-// faults reported at once, before the group is joined. ctx bounds that and the
-// reading of the claims log, and means nothing afterwards; New does not wait for the
-// first assignment. opts say how to reach the brokers; see the package for those
-// that are refused.
+// New runs [Inspect], reads the claims log and joins the group. It fails on findings of severity Error,
+// and reports warnings and unchecked settings to OnTrouble. The topics must exist; see [CreateClaimsTopic]
+// and [CreateSlotsTopic].
 //
-// Call Close in the end, or the group waits for the session to run out.
+// ctx bounds only the startup, which does not wait for the first assignment. opts configure the
+// connection; the package documentation lists those that are refused. Call Close at shutdown, or the other
+// members wait for the session timeout.
 func New(ctx context.Context, cfg Config, opts ...kgo.Opt) (*Ownership, error) {
-	o, err := open(ctx, cfg, seams{}, opts...)
+	o, err := open(ctx, cfg, grantCallbacks{}, opts...)
 	if err != nil {
 		return nil, fmt.Errorf("kafka.New: %w", err)
 	}
 	return o, nil
 }
 
-// open is New for the other parts of this package.
-func open(ctx context.Context, cfg Config, with seams, opts ...kgo.Opt) (*Ownership, error) {
+// open is New with grant callbacks.
+func open(ctx context.Context, cfg Config, callbacks grantCallbacks, opts ...kgo.Opt) (*Ownership, error) {
 	cfg = cfg.withDefaults()
 	report, err := inspect(ctx, cfg, opts)
 	if err := errors.Join(report.Err(), err); err != nil {
 		return nil, err
 	}
 	o := &Ownership{
-		cfg: cfg, timing: cfg.Timing, clock: cfg.clock, hooks: cfg.Hooks, owner: ownership.NewOwner(cfg.Owner), seams: with, opts: opts,
-		killed: make(chan struct{}), closed: make(chan struct{}), proved: make(chan struct{}),
-		proofBell: make(bell, 1), tendBell: make(bell, 1), preparing: make(chan struct{}, prepareParallel),
+		cfg: cfg, timing: cfg.Timing, clock: cfg.clock, hooks: cfg.Hooks, owner: ownership.NewOwner(cfg.Owner), callbacks: callbacks, opts: opts,
+		clientStopped: make(chan struct{}), closed: make(chan struct{}), heartbeatsDone: make(chan struct{}),
+		heartbeatNow: make(signal, 1), reconcileNow: make(signal, 1), prepareLimit: make(chan struct{}, maxConcurrentPrepares),
 		slots: map[string]*slot{}, watchers: map[string]*broadcast{},
 	}
 	if !o.clock.Valid() {
 		o.clock = clock.System()
 	}
 	o.reportStartup(report)
-	o.notes.bell = make(bell, 1)
-	resilient, err := outageOptions(o.timing.RequestTimeout, opts)
+	o.statusQueue.added = make(signal, 1)
+	resilient, err := kclient.OutageOptions(o.timing.RequestTimeout, opts)
 	if err != nil {
 		return nil, err
 	}
-	log, err := openLog(ctx, cfg, 0, o.logChanged, opts...)
+	log, err := openLog(ctx, cfg, 0, o.onLogRecord, opts...)
 	if err != nil {
 		return nil, err
 	}
@@ -121,33 +116,27 @@ func open(ctx context.Context, cfg Config, with seams, opts ...kgo.Opt) (*Owners
 	o.mu.Unlock()
 	o.closing, o.beginClosing = context.WithCancelCause(context.Background())
 	o.background, o.endBackground = context.WithCancel(context.Background())
-	if o.cl, err = newClient(o.timing.RequestTimeout, opts, append(resilient, o.groupOptions()...)...); err != nil {
+	if o.cl, err = kclient.New(o.timing.RequestTimeout, opts, append(resilient, o.groupOptions()...)...); err != nil {
 		o.endBackground()
-		log.close()
+		log.Close()
 		return nil, err
 	}
 	proofs, stop := context.WithCancel(o.background)
-	o.proving = stop
+	o.stopHeartbeats = stop
 	go func() {
-		defer close(o.proved)
-		o.prove(proofs)
+		defer close(o.heartbeatsDone)
+		o.heartbeatLoop(proofs)
 	}()
-	o.goroutines.Go(func() { o.tend(o.background) })
-	o.goroutines.Go(func() { o.followLog(o.background) })
+	o.goroutines.Go(func() { o.reconcileLoop(o.background) })
+	o.goroutines.Go(func() { o.recoverLogLoop(o.background) })
 	o.goroutines.Go(func() { o.publishLoop(o.background) })
 	return o, nil
 }
 
-// setLog puts a log in its place. The caller holds mu, or is alone.
-func (o *Ownership) setLog(l *claimsLog) {
-	o.log, o.doubt = l, nil
-	_, _ = hex.Decode(o.topicID[:], []byte(l.id))
-}
-
-// Owner returns who this process is in every tenure.
+// Owner returns the identity of this process in its tenures.
 func (o *Ownership) Owner() ownership.Owner { return o.owner }
 
-// Member returns the member id that this process has in the group now, or "".
+// Member returns this process's current member id, or "" if it is not in the group.
 func (o *Ownership) Member() string {
 	if o == nil || o.cl == nil {
 		return ""
@@ -157,23 +146,15 @@ func (o *Ownership) Member() string {
 	return o.session.member
 }
 
-// ended is a context that says "do not wait".
-var ended = func() context.Context {
+// noWait is a cancelled context, for a Release that must not block.
+var noWait = func() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }()
 
-// errSlow ends an attempt that Acquire would go on with.
-var errSlow = errors.New("the brokers did not answer within three times Timing.RequestTimeout")
-
-var (
-	errNilContext = ownership.Invalid("ctx", "nil", "must not be nil", "pass context.Background() if there is no other")
-	errNotOpen    = ownership.Invalid("Ownership", "nil", "must come from New", "look at the error that New returned")
-)
-
-// enter binds a user's context to the life of o.
-func (o *Ownership) enter(ctx context.Context) (_ context.Context, leave func(), _ error) {
+// callContext validates a caller's context and derives one that Close cancels.
+func (o *Ownership) callContext(ctx context.Context) (_ context.Context, leave func(), _ error) {
 	if o == nil || o.cl == nil {
 		return nil, nil, errNotOpen
 	}
@@ -204,7 +185,7 @@ func (o *Ownership) withResource(ctx context.Context, op, resource string, do fu
 	if err != nil {
 		return fmt.Errorf("%s a resource: %w", op, err)
 	}
-	ctx, leave, err := o.enter(ctx)
+	ctx, leave, err := o.callContext(ctx)
 	if err == nil {
 		defer leave()
 		err = do(ctx, slot)

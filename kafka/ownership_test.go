@@ -1,8 +1,14 @@
 package kafka
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -25,5 +31,86 @@ func TestOneOwnerOfAll(t *testing.T) {
 		if err := n.Close(w.ctx()); err != nil {
 			t.Fatal(err)
 		}
+	})
+}
+
+// All faults together, before the group is joined.
+func TestNewNamesAllFaults(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		cfg := w.cfg
+		cfg.Owner, cfg.Timing.TTL = "", -1
+		_, err := New(w.ctx(), cfg, append(w.opts(w.net.DialContext), kgo.InstanceID("x"))...)
+		wantFaults(t, err, "Owner is", "Timing.TTL is -1ns", "option kgo.InstanceID is set")
+		cfg = w.cfg
+		cfg.Topics, cfg.ClaimsTopic = []string{"work", "wrok"}, "claims"
+		_, err = New(w.ctx(), cfg, w.opts(w.net.DialContext)...)
+		wantFaults(t, err, "topic claims is missing", "topic wrok is missing")
+		ctx, cancel := context.WithTimeout(w.ctx(), time.Second)
+		defer cancel()
+		if _, err = New(ctx, w.cfg, kgo.SeedBrokers("127.0.0.1:1"), kgo.Dialer(w.net.DialContext)); err == nil || errors.Is(err, ownership.ErrInvalid) {
+			t.Errorf("unreachable brokers: %v", err)
+		}
+		var none *Ownership
+		for _, err := range []error{
+			func() error { _, err := none.Acquire(w.ctx(), "work/0"); return err }(),
+			func() error { _, err := none.TryAcquire(w.ctx(), "work/0"); return err }(),
+			func() error { _, err := none.Holder(w.ctx(), "work/0"); return err }(),
+			func() error { _, err := none.History(w.ctx(), "work/0"); return err }(),
+		} {
+			if !errors.Is(err, ownership.ErrInvalid) {
+				t.Errorf("%v", err)
+			}
+		}
+		if err := none.Close(w.ctx()); err != nil {
+			t.Error(err)
+		}
+		a := w.start("a")
+		for _, name := range []string{"work", "other/0", "work/-1", "work/01", "work/x", "/0", "work/99999999999"} {
+			if _, err := a.TryAcquire(w.ctx(), name); !errors.Is(err, ownership.ErrInvalid) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+	})
+}
+
+// The network goes, and the application's dialer never gives up: New and Close end with their
+// contexts all the same.
+func TestContextsWithoutNetwork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		within := func(what string, call func(context.Context) error) {
+			t.Helper()
+			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+			defer cancel()
+			done := make(chan error, 1)
+			go func() { done <- call(ctx) }()
+			select {
+			case err := <-done:
+				if err == nil {
+					t.Errorf("%s succeeded", what)
+				}
+			case <-time.After(time.Minute):
+				t.Errorf("%s has not returned, though its context ended", what)
+			}
+		}
+		var l link
+		w.cluster.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+			l.cut()
+			return nil, nil, false
+		})
+		within("New", func(ctx context.Context) error {
+			_, err := New(ctx, w.cfg, w.opts(l.dialer(w.net.DialContext))...)
+			return err
+		})
+		l.heal()
+		a := w.start("a")
+		x := a.acquire("work/0")
+		a.link.cut()
+		<-x.Context().Done()
+		_ = x.Release(noWait)
+		time.Sleep(time.Minute)
+		within("Close", a.Close)
+		a.link.heal()
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
 // producer is the state of a slot's transactional id. The Writers of all names in the slot share it
@@ -12,19 +14,18 @@ import (
 type producer struct {
 	turn ctxMutex // Held for a whole transaction. Guards the other fields.
 
-	id         int64
-	epoch      int16
-	sequences  map[topicPartition]int32 // Next sequence numbers in this epoch.
-	timeout    time.Duration            // The transaction timeout that the coordinator has.
-	usable     bool                     // Initialized, and not known to be fenced.
-	open       bool                     // A transaction may still be open on the coordinator.
-	mustInit   bool                     // The next transaction needs a new epoch.
-	unresolved *txn                     // A commit whose outcome is unknown.
+	txnclient.ProducerID
+	sequences  map[txnclient.TopicPartition]int32 // Next sequence numbers in this epoch.
+	timeout    time.Duration                      // The transaction timeout that the coordinator has.
+	usable     bool                               // Initialized, and not known to be fenced.
+	open       bool                               // A transaction may still be open on the coordinator.
+	needsEpoch bool                               // The next transaction needs a new epoch.
+	unresolved *txn                               // A commit whose outcome is unknown.
 }
 
-func (p *producer) set(id int64, epoch int16) {
-	if id != p.id || epoch != p.epoch || p.sequences == nil {
-		p.id, p.epoch, p.sequences = id, epoch, map[topicPartition]int32{}
+func (p *producer) set(next txnclient.ProducerID) {
+	if next != p.ProducerID {
+		p.ProducerID, p.sequences = next, map[txnclient.TopicPartition]int32{}
 	}
 	p.open = false
 }
@@ -57,9 +58,9 @@ func (r *producerRegistry) get(txnID string) *producerUsers {
 func (u *producerUsers) attach(w *Writer) {
 	u.writers = slices.DeleteFunc(u.writers, func(old *Writer) bool {
 		if old.stamp.Resource == w.stamp.Resource {
-			old.replace()
+			old.queue.Break(errReplaced)
 		}
-		return old.refusal() != nil || finished(old.tenure) || old.g.assignmentID() != w.g.assignmentID()
+		return old.queue.Err() != nil || finished(old.tenure) || old.g.assignmentID() != w.g.assignmentID()
 	})
 	w.producer = &producer{turn: make(ctxMutex, 1)}
 	if len(u.writers) > 0 {
@@ -83,28 +84,28 @@ func (w *Writer) lockProducer(ctx context.Context) error {
 // unlockProducer gives up the turn after working on tx.
 func (w *Writer) unlockProducer(tx *txn) {
 	p := w.producer
-	if m := meaningOfError(tx.err); m == fenced || m == outOfGroup {
+	if m := txnclient.Classify(tx.err); m == txnclient.Fenced || m == txnclient.Evicted {
 		p.usable = false
 	}
-	w.maybeOpen = p.mustInit
+	w.maybeOpen = p.needsEpoch
 	p.turn.unlock()
 }
 
 // initProducer sends one InitProducerID and adopts the result.
-func (w *Writer) initProducer(ctx context.Context, id int64, epoch int16) error {
-	id, epoch, err := w.f.initProducer(ctx, w.txnID, id, epoch)
+func (w *Writer) initProducer(ctx context.Context, from txnclient.ProducerID) error {
+	next, err := w.f.client.InitProducer(ctx, from, w.f.cfg.TransactionTimeout)
 	if p := w.producer; err == nil {
-		p.set(id, epoch)
-		p.usable, p.mustInit, p.timeout = true, false, w.f.cfg.TransactionTimeout
+		p.set(next)
+		p.usable, p.needsEpoch, p.timeout = true, false, w.f.cfg.TransactionTimeout
 	}
 	return err
 }
 
 // endTxn sends one EndTxn and adopts the epoch that follows it.
 func (w *Writer) endTxn(ctx context.Context, commit bool) error {
-	id, epoch, err := w.f.endTxn(ctx, w.txnID, w.producer.id, w.producer.epoch, commit)
+	next, err := w.f.client.EndTxn(ctx, w.producer.ProducerID, commit)
 	if err == nil {
-		w.producer.set(id, epoch)
+		w.producer.set(next)
 	}
 	return err
 }
@@ -112,23 +113,23 @@ func (w *Writer) endTxn(ctx context.Context, commit bool) error {
 // bumpEpoch aborts any open transaction and moves to the next epoch, unless the producer was fenced.
 func (w *Writer) bumpEpoch(ctx context.Context, tx *txn) error {
 	p := w.producer
-	var pace pace
+	backoff := txnclient.Backoff()
 	for {
 		var err error
 		// With transaction version 1, InitProducerID inside a transaction fences the producer itself.
-		if p.open && !w.f.v2 {
+		if p.open && !w.f.client.V2 {
 			err = w.endTxn(ctx, false)
-			if m := meaningOfError(err); m != transient && m != fenced {
+			if m := txnclient.Classify(err); m != txnclient.Transient && m != txnclient.Fenced {
 				p.open, err = false, nil
 			}
 		}
 		if err == nil {
-			err = w.initProducer(ctx, p.id, p.epoch)
+			err = w.initProducer(ctx, p.ProducerID)
 		}
-		if meaningOfError(err) != transient {
+		if txnclient.Classify(err) != txnclient.Transient {
 			return err
 		}
-		if err := w.goOn(ctx, tx, &pace, err); err != nil {
+		if err := w.waitRetry(ctx, tx, &backoff, err); err != nil {
 			return err
 		}
 	}

@@ -8,3 +8,5 @@ import "runtime"
 // testing/synctest at the same time (golang/go#78156; seen with Go 1.26.8). With
 // one thread they cannot.
 func init() { runtime.GOMAXPROCS(1) }
+
+func init() { fewCodes = true }

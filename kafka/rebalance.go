@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -15,10 +16,10 @@ func (o *Ownership) rebalanced(cl *kgo.Client) {
 	o.mu.Lock()
 	// Revoked slots get the new generation too, so that their work can commit while it drains.
 	// The cooperative assignor leaves them unassigned in this generation.
-	o.capture(member, generation)
+	o.captureGeneration(member, generation)
 	plan, sameMember, revoking := o.session.plan, member == o.session.member, false
 	for _, s := range o.slots {
-		revoking = revoking || s.given && !plan[s.name]
+		revoking = revoking || s.listed && !plan[s.name]
 	}
 	o.mu.Unlock()
 	if grants := o.unassignExcept(plan); sameMember {
@@ -26,7 +27,7 @@ func (o *Ownership) rebalanced(cl *kgo.Client) {
 	} else {
 		o.evicted(grants) // Another member may own these slots already.
 	}
-	o.assign(cl, groupMeta{member, generation}, plan)
+	o.assign(cl, txnclient.GroupMeta{Member: member, Generation: generation}, plan)
 	if revoking {
 		cl.ForceRebalance() // The second round of a cooperative rebalance hands the slots over.
 	}
@@ -37,8 +38,8 @@ func (o *Ownership) unassignExcept(keep map[string]bool) (grants []*grant) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, s := range o.slots {
-		if s.given && !keep[s.name] {
-			s.given, s.assignment = false, 0
+		if s.listed && !keep[s.name] {
+			s.listed, s.assignment = false, 0
 			grants = s.appendGrants(grants)
 			s.wake()
 			o.prune(s, s.name)
@@ -50,7 +51,7 @@ func (o *Ownership) unassignExcept(keep map[string]bool) (grants []*grant) {
 // revoke drains tenures and waits for their work.
 func (o *Ownership) revoke(grants []*grant) {
 	for _, g := range grants {
-		o.endTenure(g, ErrReassigned)
+		o.drain(g, ErrReassigned)
 	}
 	o.awaitWork(grants)
 }
@@ -69,55 +70,55 @@ func (o *Ownership) evicted(grants []*grant) {
 func (o *Ownership) awaitWork(grants []*grant) {
 	for _, g := range grants {
 		select {
-		case <-g.leaving:
-		case <-o.killed:
+		case <-g.workEnded:
+		case <-o.clientStopped:
 			return
 		}
 	}
 }
 
 // assign starts an assignment for each new slot in plan. Under a new member id every slot is new.
-func (o *Ownership) assign(cl *kgo.Client, meta groupMeta, plan map[string]bool) {
+func (o *Ownership) assign(cl *kgo.Client, meta txnclient.GroupMeta, plan map[string]bool) {
 	o.mu.Lock()
 	old := o.session.member
-	fresh := o.pin(meta.member)
-	o.session.client, o.session.out = cl, outage{}
-	o.session.m.joined(o.session.joining)
+	fresh := o.setMember(meta.Member)
+	o.session.client, o.session.joinFailure = cl, joinFailure{}
+	o.session.tracker.Joined(o.session.joinSent)
 	var lost []*grant
 	for name := range plan {
 		if s := o.slotAt(name); fresh || s.assignment == 0 {
 			o.assignments++
-			s.given, s.assignment = true, o.assignments
+			s.listed, s.assignment = true, o.assignments
 			lost = s.appendGrants(lost)
 			s.wake()
 		}
 	}
-	o.capture(meta.member, meta.generation)
+	o.captureGeneration(meta.Member, meta.Generation)
 	o.mu.Unlock()
 	for _, g := range lost {
-		o.lose(g, fmt.Errorf("%w: the slot was assigned again, to member %s", ownership.ErrRefused, meta.member))
+		o.lose(g, fmt.Errorf("%w: the slot was assigned again, to member %s", ownership.ErrRefused, meta.Member))
 	}
 	if fresh {
 		if old != "" {
-			o.tell(ownership.SessionEvent{Session: old, Cause: fmt.Errorf("%w: this process rejoined as member %s", ownership.ErrRefused, meta.member)})
+			o.reportSession(ownership.SessionEvent{Session: old, Cause: fmt.Errorf("%w: this process rejoined as member %s", ownership.ErrRefused, meta.Member)})
 		}
-		o.tell(ownership.SessionEvent{Session: meta.member, Open: true})
+		o.reportSession(ownership.SessionEvent{Session: meta.Member, Open: true})
 	}
-	o.tendBell.ring()
-	o.proofBell.ring()
+	o.reconcileNow.notify()
+	o.heartbeatNow.notify()
 }
 
-// capture sets the generation that commits carry from now on. Only a rebalance may call it, after
+// captureGeneration sets the generation that commits carry from now on. Only a rebalance may call it, after
 // SyncGroup. Tenures of an earlier member id keep their metadata, because other members may have owned
 // their slots since. The caller holds mu.
-func (o *Ownership) capture(member string, generation int32) {
+func (o *Ownership) captureGeneration(member string, generation int32) {
 	if member != o.session.member {
 		return
 	}
-	o.session.meta = groupMeta{member, generation}
+	o.session.meta = txnclient.GroupMeta{Member: member, Generation: generation}
 	for _, g := range o.grants() {
 		if g.assignment == g.slot.assignment {
-			g.metadata.Store(&groupMeta{member, generation})
+			g.metadata.Store(&txnclient.GroupMeta{Member: member, Generation: generation})
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,13 +15,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// umpire watches all tenures of all processes of a test on one clock, from inside
+// overlapChecker watches all tenures of all processes of a test on one clock, from inside
 // their transitions: never two of a slot held at once, never a token that is not
 // higher.
-type umpire struct {
+type overlapChecker struct {
 	mu      sync.Mutex
 	held    map[string]*ownership.Tenure
 	highest map[string]ownership.Token
@@ -29,8 +31,8 @@ type umpire struct {
 	ends    map[string]time.Time // of the last tenure of a slot, before its work drained
 }
 
-func newUmpire(t testing.TB) *umpire {
-	u := &umpire{held: map[string]*ownership.Tenure{}, highest: map[string]ownership.Token{}, ends: map[string]time.Time{}}
+func newOverlapChecker(t testing.TB) *overlapChecker {
+	u := &overlapChecker{held: map[string]*ownership.Tenure{}, highest: map[string]ownership.Token{}, ends: map[string]time.Time{}}
 	t.Cleanup(func() {
 		u.mu.Lock()
 		defer u.mu.Unlock()
@@ -41,7 +43,7 @@ func newUmpire(t testing.TB) *umpire {
 	return u
 }
 
-func (u *umpire) OnTransition(tr ownership.Transition) {
+func (u *overlapChecker) OnTransition(tr ownership.Transition) {
 	slot, token := tr.Tenure.Resource(), tr.Tenure.Token()
 	u.mu.Lock()
 	other := u.held[slot]
@@ -68,7 +70,7 @@ func (u *umpire) OnTransition(tr ownership.Transition) {
 }
 
 // watched makes a process report to the umpire.
-func (u *umpire) watched(c *Config, _ *seams) { c.Hooks = append(c.Hooks, u) }
+func (u *overlapChecker) watched(c *Config, _ *grantCallbacks) { c.Hooks = append(c.Hooks, u) }
 
 // serveAll works under every tenure that the process is given: until it ends, and then
 // for drain. It returns when ctx has ended, or the process was closed.
@@ -90,34 +92,34 @@ func (n *node) serveAll(ctx context.Context, drain time.Duration) {
 	}
 }
 
-// crew is a set of processes that serve.
-type crew struct {
+// members is a set of processes that serve.
+type members struct {
 	w    *world
-	u    *umpire
+	u    *overlapChecker
 	all  sync.WaitGroup
 	stop context.CancelFunc
 	ctx  context.Context
 }
 
-func newCrew(w *world, u *umpire) *crew {
-	c := &crew{w: w, u: u}
+func newMembers(w *world, u *overlapChecker) *members {
+	c := &members{w: w, u: u}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	return c
 }
 
-func (c *crew) join(name string, drain time.Duration, change ...func(*Config, *seams)) *node {
-	n := c.w.start(name, append([]func(*Config, *seams){c.u.watched}, change...)...)
+func (c *members) join(name string, drain time.Duration, change ...func(*Config, *grantCallbacks)) *node {
+	n := c.w.start(name, append([]func(*Config, *grantCallbacks){c.u.watched}, change...)...)
 	c.all.Go(func() { n.serveAll(c.ctx, drain) })
 	return n
 }
 
-func (c *crew) end() {
+func (c *members) end() {
 	c.stop()
 	c.all.Wait()
 }
 
 // shared waits until every slot is held, by the processes given, each about the same.
-func (c *crew) shared(partitions int, nodes ...*node) {
+func (c *members) shared(partitions int, nodes ...*node) {
 	c.w.t.Helper()
 	c.w.until(fmt.Sprintf("%d slots are shared by %d", partitions, len(nodes)), func() bool {
 		total := 0
@@ -142,7 +144,7 @@ func (c *crew) shared(partitions int, nodes ...*node) {
 func TestJoinAndLeave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 6)
-		c := newCrew(w, newUmpire(t))
+		c := newMembers(w, newOverlapChecker(t))
 		defer c.end()
 		a := c.join("a", 0)
 		c.shared(6, a)
@@ -187,7 +189,7 @@ func TestJoinAndLeave(t *testing.T) {
 func TestTenJoinAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 30)
-		c := newCrew(w, newUmpire(t))
+		c := newMembers(w, newOverlapChecker(t))
 		defer c.end()
 		nodes := make([]*node, 10)
 		var starting sync.WaitGroup
@@ -198,14 +200,14 @@ func TestTenJoinAtOnce(t *testing.T) {
 		c.shared(30, nodes...)
 		for i, n := range nodes[:5] {
 			if i%2 == 0 {
-				n.line.cut()
+				n.link.cut()
 			} else if err := n.Close(w.ctx()); err != nil {
 				t.Error(err)
 			}
 		}
 		c.shared(30, nodes[5:]...)
 		for _, n := range nodes[:5] {
-			n.line.heal()
+			n.link.heal()
 		}
 		c.shared(30, nodes[0], nodes[2], nodes[4], nodes[5], nodes[6], nodes[7], nodes[8], nodes[9])
 	})
@@ -216,7 +218,7 @@ func TestTenJoinAtOnce(t *testing.T) {
 func TestCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 4)
-		c := newCrew(w, newUmpire(t))
+		c := newMembers(w, newOverlapChecker(t))
 		defer c.end()
 		a, b := c.join("a", 0), c.join("b", 0)
 		c.shared(4, a, b)
@@ -225,7 +227,7 @@ func TestCrash(t *testing.T) {
 		x := c.u.held[slot]
 		c.u.mu.Unlock()
 		deadline, work := x.Deadline(), x.Context()
-		b.line.cut()
+		b.link.cut()
 		<-work.Done()
 		if late := time.Since(deadline); late > 10*time.Millisecond || late < -w.cfg.withDefaults().Timing.RenewEvery {
 			t.Errorf("cancelled %v after the deadline that was known", late)
@@ -237,7 +239,7 @@ func TestCrash(t *testing.T) {
 			t.Error("a callback came before the deadline")
 		}
 		c.shared(4, a)
-		b.line.heal()
+		b.link.heal()
 		c.shared(4, a, b)
 		if s := x.State(); s != ownership.Lost {
 			t.Errorf("the old tenure is %v", s)
@@ -252,21 +254,21 @@ func TestCrash(t *testing.T) {
 func TestCapturedInCallbacks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 2)
-		c := newCrew(w, newUmpire(t))
+		c := newMembers(w, newOverlapChecker(t))
 		defer c.end()
 		a := c.join("a", 2*time.Second)
 		c.shared(2, a)
 		a.Ownership.mu.Lock()
 		before, grants := a.session.meta, a.grants()
 		a.Ownership.mu.Unlock()
-		live := func() groupMeta {
+		live := func() txnclient.GroupMeta {
 			member, generation := a.cl.GroupMetadata()
-			return groupMeta{member, generation}
+			return txnclient.GroupMeta{Member: member, Generation: generation}
 		}
 		syncs := newGate(w, nil, kmsg.SyncGroup)
 		syncs.close()
 		b := c.join("b", 0)
-		w.until("a knows the next generation", func() bool { return live().generation > before.generation })
+		w.until("a knows the next generation", func() bool { return live().Generation > before.Generation })
 		for _, g := range grants {
 			if got, ok := g.meta(); !ok || got != before {
 				t.Errorf("%s: captured %v, %v; want %v, while nothing is assigned in %v", g.resource, got, ok, before, live())
@@ -278,7 +280,7 @@ func TestCapturedInCallbacks(t *testing.T) {
 		stays := a.assignedSlots()[0]
 		for _, g := range grants {
 			want := live() // also for the revoked slot, whose work may commit while it drains
-			if got := *g.metadata.Load(); got != want || live().generation <= before.generation {
+			if got := *g.metadata.Load(); got != want || live().Generation <= before.Generation {
 				t.Errorf("%s: captured %v, want %v; %s stays, in %v", g.resource, got, want, stays, live())
 			}
 		}
@@ -295,11 +297,11 @@ func TestCapturedForItsMember(t *testing.T) {
 		a := w.start("a")
 		x := a.acquire("work/0")
 		synctest.Wait()
-		old := groupMeta{"of before", 7}
+		old := txnclient.GroupMeta{Member: "of before", Generation: 7}
 		a.Ownership.mu.Lock()
 		g := a.slots["work/0"].grant
 		g.metadata.Store(&old)
-		a.session.member = old.member
+		a.session.member = old.Member
 		a.Ownership.mu.Unlock()
 		a.rebalanced(a.cl)
 		if got := *g.metadata.Load(); got != old {
@@ -312,142 +314,13 @@ func TestCapturedForItsMember(t *testing.T) {
 	})
 }
 
-// A member that was put out joins again, and its client still names the slots that it had.
-// Who has them now names them too; were it under one generation, the leader would give them
-// to either of the two at once, while the other works on.
-func TestClaimsOfOneThatWasPutOut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 2)
-		c := newCrew(w, newUmpire(t))
-		defer c.end()
-		a, b := c.join("a", 0), c.join("b", 0)
-		c.shared(2, a, b)
-		slot, old := a.assignedSlots()[0], a.Member()
-		joins := newGate(w, func(r kmsg.Request) bool { return r.(*kmsg.JoinGroupRequest).MemberID == old }, kmsg.JoinGroup)
-		syncs := newGate(w, nil, kmsg.SyncGroup)
-		var mu sync.Mutex
-		under := map[int32][]string{} // who names the slot, by generation
-		asked := 0
-		w.cluster.ControlKey(int16(kmsg.JoinGroup), func(r kmsg.Request) (kmsg.Response, error, bool) {
-			w.cluster.KeepControl()
-			q, m := joinGroup(t, r)
-			mu.Lock()
-			defer mu.Unlock()
-			asked++
-			for _, o := range m.OwnedPartitions {
-				for _, p := range o.Partitions {
-					if slotName(o.Topic, p) == slot {
-						under[m.Generation] = append(under[m.Generation], q.MemberID)
-					}
-				}
-			}
-			return nil, nil, false
-		})
-		joins.close()
-		d := c.join("d", 0) // a rebalance, for which a comes too late
-		holder := func() *node {
-			c.u.mu.Lock()
-			defer c.u.mu.Unlock()
-			for _, n := range []*node{b, d} {
-				if x := c.u.held[slot]; x != nil && x.Owner() == n.Owner() {
-					return n
-				}
-			}
-			return nil
-		}
-		w.until("another has its slot", func() bool { return holder() != nil })
-		owner := holder().Member()
-		syncs.close()
-		joins.open()
-		w.until("all have joined", func() bool { return syncs.waiting() == 3 })
-		mu.Lock()
-		asked = 0
-		clear(under)
-		mu.Unlock()
-		c.join("e", 0) // one more, before SyncGroup is answered: all join again
-		seen := func(what func() bool) func() bool {
-			return func() bool {
-				mu.Lock()
-				defer mu.Unlock()
-				return what()
-			}
-		}
-		w.until("e asks to join", seen(func() bool { return asked > 0 }))
-		syncs.open()
-		w.until("all have joined again", seen(func() bool { return asked >= 4 }))
-		mu.Lock()
-		for generation, list := range under {
-			if slices.Contains(list, owner) && slices.ContainsFunc(list, func(m string) bool { return m != owner }) {
-				t.Errorf("in generation %d %s is named by %q; %s has it", generation, slot, list, owner)
-			}
-		}
-		mu.Unlock()
-	})
-}
-
-// A process sleeps while its group ends, and is deleted. In the next one generations begin
-// again at 1. Who has the slot names it under a lower one than the sleeper knew, which still
-// names it when it wakes: that must not count for more.
-func TestClaimsOfAGroupThatWasDeleted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
-		c := newCrew(w, newUmpire(t))
-		defer c.end()
-		a := c.join("a", 0)
-		for range 5 { // generations pass
-			b := c.join("b", 0)
-			w.until("b is a member", func() bool { return b.Member() != "" })
-			if err := b.Close(w.ctx()); err != nil {
-				t.Fatal(err)
-			}
-		}
-		c.shared(1, a)
-		time.Sleep(time.Second) // its client's next heartbeat is 2 s away
-		a.clock.Suspend(time.Minute)
-		old := a.Member()
-		if err := a.leaveGroup(w.ctx(), old); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := w.admin().DeleteGroup(w.ctx(), w.cfg.Group); err != nil {
-			t.Fatal(err)
-		}
-		var mu sync.Mutex
-		under := map[string]int32{} // by member: the generation that the slot is named under
-		w.cluster.ControlKey(int16(kmsg.JoinGroup), func(r kmsg.Request) (kmsg.Response, error, bool) {
-			w.cluster.KeepControl()
-			q, m := joinGroup(t, r)
-			mu.Lock()
-			defer mu.Unlock()
-			if len(m.OwnedPartitions) > 0 && q.MemberID != old { // which is refused
-				under[q.MemberID] = m.Generation
-			}
-			return nil, nil, false
-		})
-		b := c.join("b", 0)
-		c.shared(1, b)
-		owner := b.Member()
-		a.proofBell.ring()
-		w.until("a is a member again", func() bool { return a.Member() != old && a.Member() != "" })
-		mu.Lock()
-		defer mu.Unlock()
-		if len(under) < 2 {
-			t.Errorf("named by %v, not by both", under)
-		}
-		for member, generation := range under {
-			if member != owner && generation >= under[owner] {
-				t.Errorf("%q names the slot under generation %d; %s has it, under %d", member, generation, owner, under[owner])
-			}
-		}
-	})
-}
-
 // Members come one after the other, and with each the rebalance begins anew: who had a slot
 // joins again and again, and is not told for longer than RebalanceTimeout whether it stays.
 // Until then no proof makes a tenure Held, so nothing is claimed.
 func TestNoClaimsInALongRebalance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 2)
-		c := newCrew(w, newUmpire(t))
+		c := newMembers(w, newOverlapChecker(t))
 		defer c.end()
 		a, b := c.join("a", 0), c.join("b", 0)
 		c.shared(2, a, b)
@@ -488,34 +361,36 @@ func TestNoClaimsInALongRebalance(t *testing.T) {
 	})
 }
 
-// A loop over Tenures ends with its context, also when there is always one more to be had.
-func TestTenuresEnd(t *testing.T) {
+// The group forgets a member, and the member joins again before it has noticed, with
+// what it had: the client says that nothing has changed, but for the group all is new,
+// and so are the tenures.
+func TestMemberReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 3)
-		a := w.start("a")
-		ctx, cancel := testCancel(w)
-		n := 0
-		for x, err := range a.Tenures(ctx) {
-			if err != nil {
-				t.Fatal(err)
-			}
-			n++
-			w.until("all are held", func() bool { return a.proven() && len(a.assignedSlots()) == 3 })
-			time.Sleep(time.Second)
-			cancel()
-			_ = x.Release(w.ctx())
+		w := newWorld(t, 2)
+		c := newMembers(w, newOverlapChecker(t))
+		defer c.end()
+		a := c.join("a", 0)
+		c.shared(2, a)
+		c.u.mu.Lock()
+		x := c.u.held["work/0"]
+		c.u.mu.Unlock()
+		member := a.Member()
+		// JoinGroup is the first to be told; the client then joins under a new id and
+		// keeps its assignment.
+		if err := a.drop(w.ctx()); err != nil {
+			t.Fatal(err)
 		}
-		if n != 1 {
-			t.Errorf("%d tenures, want 1: the context had ended", n)
+		a.cl.ForceRebalance()
+		w.until("there is a new member", func() bool { m := a.Member(); return m != "" && m != member })
+		w.until("the tenure of the old one is over", func() bool { return x.State().Terminal() })
+		if !errors.Is(x.Err(), ownership.ErrRefused) || x.State() != ownership.Lost || !strings.Contains(x.Err().Error(), "assigned again") {
+			t.Errorf("%v", x.Err())
+		}
+		c.shared(2, a)
+		c.u.mu.Lock()
+		defer c.u.mu.Unlock()
+		if y := c.u.held["work/0"]; y.Token() <= x.Token() {
+			t.Errorf("token %d after %d", y.Token(), x.Token())
 		}
 	})
-}
-
-// joinGroup returns a JoinGroup request, and what the member says of itself in it.
-func joinGroup(t *testing.T, r kmsg.Request) (q *kmsg.JoinGroupRequest, m kmsg.ConsumerMemberMetadata) {
-	q = r.(*kmsg.JoinGroupRequest)
-	if err := m.ReadFrom(q.Protocols[0].Metadata); err != nil {
-		t.Error(err)
-	}
-	return q, m
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -20,27 +22,27 @@ type claimTask struct {
 	assignment uint64
 }
 
-func (o *Ownership) tend(ctx context.Context) {
+func (o *Ownership) reconcileLoop(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-o.tendBell:
-			o.tendOnce()
+		case <-o.reconcileNow:
+			o.reconcile()
 		}
 	}
 }
 
-// tendOnce claims, in one batch, every resource that is assigned and wanted. It also releases grants
+// reconcile claims, in one batch, every resource that is assigned and wanted. It also releases grants
 // that no caller wants and ends those that the log has superseded.
-func (o *Ownership) tendOnce() {
+func (o *Ownership) reconcile() {
 	var unwanted []*grant
 	batch, superseded := map[string]claimTask{}, map[*grant]error{}
 	o.mu.Lock()
 	log, meta := o.log, o.session.meta
-	canClaim := log != nil && o.closing.Err() == nil && o.session.member != "" && !o.session.m.overdue()
+	canClaim := log != nil && o.closing.Err() == nil && o.session.member != "" && !o.session.tracker.Overdue()
 	for _, s := range o.slots {
-		wantSlot := (o.pullers > 0 || o.seams.all) && s.served != s.assignment
+		wantSlot := (o.subscribers > 0 || o.callbacks.claimAll) && s.releasedIn != s.assignment
 		for r := range s.resources {
 			wanted := r.waiters > 0 || wantSlot && r.name == s.name
 			switch g := r.grant; {
@@ -50,7 +52,7 @@ func (o *Ownership) tendOnce() {
 					batch[r.name] = claimTask{s, r, s.assignment}
 				}
 			case g.log == log && g.token < o.minToken:
-				superseded[g] = fmt.Errorf("%w: token %d is below the log's new base, %d", errAnew, g.token, o.minToken)
+				superseded[g] = fmt.Errorf("%w: token %d is below the log's new base, %d", errTokenObsolete, g.token, o.minToken)
 			case g.superseded != nil:
 				superseded[g] = g.superseded
 			case !wanted && g.discard():
@@ -63,7 +65,7 @@ func (o *Ownership) tendOnce() {
 		o.lose(g, cause)
 	}
 	for _, g := range unwanted {
-		_ = g.tenure().Release(ended)
+		_ = g.tenure().Release(noWait)
 	}
 	if len(batch) > 0 {
 		o.goroutines.Go(func() { o.claim(log, meta, batch) })
@@ -71,25 +73,25 @@ func (o *Ownership) tendOnce() {
 }
 
 // claim appends a batch of claims and creates a grant for each that is read back while still valid.
-func (o *Ownership) claim(log *claimsLog, meta groupMeta, batch map[string]claimTask) {
+func (o *Ownership) claim(log *claimlog.Log, meta txnclient.GroupMeta, batch map[string]claimTask) {
 	began := o.clock.Now()
 	ctx, cancel := context.WithTimeout(o.closing, 3*o.timing.RequestTimeout)
-	granted, err := log.claim(ctx, o.owner, meta.member, meta.generation, o.timing.RequestTimeout, slices.Sorted(maps.Keys(batch)))
+	granted, err := log.Claim(ctx, o.owner, meta.Member, meta.Generation, o.timing.RequestTimeout, slices.Sorted(maps.Keys(batch)))
 	cancel()
 	read := o.clock.Now()
 
 	var orphaned []string
 	o.mu.Lock()
 	for _, c := range granted {
-		t := batch[c.slot]
-		delete(batch, c.slot)
+		t := batch[c.Resource]
+		delete(batch, c.Resource)
 		t.resource.claiming, t.resource.failures, t.resource.claimErr = false, 0, nil
 		if t.slot.assignment == t.assignment && log == o.log && o.closing.Err() == nil {
 			t.resource.grant = o.newGrant(t, c, log, began, read)
-			o.proofBell.ring()
+			o.heartbeatNow.notify()
 		} else {
-			orphaned = append(orphaned, c.slot)
-			o.prune(t.slot, c.slot)
+			orphaned = append(orphaned, c.Resource)
+			o.prune(t.slot, c.Resource)
 		}
 	}
 	o.mu.Unlock()
@@ -99,7 +101,7 @@ func (o *Ownership) claim(log *claimsLog, meta groupMeta, batch map[string]claim
 	if len(batch) > 0 {
 		o.claimFailed(batch, began, err)
 	}
-	o.tendBell.ring()
+	o.reconcileNow.notify()
 }
 
 // claimFailed reports failed claims to waiters and hooks, and allows a retry after a delay.
@@ -119,7 +121,7 @@ func (o *Ownership) claimFailed(batch map[string]claimTask, began time.Time, err
 		t.resource.changed.notify()
 		e := ownership.TroubleEvent{Resource: name, Attempt: t.resource.failures, Waited: o.clock.Now().Sub(began), Err: err}
 		o.mu.Unlock()
-		o.trouble(e)
+		o.reportTrouble(e)
 	}
 	_ = retry.Sleep(o.closing, o.timing.RenewEvery/4)
 	o.mu.Lock()
@@ -130,27 +132,27 @@ func (o *Ownership) claimFailed(batch map[string]claimTask, began time.Time, err
 	}
 }
 
-// logChanged compares each record of the claims log with this process's grants. The log's reader calls it.
-func (o *Ownership) logChanged(c change) {
+// onLogRecord compares each record of the claims log with this process's grants. The log's reader calls it.
+func (o *Ownership) onLogRecord(c claimlog.Change) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if c.raised {
-		o.minToken = max(o.minToken, ownership.Token(c.base))
-		o.tendBell.ring()
+	if c.Raised {
+		o.minToken = max(o.minToken, ownership.Token(c.Base))
+		o.reconcileNow.notify()
 	}
-	if c.kind != kindNote {
+	if c.Kind != claimlog.KindStatus {
 		return
 	}
-	switch g := o.grantFor(c.slot); {
+	switch g := o.grantFor(c.Resource); {
 	case g == nil:
-	case c.token < g.token && g.wasHeld():
-		o.notes.put(g.note(true), nil) // Compaction would keep the delayed record instead of ours.
-	case c.token > g.token && c.held:
+	case c.Token < g.token && g.wasHeld():
+		o.statusQueue.put(g.status(true), nil) // Compaction would keep the delayed record instead of ours.
+	case c.Token > g.token && c.Held:
 		// Another process holds a higher token, so the group's exclusivity was violated.
-		g.superseded = fmt.Errorf("%w: the claims log shows %s as the holder with token %d", ownership.ErrRefused, c.owner, c.token)
-		o.tendBell.ring()
+		g.superseded = fmt.Errorf("%w: the claims log shows %s as the holder with token %d", ownership.ErrRefused, c.Owner, c.Token)
+		o.reconcileNow.notify()
 	}
-	if slot, _ := o.slotOf(c.slot); o.watchers[slot] != nil {
+	if slot, _ := o.slotOf(c.Resource); o.watchers[slot] != nil {
 		o.watchers[slot].notify()
 		delete(o.watchers, slot)
 	}

@@ -2,10 +2,10 @@ package kafka
 
 import "context"
 
-// bell wakes one goroutine. Notifications that arrive before it wakes are coalesced.
-type bell chan struct{}
+// signal wakes one goroutine. Notifications that arrive before it wakes are coalesced.
+type signal chan struct{}
 
-func (s bell) ring() {
+func (s signal) notify() {
 	select {
 	case s <- struct{}{}:
 	default:

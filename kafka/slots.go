@@ -1,13 +1,7 @@
 package kafka
 
 import (
-	"errors"
-	"fmt"
-	"hash/fnv"
 	"maps"
-	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -22,8 +16,8 @@ type slot struct {
 	// assignment identifies an unbroken period in which the group assigns the slot to one member
 	// id of this process. It is 0 while there is none. A claim is valid only within its assignment.
 	assignment uint64
-	given      bool            // The next JoinGroup lists the slot as owned, even after an eviction.
-	served     uint64          // The assignment in which the user released the slot. Tenures skips it.
+	listed     bool            // The next JoinGroup lists the slot as owned, even after an eviction.
+	releasedIn uint64          // The assignment in which the user released the slot. Tenures skips it.
 	summary    ownership.Token // Token of the last summary record, or 0 once that record has been ended.
 }
 
@@ -91,7 +85,7 @@ func (o *Ownership) prune(s *slot, resource string) {
 	if r := s.hashed[resource]; r != nil && r.idle() {
 		delete(s.hashed, resource)
 	}
-	if !s.given && s.idle() && len(s.hashed) == 0 {
+	if !s.listed && s.idle() && len(s.hashed) == 0 {
 		delete(o.slots, s.name)
 	}
 }
@@ -115,58 +109,3 @@ func (o *Ownership) grantFor(resource string) *grant {
 	}
 	return nil
 }
-
-func slotName(topic string, partition int32) string {
-	return topic + "/" + strconv.Itoa(int(partition))
-}
-
-// splitSlot is the inverse of slotName.
-func splitSlot(name string) (topic string, partition int32, ok bool) {
-	i := strings.LastIndexByte(name, '/')
-	if i < 0 {
-		return "", 0, false
-	}
-	n, err := strconv.ParseInt(name[i+1:], 10, 32)
-	if err != nil || n < 0 || strconv.FormatInt(n, 10) != name[i+1:] {
-		return "", 0, false
-	}
-	return name[:i], int32(n), true
-}
-
-// slotOf returns the slot of a resource, or what is wrong with its name.
-func (o *Ownership) slotOf(resource string) (string, error) {
-	if err := ownership.CheckResource(resource); err != nil {
-		return "", err
-	}
-	topic, partition, ok := splitSlot(resource)
-	if o.cfg.Slots > 0 {
-		if ok && topic == o.cfg.Topics[0] && int(partition) < o.cfg.Slots {
-			return resource, nil
-		}
-		return slotName(o.cfg.Topics[0], hashSlot(resource, o.cfg.Slots)), nil
-	}
-	if !ok || !slices.Contains(o.cfg.Topics, topic) {
-		return "", ownership.Invalid("resource", fmt.Sprintf("%.60q", resource), "must be topic/partition, of one of Config.Topics",
-			"name a partition, as in "+slotName(o.cfg.Topics[0], 0)+"; Config.Slots gives other names to those who have no topic")
-	}
-	return resource, nil
-}
-
-// hashSlot maps a name onto one of n slots: FNV-1a of 64 bits, modulo n. It never
-// changes, for two processes that disagree would own one name twice.
-func hashSlot(name string, n int) int32 {
-	h := fnv.New64a()
-	_, _ = h.Write([]byte(name))
-	return int32(h.Sum64() % uint64(n))
-}
-
-// ErrNotAssigned: the group has not assigned the slot to this process, or not yet.
-// Wait with Acquire. The group decides; nobody can take a slot from its member.
-var ErrNotAssigned = errors.New("the group has not assigned the slot to this process")
-
-// ErrReassigned: the group takes the slot away from this process, in order. The
-// tenure ends before anybody else is let in.
-var ErrReassigned = errors.New("the group takes the slot away")
-
-// errAnew: the tenure's token is not good any more, while the slot stays here.
-var errAnew = errors.New("the slot is claimed anew, under a higher token")

@@ -155,7 +155,7 @@ func TestNamesOfACrashedOwnerBecomeVacant(t *testing.T) {
 		a := w.start("a")
 		a.acquire("x")
 		a.acquire("y")
-		a.line.cut()
+		a.link.cut()
 		b := w.start("b")
 		y := b.acquire("y")
 		time.Sleep(2 * b.timing.RenewEvery)

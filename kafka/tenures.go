@@ -9,31 +9,27 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Tenures yields a tenure for every slot that the group assigns to this process, once
-// it is Held: "this is now yours". While it is being ranged over, every slot that is
-// assigned is claimed, all new ones together. Each tenure goes to one loop, and its
-// resource is named as the slot is, topic/partition. Whoever gets it calls Release
-// when the work has ended.
+// Tenures claims every slot that is assigned to this process and yields each tenure once it is Held. The
+// resource is named "topic/partition". Each tenure goes to one loop, which must release it when its work
+// has ended.
 //
-// A slot whose tenure was released comes again only when the group assigns it anew;
-// one whose tenure was lost comes again, under a higher token, if the slot is still,
-// or again, assigned here. The loop ends with ctx, and with an error that is
-// [ownership.ErrClosed] when the Ownership is closed.
+// A released slot is yielded again only after a new assignment. A lost one is yielded again, with a higher
+// token, if it is still assigned. The loop ends with ctx, or with [ownership.ErrClosed] after Close.
 func (o *Ownership) Tenures(ctx context.Context) iter.Seq2[*ownership.Tenure, error] {
 	return func(yield func(*ownership.Tenure, error) bool) {
-		ctx, leave, err := o.enter(ctx)
+		ctx, leave, err := o.callContext(ctx)
 		if err != nil {
 			yield(nil, fmt.Errorf("waiting for tenures: %w", err))
 			return
 		}
 		defer leave()
-		o.pull(1)
-		defer o.pull(-1)
+		o.addSubscribers(1)
+		defer o.addSubscribers(-1)
 		for {
 			var g *grant
 			var changed <-chan struct{}
 			if ctx.Err() == nil {
-				g, changed = o.next()
+				g, changed = o.takeOffered()
 			}
 			if g != nil {
 				if !yield(g.tenure(), nil) {
@@ -53,39 +49,39 @@ func (o *Ownership) Tenures(ctx context.Context) iter.Seq2[*ownership.Tenure, er
 	}
 }
 
-func (o *Ownership) pull(n int) {
+func (o *Ownership) addSubscribers(n int) {
 	o.mu.Lock()
-	o.pullers += n
-	o.pushed = nil
-	if o.pullers > 0 {
+	o.subscribers += n
+	o.offered = nil
+	if o.subscribers > 0 {
 		for _, g := range o.grants() {
 			if g.state == grantAvailable && g == g.slot.grant {
-				o.pushed = append(o.pushed, g)
+				o.offered = append(o.offered, g)
 			}
 		}
 	}
 	o.mu.Unlock()
-	o.tendBell.ring()
+	o.reconcileNow.notify()
 }
 
-// next takes a tenure that is Held and nobody's, if there is one.
-func (o *Ownership) next() (*grant, <-chan struct{}) {
+// takeOffered takes an available grant, or returns a channel that is closed when there may be one.
+func (o *Ownership) takeOffered() (*grant, <-chan struct{}) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	kept := 0
-	for i, g := range o.pushed {
+	for i, g := range o.offered {
 		switch {
 		case g.state != grantAvailable:
-		case g.slot.waiters > 0: // somebody asks for it by name
-			o.pushed[kept] = g
+		case g.slot.waiters > 0: // Acquire has priority.
+			o.offered[kept] = g
 			kept++
 		default:
 			g.take()
-			copy(o.pushed[i+1-kept:], o.pushed[:kept])
-			o.pushed = o.pushed[i+1-kept:]
+			copy(o.offered[i+1-kept:], o.offered[:kept])
+			o.offered = o.offered[i+1-kept:]
 			return g, nil
 		}
 	}
-	o.pushed = o.pushed[:kept]
-	return nil, o.changed.next()
+	o.offered = o.offered[:kept]
+	return nil, o.offerChanged.next()
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/usercode"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -31,12 +32,14 @@ import (
 //   - Uncommitted records are delivered again. Effects outside Kafka must be idempotent, or carry the tenure's token and
 //     the record's offset (package fence).
 type Worker struct {
-	cfg     WorkerConfig
-	own     *Ownership
-	fence   *Fence // its client also reads and commits offsets
-	fetcher *fetcher
-	runs    sync.WaitGroup
-	calls   atomic.Int32 // running calls of Work
+	cfg        WorkerConfig
+	own        *Ownership
+	fence      *Fence            // nil without transactions
+	client     *txnclient.Client // reads and commits offsets
+	disconnect func()
+	fetcher    *fetcher
+	runs       sync.WaitGroup
+	calls      atomic.Int32 // running calls of Work
 
 	mu         sync.Mutex
 	partitions map[string]*Partition // the newest grant of each slot
@@ -64,25 +67,33 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 		return fail(err)
 	}
 	w := &Worker{cfg: cfg, partitions: map[string]*Partition{}, pending: map[string]*Partition{}}
-	var transactions FenceConfig
-	if cfg.Transactions != nil {
-		transactions = *cfg.Transactions
-	}
-	var err error
-	if w.fence, err = newFence(ctx, cfg.Config.withDefaults(), transactions, opts...); err != nil {
+	err := w.connect(ctx, opts)
+	if err != nil {
 		return fail(err)
 	}
-	if w.fetcher, err = newFetcher(w.fence, cfg.Topics, opts); err != nil {
-		w.fence.Close()
+	if w.fetcher, err = newFetcher(w.client, cfg.Topics, opts); err != nil {
+		w.disconnect()
 		return fail(err)
 	}
 	// Partitions can start before open returns, so they reach the Ownership through their grant.
-	if w.own, err = open(ctx, cfg.Config, seams{all: true, prepare: w.prepare, held: w.held}, opts...); err != nil {
+	if w.own, err = open(ctx, cfg.Config, grantCallbacks{claimAll: true, prepare: w.prepare, held: w.held}, opts...); err != nil {
 		w.fetcher.close()
-		w.fence.Close()
+		w.disconnect()
 		return fail(err)
 	}
 	return w, nil
+}
+
+func (w *Worker) connect(ctx context.Context, opts []kgo.Opt) (err error) {
+	cfg := w.cfg.Config.withDefaults()
+	if w.cfg.Transactions != nil {
+		if w.fence, err = newFence(ctx, cfg, *w.cfg.Transactions, opts...); err == nil {
+			w.client, w.disconnect = w.fence.client, w.fence.Close
+		}
+	} else if w.client, err = txnclient.Open(ctx, cfg.Group, cfg.Timing.RequestTimeout, opts); err == nil {
+		w.disconnect = sync.OnceFunc(w.client.Kgo.Close)
+	}
+	return err
 }
 
 // Ownership returns the source of the worker's tenures, for Holder and Watch. Close the Worker, not the Ownership.
@@ -98,7 +109,7 @@ func (w *Worker) Close(ctx context.Context) error {
 		return err // ctx is nil, or ended while another Close is draining: the work still needs the clients
 	}
 	w.fetcher.close()
-	w.fence.Close()
+	w.disconnect()
 	if n := w.calls.Load(); n > 0 && !errors.Is(err, ownership.ErrDraining) {
 		err = errors.Join(err, fmt.Errorf("closing: %d calls of Work have not returned, although their tenures have ended: %w", n, ownership.ErrDraining))
 	}
@@ -145,7 +156,7 @@ func (w *Worker) held(g *grant) {
 	w.runs.Add(1)
 	w.mu.Unlock()
 	if old != nil { // it ended before its work could start
-		_ = old.g.tenure().Release(ended)
+		_ = old.g.tenure().Release(noWait)
 	}
 	go func() {
 		defer w.runs.Done()

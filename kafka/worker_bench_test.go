@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -85,7 +86,7 @@ func BenchmarkFencedWrite(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer f.Close()
-	g := newStanding(1, groupMeta{id, generation})
+	g := newFakeGrant(1, txnclient.GroupMeta{Member: id, Generation: generation})
 	defer g.lose(ownership.ErrClosed)
 	w, err := f.takeOver(ctx, g, "payments/0")
 	if err != nil {

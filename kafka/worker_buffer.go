@@ -1,6 +1,10 @@
 package kafka
 
-import "github.com/twmb/franz-go/pkg/kgo"
+import (
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+)
 
 // recordBuffer holds a partition's fetched records, forms batches from them and tracks the consumer's position.
 type recordBuffer struct {
@@ -39,7 +43,7 @@ func newSegment(fetched []*kgo.Record, gap, keepMarkers bool) segment {
 			r.Recycle()
 			continue
 		}
-		s.records, s.bytes = append(s.records, r), s.bytes+recordSize(r)
+		s.records, s.bytes = append(s.records, r), s.bytes+txnclient.RecordSize(r)
 	}
 	return s
 }

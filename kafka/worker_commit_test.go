@@ -53,7 +53,7 @@ func TestWorkerIsolation(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, 1)
 				var got atomic.Int32
-				w.hire("a", func(c *WorkerConfig) {
+				w.startWorker("a", func(c *WorkerConfig) {
 					c.Transactions = transactions
 					c.Work = func(ctx context.Context, p *Partition) error {
 						for {
@@ -88,7 +88,7 @@ func TestMarkersWaitForCommit(t *testing.T) {
 		produce := w.transactionalProducer()
 		produce(5, kgo.TryCommit)
 		commits := make(chan func() error, 1)
-		w.hire("a", func(c *WorkerConfig) {
+		w.startWorker("a", func(c *WorkerConfig) {
 			c.Work = func(ctx context.Context, p *Partition) error {
 				for {
 					batch, err := p.Next(ctx)
@@ -113,9 +113,9 @@ func TestMarkersWaitForCommit(t *testing.T) {
 
 func TestSmallTransactionsShareBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, y := newWorld(t, 1), newTally()
+		w, y := newWorld(t, 1), newDeliveries()
 		var batches atomic.Int32
-		w.hire("a", func(c *WorkerConfig) {
+		w.startWorker("a", func(c *WorkerConfig) {
 			c.Work = func(ctx context.Context, p *Partition) error {
 				for {
 					batch, err := p.Next(ctx)
@@ -146,13 +146,13 @@ func TestSmallTransactionsShareBatches(t *testing.T) {
 func TestExpiredRecordsAreReported(t *testing.T) {
 	for _, lost := range []int{0, 3} {
 		synctest.Test(t, func(t *testing.T) {
-			w, y := newWorld(t, 1), newTally()
+			w, y := newWorld(t, 1), newDeliveries()
 			produce := w.transactionalProducer()
 			produce(5, kgo.TryCommit)
-			a := w.hire("a", func(c *WorkerConfig) { c.Work = y.each })
+			a := w.startWorker("a", func(c *WorkerConfig) { c.Work = y.each })
 			w.untilCommitted(1, 5)
 			_ = a.Close(w.ctx())
-			w.feed(1, 0, lost)
+			w.produce(1, 0, lost)
 			var expired kadm.Offsets
 			expired.AddOffset("work", 0, int64(6+lost), -1)
 			if _, err := w.admin().DeleteRecords(w.ctx(), expired); err != nil {
@@ -160,7 +160,7 @@ func TestExpiredRecordsAreReported(t *testing.T) {
 			}
 			produce(5, kgo.TryAbort)
 			produce(5, kgo.TryCommit)
-			b := w.hire("b", func(c *WorkerConfig) { c.Work = y.each })
+			b := w.startWorker("b", func(c *WorkerConfig) { c.Work = y.each })
 			w.untilCommitted(1, int64(18+lost))
 			y.wantOnce(t, 10)
 			if got := b.reported(ErrRecordsLost); got != (lost > 0) {
@@ -174,10 +174,10 @@ func TestExpiredRecordsAreReported(t *testing.T) {
 func TestBatchInFlightCommits(t *testing.T) {
 	for _, transactions := range []*FenceConfig{nil, {}} {
 		synctest.Test(t, func(t *testing.T) {
-			w, y := newWorld(t, 2), newTally()
-			w.feed(2, 0, 100)
+			w, y := newWorld(t, 2), newDeliveries()
+			w.produce(2, 0, 100)
 			var committed atomic.Int32
-			a := w.hire("a", func(c *WorkerConfig) {
+			a := w.startWorker("a", func(c *WorkerConfig) {
 				c.Transactions = transactions
 				c.Work = func(ctx context.Context, p *Partition) error {
 					batch, err := p.Next(ctx)
@@ -195,13 +195,13 @@ func TestBatchInFlightCommits(t *testing.T) {
 				}
 			})
 			w.until("both batches are in flight", func() bool { return y.len() == 200 })
-			w.hire("b", func(c *WorkerConfig) { c.Work, c.Transactions = y.each, transactions })
+			w.startWorker("b", func(c *WorkerConfig) { c.Work, c.Transactions = y.each, transactions })
 			w.until("one partition is revoked", func() bool { return committed.Load() == 1 })
 			time.Sleep(5 * time.Second)
 			if err := a.Close(w.ctx()); err != nil {
 				t.Error(err)
 			}
-			w.feed(2, 100, 1)
+			w.produce(2, 100, 1)
 			w.untilCommitted(2, 101)
 			y.wantOnce(t, 202)
 		})
@@ -211,9 +211,9 @@ func TestBatchInFlightCommits(t *testing.T) {
 func TestNoCommitWhileSuspect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
-		w.feed(1, 0, 5)
+		w.produce(1, 0, 5)
 		done := make(chan struct{})
-		w.hire("a", func(c *WorkerConfig) {
+		w.startWorker("a", func(c *WorkerConfig) {
 			c.Work = func(ctx context.Context, p *Partition) error {
 				batch, err := p.Poll(ctx)
 				if err != nil || isClosed(done) {

@@ -69,20 +69,20 @@ func (c WorkerConfig) withDefaults() WorkerConfig {
 }
 
 func (c WorkerConfig) validate() error {
-	var faults []error
+	var errs []error
 	if c.Work == nil {
-		faults = append(faults, ownership.Invalid("WorkerConfig.Work", "nil", "must be a function", "pass the function that processes a partition"))
+		errs = append(errs, ownership.Invalid("WorkerConfig.Work", "nil", "must be a function", "pass the function that processes a partition"))
 	}
 	if c.MaxBuffered < 1 || c.MaxBuffered > 10_000_000 {
-		faults = append(faults, ownership.Invalid("WorkerConfig.MaxBuffered", c.MaxBuffered, "must be from 1 to 10,000,000", "leave it 0 for its default"))
+		errs = append(errs, ownership.Invalid("WorkerConfig.MaxBuffered", c.MaxBuffered, "must be from 1 to 10,000,000", "leave it 0 for its default"))
 	} else if c.MaxBatch < 1 || c.MaxBatch > c.MaxBuffered {
-		faults = append(faults, ownership.Invalid("WorkerConfig.MaxBatch", c.MaxBatch, fmt.Sprintf("must be from 1 to MaxBuffered = %d", c.MaxBuffered), "leave it 0 for its default"))
+		errs = append(errs, ownership.Invalid("WorkerConfig.MaxBatch", c.MaxBatch, fmt.Sprintf("must be from 1 to MaxBuffered = %d", c.MaxBuffered), "leave it 0 for its default"))
 	}
 	if c.Slots != 0 {
-		faults = append(faults, ownership.Invalid("Config.Slots", c.Slots, "must be 0 for a Worker", "set Topics instead"))
+		errs = append(errs, ownership.Invalid("Config.Slots", c.Slots, "must be 0 for a Worker", "set Topics instead"))
 	}
 	if c.Transactions != nil {
-		faults = append(faults, c.Transactions.withDefaults(c.Config.withDefaults().Timing.TTL).validate())
+		errs = append(errs, c.Transactions.withDefaults(c.Config.withDefaults().Timing.TTL).validate())
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -35,14 +37,14 @@ const (
 // One goroutine polls and applies commands between polls. So no record that was polled before a command arrives after it.
 type fetcher struct {
 	cl                *kgo.Client
-	fence             *Fence // its client reads offsets and metadata
+	client            *txnclient.Client // reads offsets and metadata
 	topics            []string
 	startOffset       startOffset
 	keepMarkers       bool // the user set kgo.KeepControlRecords
 	bytesPerPartition atomic.Int64
 	stop              context.CancelFunc
 	closed            chan struct{}
-	startRequested    chan struct{}
+	startRequested    signal
 	refreshed         chan map[string]topicInfo // from watchTopics to the poll loop
 
 	mu         sync.Mutex
@@ -51,7 +53,7 @@ type fetcher struct {
 	starts     []startRequest
 	firstSeen  map[string]topicInfo
 
-	active map[topicPartition]*Partition // owned by the poll loop
+	active map[txnclient.TopicPartition]*Partition // owned by the poll loop
 }
 
 type fetchCommand struct {
@@ -70,19 +72,19 @@ const (
 	fetchThrottle
 )
 
-func newFetcher(fence *Fence, topics []string, opts []kgo.Opt) (*fetcher, error) {
-	defaults := []kgo.Opt{kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(defaultFetchWait), kgo.DialTimeout(fence.timeout)}
+func newFetcher(client *txnclient.Client, topics []string, opts []kgo.Opt) (*fetcher, error) {
+	defaults := []kgo.Opt{kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(defaultFetchWait), kgo.DialTimeout(client.Timeout)}
 	// Markers are the only sign that the client has passed the end of a transaction.
 	cl, err := kgo.NewClient(slices.Concat(defaults, opts, []kgo.Opt{kgo.KeepControlRecords()})...)
 	if err != nil {
-		return nil, ownership.Invalid("opts", "refused by kgo", "must make a client", err.Error())
+		return nil, ownership.Invalid("opts", "refused by kgo", "must be valid kgo options", err.Error())
 	}
 	start, _ := cl.OptValue(kgo.ConsumeStartOffset).(kgo.Offset)
 	f := &fetcher{
-		cl: cl, fence: fence, topics: slices.Clone(topics), startOffset: parseStartOffset(start),
-		keepMarkers:    fence.cl.OptValue(kgo.KeepControlRecords) == true,
+		cl: cl, client: client, topics: slices.Clone(topics), startOffset: parseStartOffset(start),
+		keepMarkers:    client.Kgo.OptValue(kgo.KeepControlRecords) == true,
 		startRequested: make(chan struct{}, 1), refreshed: make(chan map[string]topicInfo, 1),
-		firstSeen: map[string]topicInfo{}, active: map[topicPartition]*Partition{},
+		firstSeen: map[string]topicInfo{}, active: map[txnclient.TopicPartition]*Partition{},
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	f.stop, f.closed = stop, make(chan struct{})
@@ -151,7 +153,7 @@ func (f *fetcher) deliver(ctx context.Context, fetches kgo.Fetches) (full []*Par
 	for _, fetch := range fetches {
 		for _, topic := range fetch.Topics {
 			for _, fetched := range topic.Partitions {
-				p := f.active[topicPartition{topic.Topic, fetched.Partition}]
+				p := f.active[txnclient.TopicPartition{Topic: topic.Topic, Partition: fetched.Partition}]
 				if p == nil || len(fetched.Records) == 0 {
 					continue
 				}
@@ -173,10 +175,10 @@ func (f *fetcher) handleError(topic string, partition int32, err error) {
 	if topic == "" { // the poll was interrupted
 		return
 	}
-	err = fmt.Errorf("fetching: %w", explain(err))
+	err = fmt.Errorf("fetching: %w", kclient.WithRemedy(err))
 	_, truncated := errors.AsType[*kgo.ErrDataLoss](err)
 	for key, p := range f.active {
-		if key.topic == topic && (partition < 0 || key.partition == partition) {
+		if key.Topic == topic && (partition < 0 || key.Partition == partition) {
 			p.report(1, err)
 			if !kerr.IsRetriable(err) && !truncated {
 				p.fail(err)
@@ -184,14 +186,14 @@ func (f *fetcher) handleError(topic string, partition int32, err error) {
 		}
 	}
 	if errors.Is(err, kerr.UnknownTopicID) {
-		f.dropTopic(topic, errNewTopic)
+		f.dropTopic(topic, errTopicRecreated)
 	}
 }
 
 // dropTopic fails all partitions of a topic and purges it from the client, which never adopts a new topic id by itself.
 func (f *fetcher) dropTopic(topic string, cause error) {
 	for key, p := range f.active {
-		if key.topic == topic {
+		if key.Topic == topic {
 			delete(f.active, key)
 			p.dropBuffered()
 			p.fail(fmt.Errorf("fetching %s: %w", p.g.slot.name, cause))
@@ -221,13 +223,13 @@ func (f *fetcher) pauseSlow(ctx context.Context, full []*Partition) {
 
 // apply runs commands, with one client call for all removals and one for all additions.
 func (f *fetcher) apply(commands []fetchCommand) {
-	remove, start := map[string][]int32{}, map[topicPartition]kgo.EpochOffset{}
+	remove, start := map[string][]int32{}, map[txnclient.TopicPartition]kgo.EpochOffset{}
 	for _, c := range commands {
 		key := c.p.key()
 		switch c.op {
 		case fetchStart:
 			if f.active[key] != nil {
-				remove[key.topic] = append(remove[key.topic], key.partition)
+				remove[key.Topic] = append(remove[key.Topic], key.Partition)
 			}
 			f.active[key], start[key] = c.p, c.at
 			c.p.seek(c.at)
@@ -235,16 +237,16 @@ func (f *fetcher) apply(commands []fetchCommand) {
 			if f.active[key] == c.p {
 				delete(f.active, key)
 				delete(start, key)
-				remove[key.topic] = append(remove[key.topic], key.partition)
+				remove[key.Topic] = append(remove[key.Topic], key.Partition)
 			}
 			c.p.dropBuffered()
 		case fetchThrottle:
 			if f.active[key] == c.p {
 				switch pause, resume := c.p.throttle(); {
 				case pause:
-					f.cl.PauseFetchPartitions(map[string][]int32{key.topic: {key.partition}})
+					f.cl.PauseFetchPartitions(map[string][]int32{key.Topic: {key.Partition}})
 				case resume:
-					f.cl.ResumeFetchPartitions(map[string][]int32{key.topic: {key.partition}})
+					f.cl.ResumeFetchPartitions(map[string][]int32{key.Topic: {key.Partition}})
 				}
 			}
 		}
@@ -263,7 +265,7 @@ func (f *fetcher) apply(commands []fetchCommand) {
 	}
 }
 
-func (f *fetcher) addPartitions(start map[topicPartition]kgo.EpochOffset) {
+func (f *fetcher) addPartitions(start map[txnclient.TopicPartition]kgo.EpochOffset) {
 	add, resume := map[string]map[int32]kgo.Offset{}, map[string][]int32{}
 	for key, at := range start {
 		offset := kgo.NewOffset().AtStart()
@@ -271,11 +273,11 @@ func (f *fetcher) addPartitions(start map[topicPartition]kgo.EpochOffset) {
 			// With the epoch, the client detects a truncation below the offset and resumes where the log diverged.
 			offset = kgo.NewOffset().WithEpoch(at.Epoch).At(at.Offset)
 		}
-		if add[key.topic] == nil {
-			add[key.topic] = map[int32]kgo.Offset{}
+		if add[key.Topic] == nil {
+			add[key.Topic] = map[int32]kgo.Offset{}
 		}
-		add[key.topic][key.partition] = offset
-		resume[key.topic] = append(resume[key.topic], key.partition)
+		add[key.Topic][key.Partition] = offset
+		resume[key.Topic] = append(resume[key.Topic], key.Partition)
 	}
 	f.cl.ResumeFetchPartitions(resume)
 	f.cl.AddConsumePartitions(add)

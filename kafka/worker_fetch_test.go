@@ -24,9 +24,9 @@ import (
 func TestFeedingGoesOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 3)
-		w.feed(3, 0, 1)
-		y := newTally()
-		h := w.hire("a", func(c *WorkerConfig) { c.Work = y.each })
+		w.produce(3, 0, 1)
+		y := newDeliveries()
+		h := w.startWorker("a", func(c *WorkerConfig) { c.Work = y.each })
 		w.until("all is done", func() bool { return y.len() == 3 })
 		for i := range 2 {
 			h.mu.Lock()
@@ -35,7 +35,7 @@ func TestFeedingGoesOn(t *testing.T) {
 			h.fetcher.submit(c)
 			<-c.done
 		}
-		w.feed(3, 1, 1)
+		w.produce(3, 1, 1)
 		w.until("the third goes on", func() bool { return y.len() == 4 })
 	})
 }
@@ -45,10 +45,10 @@ func TestFeedingGoesOn(t *testing.T) {
 func TestBackPressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 2)
-		y := newTally()
+		y := newDeliveries()
 		open := make(chan struct{})
 		var slow atomic.Pointer[Partition]
-		w.hire("a", func(c *WorkerConfig) {
+		w.startWorker("a", func(c *WorkerConfig) {
 			c.MaxBuffered, c.MaxBatch = 50, 10
 			c.Work = func(ctx context.Context, p *Partition) error {
 				if p.ID() == 0 {
@@ -62,7 +62,7 @@ func TestBackPressure(t *testing.T) {
 			}
 		})
 		for i := range 100 {
-			w.feed(2, 20*i, 20)
+			w.produce(2, 20*i, 20)
 			time.Sleep(200 * time.Millisecond)
 		}
 		w.until("the other is done", func() bool { return y.len() == 2000 })
@@ -87,8 +87,8 @@ func TestBackPressure(t *testing.T) {
 func TestNothingIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
-		w.feed(1, 0, 1000)
-		h := w.hire("a", func(c *WorkerConfig) {
+		w.produce(1, 0, 1000)
+		h := w.startWorker("a", func(c *WorkerConfig) {
 			c.Work = func(ctx context.Context, p *Partition) error {
 				_, err := p.Next(ctx)
 				return err // it has come to its end
@@ -110,11 +110,11 @@ func TestNothingIsKept(t *testing.T) {
 func TestStartAt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
-		w.feed(1, 0, 100)
+		w.produce(1, 0, 100)
 		var got []int64
 		var mu sync.Mutex
 		calls := 0
-		w.hire("a", func(c *WorkerConfig) {
+		w.startWorker("a", func(c *WorkerConfig) {
 			c.MaxBatch = 1
 			c.Work = func(ctx context.Context, p *Partition) error {
 				at := []int64{40, 90, 0}[calls%3]
@@ -157,13 +157,13 @@ func TestStartAt(t *testing.T) {
 func TestStartAtIsForOneCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
-		w.feed(1, 0, 100)
+		w.produce(1, 0, 100)
 		// Those of the worker, not of the claims log: see hire.
 		fetches := newGate(w, func(r kmsg.Request) bool { return r.(*kmsg.FetchRequest).MaxWaitMillis == 100 }, kmsg.Fetch)
 		fetches.close()
 		first := make(chan int64, 2)
 		calls := 0
-		w.hire("a", func(c *WorkerConfig) {
+		w.startWorker("a", func(c *WorkerConfig) {
 			c.Work = func(ctx context.Context, p *Partition) error {
 				switch calls++; calls {
 				case 1:
@@ -195,13 +195,13 @@ func TestStartAtIsForOneCall(t *testing.T) {
 func TestNoOtherOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
-		w.feed(1, 0, 5)
+		w.produce(1, 0, 5)
 		var at kadm.Offsets
 		at.AddOffset("work", 0, 1000, -1)
 		if err := w.admin().CommitAllOffsets(w.ctx(), w.cfg.Group, at); err != nil {
 			t.Fatal(err)
 		}
-		failed := w.failure(newTally().each, kgo.ConsumeResetOffset(kgo.NoResetOffset()))
+		failed := w.failure(newDeliveries().each, kgo.ConsumeResetOffset(kgo.NoResetOffset()))
 		select {
 		case err := <-failed:
 			if !errors.Is(err, kerr.OffsetOutOfRange) {
@@ -217,7 +217,7 @@ func TestNoOtherOffset(t *testing.T) {
 func (w *world) failure(work func(context.Context, *Partition) error, opts ...kgo.Opt) <-chan error {
 	w.t.Helper()
 	failed := make(chan error, 1)
-	w.hire("a", func(c *WorkerConfig) {
+	w.startWorker("a", func(c *WorkerConfig) {
 		c.Work = work
 		c.OnFailure = func(f Failure) Decision {
 			failed <- f.Err
@@ -232,7 +232,7 @@ func (w *world) failure(work func(context.Context, *Partition) error, opts ...kg
 func TestFatalFetch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
-		w.feed(1, 0, 5)
+		w.produce(1, 0, 5)
 		cl, err := kgo.NewClient(append(w.opts(w.net.DialContext), kgo.ProducerBatchCompression(kgo.GzipCompression()))...)
 		if err != nil {
 			t.Fatal(err)
@@ -241,7 +241,7 @@ func TestFatalFetch(t *testing.T) {
 		if err := cl.ProduceSync(w.ctx(), &kgo.Record{Topic: "work", Value: make([]byte, 500_000)}).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
-		y := newTally()
+		y := newDeliveries()
 		failed := w.failure(y.each, kgo.MaxDecompressBatchBytes(100_000))
 		select {
 		case err := <-failed:
@@ -259,7 +259,7 @@ func TestFatalFetch(t *testing.T) {
 func TestNoPermissionToRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
-		failed := w.failure(newTally().each)
+		failed := w.failure(newDeliveries().each)
 		time.Sleep(time.Second)
 		w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: "work", Err: kerr.TopicAuthorizationFailed, Count: -1})
 		select {
@@ -288,8 +288,8 @@ func TestBeginsAtTheEnd(t *testing.T) {
 		} {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, 1)
-				w.feed(1, 0, 20)
-				a := w.hire("a", func(c *WorkerConfig) {
+				w.produce(1, 0, 20)
+				a := w.startWorker("a", func(c *WorkerConfig) {
 					c.Transactions = transactions
 					c.Work = func(ctx context.Context, _ *Partition) error { <-ctx.Done(); return nil }
 				}, kgo.ConsumeStartOffset(c.start))
@@ -297,9 +297,9 @@ func TestBeginsAtTheEnd(t *testing.T) {
 				if err := a.Close(w.ctx()); err != nil {
 					t.Error(err)
 				}
-				w.feed(1, 20, 100)
-				y := newTally()
-				w.hire("b", func(c *WorkerConfig) { c.Work, c.Transactions = y.each, transactions }, kgo.ConsumeStartOffset(c.start))
+				w.produce(1, 20, 100)
+				y := newDeliveries()
+				w.startWorker("b", func(c *WorkerConfig) { c.Work, c.Transactions = y.each, transactions }, kgo.ConsumeStartOffset(c.start))
 				w.untilCommitted(1, 120)
 				if y.len() != int(120-c.first) || y.counts[fmt.Sprint("0/", c.first)] != 1 {
 					t.Errorf("%v: worked on %d, want those from %d on", c.start, y.len(), c.first)
@@ -314,7 +314,7 @@ func TestBeginsAtTheEnd(t *testing.T) {
 func TestTruncatedBelowTheOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
-		w.feed(1, 0, 20)
+		w.produce(1, 0, 20)
 		var at kadm.Offsets
 		at.AddOffset("work", 0, 15, 3)
 		if err := w.admin().CommitAllOffsets(w.ctx(), w.cfg.Group, at); err != nil {
@@ -335,8 +335,8 @@ func TestTruncatedBelowTheOffset(t *testing.T) {
 			resp.Topics = append(resp.Topics, topic)
 			return resp, nil, true
 		})
-		y := newTally()
-		h := w.hire("a", func(c *WorkerConfig) { c.Work = y.each })
+		y := newDeliveries()
+		h := w.startWorker("a", func(c *WorkerConfig) { c.Work = y.each })
 		w.untilCommitted(1, 20)
 		if y.len() != 10 || y.counts["0/10"] != 1 {
 			t.Errorf("worked on %v", y.counts)
@@ -352,7 +352,7 @@ func TestTruncatedBelowTheOffset(t *testing.T) {
 func TestSlowOffsetIsNoStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
-		w.feed(1, 0, 1)
+		w.produce(1, 0, 1)
 		slow := w.cluster.Fault(kfake.Fault{
 			Keys: []kmsg.Key{kmsg.OffsetFetch}, Err: kerr.UnstableOffsetCommit, Count: -1,
 			When: func(r kmsg.Request) bool { // not that of the group's client
@@ -360,8 +360,8 @@ func TestSlowOffsetIsNoStall(t *testing.T) {
 				return len(g) == 1 && g[0].MemberID == nil
 			},
 		})
-		y := newTally()
-		h := w.hire("a", func(c *WorkerConfig) { c.Work, c.Timing.Stall = y.each, 10*time.Second })
+		y := newDeliveries()
+		h := w.startWorker("a", func(c *WorkerConfig) { c.Work, c.Timing.Stall = y.each, 10*time.Second })
 		time.Sleep(time.Minute)
 		slow.Remove()
 		w.until("the record is worked on", func() bool { return y.len() == 1 })
@@ -380,14 +380,14 @@ func TestSlowOffsetIsNoStall(t *testing.T) {
 func TestAnswerToNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
-		h := w.hire("a", func(c *WorkerConfig) {
+		h := w.startWorker("a", func(c *WorkerConfig) {
 			c.Work = func(context.Context, *Partition) error { return nil } // it has come to its end
 		})
 		w.until("the partition is let go of", func() bool {
 			h.own.mu.Lock()
 			defer h.own.mu.Unlock()
 			s := h.own.slots["work/0"]
-			return s != nil && s.served != 0 && s.grant == nil
+			return s != nil && s.releasedIn != 0 && s.grant == nil
 		})
 		h.mu.Lock()
 		p := h.partitions["work/0"]
@@ -405,7 +405,7 @@ func TestAnswerToNobody(t *testing.T) {
 		h.fetcher.submit(fetchCommand{p: p, op: fetchStop}) // as work does when it ends
 		offsets.open()
 		time.Sleep(time.Second) // answered by now
-		w.feed(1, 0, 5)
+		w.produce(1, 0, 5)
 		time.Sleep(10 * time.Second)
 		p.mu.Lock()
 		defer p.mu.Unlock()

@@ -13,12 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
 // topicRefreshInterval is how often a worker checks for recreated topics and added partitions.
 const topicRefreshInterval = 5 * time.Second
-
-var errNewTopic = errors.New("the topic was deleted or recreated, so its earlier offsets are invalid")
 
 // Log describes a partition's log.
 type Log struct {
@@ -38,13 +37,13 @@ func (p *Partition) Log(ctx context.Context) (Log, error) {
 	if ctx == nil {
 		return Log{}, errNilContext
 	}
-	for backoff := workerBackoff(); ; {
+	for backoff := txnclient.Backoff(); ; {
 		l, err := p.describeLog(ctx)
 		if err == nil {
 			return l, nil
 		}
 		err = fmt.Errorf("describing the log of %s: %w", p.g.slot.name, err)
-		if meaningOfError(err) != transient {
+		if txnclient.Classify(err) != txnclient.Transient {
 			return Log{}, err
 		}
 		if cancelled := backoff.Wait(ctx); cancelled != nil {
@@ -54,17 +53,17 @@ func (p *Partition) Log(ctx context.Context) (Log, error) {
 }
 
 func (p *Partition) describeLog(ctx context.Context) (l Log, err error) {
-	f := p.w.fence
-	ctx, cancel := context.WithTimeout(ctx, f.timeout)
+	f := p.w.client
+	ctx, cancel := context.WithTimeout(ctx, f.Timeout)
 	defer cancel()
-	if l.Start, err = f.offsetOf(ctx, p.key(), -2, 0); err != nil {
+	if l.Start, err = f.ListOffset(ctx, p.key(), -2, 0); err != nil {
 		return l, err
 	}
-	if l.End, err = f.offsetOf(ctx, p.key(), -1, 0); err != nil {
+	if l.End, err = f.ListOffset(ctx, p.key(), -1, 0); err != nil {
 		return l, err
 	}
 	// The id is read last, so that the offsets of a new topic never appear under the old id.
-	topic := p.w.fetcher.describe(ctx, f.cl, p.Topic())[p.Topic()]
+	topic := p.w.fetcher.describe(ctx, f.Kgo, p.Topic())[p.Topic()]
 	l.TopicID, l.Partitions = topic.id, topic.partitions
 	return l, topic.err
 }
@@ -97,7 +96,7 @@ func (t topicInfo) recreatedSince(metadata string) bool {
 
 // describe sends one Metadata request. The result has an entry, perhaps with an error, for each topic.
 func (f *fetcher) describe(ctx context.Context, broker kmsg.Requestor, topics ...string) map[string]topicInfo {
-	ctx, cancel := context.WithTimeout(ctx, f.fence.timeout)
+	ctx, cancel := context.WithTimeout(ctx, f.client.Timeout)
 	defer cancel()
 	req := kmsg.NewPtrMetadataRequest()
 	for _, topic := range topics {
@@ -106,7 +105,7 @@ func (f *fetcher) describe(ctx context.Context, broker kmsg.Requestor, topics ..
 	resp, err := req.RequestWith(ctx, broker)
 	found := make(map[string]topicInfo, len(topics))
 	for _, topic := range topics {
-		found[topic] = topicInfo{err: opError("Metadata", cmp.Or(err, errors.New("the response omits the topic")))}
+		found[topic] = topicInfo{err: txnclient.WrapError("Metadata", cmp.Or(err, errors.New("the response omits the topic")))}
 	}
 	if err != nil {
 		return found
@@ -117,7 +116,7 @@ func (f *fetcher) describe(ctx context.Context, broker kmsg.Requestor, topics ..
 		if t.Topic == nil {
 			continue
 		}
-		info := topicInfo{id: t.TopicID, partitions: len(t.Partitions), err: checkCode("Metadata", t.ErrorCode)}
+		info := topicInfo{id: t.TopicID, partitions: len(t.Partitions), err: txnclient.CodeError("Metadata", t.ErrorCode)}
 		if resp.ClusterID != nil {
 			info.cluster = *resp.ClusterID
 		}
@@ -133,7 +132,7 @@ func (f *fetcher) describe(ctx context.Context, broker kmsg.Requestor, topics ..
 func (f *fetcher) watchTopics(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
-		case f.refreshed <- f.describe(ctx, f.fence.cl, f.topics...):
+		case f.refreshed <- f.describe(ctx, f.client.Kgo, f.topics...):
 			f.submit()
 		case <-ctx.Done():
 		}
@@ -144,12 +143,12 @@ func (f *fetcher) watchTopics(ctx context.Context) {
 // applyMetadata detects the changes that fetches do not reveal.
 func (f *fetcher) applyMetadata(topics map[string]topicInfo) {
 	for key, p := range f.active {
-		switch topic := topics[key.topic]; {
+		switch topic := topics[key.Topic]; {
 		case errors.Is(topic.err, kerr.UnknownTopicOrPartition):
 			p.report(1, topic.err) // deleted, or the broker is still loading its metadata
 		case topic.err != nil:
 		case differentTopics(topic.id, p.TopicID()):
-			f.dropTopic(key.topic, errNewTopic)
+			f.dropTopic(key.Topic, errTopicRecreated)
 		default:
 			p.setPartitionCount(topic.partitions)
 		}
@@ -164,8 +163,8 @@ func (f *fetcher) verifyTopicID(ctx context.Context, p *Partition, fetched *kgo.
 	if fetched.TopicID == [16]byte{} && pinned != [16]byte{} {
 		leader, _, _ := f.cl.PartitionLeader(p.Topic(), p.ID())
 		topic := f.describe(ctx, f.cl.Broker(int(leader)), p.Topic())[p.Topic()]
-		if unanswered(topic.err) {
-			topic = f.describe(ctx, f.fence.cl, p.Topic())[p.Topic()]
+		if txnclient.Unanswered(topic.err) {
+			topic = f.describe(ctx, f.client.Kgo, p.Topic())[p.Topic()]
 		}
 		if topic.err != nil {
 			return fmt.Errorf("verifying the topic id: %w", topic.err)
@@ -173,29 +172,7 @@ func (f *fetcher) verifyTopicID(ctx context.Context, p *Partition, fetched *kgo.
 		fetched.TopicID = topic.id
 	}
 	if differentTopics(fetched.TopicID, pinned) {
-		return errNewTopic
+		return errTopicRecreated
 	}
 	return nil
-}
-
-// offsetOf sends one ListOffsets request. which is -2 for the start of the log, -1 for its end, or a timestamp.
-func (f *Fence) offsetOf(ctx context.Context, at topicPartition, which int64, isolation int8) (int64, error) {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID, req.IsolationLevel = -1, isolation
-	t := kmsg.NewListOffsetsRequestTopic()
-	t.Topic = at.topic
-	p := kmsg.NewListOffsetsRequestTopicPartition()
-	p.Partition, p.CurrentLeaderEpoch, p.Timestamp = at.partition, -1, which
-	t.Partitions = append(t.Partitions, p)
-	req.Topics = append(req.Topics, t)
-	resp, err := req.RequestWith(ctx, f.cl)
-	if err == nil && (len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1) {
-		err = errors.New("the response names no partition")
-	} else if err == nil {
-		err = checkCode("ListOffsets", resp.Topics[0].Partitions[0].ErrorCode)
-	}
-	if err != nil {
-		return 0, opError("ListOffsets", err)
-	}
-	return resp.Topics[0].Partitions[0].Offset, nil
 }

@@ -31,14 +31,14 @@ func TestLogOfATopicCreatedAnew(t *testing.T) {
 		}
 		defer cl.Close()
 		admin := kadm.NewClient(cl)
-		w.feed(1, 0, 5)
+		w.produce(1, 0, 5)
 		gone := kadm.Offsets{}
 		gone.AddOffset("work", 0, 2, -1)
 		if _, err := admin.DeleteRecords(w.ctx(), gone); err != nil {
 			t.Fatal(err)
 		}
 		logs, records := make(chan Log, 10), make(chan int64, 100)
-		w.hire("a", func(cfg *WorkerConfig) {
+		w.startWorker("a", func(cfg *WorkerConfig) {
 			cfg.Work = func(ctx context.Context, p *Partition) error {
 				l, err := p.Log(ctx)
 				if err != nil {
@@ -75,7 +75,7 @@ func TestLogOfATopicCreatedAnew(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
-		w.feed(1, 0, 1)
+		w.produce(1, 0, 1)
 		select {
 		case second := <-logs:
 			if second.TopicID == first.TopicID || second.Start != 0 {
@@ -103,10 +103,10 @@ func TestCommitOfAnOldTopic(t *testing.T) {
 			t.Run(fmt.Sprintf("transactions %v, noticed %v", transactions != nil, noticed), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					w := newWorld(t, 1)
-					w.feed(1, 0, 20)
-					y := newTally()
+					w.produce(1, 0, 20)
+					y := newDeliveries()
 					var once sync.Once
-					w.hire("a", func(c *WorkerConfig) {
+					w.startWorker("a", func(c *WorkerConfig) {
 						c.Transactions = transactions
 						c.Work = func(ctx context.Context, p *Partition) error {
 							once.Do(func() {
@@ -117,7 +117,7 @@ func TestCommitOfAnOldTopic(t *testing.T) {
 								}
 								if noticed {
 									recreate(t, w)
-									w.feed(1, 100, 50)
+									w.produce(1, 100, 50)
 									w.until("the worker knows", func() bool { p.mu.Lock(); defer p.mu.Unlock(); return p.fetchErr != nil })
 								} else {
 									w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.OffsetCommit, kmsg.TxnOffsetCommit}, Topic: "work", Err: kerr.UnknownTopicOrPartition, Count: 1})
@@ -128,12 +128,12 @@ func TestCommitOfAnOldTopic(t *testing.T) {
 										return p.CommitWith(ctx, through)
 									}
 								}
-								if v, err := commit(ctx, batch[len(batch)-1]); v != fence.NotApplied || !errors.Is(err, errNewTopic) {
+								if v, err := commit(ctx, batch[len(batch)-1]); v != fence.NotApplied || !errors.Is(err, errTopicRecreated) {
 									t.Errorf("%v, %v", v, err)
 								}
 								if !noticed {
 									recreate(t, w)
-									w.feed(1, 100, 50)
+									w.produce(1, 100, 50)
 								}
 							})
 							return y.each(ctx, p)
@@ -168,7 +168,7 @@ func withoutFetchTopicIDs() kgo.Opt {
 	return kgo.MaxVersions(versions)
 }
 
-func (h *hand) reported(err error) bool {
+func (h *testWorker) reported(err error) bool {
 	h.node.mu.Lock()
 	defer h.node.mu.Unlock()
 	return strings.Contains(strings.Join(h.node.events, "\n"), err.Error())
@@ -191,9 +191,9 @@ func TestTopicRecreatedDuringBatch(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, 1)
-				w.feed(1, 0, 50)
-				y, committed := newTally(), make(chan struct{})
-				h := w.hire("a", func(cfg *WorkerConfig) {
+				w.produce(1, 0, 50)
+				y, committed := newDeliveries(), make(chan struct{})
+				h := w.startWorker("a", func(cfg *WorkerConfig) {
 					cfg.Transactions = c.transactions
 					cfg.Work = func(ctx context.Context, p *Partition) error {
 						if !isClosed(committed) {
@@ -202,7 +202,7 @@ func TestTopicRecreatedDuringBatch(t *testing.T) {
 								return err
 							}
 							recreate(t, w)
-							if err := commitBatch(ctx, p, batch); err != nil && !errors.Is(err, errNewTopic) {
+							if err := commitBatch(ctx, p, batch); err != nil && !errors.Is(err, errTopicRecreated) {
 								t.Error(err)
 							}
 							close(committed)
@@ -214,15 +214,15 @@ func TestTopicRecreatedDuringBatch(t *testing.T) {
 					}
 				}, c.opts...)
 				<-committed
-				w.feed(1, 100, 80)
+				w.produce(1, 100, 80)
 				if c.restart {
 					_ = h.Close(w.ctx())
-					h = w.hire("b", func(cfg *WorkerConfig) { cfg.Work = y.each })
+					h = w.startWorker("b", func(cfg *WorkerConfig) { cfg.Work = y.each })
 				}
 				w.untilCommitted(1, 80)
 				time.Sleep(3 * topicRefreshInterval)
 				y.wantOnce(t, 80)
-				if !h.reported(errNewTopic) {
+				if !h.reported(errTopicRecreated) {
 					t.Error("the recreation was not reported")
 				}
 			})
@@ -249,13 +249,13 @@ func TestOffsetMetadata(t *testing.T) {
 func TestWorkerConsumesAddedPartitions(t *testing.T) {
 	for _, start := range []kgo.Offset{kgo.NewOffset().AtStart(), kgo.NewOffset().AtEnd()} {
 		synctest.Test(t, func(t *testing.T) {
-			w, y := newWorld(t, 1), newTally()
-			w.hire("a", func(c *WorkerConfig) { c.Work = y.each }, kgo.ConsumeStartOffset(start))
+			w, y := newWorld(t, 1), newDeliveries()
+			w.startWorker("a", func(c *WorkerConfig) { c.Work = y.each }, kgo.ConsumeStartOffset(start))
 			time.Sleep(11 * time.Second)
 			if _, err := w.admin().UpdatePartitions(w.ctx(), 3, "work"); err != nil {
 				t.Fatal(err)
 			}
-			w.feed(3, 0, 5)
+			w.produce(3, 0, 5)
 			time.Sleep(30 * time.Second)
 			y.wantOnce(t, 15)
 		})

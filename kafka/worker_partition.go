@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/usercode"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -23,8 +24,8 @@ type Partition struct {
 	w *Worker
 	g *grant
 
-	changed chan struct{} // wakes Next and Poll
-	taken   chan struct{} // wakes a fetcher that waits for buffer space
+	changed signal // wakes Next and Poll
+	taken   signal // wakes a fetcher that waits for buffer space
 
 	mu        sync.Mutex
 	writer    *Writer // nil without transactions
@@ -83,7 +84,9 @@ func (p *Partition) Writer() *Writer {
 	return p.writer
 }
 
-func (p *Partition) key() topicPartition { return topicPartition{p.Topic(), p.ID()} }
+func (p *Partition) key() txnclient.TopicPartition {
+	return txnclient.TopicPartition{Topic: p.Topic(), Partition: p.ID()}
+}
 
 // Next waits for records and returns at least one and at most WorkerConfig.MaxBatch, in order. The caller may keep them.
 // Calling Next counts as progress for the watchdog. While all delivered records are committed, Next also commits past
@@ -143,7 +146,7 @@ func (p *Partition) tryPoll(ctx context.Context) (batch Batch, changed bool, err
 	}
 	resume := p.paused && p.buffer.belowLowWater(p.limits())
 	p.mu.Unlock()
-	wake(p.taken)
+	p.taken.notify()
 	if resume {
 		p.w.fetcher.submit(fetchCommand{p: p, op: fetchThrottle})
 	}
@@ -183,13 +186,6 @@ func receive[T any](ctx context.Context, p *Partition, c <-chan T) (value T, err
 	}
 }
 
-func wake(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // StartAt seeks to the first record at or after offset, for work that stores its own offset. It is refused once this
 // call of Work has received records.
 func (p *Partition) StartAt(ctx context.Context, offset int64) error {
@@ -214,7 +210,7 @@ func (p *Partition) StartAt(ctx context.Context, offset int64) error {
 // report calls OnTrouble. A hook that panics or exits must not end the fetcher or the retry loop.
 func (p *Partition) report(attempt int, err error) {
 	_ = usercode.Call(func() error {
-		p.g.o.trouble(ownership.TroubleEvent{Resource: p.g.resource, Attempt: attempt, Err: err})
+		p.g.o.reportTrouble(ownership.TroubleEvent{Resource: p.g.resource, Attempt: attempt, Err: err})
 		return nil
 	})
 }
@@ -239,7 +235,7 @@ func (p *Partition) fail(err error) {
 	p.mu.Lock()
 	p.fetchErr = err
 	p.mu.Unlock()
-	wake(p.changed)
+	p.changed.notify()
 }
 
 func (p *Partition) setPartitionCount(n int) {
@@ -247,7 +243,7 @@ func (p *Partition) setPartitionCount(n int) {
 	defer p.mu.Unlock()
 	if n > p.topic.partitions { // a lower count is stale metadata
 		p.topic.partitions = n
-		wake(p.changed)
+		p.changed.notify()
 	}
 }
 
@@ -266,7 +262,7 @@ func (p *Partition) put(fetch kgo.FetchPartition) {
 	p.mu.Lock()
 	p.buffer.put(s)
 	p.mu.Unlock()
-	wake(p.changed)
+	p.changed.notify()
 }
 
 func (p *Partition) limits() (records, bytes int) {

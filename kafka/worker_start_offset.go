@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
 const (
@@ -69,15 +70,15 @@ func (p *Partition) begin(ctx context.Context) error {
 // commitInitial resolves a start offset and commits it. Otherwise "the end of the log" would move with each restart, and
 // the records in between would be skipped.
 func (p *Partition) commitInitial(ctx context.Context, start startOffset) error {
-	ctx, cancel := context.WithTimeout(ctx, p.w.fence.timeout)
+	ctx, cancel := context.WithTimeout(ctx, p.w.client.Timeout)
 	defer cancel()
 	isolation, _ := p.w.fetcher.cl.OptValue(kgo.FetchIsolationLevel).(int8)
-	offset, err := start.resolve(func(which int64) (int64, error) { return p.w.fence.offsetOf(ctx, p.key(), which, isolation) })
+	offset, err := start.resolve(func(which int64) (int64, error) { return p.w.client.ListOffset(ctx, p.key(), which, isolation) })
 	if err != nil {
 		return err
 	}
 	p.mu.Lock()
-	at := offsetMark{p.key(), offset, -1, p.topic.offsetMetadata()}
+	at := txnclient.Commit{TopicPartition: p.key(), Offset: offset, Epoch: -1, Metadata: p.topic.offsetMetadata()}
 	p.mu.Unlock()
 	return p.autoCommit(ctx, at)
 }
@@ -86,12 +87,12 @@ func (f *fetcher) requestStart(requests ...startRequest) {
 	f.mu.Lock()
 	f.starts = append(f.starts, requests...)
 	f.mu.Unlock()
-	wake(f.startRequested)
+	f.startRequested.notify()
 }
 
 // startLoop serves start requests in batches.
 func (f *fetcher) startLoop(ctx context.Context) {
-	for backoff := workerBackoff(); ; {
+	for backoff := txnclient.Backoff(); ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -117,13 +118,13 @@ func (f *fetcher) startLoop(ctx context.Context) {
 // tryStart answers requests, and returns those that failed with a transient error.
 func (f *fetcher) tryStart(ctx context.Context, requests []startRequest) (failed []startRequest) {
 	// Topic ids are read before offsets: if a topic is recreated in between, the first fetch detects it.
-	topics := f.describe(ctx, f.fence.cl, f.topics...)
+	topics := f.describe(ctx, f.client.Kgo, f.topics...)
 	offsets, fetchErr := f.fetchOffsets(ctx, requests)
 	var starts []fetchCommand
 	for _, r := range requests {
 		topic, offset := topics[r.p.Topic()], offsets[r.p.key()]
 		result := startResult{err: cmp.Or(topic.err, fetchErr, offset.err)}
-		if meaningOfError(result.err) == transient {
+		if txnclient.Classify(result.err) == txnclient.Transient {
 			if time.Since(r.since) >= slowStart {
 				r.since = time.Now()
 				r.p.startDelayed(result.err)
@@ -168,7 +169,7 @@ func (p *Partition) pin(topic topicInfo, offset committedOffset) {
 	p.topic, p.announced, p.start, p.committed = topic, topic.partitions, offset.Offset, offset.Offset
 	p.mu.Unlock()
 	if recreated {
-		p.report(1, fmt.Errorf("starting %s: %w", p.g.slot.name, errNewTopic))
+		p.report(1, fmt.Errorf("starting %s: %w", p.g.slot.name, errTopicRecreated))
 	}
 }
 
@@ -177,42 +178,42 @@ func (p *Partition) pin(topic topicInfo, offset committedOffset) {
 func (p *Partition) startDelayed(err error) {
 	p.report(1, fmt.Errorf("reading the committed offset: %w", err))
 	if w := p.Writer(); errors.Is(err, kerr.UnstableOffsetCommit) && w != nil && w.leftOpen() {
-		p.g.again(fmt.Errorf("a transaction of this tenure was left open: %w", err))
+		p.g.revalidate(fmt.Errorf("a transaction of this tenure was left open: %w", err))
 	}
 }
 
-func (f *fetcher) fetchOffsets(ctx context.Context, requests []startRequest) (map[topicPartition]committedOffset, error) {
-	ctx, cancel := context.WithTimeout(ctx, f.fence.timeout)
+func (f *fetcher) fetchOffsets(ctx context.Context, requests []startRequest) (map[txnclient.TopicPartition]committedOffset, error) {
+	ctx, cancel := context.WithTimeout(ctx, f.client.Timeout)
 	defer cancel()
-	offsets, byTopic := map[topicPartition]committedOffset{}, map[string][]int32{}
+	offsets, byTopic := map[txnclient.TopicPartition]committedOffset{}, map[string][]int32{}
 	for _, r := range requests {
 		offsets[r.p.key()] = committedOffset{err: errors.New("OffsetFetch: the response omits the partition")}
 		byTopic[r.p.Topic()] = append(byTopic[r.p.Topic()], r.p.ID())
 	}
 	group := kmsg.NewOffsetFetchRequestGroup()
-	group.Group = f.fence.group
+	group.Group = f.client.Group
 	for topic, partitions := range byTopic {
 		group.Topics = append(group.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: topic, Partitions: partitions})
 	}
 	req := kmsg.NewPtrOffsetFetchRequest()
 	req.RequireStable, req.Groups = true, append(req.Groups, group)
-	resp, err := req.RequestWith(ctx, f.fence.cl)
+	resp, err := req.RequestWith(ctx, f.client.Kgo)
 	if err != nil {
-		return nil, opError("OffsetFetch", err)
+		return nil, txnclient.WrapError("OffsetFetch", err)
 	}
 	if len(resp.Groups) != 1 {
 		return nil, errors.New("OffsetFetch: the response omits the group")
 	}
 	for _, t := range resp.Groups[0].Topics {
 		for _, p := range t.Partitions {
-			offset := committedOffset{EpochOffset: kgo.EpochOffset{Epoch: p.LeaderEpoch, Offset: p.Offset}, err: checkCode("OffsetFetch", p.ErrorCode)}
+			offset := committedOffset{EpochOffset: kgo.EpochOffset{Epoch: p.LeaderEpoch, Offset: p.Offset}, err: txnclient.CodeError("OffsetFetch", p.ErrorCode)}
 			if p.Metadata != nil {
 				offset.metadata = *p.Metadata
 			}
-			offsets[topicPartition{t.Topic, p.Partition}] = offset
+			offsets[txnclient.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = offset
 		}
 	}
-	return offsets, checkCode("OffsetFetch", resp.Groups[0].ErrorCode)
+	return offsets, txnclient.CodeError("OffsetFetch", resp.Groups[0].ErrorCode)
 }
 
 // startOffset is the configured start of a partition that has no committed offset.

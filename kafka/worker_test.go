@@ -23,28 +23,28 @@ import (
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
-// hand is one worker process.
-type hand struct {
+// testWorker is one worker process.
+type testWorker struct {
 	*Worker
 	node *node
 }
 
-// hire starts a worker process.
-func (w *world) hire(name string, change func(*WorkerConfig), opts ...kgo.Opt) *hand {
+// startWorker starts a worker process.
+func (w *world) startWorker(name string, change func(*WorkerConfig), opts ...kgo.Opt) *testWorker {
 	w.t.Helper()
-	h := &hand{node: &node{w: w, name: name, states: map[*ownership.Tenure][]ownership.State{}}}
+	h := &testWorker{node: &node{w: w, name: name, states: map[*ownership.Tenure][]ownership.State{}}}
 	cfg := WorkerConfig{Config: w.cfg}
 	cfg.Owner, cfg.clock = name, h.node.clock.Clock()
 	change(&cfg)
 	cfg.Hooks = append(cfg.Hooks, h.node)
 	var err error
-	opts = append(append(w.opts(h.node.line.dialer(w.net.DialContext)), kgo.FetchMaxWait(100*time.Millisecond)), opts...)
+	opts = append(append(w.opts(h.node.link.dialer(w.net.DialContext)), kgo.FetchMaxWait(100*time.Millisecond)), opts...)
 	h.Worker, err = NewWorker(w.ctx(), cfg, opts...)
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	w.t.Cleanup(func() {
-		h.node.line.heal()
+		h.node.link.heal()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
 		_ = h.Close(ctx)
@@ -57,8 +57,8 @@ func (w *world) hire(name string, change func(*WorkerConfig), opts ...kgo.Opt) *
 	return h
 }
 
-// feed writes n records to each partition of the work topic, "partition/number".
-func (w *world) feed(partitions, from, n int) {
+// produce writes n records to each partition of the work topic, "partition/number".
+func (w *world) produce(partitions, from, n int) {
 	w.t.Helper()
 	cl, err := kgo.NewClient(append(w.opts(w.net.DialContext), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
@@ -113,18 +113,18 @@ func (w *world) offsets() map[int32]int64 {
 	return found
 }
 
-// tally counts how often each record was worked on, and looks that no partition is
+// deliveries counts how often each record was worked on, and looks that no partition is
 // worked on twice at once.
-type tally struct {
+type deliveries struct {
 	mu     sync.Mutex
 	counts map[string]int
 	faults []string
 	at     map[int32]int
 }
 
-func newTally() *tally { return &tally{counts: map[string]int{}, at: map[int32]int{}} }
+func newDeliveries() *deliveries { return &deliveries{counts: map[string]int{}, at: map[int32]int{}} }
 
-func (y *tally) add(records ...*kgo.Record) {
+func (y *deliveries) add(records ...*kgo.Record) {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	for _, r := range records {
@@ -132,14 +132,14 @@ func (y *tally) add(records ...*kgo.Record) {
 	}
 }
 
-func (y *tally) len() int {
+func (y *deliveries) len() int {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	return len(y.counts)
 }
 
 // wantOnce checks that n records were delivered, each once.
-func (y *tally) wantOnce(t *testing.T, n int) {
+func (y *deliveries) wantOnce(t *testing.T, n int) {
 	t.Helper()
 	y.mu.Lock()
 	defer y.mu.Unlock()
@@ -152,7 +152,7 @@ func (y *tally) wantOnce(t *testing.T, n int) {
 	}
 }
 
-func (y *tally) enter(p int32) (leave func()) {
+func (y *deliveries) enter(p int32) (leave func()) {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	if y.at[p]++; y.at[p] > 1 {
@@ -166,7 +166,7 @@ func (y *tally) enter(p int32) (leave func()) {
 }
 
 // each counts, commits, and goes on.
-func (y *tally) each(ctx context.Context, p *Partition) error {
+func (y *deliveries) each(ctx context.Context, p *Partition) error {
 	defer y.enter(p.ID())()
 	for {
 		batch, err := p.Next(ctx)
@@ -196,17 +196,17 @@ func TestWorkerConfigFaults(t *testing.T) {
 func TestWorkerWorks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 3)
-		w.feed(3, 0, 100)
-		y := newTally()
-		first := w.hire("a", func(c *WorkerConfig) { c.Work, c.MaxBatch = y.each, 7 })
+		w.produce(3, 0, 100)
+		y := newDeliveries()
+		first := w.startWorker("a", func(c *WorkerConfig) { c.Work, c.MaxBatch = y.each, 7 })
 		w.until("all is done", func() bool { return y.len() == 300 })
 		w.untilCommitted(3, 100)
 		if err := first.Close(w.ctx()); err != nil {
 			t.Error(err)
 		}
-		w.feed(3, 100, 10)
+		w.produce(3, 100, 10)
 		var starts sync.Map
-		w.hire("b", func(c *WorkerConfig) {
+		w.startWorker("b", func(c *WorkerConfig) {
 			c.Work = func(ctx context.Context, p *Partition) error {
 				starts.Store(p.ID(), p.Start())
 				return y.each(ctx, p)
@@ -230,9 +230,9 @@ func TestWorkerWorks(t *testing.T) {
 func TestCloseAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 3)
-		w.feed(3, 0, 1)
-		y := newTally()
-		h := w.hire("a", func(c *WorkerConfig) { c.Work = y.each })
+		w.produce(3, 0, 1)
+		y := newDeliveries()
+		h := w.startWorker("a", func(c *WorkerConfig) { c.Work = y.each })
 		f, err := NewFence(w.ctx(), h.Ownership(), FenceConfig{})
 		if err != nil {
 			t.Fatal(err)
@@ -262,26 +262,26 @@ func TestCloseAtOnce(t *testing.T) {
 func TestWorkersComeAndGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 6)
-		u, y := newUmpire(t), newTally()
+		u, y := newOverlapChecker(t), newDeliveries()
 		setup := func(c *WorkerConfig) { c.Work = y.each; c.Hooks = append(c.Hooks, u) }
-		a := w.hire("a", setup)
+		a := w.startWorker("a", setup)
 		total := 0
 		more := func() {
-			w.feed(6, total, 20)
+			w.produce(6, total, 20)
 			total += 20
 			time.Sleep(2 * time.Second)
 		}
 		more()
-		b := w.hire("b", setup)
+		b := w.startWorker("b", setup)
 		more()
-		c := w.hire("c", setup)
+		c := w.startWorker("c", setup)
 		more()
 		_ = a.Close(w.ctx())
 		more()
-		b.node.line.cut()
+		b.node.link.cut()
 		more()
 		time.Sleep(40 * time.Second)
-		b.node.line.heal()
+		b.node.link.heal()
 		more()
 		w.until("all is done", func() bool { return y.len() == 6*total })
 		_ = c
@@ -296,11 +296,11 @@ func TestWorkersComeAndGo(t *testing.T) {
 func TestOneBadPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 3)
-		w.feed(3, 0, 50)
-		y := newTally()
+		w.produce(3, 0, 50)
+		y := newDeliveries()
 		var failures []string
 		var tries atomic.Int32
-		h := w.hire("a", func(c *WorkerConfig) {
+		h := w.startWorker("a", func(c *WorkerConfig) {
 			c.MaxBatch = 10
 			c.Work = func(ctx context.Context, p *Partition) error {
 				if p.ID() != 1 {
@@ -357,10 +357,10 @@ func TestOneBadPartition(t *testing.T) {
 func TestReleaseAfterFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 2)
-		w.feed(2, 0, 5)
-		y := newTally()
+		w.produce(2, 0, 5)
+		y := newDeliveries()
 		var calls atomic.Int32
-		h := w.hire("a", func(c *WorkerConfig) {
+		h := w.startWorker("a", func(c *WorkerConfig) {
 			c.Work = func(ctx context.Context, p *Partition) error {
 				if p.ID() == 1 {
 					calls.Add(1)
@@ -384,11 +384,11 @@ func TestReleaseAfterFailure(t *testing.T) {
 func TestWorkStalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 2)
-		w.feed(2, 0, 1)
-		y := newTally()
+		w.produce(2, 0, 1)
+		y := newDeliveries()
 		var hung atomic.Int32
 		var lost atomic.Pointer[ownership.Tenure]
-		w.hire("a", func(c *WorkerConfig) {
+		w.startWorker("a", func(c *WorkerConfig) {
 			c.Timing.Stall = 10 * time.Second
 			c.Work = func(ctx context.Context, p *Partition) error {
 				if p.ID() == 0 && hung.Add(1) == 1 {
@@ -444,7 +444,7 @@ func TestStaysWhileAnotherDrains(t *testing.T) {
 				}
 			}
 		}
-		w.hire("a", setup)
+		w.startWorker("a", setup)
 		stop := make(chan struct{})
 		var feeding sync.WaitGroup
 		feeding.Go(func() {
@@ -453,12 +453,12 @@ func TestStaysWhileAnotherDrains(t *testing.T) {
 				case <-stop:
 					return
 				case <-time.After(100 * time.Millisecond):
-					w.feed(4, i, 1)
+					w.produce(4, i, 1)
 				}
 			}
 		})
 		time.Sleep(5 * time.Second)
-		w.hire("b", setup)
+		w.startWorker("b", setup)
 		w.until("two have drained", func() bool { return drained.Load() >= 2 })
 		time.Sleep(3 * time.Second) // what was held up shows by now
 		close(stop)
@@ -473,10 +473,10 @@ func TestStaysWhileAnotherDrains(t *testing.T) {
 
 // A coordinator that was deposed while it was frozen refuses the newest generation, until it
 // finds out. No rebalance follows, so the commit is sent again under the same.
-func TestRefusedByTheDeposed(t *testing.T) {
+func TestRejectedByDeposedCoordinator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
-		w.feed(1, 0, 5)
+		w.produce(1, 0, 5)
 		var refused atomic.Bool
 		w.cluster.ControlKey(int16(kmsg.OffsetCommit), func(r kmsg.Request) (kmsg.Response, error, bool) {
 			w.cluster.KeepControl()
@@ -493,8 +493,8 @@ func TestRefusedByTheDeposed(t *testing.T) {
 			resp.Topics = append(resp.Topics, rt)
 			return resp, nil, true
 		})
-		y := newTally()
-		w.hire("a", func(c *WorkerConfig) { c.Work = y.each })
+		y := newDeliveries()
+		w.startWorker("a", func(c *WorkerConfig) { c.Work = y.each })
 		w.untilCommitted(1, 5)
 	})
 }
@@ -505,9 +505,9 @@ func TestRefusedByTheDeposed(t *testing.T) {
 func TestCommitOfUnknownOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
-		w.feed(1, 0, 5)
+		w.produce(1, 0, 5)
 		told := make(chan string, 10)
-		w.hire("a", func(c *WorkerConfig) {
+		w.startWorker("a", func(c *WorkerConfig) {
 			c.Work = func(ctx context.Context, p *Partition) error {
 				batch, err := p.Next(ctx)
 				if err != nil {

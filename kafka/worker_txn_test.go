@@ -26,27 +26,27 @@ import (
 func TestExactlyOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 4, kfake.SeedTopics(4, "out"))
-		u := newUmpire(t)
+		u := newOverlapChecker(t)
 		setup := func(c *WorkerConfig) {
 			c.Hooks = append(c.Hooks, u)
 			c.Transactions = &FenceConfig{}
 			c.MaxBatch = 5
 			c.Work = copying
 		}
-		a := w.hire("a", setup)
+		a := w.startWorker("a", setup)
 		total := 0
 		more := func() {
-			w.feed(4, total, 20)
+			w.produce(4, total, 20)
 			total += 20
 			time.Sleep(time.Second)
 		}
 		more()
-		b := w.hire("b", setup)
+		b := w.startWorker("b", setup)
 		more()
-		b.node.line.cut()
+		b.node.link.cut()
 		more()
 		time.Sleep(30 * time.Second)
-		b.node.line.heal()
+		b.node.link.heal()
 		more()
 		_ = a.Close(w.ctx())
 		more()
@@ -90,7 +90,7 @@ func copyOut(ctx context.Context, p *Partition, batch []*kgo.Record) (fence.Verd
 func TestLateCopyOfAnOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1, kfake.SeedTopics(4, "out"))
-		w.feed(1, 0, 10)
+		w.produce(1, 0, 10)
 		astray := make(chan struct{})
 		var lost atomic.Bool
 		for _, key := range []kmsg.Key{kmsg.OffsetCommit, kmsg.TxnOffsetCommit} {
@@ -105,7 +105,7 @@ func TestLateCopyOfAnOffset(t *testing.T) {
 				return nil, nil, false
 			})
 		}
-		w.hire("a", func(c *WorkerConfig) {
+		w.startWorker("a", func(c *WorkerConfig) {
 			c.Transactions = &FenceConfig{}
 			c.MaxBatch = 5
 			c.Work = func(ctx context.Context, p *Partition) error {
@@ -150,7 +150,7 @@ func (n *node) writer(t *ownership.Tenure) *Writer {
 
 // read returns what can be read as committed from a topic of four partitions.
 func (w *world) read(topic string) map[string]int {
-	s := &txnStage{t: w.t, opts: w.opts(w.net.DialContext)}
+	s := &txnFixture{t: w.t, opts: w.opts(w.net.DialContext)}
 	return s.committed(topic)
 }
 
@@ -159,7 +159,7 @@ func (w *world) read(topic string) map[string]int {
 func TestInitProducerBeforeReading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1, kfake.SeedTopics(4, "out"))
-		w.feed(1, 0, 10)
+		w.produce(1, 0, 10)
 		var order []string
 		var mu sync.Mutex
 		note := func(s string) {
@@ -182,8 +182,8 @@ func TestInitProducerBeforeReading(t *testing.T) {
 			}
 			return nil, nil, false
 		})
-		y := newTally()
-		w.hire("a", func(c *WorkerConfig) {
+		y := newDeliveries()
+		w.startWorker("a", func(c *WorkerConfig) {
 			c.Transactions = &FenceConfig{}
 			c.Work = func(ctx context.Context, p *Partition) error {
 				note("Work")
@@ -206,7 +206,7 @@ func TestInitProducerBeforeReading(t *testing.T) {
 func TestLateEndOfTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1, kfake.SeedTopics(4, "out"))
-		w.feed(1, 0, 10)
+		w.produce(1, 0, 10)
 		release := make(chan struct{})
 		var once sync.Once
 		end := func() { once.Do(func() { close(release) }) }
@@ -227,10 +227,10 @@ func TestLateEndOfTransaction(t *testing.T) {
 				}
 			}
 		}
-		a := w.hire("a", setup(func() {}))
+		a := w.startWorker("a", setup(func() {}))
 		<-reached
-		a.node.line.cut()
-		w.hire("b", setup(func() {
+		a.node.link.cut()
+		w.startWorker("b", setup(func() {
 			end()
 			time.Sleep(10 * time.Second) // time enough for what was late
 		}))
@@ -250,14 +250,14 @@ func TestLateEndOfTransaction(t *testing.T) {
 func TestFencedWhileHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1, kfake.SeedTopics(4, "out"))
-		w.feed(1, 0, 20)
+		w.produce(1, 0, 20)
 		rival, err := kgo.NewClient(append(w.opts(w.net.DialContext), kgo.TransactionalID("g/work/0"))...)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer rival.Close()
 		var calls []string
-		h := w.hire("a", func(c *WorkerConfig) {
+		h := w.startWorker("a", func(c *WorkerConfig) {
 			c.Transactions = &FenceConfig{}
 			c.MaxBatch = 5
 			c.Work = func(ctx context.Context, p *Partition) error {
@@ -302,10 +302,10 @@ func TestFencedWhileHeld(t *testing.T) {
 func TestTransactionLeftOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1, kfake.SeedTopics(4, "out"))
-		w.feed(1, 0, 10)
+		w.produce(1, 0, 10)
 		busy := w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.EndTxn}, Err: kerr.ConcurrentTransactions, Count: -1})
 		var calls, copied atomic.Int32
-		w.hire("a", func(c *WorkerConfig) {
+		w.startWorker("a", func(c *WorkerConfig) {
 			c.Transactions = &FenceConfig{TransactionTimeout: 10 * time.Minute}
 			c.Work = func(ctx context.Context, p *Partition) error {
 				first := calls.Add(1) == 1
@@ -349,7 +349,7 @@ func TestProofBeforeTakingOverAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
 		var prepared atomic.Int32
-		n := w.start("a", func(_ *Config, s *seams) {
+		n := w.start("a", func(_ *Config, s *grantCallbacks) {
 			s.prepare = func(context.Context, *grant) error {
 				prepared.Add(1)
 				return nil
@@ -357,13 +357,13 @@ func TestProofBeforeTakingOverAgain(t *testing.T) {
 		})
 		tn := n.acquire("work/0")
 		time.Sleep(time.Second) // no proof is of this very moment
-		n.line.cut()
-		n.grantOf(tn).again(ErrFenced)
+		n.link.cut()
+		n.grantOf(tn).revalidate(ErrFenced)
 		time.Sleep(5 * time.Second)
 		if got := prepared.Load(); got != 1 || tn.State() != ownership.Suspect {
 			t.Errorf("prepared %d times, and %v, without a proof", got, tn.State())
 		}
-		n.line.heal()
+		n.link.heal()
 		w.until("it is held again", func() bool { return tn.State() == ownership.Held })
 		if got := prepared.Load(); got != 2 {
 			t.Errorf("prepared %d times, want 2", got)
@@ -385,9 +385,8 @@ func TestLeaderOfAnElection(t *testing.T) {
 			if took := time.Since(began); v != fence.Accepted || took > 2*time.Second {
 				t.Errorf("%v after %v: %v", v, took, err)
 			}
-			out.f.topics.mu.Lock()
-			out.f.topics.topics["out"].leaders[0] = -1 // as in the midst of an election
-			out.f.topics.mu.Unlock()
+			cached, _ := out.f.client.Leaders(w.ctx(), "out", time.Hour)
+			cached[0] = -1 // as during an election
 		}
 		_ = x.Release(w.ctx())
 	})
@@ -410,7 +409,7 @@ func TestDoubtWithinATransaction(t *testing.T) {
 		}()
 		w.until("it is being filled", func() bool { return appends.waiting() > 0 })
 		a.grantOf(x).driver.Doubt(errors.New("a proof is late"))
-		a.proofBell.ring()
+		a.heartbeatNow.notify()
 		w.until("it is held again", func() bool { return x.State() == ownership.Held })
 		appends.open()
 		if v := <-verdict; v != fence.NotApplied {
@@ -427,12 +426,12 @@ func TestDoubtWithinATransaction(t *testing.T) {
 // keep the others from being prepared.
 func TestPreparedInTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, prepareParallel+1)
+		w := newWorld(t, maxConcurrentPrepares+1)
 		var tries, held atomic.Int32
-		w.start("a", func(_ *Config, s *seams) {
-			s.all = true
+		w.start("a", func(_ *Config, s *grantCallbacks) {
+			s.claimAll = true
 			s.prepare = func(ctx context.Context, _ *grant) error {
-				if tries.Add(1) > prepareParallel {
+				if tries.Add(1) > maxConcurrentPrepares {
 					return nil
 				}
 				<-ctx.Done() // no answer comes
@@ -440,7 +439,7 @@ func TestPreparedInTurns(t *testing.T) {
 			}
 			s.held = func(*grant) { held.Add(1) }
 		})
-		w.until("all are held", func() bool { return held.Load() == prepareParallel+1 })
+		w.until("all are held", func() bool { return held.Load() == maxConcurrentPrepares+1 })
 	})
 }
 
@@ -450,7 +449,7 @@ func TestCloseWorkerInARebalance(t *testing.T) {
 	for delay := time.Duration(0); delay <= 4*time.Second; delay += 400 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, 4, kfake.SeedTopics(4, "out"))
-			w.feed(4, 0, 100)
+			w.produce(4, 0, 100)
 			w.cluster.ControlKey(int16(kmsg.EndTxn), func(kmsg.Request) (kmsg.Response, error, bool) {
 				w.cluster.KeepControl()
 				w.cluster.SleepControl(func() { time.Sleep(100 * time.Millisecond) }) // so that one is always under way
@@ -461,16 +460,16 @@ func TestCloseWorkerInARebalance(t *testing.T) {
 				c.MaxBatch = 1
 				c.Work = copying
 			}
-			a := w.hire("a", setup)
+			a := w.startWorker("a", setup)
 			time.Sleep(2 * time.Second)
-			b := w.hire("b", setup)
+			b := w.startWorker("b", setup)
 			time.Sleep(delay)
-			for _, h := range []*hand{b, a} {
+			for _, h := range []*testWorker{b, a} {
 				if err := h.Close(w.ctx()); err != nil {
 					t.Errorf("%s, closed after %v: %v", h.node.name, delay, err)
 				}
 				synctest.Wait() // the client closes connections in the background
-				if n := h.node.line.open(); n > 0 {
+				if n := h.node.link.open(); n > 0 {
 					t.Errorf("%s, closed after %v: %d connections are open", h.node.name, delay, n)
 				}
 			}

@@ -6,38 +6,40 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
 // settle resolves w's pending transaction and delivers its verdicts, unless ctx ends first.
-func (w *Writer) settle(ctx context.Context) {
-	if w.lockProducer(ctx) != nil {
-		return
+func (w *Writer) settle(ctx context.Context) error {
+	if err := w.lockProducer(ctx); err != nil {
+		return err
 	}
 	tx := w.pending
 	w.pending = nil
 	w.unlockProducer(tx)
 	w.deliver(ctx, tx)
+	return nil
 }
 
 // resolve finds the outcome of the producer's unresolved commit, if any. It fails only if ctx ends.
 // The caller has the producer's turn.
 func (w *Writer) resolve(ctx context.Context) error {
 	p := w.producer
-	var pace pace
+	backoff := txnclient.Backoff()
 	for p.unresolved != nil {
 		tx, cause := p.unresolved, p.unresolved.err
 		var final bool
 		if tx.outcome, final, tx.err = w.resolveOnce(ctx, tx); final {
-			p.unresolved, p.mustInit = nil, true // Rule 3.
-			w.trouble(nil)
+			p.unresolved, p.needsEpoch = nil, true // Rule 3.
+			w.queue.SetLastError(nil)
 			if tx.outcome != ownership.Unknown {
-				tx.writer.tellUnknown("end transaction", cause, tx.outcome)
+				tx.writer.reportUnknown("end transaction", cause, tx.outcome)
 			}
 			break
 		}
-		w.trouble(tx.err)
-		if err := pace.wait(ctx); err != nil {
+		w.queue.SetLastError(tx.err)
+		if err := backoff.Wait(ctx); err != nil {
 			return err
 		}
 	}
@@ -48,29 +50,29 @@ func (w *Writer) resolve(ctx context.Context) error {
 // held, and as an abort afterwards. The coordinator either repeats its first answer or ends the
 // transaction now. If it rejects the request, the log shows whether the transaction was aborted.
 func (w *Writer) resolveOnce(ctx context.Context, tx *txn) (_ ownership.Outcome, final bool, _ error) {
-	tx.giveUp = cmp.Or(tx.giveUp, tx.writer.held(), tx.writer.refusal())
-	err := w.endTxn(ctx, tx.giveUp == nil)
+	tx.abortCause = cmp.Or(tx.abortCause, tx.writer.canSend())
+	err := w.endTxn(ctx, tx.abortCause == nil)
 	switch {
-	case err == nil && tx.giveUp == nil:
+	case err == nil && tx.abortCause == nil:
 		return ownership.Applied, true, nil
 	case err == nil:
-		return ownership.NotApplied, true, fmt.Errorf("%w: %w", tx.giveUp, tx.err)
-	case !notExecuted(err):
+		return ownership.NotApplied, true, fmt.Errorf("%w: %w", tx.abortCause, tx.err)
+	case !txnclient.NotExecuted(err):
 		return ownership.Unknown, false, err
 	}
-	status, readErr := unseen, error(nil)
+	status, readErr := txnclient.Missing, error(nil)
 	if len(tx.batches) > 0 {
-		status, readErr = w.f.readBack(ctx, tx.id, tx.batches[0])
+		status, readErr = w.f.client.ReadBack(ctx, tx.producer.ID, tx.batches[0])
 	}
 	switch {
-	case status == landed:
+	case status == txnclient.Committed:
 		return ownership.Applied, true, nil
-	case status == undone:
+	case status == txnclient.Aborted:
 		return ownership.NotApplied, true, err
-	case status == unseen, meaningOfError(readErr) == refused:
-		return ownership.Unknown, true, fmt.Errorf("%w: %w", cmp.Or(readErr, errUnseen), err)
+	case status == txnclient.Missing, txnclient.Classify(readErr) == txnclient.Rejected:
+		return ownership.Unknown, true, fmt.Errorf("%w: %w", cmp.Or(readErr, errNotInLog), err)
 	}
 	return ownership.Unknown, false, cmp.Or(readErr, err)
 }
 
-var errUnseen = errors.New("the log has no record of the transaction that could show its outcome")
+var errNotInLog = errors.New("the log has no record of the transaction that could show its outcome")

@@ -9,7 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/groupcommit"
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -21,20 +23,24 @@ func (e outageError) Unwrap() error { return e.error }
 
 // submitWithRetry submits a write again after each outageError, until ctx ends or the tenure is no
 // longer held. It reports each failed attempt to OnTrouble.
-func (w *Writer) submitWithRetry(ctx context.Context, records []*kgo.Record, at *offsetMark) (fence.Verdict, error) {
+func (w *Writer) submitWithRetry(ctx context.Context, records []*kgo.Record, at *txnclient.Commit) (fence.Verdict, error) {
 	period, began := w.tenure.CommitContext(), time.Now()
 	backoff := retry.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
-	for try, maxAge := 1, topicAge; ; try, maxAge = try+1, topicMinAge {
+	for try, maxAge := 1, txnclient.MetadataMaxAge; ; try, maxAge = try+1, txnclient.MetadataMinAge {
 		verdict := fence.NotApplied
 		c, err := w.newCall(ctx, records, at, maxAge)
 		if err == nil {
-			verdict, err = w.submit(ctx, period, c)
+			c.Value.period = period
+			verdict, err = w.queue.Submit(ctx, c, nil)
+		}
+		if errors.Is(err, errWithdrawn) {
+			return w.abortedVerdict(fmt.Errorf("%w: %w", cmp.Or(context.Cause(ctx), ownership.ErrClosed), err))
 		}
 		if verdict != fence.NotApplied || !errors.As(err, &outageError{}) {
 			return verdict, err
 		}
-		if errors.Is(err, errLate) && (len(records) > MaxQueuedRecords || c.bytes > MaxQueuedBytes) {
-			return verdict, fmt.Errorf("%w; split this write of %d bytes, or raise the timeout", err, c.bytes)
+		if errors.Is(err, errTxnTimeout) && (len(records) > MaxQueuedRecords || c.Bytes > MaxQueuedBytes) {
+			return verdict, fmt.Errorf("%w; split this write of %d bytes, or raise the timeout", err, c.Bytes)
 		}
 		e := ownership.TroubleEvent{Resource: w.stamp.Resource, Owner: w.tenure.Owner(), Attempt: try, Waited: time.Since(began), Err: err}
 		ownership.Each(w.f.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
@@ -48,4 +54,53 @@ func (w *Writer) submitWithRetry(ctx context.Context, records []*kgo.Record, at 
 			return verdict, fmt.Errorf("%w: %w", stop, err)
 		}
 	}
+}
+
+var errWithdrawn = errors.New("the write was withdrawn before its commit")
+
+// allowWithdrawal lets callers that stop waiting get NotApplied, with cause, instead of Unknown.
+// A withdrawal aborts the transaction, so it is allowed only after a request has failed.
+func (w *Writer) allowWithdrawal(tx *txn, cause error) {
+	w.queue.Inspect(func(groupcommit.Stats) {
+		for _, c := range tx.calls {
+			c.Value.withdrawable = cause
+		}
+	})
+}
+
+// withdraw returns the verdict for a caller that leaves while its transaction is in flight.
+func withdraw(c *writeCall) (fence.Verdict, error) {
+	if c.Value.left = true; c.Value.withdrawable == nil {
+		return fence.Unknown, nil
+	}
+	return fence.NotApplied, fmt.Errorf("%w: %w", errWithdrawn, c.Value.withdrawable)
+}
+
+// errStopped marks a retry loop that its context ended.
+var errStopped = errors.New("stopped")
+
+// retryRequest repeats a request within a transaction while its error is transient.
+func (w *Writer) retryRequest(ctx context.Context, tx *txn, request func() error) error {
+	backoff := txnclient.Backoff()
+	for {
+		err := request()
+		if txnclient.Unanswered(err) && !errors.Is(err, txnclient.ErrNoMember) {
+			tx.unanswered.Store(true)
+		}
+		if errors.Is(err, txnclient.ErrNoMember) || errors.Is(err, errTopicRecreated) || errors.As(err, &outageError{}) || txnclient.Classify(err) != txnclient.Transient {
+			return err
+		}
+		if err := w.waitRetry(ctx, tx, &backoff, err); err != nil {
+			return err
+		}
+	}
+}
+
+// waitRetry backs off, and returns an error if the request must not be retried.
+func (w *Writer) waitRetry(ctx context.Context, tx *txn, backoff *retry.Backoff, last error) error {
+	w.allowWithdrawal(tx, last)
+	if backoff.Wait(ctx) != nil {
+		return fmt.Errorf("%w: %w: %w", errStopped, context.Cause(ctx), last)
+	}
+	return w.canSend()
 }

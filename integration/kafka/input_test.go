@@ -154,9 +154,9 @@ func TestNoPermission(t *testing.T) {
 	}
 	_, err = kafka.New(minute(t), cfg, kgo.SeedBrokers(c.Addresses()...), login(user, "wrong"))
 	tells(t, err, "check user and password")
-	eventually(kerr.TopicAuthorizationFailed, "permit the user to read, write and describe the topic")
+	eventually(kerr.TopicAuthorizationFailed, "grant the ACL to read, write and describe the topic")
 	allow(kadm.NewACLs().Topics(b.claimsTopic(), b.topic()), kadm.OpDescribe, kadm.OpDescribeConfigs, kadm.OpRead)
-	eventually(kerr.ClusterAuthorizationFailed, "permit the user to describe the cluster's configuration")
+	eventually(kerr.ClusterAuthorizationFailed, "grant the ACL to describe the cluster's configuration")
 	allow(kadm.NewACLs().Clusters(), kadm.OpDescribe, kadm.OpDescribeConfigs)
 	// Brokers refuse a producer that may write nowhere before it names a topic.
 	eventually(kerr.ClusterAuthorizationFailed, "appending to the claims log")

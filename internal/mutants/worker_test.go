@@ -3,10 +3,10 @@ package mutants
 // kafkaFenceMutants are of transactions under a tenure, and of the worker.
 var kafkaFenceMutants = []mutant{
 	{"a transaction carries the live generation", "kafka/grant.go", []string{
-		"return *g.metadata.Load(), true", "member, generation := g.o.cl.GroupMetadata()\n\treturn groupMeta{member, generation}, true",
+		"return *g.metadata.Load(), true", "member, generation := g.o.cl.GroupMetadata()\n\treturn txnclient.GroupMeta{member, generation}, true",
 	}, "TestCapturedInCallbacks", ""},
-	{"what stays cannot commit while another slot drains", "kafka/rebalance.go", []string{
-		"\to.capture(member, generation)\n", "",
+	{"a retained slot cannot commit while another drains", "kafka/rebalance.go", []string{
+		"\to.captureGeneration(member, generation)\n", "",
 	}, "TestStaysWhileAnotherDrains|TestCapturedInCallbacks", ""},
 	{"draining work cannot commit", "kafka/grant.go", []string{
 		"g.driver.Drain(cause, o.timing.Drain)", "g.driver.End(cause)",
@@ -14,29 +14,32 @@ var kafkaFenceMutants = []mutant{
 	{"a tenure commits in the name of a later member id", "kafka/rebalance.go", []string{
 		"if member != o.session.member {", "if false {",
 	}, "TestCapturedForItsMember", ""},
-	{"a transaction carries the generation of its end", "kafka/txn_commit.go", []string{
-		"tx.id, tx.epoch, tx.meta, tx.mark)", "tx.id, tx.epoch, func() groupMeta { m, _ := w.g.meta(); return m }(), tx.mark)"}, "TestMetadataOfTheStart", ""},
-	{"a transaction commits no offset", "kafka/txn_commit.go", []string{
-		"offsets = w.ask(ctx, tx, func() error {", "offsets = w.ask(ctx, tx, func() error { if tx != nil { return nil };"}, "TestLateTakeOver", ""},
-	{"an offset is committed in nobody's name", "kafka/txn_client.go", []string{
-		`	if meta.member == "" || meta.generation < 0 {`, `	if false {`}, "TestNoMemberNoCommit", ""},
+	{"a transaction carries the generation of its end", "kafka/writer_produce.go", []string{
+		"tx.meta, tx.offset)", "func() txnclient.GroupMeta { m, _ := w.g.meta(); return m }(), tx.offset)",
+	}, "TestMetadataOfTheStart", ""},
+	{"a transaction commits no offset", "kafka/writer_produce.go", []string{
+		"offsetErr = w.retryRequest(ctx, tx, func() error {", "offsetErr = w.retryRequest(ctx, tx, func() error { if tx != nil { return nil };",
+	}, "TestLateTakeOver", ""},
+	{"an offset is committed without a member id", "kafka/internal/txnclient/offsets.go", []string{
+		"m.Member == \"\" || m.Generation < 0", "false",
+	}, "TestNoMemberNoCommit", ""},
 	{"the slot's state is read before InitProducerID", "kafka/worker.go", []string{
 		"	if w.cfg.Transactions == nil {\n		return nil\n	}\n", "	if w.cfg.Transactions == nil || g.tenure().State() != ownership.Held {\n		return nil\n	}\n",
 		"		err := p.begin(ctx)\n		if err == nil {\n", "		err := p.begin(ctx)\n		if err == nil {\n			err = w.prepare(ctx, p.g)\n		}\n		if err == nil {\n"},
 		"TestInitProducerBeforeReading", ""},
-	{"a transaction whose end is unknown has failed", "kafka/txn_commit.go", []string{
-		"\tcase notExecuted(err):", "\tcase err != nil:",
+	{"a transaction whose end is unknown has failed", "kafka/writer_commit.go", []string{
+		"\tcase txnclient.NotExecuted(err):", "\tcase err != nil:",
 	}, "TestUnknownEnd", ""},
-	{"the next transaction follows an unanswered copy in its epoch", "kafka/txn_commit.go", []string{
-		"= tx.dirty.Load()", "= false",
-	}, "TestUnansweredCopyCostsTheEpoch", ""},
+	{"an unanswered request does not bump the epoch", "kafka/writer_commit.go", []string{
+		"= tx.unanswered.Load()", "= false",
+	}, "TestUnansweredRequestBumpsEpoch", ""},
 	{"a fenced producer is proof of a newer owner", "kafka/writer_verdict.go", []string{
-		"if !finished(t) || m == fenced && !byOthers {", "if _ = byOthers; ended == nil && m != fenced {",
+		"if !finished(t) || class == txnclient.Fenced && !byOthers {", "if _ = byOthers; ended == nil && class != txnclient.Fenced {",
 	}, "TestLateTakeOver", ""},
-	{"who was put out within a write is not told that it is stale", "kafka/writer_verdict.go", []string{
-		"\tif putOut != nil {", "\tif false {",
-	}, "TestPutOutWhileTheCoordinatorIsBusy", ""},
-	{"who was fenced takes over again without a proof", "kafka/grant_prepare.go", []string{
+	{"an evicted writer is not told that it is stale", "kafka/writer_verdict.go", []string{
+		"evicted != nil {", "false {",
+	}, "TestEvictionDuringWrite", ""},
+	{"a fenced producer takes over again without a proof", "kafka/grant_prepare.go", []string{
 		"g.readiness = needsProof", "o.startPrepare(g)",
 	}, "TestProofBeforeTakingOverAgain", ""},
 	{"a transaction that its own tenure has left open is waited for", "kafka/worker_start_offset.go", []string{
@@ -44,18 +47,19 @@ var kafkaFenceMutants = []mutant{
 	}, "TestTransactionLeftOpen", ""},
 	{"a generation that a deposed coordinator refuses is never tried again", "kafka/writer_verdict.go", []string{
 		">= 2*time.Second", ">= time.Hour",
-	}, "TestRefusedByTheDeposed", ""},
-	{"who leaves before the end is committed with those that stay", "kafka/txn_commit.go", []string{
-		"c.mark != nil || c.undone", "c.undone",
-	}, "TestLeftBeforeTheEnd", ""},
+	}, "TestRejectedByDeposedCoordinator", ""},
+	{"the offset of a caller that left is committed", "kafka/writer_commit.go", []string{
+		"v.offset != nil || v.withdrawable", "v.withdrawable",
+	}, "TestCallerLeavesBeforeCommit", ""},
 	{"work begins at an offset of records that were lost", "kafka/worker_fetch.go", []string{
 		".WithEpoch(at.Epoch)", "",
 	}, "TestTruncatedBelowTheOffset", ""},
 	{"an offset without records is committed outside of transactions", "kafka/worker_commit.go", []string{
 		"\tv, err := w.write(ctx, records, &at)\n", "\tif len(records) == 0 {\n\t\treturn p.Commit(ctx, through)\n\t}\n\tv, err := w.write(ctx, records, &at)\n",
 	}, "TestLateCopyOfAnOffset", ""},
-	{"the end of the log, where a group begins, is where it ends when somebody looks", "kafka/worker_start_offset.go", []string{
-		"offset.Offset >= 0 || !f.", "offset.Offset >= -1 || !f."}, "TestBeginsAtTheEnd", ""},
+	{"the initial offset is not committed", "kafka/worker_start_offset.go", []string{
+		"offset.Offset >= 0 || !f.", "offset.Offset >= -1 || !f.",
+	}, "TestBeginsAtTheEnd", ""},
 	{"the worker reads aborted records", "kafka/worker_fetch.go", []string{"kgo.ReadCommitted()", "kgo.ReadUncommitted()"}, "TestWorkerIsolation", ""},
 	{"the worker commits past markers while records are uncommitted", "kafka/worker_commit.go", []string{"p.committed < p.buffer.skipFrom || ", ""}, "TestMarkersWaitForCommit", ""},
 	{"an old topic's offset applies to the recreated topic", "kafka/worker_start_offset.go", []string{"case topic.recreatedSince(offset.metadata):", "case false:"}, "TestTopicRecreatedDuringBatch", ""},
@@ -63,14 +67,13 @@ var kafkaFenceMutants = []mutant{
 	{"an added partition starts at the end of its log", "kafka/worker_start_offset.go", []string{" || int(p.ID()) >= first.partitions", ""}, "TestWorkerConsumesAddedPartitions", ""},
 	{"expired records are skipped without a report", "kafka/worker_buffer.go", []string{" || first > expected && logStart > expected", ""}, "TestExpiredRecordsAreReported", ""},
 	{"a Suspect tenure commits an offset", "kafka/worker_commit.go", []string{"err := t.CanCommit(); err != nil", "err := t.Err(); err != nil"}, "TestNoCommitWhileSuspect", ""},
-	{"a writer who leaves takes the next one's transaction along", "kafka/txn_group.go", []string{
-		"	if ctx.Err() != nil { // all had left", "	if false { // all had left"}, "TestNobodyHearsOfAnothersContext", ""},
-	{"a transaction is committed though time was up for its offset", "kafka/txn_commit.go", []string{
-		"	if err == nil || offsets != nil &&", "	if offsets != nil &&"}, "TestNothingWithoutItsOffset", ""},
-	{"a producer asks for its next epoch within a transaction", "kafka/txn_commit.go", []string{
+	{"a transaction commits although its offset timed out", "kafka/writer_produce.go", []string{
+		"\tif err == nil || offsetErr != nil &&", "\tif offsetErr != nil &&",
+	}, "TestNothingWithoutItsOffset", ""},
+	{"a producer asks for its next epoch within a transaction", "kafka/writer_commit.go", []string{
 		"p.open = true", "p.open = false",
 	}, "TestEveryCodeInEveryAnswer", ""},
-	{"a partition that nobody leads stops who shares the transaction", "kafka/writer_verdict.go", []string{
-		"len(tx.stuck) > 0", "len(tx.stuck) < 0",
-	}, "TestPartitionThatNobodyLeads", ""},
+	{"a leaderless partition blocks the other writes in its transaction", "kafka/writer_verdict.go", []string{
+		"len(tx.unavailable) > 0", "len(tx.unavailable) < 0",
+	}, "TestLeaderlessPartition", ""},
 }

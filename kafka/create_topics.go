@@ -1,0 +1,129 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// CreateClaimsTopic creates the claims topic unless it exists, and then checks it like [Check]. It is safe
+// to call from many processes at once. It needs only the Group or ClaimsTopic, Replicas and
+// AllowSingleReplica of cfg.
+//
+// The topic has one compacted partition, a majority as min.insync.replicas, and no unclean leader
+// election.
+func CreateClaimsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
+	cfg = cfg.withDefaults()
+	err := withAdmin(ctx, cfg, cfg.validateClaims(), opts, func(admin *kadm.Client) error {
+		settings := map[string]string{cleanupPolicy: "compact", uncleanEnabled: "false", minInSync: strconv.Itoa(minInSyncFor(cfg.Replicas))}
+		detail, err := createTopic(ctx, admin, cfg.ClaimsTopic, 1, cfg.Replicas, settings)
+		if err != nil {
+			return err
+		}
+		var r Report
+		err = r.inspectClaimsConfig(ctx, admin, cfg, detail)
+		return errors.Join(err, r.Err())
+	})
+	if err != nil {
+		return fmt.Errorf("kafka.CreateClaimsTopic: %w", err)
+	}
+	return nil
+}
+
+// CreateSlotsTopic creates the slots topic unless it exists, and checks that it has Config.Slots
+// partitions. It is safe to call from many processes at once.
+func CreateSlotsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
+	cfg = cfg.withDefaults()
+	errs := cfg.validateClaims()
+	if cfg.Slots < 1 {
+		errs = errors.Join(errs, ownership.Invalid("Slots", cfg.Slots, "must be positive", "set it, and leave Topics empty"))
+	} else {
+		errs = errors.Join(errs, cfg.validateSlots())
+	}
+	err := withAdmin(ctx, cfg, errs, opts, func(admin *kadm.Client) error {
+		detail, err := createTopic(ctx, admin, cfg.slotsTopic(), cfg.Slots, cfg.Replicas, nil)
+		if err != nil {
+			return err
+		}
+		var r Report
+		err = r.checkOwnedTopics(cfg, kadm.TopicDetails{detail.Topic: detail})
+		return errors.Join(err, r.Err())
+	})
+	if err != nil {
+		return fmt.Errorf("kafka.CreateSlotsTopic: %w", err)
+	}
+	return nil
+}
+
+// withAdmin runs do with an admin client, unless errs is set or the arguments are invalid.
+func withAdmin(ctx context.Context, cfg Config, errs error, opts []kgo.Opt, do func(*kadm.Client) error) error {
+	if ctx == nil {
+		errs = errors.Join(errs, errNilContext)
+	}
+	if err := errors.Join(errs, kclient.CheckOptions(opts)); err != nil {
+		return err
+	}
+	cl, err := kclient.New(cfg.Timing.RequestTimeout, opts)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	err = do(kadm.NewClient(cl))
+	var dial *net.OpError
+	if errors.As(err, &dial) && dial.Op == "dial" || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
+		return fmt.Errorf("%w; check that Kafka is up and the seed brokers are right", err)
+	}
+	return err
+}
+
+// minInSyncFor returns a majority of replicas, reduced if necessary so that one of several may be down.
+func minInSyncFor(replicas int) int { return min(replicas/2+1, max(1, replicas-1)) }
+
+// createTopic creates a topic unless it exists, and waits until a broker reports a leader for each
+// partition.
+func createTopic(ctx context.Context, admin *kadm.Client, topic string, partitions, replicas int, configs map[string]string) (detail kadm.TopicDetail, err error) {
+	settings := map[string]*string{}
+	for k, v := range configs {
+		settings[k] = &v
+	}
+	_, err = admin.CreateTopic(ctx, int32(partitions), int16(replicas), settings, topic)
+	switch {
+	case err == nil || errors.Is(err, kerr.TopicAlreadyExists):
+	case errors.Is(err, kerr.InvalidReplicationFactor):
+		return detail, ownership.Invalid("Replicas", replicas,
+			"must be at most the number of brokers", "add brokers, or, for development, set Replicas lower, and AllowSingleReplica in the Config of every process")
+	default:
+		// The topic may have been created although the response was lost.
+		if _, _, describeErr := kclient.DescribeTopic(ctx, admin, topic); describeErr != nil {
+			return detail, fmt.Errorf("creating the topic %s: %w", topic, kclient.WithRemedy(err))
+		}
+	}
+	for {
+		detail, _, err = kclient.DescribeTopic(ctx, admin, topic)
+		hasLeaders := err == nil
+		for _, p := range detail.Partitions {
+			hasLeaders = hasLeaders && p.Leader >= 0
+		}
+		if hasLeaders {
+			return detail, nil
+		}
+		if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) && !kerr.IsRetriable(err) {
+			return detail, err
+		}
+		if cause := retry.Sleep(ctx, 50*time.Millisecond); cause != nil {
+			return detail, fmt.Errorf("waiting for a leader of the topic %s: %w", topic, errors.Join(cause, err))
+		}
+	}
+}

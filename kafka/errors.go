@@ -1,0 +1,36 @@
+package kafka
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// ErrNotAssigned means that the group has not assigned the resource's slot to this process. Acquire waits
+// for the assignment; a process cannot take a slot from another member.
+var ErrNotAssigned = errors.New("the group has not assigned the slot to this process")
+
+// ErrReassigned is the cause of a tenure that a rebalance ended. The next owner starts only after its work
+// has ended or its safe deadline has passed.
+var ErrReassigned = errors.New("a rebalance revoked the slot")
+
+// ErrFenced means that the slot's transactional id has a newer producer epoch. That does not prove a newer
+// owner: a transaction timeout or a former owner's late takeover has the same effect. The tenure is
+// Suspect until the group confirms it. Then call [Fence.TakeOver] again and reread any state.
+var ErrFenced = errors.New("the transactional id of the slot was taken over")
+
+var errReplaced = fmt.Errorf("%w, by this process; use the newer Writer", ErrFenced)
+
+var errTokenObsolete = errors.New("the resource must be claimed again with a higher token")
+
+var errTryTimeout = errors.New("the brokers did not answer within three times Timing.RequestTimeout")
+
+var (
+	errNilContext = ownership.Invalid("ctx", "nil", "must not be nil", "pass context.Background() if there is no other")
+	errNotOpen    = ownership.Invalid("Ownership", "nil", "must come from New", "check the error that New returned")
+)
+
+var errTopicRecreated = errors.New("the topic was deleted or recreated, so its earlier offsets are invalid")
+
+var errClosedUnknown = fmt.Errorf("%w before the request completed: %w", ownership.ErrClosed, ownership.ErrUnknown)

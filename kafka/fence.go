@@ -1,0 +1,152 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// FenceConfig configures a [Fence]. The zero value is valid.
+type FenceConfig struct {
+	// TransactionTimeout is when the coordinator aborts an abandoned transaction. read_committed consumers
+	// block until then, or until a new owner takes over. A Writer aborts and retries after three quarters of
+	// it. It must be whole milliseconds, from 1 s to the brokers' transaction.max.timeout.ms. Default:
+	// Timing.TTL.
+	TransactionTimeout time.Duration
+	// MaxBatchBytes limits one uncompressed record batch, and therefore one record. It must not exceed the
+	// topics' max.message.bytes. From 1,024 to 1 GiB. Default 1,000,012, just below the brokers' default.
+	MaxBatchBytes int
+	// Compression lists codecs in order of preference. Default: none.
+	Compression []kgo.CompressionCodec
+	// Partitioner chooses each record's partition. Default: kgo.StickyKeyPartitioner(nil), which hashes keys
+	// like the Java client. kgo.ManualPartitioner() uses Record.Partition.
+	Partitioner kgo.Partitioner
+}
+
+func (c FenceConfig) withDefaults(ttl time.Duration) FenceConfig {
+	if c.TransactionTimeout == 0 {
+		c.TransactionTimeout = max(ttl, time.Second)
+	}
+	if c.MaxBatchBytes == 0 {
+		c.MaxBatchBytes = 1_000_012
+	}
+	if c.Partitioner == nil {
+		c.Partitioner = kgo.StickyKeyPartitioner(nil)
+	}
+	return c
+}
+
+func (c FenceConfig) validate() error {
+	var errs []error
+	if c.TransactionTimeout < time.Second || c.TransactionTimeout > math.MaxInt32*time.Millisecond || c.TransactionTimeout%time.Millisecond != 0 {
+		errs = append(errs, ownership.Invalid("FenceConfig.TransactionTimeout", c.TransactionTimeout, "must be whole milliseconds, from 1 s", "leave it 0 for Timing.TTL"))
+	}
+	if c.MaxBatchBytes < 1<<10 || c.MaxBatchBytes > 1<<30 {
+		errs = append(errs, ownership.Invalid("FenceConfig.MaxBatchBytes", c.MaxBatchBytes, "must be from 1024 to 1 GiB", "leave it 0 for the brokers' default limit"))
+	}
+	if _, err := kgo.DefaultCompressor(c.Compression...); err != nil {
+		errs = append(errs, ownership.Invalid("FenceConfig.Compression", "refused by kgo", "must name codecs", err.Error()))
+	}
+	return errors.Join(errs...)
+}
+
+// Fence writes to Kafka under the tenures of one [Ownership], so that a former owner's writes have no
+// effect.
+//
+// Each slot has the transactional id Group + "/" + slot, such as "payments/orders/7". A takeover fences
+// earlier producers of that id. Every transaction also commits an offset with the member's generation, so
+// the group rejects a former owner even if it takes the id over late. Names that share a slot share the
+// id, and their transactions run one at a time.
+//
+// A Fence uses one client of its own for all slots, so writes cannot delay heartbeats. It is safe for
+// concurrent use.
+type Fence struct {
+	cfg           FenceConfig
+	defaultCommit txnclient.TopicPartition // Committed by transactions without an offset of their own.
+	hooks         ownership.Hooks
+	own           *Ownership // Nil inside a Worker.
+	client        *txnclient.Client
+	compressor    kgo.Compressor
+	producers     *producerRegistry
+	running       context.Context
+	stop          context.CancelCauseFunc
+	senders       sync.WaitGroup
+
+	mu        sync.Mutex // Orders additions to senders before Close waits.
+	closeOnce sync.Once
+}
+
+// NewFence connects to the brokers with the options of own. ctx bounds only the connection. Close the
+// Fence after own, so that work can commit while it drains.
+func NewFence(ctx context.Context, own *Ownership, cfg FenceConfig) (*Fence, error) {
+	if ctx == nil || own == nil || own.cl == nil {
+		return nil, fmt.Errorf("kafka.NewFence: %w", ownership.Invalid("ctx or own", "nil", "must not be nil", "open an Ownership with New"))
+	}
+	f, err := newFence(ctx, own.cfg, cfg, own.opts...)
+	if err != nil {
+		return nil, fmt.Errorf("kafka.NewFence: %w", err)
+	}
+	f.own, f.producers = own, &own.producers
+	return f, nil
+}
+
+func newFence(ctx context.Context, group Config, cfg FenceConfig, opts ...kgo.Opt) (*Fence, error) {
+	cfg = cfg.withDefaults(group.Timing.TTL)
+	if err := cfg.validate(); err != nil {
+		return nil, err
+	}
+	f := &Fence{
+		cfg: cfg, defaultCommit: txnclient.TopicPartition{Topic: group.ClaimsTopic, Partition: 0}, hooks: group.Hooks, producers: &producerRegistry{},
+	}
+	f.compressor, _ = kgo.DefaultCompressor(cfg.Compression...)
+	var err error
+	if f.client, err = txnclient.Open(ctx, group.Group, group.Timing.RequestTimeout, opts); err != nil {
+		return nil, err
+	}
+	f.running, f.stop = context.WithCancelCause(context.Background())
+	return f, nil
+}
+
+// Close stops all Writers. Calls in progress return at once, with Unknown if their transaction may commit.
+// The next owner or the transaction timeout ends any open transaction.
+func (f *Fence) Close() {
+	if f == nil || f.client == nil {
+		return // NewFence failed.
+	}
+	f.closeOnce.Do(func() {
+		f.mu.Lock()
+		f.stop(ownership.ErrClosed)
+		f.mu.Unlock()
+		f.senders.Wait()
+		f.client.Kgo.Close()
+	})
+}
+
+// addSender registers work that Close must wait for. It returns false if the Fence is closed.
+func (f *Fence) addSender() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.running.Err() != nil {
+		return false
+	}
+	f.senders.Add(1)
+	return true
+}
+
+// spawn starts a Writer's sender, unless the Fence is closed.
+func (f *Fence) spawn(sender func()) bool {
+	if !f.addSender() {
+		return false
+	}
+	defer f.senders.Done()
+	f.senders.Go(sender)
+	return true
+}

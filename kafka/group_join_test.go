@@ -1,0 +1,197 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A process that the group does not let in says why, to its hooks and to whoever waits for
+// a slot, and gets its slots once the cause is gone.
+func TestGroupRefusesMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 2)
+		plain, err := kgo.NewClient(append(w.opts(w.net.DialContext),
+			kgo.ConsumerGroup(w.cfg.Group), kgo.ConsumeTopics("work"), kgo.Balancers(kgo.RangeBalancer()))...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer plain.Close()
+		w.until("the plain consumer is in the group", func() bool { _, generation := plain.GroupMetadata(); return generation > 0 })
+
+		n := w.start("a")
+		ctx, cancel := context.WithTimeout(w.ctx(), 20*time.Second)
+		defer cancel()
+		_, waited := n.Acquire(ctx, "work/0")
+		_, tried := n.TryAcquire(w.ctx(), "work/0")
+		for name, err := range map[string]error{"Acquire": waited, "TryAcquire": tried} {
+			if !errors.Is(err, ErrNotAssigned) || !errors.Is(err, kerr.InconsistentGroupProtocol) || !strings.Contains(err.Error(), "use another assignor") {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+		heard := 0
+		n.mu.Lock()
+		for _, e := range n.events {
+			if strings.Contains(e, "trouble with g: not in the group") {
+				heard++
+			}
+		}
+		n.mu.Unlock()
+		if heard < 2 {
+			t.Errorf("the hooks heard of %d refusals", heard)
+		}
+
+		plain.Close()
+		n.acquire("work/0")
+		if err := n.notAssignedError(); err != ErrNotAssigned {
+			t.Errorf("a member says %v", err)
+		}
+	})
+}
+
+// A member that was put out joins again, and its client still names the slots that it had.
+// Who has them now names them too; were it under one generation, the leader would give them
+// to either of the two at once, while the other works on.
+func TestJoinAfterEviction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 2)
+		c := newMembers(w, newOverlapChecker(t))
+		defer c.end()
+		a, b := c.join("a", 0), c.join("b", 0)
+		c.shared(2, a, b)
+		slot, old := a.assignedSlots()[0], a.Member()
+		joins := newGate(w, func(r kmsg.Request) bool { return r.(*kmsg.JoinGroupRequest).MemberID == old }, kmsg.JoinGroup)
+		syncs := newGate(w, nil, kmsg.SyncGroup)
+		var mu sync.Mutex
+		under := map[int32][]string{} // who names the slot, by generation
+		asked := 0
+		w.cluster.ControlKey(int16(kmsg.JoinGroup), func(r kmsg.Request) (kmsg.Response, error, bool) {
+			w.cluster.KeepControl()
+			q, m := joinGroup(t, r)
+			mu.Lock()
+			defer mu.Unlock()
+			asked++
+			for _, o := range m.OwnedPartitions {
+				for _, p := range o.Partitions {
+					if slotName(o.Topic, p) == slot {
+						under[m.Generation] = append(under[m.Generation], q.MemberID)
+					}
+				}
+			}
+			return nil, nil, false
+		})
+		joins.close()
+		d := c.join("d", 0) // a rebalance, for which a comes too late
+		holder := func() *node {
+			c.u.mu.Lock()
+			defer c.u.mu.Unlock()
+			for _, n := range []*node{b, d} {
+				if x := c.u.held[slot]; x != nil && x.Owner() == n.Owner() {
+					return n
+				}
+			}
+			return nil
+		}
+		w.until("another has its slot", func() bool { return holder() != nil })
+		owner := holder().Member()
+		syncs.close()
+		joins.open()
+		w.until("all have joined", func() bool { return syncs.waiting() == 3 })
+		mu.Lock()
+		asked = 0
+		clear(under)
+		mu.Unlock()
+		c.join("e", 0) // one more, before SyncGroup is answered: all join again
+		seen := func(what func() bool) func() bool {
+			return func() bool {
+				mu.Lock()
+				defer mu.Unlock()
+				return what()
+			}
+		}
+		w.until("e asks to join", seen(func() bool { return asked > 0 }))
+		syncs.open()
+		w.until("all have joined again", seen(func() bool { return asked >= 4 }))
+		mu.Lock()
+		for generation, list := range under {
+			if slices.Contains(list, owner) && slices.ContainsFunc(list, func(m string) bool { return m != owner }) {
+				t.Errorf("in generation %d %s is named by %q; %s has it", generation, slot, list, owner)
+			}
+		}
+		mu.Unlock()
+	})
+}
+
+// A process sleeps while its group ends, and is deleted. In the next one generations begin
+// again at 1. Who has the slot names it under a lower one than the sleeper knew, which still
+// names it when it wakes: that must not count for more.
+func TestJoinAfterGroupDeletion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		c := newMembers(w, newOverlapChecker(t))
+		defer c.end()
+		a := c.join("a", 0)
+		for range 5 { // generations pass
+			b := c.join("b", 0)
+			w.until("b is a member", func() bool { return b.Member() != "" })
+			if err := b.Close(w.ctx()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.shared(1, a)
+		time.Sleep(time.Second) // its client's next heartbeat is 2 s away
+		a.clock.Suspend(time.Minute)
+		old := a.Member()
+		if err := a.leaveGroup(w.ctx(), old); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := w.admin().DeleteGroup(w.ctx(), w.cfg.Group); err != nil {
+			t.Fatal(err)
+		}
+		var mu sync.Mutex
+		under := map[string]int32{} // by member: the generation that the slot is named under
+		w.cluster.ControlKey(int16(kmsg.JoinGroup), func(r kmsg.Request) (kmsg.Response, error, bool) {
+			w.cluster.KeepControl()
+			q, m := joinGroup(t, r)
+			mu.Lock()
+			defer mu.Unlock()
+			if len(m.OwnedPartitions) > 0 && q.MemberID != old { // which is refused
+				under[q.MemberID] = m.Generation
+			}
+			return nil, nil, false
+		})
+		b := c.join("b", 0)
+		c.shared(1, b)
+		owner := b.Member()
+		a.heartbeatNow.notify()
+		w.until("a is a member again", func() bool { return a.Member() != old && a.Member() != "" })
+		mu.Lock()
+		defer mu.Unlock()
+		if len(under) < 2 {
+			t.Errorf("named by %v, not by both", under)
+		}
+		for member, generation := range under {
+			if member != owner && generation >= under[owner] {
+				t.Errorf("%q names the slot under generation %d; %s has it, under %d", member, generation, owner, under[owner])
+			}
+		}
+	})
+}
+
+// joinGroup returns a JoinGroup request, and what the member says of itself in it.
+func joinGroup(t *testing.T, r kmsg.Request) (q *kmsg.JoinGroupRequest, m kmsg.ConsumerMemberMetadata) {
+	q = r.(*kmsg.JoinGroupRequest)
+	if err := m.ReadFrom(q.Protocols[0].Metadata); err != nil {
+		t.Error(err)
+	}
+	return q, m
+}

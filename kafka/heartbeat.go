@@ -1,0 +1,165 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/membership"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// heartbeatLoop proves membership every RenewEvery, on demand, and sooner after a failure. One proof is in
+// flight at a time.
+func (o *Ownership) heartbeatLoop(ctx context.Context) {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-o.heartbeatNow:
+		case <-timer.C:
+		}
+		timer.Reset(o.renew(ctx))
+	}
+}
+
+// renew sends one proof and returns the delay until the next.
+func (o *Ownership) renew(ctx context.Context) time.Duration {
+	o.mu.Lock()
+	member, id, log := o.session.member, o.topicID, o.log
+	o.mu.Unlock()
+	if member == "" {
+		return o.timing.RenewEvery // Not a member yet.
+	}
+	offset, reap := int64(0), func() {}
+	if log != nil {
+		offset, reap = log.Position(), o.findDeadHolders(log)
+	}
+	began := o.clock.Now()
+	p, err := o.sendProof(ctx, member, id, offset)
+	if ctx.Err() != nil {
+		return o.timing.RenewEvery
+	}
+	return o.applyProof(member, p, err, began, reap)
+}
+
+// sendProof sends a Heartbeat and an OffsetCommit with the session's member id and the live generation, so
+// that retained tenures survive a rebalance. That is safe because the group moves a slot only after this
+// process has revoked it or been evicted. The commit is for the claims topic, so it moves no consumer's
+// position.
+func (o *Ownership) sendProof(ctx context.Context, member string, id [16]byte, offset int64) (membership.Proof, error) {
+	ctx, cancel := context.WithTimeout(ctx, o.timing.RequestTimeout)
+	defer cancel()
+	p := membership.Proof{HeartbeatBroker: -1, CommitBroker: -1}
+	live, generation := o.cl.GroupMetadata()
+	if live != member { // A JoinGroup failed with UNKNOWN_MEMBER_ID.
+		p.HeartbeatBroker, p.HeartbeatCode = 0, kerr.UnknownMemberID.Code
+		return p, errors.New("the coordinator no longer knows the member id")
+	}
+	heartbeat := kmsg.NewPtrHeartbeatRequest()
+	heartbeat.Group, heartbeat.MemberID, heartbeat.Generation = o.cfg.Group, member, generation
+	p.HeartbeatSent = o.clock.Now()
+	shard := o.cl.RequestSharded(ctx, heartbeat)[0]
+	if shard.Err != nil {
+		return p, fmt.Errorf("heartbeat: %w", kclient.WithRemedy(shard.Err))
+	}
+	p.HeartbeatBroker, p.HeartbeatCode = shard.Meta.NodeID, shard.Resp.(*kmsg.HeartbeatResponse).ErrorCode
+	if membership.IsEviction(p.HeartbeatCode) {
+		return p, fmt.Errorf("heartbeat: %w", kerr.ErrorForCode(p.HeartbeatCode))
+	}
+
+	commit := kmsg.NewPtrOffsetCommitRequest()
+	commit.Group, commit.MemberID, commit.Generation = o.cfg.Group, member, generation
+	topic := kmsg.NewOffsetCommitRequestTopic()
+	topic.Topic, topic.TopicID = o.cfg.ClaimsTopic, id
+	partition := kmsg.NewOffsetCommitRequestTopicPartition()
+	partition.Offset = offset
+	topic.Partitions = append(topic.Partitions, partition)
+	commit.Topics = append(commit.Topics, topic)
+	p.CommitSent = o.clock.Now()
+	shard = o.cl.RequestSharded(ctx, commit)[0]
+	if shard.Err != nil {
+		return p, fmt.Errorf("offset commit: %w", kclient.WithRemedy(shard.Err))
+	}
+	resp := shard.Resp.(*kmsg.OffsetCommitResponse)
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return p, errors.New("offset commit: the response omits the partition")
+	}
+	p.CommitBroker, p.CommitCode = shard.Meta.NodeID, resp.Topics[0].Partitions[0].ErrorCode
+	if p.CommitCode != 0 {
+		return p, fmt.Errorf("offset commit: %w", kclient.WithRemedy(kerr.ErrorForCode(p.CommitCode)))
+	}
+	return p, nil
+}
+
+// applyProof passes the result of a proof to tenures and hooks, and returns the delay until the next.
+func (o *Ownership) applyProof(member string, p membership.Proof, err error, began time.Time, onProven func()) time.Duration {
+	o.confirmMu.Lock()
+	o.mu.Lock()
+	if o.session.member != member { // The process has rejoined meanwhile.
+		o.mu.Unlock()
+		o.confirmMu.Unlock()
+		return 0
+	}
+	p.Syncing = o.session.syncing
+	v := o.session.tracker.Apply(p)
+	// A member id's first proof may follow an eviction, so it counts as a recovery too.
+	recovering := o.session.proofErr != nil || o.session.lastProven.IsZero()
+	if v == membership.Proven {
+		o.session.lastProven = p.HeartbeatSent
+		o.session.proofErr, err = nil, nil
+	} else {
+		if err == nil {
+			err = errors.New("the heartbeat failed, or the coordinator changed before the commit")
+		}
+		o.session.proofErr = err
+	}
+	safe, end := o.deadlines()
+	left := o.clock.Until(safe)
+	grants := o.grants()
+	tenures := len(grants)
+	grants = slices.DeleteFunc(grants, func(g *grant) bool { return !o.proofCovers(g) })
+	o.mu.Unlock()
+	if v == membership.Proven {
+		for _, g := range grants {
+			o.confirm(g, safe, end)
+		}
+	}
+	o.confirmMu.Unlock()
+	if v == membership.Proven {
+		o.prepareRevalidated()
+		onProven()
+	}
+
+	outcome := ownership.Applied
+	switch v {
+	case membership.Evicted:
+		outcome = ownership.NotApplied
+		o.endSession(member, fmt.Errorf("%w: the group evicted this member: %w", ownership.ErrRefused, err))
+	case membership.Unproven:
+		outcome = ownership.Unknown
+	}
+	e := ownership.RenewalEvent{Session: member, Owner: o.owner, Outcome: outcome, Latency: o.clock.Now().Sub(began), Remaining: left, Tenures: tenures, Err: err}
+	ownership.Each(o.hooks, func(h ownership.HookRenewal) { h.OnRenewal(e) })
+	o.reconcileNow.notify()
+	if v != membership.Proven || recovering {
+		o.wakeWatchers()
+	}
+	if v == membership.Proven {
+		return max(0, o.clock.Until(p.HeartbeatSent.Add(o.timing.RenewEvery)))
+	}
+	// Retry within half of the remaining lease, to reach brokers that recover in time.
+	next := o.timing.RenewEvery / 4
+	if left > 0 {
+		next = min(next, max(left/2, o.timing.RequestTimeout/8))
+	}
+	return next
+}

@@ -1,0 +1,146 @@
+package claimlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Claim is a claim that was read back.
+type Claim struct {
+	Resource, Attempt string
+	Token             ownership.Token
+}
+
+// Claim appends a claim for each resource and returns those that were read back: all of them, unless there
+// is an error. A claim that is not read back within timeout is retried under a new attempt id. The first
+// may still be appended, but an orphaned claim is harmless.
+func (l *Log) Claim(ctx context.Context, owner ownership.Owner, member string, generation int32, timeout time.Duration, resources []string) ([]Claim, error) {
+	var granted []Claim
+	for {
+		records := make([]Record, len(resources))
+		tokens := make([]chan ownership.Token, len(resources))
+		l.mu.Lock()
+		for i, resource := range resources {
+			records[i] = Record{Kind: KindClaim, Resource: resource, Attempt: newNonce(), Owner: owner.String(), member: member, generation: generation}
+			tokens[i] = make(chan ownership.Token, 1)
+			l.waiting[records[i].Attempt] = tokens[i]
+		}
+		l.mu.Unlock()
+		rctx, cancel := context.WithTimeout(ctx, timeout)
+		_, err := l.append(rctx, records...)
+		var left []string
+		for i, r := range records {
+			token := l.awaitToken(rctx, tokens[i], err)
+			if token == 0 {
+				l.mu.Lock()
+				delete(l.waiting, r.Attempt)
+				l.mu.Unlock()
+				left = append(left, r.Resource)
+				continue
+			}
+			granted = append(granted, Claim{r.Resource, r.Attempt, token})
+		}
+		cancel()
+		l.mu.Lock()
+		logErr := l.err
+		l.mu.Unlock()
+		switch {
+		case logErr != nil: // Claims from an invalid log do not count.
+			return nil, logErr
+		case len(left) == 0:
+			return granted, nil
+		case permanent(err) || errors.Is(err, ownership.ErrInvalid):
+			return granted, err
+		case ctx.Err() != nil:
+			return granted, fmt.Errorf("%w: %d of %d claims were not read back: %w", ownership.ErrUnknown, len(left), len(left)+len(granted), errors.Join(context.Cause(ctx), err))
+		}
+		resources = left
+		if err != nil {
+			_ = retry.Sleep(ctx, 50*time.Millisecond) // The next iteration handles cancellation.
+		}
+	}
+}
+
+// awaitToken returns the token that was read back, or 0. After a failed append it does not wait.
+func (l *Log) awaitToken(ctx context.Context, readBack chan ownership.Token, failed error) ownership.Token {
+	if failed == nil {
+		select {
+		case token := <-readBack:
+			return token
+		case <-l.Done:
+		case <-ctx.Done():
+		}
+	}
+	select {
+	case token := <-readBack:
+		return token
+	default:
+		return 0
+	}
+}
+
+// Publish appends records and waits until the reader has applied them.
+func (l *Log) Publish(ctx context.Context, records ...Record) error {
+	appended, err := l.append(ctx, records...)
+	if err != nil {
+		return err
+	}
+	for {
+		changed, err := l.progress(appended[len(appended)-1].Offset + 1)
+		if err != nil || changed == nil {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// append produces records. After an error, any of them may or may not be appended.
+func (l *Log) append(ctx context.Context, records ...Record) ([]*kgo.Record, error) {
+	list := make([]*kgo.Record, len(records))
+	for i, r := range records {
+		if err := r.validate(); err != nil {
+			return nil, err
+		}
+		key, value := r.encode()
+		list[i] = &kgo.Record{Topic: l.topic, Partition: 0, Key: key, Value: value}
+	}
+	// ProduceSync ignores ctx while the dialer blocks.
+	appended := make(chan error, 1)
+	go func() { appended <- l.Cl.ProduceSync(ctx, list...).FirstErr() }()
+	var err error
+	select {
+	case err = <-appended:
+	case <-ctx.Done():
+		err = context.Cause(ctx)
+	}
+	if permanent(err) {
+		// kgo caches a rejected InitProducerID for ever, so the log must be reopened. That happens before the
+		// first append, so no tenure is affected.
+		if _, _, refused := l.Cl.ProducerID(ctx); permanent(refused) {
+			l.stop(fmt.Errorf("%w: InitProducerID was rejected: %w", ErrLogInvalid, kclient.WithRemedy(refused)))
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("appending to the claims log: %w", kclient.WithRemedy(err))
+	}
+	return list, nil
+}
+
+// permanent reports whether a retry cannot help.
+func permanent(err error) bool {
+	var k *kerr.Error
+	return errors.Is(err, ErrLogInvalid) || errors.Is(err, ownership.ErrClosed) || errors.As(err, &k) && !k.Retriable || errors.Is(err, kerr.UnknownTopicID)
+}

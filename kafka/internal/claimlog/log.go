@@ -1,0 +1,80 @@
+// Package claimlog stores claims in a compacted Kafka topic and derives fencing tokens from their
+// positions.
+package claimlog
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// ErrLogInvalid means that the log was truncated, recreated or cannot be read. Its claims must be made
+// again.
+var ErrLogInvalid = errors.New("the claims log is no longer valid")
+
+// Log follows and appends to a claims topic with one topic id. When it becomes invalid, Done is closed and
+// the caller must open a new Log with the highest token from Failure. It is safe for concurrent use.
+type Log struct {
+	Cl      *kgo.Client
+	connect func(context.Context) (*kgo.Client, error)
+	admin   *kadm.Client
+	topic   string
+	TopicID string
+	Done    chan struct{} // Closed when the reader has stopped.
+	stop    context.CancelCauseFunc
+
+	mu        sync.Mutex
+	state     *logState
+	next      int64           // Offset after the last record read.
+	lastValid int64           // Offset of the last record in our format.
+	highest   ownership.Token // Highest base or token seen.
+	err       error           // Why the reader stopped.
+	changed   chan struct{}   // Closed at the next record, or when the reader stops.
+	waiting   map[string]chan ownership.Token
+}
+
+// Close stops the reader and the client without waiting for a broker.
+func (l *Log) Close() {
+	l.stop(ownership.ErrClosed)
+	<-l.Done
+	l.Cl.Close()
+}
+
+// Position returns the offset after the last record read.
+func (l *Log) Position() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.next
+}
+
+// Failure returns the highest base or token seen, and why the reader stopped.
+func (l *Log) Failure() (known ownership.Token, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.highest, l.err
+}
+
+// Holder returns the holder of a resource in a slot, according to the records read so far.
+func (l *Log) Holder(slot, resource string) ownership.Holder {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.state.holder(slot, resource)
+}
+
+// HeldByOthers returns the status records of the tenures that other processes hold.
+func (l *Log) HeldByOthers(self ownership.Owner) (held []Record) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	owner := self.String()
+	for _, s := range l.state.resources {
+		if s.status.Held && s.status.Owner != owner {
+			held = append(held, s.status)
+		}
+	}
+	return held
+}

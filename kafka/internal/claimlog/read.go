@@ -1,0 +1,192 @@
+package claimlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// readLoop follows the log until it is closed or becomes invalid.
+func (l *Log) readLoop(ctx context.Context, onChange func(Change)) {
+	defer close(l.Done)
+	var err error
+	for err == nil {
+		var records []*kgo.Record
+		records, err = l.poll(ctx, l.Cl)
+		for i := 0; i < len(records) && err == nil; i++ {
+			var c Change
+			if c, err = l.apply(records[i]); err == nil && onChange != nil {
+				onChange(c)
+			}
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.err = err
+	close(l.changed)
+}
+
+// poll fetches the next records. It drops records that arrive with a fatal error, as they may follow a gap.
+func (l *Log) poll(ctx context.Context, cl *kgo.Client) ([]*kgo.Record, error) {
+	fetches := cl.PollFetches(ctx)
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	for _, e := range fetches.Errors() {
+		if !retriableFetch(e.Err) {
+			return nil, fmt.Errorf("%w: %w", ErrLogInvalid, kclient.WithRemedy(e.Err))
+		}
+	}
+	if fetches.Err() != nil {
+		if err := l.checkTopicID(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return fetches.Records(), nil
+}
+
+// retriableFetch reports whether a fetch error leaves the reader's position valid.
+func retriableFetch(err error) bool {
+	var network *net.OpError
+	return kerr.IsRetriable(err) || kgo.IsRetryableBrokerErr(err) || errors.As(err, &network)
+}
+
+// checkTopicID returns an error if the topic was deleted or recreated, which kgo needs over ten seconds to
+// tell from a leader election. It retries a missing topic, because a restarted broker may not know it yet.
+func (l *Log) checkTopicID(ctx context.Context) error {
+	for range 10 {
+		if err := retry.Sleep(ctx, 100*time.Millisecond); err != nil {
+			return err
+		}
+		rctx, cancel := context.WithTimeout(ctx, time.Second)
+		_, id, err := kclient.DescribeTopic(rctx, l.admin, l.topic)
+		cancel()
+		switch {
+		case err == nil && id != l.TopicID:
+			return fmt.Errorf("%w: the topic %s was recreated: its id was %s and is %s", ErrLogInvalid, l.topic, l.TopicID, id)
+		case !errors.Is(err, kerr.UnknownTopicOrPartition):
+			return context.Cause(ctx)
+		}
+	}
+	return fmt.Errorf("%w: the topic %s was deleted", ErrLogInvalid, l.topic)
+}
+
+// apply applies a record to the state. A control record's key is not ours, so it counts as foreign.
+func (l *Log) apply(r *kgo.Record) (Change, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c, err := l.state.apply(position{r.LeaderEpoch, r.Offset}, r.Key, r.Value)
+	if err != nil {
+		return c, fmt.Errorf("%w: %w", ErrLogInvalid, err)
+	}
+	l.next = r.Offset + 1
+	if c.Kind != kindForeign && c.Kind != kindDamaged {
+		l.lastValid = r.Offset
+	}
+	l.highest = max(l.highest, c.Granted, ownership.Token(l.state.base))
+	if w := l.waiting[c.Attempt]; w != nil && c.Granted > 0 {
+		delete(l.waiting, c.Attempt)
+		w <- c.Granted // Buffered.
+	}
+	close(l.changed)
+	l.changed = make(chan struct{})
+	return c, nil
+}
+
+// markDelay is how long Sync waits for the reader before it appends a mark.
+const markDelay = time.Second
+
+// Sync waits until every record that was in the log at the time of the call has been read.
+func (l *Log) Sync(ctx context.Context) error {
+	// An empty log need not start at offset 0, so both ends are needed.
+	ends, err := l.admin.ListEndOffsets(ctx, l.topic)
+	if err == nil {
+		err = ends.Error()
+	}
+	starts, err2 := l.admin.ListStartOffsets(ctx, l.topic)
+	if err2 == nil {
+		err2 = starts.Error()
+	}
+	if err := errors.Join(err, err2); err != nil {
+		return fmt.Errorf("listing the offsets of the claims log: %w", kclient.WithRemedy(err))
+	}
+	end, _ := ends.Lookup(l.topic, 0)
+	start, _ := starts.Lookup(l.topic, 0)
+	// The last offsets are empty if compaction removed foreign tombstones. A mark gives the reader a record to
+	// reach.
+	stuck := time.NewTimer(markDelay)
+	defer stuck.Stop()
+	for end.Offset > start.Offset {
+		changed, err := l.progress(end.Offset)
+		if err != nil || changed == nil {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-stuck.C:
+			if _, err := l.append(ctx, Record{Kind: kindMark, nonce: newNonce()}); err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return fmt.Errorf("reading the claims log to offset %d, now at %d: %w", end.Offset, l.Position(), context.Cause(ctx))
+		}
+	}
+	return nil
+}
+
+// progress returns nil if the reader has reached offset, or else a channel that is closed when it
+// advances.
+func (l *Log) progress(offset int64) (<-chan struct{}, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case l.err != nil:
+		return nil, l.err
+	case l.next >= offset:
+		return nil, nil
+	}
+	return l.changed, nil
+}
+
+// Replay reads the log again from its start to its current end and calls visit for each record.
+func (l *Log) Replay(ctx context.Context, visit func(c Change, written time.Time)) error {
+	if err := l.Sync(ctx); err != nil {
+		return err
+	}
+	// Compaction removes a valid record only if a later one replaces it, so this offset is always reached.
+	l.mu.Lock()
+	last := l.lastValid
+	l.mu.Unlock()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	cl, err := l.connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	defer stop(nil) // Runs first, so that Close waits for no broker.
+	defer context.AfterFunc(l.Cl.Context(), func() { stop(ErrLogInvalid) })()
+	for state := newLogState(l.TopicID); state.last.offset < last; {
+		records, err := l.poll(ctx, cl)
+		if err != nil {
+			return err
+		}
+		for _, r := range records {
+			c, err := state.apply(position{r.LeaderEpoch, r.Offset}, r.Key, r.Value)
+			if err != nil {
+				return err
+			}
+			visit(c, r.Timestamp)
+		}
+	}
+	return nil
+}

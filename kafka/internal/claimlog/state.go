@@ -1,0 +1,115 @@
+package claimlog
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// errRewritten means that the log was truncated or replaced while it was being read.
+var errRewritten = errors.New("the claims log was truncated or replaced")
+
+// logState is a pure function of the topic id and the records read so far. Every reader computes the same
+// tokens, before and after compaction.
+type logState struct {
+	topic     string // The topic id.
+	base      int64  // The highest base so far, or 0.
+	group     string // The first group that the log names.
+	last      position
+	resources map[string]*resourceState
+}
+
+// resourceState holds the token of a resource's last claim, and its status.
+type resourceState struct {
+	token  ownership.Token
+	status Record // The status record with the highest token, if any.
+}
+
+func newLogState(topic string) *logState {
+	return &logState{topic: topic, last: position{epoch: -1, offset: -1}, resources: map[string]*resourceState{}}
+}
+
+// Change is a record and its effect.
+type Change struct {
+	Record
+	at      position
+	Granted ownership.Token // A claim's token, or 0 if no base precedes it.
+	Raised  bool            // A higher base has made lower tokens obsolete.
+}
+
+// apply processes the next record. After an error the state must not be used.
+func (l *logState) apply(at position, key, value []byte) (Change, error) {
+	if !at.after(l.last) {
+		return Change{}, fmt.Errorf("%w: offset %d of leader epoch %d came after offset %d of leader epoch %d",
+			errRewritten, at.offset, at.epoch, l.last.offset, l.last.epoch)
+	}
+	r, err := decode(key, value)
+	if err != nil {
+		return Change{}, fmt.Errorf("offset %d: %w", at.offset, err)
+	}
+	l.last = at
+	c := Change{Record: r, at: at}
+	switch r.Kind {
+	case KindClaim:
+		if l.base == 0 {
+			break
+		}
+		if c.Granted, err = tokenAt(l.base, at); err != nil {
+			return Change{}, err
+		}
+		l.resource(r.Resource).token = c.Granted
+	case KindStatus:
+		// Ignore a delayed status with a lower token, and one with the same token but another attempt.
+		if s := l.resource(r.Resource); r.Token > s.status.Token || r.Token == s.status.Token && r.Attempt == s.status.Attempt && s.status.Held {
+			s.status = r
+		}
+	case kindBase:
+		switch {
+		case r.topic != l.topic:
+			// A mirror or a restore copied this base from another topic.
+		case r.Base > l.base:
+			c.Raised = l.base > 0
+			l.base = r.Base
+		}
+	case kindGroup:
+		if r.topic == l.topic && l.group == "" {
+			l.group = r.group
+		}
+	}
+	return c, nil
+}
+
+func (l *logState) resource(name string) *resourceState {
+	s := l.resources[name]
+	if s == nil {
+		s = &resourceState{}
+		l.resources[name] = s
+	}
+	return s
+}
+
+// nextTokenExceeds reports whether every future claim gets a token above t.
+func (l *logState) nextTokenExceeds(t ownership.Token) bool {
+	if l.base == 0 {
+		return false
+	}
+	next, err := tokenAt(l.base, position{epoch: max(0, l.last.epoch), offset: l.last.offset + 1})
+	return err == nil && next > t
+}
+
+// holder returns the holder of a resource in a slot: the tenure with the highest token, unless it has
+// ended. A newer tenure of the whole slot covers a name that is not held by the same process.
+func (l *logState) holder(slot, resource string) ownership.Holder {
+	own, whole := cmp.Or(l.resources[resource], &resourceState{}), cmp.Or(l.resources[slot], &resourceState{})
+	status := own.status
+	if !whole.status.IsSummary() && whole.status.Token > status.Token && !(status.Held && status.Owner == whole.status.Owner) {
+		status = whole.status
+	}
+	h := ownership.Holder{Resource: resource, Fence: max(own.token, status.Token)}
+	if status.Held {
+		h.Owner, h.Token = ownership.ParseOwner(status.Owner), status.Token
+	}
+	return h
+}

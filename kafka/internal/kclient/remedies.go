@@ -1,0 +1,27 @@
+package kclient
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// WithRemedy adds advice to authorization and compatibility errors.
+func WithRemedy(err error) error {
+	switch {
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		return fmt.Errorf("%w; grant the ACLs Read, Write, Describe and DescribeConfigs on the topic, and Create to create it", err)
+	case errors.Is(err, kerr.ClusterAuthorizationFailed):
+		return fmt.Errorf("%w; grant the ACL DescribeConfigs on the cluster, and IdempotentWrite before Kafka 3.0", err)
+	case errors.Is(err, kerr.GroupAuthorizationFailed):
+		return fmt.Errorf("%w; grant the ACL Read on the group", err)
+	case errors.Is(err, kerr.InconsistentGroupProtocol):
+		return fmt.Errorf("%w; stop the group's other consumers, which use another assignor", err)
+	case errors.Is(err, kerr.SaslAuthenticationFailed):
+		return fmt.Errorf("%w; check user and password", err)
+	case errors.Is(err, kerr.UnsupportedVersion):
+		return fmt.Errorf("%w; the brokers are too old", err)
+	}
+	return err
+}

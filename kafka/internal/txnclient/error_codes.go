@@ -1,0 +1,153 @@
+package txnclient
+
+import (
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Class says what an error code means for a transaction.
+type Class uint8
+
+const (
+	OK              Class = iota
+	Transient             // Retry the request, perhaps on another broker.
+	Fenced                // The producer epoch is obsolete.
+	Evicted               // The member is not in the group.
+	StaleGeneration       // The group has a newer generation.
+	Abortable             // Abort, then retry in a new transaction.
+	Rejected              // A retry would fail again.
+)
+
+type codeInfo struct {
+	class  Class
+	remedy string
+}
+
+const (
+	remedyWait       = "check the brokers if this persists"
+	remedyRetry      = "retry the write"
+	remedyUnexpected = "unexpected for this request; check the logs of the brokers and of any proxy"
+)
+
+// codes classifies error codes. Any other code is Rejected, and implies nothing about the outcome.
+var codes = map[*kerr.Error]codeInfo{
+	kerr.LeaderNotAvailable:           {Transient, remedyWait},
+	kerr.NotLeaderForPartition:        {Transient, remedyWait},
+	kerr.UnknownTopicOrPartition:      {Transient, "create the topic, or add the partition"},
+	kerr.UnknownTopicID:               {Transient, "the topic was deleted or recreated"},
+	kerr.InconsistentTopicID:          {Transient, "the topic was deleted or recreated"},
+	kerr.FencedLeaderEpoch:            {Transient, remedyWait},
+	kerr.UnknownLeaderEpoch:           {Transient, remedyWait},
+	kerr.OffsetNotAvailable:           {Transient, remedyWait},
+	kerr.PreferredLeaderNotAvailable:  {Transient, remedyWait},
+	kerr.EligibleLeadersNotAvailable:  {Transient, remedyWait},
+	kerr.ReplicaNotAvailable:          {Transient, remedyWait},
+	kerr.BrokerNotAvailable:           {Transient, remedyWait},
+	kerr.ListenerNotFound:             {Transient, "give every broker the listener that this process uses"},
+	kerr.RequestTimedOut:              {Transient, remedyWait},
+	kerr.NetworkException:             {Transient, remedyWait},
+	kerr.CoordinatorLoadInProgress:    {Transient, remedyWait},
+	kerr.CoordinatorNotAvailable:      {Transient, remedyWait},
+	kerr.NotCoordinator:               {Transient, remedyWait},
+	kerr.NotController:                {Transient, remedyWait},
+	kerr.NotEnoughReplicas:            {Transient, "restore the out-of-sync replicas"},
+	kerr.NotEnoughReplicasAfterAppend: {Transient, "restore the out-of-sync replicas"},
+	kerr.KafkaStorageError:            {Transient, "check the broker's disk"},
+	kerr.ConcurrentTransactions:       {Transient, remedyWait},
+	kerr.UnstableOffsetCommit:         {Transient, remedyWait},
+	kerr.ThrottlingQuotaExceeded:      {Transient, "raise the quota, or write less"},
+	kerr.ReassignmentInProgress:       {Transient, remedyWait},
+	kerr.OperationNotAttempted:        {Transient, remedyWait},
+	kerr.RebootstrapRequired:          {Transient, remedyWait},
+	kerr.CorruptMessage:               {Transient, "records of a compacted topic need keys; otherwise check the network for corruption"},
+
+	kerr.InvalidProducerEpoch:         {Fenced, "take over again, if the tenure is held"},
+	kerr.ProducerFenced:               {Fenced, "take over again, if the tenure is held"},
+	kerr.InvalidProducerIDMapping:     {Fenced, "the transactional id was taken over, or has expired: take over again, if the tenure is held"},
+	kerr.TransactionalIDNotFound:      {Fenced, "the transactional id has expired: take over again, if the tenure is held"},
+	kerr.TransactionCoordinatorFenced: {Transient, remedyWait},
+
+	kerr.UnknownMemberID:   {Evicted, "stop: the group evicted this member"},
+	kerr.FencedInstanceID:  {Evicted, "stop: the group evicted this member"},
+	kerr.GroupIDNotFound:   {Evicted, "stop: the group was deleted"},
+	kerr.FencedMemberEpoch: {Evicted, "stop: the group evicted this member"},
+
+	kerr.IllegalGeneration:   {StaleGeneration, remedyRetry},
+	kerr.RebalanceInProgress: {StaleGeneration, remedyRetry},
+	kerr.StaleMemberEpoch:    {StaleGeneration, remedyRetry},
+
+	kerr.TransactionAbortable:     {Abortable, remedyRetry},
+	kerr.OutOfOrderSequenceNumber: {Abortable, remedyRetry + "; if this persists, the log has lost records"},
+	kerr.DuplicateSequenceNumber:  {Abortable, remedyRetry},
+	kerr.UnknownProducerID:        {Abortable, remedyRetry},
+	kerr.InvalidTxnState:          {Abortable, remedyRetry},
+
+	kerr.MessageTooLarge:                    {Rejected, "write smaller records, or raise max.message.bytes of the topic; FenceConfig.MaxBatchBytes must not exceed it"},
+	kerr.RecordListTooLarge:                 {Rejected, "lower FenceConfig.MaxBatchBytes below segment.bytes of the topic"},
+	kerr.InvalidRecord:                      {Rejected, "set a key if the topic is compacted, and use a current timestamp"},
+	kerr.InvalidTimestamp:                   {Rejected, "use a current timestamp"},
+	kerr.InvalidTopicException:              {Rejected, "use another topic: this one is internal or has an invalid name"},
+	kerr.InvalidRequiredAcks:                {Rejected, remedyUnexpected},
+	kerr.UnsupportedForMessageFormat:        {Rejected, "raise the topic's message format: transactions need 0.11"},
+	kerr.UnsupportedCompressionType:         {Rejected, "use another FenceConfig.Compression"},
+	kerr.PolicyViolation:                    {Rejected, "change the brokers' policy or the records"},
+	kerr.OffsetMetadataTooLarge:             {Rejected, "raise the brokers' offset.metadata.max.bytes"},
+	kerr.InvalidCommitOffsetSize:            {Rejected, "raise the brokers' offset.metadata.max.bytes"},
+	kerr.InvalidTransactionTimeout:          {Rejected, "lower FenceConfig.TransactionTimeout, or raise the brokers' transaction.max.timeout.ms"},
+	kerr.TopicAuthorizationFailed:           {Rejected, "grant the ACLs Write, Describe and Read on the topic"},
+	kerr.GroupAuthorizationFailed:           {Rejected, "grant the ACL Read on the group"},
+	kerr.ClusterAuthorizationFailed:         {Rejected, "grant the ACL IdempotentWrite on the cluster"},
+	kerr.TransactionalIDAuthorizationFailed: {Rejected, "grant the ACLs Write and Describe on transactional ids with the prefix <group>/"},
+	kerr.SaslAuthenticationFailed:           {Rejected, "check user and password"},
+	kerr.UnsupportedSaslMechanism:           {Rejected, "use a SASL mechanism that the brokers enable"},
+	kerr.IllegalSaslState:                   {Rejected, "check the SASL settings"},
+	kerr.SecurityDisabled:                   {Rejected, "check the SASL settings"},
+	kerr.UnsupportedVersion:                 {Rejected, "upgrade the brokers to Kafka 2.8 or later"},
+	kerr.InvalidRequest:                     {Rejected, "check the broker's log"},
+	kerr.InvalidGroupID:                     {Rejected, "use another Config.Group"},
+}
+
+func lookup(err *kerr.Error) codeInfo {
+	if c, ok := codes[err]; ok {
+		return c
+	}
+	return codeInfo{Rejected, remedyUnexpected}
+}
+
+// Unexpected reports whether err has an unclassified code, so that the request may have been applied.
+func Unexpected(err error) bool {
+	var k *kerr.Error
+	if !errors.As(err, &k) {
+		return false
+	}
+	_, ok := codes[k]
+	return !ok
+}
+
+// Classify returns the class of a request's error. A request without a response is Transient.
+func Classify(err error) Class {
+	if k, ok := errors.AsType[*kerr.Error](err); ok {
+		return lookup(k).class
+	} else if err != nil {
+		return Transient
+	}
+	return OK
+}
+
+// Unanswered reports whether a request got no response, so that it may still be applied at any time.
+func Unanswered(err error) bool {
+	_, answered := errors.AsType[*kerr.Error](err)
+	return err != nil && !answered
+}
+
+// NotExecuted reports whether err proves that this attempt at EndTxn had no effect.
+func NotExecuted(err error) bool {
+	switch Classify(err) {
+	case Fenced, Abortable:
+		return true
+	case Rejected:
+		return !Unexpected(err)
+	}
+	return false
+}

@@ -1,0 +1,68 @@
+package txnclient
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// ResponseError is an error code in a broker's response.
+type ResponseError struct {
+	op      string
+	kerr    *kerr.Error
+	At      TopicPartition // Zero unless the error is about one partition.
+	message string         // The broker's own text, if any.
+}
+
+func (e *ResponseError) Error() string {
+	about, more := "", ""
+	if e.At.Topic != "" {
+		about = " " + e.At.String()
+	}
+	if e.message != "" {
+		more = fmt.Sprintf(" (%.300s)", e.message)
+	}
+	return fmt.Sprintf("%s%s: %s%s; %s", e.op, about, e.kerr.Error(), more, lookup(e.kerr).remedy)
+}
+
+// Unwrap returns the kerr error.
+func (e *ResponseError) Unwrap() error { return e.kerr }
+
+// Is matches ownership.ErrInvalid if the records or the configuration caused the error.
+func (e *ResponseError) Is(target error) bool {
+	switch e.kerr {
+	case kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.InvalidTimestamp,
+		kerr.InvalidTopicException, kerr.UnsupportedCompressionType, kerr.InvalidTransactionTimeout:
+		return target == ownership.ErrInvalid
+	}
+	return false
+}
+
+var errIncomplete = errors.New("the response omits the topic or partition")
+
+// WrapError names the request that failed, and turns a kerr error into a ResponseError.
+func WrapError(op string, err error) error {
+	var a *ResponseError
+	if err == nil || errors.As(err, &a) {
+		return err
+	}
+	var k *kerr.Error
+	if errors.As(err, &k) {
+		return &ResponseError{op: op, kerr: k}
+	}
+	return fmt.Errorf("%s: %w", op, err)
+}
+
+// CodeError returns the error for a response's error code, or nil.
+func CodeError(op string, code int16) error { return partitionError(op, TopicPartition{}, code, nil) }
+
+func partitionError(op string, at TopicPartition, code int16, message *string) error {
+	if code == 0 {
+		return nil
+	}
+	return &ResponseError{op: op, kerr: kerr.TypedErrorForCode(code), At: at, message: *cmp.Or(message, new(string))}
+}

@@ -1,0 +1,78 @@
+package txnclient
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// GroupMeta is the member id and generation that an offset commit carries.
+type GroupMeta struct {
+	Member     string
+	Generation int32
+}
+
+// ErrNoMember rejects a commit without a member id and generation, which would bypass the group's checks.
+var ErrNoMember = errors.New("no member id and generation to commit with; nothing was sent")
+
+func (m GroupMeta) anonymous() bool { return m.Member == "" || m.Generation < 0 }
+
+// Commit is an offset to commit.
+type Commit struct {
+	TopicPartition
+	Offset   int64
+	Epoch    int32 // Leader epoch, or -1.
+	Metadata string
+}
+
+// TxnCommitOffset adds an offset to the transaction. The group rejects it from an evicted member, so that
+// member cannot commit even with the newest producer epoch, which any process can get.
+func (c *Client) TxnCommitOffset(ctx context.Context, p ProducerID, meta GroupMeta, at Commit) error {
+	if meta.anonymous() {
+		return ErrNoMember
+	}
+	resp, err := request[*kmsg.TxnOffsetCommitResponse](ctx, c, c.Kgo, &kmsg.TxnOffsetCommitRequest{
+		TransactionalID: p.TxnID, ProducerID: p.ID, ProducerEpoch: p.Epoch, Group: c.Group, MemberID: meta.Member, Generation: meta.Generation,
+		Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: at.Topic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{
+			{Partition: at.Partition, Offset: at.Offset, LeaderEpoch: at.Epoch, Metadata: &at.Metadata},
+		}}},
+	})
+	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return cmp.Or(err, errIncomplete)
+	}
+	return CodeError("TxnOffsetCommit", resp.Topics[0].Partitions[0].ErrorCode)
+}
+
+// CommitOffset commits an offset outside any transaction.
+func (c *Client) CommitOffset(ctx context.Context, meta GroupMeta, at Commit) error {
+	if meta.anonymous() {
+		return ErrNoMember
+	}
+	req := kmsg.NewPtrOffsetCommitRequest()
+	req.Group, req.MemberID, req.Generation = c.Group, meta.Member, meta.Generation
+	req.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: at.Topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{
+		{Partition: at.Partition, Offset: at.Offset, LeaderEpoch: at.Epoch, Metadata: &at.Metadata},
+	}}}
+	resp, err := request[*kmsg.OffsetCommitResponse](ctx, c, c.Kgo, req)
+	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return cmp.Or(err, errIncomplete)
+	}
+	return CodeError("OffsetCommit", resp.Topics[0].Partitions[0].ErrorCode)
+}
+
+// ListOffset returns the offset at a timestamp. The timestamp -2 is the start of the log and -1 its end.
+func (c *Client) ListOffset(ctx context.Context, at TopicPartition, timestamp int64, isolation int8) (int64, error) {
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.ReplicaID, req.IsolationLevel = -1, isolation
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: at.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{
+		{Partition: at.Partition, CurrentLeaderEpoch: -1, Timestamp: timestamp},
+	}}}
+	resp, err := request[*kmsg.ListOffsetsResponse](ctx, c, c.Kgo, req)
+	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return 0, cmp.Or(err, errIncomplete)
+	}
+	result := resp.Topics[0].Partitions[0]
+	return result.Offset, CodeError("ListOffsets", result.ErrorCode)
+}

@@ -1,0 +1,84 @@
+package txnclient
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// maxRequestBytes keeps a Produce request well below the brokers' default socket.request.max.bytes.
+const maxRequestBytes = 16 << 20
+
+// ProduceNext sends the first batch of each partition, to all leaders in parallel, and returns the
+// result for each batch that it tried.
+func (c *Client) ProduceNext(ctx context.Context, txnID string, batches []*Batch, maxAge time.Duration) map[*Batch]error {
+	results := map[*Batch]error{}
+	byLeader, size := map[int32][]*Batch{}, map[int32]int{}
+	for _, b := range firstPerPartition(batches) {
+		if leader, err := c.Leader(ctx, b.TopicPartition, maxAge); err != nil {
+			results[b] = err
+		} else if size[leader] < maxRequestBytes {
+			byLeader[leader], size[leader] = append(byLeader[leader], b), size[leader]+len(b.raw)
+		}
+	}
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	for leader, batches := range byLeader {
+		send := func() {
+			errs := c.produce(ctx, leader, txnID, batches)
+			mu.Lock()
+			defer mu.Unlock()
+			maps.Copy(results, errs)
+		}
+		if len(byLeader) == 1 {
+			send()
+		} else {
+			all.Go(send)
+		}
+	}
+	all.Wait()
+	return results
+}
+
+func firstPerPartition(batches []*Batch) (first []*Batch) {
+	seen := map[TopicPartition]bool{}
+	for _, b := range batches {
+		if !seen[b.TopicPartition] {
+			seen[b.TopicPartition], first = true, append(first, b)
+		}
+	}
+	return first
+}
+
+// produce sends one Produce request and sets the offset of each appended batch.
+func (c *Client) produce(ctx context.Context, leader int32, txnID string, batches []*Batch) map[*Batch]error {
+	byTopic, sent := map[string][]kmsg.ProduceRequestTopicPartition{}, map[TopicPartition]*Batch{}
+	for _, b := range batches {
+		byTopic[b.Topic] = append(byTopic[b.Topic], kmsg.ProduceRequestTopicPartition{Partition: b.Partition, Records: b.raw})
+		sent[b.TopicPartition] = b
+	}
+	req := &kmsg.ProduceRequest{TransactionID: &txnID, Acks: -1, TimeoutMillis: int32(c.Timeout.Milliseconds())}
+	for topic, partitions := range byTopic {
+		req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{Topic: topic, Partitions: partitions})
+	}
+	resp, err := request[*kmsg.ProduceResponse](ctx, c, c.Kgo.Broker(int(leader)), req)
+	results := make(map[*Batch]error, len(batches))
+	for _, b := range batches {
+		results[b] = cmp.Or(err, errIncomplete)
+	}
+	if err != nil {
+		return results
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if b := sent[TopicPartition{t.Topic, p.Partition}]; b != nil {
+				b.Offset, results[b] = p.BaseOffset, partitionError("Produce", b.TopicPartition, p.ErrorCode, p.ErrorMessage)
+			}
+		}
+	}
+	return results
+}

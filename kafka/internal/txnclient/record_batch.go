@@ -1,0 +1,98 @@
+package txnclient
+
+import (
+	"bytes"
+	"encoding/binary"
+	"hash/crc32"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// TopicPartition identifies a partition.
+type TopicPartition struct {
+	Topic     string
+	Partition int32
+}
+
+func (tp TopicPartition) String() string { return tp.Topic + "/" + strconv.Itoa(int(tp.Partition)) }
+
+// Batch is a record batch for one partition.
+type Batch struct {
+	TopicPartition
+	Records []*kgo.Record
+	raw     []byte
+	Offset  int64 // Base offset once appended; -1 if unknown.
+}
+
+// maxRecordOverhead bounds the encoded size of a record's lengths, deltas and attributes.
+const maxRecordOverhead = 1 + 6*binary.MaxVarintLen32 + binary.MaxVarintLen64
+
+// BatchHeaderSize is the size of a batch without records.
+const BatchHeaderSize = 61
+
+// RecordSize returns an upper bound of a record's encoded size.
+func RecordSize(r *kgo.Record) int {
+	n := maxRecordOverhead + len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		n += 2*binary.MaxVarintLen32 + len(h.Key) + len(h.Value)
+	}
+	return n
+}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// transactional is the batch attribute that marks a transaction.
+const transactional = 0x10
+
+// Encode serializes the batch in message format 2.
+func (b *Batch) Encode(p ProducerID, sequence int32, compressor kgo.Compressor) {
+	size := 0
+	first, last := b.Records[0].Timestamp.UnixMilli(), b.Records[0].Timestamp.UnixMilli()
+	for _, r := range b.Records {
+		size += RecordSize(r)
+		last = max(last, r.Timestamp.UnixMilli())
+	}
+	body := make([]byte, 0, size)
+	for i, r := range b.Records {
+		body = appendRecord(body, r, r.Timestamp.UnixMilli()-first, int32(i))
+	}
+	out := kmsg.RecordBatch{
+		PartitionLeaderEpoch: -1, Magic: 2, Attributes: transactional, LastOffsetDelta: int32(len(b.Records) - 1),
+		FirstTimestamp: first, MaxTimestamp: last, ProducerID: p.ID, ProducerEpoch: p.Epoch,
+		FirstSequence: sequence, NumRecords: int32(len(b.Records)), Records: body,
+	}
+	if compressor != nil {
+		var buf bytes.Buffer
+		if small, codec := compressor.Compress(&buf, body); small != nil && len(small) < len(body) {
+			out.Records = small
+			out.Attributes |= int16(codec)
+		}
+	}
+	out.Length = int32(BatchHeaderSize - 12 + len(out.Records))
+	raw := out.AppendTo(make([]byte, 0, BatchHeaderSize+len(out.Records)))
+	binary.BigEndian.PutUint32(raw[17:], crc32.Checksum(raw[21:], castagnoli))
+	b.raw, b.Offset = raw, -1
+}
+
+// appendRecord encodes a record in one pass. kmsg.Record would need a second one to find its length.
+func appendRecord(dst []byte, r *kgo.Record, timestampDelta int64, offsetDelta int32) []byte {
+	sized := func(n int) int { return kbin.VarintLen(int32(n)) + n }
+	size := 1 + kbin.VarlongLen(timestampDelta) + kbin.VarintLen(offsetDelta) +
+		sized(len(r.Key)) + sized(len(r.Value)) + kbin.VarintLen(int32(len(r.Headers)))
+	for _, h := range r.Headers {
+		size += sized(len(h.Key)) + sized(len(h.Value))
+	}
+	dst = append(kbin.AppendVarint(dst, int32(size)), 0)
+	dst = kbin.AppendVarlong(dst, timestampDelta)
+	dst = kbin.AppendVarint(dst, offsetDelta)
+	dst = kbin.AppendVarintBytes(dst, r.Key)
+	dst = kbin.AppendVarintBytes(dst, r.Value)
+	dst = kbin.AppendVarint(dst, int32(len(r.Headers)))
+	for _, h := range r.Headers {
+		dst = kbin.AppendVarintBytes(kbin.AppendVarintString(dst, h.Key), h.Value)
+	}
+	return dst
+}

@@ -1,0 +1,79 @@
+package txnclient
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// ProducerID identifies one epoch of a transactional producer.
+type ProducerID struct {
+	TxnID string
+	ID    int64
+	Epoch int16
+}
+
+// InitProducer returns the next epoch and fences all earlier ones, after ending any open transaction.
+// It is unconditional if the id and epoch of p are -1; otherwise it fails if p has been fenced.
+func (c *Client) InitProducer(ctx context.Context, p ProducerID, txnTimeout time.Duration) (ProducerID, error) {
+	resp, err := request[*kmsg.InitProducerIDResponse](ctx, c, c.Kgo, &kmsg.InitProducerIDRequest{
+		TransactionalID: &p.TxnID, ProducerID: p.ID, ProducerEpoch: p.Epoch, TransactionTimeoutMillis: int32(txnTimeout.Milliseconds()),
+	})
+	if err != nil {
+		return p, err
+	}
+	return ProducerID{p.TxnID, resp.ProducerID, resp.ProducerEpoch}, CodeError("InitProducerID", resp.ErrorCode)
+}
+
+// EndTxn commits or aborts the open transaction and returns the epoch for the next one.
+func (c *Client) EndTxn(ctx context.Context, p ProducerID, commit bool) (ProducerID, error) {
+	resp, err := request[*kmsg.EndTxnResponse](ctx, c, c.Kgo, &kmsg.EndTxnRequest{
+		TransactionalID: p.TxnID, ProducerID: p.ID, ProducerEpoch: p.Epoch, Commit: commit,
+	})
+	if err != nil {
+		return p, err
+	}
+	if c.V2 && resp.ProducerID >= 0 {
+		p.ID, p.Epoch = resp.ProducerID, resp.ProducerEpoch
+	}
+	return p, CodeError("EndTxn", resp.ErrorCode)
+}
+
+// AddPartitions adds the partitions of batches to the transaction. Only version 1 needs it.
+func (c *Client) AddPartitions(ctx context.Context, p ProducerID, batches []*Batch) error {
+	byTopic := map[string][]int32{}
+	for _, b := range firstPerPartition(batches) {
+		byTopic[b.Topic] = append(byTopic[b.Topic], b.Partition)
+	}
+	req := &kmsg.AddPartitionsToTxnRequest{TransactionalID: p.TxnID, ProducerID: p.ID, ProducerEpoch: p.Epoch}
+	for topic, partitions := range byTopic {
+		req.Topics = append(req.Topics, kmsg.AddPartitionsToTxnRequestTopic{Topic: topic, Partitions: partitions})
+	}
+	resp, err := request[*kmsg.AddPartitionsToTxnResponse](ctx, c, c.Kgo, req)
+	if err != nil {
+		return err
+	}
+	for _, t := range resp.Topics {
+		for _, result := range t.Partitions {
+			// If one partition is rejected, the others report OPERATION_NOT_ATTEMPTED.
+			if result.ErrorCode != 0 && (err == nil || errors.Is(err, kerr.OperationNotAttempted)) {
+				err = partitionError("AddPartitionsToTxn", TopicPartition{t.Topic, result.Partition}, result.ErrorCode, nil)
+			}
+		}
+	}
+	return err
+}
+
+// AddGroup adds the group's offsets to the transaction. Only version 1 needs it.
+func (c *Client) AddGroup(ctx context.Context, p ProducerID) error {
+	resp, err := request[*kmsg.AddOffsetsToTxnResponse](ctx, c, c.Kgo, &kmsg.AddOffsetsToTxnRequest{
+		TransactionalID: p.TxnID, ProducerID: p.ID, ProducerEpoch: p.Epoch, Group: c.Group,
+	})
+	if err != nil {
+		return err
+	}
+	return CodeError("AddOffsetsToTxn", resp.ErrorCode)
+}

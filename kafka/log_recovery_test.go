@@ -1,0 +1,176 @@
+package kafka
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// The claims topic is deleted and created anew under the feet of an owner: suspect at
+// once, whatever the proofs say, then lost; what is claimed next has a higher token,
+// though the new topic begins at offset and epoch 0. So does what another process
+// claims that never knew the old topic.
+func TestClaimsTopicRecreated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 2)
+		u := newOverlapChecker(t)
+		floor := w.start("floor", func(c *Config, _ *grantCallbacks) { c.TokenFloor = 4e15 }) // above what a clock gives
+		if err := floor.Close(w.ctx()); err != nil {
+			t.Fatal(err)
+		}
+		a := w.start("a", u.watched) // it knows of that from the log alone
+		x := a.acquire("work/0")
+		work := x.Context()
+		admin := w.admin()
+		if _, err := admin.DeleteTopics(w.ctx(), w.cfg.withDefaults().ClaimsTopic); err != nil {
+			t.Fatal(err)
+		}
+		<-work.Done()
+		if s := x.State(); s != ownership.Suspect || !errors.Is(x.Ensure(0), claimlog.ErrLogInvalid) {
+			t.Fatalf("%v: %v", s, x.Ensure(0))
+		}
+		time.Sleep(2 * a.timing.RenewEvery) // proofs go on, and confirm nothing
+		if s := x.State(); s != ownership.Suspect {
+			t.Fatalf("%v while the log is gone", s)
+		}
+		if _, err := a.Holder(w.ctx(), "work/0"); !errors.Is(err, claimlog.ErrLogInvalid) {
+			t.Errorf("Holder while the log is gone: %v", err)
+		}
+		if err := CreateClaimsTopic(w.ctx(), w.cfg, w.opts(w.net.DialContext)...); err != nil {
+			t.Fatal(err)
+		}
+		<-x.Done()
+		if s := x.State(); s != ownership.Lost || !errors.Is(x.Err(), errTokenObsolete) {
+			t.Errorf("%v: %v", s, x.Err())
+		}
+		_ = x.Release(w.ctx())
+		y := a.acquire("work/0")
+		if y.Token() <= x.Token() {
+			t.Errorf("token %d after %d", y.Token(), x.Token())
+		}
+		_ = y.Release(w.ctx())
+		if err := a.Close(w.ctx()); err != nil {
+			t.Fatal(err)
+		}
+		b := w.start("b", u.watched) // it never knew the old topic
+		z := b.acquire("work/0")
+		if z.Token() <= y.Token() {
+			t.Errorf("token %d after %d", z.Token(), y.Token())
+		}
+		_ = z.Release(w.ctx())
+	})
+}
+
+// Somebody knows of higher tokens, and writes a base: who holds a lower one claims
+// anew.
+func TestRaise(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 4)
+		c := newMembers(w, newOverlapChecker(t))
+		defer c.end()
+		a := c.join("a", 0)
+		c.shared(4, a)
+		c.u.mu.Lock()
+		x := c.u.held["work/1"]
+		c.u.mu.Unlock()
+		b := c.join("b", 0, func(c *Config, _ *grantCallbacks) { c.TokenFloor = 4e15 })
+		w.until("a tenure below the raise is over", func() bool { return x.State().Terminal() })
+		c.shared(4, a, b)
+		c.u.mu.Lock()
+		defer c.u.mu.Unlock()
+		for slot, x := range c.u.held {
+			if x.Token() <= 4e15 {
+				t.Errorf("%s is held under token %d, below the raise", slot, x.Token())
+			}
+		}
+	})
+}
+
+// The brokers refuse a producer id once. The client never asks again, but the slots get their
+// owner all the same.
+func TestProducerIDRefusedOnce(t *testing.T) {
+	for _, refusal := range []*kerr.Error{kerr.ClusterAuthorizationFailed, kerr.UnknownServerError} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 1)
+			_ = w.start("floor").Close(w.ctx()) // writes the base, so that a claim is the next one's first append
+			fault := w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: refusal, Count: 1})
+			a := w.start("a")
+			began := time.Now()
+			x := a.acquire("work/0")
+			if took := time.Since(began); fault.Hits() != 1 || took > 2*a.timing.RenewEvery {
+				t.Errorf("%s: %d refusals, held after %v", refusal.Message, fault.Hits(), took)
+			}
+			_ = x.Release(w.ctx())
+		})
+	}
+}
+
+func (w *world) admin() *kadm.Client {
+	cl, err := kgo.NewClient(w.opts(w.net.DialContext)...)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.t.Cleanup(cl.Close)
+	return kadm.NewClient(cl)
+}
+
+// proven reports whether the membership is proven now.
+func (n *node) proven() bool {
+	n.Ownership.mu.Lock()
+	defer n.Ownership.mu.Unlock()
+	safe, _ := n.deadlines()
+	return n.Ownership.clock.Now().Before(safe)
+}
+
+func TestTokenFloor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.cfg.TokenFloor = MaxTokenFloor
+		if got := w.start("a").acquire("work/0").Token(); got <= MaxTokenFloor {
+			t.Errorf("token %d is not above the floor", got)
+		}
+	})
+}
+
+// While the log is in doubt no proof of the membership makes a tenure Held again. The
+// log cannot be opened, so the process refuses to go on, and says why.
+func TestProofDoesNotOverrideInvalidLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		a := w.start("a")
+		x := a.acquire("work/0")
+		// Not by the log's own client: that is closed as soon as this is read.
+		other := openTestLogOf(t, w)
+		if err := other.Cl.ProduceSync(w.ctx(), &kgo.Record{Topic: a.cfg.ClaimsTopic, Key: []byte("base/x"), Value: []byte(`{"v":2}`)}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		<-x.Context().Done()
+		time.Sleep(2 * a.timing.RenewEvery)
+		if s := x.State(); s != ownership.Suspect || !a.proven() {
+			t.Fatalf("%v, while the membership is proven: %v", s, a.proven())
+		}
+		<-x.Done()
+		if !errors.Is(x.Err(), claimlog.ErrNewerFormat) {
+			t.Errorf("%v", x.Err())
+		}
+		a.mu.Lock()
+		told := slices.ContainsFunc(a.events, func(e string) bool { return strings.Contains(e, "upgrade this process") })
+		a.mu.Unlock()
+		if !told {
+			t.Error("nobody was told what to do")
+		}
+		_ = x.Release(w.ctx())
+	})
+}

@@ -1,0 +1,124 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// The append's outcome is unknown: a fresh attempt is made, and Held is what was read
+// back. The first may have landed; nobody minds.
+func TestUnknownClaim(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		u := newOverlapChecker(t)
+		a := w.start("a", u.watched)
+		w.until("the slot is assigned", func() bool { return len(a.assignedSlots()) == 1 })
+		for i := range 3 {
+			w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.NotEnoughReplicasAfterAppend, Count: i})
+			x := a.acquire("work/0")
+			h, err := a.Holder(w.ctx(), "work/0")
+			if err != nil || h.Token != x.Token() {
+				t.Errorf("%+v, %v, want token %d", h, err, x.Token())
+			}
+			if err := x.Release(w.ctx()); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}
+
+// The group takes a slot away while its claim is under way: what is read back then is
+// a ghost, and no tenure.
+func TestRevokedWhileClaiming(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 2)
+		u := newOverlapChecker(t)
+		a := w.start("a", u.watched)
+		w.until("the slots are assigned", func() bool { return len(a.assignedSlots()) == 2 })
+		appends := newGate(w, nil, kmsg.Produce)
+		appends.close()
+		ctx, cancel := testCancel(w)
+		defer cancel()
+		var calls sync.WaitGroup
+		for _, slot := range []string{"work/0", "work/1"} {
+			calls.Go(func() {
+				if x, err := a.Acquire(ctx, slot); err == nil {
+					<-ctx.Done()
+					_ = x.Release(w.ctx())
+				}
+			})
+		}
+		w.until("claims of both are under way", func() bool {
+			a.Ownership.mu.Lock()
+			defer a.Ownership.mu.Unlock()
+			return a.slots["work/0"].claiming && a.slots["work/1"].claiming && appends.waiting() > 0
+		})
+		b := w.start("b", u.watched)
+		w.until("one slot has moved", func() bool { return len(b.assignedSlots()) == 1 && len(a.assignedSlots()) == 1 })
+		moved, stayed := b.assignedSlots()[0], a.assignedSlots()[0]
+		appends.open()
+		w.until("the other is held, and no claim is open", func() bool {
+			a.Ownership.mu.Lock()
+			defer a.Ownership.mu.Unlock()
+			g := a.slots[stayed].grant
+			return g != nil && g.wasHeld() && (a.slots[moved] == nil || !a.slots[moved].claiming)
+		})
+		a.Ownership.mu.Lock()
+		if s := a.slots[moved]; s != nil && s.grant != nil { // seen now: b's claim would end it
+			t.Errorf("%s has a tenure that is %v", moved, s.grant.tenure().State())
+		}
+		a.Ownership.mu.Unlock()
+		y := b.acquire(moved)
+		cancel()
+		calls.Wait()
+		_ = y.Release(w.ctx())
+	})
+}
+
+// A claim that nobody waits for any more is given back. That is no release by an owner,
+// for there was none: who ranges over Tenures later gets the slot.
+func TestUnwantedClaim(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		a := w.start("a")
+		w.until("the slot is assigned", func() bool { return len(a.assignedSlots()) == 1 && a.proven() })
+		commits := newGate(w, nil, kmsg.OffsetCommit)
+		commits.close() // so that the claim never becomes Held
+		claimed := func() bool {
+			a.Ownership.mu.Lock()
+			defer a.Ownership.mu.Unlock()
+			return a.slots["work/0"].grant != nil
+		}
+		ctx, cancel := testCancel(w)
+		failed := make(chan error, 1)
+		go func() {
+			_, err := a.Acquire(ctx, "work/0")
+			failed <- err
+		}()
+		w.until("the claim was read back", claimed)
+		cancel()
+		if err := <-failed; !errors.Is(err, context.Canceled) {
+			t.Fatal(err)
+		}
+		w.until("it was given back", func() bool { return !claimed() })
+		commits.open()
+		ctx, cancel = context.WithTimeout(w.ctx(), time.Minute)
+		defer cancel()
+		for x, err := range a.Tenures(ctx) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			_ = x.Release(w.ctx())
+			return
+		}
+		t.Error("the slot is not handed out any more")
+	})
+}

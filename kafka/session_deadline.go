@@ -1,0 +1,68 @@
+package kafka
+
+import (
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/kafka/internal/membership"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// session is this process's group membership, on which all its tenures depend. Ownership.mu guards it.
+type session struct {
+	member      string // The member id of every current tenure, or "".
+	meta        txnclient.GroupMeta
+	client      *kgo.Client // Nil before the first assignment.
+	tracker     membership.Tracker
+	joinSent    time.Time       // Just before the last JoinGroup was sent.
+	syncing     bool            // No assignment has arrived since then.
+	plan        map[string]bool // The slots in the last SyncGroup response.
+	lastProven  time.Time       // Send time of the last successful proof.
+	proofErr    error           // Why the last proof failed.
+	joinFailure joinFailure
+}
+
+// setMember starts a new session if the member id has changed, and reports whether it did. The caller
+// holds mu.
+func (o *Ownership) setMember(member string) (fresh bool) {
+	s := &o.session
+	if s.member == member {
+		return false
+	}
+	s.member, s.lastProven, s.proofErr = member, time.Time{}, nil
+	s.tracker = membership.Tracker{SessionTimeout: o.timing.TTL, RebalanceTimeout: o.cfg.RebalanceTimeout}
+	return true
+}
+
+// deadlines returns the safe deadline of all tenures, and the time at which they are lost. The caller
+// holds mu.
+func (o *Ownership) deadlines() (safe, end time.Time) {
+	d := o.session.tracker.Deadline()
+	if d.IsZero() {
+		return d, d
+	}
+	return d.Add(-o.timing.Granularity - o.timing.Skew - o.timing.Margin), d.Add(o.timing.Grace)
+}
+
+// endSession ends every tenure of an evicted member id. The client then rejoins under a new one.
+func (o *Ownership) endSession(member string, cause error) {
+	o.mu.Lock()
+	if o.session.member != member {
+		o.mu.Unlock()
+		return
+	}
+	o.session.member, o.session.proofErr = "", cause
+	for _, s := range o.slots {
+		s.assignment = 0
+		s.wake()
+	}
+	lost := o.grants()
+	o.mu.Unlock()
+	for _, g := range lost {
+		o.lose(g, cause)
+	}
+	o.reportSession(ownership.SessionEvent{Session: member, Cause: cause})
+	o.cl.ForceRebalance() // kgo may not have noticed yet.
+}

@@ -1,0 +1,152 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+// Writer writes to Kafka under one tenure; see [Fence.TakeOver]. It is safe for concurrent use. Concurrent
+// writes share a transaction, and a lone write is sent at once.
+type Writer struct {
+	f      *Fence
+	g      grantView
+	stamp  fence.Stamp
+	tenure *ownership.Tenure
+	txnID  string
+	label  string // Names the Writer in errors.
+
+	producer *producer
+	queue    *groupcommit.Queue[write]
+
+	mu           sync.Mutex
+	partitioners map[string]kgo.TopicPartitioner
+
+	// Owned by the queue's sender.
+	pending   *txn // A transaction whose verdicts wait for its outcome.
+	maybeOpen bool // The last abort may not have completed.
+}
+
+// Limits of a [Writer]'s queue, including the transaction in flight. Further calls wait in order until
+// their context ends. A single larger write is admitted alone.
+const (
+	MaxQueuedRecords = 40_000
+	MaxQueuedBytes   = 8 << 20
+)
+
+// maxTransaction limits how many writes share a transaction. Larger ones add latency but no throughput.
+var maxTransaction = groupcommit.Size{Rows: 10_000, Bytes: 2 << 20}
+
+type writeCall = groupcommit.Call[write]
+
+// write is the payload of one call.
+type write struct {
+	records    []*kgo.Record
+	partitions []txnclient.TopicPartition // One for each record.
+	offset     *txnclient.Commit          // Optional.
+	period     context.Context            // The tenure's CommitContext when the call began.
+
+	// Guarded by the queue's lock.
+	left         bool  // The caller stopped waiting.
+	withdrawable error // If set, a caller that leaves gets NotApplied with this cause.
+}
+
+func newWriter(f *Fence, g grantView, txnID string) *Writer {
+	w := &Writer{
+		f: f, g: g, stamp: fence.StampOf(g.tenure()), tenure: g.tenure(), txnID: txnID, label: "transactional id " + txnID,
+		partitioners: map[string]kgo.TopicPartitioner{},
+	}
+	w.queue = groupcommit.New(groupcommit.Config[write]{
+		MaxQueued: groupcommit.Size{Rows: MaxQueuedRecords, Bytes: MaxQueuedBytes}, MaxBatch: maxTransaction,
+		Tenure: w.tenure, Lifetime: f.running, Grace: f.client.Timeout, Spawn: f.spawn,
+		Commit: w.commit, Resolve: w.settle, Leave: withdraw, Pending: func() bool { return w.pending != nil },
+	})
+	return w
+}
+
+// Stamp returns the resource and token of the Writer's tenure.
+func (w *Writer) Stamp() fence.Stamp { return w.stamp }
+
+// Write appends records atomically if the tenure is held or draining. read_committed consumers see them
+// shortly after Write returns, and the next owner sees them after TakeOver. Do not modify the records
+// until the verdict is known; Accepted sets their Partition, Offset and Timestamp. One caller's invalid
+// records never fail another's write.
+//
+// The error is nil only for Accepted. The other verdicts are:
+//
+//   - Stale, with a *[fence.StaleError]: the brokers refused the write and the tenure is over.
+//   - NotApplied: the records will never be visible. The error is [ownership.ErrInvalid], an
+//     [ownership.NotHeldError], [ErrFenced], the context's error or a permanent broker error.
+//   - Unknown, with [ownership.ErrUnknown]: ctx ended first. [Writer.Settle] finds the outcome, and no
+//     later write is sent until it is known.
+//
+// A write that provably was not applied is retried while ctx and the tenure last. If ctx ends because the
+// tenure did, a write in flight is awaited for Timing.RequestTimeout. Write never returns Duplicate.
+//
+// A record must fit FenceConfig.MaxBatchBytes, and a call must be sent within three quarters of
+// FenceConfig.TransactionTimeout. Calls wait while the queue is full; see [MaxQueuedRecords].
+func (w *Writer) Write(ctx context.Context, records ...*kgo.Record) (fence.Verdict, error) {
+	return w.report(w.write(ctx, records, nil))
+}
+
+// write commits records, an offset, or both.
+func (w *Writer) write(ctx context.Context, records []*kgo.Record, at *txnclient.Commit) (fence.Verdict, error) {
+	if ctx == nil {
+		return fence.NotApplied, errNilContext
+	}
+	if err := cmp.Or(w.canSend(), context.Cause(ctx)); err != nil {
+		return groupcommit.Unsent(err), err
+	}
+	if len(records) > 0 || at == nil {
+		if errs := w.f.checkRecords(records); len(errs) > 0 {
+			return fence.NotApplied, errors.Join(errs...)
+		}
+	}
+	return w.submitWithRetry(ctx, records, at)
+}
+
+// Settle takes the error of an Unknown write and waits for its verdict until ctx ends. The transaction is
+// committed if the tenure is still held, and aborted otherwise, unless it has already ended. The verdict
+// stays Unknown if only the output topic could show the outcome and its records are gone or unreadable.
+func (w *Writer) Settle(ctx context.Context, err error) (fence.Verdict, error) {
+	if ctx == nil {
+		return fence.Unknown, fmt.Errorf("%w: %w", ownership.ErrUnknown, errNilContext)
+	}
+	return w.report(w.queue.Settle(ctx, err))
+}
+
+// report adds context to an error and passes the verdict to the hooks.
+func (w *Writer) report(v fence.Verdict, err error) (fence.Verdict, error) {
+	if err != nil {
+		err = fmt.Errorf("writing as %s: %w", w.label, err)
+	}
+	reportVerdict(w.f.hooks, w.stamp, v, err)
+	return v, err
+}
+
+// canSend returns an error if the Writer was fenced or replaced, or if its tenure cannot commit now.
+func (w *Writer) canSend() error { return cmp.Or(w.queue.Err(), w.tenure.CanCommit()) }
+
+// leftOpen reports whether a transaction may be open while no sender is running to end it.
+func (w *Writer) leftOpen() (open bool) {
+	w.queue.Inspect(func(s groupcommit.Stats) { open = !s.Sending && (w.pending != nil || w.maybeOpen) })
+	return open
+}
+
+// grantView is the part of a grant that a Writer uses.
+type grantView interface {
+	meta() (m txnclient.GroupMeta, ok bool)
+	revalidate(cause error)
+	tenure() *ownership.Tenure
+	assignmentID() uint64
+	evictionError() error
+}

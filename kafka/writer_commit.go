@@ -1,0 +1,149 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Transactions follow four rules:
+//
+//  1. Until EndTxn(commit) is sent, nothing can commit the transaction, so any failure is NotApplied.
+//  2. After that, the outcome is unknown until a broker or the log shows it.
+//  3. An unanswered request may be applied much later (KAFKA-17754), so the next transaction uses a new epoch.
+//  4. Every transaction commits an offset with the generation captured at the last rebalance.
+
+// txn is one transaction.
+type txn struct {
+	writer      *Writer
+	calls       []*writeCall
+	batches     []*txnclient.Batch
+	meta        txnclient.GroupMeta
+	offset      txnclient.Commit
+	producer    txnclient.ProducerID
+	unanswered  atomic.Bool                // A request went unanswered.
+	unavailable []txnclient.TopicPartition // The partitions that did not accept their batch.
+
+	outcome    ownership.Outcome
+	err        error // Why the outcome is not Applied.
+	abortCause error // Why an unresolved commit must now be aborted.
+}
+
+// commit runs calls as one transaction and gives them their verdicts.
+func (w *Writer) commit(ctx context.Context, calls []*writeCall) {
+	tx := &txn{writer: w, calls: calls, outcome: ownership.NotApplied}
+	if err := w.canSend(); err != nil {
+		w.queue.Finish(calls, groupcommit.Unsent(err), err)
+		return
+	}
+	if tx.err = w.lockProducer(ctx); tx.err == nil {
+		w.rotatePartitioners()
+		tx.calls = w.queue.MarkSent(calls)
+		tx.outcome, tx.err = w.transact(ctx, tx)
+		if tx.outcome == ownership.Unknown {
+			w.pending, w.producer.unresolved = tx, tx
+		}
+		w.unlockProducer(tx)
+	}
+	if w.pending != nil {
+		_ = w.settle(ctx) // If ctx ends, the queue calls it again for the next caller.
+	} else {
+		w.deliver(ctx, tx)
+	}
+}
+
+// transact sends the requests of a transaction. The caller has the producer's turn.
+func (w *Writer) transact(ctx context.Context, tx *txn) (ownership.Outcome, error) {
+	p, began := w.producer, time.Now()
+	if len(tx.calls) == 0 {
+		return ownership.NotApplied, errCallerLeft
+	}
+	var ok bool
+	if tx.meta, ok = w.g.meta(); !ok {
+		return ownership.NotApplied, errors.Join(w.tenure.CanCommit(), txnclient.ErrNoMember)
+	}
+	if p.needsEpoch || p.timeout != w.f.cfg.TransactionTimeout {
+		p.needsEpoch = true
+		if err := w.bumpEpoch(ctx, tx); err != nil {
+			return ownership.NotApplied, err
+		}
+	}
+	if err := w.seal(tx); err != nil { // A caller that withdrew may be changing its records.
+		return ownership.NotApplied, err
+	}
+	w.encode(tx)
+	p.open = true
+	err := w.produceWithOffset(ctx, tx)
+	if err == nil {
+		err = w.seal(tx)
+	}
+	if err != nil {
+		return ownership.NotApplied, w.abort(tx, err)
+	}
+	err = w.endTxn(ctx, true)
+	w.queue.RecordBatch(len(tx.calls), time.Since(began))
+	switch {
+	case err == nil:
+		p.needsEpoch = tx.unanswered.Load() // Rule 3.
+		return ownership.Applied, nil
+	case txnclient.NotExecuted(err):
+		return ownership.NotApplied, w.abort(tx, err)
+	}
+	w.queue.SetLastError(err)
+	w.reportUnknown("end transaction", err, ownership.Unknown)
+	return ownership.Unknown, err
+}
+
+var errCallerLeft = errors.New("a caller left before the commit")
+
+// seal checks that the transaction may still commit, and disallows withdrawals.
+func (w *Writer) seal(tx *txn) error {
+	err := w.canSend()
+	for _, c := range tx.calls {
+		// Being Held again is not enough: the work has restarted from what was committed before.
+		err = cmp.Or(err, context.Cause(c.Value.period))
+	}
+	w.queue.Inspect(func(groupcommit.Stats) {
+		for _, c := range tx.calls {
+			// A caller that left with an offset may have restarted from the previous one already.
+			if v := &c.Value; v.left && (v.offset != nil || v.withdrawable != nil) {
+				err = cmp.Or(err, errCallerLeft)
+			}
+			c.Value.withdrawable = nil
+		}
+	})
+	return err
+}
+
+// abort ends a transaction that cannot commit and returns the cause to report. It ignores the callers'
+// contexts, because read_committed consumers block on an open transaction. If it fails, the next
+// transaction or the coordinator's timeout completes the abort.
+func (w *Writer) abort(tx *txn, cause error) error {
+	w.producer.needsEpoch = true // Rule 3.
+	w.allowWithdrawal(tx, cause)
+	if m := txnclient.Classify(cause); m == txnclient.Fenced || m == txnclient.Evicted {
+		return cause
+	}
+	ctx, cancel := context.WithTimeout(w.f.running, w.f.client.Timeout)
+	defer cancel()
+	if w.canSend() == nil {
+		_ = w.bumpEpoch(ctx, tx)
+		return cause
+	}
+	// A process that may have lost the slot must not take a new epoch.
+	backoff := txnclient.Backoff()
+	for {
+		switch err := w.endTxn(ctx, false); {
+		case txnclient.Classify(err) == txnclient.Fenced:
+			return err
+		case txnclient.Classify(err) != txnclient.Transient, backoff.Wait(ctx) != nil:
+			return cause
+		}
+	}
+}

@@ -1,0 +1,132 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// encode groups the records of the calls into batches under the producer's current epoch.
+func (w *Writer) encode(tx *txn) {
+	tx.producer, tx.offset = w.producer.ProducerID, txnclient.Commit{TopicPartition: w.f.defaultCommit, Epoch: -1}
+	type openBatch struct {
+		*txnclient.Batch
+		bytes int
+	}
+	last := map[txnclient.TopicPartition]*openBatch{}
+	for _, call := range tx.calls {
+		c := &call.Value
+		if c.offset != nil && (tx.offset.TopicPartition != c.offset.TopicPartition || tx.offset.Offset < c.offset.Offset) {
+			tx.offset = *c.offset // Concurrent calls arrive in any order; the highest wins.
+		}
+		for i, r := range c.records {
+			at := c.partitions[i]
+			size := txnclient.RecordSize(r)
+			f := last[at]
+			if f == nil || f.bytes+size > w.f.cfg.MaxBatchBytes {
+				f = &openBatch{&txnclient.Batch{TopicPartition: at}, txnclient.BatchHeaderSize}
+				last[at] = f
+				tx.batches = append(tx.batches, f.Batch)
+			}
+			f.Records, f.bytes = append(f.Records, r), f.bytes+size
+		}
+	}
+	for _, b := range tx.batches {
+		sequence := w.producer.sequences[b.TopicPartition]
+		w.producer.sequences[b.TopicPartition] = int32((int64(sequence) + int64(len(b.Records))) & (1<<31 - 1))
+		b.Encode(tx.producer, sequence, w.f.compressor)
+	}
+}
+
+var errTxnTimeout = errors.New("the transaction exceeded three quarters of FenceConfig.TransactionTimeout")
+
+// produceWithOffset adds the batches and the offset to the transaction, in parallel.
+func (w *Writer) produceWithOffset(ctx context.Context, tx *txn) error {
+	// Leave time for EndTxn: the coordinator fences a producer whose transaction times out.
+	ctx, cancel := context.WithTimeoutCause(ctx, w.f.cfg.TransactionTimeout*3/4,
+		fmt.Errorf("%w = %v", errTxnTimeout, w.f.cfg.TransactionTimeout))
+	defer cancel()
+	if !w.f.client.V2 {
+		var err error
+		if len(tx.batches) > 0 {
+			err = w.retryRequest(ctx, tx, func() error {
+				err := w.f.client.AddPartitions(ctx, tx.producer, tx.batches)
+				if errors.Is(err, kerr.UnknownTopicOrPartition) {
+					return outageError{err} // The retry checks whether the topic still exists.
+				}
+				return err
+			})
+		}
+		if err == nil {
+			err = w.retryRequest(ctx, tx, func() error { return w.f.client.AddGroup(ctx, tx.producer) })
+		}
+		if err != nil {
+			return err
+		}
+	}
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	var both sync.WaitGroup
+	var offsetErr error
+	both.Go(func() {
+		offsetErr = w.retryRequest(ctx, tx, func() error {
+			err := w.f.client.TxnCommitOffset(ctx, tx.producer, tx.meta, tx.offset)
+			if errors.Is(err, kerr.UnknownTopicOrPartition) && tx.offset.TopicPartition != w.f.defaultCommit {
+				return errTopicRecreated // A retry could reach a recreated topic.
+			}
+			return err
+		})
+		if offsetErr != nil {
+			stop(offsetErr)
+		}
+	})
+	err := w.produceAll(ctx, tx)
+	if err != nil {
+		stop(err)
+	}
+	both.Wait()
+	// Report the failure that cancelled the other half.
+	if err == nil || offsetErr != nil && !errors.Is(offsetErr, errStopped) {
+		return offsetErr
+	}
+	return err
+}
+
+// produceAll produces the batches, retrying transient errors.
+func (w *Writer) produceAll(ctx context.Context, tx *txn) error {
+	backoff := txnclient.Backoff()
+	maxAge := txnclient.MetadataMaxAge
+	for left := slices.Clone(tx.batches); len(left) > 0; {
+		results := w.f.client.ProduceNext(ctx, w.txnID, left, maxAge)
+		var failed error
+		tx.unavailable = nil
+		for b, err := range results {
+			switch {
+			case err == nil:
+				continue
+			case txnclient.Classify(err) != txnclient.Transient:
+				return err
+			case errors.Is(err, ownership.ErrInvalid): // The topic seems to be gone. The retry checks again.
+				tx.unavailable = []txnclient.TopicPartition{b.TopicPartition}
+				return outageError{err}
+			case txnclient.Unanswered(err):
+				tx.unanswered.Store(true)
+			}
+			failed, maxAge, tx.unavailable = err, txnclient.MetadataMinAge, append(tx.unavailable, b.TopicPartition)
+		}
+		if failed != nil {
+			if err := w.waitRetry(ctx, tx, &backoff, failed); err != nil {
+				return err
+			}
+		}
+		left = slices.DeleteFunc(left, func(b *txnclient.Batch) bool { err, sent := results[b]; return sent && err == nil })
+	}
+	return nil
+}
