@@ -23,6 +23,9 @@ const (
 	uncleanEnabled = "unclean.leader.election.enable"
 )
 
+// missingTopic is the InvalidError.Value of a topic that does not exist.
+const missingTopic = "missing"
+
 // noTopicID is reported by brokers that do not support topic ids.
 const noTopicID = "00000000000000000000000000000000"
 
@@ -46,7 +49,7 @@ func settingsOf(configs []kadm.Config) map[string]string {
 func (r *Report) inspectClaimsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (id string, err error) {
 	detail, id, err := kclient.DescribeTopic(ctx, admin, cfg.ClaimsTopic)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		r.add(Error, "topic "+cfg.ClaimsTopic, "missing", "must exist", "create it with CreateClaimsTopic, or check the topic name and its Describe ACL")
+		r.add(Error, "topic "+cfg.ClaimsTopic, missingTopic, "must exist", "create it with CreateClaimsTopic, or check the topic name and its Describe ACL")
 		return "", nil
 	}
 	if err != nil {
@@ -127,7 +130,7 @@ func (r *Report) checkOwnedTopics(cfg Config, topics kadm.TopicDetails) error {
 		case t.Err != nil && !errors.Is(t.Err, kerr.UnknownTopicOrPartition):
 			errs = append(errs, fmt.Errorf("describing topic %s: %w", name, kclient.WithRemedy(t.Err)))
 		case t.Err != nil || len(t.Partitions) == 0:
-			r.add(Error, "topic "+name, "missing", "must exist", remedy)
+			r.add(Error, "topic "+name, missingTopic, "must exist", remedy)
 		case cfg.Slots > 0 && len(t.Partitions) != cfg.Slots:
 			r.add(Error, "topic "+name+": partitions", len(t.Partitions), fmt.Sprintf("must be Slots = %d", cfg.Slots),
 				"set Slots to the partition count; changing the count remaps resources")

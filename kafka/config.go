@@ -56,7 +56,9 @@ type Config struct {
 	// [MaxTokenFloor].
 	TokenFloor ownership.Token
 
-	clock clock.Clock // Set by tests.
+	shardSet bool        // Set by Shards.
+	address  string      // A shard member's advertised address.
+	clock    clock.Clock // Set by tests.
 }
 
 // maxSlots is a practical limit on the partitions of one topic.
@@ -109,11 +111,7 @@ func (c Config) validateClaims() error {
 
 // validate reports all invalid fields at once.
 func (c Config) validate() error {
-	errs := []error{c.validateClaims(), c.Timing.Validate()}
-	if c.Group == "" || len(c.Group) > claimlog.MaxGroup {
-		errs = append(errs, ownership.Invalid("Group", fmt.Sprintf("%.60q (%d bytes)", c.Group, len(c.Group)),
-			fmt.Sprintf("must be 1 to %d bytes", claimlog.MaxGroup), "name the consumer group"))
-	}
+	errs := []error{c.validateClaims(), c.Timing.Validate(), c.validateGroup()}
 	if err := c.validateSlots(); err != nil {
 		errs = append(errs, err)
 	}
@@ -135,6 +133,14 @@ func (c Config) validate() error {
 	}
 	errs = append(errs, c.validateTimings()...)
 	return errors.Join(errs...)
+}
+
+func (c Config) validateGroup() error {
+	if c.Group == "" || len(c.Group) > claimlog.MaxGroup {
+		return ownership.Invalid("Group", fmt.Sprintf("%.60q (%d bytes)", c.Group, len(c.Group)),
+			fmt.Sprintf("must be 1 to %d bytes", claimlog.MaxGroup), "name the consumer group")
+	}
+	return nil
 }
 
 func (c Config) validateSlots() error {

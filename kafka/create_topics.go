@@ -27,8 +27,7 @@ import (
 func CreateClaimsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 	cfg = cfg.withDefaults()
 	err := withAdmin(ctx, cfg, cfg.validateClaims(), opts, func(admin *kadm.Client) error {
-		settings := map[string]string{cleanupPolicy: "compact", uncleanEnabled: "false", minInSync: strconv.Itoa(minInSyncFor(cfg.Replicas))}
-		detail, err := createTopic(ctx, admin, cfg.ClaimsTopic, 1, cfg.Replicas, settings)
+		detail, err := createClaimsTopic(ctx, admin, cfg)
 		if err != nil {
 			return err
 		}
@@ -40,6 +39,11 @@ func CreateClaimsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 		return fmt.Errorf("kafka.CreateClaimsTopic: %w", err)
 	}
 	return nil
+}
+
+func createClaimsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (kadm.TopicDetail, error) {
+	settings := map[string]string{cleanupPolicy: "compact", uncleanEnabled: "false", minInSync: strconv.Itoa(minInSyncFor(cfg.Replicas))}
+	return createTopic(ctx, admin, cfg.ClaimsTopic, 1, cfg.Replicas, settings)
 }
 
 // CreateSlotsTopic creates the slots topic unless it exists, and checks that it has Config.Slots

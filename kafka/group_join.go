@@ -17,6 +17,10 @@ import (
 func (o *Ownership) groupOptions() []kgo.Opt {
 	ctx, stop := context.WithCancelCause(context.Background())
 	o.stopClient = stop
+	heartbeat := 3 * time.Second
+	if o.cfg.shardSet {
+		heartbeat = time.Second // A moving shard is unowned until every member has noticed the rebalance.
+	}
 	return []kgo.Opt{
 		// A client whose context has ended sends no LeaveGroup, so Close decides whether to leave.
 		kgo.WithContext(ctx),
@@ -26,7 +30,7 @@ func (o *Ownership) groupOptions() []kgo.Opt {
 		kgo.SessionTimeout(o.timing.TTL),
 		kgo.RebalanceTimeout(o.cfg.RebalanceTimeout),
 		// kgo's heartbeats only detect rebalances. Deadlines come from heartbeatLoop.
-		kgo.HeartbeatInterval(min(o.timing.RenewEvery, 3*time.Second)),
+		kgo.HeartbeatInterval(min(o.timing.RenewEvery, heartbeat)),
 		kgo.DisableAutoCommit(),
 		kgo.OnPartitionsAssigned(func(_ context.Context, cl *kgo.Client, _ map[string][]int32) { o.rebalanced(cl) }),
 		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) { o.evicted(o.unassignExcept(nil)) }),
@@ -69,7 +73,7 @@ func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, ge
 	for _, partitions := range owned {
 		slices.Sort(partitions)
 	}
-	return b.GroupBalancer.JoinGroupMetadata(interests, owned, generation)
+	return withIdentity(b.GroupBalancer.JoinGroupMetadata(interests, owned, generation), identity{b.o.owner.String(), b.o.cfg.address})
 }
 
 // ParseSyncAssignment stores the assignment for rebalanced.

@@ -39,20 +39,26 @@ func (o *Ownership) History(ctx context.Context, resource string) ([]Event, erro
 		if err != nil {
 			return err
 		}
-		return log.Replay(ctx, func(c claimlog.Change, written time.Time) {
-			if in, _ := o.slotOf(c.Resource); c.IsSummary() || c.Resource != resource && c.Resource != slot && in != resource {
-				return
-			}
-			e := Event{Kind: Ended, Slot: slot, Owner: ownership.ParseOwner(c.Owner), Token: max(c.Granted, c.Token), Time: written}
-			if c.Kind == claimlog.KindClaim {
-				e.Kind = Claimed
-			} else if c.Held {
-				e.Kind = Held
-			}
-			if e.Token > 0 {
-				events = append(events, e)
-			}
-		})
+		events, err = readHistory(ctx, log, &o.cfg, slot, resource)
+		return err
+	})
+	return events, err
+}
+
+func readHistory(ctx context.Context, log *claimlog.Log, cfg *Config, slot, resource string) (events []Event, _ error) {
+	err := log.Replay(ctx, func(c claimlog.Change, written time.Time) {
+		if in, _ := slotOf(cfg, c.Resource); c.IsSummary() || c.Resource != resource && c.Resource != slot && in != resource {
+			return
+		}
+		e := Event{Kind: Ended, Slot: slot, Owner: ownership.ParseOwner(c.Owner), Token: max(c.Granted, c.Token), Time: written}
+		if c.Kind == claimlog.KindClaim {
+			e.Kind = Claimed
+		} else if c.Held {
+			e.Kind = Held
+		}
+		if e.Token > 0 && c.Kind != claimlog.KindAddress {
+			events = append(events, e)
+		}
 	})
 	if err != nil {
 		return nil, err

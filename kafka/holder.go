@@ -33,7 +33,7 @@ func (o *Ownership) holder(ctx context.Context, slot, resource string) (ownershi
 		err = log.Sync(ctx)
 	}
 	if err == nil {
-		return log.Holder(slot, resource), nil
+		return log.Holder(slot, resource).Holder, nil
 	}
 	if ctx.Err() != nil && !errors.Is(err, context.Cause(ctx)) {
 		err = errors.Join(context.Cause(ctx), err)
@@ -46,7 +46,7 @@ func (o *Ownership) holder(ctx context.Context, slot, resource string) (ownershi
 func (o *Ownership) Watch(ctx context.Context, resource string) iter.Seq2[ownership.Holder, error] {
 	return func(yield func(ownership.Holder, error) bool) {
 		err := o.withResource(ctx, "watching", resource, func(ctx context.Context, slot string) error {
-			return o.watch(ctx, slot, resource, yield)
+			return watch(ctx, o, o.timing.RenewEvery, slot, resource, yield)
 		})
 		if errors.Is(err, ownership.ErrInvalid) || err != nil && ctx.Err() == nil {
 			yield(ownership.Holder{}, err)
@@ -54,8 +54,14 @@ func (o *Ownership) Watch(ctx context.Context, resource string) iter.Seq2[owners
 	}
 }
 
+// holderSource is an Ownership or an Observer.
+type holderSource interface {
+	slotChanged(slot string) <-chan struct{}
+	watchedHolder(ctx context.Context, slot, resource string, fresh bool) (ownership.Holder, error)
+}
+
 // watch yields holders until ctx ends, or until yield returns false, in which case it returns nil.
-func (o *Ownership) watch(ctx context.Context, slot, resource string, yield func(ownership.Holder, error) bool) error {
+func watch(ctx context.Context, o holderSource, retryEvery time.Duration, slot, resource string, yield func(ownership.Holder, error) bool) error {
 	var last ownership.Holder
 	for first, failing := true, false; ; {
 		changed := o.slotChanged(slot)
@@ -75,7 +81,7 @@ func (o *Ownership) watch(ctx context.Context, slot, resource string, yield func
 		failing = err != nil
 		var again <-chan time.Time
 		if first { // Retry the first read even if the slot never changes.
-			again = time.After(o.timing.RenewEvery)
+			again = time.After(retryEvery)
 		}
 		select {
 		case <-changed:
@@ -103,7 +109,7 @@ func (o *Ownership) watchedHolder(ctx context.Context, slot, resource string, fr
 		defer cancel()
 		return o.holder(ctx, slot, resource)
 	}
-	return log.Holder(slot, resource), nil
+	return log.Holder(slot, resource).Holder, nil
 }
 
 // slotChanged returns a channel that is closed at the next status record for a resource in the slot.

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -145,5 +144,12 @@ func (o *Ownership) publish(ctx context.Context, batch []pendingStatus) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, o.timing.RequestTimeout)
 	defer cancel()
-	return log.Publish(ctx, slices.Collect(maps.Values(newest))...)
+	var records []claimlog.Record
+	for _, r := range newest {
+		if r.Held && o.cfg.address != "" { // First, so that no reader sees the holder without it.
+			records = append(records, claimlog.Record{Kind: claimlog.KindAddress, Resource: r.Resource, Owner: r.Owner, Token: r.Token, Address: o.cfg.address})
+		}
+		records = append(records, r)
+	}
+	return log.Publish(ctx, records...)
 }

@@ -152,8 +152,7 @@ func TestProofDoesNotOverrideInvalidLog(t *testing.T) {
 		a := w.start("a")
 		x := a.acquire("work/0")
 		// Not by the log's own client: that is closed as soon as this is read.
-		other := openTestLogOf(t, w)
-		if err := other.Cl.ProduceSync(w.ctx(), &kgo.Record{Topic: a.cfg.ClaimsTopic, Key: []byte("base/x"), Value: []byte(`{"v":2}`)}).FirstErr(); err != nil {
+		if err := a.cl.ProduceSync(w.ctx(), &kgo.Record{Topic: a.cfg.ClaimsTopic, Key: []byte("base/x"), Value: []byte(`{"v":2}`)}).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 		<-x.Context().Done()

@@ -44,6 +44,7 @@ type Ownership struct {
 	closeErr       error
 
 	heartbeatNow, reconcileNow signal
+	membersChanged             signal
 	prepareLimit               chan struct{} // Semaphore for prepare callbacks.
 	statusQueue                statusQueue
 	producers                  producerRegistry
@@ -96,7 +97,7 @@ func open(ctx context.Context, cfg Config, callbacks grantCallbacks, opts ...kgo
 		cfg: cfg, timing: cfg.Timing, clock: cfg.clock, hooks: cfg.Hooks, owner: ownership.NewOwner(cfg.Owner), callbacks: callbacks, opts: opts,
 		clientStopped: make(chan struct{}), closed: make(chan struct{}), heartbeatsDone: make(chan struct{}),
 		heartbeatNow: make(signal, 1), reconcileNow: make(signal, 1), prepareLimit: make(chan struct{}, maxConcurrentPrepares),
-		slots: map[string]*slot{}, watchers: map[string]*broadcast{},
+		membersChanged: make(signal, 1), slots: map[string]*slot{}, watchers: map[string]*broadcast{},
 	}
 	if !o.clock.Valid() {
 		o.clock = clock.System()
@@ -129,6 +130,7 @@ func open(ctx context.Context, cfg Config, callbacks grantCallbacks, opts ...kgo
 	}()
 	o.goroutines.Go(func() { o.reconcileLoop(o.background) })
 	o.goroutines.Go(func() { o.recoverLogLoop(o.background) })
+	o.goroutines.Go(func() { o.reportForeignMembers(o.closing) })
 	o.goroutines.Go(func() { o.publishLoop(o.background) })
 	return o, nil
 }
@@ -158,17 +160,21 @@ func (o *Ownership) callContext(ctx context.Context) (_ context.Context, leave f
 	if o == nil || o.cl == nil {
 		return nil, nil, errNotOpen
 	}
+	return untilClosed(ctx, o.closing)
+}
+
+func untilClosed(ctx, closing context.Context) (_ context.Context, leave func(), _ error) {
 	if ctx == nil {
 		return nil, nil, errNilContext
 	}
 	if ctx.Err() != nil {
 		return nil, nil, context.Cause(ctx)
 	}
-	if o.closing.Err() != nil {
+	if closing.Err() != nil {
 		return nil, nil, ownership.ErrClosed
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(o.closing, func() { cancel(ownership.ErrClosed) })
+	stop := context.AfterFunc(closing, func() { cancel(ownership.ErrClosed) })
 	return ctx, func() {
 		stop()
 		cancel(nil)
@@ -181,11 +187,15 @@ func (o *Ownership) withResource(ctx context.Context, op, resource string, do fu
 	if o == nil || o.cl == nil {
 		return fmt.Errorf("%s a resource: %w", op, errNotOpen)
 	}
-	slot, err := o.slotOf(resource)
+	return resourceCall(ctx, o.closing, &o.cfg, op, resource, do)
+}
+
+func resourceCall(ctx, closing context.Context, cfg *Config, op, resource string, do func(ctx context.Context, slot string) error) error {
+	slot, err := slotOf(cfg, resource)
 	if err != nil {
 		return fmt.Errorf("%s a resource: %w", op, err)
 	}
-	ctx, leave, err := o.callContext(ctx)
+	ctx, leave, err := untilClosed(ctx, closing)
 	if err == nil {
 		defer leave()
 		err = do(ctx, slot)

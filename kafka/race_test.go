@@ -9,4 +9,4 @@ import "runtime"
 // one thread they cannot.
 func init() { runtime.GOMAXPROCS(1) }
 
-func init() { fewCodes = true }
+func init() { raceDetector = true }

@@ -2,9 +2,11 @@ package kafka
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -22,12 +24,17 @@ func (o *Ownership) rebalanced(cl *kgo.Client) {
 		revoking = revoking || s.listed && !plan[s.name]
 	}
 	o.mu.Unlock()
+	if revoking && sameMember && o.cfg.shardSet {
+		// Keep working while more members join, so that one round serves them all and no shard moves twice.
+		_ = retry.Sleep(o.closing, min(o.timing.RenewEvery/2, 2*time.Second))
+	}
 	if grants := o.unassignExcept(plan); sameMember {
 		o.revoke(grants)
 	} else {
 		o.evicted(grants) // Another member may own these slots already.
 	}
 	o.assign(cl, txnclient.GroupMeta{Member: member, Generation: generation}, plan)
+	o.membersChanged.notify()
 	if revoking {
 		cl.ForceRebalance() // The second round of a cooperative rebalance hands the slots over.
 	}

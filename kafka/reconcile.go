@@ -42,7 +42,7 @@ func (o *Ownership) reconcile() {
 	log, meta := o.log, o.session.meta
 	canClaim := log != nil && o.closing.Err() == nil && o.session.member != "" && !o.session.tracker.Overdue()
 	for _, s := range o.slots {
-		wantSlot := (o.subscribers > 0 || o.callbacks.claimAll) && s.releasedIn != s.assignment
+		wantSlot := (o.subscribers > 0 || o.callbacks.claimAll) && (s.releasedIn != s.assignment || o.cfg.shardSet)
 		for r := range s.resources {
 			wanted := r.waiters > 0 || wantSlot && r.name == s.name
 			switch g := r.grant; {

@@ -12,20 +12,22 @@ import (
 )
 
 // slotOf validates a resource name and returns the name of its slot.
-func (o *Ownership) slotOf(resource string) (string, error) {
+func (o *Ownership) slotOf(resource string) (string, error) { return slotOf(&o.cfg, resource) }
+
+func slotOf(cfg *Config, resource string) (string, error) {
 	if err := ownership.CheckResource(resource); err != nil {
 		return "", err
 	}
 	topic, partition, ok := splitSlot(resource)
-	if o.cfg.Slots > 0 {
-		if ok && topic == o.cfg.Topics[0] && int(partition) < o.cfg.Slots {
+	if cfg.Slots > 0 {
+		if ok && topic == cfg.Topics[0] && int(partition) < cfg.Slots {
 			return resource, nil
 		}
-		return slotName(o.cfg.Topics[0], hashSlot(resource, o.cfg.Slots)), nil
+		return slotName(cfg.Topics[0], hashSlot(resource, cfg.Slots)), nil
 	}
-	if !ok || !slices.Contains(o.cfg.Topics, topic) {
+	if len(cfg.Topics) > 0 && (!ok || !slices.Contains(cfg.Topics, topic)) { // An Observer needs no Topics.
 		return "", ownership.Invalid("resource", fmt.Sprintf("%.60q", resource), "must be topic/partition, of one of Config.Topics",
-			"name a partition, as in "+slotName(o.cfg.Topics[0], 0)+"; Config.Slots gives other names to those who have no topic")
+			"name a partition, as in "+slotName(cfg.Topics[0], 0)+"; Config.Slots gives other names to those who have no topic")
 	}
 	return resource, nil
 }

@@ -28,9 +28,8 @@ func knownCodes() (list []*kerr.Error) {
 	return list
 }
 
-// fewCodes is for the race detector, which is slow and finds nothing that is of one
-// code only.
-var fewCodes bool
+// raceDetector shortens exhaustive tests, which are slow under -race.
+var raceDetector bool
 
 // Every code, as the answer to each request of a transaction, once: one verdict, which
 // agrees with the log, comes with an error that says what to do, and is never Stale
@@ -49,7 +48,7 @@ func TestEveryCodeInEveryAnswer(t *testing.T) {
 				counts := map[fence.Verdict]int{}
 				for _, key := range keys {
 					for _, e := range knownCodes() {
-						if fewCodes && e.Code%4 != 0 {
+						if raceDetector && e.Code%4 != 0 {
 							continue
 						}
 						if w == nil || w.queue.Err() != nil {

@@ -154,10 +154,16 @@ func TestNoPermission(t *testing.T) {
 	}
 	_, err = kafka.New(minute(t), cfg, kgo.SeedBrokers(c.Addresses()...), login(user, "wrong"))
 	tells(t, err, "check user and password")
-	eventually(kerr.TopicAuthorizationFailed, "grant the ACL to read, write and describe the topic")
-	allow(kadm.NewACLs().Topics(b.claimsTopic(), b.topic()), kadm.OpDescribe, kadm.OpDescribeConfigs, kadm.OpRead)
-	eventually(kerr.ClusterAuthorizationFailed, "grant the ACL to describe the cluster's configuration")
-	allow(kadm.NewACLs().Clusters(), kadm.OpDescribe, kadm.OpDescribeConfigs)
+	eventually(kerr.TopicAuthorizationFailed, "grant the ACLs Read, Write, Describe")
+	allow(kadm.NewACLs().Topics(b.claimsTopic(), b.topic()), kadm.OpRead)
+	allow(kadm.NewACLs().Groups(cfg.Group), kadm.OpDescribe)
+	until(t, time.Minute, "an observer starts with read permissions", func() bool {
+		observer, err := kafka.NewObserver(minute(t), kafka.Config{Group: cfg.Group}, as...)
+		return err == nil && observer.Close(minute(t)) == nil
+	})
+	if report, err := kafka.Inspect(minute(t), cfg, as...); err != nil || report.Err() != nil || len(report.Unchecked) != 4 {
+		t.Errorf("without DescribeConfigs: %v, %v", report, err)
+	}
 	// Brokers refuse a producer that may write nowhere before it names a topic.
 	eventually(kerr.ClusterAuthorizationFailed, "appending to the claims log")
 	allow(kadm.NewACLs().Topics(b.claimsTopic()), kadm.OpWrite)
@@ -167,7 +173,7 @@ func TestNoPermission(t *testing.T) {
 		t.Logf("without the group: %v", err)
 	}
 	allow(kadm.NewACLs().Groups(cfg.Group), kadm.OpRead, kadm.OpDescribe)
-	until(t, time.Minute, "it owns with all permissions", func() bool { return useOnce(t, cfg, b.slot(0), as) == nil })
+	until(t, time.Minute, "it owns without DescribeConfigs", func() bool { return useOnce(t, cfg, b.slot(0), as) == nil })
 }
 
 // useOnce acquires a slot, as an application that has just started.

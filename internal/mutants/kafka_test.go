@@ -114,4 +114,13 @@ var kafkaMutants = []mutant{
 	{"a withdrawn write is committed", "kafka/writer_commit.go", []string{
 		"v.offset != nil || v.withdrawable != nil", "v.offset != nil",
 	}, "TestWithdrawnWrite", ""},
+	{"an observer shows a dead owner", "kafka/observer_liveness.go", []string{
+		"!h.Vacant() && !v.alive(h)", "false",
+	}, "TestObserver$", ""},
+	{"an observer writes to the claims log", "kafka/observer_liveness.go", []string{
+		"ReadOnly: true", "ReadOnly: false",
+	}, "TestObserver$", ""},
+	{"a shard's work runs twice in one member", "kafka/shards_member.go", []string{
+		"m.turns[i] = make(ctxMutex, 1)", "m.turns[i] = make(ctxMutex, 2)",
+	}, "TestShardRunsOnceAtATime", ""},
 }

@@ -119,7 +119,7 @@ func (l *Log) append(ctx context.Context, records ...Record) ([]*kgo.Record, err
 	}
 	// ProduceSync ignores ctx while the dialer blocks.
 	appended := make(chan error, 1)
-	go func() { appended <- l.Cl.ProduceSync(ctx, list...).FirstErr() }()
+	go func() { appended <- l.cl.ProduceSync(ctx, list...).FirstErr() }()
 	var err error
 	select {
 	case err = <-appended:
@@ -129,7 +129,7 @@ func (l *Log) append(ctx context.Context, records ...Record) ([]*kgo.Record, err
 	if permanent(err) {
 		// kgo caches a rejected InitProducerID for ever, so the log must be reopened. That happens before the
 		// first append, so no tenure is affected.
-		if _, _, refused := l.Cl.ProducerID(ctx); permanent(refused) {
+		if _, _, refused := l.cl.ProducerID(ctx); permanent(refused) {
 			l.stop(fmt.Errorf("%w: InitProducerID was rejected: %w", ErrLogInvalid, kclient.WithRemedy(refused)))
 		}
 	}

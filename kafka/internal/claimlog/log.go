@@ -5,6 +5,7 @@ package claimlog
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -20,13 +21,14 @@ var ErrLogInvalid = errors.New("the claims log is no longer valid")
 // Log follows and appends to a claims topic with one topic id. When it becomes invalid, Done is closed and
 // the caller must open a new Log with the highest token from Failure. It is safe for concurrent use.
 type Log struct {
-	Cl      *kgo.Client
-	connect func(context.Context) (*kgo.Client, error)
-	admin   *kadm.Client
-	topic   string
-	TopicID string
-	Done    chan struct{} // Closed when the reader has stopped.
-	stop    context.CancelCauseFunc
+	cl       *kgo.Client
+	connect  func(context.Context) (*kgo.Client, error)
+	readOnly bool
+	admin    *kadm.Client
+	topic    string
+	TopicID  string
+	Done     chan struct{} // Closed when the reader has stopped.
+	stop     context.CancelCauseFunc
 
 	mu        sync.Mutex
 	state     *logState
@@ -42,7 +44,7 @@ type Log struct {
 func (l *Log) Close() {
 	l.stop(ownership.ErrClosed)
 	<-l.Done
-	l.Cl.Close()
+	l.cl.Close()
 }
 
 // Position returns the offset after the last record read.
@@ -60,7 +62,7 @@ func (l *Log) Failure() (known ownership.Token, err error) {
 }
 
 // Holder returns the holder of a resource in a slot, according to the records read so far.
-func (l *Log) Holder(slot, resource string) ownership.Holder {
+func (l *Log) Holder(slot, resource string) Holding {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.state.holder(slot, resource)
@@ -77,4 +79,27 @@ func (l *Log) HeldByOthers(self ownership.Owner) (held []Record) {
 		}
 	}
 	return held
+}
+
+// Held returns the names of the held resources that start with prefix.
+func (l *Log) Held(prefix string) (names []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for name, s := range l.state.resources {
+		if s.status.Held && !s.status.IsSummary() && strings.HasPrefix(name, prefix) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// Claimants maps the member ids in the latest claims to their owners.
+func (l *Log) Claimants() map[string]string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	owners := map[string]string{}
+	for _, s := range l.state.resources {
+		owners[s.claim.member] = s.claim.owner
+	}
+	return owners
 }

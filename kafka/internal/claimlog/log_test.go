@@ -263,7 +263,7 @@ func testRecreatedTopic(t *testing.T) {
 func TestNewerFormatEndsTheLog(t *testing.T) {
 	_, opts := claimsTopic(t)
 	l := openTestLog(t, 0, opts)
-	if err := l.Cl.ProduceSync(testContext(t), &kgo.Record{Topic: l.topic, Key: []byte("base/x"), Value: []byte(`{"v":2}`)}).FirstErr(); err != nil {
+	if err := l.cl.ProduceSync(testContext(t), &kgo.Record{Topic: l.topic, Key: []byte("base/x"), Value: []byte(`{"v":2}`)}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 	<-l.Done

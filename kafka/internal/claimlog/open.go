@@ -19,6 +19,8 @@ type Config struct {
 	Topic, Group string
 	Timing       ownership.Timing
 	Client       []kgo.Opt
+	// ReadOnly keeps Open and Sync from appending.
+	ReadOnly bool
 	// Floor is below every token that the opened log grants.
 	Floor ownership.Token
 	// CheckTopic validates the topic and returns its id.
@@ -63,7 +65,7 @@ func Open(ctx context.Context, cfg Config) (*Log, error) {
 		return nil, err
 	}
 	l := &Log{
-		connect: connect, Cl: cl, admin: kadm.NewClient(cl), topic: cfg.Topic, highest: cfg.Floor,
+		connect: connect, cl: cl, admin: kadm.NewClient(cl), topic: cfg.Topic, highest: cfg.Floor, readOnly: cfg.ReadOnly,
 		Done: make(chan struct{}), changed: make(chan struct{}), waiting: map[string]chan ownership.Token{},
 	}
 	if l.TopicID, err = cfg.CheckTopic(ctx, l.admin); err != nil {
@@ -124,7 +126,7 @@ func (l *Log) writeHeader(ctx context.Context, cfg Config) error {
 			}
 			missing = append(missing, Record{Kind: kindBase, topic: l.TopicID, Base: value, nonce: newNonce()})
 		}
-		if len(missing) == 0 {
+		if len(missing) == 0 || l.readOnly {
 			return nil
 		}
 		// The next iteration resolves an unknown outcome by reading. Duplicates are harmless.

@@ -21,7 +21,7 @@ func (l *Log) readLoop(ctx context.Context, onChange func(Change)) {
 	var err error
 	for err == nil {
 		var records []*kgo.Record
-		records, err = l.poll(ctx, l.Cl)
+		records, err = l.poll(ctx, l.cl)
 		for i := 0; i < len(records) && err == nil; i++ {
 			var c Change
 			if c, err = l.apply(records[i]); err == nil && onChange != nil {
@@ -125,6 +125,9 @@ func (l *Log) Sync(ctx context.Context) error {
 	// reach.
 	stuck := time.NewTimer(markDelay)
 	defer stuck.Stop()
+	if l.readOnly {
+		stuck.Stop()
+	}
 	for end.Offset > start.Offset {
 		changed, err := l.progress(end.Offset)
 		if err != nil || changed == nil {
@@ -174,7 +177,7 @@ func (l *Log) Replay(ctx context.Context, visit func(c Change, written time.Time
 	}
 	defer cl.Close()
 	defer stop(nil) // Runs first, so that Close waits for no broker.
-	defer context.AfterFunc(l.Cl.Context(), func() { stop(ErrLogInvalid) })()
+	defer context.AfterFunc(l.cl.Context(), func() { stop(ErrLogInvalid) })()
 	for state := newLogState(l.TopicID); state.last.offset < last; {
 		records, err := l.poll(ctx, cl)
 		if err != nil {

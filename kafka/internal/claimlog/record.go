@@ -19,6 +19,7 @@ import (
 //
 //	claim/<resource>       {"v":1,"slot":…,"attempt":…,"owner":…,"member":…,"generation":…}
 //	note/<resource>        {"v":1,"slot":…,"attempt":…,"owner":…,"token":…,"event":"held"|"ended"}
+//	address/<resource>     {"v":1,"slot":…,"owner":…,"token":…,"address":…}
 //	base/<value>/<nonce>   {"v":1,"topic":…,"base":…}
 //	group/<nonce>          {"v":1,"topic":…,"group":…}
 //	mark                   {"v":1,"nonce":…}
@@ -49,22 +50,24 @@ const (
 	kindBase
 	kindMark
 	kindGroup
+	KindAddress // Where a shard's owner takes requests. The first release ignores these records.
 )
 
 // Record is a decoded record. Which fields are set depends on the kind.
 type Record struct {
 	Kind       Kind
-	Resource   string          // claim, status
+	Resource   string          // claim, status, address
 	Attempt    string          // claim, status
-	Owner      string          // claim, status
+	Owner      string          // claim, status, address
 	member     string          // claim
 	generation int32           // claim
-	Token      ownership.Token // status
+	Token      ownership.Token // status, address
 	Held       bool            // status: false once the tenure has ended
 	topic      string          // base, group: the id of the topic it was written to
 	Base       int64           // base
 	group      string          // group
 	nonce      string          // base, group, mark
+	Address    string          // address
 }
 
 // storedValue is the JSON value of every kind of record. The field order is part of the format.
@@ -81,14 +84,16 @@ type storedValue struct {
 	Base       int64           `json:"base,omitempty"`
 	Group      string          `json:"group,omitempty"`
 	Nonce      string          `json:"nonce,omitempty"`
+	Address    string          `json:"address,omitempty"`
 }
 
 const (
-	claimPrefix  = "claim/"
-	statusPrefix = "note/"
-	basePrefix   = "base/"
-	groupPrefix  = "group/"
-	markKey      = "mark"
+	claimPrefix   = "claim/"
+	statusPrefix  = "note/"
+	basePrefix    = "base/"
+	groupPrefix   = "group/"
+	addressPrefix = "address/"
+	markKey       = "mark"
 
 	eventHeld  = "held"
 	eventEnded = "ended"
@@ -120,6 +125,8 @@ func (r Record) encode() (key, value []byte) {
 		v = storedValue{Topic: r.topic, Base: r.Base}
 	case kindGroup:
 		v = storedValue{Topic: r.topic, Group: r.group}
+	case KindAddress:
+		v = storedValue{Resource: r.Resource, Owner: r.Owner, Token: r.Token, Address: r.Address}
 	case kindMark:
 		v = storedValue{Nonce: r.nonce}
 	}
@@ -138,6 +145,8 @@ func (r Record) key() string {
 		return basePrefix + strconv.FormatInt(r.Base, 10) + "/" + r.nonce
 	case kindGroup:
 		return groupPrefix + r.nonce
+	case KindAddress:
+		return addressPrefix + r.Resource
 	default:
 		return markKey
 	}
@@ -156,6 +165,8 @@ func decode(key, value []byte) (Record, error) {
 		k = kindBase
 	case strings.HasPrefix(name, groupPrefix):
 		k = kindGroup
+	case strings.HasPrefix(name, addressPrefix):
+		k = KindAddress
 	case name == markKey:
 		k = kindMark
 	default:
@@ -167,7 +178,7 @@ func decode(key, value []byte) (Record, error) {
 	if v := (storedValue{}); json.Unmarshal(value, &v) == nil {
 		r := Record{
 			Kind: k, Resource: v.Resource, Attempt: v.Attempt, Owner: v.Owner, member: v.Member, generation: *cmp.Or(v.Generation, new(int32)),
-			Token: v.Token, Held: v.Event == eventHeld, topic: v.Topic, Base: v.Base, group: v.Group, nonce: v.Nonce,
+			Token: v.Token, Held: v.Event == eventHeld, topic: v.Topic, Base: v.Base, group: v.Group, nonce: v.Nonce, Address: v.Address,
 		}
 		if r.Kind == kindBase || r.Kind == kindGroup {
 			r.nonce = name[strings.LastIndexByte(name, '/')+1:]
@@ -179,7 +190,7 @@ func decode(key, value []byte) (Record, error) {
 	var version struct {
 		V int `json:"v"`
 	}
-	if json.Unmarshal(value, &version) == nil && version.V > formatVersion {
+	if json.Unmarshal(value, &version) == nil && version.V > formatVersion && k != KindAddress { // Addresses affect no token.
 		return Record{Kind: kindDamaged}, fmt.Errorf("%w (key %.80q, version %d, known %d)", ErrNewerFormat, name, version.V, formatVersion)
 	}
 	return Record{Kind: kindDamaged}, nil

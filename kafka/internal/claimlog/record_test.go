@@ -23,6 +23,7 @@ func sampleRecords() []Record {
 		{Kind: kindBase, topic: topicA, Base: 1_764_000_000_000_000, nonce: newNonce()},
 		{Kind: kindBase, topic: topicB, Base: MaxBase, nonce: newNonce()},
 		{Kind: kindGroup, topic: topicA, group: `a "group" & more`, nonce: newNonce()},
+		{Kind: KindAddress, Resource: "payments/3", Owner: "o", Token: 7, Address: "host:80"},
 		{Kind: kindMark, nonce: newNonce()},
 	}
 }

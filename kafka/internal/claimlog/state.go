@@ -21,10 +21,31 @@ type logState struct {
 	resources map[string]*resourceState
 }
 
-// resourceState holds the token of a resource's last claim, and its status.
+// resourceState is what the log says about one resource.
 type resourceState struct {
-	token  ownership.Token
-	status Record // The status record with the highest token, if any.
+	claim   lastClaim
+	status  Record // The status record with the highest token, if any.
+	member  string // The member id that claimed that token, unless compaction removed the claim.
+	offset  int64  // The offset of status.
+	address address
+}
+
+type lastClaim struct {
+	token         ownership.Token
+	owner, member string
+}
+
+type address struct {
+	token ownership.Token
+	value string
+}
+
+// Holding is a resource's holder, with what an observer needs to judge whether it is alive.
+type Holding struct {
+	ownership.Holder
+	Member  string // Empty if unknown.
+	Address string
+	Offset  int64 // Of the status record.
 }
 
 func newLogState(topic string) *logState {
@@ -59,11 +80,20 @@ func (l *logState) apply(at position, key, value []byte) (Change, error) {
 		if c.Granted, err = tokenAt(l.base, at); err != nil {
 			return Change{}, err
 		}
-		l.resource(r.Resource).token = c.Granted
+		l.resource(r.Resource).claim = lastClaim{c.Granted, r.Owner, r.member}
 	case KindStatus:
 		// Ignore a delayed status with a lower token, and one with the same token but another attempt.
 		if s := l.resource(r.Resource); r.Token > s.status.Token || r.Token == s.status.Token && r.Attempt == s.status.Attempt && s.status.Held {
-			s.status = r
+			if r.Token == s.claim.token {
+				s.member = s.claim.member
+			} else if r.Token != s.status.Token {
+				s.member = ""
+			}
+			s.status, s.offset = r, at.offset
+		}
+	case KindAddress:
+		if s := l.resource(r.Resource); r.Token >= s.address.token {
+			s.address = address{r.Token, r.Address}
 		}
 	case kindBase:
 		switch {
@@ -101,15 +131,18 @@ func (l *logState) nextTokenExceeds(t ownership.Token) bool {
 
 // holder returns the holder of a resource in a slot: the tenure with the highest token, unless it has
 // ended. A newer tenure of the whole slot covers a name that is not held by the same process.
-func (l *logState) holder(slot, resource string) ownership.Holder {
+func (l *logState) holder(slot, resource string) Holding {
 	own, whole := cmp.Or(l.resources[resource], &resourceState{}), cmp.Or(l.resources[slot], &resourceState{})
-	status := own.status
-	if !whole.status.IsSummary() && whole.status.Token > status.Token && !(status.Held && status.Owner == whole.status.Owner) {
-		status = whole.status
+	s, sameOwner := own, own.status.Held && own.status.Owner == whole.status.Owner
+	if !whole.status.IsSummary() && whole.status.Token > own.status.Token && !sameOwner {
+		s = whole
 	}
-	h := ownership.Holder{Resource: resource, Fence: max(own.token, status.Token)}
-	if status.Held {
-		h.Owner, h.Token = ownership.ParseOwner(status.Owner), status.Token
+	h := Holding{Holder: ownership.Holder{Resource: resource, Fence: max(own.claim.token, s.status.Token)}}
+	if s.status.Held {
+		h.Owner, h.Token, h.Member, h.Offset = ownership.ParseOwner(s.status.Owner), s.status.Token, s.member, s.offset
+		if s.address.token == h.Token {
+			h.Address = s.address.value
+		}
 	}
 	return h
 }

@@ -1,0 +1,27 @@
+package kafka
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func TestForeignConsumerIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 3)
+		a := w.start("a")
+		w.start("idle")
+		time.Sleep(time.Minute)
+		if a.heard("trouble") > 0 {
+			t.Fatal("a member that uses Tenure was reported")
+		}
+		cl, err := kgo.NewClient(append(w.opts(w.dial), kgo.ClientID("plain"), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("work"))...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cl.Close()
+		w.until("the consumer is reported", func() bool { return a.heard(`member "plain-`) > 0 })
+	})
+}

@@ -1,0 +1,158 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Observer implements [ownership.Observer] from the claims log and the group's member list. It needs only
+// the ACLs Read on the claims topic and Describe on the group. Like [Ownership.Holder], its results are
+// not linearizable. A crashed owner is reported until the group evicts it, after Timing.TTL.
+type Observer struct {
+	cfg     Config
+	opts    []kgo.Opt
+	cl      *kgo.Client
+	closing context.Context
+	stop    context.CancelFunc
+	done    chan struct{}
+
+	refreshing ctxMutex
+	view       atomic.Pointer[groupView]
+
+	mu      sync.Mutex
+	changed broadcast
+}
+
+var _ ownership.Observer = (*Observer)(nil)
+
+// NewObserver reads the claims log of cfg.Group and then follows it. Only Group is required; Slots is
+// detected if the slots topic can be described. ctx bounds only the first read. Call Close when done.
+func NewObserver(ctx context.Context, cfg Config, opts ...kgo.Opt) (*Observer, error) {
+	o, err := observe(ctx, cfg.withDefaults(), opts)
+	if err != nil {
+		return nil, fmt.Errorf("kafka.NewObserver: %w", err)
+	}
+	return o, nil
+}
+
+func observe(ctx context.Context, cfg Config, opts []kgo.Opt) (*Observer, error) {
+	invalid := errors.Join(cfg.validateGroup(), cfg.validateClaims(), cfg.validateSlots(), cfg.Timing.Validate())
+	err := withAdmin(ctx, cfg, invalid, opts, func(admin *kadm.Client) error {
+		if _, err := claimsTopicID(ctx, admin, cfg.ClaimsTopic); err != nil || len(cfg.Topics) > 0 {
+			return err
+		}
+		detail, _, err := kclient.DescribeTopic(ctx, admin, cfg.slotsTopic())
+		cfg.Slots = len(detail.Partitions)
+		if txnclient.Unanswered(err) {
+			return err
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	o := &Observer{cfg: cfg.withDefaults(), opts: opts, done: make(chan struct{}), refreshing: make(ctxMutex, 1)}
+	o.view.Store(&groupView{})
+	o.closing, o.stop = context.WithCancel(context.Background())
+	if o.cl, err = kclient.New(cfg.Timing.RequestTimeout, opts, kgo.WithContext(o.closing)); err != nil {
+		return nil, err
+	}
+	// A cluster's first group has no coordinator for a moment.
+	backoff, deadline := txnclient.Backoff(), time.Now().Add(cfg.Timing.TTL)
+	for _, err = o.refresh(ctx); kerr.IsRetriable(err) && time.Now().Before(deadline) && backoff.Wait(ctx) == nil; {
+		_, err = o.refresh(ctx)
+	}
+	go o.refreshLoop()
+	if err != nil {
+		return nil, errors.Join(err, o.Close(context.Background()))
+	}
+	return o, nil
+}
+
+// Close implements [ownership.Observer]. It waits for no broker.
+func (o *Observer) Close(context.Context) error {
+	if o != nil {
+		o.stop()
+		<-o.done
+	}
+	return nil
+}
+
+// Holder implements [ownership.Observer].
+func (o *Observer) Holder(ctx context.Context, resource string) (h ownership.Holder, err error) {
+	err = resourceCall(ctx, o.closing, &o.cfg, "reading the holder of", resource, func(ctx context.Context, slot string) error {
+		v, err := o.current(ctx)
+		if err == nil {
+			h = v.holding(slot, resource).Holder
+		}
+		return err
+	})
+	return h, err
+}
+
+// Watch implements [ownership.Observer]. It sees claims and releases at once, and an eviction within
+// Timing.RenewEvery.
+func (o *Observer) Watch(ctx context.Context, resource string) iter.Seq2[ownership.Holder, error] {
+	return func(yield func(ownership.Holder, error) bool) {
+		err := resourceCall(ctx, o.closing, &o.cfg, "watching", resource, func(ctx context.Context, slot string) error {
+			return watch(ctx, o, o.cfg.Timing.RenewEvery, slot, resource, yield)
+		})
+		if errors.Is(err, ownership.ErrInvalid) || err != nil && ctx.Err() == nil {
+			yield(ownership.Holder{}, err)
+		}
+	}
+}
+
+// History is as in [Ownership.History].
+func (o *Observer) History(ctx context.Context, resource string) (events []Event, err error) {
+	err = resourceCall(ctx, o.closing, &o.cfg, "reading the history of", resource, func(ctx context.Context, slot string) (err error) {
+		events, err = readHistory(ctx, o.view.Load().log, &o.cfg, slot, resource)
+		return err
+	})
+	return events, err
+}
+
+// List implements [ownership.Observer]. A process of the first release shows its slots, not their names.
+func (o *Observer) List(ctx context.Context, prefix string) iter.Seq2[ownership.Holder, error] {
+	return func(yield func(ownership.Holder, error) bool) {
+		v, err := o.current(ctx)
+		if err != nil {
+			yield(ownership.Holder{}, fmt.Errorf("listing holders: %w", err))
+			return
+		}
+		for _, name := range v.log.Held(prefix) {
+			if h := v.holding(name, name); !h.Vacant() && !yield(h.Holder, nil) {
+				return
+			}
+		}
+	}
+}
+
+// Members implements [ownership.Observer]. It includes consumers that do not use Tenure, without an Owner.
+func (o *Observer) Members(ctx context.Context) iter.Seq2[ownership.Member, error] {
+	return func(yield func(ownership.Member, error) bool) {
+		v, err := o.current(ctx)
+		if err != nil {
+			yield(ownership.Member{}, fmt.Errorf("listing members: %w", err))
+			return
+		}
+		for id, m := range v.members {
+			if !yield(ownership.Member{Owner: ownership.ParseOwner(m.Owner), Session: id, Host: m.host}, nil) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,153 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// groupView combines the live claims log with an immutable snapshot of the group's members.
+type groupView struct {
+	log     *claimlog.Log
+	members map[string]groupMember
+	readTo  int64 // The log's position before the members were listed.
+	err     error // Why the last refresh failed. The other fields are then older.
+}
+
+// holding returns a resource's holder, or a vacancy if the holder has left the group.
+func (v *groupView) holding(slot, resource string) claimlog.Holding {
+	h := v.log.Holder(slot, resource)
+	if !h.Vacant() && !v.alive(h) {
+		return claimlog.Holding{Holder: ownership.Holder{Resource: resource, Fence: h.Fence}}
+	}
+	return h
+}
+
+func (v *groupView) alive(h claimlog.Holding) bool {
+	if _, listed := v.members[h.Member]; listed || h.Offset >= v.readTo { // It may have joined after the snapshot.
+		return true
+	}
+	for _, m := range v.members {
+		if h.Member == "" && m.Owner == h.Owner.String() {
+			return true
+		}
+	}
+	return false
+}
+
+// refreshLoop lists the members every RenewEvery, and closes the clients when the Observer closes.
+func (o *Observer) refreshLoop() {
+	defer close(o.done)
+	for failures := 0; retry.Sleep(o.closing, o.cfg.Timing.RenewEvery) == nil; {
+		if _, err := o.refresh(o.closing); err == nil || o.closing.Err() != nil {
+			failures = 0
+		} else {
+			failures++
+			e := ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: failures, Err: err}
+			ownership.Each(o.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+		}
+	}
+	_ = o.refreshing.lock(context.Background()) // Never unlocked, so no log is opened after this.
+	if log := o.view.Load().log; log != nil {
+		log.Close()
+	}
+	o.cl.Close()
+}
+
+// current returns a view that includes everything published before the call.
+func (o *Observer) current(ctx context.Context) (*groupView, error) {
+	ctx, leave, err := untilClosed(ctx, o.closing)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	log := o.view.Load().log
+	if err := log.Sync(ctx); err != nil && !isClosed(log.Done) {
+		return nil, err
+	}
+	return o.refresh(ctx)
+}
+
+// refresh replaces the view. A failure keeps the previous members.
+func (o *Observer) refresh(ctx context.Context) (*groupView, error) {
+	if err := o.refreshing.lock(ctx); err != nil {
+		return nil, err
+	}
+	defer o.refreshing.unlock()
+	v := *o.view.Load()
+	err := o.update(ctx, &v)
+	if ctx.Err() == nil { // One caller's cancellation must not reach the watches.
+		v.err = err
+	}
+	o.view.Store(&v)
+	o.notify()
+	return &v, err
+}
+
+func (o *Observer) update(ctx context.Context, v *groupView) error {
+	if v.log == nil || isClosed(v.log.Done) {
+		log, err := claimlog.Open(ctx, claimlog.Config{
+			Topic: o.cfg.ClaimsTopic, Group: o.cfg.Group, Timing: o.cfg.Timing, Client: o.opts, ReadOnly: true,
+			OnChange: func(claimlog.Change) { o.notify() },
+			CheckTopic: func(ctx context.Context, admin *kadm.Client) (string, error) {
+				return claimsTopicID(ctx, admin, o.cfg.ClaimsTopic)
+			},
+		})
+		if err != nil {
+			return err
+		}
+		if v.log != nil {
+			v.log.Close()
+		}
+		v.log, v.readTo = log, 0
+	}
+	position := v.log.Position()
+	members, _, err := describeGroup(ctx, o.cl, &o.cfg, v.log)
+	if err != nil {
+		return err
+	}
+	for id, m := range members { // Brokers omit identities during a rebalance.
+		m.Owner, m.Address = cmp.Or(m.Owner, v.members[id].Owner), cmp.Or(m.Address, v.members[id].Address)
+		members[id] = m
+	}
+	v.members, v.readTo = members, position
+	return nil
+}
+
+func claimsTopicID(ctx context.Context, admin *kadm.Client, topic string) (string, error) {
+	_, id, err := kclient.DescribeTopic(ctx, admin, topic)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		err = ownership.Invalid("topic "+topic, missingTopic, "must exist", "check the name of the group or shard set, and start a member first")
+	}
+	return id, err
+}
+
+func (o *Observer) notify() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.changed.notify()
+}
+
+func (o *Observer) slotChanged(string) <-chan struct{} {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.changed.next()
+}
+
+func (o *Observer) watchedHolder(ctx context.Context, slot, resource string, fresh bool) (_ ownership.Holder, err error) {
+	v := o.view.Load()
+	if fresh && v.err == nil {
+		if v, err = o.current(ctx); err != nil {
+			return ownership.Holder{}, err
+		}
+	}
+	return v.holding(slot, resource).Holder, v.err
+}

@@ -1,0 +1,117 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/shardset"
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/shard"
+)
+
+// Shards returns a backend for shard sets. It sends no request.
+//
+// Each set is the consumer group cfg.Group + "-shards-" + name, where Group defaults to "tenure". Its first
+// member creates that group's slots topic, with one partition for each shard, and its claims topic. Leave
+// Topics, Slots and ClaimsTopic empty. A process that only routes needs no Owner.
+//
+// The group balances equally and moves all surplus shards at once, so Weight, MaxShards and MaxMoves are
+// refused. A set has at most 10,000 shards.
+func Shards(cfg Config, opts ...kgo.Opt) (shard.Backend, error) {
+	b := shardBackend{cfg, slices.Clone(opts)}
+	sample := b.configOf("name", 1)
+	sample.Owner = cmp.Or(cfg.Owner, "router")
+	err := errors.Join(sample.validate(), kclient.CheckOptions(opts))
+	if len(cfg.Topics) > 0 || cfg.Slots != 0 || cfg.ClaimsTopic != "" {
+		err = errors.Join(err, ownership.Invalid("Topics, Slots or ClaimsTopic", "set", "must be empty", "each shard set has its own topics"))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("kafka.Shards: %w", err)
+	}
+	return b, nil
+}
+
+type shardBackend struct {
+	cfg  Config
+	opts []kgo.Opt
+}
+
+func (b shardBackend) configOf(set string, size int) Config {
+	cfg := b.cfg
+	cfg.Group, cfg.Topics, cfg.Slots, cfg.shardSet = cmp.Or(cfg.Group, "tenure")+"-shards-"+set, nil, size, true
+	return cfg.withDefaults()
+}
+
+func (b shardBackend) Settings() (ownership.Hooks, ownership.Timing) {
+	return b.cfg.Hooks, b.cfg.Timing.WithDefaults()
+}
+
+func (b shardBackend) Observe(ctx context.Context, name string) (shardset.View, error) {
+	o, err := observe(ctx, b.configOf(name, 0), b.opts)
+	if err != nil {
+		return nil, err
+	}
+	if o.cfg.Slots == 0 {
+		return nil, errors.Join(ownership.Invalid("topic "+o.cfg.slotsTopic(), missingTopic, "must exist", "check its Describe ACL"), o.Close(ctx))
+	}
+	return shardRoutes{o}, nil
+}
+
+func (b shardBackend) Join(ctx context.Context, spec shardset.Spec, serve shardset.Serve) (shardset.Membership, error) {
+	cfg := b.configOf(spec.Name, spec.Size)
+	cfg.address = spec.Address
+	if err := b.create(ctx, cfg, cmp.Or(validateSpec(spec), cfg.validate())); err != nil {
+		return nil, err
+	}
+	// Brokers learn of new topics one after another.
+	for backoff, deadline := txnclient.Backoff(), time.Now().Add(cfg.Timing.TTL); ; {
+		m, err := joinShards(ctx, cfg, b.opts, serve)
+		invalid, _ := errors.AsType[*ownership.InvalidError](err)
+		lagging := errors.Is(err, kerr.UnknownTopicOrPartition) || invalid != nil && invalid.Value == missingTopic
+		if !lagging || time.Now().After(deadline) || backoff.Wait(ctx) != nil {
+			return m, err
+		}
+	}
+}
+
+func validateSpec(spec shardset.Spec) error {
+	var errs []error
+	atMost := func(field string, value, limit int, remedy string) {
+		if value > limit {
+			errs = append(errs, ownership.Invalid(field, value, fmt.Sprintf("must be at most %d on Kafka", limit), remedy+", or use Cassandra"))
+		}
+	}
+	atMost("Size", spec.Size, maxSlots, "use fewer shards")
+	atMost("Weight", spec.Weight, 1, "leave it 0")
+	atMost("MaxShards", spec.MaxShards, 0, "leave it 0")
+	atMost("MaxMoves", spec.MaxMoves, 0, "leave it 0")
+	return errors.Join(errs...)
+}
+
+// create creates the set's topics, unless invalid is set. The slots topic stores the size, so it comes first.
+func (b shardBackend) create(ctx context.Context, cfg Config, invalid error) error {
+	return withAdmin(ctx, cfg, invalid, b.opts, func(admin *kadm.Client) error {
+		detail, _, err := kclient.DescribeTopic(ctx, admin, cfg.slotsTopic())
+		if kerr.IsRetriable(err) {
+			detail, err = createTopic(ctx, admin, cfg.slotsTopic(), cfg.Slots, cfg.Replicas, nil)
+		}
+		if err != nil {
+			return err
+		}
+		if size := len(detail.Partitions); size != cfg.Slots {
+			return ownership.Invalid("Size", cfg.Slots, fmt.Sprintf("must be %d, the size of the existing set", size), "use that size, or a new Name")
+		}
+		_, err = createClaimsTopic(ctx, admin, cfg)
+		return err
+	})
+}

@@ -1,0 +1,129 @@
+package kafka
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/shardset/shardtest"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/shard"
+)
+
+func (w *world) shards(owner string, hooks ownership.Hooks, opts ...kgo.Opt) shard.Backend {
+	w.t.Helper()
+	backend, err := Shards(Config{Owner: owner, Hooks: hooks}, append(w.opts(w.dial), opts...)...)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return backend
+}
+
+func (w *world) joinShards(owner string, size int, work shard.Work, opts ...kgo.Opt) *shard.Member {
+	w.t.Helper()
+	m, err := shard.Join(w.ctx(), w.shards(owner, nil, opts...), shard.Config{Name: "set", Size: size, Address: owner + ":80"}, work)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.t.Cleanup(func() { _ = m.Close(context.Background()) })
+	return m
+}
+
+func TestShardConformance(t *testing.T) {
+	shardtest.Run(t, func(t *testing.T, test func(*testing.T, shardtest.Open)) {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 1)
+			test(t, func(owner string, hooks ownership.Hooks) shard.Backend { return w.shards(owner, hooks) })
+		})
+	})
+}
+
+func TestShardOptionsAreRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		var count requestCount
+		cfg := shard.Config{Name: "set", Size: maxSlots + 1, Weight: 2, MaxShards: 3, MaxMoves: 4}
+		_, err := shard.Join(w.ctx(), w.shards("a", nil, kgo.WithHooks(&count)), cfg, shardtest.NewLedger(t).Work)
+		wantFaults(t, err, "Size is 10001", "Weight is 2", "MaxShards is 3", "MaxMoves is 4")
+		if sent := count.take(); len(sent) > 0 {
+			t.Errorf("sent %v", sent)
+		}
+		_, err = Shards(Config{Slots: 3}, kgo.InstanceID("i"))
+		wantFaults(t, err, "Slots", "InstanceID")
+	})
+}
+
+func TestMembersThatStartTogetherMoveShardsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, ledger := newWorld(t, 1), shardtest.NewLedger(t)
+		w.joinShards("first", 256, ledger.Work)
+		time.Sleep(10 * time.Second)
+		for i := range 7 {
+			w.joinShards(fmt.Sprint("m", i), 256, ledger.Work)
+			time.Sleep(250 * time.Millisecond)
+		}
+		w.until("the set is balanced", func() bool {
+			return slices.Equal(slices.Collect(maps.Values(ledger.Counts())), slices.Repeat([]int{32}, 8))
+		})
+		if moves := ledger.Grants() - 256; moves != 7*32 {
+			t.Errorf("%d moves, want %d", moves, 7*32)
+		}
+	})
+}
+
+func TestIdleShardMemberCost(t *testing.T) {
+	for _, size := range []int{64, maxSlots} {
+		if raceDetector && size > 64 { // The race detector is slow.
+			size = 1000
+		}
+		synctest.Test(t, func(t *testing.T) {
+			w, ledger := newWorld(t, 1), shardtest.NewLedger(t)
+			var count requestCount
+			w.joinShards("a", size, ledger.Work, kgo.WithHooks(&count))
+			time.Sleep(10 * time.Second)
+			count.take()
+			time.Sleep(30 * time.Second)
+			total := 0
+			for _, n := range count.take() {
+				total += n
+			}
+			if t.Logf("%d shards: %d requests in 30 s", size, total); total > 5*30 || ledger.Grants() != size {
+				t.Errorf("%d requests, %d grants", total, ledger.Grants())
+			}
+		})
+	}
+}
+
+// Work that ignores a lost tenure delays the next run of its shard. Work that releases its tenure runs again.
+func TestShardRunsOnceAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		var network link
+		var runs, running atomic.Int32
+		w.joinShards("a", 1, func(ctx context.Context, _ int, x *ownership.Tenure) error {
+			if running.Add(1) > 1 {
+				t.Error("the shard runs twice")
+			}
+			defer running.Add(-1)
+			switch runs.Add(1) {
+			case 1:
+				network.cut()
+				<-x.Done()
+				network.heal()
+				time.Sleep(time.Minute)
+			case 2:
+				_ = x.Release(ctx)
+			}
+			return nil
+		}, kgo.Dialer(network.dialer(w.dial)))
+		time.Sleep(2 * time.Minute)
+		w.until("the third run", func() bool { return runs.Load() == 3 })
+	})
+}
