@@ -40,7 +40,7 @@
 //
 // Containers, by testcontainers-go, need a Docker engine on this machine, and run cassandra:VERSION or apache/kafka:VERSION,
 // pulled where they are missing. They get the same settings, and a network whose addresses this machine reaches. They have
-// this machine's clock: a test that wants ClockAhead gets JVM processes, or none. docs/running.md compares the ways.
+// this machine's clock: a test that wants ClockAhead gets JVM processes, or none. CONTRIBUTING.md compares the ways.
 //
 // # What is left behind
 //

@@ -60,7 +60,7 @@ func TestRevokeTwo(t *testing.T) {
 }
 
 // A revocation names one grant: one that comes late, when the same process has the
-// resource again, revokes nothing (docs/decisions/0004).
+// resource again, revokes nothing (DESIGN 5, revocation).
 func TestRevocationThatComesLate(t *testing.T) {
 	scenario(t, func(w *world) {
 		p, operator := w.process("p"), w.process("operator")
