@@ -62,7 +62,7 @@ func TestCreateSchemaConcurrently(t *testing.T) {
 	t.Run("who disagrees is refused", func(t *testing.T) {
 		other := cfg
 		other.Buckets = 8
-		refused(t, s, other, "Buckets", "it is 8; it must be 0", "configure every process alike")
+		refused(t, s, other, "Buckets", "it is 8; it must be 0", "use the same value in every process")
 		other.Serial, other.DataCenter = gocql.LocalSerial, dataCenter
 		pinned := connect(t, other)
 		refused(t, pinned, other, "Buckets", "it is LOCAL_SERIAL; it must be SERIAL", "DataCenter")
@@ -89,10 +89,10 @@ func TestCreateSchemaConcurrently(t *testing.T) {
 		}
 		format(2)
 		refused(t, s, cfg, "format of the tables", "it is 2", "update this process")
-		contains(t, cassandra.Migrate(t.Context(), s, cfg), "at most 1")
+		contains(t, cassandra.Migrate(t.Context(), s, cfg), "update this process")
 		format(0)
-		refused(t, s, cfg, "it is 0", "call Migrate")
-		contains(t, cassandra.Migrate(t.Context(), s, cfg), "there is none yet")
+		refused(t, s, cfg, "it is 0", "check the keyspace")
+		contains(t, cassandra.Migrate(t.Context(), s, cfg), "check the keyspace")
 		format(1)
 	})
 	t.Run("all faults of the tables at once", func(t *testing.T) {
