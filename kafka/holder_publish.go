@@ -30,7 +30,7 @@ func (o *Ownership) publishHeld(g *grant) {
 
 // publishEnded records that g, already removed from its slot, has ended. The caller holds mu.
 func (o *Ownership) publishEnded(g *grant, done func(error)) {
-	if s := g.slot; s.summary != 0 && !slices.ContainsFunc(s.appendGrants(nil), (*grant).wasHeld) {
+	if s := g.slot; s.summary != 0 && !s.anyHeld() {
 		o.statusQueue.put(claimlog.Summary(s.name, o.owner, s.summary, false), nil)
 		s.summary = 0
 	}

@@ -62,6 +62,16 @@ func (s *slot) appendGrants(list []*grant) []*grant {
 	return list
 }
 
+// anyHeld reports whether a resource in s has a grant that was published as held.
+func (s *slot) anyHeld() bool {
+	for r := range s.resources {
+		if r.grant != nil && r.grant.wasHeld() {
+			return true
+		}
+	}
+	return false
+}
+
 // wake wakes every Acquire call that waits for a resource in s.
 func (s *slot) wake() {
 	for r := range s.resources {
