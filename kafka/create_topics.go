@@ -95,6 +95,10 @@ func withAdmin(ctx context.Context, cfg Config, errs error, opts []kgo.Opt, do f
 // minInSyncFor returns a majority of replicas, reduced if necessary so that one of several may be down.
 func minInSyncFor(replicas int) int { return min(replicas/2+1, max(1, replicas-1)) }
 
+// maxCreatePartitions is the most that one CreateTopics request can have. A KRaft controller writes at
+// most 10,000 records for a request, and the topic itself is one.
+const maxCreatePartitions = 9_999
+
 // createTopic creates a topic unless it exists, and waits until a broker reports a leader for each
 // partition.
 func createTopic(ctx context.Context, admin *kadm.Client, topic string, partitions, replicas int, configs map[string]string) (detail kadm.TopicDetail, err error) {
@@ -102,7 +106,13 @@ func createTopic(ctx context.Context, admin *kadm.Client, topic string, partitio
 	for k, v := range configs {
 		settings[k] = &v
 	}
-	_, err = admin.CreateTopic(ctx, int32(partitions), int16(replicas), settings, topic)
+	_, err = admin.CreateTopic(ctx, int32(min(partitions, maxCreatePartitions)), int16(replicas), settings, topic)
+	if err == nil && partitions > maxCreatePartitions {
+		grown, err := admin.UpdatePartitions(ctx, partitions, topic)
+		if err = cmp.Or(err, grown.Error()); err != nil {
+			return detail, fmt.Errorf("growing the new topic %s to %d partitions, which needs the ACL Alter: %w", topic, partitions, err)
+		}
+	}
 	switch {
 	case err == nil || errors.Is(err, kerr.TopicAlreadyExists):
 	case errors.Is(err, kerr.InvalidReplicationFactor):
@@ -114,13 +124,14 @@ func createTopic(ctx context.Context, admin *kadm.Client, topic string, partitio
 			return detail, fmt.Errorf("creating the topic %s: %w", topic, kclient.WithRemedy(err))
 		}
 	}
-	for {
+	for growingUntil := time.Now().Add(10 * time.Second); ; {
 		detail, _, err = kclient.DescribeTopic(ctx, admin, topic)
 		hasLeaders := err == nil
 		for _, p := range detail.Partitions {
 			hasLeaders = hasLeaders && p.Leader >= 0
 		}
-		if hasLeaders {
+		growing := partitions > maxCreatePartitions && len(detail.Partitions) == maxCreatePartitions && time.Now().Before(growingUntil)
+		if hasLeaders && !growing {
 			return detail, nil
 		}
 		if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) && !kerr.IsRetriable(err) {

@@ -86,3 +86,14 @@ func TestTooFewBrokers(t *testing.T) {
 	wantFaults(t, CreateClaimsTopic(testContext(t), validConfig(), opts...), "Replicas is 3: it must be at most the number of brokers; "+
 		"add brokers, or, for development, set Replicas lower, and AllowSingleReplica in the Config of every process")
 }
+
+// Kafka 4.1 rejects a request for 10,000 partitions in the same way.
+func TestCreateLargestSlotsTopic(t *testing.T) {
+	c, opts := fakeBrokers(t, 3)
+	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Err: kerr.PolicyViolation, Count: -1, When: func(r kmsg.Request) bool {
+		return r.(*kmsg.CreateTopicsRequest).Topics[0].NumPartitions >= 10_000
+	}})
+	if err := CreateSlotsTopic(testContext(t), Config{Group: "g", Slots: maxSlots}, opts...); err != nil {
+		t.Error(err)
+	}
+}

@@ -102,7 +102,7 @@ func validateSpec(spec shardset.Spec) error {
 func (b shardBackend) create(ctx context.Context, cfg Config, invalid error) error {
 	return withAdmin(ctx, cfg, invalid, b.opts, func(admin *kadm.Client) error {
 		detail, _, err := kclient.DescribeTopic(ctx, admin, cfg.slotsTopic())
-		if kerr.IsRetriable(err) {
+		if kerr.IsRetriable(err) || len(detail.Partitions) == maxCreatePartitions { // Missing, or perhaps still growing.
 			detail, err = createTopic(ctx, admin, cfg.slotsTopic(), cfg.Slots, cfg.Replicas, nil)
 		}
 		if err != nil {
