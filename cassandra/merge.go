@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/gocql/gocql"
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 )
 
 // Merge combines the first n of a sequence of writes into statements for one [Writer.Write], with the same result
@@ -110,5 +110,5 @@ func changedRows(args []any, ps preparedStatement) (rows []string) {
 
 // overwrites reports whether s fully replaces an earlier statement with the same text and row.
 func overwrites(s Statement, ps preparedStatement) bool {
-	return !ps.unbatchable && !slices.Contains(s.args, any(gocql.UnsetValue)) && ps.Overwrites()
+	return !ps.unbatchable && !slices.ContainsFunc(s.args, cqlclient.IsUnset) && ps.Overwrites()
 }

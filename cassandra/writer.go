@@ -29,6 +29,8 @@ type Writer struct {
 	partition partition
 
 	queue *groupcommit.Queue[write]
+	// onCommitted, if set, takes over finishing the calls of an accepted batch. A JournalWriter applies them first.
+	onCommitted func()
 
 	// The queue's sender goroutine owns these fields.
 	batchToken ownership.Token // the stamp's token, except in observe mode

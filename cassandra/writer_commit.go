@@ -59,5 +59,9 @@ func (w *Writer) finishAccepted(p *sentBatch) {
 	if w.batchToken > w.stamp.Token {
 		w.setShadowVerdict(p.calls, fence.Stale, w.staleError(w.batchToken, ownership.Unknown))
 	}
+	if w.onCommitted != nil {
+		w.onCommitted()
+		return
+	}
 	w.finish(p.calls, fence.Accepted, nil)
 }

@@ -29,6 +29,7 @@ type call = groupcommit.Call[write]
 type write struct {
 	stmts        []cqlclient.Statement
 	op           *operationRow  // nil without an operation id
+	journal      *journalWrite  // set by a JournalWriter
 	failedBefore bool           // a server failure has already been retried
 	shadow       *shadowVerdict // set in observe mode
 }

@@ -30,6 +30,7 @@ var groups = []struct {
 	{"Tenures and time", "", tenureMutants},
 	{"The Cassandra adapter", "cassandra", cassandraMutants},
 	{"The fence for Cassandra tables", "cassandra", fenceMutants},
+	{"The journal", "cassandra", journalMutants},
 	{"Ownership over a consumer group", "kafka", kafkaMutants},
 	{"Transactions under a tenure, and the worker", "kafka", kafkaFenceMutants},
 	{"Kafka into Cassandra, exactly once", "sink", sinkMutants},

@@ -25,14 +25,17 @@ var sinkMutants = []mutant{
 	{"changes are accepted by default", "sink/consume.go", []string{"s.cfg.Accept == nil || !s.cfg.Accept(*c)", "s.cfg.Accept != nil && !s.cfg.Accept(*c)"}, "TestChanges$", ""},
 	{"the first start ignores the group's offset", "sink/consume.go", []string{"current, p.Start()", "current, int64(-1)"}, "TestGroupOffset", ""},
 	{"the position expires with the table's default TTL", "sink/table.go", []string{" USING TTL 0", ""}, "TestPositionOutlivesDefaultTTL", ""},
-	{"the state is not reloaded after a rejected record", "sink/apply.go", []string{"		a.apply = nil\n", ""}, "TestRejected", ""},
+	{"the state is not reloaded after a rejected record", "sink/apply.go", []string{"		a.state.invalidate()\n", ""}, "TestRejected", ""},
 	{"a bad record is skipped without Reject", "sink/reject.go", []string{"		return cause\n", "		return nil\n"}, "TestRejected", ""},
 	{"a record is rejected for a node's outdated schema", "sink/reject.go", []string{"errors.Is(err, cassandra.ErrStatement)", "errors.Is(err, ownership.ErrInvalid)"}, "TestServerErrorsAreNotRejected", ""},
 	{"a record is rejected for an outage in Apply", "sink/apply.go", []string{" || isTransient(cause)", ""}, "TestTransientApplyErrorsAreNotRejected", ""},
+	{"a keyed sink moves to the journal without catching up", "sink/migration.go", []string{"c.records, c.logEnd = keyedBatch,", "c.records, c.logEnd = 0,"}, "TestMigration$", ""},
+	{"a migrated partition is not sealed", "sink/migration.go", []string{"c.store.commit(ctx, at(sealPrefix+", "c.store.commit(ctx, at("}, "TestMigration$", ""},
+	{"a key's state is not reloaded after a rejected record", "sink/state.go", []string{"		c.touched = append(c.touched, key)\n", ""}, "TestRejectedStateIsLoadedAnew", ""},
 
-	// What it needs of its neighbours.
+	// Rules of Writer.Merge that the sink relies on.
 	{"a merged write forgets what a later one leaves alone", "cassandra/merge.go", []string{
-		"!slices.Contains(s.args, any(gocql.UnsetValue))", "slices.Index(s.args, any(gocql.UnsetValue)) > -2"}, "TestMerge", "cassandra"},
+		"!slices.ContainsFunc(s.args, cqlclient.IsUnset)", "slices.IndexFunc(s.args, cqlclient.IsUnset) > -2"}, "TestMerge", "cassandra"},
 	{"merged writes of one row are mixed", "cassandra/merge.go", []string{
 		"if old, ok := m.last[row]; ok && !(", "if old, ok := m.last[row]; ok && false && !("}, "TestMerge", "cassandra"},
 }

@@ -1,0 +1,95 @@
+package cqlcheck
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// deterministicFunction matches built-in functions whose result depends only on their arguments. Underscores are removed
+// first, because Cassandra 5 has both spellings.
+var deterministicFunction = regexp.MustCompile(`^(system\.)?(fromjson|todate|totimestamp|tounixtimestamp|mintimeuuid|maxtimeuuid|` +
+	`abs|round|blobas` + nativeType + `|` + nativeType + `asblob)$`)
+
+const nativeType = `(ascii|bigint|boolean|date|decimal|double|duration|float|inet|int|smallint|text|time|timestamp|timeuuid|tinyint|uuid|varchar|varint)`
+
+// CheckReplayable rejects a statement whose form makes a second execution with the same timestamp differ from the first.
+// The caller also checks each written column with CheckReplayableColumn.
+func (s *Statement) CheckReplayable() error {
+	switch {
+	case s.Conditional:
+		return Invalid(s.Text, "must not have an IF condition, which a journal cannot replay", "read with Query and decide in the owner, or use Fence")
+	case s.Timestamp != nil:
+		return Invalid(s.Text, "must not set a TIMESTAMP, because the journal orders writes by its own", "remove it")
+	case s.DeletesRange() && slices.ContainsFunc(s.fromTable(), func(t token) bool { return t.is("null", "fromjson", "from_json") }):
+		return Invalid(s.Text, "must not bound a range by null or fromJson()", "bind a value")
+	}
+	for _, name := range s.Functions {
+		if !deterministicFunction.MatchString(strings.ReplaceAll(name, "_", "")) {
+			return Invalid(s.Text, "must not call "+name+"(), which can return another value on replay", "bind the value")
+		}
+	}
+	return nil
+}
+
+// DeletesRange reports whether s deletes a slice of rows. Coordinators do not validate the bounds of a slice, and replicas
+// fail on one that is null or too long.
+func (s *Statement) DeletesRange() bool {
+	return s.DeletesRows() && slices.ContainsFunc(s.Where, func(r Relation) bool { return r.Operator != "=" && r.Operator != "in" })
+}
+
+// CheckReplayableColumn rejects a write that is not idempotent for the column's type. value is its CQL or JSON text.
+func (s *Statement) CheckReplayableColumn(column, cqlType, value string) error {
+	switch {
+	case strings.HasPrefix(cqlType, "list<"):
+		return Invalid(s.Text, "must not write the non-frozen list "+column+", because list writes are not idempotent", "use a frozen list, a set or a map, or use Fence")
+	case cqlType == "timestamp" && strings.EqualFold(strings.Trim(value, `'"$`), "now"):
+		return Invalid(s.Text, "must not use 'now' for "+column+", which is another value on replay", "bind the time")
+	}
+	return nil
+}
+
+// Qualified returns the statement's text with an explicit keyspace, so that it means the same in every session.
+func (s *Statement) Qualified(quotedKeyspace string) string {
+	if s.Keyspace != "" {
+		return s.Text
+	}
+	at := s.fromTable()[0].start
+	return s.Text[:at] + " " + quotedKeyspace + "." + s.Text[at:]
+}
+
+// WithTimestamp returns the statement with a marker for its write timestamp.
+func (s *Statement) WithTimestamp() (*Statement, error) {
+	tokens := s.fromTable()
+	// These keywords are reserved, so the first one is where the USING clause is or belongs.
+	next := tokens[slices.IndexFunc(tokens, func(t token) bool {
+		return t.kind == endToken || t.is("using") || s.Kind != Insert && t.is("set", "where")
+	})]
+	text := s.Text[:next.start] + " USING TIMESTAMP ? " + s.Text[next.start:]
+	if next.is("using") {
+		text = s.Text[:next.end] + " TIMESTAMP ? AND " + s.Text[next.end:]
+	}
+	const verb = len("UPDATE") // gocql prepares a query only if a space follows its verb
+	return Parse(text[:verb] + " " + strings.TrimSpace(text[verb:]))
+}
+
+// JSONLiteral returns the document of an INSERT JSON, unless the document is bound to a marker.
+func (s *Statement) JSONLiteral() (document string, ok bool) {
+	tokens := s.fromTable()
+	if s.Keyspace != "" {
+		tokens = tokens[2:]
+	}
+	switch text := s.Text[tokens[2].start:tokens[2].end]; {
+	case strings.HasPrefix(text, "$$"):
+		return text[2 : len(text)-2], true
+	case strings.HasPrefix(text, "'"):
+		return strings.ReplaceAll(text[1:len(text)-1], "''", "'"), true
+	}
+	return "", false
+}
+
+// fromTable returns the tokens from the table's name on.
+func (s *Statement) fromTable() []token {
+	tokens, _, _ := lex(s.Text)
+	return tokens[1+slices.IndexFunc(tokens, func(t token) bool { return t.is("into", "update", "from") }):]
+}

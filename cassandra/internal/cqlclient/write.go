@@ -1,0 +1,21 @@
+package cqlclient
+
+import (
+	"context"
+
+	"github.com/gocql/gocql"
+)
+
+// Unset is the value that leaves its column unchanged.
+var Unset = gocql.UnsetValue
+
+// Write sends unconditional statements once, at quorum. Several go as one unlogged batch.
+func (c *Client) Write(ctx context.Context, r Route, stmts ...Statement) error {
+	_, err := send(ctx, r, func(ctx context.Context) (struct{}, error) {
+		if len(stmts) > 1 {
+			return struct{}{}, c.session.ExecuteBatch(c.newBatch(ctx, stmts))
+		}
+		return struct{}{}, c.session.Query(stmts[0].CQL, stmts[0].Args...).WithContext(ctx).Consistency(c.Quorum).RetryPolicy(nil).Exec()
+	})
+	return err
+}

@@ -1,0 +1,144 @@
+package cassandra
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// JournalConfig describes a [Journal].
+type JournalConfig struct {
+	// Keyspace contains the table of [CreateJournalTable].
+	Keyspace string
+	// Tables lists the tables that may be written, as "table" within Keyspace or as "keyspace.table". Names are as in
+	// [FenceConfig]. A process replays statements only on these tables, so deploy a longer list to every process before
+	// any of them writes to a new table.
+	Tables []string
+	// Serial and DataCenter are as in [FenceConfig]. The tables are written and read at QUORUM under SERIAL, and at
+	// LOCAL_QUORUM under LOCAL_SERIAL.
+	Serial     gocql.SerialConsistency
+	DataCenter string
+	// RequestTimeout bounds each request. Default 2 s.
+	RequestTimeout time.Duration
+	// Retention is how long [JournalWriter.Do] remembers operation ids: whole seconds, and at least a minute. Default:
+	// no operation ids.
+	Retention time.Duration
+	// MaxWriteBytes limits the encoded size of one call. Default 1 MiB. It must be below the server's max_mutation_size.
+	// Larger writes may need a longer RequestTimeout.
+	MaxWriteBytes int
+	// Hooks receive the same events as those of a [Fence].
+	Hooks ownership.Hooks
+	// AllowSingleReplica stops [Journal.Check] from reporting a keyspace with one replica. Use it for development only.
+	AllowSingleReplica bool
+}
+
+// Journal fences writes to any partitions of any tables, without changing their schema. It is a write-ahead log behind
+// a [Fence]:
+//
+//  1. One lightweight transaction commits a batch of statements to the log, each with a write timestamp above all earlier
+//     ones. A stale owner is refused here, before any table changes.
+//  2. The statements are applied as plain quorum writes with those timestamps, so a repeated or late one changes nothing.
+//  3. A new owner replays the last batch, unless it is marked as applied.
+//
+// Writes are atomic but not isolated: other readers can see part of one until it is applied or replayed. Each row must
+// be written through one journal name only, and by nothing else.
+//
+// A Journal is safe for concurrent use.
+type Journal struct {
+	cfg      JournalConfig
+	log      *Fence
+	texts    journalTexts
+	tables   []*journalTarget
+	dryRun   dryRun
+	inFlight chan struct{} // one element per plain write
+
+	mu       sync.Mutex
+	prepared map[string]*journalStatement // by the caller's text
+}
+
+// NewJournal inspects the tables and returns their journal. It reports all invalid settings and tables together, and
+// passes the findings of [Journal.Check] to the OnTrouble hooks.
+func NewJournal(ctx context.Context, session *gocql.Session, cfg JournalConfig) (*Journal, error) {
+	j := &Journal{cfg: cfg, texts: newJournalTexts(cfg.Keyspace), inFlight: make(chan struct{}, maxJournalRequests)}
+	if err := j.open(ctx, session); err != nil {
+		return nil, fmt.Errorf("cassandra.NewJournal: %w", err)
+	}
+	check := sync.OnceValues(func() (Report, error) { return j.Check(ctx) })
+	ownership.Each(cfg.Hooks, func(h ownership.HookTrouble) {
+		r, err := check()
+		if err != nil {
+			h.OnTrouble(ownership.TroubleEvent{Resource: j.log.name(), Attempt: 1, Err: err})
+		}
+		for _, finding := range r.Findings {
+			h.OnTrouble(ownership.TroubleEvent{Resource: j.log.name(), Attempt: 1, Err: finding})
+		}
+	})
+	return j, nil
+}
+
+func (j *Journal) open(ctx context.Context, session *gocql.Session) (err error) {
+	c := &j.cfg
+	var tablesErr error
+	j.tables, tablesErr = parseJournalTargets(c.Keyspace, c.Tables)
+	j.log, err = NewFence(ctx, session, FenceConfig{
+		Keyspace: c.Keyspace, Table: JournalTable, Serial: c.Serial, DataCenter: c.DataCenter,
+		RequestTimeout: c.RequestTimeout, Retention: c.Retention, AllowSingleReplica: c.AllowSingleReplica,
+	})
+	if invalid, ok := errors.AsType[*ownership.InvalidError](err); ok && invalid.Field == "table "+c.Keyspace+"."+JournalTable {
+		return errors.Join(tablesErr, ownership.Invalid(invalid.Field, "missing or different", "must have the journal's schema", "run the statement of cassandra.CreateJournalTable"))
+	} else if err != nil {
+		return errors.Join(tablesErr, cmp.Or(errors.Unwrap(err), err))
+	}
+	j.log.cfg.Hooks = c.Hooks // set after NewFence, which would report its findings a second time
+	errs, serverLimit := []error{tablesErr}, j.log.cfg.MaxWriteBytes
+	if c.MaxWriteBytes = cmp.Or(c.MaxWriteBytes, min(1<<20, serverLimit)); c.MaxWriteBytes < 0 || c.MaxWriteBytes > serverLimit {
+		errs = append(errs, ownership.Invalid("MaxWriteBytes", c.MaxWriteBytes, fmt.Sprintf("must be from 1 to the server's limit of %d", serverLimit), "leave it 0 for 1 MiB"))
+	}
+	for _, t := range j.tables {
+		errs = append(errs, t.refresh(ctx, j.log.admin().Reader))
+	}
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	return j.calibrateDryRun(ctx)
+}
+
+// minGCGrace leaves a wide margin over applyWindow, for a process that is paused in the middle of a request.
+const minGCGrace = time.Hour
+
+// Check is [Fence.Check] for the keyspaces of the journal and of its tables. It also reports a table whose
+// gc_grace_seconds is short enough for a paused owner to resurrect deleted rows.
+func (j *Journal) Check(ctx context.Context) (Report, error) {
+	r, err := j.log.Check(ctx)
+	if err != nil {
+		return Report{}, err
+	}
+	a, checked := j.log.admin(), []string{j.cfg.Keyspace}
+	for _, t := range j.tables {
+		if !slices.Contains(checked, t.keyspace) {
+			a.cfg.Keyspace, checked = t.keyspace, append(checked, t.keyspace)
+			cluster, err := a.readCluster(ctx)
+			if err != nil {
+				return Report{}, fmt.Errorf("checking the keyspace of %v: %w", t, err)
+			}
+			a.checkKeyspace(&r, cluster)
+		}
+		if err := t.refresh(ctx, a.Reader); err != nil {
+			return Report{}, err
+		}
+		if grace := t.schema.Load().GCGrace; time.Duration(grace)*time.Second < minGCGrace {
+			r.add(Warning, "table "+t.String(), fmt.Sprintf("gc_grace_seconds is %d", grace),
+				"an owner that is paused for longer can resurrect deleted rows", "raise it to at least 3600, unless rows are never deleted")
+		}
+	}
+	r.sort()
+	return r, nil
+}

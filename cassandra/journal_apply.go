@@ -1,0 +1,186 @@
+package cassandra
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+)
+
+const (
+	// maxJournalRequests limits the plain writes in flight for all writers of a Journal.
+	maxJournalRequests = 128
+	// maxRequestBytes limits a single-partition batch. The server's batch size thresholds do not apply to those.
+	maxRequestBytes = 32 << 10
+	// maxReplicaFailures is the number of unexplained failures after which a statement is reported as blocking. Retries continue.
+	maxReplicaFailures = 10
+	// applyWindow is how long an entry may be applied after it was last known to be the newest. Without the limit, an owner
+	// that wakes from a long pause could rewrite a row whose later tombstone has been purged.
+	applyWindow = time.Minute
+)
+
+// BlockedError reports a committed entry that cannot be applied, for example because a table was dropped or a permission
+// revoked after the commit. The journal accepts no write or takeover until the cause is repaired or [Journal.Discard] is
+// called. The entry's other statements have been applied, unless the entry cannot be decoded.
+type BlockedError struct {
+	Journal   string // the journal's name
+	Entry     int64  // the entry's id
+	Statement string // the refused statement; empty if the entry cannot be decoded
+	Err       error
+}
+
+func (e *BlockedError) Error() string {
+	return fmt.Sprintf("journal %.60q is blocked by entry %d, statement %.200q: %s; repair the cause, or give the statement up with Journal.Discard",
+		e.Journal, e.Entry, e.Statement, truncate(fmt.Sprint(e.Err), maxErrorBytes))
+}
+
+func (e *BlockedError) Unwrap() error { return e.Err }
+
+func (w *JournalWriter) blocked(entry int64, statement string, err error) error {
+	return &BlockedError{Journal: w.name, Entry: entry, Statement: statement, Err: err}
+}
+
+// pendingEntry is an entry that is not marked as applied yet.
+type pendingEntry struct {
+	id         int64
+	calls      []*call
+	checkpoint *string
+	lastErr    atomic.Pointer[error]
+
+	requests    []*applyRequest // not yet acknowledged
+	byPartition map[targetPartition]*applyRequest
+	invalid     error     // why a replayed statement has no request
+	validUntil  time.Time // see applyWindow
+}
+
+type targetPartition struct {
+	table *journalTarget
+	key   string
+}
+
+// applyRequest is one plain write. Its statements have their own timestamps, so requests can be sent in any order.
+type applyRequest struct {
+	route    cqlclient.Route
+	stmts    []cqlclient.Statement
+	bytes    int
+	err      error
+	failures int // attempts that a replica failed without giving a reason
+}
+
+// add appends a mutation to the request for its partition.
+func (e *pendingEntry) add(m mutation, timestamp int64) {
+	key := m.routingKey()
+	partition := targetPartition{m.table, string(key)}
+	r := e.byPartition[partition]
+	if r == nil || key == nil || r.bytes+m.size() > maxRequestBytes {
+		if key == nil { // any key spreads the requests over the coordinators
+			key = fmt.Append(nil, timestamp)
+		}
+		if e.byPartition == nil {
+			e.byPartition = map[targetPartition]*applyRequest{}
+		}
+		r = &applyRequest{route: cqlclient.Route{Keyspace: m.table.keyspace, Key: key}}
+		e.requests, e.byPartition[partition] = append(e.requests, r), r
+	}
+	r.stmts, r.bytes = append(r.stmts, m.at(timestamp)), r.bytes+m.size()
+}
+
+// apply writes an entry to the tables and marks it as applied.
+func (w *JournalWriter) apply(ctx context.Context, e *pendingEntry) error {
+	err := w.retry(ctx, func() error {
+		err := w.applyOnce(ctx, e)
+		if err != nil && ctx.Err() == nil {
+			e.lastErr.Store(&err)
+			e.validUntil = time.Time{} // a new owner or an operator may complete the entry
+		}
+		return err
+	})
+	return cmp.Or(err, e.invalid)
+}
+
+func (w *JournalWriter) applyOnce(ctx context.Context, e *pendingEntry) error {
+	if now := w.j.log.clock.Now(); !now.Before(e.validUntil) {
+		// No later entry exists while this one is unmarked, whoever owns the journal now.
+		state, err := w.j.readHead(ctx, w.name)
+		if err != nil || state.applied >= e.id {
+			return err
+		}
+		e.validUntil = now.Add(applyWindow)
+	}
+	for again := true; again; again = e.keepFailed() {
+		w.sendAll(ctx, e)
+	}
+	for _, r := range e.requests {
+		if !refusedByServer(r.err) && r.failures < maxReplicaFailures {
+			return fmt.Errorf("applying entry %d, statement %.200q: %w", e.id, r.stmts[0].CQL, cqlclient.Explain(r.err))
+		}
+	}
+	switch {
+	case len(e.requests) > 0:
+		return w.blocked(e.id, e.requests[0].stmts[0].CQL, e.requests[0].err)
+	case e.invalid != nil:
+		return nil
+	}
+	return cqlclient.Explain(w.j.markApplied(ctx, w.name, e.id))
+}
+
+func refusedByServer(err error) bool {
+	switch cqlclient.CauseOf(err) {
+	case cqlclient.CauseStatement, cqlclient.CauseDenied, cqlclient.CauseMissingTable, cqlclient.CauseUnknownName:
+		return true
+	}
+	return false
+}
+
+// keepFailed drops the acknowledged requests. It splits each refused batch into its statements, and reports whether it did.
+func (e *pendingEntry) keepFailed() (split bool) {
+	var failed []*applyRequest
+	for _, r := range e.requests {
+		if len(r.stmts) > 1 && (refusedByServer(r.err) || cqlclient.CauseOf(r.err) == cqlclient.CauseServerFailure) {
+			for i := range r.stmts {
+				failed, split = append(failed, &applyRequest{route: r.route, stmts: r.stmts[i : i+1]}), true
+			}
+		} else if r.err != nil {
+			failed = append(failed, r)
+		}
+	}
+	e.requests = failed
+	return split
+}
+
+// sendAll makes one attempt at each request, concurrently.
+func (w *JournalWriter) sendAll(ctx context.Context, e *pendingEntry) {
+	var senders sync.WaitGroup
+	var next atomic.Int64
+	for range min(len(e.requests), maxJournalRequests) {
+		senders.Go(func() {
+			for i := next.Add(1); i <= int64(len(e.requests)); i = next.Add(1) {
+				r := e.requests[i-1]
+				if r.err = w.j.sendBefore(ctx, e.validUntil, r); cqlclient.CauseOf(r.err) == cqlclient.CauseServerFailure {
+					r.failures++
+				}
+			}
+		})
+	}
+	senders.Wait()
+}
+
+var errApplyWindow = errors.New("the entry has been in progress for over a minute")
+
+func (j *Journal) sendBefore(ctx context.Context, deadline time.Time, r *applyRequest) error {
+	select {
+	case j.inFlight <- struct{}{}:
+		defer func() { <-j.inFlight }()
+	case <-ctx.Done():
+		return cqlclient.ContextError(ctx)
+	}
+	if !j.log.clock.Now().Before(deadline) {
+		return errApplyWindow
+	}
+	return j.send(ctx, r.route, r.stmts...)
+}

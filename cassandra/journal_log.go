@@ -1,0 +1,129 @@
+package cassandra
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// JournalTable stores the journals of a keyspace, one partition for each name.
+const JournalTable = "tenure_journal"
+
+// A partition has these rows:
+//
+//	'applied'  entry_id of the last entry that is fully applied
+//	'entry'    the last committed entry, its entry_id, and the checkpoint
+//	'op/<id>'  one for each operation id
+//
+// An entry's id is its last write timestamp. The 'applied' row is the only one with plain writes. They use the id as their
+// timestamp, so a late one cannot move it back. It sorts first, so checking the fence reads no entry and no expired ids.
+
+// CreateJournalTable returns the statement that creates [JournalTable]. Whoever can write that table can make the next
+// owner change JournalConfig.Tables, so protect it like them.
+func CreateJournalTable(keyspace string) string {
+	return fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s.%s (journal text, item text, entry_id bigint, entry blob, checkpoint text, "+
+		"%s bigint, %s uuid, %s bigint STATIC, %s bigint STATIC, %s uuid STATIC, PRIMARY KEY (journal, item))",
+		cqlclient.Quote(keyspace), JournalTable, OpTokenColumn, OpBatchColumn, FenceColumn, FenceSeqColumn, FenceBatchColumn)
+}
+
+type journalTexts struct{ setEntry, setCheckpoint, setApplied, readAll, readHead, invalid string }
+
+func newJournalTexts(keyspace string) journalTexts {
+	table := cqlclient.Quote(keyspace) + "." + JournalTable
+	rows := " FROM " + table + " WHERE journal = ? AND item <= 'entry'"
+	return journalTexts{
+		setEntry:      "UPDATE " + table + " USING TTL 0 SET entry_id = ?, entry = ? WHERE journal = ? AND item = 'entry'",
+		setCheckpoint: "UPDATE " + table + " USING TTL 0 SET checkpoint = ? WHERE journal = ? AND item = 'entry'",
+		setApplied:    "UPDATE " + table + " USING TTL 0 AND TIMESTAMP ? SET entry_id = ? WHERE journal = ? AND item = 'applied'",
+		readAll:       "SELECT item, entry_id, checkpoint, entry" + rows,
+		readHead:      "SELECT item, entry_id, checkpoint" + rows,
+		invalid:       "UPDATE " + table + " USING TTL ? SET entry_id = null WHERE journal = 'dry run' AND item = 'dry run'",
+	}
+}
+
+type journalRow struct {
+	item, checkpoint string
+	id               int64
+	entry            []byte
+}
+
+func (r *journalRow) destinations() map[string]any {
+	return map[string]any{"item": &r.item, "entry_id": &r.id, "checkpoint": &r.checkpoint, "entry": &r.entry}
+}
+
+// journalState is the 'entry' row and the id in the 'applied' row.
+type journalState struct {
+	journalRow
+	applied int64
+}
+
+func (j *Journal) route(name string) cqlclient.Route {
+	return cqlclient.Route{Keyspace: j.cfg.Keyspace, Key: []byte(name)}
+}
+
+func (j *Journal) readState(ctx context.Context, name, cql string, level cqlclient.Consistency) (s journalState, _ error) {
+	res, err := sysschema.Read(ctx, j.log.admin().Reader, j.route(name), level, (*journalRow).destinations, cqlclient.Statement{CQL: cql, Args: []any{name}})
+	for _, r := range res.Rows {
+		if r.item == "applied" {
+			s.applied = r.id
+		} else {
+			s.journalRow = r
+		}
+	}
+	return s, err
+}
+
+// readHead reads the state without the entry, at quorum.
+func (j *Journal) readHead(ctx context.Context, name string) (journalState, error) {
+	_, err := j.log.PartitionKey(name)
+	if err := errors.Join(checkContext(ctx), err); err != nil {
+		return journalState{}, err
+	}
+	return j.readState(ctx, name, j.texts.readHead, j.log.client.Quorum)
+}
+
+func (j *Journal) markApplied(ctx context.Context, name string, id int64) error {
+	return j.send(ctx, j.route(name), cqlclient.Statement{CQL: j.texts.setApplied, Args: []any{id, id, name}})
+}
+
+// send makes one attempt at a plain write. Its error never matches ErrStatement.
+func (j *Journal) send(ctx context.Context, r cqlclient.Route, stmts ...cqlclient.Statement) error {
+	attempt, cancel := context.WithTimeout(ctx, j.log.cfg.RequestTimeout)
+	defer cancel()
+	err := j.log.client.Write(attempt, r, stmts...)
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		return fmt.Errorf("no response within JournalConfig.RequestTimeout = %v", j.log.cfg.RequestTimeout)
+	}
+	return err
+}
+
+// Checkpoint reads the last acknowledged checkpoint of a journal without taking it over, for monitoring. It is "" if there
+// is none. See [JournalWriter.WriteCheckpoint].
+func (j *Journal) Checkpoint(ctx context.Context, name string) (string, error) {
+	s, err := j.readHead(ctx, name)
+	if err != nil {
+		return "", fmt.Errorf("reading journal %.60q: %w", name, err)
+	}
+	return s.checkpoint, nil
+}
+
+// Discard unblocks a journal by giving up the unapplied statements of the entry that a [BlockedError] names. Those
+// statements are lost, although their write was committed. It needs no tenure, and repeating it changes nothing.
+func (j *Journal) Discard(ctx context.Context, name string, entry int64) error {
+	s, err := j.readHead(ctx, name)
+	switch {
+	case err != nil:
+	case entry <= 0 || entry != s.id && entry > s.applied:
+		err = ownership.Invalid("entry", entry, "must be the journal's blocked entry", "pass the Journal and Entry of a BlockedError")
+	default:
+		err = j.markApplied(ctx, name, entry)
+	}
+	if err != nil {
+		return fmt.Errorf("discarding an entry of journal %.60q: %w", name, err)
+	}
+	return nil
+}

@@ -1,0 +1,235 @@
+package cassandra
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+// ErrNotVisible comes with the verdict Accepted when a journal has committed a write but not finished applying it. Do
+// not repeat the write: this owner or the next one completes it. [JournalWriter.Settle] waits for that.
+var ErrNotVisible = errors.New("the write is committed but not yet fully visible")
+
+type notVisibleError struct {
+	w     *JournalWriter
+	entry int64
+	cause error // may be nil
+}
+
+func (e *notVisibleError) Error() string { return e.Unwrap().Error() }
+func (e *notVisibleError) Unwrap() error { return withCause(ErrNotVisible, e.cause) }
+
+// JournalWriter writes through one journal under one token. It is safe for concurrent use, and concurrent calls share a
+// commit. It needs no Close.
+type JournalWriter struct {
+	j    *Journal
+	name string
+	log  *Writer
+
+	serverTime, serverTimeAt time.Time // the server's clock, and when it was read by the fence's clock
+
+	checkpoint atomic.Pointer[string]
+	unapplied  atomic.Pointer[pendingEntry]
+	abandoned  atomic.Int64 // calls that returned while their write could still become visible
+	flushed    atomic.Int64 // the value of abandoned before a successful flush
+
+	// These belong to the sender goroutine.
+	lastTimestamp int64
+	proposed      *pendingEntry
+}
+
+// Stamp returns the stamp that the writer writes under.
+func (w *JournalWriter) Stamp() fence.Stamp { return w.log.stamp }
+
+// Write commits the statements atomically and applies them, with the same result as running them in order. They may
+// write any partitions of JournalConfig.Tables. When the error is nil, quorum reads see all of them.
+//
+// Statements that are unsafe to replay are refused with [ErrStatement]: IF conditions, USING TIMESTAMP, writes to
+// non-frozen lists, and functions such as now() and uuid(). So are invalid values, more than [MaxStatements] statements
+// and more than JournalConfig.MaxWriteBytes.
+//
+// The verdicts are those of [Writer.Write], with one addition: Accepted comes with [ErrNotVisible] if the write was
+// committed but ctx ended, or applying it failed, before it was fully visible.
+func (w *JournalWriter) Write(ctx context.Context, stmts ...Statement) (fence.Verdict, error) {
+	return w.log.report(w.write(ctx, nil, nil, stmts))
+}
+
+// Do is [JournalWriter.Write] with deduplication, like [Writer.Do]. Ids are unique within the journal's name. It requires
+// JournalConfig.Retention.
+func (w *JournalWriter) Do(ctx context.Context, op Operation) (fence.Verdict, error) {
+	return w.log.report(w.write(ctx, &op.ID, nil, op.Statements))
+}
+
+// WriteCheckpoint is [JournalWriter.Write] that also replaces the journal's checkpoint in the same commit. A checkpoint is
+// any text that tells the next owner where to resume, such as a log offset. The statements are optional.
+func (w *JournalWriter) WriteCheckpoint(ctx context.Context, checkpoint string, stmts ...Statement) (fence.Verdict, error) {
+	return w.log.report(w.write(ctx, nil, &checkpoint, stmts))
+}
+
+// Checkpoint returns the last checkpoint that this writer or an earlier owner is known to have committed, or "".
+func (w *JournalWriter) Checkpoint() string { return *w.checkpoint.Load() }
+
+func (w *JournalWriter) write(ctx context.Context, id, checkpoint *string, stmts []Statement) (fence.Verdict, error) {
+	if err := cmp.Or(checkContext(ctx), w.log.queue.Err(), w.log.checkHeld()); err != nil {
+		return groupcommit.Unsent(err), err
+	}
+	build := func() (*call, error) { return w.newCall(ctx, id, checkpoint, stmts) }
+	c, err := build()
+	if err != nil {
+		return fence.NotApplied, err
+	}
+	v, err := w.log.queue.Submit(ctx, c, build)
+	if v == fence.Unknown || v == fence.Accepted && err != nil {
+		w.abandoned.Add(1)
+		go w.completeAbandoned()
+	}
+	return v, err
+}
+
+func (w *JournalWriter) newCall(ctx context.Context, id, checkpoint *string, stmts []Statement) (*call, error) {
+	if len(stmts) > MaxStatements || len(stmts) == 0 && checkpoint == nil {
+		return nil, &statementError{ownership.Invalid("number of statements", len(stmts), fmt.Sprintf("must be from 1 to MaxStatements = %d", MaxStatements), "split a larger write")}
+	}
+	c := &call{Size: groupcommit.Size{Rows: max(1, len(stmts)), Bytes: len(cqlclient.OrZero(checkpoint))}}
+	if id != nil {
+		if w.j.cfg.Retention == 0 {
+			return nil, ownership.Invalid("JournalConfig.Retention", 0, "must be set to use operation ids", "set it above the longest redelivery delay")
+		}
+		op, err := w.j.log.operationRow(*id)
+		if err != nil {
+			return nil, err
+		}
+		c.Value.op, c.ID, c.Bytes = op, op.key, c.Bytes+statementOverhead+len(op.key)
+	}
+	bound := boundWrites{bytes: c.Bytes}
+	err := bound.add(ctx, w, stmts)
+	c.Value.journal, c.Bytes = &journalWrite{bound.mutations, checkpoint}, bound.bytes
+	return c, err
+}
+
+// boundWrites collects the mutations of one entry and measures it.
+type boundWrites struct {
+	mutations []mutation
+	texts     map[*journalStatement]bool // an entry stores each text once
+	bytes     int
+}
+
+func (b *boundWrites) add(ctx context.Context, w *JournalWriter, stmts []Statement) error {
+	if b.texts == nil {
+		b.texts = map[*journalStatement]bool{}
+	}
+	for i, s := range stmts {
+		if err := cmp.Or(cqlclient.ContextError(ctx), w.j.checkSize(max(b.bytes, len(s.text)))); err != nil {
+			return err
+		}
+		m, err := w.bind(ctx, s)
+		if err != nil {
+			return fmt.Errorf("statement %d: %w", i+1, err)
+		}
+		if !b.texts[m.journalStatement] {
+			b.texts[m.journalStatement], b.bytes = true, b.bytes+len(m.Text)
+		}
+		b.mutations, b.bytes = append(b.mutations, m), b.bytes+m.size()
+	}
+	return cmp.Or(cqlclient.ContextError(ctx), w.j.checkSize(b.bytes))
+}
+
+// Limits of a merged write. Within them, a larger entry batches more statements per partition.
+const (
+	maxMergedStatements = 2000
+	maxMergedBytes      = 512 << 10
+)
+
+// Merge returns the statements of the first n writes, as many as one call should carry, for callers that batch a stream
+// themselves. It stops before a write that it finds invalid, and returns that write's error if n is 0. It writes nothing.
+func (w *JournalWriter) Merge(ctx context.Context, writes ...[]Statement) (stmts []Statement, n int, err error) {
+	if err := checkContext(ctx); err != nil {
+		return nil, 0, err
+	}
+	var bound boundWrites
+	maxBytes := min(maxMergedBytes, w.j.cfg.MaxWriteBytes/2) // leaves room for a checkpoint
+	for _, write := range writes {
+		err := bound.add(ctx, w, write)
+		if n > 0 && (err != nil || len(bound.mutations) > maxMergedStatements || bound.bytes > maxBytes) {
+			break
+		}
+		if err != nil {
+			return nil, 0, err
+		}
+		stmts, n = append(stmts, write...), n+1
+	}
+	return stmts, n, nil
+}
+
+func (j *Journal) checkSize(bytes int) error {
+	if bytes <= j.cfg.MaxWriteBytes {
+		return nil
+	}
+	return &statementError{ownership.Invalid("size of the write", fmt.Sprintf("at least %d bytes", bytes),
+		fmt.Sprintf("must be at most JournalConfig.MaxWriteBytes = %d", j.cfg.MaxWriteBytes), "split the write, or raise the limit")}
+}
+
+// completeAbandoned keeps a cancelled call from leaving its write half visible until the next call. It ends with the tenure
+// or the session.
+func (w *JournalWriter) completeAbandoned() {
+	ctx := context.Background()
+	if w.log.tenure != nil {
+		ctx = w.log.tenure.CommitContext()
+	}
+	_ = w.flush(ctx) // the next call or takeover reports a lasting failure
+}
+
+// flush waits until the writes of all calls that have returned are either visible or certain not to be applied.
+func (w *JournalWriter) flush(ctx context.Context) error {
+	abandoned := w.abandoned.Load()
+	if abandoned == w.flushed.Load() {
+		return nil
+	}
+	_, err := w.log.queue.Submit(ctx, &call{Alone: true}, nil)
+	if err == nil {
+		w.flushed.Store(abandoned)
+	}
+	return err
+}
+
+// Settle is [Writer.Settle]. It also accepts an [ErrNotVisible], and then waits until that write is visible.
+func (w *JournalWriter) Settle(ctx context.Context, err error) (fence.Verdict, error) {
+	pending, ok := errors.AsType[*notVisibleError](err)
+	if !ok || pending.w != w {
+		return w.log.Settle(ctx, err)
+	}
+	if err = checkContext(ctx); err == nil {
+		err = w.flush(ctx)
+	}
+	if err != nil { // a new owner may have completed the entry
+		if state, _ := w.j.readHead(ctx, w.name); state.applied < pending.entry {
+			return w.log.report(fence.Accepted, &notVisibleError{w, pending.entry, err})
+		}
+	}
+	return w.log.report(fence.Accepted, nil)
+}
+
+// Query returns a paged quorum query that sees the writes of all earlier owners and of all calls that have returned. If
+// one of those calls returned Unknown or [ErrNotVisible], Query first waits for its write. The query can see part of a
+// call that is still running. It must be a SELECT.
+func (w *JournalWriter) Query(ctx context.Context, cql string, args ...any) *gocql.Query {
+	client := w.j.log.client
+	if ctx != nil {
+		// A stale writer has nothing left to complete, and nothing that it reads can lead to a write.
+		if err := w.flush(ctx); err != nil && !errors.Is(err, fence.ErrStale) {
+			return client.FailingQuery(ctx, w.log.route, err)
+		}
+	}
+	const pageSize = 5000 // gocql's default
+	return w.log.Query(ctx, cql, args...).Consistency(client.Quorum).PageSize(pageSize)
+}

@@ -1,0 +1,2 @@
+// Package journal tests cassandra.Journal on real servers.
+package journal
