@@ -28,14 +28,14 @@ type store interface {
 
 // applier turns records into commits on one store.
 type applier struct {
-	s     *runner
-	store store
-	state *State
-	apply Apply // nil until the state is loaded
+	s      *runner
+	store  store
+	tenure *ownership.Tenure
+	state  stateCache
 }
 
 func (s *runner) newApplier(to store, t *ownership.Tenure, key []any) *applier {
-	return &applier{s: s, store: to, state: &State{Key: key, Tenure: t, store: to}}
+	return &applier{s: s, store: to, tenure: t, state: &singleState{s: s, state: State{Key: key, Tenure: t, store: to}}}
 }
 
 // write is a writeFunc.
@@ -47,11 +47,14 @@ func (a *applier) write(ctx context.Context, records []*kgo.Record, end position
 		}
 		return at(*end.source, records[n].Offset)
 	}
-	for len(records) > 0 {
-		if err := a.loadState(ctx); err != nil {
+	// The window restarts small after a rejection, or each bad record would cost a pass over all the remaining ones.
+	for window := len(records); len(records) > 0; {
+		next := records[:min(window, len(records))]
+		apply, err := a.state.load(ctx, next)
+		if err != nil {
 			return err
 		}
-		writes, cause := a.statements(records)
+		writes, cause := statements(apply, next)
 		done, err := a.commitAll(ctx, writes, after)
 		records = records[done:]
 		switch {
@@ -60,12 +63,14 @@ func (a *applier) write(ctx context.Context, records []*kgo.Record, end position
 		case err != nil:
 			return err
 		case cause == nil:
-			return nil
+			window *= 4
+			continue
 		case ctx.Err() != nil || isTransient(cause):
 			return fmt.Errorf("applying the record at offset %d: %w", records[0].Offset, cause)
 		}
 		// The state in memory may include records that were not written, and lacks what Reject writes.
-		a.apply = nil
+		a.state.invalidate()
+		window = 4
 		commit := func(stmts []cassandra.Statement) error { return a.store.commit(ctx, after(1), stmts...) }
 		if err := a.s.reject(records[0], cause, commit); err != nil {
 			return err
@@ -75,24 +80,11 @@ func (a *applier) write(ctx context.Context, records []*kgo.Record, end position
 	return nil
 }
 
-func (a *applier) loadState(ctx context.Context) (err error) {
-	if a.apply != nil {
-		return nil
-	}
-	if a.apply, err = a.s.load(ctx, a.state); err != nil {
-		return fmt.Errorf("loading the state: %w", err)
-	}
-	if a.apply == nil { // calling it would blame every record
-		return ownership.Invalid("the Apply that Load returned", "nil", "must be a function", "return one, or an error")
-	}
-	return nil
-}
-
 // statements calls Apply until it fails. The error is that of the record after the returned writes.
-func (a *applier) statements(records []*kgo.Record) (writes [][]cassandra.Statement, err error) {
+func statements(apply Apply, records []*kgo.Record) (writes [][]cassandra.Statement, err error) {
 	err = usercode.Call(func() error {
 		for _, r := range records {
-			stmts, err := a.apply(r)
+			stmts, err := apply(r)
 			if err != nil {
 				return err
 			}
@@ -114,7 +106,7 @@ func (a *applier) commitAll(ctx context.Context, writes [][]cassandra.Statement,
 		switch err := a.store.commit(ctx, after(done+n), stmts...); {
 		case err == nil:
 			done += n
-			a.state.Tenure.Progress()
+			a.tenure.Progress()
 		case causedByRecord(err) && n > 1:
 			limit = n / 2
 		default:

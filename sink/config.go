@@ -20,21 +20,30 @@ type Config struct {
 	Client []kgo.Opt
 	// Session comes from [cassandra.Connect]. Keep it open until Run has returned.
 	Session *gocql.Session
+	// Journal selects the journal layout, in which a record may write any partitions of Journal.Tables. It needs the table
+	// of [cassandra.CreateJournalTable]. Set both Journal and Table to migrate a running sink; docs/sink.md has the steps.
+	Journal cassandra.JournalConfig
 	// Table is the target of the co-located and keyed layouts. It needs the columns of [cassandra.AddColumns] and
-	// [AddColumns]. Retention and Observe must not be set. If its Hooks have no OnTrouble, Kafka.Hooks get those events.
+	// [AddColumns]. Retention and Observe must not be set.
+	//
+	// If the Hooks of Journal or Table have no OnTrouble, Kafka.Hooks get those events.
 	Table cassandra.FenceConfig
 
 	// Partition maps a Kafka partition to a partition key of Table. The mapping must be one-to-one and must never
-	// change. Default, for a single topic: the Kafka partition's number.
+	// change. Default, for a single topic: the Kafka partition's number. With a journal it only supplies State.Key.
 	Partition func(topic string, partition int32) []any
 	// Key selects the keyed layout. It returns the partition key of Table that a record writes to, or nil to ignore the
 	// record. Records with the same key must be in the same Kafka partition. It needs the table of [CreateOffsetTable].
+	//
+	// With a journal, Key only divides the state of [RunStateful]: Load is called for each key when it is needed.
 	Key func(r *kgo.Record) []any
 
 	// Reject handles a record that cannot be written: Apply or Key failed on it, its key, statements or values are
 	// invalid or too large, or its condition does not hold. Outages, permissions and schema disagreement never reach
-	// Reject. The returned statements, if any, are written instead of the record's and under the same rules; a record
-	// without a valid Key can have none. An error blocks the partition, and the record is retried with backoff. That is
+	// Reject. The returned statements, if any, are written instead of the record's and under the same rules; in the
+	// keyed layout a record without a valid key can have none.
+	//
+	// An error blocks the partition, and the record is retried with backoff. That is
 	// also the default. Reject can be called concurrently, and more than once for a record.
 	Reject func(r *kgo.Record, err error) ([]cassandra.Statement, error)
 	// Accept decides whether a partition continues after a [Change]. Default: it stays blocked.
@@ -52,7 +61,7 @@ func (c Config) validate() error {
 	if c.Key != nil && c.Partition != nil {
 		faults = append(faults, ownership.Invalid("Key", "set", "must not be set together with Partition", "choose one of the layouts"))
 	}
-	if c.Key == nil && c.Partition == nil && len(c.Kafka.Topics) > 1 {
+	if c.Key == nil && c.Partition == nil && len(c.Kafka.Topics) > 1 && c.hasTable() {
 		faults = append(faults, ownership.Invalid("Partition", "nil", "must be set for more than one topic", "return a partition key for each topic and partition"))
 	}
 	return errors.Join(faults...)
@@ -63,7 +72,21 @@ func (c Config) withDefaults() Config {
 		c.Partition = func(_ string, partition int32) []any { return []any{partition} }
 	}
 	c.Table.Hooks = c.withTroubleHooks(c.Table.Hooks)
+	c.Journal.Hooks = c.withTroubleHooks(c.Journal.Hooks)
 	return c
+}
+
+func (c Config) hasJournal() bool { return c.Journal.Keyspace != "" || len(c.Journal.Tables) > 0 }
+
+func (c Config) hasTable() bool {
+	return c.Table.Keyspace != "" || c.Table.Table != "" || !c.hasJournal()
+}
+
+func (c Config) maxBatch() int {
+	if c.hasTable() && c.Key != nil {
+		return keyedBatch
+	}
+	return 2000 // one journal entry
 }
 
 // withTroubleHooks adds the OnTrouble methods of Kafka.Hooks to hooks that have none.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -103,6 +104,9 @@ func (s *runner) reconcile(ctx context.Context, p *kafka.Partition, offsets stor
 	current, stored := sourceOf(p.Topic(), p.ID(), log), offsets.position()
 	was, next := current, p.Start()
 	if stored.next != nil {
+		if strings.HasPrefix(orZero(stored.source), sealPrefix) {
+			return source{}, errors.New("the partition has moved to the journal; set Config.Journal in this process too")
+		}
 		var ok bool
 		if was, ok = parseSource(orZero(stored.source)); !ok || !was.samePartition(current) {
 			return source{}, fmt.Errorf("%v belongs to %q, not to %s/%d; make Config.Partition return a distinct key for each Kafka partition", offsets, orZero(stored.source), p.Topic(), p.ID())

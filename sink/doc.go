@@ -5,13 +5,14 @@
 //		Kafka:   kafka.Config{Group: "ledger", Topics: []string{"payments"}, Owner: hostname},
 //		Client:  []kgo.Opt{kgo.SeedBrokers("10.0.0.1:9092")},
 //		Session: db, // from cassandra.Connect
-//		Table:   cassandra.FenceConfig{Keyspace: "app", Table: "ledger"},
+//		Journal: cassandra.JournalConfig{Keyspace: "app", Tables: []string{"ledger"}},
 //	}, func(r *kgo.Record) ([]cassandra.Statement, error) {
 //		return []cassandra.Statement{cassandra.CQL(
 //			"INSERT INTO app.ledger (part, entry, amount) VALUES (?, ?, ?)", r.Partition, r.Offset, string(r.Value))}, nil
 //	})
 //
-// The example of [Run] includes the one-time setup. [RunStateful] is for writes that depend on stored state, such as
+// The one-time setup is [kafka.CreateClaimsTopic] and [cassandra.CreateJournalTable].
+// [RunStateful] is for writes that depend on stored state, such as
 // balances. Set Config.Kafka.Hooks, for example to [ownership.NewLogHook]: only hooks report a blocked partition.
 //
 // # Guarantee
@@ -22,6 +23,7 @@
 //
 // # Layouts
 //
+//   - Journal (Config.Journal): a record may write any partitions of several tables, whose schema stays unchanged.
 //   - Co-located (Config.Table): each Kafka partition writes to one partition of one table, and many records share a
 //     lightweight transaction.
 //   - Keyed (Config.Table and Config.Key): each key has its own partition of one table, with its own token and offset.

@@ -49,8 +49,14 @@ const (
 	accounts = 3 // of each partition
 )
 
-// layouts runs a test in both.
 func layouts(t *testing.T, test func(w *world)) {
+	tableLayouts(t, test)
+	withJournal := func(w *world) { onlyJournal(&w.cfg); test(w) }
+	t.Run("journal", func(t *testing.T) { inWorld(t, false, withJournal) })
+	t.Run("journal by key", func(t *testing.T) { inWorld(t, true, withJournal) })
+}
+
+func tableLayouts(t *testing.T, test func(w *world)) {
 	t.Run("colocated", func(t *testing.T) { inWorld(t, false, test) })
 	t.Run("keyed", func(t *testing.T) { inWorld(t, true, test) })
 }
@@ -76,7 +82,7 @@ func inWorld(t *testing.T, keyed bool, test func(w *world)) {
 		for _, text := range []string{
 			"CREATE KEYSPACE app WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 1}",
 			"CREATE TABLE app.ledger (place text, entry text, amount int, PRIMARY KEY (place, entry))",
-			cassandra.AddColumns("app", "ledger"), sink.AddColumns("app", "ledger"), sink.CreateOffsetTable("app"),
+			cassandra.AddColumns("app", "ledger"), sink.AddColumns("app", "ledger"), sink.CreateOffsetTable("app"), cassandra.CreateJournalTable("app"),
 		} {
 			w.exec(text)
 		}
@@ -356,6 +362,10 @@ func (w *world) until(what string, cond func() bool) {
 // offset is the stored one of a Kafka partition.
 func (w *world) offset(partition int32) (next int64) {
 	w.t.Helper()
+	if w.cfg.Journal.Keyspace != "" {
+		must(fmt.Sscanf(w.checkpoint(partition), "sink/1 offset %d", &next))
+		return next
+	}
 	q := w.db.Query("SELECT source_offset FROM app.ledger WHERE place = ? LIMIT 1", fmt.Sprint("p", partition))
 	if w.keyed {
 		q = w.db.Query("SELECT source_offset FROM app.tenure_offset WHERE target = 'ledger' AND topic = ? AND part = ? LIMIT 1", topic, partition)

@@ -96,7 +96,7 @@ func TestKeysByPointer(t *testing.T) {
 // Two Kafka partitions cannot share a partition of the table, nor a key two Kafka
 // partitions: that is told, and what was written stays right.
 func TestSharedPlace(t *testing.T) {
-	layouts(t, func(w *world) {
+	tableLayouts(t, func(w *world) {
 		w.pay(3)
 		x := w.start("a", func(cfg *sink.Config) {
 			if w.keyed {

@@ -1,10 +1,8 @@
 package sink
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -13,12 +11,6 @@ import (
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
-)
-
-// Limits for one Kafka partition.
-const (
-	maxConcurrentKeys = 64
-	maxCachedKeys     = 10_000
 )
 
 // keyedLayout gives each key its own partition of the table, with its own position. Records arrive in order, so a record
@@ -115,27 +107,12 @@ func (w *keyedWriter) groupByKey(records []*kgo.Record) (groups []*keyGroup, n i
 }
 
 func (w *keyedWriter) writeGroups(ctx context.Context, groups []*keyGroup, src string) error {
-	var all sync.WaitGroup
-	errs := make([]error, len(groups))
-	running := make(chan struct{}, maxConcurrentKeys)
-	for i, g := range groups {
-		running <- struct{}{}
-		all.Go(func() {
-			defer func() { <-running }()
-			errs[i] = usercode.Call(func() error { return w.writeGroup(ctx, g, src) })
-		})
-	}
-	all.Wait()
+	err := forEachKey(groups, func(g *keyGroup) error { return w.writeGroup(ctx, g, src) })
 	for _, g := range groups {
 		w.cache[g.encoded] = g.applier
 	}
-	for encoded := range w.cache {
-		if len(w.cache) <= maxCachedKeys {
-			break
-		}
-		delete(w.cache, encoded) // the key is taken over again when it is needed
-	}
-	return cmp.Or(errs...)
+	evictKeys(w.cache)
+	return err
 }
 
 // writeGroup takes the key over if necessary, skips duplicates and writes the remaining records.

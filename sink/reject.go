@@ -57,6 +57,18 @@ func isTransient(err error) bool {
 	return slices.ContainsFunc(transientErrors, func(target error) bool { return errors.Is(err, target) })
 }
 
+// invalidKey matches the server's errors for a key value. Other invalid requests are faults of the query's text.
+var invalidKey = regexp.MustCompile(`(?i)^(key may not be empty|key length of|invalid (null|unset) value|invalid byte for ascii|invalid version for timeuuid|string didn't validate)`)
+
+// isInvalidKey reports whether Load failed because Cassandra cannot store the key that it was given.
+func isInvalidKey(err error) bool {
+	if _, ok := errors.AsType[gocql.MarshalError](err); ok {
+		return true
+	}
+	var request gocql.RequestError
+	return errors.As(err, &request) && invalidKey.MatchString(request.Message())
+}
+
 // reject asks Config.Reject about a record and commits the replacement.
 func (s *runner) reject(r *kgo.Record, cause error, commit func([]cassandra.Statement) error) error {
 	cause = &RecordError{Record: r, Err: cause}

@@ -119,8 +119,8 @@ func TestBadValuesAreRejected(t *testing.T) {
 }
 
 func TestBadKeysAreRejected(t *testing.T) {
-	inWorld(t, true, func(w *world) {
-		keys := [][]any{{""}, {nil}, {"\xff"}, {strings.Repeat("x", 70_000)}, {fmt.Sprint}, {"a", "b"}}
+	test := func(w *world) {
+		keys := [][]any{{""}, {nil}, {"\xff"}, {strings.Repeat("x", 70_000)}, {fmt.Sprint}}
 		w.cfg.Key = func(r *kgo.Record) []any {
 			if string(r.Value) == "poison" {
 				return keys[len(r.Headers)] // panics for the last record
@@ -128,5 +128,7 @@ func TestBadKeysAreRejected(t *testing.T) {
 			return []any{w.place(r)}
 		}
 		w.rejectsEach(len(keys)+1, w.load)
-	})
+	}
+	inWorld(t, true, test)
+	inWorld(t, true, func(w *world) { onlyJournal(&w.cfg); test(w) })
 }

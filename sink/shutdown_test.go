@@ -74,6 +74,7 @@ func (w *world) neverReject(cfg *sink.Config) {
 func TestPositionOutlivesDefaultTTL(t *testing.T) {
 	layouts(t, func(w *world) {
 		w.exec("ALTER TABLE app.ledger WITH default_time_to_live = 30")
+		w.exec("ALTER TABLE app.tenure_journal WITH default_time_to_live = 30")
 		w.exec("ALTER TABLE app.tenure_offset WITH default_time_to_live = 30")
 		w.pay(3)
 		a := w.start("a")

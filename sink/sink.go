@@ -20,6 +20,8 @@ import (
 // so it must change nothing except the state that [Load] created. An error rejects the record, unless it is one that
 // [ErrRetry] describes.
 //
+// With Config.Journal, the statements may write any partitions of its tables. See [cassandra.JournalWriter.Write].
+//
 // With Config.Table, all statements must write to the record's partition of that table. To let many records share a
 // lightweight transaction, set a value that every record changes with a separate statement of the form
 // SET balance = ?. See [cassandra.Writer.Merge].
@@ -31,7 +33,7 @@ type Load func(ctx context.Context, s *State) (Apply, error)
 
 // State gives [Load] access to the stored state.
 type State struct {
-	// Key is the partition key in Config.Table.
+	// Key is the result of Config.Key, or else of Config.Partition.
 	Key []any
 	// Tenure is the tenure of the Kafka partition.
 	Tenure *ownership.Tenure
@@ -39,7 +41,8 @@ type State struct {
 	store store
 }
 
-// Query returns a query that sees all committed writes. See [cassandra.Writer.Query].
+// Query returns a query that sees all committed writes. Use it in Load: while Apply runs, the earlier records of its batch
+// are not committed yet.
 func (s *State) Query(ctx context.Context, cql string, args ...any) *gocql.Query {
 	return s.store.Query(ctx, cql, args...)
 }
@@ -70,7 +73,7 @@ func RunStateful(ctx context.Context, cfg Config, load Load) error {
 // [Run] from starting. The report lists Cassandra settings that weaken the guarantee, such as a single replica,
 // durable_writes = false, or SimpleStrategy under LOCAL_SERIAL.
 func Check(ctx context.Context, cfg Config) (cassandra.Report, error) {
-	cfg.Kafka.Hooks, cfg.Table.Hooks = nil, nil
+	cfg.Kafka.Hooks, cfg.Table.Hooks, cfg.Journal.Hooks = nil, nil, nil
 	s, err := open(ctx, cfg)
 	if err != nil {
 		return cassandra.Report{}, prefixed("sink.Check", err)
@@ -114,8 +117,20 @@ func open(ctx context.Context, cfg Config) (s *runner, err error) {
 		return nil, ownership.Invalid("ctx", "nil", "must not be nil", "pass context.Background() if there is no other")
 	}
 	s = &runner{cfg: cfg.withDefaults()}
-	s.layout, err = s.openTableLayout(ctx)
+	s.layout, err = s.openLayout(ctx)
 	return s, errors.Join(cfg.validate(), err, kafka.Check(ctx, cfg.Kafka, cfg.Client...))
+}
+
+func (s *runner) openLayout(ctx context.Context) (layout, error) {
+	if !s.cfg.hasJournal() {
+		return s.openTableLayout(ctx)
+	}
+	journal, err := cassandra.NewJournal(ctx, s.cfg.Session, s.cfg.Journal)
+	if !s.cfg.hasTable() {
+		return journalLayout{s, journal}, err
+	}
+	from, tableErr := s.openTableLayout(ctx)
+	return migration{journalLayout{s, journal}, from}, errors.Join(err, tableErr)
 }
 
 func run(ctx context.Context, cfg Config, load Load, invalid error) error {
@@ -127,7 +142,7 @@ func run(ctx context.Context, cfg Config, load Load, invalid error) error {
 	// An offset that is out of range resets to the start of the log, which consume then sees as a gap.
 	start := kgo.NewOffset().AtStart()
 	opts := append(slices.Clip(cfg.Client), kgo.ConsumeStartOffset(start), kgo.ConsumeResetOffset(start))
-	w, err := kafka.NewWorker(ctx, kafka.WorkerConfig{Config: cfg.Kafka, Work: s.consume}, opts...)
+	w, err := kafka.NewWorker(ctx, kafka.WorkerConfig{Config: cfg.Kafka, Work: s.consume, MaxBatch: cfg.maxBatch()}, opts...)
 	if err != nil {
 		return err
 	}

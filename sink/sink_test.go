@@ -37,7 +37,7 @@ func TestEveryRecordOnce(t *testing.T) {
 // A write of an owner that was put out arrives after another has taken over: it changes
 // nothing, and the old owner hears why.
 func TestLateWriteIsRefused(t *testing.T) {
-	layouts(t, func(w *world) {
+	tableLayouts(t, func(w *world) {
 		w.pay(10)
 		a := w.start("a", func(cfg *sink.Config) { cfg.Table.RequestTimeout = time.Minute }) // it waits for the answer
 		w.settled()
@@ -86,7 +86,7 @@ func TestUnknownOutcomes(t *testing.T) {
 // The token is installed before the offset is read, in whatever partition: what an old
 // owner still writes is then in what is read (DESIGN 5).
 func TestTokenBeforeOffset(t *testing.T) {
-	layouts(t, func(w *world) {
+	tableLayouts(t, func(w *world) {
 		var mu sync.Mutex
 		installed, read := map[string]bool{}, 0
 		w.cql.Observe(func(r cqlfake.Request) {
@@ -145,7 +145,7 @@ func TestOffsetFollowsEffects(t *testing.T) {
 // An operator moves the offset while the sink runs, back and forward: it goes on from
 // there, and does not write over it.
 func TestOffsetSetByHand(t *testing.T) {
-	layouts(t, func(w *world) {
+	tableLayouts(t, func(w *world) {
 		w.pay(6)
 		a := w.start("a")
 		w.settled()

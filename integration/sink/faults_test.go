@@ -42,7 +42,7 @@ func newPlan() plan {
 // Payments flow while workers are frozen, killed and cut off, and servers are frozen and
 // restarted. In the end each has its effect, once.
 func TestEveryPaymentOnce(t *testing.T) {
-	for _, l := range []layout{together, spread} {
+	for _, l := range []layout{together, spread, journaled} {
 		t.Run(string(l), func(t *testing.T) {
 			damage := newBed(t, l).play(t, newPlan())
 			for _, d := range damage[:min(len(damage), 20)] {

@@ -110,13 +110,13 @@ func (b *bed) untilDone(t testing.TB, ctx context.Context, want statement) {
 func (b *bed) positions(ctx context.Context) map[int32]int64 {
 	all := map[int32]int64{}
 	var group kadm.OffsetResponses
-	if b.spec.Layout == unfenced {
+	if b.spec.Layout == unfenced || b.spec.Layout == journaled {
 		group, _ = b.admin.FetchOffsets(ctx, b.spec.group())
 	}
 	for p := range int32(partitions) {
 		var at int64
 		switch b.spec.Layout {
-		case unfenced:
+		case unfenced, journaled:
 			o, _ := group.Lookup(b.spec.topic(), p)
 			at = o.At
 		case spread:

@@ -86,7 +86,7 @@ func newBedOn(t testing.TB, brokers cluster.Kafka, layout layout) *bed {
 		"CREATE TABLE " + ledger + " (place text, entry text, amount bigint, balance bigint, PRIMARY KEY (place, entry))",
 	}
 	if layout != unfenced {
-		texts = append(texts, cassandra.AddColumns(b.spec.Keyspace, "ledger"), sink.AddColumns(b.spec.Keyspace, "ledger"), sink.CreateOffsetTable(b.spec.Keyspace))
+		texts = append(texts, cassandra.AddColumns(b.spec.Keyspace, "ledger"), sink.AddColumns(b.spec.Keyspace, "ledger"), sink.CreateOffsetTable(b.spec.Keyspace), cassandra.CreateJournalTable(b.spec.Keyspace))
 	}
 	for _, text := range texts {
 		must(t, b.db.Query(text).WithContext(ctx).Exec())

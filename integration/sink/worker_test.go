@@ -42,9 +42,11 @@ type workerSpec struct {
 type layout string
 
 const (
-	together layout = "together" // in one partition of the table
-	spread   layout = "spread"   // in one for each account
-	unfenced layout = "unfenced" // as together, by a plain consumer
+	together  layout = "together"  // in one partition of the table
+	spread    layout = "spread"    // in one for each account
+	journaled layout = "journal"   // as spread, through the journal
+	migrating layout = "migrating" // from spread to journaled
+	unfenced  layout = "unfenced"  // as together, by a plain consumer
 )
 
 func (s workerSpec) topic() string { return s.Kafka.Topics[0] }
@@ -75,7 +77,7 @@ func (s workerSpec) connect(ctx context.Context, l *line) (*gocql.Session, error
 
 // place is the partition of the table that has what becomes of a payment.
 func (s workerSpec) place(r *kgo.Record) string {
-	if s.Layout == spread {
+	if s.Layout != together && s.Layout != unfenced {
 		return fmt.Sprintf("%d/%s", r.Partition, r.Key)
 	}
 	return strconv.Itoa(int(r.Partition))
@@ -135,8 +137,14 @@ func (s workerSpec) serve(ctx context.Context, l *line, tell teller) error {
 		Table:     cassandra.FenceConfig{Keyspace: s.Keyspace, Table: "ledger", Hooks: ownership.Hooks{tell}},
 		Partition: func(_ string, p int32) []any { return []any{strconv.Itoa(int(p))} },
 	}
-	if s.Layout == spread {
+	if s.Layout != together && s.Layout != unfenced {
 		cfg.Partition, cfg.Key = nil, func(r *kgo.Record) []any { return []any{s.place(r)} }
+	}
+	if s.Layout == journaled || s.Layout == migrating {
+		cfg.Journal = cassandra.JournalConfig{Keyspace: s.Keyspace, Tables: []string{"ledger"}, Hooks: cfg.Table.Hooks}
+	}
+	if s.Layout == journaled {
+		cfg.Table = cassandra.FenceConfig{}
 	}
 	return sink.RunStateful(ctx, cfg, func(ctx context.Context, st *sink.State) (sink.Apply, error) {
 		book, err := s.read(st.Query(ctx, s.balances(), st.Key...))

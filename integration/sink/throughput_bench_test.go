@@ -1,0 +1,160 @@
+//go:build linux
+
+package sink_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/gocql/gocql"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+	"github.com/tenure-go/tenure/sink"
+)
+
+const benchPartitions = 4
+
+// BenchmarkSink compares each layout with concurrent unfenced quorum writes of the same rows, which have 100-byte values.
+// The baseline has its records in memory, while the sink reads them from Kafka. An iteration runs both.
+func BenchmarkSink(b *testing.B) {
+	bed := newBed(b, together)
+	must(b, bed.db.Query("ALTER TABLE "+bed.spec.Keyspace+".ledger ADD value blob").Exec())
+	for _, w := range []workload{
+		{name: "journal/distinct", layout: journaled, records: 24_000, keys: 24_000, batch: 1, inFlight: 128},
+		{name: "journal/hot", layout: journaled, records: 24_000, keys: 600, batch: 1, inFlight: 128},
+		{name: "colocated", layout: together, records: 80_000, keys: benchPartitions, batch: 250, inFlight: 4},
+		{name: "keyed/distinct", layout: spread, records: 2_000, keys: 2_000, batch: 1, inFlight: 128},
+	} {
+		b.Run(w.name, func(b *testing.B) {
+			w.bed, w.insert = *bed, "INSERT INTO "+bed.spec.Keyspace+".ledger (place, entry, value) VALUES (?, ?, ?)"
+			records := w.produce(b)
+			var fenced, unfenced time.Duration
+			w.runUnfenced(b, records) // warms the servers up
+			for b.Loop() {
+				fenced += w.runSink(b)
+				unfenced += w.runUnfenced(b, records)
+			}
+			b.ReportMetric(0, "ns/op")
+			b.ReportMetric(float64(b.N*w.records)/fenced.Seconds(), "records/s")
+			b.ReportMetric(float64(b.N*w.records)/unfenced.Seconds(), "unfenced/s")
+			b.ReportMetric(unfenced.Seconds()/fenced.Seconds(), "ratio")
+		})
+	}
+}
+
+type workload struct {
+	bed
+	name, insert    string
+	layout          layout
+	records, keys   int
+	batch, inFlight int // of the baseline
+}
+
+func (w *workload) produce(b *testing.B) (records []*kgo.Record) {
+	w.spec.Kafka.Topics = []string{fmt.Sprint(w.spec.topic(), "-", names.Add(1))}
+	_, err := w.admin.CreateTopic(b.Context(), benchPartitions, -1, nil, w.spec.topic())
+	must(b, err)
+	cl, err := kgo.NewClient(append(w.spec.brokers(nil), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	must(b, err)
+	defer cl.Close()
+	random := rand.NewChaCha8([32]byte{})
+	for i := range w.records {
+		key, value := i/w.batch%w.keys, make([]byte, 100)
+		_, _ = random.Read(value)
+		records = append(records, &kgo.Record{Topic: w.spec.topic(), Partition: int32(key % benchPartitions), Key: fmt.Append(nil, key), Value: value})
+	}
+	must(b, cl.ProduceSync(b.Context(), records...).FirstErr())
+	return records
+}
+
+func (w *workload) runUnfenced(b *testing.B, records []*kgo.Record) time.Duration {
+	run := fmt.Sprint(names.Add(1), "/")
+	batches := make(chan []*kgo.Record, len(records))
+	for ; len(records) > 0; records = records[w.batch:] {
+		batches <- records[:w.batch]
+	}
+	close(batches)
+	write := func(records []*kgo.Record) error {
+		if r := records[0]; len(records) == 1 {
+			return w.db.Query(w.insert, run+string(r.Key), entryOf(r), r.Value).Exec()
+		}
+		batch := w.db.NewBatch(gocql.UnloggedBatch)
+		for _, r := range records {
+			batch.Query(w.insert, run+string(r.Key), entryOf(r), r.Value)
+		}
+		return w.db.ExecuteBatch(batch)
+	}
+	var writers sync.WaitGroup
+	began := time.Now()
+	for range w.inFlight {
+		writers.Go(func() {
+			for records := range batches {
+				if write(records) != nil { // the sink retries a timeout too
+					if err := write(records); err != nil {
+						b.Error(err)
+					}
+				}
+			}
+		})
+	}
+	writers.Wait()
+	return time.Since(began)
+}
+
+// runSink returns the time from the first record until the last one is written.
+func (w *workload) runSink(b *testing.B) time.Duration {
+	run := fmt.Sprint(names.Add(1), "/")
+	w.spec.Kafka = kafka.Config{Group: fmt.Sprint(w.spec.topic(), "-", names.Add(1)), Topics: w.spec.Kafka.Topics, Owner: "bench",
+		Replicas: w.spec.Kafka.Replicas, AllowSingleReplica: true}
+	must(b, w.claims(b.Context()))
+	var timer commitTimer
+	cfg := sink.Config{Kafka: w.spec.Kafka, Client: w.spec.brokers(nil), Session: w.db}
+	table := cassandra.FenceConfig{Keyspace: w.spec.Keyspace, Table: "ledger", Hooks: ownership.Hooks{&timer}}
+	switch w.layout {
+	case journaled:
+		cfg.Journal = cassandra.JournalConfig{Keyspace: w.spec.Keyspace, Tables: []string{"ledger"}, Hooks: table.Hooks}
+	case spread:
+		must(b, w.db.Query("TRUNCATE "+w.spec.Keyspace+"."+sink.OffsetTable).Exec())
+		cfg.Table, cfg.Key = table, func(r *kgo.Record) []any { return []any{run + string(r.Key)} }
+	default:
+		cfg.Table, cfg.Partition = table, func(_ string, p int32) []any { return []any{fmt.Sprint(run, p)} }
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, stop := context.WithCancel(b.Context())
+	defer stop()
+	began := sync.OnceValue(time.Now)
+	running.Go(func() {
+		err := sink.Run(ctx, cfg, func(r *kgo.Record) ([]cassandra.Statement, error) {
+			began()
+			return []cassandra.Statement{cassandra.CQL(w.insert, run+string(r.Key), entryOf(r), r.Value)}, nil
+		})
+		if err != nil {
+			b.Error(err)
+		}
+	})
+	until(b, 5*time.Minute, "all records are written", func() bool {
+		time.Sleep(time.Second)
+		offsets, _ := w.admin.FetchOffsets(ctx, w.spec.group())
+		left := int64(w.records)
+		for _, o := range offsets[w.spec.topic()] {
+			left -= o.At
+		}
+		return left == 0
+	})
+	return timer.last.Load().Sub(began())
+}
+
+// commitTimer records the time of the last verdict.
+type commitTimer struct{ last atomic.Pointer[time.Time] }
+
+func (c *commitTimer) OnVerdict(fence.VerdictEvent) { c.last.Store(new(time.Now())) }
