@@ -94,7 +94,7 @@ type HookUnknown interface {
 
 // UnknownEvent is an unknown outcome, or its resolution.
 type UnknownEvent struct {
-	Op       string // open, renew, kill, claim, release, move fence, close, revoke
+	Op       string // open, renew, kill, claim, release, move fence, close, revoke; from a fence: take over, end transaction
 	Resource string // or bucket; empty for sessions
 	Err      error
 	Resolved Outcome // Unknown: not yet

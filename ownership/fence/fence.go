@@ -3,6 +3,7 @@ package fence
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -122,4 +123,6 @@ type VerdictEvent struct {
 	// Observed marks the verdict that a fence in observe mode would have given. The write was sent anyway, and its
 	// result is a separate event.
 	Observed bool
+	// Latency is how long the caller waited for a write. It is 0 for other events, such as a refused takeover.
+	Latency time.Duration
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -109,19 +110,9 @@ func (m *Member) Do(ctx context.Context, shard int, f func(ctx context.Context, 
 		}
 		return err
 	}
-	ctx, stop := cancelWith(ctx, s.tenure.CommitContext())
+	ctx, stop := ctxutil.CancelWith(ctx, s.tenure.CommitContext())
 	defer stop()
 	return f(ctx, s.tenure)
-}
-
-// cancelWith returns a child of parent that also ends with other.
-func cancelWith(parent, other context.Context) (context.Context, func()) {
-	ctx, cancel := context.WithCancelCause(parent)
-	stop := context.AfterFunc(other, func() { cancel(context.Cause(other)) })
-	return ctx, func() {
-		stop()
-		cancel(nil)
-	}
 }
 
 // ErrNotOwner matches every *[NotOwnerError].
