@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -51,17 +50,6 @@ func TestProofFromBeforeTheClaim(t *testing.T) {
 		}
 		_ = x.Release(w.ctx())
 	})
-}
-
-// openTestLogOf opens the claims log beside those of the processes.
-func openTestLogOf(t *testing.T, w *world) *claimlog.Log {
-	t.Helper()
-	l, err := openLog(w.ctx(), w.cfg.withDefaults(), 0, nil, w.opts(w.net.DialContext)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(l.Close)
-	return l
 }
 
 // The client forgets its assignment, for an answer that it does not know, and joins

@@ -14,7 +14,7 @@ func WithRemedy(err error) error {
 		return fmt.Errorf("%w; grant the ACLs Read, Write, Describe and DescribeConfigs on the topic, and Create to create it", err)
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
 		return fmt.Errorf("%w; to produce, grant the ACL Write on the topic, and IdempotentWrite on the cluster before Kafka 3.0; "+
-"to check the brokers, grant DescribeConfigs on the cluster", err)
+			"to check the brokers, grant DescribeConfigs on the cluster", err)
 	case errors.Is(err, kerr.GroupAuthorizationFailed):
 		return fmt.Errorf("%w; grant the ACL Read on the group", err)
 	case errors.Is(err, kerr.InconsistentGroupProtocol):
