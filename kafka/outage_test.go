@@ -91,7 +91,8 @@ func TestSilentCoordinator(t *testing.T) {
 			return here, nil
 		}
 		seeds := slices.DeleteFunc(slices.Clone(w.cluster.ListenAddrs()), func(a string) bool { return strings.HasSuffix(a, port) })
-		a, err := open(w.ctx(), w.cfg, grantCallbacks{}, append(w.opts(dial), kgo.SeedBrokers(seeds...))...)
+		// With a long metadata age, only the refresh after a timeout can find the new coordinator.
+		a, err := open(w.ctx(), w.cfg, grantCallbacks{}, append(w.opts(dial), kgo.SeedBrokers(seeds...), kgo.MetadataMaxAge(time.Hour))...)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -94,7 +94,9 @@ func TestLeaderlessPartition(t *testing.T) {
 			}
 		})
 		both.Go(func() {
-			if v, err := w.Write(testContext(t), good); v != fence.Accepted {
+			ctx, cancel := context.WithTimeout(t.Context(), w.f.cfg.TransactionTimeout) // It waits for one transaction only.
+			defer cancel()
+			if v, err := w.Write(ctx, good); v != fence.Accepted {
 				t.Error(v, err)
 			}
 		})

@@ -10,7 +10,7 @@ var kafkaMutants = []mutant{
 		"= 1 << 20\n\tMaxBase", "= 1\n\tMaxBase",
 	}, "TestEpochOutrunsLostTail", "kafka/internal/claimlog"},
 	{"the lowest base counts", "kafka/internal/claimlog/state.go", []string{
-		"case r.Base > l.base:", "case l.Base == 0 || r.Base < l.Base:",
+		"case r.Base > l.base:", "case l.base == 0 || r.Base < l.base:",
 	}, "TestTokensRise|TestStateMatchesTokenFormula", "kafka/internal/claimlog"},
 	{"bases share a key", "kafka/internal/claimlog/record.go", []string{
 		"return basePrefix + strconv.FormatInt(r.Base, 10) + \"/\" + r.nonce", "return basePrefix + r.topic",
