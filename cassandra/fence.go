@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gocql/gocql"
@@ -65,6 +66,8 @@ type Fence struct {
 	clusteringTypes []cqlclient.Type // set if operation ids are enabled
 
 	clock clock.Clock // keeps running during suspend, as the servers' TTLs do
+
+	newPartitions atomic.Int64 // consecutive takeovers that found no fence
 
 	mu       sync.Mutex
 	prepared map[string]preparedStatement // by text

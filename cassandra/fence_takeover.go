@@ -58,8 +58,8 @@ func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Te
 func (w *Writer) takeOver(ctx context.Context) (verdict fence.Verdict, _ error) {
 	var (
 		retries      retrier
-		first        bool  // there is no fence yet
-		unknownCause error // set once an attempt has had an unknown outcome
+		first        = w.f.newPartitions.Load() >= newPartitionStreak // there is no fence yet; a wrong guess costs one request
+		unknownCause error                                            // set once an attempt has had an unknown outcome
 	)
 	w.batchToken = w.stamp.Token
 	defer func() {
@@ -83,9 +83,13 @@ func (w *Writer) takeOver(ctx context.Context) (verdict fence.Verdict, _ error) 
 			return fail(err)
 		}
 		r := w.partition.installToken(ctx, w.stamp.Token, first)
+		if r.state.fence != nil || r.outcome == ownership.Applied && !first {
+			w.f.newPartitions.Store(0)
+		}
 		switch {
 		case r.outcome == ownership.Applied && first:
 			w.seq = 0
+			w.f.newPartitions.Add(1)
 			return fence.Accepted, nil
 		case r.outcome == ownership.Applied:
 			return w.readSequence(ctx, false)
@@ -154,3 +158,6 @@ func (w *Writer) readSequence(ctx context.Context, sameToken bool) (fence.Verdic
 		}
 	}
 }
+
+// newPartitionStreak is the number of consecutive new partitions after which a takeover expects another one.
+const newPartitionStreak = 3

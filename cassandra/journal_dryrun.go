@@ -57,8 +57,6 @@ func (w *JournalWriter) validate(ctx context.Context, calls []*call) error {
 		return nil
 	case strings.HasPrefix(err.Error(), "JSON values map contains unrecognized column"): // checkJSON has found the column
 		return fmt.Errorf("%v; check the table's schema and that all nodes agree on it", err)
-	case strings.HasPrefix(err.Error(), "org.apache.cassandra.serializers.MarshalException"): // a bad field of a user-defined value
-		return &statementError{err}
 	default:
 		return w.j.log.explain(ctx, err)
 	}

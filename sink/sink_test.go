@@ -271,3 +271,22 @@ func TestRejected(t *testing.T) {
 		})
 	}
 }
+
+// A run of new keys costs a takeover, a read of the position and a write for each.
+func TestRequestsPerNewKey(t *testing.T) {
+	inWorld(t, true, func(w *world) {
+		w.pay(accounts)
+		w.start("a")
+		w.settled()
+		requests := w.cql.Inject(cqlfake.Fault{Table: "app.ledger", Times: -1, Delay: time.Millisecond, If: func(r cqlfake.Request) bool {
+			return !strings.Contains(r.Statements[0].Text, "amount FROM") // the test's own reads
+		}})
+		r := &kgo.Record{Topic: topic, Key: []byte("new"), Value: []byte("1")}
+		w.send(r)
+		w.owe(r)
+		w.settled()
+		if requests.Hits() != 3 {
+			w.t.Errorf("%d requests, want 3", requests.Hits())
+		}
+	})
+}

@@ -65,6 +65,8 @@ func CauseOf(err error) Cause {
 		return CauseDenied
 	case gocql.ErrCodeReadFailure, gocql.ErrCodeWriteFailure, gocql.ErrCodeServer, gocql.ErrCodeProtocol:
 		switch {
+		case strings.HasPrefix(message, "org.apache.cassandra.serializers.MarshalException"): // a bad field of a user-defined value
+			return CauseStatement
 		case strings.Contains(message, "INCOMPATIBLE_SCHEMA"):
 			return CauseReplicaSchema
 		case strings.Contains(message, "READ_TOO_MANY_TOMBSTONES"):
