@@ -53,7 +53,7 @@ type lastWrite struct {
 
 // add appends a write, or returns false if it belongs in the next batch.
 func (m *merger) add(write []Statement, prepared []preparedStatement, c *call) bool {
-	if len(m.stmts) > 0 && (c.Alone || m.rows+c.Rows > maxBatchRows || m.bytes+c.Bytes > m.maxBytes) {
+	if len(m.stmts) > 0 && (c.Alone || m.rows+c.Rows > maxMergedRows || m.bytes+c.Bytes > m.maxBytes) {
 		return false
 	}
 	touched := make([][]string, len(write))
@@ -112,3 +112,6 @@ func changedRows(args []any, ps preparedStatement) (rows []string) {
 func overwrites(s Statement, ps preparedStatement) bool {
 	return !ps.unbatchable && !slices.ContainsFunc(s.args, cqlclient.IsUnset) && ps.Overwrites()
 }
+
+// maxMergedRows exceeds maxBatchRows because a caller of Merge has a backlog, and needs throughput more than latency.
+const maxMergedRows = 1000

@@ -67,12 +67,12 @@ func TestMerge(t *testing.T) {
 			}
 		})
 	}
-	many := make([][]Statement, 2*maxBatchRows)
+	many := make([][]Statement, 2*maxMergedRows)
 	for i := range many {
 		many[i] = []Statement{set(i, i)}
 	}
-	if _, n, err := w.Merge(t.Context(), many...); n != maxBatchRows || err != nil {
-		t.Errorf("%d of many (%v); want %d", n, err, maxBatchRows)
+	if _, n, err := w.Merge(t.Context(), many...); n != maxMergedRows || err != nil {
+		t.Errorf("%d of many (%v); want %d", n, err, maxMergedRows)
 	}
 }
 
