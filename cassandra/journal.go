@@ -84,18 +84,24 @@ func NewJournal(ctx context.Context, session *gocql.Session, cfg JournalConfig) 
 	return j, nil
 }
 
-func (j *Journal) open(ctx context.Context, session *gocql.Session) (err error) {
-	c := &j.cfg
-	var tablesErr error
-	j.tables, tablesErr = parseJournalTargets(c.Keyspace, c.Tables)
+func (j *Journal) openLog(ctx context.Context, session *gocql.Session) (err error) {
+	c := j.cfg
 	j.log, err = NewFence(ctx, session, FenceConfig{
 		Keyspace: c.Keyspace, Table: JournalTable, Serial: c.Serial, DataCenter: c.DataCenter,
 		RequestTimeout: c.RequestTimeout, Retention: c.Retention, AllowSingleReplica: c.AllowSingleReplica,
 	})
 	if invalid, ok := errors.AsType[*ownership.InvalidError](err); ok && invalid.Field == "table "+c.Keyspace+"."+JournalTable {
-		return errors.Join(tablesErr, ownership.Invalid(invalid.Field, "missing or different", "must have the journal's schema", "run the statement of cassandra.CreateJournalTable"))
-	} else if err != nil {
-		return errors.Join(tablesErr, cmp.Or(errors.Unwrap(err), err))
+		return ownership.Invalid(invalid.Field, "missing or different", "must have the journal's schema", "run the statement of cassandra.CreateJournalTable")
+	}
+	return cmp.Or(errors.Unwrap(err), err) // without NewFence's name
+}
+
+func (j *Journal) open(ctx context.Context, session *gocql.Session) error {
+	c := &j.cfg
+	var tablesErr error
+	j.tables, tablesErr = parseJournalTargets(c.Keyspace, c.Tables)
+	if err := j.openLog(ctx, session); err != nil {
+		return errors.Join(tablesErr, err)
 	}
 	j.log.cfg.Hooks = c.Hooks // set after NewFence, which would report its findings a second time
 	errs, serverLimit := []error{tablesErr}, j.log.cfg.MaxWriteBytes

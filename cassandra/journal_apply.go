@@ -1,7 +1,6 @@
 package cassandra
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,6 +42,12 @@ func (e *BlockedError) Unwrap() error { return e.Err }
 
 func (w *JournalWriter) blocked(entry int64, statement string, err error) error {
 	return &BlockedError{Journal: w.name, Entry: entry, Statement: statement, Err: err}
+}
+
+// publish stores a BlockedError for [JournalAdmin.Status] if it can, and returns it.
+func (w *JournalWriter) publish(ctx context.Context, entry int64, blocked error) error {
+	_ = w.j.send(ctx, w.log.route, cqlclient.Statement{CQL: w.j.texts.setRefused, Args: []any{entry, entry, []byte(blocked.Error()), w.name}})
+	return blocked
 }
 
 // pendingEntry is an entry that is not marked as applied yet.
@@ -100,7 +105,10 @@ func (w *JournalWriter) apply(ctx context.Context, e *pendingEntry) error {
 		}
 		return err
 	})
-	return cmp.Or(err, e.invalid)
+	if err == nil && e.invalid != nil {
+		return w.publish(ctx, e.id, e.invalid)
+	}
+	return err
 }
 
 func (w *JournalWriter) applyOnce(ctx context.Context, e *pendingEntry) error {
@@ -122,7 +130,7 @@ func (w *JournalWriter) applyOnce(ctx context.Context, e *pendingEntry) error {
 	}
 	switch {
 	case len(e.requests) > 0:
-		return w.blocked(e.id, e.requests[0].stmts[0].CQL, e.requests[0].err)
+		return w.publish(ctx, e.id, w.blocked(e.id, e.requests[0].stmts[0].CQL, e.requests[0].err))
 	case e.invalid != nil:
 		return nil
 	}

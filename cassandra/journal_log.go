@@ -18,9 +18,10 @@ const JournalTable = "tenure_journal"
 //	'applied'  entry_id of the last entry that is fully applied
 //	'entry'    the last committed entry, its entry_id, and the checkpoint
 //	'op/<id>'  one for each operation id
+//	'refused'  for operators: entry_id of the last blocked entry, and its error's text in the entry column
 //
-// An entry's id is its last write timestamp. The 'applied' row is the only one with plain writes. They use the id as their
-// timestamp, so a late one cannot move it back. It sorts first, so checking the fence reads no entry and no expired ids.
+// An entry's id is its last write timestamp. Only 'applied' and 'refused' get plain writes, with the id as the timestamp,
+// so a late write cannot move them back. 'applied' sorts first, so checking the fence reads no entry and no expired ids.
 
 // CreateJournalTable returns the statement that creates [JournalTable]. Whoever can write that table can make the next
 // owner change JournalConfig.Tables, so protect it like them.
@@ -30,7 +31,10 @@ func CreateJournalTable(keyspace string) string {
 		cqlclient.Quote(keyspace), JournalTable, OpTokenColumn, OpBatchColumn, FenceColumn, FenceSeqColumn, FenceBatchColumn)
 }
 
-type journalTexts struct{ setEntry, setCheckpoint, setApplied, readAll, readHead, invalid string }
+type journalTexts struct {
+	setEntry, setCheckpoint, setApplied, setRefused, invalid string
+	readAll, readHead, readRefused, readToken, readNames     string
+}
 
 func newJournalTexts(keyspace string) journalTexts {
 	table := cqlclient.Quote(keyspace) + "." + JournalTable
@@ -39,6 +43,10 @@ func newJournalTexts(keyspace string) journalTexts {
 		setEntry:      "UPDATE " + table + " USING TTL 0 SET entry_id = ?, entry = ? WHERE journal = ? AND item = 'entry'",
 		setCheckpoint: "UPDATE " + table + " USING TTL 0 SET checkpoint = ? WHERE journal = ? AND item = 'entry'",
 		setApplied:    "UPDATE " + table + " USING TTL 0 AND TIMESTAMP ? SET entry_id = ? WHERE journal = ? AND item = 'applied'",
+		setRefused:    "UPDATE " + table + " USING TIMESTAMP ? SET entry_id = ?, entry = ? WHERE journal = ? AND item = 'refused'",
+		readRefused:   "SELECT entry_id, entry FROM " + table + " WHERE journal = ? AND item = 'refused'",
+		readToken:     "SELECT " + FenceColumn + " FROM " + table + " WHERE journal = ? LIMIT 1",
+		readNames:     "SELECT DISTINCT journal FROM " + table,
 		readAll:       "SELECT item, entry_id, checkpoint, entry" + rows,
 		readHead:      "SELECT item, entry_id, checkpoint" + rows,
 		invalid:       "UPDATE " + table + " USING TTL ? SET entry_id = null WHERE journal = 'dry run' AND item = 'dry run'",
@@ -47,12 +55,12 @@ func newJournalTexts(keyspace string) journalTexts {
 
 type journalRow struct {
 	item, checkpoint string
-	id               int64
+	id, token        int64
 	entry            []byte
 }
 
 func (r *journalRow) destinations() map[string]any {
-	return map[string]any{"item": &r.item, "entry_id": &r.id, "checkpoint": &r.checkpoint, "entry": &r.entry}
+	return map[string]any{"item": &r.item, "entry_id": &r.id, "checkpoint": &r.checkpoint, "entry": &r.entry, FenceColumn: &r.token}
 }
 
 // journalState is the 'entry' row and the id in the 'applied' row.

@@ -81,7 +81,7 @@ func (w *JournalWriter) replay(ctx context.Context, state journalState) error {
 		err = journalentry.ErrCorrupt
 	}
 	if err != nil {
-		return w.blocked(state.id, "", err)
+		return w.publish(ctx, state.id, w.blocked(state.id, "", err))
 	}
 	e := &pendingEntry{id: state.id}
 	refused := map[string]bool{}

@@ -343,3 +343,30 @@ func TestJournalMerge(t *testing.T) {
 		}
 	})
 }
+
+func TestJournalAdmin(t *testing.T) {
+	withJournal(t, func(s journalFixture) {
+		admin, err := NewJournalAdmin(s.Context(), s.session, JournalConfig{Keyspace: "app"})
+		if err != nil {
+			s.Fatal(err)
+		}
+		w := s.own(7)
+		if names, err := admin.Names(s.Context()); err != nil || !slices.Equal(names, []string{"r"}) {
+			s.Error(names, err)
+		}
+		s.block(w, 1).Remove()
+		status, err := admin.Status(s.Context(), "r")
+		if err != nil || status.Token != 7 || !status.Pending || !strings.Contains(status.Blocked, "MODIFY") || time.Since(status.Committed).Abs() > time.Minute {
+			s.Errorf("%+v, %v", status, err)
+		}
+		if err := admin.Discard(s.Context(), "r", status.Entry); err != nil {
+			s.Error(err)
+		}
+		s.failApply(cqlfake.Fault{Answer: cqlfake.NoAnswer, Times: -1})
+		s.want(s.setBoth(w, 2), fence.Accepted, ErrNotVisible)
+		status, _ = admin.Status(s.Context(), "r")
+		if err := admin.Discard(s.Context(), "r", status.Entry); !status.Pending || !errors.Is(err, ownership.ErrInvalid) {
+			s.Errorf("discarding %+v: %v", status, err)
+		}
+	})
+}

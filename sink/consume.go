@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/retry"
@@ -17,6 +18,9 @@ import (
 // consume writes one Kafka partition while it is owned. After an error the worker calls it again, and it restarts from the
 // stored position.
 func (s *runner) consume(ctx context.Context, p *kafka.Partition) error {
+	var progress atomic.Int64 // the stored offset, for monitoring
+	progress.Store(p.Start())
+	defer s.watchLag(ctx, p, &progress)()
 	offsets, write, err := s.layout.takeOver(ctx, p)
 	if err != nil {
 		return err
@@ -30,10 +34,9 @@ func (s *runner) consume(ctx context.Context, p *kafka.Partition) error {
 	}
 	writing, stop := s.drainContext(ctx, p.Tenure())
 	defer stop()
-	group := startGroupCommitter(writing, p)
-	defer group.close()
+	defer commitGroupOffsets(writing, p, &progress)()
 	for {
-		group.set(*offsets.position().next)
+		progress.Store(*offsets.position().next)
 		batch, err := p.Poll(ctx)
 		switch {
 		case err != nil:

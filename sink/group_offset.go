@@ -14,41 +14,26 @@ const (
 	groupCommitTimeout  = 5 * time.Second
 )
 
-// groupCommitter copies a partition's stored offset to the consumer group, for lag monitoring. Correctness does not depend
-// on it, so it runs in the background and leaves failures to its next attempt.
-type groupCommitter struct {
-	next    atomic.Int64
-	closing chan struct{}
-	loop    sync.WaitGroup
-}
-
-func startGroupCommitter(ctx context.Context, p *kafka.Partition) *groupCommitter {
-	g := &groupCommitter{closing: make(chan struct{})}
-	committed := p.Start()
-	g.set(committed)
-	g.loop.Go(func() {
+// commitGroupOffsets copies next to the consumer group periodically and on stop, for lag monitoring. Correctness does not
+// depend on it, so it runs in the background and leaves failures to its next attempt.
+func commitGroupOffsets(ctx context.Context, p *kafka.Partition, next *atomic.Int64) (stop func()) {
+	var loop sync.WaitGroup
+	stopping, committed := make(chan struct{}), p.Start()
+	loop.Go(func() {
 		for tick, last := time.Tick(groupCommitInterval), false; !last; {
 			select {
 			case <-tick:
-			case <-g.closing:
+			case <-stopping:
 				last = true
 			}
-			if next := g.next.Load(); next != committed && ctx.Err() == nil {
+			if offset := next.Load(); offset != committed && ctx.Err() == nil {
 				attempt, cancel := context.WithTimeout(ctx, groupCommitTimeout)
-				if _, err := p.CommitOffset(attempt, next); err == nil {
-					committed = next
+				if _, err := p.CommitOffset(attempt, offset); err == nil {
+					committed = offset
 				}
 				cancel()
 			}
 		}
 	})
-	return g
-}
-
-func (g *groupCommitter) set(next int64) { g.next.Store(next) }
-
-// close commits a last time.
-func (g *groupCommitter) close() {
-	close(g.closing)
-	g.loop.Wait()
+	return func() { close(stopping); loop.Wait() }
 }

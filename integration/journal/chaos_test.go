@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -19,10 +20,11 @@ import (
 // Owners are frozen and killed at each step of a write, answers are lost, the owners' clocks fall a minute behind the
 // journal, and a node dies. The same faults without the journal must do damage.
 func TestChaos(t *testing.T) {
+	const speculate = " WITH speculative_retry = 'ALWAYS'" // or reads wait for the dead node
 	c := &chaos{verdicts: map[int]fence.Verdict{}, fixture: newFixture(t,
-		"CREATE TABLE ks.account (id int PRIMARY KEY, balance int)",
-		"CREATE TABLE ks.history (account int, transfer int, amount int, PRIMARY KEY (account, transfer)) WITH default_time_to_live = 86400",
-		"CREATE TABLE ks.latest (transfer int PRIMARY KEY)")}
+		"CREATE TABLE ks.account (id int PRIMARY KEY, balance int)"+speculate,
+		"CREATE TABLE ks.history (account int, transfer int, amount int, PRIMARY KEY (account, transfer))"+speculate+" AND default_time_to_live = 86400",
+		"CREATE TABLE ks.latest (transfer int PRIMARY KEY)"+speculate)}
 	c.interrupt(owner{StopAt: midApply, Unfenced: true}, false)
 	c.interrupt(owner{StopAt: midApply, Unfenced: true}, true)
 	if len(c.violations) == 0 {
@@ -135,7 +137,14 @@ type bank struct {
 func readBank(query func(cql string) *gocql.Query) (*bank, error) {
 	b := &bank{entries: map[int]int{}}
 	var account, id, amount int
-	balances, history, latest := query("SELECT id, balance FROM %s.account").Iter(), query("SELECT account, transfer, amount FROM %s.history").Iter(), query("SELECT transfer FROM %s.latest").Iter()
+	// The keys are listed, because a range scan times out until the cluster has noticed a dead node.
+	var ids []string
+	for i := range maxOwners * transfers {
+		ids = append(ids, fmt.Sprint(10*(1+i/transfers)+1+i%transfers))
+	}
+	balances := query("SELECT id, balance FROM %s.account WHERE id IN (0, 1, 2)").Iter()
+	history := query("SELECT account, transfer, amount FROM %s.history WHERE account IN (0, 1, 2)").Iter()
+	latest := query("SELECT transfer FROM %s.latest WHERE transfer IN (" + strings.Join(ids, ",") + ")").PageSize(0).Iter()
 	for balances.Scan(&account, &amount) {
 		b.balances[account] = amount
 	}

@@ -50,7 +50,7 @@ type event struct {
 	Violation string
 }
 
-const accounts, transfers = 3, 4
+const accounts, transfers, maxOwners = 3, 4, 25
 
 func runOwner(spec string) {
 	var o owner

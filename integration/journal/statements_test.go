@@ -171,4 +171,12 @@ func TestInvalidWritesDoNotBlock(t *testing.T) {
 	if blocked, ok := errors.AsType[*cassandra.BlockedError](err); !ok || !strings.Contains(blocked.Statement, ".k ") {
 		t.Errorf("after DROP TABLE: %v", err)
 	}
+	admin, err := cassandra.NewJournalAdmin(ctx, f.db, cassandra.JournalConfig{Keyspace: f.keyspace})
+	f.must(err)
+	names, err := admin.Names(ctx)
+	if err != nil || len(names) != 1 {
+		t.Fatal(names, err)
+	}
+	status, err := admin.Status(ctx, names[0])
+	f.must(errors.Join(err, admin.Discard(ctx, names[0], status.Entry)))
 }
