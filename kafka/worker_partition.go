@@ -196,12 +196,15 @@ func (p *Partition) StartAt(ctx context.Context, offset int64) error {
 		return ownership.Invalid("offset", offset, "must not be negative", "omit StartAt to start at the committed offset")
 	}
 	p.mu.Lock()
-	late := p.buffer.delivered >= 0
+	late, at := p.buffer.delivered >= 0, p.buffer.position
 	p.mu.Unlock()
 	if late {
 		return ownership.Invalid("offset", offset, "must be given before the first Next", "return an error from Work to start again")
 	}
-	seek := fetchCommand{p: p, op: fetchStart, at: kgo.EpochOffset{Epoch: -1, Offset: offset}, done: make(chan struct{})}
+	if at.Offset != offset { // otherwise keep the committed leader epoch, which reveals a truncation
+		at = kgo.EpochOffset{Epoch: -1, Offset: offset}
+	}
+	seek := fetchCommand{p: p, op: fetchStart, at: at, done: make(chan struct{})}
 	p.w.fetcher.submit(seek)
 	_, err := receive(ctx, p, seek.done)
 	return err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gocql/gocql"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
@@ -291,21 +292,45 @@ func TestAddedPartitionsWaitForAccept(t *testing.T) {
 
 // After an unclean election the log has already grown back past the stored offset.
 func TestTruncatedAndRegrown(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		inWorld(t, false, func(w *world) {
+			w.pay(6)
+			a := w.start("a")
+			w.settled()
+			w.kafka.ControlKey(int16(kmsg.OffsetForLeaderEpoch), func(r kmsg.Request) (kmsg.Response, error, bool) {
+				w.kafka.KeepControl()
+				resp := r.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
+				resp.Topics = []kmsg.OffsetForLeaderEpochResponseTopic{{Topic: topic}}
+				for _, p := range r.(*kmsg.OffsetForLeaderEpochRequest).Topics[0].Partitions {
+					resp.Topics[0].Partitions = append(resp.Topics[0].Partitions, kmsg.OffsetForLeaderEpochResponseTopicPartition{Partition: p.Partition, EndOffset: 4})
+				}
+				return resp, nil, true
+			})
+			if restart {
+				a.end()
+				a = w.start("b")
+			} else if err := w.kafka.MoveTopicPartition(topic, 0, 0); err != nil {
+				w.t.Fatal(err)
+			}
+			if got := hears[*sink.Change](a); got.Kind != sink.Truncated || got.Stored != 6 || got.Next != 4 {
+				w.t.Errorf("%v; want a truncation from 6 to 4", got)
+			}
+			w.settled()
+		})
+	}
+}
+
+func TestUnknownLeaderEpochDoesNotBlock(t *testing.T) {
 	inWorld(t, false, func(w *world) {
 		w.pay(6)
 		a := w.start("a")
 		w.settled()
-		w.kafka.ControlKey(int16(kmsg.OffsetForLeaderEpoch), func(r kmsg.Request) (kmsg.Response, error, bool) {
-			resp := r.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
-			resp.Topics = []kmsg.OffsetForLeaderEpochResponseTopic{{Topic: topic, Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{{EndOffset: 4}}}}
-			return resp, nil, true
-		})
-		if err := w.kafka.MoveTopicPartition(topic, 0, 0); err != nil {
-			w.t.Fatal(err)
-		}
-		if got := hears[*sink.Change](a); got.Kind != sink.Truncated || got.Stored != 6 || got.Next != 4 {
-			w.t.Errorf("%v; want a truncation from 6 to 4", got)
-		}
+		a.end()
+		var mirrored kadm.Offsets
+		mirrored.AddOffset(topic, 0, 6, 99)
+		must(w.admin.CommitOffsets(w.ctx(), w.cfg.Kafka.Group, mirrored))
+		w.pay(6)
+		w.start("b")
 		w.settled()
 	})
 }

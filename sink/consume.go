@@ -29,7 +29,7 @@ func (s *runner) consume(ctx context.Context, p *kafka.Partition) error {
 	if err != nil {
 		return err
 	}
-	if err := p.StartAt(ctx, *offsets.position().next); err != nil {
+	if err := s.seek(ctx, p, offsets.position()); err != nil {
 		return err
 	}
 	writing, stop := s.drainContext(ctx, p.Tenure())
@@ -62,6 +62,17 @@ func (s *runner) consume(ctx context.Context, p *kafka.Partition) error {
 			return err
 		}
 	}
+}
+
+// seek starts fetching at the stored position. If the brokers do not know the leader epoch of the group's offset, as after
+// mirroring, the fetch restarts at the start of the log and the worker reports that. Seeking away first drops the epoch.
+func (s *runner) seek(ctx context.Context, p *kafka.Partition, to position) error {
+	if _, rewound := s.rewinds.Load(to.String()); rewound {
+		if err := p.StartAt(ctx, 0); err != nil {
+			return err
+		}
+	}
+	return p.StartAt(ctx, *to.next)
 }
 
 // drainContext returns the context for writes. In an orderly stop it outlives ctx by half of the remaining time, so that

@@ -20,7 +20,7 @@ import (
 // Owners are frozen and killed at each step of a write, answers are lost, the owners' clocks fall a minute behind the
 // journal, and a node dies. The same faults without the journal must do damage.
 func TestChaos(t *testing.T) {
-	const speculate = " WITH speculative_retry = 'ALWAYS'" // or reads wait for the dead node
+	const speculate = " WITH speculative_retry = '50ms'" // or reads wait for the dead node
 	c := &chaos{verdicts: map[int]fence.Verdict{}, fixture: newFixture(t,
 		"CREATE TABLE ks.account (id int PRIMARY KEY, balance int)"+speculate,
 		"CREATE TABLE ks.history (account int, transfer int, amount int, PRIMARY KEY (account, transfer))"+speculate+" AND default_time_to_live = 86400",
@@ -134,7 +134,17 @@ type bank struct {
 	latest         []int
 }
 
-func readBank(query func(cql string) *gocql.Query) (*bank, error) {
+// readBank retries, because a read repair can wait for the dead node.
+func readBank(query func(cql string) *gocql.Query) (b *bank, err error) {
+	for range 10 {
+		if b, err = readBankOnce(query); err == nil {
+			break
+		}
+	}
+	return b, err
+}
+
+func readBankOnce(query func(cql string) *gocql.Query) (*bank, error) {
 	b := &bank{entries: map[int]int{}}
 	var account, id, amount int
 	// The keys are listed, because a range scan times out until the cluster has noticed a dead node.
