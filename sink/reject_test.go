@@ -61,7 +61,7 @@ func TestServerErrorsAreNotRejected(t *testing.T) {
 			{Code: gocql.ErrCodeInvalid, Message: "Undefined column name amount in table app.ledger"},
 			{Code: gocql.ErrCodeUnauthorized, Message: "User app has no MODIFY permission on <table app.ledger>"},
 		} {
-			for _, times := range []int{1, 12} {
+			for _, times := range []int{1, 20} { // 20 outlasts the retries of both partitions
 				f := w.cql.Inject(cqlfake.Fault{Table: "app.ledger", Kind: cqlfake.KindBatch, Err: &e, Times: times})
 				w.pay(1)
 				w.settled()
