@@ -110,7 +110,7 @@ func (f *Fence) operationRow(id string) (*operationRow, error) {
 func (f *Fence) operationKey(id string) (values []any, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = &cqlclient.InvalidError{fmt.Errorf("FenceConfig.OperationKey(%.60q) panicked: %v", id, p)}
+			err = &cqlclient.InvalidError{Err: fmt.Errorf("FenceConfig.OperationKey(%.60q) panicked: %v", id, p)}
 		}
 	}()
 	return f.cfg.OperationKey(id), nil
