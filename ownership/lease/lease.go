@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/hint"
@@ -47,6 +48,7 @@ type Ownership struct {
 	idle      chan struct{} // closed when both are 0, for Close; nil: nobody waits
 	stopped   bool          // Close has started
 	reserved  map[string]*reservation
+	paused    map[string]time.Time // revoked resources, and when Acquire may claim them again
 }
 
 var _ ownership.Ownership = (*Ownership)(nil)
@@ -59,7 +61,7 @@ func New(cfg Config) (*Ownership, error) {
 	}
 	o := &Ownership{
 		cfg: cfg, store: cfg.Store, limits: cfg.Store.Limits(), timing: cfg.Timing, clock: cfg.Clock, hooks: cfg.Hooks,
-		owner: ownership.NewOwner(cfg.Owner), closed: make(chan struct{}), reserved: map[string]*reservation{},
+		owner: ownership.NewOwner(cfg.Owner), closed: make(chan struct{}), reserved: map[string]*reservation{}, paused: map[string]time.Time{},
 	}
 	o.limits.MaxBatch = max(o.limits.MaxBatch, 1)
 	o.hints, _ = cfg.Store.(hint.Store)

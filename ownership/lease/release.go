@@ -169,6 +169,7 @@ func (o *Ownership) release(ctx context.Context, name string, batch []pendingRel
 	}
 	for _, p := range batch {
 		p.grant.session.discard(p.grant)
+		o.pauseIfRevoked(p.grant)
 		o.unreserve(p.grant.reservation)
 		p.done(results[p.grant.session])
 	}

@@ -190,6 +190,9 @@ func (r *renewal) interpret(row Session, a *renewResult) {
 	switch {
 	case row.Dead:
 		a.refusal = errors.New("was declared dead")
+		if row.Wait > 0 { // only RevokeForce sets it
+			a.refusal = fmt.Errorf("%w: %w", a.refusal, ownership.ErrRevoked)
+		}
 	case !row.Found:
 		a.refusal = errors.New("has expired")
 	case row.Seq == r.target:

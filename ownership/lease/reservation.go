@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -39,6 +40,13 @@ func (g *grant) row() Grant {
 func (o *Ownership) reserve(ctx context.Context, resource string, wait bool) (*reservation, error) {
 	for {
 		o.mu.Lock()
+		if until, ok := o.paused[resource]; ok && wait && o.clock.Until(until) > 0 {
+			o.mu.Unlock()
+			if err := retry.Sleep(ctx, o.clock.Until(until)); err != nil {
+				return nil, err
+			}
+			continue
+		}
 		s := o.reserved[resource]
 		if s == nil {
 			s = &reservation{resource: resource, free: make(chan struct{})}

@@ -5,6 +5,9 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
+	"time"
 
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -14,7 +17,8 @@ import (
 // continue.
 //
 // Revoke returns when the revocation is written or the resource is vacant; use Watch to wait for the release. An
-// owner that stops renewing loses the resource after its TTL. The same owner may acquire the resource again.
+// owner that stops renewing loses the resource after its TTL. The revoked owner's Acquire pauses for
+// 4 · PollEvery + RequestTimeout after the release, so that a waiting process wins. TryAcquire does not pause.
 // [ownership.ErrUnknown] means that ctx ended and the revocation may have been written, or may be written later.
 func (o *Ownership) Revoke(ctx context.Context, resource string) error {
 	return o.revoke(ctx, resource, "revoke", func(ctx context.Context, row Grant, s Session) (bool, Result[Session]) {
@@ -37,6 +41,20 @@ func (o *Ownership) RevokeForce(ctx context.Context, resource string) error {
 		// If a renewal came first, retry with its seq.
 		return res.Outcome == ownership.NotApplied && res.Err == nil && !res.Current.Alive(), res
 	})
+}
+
+// pauseIfRevoked gives other processes time to claim a revoked grant that has just been released.
+func (o *Ownership) pauseIfRevoked(g *grant) {
+	if !errors.Is(g.driver.Tenure().Err(), ownership.ErrRevoked) {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	now := o.clock.Now()
+	if n := len(o.paused); n&(n-1) == 0 { // Pruning only at powers of two keeps a mass revocation linear.
+		maps.DeleteFunc(o.paused, func(_ string, until time.Time) bool { return until.Before(now) })
+	}
+	o.paused[g.resource] = now.Add(4*o.cfg.PollEvery + o.timing.RequestTimeout)
 }
 
 // revocation returns the id that revokes one grant. It hashes the resource too, because all grants of a claim
@@ -91,7 +109,7 @@ func (o *Ownership) revoke(ctx context.Context, resource, op string, try func(co
 				d.report(res.Err)
 			}
 		}
-		if errors.Is(last, ownership.ErrInvalid) {
+		if errors.Is(last, ownership.ErrInvalid) || errors.Is(last, fs.ErrPermission) && !d.open {
 			return fail(last)
 		}
 		if backoff.Wait(ctx) != nil {

@@ -229,3 +229,29 @@ func TestRevokeByForce(t *testing.T) {
 		w.wantLost(b, ownership.ErrRefused)
 	})
 }
+
+func TestWaiterWinsAfterRevocation(t *testing.T) {
+	for _, force := range []bool{false, true} {
+		scenarioOn(t, memory.StoreOptions{}, func(w *world) {
+			p, waiter := w.process("p"), w.process("waiter")
+			held, won, waiting := p.try("a"), make(chan error, 1), w.within(time.Minute)
+			go func() {
+				_, err := waiter.Acquire(waiting, "a")
+				won <- err
+			}()
+			revoke := waiter.Revoke
+			if force {
+				revoke = waiter.RevokeForce
+			}
+			if err := revoke(w.within(time.Minute), "a"); err != nil {
+				t.Fatal(err)
+			}
+			<-held.Done()
+			_ = held.Release(w.within(time.Minute))
+			_, again := p.Acquire(w.within(time.Minute), "a")
+			if err := <-won; err != nil || again == nil {
+				t.Errorf("force %v: the waiter got %v, and the revoked owner %v", force, err, again)
+			}
+		})
+	}
+}
