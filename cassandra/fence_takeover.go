@@ -44,7 +44,7 @@ func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Te
 		w.key = append(w.key, v[keyParam(i)].(cqlclient.Raw))
 	}
 	verdict, err := w.takeOver(ctx)
-	f.reportVerdict(stamp, verdict, err)
+	f.reportVerdict(stamp, verdict, err, 0)
 	if err == nil && w.batchToken > stamp.Token {
 		f.reportObserved(stamp, fence.Stale, fmt.Errorf("taking over %s: %w", w.location, w.staleError(w.batchToken, ownership.Unknown)))
 	}

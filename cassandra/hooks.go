@@ -29,8 +29,10 @@ func (w *Writer) reportTrouble(r *retrier, err error) {
 	ownership.Each(w.f.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
 }
 
-func (f *Fence) reportVerdict(stamp fence.Stamp, v fence.Verdict, err error) {
-	ownership.Each(f.cfg.Hooks, func(h fence.HookVerdict) { h.OnVerdict(fence.VerdictEvent{Stamp: stamp, Verdict: v, Err: err}) })
+func (f *Fence) reportVerdict(stamp fence.Stamp, v fence.Verdict, err error, latency time.Duration) {
+	ownership.Each(f.cfg.Hooks, func(h fence.HookVerdict) {
+		h.OnVerdict(fence.VerdictEvent{Stamp: stamp, Verdict: v, Err: err, Latency: latency})
+	})
 }
 
 // reportObserved reports the verdict that an enforcing fence would have given.

@@ -61,19 +61,25 @@ func (w *JournalWriter) Stamp() fence.Stamp { return w.log.stamp }
 // The verdicts are those of [Writer.Write], with one addition: Accepted comes with [ErrNotVisible] if the write was
 // committed but ctx ended, or applying it failed, before it was fully visible.
 func (w *JournalWriter) Write(ctx context.Context, stmts ...Statement) (fence.Verdict, error) {
-	return w.log.report(w.write(ctx, nil, nil, stmts))
+	began := time.Now()
+	v, err := w.write(ctx, nil, nil, stmts)
+	return w.log.reportTimed(v, err, time.Since(began))
 }
 
 // Do is [JournalWriter.Write] with deduplication, like [Writer.Do]. Ids are unique within the journal's name. It requires
 // JournalConfig.Retention.
 func (w *JournalWriter) Do(ctx context.Context, op Operation) (fence.Verdict, error) {
-	return w.log.report(w.write(ctx, &op.ID, nil, op.Statements))
+	began := time.Now()
+	v, err := w.write(ctx, &op.ID, nil, op.Statements)
+	return w.log.reportTimed(v, err, time.Since(began))
 }
 
 // WriteCheckpoint is [JournalWriter.Write] that also replaces the journal's checkpoint in the same commit. A checkpoint is
 // any text that tells the next owner where to resume, such as a log offset. The statements are optional.
 func (w *JournalWriter) WriteCheckpoint(ctx context.Context, checkpoint string, stmts ...Statement) (fence.Verdict, error) {
-	return w.log.report(w.write(ctx, nil, &checkpoint, stmts))
+	began := time.Now()
+	v, err := w.write(ctx, nil, &checkpoint, stmts)
+	return w.log.reportTimed(v, err, time.Since(began))
 }
 
 // Checkpoint returns the last checkpoint that this writer or an earlier owner is known to have committed, or "".

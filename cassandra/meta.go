@@ -110,6 +110,21 @@ func (a *admin) storeMeta(ctx context.Context, id string) error {
 	return nil
 }
 
+// StoredConfig returns cfg with the Buckets, Serial and DataCenter that are stored in cfg.Keyspace, for tools that work
+// on any keyspace. If DataCenter changes, open a new session with the result.
+func StoredConfig(ctx context.Context, session *gocql.Session, cfg Config) (Config, error) {
+	if err := joinContextError(ctx, cfg.withDefaults().validateStore(session)); err != nil {
+		return cfg, fmt.Errorf("cassandra.StoredConfig: %w", err)
+	}
+	stored, err := newAdmin(session, cfg.withDefaults()).readMeta(ctx, metaID)
+	if err = cmp.Or(err, stored.checkFormat()); err != nil {
+		return cfg, fmt.Errorf("reading the settings of keyspace %s: %w", cfg.Keyspace, err)
+	}
+	cfg.Buckets, cfg.DataCenter = Buckets(stored.buckets), stored.dataCenter
+	err = cfg.Serial.UnmarshalText([]byte(stored.serial))
+	return cfg, err
+}
+
 // Migrate upgrades the tables to [FormatVersion]. It is idempotent and safe to call concurrently. Only one format
 // exists so far, so it just verifies the stored version.
 func Migrate(ctx context.Context, session *gocql.Session, cfg Config) error {

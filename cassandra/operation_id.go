@@ -28,7 +28,9 @@ type Operation struct {
 //
 // Ids expire after FenceConfig.Retention. A later redelivery is applied again.
 func (w *Writer) Do(ctx context.Context, op Operation) (fence.Verdict, error) {
-	return w.report(w.write(ctx, &op.ID, op.Statements))
+	began := time.Now()
+	v, err := w.write(ctx, &op.ID, op.Statements)
+	return w.reportTimed(v, err, time.Since(began))
 }
 
 // The columns of an operation row, which hold the token and the batch id that applied it.

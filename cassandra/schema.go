@@ -52,6 +52,27 @@ func CreateSchema(ctx context.Context, session *gocql.Session, cfg Config) error
 	return nil
 }
 
+// Schema returns CQL that sets up a new keyspace like [CreateSchema], for review or for a migration tool. It suits every
+// supported version. Unlike CreateSchema, the statements check nothing: they would recreate a dropped grant table, whose
+// tokens then restart from 1.
+func Schema(cfg Config) ([]string, error) {
+	cfg = cfg.withDefaults()
+	if err := cfg.validateLayout(); err != nil {
+		return nil, fmt.Errorf("cassandra.Schema: %w", err)
+	}
+	var cql []string
+	if len(cfg.Replication) > 0 {
+		cql = append(cql, createKeyspace(cfg.Keyspace, cfg.Replication))
+	}
+	a, s := admin{cfg: cfg}, cfg.sharedSettings()
+	cql = append(cql, a.missingTables(clusterInfo{}, slices.Concat(ownershipTables, shardTables))...)
+	for _, id := range []string{metaID, shardsMetaID} {
+		cql = append(cql, fmt.Sprintf("INSERT INTO %s (id, format, buckets, serial, datacenter) VALUES (%s, %d, %d, %s, %s) IF NOT EXISTS",
+			a.metaTable(), literal(id), s.format, s.buckets, literal(s.serial), literal(s.dataCenter)))
+	}
+	return cql, nil
+}
+
 func (a *admin) create(ctx context.Context) error {
 	s, err := a.readCluster(ctx, slices.Concat(ownershipTables, shardTables)...)
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/gocql/gocql"
 
@@ -63,7 +64,9 @@ func (w *Writer) Stamp() fence.Stamp { return w.stamp }
 // write. Write therefore rejects a call that deletes and writes the same bound row, or inserts it twice with the
 // same text.
 func (w *Writer) Write(ctx context.Context, stmts ...Statement) (fence.Verdict, error) {
-	return w.report(w.write(ctx, nil, stmts))
+	began := time.Now()
+	v, err := w.write(ctx, nil, stmts)
+	return w.reportTimed(v, err, time.Since(began))
 }
 
 func (w *Writer) write(ctx context.Context, id *string, stmts []Statement) (fence.Verdict, error) {
@@ -109,10 +112,14 @@ func (w *Writer) Settle(ctx context.Context, err error) (fence.Verdict, error) {
 
 // report adds the location to an error and calls the verdict hooks.
 func (w *Writer) report(v fence.Verdict, err error) (fence.Verdict, error) {
+	return w.reportTimed(v, err, 0)
+}
+
+func (w *Writer) reportTimed(v fence.Verdict, err error, latency time.Duration) (fence.Verdict, error) {
 	if err != nil {
 		err = fmt.Errorf("writing to %s: %w", w.location, err)
 	}
-	w.f.reportVerdict(w.stamp, v, err)
+	w.f.reportVerdict(w.stamp, v, err, latency)
 	return v, err
 }
 

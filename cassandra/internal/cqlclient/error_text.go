@@ -3,6 +3,7 @@ package cqlclient
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"github.com/gocql/gocql"
 
@@ -30,7 +31,7 @@ func Explain(err error) error {
 	}
 	switch request.Code() {
 	case gocql.ErrCodeUnauthorized:
-		return fmt.Errorf("permission denied: %w; grant this user SELECT and MODIFY on the keyspace, and CREATE and ALTER to whoever runs CreateSchema", err)
+		return fmt.Errorf("%w: %w; grant this user that permission", fs.ErrPermission, err)
 	case gocql.ErrCodeCredentials:
 		return fmt.Errorf("wrong user or password: %w; check ClusterConfig.Authenticator", err)
 	case gocql.ErrCodeOverloaded:

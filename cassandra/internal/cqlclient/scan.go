@@ -1,0 +1,42 @@
+package cqlclient
+
+import (
+	"context"
+	"iter"
+	"time"
+)
+
+const scanPageSize = 1000
+
+// Scan yields the rows of a SELECT at quorum, and holds one page in memory. timeout bounds each request.
+func Scan[R any](ctx context.Context, c *Client, timeout time.Duration, to Destinations[R], s Statement) iter.Seq2[R, error] {
+	type page struct {
+		rows []R
+		next []byte
+	}
+	return func(yield func(R, error) bool) {
+		var p page
+		for more := true; more; more = len(p.next) > 0 {
+			state := p.next
+			err := Retry(ctx, timeout, func(ctx context.Context) (err error) {
+				p, err = send(ctx, Route{}, func(ctx context.Context) (page, error) {
+					rows := c.session.Query(s.CQL, s.Args...).WithContext(ctx).Consistency(c.Quorum).RetryPolicy(nil).
+						PageSize(scanPageSize).PageState(state).NoSkipMetadata().Iter()
+					result, err := scanRows(rows, to, false)
+					return page{result.Rows, rows.PageState()}, err
+				})
+				return err
+			})
+			if err != nil {
+				var none R
+				yield(none, err)
+				return
+			}
+			for _, row := range p.rows {
+				if !yield(row, nil) {
+					return
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,55 @@
+package leasestore
+
+import (
+	"context"
+	"time"
+
+	"github.com/scylladb/gocqlx/v2/qb"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/lease"
+)
+
+func (s *Store) selectAll(table string, columns []string) cqlclient.Statement {
+	return cqlclient.Build(qb.Select(cqlclient.Quote(s.keyspace) + "." + table).Columns(columns...)).Bind(nil)
+}
+
+// ScanGrants visits each grant of OwnershipTable with its bucket's counter, until visit returns an error.
+func (s *Store) ScanGrants(ctx context.Context, timeout time.Duration, visit func(lease.Grant, ownership.Token) error) error {
+	for r, err := range cqlclient.Scan(ctx, s.client, timeout, (*grantRow).destinations, s.selectAll(OwnershipTable, ownershipMeta.Columns)) {
+		if err != nil {
+			return storeError(err)
+		}
+		if g := grantOf(r); r.resource != nil && !g.Free() {
+			if err := visit(g, ownership.Token(cqlclient.OrZero(r.fence))); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// ScanSessions visits each live session, until visit returns an error.
+func (s *Store) ScanSessions(ctx context.Context, timeout time.Duration, visit func(lease.Session) error) error {
+	type row struct {
+		sessionRow
+		id cqlclient.UUID
+	}
+	destinations := func(r *row) map[string]any {
+		to := r.destinations()
+		to["id"] = &r.id
+		return to
+	}
+	for r, err := range cqlclient.Scan(ctx, s.client, timeout, destinations, s.selectAll(SessionTable, sessionMeta.Columns)) {
+		if err != nil {
+			return storeError(err)
+		}
+		if session := sessionOf(lease.ID(r.id), []sessionRow{r.sessionRow}); session.Alive() {
+			if err := visit(session); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

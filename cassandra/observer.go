@@ -1,0 +1,142 @@
+package cassandra
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"strings"
+	"time"
+
+	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/cassandra/internal/leasestore"
+	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/lease"
+)
+
+// Observer implements [ownership.Observer]. It needs only SELECT on the ownership tables. It reads at quorum, because
+// serial reads contend with the owners' renewals, so its results are not linearizable. A crashed owner is reported
+// until its session expires. For shard sets, use shard.NewRouter.
+type Observer struct {
+	store   *leasestore.Store
+	reader  *lease.Ownership // It never claims, so it opens no session.
+	timeout time.Duration
+	closing context.Context
+	stop    context.CancelCauseFunc
+}
+
+var _ ownership.Observer = (*Observer)(nil)
+
+// NewObserver returns an observer of cfg.Keyspace. It uses the stored Buckets and needs no Owner. Serial and
+// DataCenter must match the stored values; see [StoredConfig]. Call Close before closing the session.
+func NewObserver(ctx context.Context, session *gocql.Session, cfg Config) (*Observer, error) {
+	cfg = cfg.withDefaults()
+	stored, err := StoredConfig(ctx, session, cfg)
+	if err != nil {
+		return nil, fmt.Errorf("cassandra.NewObserver: %w", err)
+	}
+	cfg.Buckets, cfg.Owner = stored.Buckets, "observer"
+	o := &Observer{store: cfg.store(session), timeout: cfg.Timing.RequestTimeout}
+	reader := cfg.leaseConfig(session)
+	reader.Store = quorumStore{o.store}
+	o.reader, err = lease.New(reader)
+	if err := errors.Join(errors.Unwrap(err), stored.sharedSettings().compare(cfg)); err != nil {
+		return nil, fmt.Errorf("cassandra.NewObserver: %w", err)
+	}
+	o.closing, o.stop = context.WithCancelCause(context.Background())
+	return o, nil
+}
+
+// quorumStore replaces serial reads with quorum reads.
+type quorumStore struct{ *leasestore.Store }
+
+func (s quorumStore) Grants(ctx context.Context, bucket string, resources []string) (lease.Bucket, error) {
+	return s.Peek(ctx, bucket, resources)
+}
+
+func (s quorumStore) Session(ctx context.Context, id lease.ID) (lease.Session, error) {
+	return s.PeekSession(ctx, id)
+}
+
+// Holder implements [ownership.Observer].
+func (o *Observer) Holder(ctx context.Context, resource string) (ownership.Holder, error) {
+	return o.reader.Holder(ctx, resource)
+}
+
+// Watch implements [ownership.Observer]. It polls every Config.PollEvery.
+func (o *Observer) Watch(ctx context.Context, resource string) iter.Seq2[ownership.Holder, error] {
+	return o.reader.Watch(ctx, resource)
+}
+
+// Close implements [ownership.Observer].
+func (o *Observer) Close(ctx context.Context) error {
+	if o == nil {
+		return nil
+	}
+	o.stop(ownership.ErrClosed)
+	return o.reader.Close(ctx)
+}
+
+// livenessCacheTTL is how long List reuses the state of a session.
+const livenessCacheTTL = time.Second
+
+// List implements [ownership.Observer]. It scans the whole table, whatever the prefix.
+func (o *Observer) List(ctx context.Context, prefix string) iter.Seq2[ownership.Holder, error] {
+	return scanSequence(ctx, o, "listing holders", func(ctx context.Context, emit func(ownership.Holder) error) error {
+		var sessions map[lease.ID]lease.Session
+		var cached time.Time
+		return o.store.ScanGrants(ctx, o.timeout, func(g lease.Grant, fence ownership.Token) (err error) {
+			if !strings.HasPrefix(g.Resource, prefix) {
+				return nil
+			}
+			if time.Since(cached) > livenessCacheTTL {
+				sessions, cached = map[lease.ID]lease.Session{}, time.Now()
+			}
+			if _, known := sessions[g.Session]; !known {
+				err = cqlclient.Retry(ctx, o.timeout, func(ctx context.Context) (err error) {
+					sessions[g.Session], err = o.store.PeekSession(ctx, g.Session)
+					return err
+				})
+			}
+			if err != nil || !sessions[g.Session].Alive() {
+				return err
+			}
+			return emit(ownership.Holder{Resource: g.Resource, Owner: ownership.ParseOwner(g.Owner), Token: g.Token, Fence: max(fence, g.Token)})
+		})
+	})
+}
+
+// Members implements [ownership.Observer]. A standby that has never claimed anything may have no session.
+func (o *Observer) Members(ctx context.Context) iter.Seq2[ownership.Member, error] {
+	return scanSequence(ctx, o, "listing members", func(ctx context.Context, emit func(ownership.Member) error) error {
+		return o.store.ScanSessions(ctx, o.timeout, func(s lease.Session) error {
+			return emit(ownership.Member{Owner: ownership.ParseOwner(s.Owner), Session: s.ID.String()})
+		})
+	})
+}
+
+var errScanStopped = errors.New("the caller stopped the scan")
+
+// scanSequence turns a scan into a sequence that Close cancels.
+func scanSequence[T any](ctx context.Context, o *Observer, op string, scan func(context.Context, func(T) error) error) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		err := joinContextError(ctx, context.Cause(o.closing))
+		if err == nil {
+			ctx, stop := ctxutil.CancelWith(ctx, o.closing)
+			defer stop()
+			err = scan(ctx, func(v T) error {
+				if !yield(v, nil) {
+					return errScanStopped
+				}
+				return context.Cause(ctx)
+			})
+		}
+		if err != nil && err != errScanStopped {
+			var none T
+			yield(none, fmt.Errorf("%s: %w", op, err))
+		}
+	}
+}
