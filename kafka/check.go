@@ -109,10 +109,17 @@ func inspect(ctx context.Context, cfg Config, opts []kgo.Opt) (r Report, err err
 		}
 		topics, err := admin.ListTopicsWithInternal(ctx, cfg.Topics...)
 		if err != nil {
-			return fmt.Errorf("describing the topics: %w", kclient.WithRemedy(err))
+			return fmt.Errorf("describing the topics: %w", kclient.WithACL(err, cfg.ownedTopicsACL()))
 		}
 		return errors.Join(r.checkOwnedTopics(cfg, topics), r.inspectBrokers(ctx, admin, cfg))
 	})
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	return r, err
+}
+
+func (c Config) ownedTopicsACL() string {
+	if c.Slots > 0 {
+		return "Describe on topic " + c.slotsTopic()
+	}
+	return fmt.Sprintf("Read on topic %.500s", strings.Join(c.Topics, ", "))
 }

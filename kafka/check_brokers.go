@@ -31,7 +31,7 @@ func (r *Report) inspectBrokers(ctx context.Context, admin *kadm.Client, cfg Con
 		r.checkBroker(cfg, c.Name, settings)
 	}
 	if err != nil {
-		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the brokers' session timeouts: %v", kclient.WithRemedy(err)))
+		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the brokers' session timeouts: %v", kclient.WithACL(err, "DescribeConfigs on the cluster")))
 	}
 	return context.Cause(ctx)
 }

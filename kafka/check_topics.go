@@ -70,7 +70,7 @@ func (r *Report) inspectClaimsConfig(ctx context.Context, admin *kadm.Client, cf
 		case err == nil, errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
 			r.checkClaimsTopic(cfg, topicDescription{
 				id: hex.EncodeToString(detail.ID[:]), partitions: len(detail.Partitions), replicas: len(detail.Partitions[0].Replicas),
-				settings: settingsOf(c.Configs), denied: kclient.WithRemedy(err),
+				settings: settingsOf(c.Configs), denied: kclient.WithACL(err, "DescribeConfigs on topic "+cfg.ClaimsTopic),
 			})
 			return nil
 		case tries == 0, !errors.Is(err, kerr.UnknownTopicOrPartition), retry.Sleep(ctx, 50*time.Millisecond) != nil:
@@ -128,7 +128,7 @@ func (r *Report) checkOwnedTopics(cfg Config, topics kadm.TopicDetails) error {
 	for _, name := range cfg.Topics {
 		switch t := topics[name]; {
 		case t.Err != nil && !errors.Is(t.Err, kerr.UnknownTopicOrPartition):
-			errs = append(errs, fmt.Errorf("describing topic %s: %w", name, kclient.WithRemedy(t.Err)))
+			errs = append(errs, fmt.Errorf("describing topic %s: %w", name, kclient.WithACL(t.Err, "Read on topic "+name)))
 		case t.Err != nil || len(t.Partitions) == 0:
 			r.add(Error, "topic "+name, missingTopic, "must exist", remedy)
 		case cfg.Slots > 0 && len(t.Partitions) != cfg.Slots:

@@ -122,7 +122,7 @@ func createTopic(ctx context.Context, admin *kadm.Client, topic string, partitio
 	default:
 		// The topic may have been created although the response was lost.
 		if _, _, describeErr := kclient.DescribeTopic(ctx, admin, topic); describeErr != nil {
-			return detail, fmt.Errorf("creating the topic %s: %w", topic, kclient.WithRemedy(err))
+			return detail, fmt.Errorf("creating the topic %s: %w", topic, kclient.WithACL(err, "Create on topic "+topic))
 		}
 	}
 	for growingUntil := time.Now().Add(10 * time.Second); ; {

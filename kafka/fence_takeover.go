@@ -55,7 +55,7 @@ func (f *Fence) takeOver(ctx context.Context, g grantView, slot string) (*Writer
 	defer context.AfterFunc(f.running, func() { cancel(ownership.ErrClosed) })()
 
 	verdict, err := w.install(ctx)
-	reportVerdict(f.hooks, w.stamp, verdict, err)
+	reportVerdict(f.hooks, w.stamp, verdict, err, 0)
 	if err != nil {
 		w.queue.Break(err)
 		return nil, fmt.Errorf("taking over %s: %w", w.label, err)

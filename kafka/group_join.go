@@ -73,7 +73,7 @@ func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, ge
 	for _, partitions := range owned {
 		slices.Sort(partitions)
 	}
-	return withIdentity(b.GroupBalancer.JoinGroupMetadata(interests, owned, generation), identity{b.o.owner.String(), b.o.cfg.address})
+	return withIdentity(b.GroupBalancer.JoinGroupMetadata(interests, owned, generation), identity{b.o.owner.String(), b.o.cfg.address, b.o.announceYields()})
 }
 
 // ParseSyncAssignment stores the assignment for rebalanced.
@@ -102,7 +102,7 @@ type groupErrorHook struct{ o *Ownership }
 
 func (r groupErrorHook) OnGroupManageError(err error) {
 	o := r.o
-	err = fmt.Errorf("not in the group: %w", kclient.WithRemedy(err))
+	err = fmt.Errorf("not in the group: %w", kclient.WithACL(err, "Read on group "+o.cfg.Group))
 	o.mu.Lock()
 	failure := &o.session.joinFailure
 	if failure.err == nil {

@@ -26,8 +26,9 @@ import (
 // identity is appended, after identityMarker, to the user data of a member's subscription. Assignors ignore
 // the extra bytes, and the coordinator forgets them when the member leaves.
 type identity struct {
-	Owner   string `json:"owner"`
-	Address string `json:"address,omitempty"`
+	Owner   string   `json:"owner"`
+	Address string   `json:"address,omitempty"`
+	Yield   []string `json:"yield,omitempty"` // Slots that the leader should assign to another member.
 }
 
 const identityMarker = "\x00tenure/1"
@@ -38,6 +39,13 @@ func withIdentity(subscription []byte, id identity) []byte {
 	text, _ := json.Marshal(id)
 	meta.UserData = slices.Concat(meta.UserData, []byte(identityMarker), text)
 	return meta.AppendTo(nil)
+}
+
+// identityOf returns the zero identity for a member that sends none.
+func identityOf(subscription *kmsg.ConsumerMemberMetadata) (id identity) {
+	_, text, _ := bytes.Cut(subscription.UserData, []byte(identityMarker))
+	_ = json.Unmarshal(text, &id)
+	return id
 }
 
 // groupMember is a member as DescribeGroups shows it. Its identity is zero if unknown.
@@ -58,14 +66,13 @@ func describeGroup(ctx context.Context, cl *kgo.Client, cfg *Config, log *claiml
 	}
 	group := groups[cfg.Group]
 	if err = cmp.Or(err, group.Err); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-		return nil, false, fmt.Errorf("describing group %s: %w", cfg.Group, kclient.WithRemedy(err))
+		return nil, false, fmt.Errorf("describing group %s: %w", cfg.Group, kclient.WithACL(err, "Describe on group "+cfg.Group))
 	}
 	members, claimants := map[string]groupMember{}, sync.OnceValue(log.Claimants)
 	for _, described := range group.Members {
 		m := groupMember{host: strings.TrimPrefix(described.ClientHost, "/")}
 		if join, ok := described.Join.AsConsumer(); ok {
-			_, text, _ := bytes.Cut(join.UserData, []byte(identityMarker))
-			_ = json.Unmarshal(text, &m.identity)
+			m.identity = identityOf(join)
 		}
 		if m.Owner == "" {
 			m.Owner = claimants()[described.MemberID]

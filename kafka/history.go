@@ -26,6 +26,7 @@ const (
 	Claimed EventKind = "claimed"
 	Held    EventKind = "held"
 	Ended   EventKind = "ended"
+	Revoked EventKind = "revoked" // An operator called [Revoke].
 )
 
 // History returns the events of a resource that are still in the claims log, oldest first. Compaction
@@ -53,6 +54,8 @@ func readHistory(ctx context.Context, log *claimlog.Log, cfg *Config, slot, reso
 		e := Event{Kind: Ended, Slot: slot, Owner: ownership.ParseOwner(c.Owner), Token: max(c.Granted, c.Token), Time: written}
 		if c.Kind == claimlog.KindClaim {
 			e.Kind = Claimed
+		} else if c.Kind == claimlog.KindRevoke {
+			e.Kind = Revoked
 		} else if c.Held {
 			e.Kind = Held
 		}

@@ -28,9 +28,9 @@ func (w *Writer) reportUnknown(op string, err error, resolved ownership.Outcome)
 	ownership.Each(w.f.hooks, func(h ownership.HookUnknown) { h.OnUnknown(e) })
 }
 
-func reportVerdict(hooks ownership.Hooks, s fence.Stamp, v fence.Verdict, err error) {
+func reportVerdict(hooks ownership.Hooks, s fence.Stamp, v fence.Verdict, err error, latency time.Duration) {
 	ownership.Each(hooks, func(h fence.HookVerdict) {
-		h.OnVerdict(fence.VerdictEvent{Stamp: s, Verdict: v, Err: err})
+		h.OnVerdict(fence.VerdictEvent{Stamp: s, Verdict: v, Err: err, Latency: latency})
 	})
 }
 

@@ -58,6 +58,7 @@ type Ownership struct {
 	closeCalled  bool
 	session      session
 	slots        map[string]*slot
+	yielding     map[string]yieldState // By slot name.
 	assignments  uint64
 	subscribers  int      // Running Tenures loops.
 	offered      []*grant // Available grants for those loops.
@@ -97,7 +98,7 @@ func open(ctx context.Context, cfg Config, callbacks grantCallbacks, opts ...kgo
 		cfg: cfg, timing: cfg.Timing, clock: cfg.clock, hooks: cfg.Hooks, owner: ownership.NewOwner(cfg.Owner), callbacks: callbacks, opts: opts,
 		clientStopped: make(chan struct{}), closed: make(chan struct{}), heartbeatsDone: make(chan struct{}),
 		heartbeatNow: make(signal, 1), reconcileNow: make(signal, 1), prepareLimit: make(chan struct{}, maxConcurrentPrepares),
-		membersChanged: make(signal, 1), slots: map[string]*slot{}, watchers: map[string]*broadcast{},
+		membersChanged: make(signal, 1), slots: map[string]*slot{}, watchers: map[string]*broadcast{}, yielding: map[string]yieldState{},
 	}
 	if !o.clock.Valid() {
 		o.clock = clock.System()

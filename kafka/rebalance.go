@@ -23,6 +23,7 @@ func (o *Ownership) rebalanced(cl *kgo.Client) {
 	for _, s := range o.slots {
 		revoking = revoking || s.listed && !plan[s.name]
 	}
+	yielding := o.finishYields(plan)
 	o.mu.Unlock()
 	if revoking && sameMember && o.cfg.shardSet {
 		// Keep working while more members join, so that one round serves them all and no shard moves twice.
@@ -35,7 +36,7 @@ func (o *Ownership) rebalanced(cl *kgo.Client) {
 	}
 	o.assign(cl, txnclient.GroupMeta{Member: member, Generation: generation}, plan)
 	o.membersChanged.notify()
-	if revoking {
+	if revoking || yielding {
 		cl.ForceRebalance() // The second round of a cooperative rebalance hands the slots over.
 	}
 }

@@ -47,7 +47,7 @@ func (o *Ownership) reconcile() {
 			wanted := r.waiters > 0 || wantSlot && r.name == s.name
 			switch g := r.grant; {
 			case g == nil:
-				if canClaim && wanted && s.assignment != 0 && !r.claiming {
+				if canClaim && wanted && s.assignment != 0 && !r.claiming && o.yielding[s.name] == 0 {
 					r.claiming = true
 					batch[r.name] = claimTask{s, r, s.assignment}
 				}
@@ -60,9 +60,13 @@ func (o *Ownership) reconcile() {
 			}
 		}
 	}
+	rejoin := slices.Contains(slices.Collect(maps.Values(o.yielding)), yieldRequested)
 	o.mu.Unlock()
 	for g, cause := range superseded {
 		o.lose(g, cause)
+	}
+	if rejoin {
+		o.cl.ForceRebalance()
 	}
 	for _, g := range unwanted {
 		_ = g.tenure().Release(noWait)
@@ -139,6 +143,9 @@ func (o *Ownership) onLogRecord(c claimlog.Change) {
 	if c.Raised {
 		o.minToken = max(o.minToken, ownership.Token(c.Base))
 		o.reconcileNow.notify()
+	}
+	if c.Kind == claimlog.KindRevoke {
+		o.onRevocation(c.Record)
 	}
 	if c.Kind != claimlog.KindStatus {
 		return

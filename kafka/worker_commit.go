@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -50,11 +51,12 @@ func (p *Partition) CommitWith(ctx context.Context, through *kgo.Record, records
 	if err != nil {
 		return fence.NotApplied, err
 	}
+	began := time.Now()
 	v, err := w.write(ctx, records, &at)
 	if v == fence.Accepted {
 		p.setCommitted(at)
 	}
-	return w.report(v, err)
+	return w.reportTimed(v, err, time.Since(began))
 }
 
 // offsetAfter validates through and returns the offset to commit for it.
@@ -186,7 +188,7 @@ func (p *Partition) reportCommit(v fence.Verdict, err error) (fence.Verdict, err
 	if err != nil {
 		err = fmt.Errorf("committing an offset of %s: %w", p.g.slot.name, err)
 	}
-	reportVerdict(p.w.cfg.Hooks, fence.StampOf(p.Tenure()), v, err)
+	reportVerdict(p.w.cfg.Hooks, fence.StampOf(p.Tenure()), v, err, 0)
 	return v, err
 }
 

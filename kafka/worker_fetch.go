@@ -175,7 +175,7 @@ func (f *fetcher) handleError(topic string, partition int32, err error) {
 	if topic == "" { // the poll was interrupted
 		return
 	}
-	err = fmt.Errorf("fetching: %w", kclient.WithRemedy(err))
+	err = fmt.Errorf("fetching: %w", kclient.WithACL(err, "Read on topic "+topic))
 	_, truncated := errors.AsType[*kgo.ErrDataLoss](err)
 	for key, p := range f.active {
 		if key.Topic == topic && (partition < 0 || key.Partition == partition) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -95,7 +96,9 @@ func (w *Writer) Stamp() fence.Stamp { return w.stamp }
 // A record must fit FenceConfig.MaxBatchBytes, and a call must be sent within three quarters of
 // FenceConfig.TransactionTimeout. Calls wait while the queue is full; see [MaxQueuedRecords].
 func (w *Writer) Write(ctx context.Context, records ...*kgo.Record) (fence.Verdict, error) {
-	return w.report(w.write(ctx, records, nil))
+	began := time.Now()
+	v, err := w.write(ctx, records, nil)
+	return w.reportTimed(v, err, time.Since(began))
 }
 
 // write commits records, an offset, or both.
@@ -126,10 +129,14 @@ func (w *Writer) Settle(ctx context.Context, err error) (fence.Verdict, error) {
 
 // report adds context to an error and passes the verdict to the hooks.
 func (w *Writer) report(v fence.Verdict, err error) (fence.Verdict, error) {
+	return w.reportTimed(v, err, 0)
+}
+
+func (w *Writer) reportTimed(v fence.Verdict, err error, latency time.Duration) (fence.Verdict, error) {
 	if err != nil {
 		err = fmt.Errorf("writing as %s: %w", w.label, err)
 	}
-	reportVerdict(w.f.hooks, w.stamp, v, err)
+	reportVerdict(w.f.hooks, w.stamp, v, err, latency)
 	return v, err
 }
 

@@ -154,7 +154,7 @@ func TestNoPermission(t *testing.T) {
 	}
 	_, err = kafka.New(minute(t), cfg, kgo.SeedBrokers(c.Addresses()...), login(user, "wrong"))
 	tells(t, err, "check user and password")
-	eventually(kerr.TopicAuthorizationFailed, "grant the ACLs Read, Write, Describe")
+	eventually(kerr.TopicAuthorizationFailed, "Read on topic "+b.claimsTopic())
 	allow(kadm.NewACLs().Topics(b.claimsTopic(), b.topic()), kadm.OpRead)
 	allow(kadm.NewACLs().Groups(cfg.Group), kadm.OpDescribe)
 	until(t, time.Minute, "an observer starts with read permissions", func() bool {

@@ -130,11 +130,11 @@ func (l *Log) append(ctx context.Context, records ...Record) ([]*kgo.Record, err
 		// kgo caches a rejected InitProducerID for ever, so the log must be reopened. That happens before the
 		// first append, so no tenure is affected.
 		if _, _, refused := l.cl.ProducerID(ctx); permanent(refused) {
-			l.stop(fmt.Errorf("%w: InitProducerID was rejected: %w", ErrLogInvalid, kclient.WithRemedy(refused)))
+			l.stop(fmt.Errorf("%w: InitProducerID was rejected: %w", ErrLogInvalid, kclient.WithACL(refused, l.writeACL())))
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("appending to the claims log: %w", kclient.WithRemedy(err))
+		return nil, fmt.Errorf("appending to the claims log: %w", kclient.WithACL(err, l.writeACL()))
 	}
 	return list, nil
 }
@@ -144,3 +144,5 @@ func permanent(err error) bool {
 	var k *kerr.Error
 	return errors.Is(err, ErrLogInvalid) || errors.Is(err, ownership.ErrClosed) || errors.As(err, &k) && !k.Retriable || errors.Is(err, kerr.UnknownTopicID)
 }
+
+func (l *Log) writeACL() string { return "Write on topic " + l.topic }

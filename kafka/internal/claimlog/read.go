@@ -43,7 +43,7 @@ func (l *Log) poll(ctx context.Context, cl *kgo.Client) ([]*kgo.Record, error) {
 	}
 	for _, e := range fetches.Errors() {
 		if !retriableFetch(e.Err) {
-			return nil, fmt.Errorf("%w: %w", ErrLogInvalid, kclient.WithRemedy(e.Err))
+			return nil, fmt.Errorf("%w: %w", ErrLogInvalid, kclient.WithACL(e.Err, "Read on topic "+l.topic))
 		}
 	}
 	if fetches.Err() != nil {

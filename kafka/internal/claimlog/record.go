@@ -20,6 +20,7 @@ import (
 //	claim/<resource>       {"v":1,"slot":…,"attempt":…,"owner":…,"member":…,"generation":…}
 //	note/<resource>        {"v":1,"slot":…,"attempt":…,"owner":…,"token":…,"event":"held"|"ended"}
 //	address/<resource>     {"v":1,"slot":…,"owner":…,"token":…,"address":…}
+//	revoke/<resource>      {"v":1,"slot":…,"owner":…,"token":…}
 //	base/<value>/<nonce>   {"v":1,"topic":…,"base":…}
 //	group/<nonce>          {"v":1,"topic":…,"group":…}
 //	mark                   {"v":1,"nonce":…}
@@ -51,6 +52,7 @@ const (
 	kindMark
 	kindGroup
 	KindAddress // Where a shard's owner takes requests. The first release ignores these records.
+	KindRevoke  // An operator's request to end one tenure. The first release ignores these too.
 )
 
 // Record is a decoded record. Which fields are set depends on the kind.
@@ -93,6 +95,7 @@ const (
 	basePrefix    = "base/"
 	groupPrefix   = "group/"
 	addressPrefix = "address/"
+	revokePrefix  = "revoke/"
 	markKey       = "mark"
 
 	eventHeld  = "held"
@@ -127,6 +130,8 @@ func (r Record) encode() (key, value []byte) {
 		v = storedValue{Topic: r.topic, Group: r.group}
 	case KindAddress:
 		v = storedValue{Resource: r.Resource, Owner: r.Owner, Token: r.Token, Address: r.Address}
+	case KindRevoke:
+		v = storedValue{Resource: r.Resource, Owner: r.Owner, Token: r.Token}
 	case kindMark:
 		v = storedValue{Nonce: r.nonce}
 	}
@@ -147,6 +152,8 @@ func (r Record) key() string {
 		return groupPrefix + r.nonce
 	case KindAddress:
 		return addressPrefix + r.Resource
+	case KindRevoke:
+		return revokePrefix + r.Resource
 	default:
 		return markKey
 	}
@@ -167,6 +174,8 @@ func decode(key, value []byte) (Record, error) {
 		k = kindGroup
 	case strings.HasPrefix(name, addressPrefix):
 		k = KindAddress
+	case strings.HasPrefix(name, revokePrefix):
+		k = KindRevoke
 	case name == markKey:
 		k = kindMark
 	default:
@@ -190,7 +199,7 @@ func decode(key, value []byte) (Record, error) {
 	var version struct {
 		V int `json:"v"`
 	}
-	if json.Unmarshal(value, &version) == nil && version.V > formatVersion && k != KindAddress { // Addresses affect no token.
+	if json.Unmarshal(value, &version) == nil && version.V > formatVersion && k != KindAddress && k != KindRevoke { // These affect no token.
 		return Record{Kind: kindDamaged}, fmt.Errorf("%w (key %.80q, version %d, known %d)", ErrNewerFormat, name, version.V, formatVersion)
 	}
 	return Record{Kind: kindDamaged}, nil

@@ -7,6 +7,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
+// WithACL is WithRemedy for a request that needs one ACL, such as "Read on topic orders".
+func WithACL(err error, acl string) error {
+	if errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.GroupAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return fmt.Errorf("%w; grant the ACL %s", err, acl)
+	}
+	return WithRemedy(err)
+}
+
 // WithRemedy adds advice to authorization and compatibility errors.
 func WithRemedy(err error) error {
 	switch {

@@ -24,7 +24,7 @@ func DescribeTopic(ctx context.Context, admin *kadm.Client, topic string) (detai
 		}
 	}
 	if err != nil {
-		return detail, "", fmt.Errorf("describing topic %s: %w", topic, WithRemedy(err))
+		return detail, "", fmt.Errorf("describing topic %s: %w", topic, WithACL(err, "Describe or Read on topic "+topic))
 	}
 	return detail, hex.EncodeToString(detail.ID[:]), nil
 }

@@ -1,0 +1,58 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Revoke asks the owner of one tenure, as an [Observer] reported it, to give it up. The owner ends the tenure with
+// [ownership.ErrRevoked]. When the work has ended, the slot moves to another member if there is one, together with the
+// other resources in it; see [Observer.Slot]. A later tenure of the resource is never affected.
+//
+// Revoke returns when the request is in the claims log; use Watch to wait for the result. It neither joins the group
+// nor removes a member: a frozen owner keeps the slot until its session expires. An owner of the first release
+// ignores the request, and a group leader of that release leaves the slot where it is.
+//
+// It needs the Observer's cfg and ACLs, and Write on the claims topic. [ownership.ErrUnknown] means that the request
+// may have been written.
+func Revoke(ctx context.Context, cfg Config, holder ownership.Holder, opts ...kgo.Opt) error {
+	if holder.Vacant() {
+		return nil
+	}
+	o, err := observe(ctx, cfg.withDefaults(), opts)
+	if err != nil {
+		return fmt.Errorf("kafka.Revoke: %w", err)
+	}
+	defer o.Close(ctx)
+	return resourceCall(ctx, o.closing, &o.cfg, "revoking", holder.Resource, func(ctx context.Context, _ string) error {
+		err := o.view.Load().log.Publish(ctx, claimlog.Record{
+			Kind: claimlog.KindRevoke, Resource: holder.Resource, Owner: holder.Owner.String(), Token: holder.Token,
+		})
+		if err == nil || errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed) {
+			return err
+		}
+		return fmt.Errorf("%w: %w", ownership.ErrUnknown, err)
+	})
+}
+
+// Slot returns the "topic/partition" that a resource belongs to. All resources of a slot move together.
+func (o *Observer) Slot(resource string) (string, error) { return slotOf(&o.cfg, resource) }
+
+// onRevocation ends the tenure that a revocation names, and starts to yield its slot. The caller holds mu.
+func (o *Ownership) onRevocation(r claimlog.Record) {
+	slot, _ := o.slotOf(r.Resource)
+	for _, g := range []*grant{o.grantFor(r.Resource), o.grantFor(slot)} {
+		if g != nil && g.token == r.Token && g.superseded == nil {
+			g.superseded = ownership.ErrRevoked
+			o.yielding[slot] = yieldRequested
+			o.reconcileNow.notify()
+		}
+	}
+}

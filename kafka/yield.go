@@ -1,0 +1,87 @@
+package kafka
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// After a revocation, a member yields the slot: it claims nothing there, and asks the group's leader to assign the
+// slot to another member. The move takes the usual two rounds of a cooperative rebalance.
+type yieldState uint8
+
+const (
+	yieldRequested yieldState = iota + 1 // No JoinGroup has carried the request yet.
+	yieldOwned                           // The last JoinGroup listed the slot as owned.
+	yieldReleased                        // The last JoinGroup no longer listed it.
+)
+
+// announceYields returns the slots to yield in the next JoinGroup. The caller holds mu.
+func (o *Ownership) announceYields() []string {
+	for name := range o.yielding {
+		o.yielding[name] = yieldReleased
+		if s := o.slots[name]; s != nil && s.listed {
+			o.yielding[name] = yieldOwned
+		}
+	}
+	return slices.Sorted(maps.Keys(o.yielding))
+}
+
+// finishYields forgets the requests that the leader has completed or declined, and reports whether any need another
+// rebalance. The caller holds mu.
+func (o *Ownership) finishYields(plan map[string]bool) (pending bool) {
+	maps.DeleteFunc(o.yielding, func(name string, state yieldState) bool {
+		return state == yieldReleased || state == yieldOwned && plan[name]
+	})
+	return len(o.yielding) > 0
+}
+
+// MemberBalancer makes the group's leader call Balance.
+func (b balancer) MemberBalancer(members []kmsg.JoinGroupResponseMember) (kgo.GroupMemberBalancer, map[string]struct{}, error) {
+	group, err := kgo.NewConsumerBalancer(b, members)
+	return group, group.MemberTopics(), err
+}
+
+// Balance computes the cooperative-sticky plan, and then moves the yielded slots.
+func (b balancer) Balance(group *kgo.ConsumerBalancer, topics map[string]int32) kgo.IntoSyncAssignment {
+	result := b.GroupBalancer.(kgo.ConsumerBalancerBalance).Balance(group, topics)
+	plan, ok := result.(*kgo.BalancePlan)
+	if !ok {
+		return result
+	}
+	assigned := plan.AsMemberIDMap()
+	group.EachMember(func(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
+		for _, slot := range identityOf(meta).Yield {
+			topic, partition, _ := splitSlot(slot)
+			partitions := assigned[m.MemberID][topic]
+			i, receiver := slices.Index(partitions, partition), receiverOf(group, plan, topic, slot)
+			if i < 0 || receiver == nil {
+				continue
+			}
+			assigned[m.MemberID][topic] = slices.Concat(partitions[:i], partitions[i+1:])
+			stillOwned := slices.ContainsFunc(meta.OwnedPartitions, func(o kmsg.ConsumerMemberMetadataOwnedPartition) bool {
+				return o.Topic == topic && slices.Contains(o.Partitions, partition)
+			})
+			if !stillOwned { // Otherwise its work may be running, so the slot stays unassigned for this round.
+				if assigned[receiver.MemberID] == nil {
+					assigned[receiver.MemberID] = map[string][]int32{}
+				}
+				assigned[receiver.MemberID][topic] = append(slices.Clip(assigned[receiver.MemberID][topic]), partition)
+			}
+		}
+	})
+	return plan
+}
+
+// receiverOf returns the least loaded subscriber of topic that does not yield the slot, or nil.
+func receiverOf(group *kgo.ConsumerBalancer, plan *kgo.BalancePlan, topic, slot string) (receiver *kmsg.JoinGroupResponseMember) {
+	load := func(m *kmsg.JoinGroupResponseMember) int { return len(plan.AsMemberIDMap()[m.MemberID][topic]) }
+	group.EachMember(func(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
+		if slices.Contains(meta.Topics, topic) && !slices.Contains(identityOf(meta).Yield, slot) && (receiver == nil || load(m) < load(receiver)) {
+			receiver = m
+		}
+	})
+	return receiver
+}
