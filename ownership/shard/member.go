@@ -49,7 +49,7 @@ func Join(ctx context.Context, backend Backend, cfg Config, work Work) (*Member,
 	if m.membership, err = backend.Join(ctx, shardset.Spec(cfg), m.serve); err != nil {
 		return nil, fmt.Errorf("joining shard set %s: %w", cfg.Name, err)
 	}
-	m.Router = Router{name: cfg.Name, view: m.membership}
+	m.Router = Router{name: cfg.Name, view: m.reportBalance(cfg.Name)}
 	return m, nil
 }
 

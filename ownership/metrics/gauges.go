@@ -1,0 +1,96 @@
+package metrics
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/shard"
+)
+
+type setMember struct {
+	set   string
+	owner ownership.Owner
+}
+
+// OnBalance implements [shard.HookBalance].
+func (h *Hook) OnBalance(e shard.BalanceEvent) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if key := (setMember{e.Set, e.Owner}); e.Closed {
+		delete(h.balance, key)
+	} else {
+		h.balance[key] = e
+	}
+}
+
+func (h *Hook) observeSets(value func(shard.BalanceEvent) int) metric.Int64Callback {
+	return func(_ context.Context, o metric.Int64Observer) error {
+		worst := map[string]int64{}
+		h.mu.Lock()
+		for _, e := range h.balance {
+			set := h.boundedName(e.Set)
+			worst[set] = max(worst[set], int64(value(e)))
+		}
+		h.mu.Unlock()
+		observeAll(o, "set", worst)
+		return nil
+	}
+}
+
+// lagEvent is sink.LagEvent. Importing package sink would compile both drivers.
+type lagEvent = struct {
+	Group, Topic string
+	Partition    int32
+	Lag          int64
+}
+
+type lagSample struct {
+	lag   int64
+	taken time.Time
+}
+
+// maxLagAge expires a sample that arrived after its tenure had ended.
+const maxLagAge = 2 * time.Minute
+
+// OnLag implements sink.HookLag.
+func (h *Hook) OnLag(e lagEvent) {
+	resource := fmt.Sprintf("%s/%d", e.Topic, e.Partition)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.lag[resource] == nil {
+		h.lag[resource] = map[string]lagSample{}
+	}
+	h.lag[resource][e.Group] = lagSample{e.Lag, time.Now()}
+}
+
+func (h *Hook) forgetLag(resource string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	delete(h.lag, resource)
+}
+
+func (h *Hook) observeLag(_ context.Context, o metric.Int64Observer) error {
+	total := map[string]int64{}
+	h.mu.Lock()
+	for _, groups := range h.lag {
+		maps.DeleteFunc(groups, func(_ string, s lagSample) bool { return time.Since(s.taken) > maxLagAge })
+		for group, s := range groups {
+			total[h.boundedName(group)] += s.lag
+		}
+	}
+	h.mu.Unlock()
+	observeAll(o, "group", total)
+	return nil
+}
+
+func observeAll(o metric.Int64Observer, key string, values map[string]int64) {
+	for name, value := range values {
+		o.Observe(value, metric.WithAttributes(attribute.String(key, name)))
+	}
+}

@@ -1,0 +1,140 @@
+// Package metrics records Tenure's events with the OpenTelemetry API. Create one [Hook] per process, and add it to the
+// Hooks of every ownership, fence, journal, Worker and sink. docs/operations.md lists the metrics, and alerts.yaml in
+// this directory has Prometheus alert rules.
+//
+// No label contains a resource, owner, token or error text, so the number of series is bounded.
+package metrics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/metric"
+
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+	"github.com/tenure-go/tenure/ownership/shard"
+)
+
+// Hook is an [ownership.Hook] that records metrics. It is safe for concurrent use.
+type Hook struct {
+	transitions, unknown, troubles metric.Int64Counter
+	claims, renewals, writes       metric.Float64Histogram
+	verdicts                       [len(verdictLabels)]atomic.Int64 // Cheaper than a counter on the write path.
+	held                           atomic.Int64
+
+	mu      sync.Mutex
+	names   map[string]bool // Label values that the user chose.
+	balance map[setMember]shard.BalanceEvent
+	lag     map[string]map[string]lagSample // By resource, then by group.
+}
+
+var latencyBuckets = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30}
+
+// New returns a hook that records to provider.
+func New(provider metric.MeterProvider) (*Hook, error) {
+	if provider == nil {
+		return nil, ownership.Invalid("provider", "nil", "must not be nil", "pass otel.GetMeterProvider()")
+	}
+	meter := provider.Meter("github.com/tenure-go/tenure")
+	var errs []error
+	counter := func(name, help string) metric.Int64Counter {
+		c, err := meter.Int64Counter(name, metric.WithDescription(help))
+		errs = append(errs, err)
+		return c
+	}
+	latency := func(name, help string) metric.Float64Histogram {
+		h, err := meter.Float64Histogram(name, metric.WithDescription(help), metric.WithUnit("s"), metric.WithExplicitBucketBoundaries(latencyBuckets...))
+		errs = append(errs, err)
+		return h
+	}
+	gauge := func(name, help string, observe metric.Int64Callback) {
+		_, err := meter.Int64ObservableGauge(name, metric.WithDescription(help), metric.WithInt64Callback(observe))
+		errs = append(errs, err)
+	}
+	h := &Hook{
+		transitions: counter("tenure.transitions", "State changes of tenures."),
+		unknown:     counter("tenure.unknown_outcomes", "Requests whose outcome was unknown at first."),
+		troubles:    counter("tenure.troubles", "Retried errors and configuration warnings."),
+		claims:      latency("tenure.claim.duration", "Latency of claims."),
+		renewals:    latency("tenure.renewal.duration", "Latency of session renewals."),
+		writes:      latency("tenure.write.duration", "Latency of fenced writes."),
+		names:       map[string]bool{}, balance: map[setMember]shard.BalanceEvent{}, lag: map[string]map[string]lagSample{},
+	}
+	gauge("tenure.held", "Tenures in state Held.", h.observeHeld)
+	gauge("tenure.shard.imbalance", "Shards that members own beyond their targets.", h.observeSets(func(e shard.BalanceEvent) int { return e.Surplus }))
+	gauge("tenure.shard.unowned", "Shards without a live owner.", h.observeSets(func(e shard.BalanceEvent) int { return e.Unowned }))
+	gauge("tenure.sink.lag", "Offsets that this process's partitions are behind.", h.observeLag)
+	_, err := meter.Int64ObservableCounter("tenure.verdicts", metric.WithDescription("Verdicts of fenced writes and takeovers."), metric.WithInt64Callback(h.observeVerdicts))
+	if err := errors.Join(append(errs, err)...); err != nil {
+		return nil, fmt.Errorf("metrics.New: %w", err)
+	}
+	// Prometheus sees a counter's first increase only if the series already exists.
+	ctx := context.Background()
+	h.troubles.Add(ctx, 0)
+	for _, c := range causes {
+		h.transitions.Add(ctx, 0, transitionLabels(ownership.Lost, c.err))
+	}
+	for _, op := range operations {
+		h.unknown.Add(ctx, 0, operationLabel(op))
+	}
+	return h, nil
+}
+
+// OnTransition implements [ownership.HookTransition].
+func (h *Hook) OnTransition(e ownership.Transition) {
+	h.transitions.Add(context.Background(), 1, transitionLabels(e.To, e.Cause))
+	if e.To == ownership.Held {
+		h.held.Add(1)
+	}
+	if e.From == ownership.Held {
+		h.held.Add(-1)
+	}
+	if e.To.Terminal() {
+		h.forgetLag(e.Tenure.Resource())
+	}
+}
+
+// OnClaim implements [ownership.HookClaim].
+func (h *Hook) OnClaim(e ownership.ClaimEvent) {
+	h.claims.Record(context.Background(), e.Latency.Seconds(), outcomeLabel(e.Outcome))
+}
+
+// OnRenewal implements [ownership.HookRenewal].
+func (h *Hook) OnRenewal(e ownership.RenewalEvent) {
+	h.renewals.Record(context.Background(), e.Latency.Seconds(), outcomeLabel(e.Outcome))
+}
+
+// OnUnknown implements [ownership.HookUnknown].
+func (h *Hook) OnUnknown(e ownership.UnknownEvent) {
+	if e.Resolved == ownership.Unknown {
+		h.unknown.Add(context.Background(), 1, operationLabel(e.Op))
+	}
+}
+
+// OnTrouble implements [ownership.HookTrouble].
+func (h *Hook) OnTrouble(ownership.TroubleEvent) { h.troubles.Add(context.Background(), 1) }
+
+// OnVerdict implements [fence.HookVerdict].
+func (h *Hook) OnVerdict(e fence.VerdictEvent) {
+	h.verdicts[verdictOf(e)].Add(1)
+	if e.Latency > 0 {
+		h.writes.Record(context.Background(), e.Latency.Seconds())
+	}
+}
+
+func (h *Hook) observeVerdicts(_ context.Context, o metric.Int64Observer) error {
+	for i, label := range verdictLabels {
+		o.Observe(h.verdicts[i].Load(), metric.WithAttributes(attribute.String("verdict", label)))
+	}
+	return nil
+}
+
+func (h *Hook) observeHeld(_ context.Context, o metric.Int64Observer) error {
+	o.Observe(h.held.Load())
+	return nil
+}

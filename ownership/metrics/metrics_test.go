@@ -1,0 +1,159 @@
+package metrics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"regexp"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/sdk/metric"
+	"go.opentelemetry.io/otel/sdk/metric/metricdata"
+
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+	"github.com/tenure-go/tenure/ownership/lease"
+	"github.com/tenure-go/tenure/ownership/memory"
+	"github.com/tenure-go/tenure/ownership/shard"
+	"github.com/tenure-go/tenure/sink"
+)
+
+var _ sink.HookLag = (*Hook)(nil)
+
+type recorder struct {
+	*Hook
+	t      testing.TB
+	reader *metric.ManualReader
+}
+
+func newRecorder(t testing.TB) recorder {
+	reader := metric.NewManualReader()
+	h, err := New(metric.NewMeterProvider(metric.WithReader(reader)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return recorder{h, t, reader}
+}
+
+func (r recorder) attach(c *lease.Config) { c.Hooks = ownership.Hooks{r.Hook} }
+
+// series returns each series' value, or its count for a histogram.
+func (r recorder) series() map[string]int64 {
+	var data metricdata.ResourceMetrics
+	if err := r.reader.Collect(r.t.Context(), &data); err != nil {
+		r.t.Fatal(err)
+	}
+	values := map[string]int64{}
+	for _, m := range data.ScopeMetrics[0].Metrics {
+		var points []metricdata.DataPoint[int64]
+		switch d := m.Data.(type) {
+		case metricdata.Sum[int64]:
+			points = d.DataPoints
+		case metricdata.Gauge[int64]:
+			points = d.DataPoints
+		case metricdata.Histogram[float64]:
+			for _, p := range d.DataPoints {
+				points = append(points, metricdata.DataPoint[int64]{Attributes: p.Attributes, Value: int64(p.Count)})
+			}
+		}
+		for _, p := range points {
+			values[m.Name+"{"+p.Attributes.Encoded(attribute.DefaultEncoder())+"}"] = p.Value
+		}
+	}
+	return values
+}
+
+const absent = -1
+
+func (r recorder) want(name string, value int64) {
+	r.t.Helper()
+	if got, ok := r.series()["tenure."+name]; ok && got != value || !ok && value != absent {
+		r.t.Errorf("want %s = %d in %v", name, value, r.series())
+	}
+}
+
+func TestTenureMetrics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecorder(t)
+		own, _ := memory.New("a", r.attach)
+		defer own.Close(t.Context())
+		tenures, err := own.TryAcquireMany(t.Context(), []string{"orders/0", "orders/1"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.OnLag(sink.LagEvent{Group: "g", Topic: "orders", Partition: 0, Lag: 5})
+		r.OnLag(sink.LagEvent{Group: "g", Topic: "orders", Partition: 1, Lag: 7})
+		time.Sleep(5 * time.Second)
+		r.want("held{}", 2)
+		r.want("claim.duration{outcome=applied}", 2)
+		r.want("renewal.duration{outcome=applied}", 1)
+		r.want("sink.lag{group=g}", 12)
+		r.want("transitions{cause=revoked,state=lost}", 0)
+		_ = own.Revoke(t.Context(), "orders/0")
+		time.Sleep(5 * time.Second)
+		r.want("transitions{cause=revoked,state=lost}", 1)
+		r.want("sink.lag{group=g}", 7)
+		_ = tenures[1].Release(t.Context())
+		r.want("transitions{cause=released,state=released}", 1)
+		r.want("held{}", 0)
+		r.want("sink.lag{group=g}", absent)
+	})
+}
+
+func TestShardMetrics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecorder(t)
+		backend, _ := memory.Shards(memory.NewStore(memory.StoreOptions{}), "a", r.attach)
+		m, err := shard.Join(t.Context(), backend, shard.Config{Name: "s", Size: 8, MaxShards: 5}, func(ctx context.Context, _ int, _ *ownership.Tenure) error {
+			<-ctx.Done()
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		r.want("shard.unowned{set=s}", 3)
+		r.want("shard.imbalance{set=s}", 0)
+		_ = m.Close(t.Context())
+		r.want("shard.unowned{set=s}", absent)
+	})
+}
+
+func TestVerdictMetrics(t *testing.T) {
+	r := newRecorder(t)
+	for label, e := range map[string]fence.VerdictEvent{
+		"accepted": {Verdict: fence.Accepted, Latency: time.Millisecond}, "stale": {Verdict: fence.Stale},
+		"would_refuse": {Verdict: fence.Stale, Observed: true}, "expired": {Verdict: fence.NotApplied, Err: ownership.ErrExpired},
+		"not_applied": {Verdict: fence.NotApplied, Err: ownership.ErrClosed}, "unknown": {Verdict: 200},
+	} {
+		r.want("verdicts{verdict="+label+"}", 0)
+		r.OnVerdict(e)
+		r.want("verdicts{verdict="+label+"}", 1)
+	}
+	r.want("write.duration{}", 1)
+}
+
+func TestLabelsAreBounded(t *testing.T) {
+	r := newRecorder(t)
+	for i := range 1000 {
+		name := fmt.Sprint("name-", i)
+		r.OnUnknown(ownership.UnknownEvent{Op: name, Resource: name})
+		r.OnUnknown(ownership.UnknownEvent{Op: name, Resolved: ownership.Applied})
+		r.OnTransition(ownership.Transition{To: ownership.Suspect, Cause: errors.New(name)})
+		r.OnLag(sink.LagEvent{Group: name, Topic: name, Lag: 1})
+	}
+	r.want("unknown_outcomes{operation=other}", 1000)
+	r.want("transitions{cause=other,state=suspect}", 1000)
+	r.want("sink.lag{group=other}", 1000-maxNames)
+}
+
+func TestImportsOnlyTheAPI(t *testing.T) {
+	out, err := exec.Command("go", "list", "-deps").Output()
+	if heavy := regexp.MustCompile(`otel/sdk|prometheus|gocql|franz-go`).Find(out); err != nil || heavy != nil {
+		t.Errorf("imports %s, %v", heavy, err)
+	}
+}
