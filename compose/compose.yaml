@@ -1,10 +1,9 @@
-# Payments go from Kafka to accounts in Cassandra, by three workers, each a container.
-# README.md beside this file says how to play.
+# Three workers move payments from Kafka to Cassandra. See README.md.
 name: tenure
 
 x-ours: &ours
   image: tenure-demo
-  pull_policy: never # it is built, once, for the service demo
+  pull_policy: never # the service demo builds it
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
@@ -16,10 +15,10 @@ x-worker: &worker
   depends_on: [demo]
 
 services:
-  enough-memory: # without it servers do not fail, but crawl, and the page never comes
+  enough-memory: # with too little memory, the servers hang instead of failing
     image: apache/kafka:4.1.1
     environment:
-      MEMORY_NEEDED: ${MEMORY_NEEDED:-1300} # MB; with 900 it was slow, and with 550 no page came
+      MEMORY_NEEDED: ${MEMORY_NEEDED:-1300} # MB
     network_mode: none
     entrypoint: [bash, -c]
     command:
@@ -27,7 +26,7 @@ services:
         while read -r name kilobytes _; do
           [ "$$name" != MemAvailable: ] || free=$$((kilobytes / 1024))
         done </proc/meminfo
-        [ -e /tmp/enough ] || [ "$$free" -ge "$$MEMORY_NEEDED" ] && exec touch /tmp/enough # when all run already, less is free
+        [ -e /tmp/enough ] || [ "$$free" -ge "$$MEMORY_NEEDED" ] && exec touch /tmp/enough # check only at the first start
         echo "Docker has $$free MB of free memory, and this needs $$MEMORY_NEEDED MB. Close something, or give Docker more."
         exit 1
 
@@ -44,7 +43,7 @@ services:
       CASSANDRA_SEEDS: cassandra
       MAX_HEAP_SIZE: 512M
       HEAP_NEWSIZE: 128M
-      # The quarantine follows the ring delay by default: so short a one makes three nodes forget each other as they join.
+      # The quarantine defaults to a multiple of the ring delay. If it is that short, joining nodes drop each other.
       JVM_EXTRA_OPTS: >-
         -Dcassandra.skip_wait_for_gossip_to_settle=0 -Dcassandra.ring_delay_ms=1000
         -Dcassandra.gossip_quarantine_delay_ms=60000
@@ -88,6 +87,8 @@ services:
       context: ..
       dockerfile: compose/Dockerfile
     pull_policy: build
+    environment:
+      TENURE_KAFKA: kafka # for the tenure command
     command: [--kafka, "kafka:9092", --cassandra, cassandra, --workers, ":7000", --page, ":${PAGE_PORT:-8080}"]
     depends_on:
       cassandra: {condition: service_healthy}

@@ -1,4 +1,4 @@
-# Three Cassandra nodes and three brokers, to be laid over compose.yaml:
+# Three Cassandra nodes and three brokers, as an override of compose.yaml:
 #
 #   docker compose -f compose.yaml -f three.yaml up
 services:
@@ -6,7 +6,7 @@ services:
     environment:
       MEMORY_NEEDED: ${MEMORY_NEEDED:-3500}
 
-  cassandra: # all start at once, and would choose the same tokens: each is told where it stands
+  cassandra: # nodes that start together would choose the same token
     environment:
       CASSANDRA_SEEDS: &seeds cassandra,cassandra-2,cassandra-3
       JVM_OPTS: -Dcassandra.initial_token=-9223372036854775808
@@ -41,6 +41,8 @@ services:
       KAFKA_ADVERTISED_LISTENERS: PLAINTEXT://kafka-3:9092
 
   demo:
+    environment:
+      TENURE_KAFKA: kafka,kafka-2,kafka-3
     command: [--kafka, "kafka:9092,kafka-2:9092,kafka-3:9092", --cassandra, "cassandra,cassandra-2,cassandra-3", --workers, ":7000", --page, ":${PAGE_PORT:-8080}"]
     depends_on:
       cassandra-2: {condition: service_healthy}

@@ -34,6 +34,7 @@ var groups = []struct {
 	{"Ownership over a consumer group", "kafka", kafkaMutants},
 	{"Transactions under a tenure, and the worker", "kafka", kafkaFenceMutants},
 	{"Kafka into Cassandra, exactly once", "sink", sinkMutants},
+	{"Observers, revocation and the command", "", operationsMutants},
 }
 
 const root = "../.."

@@ -1,0 +1,124 @@
+package main
+
+import (
+	"context"
+	"io"
+	"log"
+	"net"
+	"strconv"
+	"time"
+
+	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/shard"
+)
+
+type cassandraBackend struct {
+	app     *app
+	session *gocql.Session
+	cfg     cassandra.Config
+}
+
+func (a *app) cassandraConfig() (cassandra.Config, error) {
+	cfg := cassandra.Config{
+		Keyspace: a.keyspace, DataCenter: a.dataCenter, AllowSingleReplica: a.allowSingleReplica,
+		Timing: ownership.Timing{TTL: a.ttl}, TokenFloor: ownership.Token(a.tokenFloor), LockDelay: a.lockDelay,
+	}
+	if cfg.DataCenter != "" {
+		cfg.Serial = gocql.LocalSerial
+	}
+	if cfg.Keyspace == "" {
+		return cfg, usageError("Cassandra needs --keyspace or TENURE_KEYSPACE")
+	}
+	return cfg, nil
+}
+
+func (a *app) connectCassandra(ctx context.Context) (*cassandraBackend, error) {
+	cfg, err := a.cassandraConfig()
+	if err != nil {
+		return nil, err
+	}
+	if err := cassandra.Configure(gocql.NewCluster(), cfg); err != nil {
+		return nil, exitError{exitUsage, err}
+	}
+	b := &cassandraBackend{app: a, cfg: cfg}
+	return b, a.cassandra.connect(ctx, b.open)
+}
+
+func (b *cassandraBackend) open(ctx context.Context, c connection) error {
+	cluster := gocql.NewCluster(c.addresses...)
+	_, port, _ := net.SplitHostPort(c.addresses[0])
+	cluster.Port, _ = strconv.Atoi(port) // for the nodes that gocql discovers
+	cluster.NumConns, cluster.ConnectTimeout, cluster.Logger = 1, 4*time.Second, log.New(io.Discard, "", 0)
+	if c.tls != nil {
+		cluster.SslOpts = &gocql.SslOptions{Config: c.tls, EnableHostVerification: true}
+	}
+	if c.password != "" {
+		cluster.Authenticator = gocql.PasswordAuthenticator{Username: b.app.cassandra.user, Password: c.password}
+	}
+	session, err := cassandra.Connect(ctx, cluster, b.cfg)
+	if err == nil {
+		b.session, b.app.cleanup = session, append(b.app.cleanup, session.Close)
+	}
+	return err
+}
+
+// adoptStored switches to the settings that are stored in the keyspace.
+func (b *cassandraBackend) adoptStored(ctx context.Context) error {
+	stored, err := cassandra.StoredConfig(ctx, b.session, b.cfg)
+	if err != nil {
+		return err
+	}
+	if b.cfg.Buckets = stored.Buckets; b.cfg.DataCenter != "" || stored.DataCenter == "" {
+		return nil // The library reports a wrong --datacenter.
+	}
+	b.cfg = stored
+	return b.app.cassandra.connect(ctx, b.open)
+}
+
+// readConfig is for operations that grant no token, and so work with any replication.
+func (b *cassandraBackend) readConfig() cassandra.Config {
+	cfg := b.cfg
+	cfg.Owner, cfg.AllowSingleReplica = "operator", true
+	return cfg
+}
+
+func (*cassandraBackend) groups(context.Context) ([]string, error) { return []string{""}, nil }
+
+func (*cassandraBackend) groupOf(context.Context, string) (string, error) { return "", nil }
+
+func (b *cassandraBackend) observer(ctx context.Context, _ string) (ownership.Observer, error) {
+	return cassandra.NewObserver(ctx, b.session, b.cfg)
+}
+
+func (b *cassandraBackend) shards(ctx context.Context) (shard.Backend, error) {
+	return cassandra.Shards(ctx, b.session, b.readConfig())
+}
+
+func (b *cassandraBackend) lock(ctx context.Context, _, owner string, hooks ownership.Hooks) (ownership.Ownership, error) {
+	cfg := b.cfg
+	cfg.Owner, cfg.Hooks = owner, hooks
+	return cassandra.New(ctx, b.session, cfg)
+}
+
+func (b *cassandraBackend) revoke(ctx context.Context, _ string, h ownership.Holder, force bool) error {
+	own, err := cassandra.New(ctx, b.session, b.readConfig())
+	if err != nil {
+		return err
+	}
+	b.app.closeAtExit(own)
+	if force {
+		return own.RevokeForce(ctx, h.Resource)
+	}
+	return own.Revoke(ctx, h.Resource)
+}
+
+func (a *app) journals(ctx context.Context) (*cassandra.JournalAdmin, error) {
+	b, err := a.connectCassandra(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return cassandra.NewJournalAdmin(ctx, b.session, cassandra.JournalConfig{Keyspace: b.cfg.Keyspace, Serial: b.cfg.Serial, DataCenter: b.cfg.DataCenter})
+}

@@ -1,0 +1,116 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/gocql/gocql"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+func hold(t *testing.T, own ownership.Ownership, resources ...string) {
+	t.Cleanup(func() { own.Close(context.Background()) })
+	for _, resource := range resources {
+		held, err := own.Acquire(t.Context(), resource)
+		must(t, err)
+		context.AfterFunc(held.Context(), func() { held.Release(context.Background()) })
+	}
+}
+
+func testReadAndRevoke(c cli, own ownership.Ownership, widest ...string) {
+	const name = "é\x1b[2J\n\u009b\u202e"
+	hold(c.T, own, "job", name)
+	c.want(0, `é\x1b[2J\n\u009b\u202e  worker#`, "list")
+	var decoded holderRow
+	if err := json.Unmarshal([]byte(c.want(0, `\u009b\u202e`, "list", "é", "--json")), &decoded); err != nil || decoded.Resource != name {
+		c.Errorf("decoded %+v, %v", decoded, err)
+	}
+	c.want(0, "worker#", "members")
+	c.want(0, "held", "history", "job")
+	c.want(0, "(vacant)", "holder", "unused")
+	c.want(1, `also loses "é\x1b`, append(widest, "job")...)
+	c.want(0, "worker#", "holder", "job")
+	c.want(0, "(vacant)", "revoke", "--yes", "job")
+	c.want(0, "worker#", "holder", name)
+}
+
+func TestCommandsOnCassandra(t *testing.T) {
+	t.Parallel()
+	c, fake, _ := onCassandra(t, "--buckets=4", "--datacenter=datacenter1")
+	c.want(0, "ready", "schema", "apply")
+	c.want(1, "Buckets", "schema", "apply", "--buckets=5")
+	c.want(1, "error", "doctor", "--allow-single-replica=false")
+	cfg := cassandra.Config{Keyspace: "app", Owner: "worker", AllowSingleReplica: true, Buckets: 4, Serial: gocql.LocalSerial, DataCenter: "datacenter1"}
+	db, err := cassandra.Connect(t.Context(), fake.ClusterConfig(), cfg)
+	must(t, err)
+	t.Cleanup(db.Close)
+	own, err := cassandra.New(t.Context(), db, cfg)
+	must(t, err)
+	testReadAndRevoke(c, own, "revoke", "--force")
+}
+
+func TestCommandsOnKafka(t *testing.T) {
+	t.Parallel()
+	c, fake := onKafka(t)
+	c.want(exitUnchecked, "not checked", "doctor")
+	c.want(1, "must exist", "doctor", "--group=app")
+	c.want(0, "ready", "schema", "apply", "--group=app", "--slots=1")
+	own, err := kafka.New(t.Context(), kafka.Config{Group: "app", Slots: 1, Owner: "worker", AllowSingleReplica: true}, kgo.SeedBrokers(fake.ListenAddrs()...))
+	must(t, err)
+	testReadAndRevoke(c, own, "revoke")
+}
+
+func TestSinkStatus(t *testing.T) {
+	c, fake := onKafka(t)
+	c.want(0, "ready", "schema", "apply", "--group=app")
+	seeds := kgo.SeedBrokers(fake.ListenAddrs()...)
+	client, err := kgo.NewClient(seeds, kgo.DefaultProduceTopic("orders"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	must(t, err)
+	defer client.Close()
+	_, err = kadm.NewClient(client).CreateTopic(t.Context(), 2, 1, nil, "orders")
+	must(t, err)
+	must(t, client.ProduceSync(t.Context(), &kgo.Record{}, &kgo.Record{}, &kgo.Record{}).FirstErr())
+	must(t, kadm.NewClient(client).CommitAllOffsets(t.Context(), "app", kadm.Offsets{"orders": {0: {Topic: "orders", At: 1}}}))
+	own, err := kafka.New(t.Context(), kafka.Config{Group: "app", Topics: []string{"orders"}, Owner: "worker", AllowSingleReplica: true}, seeds)
+	must(t, err)
+	hold(t, own, "orders/0")
+	c.want(0, `"offset":1,"end":3,"lag":2,"state":"behind"`, "status", "sink", "app", "--json")
+	c.want(0, "unowned", "status", "sink", "app")
+}
+
+func TestDiscard(t *testing.T) {
+	c, fake, db := onCassandra(t, "--journal")
+	must(t, db.Query("CREATE TABLE app.t (k int PRIMARY KEY, v int)").Exec())
+	journal, err := cassandra.NewJournal(t.Context(), db, cassandra.JournalConfig{Keyspace: "app", Tables: []string{"t"}})
+	must(t, err)
+	w, err := journal.TakeOverAs(t.Context(), fence.Stamp{Token: 1}, "j")
+	must(t, err)
+	fake.Inject(cqlfake.Fault{Kind: cqlfake.KindExecute, Table: "t", Times: -1, Err: &cqlfake.Error{Code: gocql.ErrCodeUnauthorized, Message: "no MODIFY permission"},
+		If: func(r cqlfake.Request) bool { return strings.HasPrefix(r.Statements[0].Text, "UPDATE") }})
+	_, _ = w.Write(t.Context(), cassandra.CQL("UPDATE t SET v = 1 WHERE k = ?", 1))
+	var status journalRow
+	until(t, "the journal is blocked", func() bool {
+		return json.Unmarshal([]byte(c.want(0, "", "status", "journal", "--json")), &status) == nil && status.State == "blocked"
+	})
+	c.want(1, "does not block", "discard", "--yes", "j", "1")
+	c.want(1, "nothing was changed", "discard", "j", fmt.Sprint(status.Entry))
+	c.want(0, "no MODIFY permission", "discard", "--yes", "j", fmt.Sprint(status.Entry))
+	c.want(0, " ok ", "status", "journal", "j")
+	c.want(1, "no journal", "status", "journal", "other")
+}
+
+func TestJobGroupIsStable(t *testing.T) {
+	if got := new(settings).jobGroup("a/b"); got != "tenure-run-a-b-c14cddc033f64b9d" {
+		t.Error(got)
+	}
+}

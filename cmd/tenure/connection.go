@@ -1,0 +1,92 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"time"
+)
+
+// connection is an endpoint whose files have been read.
+type connection struct {
+	addresses []string
+	password  string
+	tls       *tls.Config
+}
+
+// connect calls open. The drivers retry or flatten network and TLS errors, so after a failure it dials the hosts
+// itself to find the cause. It reserves a quarter of the time of ctx for that.
+func (e *endpoint) connect(ctx context.Context, open func(context.Context, connection) error) error {
+	addresses, addressErr := e.addresses()
+	password, passwordErr := e.password()
+	secure, tlsErr := e.tlsConfig()
+	if err := cmp.Or(addressErr, passwordErr, tlsErr); err != nil {
+		return err
+	}
+	deadline, _ := ctx.Deadline()
+	limit := min(time.Until(deadline), time.Minute)
+	opening, cancel := context.WithTimeout(ctx, limit*3/4)
+	defer cancel()
+	err := open(opening, connection{addresses, password, secure})
+	if _, usage := errors.AsType[exitError](err); err == nil || usage {
+		return err
+	}
+	ctx, cancel = context.WithTimeout(ctx, min(limit/5, 3*time.Second))
+	defer cancel()
+	results := make(chan error, len(addresses))
+	for _, address := range addresses {
+		go func() { results <- e.diagnose(ctx, address, secure) }()
+	}
+	var causes []error
+	for range addresses {
+		cause := <-results
+		if cause == nil { // The transport works, so the driver's error is the better one.
+			return err
+		}
+		causes = append(causes, cause)
+	}
+	return errors.Join(causes...)
+}
+
+// diagnose returns the network or TLS problem of one address, if it has one. It sends no password.
+func (e *endpoint) diagnose(ctx context.Context, address string, secure *tls.Config) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return fmt.Errorf("cannot reach %s: %w; check the address in --%s", address, err, e.name)
+	}
+	defer conn.Close()
+	deadline, _ := ctx.Deadline()
+	_ = conn.SetDeadline(deadline)
+	cfg := cmp.Or(secure, &tls.Config{}).Clone()
+	if cfg.ServerName == "" {
+		cfg.ServerName, _, _ = net.SplitHostPort(address)
+	}
+	requested := false
+	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		if requested = true; len(cfg.Certificates) > 0 {
+			return &cfg.Certificates[0], nil
+		}
+		return &tls.Certificate{}, nil
+	}
+	client := tls.Client(conn, cfg)
+	if err = client.Handshake(); err == nil && requested { // TLS 1.3 rejects a client after the handshake.
+		if _, err = client.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {
+			err = nil
+		}
+	}
+	switch _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); {
+	case secure == nil && (err == nil || untrusted || requested):
+		return fmt.Errorf("%s uses TLS; pass --%s-tls or --%[2]s-ca", address, e.name)
+	case secure == nil || err == nil:
+		return nil
+	case untrusted:
+		return fmt.Errorf("the server certificate of %s is not trusted: %w; check --%s-ca and --%[3]s-server-name", address, err, e.name)
+	case requested:
+		return fmt.Errorf("%s requires a client certificate that it trusts: %w; check --%s-cert", address, err, e.name)
+	}
+	return fmt.Errorf("the TLS handshake with %s failed: %w; check that this port uses TLS", address, err)
+}

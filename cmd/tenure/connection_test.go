@@ -1,0 +1,74 @@
+package main
+
+import (
+	"crypto/tls"
+	"encoding/pem"
+	"io"
+	"log"
+	"net"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/tenure-go/tenure/cassandra/cqlfake"
+)
+
+func file(t *testing.T, text string) string {
+	path := filepath.Join(t.TempDir(), "file")
+	must(t, os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+func TestAddresses(t *testing.T) {
+	for hosts, want := range map[string]string{
+		" a, b:1 ,,c\td\r\n": "a:9 b:1 c:9 d:9", "::1 [::2] [::3]:1": "[::1]:9 [::2]:9 [::3]:1",
+		"a:": "", ":1": "", "a:65536": "", "a:b:c": "", " , ": "", "user:secret@a": "",
+	} {
+		got, err := (&endpoint{hosts: hosts, defaultPort: "9"}).addresses()
+		if strings.Join(got, " ") != want || want == "" && (err == nil || strings.Contains(err.Error(), "secret")) {
+			t.Errorf("%q: %v, %v", hosts, got, err)
+		}
+	}
+}
+
+func TestPasswords(t *testing.T) {
+	fake := cqlfake.Start(t, cqlfake.Options{Listen: "127.0.0.1:0", Users: map[string]string{"root": " s3cret ", "reader": " s3cret "},
+		Permissions: map[string][]string{"reader": {"SELECT ON KEYSPACE app"}}})
+	t.Setenv("TENURE_CASSANDRA", fake.Addresses()[0])
+	t.Setenv("TENURE_CASSANDRA_USER", "root")
+	t.Setenv("TENURE_CASSANDRA_PASSWORD", " s3cret ")
+	c := cli{t, []string{"--keyspace=app", "--allow-single-replica"}}
+	c.want(0, "ready", "schema", "apply", "--replication=datacenter1=1")
+	c.want(exitUnchecked, "not checked", "doctor", "--cassandra-user=reader")
+	t.Setenv("TENURE_CASSANDRA_PASSWORD", "s3cret2")
+	for _, end := range []string{"", "\n", "\r\n"} {
+		c.want(0, "RESOURCE", "list", "--cassandra-password-file", file(t, " s3cret "+end))
+	}
+	out := c.want(1, "its password", "list") + c.want(0, "Usage", "--help") + c.want(2, "unknown flag", "list", "--cassandra-password=s3cret") +
+		c.want(1, "reading --cassandra-password-file", "list", "--cassandra-password-file=s3cret")
+	if strings.Contains(out, "s3cret") {
+		t.Error("a password was printed:", out)
+	}
+}
+
+func TestConnectionErrors(t *testing.T) {
+	server := httptest.NewUnstartedServer(nil)
+	server.TLS, server.Config.ErrorLog = &tls.Config{ClientAuth: tls.RequireAnyClientCert}, log.New(io.Discard, "", 0)
+	server.StartTLS()
+	defer server.Close()
+	ca := file(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+	for _, flag := range []string{"--cassandra", "--kafka"} {
+		c := cli{t, []string{"list", "--keyspace=app", flag, server.Listener.Addr().String()}}
+		c.want(1, "uses TLS")
+		c.want(1, "unknown authority", flag+"-tls")
+		c.want(1, "requires a client certificate", flag+"-ca", ca)
+		c.want(1, "no PEM certificate", flag+"-ca", file(t, "text"))
+		silent, err := net.Listen("tcp", "127.0.0.1:0")
+		must(t, err)
+		c.want(1, silent.Addr().String(), flag, silent.Addr().String(), "--timeout=300ms")
+		silent.Close()
+		c.want(1, "refused", flag, silent.Addr().String())
+	}
+}

@@ -1,0 +1,155 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/kafka"
+)
+
+type checkRow struct {
+	Backend string `json:"backend"`
+	State   string `json:"state"`
+	Detail  string `json:"detail"`
+}
+
+func (r checkRow) cells() []string { return []string{r.Backend, r.State, r.Detail} }
+
+const statePassed, stateWarning, stateError, stateUnchecked = "passed", "warning", "error", "not checked"
+
+// doctor collects the results of the checks.
+type doctor struct {
+	*app
+	topics, tables []string
+	strict         bool
+	rows           []checkRow
+}
+
+func (a *app) doctorCommand() *cobra.Command {
+	d := &doctor{app: a}
+	cmd := &cobra.Command{
+		Use: "doctor", Short: "Check that the clusters are set up safely", Args: cobra.NoArgs,
+		Long: "Check that the clusters are set up safely.\n\nThe exit status is 0 if every check ran without an error, 1 after an error, and 3 if something was not checked.",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := cmp.Or(d.check(cmd.Context(), &a.cassandra, d.checkCassandra), d.check(cmd.Context(), &a.kafka, d.checkKafka)); err != nil {
+				return err
+			}
+			if len(d.rows) == 0 {
+				return errNoBackend
+			}
+			return cmp.Or(printRows(a.table("BACKEND", "STATE", "DETAIL"), d.rows...), d.result())
+		},
+	}
+	cmd.Flags().StringSliceVar(&d.topics, "topics", nil, "Kafka topics that the group owns (default: detected)")
+	cmd.Flags().StringSliceVar(&d.tables, "tables", nil, "check these fenced tables instead of the ownership tables")
+	cmd.Flags().BoolVar(&d.strict, "strict", false, "treat warnings as errors")
+	return cmd
+}
+
+func (d *doctor) result() (err error) {
+	for _, r := range d.rows {
+		if r.State == stateError || r.State == stateWarning && d.strict {
+			return exitError{status: exitFailed}
+		}
+		if r.State == stateUnchecked {
+			err = exitError{status: exitUnchecked}
+		}
+	}
+	return err
+}
+
+func (d *doctor) add(e *endpoint, state string, details ...string) {
+	for _, detail := range details {
+		d.rows = append(d.rows, checkRow{e.name, state, commandTerms.Replace(detail)})
+	}
+}
+
+// check runs one backend's checks. It returns only usage errors.
+func (d *doctor) check(ctx context.Context, e *endpoint, run func(context.Context) error) error {
+	if !d.covers(e) {
+		return nil
+	}
+	before := len(d.rows)
+	err := run(d.bounded(ctx, defaultTimeout))
+	switch _, usage := errors.AsType[exitError](err); {
+	case usage:
+		return err
+	case err != nil:
+		d.add(e, stateError, err.Error())
+	case len(d.rows) == before:
+		d.add(e, statePassed, "no problems found")
+	}
+	return nil
+}
+
+func (d *doctor) checkCassandra(ctx context.Context) error {
+	b, err := d.connectCassandra(ctx)
+	if err != nil {
+		return err
+	}
+	record := func(r cassandra.Report, err error) error {
+		for _, f := range r.Findings {
+			d.add(&d.cassandra, f.Severity.String(), f.Error())
+		}
+		d.add(&d.cassandra, stateUnchecked, r.Unchecked...)
+		return err
+	}
+	if len(d.tables) == 0 {
+		_ = b.adoptStored(ctx) // Check reports why the settings cannot be read.
+		return record(cassandra.Check(ctx, b.session, b.cfg))
+	}
+	for _, table := range d.tables {
+		cfg := cassandra.FenceConfig{Keyspace: d.keyspace, Table: table, Serial: b.cfg.Serial, DataCenter: b.cfg.DataCenter}
+		if err := record(cassandra.CheckFence(ctx, b.session, cfg)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *doctor) checkKafka(ctx context.Context) error {
+	b, err := d.connectKafka(ctx)
+	if err != nil {
+		return err
+	}
+	groups := []string{d.group}
+	if d.group == "" || len(d.topics) == 0 {
+		groups, err = b.groups(ctx)
+	}
+	if err == errNoGroups || err == nil && len(groups) == 0 {
+		d.add(&d.kafka, stateUnchecked, "no active group is visible; pass --group")
+		return nil
+	}
+	for i := 0; i < len(groups) && err == nil; i++ {
+		err = d.checkGroup(ctx, b, groups[i])
+	}
+	return err
+}
+
+func (d *doctor) checkGroup(ctx context.Context, b *kafkaBackend, group string) error {
+	cfg := d.kafkaConfig(group)
+	if cfg.Owner, cfg.Topics = "doctor", d.topics; len(cfg.Topics) == 0 { // A failed detection is reported as not checked.
+		if cfg.Slots, _ = b.partitions(ctx, group+slotsSuffix); cfg.Slots == 0 {
+			_, cfg.Topics, _ = b.consumed(ctx, group)
+		}
+	}
+	if cfg.Slots == 0 && len(cfg.Topics) == 0 {
+		o, err := b.observer(ctx, group) // It fails if the claims topic is missing.
+		if err != nil {
+			return err
+		}
+		d.add(&d.kafka, stateUnchecked, fmt.Sprintf("group %s: its topics are not known; pass --topics", group))
+		return o.Close(ctx)
+	}
+	r, err := kafka.Inspect(ctx, cfg, b.opts...)
+	for _, f := range r.Findings {
+		d.add(&d.kafka, f.Severity.String(), f.Error())
+	}
+	d.add(&d.kafka, stateUnchecked, r.Unchecked...)
+	return err
+}

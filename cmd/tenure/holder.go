@@ -1,0 +1,148 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// resourceCommand is a command whose only argument is a resource.
+func resourceCommand(name, short string, run func(ctx context.Context, resource string) error) *cobra.Command {
+	return &cobra.Command{
+		Use: name + " RESOURCE", Short: short, Args: cobra.ExactArgs(1), ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error { return run(cmd.Context(), args[0]) },
+	}
+}
+
+func (a *app) holderCommand() *cobra.Command {
+	return resourceCommand("holder", "Show who holds a resource", func(ctx context.Context, resource string) error {
+		t, h, err := a.readHolder(a.bounded(ctx, defaultTimeout), resource)
+		if err != nil {
+			return err
+		}
+		return printRows(a.holderTable(), newHolderRow(h, t.group))
+	})
+}
+
+func (a *app) readHolder(ctx context.Context, resource string) (t target, h ownership.Holder, err error) {
+	if t, err = a.locate(ctx, resource); err == nil {
+		h, err = t.Holder(ctx, resource)
+	} else if errors.Is(err, errNeverHeld) {
+		h, err = ownership.Holder{Resource: resource}, nil
+	}
+	return t, h, err
+}
+
+type changeRow struct {
+	Time time.Time `json:"time"`
+	holderRow
+}
+
+func (r changeRow) cells() []string {
+	return []string{formatTime(r.Time), nonZero(r.Token), cmp.Or(r.Owner, "(vacant)")}
+}
+
+func formatTime(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.Format(time.RFC3339)
+}
+
+func (a *app) watchCommand() *cobra.Command {
+	return resourceCommand("watch", "Show the holder of a resource and every change, until interrupted", func(ctx context.Context, resource string) error {
+		ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+		defer stop()
+		if err := a.watch(ctx, resource); ctx.Err() == nil {
+			return err
+		}
+		return nil
+	})
+}
+
+func (a *app) watch(ctx context.Context, resource string) error {
+	t, first, err := a.readHolder(a.bounded(ctx, defaultTimeout), resource)
+	if err != nil {
+		return err
+	}
+	out := a.table("TIME", "TOKEN", "OWNER")
+	out.widths[1] = len(kafka.MaxTokenFloor.String()) // Later rows cannot widen earlier ones.
+	show := func(h ownership.Holder) error { return printRows(out, changeRow{time.Now(), newHolderRow(h, t.group)}) }
+	if err := show(first); err != nil {
+		return err
+	}
+	for backoff := (retry.Backoff{Min: time.Second, Max: 10 * time.Second}); t.Observer == nil; {
+		if err := backoff.Wait(ctx); err != nil {
+			return err
+		}
+		if t, err = a.locateIn(ctx, t.backend, resource); err != nil && !errors.Is(err, errNeverHeld) {
+			return err
+		}
+	}
+	last, failing := first, false
+	for h, err := range t.Watch(ctx, resource) {
+		switch {
+		case errors.Is(err, ownership.ErrInvalid) || isDenied(err):
+			return err
+		case err != nil && !failing:
+			a.notice("%v; retrying", err)
+		case err == nil && (h.Token != last.Token || failing):
+			if err := show(h); err != nil {
+				return err
+			}
+			last = h
+		}
+		failing = err != nil
+	}
+	return nil
+}
+
+type eventRow struct {
+	Time  time.Time       `json:"time,omitzero"`
+	Event kafka.EventKind `json:"event"`
+	Owner string          `json:"owner"`
+	Token ownership.Token `json:"token"`
+}
+
+func (r eventRow) cells() []string {
+	return []string{formatTime(r.Time), string(r.Event), r.Owner, nonZero(r.Token)}
+}
+
+func (a *app) historyCommand() *cobra.Command {
+	return resourceCommand("history", "Show the stored claims and releases of a resource", func(ctx context.Context, resource string) error {
+		ctx = a.bounded(ctx, defaultTimeout)
+		t, h, err := a.readHolder(ctx, resource)
+		if err != nil {
+			return err
+		}
+		var rows []eventRow
+		switch o := t.Observer.(type) {
+		case nil:
+			return errNeverHeld
+		case *kafka.Observer:
+			events, err := o.History(ctx, resource)
+			if err != nil {
+				return err
+			}
+			for _, e := range events {
+				rows = append(rows, eventRow{e.Time, e.Kind, e.Owner.String(), e.Token})
+			}
+		default:
+			a.notice("Cassandra stores only the current grant; use 'tenure watch' to record changes")
+			if !h.Vacant() {
+				rows = append(rows, eventRow{Event: kafka.Held, Owner: h.Owner.String(), Token: h.Token})
+			}
+		}
+		return printRows(a.table("TIME", "EVENT", "OWNER", "TOKEN"), rows...)
+	})
+}

@@ -1,0 +1,66 @@
+//go:build linux || darwin || freebsd
+
+package supervisor
+
+import (
+	"encoding/json"
+	"io"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// processName is the supervisor's argv[0].
+const processName = "lock-supervisor"
+
+// The supervisor's ends of the two pipes.
+const ordersFD, reportsFD = 3, 4
+
+const (
+	tick     = 25 * time.Millisecond
+	killLead = 2 * tick // SIGKILL is due this long before the deadline
+)
+
+// order goes from the caller to the supervisor.
+type order struct {
+	Deadline, Warning, KillAfter time.Duration // Deadline is a value of now.
+	Foreground                   bool          // Give the terminal to the command.
+	Stop                         bool
+	Signal                       syscall.Signal
+}
+
+// report goes from the supervisor to the caller: once after the start, and once when the group is gone.
+type report struct {
+	Group         int
+	Done, Stopped bool
+	Status        int
+}
+
+// now reads a monotonic clock that all processes share.
+func now() time.Duration {
+	var t unix.Timespec
+	_ = unix.ClockGettime(sharedClock, &t) // It fails only for an unknown clock.
+	return time.Duration(t.Nano())
+}
+
+// receive decodes messages, and closes the channel when the sender is gone.
+func receive[T order | report](pipe io.Reader) <-chan T {
+	messages := make(chan T)
+	go func() {
+		defer close(messages)
+		for decoder := json.NewDecoder(pipe); ; {
+			var m T
+			if decoder.Decode(&m) != nil {
+				return
+			}
+			messages <- m
+		}
+	}()
+	return messages
+}
+
+// signalGroup reports whether the process group exists.
+func signalGroup(group int, s syscall.Signal) bool {
+	return group > 1 && syscall.Kill(-group, s) != syscall.ESRCH
+}

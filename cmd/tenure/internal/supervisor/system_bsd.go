@@ -1,0 +1,16 @@
+//go:build darwin || freebsd
+
+package supervisor
+
+import (
+	"os"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+const sharedClock = unix.CLOCK_MONOTONIC
+
+func executable() (string, error) { return os.Executable() }
+
+func adopt(*syscall.SysProcAttr) {}

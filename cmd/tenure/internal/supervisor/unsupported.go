@@ -1,0 +1,22 @@
+//go:build !linux && !darwin && !freebsd
+
+package supervisor
+
+import (
+	"errors"
+	"os"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Supported returns an error if this system cannot supervise a command.
+func Supported() error { return errors.New("run works only on Linux, macOS and FreeBSD") }
+
+// Main does nothing on this system.
+func Main() {}
+
+// Signals returns nil on this system.
+func Signals() chan os.Signal { return nil }
+
+// Run fails on this system.
+func Run(*ownership.Tenure, Job) (int, error) { return 0, Supported() }

@@ -1,0 +1,98 @@
+package main
+
+import (
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+type journalRow struct {
+	Journal    string          `json:"journal"`
+	Token      ownership.Token `json:"token"`
+	Entry      int64           `json:"entry"`
+	Committed  time.Time       `json:"committed,omitzero"`
+	State      string          `json:"state"`
+	Checkpoint string          `json:"checkpoint,omitempty"`
+	Reason     string          `json:"reason,omitempty"`
+}
+
+func newJournalRow(name string, s cassandra.JournalStatus) journalRow {
+	state := "ok"
+	if s.Blocked != "" {
+		state = "blocked"
+	} else if s.Pending {
+		state = "pending"
+	}
+	return journalRow{name, s.Token, s.Entry, s.Committed, state, s.Checkpoint, s.Blocked}
+}
+
+func (r journalRow) cells() []string {
+	return []string{r.Journal, nonZero(r.Token), nonZero(r.Entry), formatTime(r.Committed), r.State, r.Checkpoint, r.Reason}
+}
+
+func (a *app) journalCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "journal [NAME...]", Short: "Show the last entry of each journal, and what blocks it",
+		RunE: func(cmd *cobra.Command, names []string) error {
+			ctx := a.bounded(cmd.Context(), defaultTimeout)
+			journals, err := a.journals(ctx)
+			if err == nil && len(names) == 0 {
+				names, err = journals.Names(ctx)
+			}
+			if err != nil {
+				return err
+			}
+			var rows []journalRow
+			for _, name := range names {
+				s, err := journals.Status(ctx, name)
+				if err != nil {
+					return err
+				}
+				if !s.Token.Valid() {
+					return fmt.Errorf("keyspace %s has no journal %q", a.keyspace, name)
+				}
+				rows = append(rows, newJournalRow(name, s))
+			}
+			return printRows(a.table("JOURNAL", "TOKEN", "ENTRY", "COMMITTED", "STATE", "CHECKPOINT", "REASON"), rows...)
+		},
+	}
+}
+
+func (a *app) discardCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "discard JOURNAL ENTRY", Short: "Give up the refused statements of a blocked journal entry", Args: cobra.ExactArgs(2)}
+	yes := cmd.Flags().BoolP("yes", "y", false, "do not ask for confirmation")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		name := args[0]
+		entry, err := strconv.ParseInt(args[1], 10, 64)
+		if err != nil {
+			return usageError("ENTRY is %.60q: it must be the number that 'tenure status journal' shows", args[1])
+		}
+		ctx := a.bounded(cmd.Context(), defaultTimeout)
+		journals, err := a.journals(ctx)
+		if err != nil {
+			return err
+		}
+		s, err := journals.Status(ctx, name)
+		if err != nil {
+			return err
+		}
+		if s.Blocked == "" || s.Entry != entry {
+			return fmt.Errorf("entry %d does not block journal %q; see 'tenure status journal'", entry, name)
+		}
+		a.notice("entry %d of %q is blocked: %s", entry, name, s.Blocked)
+		a.notice("its unapplied statements will be lost, although they were committed; repairing the cause would keep them")
+		if err := a.confirm(*yes); err != nil {
+			return err
+		}
+		if err = journals.Discard(a.bounded(cmd.Context(), defaultTimeout), name, entry); err == nil {
+			a.notice("discarded entry %d", entry)
+		}
+		return err
+	}
+	return cmd
+}

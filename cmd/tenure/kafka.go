@@ -1,0 +1,151 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/shard"
+)
+
+type kafkaBackend struct {
+	app   *app
+	opts  []kgo.Opt
+	admin *kadm.Client
+}
+
+func (a *app) kafkaConfig(group string) kafka.Config {
+	cfg := kafka.Config{
+		Group: group, Replicas: 3, AllowSingleReplica: a.allowSingleReplica,
+		Timing: ownership.Timing{TTL: a.ttl}, TokenFloor: ownership.Token(a.tokenFloor),
+	}
+	if group == a.group {
+		cfg.ClaimsTopic = a.claimsTopic
+	}
+	if a.allowSingleReplica {
+		cfg.Replicas, cfg.AllowShortSession = 1, true // With one broker, no TTL outlasts its failure.
+	}
+	return cfg
+}
+
+func (a *app) connectKafka(ctx context.Context) (*kafkaBackend, error) {
+	b := &kafkaBackend{app: a}
+	return b, a.kafka.connect(ctx, b.open)
+}
+
+func (b *kafkaBackend) open(ctx context.Context, c connection) error {
+	b.opts = []kgo.Opt{kgo.SeedBrokers(c.addresses...), kgo.ClientID("tenure"), kgo.DisableClientMetrics(), kgo.FetchMaxPartitionBytes(256 << 10)}
+	if c.tls != nil {
+		b.opts = append(b.opts, kgo.DialTLSConfig(c.tls))
+	}
+	if b.app.sasl != "" || c.password != "" {
+		mechanism, err := b.mechanism(c)
+		if err != nil {
+			return err
+		}
+		b.opts = append(b.opts, kgo.SASL(mechanism))
+	}
+	client, err := kgo.NewClient(append([]kgo.Opt{kgo.DialTimeout(4 * time.Second), kgo.RequestTimeoutOverhead(4 * time.Second)}, b.opts...)...)
+	if err != nil {
+		return err
+	}
+	b.admin, b.app.cleanup = kadm.NewClient(client), append(b.app.cleanup, client.Close)
+	pinged := make(chan error, 1)
+	go func() { pinged <- client.Ping(ctx) }() // Ping ignores ctx during the first exchange on a connection.
+	select {
+	case err = <-pinged:
+	case <-ctx.Done():
+		err = errors.New("no broker answered in time")
+	}
+	remedy := "check that this is a Kafka port, and whether it needs --kafka-user and a password"
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, kerr.UnsupportedSaslMechanism), errors.Is(err, kerr.IllegalSaslState):
+		remedy = "check that this port uses SASL with the mechanism in --kafka-sasl"
+	case c.password != "":
+		remedy = "check --kafka-user, its password and --kafka-sasl"
+	}
+	return fmt.Errorf("connecting to %s: %w; %s", strings.Join(c.addresses, ", "), err, remedy)
+}
+
+func (b *kafkaBackend) mechanism(c connection) (sasl.Mechanism, error) {
+	login := scram.Auth{User: b.app.kafka.user, Pass: c.password}
+	if login.User == "" {
+		return nil, usageError("--kafka-sasl needs --kafka-user")
+	}
+	switch strings.ToLower(b.app.sasl) {
+	case "", "scram-sha-256":
+		return login.AsSha256Mechanism(), nil
+	case "scram-sha-512":
+		return login.AsSha512Mechanism(), nil
+	case "plain":
+		return plain.Auth{User: login.User, Pass: login.Pass}.AsMechanism(), nil
+	}
+	return nil, usageError("--kafka-sasl is %.60q: it must be plain, scram-sha-256 or scram-sha-512", b.app.sasl)
+}
+
+func (b *kafkaBackend) observer(ctx context.Context, group string) (ownership.Observer, error) {
+	return kafka.NewObserver(ctx, b.app.kafkaConfig(group), b.opts...)
+}
+
+func (b *kafkaBackend) shards(context.Context) (shard.Backend, error) {
+	return kafka.Shards(kafka.Config{Group: b.app.group}, b.opts...)
+}
+
+func (b *kafkaBackend) revoke(ctx context.Context, group string, h ownership.Holder, _ bool) error {
+	return kafka.Revoke(ctx, b.app.kafkaConfig(group), h, b.opts...)
+}
+
+func (b *kafkaBackend) createTopics(ctx context.Context, cfg kafka.Config) error {
+	if cfg.Slots != 0 {
+		if err := kafka.CreateSlotsTopic(ctx, cfg, b.opts...); err != nil {
+			return err
+		}
+	}
+	return kafka.CreateClaimsTopic(ctx, cfg, b.opts...)
+}
+
+func (b *kafkaBackend) lock(ctx context.Context, resource, owner string, hooks ownership.Hooks) (ownership.Ownership, error) {
+	if err := b.checkNotOfService(ctx, resource); err != nil {
+		return nil, err
+	}
+	cfg := b.app.kafkaConfig(b.app.jobGroup(resource))
+	cfg.Slots, cfg.Owner, cfg.Hooks = 1, owner, hooks
+	if err := b.createTopics(ctx, cfg); err != nil {
+		return nil, err
+	}
+	// Brokers learn of new topics one after another.
+	for backoff := (retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); ; {
+		own, err := kafka.New(ctx, cfg, b.opts...)
+		finding, found := errors.AsType[kafka.Finding](err)
+		lagging := kerr.IsRetriable(err) || found && finding.Rule == "must exist"
+		if !lagging || backoff.Wait(ctx) != nil {
+			return jobLock{own}, err
+		}
+	}
+}
+
+// jobLock delays TryAcquire until the group has made its first assignment. Before that, even a free lock is refused.
+type jobLock struct{ *kafka.Ownership }
+
+func (l jobLock) TryAcquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
+	for l.Member() == "" {
+		if err := retry.Sleep(ctx, 20*time.Millisecond); err != nil {
+			return nil, fmt.Errorf("joining the group: %w", err)
+		}
+	}
+	return l.Ownership.TryAcquire(ctx, resource)
+}

@@ -1,0 +1,155 @@
+// Command tenure inspects and operates Tenure's locks, shard sets, sinks and journals on Cassandra or Kafka, and runs
+// other programs under a lock. See "tenure help" and docs/cli.md.
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"runtime/debug"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tenure-go/tenure/cmd/tenure/internal/supervisor"
+)
+
+func main() {
+	supervisor.Main()
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(20) // A large claims log stays in memory, and the default would double its cost.
+	}
+	os.Exit(execute(context.Background(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
+}
+
+// Exit statuses. Those of run avoid the low numbers that its command is likely to use.
+const (
+	exitFailed      = 1
+	exitUsage       = 2
+	exitUnchecked   = 3
+	exitNotAcquired = 75 // EX_TEMPFAIL
+	exitLost        = 124
+	exitRunFailed   = 125
+)
+
+// exitError sets the exit status. A nil err prints nothing.
+type exitError struct {
+	status int
+	err    error
+}
+
+func (e exitError) Error() string { return fmt.Sprint(e.err) }
+func (e exitError) Unwrap() error { return e.err }
+
+func usageError(format string, args ...any) error {
+	return exitError{exitUsage, fmt.Errorf(format, args...)}
+}
+
+// app is one invocation.
+type app struct {
+	settings
+	stdin          io.Reader
+	stdout, stderr io.Writer
+	cleanup        []func()
+}
+
+func execute(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	a := &app{stdin: stdin, stdout: stdout, stderr: stderr}
+	status := exitUsage // until the arguments are accepted
+	root := &cobra.Command{
+		Use: "tenure", Version: version(), SilenceUsage: true, SilenceErrors: true,
+		Short: "Inspect and operate locks, shard sets and sinks on Cassandra or Kafka",
+		Long: "Inspect and operate locks, shard sets and sinks on Cassandra or Kafka.\n\n" +
+			"Each global flag has a variable, such as TENURE_KAFKA_USER for --kafka-user. Passwords come from\n" +
+			"TENURE_CASSANDRA_PASSWORD, TENURE_KAFKA_PASSWORD or a file.",
+		Example: "  tenure --cassandra db1,db2 --keyspace app list\n  tenure --kafka broker1 run nightly-report -- ./report.sh",
+		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+			status = exitFailed
+			return a.load(cmd.Root().PersistentFlags())
+		},
+	}
+	a.register(root.PersistentFlags())
+	root.AddCommand(a.listCommand(), a.holderCommand(), a.watchCommand(), a.membersCommand(), a.historyCommand(), a.statusCommand(),
+		a.runCommand(), a.revokeCommand(), a.discardCommand(), a.schemaCommand(), a.doctorCommand())
+	root.SetArgs(args)
+	root.SetOut(stdout)
+	root.SetErr(stderr)
+	cmd, err := root.ExecuteContextC(ctx)
+	for i := len(a.cleanup) - 1; i >= 0; i-- {
+		a.cleanup[i]()
+	}
+	if err == nil {
+		return 0
+	}
+	if exit, ok := errors.AsType[exitError](err); ok {
+		status, err = exit.status, exit.err
+	}
+	if err != nil {
+		for line := range strings.Lines(err.Error()) {
+			a.notice("%s", strings.TrimSpace(commandTerms.Replace(line)))
+		}
+		if status == exitUsage {
+			fmt.Fprintf(stderr, "Usage: %s\nSee '%s --help'.\n", cmd.UseLine(), cmd.CommandPath())
+		}
+	}
+	return status
+}
+
+// commandTerms rewrites the library's remedies for users of the command.
+var commandTerms = strings.NewReplacer(
+	"run CreateSchema with Replication set", "run 'tenure schema apply --replication DC=3'",
+	"run CreateSchema", "run 'tenure schema apply'",
+	"with CreateClaimsTopic", "with 'tenure schema apply'",
+	"with CreateSlotsTopic", "with 'tenure schema apply'",
+	"set Replicas lower, and AllowSingleReplica in the Config of every process", "pass --allow-single-replica",
+	"AllowSingleReplica", "--allow-single-replica",
+	"set Replication", "pass --replication",
+	"TokenFloor", "--token-floor",
+	"Timing.TTL", "--ttl",
+	"the user and password of the cluster's Authenticator", "--cassandra-user and its password",
+)
+
+func version() string {
+	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
+		return info.Main.Version
+	}
+	return "(devel)"
+}
+
+const defaultTimeout = 15 * time.Second
+
+// bounded applies --timeout, or fallback if it is not set.
+func (a *app) bounded(ctx context.Context, fallback time.Duration) context.Context {
+	limit := cmp.Or(a.timeout, fallback)
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("timed out after %v", limit))
+	a.cleanup = append(a.cleanup, cancel)
+	return ctx
+}
+
+// closeAtExit closes c when the command ends.
+func (a *app) closeAtExit(c interface{ Close(context.Context) error }) {
+	a.cleanup = append(a.cleanup, func() {
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		defer cancel()
+		if err := c.Close(ctx); err != nil {
+			a.notice("%v", err)
+		}
+	})
+}
+
+// parentCommand fails unless one of its subcommands is named. Cobra would print the help and succeed.
+func parentCommand(name, short string, children ...*cobra.Command) *cobra.Command {
+	var names []string
+	for _, c := range children {
+		names = append(names, c.Name())
+	}
+	cmd := &cobra.Command{Use: name, Short: short, RunE: func(*cobra.Command, []string) error {
+		return usageError("%s needs one of: %s", name, strings.Join(names, ", "))
+	}}
+	cmd.AddCommand(children...)
+	return cmd
+}

@@ -1,0 +1,115 @@
+package main
+
+import (
+	"bytes"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/gocql/gocql"
+	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/cmd/tenure/internal/supervisor"
+)
+
+func TestMain(m *testing.M) {
+	if supervisor.Main(); os.Args[0] == "tenure" {
+		main()
+	}
+	for _, v := range os.Environ() {
+		if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, "TENURE_") {
+			os.Unsetenv(name)
+		}
+	}
+	os.Setenv("GORACE", "atexit_sleep_ms=0") // for child processes
+	os.Exit(m.Run())
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+type transcript struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (o *transcript) Write(b []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.text.Write(b)
+}
+
+func (o *transcript) String() string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.text.String()
+}
+
+func until(t *testing.T, what string, condition func() bool) {
+	t.Helper()
+	for end := time.Now().Add(40 * time.Second); !condition(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatal("timed out waiting until", what)
+		}
+	}
+}
+
+// cli runs the command in this process, with fixed flags.
+type cli struct {
+	*testing.T
+	flags []string
+}
+
+func (c cli) want(status int, text string, args ...string) string {
+	c.Helper()
+	var out transcript
+	if got := execute(c.Context(), slices.Concat(c.flags, args), strings.NewReader(""), &out, &out); got != status || !strings.Contains(out.String(), text) {
+		c.Errorf("%q: status %d, want %d and %q in:\n%s", args, got, status, text, &out)
+	}
+	return out.String()
+}
+
+func onCassandra(t *testing.T, schema ...string) (cli, *cqlfake.Cluster, *gocql.Session) {
+	fake := cqlfake.Start(t, cqlfake.Options{Listen: "127.0.0.1:0"})
+	c := cli{t, []string{"--cassandra", fake.Addresses()[0], "--keyspace=app", "--allow-single-replica"}}
+	c.want(1, "tenure schema apply", "list")
+	c.want(0, "ready", append([]string{"schema", "apply", "--replication=datacenter1=1"}, schema...)...)
+	db, err := cassandra.Connect(t.Context(), fake.ClusterConfig(), cassandra.Config{Keyspace: "app"})
+	must(t, err)
+	t.Cleanup(db.Close)
+	return c, fake, db
+}
+
+func onKafka(t *testing.T) (cli, *kfake.Cluster) {
+	fake, err := kfake.NewCluster(kfake.NumBrokers(1))
+	must(t, err)
+	t.Cleanup(fake.Close)
+	return cli{t, []string{"--kafka", fake.ListenAddrs()[0], "--allow-single-replica"}}, fake
+}
+
+func TestWithoutACluster(t *testing.T) {
+	c := cli{T: t}
+	c.want(0, "tenure version", "--version")
+	c.want(0, "bash completion", "completion", "bash")
+	c.want(0, "tenure_journal", "schema", "print", "--keyspace=app", "--journal")
+	c.want(0, "--topic g-slots --partitions 8", "schema", "print", "--group=g", "--slots=8")
+	for args, text := range map[string]string{
+		"lst": "list", "list": "--cassandra or --kafka", "doctor": "--cassandra or --kafka", "holder": "RESOURCE", "status x": "shards, sink, journal",
+		"run job true": "then --", "list --backend=x": "cassandra or kafka", "list --timeout=-1s": "negative", "schema print --group=a;b": "letters",
+		"list --backend=cassandra": "--keyspace", "revoke --backend=kafka --force x": "two owners", "discard j x": "ENTRY",
+	} {
+		c.want(exitUsage, text, strings.Fields(args)...)
+	}
+	t.Setenv("TENURE_TTL", "soon")
+	c.want(exitUsage, "TENURE_TTL", "list")
+	c.want(0, "CREATE", "schema", "print", "--keyspace=app", "--ttl=5s")
+}

@@ -1,0 +1,173 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"golang.org/x/term"
+)
+
+// escape replaces characters that a terminal could interpret with Go escapes.
+func escape(s string) string {
+	var b strings.Builder
+	for _, r := range s {
+		if strconv.IsGraphic(r) {
+			b.WriteRune(r)
+		} else {
+			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
+		}
+	}
+	return b.String()
+}
+
+// notice writes a line to standard error.
+func (a *app) notice(format string, args ...any) {
+	fmt.Fprintln(a.stderr, "tenure:", escape(fmt.Sprintf(format, args...)))
+}
+
+func isTerminal(stream any) bool {
+	f, ok := stream.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+// confirm asks on the terminal, unless yes is set.
+func (a *app) confirm(yes bool) error {
+	if yes {
+		return nil
+	}
+	fmt.Fprint(a.stderr, "Continue? [y/N] ")
+	answer, err := bufio.NewReader(a.stdin).ReadString('\n')
+	if err != nil || !isTerminal(a.stdin) {
+		fmt.Fprintln(a.stderr)
+	}
+	if answer = strings.ToLower(strings.TrimSpace(answer)); answer != "y" && answer != "yes" {
+		return errors.New("nothing was changed; answer y, or pass --yes")
+	}
+	return nil
+}
+
+// row is a line of a table. With --json the value itself is encoded.
+type row interface{ cells() []string }
+
+// table prints rows in blocks, so that its memory does not grow with their number.
+type table struct {
+	out           *bufio.Writer
+	json, colour  bool
+	sorted        bool // Sort each block.
+	header        []string
+	headerPrinted bool
+	widths        []int
+	block         [][]string
+}
+
+const blockRows = 1000
+
+func (a *app) table(header ...string) *table {
+	return &table{
+		out: bufio.NewWriter(a.stdout), json: a.json, header: header, widths: make([]int, len(header)),
+		colour: isTerminal(a.stdout) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb",
+	}
+}
+
+func (t *table) add(r row) error {
+	if t.json {
+		return writeJSON(t.out, r)
+	}
+	cells := r.cells()[:len(t.header)]
+	for i, cell := range cells {
+		cells[i] = cmp.Or(escape(cell), "-")
+	}
+	if t.block = append(t.block, cells); len(t.block) < blockRows {
+		return nil
+	}
+	return t.flush()
+}
+
+func (t *table) flush() error {
+	if t.sorted {
+		slices.SortFunc(t.block, slices.Compare)
+	}
+	for _, cells := range append(t.block, t.header) {
+		for i, cell := range cells {
+			t.widths[i] = max(t.widths[i], utf8.RuneCountInString(cell))
+		}
+	}
+	if !t.json && !t.headerPrinted {
+		t.printLine(t.header)
+		t.headerPrinted = true
+	}
+	for _, cells := range t.block {
+		t.printLine(cells)
+	}
+	t.block = nil
+	return t.out.Flush()
+}
+
+// stateColours are the ANSI colours of the column STATE.
+var stateColours = map[string]string{
+	"ok": "32", "passed": "32", "balanced": "32", "error": "31", "blocked": "31", "unowned": "31",
+}
+
+func (t *table) printLine(cells []string) {
+	for i, cell := range cells {
+		end := "\n"
+		if i < len(cells)-1 {
+			end = strings.Repeat(" ", t.widths[i]-utf8.RuneCountInString(cell)+2)
+		}
+		switch {
+		case t.colour && !t.headerPrinted:
+			cell = "\x1b[1m" + cell + "\x1b[0m"
+		case t.colour && t.header[i] == "STATE":
+			cell = "\x1b[" + cmp.Or(stateColours[cell], "33") + "m" + cell + "\x1b[0m"
+		}
+		t.out.WriteString(cell + end) // Flush returns the error.
+	}
+}
+
+// printRows adds rows and flushes the table.
+func printRows[R row](t *table, rows ...R) error {
+	for _, r := range rows {
+		if err := t.add(r); err != nil {
+			return err
+		}
+	}
+	return t.flush()
+}
+
+// writeJSON also escapes the control characters that JSON allows, such as DEL, C1 and bidirectional overrides.
+func writeJSON(w io.Writer, value any) error {
+	text, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	line := make([]byte, 0, len(text)+1)
+	for _, r := range string(text) {
+		if strconv.IsGraphic(r) {
+			line = utf8.AppendRune(line, r)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, r) {
+			line = fmt.Appendf(line, `\u%04x`, unit)
+		}
+	}
+	_, err = w.Write(append(line, '\n'))
+	return err
+}
+
+// nonZero formats a number, and 0 as an empty cell.
+func nonZero[N ~int64](n N) string {
+	if n == 0 {
+		return ""
+	}
+	return strconv.FormatInt(int64(n), 10)
+}

@@ -1,0 +1,93 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+func (a *app) revokeCommand() *cobra.Command {
+	var yes, force bool
+	cmd := resourceCommand("revoke", "Ask the owner to give a resource up, and wait until it has", func(ctx context.Context, resource string) error {
+		if force && a.backend == a.kafka.name {
+			return usageError("--force is not available on Kafka, where removing a live member would allow two owners; stop the owner's process instead")
+		}
+		reading := a.bounded(ctx, time.Minute)
+		t, h, err := a.readHolder(reading, resource)
+		if err != nil {
+			return err
+		}
+		if h.Vacant() {
+			a.notice("%q is vacant, so there is nothing to revoke", resource)
+			return printRows(a.holderTable(), newHolderRow(h, t.group))
+		}
+		if err := a.describeRevocation(reading, t, h, force); err != nil {
+			return err
+		}
+		if err := a.confirm(yes); err != nil {
+			return err
+		}
+		return a.revoke(a.bounded(ctx, time.Minute), t, h, force)
+	})
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&force, "force", false, "on Cassandra, end the owner's session and all its tenures")
+	return cmd
+}
+
+const maxAffectedShown = 20
+
+func (a *app) describeRevocation(ctx context.Context, t target, h ownership.Holder, force bool) error {
+	a.notice("revoking %q from %s (token %d)", h.Resource, h.Owner, h.Token)
+	affects := func(string) bool { return true }
+	if o, ok := t.Observer.(*kafka.Observer); ok {
+		slot, _ := o.Slot(h.Resource)
+		a.notice("group %s rebalances, and slot %s moves to another member if there is one", t.group, slot)
+		affects = func(resource string) bool {
+			other, _ := o.Slot(resource)
+			return other == slot
+		}
+	} else if !force {
+		a.notice("no other resource is affected")
+		return nil
+	}
+	affected := 0
+	for other, err := range t.List(ctx, "") {
+		if err != nil {
+			return err
+		}
+		if other.Owner == h.Owner && other.Resource != h.Resource && affects(other.Resource) {
+			if affected++; affected <= maxAffectedShown {
+				a.notice("the owner also loses %q", other.Resource)
+			}
+		}
+	}
+	if affected == 0 {
+		a.notice("no other resource is affected")
+	} else if affected > maxAffectedShown {
+		a.notice("and %d more", affected-maxAffectedShown)
+	}
+	return nil
+}
+
+func (a *app) revoke(ctx context.Context, t target, h ownership.Holder, force bool) error {
+	if now, err := t.Holder(ctx, h.Resource); err != nil {
+		return err
+	} else if now.Token != h.Token {
+		return errors.New("the holder has changed meanwhile, so nothing was revoked")
+	}
+	if err := t.backend.revoke(ctx, t.group, h, force); err != nil {
+		return err
+	}
+	for now, err := range t.Watch(ctx, h.Resource) {
+		if err == nil && now.Token != h.Token {
+			return printRows(a.holderTable(), newHolderRow(now, t.group))
+		}
+	}
+	return fmt.Errorf("%w: the revocation is stored, but %s has not released the resource; wait, or stop that process", context.Cause(ctx), h.Owner)
+}

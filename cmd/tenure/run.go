@@ -1,0 +1,187 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/gocql/gocql"
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tenure-go/tenure/cmd/tenure/internal/supervisor"
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+type runOptions struct {
+	*app
+	noWait    bool
+	killAfter time.Duration
+}
+
+func (a *app) runCommand() *cobra.Command {
+	o := &runOptions{app: a}
+	cmd := &cobra.Command{
+		Use: "run [flags] RESOURCE -- COMMAND [ARG...]", Short: "Run a command while holding a lock",
+		Long: `Run a command while holding a lock.
+
+The command gets TENURE_TOKEN, TENURE_RESOURCE and TENURE_HOLDER. Signals and the exit status pass through.
+A supervisor process kills the command's process group by the lock's safe deadline, also if tenure is
+killed or frozen. If the supervisor is frozen too, as in a paused container or VM, the command can
+overlap with the next holder's. Only checking TENURE_TOKEN where the command writes protects against that.
+
+Exit status: 75 the lock was not acquired, 124 the lock was lost, 125 tenure failed,
+126 the command cannot be executed, 127 it was not found.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
+				return usageError("run needs a resource, then --, then a command")
+			}
+			err := o.run(cmd.Context(), args[0], args[1:])
+			if _, ok := errors.AsType[exitError](err); !ok {
+				return exitError{exitRunFailed, err}
+			}
+			return err
+		},
+	}
+	cmd.Flags().BoolVarP(&o.noWait, "no-wait", "n", false, "exit with status 75 if the lock is held")
+	cmd.Flags().DurationVar(&o.killAfter, "kill-after", 5*time.Second, "time from SIGTERM to SIGKILL when the lock ends, if the safe deadline allows")
+	return cmd
+}
+
+// run always returns an error, which carries the exit status.
+func (o *runOptions) run(ctx context.Context, resource string, command []string) error {
+	switch err := cmp.Or(supervisor.Supported(), ownership.CheckResource(resource)); {
+	case err != nil:
+		return exitError{exitUsage, err}
+	case o.killAfter < 0:
+		return usageError("--kill-after is %v: it must not be negative", o.killAfter)
+	case o.lockDelay != 0 && o.backend == o.kafka.name:
+		return usageError("--lock-delay is not available on Kafka")
+	}
+	if _, err := exec.LookPath(command[0]); err != nil {
+		return exitError{supervisor.StartStatus(err), err}
+	}
+	signals := supervisor.Signals()
+	o.cleanup = append(o.cleanup, func() { signal.Stop(signals) })
+	t, err := o.acquireUnlessSignalled(ctx, resource, signals)
+	if t != nil {
+		o.closeAtExit(releaser{t})
+	}
+	if err != nil {
+		return err
+	}
+	env := slices.DeleteFunc(os.Environ(), func(v string) bool {
+		name, _, _ := strings.Cut(v, "=")
+		return name == o.cassandra.passwordVariable() || name == o.kafka.passwordVariable()
+	})
+	env = append(env, "TENURE_TOKEN="+t.Token().String(), "TENURE_RESOURCE="+resource, "TENURE_HOLDER="+t.Owner().String())
+	status, err := supervisor.Run(t, supervisor.Job{
+		Command: command, Env: env, Stdin: o.stdin, Stdout: o.stdout, Stderr: o.stderr, Signals: signals,
+		KillAfter: o.killAfter, Warning: min(o.killAfter, ownership.Timing{TTL: o.ttl}.WithDefaults().RequestTimeout/2),
+	})
+	switch {
+	case errors.Is(err, supervisor.ErrStopped):
+		return exitError{exitLost, err}
+	case err != nil:
+		return err
+	}
+	return exitError{status: status}
+}
+
+type releaser struct{ *ownership.Tenure }
+
+func (r releaser) Close(ctx context.Context) error { return r.Release(ctx) }
+
+// acquireUnlessSignalled can return a tenure together with an error. The caller must release it.
+func (o *runOptions) acquireUnlessSignalled(ctx context.Context, resource string, signals <-chan os.Signal) (t *ownership.Tenure, err error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		t, err = o.acquire(ctx, cancel, resource)
+	}()
+	select {
+	case <-done:
+		return t, err
+	case s := <-signals:
+		cancel(nil)
+		<-done
+		return t, exitError{status: 128 + int(s.(syscall.Signal))}
+	}
+}
+
+func (o *runOptions) acquire(ctx context.Context, abort context.CancelCauseFunc, resource string) (*ownership.Tenure, error) {
+	waiting, connecting := ctx, o.bounded(ctx, defaultTimeout)
+	if o.timeout > 0 || o.noWait {
+		waiting = o.bounded(ctx, defaultTimeout+o.ttl) // On Kafka a join waits for crashed members to expire.
+	}
+	b, err := o.connect(connecting)
+	if err != nil {
+		return nil, err
+	}
+	if k, ok := b.(*kafkaBackend); ok && o.noWait { // Reading is quicker than joining, and causes no rebalance.
+		if h, err := k.holder(connecting, o.jobGroup(resource), resource); err == nil && !h.Vacant() {
+			return nil, heldError(h)
+		}
+	}
+	var started atomic.Bool // Startup warnings would repeat with every run. Doctor shows them.
+	trouble := onTrouble(func(e ownership.TroubleEvent) {
+		if isDenied(e.Err) && ctx.Err() == nil {
+			abort(e.Err)
+		} else if started.Load() && e.Attempt == 1 {
+			o.notice("%v", e.Err)
+		}
+	})
+	host, _ := os.Hostname()
+	own, err := b.lock(connecting, resource, cmp.Or(o.owner, fmt.Sprintf("%s:%d", host, os.Getpid())), ownership.Hooks{trouble})
+	if err != nil {
+		return nil, err
+	}
+	started.Store(true)
+	o.closeAtExit(own)
+	acquire := own.Acquire
+	if o.noWait {
+		acquire = own.TryAcquire
+	}
+	t, err := acquire(waiting, resource)
+	switch held, isHeld := errors.AsType[*ownership.HeldError](err); {
+	case err == nil:
+		return t, nil
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case isHeld:
+		return nil, heldError(held.Holder)
+	case errors.Is(err, kafka.ErrNotAssigned):
+		return nil, exitError{exitNotAcquired, fmt.Errorf("%q was not acquired: the group has not assigned it to this process", resource)}
+	case waiting.Err() != nil:
+		return nil, exitError{exitNotAcquired, err}
+	}
+	return nil, err
+}
+
+func heldError(h ownership.Holder) error {
+	return exitError{exitNotAcquired, fmt.Errorf("%q is held by %s with token %d", h.Resource, h.Owner, h.Token)}
+}
+
+type onTrouble func(ownership.TroubleEvent)
+
+func (f onTrouble) OnTrouble(e ownership.TroubleEvent) { f(e) }
+
+// isDenied reports a missing permission. The library retries those, because a service should outlive them.
+func isDenied(err error) bool {
+	if request := gocql.RequestError(nil); errors.As(err, &request) {
+		return request.Code() == gocql.ErrCodeUnauthorized
+	}
+	return errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.GroupAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed)
+}

@@ -1,0 +1,154 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+type schemaOptions struct {
+	*app
+	replication    map[string]int
+	buckets, slots int
+	journal        bool
+	job            string
+}
+
+func (a *app) schemaCommand() *cobra.Command {
+	o := &schemaOptions{app: a}
+	cmd := parentCommand("schema", "Print or create Tenure's tables and topics",
+		&cobra.Command{
+			Use: "print", Short: "Print the CQL for --keyspace, or the topic commands for --group, without connecting", Args: cobra.NoArgs,
+			RunE: func(*cobra.Command, []string) error { return o.print() },
+		},
+		&cobra.Command{
+			Use: "apply", Short: "Create the missing tables and topics", Args: cobra.NoArgs,
+			RunE: func(cmd *cobra.Command, _ []string) error {
+				return o.apply(a.bounded(cmd.Context(), time.Minute), cmd.Flags().Changed("buckets"))
+			},
+		})
+	f := cmd.PersistentFlags()
+	f.StringToIntVar(&o.replication, "replication", nil, "create the keyspace with these `replicas`, as in dc1=3,dc2=3")
+	f.IntVar(&o.buckets, "buckets", 0, "number of token counters on Cassandra (default: one per resource)")
+	f.BoolVar(&o.journal, "journal", false, "include the journal table")
+	f.IntVar(&o.slots, "slots", 0, "include a slots topic with this many partitions")
+	f.StringVar(&o.job, "job", "", "use the topics that 'tenure run' needs for this `resource`")
+	return cmd
+}
+
+func (o *schemaOptions) print() (err error) {
+	var statements []string
+	switch onKafka := o.group != "" || o.job != ""; {
+	case o.backend == "" && onKafka == (o.keyspace != ""):
+		return usageError("pass either --keyspace or --group, or choose with --backend")
+	case o.backend == o.kafka.name || o.backend == "" && onKafka:
+		statements, err = o.topicCommands()
+	default:
+		statements, err = o.cql()
+	}
+	for i := 0; i < len(statements) && err == nil; i++ {
+		if o.json {
+			err = writeJSON(o.stdout, map[string]string{"statement": statements[i]})
+		} else {
+			_, err = fmt.Fprintln(o.stdout, statements[i]+";")
+		}
+	}
+	return err
+}
+
+func (o *schemaOptions) cql() ([]string, error) {
+	cfg, err := o.cassandraConfig()
+	if err != nil {
+		return nil, err
+	}
+	cfg.Replication, cfg.Buckets = o.replication, cassandra.Buckets(o.buckets)
+	statements, err := cassandra.Schema(cfg)
+	if o.journal {
+		statements = append(statements, cassandra.CreateJournalTable(cfg.Keyspace))
+	}
+	return statements, err
+}
+
+var topicName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`)
+
+func (o *schemaOptions) topics() (kafka.Config, error) {
+	cfg := o.kafkaConfig(o.group)
+	if cfg.Slots = o.slots; o.job != "" {
+		cfg = o.kafkaConfig(o.jobGroup(o.job))
+		cfg.Slots = 1
+	}
+	switch cfg.ClaimsTopic = cmp.Or(cfg.ClaimsTopic, cfg.Group+claimsSuffix); {
+	case cfg.Group == "":
+		return cfg, usageError("Kafka needs --group or --job")
+	case cfg.Slots < 0 || cfg.Slots > 10_000:
+		return cfg, usageError("--slots is %d: it must be from 0 to 10000", cfg.Slots)
+	case !topicName.MatchString(cfg.ClaimsTopic) || cfg.Slots > 0 && !topicName.MatchString(cfg.Group+slotsSuffix):
+		return cfg, usageError("the topic names of group %.60q must have at most 249 letters, digits, '.', '_' and '-'", cfg.Group)
+	}
+	return cfg, nil
+}
+
+func (o *schemaOptions) topicCommands() ([]string, error) {
+	cfg, err := o.topics()
+	const create = `kafka-topics.sh --bootstrap-server "$BROKERS" --create --if-not-exists --topic %s --partitions %d --replication-factor %d`
+	commands := []string{fmt.Sprintf(create+" --config cleanup.policy=compact --config unclean.leader.election.enable=false --config min.insync.replicas=%d",
+		cfg.ClaimsTopic, 1, cfg.Replicas, cfg.Replicas/2+1)}
+	if cfg.Slots > 0 {
+		commands = append(commands, fmt.Sprintf(create, cfg.Group+slotsSuffix, cfg.Slots, cfg.Replicas))
+	}
+	return commands, err
+}
+
+func (o *schemaOptions) apply(ctx context.Context, bucketsGiven bool) error {
+	onCassandra, onKafka := o.covers(&o.cassandra), o.covers(&o.kafka)
+	topics, err := o.topics()
+	switch {
+	case !onCassandra && !onKafka:
+		return errNoBackend
+	case onKafka && err != nil:
+		return err
+	case onCassandra:
+		if err := o.createTables(ctx, bucketsGiven); err != nil || !onKafka {
+			return err
+		}
+	}
+	b, err := o.connectKafka(ctx)
+	if err != nil {
+		return err
+	}
+	if err = b.createTopics(ctx, topics); err == nil {
+		o.notice("the topics of group %s are ready", topics.Group)
+	}
+	return err
+}
+
+func (o *schemaOptions) createTables(ctx context.Context, bucketsGiven bool) error {
+	b, err := o.connectCassandra(ctx)
+	if err != nil {
+		return err
+	}
+	_ = b.adoptStored(ctx) // A new keyspace has no settings, and CreateSchema reports other errors.
+	if bucketsGiven {
+		b.cfg.Buckets = cassandra.Buckets(o.buckets)
+	}
+	var incomplete error
+	b.cfg.Replication, b.cfg.Hooks = o.replication, ownership.Hooks{onTrouble(func(e ownership.TroubleEvent) { incomplete = e.Err })}
+	if err := cassandra.CreateSchema(ctx, b.session, b.cfg); err != nil || incomplete != nil {
+		return cmp.Or(err, incomplete)
+	}
+	if o.journal {
+		if err := b.session.Query(cassandra.CreateJournalTable(o.keyspace)).WithContext(ctx).Exec(); err != nil {
+			return fmt.Errorf("creating the journal table: %w", err)
+		}
+	}
+	o.notice("the tables of keyspace %s are ready", o.keyspace)
+	return nil
+}

@@ -1,0 +1,82 @@
+package main
+
+import (
+	"cmp"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+)
+
+// settings holds the global flags.
+type settings struct {
+	cassandra, kafka         endpoint
+	backend                  string
+	keyspace, dataCenter     string
+	group, claimsTopic, sasl string
+	owner                    string
+	timeout, ttl, lockDelay  time.Duration
+	tokenFloor               int64
+	json, allowSingleReplica bool
+}
+
+func (s *settings) register(f *pflag.FlagSet) {
+	s.cassandra.register(f, "cassandra", "9042")
+	s.kafka.register(f, "kafka", "9092")
+	f.StringVar(&s.backend, "backend", "", "cassandra or kafka, if both have addresses")
+	f.StringVar(&s.keyspace, "keyspace", "", "Cassandra keyspace of Tenure's tables")
+	f.StringVar(&s.dataCenter, "datacenter", "", "Cassandra data centre for LOCAL_SERIAL (default: as stored in the keyspace)")
+	f.StringVar(&s.group, "group", "", "Kafka consumer group (default: every group that has a claims topic)")
+	f.StringVar(&s.claimsTopic, "claims-topic", "", "claims topic of --group (default GROUP-claims)")
+	f.StringVar(&s.sasl, "kafka-sasl", "", "SASL `mechanism`: plain, scram-sha-256 (default with a user) or scram-sha-512")
+	f.StringVar(&s.owner, "owner", "", "owner name for run (default HOST:PID)")
+	f.DurationVar(&s.timeout, "timeout", 0, "time limit (default 15s; 1m for revoke and schema; run waits for its lock without limit)")
+	f.DurationVar(&s.ttl, "ttl", 15*time.Second, "session TTL, for run and doctor")
+	f.DurationVar(&s.lockDelay, "lock-delay", 0, "for run on Cassandra, extra wait after the previous owner crashed")
+	f.Int64Var(&s.tokenFloor, "token-floor", 0, "make new tokens exceed this value, after restoring a backup")
+	f.BoolVar(&s.json, "json", false, "print one JSON object per line")
+	f.BoolVar(&s.allowSingleReplica, "allow-single-replica", false, "accept and create unreplicated storage, for development")
+}
+
+func variableOf(flag string) string {
+	return "TENURE_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+}
+
+// load fills in the flags that were not given from the environment.
+func (s *settings) load(flags *pflag.FlagSet) (err error) {
+	s.backend = cmp.Or(s.backend, s.onlyBackend()) // An address flag takes precedence over every variable.
+	chosen := s.backend
+	flags.VisitAll(func(f *pflag.Flag) {
+		if value := os.Getenv(variableOf(f.Name)); value != "" && !f.Changed && f.Value.Set(value) != nil {
+			err = usageError("%s is %.60q: it must be a valid %s", variableOf(f.Name), value, f.Value.Type())
+		}
+	})
+	switch s.backend = cmp.Or(chosen, s.backend, s.onlyBackend()); {
+	case s.backend != "" && s.backend != s.cassandra.name && s.backend != s.kafka.name:
+		return usageError("--backend is %.60q: it must be cassandra or kafka", s.backend)
+	case s.timeout < 0:
+		return usageError("--timeout is %v: it must not be negative", s.timeout)
+	case s.claimsTopic != "" && s.group == "":
+		return usageError("--claims-topic needs --group")
+	}
+	return err
+}
+
+// onlyBackend names the backend if exactly one has addresses.
+func (s *settings) onlyBackend() string {
+	switch {
+	case s.cassandra.given() == s.kafka.given():
+		return ""
+	case s.kafka.given():
+		return s.kafka.name
+	}
+	return s.cassandra.name
+}
+
+// covers reports whether a command that works on both backends includes e.
+func (s *settings) covers(e *endpoint) bool {
+	return s.backend == e.name || s.backend == "" && e.given()
+}
+
+var errNoBackend = usageError("no cluster is given: pass --cassandra or --kafka, or set TENURE_CASSANDRA or TENURE_KAFKA")

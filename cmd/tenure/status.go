@@ -1,0 +1,216 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/shard"
+)
+
+func (a *app) statusCommand() *cobra.Command {
+	return parentCommand("status", "Show the state of a shard set, sink or journal", a.shardsCommand(), a.sinkCommand(), a.journalCommand())
+}
+
+type shardMemberRow struct {
+	Owner   string `json:"owner"`
+	Address string `json:"address"`
+	Shards  int    `json:"shards"`
+	Target  int    `json:"target"`
+	State   string `json:"state"`
+}
+
+func (r shardMemberRow) cells() []string {
+	return []string{r.Owner, r.Address, strconv.Itoa(r.Shards), strconv.Itoa(r.Target), r.State}
+}
+
+type routeRow struct {
+	Shard   int             `json:"shard"`
+	Owner   string          `json:"owner"`
+	Address string          `json:"address"`
+	Token   ownership.Token `json:"token"`
+}
+
+func (r routeRow) cells() []string {
+	return []string{strconv.Itoa(r.Shard), r.Owner, r.Address, nonZero(r.Token)}
+}
+
+func (a *app) shardsCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "shards NAME", Aliases: []string{"shard"}, Short: "Show the balance of a shard set", Args: cobra.ExactArgs(1)}
+	showRoutes := cmd.Flags().Bool("routes", false, "show the owner of each shard")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		ctx := a.bounded(cmd.Context(), defaultTimeout)
+		b, err := a.connect(ctx)
+		if err != nil {
+			return err
+		}
+		sets, err := b.shards(ctx)
+		if err != nil {
+			return err
+		}
+		router, err := shard.NewRouter(ctx, sets, args[0])
+		if err != nil {
+			return err
+		}
+		a.closeAtExit(router)
+		if !*showRoutes {
+			return printRows(a.table("OWNER", "ADDRESS", "SHARDS", "TARGET", "STATE"), balanceRows(router)...)
+		}
+		routes := make([]routeRow, router.Size())
+		for i := range routes {
+			route, _ := router.Lookup(i)
+			routes[i] = routeRow{i, route.Owner.String(), route.Address, route.Token}
+		}
+		return printRows(a.table("SHARD", "OWNER", "ADDRESS", "TOKEN"), routes...)
+	}
+	return cmd
+}
+
+func balanceRows(router *shard.Router) (rows []shardMemberRow) {
+	unowned := router.Size()
+	for _, m := range router.Members() {
+		state := "balanced"
+		switch {
+		case m.Draining:
+			state = "draining"
+		case m.Shards > m.Target:
+			state = "above target"
+		case m.Shards < m.Target:
+			state = "below target"
+		}
+		rows, unowned = append(rows, shardMemberRow{m.Owner.String(), m.Address, m.Shards, m.Target, state}), unowned-m.Shards
+	}
+	if unowned > 0 {
+		rows = append(rows, shardMemberRow{Shards: unowned, State: "unowned"})
+	}
+	return rows
+}
+
+type partitionRow struct {
+	Partition string `json:"partition"`
+	Owner     string `json:"owner"`
+	Offset    int64  `json:"offset"`
+	End       int64  `json:"end"`
+	Lag       int64  `json:"lag"`
+	State     string `json:"state"`
+	Reason    string `json:"reason,omitempty"`
+}
+
+func (r partitionRow) cells() []string {
+	return []string{r.Partition, r.Owner, fmt.Sprint(r.Offset), fmt.Sprint(r.End), fmt.Sprint(r.Lag), r.State, r.Reason}
+}
+
+func (a *app) sinkCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "sink [GROUP]", Short: "Show the owner and lag of each partition of a sink or Worker", Args: cobra.MaximumNArgs(1),
+		Long: "Show the owner and lag of each partition of a sink or Worker.\nWith --cassandra and --keyspace, also show blocked journals.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if a.group = cmp.Or(append(args, a.group)...); a.group == "" {
+				return usageError("name the sink's consumer group")
+			}
+			ctx := a.bounded(cmd.Context(), defaultTimeout)
+			b, err := a.connectKafka(ctx)
+			if err != nil {
+				return err
+			}
+			rows, err := b.partitionRows(ctx, a.group)
+			if err != nil {
+				return err
+			}
+			if a.cassandra.given() && a.keyspace != "" {
+				if err := a.markBlocked(ctx, rows); err != nil { // The sink may use another layout.
+					a.notice("journals were not checked: %v", err)
+				}
+			}
+			return printRows(a.table("PARTITION", "OWNER", "OFFSET", "END", "LAG", "STATE", "REASON"), rows...)
+		},
+	}
+}
+
+// consumed returns a group's offsets, and the topics that it subscribes to or has offsets in.
+func (b *kafkaBackend) consumed(ctx context.Context, group string) (kadm.OffsetResponses, []string, error) {
+	described, describeErr := b.admin.DescribeGroups(ctx, group)
+	offsets, fetchErr := b.admin.FetchOffsets(ctx, group)
+	if err := cmp.Or(describeErr, fetchErr); err != nil {
+		return nil, nil, fmt.Errorf("reading group %s, which needs the ACL Describe on the group: %w", group, err)
+	}
+	delete(offsets, cmp.Or(b.app.claimsTopic, group+claimsSuffix)) // Renewals commit there.
+	members := described[group]
+	topics := append(members.JoinTopics(), offsets.Partitions().Topics()...)
+	slices.Sort(topics)
+	return offsets, slices.Compact(topics), nil
+}
+
+func (b *kafkaBackend) partitionRows(ctx context.Context, group string) (rows []partitionRow, _ error) {
+	o, err := b.observer(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	defer o.Close(ctx)
+	owners := map[string]string{}
+	for h, err := range o.List(ctx, "") {
+		if err != nil {
+			return nil, err
+		}
+		owners[h.Resource] = h.Owner.String()
+	}
+	offsets, topics, err := b.consumed(ctx, group)
+	if err != nil || len(topics) == 0 {
+		return nil, cmp.Or(err, errors.New("the group has no members and no visible offsets; check the ACL Describe on its topics"))
+	}
+	for _, topic := range topics {
+		starts, startErr := b.admin.ListStartOffsets(ctx, topic)
+		ends, endErr := b.admin.ListEndOffsets(ctx, topic)
+		stable, stableErr := b.admin.ListCommittedOffsets(ctx, topic)
+		if err := cmp.Or(startErr, endErr, stableErr, starts.Error(), ends.Error(), stable.Error()); err != nil {
+			return nil, fmt.Errorf("reading offsets, which needs the ACL Describe on topic %s: %w", topic, err)
+		}
+		for p := range int32(len(ends[topic])) {
+			name, start := fmt.Sprintf("%s/%d", topic, p), starts[topic][p].Offset
+			r := partitionRow{Partition: name, Owner: owners[name], Offset: start, End: ends[topic][p].Offset}
+			if committed, ok := offsets.Lookup(topic, p); ok && committed.At >= 0 {
+				r.Offset = committed.At
+			}
+			r.Lag = max(0, r.End-r.Offset)
+			r.State, r.Reason = r.diagnose(start, stable[topic][p].Offset)
+			rows = append(rows, r)
+		}
+	}
+	return rows, nil
+}
+
+// diagnose compares the offset with the log's start and its last stable offset.
+func (r partitionRow) diagnose(start, stable int64) (state, reason string) {
+	switch {
+	case r.Offset < start:
+		return "blocked", fmt.Sprintf("unread records before offset %d were deleted", start)
+	case r.Offset > r.End:
+		return "blocked", "the topic was truncated or recreated"
+	case r.Owner == "":
+		return "unowned", "no member holds the partition"
+	case r.Lag == 0:
+		return "ok", ""
+	case r.Offset >= stable:
+		return "behind", "a producer's transaction is open"
+	}
+	return "behind", ""
+}
+
+func (a *app) markBlocked(ctx context.Context, rows []partitionRow) error {
+	journals, err := a.journals(ctx)
+	for i := 0; i < len(rows) && err == nil; i++ {
+		var s cassandra.JournalStatus
+		if s, err = journals.Status(ctx, a.group+"/"+rows[i].Partition); s.Blocked != "" {
+			rows[i].State, rows[i].Reason = "blocked", fmt.Sprintf("journal entry %d: %s", s.Entry, s.Blocked)
+		}
+	}
+	return err
+}
