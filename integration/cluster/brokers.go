@@ -14,6 +14,7 @@ import (
 // brokers is how to look at a Kafka cluster through one of its brokers.
 type brokers struct {
 	user, password string
+	tls            bool
 	id             string // what the cluster id must be; empty: any
 	nodes          int    // how many must be up; 0: not looked at
 }
@@ -25,6 +26,9 @@ func (b brokers) with(ctx context.Context, address string, do func(context.Conte
 	opts := []kgo.Opt{
 		kgo.SeedBrokers(address), kgo.WithContext(ctx), kgo.RequestRetries(0), kgo.DialTimeout(probeLimit),
 		kgo.RequestTimeoutOverhead(probeLimit), kgo.DisableClientMetrics(),
+	}
+	if b.tls {
+		opts = append(opts, kgo.DialTLSConfig(ClientIdentity().Config()))
 	}
 	if b.user != "" {
 		opts = append(opts, kgo.SASL(scram.Auth{User: b.user, Pass: b.password}.AsSha256Mechanism()))

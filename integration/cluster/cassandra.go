@@ -22,6 +22,8 @@ type Cassandra struct {
 	// Auth turns on PasswordAuthenticator and CassandraAuthorizer, with no cache in front of them: a GRANT holds from
 	// the next statement on. The superuser is cassandra, its password cassandra; logins are replicated to every node.
 	Auth bool
+	// TLS requires mutual TLS from clients; see [ClientIdentity]. It always starts new servers.
+	TLS bool
 	// CASTimeout is the server's cas_contention_timeout, in whole milliseconds; 0 leaves the server's default.
 	CASTimeout time.Duration
 	// CommitLogSync is the server's commitlog_sync: periodic (every 10 s) or batch; default periodic.
@@ -105,7 +107,7 @@ func (cfg Cassandra) Start(ctx context.Context) (*Cluster, error) {
 		return nil, err
 	}
 	say := sayTo(cfg.Log)
-	if given == nil {
+	if given == nil || cfg.TLS {
 		return cfg.launch(ctx, say)
 	}
 	return given.connect(ctx, cfg.Auth, access{user: given.user, password: given.password}.healthy, say)

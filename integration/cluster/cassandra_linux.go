@@ -79,7 +79,7 @@ func (cfg Cassandra) containers(ctx context.Context, say func(string, ...any)) (
 
 // bring is the part of a start that does not depend on what runs the servers.
 func (cfg Cassandra) bring(ctx context.Context, way string, n *network, release func() error, prepare func(context.Context) ([]server, error), say func(string, ...any)) (*Cluster, error) {
-	a := access{name: n.name(), nodes: cfg.Nodes}
+	a := access{name: n.name(), nodes: cfg.Nodes, tls: cfg.TLS}
 	if cfg.Auth {
 		a.user, a.password = "cassandra", "cassandra"
 	}
@@ -161,6 +161,11 @@ func (cfg Cassandra) yaml(n *network, i int, folder string) string {
 		line("credentials_validity: 0ms")
 	} else {
 		line("authenticator: AllowAllAuthenticator")
+	}
+	if cfg.TLS {
+		id := issue(addresses)
+		line("client_encryption_options: {enabled: true, optional: false, require_client_auth: true, ssl_context_factory: "+
+			"{class_name: org.apache.cassandra.security.PEMBasedSslContextFactory, parameters: {private_key: %q, trusted_certificates: %q}}}", id.Key+id.Cert, id.CA)
 	}
 	return y.String()
 }

@@ -18,6 +18,7 @@ const probeLimit = 5 * time.Second
 // An access is how to look at a Cassandra cluster through one of its nodes.
 type access struct {
 	user, password string
+	tls            bool
 	name           string // what cluster_name must be; empty: any
 	nodes          int    // how many must be up; 0: not looked at
 }
@@ -36,6 +37,9 @@ func (a access) with(ctx context.Context, address string, do func(context.Contex
 	cfg.ReconnectionPolicy = &gocql.ConstantReconnectionPolicy{MaxRetries: 1}
 	cfg.Dialer = bound{ctx}
 	cfg.Logger = log.New(io.Discard, "", 0) // what matters comes back as an error
+	if a.tls {
+		cfg.SslOpts = &gocql.SslOptions{Config: ClientIdentity().Config(), EnableHostVerification: true}
+	}
 	if a.user != "" {
 		cfg.Authenticator = gocql.PasswordAuthenticator{Username: a.user, Password: a.password}
 	}

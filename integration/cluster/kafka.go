@@ -24,6 +24,9 @@ type Kafka struct {
 	// Auth makes clients log in (SASL_PLAINTEXT, SCRAM-SHA-256) and asks StandardAuthorizer, which denies what no ACL
 	// allows. The superuser is admin, its password admin; it can create others (kadm: AlterUserSCRAMs, CreateACLs).
 	Auth bool
+	// TLS, with Auth, requires mutual TLS from clients (see [ClientIdentity]), and also accepts SCRAM-SHA-512, and PLAIN
+	// for admin. It always starts new servers.
+	TLS bool
 	// BrokerSession is broker.session.timeout.ms, after which a silent broker is taken out: whole milliseconds from 1 s
 	// on; 0 leaves the server's default, 9 s. Heartbeats are sent six times in that.
 	BrokerSession time.Duration
@@ -65,6 +68,9 @@ func (cfg Kafka) resolve() (Kafka, error) {
 	if d := cfg.BrokerSession; d != 0 && (d < time.Second || d > time.Hour || d%time.Millisecond != 0) {
 		fault("BrokerSession", d, "a whole number of milliseconds from 1s to 1h, or 0 for the server's default")
 	}
+	if cfg.TLS && !cfg.Auth {
+		fault("TLS", true, "false without Auth")
+	}
 	if cfg.HeapMiB < 256 || cfg.HeapMiB > 8192 {
 		fault("HeapMiB", cfg.HeapMiB, "256 to 8192")
 	}
@@ -83,7 +89,7 @@ func (cfg Kafka) Start(ctx context.Context) (*Cluster, error) {
 		return nil, err
 	}
 	say := sayTo(cfg.Log)
-	if given == nil {
+	if given == nil || cfg.TLS {
 		return cfg.launch(ctx, say)
 	}
 	return given.connect(ctx, cfg.Auth, brokers{user: given.user, password: given.password}.healthy, say)

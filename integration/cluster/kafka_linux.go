@@ -97,7 +97,7 @@ exec /opt/kafka/bin/kafka-server-start.sh %s`, folder, settings)
 
 // bring is the part of a start that does not depend on what runs the brokers.
 func (cfg Kafka) bring(ctx context.Context, way, id string, n *network, release func() error, prepare func(context.Context) ([]server, error), say func(string, ...any)) (*Cluster, error) {
-	b := brokers{id: id, nodes: cfg.Brokers}
+	b := brokers{id: id, nodes: cfg.Brokers, tls: cfg.TLS}
 	if cfg.Auth {
 		b.user, b.password = "admin", "admin"
 	}
@@ -189,6 +189,19 @@ func (cfg Kafka) properties(addresses []string, i int, folder string) string {
 	if cfg.Auth {
 		clients, listeners = "SASL_PLAINTEXT", fmt.Sprintf(",REPLICATION://%s:%d", addresses[i], replicaPort)
 	}
+	mechanisms := "SCRAM-SHA-256"
+	if cfg.TLS {
+		clients, mechanisms = "SASL_SSL", "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN"
+		id := issue(addresses)
+		for _, setting := range []string{
+			"ssl.client.auth=required", "ssl.keystore.type=PEM", "ssl.truststore.type=PEM",
+			"ssl.keystore.key=" + id.Key, "ssl.keystore.certificate.chain=" + id.Cert, "ssl.truststore.certificates=" + id.CA,
+			"scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
+			`plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="admin";`,
+		} {
+			line("listener.name.sasl_ssl.%s", strings.ReplaceAll(setting, "\n", " "))
+		}
+	}
 	if cfg.usesZooKeeper() {
 		line("zookeeper.connect=%s:%d", addresses[i], controllerPort)
 		line("zookeeper.connection.timeout.ms=60000")
@@ -205,8 +218,8 @@ func (cfg Kafka) properties(addresses []string, i int, folder string) string {
 	line("listener.security.protocol.map=%s:%[1]s,CONTROLLER:PLAINTEXT,REPLICATION:PLAINTEXT", clients)
 	if cfg.Auth {
 		line("inter.broker.listener.name=REPLICATION")
-		line("sasl.enabled.mechanisms=SCRAM-SHA-256")
-		line("listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;")
+		line("sasl.enabled.mechanisms=%s", mechanisms)
+		line("listener.name.%s.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;", strings.ToLower(clients))
 		line("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
 		// Brokers and controllers are anonymous among themselves; on the clients' port nobody is.
 		line("super.users=User:admin;User:ANONYMOUS")

@@ -1,0 +1,137 @@
+//go:build linux
+
+package cli
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/tenure-go/tenure/integration/cluster"
+)
+
+var binaries string
+
+func TestMain(m *testing.M) {
+	var err error
+	if binaries, err = os.MkdirTemp("", "tenure-cli"); err != nil {
+		panic(err)
+	}
+	status := cluster.Run(m)
+	os.RemoveAll(binaries)
+	os.Exit(status)
+}
+
+// build compiles a package of the main module. Without the race detector, memory figures are those of users.
+func build(pkg string) (string, error) {
+	path := filepath.Join(binaries, filepath.Base(pkg))
+	if out, err := exec.Command("go", "build", "-C", "../..", "-o", path, pkg).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("%w: %s", err, out)
+	}
+	return path, nil
+}
+
+var tenureBinary = sync.OnceValues(func() (string, error) { return build("./cmd/tenure") })
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func until(t testing.TB, what string, condition func() bool) {
+	t.Helper()
+	for end := time.Now().Add(90 * time.Second); !condition(); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatal("timed out waiting until", what)
+		}
+	}
+}
+
+// background runs f until the test ends.
+func background(t testing.TB, f func(context.Context) error) {
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := f(t.Context()); t.Context().Err() == nil {
+			t.Error("background work ended:", err)
+		}
+	})
+	t.Cleanup(running.Wait)
+}
+
+// process is a running program and its combined output.
+type process struct {
+	*exec.Cmd
+	t   testing.TB
+	mu  sync.Mutex
+	out bytes.Buffer
+}
+
+func start(t testing.TB, program string, args ...string) *process {
+	t.Helper()
+	p := &process{Cmd: exec.CommandContext(t.Context(), program, args...), t: t}
+	p.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "TENURE_") })
+	p.Stdout, p.Stderr, p.WaitDelay, p.SysProcAttr = p, p, 20*time.Second, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	must(t, p.Start())
+	t.Cleanup(func() {
+		if p.ProcessState == nil && p.Wait() != nil && t.Failed() {
+			t.Logf("%v:\n%.2000s", args, p.output())
+		}
+	})
+	return p
+}
+
+func (p *process) Write(b []byte) (int, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.out.Write(b)
+}
+
+func (p *process) output() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.out.String()
+}
+
+func (p *process) await(text string) {
+	p.t.Helper()
+	until(p.t, "the output has "+text, func() bool { return strings.Contains(p.output(), text) })
+}
+
+func (p *process) result() error {
+	if err := p.Wait(); err != nil {
+		return fmt.Errorf("%w: %s", err, p.output())
+	}
+	return nil
+}
+
+// want waits for the process and checks its exit status and output.
+func (p *process) want(status int, text string) {
+	p.t.Helper()
+	_ = p.Wait()
+	if p.ProcessState.ExitCode() != status || !strings.Contains(p.output(), text) {
+		p.t.Errorf("%v: %v, want status %d and %q in:\n%.2000s", p.Args[1:], p.ProcessState, status, text, p.output())
+	}
+}
+
+// command is tenure with some flags.
+type command []string
+
+func (c command) with(args ...string) command { return slices.Concat(c, args) }
+
+func (c command) start(t testing.TB, args ...string) *process {
+	t.Helper()
+	path, err := tenureBinary()
+	must(t, err)
+	return start(t, path, c.with(args...)...)
+}

@@ -1,0 +1,71 @@
+//go:build linux
+
+package cli
+
+import (
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// stubborn ignores SIGTERM and starts a grandchild. Both hold a file lock, so the next job detects any survivor.
+const stubborn = `trap "" TERM; exec 9>"$0"; flock -n 9 || echo OVERLAP; sleep 300 & echo "token $TENURE_TOKEN"; wait`
+
+func TestRunHandsOver(t *testing.T) {
+	testRounds(t, sharedFixture(t), []string{"cut", "kill"})
+}
+
+func TestRunTwentyRounds(t *testing.T) {
+	testRounds(t, fullFixture(t), append(slices.Repeat([]string{"cut", "kill"}, 10), "freeze", "revoke"))
+}
+
+func testRounds(t *testing.T, f *fixture, faults []string) {
+	inParallel(t, func(t *testing.T, backend string) {
+		lock, tenure := file(t, ""), f.commands[backend].with("--ttl=7s")
+		contend := func() (*process, *relay) {
+			r := newRelay(t, backend, f.hosts[backend])
+			return tenure.start(t, "--"+backend, r.hosts, "run", "--kill-after=1m", "job", "--", "sh", "-c", stubborn, lock), r
+		}
+		var last int64
+		started := func(p *process) {
+			p.await("token ")
+			var token int64
+			out := p.output()
+			if fmt.Sscanf(out[strings.Index(out, "token "):], "token %d", &token); token <= last || strings.Contains(out, "OVERLAP") {
+				t.Fatalf("after token %d: %s", last, out)
+			}
+			last = token
+		}
+		holder, link := contend()
+		started(holder)
+		tenure.start(t, "run", "--no-wait", "job", "--", "true").want(75, "is held by")
+		tenure.start(t, "run", "--no-wait", "unrelated", "--", "sh", "-c", "exit 7").want(7, "")
+		for _, fault := range faults {
+			next, nextLink := contend()
+			switch fault {
+			case "cut":
+				link.cut.Store(true)
+			case "kill":
+				must(t, holder.Process.Kill())
+			case "freeze":
+				must(t, holder.Process.Signal(syscall.SIGSTOP))
+			case "revoke":
+				tenure.start(t, "revoke", "--yes", "job").want(0, "no other resource")
+			}
+			started(next)
+			if fault != "kill" {
+				must(t, holder.Process.Signal(syscall.SIGCONT))
+				defer holder.want(124, "the lock was lost")
+			}
+			holder, link = next, nextLink
+		}
+		must(t, holder.Process.Signal(syscall.SIGUSR1))
+		holder.want(128+int(syscall.SIGUSR1), "")
+		if err := exec.Command("flock", "-n", lock, "true").Run(); err != nil {
+			t.Error("a process outlived the last run:", err)
+		}
+	})
+}
