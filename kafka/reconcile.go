@@ -28,7 +28,12 @@ func (o *Ownership) reconcileLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-o.reconcileNow:
+			began := time.Now()
 			o.reconcile()
+			// A pass holds mu while it visits every resource. Without a pause, each waiting call would trigger its own.
+			if took := time.Since(began); took > time.Millisecond {
+				_ = retry.Sleep(ctx, min(took, 50*time.Millisecond))
+			}
 		}
 	}
 }

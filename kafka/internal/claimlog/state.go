@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"unique"
 
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -71,6 +72,7 @@ func (l *logState) apply(at position, key, value []byte) (Change, error) {
 		return Change{}, fmt.Errorf("offset %d: %w", at.offset, err)
 	}
 	l.last = at
+	r.Owner, r.member = unique.Make(r.Owner).Value(), unique.Make(r.member).Value() // Many resources share them.
 	c := Change{Record: r, at: at}
 	switch r.Kind {
 	case KindClaim:
