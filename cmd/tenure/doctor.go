@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -94,6 +95,9 @@ func (d *doctor) checkCassandra(ctx context.Context) error {
 	}
 	record := func(r cassandra.Report, err error) error {
 		for _, f := range r.Findings {
+			if d.allowSingleReplica && strings.Contains(f.Remedy, "AllowSingleReplica") { // FenceConfig has no such option.
+				f.Severity = cassandra.Warning
+			}
 			d.add(&d.cassandra, f.Severity.String(), f.Error())
 		}
 		d.add(&d.cassandra, stateUnchecked, r.Unchecked...)

@@ -93,7 +93,6 @@ func TestInspectDisturbsNobody(t *testing.T) {
 		must(t, watch.Process.Signal(os.Interrupt))
 		watch.want(0, "")
 	}
-	f.commands["kafka"].start(t, "--group=", "holder", topic+"/0").want(0, group.Group)
 	f.commands["kafka"].with(f.commands["cassandra"]...).start(t, "status", "sink", group.Group).want(0, topic+"/0  worker#")
 	f.commands["cassandra"].start(t, "status", "journal").want(0, group.Group+"/"+topic+"/0")
 

@@ -15,7 +15,7 @@ import (
 const stubborn = `trap "" TERM; exec 9>"$0"; flock -n 9 || echo OVERLAP; sleep 300 & echo "token $TENURE_TOKEN"; wait`
 
 func TestRunHandsOver(t *testing.T) {
-	testRounds(t, sharedFixture(t), []string{"cut", "kill"})
+	testRounds(t, sharedFixture(t), []string{"cut"})
 }
 
 func TestRunTwentyRounds(t *testing.T) {

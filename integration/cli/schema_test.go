@@ -1,0 +1,21 @@
+//go:build linux
+
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestPrintedSchemaWorks(t *testing.T) {
+	f := fullFixture(t)
+	tenure := f.commands["cassandra"].with("--keyspace", f.name+"_printed")
+	schema := tenure.start(t, "schema", "print", "--journal", "--replication=datacenter1=1")
+	must(t, schema.result())
+	for statement := range strings.Lines(schema.output()) {
+		f.exec(t, "%s", statement)
+	}
+	tenure.start(t, "run", "job", "--", "printenv", "TENURE_TOKEN").want(0, "1\n")
+	tenure.start(t, "status", "journal").want(0, "JOURNAL")
+	tenure.start(t, "doctor", "--tables=tenure_journal").want(0, "cassandra")
+}
