@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"strconv"
 	"time"
 
@@ -106,7 +107,7 @@ func (b *backend) retryAtStart(ctx context.Context, step func(context.Context) e
 		request, cancel := b.request(ctx)
 		err := step(request)
 		cancel()
-		if err == nil || errors.Is(err, ownership.ErrInvalid) {
+		if err == nil || errors.Is(err, ownership.ErrInvalid) || errors.Is(err, fs.ErrPermission) {
 			return err
 		}
 		if cause := backoff.Wait(ctx); cause != nil {

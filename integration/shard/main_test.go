@@ -1,0 +1,141 @@
+//go:build linux
+
+// Package shard_test runs shard sets on real servers.
+package shard_test
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"os"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/gocql/gocql"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/shardset/shardtest"
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/shard"
+)
+
+func TestMain(m *testing.M) {
+	if spec := os.Getenv(memberVariable); spec != "" {
+		runMember(spec)
+		return
+	}
+	os.Exit(cluster.Run(m))
+}
+
+const keyspace = "shard_sets"
+
+// servers names either Cassandra nodes or Kafka brokers.
+type servers struct{ Nodes, Brokers []string }
+
+func cassandraServers(t testing.TB) servers {
+	s := servers{Nodes: cluster.Cassandra{}.ForTest(t).Addresses()}
+	db, err := s.session(t.Context(), new(counter))
+	must(t, err)
+	must(t, cassandra.CreateSchema(t.Context(), db, cassandra.Config{Keyspace: keyspace, Replication: map[string]int{"datacenter1": 3}}))
+	return s
+}
+
+// onBoth runs test on both backends in parallel.
+func onBoth(t *testing.T, test func(*testing.T, servers)) {
+	t.Run("cassandra", func(t *testing.T) {
+		s := cassandraServers(t)
+		t.Parallel()
+		test(t, s)
+	})
+	t.Run("kafka", func(t *testing.T) {
+		s := servers{Brokers: cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t).Addresses()}
+		t.Parallel()
+		test(t, s)
+	})
+}
+
+// counter counts the requests that either driver sends.
+type counter struct{ atomic.Int64 }
+
+func (c *counter) ObserveQuery(context.Context, gocql.ObservedQuery) { c.Add(1) }
+func (c *counter) ObserveBatch(context.Context, gocql.ObservedBatch) { c.Add(1) }
+func (c *counter) OnBrokerWrite(kgo.BrokerMetadata, int16, int, time.Duration, time.Duration, error) {
+	c.Add(1)
+}
+
+// rate returns the requests per second over the next d.
+func (c *counter) rate(d time.Duration) float64 {
+	before := c.Load()
+	time.Sleep(d)
+	return float64(c.Load()-before) / d.Seconds()
+}
+
+// session returns a session that is closed when ctx ends.
+func (s servers) session(ctx context.Context, requests *counter) (*gocql.Session, error) {
+	config := gocql.NewCluster(s.Nodes...)
+	config.QueryObserver, config.BatchObserver = requests, requests
+	db, err := cassandra.Connect(ctx, config, cassandra.Config{Keyspace: keyspace})
+	if err == nil {
+		context.AfterFunc(ctx, db.Close)
+	}
+	return db, err
+}
+
+// open returns a backend with default settings that works until ctx ends.
+func (s servers) open(ctx context.Context, owner string, hooks ownership.Hooks, requests *counter) (shard.Backend, error) {
+	if s.Brokers != nil {
+		return kafka.Shards(kafka.Config{Owner: owner, Hooks: hooks}, kgo.SeedBrokers(s.Brokers...), kgo.WithHooks(requests))
+	}
+	db, err := s.session(ctx, requests)
+	if err != nil {
+		return nil, err
+	}
+	return cassandra.Shards(ctx, db, cassandra.Config{Keyspace: keyspace, Owner: owner, Hooks: hooks})
+}
+
+func (s servers) backend(t testing.TB, owner string, hooks ownership.Hooks, requests *counter) shard.Backend {
+	ctx, cancel := context.WithCancel(context.Background())
+	t.Cleanup(cancel) // after the cleanups that close members
+	backend, err := s.open(ctx, owner, hooks, requests)
+	must(t, err)
+	return backend
+}
+
+func TestConformance(t *testing.T) {
+	onBoth(t, func(t *testing.T, s servers) {
+		shardtest.Run(t, func(t *testing.T, test func(*testing.T, shardtest.Open)) {
+			t.Parallel()
+			test(t, func(owner string, hooks ownership.Hooks) shard.Backend {
+				return s.backend(t, owner, hooks, new(counter))
+			})
+		})
+	})
+}
+
+func newName() string { return "set-" + rand.Text()[:8] }
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// await retries f until it returns nil.
+func await(t testing.TB, f func() error) {
+	t.Helper()
+	err := f()
+	for end := time.Now().Add(3 * time.Minute); err != nil && time.Now().Before(end); err = f() {
+		time.Sleep(20 * time.Millisecond)
+	}
+	must(t, err)
+}
+
+func figure(t testing.TB, format string, args ...any) {
+	t.Helper()
+	t.Logf("FIGURE %s: %s", t.Name(), fmt.Sprintf(format, args...))
+}
