@@ -1,0 +1,253 @@
+//go:build linux
+
+package sqlfence_test
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/integration/child"
+	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/sqlfence"
+	"github.com/tenure-go/tenure/sqlfence/sqlsink"
+)
+
+const consumerVariable = "TENURE_TEST_SQL_CONSUMER"
+
+type consumerSpec struct {
+	Database location
+	Brokers  []string
+	Topic    string
+	Unfenced bool
+	// Signal is what the consumer sends itself inside its third transaction, or 0.
+	Signal syscall.Signal
+}
+
+func (s consumerSpec) config() sqlsink.Config {
+	return sqlsink.Config{
+		Kafka:  kafka.Config{Group: s.Topic, Topics: []string{s.Topic}, Owner: "consumer", Timing: ownership.Timing{TTL: 6 * time.Second}},
+		Client: []kgo.Opt{kgo.SeedBrokers(s.Brokers...)},
+	}
+}
+
+// insert appends the records to a table without a unique key, so a repeat shows. Their values are numbers.
+func insert(ctx context.Context, tx *sql.Tx, records []*kgo.Record) error {
+	var rows []string
+	for _, r := range records {
+		rows = append(rows, fmt.Sprintf("('%s')", r.Value))
+	}
+	_, err := tx.ExecContext(ctx, "INSERT INTO effects (effect) VALUES "+strings.Join(rows, ", "))
+	return err
+}
+
+func runConsumer(text string) {
+	var spec consumerSpec
+	check(json.Unmarshal([]byte(text), &spec))
+	ctx, stop := context.WithCancel(context.Background())
+	go func() {
+		_, _ = io.Copy(io.Discard, os.Stdin)
+		stop()
+	}()
+	var batches atomic.Int32
+	apply := func(ctx context.Context, tx *sql.Tx, records []*kgo.Record) error {
+		err := insert(ctx, tx, records)
+		if batches.Add(1) == 3 && spec.Signal != 0 {
+			fmt.Println("signal")
+			check(syscall.Kill(os.Getpid(), spec.Signal))
+			time.Sleep(time.Second) // the signal is asynchronous
+		}
+		return err
+	}
+	db, cfg := spec.Database.open(), spec.config()
+	if spec.Unfenced {
+		runUnfenced(ctx, db, cfg, apply)
+		return
+	}
+	var err error
+	cfg.Fence, err = sqlfence.New(ctx, db, sqlfence.Config{Dialect: spec.Database.Dialect})
+	check(err)
+	check(sqlsink.Run(ctx, cfg, apply))
+}
+
+// runUnfenced commits a plain transaction and then the group's offset.
+func runUnfenced(ctx context.Context, db *sql.DB, cfg sqlsink.Config, apply sqlsink.Apply) {
+	w, err := kafka.NewWorker(ctx, kafka.WorkerConfig{Config: cfg.Kafka, Work: func(ctx context.Context, p *kafka.Partition) error {
+		for {
+			records, err := p.Next(ctx)
+			if err != nil {
+				return err
+			}
+			tx, err := db.Begin()
+			check(err)
+			check(errors.Join(apply(context.Background(), tx, records), tx.Commit()))
+			if _, err := p.Commit(ctx, records[len(records)-1]); err != nil {
+				return err
+			}
+		}
+	}}, cfg.Client...)
+	check(err)
+	<-ctx.Done()
+	_ = w.Close(context.Background())
+}
+
+// pipeline is a topic that is consumed into a database.
+type pipeline struct {
+	*database
+	spec  consumerSpec
+	admin *kadm.Client
+	sent  int64
+}
+
+func newPipeline(d *database, partitions int32) *pipeline {
+	p := &pipeline{database: d, spec: consumerSpec{Database: d.location, Topic: newName(), Brokers: cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(d.TB).Addresses()}}
+	cfg := p.spec.config()
+	var err error
+	p.admin, err = kadm.NewOptClient(cfg.Client...)
+	must(d.TB, err)
+	d.Cleanup(p.admin.Close)
+	p.createTopic(partitions)
+	must(d.TB, kafka.CreateClaimsTopic(d.Context(), cfg.Kafka, cfg.Client...))
+	return p
+}
+
+func (p *pipeline) createTopic(partitions int32) {
+	_, err := p.admin.CreateTopic(p.Context(), partitions, 3, nil, p.spec.Topic)
+	must(p.TB, err)
+}
+
+func (p *pipeline) send(n int) {
+	client, err := kgo.NewClient(kgo.SeedBrokers(p.spec.Brokers...), kgo.DefaultProduceTopic(p.spec.Topic), kgo.UnknownTopicRetries(30))
+	must(p.TB, err)
+	defer client.Close()
+	var records []*kgo.Record
+	for range n {
+		p.sent++
+		records = append(records, kgo.KeyStringRecord(fmt.Sprint(p.sent), fmt.Sprint(p.sent)))
+	}
+	must(p.TB, client.ProduceSync(p.Context(), records...).FirstErr())
+}
+
+// awaitStored waits for n distinct records and returns the number of repeats.
+func (p *pipeline) awaitStored(n int64) (repeats int64) {
+	p.Helper()
+	await(p.TB, func() error {
+		var rows, distinct int64
+		err := p.db.QueryRow("SELECT count(*), count(DISTINCT effect) FROM effects").Scan(&rows, &distinct)
+		if repeats = rows - distinct; distinct != n {
+			return fmt.Errorf("%d of %d records stored: %v", distinct, n, err)
+		}
+		return nil
+	})
+	return repeats
+}
+
+// start starts a consumer, and waits until it has sent itself the signal, if any.
+func (p *pipeline) start(signal syscall.Signal) *child.Process {
+	p.spec.Signal = signal
+	var signalled atomic.Bool
+	process := child.Start(p.TB, "consumer", consumerVariable, p.spec, func([]byte) { signalled.Store(true) })
+	await(p.TB, func() error {
+		if signal != 0 && !signalled.Load() {
+			return fmt.Errorf("no %v", signal)
+		}
+		return nil
+	})
+	return process
+}
+
+func TestKafkaExactlyOnce(t *testing.T) {
+	onEach(t, servers, func(t *testing.T, d *database) {
+		p := newPipeline(d, 4)
+		var frozen []*child.Process
+		for _, signal := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGKILL, syscall.SIGSTOP, syscall.SIGKILL} {
+			p.send(3000)
+			if process := p.start(signal); signal == syscall.SIGSTOP {
+				frozen = append(frozen, process)
+			}
+		}
+		for _, process := range frozen {
+			process.Thaw()
+		}
+		p.awaitStored(p.sent)
+		p.send(4000)
+		must(t, d.server.Node(0).Kill())
+		p.send(4000)
+		await(t, func() error { return d.server.Heal(t.Context()) }) // PostgreSQL starts only after its old backends have exited
+		p.awaitStored(20_000)
+		for _, process := range frozen {
+			process.Leave()
+		}
+		if repeats := p.awaitStored(20_000); repeats != 0 {
+			t.Errorf("%d records were repeated", repeats)
+		}
+	})
+}
+
+func TestKafkaUnfencedRepeatsRecords(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(newDatabase(t, sqlfence.PostgreSQL), 4)
+	p.spec.Unfenced = true
+	p.send(3000)
+	frozen := p.start(syscall.SIGSTOP)
+	p.start(0)
+	p.awaitStored(3000)
+	frozen.Thaw()
+	await(t, func() error {
+		if p.awaitStored(3000) == 0 {
+			return errors.New("the late transaction did no damage")
+		}
+		return nil
+	})
+	t.Logf("FIGURE %s: %d of 3000 records repeated", t.Name(), p.awaitStored(3000))
+}
+
+func TestKafkaRecreatedTopicBlocksUntilAccepted(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(newDatabase(t, sqlfence.SQLite), 1)
+	var asked atomic.Int32
+	cfg := p.spec.config()
+	cfg.Fence, cfg.Accept = p.fence(sqlfence.Config{}), func(c sqlsink.Change) bool {
+		if rows := p.number("SELECT count(*) FROM effects"); c.Kind != sqlsink.Recreated || c.Stored != 50 || c.Next != 0 || rows != 50 {
+			t.Errorf("change %+v with %d rows stored", c, rows)
+		}
+		return asked.Add(1) > 1
+	}
+	p.send(50)
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := sqlsink.Run(t.Context(), cfg, insert); err != nil {
+			t.Error(err)
+		}
+	})
+	t.Cleanup(running.Wait)
+	p.awaitStored(50)
+	_, err := p.admin.DeleteTopic(t.Context(), p.spec.Topic)
+	must(t, err)
+	p.createTopic(1)
+	await(t, func() error {
+		if asked.Load() < 2 {
+			return errors.New("no change was reported")
+		}
+		return nil
+	})
+	p.send(80)
+	if repeats := p.awaitStored(130); repeats != 0 {
+		t.Errorf("%d records were repeated", repeats)
+	}
+}

@@ -1,0 +1,173 @@
+//go:build linux
+
+// Package sqlfence_test runs the SQL fence on PostgreSQL, MariaDB and SQLite.
+package sqlfence_test
+
+import (
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+	_ "github.com/jackc/pgx/v5/stdlib"
+	_ "modernc.org/sqlite"
+
+	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+	"github.com/tenure-go/tenure/sqlfence"
+)
+
+func TestMain(m *testing.M) {
+	_ = mysql.SetLogger(&mysql.NopLogger{})
+	if spec := os.Getenv(ownerVariable); spec != "" {
+		runOwner(spec)
+	} else if spec := os.Getenv(consumerVariable); spec != "" {
+		runConsumer(spec)
+	} else {
+		os.Exit(cluster.Run(m))
+	}
+}
+
+var (
+	servers = []sqlfence.Dialect{sqlfence.PostgreSQL, sqlfence.MySQL}
+	all     = []sqlfence.Dialect{sqlfence.PostgreSQL, sqlfence.MySQL, sqlfence.SQLite}
+)
+
+// location says how to reach a database.
+type location struct {
+	Dialect       sqlfence.Dialect
+	Address, Name string
+}
+
+func (l location) open() *sql.DB {
+	driver, source := "sqlite", l.Name+"?_pragma=busy_timeout(1000)&_pragma=journal_mode(WAL)"
+	switch l.Dialect {
+	case sqlfence.PostgreSQL:
+		driver, source = "pgx", fmt.Sprintf("postgres://root@%s/%s?sslmode=disable", l.Address, l.Name)
+	case sqlfence.MySQL:
+		driver, source = "mysql", fmt.Sprintf("root@tcp(%s)/%s?interpolateParams=true", l.Address, l.Name)
+	}
+	db, err := sql.Open(driver, source)
+	if err != nil {
+		panic(err)
+	}
+	db.SetConnMaxIdleTime(time.Second)
+	return db
+}
+
+// bind converts ? to the dialect's placeholders.
+func (l location) bind(statement string) string {
+	for n := 1; l.Dialect == sqlfence.PostgreSQL && strings.Contains(statement, "?"); n++ {
+		statement = strings.Replace(statement, "?", fmt.Sprint("$", n), 1)
+	}
+	return statement
+}
+
+func (l location) exec(statement string, args ...any) sqlfence.Func {
+	return func(ctx context.Context, tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, l.bind(statement), args...)
+		return err
+	}
+}
+
+// database is a new database with the fence's tables, an empty table effects, and counters 0 and 1.
+type database struct {
+	testing.TB
+	location
+	db     *sql.DB
+	server *cluster.Cluster
+}
+
+func newDatabase(t testing.TB, dialect sqlfence.Dialect) *database {
+	d := &database{TB: t, location: location{Dialect: dialect}}
+	switch dialect {
+	case sqlfence.PostgreSQL:
+		d.server = cluster.PostgreSQL.ForTest(t)
+		d.Address, d.location.Name = d.server.Addresses()[0]+":5432", "postgres"
+	case sqlfence.MySQL:
+		d.server = cluster.MariaDB.ForTest(t)
+		d.Address = d.server.Addresses()[0] + ":3306"
+	}
+	name := filepath.Join(t.TempDir(), "test.db")
+	if d.server != nil {
+		name, d.db = newName(), d.open()
+		defer d.db.Close()
+		await(t, d.db.Ping)
+		d.run("CREATE DATABASE " + name)
+	}
+	d.location.Name = name
+	d.db = d.open()
+	t.Cleanup(func() { d.db.Close() })
+	must(t, sqlfence.CreateSchema(t.Context(), d.db, dialect))
+	d.run("CREATE TABLE effects (place varchar(40), effect varchar(100))", "CREATE TABLE counters (id int PRIMARY KEY, n bigint)", "INSERT INTO counters VALUES (0, 0), (1, 0)")
+	return d
+}
+
+func onEach(t *testing.T, dialects []sqlfence.Dialect, test func(*testing.T, *database)) {
+	for _, dialect := range dialects {
+		t.Run(string(dialect), func(t *testing.T) {
+			t.Parallel()
+			test(t, newDatabase(t, dialect))
+		})
+	}
+}
+
+func (d *database) run(statements ...string) {
+	d.Helper()
+	for _, s := range statements {
+		_, err := d.db.Exec(s)
+		must(d.TB, err)
+	}
+}
+
+func (d *database) number(query string) (n int64) {
+	d.Helper()
+	must(d.TB, d.db.QueryRow(query).Scan(&n))
+	return n
+}
+
+func (d *database) fence(cfg sqlfence.Config) *sqlfence.Fence {
+	cfg.Dialect = d.Dialect
+	f, err := sqlfence.New(d.Context(), d.db, cfg)
+	must(d.TB, err)
+	return f
+}
+
+func (d *database) takeOver(cfg sqlfence.Config, name string, token ownership.Token) *sqlfence.Writer {
+	d.Helper()
+	ctx, cancel := context.WithTimeout(d.Context(), 30*time.Second)
+	defer cancel()
+	w, err := d.fence(cfg).TakeOverAs(ctx, fence.Stamp{Token: token}, name)
+	must(d.TB, err)
+	return w
+}
+
+type troubleHook func(ownership.TroubleEvent)
+
+func (h troubleHook) OnTrouble(e ownership.TroubleEvent) { h(e) }
+
+func newName() string { return "t" + strings.ToLower(rand.Text()[:10]) }
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// await retries f until it returns nil.
+func await(t testing.TB, f func() error) {
+	t.Helper()
+	err := f()
+	for end := time.Now().Add(2 * time.Minute); err != nil && time.Now().Before(end); err = f() {
+		time.Sleep(100 * time.Millisecond)
+	}
+	must(t, err)
+}

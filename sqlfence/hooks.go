@@ -1,0 +1,24 @@
+package sqlfence
+
+import (
+	"time"
+
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+// Values of ownership.UnknownEvent.Op, as in the other fences.
+const (
+	opWrite    = "end transaction"
+	opTakeOver = "take over"
+)
+
+func (w *Writer) reportUnknown(op string, err error, resolved ownership.Outcome) {
+	e := ownership.UnknownEvent{Op: op, Resource: w.stamp.Resource, Err: err, Resolved: resolved}
+	ownership.Each(w.f.cfg.Hooks, func(h ownership.HookUnknown) { h.OnUnknown(e) })
+}
+
+func (w *Writer) reportVerdict(v fence.Verdict, err error, latency time.Duration) {
+	e := fence.VerdictEvent{Stamp: w.stamp, Verdict: v, Err: err, Latency: latency}
+	ownership.Each(w.f.cfg.Hooks, func(h fence.HookVerdict) { h.OnVerdict(e) })
+}

@@ -1,0 +1,106 @@
+package sqlfence
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+// TakeOver installs the tenure's token in the named fence, which it creates if necessary. Once it returns, no write of an
+// earlier Writer can commit, so read your state afterwards. Use each name with one resource only; t.Resource() usually fits.
+//
+// TakeOver waits for a former owner's open transaction, and retries outages, while ctx and the tenure last. It reports both
+// to OnTrouble. The error is a *[fence.StaleError] if a higher token is stored. After [ownership.ErrUnknown] call it again.
+func (f *Fence) TakeOver(ctx context.Context, t *ownership.Tenure, name string) (*Writer, error) {
+	if t == nil {
+		return nil, ownership.Invalid("tenure", "nil", "must not be nil", "acquire the resource first")
+	}
+	return f.takeOver(ctx, fence.StampOf(t), t, name)
+}
+
+// TakeOverAs is [Fence.TakeOver] for a token without a Tenure, such as one from another process or lock service.
+func (f *Fence) TakeOverAs(ctx context.Context, stamp fence.Stamp, name string) (*Writer, error) {
+	return f.takeOver(ctx, stamp, nil, name)
+}
+
+func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Tenure, name string) (*Writer, error) {
+	if f == nil {
+		return nil, ownership.Invalid("Fence", "nil", "must come from New", "check the error that New returned")
+	}
+	w := &Writer{f: f, stamp: stamp, tenure: t, name: []byte(name), turn: make(chan struct{}, 1)}
+	err := errors.Join(checkArguments(ctx, f.db), stamp.Validate(), checkSize("name", name, 1, ownership.MaxResource))
+	if err == nil {
+		err = w.takeOver(ctx)
+	}
+	if errors.Is(err, fence.ErrStale) {
+		w.reportVerdict(fence.Stale, err, 0)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("taking over %s: %w", w.location(), err)
+	}
+	return w, nil
+}
+
+func (w *Writer) takeOver(ctx context.Context) error {
+	ctx, stop := w.whileOwner(ctx)
+	defer stop()
+	unknown := false
+	for r := w.newRetrier(); ; {
+		res := w.f.transact(ctx, w.f.sql.lockIsolation, r.lockTimeout(), w.install)
+		if res.mayHaveCommitted {
+			unknown = true
+			w.reportUnknown(opTakeOver, res.err, ownership.Unknown)
+		} else if unknown && res.err == nil {
+			w.reportUnknown(opTakeOver, nil, ownership.Applied)
+		}
+		if res.err == nil || errors.Is(res.err, fence.ErrStale) {
+			return res.err
+		}
+		if errors.Is(res.err, errTimeout) && !res.mayHaveCommitted {
+			res.err = errors.Join(res.err, w.terminateFormerOwner(ctx))
+		}
+		if err := r.wait(ctx, res.err, isTransient(res.err)); err != nil && unknown {
+			return fmt.Errorf("%w: %w", ownership.ErrUnknown, err)
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+func (w *Writer) install(tx *transaction) error {
+	row, err := w.lockRow(tx)
+	if err != nil {
+		return err
+	}
+	if row.token > w.stamp.Token {
+		return w.staleError(row)
+	}
+	if _, err := w.insertRecord(tx, receiptKey(row.commitID), receiptRetention); err != nil {
+		return err
+	}
+	row.token, row.commitID = w.stamp.Token, newCommitID()
+	w.row.Store(&row)
+	_, err = tx.exec(w.f.sql.install, row.token, row.commitID, w.name)
+	return err
+}
+
+// terminateFormerOwner covers what PostgreSQL's idle timeout does not: an owner that froze while a statement was running or
+// transferring data.
+func (w *Writer) terminateFormerOwner(ctx context.Context) error {
+	if w.f.sql.terminate == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, w.f.cfg.Timeout)
+	defer cancel()
+	if _, err := w.f.db.ExecContext(ctx, w.f.sql.terminate, w.name, w.stamp.Token); err != nil {
+		return fmt.Errorf("terminating the former owner's session: %v", err) // not wrapped: it must not stop the retries
+	}
+	return nil
+}
+
+func (w *Writer) staleError(row fenceRow) *fence.StaleError {
+	return &fence.StaleError{Resource: w.location(), Token: w.stamp.Token, Current: row.token, Ahead: w.tenure != nil && w.tenure.Ensure(0) == nil}
+}
