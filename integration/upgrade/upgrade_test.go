@@ -34,11 +34,14 @@ func TestUpgrade(t *testing.T) {
 	d.setup(released)
 
 	old := d.start(released)
+	d.awaitOwns(old, "elected")
 	next := d.start(current) // on the released schema
 	d.setup(current)
 	d.stop(old, syscall.SIGKILL)
+	d.awaitOwns(next, "elected")
 	old = d.start(released) // on the current schema
 	d.stop(next, syscall.SIGTERM)
+	d.awaitOwns(old, "elected")
 	old.signal(syscall.SIGTERM)
 	if got := d.totals(); !maps.Equal(got, d.want) {
 		t.Errorf("totals %v, want %v", got, d.want)
@@ -162,19 +165,23 @@ func (d *deployment) start(binary string) *process {
 		}
 		_ = p.cmd.Wait()
 	}()
-	for _, prefix := range []string{"counter", d.name + "-in", d.name + "-out"} {
+	d.awaitOwns(p, "counter", d.name+"-in", d.name+"-out")
+	d.awaitTotals()
+	return p
+}
+
+func (d *deployment) awaitOwns(p *process, prefixes ...string) {
+	for _, prefix := range prefixes {
 		d.await(func() error {
 			d.send()
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			if !slices.ContainsFunc(d.events, func(e event) bool { return e.from == p && strings.HasPrefix(e.name, prefix) }) {
-				return fmt.Errorf("%s does not own %s", binary, prefix)
+				return fmt.Errorf("%s does not own %s", p.cmd.Path, prefix)
 			}
 			return nil
 		})
 	}
-	d.awaitTotals()
-	return p
 }
 
 func (d *deployment) stop(p *process, s syscall.Signal) {

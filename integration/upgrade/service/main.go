@@ -59,7 +59,7 @@ func main() {
 		log.Fatal(err)
 	}
 	defer s.db.Close()
-	jobs := []func(context.Context) error{s.copyRecords, s.sumRecords, s.count}
+	jobs := []func(context.Context) error{s.copyRecords, s.sumRecords, s.count, s.lead}
 	if os.Args[1] == "setup" {
 		jobs = append(jobs[:0], s.setup)
 	}
@@ -86,7 +86,30 @@ func (s service) setup(ctx context.Context) error {
 	} {
 		err = errors.Join(err, s.db.Query(cql).WithContext(ctx).Exec())
 	}
+	err = errors.Join(err, kafka.CreateSlotsTopic(ctx, s.election(), s.brokers...), kafka.CreateClaimsTopic(ctx, s.election(), s.brokers...))
 	return errors.Join(err, kafka.CreateClaimsTopic(ctx, s.group("-in"), s.brokers...), kafka.CreateClaimsTopic(ctx, s.group("-out"), s.brokers...))
+}
+
+func (s service) election() kafka.Config {
+	return kafka.Config{Group: s.name + "-election", Slots: 1, Owner: "service", Timing: timing, Hooks: hooks}
+}
+
+// lead takes part in a leader election on Kafka.
+func (s service) lead(ctx context.Context) error {
+	own, err := kafka.New(ctx, s.election(), s.brokers...)
+	if err != nil {
+		return err
+	}
+	defer own.Close(context.WithoutCancel(ctx))
+	stopping := ctx.Done()
+	return ownership.Run(ctx, own, "leader", func(ctx context.Context, t *ownership.Tenure) error {
+		fmt.Println("elected", t.Token(), time.Now().UnixNano())
+		select { // once per tenure, even if it is Suspect for a while
+		case <-t.Done():
+		case <-stopping:
+		}
+		return nil
+	})
 }
 
 func (s service) copyRecords(ctx context.Context) error {
