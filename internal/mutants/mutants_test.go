@@ -35,6 +35,8 @@ var groups = []struct {
 	{"Transactions under a tenure, and the worker", "kafka", kafkaFenceMutants},
 	{"Kafka into Cassandra, exactly once", "sink", sinkMutants},
 	{"Observers, revocation and the command", "", operationsMutants},
+	{"Shard sets", "ownership/shard", shardMutants},
+	{"The SQL fence", "integration/sqlfence", sqlMutants},
 }
 
 const root = "../.."

@@ -20,7 +20,7 @@ func TestMutants(t *testing.T) {
 	for _, g := range groups {
 		for i, m := range g.mutants {
 			t.Run(m.rule, func(t *testing.T) {
-				if i%*every != 0 {
+				if (i+1)%*every != 0 {
 					t.Skip("left out: not in the sample")
 				}
 				t.Parallel()
@@ -60,8 +60,8 @@ func (m mutant) build(t *testing.T, pkg string) string {
 	binary := filepath.Join(t.TempDir(), "mutant.test")
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", binary, "-vet=off",
 		"-ldflags=-s -w", "-gcflags=-N -l -dwarf=false", // the build takes longer than the test
-		"-overlay", file, "./"+pkg)
-	cmd.Dir = root
+		"-overlay", file)
+	cmd.Dir = filepath.Join(root, pkg)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("the mutant does not compile: %v\n%s", err, out)
 	}
