@@ -133,7 +133,18 @@ func (a *admin) applySchema(ctx context.Context, ddl []string, id string) error 
 			return fmt.Errorf("waiting for all nodes to agree on the schema: %w; call CreateSchema again when they are up", cqlclient.Explain(err))
 		}
 	}
-	return a.storeMeta(ctx, id)
+	return retryMissingTable(ctx, func(ctx context.Context) error { return a.storeMeta(ctx, id) })
+}
+
+// retryMissingTable retries while a coordinator does not know a table that another process has just created.
+func retryMissingTable(ctx context.Context, request func(context.Context) error) error {
+	wait, cancel := context.WithTimeout(ctx, cqlclient.SchemaTimeout)
+	defer cancel()
+	for backoff := cqlclient.NewBackoff(); ; {
+		if err := request(ctx); cqlclient.CauseOf(err) != cqlclient.CauseMissingTable || backoff.Wait(wait) != nil {
+			return err
+		}
+	}
 }
 
 // checkTokensNotLost fails if a meta row exists but its grant table does not. It reads the table's schema
@@ -144,12 +155,10 @@ func (a *admin) checkTokensNotLost(ctx context.Context, s clusterInfo, table, id
 	if !meta || owned || a.cfg.TokenFloor > 0 {
 		return nil
 	}
-	wait, cancel := context.WithTimeout(ctx, cqlclient.SchemaTimeout)
-	defer cancel()
-	_, err := a.readMeta(wait, id)
-	for backoff := cqlclient.NewBackoff(); cqlclient.CauseOf(err) == cqlclient.CauseMissingTable && backoff.Wait(wait) == nil; { // a new table is listed before it is readable
-		_, err = a.readMeta(wait, id)
-	}
+	err := retryMissingTable(ctx, func(ctx context.Context) error {
+		_, err := a.readMeta(ctx, id)
+		return err
+	})
 	switch {
 	case errors.Is(err, errMetaEmpty):
 		return nil // no CreateSchema has finished yet

@@ -125,3 +125,10 @@ func TestCreateSchemaReplication(t *testing.T) {
 		t.Errorf("%v, with no node known", err)
 	}
 }
+
+func TestCreateSchemaWaitsForALaggingCoordinator(t *testing.T) {
+	withSchema(t, func(s *fixture) {
+		s.c.Inject(cqlfake.Fault{Table: MetaTable, Times: 5, Err: &cqlfake.Error{Code: cqlfake.CodeInvalid, Message: "table tenure_meta does not exist"}})
+		s.succeed(CreateSchema(s.Context(), s.session, testConfig()))
+	})
+}
