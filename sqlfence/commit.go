@@ -2,8 +2,10 @@ package sqlfence
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/usercode"
@@ -56,6 +58,9 @@ func (w *Writer) write(ctx context.Context, req request) (fence.Verdict, error) 
 			if verdict, err := u.verdict(w.resolve(ctx)); verdict != fence.NotApplied {
 				return verdict, err
 			}
+		}
+		if errors.Is(res.err, sql.ErrTxDone) || strings.Contains(res.err.Error(), "commit unexpectedly resulted in rollback") {
+			res.err = fmt.Errorf("%w: %w", errRolledBack, res.err)
 		}
 		retryable := isTransient(res.err)
 		if a.fnFailed { // its error may come from elsewhere than the database

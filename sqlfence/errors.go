@@ -16,7 +16,7 @@ var ErrSuperseded = errors.New("another writer has the same token, or the databa
 var (
 	errTimeout        = errors.New("no response in time: another transaction holds the fence's lock, or the database or connection pool is unavailable")
 	errConnectionLost = errors.New("the connection ended during the transaction; the server also ends one that pauses for Config.Timeout")
-	errRolledBack     = errors.New("the database rolled the transaction back, but the function returned nil; return every statement's error")
+	errRolledBack     = errors.New("the transaction was rolled back inside the function; return every statement's error, and do not call Rollback")
 )
 
 // The drivers share no error type. PostgreSQL's have a SQLState method, and the others are recognised by their text.

@@ -64,7 +64,7 @@ func (o *Ownership) reserve(ctx context.Context, resource string, wait bool) (*r
 		case <-ctx.Done():
 			err := context.Cause(ctx)
 			if g != nil {
-				err = fmt.Errorf("%w: %w", err, heldHere(g))
+				err = fmt.Errorf("%w: this process has not released its own tenure: %w", err, heldHere(g))
 			}
 			return nil, err
 		}
