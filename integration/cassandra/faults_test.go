@@ -23,9 +23,15 @@ func TestOneNodeSilent(t *testing.T) {
 	f := newFenced(t)
 	for i, node := range c.Nodes() {
 		t.Run(fmt.Sprintf("node %d frozen", i), func(t *testing.T) {
+			if i != 0 {
+				cluster.FullOnly(t)
+			}
 			silence(t, f, c, node.Freeze)
 		})
 		t.Run(fmt.Sprintf("node %d killed", i), func(t *testing.T) {
+			if i != 1 {
+				cluster.FullOnly(t)
+			}
 			silence(t, f, c, node.Kill)
 		})
 	}

@@ -26,7 +26,7 @@ const (
 	ttl            = 15 * time.Second
 )
 
-// TestBalance runs real processes with default settings. Outside the full run it restarts only two members, and does not
+// TestBalance runs real processes with default settings. Outside the full run it restarts only one member, and does not
 // assert the failover time, which needs an otherwise idle machine.
 func TestBalance(t *testing.T) {
 	full := os.Getenv("TENURE_SIZE") == "full"
@@ -43,7 +43,7 @@ func TestBalance(t *testing.T) {
 			t.Errorf("failover took %v and %v, want at most TTL + 3 s", killed, frozen)
 		}
 		for i, name := range slices.Sorted(maps.Keys(f.live)) {
-			if full || i < 2 {
+			if full || i == 0 {
 				f.step("stop "+name, func() { f.live[name].Leave(); delete(f.live, name) })
 				f.step("replace "+name, func() { f.start(1) })
 			}

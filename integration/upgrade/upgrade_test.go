@@ -42,6 +42,7 @@ func TestUpgrade(t *testing.T) {
 	old = d.start(released) // on the current schema
 	d.stop(next, syscall.SIGTERM)
 	d.awaitOwns(old, "elected")
+	d.awaitTotals()
 	old.signal(syscall.SIGTERM)
 	if got := d.totals(); !maps.Equal(got, d.want) {
 		t.Errorf("totals %v, want %v", got, d.want)
