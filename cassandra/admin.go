@@ -13,7 +13,8 @@ import (
 // admin inspects and creates the schema.
 type admin struct {
 	sysschema.Reader
-	cfg Config
+	cfg         Config
+	fieldPrefix string // names the caller's configuration type in remedies, unless that is Config
 }
 
 func newAdmin(session *gocql.Session, cfg Config) *admin {

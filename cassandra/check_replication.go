@@ -52,7 +52,7 @@ func (a *admin) checkKeyspace(r *Report, s clusterInfo) {
 	}
 	switch {
 	case deciding == 1 && !a.cfg.AllowSingleReplica:
-		r.add(Error, subject, "it has one replica", "losing one disk loses the tokens", "use 3, or, for development, set AllowSingleReplica in every process")
+		r.add(Error, subject, "it has one replica", "losing one disk loses the tokens", "use 3, or, for development, set "+a.fieldPrefix+"AllowSingleReplica in every process")
 	case deciding == 2:
 		r.add(Warning, subject, "it has two replicas", "a quorum needs both, so one failed node stops all writes", "use 3")
 	}

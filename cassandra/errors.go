@@ -15,6 +15,19 @@ import (
 // Outages, missing permissions, a missing table and a node with an outdated schema never match ErrStatement.
 var ErrStatement = errors.New("invalid statement or value")
 
+// ErrStatementText marks an [ErrStatement] that no choice of values avoids: a syntax error, a name that the schema
+// lacks, or a form of statement that is refused. The program or the schema must change.
+var ErrStatementText = errors.New("invalid statement text")
+
+// textError marks an error as both [ErrStatement] and [ErrStatementText].
+type textError struct{ statementError }
+
+func invalidText(err error) error { return &textError{statementError{err}} }
+
+func (e *textError) Is(target error) bool {
+	return target == ErrStatementText || e.statementError.Is(target)
+}
+
 // statementError marks an error as [ErrStatement].
 type statementError struct{ err error }
 
@@ -48,6 +61,9 @@ func (f *Fence) explain(ctx context.Context, err error) error {
 	}
 	switch cqlclient.CauseOf(err) {
 	case cqlclient.CauseStatement:
+		if cqlclient.IsMalformed(err) {
+			return invalidText(err)
+		}
 		return &statementError{err}
 	case cqlclient.CauseMissingTable, cqlclient.CauseUnknownName:
 		return &cqlclient.InvalidError{Err: fmt.Errorf("%w; check the table's schema and that all nodes agree on it", err)}

@@ -55,7 +55,11 @@ func (f *Fence) reportFindings(ctx context.Context) {
 }
 
 func (f *Fence) admin() *admin {
-	return &admin{Reader: sysschema.Reader{Client: f.client, Timeout: f.cfg.RequestTimeout}, cfg: Config{
+	prefix := "FenceConfig."
+	if f.cfg.Table == JournalTable {
+		prefix = "JournalConfig."
+	}
+	return &admin{fieldPrefix: prefix, Reader: sysschema.Reader{Client: f.client, Timeout: f.cfg.RequestTimeout}, cfg: Config{
 		Keyspace: f.cfg.Keyspace, Serial: f.cfg.Serial, DataCenter: f.cfg.DataCenter, AllowSingleReplica: f.cfg.AllowSingleReplica,
 	}}
 }

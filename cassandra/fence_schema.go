@@ -90,7 +90,7 @@ func (f *Fence) loadSchema(ctx context.Context) error {
 // checkFenceable rejects tables that no ALTER TABLE can prepare for a fence.
 func checkFenceable(name string, t sysschema.Table) error {
 	if len(t.Clustering) == 0 {
-		return ownership.Invalid(name, "without a clustering column", "must have one, because the fence columns are static", "copy the data to a new table that has one")
+		return ownership.Invalid(name, "without a clustering column", "must have one, because the fence columns are static", "use cassandra.Journal, which fences the table as it is")
 	}
 	for column, c := range t.Columns {
 		switch {

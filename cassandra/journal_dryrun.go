@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
@@ -58,6 +59,18 @@ func (w *JournalWriter) validate(ctx context.Context, calls []*call) error {
 	case strings.HasPrefix(err.Error(), "JSON values map contains unrecognized column"): // checkJSON has found the column
 		return fmt.Errorf("%v; check the table's schema and that all nodes agree on it", err)
 	default:
-		return w.j.log.explain(ctx, err)
+		return fmt.Errorf("validating the statements for %.200s: %w", tablesOf(calls), w.j.log.explain(ctx, err))
 	}
+}
+
+// tablesOf lists the tables that the calls write.
+func tablesOf(calls []*call) string {
+	var names []string
+	for _, c := range calls {
+		for _, m := range c.Value.journal.mutations {
+			names = append(names, m.table.String())
+		}
+	}
+	slices.Sort(names)
+	return strings.Join(slices.Compact(names), ", ")
 }

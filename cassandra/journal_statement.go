@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -57,7 +58,7 @@ func (w *JournalWriter) prepare(ctx context.Context, text string) (*journalState
 		return nil, err
 	}
 	if len(s.markers) != s.timestamped.Markers {
-		return nil, &statementError{cqlcheck.Invalid(text, "must have unambiguous bind markers", "use ? instead of :name")}
+		return nil, invalidText(cqlcheck.Invalid(text, "must have unambiguous bind markers", "use ? instead of :name"))
 	}
 	at := s.timestamped.Timestamp.Marker
 	s.markers = slices.Concat(s.markers[:at], s.markers[at+1:])
@@ -68,7 +69,7 @@ func (w *JournalWriter) prepare(ctx context.Context, text string) (*journalState
 	}
 	for _, c := range s.markers {
 		if err := cqlclient.CheckBindable(c); err != nil {
-			return nil, &statementError{err}
+			return nil, classifyRefusal(err)
 		}
 	}
 	j.mu.Lock()
@@ -86,7 +87,7 @@ func (j *Journal) parse(text string) (*journalStatement, error) {
 		err = parsed.CheckReplayable()
 	}
 	if err != nil {
-		return nil, &statementError{err}
+		return nil, classifyRefusal(err)
 	}
 	table, err := j.targetOf(parsed)
 	if err != nil {
@@ -97,6 +98,14 @@ func (j *Journal) parse(text string) (*journalStatement, error) {
 		s.timestamped, err = s.WithTimestamp()
 	}
 	return s, err
+}
+
+// classifyRefusal blames a statement's text for a broken rule, unless the rule is about a value.
+func classifyRefusal(err error) error {
+	if _, ok := errors.AsType[cqlcheck.ValueError](err); ok {
+		return &statementError{err}
+	}
+	return invalidText(err)
 }
 
 // checkColumns applies the rules that depend on column types.
@@ -133,7 +142,7 @@ func (j *Journal) checkColumn(ctx context.Context, s *journalStatement, column, 
 		return err
 	}
 	if err := s.CheckReplayableColumn(column, cqlType, value); err != nil {
-		return &statementError{err}
+		return classifyRefusal(err)
 	}
 	return s.table.checkIndexedSize(column, len(value)-len(`''`))
 }
@@ -186,6 +195,9 @@ func (w *JournalWriter) bind(ctx context.Context, stmt Statement) (mutation, err
 	}
 	if s.boundJSON {
 		err = w.j.checkJSON(ctx, s, m.values[0].Bytes)
+		if refused, ok := errors.AsType[*textError](err); ok { // these column names come from a value
+			err = &refused.statementError
+		}
 	}
 	return m, err
 }

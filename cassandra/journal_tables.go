@@ -110,7 +110,7 @@ func (j *Journal) columnType(ctx context.Context, t *journalTarget, column strin
 	case disagreement != nil:
 		return "", fmt.Errorf("column %.60q of %v is unknown, and the nodes do not agree on the schema: %v", column, t, disagreement)
 	}
-	return "", &statementError{ownership.Invalid("column", fmt.Sprintf("%.60q", column), "must exist in "+t.String(), "correct the name")}
+	return "", invalidText(ownership.Invalid("column", fmt.Sprintf("%.60q", column), "must exist in "+t.String(), "add the column, or correct the name"))
 }
 
 // checkIndexedSize rejects a value that is too large for its column's index. The dry run does not reach that check.

@@ -370,3 +370,25 @@ func TestJournalAdmin(t *testing.T) {
 		}
 	})
 }
+
+func TestJournalSeparatesTextFromValues(t *testing.T) {
+	withJournal(t, func(s journalFixture) {
+		w := s.own(1)
+		for inText, stmts := range map[bool][]Statement{
+			true:  {CQL("DELETE typo FROM a WHERE k = 'k'"), CQL("UPDATE a SET l = [1] WHERE k = 'k'"), CQL(`INSERT INTO a JSON '{"k": "k", "typo": 1}'`)},
+			false: {CQL("UPDATE a SET v = 'x' WHERE k = 'k'"), CQL("UPDATE a SET at = 'now' WHERE k = 'k'"), CQL("INSERT INTO a JSON '{'")},
+		} {
+			for _, stmt := range stmts {
+				if err := s.send(w, stmt).err; !errors.Is(err, ErrStatement) || errors.Is(err, ErrStatementText) != inText {
+					s.Errorf("%s: %v, want ErrStatementText: %v", stmt.text, err, inText)
+				}
+			}
+		}
+		if got := fmt.Sprint(s.send(w, CQL("DELETE FROM b WHERE k = ?", "")).err); !strings.Contains(got, "app.b") || strings.Contains(got, JournalTable) {
+			s.Error(got)
+		}
+		if got := fmt.Sprint(s.send(w).err); !strings.Contains(got, "skip the call") {
+			s.Error(got)
+		}
+	})
+}

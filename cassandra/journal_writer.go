@@ -10,6 +10,7 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/groupcommit"
 	"github.com/tenure-go/tenure/ownership"
@@ -103,8 +104,11 @@ func (w *JournalWriter) write(ctx context.Context, id, checkpoint *string, stmts
 }
 
 func (w *JournalWriter) newCall(ctx context.Context, id, checkpoint *string, stmts []Statement) (*call, error) {
-	if len(stmts) > MaxStatements || len(stmts) == 0 && checkpoint == nil {
-		return nil, &statementError{ownership.Invalid("number of statements", len(stmts), fmt.Sprintf("must be from 1 to MaxStatements = %d", MaxStatements), "split a larger write")}
+	if len(stmts) == 0 && checkpoint == nil {
+		return nil, &statementError{ownership.Invalid("number of statements", 0, "must be at least 1", "skip the call")}
+	}
+	if len(stmts) > MaxStatements {
+		return nil, &statementError{ownership.Invalid("number of statements", len(stmts), fmt.Sprintf("must be at most MaxStatements = %d", MaxStatements), "split a larger write")}
 	}
 	c := &call{Size: groupcommit.Size{Rows: max(1, len(stmts)), Bytes: len(cqlclient.OrZero(checkpoint))}}
 	if id != nil {
@@ -227,7 +231,7 @@ func (w *JournalWriter) Settle(ctx context.Context, err error) (fence.Verdict, e
 
 // Query returns a paged quorum query that sees the writes of all earlier owners and of all calls that have returned. If
 // one of those calls returned Unknown or [ErrNotVisible], Query first waits for its write. The query can see part of a
-// call that is still running. It must be a SELECT.
+// call that is still running. It must be a SELECT. A table of JournalConfig.Tables needs no keyspace.
 func (w *JournalWriter) Query(ctx context.Context, cql string, args ...any) *gocql.Query {
 	client := w.j.log.client
 	if ctx != nil {
@@ -236,6 +240,13 @@ func (w *JournalWriter) Query(ctx context.Context, cql string, args ...any) *goc
 			return client.FailingQuery(ctx, w.log.route, err)
 		}
 	}
+	cql = cqlcheck.QualifySelect(cql, func(table string) string {
+		t, err := w.j.targetOf(&cqlcheck.Statement{Table: table})
+		if err != nil {
+			return ""
+		}
+		return cqlclient.Quote(t.keyspace)
+	})
 	const pageSize = 5000 // gocql's default
 	return w.log.Query(ctx, cql, args...).Consistency(client.Quorum).PageSize(pageSize)
 }

@@ -60,15 +60,16 @@ func (w *Writer) prepare(ctx context.Context, s Statement) (preparedStatement, e
 	}
 	parsed, err := f.table.Check(s.text)
 	if err != nil {
-		return preparedStatement{}, &statementError{err}
+		return preparedStatement{}, invalidText(err)
 	}
+	parsed.Text, parsed.Keyspace = parsed.Qualified(cqlclient.Quote(f.cfg.Keyspace)), f.cfg.Keyspace
 	args, err := w.prepareWithRetry(ctx, parsed)
 	if err != nil {
 		return preparedStatement{}, err
 	}
 	for _, c := range args {
 		if err := cmp.Or(f.table.CheckName(c.Keyspace, c.Table), cqlclient.CheckBindable(c)); err != nil {
-			return preparedStatement{}, &statementError{err}
+			return preparedStatement{}, invalidText(err)
 		}
 	}
 	analyzed := f.analyze(parsed, args)
@@ -93,7 +94,7 @@ func (w *Writer) prepareWithRetry(ctx context.Context, s *cqlcheck.Statement) ([
 		}
 		if cqlclient.CauseOf(err) == cqlclient.CauseUnknownName {
 			if misspelled {
-				return nil, &statementError{err}
+				return nil, invalidText(err)
 			}
 			if misspelled = w.f.mayBeMisspelled(ctx, s, err); misspelled {
 				continue

@@ -125,9 +125,14 @@ func (w *Writer) reportTimed(v fence.Verdict, err error, latency time.Duration) 
 
 // Query returns a linearizable SELECT for the caller to execute. It uses the writer's coordinator, and retries on
 // up to two other nodes without lowering the consistency. Read one partition only; Query does not check that. Any
-// other kind of statement fails with [ownership.ErrInvalid] when executed.
+// other kind of statement fails with [ownership.ErrInvalid] when executed. The fenced table needs no keyspace.
 func (w *Writer) Query(ctx context.Context, cql string, args ...any) *gocql.Query {
-	cql, err := cqlcheck.Select(cql)
+	cql, err := cqlcheck.Select(cqlcheck.QualifySelect(cql, func(table string) string {
+		if table != w.f.cfg.Table {
+			return ""
+		}
+		return cqlclient.Quote(w.f.cfg.Keyspace)
+	}))
 	if err = errors.Join(checkContext(ctx), err); err != nil {
 		return w.f.client.FailingQuery(cmp.Or(ctx, context.Background()), w.route, err)
 	}

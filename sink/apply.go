@@ -72,7 +72,7 @@ func (a *applier) write(ctx context.Context, records []*kgo.Record, end position
 		a.state.invalidate()
 		window = 4
 		commit := func(stmts []cassandra.Statement) error { return a.store.commit(ctx, after(1), stmts...) }
-		if err := a.s.reject(records[0], cause, commit); err != nil {
+		if err := a.s.reject(a.tenure, records[0], cause, commit); err != nil {
 			return err
 		}
 		records = records[1:]

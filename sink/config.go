@@ -38,9 +38,11 @@ type Config struct {
 	// With a journal, Key only divides the state of [RunStateful]: Load is called for each key when it is needed.
 	Key func(r *kgo.Record) []any
 
-	// Reject handles a record that cannot be written: Apply or Key failed on it, its key, statements or values are
-	// invalid or too large, or its condition does not hold. Outages, permissions and schema disagreement never reach
-	// Reject. The returned statements, if any, are written instead of the record's and under the same rules; in the
+	// Reject handles a record that cannot be written: Apply or Key failed on it, its key or values are invalid, its
+	// write is too large, or its condition does not hold. Outages, permissions, schema disagreement and
+	// [cassandra.ErrStatementText] never reach Reject. Kafka.Hooks get [ErrRejected] for each record that it handles.
+	//
+	// The returned statements, if any, are written instead of the record's and under the same rules; in the
 	// keyed layout a record without a valid key can have none.
 	//
 	// An error blocks the partition, and the record is retried with backoff. That is

@@ -318,7 +318,7 @@ func (w *world) load(ctx context.Context, s *sink.State) (sink.Apply, error) {
 	balances := map[string]int{}
 	var entry *string
 	var amount int
-	rows := s.Query(ctx, "SELECT entry, amount FROM app.ledger WHERE place = ?", s.Key...).Iter()
+	rows := s.Query(ctx, "SELECT entry, amount FROM ledger WHERE place = ?", s.Key...).Iter()
 	for rows.Scan(&entry, &amount) {
 		if entry != nil && strings.HasPrefix(*entry, "balance ") {
 			balances[*entry] = amount

@@ -154,3 +154,16 @@ func TestUnsafeKeyspaceIsReported(t *testing.T) {
 		w.settled()
 	})
 }
+
+func TestSingleReplicaFindingNamesTheConfig(t *testing.T) {
+	layouts(t, func(w *world) {
+		w.cfg.Kafka.Owner, w.cfg.Table.AllowSingleReplica, w.cfg.Journal.AllowSingleReplica = "check", false, false
+		want := "FenceConfig.AllowSingleReplica"
+		if w.cfg.Journal.Keyspace != "" {
+			want = "JournalConfig.AllowSingleReplica"
+		}
+		if report, err := sink.Check(w.ctx(), w.cfg); !strings.Contains(fmt.Sprint(report.Findings), want) {
+			w.t.Error(report, err)
+		}
+	})
+}

@@ -62,7 +62,7 @@ func (w *keyedWriter) write(ctx context.Context, records []*kgo.Record, end posi
 		if cause == nil {
 			break
 		}
-		if err := w.s.reject(records[n], cause, refuseStatements); err != nil {
+		if err := w.s.reject(w.tenure, records[n], cause, refuseStatements); err != nil {
 			return err
 		}
 		records = records[n+1:]
@@ -141,7 +141,7 @@ func (w *keyedWriter) writeGroup(ctx context.Context, g *keyGroup, src string) e
 
 func (w *keyedWriter) rejectAll(records []*kgo.Record, cause error) error {
 	for _, r := range records {
-		if err := w.s.reject(r, cause, refuseStatements); err != nil {
+		if err := w.s.reject(w.tenure, r, cause, refuseStatements); err != nil {
 			return err
 		}
 	}

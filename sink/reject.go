@@ -20,6 +20,10 @@ import (
 // the same way without it.
 var ErrRetry = errors.New("temporary failure")
 
+// ErrRejected reaches the OnTrouble hooks, together with a *[RecordError], for each record that Config.Reject has skipped
+// or replaced.
+var ErrRejected = errors.New("rejected")
+
 // RecordError is the error of a record that cannot be written.
 type RecordError struct {
 	Record *kgo.Record
@@ -27,14 +31,16 @@ type RecordError struct {
 }
 
 func (e *RecordError) Error() string {
-	return fmt.Sprintf("record at offset %d of %s/%d: %.1500v; fix the cause, or set Config.Reject to skip such records", e.Record.Offset, e.Record.Topic, e.Record.Partition, e.Err)
+	return fmt.Sprintf("record at offset %d of %s/%d: %.1500v", e.Record.Offset, e.Record.Topic, e.Record.Partition, e.Err)
 }
 
 func (e *RecordError) Unwrap() error { return e.Err }
 
-// causedByRecord reports whether a write failed because of its own content, so that it would always fail.
+// causedByRecord reports whether a write failed because of its own content, so that it would always fail. An invalid
+// statement text is a fault of the deployment, and would fail every record.
 func causedByRecord(err error) bool {
-	return !errors.Is(err, ownership.ErrUnknown) && (errors.Is(err, cassandra.ErrStatement) || errors.Is(err, cassandra.ErrCondition))
+	return !errors.Is(err, ownership.ErrUnknown) && !errors.Is(err, cassandra.ErrStatementText) &&
+		(errors.Is(err, cassandra.ErrStatement) || errors.Is(err, cassandra.ErrCondition))
 }
 
 var transientErrors = []error{
@@ -43,8 +49,8 @@ var transientErrors = []error{
 	gocql.ErrNoStreams, gocql.ErrSessionClosed, gocql.ErrUnavailable,
 }
 
-// schemaError matches the invalid requests that a node with an outdated schema causes.
-var schemaError = regexp.MustCompile(`(?i)^(unconfigured|unknown|undefined|keyspace|table) `)
+// schemaError matches the invalid requests that a node with an outdated schema or a wrong name causes.
+var schemaError = regexp.MustCompile(`(?i)^(unconfigured|unknown|undefined|no keyspace|keyspace|table) `)
 
 // isTransient reports whether an error of Apply comes from its environment rather than from the record.
 func isTransient(err error) bool {
@@ -69,17 +75,22 @@ func isInvalidKey(err error) bool {
 	return errors.As(err, &request) && invalidKey.MatchString(request.Message())
 }
 
-// reject asks Config.Reject about a record and commits the replacement.
-func (s *runner) reject(r *kgo.Record, cause error, commit func([]cassandra.Statement) error) error {
+// reject asks Config.Reject about a record, commits the replacement and reports the record to the hooks.
+func (s *runner) reject(t *ownership.Tenure, r *kgo.Record, cause error, commit func([]cassandra.Statement) error) error {
 	cause = &RecordError{Record: r, Err: cause}
 	if s.cfg.Reject == nil {
-		return cause
+		return fmt.Errorf("%w; fix the cause, or set Config.Reject to skip such records", cause)
 	}
 	stmts, err := s.cfg.Reject(r, cause)
 	if err == nil {
 		err = commit(stmts)
 	}
-	if err == nil || errors.Is(err, cause) {
+	if err == nil {
+		e := ownership.TroubleEvent{Resource: t.Resource(), Owner: t.Owner(), Attempt: 1, Err: fmt.Errorf("%w: %w", ErrRejected, cause)}
+		ownership.Each(s.cfg.Kafka.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+		return nil
+	}
+	if errors.Is(err, cause) {
 		return err
 	}
 	return errors.Join(err, cause)

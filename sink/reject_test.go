@@ -2,6 +2,7 @@ package sink_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/sink"
 )
 
@@ -92,9 +94,9 @@ func (w *world) rejectsEach(n int, load sink.Load) {
 		w.send(&kgo.Record{Topic: topic, Key: []byte("a0"), Value: []byte("poison"), Headers: make([]kgo.RecordHeader, i)})
 	}
 	w.pay(1)
-	w.run("a", load, func(cfg *sink.Config) {
+	x := w.run("a", load, func(cfg *sink.Config) {
 		cfg.Reject = func(r *kgo.Record, err error) ([]cassandra.Statement, error) {
-			if rejected.Add(1); string(r.Value) != "poison" || len(err.Error()) > 2000 {
+			if rejected.Add(1); string(r.Value) != "poison" || len(err.Error()) > 2000 || strings.Contains(err.Error(), "Config.Reject") {
 				w.t.Errorf("rejected %q: %.3000v", r.Value, err)
 			}
 			return nil, nil
@@ -104,6 +106,7 @@ func (w *world) rejectsEach(n int, load sink.Load) {
 	if got := int(rejected.Load()); got != n {
 		w.t.Errorf("%d records were rejected, want %d", got, n)
 	}
+	w.until("each rejection is reported", func() bool { return x.reported(sink.ErrRejected) == n })
 }
 
 func TestBadValuesAreRejected(t *testing.T) {
@@ -131,4 +134,66 @@ func TestBadKeysAreRejected(t *testing.T) {
 	}
 	inWorld(t, true, test)
 	inWorld(t, true, func(w *world) { onlyJournal(&w.cfg); test(w) })
+}
+
+func (x *worker) reported(target error) (n int) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, err := range x.trouble {
+		if errors.Is(err, target) {
+			n++
+		}
+	}
+	return n
+}
+
+// alsoWriting adds a statement to those of each record. Its only marker is the partition key.
+func (w *world) alsoWriting(text string) sink.Load {
+	return func(ctx context.Context, s *sink.State) (sink.Apply, error) {
+		apply, err := w.load(ctx, s)
+		return func(r *kgo.Record) ([]cassandra.Statement, error) {
+			stmts, err := apply(r)
+			return append(stmts, cassandra.CQL(text, w.place(r))), err
+		}, err
+	}
+}
+
+func TestInvalidTextIsNotRejected(t *testing.T) {
+	layouts(t, func(w *world) {
+		w.pay(3)
+		for _, text := range []string{
+			"UPDATE ledger SET amount = 1 WERE place = ?",
+			"UPDATE ledger SET select = 1 WHERE place = ? AND entry = 'x'",
+			"UPDATE missing SET amount = 1 WHERE place = ? AND entry = 'x'",
+			"UPDATE missing.ledger SET amount = 1 WHERE place = ? AND entry = 'x'",
+			"UPDATE ledger SET amount = 1 WHERE place = ? AND missing = 'x'",
+			"UPDATE ledger SET amount = 1 WHERE place = ?",
+			"UPDATE ledger USING TIMESTAMP 1 SET amount = 1 WHERE place = ? AND entry = 'x'",
+		} {
+			x := w.run("a", w.alsoWriting(text), w.neverReject)
+			w.until("it retries "+text, func() bool { return x.reported(ownership.ErrInvalid) > 3 })
+			x.end()
+		}
+		w.start("fixed")
+		w.settled()
+	})
+}
+
+func TestMissingColumnBlocksUntilAdded(t *testing.T) {
+	layouts(t, func(w *world) {
+		w.pay(3)
+		x := w.run("a", w.alsoWriting("UPDATE ledger SET added = null WHERE place = ? AND entry = 'x'"), w.neverReject)
+		w.until("it is blocked", func() bool { return x.reported(cassandra.ErrStatementText) > 0 })
+		w.exec("ALTER TABLE app.ledger ADD added int")
+		w.settled()
+	})
+}
+
+func TestBadLiteralsAreRejected(t *testing.T) {
+	layouts(t, func(w *world) {
+		literals := []string{"'x', 'no number'", "'x', 99999999999", "null, 1"}
+		w.rejectsEach(len(literals), w.poisoned(func(r *kgo.Record) ([]cassandra.Statement, error) {
+			return []cassandra.Statement{cassandra.CQL("INSERT INTO ledger (place, entry, amount) VALUES (?, "+literals[len(r.Headers)]+")", w.place(r))}, nil
+		}))
+	})
 }

@@ -15,7 +15,8 @@ type backend interface {
 	// groupOf returns the group of a resource, or errNeverHeld.
 	groupOf(ctx context.Context, resource string) (string, error)
 	observer(ctx context.Context, group string) (ownership.Observer, error)
-	shards(ctx context.Context) (shard.Backend, error)
+	// shards returns the backend of the named shard set.
+	shards(ctx context.Context, set string) (shard.Backend, error)
 	// lock prepares to acquire the resource for run.
 	lock(ctx context.Context, resource, owner string, hooks ownership.Hooks) (ownership.Ownership, error)
 	revoke(ctx context.Context, group string, h ownership.Holder, force bool) error
@@ -52,7 +53,7 @@ func (a *app) locate(ctx context.Context, resource string) (t target, err error)
 		return t, exitError{exitUsage, err}
 	}
 	if t.backend, err = a.connect(ctx); err != nil {
-		return t, err
+		return target{}, err
 	}
 	return a.locateIn(ctx, t.backend, resource)
 }

@@ -93,7 +93,7 @@ func (b *cassandraBackend) observer(ctx context.Context, _ string) (ownership.Ob
 	return cassandra.NewObserver(ctx, b.session, b.cfg)
 }
 
-func (b *cassandraBackend) shards(ctx context.Context) (shard.Backend, error) {
+func (b *cassandraBackend) shards(ctx context.Context, _ string) (shard.Backend, error) {
 	return cassandra.Shards(ctx, b.session, b.readConfig())
 }
 

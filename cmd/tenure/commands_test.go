@@ -48,6 +48,7 @@ func TestCommandsOnCassandra(t *testing.T) {
 	t.Parallel()
 	c, fake, _ := onCassandra(t, "--buckets=4", "--datacenter=datacenter1")
 	c.want(0, "ready", "schema", "apply")
+	c.want(0, "--replication is ignored", "schema", "apply", "--replication=datacenter1=3")
 	c.want(1, "Buckets", "schema", "apply", "--buckets=5")
 	c.want(1, "error", "doctor", "--allow-single-replica=false")
 	cfg := cassandra.Config{Keyspace: "app", Owner: "worker", AllowSingleReplica: true, Buckets: 4, Serial: gocql.LocalSerial, DataCenter: "datacenter1"}
@@ -68,6 +69,14 @@ func TestCommandsOnKafka(t *testing.T) {
 	own, err := kafka.New(t.Context(), kafka.Config{Group: "app", Slots: 1, Owner: "worker", AllowSingleReplica: true}, kgo.SeedBrokers(fake.ListenAddrs()...))
 	must(t, err)
 	testReadAndRevoke(c, own, "revoke")
+	c.want(1, "not a sink", "status", "sink", "app")
+	c.want(0, "ready", "schema", "apply", "--group=other", "--slots=1")
+	other, err := kafka.New(t.Context(), kafka.Config{Group: "other", Slots: 1, Owner: "worker", AllowSingleReplica: true}, kgo.SeedBrokers(fake.ListenAddrs()...))
+	must(t, err)
+	hold(t, other, "job")
+	if out := c.want(1, "--ttl", "doctor", "--ttl=2h"); strings.Count(out, "2h0m0s") != 1 {
+		t.Errorf("want one finding about the TTL:\n%s", out)
+	}
 }
 
 func TestSinkStatus(t *testing.T) {
@@ -112,5 +121,14 @@ func TestDiscard(t *testing.T) {
 func TestJobGroupIsStable(t *testing.T) {
 	if got := new(settings).jobGroup("a/b"); got != "tenure-run-a-b-c14cddc033f64b9d" {
 		t.Error(got)
+	}
+}
+
+func TestDoctorChecksEveryTable(t *testing.T) {
+	c, _, db := onCassandra(t, "--journal")
+	must(t, db.Query("CREATE TABLE app.u (k int PRIMARY KEY)").Exec())
+	c.want(0, "cassandra", "doctor", "--tables=app.tenure_journal")
+	for _, text := range []string{"cassandra.Journal", "app.nope"} {
+		c.want(1, text, "doctor", "--tables=u,nope")
 	}
 }

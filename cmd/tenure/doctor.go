@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -66,7 +67,10 @@ func (d *doctor) result() (err error) {
 
 func (d *doctor) add(e *endpoint, state string, details ...string) {
 	for _, detail := range details {
-		d.rows = append(d.rows, checkRow{e.name, state, commandTerms.Replace(detail)})
+		// Every group or table repeats the findings about its cluster.
+		if row := (checkRow{e.name, state, commandTerms.Replace(detail)}); !slices.Contains(d.rows, row) {
+			d.rows = append(d.rows, row)
+		}
 	}
 }
 
@@ -95,7 +99,7 @@ func (d *doctor) checkCassandra(ctx context.Context) error {
 	}
 	record := func(r cassandra.Report, err error) error {
 		for _, f := range r.Findings {
-			if d.allowSingleReplica && strings.Contains(f.Remedy, "AllowSingleReplica") { // FenceConfig has no such option.
+			if d.allowSingleReplica && strings.Contains(f.Remedy, "AllowSingleReplica") {
 				f.Severity = cassandra.Warning
 			}
 			d.add(&d.cassandra, f.Severity.String(), f.Error())
@@ -109,8 +113,11 @@ func (d *doctor) checkCassandra(ctx context.Context) error {
 	}
 	for _, table := range d.tables {
 		cfg := cassandra.FenceConfig{Keyspace: d.keyspace, Table: table, Serial: b.cfg.Serial, DataCenter: b.cfg.DataCenter}
+		if keyspace, name, ok := strings.Cut(table, "."); ok {
+			cfg.Keyspace, cfg.Table = keyspace, name
+		}
 		if err := record(cassandra.CheckFence(ctx, b.session, cfg)); err != nil {
-			return err
+			d.add(&d.cassandra, stateError, err.Error())
 		}
 	}
 	return nil

@@ -27,7 +27,9 @@ func resourceCommand(name, short string, run func(ctx context.Context, resource 
 func (a *app) holderCommand() *cobra.Command {
 	return resourceCommand("holder", "Show who holds a resource", func(ctx context.Context, resource string) error {
 		t, h, err := a.readHolder(a.bounded(ctx, defaultTimeout), resource)
-		if err != nil {
+		if owned, ok := errors.AsType[*shardError](err); ok {
+			h = owned.holder
+		} else if err != nil {
 			return err
 		}
 		return printRows(a.holderTable(), newHolderRow(h, t.group))
@@ -39,6 +41,9 @@ func (a *app) readHolder(ctx context.Context, resource string) (t target, h owne
 		h, err = t.Holder(ctx, resource)
 	} else if errors.Is(err, errNeverHeld) {
 		h, err = ownership.Holder{Resource: resource}, nil
+	}
+	if h.Vacant() && (err == nil || errors.Is(err, ownership.ErrInvalid)) { // A --group with only shard sets has no claims topic.
+		err = cmp.Or(a.checkNotShard(ctx, t.backend, resource), err)
 	}
 	return t, h, err
 }

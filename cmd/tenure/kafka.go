@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -101,8 +103,17 @@ func (b *kafkaBackend) observer(ctx context.Context, group string) (ownership.Ob
 	return kafka.NewObserver(ctx, b.app.kafkaConfig(group), b.opts...)
 }
 
-func (b *kafkaBackend) shards(context.Context) (shard.Backend, error) {
-	return kafka.Shards(kafka.Config{Group: b.app.group}, b.opts...)
+func (b *kafkaBackend) shards(ctx context.Context, set string) (shard.Backend, error) {
+	group, suffix := b.app.group, "-shards-"+set
+	if group == "" {
+		groups, _ := b.groups(ctx) // The default group can be read without a list.
+		groups = slices.DeleteFunc(groups, func(g string) bool { return !strings.HasSuffix(g, suffix) })
+		if len(groups) > 1 {
+			return nil, usageError("several groups have a shard set %q: choose one with --group: %s", set, strings.Join(groups, ", "))
+		}
+		group = cmp.Or(groups...)
+	}
+	return kafka.Shards(kafka.Config{Group: strings.TrimSuffix(group, suffix)}, b.opts...)
 }
 
 func (b *kafkaBackend) revoke(ctx context.Context, group string, h ownership.Holder, _ bool) error {

@@ -106,6 +106,8 @@ var commandTerms = strings.NewReplacer(
 	"with CreateClaimsTopic", "with 'tenure schema apply'",
 	"with CreateSlotsTopic", "with 'tenure schema apply'",
 	"set Replicas lower, and AllowSingleReplica in the Config of every process", "pass --allow-single-replica",
+	"FenceConfig.AllowSingleReplica", "--allow-single-replica",
+	"JournalConfig.AllowSingleReplica", "--allow-single-replica",
 	"AllowSingleReplica", "--allow-single-replica",
 	"set Replication", "pass --replication",
 	"TokenFloor", "--token-floor",

@@ -155,6 +155,15 @@ func (o *runOptions) acquire(ctx context.Context, abort context.CancelCauseFunc,
 		acquire = own.TryAcquire
 	}
 	t, err := acquire(waiting, resource)
+	if k, ok := b.(*kafkaBackend); ok && err != nil { // A member without the slot does not learn its holder.
+		reading, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		if waiting.Err() != nil || errors.Is(err, kafka.ErrNotAssigned) {
+			if h, readErr := k.holder(reading, o.jobGroup(resource), resource); readErr == nil && !h.Vacant() {
+				err = &ownership.HeldError{Holder: h}
+			}
+		}
+	}
 	switch held, isHeld := errors.AsType[*ownership.HeldError](err); {
 	case err == nil:
 		return t, nil

@@ -48,7 +48,7 @@ func TestRun(t *testing.T) {
 		j := c.startJob(`trap "exit 9" INT TERM`)
 		c.want(0, "job", "list")
 		c.want(exitNotAcquired, "is held by", "run", "--no-wait", "job", "--", "true")
-		c.want(exitNotAcquired, "job", "run", "--timeout=4s", "job", "--", "true")
+		c.want(exitNotAcquired, "held by", "run", "--timeout=4s", "job", "--", "true")
 		c.want(7, "", "run", "--no-wait", "other", "--", "sh", "-c", "sleep 600 & exit 7")
 		must(t, j.Process.Signal(syscall.SIGTERM))
 		if j.Wait(); j.ProcessState.ExitCode() != 9 || j.running() {

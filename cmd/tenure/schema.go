@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"time"
 
+	"github.com/gocql/gocql"
 	"github.com/spf13/cobra"
 
 	"github.com/tenure-go/tenure/cassandra"
@@ -138,6 +139,12 @@ func (o *schemaOptions) createTables(ctx context.Context, bucketsGiven bool) err
 	_ = b.adoptStored(ctx) // A new keyspace has no settings, and CreateSchema reports other errors.
 	if bucketsGiven {
 		b.cfg.Buckets = cassandra.Buckets(o.buckets)
+	}
+	if len(o.replication) > 0 {
+		query := b.session.Query("SELECT keyspace_name FROM system_schema.keyspaces WHERE keyspace_name = ?", o.keyspace)
+		if query.WithContext(ctx).Consistency(gocql.One).Scan(new(string)) == nil {
+			o.notice("--replication is ignored, because keyspace %s exists; ALTER KEYSPACE changes its replication", o.keyspace)
+		}
 	}
 	var incomplete error
 	b.cfg.Replication, b.cfg.Hooks = o.replication, ownership.Hooks{onTrouble(func(e ownership.TroubleEvent) { incomplete = e.Err })}

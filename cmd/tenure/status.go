@@ -52,15 +52,10 @@ func (a *app) shardsCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		sets, err := b.shards(ctx)
+		router, err := a.router(ctx, b, args[0])
 		if err != nil {
 			return err
 		}
-		router, err := shard.NewRouter(ctx, sets, args[0])
-		if err != nil {
-			return err
-		}
-		a.closeAtExit(router)
 		if !*showRoutes {
 			return printRows(a.table("OWNER", "ADDRESS", "SHARDS", "TARGET", "STATE"), balanceRows(router)...)
 		}
@@ -165,6 +160,9 @@ func (b *kafkaBackend) partitionRows(ctx context.Context, group string) (rows []
 	offsets, topics, err := b.consumed(ctx, group)
 	if err != nil || len(topics) == 0 {
 		return nil, cmp.Or(err, errors.New("the group has no members and no visible offsets; check the ACL Describe on its topics"))
+	}
+	if slices.Contains(topics, group+slotsSuffix) {
+		return nil, fmt.Errorf("group %s is not a sink or Worker: it owns slots; use 'tenure list --group %[1]s' or 'tenure status shards'", group)
 	}
 	for _, topic := range topics {
 		starts, startErr := b.admin.ListStartOffsets(ctx, topic)

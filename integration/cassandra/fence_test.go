@@ -252,7 +252,6 @@ func TestFenceBadStatements(t *testing.T) {
 		{"another table", []cassandra.Statement{cassandra.CQL("INSERT INTO "+ks+".other (region, n, k, v) VALUES (?, ?, ?, ?)", f.region, 1, 1, "x")}, []string{ks + ".other", "must be " + ks + ".shard"}},
 		{"another table, no values", []cassandra.Statement{cassandra.CQL("INSERT INTO " + ks + ".other (region, n, k, v) VALUES ('" + f.region + "', 1, 1, 'x')")}, []string{"table is " + ks + ".other: it must be " + ks + ".shard"}},
 		{"no such table", []cassandra.Statement{cassandra.CQL("INSERT INTO " + ks + ".nosuch (region) VALUES ('x')")}, []string{"table is " + ks + ".nosuch: it must be " + ks + ".shard"}},
-		{"no keyspace", []cassandra.Statement{cassandra.CQL("INSERT INTO shard (region, n, k, v) VALUES (?, ?, ?, ?)", f.region, 1, 1, "x")}, []string{"statement 1", "eyspace"}},
 		{"another partition", []cassandra.Statement{f.set(f.region, 2, 1, "x")}, []string{"must be that of"}},
 		{"too few values", []cassandra.Statement{cassandra.CQL("INSERT INTO "+ks+".shard (region, n, k, v) VALUES (?, ?, ?, ?)", f.region, 1)}, []string{"statement 1: it has 4 markers and got 2 values"}},
 		{"wrong type", []cassandra.Statement{cassandra.CQL("INSERT INTO "+ks+".shard (region, n, k, v) VALUES (?, ?, ?, ?)", f.region, 1, "one", "x")}, []string{"value of k"}},
@@ -461,7 +460,7 @@ func TestFenceTableFaults(t *testing.T) {
 		parts []string
 	}{
 		{cassandra.FenceConfig{Keyspace: ks, Table: "bad"}, []string{"column fence", "without a column fence_seq", "without a column fence_batch", "AddColumns"}},
-		{cassandra.FenceConfig{Keyspace: ks, Table: "narrow"}, []string{"clustering column", "new table"}},
+		{cassandra.FenceConfig{Keyspace: ks, Table: "narrow"}, []string{"clustering column", "Journal"}},
 		{cassandra.FenceConfig{Keyspace: ks, Table: "nosuch"}, []string{"must exist"}},
 		{cassandra.FenceConfig{Keyspace: "no_such", Table: "x"}, []string{"keyspace no_such is missing", "must exist"}},
 		{cassandra.FenceConfig{Keyspace: ks, Table: "tenure_ownership"}, []string{"must be an application table"}},

@@ -145,6 +145,9 @@ func TestInvalidWritesDoNotBlock(t *testing.T) {
 			t.Errorf("case %d: %v, %.500v", i, v, err)
 		}
 	}
+	if _, err := w.Write(ctx, document(`"d": 0, "typo": 1`)); errors.Is(err, cassandra.ErrStatementText) {
+		t.Errorf("the text is blamed for a field of a bound document: %v", err)
+	}
 	if rows := append(f.dump("k"), f.dump("t")...); len(rows) > 0 {
 		t.Errorf("refused writes left %d rows", len(rows))
 	}

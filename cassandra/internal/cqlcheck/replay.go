@@ -13,6 +13,11 @@ var deterministicFunction = regexp.MustCompile(`^(system\.)?(fromjson|todate|tot
 
 const nativeType = `(ascii|bigint|boolean|date|decimal|double|duration|float|inet|int|smallint|text|time|timestamp|timeuuid|tinyint|uuid|varchar|varint)`
 
+// ValueError marks an error that is about one value rather than the statement's form.
+type ValueError struct{ error }
+
+func (e ValueError) Unwrap() error { return e.error }
+
 // CheckReplayable rejects a statement whose form makes a second execution with the same timestamp differ from the first.
 // The caller also checks each written column with CheckReplayableColumn.
 func (s *Statement) CheckReplayable() error {
@@ -21,8 +26,10 @@ func (s *Statement) CheckReplayable() error {
 		return Invalid(s.Text, "must not have an IF condition, which a journal cannot replay", "read with Query and decide in the owner, or use Fence")
 	case s.Timestamp != nil:
 		return Invalid(s.Text, "must not set a TIMESTAMP, because the journal orders writes by its own", "remove it")
-	case s.DeletesRange() && slices.ContainsFunc(s.fromTable(), func(t token) bool { return t.is("null", "fromjson", "from_json") }):
-		return Invalid(s.Text, "must not bound a range by null or fromJson()", "bind a value")
+	case s.DeletesRange() && s.hasWord("fromjson", "from_json"):
+		return Invalid(s.Text, "must not bound a range by fromJson()", "bind a value")
+	case s.DeletesRange() && s.hasWord("null"):
+		return ValueError{Invalid(s.Text, "must not bound a range by null", "bind a value")}
 	}
 	for _, name := range s.Functions {
 		if !deterministicFunction.MatchString(strings.ReplaceAll(name, "_", "")) {
@@ -44,7 +51,7 @@ func (s *Statement) CheckReplayableColumn(column, cqlType, value string) error {
 	case strings.HasPrefix(cqlType, "list<"):
 		return Invalid(s.Text, "must not write the non-frozen list "+column+", because list writes are not idempotent", "use a frozen list, a set or a map, or use Fence")
 	case cqlType == "timestamp" && strings.EqualFold(strings.Trim(value, `'"$`), "now"):
-		return Invalid(s.Text, "must not use 'now' for "+column+", which is another value on replay", "bind the time")
+		return ValueError{Invalid(s.Text, "must not use 'now' for "+column+", which is another value on replay", "bind the time")}
 	}
 	return nil
 }
@@ -86,6 +93,10 @@ func (s *Statement) JSONLiteral() (document string, ok bool) {
 		return strings.ReplaceAll(text[1:len(text)-1], "''", "'"), true
 	}
 	return "", false
+}
+
+func (s *Statement) hasWord(words ...string) bool {
+	return slices.ContainsFunc(s.fromTable(), func(t token) bool { return t.is(words...) })
 }
 
 // fromTable returns the tokens from the table's name on.

@@ -34,7 +34,22 @@ func Select(cql string) (string, error) {
 	return text, err
 }
 
-// CheckName rejects any table but t. An empty keyspace stands for the session's.
+// QualifySelect adds a keyspace to a SELECT that names none. keyspaceOf returns the quoted keyspace of a table, or "" to
+// leave the text unchanged.
+func QualifySelect(cql string, keyspaceOf func(table string) string) string {
+	tokens, text, _ := lex(cql) // Select reports the error
+	at := 1 + slices.IndexFunc(tokens, func(t token) bool { return t.is("from") })
+	if at == 0 || !tokens[0].is("select") || !tokens[at].isName() || tokens[at+1].is(".") {
+		return cql
+	}
+	table := tokens[at]
+	if keyspace := keyspaceOf(table.text); keyspace != "" {
+		return text[:table.start] + keyspace + "." + text[table.start:]
+	}
+	return cql
+}
+
+// CheckName rejects any table but t. An empty keyspace stands for that of t.
 func (t Table) CheckName(keyspace, name string) error {
 	if name == t.Name && (keyspace == "" || keyspace == t.Keyspace) {
 		return nil

@@ -76,3 +76,15 @@ func CauseOf(err error) Cause {
 	}
 	return CauseOutage
 }
+
+// malformed matches the server's errors for a statement that does not fit the table's primary key or column types.
+var malformed = regexp.MustCompile(`(?i)^(no keyspace has been specified|some (partition key parts|clustering keys) are missing|` +
+	`missing mandatory primary key|(non )?primary key (part|column)|multiple (definitions|incompatible)|the column names contains duplicates|` +
+	`invalid (operation|restrictions|identifier|deletion operation)|slice restrictions|range deletions|only eq and in|` +
+	`delete statements must restrict|cannot execute this query|\S+ cannot be restricted)`)
+
+// IsMalformed reports whether the server refused a statement for its syntax or structure, whatever its values are.
+func IsMalformed(err error) bool {
+	var request gocql.RequestError
+	return errors.As(err, &request) && (request.Code() == gocql.ErrCodeSyntax || malformed.MatchString(request.Message()))
+}
