@@ -316,7 +316,6 @@ func TestFenceInput(t *testing.T) {
 	}{
 		"missing table":     {CQL("INSERT INTO app.other (id, k) VALUES ('a', 1)"), "table is app.other: it must be app.ledger"},
 		"missing keyspace":  {CQL("INSERT INTO nowhere.ledger (id, k) VALUES ('a', 1)"), "table is nowhere.ledger: it must be app.ledger"},
-		"no keyspace":       {CQL("INSERT INTO ledger (id, k, v) VALUES (?, ?, ?)", "a", 1, "x"), "keyspace"},
 		"syntax":            {CQL("INSERT INTO app.ledger (id, k VALUES (1)"), "statement 1"},
 		"unknown column":    {CQL("UPDATE app.ledger SET w = ? WHERE id = ? AND k = ?", "x", "a", 1), "w"},
 		"another partition": {CQL(insert, "b", 1, "x"), "partition"},
@@ -351,5 +350,17 @@ func TestClusteringKeyLimit(t *testing.T) {
 		}
 		s.want(s.do(s.w, long, sell("x", "y")), fence.NotApplied, ErrStatement)
 		s.want(s.write(s.Context(), CQL(insert+"?)", long[1:])), fence.Accepted, nil)
+	})
+}
+
+func TestFencedTableNeedsNoKeyspace(t *testing.T) {
+	withFixture(t, nil, func(s *fixture) {
+		s.want(s.write(s.Context(), CQL("INSERT INTO shelf(id, k, v) VALUES (?, 1, 'x')", "a")), fence.Accepted, nil)
+		for _, table := range []string{"SHELF", `/* from x */ "shelf"`, "app . shelf"} {
+			var v string
+			if err := s.w.Query(s.Context(), "SELECT v FROM "+table+" WHERE id = 'a' AND k = 1").Scan(&v); err != nil || v != "x" {
+				s.Errorf("%s: %q, %v", table, v, err)
+			}
+		}
 	})
 }
