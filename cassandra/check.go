@@ -9,6 +9,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -79,15 +80,24 @@ func (a *admin) checkSchema(ctx context.Context, extraTables ...string) (Report,
 // checkCluster runs the checks that ownership and the fence share.
 func (a *admin) checkCluster(ctx context.Context, r *Report, s clusterInfo) {
 	a.checkPolicy(r, a.Policy(ctx))
-	if v := s.oldest(); !v.AtLeast(4, 0) {
-		r.add(Error, "cluster", fmt.Sprintf("a node runs version %d.%d", v.Major, v.Minor),
-			"SERIAL reads and failed conditions are not linearizable before 4.0, so two owners could hold one resource", "upgrade every node to 4.1 or later")
-	}
+	checkVersion(r, s.oldest())
 	if !s.keyspace.Found {
 		r.add(Error, "keyspace "+a.cfg.Keyspace, "it does not exist", "ownership cannot be stored", "run CreateSchema with Replication set, or create it")
 		return
 	}
 	a.checkKeyspace(r, s)
+}
+
+func checkVersion(r *Report, v sysschema.Version) {
+	if v.AtLeast(4, 0) {
+		return
+	}
+	remedy := "upgrade every node to 4.1 or later"
+	if v.Major == 3 && v.Minor == 0 {
+		remedy = "use Apache Cassandra 4.1 or later; ScyllaDB reports 3.0.8 and is not supported, so upgrading it does not help"
+	}
+	r.add(Error, "cluster", fmt.Sprintf("a node runs version %d.%d", v.Major, v.Minor),
+		"SERIAL reads and failed conditions are not linearizable before 4.0, so two owners could hold one resource", remedy)
 }
 
 // flatten lists the errors that errors.Join joined.

@@ -224,3 +224,13 @@ func TestVersions(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestOldVersionRemedy(t *testing.T) {
+	for version, want := range map[string]string{"3.0.8": "ScyllaDB", "3.11.4": "upgrade every node"} {
+		var r Report
+		checkVersion(&r, sysschema.ParseVersion(version))
+		if err := r.Err(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("version %s: got %v, want an error with %q", version, err, want)
+		}
+	}
+}
