@@ -13,11 +13,13 @@ import (
 // Cassandra describes the Cassandra servers that a test wants. The zero value is a three-node cluster of version 5.0.6
 // with Paxos v2 and no login. A cluster from the environment is taken as it is: only Auth is compared with it.
 type Cassandra struct {
-	// Version is a release 4.1.x or 5.0.x; default 5.0.6.
+	// Version is a release 4.0.x, 4.1.x or 5.0.x; default 5.0.6.
 	Version string
 	// Nodes is 1 or 3; default 3. One node takes about 830 MB.
 	Nodes int
-	// Paxos is the server's paxos_variant: v1 or v2; default v2 (Cassandra's own is v1).
+	// DataCenters names the data centre of each node; default datacenter1. It needs JVM processes.
+	DataCenters [3]string
+	// Paxos is the server's paxos_variant: v1 or v2; default v2 (Cassandra's own is v1). 4.0 always uses v1.
 	Paxos string
 	// Auth turns on PasswordAuthenticator and CassandraAuthorizer, with no cache in front of them: a GRANT holds from
 	// the next statement on. The superuser is cassandra, its password cassandra; logins are replicated to every node.
@@ -37,7 +39,7 @@ type Cassandra struct {
 	Log io.Writer
 }
 
-var release = regexp.MustCompile(`^(4\.1|5\.0)\.[0-9]+$`)
+var release = regexp.MustCompile(`^(4\.[01]|5\.0)\.[0-9]+$`)
 
 // resolve returns cfg with its defaults filled in, or all its faults.
 func (cfg Cassandra) resolve() (Cassandra, error) {
@@ -61,7 +63,7 @@ func (cfg Cassandra) resolve() (Cassandra, error) {
 		faults = append(faults, fmt.Errorf("cluster: Cassandra.%s is %v: it must be %s", field, value, rule))
 	}
 	if !release.MatchString(cfg.Version) {
-		fault("Version", strconv.Quote(cfg.Version), "a release 4.1.x or 5.0.x, as 5.0.6")
+		fault("Version", strconv.Quote(cfg.Version), "a release 4.0.x, 4.1.x or 5.0.x, as 5.0.6")
 	}
 	if cfg.Nodes != 1 && cfg.Nodes != 3 {
 		fault("Nodes", cfg.Nodes, "1 or 3")

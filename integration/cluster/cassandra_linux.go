@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -38,6 +40,7 @@ func (cfg Cassandra) processes(ctx context.Context, say func(string, ...any)) (*
 		for i := range cfg.Nodes {
 			folder := machine.nodeFolder(i)
 			files := map[string]string{"cassandra.yaml": cfg.yaml(machine.network, i, folder), "logback.xml": logback}
+			files["rackdc.properties"] = "rack=rack1\ndc=" + cmp.Or(cfg.DataCenters[i], "datacenter1")
 			s, err := machine.server(i, files, cfg.arguments(folder, machine.lib, jamm))
 			if err != nil {
 				return nil, err
@@ -56,6 +59,9 @@ func (cfg Cassandra) processes(ctx context.Context, say func(string, ...any)) (*
 func (cfg Cassandra) containers(ctx context.Context, say func(string, ...any)) (*Cluster, error) {
 	if cfg.ClockAhead != [3]time.Duration{} {
 		return nil, fmt.Errorf("%w: Cassandra.ClockAhead needs JVM processes: containers have the clock of their machine", ErrNoServer)
+	}
+	if cfg.DataCenters != [3]string{} {
+		return nil, fmt.Errorf("%w: Cassandra.DataCenters needs JVM processes", ErrNoServer)
 	}
 	machine, err := newContainers(ctx, "cassandra:"+cfg.Version, cfg.Nodes, 9042, say)
 	if err != nil {
@@ -119,11 +125,15 @@ func (cfg Cassandra) yaml(n *network, i int, folder string) string {
 	line("storage_port: 7000")
 	// Every node is a seed: all start at once, and each can be restarted whichever others are down.
 	line("seed_provider: [{class_name: org.apache.cassandra.locator.SimpleSeedProvider, parameters: [{seeds: %q}]}]", strings.Join(addresses, ","))
-	line("endpoint_snitch: SimpleSnitch")
+	if cfg.DataCenters == [3]string{} {
+		line("endpoint_snitch: SimpleSnitch")
+	} else {
+		line("endpoint_snitch: GossipingPropertyFileSnitch")
+	}
 	line("partitioner: org.apache.cassandra.dht.Murmur3Partitioner")
 	line("commitlog_sync: %s", cfg.CommitLogSync)
 	if cfg.CommitLogSync == "periodic" {
-		line("commitlog_sync_period: 10s")
+		line("commitlog_sync_period: 10000ms")
 	}
 	line("data_file_directories: [%q]", filepath.Join(folder, "data"))
 	line("commitlog_directory: %q", filepath.Join(folder, "commitlog"))
@@ -167,7 +177,17 @@ func (cfg Cassandra) yaml(n *network, i int, folder string) string {
 		line("client_encryption_options: {enabled: true, optional: false, require_client_auth: true, ssl_context_factory: "+
 			"{class_name: org.apache.cassandra.security.PEMBasedSslContextFactory, parameters: {private_key: %q, trusted_certificates: %q}}}", id.Key+id.Cert, id.CA)
 	}
+	if strings.HasPrefix(cfg.Version, "4.0.") {
+		return settingsFor40(y.String())
+	}
 	return y.String()
+}
+
+// settingsFor40 translates settings for Cassandra 4.0, which has the units in their names and only one Paxos variant.
+func settingsFor40(yaml string) string {
+	yaml = regexp.MustCompile(`: (\d+)MiB`).ReplaceAllString(yaml, "_in_mb: $1")
+	yaml = regexp.MustCompile(`: (\d+)ms`).ReplaceAllString(yaml, "_in_ms: $1")
+	return strings.NewReplacer("paxos_variant", "# paxos_variant", "internode_timeout", "cross_node_timeout").Replace(yaml)
 }
 
 // Without it logback prints every debug line, which is a good part of the start time.
@@ -227,6 +247,7 @@ func (cfg Cassandra) arguments(folder, lib, jamm string) []string {
 		"-javaagent:"+jamm,
 		"-Dlogback.configurationFile="+filepath.Join(folder, "logback.xml"),
 		"-Dcassandra.config=file://"+filepath.Join(folder, "cassandra.yaml"),
+		"-Dcassandra-rackdc.properties=file://"+filepath.Join(folder, "rackdc.properties"),
 		"-Dcassandra.storagedir="+folder,
 		"-Dcassandra.logdir="+filepath.Join(folder, "log"),
 		"-Dcassandra-foreground=yes",

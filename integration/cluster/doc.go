@@ -1,4 +1,4 @@
-// Package cluster gives tests real clusters, and lets them freeze, thaw, kill and restart single nodes.
+// Package cluster gives tests real clusters, and lets them freeze, thaw, kill, restart and isolate single nodes.
 //
 // # In a test
 //

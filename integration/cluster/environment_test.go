@@ -23,7 +23,7 @@ func TestResolve(t *testing.T) {
 		t.Fatal("started")
 	}
 	for _, want := range []string{
-		`Cassandra.Version is "3.11.4": it must be a release 4.1.x or 5.0.x`, "Cassandra.Nodes is 2: it must be 1 or 3",
+		`Cassandra.Version is "3.11.4": it must be a release 4.0.x, 4.1.x or 5.0.x`, "Cassandra.Nodes is 2: it must be 1 or 3",
 		`Cassandra.Paxos is "v3": it must be v1 or v2`, "Cassandra.CASTimeout is 1µs: it must be a whole number of milliseconds",
 		`Cassandra.CommitLogSync is "never": it must be periodic or batch`, "Cassandra.HeapMiB is 10: it must be 256 to 8192",
 	} {

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"syscall"
 )
 
 const javaMajor = "17"
@@ -198,6 +199,9 @@ func (s *jvm) run(cmd *exec.Cmd) (*process, error) {
 	cmd.Dir, cmd.Stdout, cmd.Stderr = s.folder, log, log
 	// No JAVA_TOOL_OPTIONS and the like.
 	cmd.Env = append([]string{"LANG=C.UTF-8", "PATH=" + os.Getenv("PATH"), "HOME=" + s.folder}, s.environment...)
+	if canFilter() {
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Gid: groupOf(s.address), NoSetGroups: true}}
+	}
 	return keep.start(cmd)
 }
 

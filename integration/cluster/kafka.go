@@ -16,7 +16,7 @@ import (
 // one second on. The node id of broker i is i. A cluster from the environment is taken as it is: only Auth is compared with
 // it.
 type Kafka struct {
-	// Version is a release 4.x.y; default 4.1.1. A release 2.8.y starts as one JVM process with ZooKeeper, and without Auth.
+	// Version is a release 4.x.y or 3.9.y; default 4.1.1. A release 2.8.y starts as one JVM process with ZooKeeper, and without Auth.
 	Version string
 	// Brokers is 1 or 3; default 3. One takes about 450 MB. With three, topics have three replicas by default, and need
 	// two in sync.
@@ -36,7 +36,7 @@ type Kafka struct {
 	Log io.Writer
 }
 
-var kafkaRelease = regexp.MustCompile(`^(4\.[0-9]+|2\.8)\.[0-9]+$`)
+var kafkaRelease = regexp.MustCompile(`^(4\.[0-9]+|3\.9|2\.8)\.[0-9]+$`)
 
 // usesZooKeeper reports a release whose KRaft mode has no transactions.
 func (cfg Kafka) usesZooKeeper() bool { return strings.HasPrefix(cfg.Version, "2.") }
@@ -57,7 +57,7 @@ func (cfg Kafka) resolve() (Kafka, error) {
 		faults = append(faults, fmt.Errorf("cluster: Kafka.%s is %v: it must be %s", field, value, rule))
 	}
 	if !kafkaRelease.MatchString(cfg.Version) {
-		fault("Version", strconv.Quote(cfg.Version), "a release 4.x.y or 2.8.y, as 4.1.1")
+		fault("Version", strconv.Quote(cfg.Version), "a release 4.x.y, 3.9.y or 2.8.y, as 4.1.1")
 	}
 	if cfg.Brokers != 1 && cfg.Brokers != 3 {
 		fault("Brokers", cfg.Brokers, "1 or 3")

@@ -73,7 +73,10 @@ func (k *keeper) do(f func()) {
 
 // start starts cmd as a child. Valid between a hold and its drop.
 func (k *keeper) start(cmd *exec.Cmd) (p *process, err error) {
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	if cmd.SysProcAttr == nil {
+		cmd.SysProcAttr = new(syscall.SysProcAttr)
+	}
+	cmd.SysProcAttr.Setpgid, cmd.SysProcAttr.Pdeathsig = true, syscall.SIGKILL
 	k.do(func() {
 		if err = k.ending; err != nil {
 			return

@@ -1,0 +1,2 @@
+// Package versions tests every supported server version on a single node.
+package versions

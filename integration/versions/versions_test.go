@@ -1,0 +1,110 @@
+//go:build linux
+
+package versions_test
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/gocql/gocql"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/shardset/shardtest"
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/lease"
+	"github.com/tenure-go/tenure/ownership/lease/storetest"
+	"github.com/tenure-go/tenure/ownership/shard"
+)
+
+// TestVersions pairs the versions, so that each server starts once.
+func TestVersions(t *testing.T) {
+	cluster.FullOnly(t)
+	t.Setenv("TENURE_CASSANDRA", "") // an existing cluster has only one version
+	t.Setenv("TENURE_KAFKA", "")
+	for _, v := range []struct{ cassandra, paxos, kafka string }{
+		{"4.0.17", "v1", "2.8.2"},
+		{"4.1.10", "v1", "3.9.1"},
+		{"5.0.6", "v2", "4.1.1"},
+	} {
+		t.Run("cassandra-"+v.cassandra+",kafka-"+v.kafka, func(t *testing.T) {
+			nodes := start(t, cluster.Cassandra{Version: v.cassandra, Paxos: v.paxos, Nodes: 1}.Start)
+			s := servers{version: v.cassandra, brokers: kgo.SeedBrokers(start(t, cluster.Kafka{Version: v.kafka, Brokers: 1}.Start)...)}
+			config := gocql.NewCluster(nodes...)
+			config.Timeout = time.Minute
+			var err error
+			s.db, err = cassandra.Connect(t.Context(), config, cassandraConfig("", nil))
+			must(t, err)
+			t.Cleanup(s.db.Close)
+			must(t, cassandra.CreateSchema(t.Context(), s.db, cassandraConfig("", nil)))
+
+			// The suites mostly wait, so they run together whatever -parallel says.
+			var suites sync.WaitGroup
+			for name, suite := range map[string]func(*testing.T){
+				"store": s.testStore, "cassandra-shards": s.testCassandraShards, "kafka-shards": s.testKafkaShards, "pipeline": s.testPipeline,
+			} {
+				suites.Go(func() { t.Run(name, suite) })
+			}
+			suites.Wait()
+		})
+	}
+}
+
+type servers struct {
+	db      *gocql.Session
+	version string // Cassandra's
+	brokers kgo.Opt
+}
+
+func start(t *testing.T, launch func(context.Context) (*cluster.Cluster, error)) []string {
+	c, err := launch(t.Context())
+	must(t, err)
+	t.Cleanup(func() { must(t, c.Close()) })
+	t.Log(c.Chosen())
+	return c.Addresses()
+}
+
+func cassandraConfig(owner string, hooks ownership.Hooks) cassandra.Config {
+	return cassandra.Config{Keyspace: "app", Replication: map[string]int{"datacenter1": 1}, AllowSingleReplica: true, Owner: owner, Hooks: hooks}
+}
+
+func (s servers) testStore(t *testing.T) {
+	storetest.Run(t, storetest.Harness{New: func(t *testing.T) lease.Store {
+		store, err := cassandra.NewStore(s.db, cassandraConfig("", nil))
+		must(t, err)
+		return store
+	}})
+}
+
+func (s servers) testCassandraShards(t *testing.T) {
+	testShards(t, func(owner string, hooks ownership.Hooks) (shard.Backend, error) {
+		return cassandra.Shards(t.Context(), s.db, cassandraConfig(owner, hooks))
+	})
+}
+
+func (s servers) testKafkaShards(t *testing.T) {
+	testShards(t, func(owner string, hooks ownership.Hooks) (shard.Backend, error) {
+		return kafka.Shards(kafka.Config{Owner: owner, Hooks: hooks, Replicas: 1, AllowSingleReplica: true}, s.brokers)
+	})
+}
+
+func testShards(t *testing.T, open func(string, ownership.Hooks) (shard.Backend, error)) {
+	shardtest.Run(t, func(t *testing.T, test func(*testing.T, shardtest.Open)) {
+		test(t, func(owner string, hooks ownership.Hooks) shard.Backend {
+			backend, err := open(owner, hooks)
+			must(t, err)
+			return backend
+		})
+	})
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
