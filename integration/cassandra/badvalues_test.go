@@ -85,3 +85,26 @@ func TestFenceValueLimits(t *testing.T) {
 	}
 	f.accepted(w, slices.Repeat([]cassandra.Statement{update("v = 'v'", "c")}, cassandra.MaxStatements)...)
 }
+
+// These mistakes fail for every record, so a sink must not blame the record. Most are recognised by the server's message.
+func TestMistakesInTheTextAreMarked(t *testing.T) {
+	f := newFenced(t)
+	w := f.takeOver(1, f.region, 1)
+	for _, text := range []string{
+		"UPDATE shard SET v = 'x' WHERE region = ? AND n = 1",
+		"UPDATE shard SET v = 'x' WHERE region = ? AND k = 1",
+		"UPDATE shard SET v = 'x' WHERE region = ? AND n = 1 AND k > 1",
+		"UPDATE shard SET k = 2 WHERE region = ? AND n = 1 AND k = 1",
+		"UPDATE shard SET v = 'x', v = 'y' WHERE region = ? AND n = 1 AND k = 1",
+		"UPDATE shard SET v = 'x' WHERE region = ? AND n = 1 AND k = 1 AND total = 1",
+		"UPDATE shard SET typo = 1 WHERE region = ? AND n = 1 AND k = 1",
+		"INSERT INTO shard (region, n, v) VALUES (?, 1, 'x')",
+		"INSERT INTO shard (region, n, k, v) VALUES (?, 1, 1)",
+		"INSERT INTO shard (region, n, k, v, v) VALUES (?, 1, 1, 'x', 'y')",
+		"DELETE k FROM shard WHERE region = ? AND n = 1 AND k = 1",
+	} {
+		if v, err := w.Write(t.Context(), cassandra.CQL(text, f.region)); v != fence.NotApplied || !errors.Is(err, cassandra.ErrStatementText) {
+			t.Errorf("%s: %v, %v", text, v, err)
+		}
+	}
+}

@@ -81,7 +81,7 @@ func CauseOf(err error) Cause {
 var malformed = regexp.MustCompile(`(?i)^(no keyspace has been specified|some (partition key parts|clustering keys) are missing|` +
 	`missing mandatory primary key|(non )?primary key (part|column)|multiple (definitions|incompatible)|the column names contains duplicates|` +
 	`invalid (operation|restrictions|identifier|deletion operation)|slice restrictions|range deletions|only eq and in|` +
-	`delete statements must restrict|cannot execute this query|\S+ cannot be restricted)`)
+	`unmatched column names|delete statements must restrict|cannot execute this query|\S+ cannot be restricted)`)
 
 // IsMalformed reports whether the server refused a statement for its syntax or structure, whatever its values are.
 func IsMalformed(err error) bool {
