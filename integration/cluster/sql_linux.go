@@ -70,15 +70,16 @@ func (kind SQL) prepare(ctx context.Context, s *jvm, program, data string) error
 			return err
 		}
 	}
-	if kind == MariaDB {
-		s.arguments = append(s.arguments, program, "--no-defaults", "--datadir="+data, "--socket="+data+"/socket", "--bind-address="+s.address,
-			"--skip-grant-tables", "--skip-name-resolve", "--max-connections=500")
-		return nil
+	initialise := []string{filepath.Join(filepath.Dir(program), "initdb"), "--no-sync", "--auth=trust", "--username=root", data}
+	serve := []string{program, "-D", data, "-h", s.address, "-k", data, "-N", "500"}
+	if kind == MariaDB { // InnoDB can recover from a kill only after one clean shutdown
+		initialise = []string{program, "--no-defaults", "--datadir=" + data, "--bootstrap"}
+		serve = []string{program, "--no-defaults", "--datadir=" + data, "--socket=" + data + "/socket", "--bind-address=" + s.address,
+			"--skip-grant-tables", "--skip-name-resolve", "--max-connections=500"}
 	}
-	initdb := slices.Concat(s.arguments, []string{filepath.Join(filepath.Dir(program), "initdb"), "--no-sync", "--auth=trust", "--username=root", data})
-	if out, err := exec.CommandContext(ctx, s.java, initdb...).CombinedOutput(); err != nil {
-		return fmt.Errorf("initdb: %w\n%s", err, out)
+	if out, err := exec.CommandContext(ctx, s.java, slices.Concat(s.arguments, initialise)...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", initialise[0], err, out)
 	}
-	s.arguments = append(s.arguments, program, "-D", data, "-h", s.address, "-k", data, "-N", "500")
+	s.arguments = append(s.arguments, serve...)
 	return nil
 }
