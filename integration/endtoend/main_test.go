@@ -157,6 +157,8 @@ func (w *wire) note(statement string, host *gocql.HostInfo, err error) {
 	has := func(part string) bool { return strings.Contains(statement, part) }
 	kind := "renew"
 	switch {
+	case has("UPDATE") && has(cassandra.HintTable): // the release log: a plain write
+		return
 	case !has(" IF "):
 		w.reads++
 		return

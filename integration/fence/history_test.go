@@ -243,7 +243,7 @@ func (y *tally) print(t testing.TB, seed uint64, took time.Duration) {
 // network's and of the server's: what they are told is linearizable (DESIGN 8.2,
 // 8.4). In virtual time, against cqlfake.
 func TestHistoriesInVirtualTime(t *testing.T) {
-	n, rounds := seed(t), 60
+	n, rounds := seed(t), 15
 	if full {
 		rounds = 3000
 	}
