@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -37,11 +38,17 @@ func BenchmarkSink(b *testing.B) {
 		b.Run(w.name, func(b *testing.B) {
 			w.bed, w.insert = *bed, "INSERT INTO "+bed.spec.Keyspace+".ledger (place, entry, value) VALUES (?, ?, ?)"
 			records := w.produce(b)
-			var fenced, unfenced time.Duration
+			var fenced, unfenced, bare time.Duration
 			w.runUnfenced(b, records) // warms the servers up
 			for b.Loop() {
 				fenced += w.runSink(b)
 				unfenced += w.runUnfenced(b, records)
+				if w.layout == together {
+					bare += w.runBareLWT(b, records)
+				}
+			}
+			if bare > 0 {
+				b.ReportMetric(unfenced.Seconds()/bare.Seconds(), "bare-LWT-ratio")
 			}
 			b.ReportMetric(0, "ns/op")
 			b.ReportMetric(float64(b.N*w.records)/fenced.Seconds(), "records/s")
@@ -100,6 +107,32 @@ func (w *workload) runUnfenced(b *testing.B, records []*kgo.Record) time.Duratio
 			for records := range batches {
 				if write(records) != nil { // the sink retries a timeout too
 					if err := write(records); err != nil {
+						b.Error(err)
+					}
+				}
+			}
+		})
+	}
+	writers.Wait()
+	return time.Since(began)
+}
+
+// runBareLWT sends the co-located sink's conditional batches without Tenure or Kafka, which shows the cost of Paxos alone.
+func (w *workload) runBareLWT(b *testing.B, records []*kgo.Record) time.Duration {
+	var writers sync.WaitGroup
+	began := time.Now()
+	for part := range slices.Chunk(records, len(records)/benchPartitions) {
+		place, row := fmt.Sprint(names.Add(1), "/bare"), 0
+		writers.Go(func() {
+			for records := range slices.Chunk(part, 1000) {
+				batch := w.db.NewBatch(gocql.UnloggedBatch)
+				batch.Query("UPDATE "+w.spec.Keyspace+".ledger SET fence_seq = 1 WHERE place = ? IF fence = null", place)
+				for _, r := range records {
+					row++
+					batch.Query(w.insert, place, fmt.Sprintf("%09d", row), r.Value)
+				}
+				if w.db.ExecuteBatch(batch) != nil { // the sink retries a timeout too
+					if err := w.db.ExecuteBatch(batch); err != nil {
 						b.Error(err)
 					}
 				}
