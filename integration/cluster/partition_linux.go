@@ -42,10 +42,13 @@ func (n *Node) Isolate(ctx context.Context) (reconnect func(), err error) {
 	if err := n.cluster.CanIsolate(); err != nil {
 		return nil, err
 	}
-	table, rules := "tenure_"+strings.ReplaceAll(n.address, ".", "_"), ""
+	// A closed socket has no group but still sends its buffer, so a set remembers the connections that were cut.
+	const connection = "ip daddr . tcp sport . tcp dport"
+	const set = "set cut { typeof " + connection + "; flags dynamic; }"
+	table, rules := "tenure_"+strings.ReplaceAll(n.address, ".", "_"), connection+" @cut drop; "
 	for _, other := range n.cluster.nodes {
 		if other != n {
-			const drop = "ip daddr %s meta skgid %d counter drop; "
+			const drop = "ip daddr %s meta skgid %d add @cut { " + connection + " } counter drop; "
 			rules += fmt.Sprintf(drop+drop, n.address, groupOf(other.address), other.address, groupOf(n.address))
 		}
 	}
@@ -63,7 +66,7 @@ func (n *Node) Isolate(ctx context.Context) (reconnect func(), err error) {
 		_ = input.Close()
 		_ = nft.Wait()
 	})
-	_, err = fmt.Fprintf(input, "add table ip %s { flags owner; chain out { type filter hook output priority 0; %s}; }\n", table, rules)
+	_, err = fmt.Fprintf(input, "add table ip %s { flags owner; %s; chain out { type filter hook output priority 0; %s}; }\n", table, set, rules)
 	wait, cancel := limit(ctx)
 	defer cancel()
 	for ; err == nil; err = sleep(wait, 4*pause) {
