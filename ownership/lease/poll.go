@@ -26,7 +26,8 @@ type waiter struct {
 	o        *Ownership
 	resource string
 	wake     chan struct{}
-	poller   *poller // nil while the resource has no holder
+	failed   chan error // receives failed reads of the session; nil for Acquire, which just keeps waiting
+	poller   *poller    // nil while the resource has no holder
 
 	// Guarded by pollers.mu.
 	alive   bool // the holder's session, as last read
@@ -81,6 +82,8 @@ func (w *waiter) wait(ctx context.Context, limit time.Duration) (alive bool, err
 	select {
 	case <-ctx.Done():
 		return false, context.Cause(ctx)
+	case err := <-w.failed:
+		return false, err
 	case <-w.wake:
 	case <-time.After(min(limit, retry.Jitter(interval))):
 	}
@@ -148,7 +151,12 @@ func (p *poller) readSession(ctx context.Context, o *Ownership) {
 	defer cancel()
 	s, err := o.store.PeekSession(ctx, p.session)
 	p.each(o, func(w *waiter) {
-		if err == nil && w.alive != s.Alive() {
+		if err != nil {
+			select {
+			case w.failed <- causeOr(o.closing, err):
+			default:
+			}
+		} else if w.alive != s.Alive() {
 			w.alive, w.covered = s.Alive(), false
 			w.notify()
 		}

@@ -23,6 +23,7 @@ func (o *Ownership) Watch(ctx context.Context, resource string) iter.Seq2[owners
 			return
 		}
 		w := watcher{waiter: o.newWaiter(resource)}
+		w.failed = make(chan error, 1)
 		defer w.close()
 		for first := true; ; first = false {
 			changed, err := w.next(ctx, first)
