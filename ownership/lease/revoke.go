@@ -54,7 +54,11 @@ func (o *Ownership) pauseIfRevoked(g *grant) {
 	if n := len(o.paused); n&(n-1) == 0 { // Pruning only at powers of two keeps a mass revocation linear.
 		maps.DeleteFunc(o.paused, func(_ string, until time.Time) bool { return until.Before(now) })
 	}
-	o.paused[g.resource] = now.Add(4*o.cfg.PollEvery + o.timing.RequestTimeout)
+	pause := 4*o.cfg.PollEvery + o.timing.RequestTimeout
+	if g.session.isOver() { // after RevokeForce the others first wait out the certificate
+		pause += o.timing.TTL + 2*o.timing.Skew + o.timing.Granularity + o.cfg.LockDelay
+	}
+	o.paused[g.resource] = now.Add(pause)
 }
 
 // revocation returns the id that revokes one grant. It hashes the resource too, because all grants of a claim
