@@ -113,7 +113,7 @@ func (a *admin) create(ctx context.Context) error {
 
 // missingTables returns the statements that create those of the tables that do not exist.
 func (a *admin) missingTables(s clusterInfo, tables []string) (ddl []string) {
-	for _, name := range tables {
+	for _, name := range slices.Sorted(slices.Values(tables)) { // the meta table is used first, so it is created first
 		if _, ok := s.tables[name]; !ok {
 			ddl = append(ddl, createTables(a.cfg.Keyspace, s.oldest())[name])
 		}

@@ -130,5 +130,7 @@ func TestCreateSchemaWaitsForALaggingCoordinator(t *testing.T) {
 	withSchema(t, func(s *fixture) {
 		s.c.Inject(cqlfake.Fault{Table: MetaTable, Times: 5, Err: &cqlfake.Error{Code: cqlfake.CodeInvalid, Message: "table tenure_meta does not exist"}})
 		s.succeed(CreateSchema(s.Context(), s.session, testConfig()))
+		s.c.Inject(cqlfake.Fault{Table: MetaTable, Times: 5, Err: &cqlfake.Error{Code: cqlfake.CodeServer, Message: "java.lang.IllegalArgumentException: Unknown CF 1"}})
+		s.succeed(CreateSchema(s.Context(), s.session, testConfig()))
 	})
 }

@@ -67,7 +67,8 @@ func CauseOf(err error) Cause {
 		switch {
 		case strings.HasPrefix(message, "org.apache.cassandra.serializers.MarshalException"): // a bad field of a user-defined value
 			return CauseStatement
-		case strings.Contains(message, "INCOMPATIBLE_SCHEMA"):
+		case strings.Contains(message, "INCOMPATIBLE_SCHEMA"),
+			strings.Contains(message, "IllegalArgumentException: Unknown CF "): // the node is still opening a new table
 			return CauseReplicaSchema
 		case strings.Contains(message, "READ_TOO_MANY_TOMBSTONES"):
 			return CauseTombstones
