@@ -99,7 +99,7 @@ func (a *admin) create(ctx context.Context) error {
 	if err := a.applySchema(ctx, append(ddl, a.missingTables(s, ownershipTables)...), metaID); err != nil {
 		return err
 	}
-	if err := a.verify(ctx); err != nil {
+	if err := retryNewTable(ctx, func(ctx context.Context) error { return a.verify(ctx) }); err != nil {
 		return err
 	}
 	err = a.applySchema(ctx, a.missingTables(s, shardTables), shardsMetaID)
@@ -133,15 +133,18 @@ func (a *admin) applySchema(ctx context.Context, ddl []string, id string) error 
 			return fmt.Errorf("waiting for all nodes to agree on the schema: %w; call CreateSchema again when they are up", cqlclient.Explain(err))
 		}
 	}
-	return retryMissingTable(ctx, func(ctx context.Context) error { return a.storeMeta(ctx, id) })
+	return retryNewTable(ctx, func(ctx context.Context) error { return a.storeMeta(ctx, id) })
 }
 
-// retryMissingTable retries while a coordinator does not know a table that another process has just created.
-func retryMissingTable(ctx context.Context, request func(context.Context) error) error {
+// retryNewTable retries a request on a table that another process may have just created. Until every node has opened
+// the table, a coordinator reports it as missing, or a replica fails without giving a reason.
+func retryNewTable(ctx context.Context, request func(context.Context) error) error {
 	wait, cancel := context.WithTimeout(ctx, cqlclient.SchemaTimeout)
 	defer cancel()
 	for backoff := cqlclient.NewBackoff(); ; {
-		if err := request(ctx); cqlclient.CauseOf(err) != cqlclient.CauseMissingTable || backoff.Wait(wait) != nil {
+		err := request(ctx)
+		cause := cqlclient.CauseOf(err)
+		if cause != cqlclient.CauseMissingTable && cause != cqlclient.CauseServerFailure || backoff.Wait(wait) != nil {
 			return err
 		}
 	}
@@ -155,7 +158,7 @@ func (a *admin) checkTokensNotLost(ctx context.Context, s clusterInfo, table, id
 	if !meta || owned || a.cfg.TokenFloor > 0 {
 		return nil
 	}
-	err := retryMissingTable(ctx, func(ctx context.Context) error {
+	err := retryNewTable(ctx, func(ctx context.Context) error {
 		_, err := a.readMeta(ctx, id)
 		return err
 	})

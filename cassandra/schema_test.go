@@ -132,5 +132,8 @@ func TestCreateSchemaWaitsForALaggingCoordinator(t *testing.T) {
 		s.succeed(CreateSchema(s.Context(), s.session, testConfig()))
 		s.c.Inject(cqlfake.Fault{Table: MetaTable, Times: 5, Err: &cqlfake.Error{Code: cqlfake.CodeServer, Message: "java.lang.IllegalArgumentException: Unknown CF 1"}})
 		s.succeed(CreateSchema(s.Context(), s.session, testConfig()))
+		s.dropShardTables()
+		s.c.Inject(cqlfake.Fault{Table: MetaTable, Times: 5, Err: &cqlfake.Error{Code: cqlfake.CodeReadFailure, Message: "Operation failed - received 1 responses and 1 failures: UNKNOWN"}})
+		s.succeed(CreateSchema(s.Context(), s.session, testConfig()))
 	})
 }
