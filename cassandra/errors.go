@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -84,11 +85,9 @@ var (
 	ErrFenceGone = errors.New("the fence of the partition is gone; take over again")
 )
 
-var errNilContext = ownership.Invalid("ctx", "nil", "must not be nil", "pass context.Background()")
-
 func checkContext(ctx context.Context) error {
 	if ctx == nil {
-		return errNilContext
+		return ctxutil.ErrNil
 	}
 	return nil
 }
@@ -107,7 +106,7 @@ func formatValue(v any) string { return fmt.Sprintf("%.60s", fmt.Sprint(v)) }
 // joinContextError adds an error for a nil ctx to other validation errors.
 func joinContextError(ctx context.Context, errs error) error {
 	if ctx == nil {
-		return errors.Join(errNilContext, errs)
+		return errors.Join(ctxutil.ErrNil, errs)
 	}
 	return errs
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
 	"github.com/tenure-go/tenure/internal/clock"
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -79,7 +80,7 @@ type Fence struct {
 // Writes to a column added later are safe, but share no batch with each other until you create a new Fence.
 func NewFence(ctx context.Context, session *gocql.Session, cfg FenceConfig) (*Fence, error) {
 	if ctx == nil {
-		return nil, fmt.Errorf("cassandra.NewFence: %w", errNilContext)
+		return nil, fmt.Errorf("cassandra.NewFence: %w", ctxutil.ErrNil)
 	}
 	if cfg.Serial == 0 {
 		cfg.Serial = gocql.Serial

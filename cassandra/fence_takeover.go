@@ -65,7 +65,7 @@ func (w *Writer) takeOver(ctx context.Context) (verdict fence.Verdict, _ error) 
 	defer func() {
 		// Stale resolves nothing: the token may have been installed before the higher one.
 		if verdict == fence.Accepted && unknownCause != nil {
-			w.reportUnknown(opTakeOver, nil, ownership.Applied)
+			w.reportUnknown(fence.OpTakeOver, nil, ownership.Applied)
 		}
 	}()
 	// After an unknown outcome, no later failure proves that the token was not installed.
@@ -111,7 +111,7 @@ func (w *Writer) takeOver(ctx context.Context) (verdict fence.Verdict, _ error) 
 		}
 		if r.outcome == ownership.Unknown {
 			if unknownCause == nil {
-				w.reportUnknown(opTakeOver, r.err, ownership.Unknown)
+				w.reportUnknown(fence.OpTakeOver, r.err, ownership.Unknown)
 			}
 			unknownCause = r.err
 		}

@@ -8,12 +8,6 @@ import (
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
-// Values of ownership.UnknownEvent.Op. Package kafka uses the same ones.
-const (
-	opWrite    = "end transaction"
-	opTakeOver = "take over"
-)
-
 // reportUnknown tells the hooks that an outcome is unknown, or how it was resolved.
 func (w *Writer) reportUnknown(op string, err error, resolved ownership.Outcome) {
 	e := ownership.UnknownEvent{Op: op, Resource: w.stamp.Resource, Err: err, Resolved: resolved}

@@ -47,7 +47,7 @@ func (w *Writer) commit(ctx context.Context, calls []*call) {
 	case r.outcome == ownership.NotApplied:
 		w.handleRejection(ctx, p, r)
 	default:
-		w.reportUnknown(opWrite, r.err, ownership.Unknown)
+		w.reportUnknown(fence.OpWrite, r.err, ownership.Unknown)
 		w.pending, p.cause = p, r.err
 		w.queue.SetLastError(r.err)
 	}

@@ -102,7 +102,7 @@ func (w *Writer) finishPending(ctx context.Context, status batchStatus, current 
 		w.finishResolved(ctx, p, current)
 		return nil
 	case batchCancelled:
-		w.reportUnknown(opWrite, nil, ownership.NotApplied)
+		w.reportUnknown(fence.OpWrite, nil, ownership.NotApplied)
 		w.seq = p.last + 1
 		if len(p.found) > 0 {
 			w.handleFailedConditions(p, p.found)
@@ -127,7 +127,7 @@ func (w *Writer) finishPending(ctx context.Context, status batchStatus, current 
 		outcome = p.outcomeFromOperations(found, w.f.clock.Now().Sub(p.firstSent) <= w.f.cfg.Retention/2)
 	}
 	if outcome == ownership.NotApplied {
-		w.reportUnknown(opWrite, nil, outcome)
+		w.reportUnknown(fence.OpWrite, nil, outcome)
 	}
 	switch {
 	case outcome == ownership.Applied:
@@ -146,7 +146,7 @@ func (w *Writer) finishPending(ctx context.Context, status batchStatus, current 
 
 // finishResolved accepts an applied batch, and breaks the writer if another writer has followed.
 func (w *Writer) finishResolved(ctx context.Context, p *sentBatch, current fenceState) {
-	w.reportUnknown(opWrite, nil, ownership.Applied)
+	w.reportUnknown(fence.OpWrite, nil, ownership.Applied)
 	w.finishAccepted(p)
 	switch {
 	case current.token() == w.batchToken && cqlclient.OrZero(current.seq) == w.seq: // no other writer

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -21,7 +22,7 @@ func (o *Ownership) Close(ctx context.Context) error {
 		return nil // New failed.
 	}
 	if ctx == nil {
-		return fmt.Errorf("closing: %w", errNilContext)
+		return fmt.Errorf("closing: %w", ctxutil.ErrNil)
 	}
 	o.mu.Lock()
 	if o.closeCalled {

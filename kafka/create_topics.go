@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -75,7 +76,7 @@ func CreateSlotsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 // withAdmin runs do with an admin client, unless errs is set or the arguments are invalid.
 func withAdmin(ctx context.Context, cfg Config, errs error, opts []kgo.Opt, do func(*kadm.Client) error) error {
 	if ctx == nil {
-		errs = errors.Join(errs, errNilContext)
+		errs = errors.Join(errs, ctxutil.ErrNil)
 	}
 	if err := errors.Join(errs, kclient.CheckOptions(opts)); err != nil {
 		return err

@@ -107,13 +107,13 @@ func (w *Writer) fenceOthers(ctx context.Context) (fence.Verdict, error) {
 		err := w.initProducer(ctx, txnclient.ProducerID{TxnID: w.txnID, ID: -1, Epoch: -1})
 		if err == nil {
 			if unknown != nil {
-				w.reportUnknown("take over", unknown, ownership.Applied)
+				w.reportUnknown(fence.OpTakeOver, unknown, ownership.Applied)
 			}
 			return fence.Accepted, nil
 		}
 		if unknown == nil && (txnclient.Classify(err) == txnclient.Transient || txnclient.Unexpected(err)) {
 			unknown = err
-			w.reportUnknown("take over", err, ownership.Unknown)
+			w.reportUnknown(fence.OpTakeOver, err, ownership.Unknown)
 		}
 		if txnclient.Classify(err) != txnclient.Transient {
 			return fail(err)

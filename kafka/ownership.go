@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/clock"
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -166,7 +167,7 @@ func (o *Ownership) callContext(ctx context.Context) (_ context.Context, leave f
 
 func untilClosed(ctx, closing context.Context) (_ context.Context, leave func(), _ error) {
 	if ctx == nil {
-		return nil, nil, errNilContext
+		return nil, nil, ctxutil.ErrNil
 	}
 	if ctx.Err() != nil {
 		return nil, nil, context.Cause(ctx)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
@@ -56,7 +57,7 @@ type Worker struct {
 func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker, error) {
 	fail := func(err error) (*Worker, error) { return nil, fmt.Errorf("kafka.NewWorker: %w", err) }
 	if ctx == nil {
-		return fail(errNilContext)
+		return fail(ctxutil.ErrNil)
 	}
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {

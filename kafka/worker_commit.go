@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -128,7 +129,7 @@ func (p *Partition) autoCommit(ctx context.Context, at txnclient.Commit) (err er
 // commitPlain commits an offset without a transaction, and retries transient errors.
 func (p *Partition) commitPlain(ctx context.Context, at txnclient.Commit) (fence.Verdict, error) {
 	if ctx == nil {
-		return fence.NotApplied, errNilContext
+		return fence.NotApplied, ctxutil.ErrNil
 	}
 	if ctx.Err() != nil {
 		return fence.NotApplied, context.Cause(ctx)

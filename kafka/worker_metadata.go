@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
@@ -35,7 +36,7 @@ type Log struct {
 // itself. Transient errors are retried until ctx ends.
 func (p *Partition) Log(ctx context.Context) (Log, error) {
 	if ctx == nil {
-		return Log{}, errNilContext
+		return Log{}, ctxutil.ErrNil
 	}
 	for backoff := txnclient.Backoff(); ; {
 		l, err := p.describeLog(ctx)

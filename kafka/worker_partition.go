@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -125,7 +126,7 @@ func (p *Partition) Poll(ctx context.Context) (Batch, error) {
 // tryPoll takes the next batch without waiting. Buffered records come before a fetch error.
 func (p *Partition) tryPoll(ctx context.Context) (batch Batch, changed bool, err error) {
 	if ctx == nil {
-		return Batch{}, false, errNilContext
+		return Batch{}, false, ctxutil.ErrNil
 	}
 	p.Tenure().Progress()
 	if err := p.Tenure().Ensure(0); err != nil {
@@ -190,7 +191,7 @@ func receive[T any](ctx context.Context, p *Partition, c <-chan T) (value T, err
 // call of Work has received records.
 func (p *Partition) StartAt(ctx context.Context, offset int64) error {
 	if ctx == nil {
-		return errNilContext
+		return ctxutil.ErrNil
 	}
 	if offset < 0 {
 		return ownership.Invalid("offset", offset, "must not be negative", "omit StartAt to start at the committed offset")

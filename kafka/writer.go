@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/groupcommit"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -104,7 +105,7 @@ func (w *Writer) Write(ctx context.Context, records ...*kgo.Record) (fence.Verdi
 // write commits records, an offset, or both.
 func (w *Writer) write(ctx context.Context, records []*kgo.Record, at *txnclient.Commit) (fence.Verdict, error) {
 	if ctx == nil {
-		return fence.NotApplied, errNilContext
+		return fence.NotApplied, ctxutil.ErrNil
 	}
 	if err := cmp.Or(w.canSend(), context.Cause(ctx)); err != nil {
 		return groupcommit.Unsent(err), err
@@ -122,7 +123,7 @@ func (w *Writer) write(ctx context.Context, records []*kgo.Record, at *txnclient
 // stays Unknown if only the output topic could show the outcome and its records are gone or unreadable.
 func (w *Writer) Settle(ctx context.Context, err error) (fence.Verdict, error) {
 	if ctx == nil {
-		return fence.Unknown, fmt.Errorf("%w: %w", ownership.ErrUnknown, errNilContext)
+		return fence.Unknown, fmt.Errorf("%w: %w", ownership.ErrUnknown, ctxutil.ErrNil)
 	}
 	return w.report(w.queue.Settle(ctx, err))
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/tenure-go/tenure/internal/groupcommit"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
 )
 
 // Transactions follow four rules:
@@ -96,7 +97,7 @@ func (w *Writer) transact(ctx context.Context, tx *txn) (ownership.Outcome, erro
 		return ownership.NotApplied, w.abort(tx, err)
 	}
 	w.queue.SetLastError(err)
-	w.reportUnknown("end transaction", err, ownership.Unknown)
+	w.reportUnknown(fence.OpWrite, err, ownership.Unknown)
 	return ownership.Unknown, err
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
 )
 
 // settle resolves w's pending transaction and delivers its verdicts, unless ctx ends first.
@@ -34,7 +35,7 @@ func (w *Writer) resolve(ctx context.Context) error {
 			p.unresolved, p.needsEpoch = nil, true // Rule 3.
 			w.queue.SetLastError(nil)
 			if tx.outcome != ownership.Unknown {
-				tx.writer.reportUnknown("end transaction", cause, tx.outcome)
+				tx.writer.reportUnknown(fence.OpWrite, cause, tx.outcome)
 			}
 			break
 		}

@@ -94,7 +94,7 @@ type HookUnknown interface {
 
 // UnknownEvent is an unknown outcome, or its resolution.
 type UnknownEvent struct {
-	Op       string // open, renew, kill, claim, release, move fence, close, revoke; from a fence: take over, end transaction
+	Op       string // open, renew, kill, claim, release, move fence, close, revoke; or fence.OpTakeOver, fence.OpWrite
 	Resource string // or bucket; empty for sessions
 	Err      error
 	Resolved Outcome // Unknown: not yet

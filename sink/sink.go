@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -114,7 +115,7 @@ type writeFunc func(ctx context.Context, records []*kgo.Record, end position) er
 
 func open(ctx context.Context, cfg Config) (s *runner, err error) {
 	if ctx == nil {
-		return nil, ownership.Invalid("ctx", "nil", "must not be nil", "pass context.Background() if there is no other")
+		return nil, ctxutil.ErrNil
 	}
 	s = &runner{cfg: cfg.withDefaults()}
 	s.layout, err = s.openLayout(ctx)

@@ -54,7 +54,7 @@ func (w *Writer) write(ctx context.Context, req request) (fence.Verdict, error) 
 		case res.mayHaveCommitted:
 			u := &unknownCommit{w: w, row: a.next, started: start, cause: res.err}
 			w.pending = u
-			w.reportUnknown(opWrite, res.err, ownership.Unknown)
+			w.reportUnknown(fence.OpWrite, res.err, ownership.Unknown)
 			if verdict, err := u.verdict(w.resolve(ctx)); verdict != fence.NotApplied {
 				return verdict, err
 			}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -82,11 +83,9 @@ func (d Dialect) validate() error {
 	return nil
 }
 
-var errNilContext = ownership.Invalid("ctx", "nil", "must not be nil", "pass context.Background() if there is no other")
-
 func checkArguments(ctx context.Context, db *sql.DB) error {
 	if ctx == nil {
-		return errNilContext
+		return ctxutil.ErrNil
 	}
 	if db == nil {
 		return ownership.Invalid("db", "nil", "must not be nil", "open it with sql.Open")

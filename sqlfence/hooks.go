@@ -7,12 +7,6 @@ import (
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
-// Values of ownership.UnknownEvent.Op, as in the other fences.
-const (
-	opWrite    = "end transaction"
-	opTakeOver = "take over"
-)
-
 func (w *Writer) reportUnknown(op string, err error, resolved ownership.Outcome) {
 	e := ownership.UnknownEvent{Op: op, Resource: w.stamp.Resource, Err: err, Resolved: resolved}
 	ownership.Each(w.f.cfg.Hooks, func(h ownership.HookUnknown) { h.OnUnknown(e) })

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -44,7 +45,7 @@ func (w *Writer) Settle(ctx context.Context, unknown error) (fence.Verdict, erro
 		return fence.Unknown, ownership.Invalid("the error", fmt.Sprintf("%.80q", fmt.Sprint(unknown)), "must come with an Unknown verdict of this Writer", "call Settle only after Unknown")
 	}
 	if ctx == nil {
-		return fence.Unknown, errors.Join(u, errNilContext)
+		return fence.Unknown, errors.Join(u, ctxutil.ErrNil)
 	}
 	err := w.lock(ctx)
 	if err != nil {
@@ -75,7 +76,7 @@ func (w *Writer) resolve(ctx context.Context) error {
 	if w.pending = nil; u.outcome == ownership.Applied {
 		w.row.Store(&u.row)
 	}
-	w.reportUnknown(opWrite, nil, u.outcome)
+	w.reportUnknown(fence.OpWrite, nil, u.outcome)
 	return nil
 }
 

@@ -52,9 +52,9 @@ func (w *Writer) takeOver(ctx context.Context) error {
 		res := w.f.transact(ctx, w.f.sql.lockIsolation, r.lockTimeout(), w.install)
 		if res.mayHaveCommitted {
 			unknown = true
-			w.reportUnknown(opTakeOver, res.err, ownership.Unknown)
+			w.reportUnknown(fence.OpTakeOver, res.err, ownership.Unknown)
 		} else if unknown && res.err == nil {
-			w.reportUnknown(opTakeOver, nil, ownership.Applied)
+			w.reportUnknown(fence.OpTakeOver, nil, ownership.Applied)
 		}
 		if res.err == nil || errors.Is(res.err, fence.ErrStale) {
 			return res.err

@@ -6,6 +6,8 @@ import (
 	"database/sql/driver"
 	"errors"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/ctxutil"
 )
 
 // transaction is one attempt, on its own connection.
@@ -32,7 +34,7 @@ func (f *Fence) transact(ctx context.Context, level sql.IsolationLevel, timeout 
 	tx := &transaction{ctx: ctx, restore: f.sql.restore, timer: time.AfterFunc(timeout, func() { cancel(errTimeout) })}
 	defer tx.timer.Stop()
 	if err := tx.begin(f, level); err != nil {
-		return result{err: causeOr(ctx, err)}
+		return result{err: ctxutil.CauseOr(ctx, err)}
 	}
 	res.err = errors.New("the function did not return")
 	defer func() { // also after runtime.Goexit
@@ -46,7 +48,7 @@ func (f *Fence) transact(ctx context.Context, level sql.IsolationLevel, timeout 
 		res.mayHaveCommitted = errors.Is(err, sql.ErrTxDone) // the user's function ended the transaction
 		res.connectionLost = err != nil && isTransient(err)
 	}()
-	return result{err: causeOr(ctx, body(tx))}
+	return result{err: ctxutil.CauseOr(ctx, body(tx))}
 }
 
 func (tx *transaction) begin(f *Fence, level sql.IsolationLevel) (err error) {
@@ -89,7 +91,7 @@ func (tx *transaction) end(commitOrRollback func() error) error {
 		if err == nil {
 			return nil
 		}
-		return causeOr(tx.ctx, err)
+		return ctxutil.CauseOr(tx.ctx, err)
 	case <-tx.ctx.Done():
 		return context.Cause(tx.ctx)
 	}
@@ -105,12 +107,4 @@ func (tx *transaction) exec(statement string, args ...any) (int64, error) {
 		return 0, err
 	}
 	return res.RowsAffected()
-}
-
-// causeOr returns the cause of ctx if ctx has ended, and err otherwise.
-func causeOr(ctx context.Context, err error) error {
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	return err
 }

@@ -1,7 +1,22 @@
-// Package ctxutil combines contexts.
+// Package ctxutil has the context helpers that the adapters and fences share.
 package ctxutil
 
-import "context"
+import (
+	"context"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// ErrNil is the error for a nil context.
+var ErrNil = ownership.Invalid("ctx", "nil", "must not be nil", "pass context.Background() if there is no other")
+
+// CauseOr returns the cause of ctx if ctx has ended, and err otherwise.
+func CauseOr(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
 
 // CancelWith returns a child of parent that also ends with other, with other's cause. Call stop when done.
 func CancelWith(parent, other context.Context) (_ context.Context, stop func()) {

@@ -115,6 +115,12 @@ type HookVerdict interface {
 	OnVerdict(VerdictEvent)
 }
 
+// The values of [ownership.UnknownEvent.Op] that every fence reports.
+const (
+	OpTakeOver = "take over"
+	OpWrite    = "end transaction"
+)
+
 // VerdictEvent is one verdict.
 type VerdictEvent struct {
 	Stamp   Stamp

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -90,7 +91,7 @@ func (r *Readiness) Check(ctx context.Context) error {
 	r.mu.Unlock()
 	switch {
 	case ctx == nil:
-		return ownership.Invalid("ctx", "nil", "must not be nil", "pass context.Background()")
+		return ctxutil.ErrNil
 	case stopped:
 		return errors.New("the process is shutting down")
 	case expired:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -17,7 +18,7 @@ func (o *Ownership) Close(ctx context.Context) error {
 		return nil // New failed, so nothing is open
 	}
 	if ctx == nil {
-		return fmt.Errorf("closing: %w", errNilContext)
+		return fmt.Errorf("closing: %w", ctxutil.ErrNil)
 	}
 	o.mu.Lock()
 	if o.stopped {

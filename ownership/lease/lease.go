@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/clock"
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/hint"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/internal/kit"
@@ -150,15 +151,13 @@ func (o *Ownership) TryAcquire(ctx context.Context, resource string) (*ownership
 	return nil, err
 }
 
-var errNilContext = ownership.Invalid("ctx", "nil", "must not be nil", "pass context.Background() if there is no other")
-
 // enter registers an API call and returns a context that Close cancels.
 func (o *Ownership) enter(ctx context.Context) (_ context.Context, leave func(), _ error) {
 	if o == nil || o.store == nil {
 		return nil, nil, ownership.Invalid("Ownership", "nil", "must come from New", "check the error that New returned")
 	}
 	if ctx == nil {
-		return nil, nil, errNilContext
+		return nil, nil, ctxutil.ErrNil
 	}
 	if ctx.Err() != nil {
 		return nil, nil, context.Cause(ctx)

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/retry"
 )
 
@@ -153,7 +154,7 @@ func (p *poller) readSession(ctx context.Context, o *Ownership) {
 	p.each(o, func(w *waiter) {
 		if err != nil {
 			select {
-			case w.failed <- causeOr(o.closing, err):
+			case w.failed <- ctxutil.CauseOr(o.closing, err):
 			default:
 			}
 		} else if w.alive != s.Alive() {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -18,7 +19,7 @@ func (o *Ownership) ReleaseMany(ctx context.Context, tenures []*ownership.Tenure
 		return ownership.Invalid("Ownership or tenure", "nil", "must not be nil", "check the errors of New and Acquire")
 	}
 	if ctx == nil {
-		return errNilContext
+		return ctxutil.ErrNil
 	}
 	func() {
 		o.releases.pause(o, +1)

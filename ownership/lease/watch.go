@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -66,24 +67,16 @@ func (w *watcher) next(ctx context.Context, first bool) (changed bool, err error
 		}
 		if w.known && alive != w.holder.Vacant() { // the session's state is as last read
 			if row, err := w.o.peek(ctx, w.row); err != nil || row.Attempt == w.row.Attempt {
-				return false, causeOr(ctx, err)
+				return false, ctxutil.CauseOr(ctx, err)
 			}
 		}
 	}
 	row, _, h, err := w.o.holder(ctx, w.resource)
 	if err != nil {
-		return false, causeOr(ctx, err)
+		return false, ctxutil.CauseOr(ctx, err)
 	}
 	w.follow(row.Session, !h.Vacant())
 	changed = !w.known || h.Owner != w.holder.Owner || h.Token != w.holder.Token
 	w.known, w.row, w.holder = true, row, h
 	return changed, nil
-}
-
-// causeOr returns the cause of ctx if ctx has ended, and err otherwise.
-func causeOr(ctx context.Context, err error) error {
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	return err
 }

@@ -43,7 +43,7 @@ func transitionLabels(to ownership.State, cause error) metric.MeasurementOption 
 	return metric.WithAttributes(label("state", to.String()), label("cause", causeOf(to, cause)))
 }
 
-var operations = []string{"open", "renew", "kill", "claim", "release", "move fence", "close", "revoke", "take over", "end transaction", other}
+var operations = []string{"open", "renew", "kill", "claim", "release", "move fence", "close", "revoke", fence.OpTakeOver, fence.OpWrite, other}
 
 func operationLabel(op string) metric.MeasurementOption {
 	if !slices.Contains(operations, op) {

@@ -9,6 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -62,12 +63,10 @@ func (c Config) validate() error {
 
 var validName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,128}$`)
 
-var errNilContext = ownership.Invalid("ctx", "nil", "must not be nil", "pass context.Background() if there is no other")
-
 func checkSet(ctx context.Context, backend Backend, name string) error {
 	var errs []error
 	if ctx == nil {
-		errs = append(errs, errNilContext)
+		errs = append(errs, ctxutil.ErrNil)
 	}
 	if backend == nil {
 		errs = append(errs, ownership.Invalid("backend", "nil", "must not be nil", "get one from an adapter's Shards function"))

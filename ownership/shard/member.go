@@ -74,7 +74,7 @@ func (m *Member) Owner() ownership.Owner { return m.membership.Self() }
 // can still route requests until Close. If ctx ends first, Drain returns an error and the handover continues.
 func (m *Member) Drain(ctx context.Context) error {
 	if ctx == nil {
-		return errNilContext
+		return ctxutil.ErrNil
 	}
 	if err := m.membership.Drain(ctx); err != nil {
 		return fmt.Errorf("draining shard set %s: %w", m.name, err)
@@ -90,7 +90,7 @@ func (m *Member) Drain(ctx context.Context) error {
 func (m *Member) Do(ctx context.Context, shard int, f func(ctx context.Context, t *ownership.Tenure) error) error {
 	switch {
 	case ctx == nil:
-		return errNilContext
+		return ctxutil.ErrNil
 	case f == nil:
 		return ownership.Invalid("f", "nil", "must be a function", "pass the request to run")
 	case shard < 0 || shard >= m.Size():

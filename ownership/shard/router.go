@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -89,7 +90,7 @@ func (r *Router) Members() []MemberInfo {
 // idempotent.
 func (r *Router) Close(ctx context.Context) error {
 	if ctx == nil {
-		return errNilContext
+		return ctxutil.ErrNil
 	}
 	if err := r.view.Close(ctx); err != nil {
 		return fmt.Errorf("closing shard set %s: %w", r.name, err)
