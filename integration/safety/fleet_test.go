@@ -4,7 +4,6 @@ package safety_test
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -127,7 +126,9 @@ func (f *fleet) check() {
 			}
 			h := history(ops)
 			total += len(h)
-			checkLinearizable(t, name, h)
+			if err := checkLinearizable(os.TempDir(), name, h); err != nil {
+				t.Error(err)
+			}
 			for _, op := range ops {
 				if tenures[op.Granted] = true; op.Action == write {
 					writes[op.Verdict]++
@@ -139,16 +140,4 @@ func (f *fleet) check() {
 			t.Errorf("%s, %s: no stale write was refused", f.backend, m)
 		}
 	}
-}
-
-// checkLinearizable also fails the test if the check is undecided.
-func checkLinearizable(t *testing.T, name string, h []porcupine.Operation) {
-	result, info := porcupine.CheckOperationsVerbose(model, h, patience)
-	if result == porcupine.Ok {
-		return
-	}
-	file, err := os.CreateTemp("", fmt.Sprintf("tenure-%s-seed-%d-*.html", name, *seed))
-	must(t, err)
-	t.Errorf("%s: porcupine reports %s with -seed %d; see %s", name, result, *seed, file.Name())
-	must(t, errors.Join(porcupine.Visualize(model, info, file), file.Close()))
 }
