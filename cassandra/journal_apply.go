@@ -70,6 +70,7 @@ type targetPartition struct {
 
 // applyRequest is one plain write. Its statements have their own timestamps, so requests can be sent in any order.
 type applyRequest struct {
+	target   targetPartition // its key is empty if the partition is unknown
 	route    cqlclient.Route
 	stmts    []cqlclient.Statement
 	bytes    int
@@ -89,7 +90,7 @@ func (e *pendingEntry) add(m mutation, timestamp int64) {
 		if e.byPartition == nil {
 			e.byPartition = map[targetPartition]*applyRequest{}
 		}
-		r = &applyRequest{route: cqlclient.Route{Keyspace: m.table.keyspace, Key: key}}
+		r = &applyRequest{target: partition, route: cqlclient.Route{Keyspace: m.table.keyspace, Key: key}}
 		e.requests, e.byPartition[partition] = append(e.requests, r), r
 	}
 	r.stmts, r.bytes = append(r.stmts, m.at(timestamp)), r.bytes+m.size()
@@ -120,8 +121,9 @@ func (w *JournalWriter) applyOnce(ctx context.Context, e *pendingEntry) error {
 		}
 		e.validUntil = now.Add(applyWindow)
 	}
+	w.sendByReplica(ctx, e)
 	for again := true; again; again = e.keepFailed() {
-		w.sendAll(ctx, e)
+		w.sendAll(ctx, e.validUntil, e.requests)
 	}
 	for _, r := range e.requests {
 		if !refusedByServer(r.err) && r.failures < maxReplicaFailures {
@@ -162,14 +164,14 @@ func (e *pendingEntry) keepFailed() (split bool) {
 }
 
 // sendAll makes one attempt at each request, concurrently.
-func (w *JournalWriter) sendAll(ctx context.Context, e *pendingEntry) {
+func (w *JournalWriter) sendAll(ctx context.Context, deadline time.Time, requests []*applyRequest) {
 	var senders sync.WaitGroup
 	var next atomic.Int64
-	for range min(len(e.requests), maxJournalRequests) {
+	for range min(len(requests), maxJournalRequests) {
 		senders.Go(func() {
-			for i := next.Add(1); i <= int64(len(e.requests)); i = next.Add(1) {
-				r := e.requests[i-1]
-				if r.err = w.j.sendBefore(ctx, e.validUntil, r); cqlclient.CauseOf(r.err) == cqlclient.CauseServerFailure {
+			for i := next.Add(1); i <= int64(len(requests)); i = next.Add(1) {
+				r := requests[i-1]
+				if r.err = w.j.sendBefore(ctx, deadline, r); cqlclient.CauseOf(r.err) == cqlclient.CauseServerFailure {
 					r.failures++
 				}
 			}

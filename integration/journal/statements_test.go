@@ -99,6 +99,33 @@ func TestReplayEqualsPlainStatements(t *testing.T) {
 	}
 }
 
+// A large entry is applied in batches that span partitions.
+func TestLargeEntryIsAppliedAndReplayed(t *testing.T) {
+	const keys = 600
+	f := newFixture(t, "CREATE TABLE ks.t (k int PRIMARY KEY, v int)")
+	j := f.journal(f.db, "t")
+	var stmts []cassandra.Statement
+	for k := range keys {
+		stmts = append(stmts, cassandra.CQL("UPDATE t SET v = 9 WHERE k = ?", k), cassandra.CQL("DELETE FROM t WHERE k = ?", k))
+		if k%2 == 0 {
+			stmts = append(stmts, cassandra.CQL("INSERT INTO t (k, v) VALUES (?, 1)", k))
+		}
+	}
+	check := func(when string) {
+		var rows, sum int
+		if f.must(f.query("SELECT count(*), sum(v) FROM ks.t").Scan(&rows, &sum)); rows != keys/2 || sum != keys/2 {
+			t.Errorf("after the %s: %d rows with sum %d, want %d of each", when, rows, sum, keys/2)
+		}
+	}
+	_, err := f.takeOver(j, 1).Write(t.Context(), stmts...)
+	f.must(err)
+	check("write")
+	f.exec("TRUNCATE ks.t")
+	f.unmark()
+	f.takeOver(j, 2)
+	check("replay")
+}
+
 func (f *fixture) dump(table string) []map[string]any {
 	rows, err := f.query("SELECT JSON * FROM ks." + table).Iter().SliceMap()
 	f.must(err)

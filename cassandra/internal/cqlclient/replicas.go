@@ -29,6 +29,23 @@ func (p *Policy) replicas(q gocql.ExecutableQuery, to Route) (hosts []*gocql.Hos
 	return hosts
 }
 
+// Coordinator returns the id of the replica that normally coordinates a partition's requests. It returns "" if p is nil or
+// does not know the replicas.
+func (p *Policy) Coordinator(to Route) string {
+	if p == nil {
+		return ""
+	}
+	replicas := p.replicas(p.session.Query(""), to)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, h := range replicas {
+		if p.eligible(h, to) {
+			return h.HostID()
+		}
+	}
+	return ""
+}
+
 func (p *Policy) ringOf(keyspace string) gocql.HostSelectionPolicy {
 	p.mu.Lock()
 	defer p.mu.Unlock()
