@@ -5,36 +5,51 @@ package journal
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/tenure-go/tenure/cassandra"
 )
 
-// BenchmarkTakeover shows that takeover time and heap do not depend on how many keys the journal has written.
+// BenchmarkTakeover compares the takeover time and heap of journals that have written 20,000 and 200,000 keys. The takeovers
+// alternate, so that compaction after the writes slows both alike.
 func BenchmarkTakeover(b *testing.B) {
 	f := newFixture(b, "CREATE TABLE ks.t (k int PRIMARY KEY, v blob)")
-	j, token, written := f.journal(f.db, "t"), 1, 0
-	w := f.takeOver(j, token)
-	for _, keys := range []int{20_000, 200_000} {
-		b.Run(fmt.Sprint("keys=", keys), func(b *testing.B) {
-			f.TB = b
-			for written < keys {
-				stmts := make([]cassandra.Statement, 1000)
-				for i := range stmts {
-					written++
-					stmts[i] = cassandra.CQL("INSERT INTO t (k, v) VALUES (?, ?)", written, make([]byte, 100))
-				}
-				_, err := w.Write(b.Context(), stmts...)
-				f.must(err)
+	j, sizes, token, key := f.journal(f.db, "t"), []int{20_000, 200_000}, 0, 0
+	takeOver := func(keys int) *cassandra.JournalWriter {
+		token++
+		w, err := j.TakeOverAs(b.Context(), stamp(token), fmt.Sprint(keys))
+		f.must(err)
+		return w
+	}
+	heap, times := map[int]uint64{}, map[int][]time.Duration{}
+	for _, keys := range sizes {
+		w, stmts := takeOver(keys), make([]cassandra.Statement, 1000)
+		for range keys / len(stmts) {
+			for i := range stmts {
+				key++
+				stmts[i] = cassandra.CQL("INSERT INTO t (k, v) VALUES (?, ?)", key, make([]byte, 100))
 			}
-			var mem runtime.MemStats
-			runtime.GC()
-			runtime.ReadMemStats(&mem)
-			for b.Loop() {
-				token++
-				w = f.takeOver(j, token)
-			}
-			b.ReportMetric(float64(mem.HeapAlloc)/(1<<20), "heap-MiB")
-		})
+			_, err := w.Write(b.Context(), stmts...)
+			f.must(err)
+		}
+		var mem runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&mem)
+		runtime.KeepAlive(w)
+		heap[keys] = mem.HeapAlloc
+	}
+	for b.Loop() {
+		for _, keys := range sizes {
+			start := time.Now()
+			takeOver(keys)
+			times[keys] = append(times[keys], time.Since(start))
+		}
+	}
+	for _, keys := range sizes {
+		slices.Sort(times[keys])
+		b.ReportMetric(times[keys][b.N/2].Seconds()*1000, fmt.Sprint(keys, "-keys-ms"))
+		b.ReportMetric(float64(heap[keys])/(1<<20), fmt.Sprint(keys, "-keys-heap-MiB"))
 	}
 }

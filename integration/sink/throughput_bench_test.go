@@ -39,7 +39,8 @@ func BenchmarkSink(b *testing.B) {
 			w.bed, w.insert = *bed, "INSERT INTO "+bed.spec.Keyspace+".ledger (place, entry, value) VALUES (?, ?, ?)"
 			records := w.produce(b)
 			var fenced, unfenced, bare time.Duration
-			w.runUnfenced(b, records) // warms the servers up
+			w.runSink(b) // both sides warm the servers up
+			w.runUnfenced(b, records)
 			for b.Loop() {
 				fenced += w.runSink(b)
 				unfenced += w.runUnfenced(b, records)

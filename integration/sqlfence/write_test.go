@@ -190,18 +190,24 @@ func BenchmarkWrite(b *testing.B) {
 				return err
 			}
 			b.Run(fmt.Sprintf("%s/statements=%d/rows=%d", dialect, size.statements, size.rows), func(b *testing.B) {
-				var plain, fenced time.Duration
-				for b.Loop() {
-					start := time.Now()
+				plain := func() {
 					tx, err := d.db.BeginTx(b.Context(), nil)
 					must(b, err)
 					must(b, errors.Join(insert(b.Context(), tx), tx.Commit()))
-					middle := time.Now()
-					_, err = w.Write(b.Context(), insert)
-					must(b, err)
-					plain, fenced = plain+middle.Sub(start), fenced+time.Since(middle)
 				}
-				b.ReportMetric(float64(plain)/float64(fenced), "ratio")
+				fenced := func() {
+					_, err := w.Write(b.Context(), insert)
+					must(b, err)
+				}
+				var took [2]time.Duration
+				for b.Loop() {
+					for _, side := range []int{0, 1, 1, 0} { // so that neither side always follows the other
+						start := time.Now()
+						[]func(){plain, fenced}[side]()
+						took[side] += time.Since(start)
+					}
+				}
+				b.ReportMetric(took[0].Seconds()/took[1].Seconds(), "ratio")
 			})
 		}
 	}
