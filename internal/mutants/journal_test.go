@@ -11,6 +11,6 @@ var journalMutants = []mutant{
 	{"timestamps go back with the clock", "cassandra/journal_commit.go", []string{"return max(w.lastTimestamp+1, now)", "return now"}, "TestJournalTimestamps", ""},
 	{"an entry is committed without a dry run", "cassandra/journal_dryrun.go", []string{"if len(stmts) == 0 {", "if len(stmts) >= 0 {"}, "TestJournalRefusesBeforeCommit", ""},
 	{"an owner applies its entry after a long pause", "cassandra/journal_apply.go", []string{"if !j.log.clock.Now().Before(deadline) {", "if false {"}, "TestJournalDoesNotApplyAfterLongPause", ""},
-	{"the writes of a failed batch count as applied", "cassandra/journal_replica_batch.go", []string{" && batchOf[r].err == nil", ""}, "TestJournalResendsFailedBatches"},
+	{"the writes of a failed batch count as applied", "cassandra/journal_replica_batch.go", []string{" && batchOf[r].err == nil", ""}, "TestJournalResendsFailedBatches", ""},
 	{"a replay writes any table", "cassandra/journal_tables.go", []string{"t.name == s.Table && ", "found == nil && ", "	if c, ok := t.schema.Load().Columns[column]; ok {", "	if c, ok := t.schema.Load().Columns[column]; ok || true {"}, "TestJournalReplaysOnlyConfiguredWrites", ""},
 }
