@@ -20,13 +20,13 @@ const startLimit = 3 * time.Minute
 // A Cassandra is one running node.
 type Cassandra struct {
 	server
-	// Config is the one that was given to StartCassandra, made to fit one node: one replica, and that allowed.
+	// Config is the argument of StartCassandra, with one replica and AllowSingleReplica.
 	Config cassandra.Config
 }
 
-// StartCassandra starts a node, with Paxos v2, in the data centre cfg.DataCenter (default: datacenter1), and creates the
-// keyspace and the tables of cfg. Of cfg it looks at what [cassandra.CreateSchema] does; Replication is replaced. The
-// caller must Close the node. When the start fails nothing is left, and the error carries the end of the server's log.
+// StartCassandra starts a node with Paxos v2 in cfg.DataCenter (default: datacenter1), and calls
+// [cassandra.CreateSchema] with one replica. The caller must Close the node. A failed start removes the container,
+// and its error includes the end of the server's log.
 func StartCassandra(ctx context.Context, cfg cassandra.Config, options ...testcontainers.ContainerCustomizer) (*Cassandra, error) {
 	dc := cmp.Or(cfg.DataCenter, "datacenter1")
 	cfg.Replication, cfg.AllowSingleReplica = map[string]int{dc: 1}, true
@@ -40,7 +40,7 @@ func StartCassandra(ctx context.Context, cfg cassandra.Config, options ...testco
 			"CASSANDRA_BROADCAST_RPC_ADDRESS": "127.0.0.1",
 			"CASSANDRA_NUM_TOKENS":            "1",
 			"MAX_HEAP_SIZE":                   "512M", "HEAP_NEWSIZE": "128M",
-			// A node waits for others over a minute, and there are none.
+			// By default a node waits over a minute for peers.
 			"JVM_EXTRA_OPTS": "-Dcassandra.skip_wait_for_gossip_to_settle=0 -Dcassandra.ring_delay_ms=500" +
 				" -Dcassandra.config.allow_system_properties=true -Dcassandra.settings.paxos_variant=v2",
 		}),

@@ -1,5 +1,5 @@
-// Package containertest starts a real Cassandra or Kafka for the tests of a service: one node in a container. Tenure's tables
-// and topics are there, and so are the keyspace and the topics of the service.
+// Package containertest starts one real Cassandra node or Kafka broker in a container, for a service's tests. It
+// creates Tenure's tables or topics, and the service's keyspace or topics.
 //
 //	cfg := cassandra.Config{Keyspace: "app", Owner: "test"}
 //	server, err := containertest.StartCassandra(ctx, cfg)
@@ -9,29 +9,28 @@
 //	defer server.Close()
 //	db, err := cassandra.Connect(ctx, server.Cluster(), server.Config)
 //
-// It needs an engine that testcontainers-go finds: Docker, Docker Desktop, Podman. The servers take the settings of the
-// images cassandra:5.0.6 and apache/kafka:4.1.1, but for waits at the start. A start takes seconds, so start one server
-// for all tests, in TestMain, and keep their data apart by resource names.
+// It needs an engine that testcontainers-go supports, such as Docker or Podman. It runs the images cassandra:5.0.6
+// and apache/kafka:4.1.1 with shorter start-up delays. A start takes seconds, so start one server in TestMain and
+// give each test its own resource names.
 //
-// One node has nobody to disagree with. What a service does while servers fail is better tried with package
-// ownership/memory, which forces doubt, loss and takeover; and what needs no server at all with cassandra/cqlfake and kfake.
+// To test how a service handles doubt, loss and takeover, use package ownership/memory. To test without a container,
+// use cassandra/cqlfake and kfake. This package is a separate module, so the others do not depend on
+// testcontainers-go.
 //
 // # Settings
 //
-// Every start takes options of testcontainers-go, which are applied last:
+// Each Start function takes testcontainers-go options, and applies them last:
 //
 //	containertest.StartCassandra(ctx, cfg, testcontainers.WithImage("cassandra:4.1"))
 //
-// Ports are published for this machine alone, on 127.0.0.1. Where the engine runs on another one, bind them elsewhere with
+// Ports are published on 127.0.0.1 only. For a remote engine, change the binding with
 // testcontainers.WithHostConfigModifier.
 //
-// Where the tests themselves run in a container, as in CI, testcontainers-go looks for the engine at the gateway. Set
-// TESTCONTAINERS_HOST_OVERRIDE=127.0.0.1 if the engine runs in the same container, or that has the network of the engine's
-// machine. If it has only the engine's socket, set it to the address of that machine, such as 172.17.0.1, and publish the
-// ports there, too.
+// If the tests run in a container, testcontainers-go connects to ports at the gateway's address. Set
+// TESTCONTAINERS_HOST_OVERRIDE=127.0.0.1 if that container runs the engine or uses the host's network. If it only
+// mounts the engine's socket, set the variable to the host's address, such as 172.17.0.1, and publish the ports on
+// that address.
 //
-// Without access to Docker Hub set TESTCONTAINERS_RYUK_DISABLED=true. Containers of a test process that is killed then stay.
-//
-// This is a module of its own: a service that imports ownership, cassandra or kafka does not get testcontainers-go, and
-// what that needs, by it.
+// If the reaper's image is unavailable, set TESTCONTAINERS_RYUK_DISABLED=true. A killed test process then leaves its
+// containers behind.
 package containertest

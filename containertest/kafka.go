@@ -17,7 +17,7 @@ import (
 // A Kafka is one running broker.
 type Kafka struct {
 	server
-	// Config is the one that was given to StartKafka, made to fit one broker: one replica, and that allowed.
+	// Config is the argument of StartKafka, with one replica and AllowSingleReplica.
 	Config kafka.Config
 }
 
@@ -25,18 +25,18 @@ type Kafka struct {
 // starts, and the broker must tell it to every client.
 const addressFile = "/tmp/address"
 
-// StartKafka starts a broker, and creates the claims topic of cfg, and its slots topic or those of cfg.Topics that are not
-// there, with the broker's number of partitions: 3, or what the option
+// StartKafka starts a broker. It creates the claims topic of cfg, and the slots topic or cfg.Topics, each with one
+// replica. cfg.Topics get 3 partitions, unless an option changes that:
 //
 //	testcontainers.WithEnv(map[string]string{"KAFKA_NUM_PARTITIONS": "12"})
 //
-// says. Of cfg it looks at what [kafka.CreateClaimsTopic] does; Replicas is replaced. The caller must Close the broker. When
-// the start fails nothing is left, and the error carries the end of the broker's log.
+// The caller must Close the broker. A failed start removes the container, and its error includes the end of the
+// broker's log.
 func StartKafka(ctx context.Context, cfg kafka.Config, options ...testcontainers.ContainerCustomizer) (*Kafka, error) {
 	cfg.Replicas, cfg.AllowSingleReplica = 1, true
 	ended, end := context.WithCancel(ctx)
 	end()
-	// Before anything starts: with a context that has ended, only cfg is looked at.
+	// With a cancelled context, this call only validates cfg.
 	if err := kafka.CreateClaimsTopic(ended, cfg); errors.Is(err, ownership.ErrInvalid) {
 		return nil, fmt.Errorf("containertest.StartKafka: %w", err)
 	}
@@ -64,7 +64,7 @@ exec /etc/kafka/docker/run`),
 			"KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR": "1",
 			"KAFKA_TRANSACTION_STATE_LOG_MIN_ISR":            "1",
 			"KAFKA_NUM_PARTITIONS":                           "3",
-			// Tests have short sessions, and no patience.
+			// Allow short sessions and fast rebalances.
 			"KAFKA_GROUP_MIN_SESSION_TIMEOUT_MS":     "1000",
 			"KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS": "0",
 			"KAFKA_BROKER_SESSION_TIMEOUT_MS":        "3000",
@@ -83,7 +83,7 @@ exec /etc/kafka/docker/run`),
 	return k, nil
 }
 
-// Seeds returns the option that leads clients to the broker.
+// Seeds returns the client option with the broker's address.
 func (k *Kafka) Seeds() kgo.Opt { return kgo.SeedBrokers(k.address) }
 
 func (k *Kafka) createTopics(ctx context.Context) error {

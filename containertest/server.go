@@ -53,7 +53,7 @@ func reach(ctx context.Context, c testcontainers.Container, port string) (string
 	return net.JoinHostPort(host, mapped), err
 }
 
-// fail removes a server that is of no use, and returns err with what helps to find out why.
+// fail removes the container, and adds diagnostics to err.
 func (s server) fail(ctx context.Context, err error) error {
 	return errors.Join(fmt.Errorf("%w%s%s", err, s.unreachable(), s.log(ctx)), s.Close())
 }

@@ -68,11 +68,10 @@ func (d *Driver) Confirm(safe, end time.Time) State {
 	return d.t.term.state
 }
 
-// Doubt reports that it is not known whether the tenure is still ours. Work
-// stops at once; a later Confirm lets it begin anew.
+// Doubt makes the tenure Suspect and cancels its work. A later Confirm makes it Held again.
 func (d *Driver) Doubt(cause error) { d.apply(evDoubt, cause) }
 
-// Lose ends the tenure for good: a refusal, a rival, a revocation.
+// Lose ends the tenure permanently, as after a refused renewal, a higher token or a revocation.
 func (d *Driver) Lose(cause error) { d.apply(evLose, cause) }
 
 // End ends the tenure like Release, but without reporting that its work has ended. Free is called when the work

@@ -6,56 +6,53 @@ import (
 	"time"
 )
 
-// Why work stopped, or why it cannot begin. All are matched with errors.Is, on
-// the errors of every method and on context.Cause of a tenure's Context.
+// These errors say why work stopped or cannot start. Match them with errors.Is, on a method's error or on
+// context.Cause of a tenure's Context.
 var (
-	// ErrNotHeld is matched by every answer that says "not held now": Suspect,
-	// Lost and Released alike. Stop writing.
+	// ErrNotHeld matches the errors of a Suspect, Lost or Released tenure. Stop writing.
 	ErrNotHeld = errors.New("the tenure is not held")
-	// ErrSuspect: it is not known whether the tenure is still ours. Work stops
-	// at once; it may be proven again, under the same token.
+	// ErrSuspect means that ownership is unconfirmed. The tenure may become Held again, with the same token.
 	ErrSuspect = errors.New("ownership is in doubt")
-	// ErrLost: the tenure is over for good. Acquire again.
+	// ErrLost means that the tenure has ended permanently. Acquire the resource again.
 	ErrLost = errors.New("the tenure is lost")
-	// ErrReleased: the tenure was given back by its owner. One that is given back
-	// while in doubt is Lost, since it may have been somebody else's already; its
-	// error matches both.
+	// ErrReleased means that the owner released the tenure. Releasing a Suspect tenure makes it Lost, because
+	// another process may already own the resource; its error then also matches ErrLost.
 	ErrReleased = errors.New("the tenure was released")
 
-	// ErrExpired: the deadline passed without proof of ownership.
+	// ErrExpired means that the deadline passed without a successful renewal.
 	ErrExpired = errors.New("the lease passed its deadline without proof")
-	// ErrRefused: the authority says that the lease is not ours any more.
+	// ErrRefused means that the backend no longer recognises the lease.
 	ErrRefused = errors.New("the authority refused the lease")
-	// ErrRevoked: an operator took the resource away.
+	// ErrRevoked means that an operator revoked the tenure.
 	ErrRevoked = errors.New("the tenure was revoked by an operator")
-	// ErrStalled: the work showed no progress within [Timing].Stall.
+	// ErrStalled means that the work reported no progress within [Timing].Stall.
 	ErrStalled = errors.New("the work made no progress")
 
-	// ErrHeld: somebody holds the resource. The error is a [*HeldError].
+	// ErrHeld means that the resource already has an owner. The error is a [*HeldError].
 	ErrHeld = errors.New("the resource is held")
-	// ErrClosed: the Ownership was closed, or is closing.
+	// ErrClosed means that the Ownership is closed or closing.
 	ErrClosed = errors.New("the ownership is closed")
-	// ErrDraining: the tenure has ended but its work has not. The grant is released when the work ends or its safe
-	// deadline passes.
+	// ErrDraining means that the tenure has ended but its work has not. The grant is released when the work ends or
+	// its safe deadline passes.
 	ErrDraining = errors.New("the work has not ended yet")
-	// ErrUnknown: a request was sent and its outcome is not known: it may or may
-	// not have been applied. It goes on being resolved in the background.
+	// ErrUnknown means that a request was sent and may or may not have been applied. Tenure keeps resolving it in
+	// the background.
 	ErrUnknown = errors.New("the outcome is unknown")
-	// ErrInvalid: bad input. The error is, or joins, [*InvalidError], unless it was
-	// an authority or a driver that noticed.
+	// ErrInvalid reports invalid input. The error contains an [*InvalidError], unless a server or driver refused the
+	// input.
 	ErrInvalid = errors.New("invalid")
 )
 
 // InvalidError describes one invalid argument or field.
 type InvalidError struct {
-	Field  string // what was given, as the caller knows it
+	Field  string // the name of the argument or field
 	Value  string // its value, shortened
 	Rule   string // what must hold
 	Remedy string // what to do; may be empty
 }
 
-// Invalid returns an *InvalidError. Adapters use it, so that all faults of all
-// packages read alike; join several with errors.Join.
+// Invalid returns an *InvalidError. All packages use it, so that their errors have one format. Combine several with
+// errors.Join.
 func Invalid(field string, value any, rule, remedy string) error {
 	return &InvalidError{Field: field, Value: fmt.Sprint(value), Rule: rule, Remedy: remedy}
 }
@@ -88,8 +85,8 @@ func (e *HeldError) Error() string {
 // Is makes errors.Is(err, ErrHeld) true.
 func (e *HeldError) Is(target error) bool { return target == ErrHeld }
 
-// NotHeldError is the answer of [Tenure.Ensure], and the cause of a tenure's
-// cancelled Context. It unwraps to what ended, or put in doubt, the tenure.
+// NotHeldError is the error of [Tenure.Ensure], and the cause of a tenure's cancelled Context. It unwraps to the
+// reason why the tenure left Held.
 type NotHeldError struct {
 	Resource  string
 	Token     Token
@@ -98,7 +95,7 @@ type NotHeldError struct {
 	Cause     error         // why; nil while State is Acquiring or Held
 }
 
-// Error says where the tenure stands, why, and what to do.
+// Error names the state, its cause and the remedy.
 func (e *NotHeldError) Error() string {
 	s := fmt.Sprintf("%s (token %d) is %s", e.Resource, e.Token, e.State)
 	switch e.State {

@@ -69,7 +69,7 @@ type RenewalEvent struct {
 	Outcome   Outcome
 	Latency   time.Duration // of this request
 	Remaining time.Duration // until the session's safe deadline, after this renewal
-	Tenures   int           // that it carries
+	Tenures   int           // how many tenures the session has
 	Err       error
 }
 
@@ -97,7 +97,7 @@ type UnknownEvent struct {
 	Op       string // open, renew, kill, claim, release, move fence, close, revoke; or fence.OpTakeOver, fence.OpWrite
 	Resource string // or bucket; empty for sessions
 	Err      error
-	Resolved Outcome // Unknown: not yet
+	Resolved Outcome // Unknown until the outcome is resolved
 }
 
 // Each calls f with every hook that is a T. Adapters use it to send their events.

@@ -10,9 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// Token is a fencing token: it strictly increases with every grant of a
-// resource, for ever, and the resource's own side refuses any lower one (see
-// package fence). Valid tokens are greater than zero; the zero Token is none.
+// Token is a fencing token. It strictly increases with every grant of a resource, and a fence refuses a token below
+// the highest one that it has seen; see package fence. Valid tokens are greater than zero.
 type Token int64
 
 // Valid reports whether t can have been granted.
@@ -34,8 +33,7 @@ type Owner struct {
 	Nonce string
 }
 
-// NewOwner returns an Owner with a fresh random nonce of 16 hex digits. Use
-// [CheckOwner] on name first; NewOwner takes it as it is.
+// NewOwner returns an Owner with a new random nonce of 16 hex digits. It does not validate name; see [CheckOwner].
 func NewOwner(name string) Owner {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // crypto/rand.Read never fails (Go 1.24)
@@ -50,9 +48,8 @@ func (o Owner) String() string {
 	return o.Name + "#" + o.Nonce
 }
 
-// ParseOwner is the inverse of [Owner.String] for every Owner made by [NewOwner].
-// Any other text, as a hand edit might leave it, is kept too: the String of the
-// result is s.
+// ParseOwner is the inverse of [Owner.String] for every Owner from [NewOwner]. It also accepts any other text, and
+// the result's String is then s.
 func ParseOwner(s string) Owner {
 	if i := strings.LastIndexByte(s, '#'); i >= 0 && i < len(s)-1 {
 		return Owner{Name: s[:i], Nonce: s[i+1:]}
@@ -62,9 +59,9 @@ func ParseOwner(s string) Owner {
 
 // Holder describes who holds a resource.
 type Holder struct {
-	// Resource is the name asked for.
+	// Resource is the name of the resource.
 	Resource string
-	// Owner holds it; the zero Owner when it is vacant.
+	// Owner is the holder, or the zero Owner if the resource is vacant.
 	Owner Owner
 	// Token is the holder's, 0 when the resource is vacant.
 	Token Token
@@ -88,8 +85,7 @@ func (h Holder) String() string {
 // be valid UTF-8 of 1 to [MaxResource] bytes. The error is an [ErrInvalid].
 func CheckResource(name string) error { return checkName("resource", name, MaxResource) }
 
-// CheckOwner does for owner names what [CheckResource] does for resources; the
-// limit is [MaxOwner]. The error calls the name Owner, as Configs do.
+// CheckOwner is [CheckResource] for owner names, with the limit [MaxOwner].
 func CheckOwner(name string) error { return checkName("Owner", name, MaxOwner) }
 
 func checkName(field, name string, limit int) error {
@@ -108,7 +104,7 @@ func checkName(field, name string, limit int) error {
 	return errors.Join(faults...)
 }
 
-// shorten cuts s for an error message, between two characters.
+// shorten truncates s for an error message, at a character boundary.
 func shorten(s string) string {
 	const limit = 40
 	if len(s) <= limit {

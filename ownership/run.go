@@ -60,8 +60,8 @@ func Run(ctx context.Context, own Ownership, resource string, body func(ctx cont
 	}
 }
 
-// endedBy returns why ctx ended and, so that a wait in vain can be told from one
-// behind an owner, what Acquire was waiting for.
+// endedBy returns the cause of ctx together with what Acquire was waiting for, so that the caller can tell an outage
+// from a held resource.
 func endedBy(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); !errors.Is(err, cause) {
 		return fmt.Errorf("%w: %w", cause, err)
@@ -83,16 +83,14 @@ func checkRun(ctx context.Context, own Ownership, resource string, body func(con
 	return errors.Join(append(faults, CheckResource(resource))...)
 }
 
-// releaseTimeout bounds how long Run waits for a release to be confirmed. What
-// is not confirmed by then goes on in the background.
+// releaseTimeout bounds how long Run waits for a release. After that the release continues in the background.
 const releaseTimeout = 10 * time.Second
 
-// serve runs body through all periods of one tenure. finished says that body
-// came to its own end; otherwise err says why it is not to go on.
+// serve runs body under one tenure and then releases it. finished reports that body returned by itself. Otherwise
+// err says why it was stopped.
 func serve(ctx context.Context, t *Tenure, body func(context.Context, *Tenure) error) (finished bool, err error) {
 	defer func() {
-		// Only here, after body has returned or panicked: work stops before
-		// release (DESIGN 2.6). Not under ctx, which may have ended already.
+		// Release only after body has returned or panicked (DESIGN 2.6). ctx may have ended already.
 		release, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 		defer cancel()
 		_ = t.Release(release)
@@ -138,17 +136,14 @@ func servePeriod(ctx context.Context, t *Tenure, body func(context.Context, *Ten
 	stop := context.AfterFunc(held, func() { cancel(context.Cause(held)) })
 	defer stop()
 	err = body(&bodyContext{Context: work, cancel: cancel, held: held}, t)
-	// A body that returns as its context ends cannot be told from one that gave
-	// up because of it, so only a context that is alive, by the clock and not by
-	// a callback that may be late, makes its return an end of its own. A release
-	// is the exception: it was asked for, so "defer t.Release(ctx)" in a body
-	// must not make it run for ever.
-	return ctx.Err() == nil && (held.Err() == nil || t.gaveBack()), err
+	// A body has finished only if its context was alive when it returned; otherwise it may have been interrupted.
+	// The check reads the clock, because the cancellation can be late. An explicit release also counts as finishing,
+	// or a body with "defer t.Release(ctx)" would restart for ever.
+	return ctx.Err() == nil && (held.Err() == nil || t.releasedByOwner()), err
 }
 
-// bodyContext carries the values and the end of Run's own context and ends with
-// the period of Held. Its Err does not wait for the callback that links the two,
-// so work that slept is told at once.
+// bodyContext is Run's context, which also ends when the tenure leaves Held. Its Err checks the tenure directly, so
+// work that was paused sees the cancellation at once.
 type bodyContext struct {
 	context.Context
 	cancel context.CancelCauseFunc
@@ -162,10 +157,10 @@ func (c *bodyContext) Err() error {
 	return c.Context.Err()
 }
 
-// enter makes calls of Run for one resource of one Ownership take turns.
+// enter serializes the calls of Run for one resource of one Ownership.
 func enter(ctx context.Context, own Ownership, resource string) (leave func(), err error) {
 	if !reflect.ValueOf(own).Comparable() {
-		return func() {}, nil // no identity to tell it by; the authority still arbitrates
+		return func() {}, nil // own cannot be a map key; the backend still excludes the calls
 	}
 	key := turnKey{own, resource}
 	for {
@@ -183,9 +178,8 @@ func enter(ctx context.Context, own Ownership, resource string) (leave func(), e
 	}
 }
 
-// awaitTurn waits until the other call's turn is over. A body that ignores its
-// context can make that long, also past a Close: a watch, which takes nothing and
-// holds up nobody, tells of that.
+// awaitTurn waits until the other call has ended. That call's body may ignore its context and outlast Close, so
+// awaitTurn uses a Watch to detect Close.
 func awaitTurn(ctx context.Context, own Ownership, resource string, over <-chan struct{}) error {
 	watching, stop := context.WithCancel(ctx)
 	closed := make(chan error, 1)

@@ -5,19 +5,20 @@ import (
 	"time"
 )
 
-// State is where a tenure stands. Only Held permits work.
+// State is the state of a tenure. Only Held permits work.
 type State uint8
 
 const (
-	// Acquiring: claimed, not yet proven. Next: Held, Lost.
+	// Acquiring means that the claim is not confirmed yet. The next state is Held or Lost.
 	Acquiring State = iota + 1
-	// Held: ours until the safe deadline. Next: Suspect, Lost, Released.
+	// Held means that this process owns the resource until the safe deadline. The next state is Suspect, Lost or
+	// Released.
 	Held
-	// Suspect: not known to be ours, so treated as not ours. Next: Held, Lost.
+	// Suspect means that ownership is unconfirmed, so work must stop. The next state is Held or Lost.
 	Suspect
-	// Lost: over, whatever the authority says later. Terminal.
+	// Lost means that the tenure ended without an orderly release. It is terminal.
 	Lost
-	// Released: given back by the owner. Terminal.
+	// Released means that the owner released the tenure while it was Held. It is terminal.
 	Released
 )
 
@@ -44,18 +45,18 @@ func (s State) String() string {
 // term is the part of a tenure that changes: its state and its two deadlines.
 type term struct {
 	state State
-	safe  time.Time // until when the owner may act without further proof
+	safe  time.Time // the safe deadline
 	end   time.Time // the hard deadline plus the grace; zero: not bounded yet
 }
 
 type eventKind uint8
 
 const (
-	evTick    eventKind = iota // somebody asks, or a timer fired
-	evProof                    // the authority proved that nobody was let in
-	evDoubt                    // the driver has reason to doubt
-	evLose                     // refusal, rival, revocation, stall
-	evRelease                  // the owner gives it back
+	evTick    eventKind = iota // time has passed
+	evProof                    // the backend confirmed uninterrupted ownership
+	evDoubt                    // the adapter cannot confirm ownership
+	evLose                     // a refusal, higher token, revocation or stall
+	evRelease                  // the owner releases the tenure
 )
 
 type event struct {
@@ -63,41 +64,37 @@ type event struct {
 	safe, end time.Time // of evProof
 }
 
-// step decides every change of a tenure's state; nothing else does. It is pure:
-// the caller stores the result first, and cancels the work after that.
+// step decides every state transition. It is pure: the caller stores the result, and then cancels the work.
 //
 //	           proof  doubt    lose  release   past safe  past end
 //	Acquiring  Held   -        Lost  Lost      -          Lost
 //	Held       -      Suspect  Lost  Released  Suspect    Lost
 //	Suspect    Held   -        Lost  Lost      -          Lost
 //
-// Invariants, walked by TestStep over every state, event and clock position:
+// TestStep checks these invariants for every state, event and time:
 //  1. Lost and Released are terminal (DESIGN 8.6).
-//  2. The clock speaks before the event: past end the tenure is over, whatever
-//     arrives (8.5).
+//  2. Deadlines are applied before the event, so no event revives a tenure after end (DESIGN 8.5).
 //  3. safe and end never move backwards, and safe is never after end.
-//  4. A proof whose own safe deadline has already passed is no licence to work,
-//     whatever an earlier one said.
-//  5. A release of a tenure that is not Held leaves it Lost: ownership was
-//     unproven, so it was never known to be ours to give.
-//  6. Looking again at the same instant changes nothing.
+//  4. A proof whose own safe deadline has passed does not make the tenure Held.
+//  5. Releasing a tenure that is not Held makes it Lost.
+//  6. A second tick at the same time changes nothing.
 func (t term) step(now time.Time, ev event) term {
 	switch {
 	case t.state.Terminal():
-		return t // stragglers are normal after the end
-	case !t.end.IsZero() && !now.Before(t.end): // slept through the lease and its grace
+		return t // late events are normal
+	case !t.end.IsZero() && !now.Before(t.end): // the lease and its grace period have passed
 		t.state = Lost
 		return t
 	case t.state == Held && !now.Before(t.safe):
 		t.state = Suspect
 	}
 	switch ev.kind {
-	case evTick: // the clock has spoken above
+	case evTick: // the deadlines were applied above
 	case evProof:
 		t.safe = later(t.safe, ev.safe)
 		t.end = later(later(t.end, ev.end), t.safe)
 		switch {
-		case !now.Before(t.end): // the first proof of a claim, from too long ago
+		case !now.Before(t.end): // the claim's first confirmation came too late
 			t.state = Lost
 		case now.Before(ev.safe):
 			t.state = Held

@@ -22,36 +22,36 @@ type Tenure struct {
 	token    Token
 	clock    clock.Clock
 	stall    time.Duration
-	delay    time.Duration // of free, past the deadline, while work goes on
+	delay    time.Duration // see DriverConfig.Delay
 	hooks    Hooks
 	free     func(done func(error))
 
 	done  chan struct{} // closed when terminal
-	freed chan struct{} // closed when the grant's fate is known; freeErr is set before
+	freed chan struct{} // closed when free has reported its result in freeErr
 	once  sync.Once     // the first report of free counts
 
-	mu       sync.Mutex
-	term     term
-	cause    error         // why it is Suspect, Lost or Released
-	since    time.Time     // of the current state
-	progress time.Time     // last sign of life of the work
-	period   *period       // the current period of Held; nil until somebody asks for its context
-	changed  chan struct{} // closed at the next transition; nil until somebody waits
-	timer    *time.Timer
-	wake     time.Time // what timer is armed for; zero: nothing
-	working  int       // bodies of Run at work
-	ended    bool      // Release was called: no further work will begin
-	freeing  bool      // the grant's removal was decided, which happens once
-	freeNow  bool      // and free is to be called at unlock
-	freeErr  error
-	events   []Transition // not yet told to the hooks, in order
-	telling  bool         // somebody is telling them
+	mu          sync.Mutex
+	term        term
+	cause       error         // why it is Suspect, Lost or Released
+	since       time.Time     // of the current state
+	progress    time.Time     // the last call of Progress
+	period      *period       // the current period of Held; nil until somebody asks for its context
+	changed     chan struct{} // closed at the next transition; nil until somebody waits
+	timer       *time.Timer
+	wake        time.Time // what timer is armed for; zero: nothing
+	working     int       // the number of running bodies
+	ended       bool      // Release was called: no further work will begin
+	freeing     bool      // the grant's removal was decided, which happens once
+	freeNow     bool      // unlock must call free
+	freeErr     error
+	events      []Transition // waiting for the hooks, in order
+	dispatching bool         // a goroutine is calling the hooks
 
 	drainUntil time.Time // end of the drain; zero unless the tenure is draining
 	commit     *period   // result of CommitContext; nil until it is called
 }
 
-// period is one period of Held, as its work sees it.
+// period is the context of one continuous period in state Held.
 type period struct {
 	context.Context
 	cancel context.CancelCauseFunc
@@ -63,8 +63,7 @@ func (t *Tenure) newPeriod() *period {
 	return &period{Context: ctx, cancel: cancel, tenure: t}
 }
 
-// Err looks at the clock first, so that work which slept is told at once even
-// though no timer of the runtime has fired yet.
+// Err checks the clock first, so work that was paused sees the cancellation before any timer fires.
 func (p *period) Err() error {
 	if p.Context.Err() == nil {
 		p.tenure.State()
@@ -75,13 +74,13 @@ func (p *period) Err() error {
 // Resource returns the name that is owned.
 func (t *Tenure) Resource() string { return t.resource }
 
-// Owner returns who owns it: this process.
+// Owner returns the identity of this process.
 func (t *Tenure) Owner() Owner { return t.owner }
 
 // Token returns the fencing token, which never changes. Send it with every write; see package fence.
 func (t *Tenure) Token() Token { return t.token }
 
-// State returns the state at this instant of the clock.
+// State returns the current state.
 func (t *Tenure) State() State {
 	t.lock()
 	defer t.unlock()
@@ -112,8 +111,7 @@ func (t *Tenure) Ensure(d time.Duration) error {
 	return nil
 }
 
-// Err returns nil while the tenure is not over, and a *[NotHeldError] that says
-// why it ended once it is Lost or Released.
+// Err returns a *[NotHeldError] with the cause if the tenure is Lost or Released, and nil before that.
 func (t *Tenure) Err() error {
 	t.lock()
 	defer t.unlock()
@@ -123,8 +121,8 @@ func (t *Tenure) Err() error {
 	return t.notHeld(0)
 }
 
-// Done returns a channel that is closed when the tenure is Lost or Released. It
-// stays open through Suspect; work listens to [Tenure.Context] instead.
+// Done returns a channel that is closed when the tenure is Lost or Released. It stays open in state Suspect, so work
+// must use [Tenure.Context] instead.
 func (t *Tenure) Done() <-chan struct{} { return t.done }
 
 // Context returns a context that is cancelled when the tenure leaves Held, with a *[NotHeldError] as its cause. In
@@ -205,11 +203,9 @@ func (t *Tenure) releaseError(err error) error {
 // of the key, so that a Run inside a body hides nothing.
 type bodyKey struct{ t *Tenure }
 
-// lock takes the mutex and lets the clock speak, so that nothing is decided on
-// a state that time has overtaken. All that is decided until unlock is decided
-// at the one instant that it returns: were the clock read again, step could take
-// a Held tenure past its deadline and through the event in one go, and nobody
-// would hear of the Suspect between.
+// lock takes the mutex, applies expired deadlines and returns the time. The caller must use that time until unlock.
+// With a second reading, one step could pass both a deadline and an event, and the hooks would miss the Suspect
+// state between them.
 func (t *Tenure) lock() time.Time {
 	t.mu.Lock()
 	now := t.clock.Now()
@@ -221,14 +217,13 @@ func (t *Tenure) lock() time.Time {
 func (t *Tenure) tick(now time.Time) {
 	t.apply(now, event{kind: evTick}, ErrExpired)
 	if t.stall > 0 && t.term.state == Held && !now.Before(t.progress.Add(t.stall)) {
-		// The deadline freezes where it is: Lost takes no more proofs.
+		// A Lost tenure ignores confirmations, so its deadline stops advancing.
 		t.apply(now, event{kind: evLose}, fmt.Errorf("%w for %v; call Progress more often, or raise Timing.Stall", ErrStalled, t.stall))
 	}
 	t.maybeFree(now)
 }
 
-// apply runs one event through step and carries out what follows from it. The
-// caller holds mu; the hooks hear of it at unlock.
+// apply runs one event through step and applies its effects. The caller holds mu, and unlock calls the hooks.
 func (t *Tenure) apply(now time.Time, ev event, cause error) {
 	before := t.term
 	t.term = before.step(now, ev)
@@ -245,7 +240,7 @@ func (t *Tenure) apply(now time.Time, ev event, cause error) {
 	case ev.kind == evProof:
 		cause = ErrExpired
 	case before.state == Suspect && ev.kind != evLose && t.cause != nil && t.cause != ErrExpired:
-		// Neither the clock nor the owner knows more than the doubt did.
+		// Keep the reason why the tenure became Suspect.
 		cause = fmt.Errorf("%w, in doubt because: %w", cause, t.cause)
 	}
 	t.cause = cause
@@ -275,9 +270,8 @@ func (t *Tenure) apply(now time.Time, ev event, cause error) {
 	}
 }
 
-// maybeFree decides to hand the grant back once nothing can be done under it any
-// more: the work has ended, or the deadline that it was told has passed, and the
-// delay after it (DESIGN 2.6). The caller holds mu.
+// maybeFree schedules the release of the grant once the work has ended, or its safe deadline and the delay have
+// passed (DESIGN 2.6). The caller holds mu.
 func (t *Tenure) maybeFree(now time.Time) {
 	if t.freeing || !t.term.state.Terminal() {
 		return
@@ -296,15 +290,14 @@ func (t *Tenure) reportFreed(err error) {
 	})
 }
 
-// unlock arms the timer for the next instant at which the clock has something to
-// say and releases mu. Then it does what must not happen under mu, for it is the
-// adapter's and the user's code: giving the grant back, and telling the hooks.
+// unlock sets the timer for the next deadline and releases mu. It then calls free and the hooks, which must not run
+// under mu.
 func (t *Tenure) unlock() {
 	t.arm()
-	free, tell := t.freeNow, len(t.events) > 0 && !t.telling
+	free, tell := t.freeNow, len(t.events) > 0 && !t.dispatching
 	t.freeNow = false
 	if tell {
-		t.telling = true
+		t.dispatching = true
 	}
 	t.mu.Unlock()
 	if free {
@@ -315,17 +308,16 @@ func (t *Tenure) unlock() {
 		}
 	}
 	if tell {
-		t.tell()
+		t.dispatchEvents()
 	}
 }
 
-// tell calls the hooks with every event there is. Events that come meanwhile,
-// perhaps from a hook, join the queue; so all hooks see all events in order. A
-// hook that panics, or ends its goroutine, costs its own event only.
-func (t *Tenure) tell() {
+// dispatchEvents passes the queued events to the hooks, in order. Events that arrive meanwhile join the queue. If a
+// hook panics or ends its goroutine, only that event is lost.
+func (t *Tenure) dispatchEvents() {
 	t.mu.Lock()
 	defer func() {
-		t.telling = false
+		t.dispatching = false
 		t.mu.Unlock()
 	}()
 	for len(t.events) > 0 {
@@ -342,9 +334,8 @@ func (t *Tenure) tellOne(e Transition) {
 	t.hooks.transition(e)
 }
 
-// arm sets the timer for the next deadline. One that is armed for an earlier
-// instant is left alone: it fires, looks and arms itself again. So a renewal of
-// a thousand tenures sets no timer. The caller holds mu.
+// arm sets the timer for the next deadline. It keeps a timer that fires earlier, so a renewal of a thousand tenures
+// resets no timer. The caller holds mu.
 func (t *Tenure) arm() {
 	next := t.nextDeadline()
 	if next.IsZero() {
@@ -421,8 +412,7 @@ func (t *Tenure) awaitHeld(ctx context.Context) error {
 	}
 }
 
-// begin counts a body in, if the tenure is held, and returns the period's
-// context; end counts it out. If that was the last, a Release follows.
+// begin registers a running body and returns its context, if the tenure is Held. end unregisters the body.
 func (t *Tenure) begin() (held context.Context, ok bool) {
 	t.lock()
 	defer t.unlock()
@@ -439,9 +429,8 @@ func (t *Tenure) end() {
 	t.working--
 }
 
-// gaveBack reports whether the tenure, while held, was ended by a call of
-// Release, and by nothing else.
-func (t *Tenure) gaveBack() bool {
+// releasedByOwner reports whether a call of Release ended the tenure while it was Held.
+func (t *Tenure) releasedByOwner() bool {
 	t.lock()
 	defer t.unlock()
 	return t.term.state == Released && t.cause == ErrReleased

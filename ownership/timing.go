@@ -24,9 +24,8 @@ type Timing struct {
 	// RenewEvery is the pause between renewals. Default: TTL/4, or less if that
 	// is needed for the rule above.
 	RenewEvery time.Duration
-	// RequestTimeout bounds each request to the backend. Default 2 s, or a third
-	// of [Timing.Usable] if that is less. It should exceed the server's own
-	// time-out, so that a slow answer arrives as an answer.
+	// RequestTimeout bounds each request to the backend. Default 2 s, or a third of [Timing.Usable] if that is less.
+	// It should exceed the server's own timeout.
 	RequestTimeout time.Duration
 	// Granularity is how early the backend may expire a lease because of its TTL resolution. The adapter sets it:
 	// 1 s on Cassandra.
@@ -34,9 +33,8 @@ type Timing struct {
 	// Skew bounds the clock difference between any two servers. Default 500 ms, or (TTL − Granularity)/20 if that
 	// is less. Monitor NTP: beyond this bound two tenures can be Held at once, and only a fence protects the data.
 	Skew time.Duration
-	// Margin is for everything else: the time between a check and what follows
-	// it, timers that fire late. Default 250 ms, or (TTL − Granularity)/40 if that
-	// is less.
+	// Margin allows for late timers, and for the time between a check and the action after it. Default 250 ms, or
+	// (TTL − Granularity)/40 if that is less.
 	Margin time.Duration
 	// Grace is how long after send + TTL a tenure stays Suspect before it is Lost. Default: one TTL.
 	Grace time.Duration
@@ -48,12 +46,10 @@ type Timing struct {
 }
 
 const (
-	// MaxTTL is the longest TTL that is accepted, and the longest of every other
-	// duration. A lease is for outages of seconds and minutes; a longer one would
-	// only hide a mistake of units.
+	// MaxTTL is the limit for the TTL and every other duration. A longer one is probably a mistake of units.
 	MaxTTL = 24 * time.Hour
-	// MinTTL is by how much a TTL must at least exceed Granularity. In less, a
-	// pause of the scheduler or the garbage collector would end tenures.
+	// MinTTL is the least amount by which a TTL must exceed Granularity. With less, an ordinary scheduler or GC
+	// pause would end tenures.
 	MinTTL = 100 * time.Millisecond
 )
 
@@ -105,18 +101,17 @@ func (t Timing) Usable() time.Duration { return t.TTL - t.Granularity - t.Skew -
 // Safe returns the safe deadline of a renewal sent at the given instant.
 func (t Timing) Safe(sent time.Time) time.Time { return sent.Add(t.Usable()) }
 
-// End returns when a tenure last renewed at the given instant is over for good.
+// End returns when a tenure becomes Lost if its last renewal was sent at the given time.
 func (t Timing) End(sent time.Time) time.Time { return sent.Add(t.TTL + t.Grace) }
 
-// Validate reports every fault at once, each an [ErrInvalid], or nil. It expects
-// defaults to be filled in; see [Timing.WithDefaults].
+// Validate reports all invalid fields together, each as an [ErrInvalid]. Call [Timing.WithDefaults] first.
 func (t Timing) Validate() error {
 	var faults []error
 	fault := func(field string, d time.Duration, rule, remedy string) {
 		faults = append(faults, Invalid("Timing."+field, d, rule, remedy))
 	}
-	// Rules between fields are checked only where each field is sound by itself:
-	// with a broken one they would blame others, and huge ones could overflow.
+	// A rule between fields is checked only if each field is valid alone. Otherwise it could overflow or blame the
+	// wrong field.
 	sound := func(field string, d, least time.Duration) bool {
 		switch {
 		case d > MaxTTL:

@@ -1,40 +1,34 @@
-// Demo moves money while things go wrong. Payments come from a Kafka topic; workers,
-// each a process of its own, credit them to accounts in Cassandra. Whoever owns a
-// partition of the topic does so, under a fencing token. Workers are frozen, killed and
-// cut off from the network, always in the middle of a write, and others take over. In
-// the end every payment and every balance is looked at: with the fence all is there,
-// once. With --unfenced the late writes land, and money is gone.
+// Demo shows fencing under faults. Worker processes credit payments from a Kafka topic to accounts in Cassandra. The
+// demo freezes, kills and disconnects workers in the middle of a write, and then audits every payment and balance.
+// With the fence each payment is applied once. With --unfenced, late writes overwrite newer balances.
 //
-//	go run ./cmd/demo                                  needs nothing but Go
-//	go run ./cmd/demo --unfenced                       the damage
-//	go run ./cmd/demo --stay                           run rounds until Ctrl-C
-//	go run ./cmd/demo --kafka 10.0.0.1:9092 --cassandra 10.0.0.2    on real servers
+//	go run ./cmd/demo               needs only Go
+//	go run ./cmd/demo --unfenced    shows the damage
+//	go run ./cmd/demo --stay        runs rounds until Ctrl-C
+//	go run ./cmd/demo --kafka 10.0.0.1:9092 --cassandra 10.0.0.2    uses real servers
 //
-// # How it is built
+// # Structure
 //
-// The parent makes the payments, the trouble and the audit; it owns nothing. Workers run
-// package sink, or, without a fence, what most services do (unfenced.go). Both speak the
-// messages of protocol.go, as JSON lines over the worker's stdin and stdout. Without
-// --kafka and --cassandra the parent also serves both protocols on loopback, by kfake
-// and cqlfake; nothing else differs, but that brokers ask for longer sessions.
+// The parent process produces the payments, injects the faults and runs the audit. Workers run package sink, or the
+// plain consumer in unfenced.go. They exchange the messages of protocol.go with the parent, as JSON lines on stdin
+// and stdout. Without --kafka and --cassandra, the parent runs kfake and cqlfake on loopback, which allow shorter
+// sessions.
 //
-// A worker's connections go through a [relay] in the parent, whose [wire] can hold what
-// they carry. That is how a write can be under way while its sender is frozen or dead.
+// A worker connects through a [relay] in the parent, whose [wire] can delay a write until its sender is frozen or
+// dead. The parent freezes a worker with SIGSTOP, or with process suspension on Windows. No worker outlives the
+// parent; see [nursery].
 //
-// With --workers they run elsewhere instead, as in compose/, and come to the parent by TCP
-// (remote.go). Nobody makes trouble there but who runs them; see [session.host].
+// With --workers, the workers run elsewhere, as in compose/, and connect to the parent over TCP (remote.go). The
+// user then injects the faults; see [session.host].
 //
-// A worker is frozen as a whole process: by SIGSTOP, on Windows by what debuggers
-// use. None outlives the parent, however that ends: see [nursery].
-//
-// What happens is noted on a [board]. The terminal, the [page] and the report show it.
-// Tokens are shown as what they have above the run's first.
+// A [board] records the events for the terminal, the [page] and the report. They show tokens relative to the run's
+// first token.
 //
 // # Exit status
 //
-//	0    it came out as it must: clean with the fence, with damage without
-//	1    it did not
-//	2    bad usage; all faults are named at once
-//	3    it could not be played: no server, wrong credentials
-//	130  ended by SIGINT (143: SIGTERM, 129: SIGHUP)
+//	0    the expected result: no damage with the fence, and damage without it
+//	1    any other result
+//	2    wrong usage
+//	3    the demo could not run, for example because a server is unreachable
+//	130  SIGINT (143: SIGTERM, 129: SIGHUP)
 package main

@@ -15,13 +15,13 @@ type Stamp struct {
 	Token    ownership.Token
 }
 
-// StampOf returns the stamp of a tenure. The tenure need not be held: whether a
-// late write counts is for the resource to decide.
+// StampOf returns the stamp of a tenure. The tenure need not be Held, because the fence decides whether to accept a
+// late write.
 func StampOf(t *ownership.Tenure) Stamp {
 	return Stamp{Resource: t.Resource(), Owner: t.Owner().String(), Token: t.Token()}
 }
 
-// Validate reports an [ownership.ErrInvalid] for a stamp that no grant made.
+// Validate returns an [ownership.ErrInvalid] for a stamp that cannot come from a grant.
 func (s Stamp) Validate() error {
 	if s.Token.Valid() {
 		return nil
@@ -33,20 +33,18 @@ func (s Stamp) Validate() error {
 type Verdict uint8
 
 const (
-	// Unknown: the write may or may not have taken effect. The error is
-	// [ownership.ErrUnknown]; settle it before anything else is written.
+	// Unknown means that the write may or may not have been applied. The error is [ownership.ErrUnknown]. Settle the
+	// write before sending another.
 	Unknown Verdict = iota
-	// Accepted: the write took effect, once.
+	// Accepted means that the write was applied once.
 	Accepted
-	// Duplicate: an earlier delivery of the same operation had taken effect, under
-	// whatever token; this one changed nothing. Its own token is not stale.
+	// Duplicate means that an earlier delivery of the operation was applied, under any token. This write changed
+	// nothing, and its token is not stale.
 	Duplicate
-	// Stale: a higher token is known; the write changed nothing and no write
-	// under its token ever will. It wins over Duplicate: see [StaleError], which is
-	// the error.
+	// Stale means that the fence has a higher token, so neither this write nor a later one with its token is
+	// applied. It takes precedence over Duplicate. The error is a [StaleError].
 	Stale
-	// NotApplied: the write changed nothing for another reason, which the error
-	// gives. It may be tried again.
+	// NotApplied means that the write changed nothing, for the reason in the error. It is safe to retry.
 	NotApplied
 )
 
@@ -76,9 +74,9 @@ var ErrStale = errors.New("the token is stale")
 type StaleError struct {
 	// Resource names what refused the write, such as a table and partition.
 	Resource string
-	// Token is the one that the write carried.
+	// Token is the write's token.
 	Token ownership.Token
-	// Current is the higher one that the resource holds; 0 if it did not say.
+	// Current is the fence's token, or 0 if the store did not return it.
 	Current ownership.Token
 	// Applied says whether an earlier delivery of the operation took effect. It is Unknown if the store cannot
 	// tell.

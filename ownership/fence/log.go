@@ -7,9 +7,8 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Keys in what [NewLogHook] writes; the others are those of package ownership.
-// They are stable. KeyObserved is there, and true, for a verdict that the fence
-// would have given, but did not.
+// The log keys that [NewLogHook] adds to those of package ownership. They are stable. KeyObserved is present, and
+// true, only for a verdict of observe mode.
 const (
 	KeyVerdict  = "verdict"
 	KeyObserved = "observed"

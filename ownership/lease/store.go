@@ -107,8 +107,7 @@ func Refused[T any](current T) Result[T] {
 	return Result[T]{Outcome: ownership.NotApplied, Current: current}
 }
 
-// NotSent returns the Result of a change that certainly had no effect, for a
-// reason that says nothing about the state.
+// NotSent returns the Result of a write that was not sent or not evaluated.
 func NotSent[T any](err error) Result[T] {
 	return Result[T]{Outcome: ownership.NotApplied, Err: err}
 }
@@ -147,8 +146,7 @@ type Session struct {
 	// death certificate. Meaningless unless Found.
 	Seq int64
 	TTL time.Duration
-	// Found: the row exists with a live seq. A row that only has other cells left
-	// counts as not found.
+	// Found reports that the row has an unexpired seq. Other cells do not count.
 	Found bool
 	// Dead reports that the row is a death certificate. It takes precedence over Found and Seq.
 	Dead bool
@@ -167,8 +165,7 @@ func (s Session) Alive() bool { return !s.Dead && s.Found && s.Seq >= 0 }
 // Grant is the row of one resource: who holds it, if anybody.
 type Grant struct {
 	Resource string
-	// Found: there is a row. A found row with a zero Attempt is free (a marker
-	// kept to spare tombstones).
+	// Found reports that the row exists. A row with a zero Attempt is a free marker, which avoids a tombstone.
 	Found   bool
 	Token   ownership.Token
 	Session ID
@@ -184,8 +181,8 @@ type Bucket struct {
 	Name  string
 	Fence ownership.Token // highest token ever granted in it; 0: none
 	Rows  map[string]Grant
-	// Partial: the store did not return everything, so a row that is missing
-	// here may exist, and a Fence of 0 may be wrong.
+	// Partial reports that the store returned only part of the state. A missing row may then exist, and a Fence of 0
+	// may be wrong.
 	Partial bool
 }
 
@@ -214,6 +211,6 @@ type ClaimRow struct {
 	// Over is the attempt of the row that is replaced: of a dead holder, or zero
 	// with Found for a free marker.
 	Over ID
-	// Found: there is a row to replace; otherwise one is inserted.
+	// Found says whether to replace a row or insert one.
 	Found bool
 }

@@ -2,13 +2,11 @@ package memory
 
 import "github.com/tenure-go/tenure/ownership/lease/storetest/faults"
 
-// The faults that every view of a [Store] takes are those of package
-// github.com/tenure-go/tenure/ownership/lease/storetest/faults; their fields and
-// methods are documented there.
+// These aliases describe the faults of a [Store] client. Package [faults] documents them.
 type (
-	// Fault hits requests of one view.
+	// Fault selects requests of one client and makes them fail.
 	Fault = faults.Fault
-	// Mode is what happens to them.
+	// Mode says how they fail.
 	Mode = faults.Mode
 	// Op is a kind of request.
 	Op = faults.Op

@@ -34,10 +34,8 @@ func config(owner string, opts []Option) lease.Config {
 // ErrForced is matched by the cause of every doubt and loss that a [Control] made.
 var ErrForced = errors.New("forced by a test")
 
-// Control forces doubt, loss and takeover upon the tenures of one Ownership, so
-// that a test of the code that uses them need not wait for a lease to run out.
-// What follows from it is the library's ordinary course of events. All methods
-// are safe for concurrent use.
+// Control forces doubt, loss and takeover on the tenures of one Ownership, so that a test need not wait for a lease
+// to expire. The library then reacts as it would in production. All methods are safe for concurrent use.
 type Control struct {
 	own   *lease.Ownership
 	store *Store
@@ -53,8 +51,7 @@ type rival struct {
 	grant   lease.Grant
 }
 
-// NewControlled is [New] and the Control of what it returns. An option that sets
-// another Store than a *[Store] is an [ownership.ErrInvalid].
+// NewControlled is [New], and also returns a Control. If an option sets the Store, it must be a *[Store].
 func NewControlled(owner string, opts ...Option) (*lease.Ownership, *Control, error) {
 	cfg := config(owner, opts)
 	store, ok := cfg.Store.(*Store)
@@ -68,15 +65,13 @@ func NewControlled(owner string, opts ...Option) (*lease.Ownership, *Control, er
 	return own, &Control{own: own, store: store}, nil
 }
 
-// Store returns the Ownership's own view of the store, where finer faults can be
-// injected; Store().Client makes a view for a second Ownership.
+// Store returns the Ownership's client of the store, for injecting single faults. Store().Client creates a client
+// for a second Ownership.
 func (c *Control) Store() *Store { return c.store }
 
-// Doubt makes the tenure of the resource Suspect at once, and cuts the whole
-// process off from the authority, so that it stays in doubt until [Control.Heal].
-// Healed within the lease, it is Held again from the next renewal on, under the
-// same token and with a new Context; not healed in time it is Lost. Other
-// tenures follow at their safe deadline.
+// Doubt makes the resource's tenure Suspect, and disconnects the process from the store until [Control.Heal]. If
+// Heal is called before the lease expires, the next renewal makes the tenure Held again, with the same token and a
+// new Context. Otherwise it is Lost. Other tenures become Suspect at their safe deadline.
 func (c *Control) Doubt(resource string) error {
 	d, err := c.driver(resource)
 	if err != nil {
@@ -87,8 +82,7 @@ func (c *Control) Doubt(resource string) error {
 	return nil
 }
 
-// Lose ends the tenure of the resource at once, as a refusal by the authority
-// would. Its grant is given back when the work has ended, as ever.
+// Lose ends the resource's tenure at once, like a refused renewal. Its grant is released when the work has ended.
 func (c *Control) Lose(resource string) error {
 	d, err := c.driver(resource)
 	if err != nil {
@@ -105,12 +99,9 @@ func (c *Control) driver(resource string) (*ownership.Driver, error) {
 	return nil, fmt.Errorf("%s: %w here; acquire it first", resource, ownership.ErrNotHeld)
 }
 
-// TakeOver lets a rival process have the resource, whoever holds it now, and
-// returns the rival's token, the highest yet. A tenure of the Ownership under
-// test is not told: it is in the position of a process that slept, and what it
-// writes must be refused by the fence. Renewals go on and do not tell it either,
-// also after [Control.Heal]; only the fence, the audit (Config.AuditEvery) or
-// [Control.Lose] does. The rival stays until Heal.
+// TakeOver grants the resource to a simulated process until [Control.Heal], and returns its token. The previous
+// owner is not notified, as if it were paused, so a fence must refuse its writes. Its renewals continue, even after
+// Heal. It learns of the takeover only from a fence, the audit (Config.AuditEvery) or [Control.Lose].
 func (c *Control) TakeOver(resource, rivalName string) (ownership.Token, error) {
 	if err := errors.Join(ownership.CheckResource(resource), ownership.CheckOwner(rivalName)); err != nil {
 		return 0, err
@@ -146,13 +137,12 @@ func (c *Control) TakeOver(resource, rivalName string) (ownership.Token, error) 
 		case res.Err != nil:
 			return 0, res.Err
 		}
-		// Somebody was faster by an instant; what is read next is newer.
+		// Another claim won. Read again.
 	}
 }
 
-// Heal ends every trouble made here: the process reaches the authority again,
-// faults injected into its view are removed, and the rivals have gone. A loss
-// stays a loss.
+// Heal reconnects the process, removes its injected faults, and releases the grants of TakeOver. Lost tenures stay
+// lost.
 func (c *Control) Heal() {
 	c.store.Heal()
 	c.mu.Lock()

@@ -20,12 +20,10 @@ import (
 // certificateTTL is how long a death certificate is kept. Its age tells an infrequent caller that LockDelay has passed.
 const certificateTTL = 400 * 24 * time.Hour
 
-// StoreOptions say how a [Store] behaves. The zero value is fine.
+// StoreOptions configures a [Store]. The zero value is valid.
 type StoreOptions struct {
-	// Buckets is the bucket rule: 0 gives every resource a bucket, and so a
-	// count of tokens, of its own, and a release deletes its row; n > 0 spreads
-	// all resources over n buckets by hash, and a release leaves a free marker. At
-	// most 10,000.
+	// Buckets is the number of hash buckets, at most 10,000. The resources of a bucket share a token counter, and a
+	// release leaves a free marker. With 0, each resource has its own bucket and a release deletes its row.
 	Buckets int
 	// MaxBatch is Limits().MaxBatch; 0 means 250.
 	MaxBatch int
@@ -37,13 +35,11 @@ type StoreOptions struct {
 	Clock clock.Clock
 }
 
-// Store is a [lease.Store] in this process: one client's view of data that is
-// shared by all views made with [Store.Client]. It is as strict as a real
-// server: a TTL ends to the nanosecond, a refusal changes nothing, and a request
-// under an ended context is not sent. Each view takes faults of its own (package
-// faults: Inject, Cut, Heal, Observe, Deliver, Counts).
+// Store is an in-memory [lease.Store]. It is one client of data that it shares with those from [Store.Client]. TTLs
+// expire exactly, a refused write changes nothing, and a request with an ended context is not executed. Each client
+// has its own faults; see Inject, Cut, Heal, Observe, Deliver and Counts.
 //
-// It holds no goroutine and needs no Close.
+// A Store starts no goroutine and needs no Close.
 type Store struct {
 	*faults.Store
 	data *data
@@ -73,9 +69,8 @@ type bucketRow struct {
 	rows  map[string]lease.Grant
 }
 
-// NewStore returns an empty store, seen by a client without a name. With numbers that
-// are out of range it answers every request with an [ownership.ErrInvalid] that names
-// all of them; so does the first Acquire then.
+// NewStore returns an unnamed client of an empty store. If an option is out of range, every request fails with an
+// [ownership.ErrInvalid], and so does the first Acquire.
 func NewStore(opts StoreOptions) *Store {
 	fault := opts.validate()
 	if opts.MaxBatch <= 0 {
@@ -92,7 +87,7 @@ func NewStore(opts StoreOptions) *Store {
 	return &Store{Store: faults.Wrap("", d), data: d}
 }
 
-// maxBuckets is as much as an authority of package cassandra can have.
+// maxBuckets is the same limit as in package cassandra.
 const maxBuckets = 10_000
 
 func (o StoreOptions) validate() error {
@@ -106,8 +101,8 @@ func (o StoreOptions) validate() error {
 	return errors.Join(faults...)
 }
 
-// Client returns a further view of the same data, with faults and counts of its
-// own: what another process, or another connection, would see.
+// Client returns another client of the same data, with its own faults and request counts. Use one per simulated
+// process.
 func (s *Store) Client(name string) *Store {
 	return &Store{Store: faults.Wrap(name, s.data), data: s.data}
 }
@@ -348,7 +343,7 @@ func (d *data) Peek(ctx context.Context, bucket string, resources []string) (lea
 	return d.Grants(ctx, bucket, resources)
 }
 
-// refusal says why a request is not looked at.
+// refusal returns the reason not to execute a request, or nil.
 func (d *data) refusal(ctx context.Context) error {
 	if d.fault != nil {
 		return d.fault

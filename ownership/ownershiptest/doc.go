@@ -1,18 +1,13 @@
-// Package ownershiptest is the conformance suite of [ownership.Ownership]. Every
-// adapter runs it: the two of this module, and any that somebody else writes.
+// Package ownershiptest is the conformance suite for implementations of [ownership.Ownership].
 //
-// An adapter that is a [lease.Store] needs [OverStore] and a few lines; anything
-// else makes its own [Process] values, and declines what it cannot do. See the
-// examples of [Run].
+// To test a [lease.Store], use [OverStore]. Any other adapter provides its own [Process] values and declines the
+// capabilities that it lacks. See the examples of [Run].
 //
-// Each test says in its comment which invariant (DESIGN 8.n, or a section) or
-// which public report it comes from. The table in reports.go leads from each of
-// the reports to its test. Beside what each test looks for, all of them watch
-// every transition of every tenure: only legal ones, no two tenures of a resource
-// held at once, and no token out of order.
+// Each test's comment names its invariant (DESIGN 8.n) or the public bug report that it reproduces, and reports.go
+// maps the reports to the tests. Every test also checks that transitions are legal, that no two tenures of a
+// resource are Held at once, and that tokens increase.
 //
-// No test relies on a duration: with VirtualTime they run in testing/synctest
-// bubbles, and otherwise wait for conditions.
+// With VirtualTime the tests run under testing/synctest. Otherwise they wait for conditions.
 //
 // [lease.Store]: https://pkg.go.dev/github.com/tenure-go/tenure/ownership/lease#Store
 package ownershiptest

@@ -12,29 +12,26 @@ import (
 
 // Harness says how to test one adapter.
 type Harness struct {
-	// New returns an authority for one test. Tests use fresh resource names, so
-	// it need not be empty. It is called from within the test's bubble when
-	// VirtualTime is set.
+	// New returns the backend for one test. Tests use new resource names, so it need not be empty. With VirtualTime
+	// it runs inside the bubble.
 	New func(t *testing.T) Authority
-	// Timing is what every process gets, unless a test needs otherwise; a test
-	// may raise Margin or set Stall. Zero fields mean defaults. Several tests
-	// wait out TTL + Grace, so keep TTL short; but three renewals must fit into
-	// it comfortably on a busy machine. Granularity must be the authority's.
+	// Timing is the timing of every process, though a test may raise Margin or set Stall. Zero fields mean defaults.
+	// Several tests wait for TTL + Grace, so use the shortest TTL that fits three renewals on a busy machine.
+	// Granularity must match the backend.
 	Timing ownership.Timing
 	// Declines lists what the adapter cannot do; its tests are skipped.
 	Declines []Capability
-	// VirtualTime runs each test in a testing/synctest bubble: for authorities
-	// within this process. Otherwise tests run in parallel, in real time.
+	// VirtualTime runs each test in a testing/synctest bubble, which needs an in-process backend. Otherwise tests
+	// run in parallel, in real time.
 	VirtualTime bool
-	// Light repeats less, where it matters that many repetitions show the same: for an
-	// authority whose requests cost a thousand times what memory's do.
+	// Light reduces the number of repetitions, for a backend with slow requests.
 	Light bool
 	// Packages are those whose goroutines must not outlive a Close, as prefixes
 	// of functions' names in a stack; package ownership and below are added.
 	Packages []string
 }
 
-// Authority starts a process on the authority of one test.
+// Authority starts a process on the backend of one test.
 type Authority func(Spec) (*Process, error)
 
 // Spec describes one process.
@@ -44,36 +41,33 @@ type Spec struct {
 	Hooks  ownership.Hooks
 }
 
-// Process is one Ownership as another process would have it, with what a test
-// can do to it. A func may be nil if the capability that it belongs to is
-// declined.
+// Process is the Ownership of one simulated process, with functions that inject its faults. A function may be nil if
+// its capability is declined.
 type Process struct {
 	ownership.Ownership
 
-	// Cuts: Cut makes the authority unreachable for this process alone, in
-	// silence; Heal ends that and every Fail.
+	// Cut silently drops this process's requests. Heal ends that and every Fail. The Cuts capability requires both.
 	Cut, Heal func()
-	// Faults: Fail hits the next n requests that change something. Observe calls f
-	// for every request, when it is about to be sent and when its answer is about to
-	// be returned.
+	// Fail makes the next n writes fail. Observe calls f before each request is sent and before its response is
+	// returned. The Faults capability requires both.
 	Fail    func(mode Failure, n int)
 	Observe func(f func(Request))
-	// Suspends: the process's clock jumps by d, without a timer noticing, as if
-	// its machine had been suspended. The authority's time does not move.
+	// Suspend advances the process's clock by d without firing timers, like a system suspend. The backend's clock
+	// does not move. The Suspends capability requires it.
 	Suspend func(d time.Duration)
-	// Drops: the authority forgets this process at once, and does not tell it.
+	// Drop removes the process's session from the backend without notifying the process. The Drops capability
+	// requires it.
 	Drop func(ctx context.Context) error
-	// Revokes: take a resource away from whoever holds it, as an operator.
+	// Revoke revokes a resource as an operator would. The Revokes capability requires it.
 	Revoke func(ctx context.Context, resource string) error
-	// AcquiresMany: one attempt for many resources.
+	// TryAcquireMany makes one attempt to acquire many resources. The AcquiresMany capability requires it.
 	TryAcquireMany func(ctx context.Context, resources []string) ([]*ownership.Tenure, error)
-	// Assigned is for an authority that declines Contends: it waits until all
-	// processes that run have what the authority assigns them, and returns a resource
-	// that is assigned to this one and was not returned before.
+	// Assigned waits until the assignment is stable, and returns a resource of this process that it has not returned
+	// before. A backend that declines Contends must provide it.
 	Assigned func(ctx context.Context) (resource string, err error)
 }
 
-// Request is one request to the authority.
+// Request is one request to the backend.
 type Request struct {
 	Change   bool // false: a read
 	Answered bool // false: about to be sent
@@ -87,8 +81,8 @@ const (
 	LoseRequest Failure = "lose request" // not applied, unknown at once
 	LoseAnswer  Failure = "lose answer"  // applied, unknown at once
 	Late        Failure = "late"         // unknown at once, applied a moment later
-	Reject      Failure = "reject"       // refused without being looked at
-	Hang        Failure = "hang"         // not applied, unknown when its time is up
+	Reject      Failure = "reject"       // refused without being executed
+	Hang        Failure = "hang"         // not applied, unknown after the timeout
 )
 
 // Capability is something that not every adapter can do.
@@ -96,10 +90,8 @@ type Capability string
 
 // The capabilities that tests ask for. See the fields of [Process].
 const (
-	// Contends: any process may claim any resource that is free. An authority that
-	// declines it assigns resources to processes by itself. Whoever is not assigned a
-	// resource waits; a release leaves it with its process, and only a process that
-	// closes, or dies, makes room. Its processes have Assigned.
+	// Contends means that any process may claim any free resource. A backend that declines it assigns resources to
+	// processes, and a released resource stays assigned until its process closes or dies.
 	Contends     Capability = "contends"
 	Cuts         Capability = "cuts"
 	Faults       Capability = "faults"

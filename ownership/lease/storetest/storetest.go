@@ -17,8 +17,8 @@ type Harness struct {
 	// the test's bubble when VirtualTime is set. All may share their data: the
 	// tests use fresh names and run one after another.
 	New func(t *testing.T) lease.Store
-	// Second, if not nil, returns another client of the same data, for races;
-	// nil means that the first one serves.
+	// Second returns another client of the same data, for concurrent requests. If it is nil, the tests use the first
+	// client.
 	Second func(t *testing.T, first lease.Store) lease.Store
 	// TTL is the time to live that tests wait out several times: short, but a
 	// multiple of Limits().WholeTTL and well above a request's time. Default 2 s.
@@ -28,8 +28,8 @@ type Harness struct {
 	VirtualTime bool
 }
 
-// Run runs the suite. Tests that need several resources in one bucket are
-// skipped when the store gives every resource its own: run it on both rules.
+// Run runs the suite. If the store gives each resource its own bucket, the tests of shared buckets are skipped, so
+// run the suite with both bucket rules.
 func Run(t *testing.T, h Harness) {
 	if h.New == nil {
 		t.Fatal("storetest.Harness.New must be set")

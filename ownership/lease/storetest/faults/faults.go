@@ -1,6 +1,5 @@
-// Package faults puts faults between a client and a [lease.Store], any store:
-// requests that are lost, answers that are lost or late, silence. Package memory
-// has it built in; ownershiptest uses it on real servers.
+// Package faults injects lost requests, lost or late responses, and outages between a client and any [lease.Store].
+// Package memory includes it, and ownershiptest uses it with real servers.
 package faults
 
 import (
@@ -36,9 +35,9 @@ const (
 	OpPeekSession Op = "peek session"
 )
 
-// Request describes one request to those who watch or pick requests.
+// Request describes one request to an observer or a filter.
 type Request struct {
-	Client    string // name of the view it came through
+	Client    string // the name of the client that sent it
 	Op        Op
 	Session   lease.ID
 	Seq       int64
@@ -47,9 +46,8 @@ type Request struct {
 	Attempt   lease.ID
 	Token     ownership.Token // of a claim: the one asked for
 
-	// Answered is false when the request begins and true when its answer is
-	// about to be returned; the two fields below belong to the latter. The
-	// outcome of a read that went well is Applied.
+	// Answered is false before the request is sent, and true before its response is returned. The fields below are
+	// set only then. A successful read has the outcome Applied.
 	Answered bool
 	Outcome  ownership.Outcome
 	Err      error
@@ -60,26 +58,24 @@ type Mode string
 
 // The modes. A read that one of the first four hits fails with an error.
 const (
-	// Lose: unknown at once; never applied.
+	// Lose returns Unknown at once, and never applies the request.
 	Lose Mode = "lose"
-	// LoseAnswer: applied at once, and yet unknown.
+	// LoseAnswer applies the request and returns Unknown.
 	LoseAnswer Mode = "lose answer"
-	// Late: unknown at once; applied after Fault.Delay, or, if that is 0, when
-	// [Store.Deliver] is called.
+	// Late returns Unknown at once. It applies the request after Fault.Delay or, if that is 0, in [Store.Deliver].
 	Late Mode = "late"
-	// Reject: not applied, for a reason that says nothing about the state.
+	// Reject returns NotApplied with an error.
 	Reject Mode = "reject"
-	// Slow: applied after Fault.Delay and answered then. If the context ends
-	// first the outcome is unknown, and it is applied all the same.
+	// Slow applies the request after Fault.Delay. If the context ends first it returns Unknown, and still applies
+	// the request.
 	Slow Mode = "slow"
-	// SlowAnswer: applied at once, answered after Fault.Delay; unknown if the
-	// context ends first.
+	// SlowAnswer applies the request and returns after Fault.Delay, or returns Unknown if the context ends first.
 	SlowAnswer Mode = "slow answer"
-	// Hang: unknown when the context ends; never applied.
+	// Hang returns Unknown when the context ends, and never applies the request.
 	Hang Mode = "hang"
 )
 
-// Fault hits requests of one view. See [Store.Inject].
+// Fault selects requests of one client and makes them fail. See [Store.Inject].
 type Fault struct {
 	// Op is the kind of request; empty: any.
 	Op Op
@@ -97,9 +93,7 @@ type Fault struct {
 	healed <-chan struct{} // ends a Hang early
 }
 
-// Store is a [lease.Store] that passes requests on to another, through the
-// faults that were injected. It is one client's connection: several on one store
-// have faults of their own.
+// Store is one client of another [lease.Store], with its own injected faults.
 type Store struct {
 	inner lease.Store
 	name  string
@@ -114,11 +108,10 @@ type Store struct {
 
 var _ lease.Store = (*Store)(nil)
 
-// Wrap returns a Store over inner. The name is told to observers.
+// Wrap returns a Store over inner. Observers see name as Request.Client.
 func Wrap(name string, inner lease.Store) *Store { return &Store{name: name, inner: inner} }
 
-// Inject adds a fault to this view. Of several that match a request the first
-// one injected hits it; the others count it all the same.
+// Inject adds a fault. If several faults match a request, all count it and the earliest one applies.
 func (s *Store) Inject(f Fault) {
 	f.Nth = max(f.Nth, 1)
 	if f.Times == 0 {
@@ -129,9 +122,7 @@ func (s *Store) Inject(f Fault) {
 	s.injected = append(s.injected, &f)
 }
 
-// Cut makes the authority unreachable for this view, without a word: every
-// request that begins from now on is a [Hang] that ends at the latest with Heal,
-// as a connection is reset once the network is back.
+// Cut simulates a network partition: every new request is a [Hang] until Heal.
 func (s *Store) Cut() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -140,8 +131,7 @@ func (s *Store) Cut() {
 	}
 }
 
-// Heal undoes Cut and removes all injected faults. What a fault has already hit
-// stays hit; requests that are late are still delivered.
+// Heal ends Cut and removes all injected faults. Requests that are already delayed are still delivered.
 func (s *Store) Heal() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -152,8 +142,7 @@ func (s *Store) Heal() {
 	s.injected = nil
 }
 
-// Deliver applies, in the order they were sent, all requests of this view that a
-// [Late] without a delay keeps back, and returns how many there were.
+// Deliver applies the requests that a [Late] without a delay is holding, in order, and returns their number.
 func (s *Store) Deliver() int {
 	s.mu.Lock()
 	late := s.late
@@ -165,16 +154,15 @@ func (s *Store) Deliver() int {
 	return len(late)
 }
 
-// Observe sets the function that hears of every request of this view, when it
-// begins (before it is sent; f may cancel its context, block, or inject a fault
-// that hits this very request) and when it is answered. nil removes it.
+// Observe calls f before each request is sent and before its response is returned. In the first call f may block,
+// cancel the request's context or inject a fault for it. A nil f removes the observer.
 func (s *Store) Observe(f func(Request)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.observe = f
 }
 
-// Counts returns how many requests of each kind have begun on this view.
+// Counts returns how many requests of each kind this client has started.
 func (s *Store) Counts() map[Op]int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -228,7 +216,7 @@ func (s *Store) answered(req Request, o ownership.Outcome, err error) {
 	}
 }
 
-// lateTime bounds a request that goes on after its caller has turned away.
+// lateTime bounds a request that continues after its call has returned.
 const lateTime = 30 * time.Second
 
 // change sends one change through whatever fault hits it.
