@@ -132,3 +132,11 @@ func TestDoctorChecksEveryTable(t *testing.T) {
 		c.want(1, text, "doctor", "--tables=u,nope")
 	}
 }
+
+func TestDoctorAllowsASingleReplicaForTables(t *testing.T) {
+	c, _, db := onCassandra(t)
+	must(t, db.Query("CREATE KEYSPACE dev WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 1}").Exec())
+	must(t, db.Query(cassandra.CreateJournalTable("dev")).Exec())
+	c.want(1, "one replica", "doctor", "--tables=dev.tenure_journal", "--allow-single-replica=false")
+	c.want(0, "passed", "doctor", "--tables=dev.tenure_journal", "--allow-single-replica", "--strict")
+}

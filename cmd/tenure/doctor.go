@@ -99,9 +99,6 @@ func (d *doctor) checkCassandra(ctx context.Context) error {
 	}
 	record := func(r cassandra.Report, err error) error {
 		for _, f := range r.Findings {
-			if d.allowSingleReplica && strings.Contains(f.Remedy, "AllowSingleReplica") {
-				f.Severity = cassandra.Warning
-			}
 			d.add(&d.cassandra, f.Severity.String(), f.Error())
 		}
 		d.add(&d.cassandra, stateUnchecked, r.Unchecked...)
@@ -112,7 +109,7 @@ func (d *doctor) checkCassandra(ctx context.Context) error {
 		return record(cassandra.Check(ctx, b.session, b.cfg))
 	}
 	for _, table := range d.tables {
-		cfg := cassandra.FenceConfig{Keyspace: d.keyspace, Table: table, Serial: b.cfg.Serial, DataCenter: b.cfg.DataCenter}
+		cfg := cassandra.FenceConfig{Keyspace: d.keyspace, Table: table, Serial: b.cfg.Serial, DataCenter: b.cfg.DataCenter, AllowSingleReplica: d.allowSingleReplica}
 		if keyspace, name, ok := strings.Cut(table, "."); ok {
 			cfg.Keyspace, cfg.Table = keyspace, name
 		}
