@@ -70,6 +70,12 @@ func (v variables) given() (*given, error) {
 		}
 		g.addresses = append(g.addresses, a)
 	}
+	// The tenure command reads the same addresses, and its cluster may be in production.
+	for _, name := range []string{"TENURE_KEYSPACE", "TENURE_GROUP"} {
+		if os.Getenv(name) != "" {
+			faults = append(faults, fmt.Errorf("cluster: %s is set, so %s=%q seems meant for the tenure command: tests write to that cluster; unset both", name, v.addresses, list))
+		}
+	}
 	if (user == "") != (password == "") {
 		faults = append(faults, fmt.Errorf("cluster: set both %s and %s, or neither", v.user, v.password))
 	}

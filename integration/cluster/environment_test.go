@@ -36,6 +36,18 @@ func TestResolve(t *testing.T) {
 	}
 }
 
+func TestClusterOfTheCommandIsRefused(t *testing.T) {
+	for name, v := range map[string]variables{"TENURE_KEYSPACE": cassandraVariables, "TENURE_GROUP": kafkaVariables} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv(v.addresses, "127.0.0.1")
+			t.Setenv(name, "app")
+			if g, err := v.given(); g != nil || !strings.Contains(fmt.Sprint(err), name) {
+				t.Errorf("got %v, %v; want an error that names %s", g, err, name)
+			}
+		})
+	}
+}
+
 func TestGivenCassandra(t *testing.T) {
 	set := func(addresses, user, password string) {
 		t.Setenv(cassandraVariables.addresses, addresses)
