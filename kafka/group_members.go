@@ -66,7 +66,7 @@ func describeGroup(ctx context.Context, cl *kgo.Client, cfg *Config, log *claiml
 	}
 	group := groups[cfg.Group]
 	if err = cmp.Or(err, group.Err); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-		return nil, false, fmt.Errorf("describing group %s: %w", cfg.Group, kclient.WithACL(err, "Describe on group "+cfg.Group))
+		return nil, false, fmt.Errorf("describing group %s: %w", cfg.Group, kclient.WithACL(err, "Describe (to observe) or Read (to join) on group "+cfg.Group))
 	}
 	members, claimants := map[string]groupMember{}, sync.OnceValue(log.Claimants)
 	for _, described := range group.Members {

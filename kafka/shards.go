@@ -62,7 +62,7 @@ func (b shardBackend) Observe(ctx context.Context, name string) (shardset.View, 
 		return nil, err
 	}
 	if o.cfg.Slots == 0 {
-		return nil, errors.Join(ownership.Invalid("topic "+o.cfg.slotsTopic(), missingTopic, "must exist", "check its Describe ACL"), o.Close(ctx))
+		return nil, errors.Join(ownership.Invalid("topic "+o.cfg.slotsTopic(), missingTopic, "must exist", "start a member, or grant the ACL Describe on topic "+o.cfg.slotsTopic()), o.Close(ctx))
 	}
 	return shardRoutes{o}, nil
 }

@@ -142,9 +142,20 @@ func (f *fixture) insert(entry int64) cassandra.Statement {
 	return cassandra.CQL("INSERT INTO "+f.name+".ledger (part, entry, amount) VALUES (?, ?, 1)", 0, entry)
 }
 
-func (f *fixture) runSink(ctx context.Context, group kafka.Config, journal bool) error {
+type sinkLayout int
+
+const (
+	journaled sinkLayout = iota
+	colocated
+	keyed
+)
+
+func (f *fixture) runSink(ctx context.Context, group kafka.Config, layout sinkLayout) error {
 	cfg := sink.Config{Kafka: group, Client: f.opts, Session: f.db}
-	if journal {
+	if layout == keyed {
+		cfg.Key = func(*kgo.Record) []any { return []any{0} }
+	}
+	if layout == journaled {
 		cfg.Journal = cassandra.JournalConfig{Keyspace: f.name, Tables: []string{"ledger"}}
 	} else {
 		cfg.Table = cassandra.FenceConfig{Keyspace: f.name, Table: "ledger"}

@@ -59,7 +59,7 @@ func TestInspectDisturbsNobody(t *testing.T) {
 		}
 		return err
 	})
-	background(t, func(ctx context.Context) error { return f.runSink(ctx, group, true) })
+	background(t, func(ctx context.Context) error { return f.runSink(ctx, group, journaled) })
 	for _, backend := range backends {
 		own, err := f.open(t.Context(), backend, "worker", seen)
 		must(t, err)

@@ -125,7 +125,9 @@ func TestDocumentedPermissions(t *testing.T) {
 	root.createLedger(t)
 	root.exec(t, "%s", cassandra.AddColumns(root.name, "ledger"))
 	root.exec(t, "%s", sink.AddColumns(root.name, "ledger"))
+	root.exec(t, "%s", sink.CreateOffsetTable(root.name))
 	root.createTopics(t, "orders", "receipts")
+	must(t, act(t, root, root, "kafka", "Shard member")) // creates the topics of the set
 	must(t, root.commands["kafka"].start(t, "--group=", "schema", "apply", "--job=job").result())
 	restricted := map[string]*fixture{"cassandra": root.as(t, user, "admin"), "kafka": root.as(t, "cassandra", user)}
 	for i, backend := range backends {
@@ -201,12 +203,33 @@ func act(t *testing.T, root, f *fixture, backend, role string) (err error) {
 		}
 		defer own.Close(t.Context())
 		return ownership.Run(ctx, own, "leader", func(context.Context, *ownership.Tenure) error { return nil })
+	case "Owner with a Fence":
+		own, err := f.open(ctx, backend, "worker", hook)
+		if err != nil {
+			return err
+		}
+		defer own.Close(t.Context())
+		output, err := kafka.NewFence(ctx, own.(*kafka.Ownership), kafka.FenceConfig{})
+		if err != nil {
+			return err
+		}
+		defer output.Close()
+		return ownership.Run(ctx, own, "leader", func(ctx context.Context, t *ownership.Tenure) error {
+			w, err := output.TakeOver(ctx, t)
+			if err == nil {
+				_, err = w.Write(ctx, &kgo.Record{Topic: "receipts"})
+			}
+			return err
+		})
 	case "Job":
 		return tenure("--group= run job -- true")
 	case "Shard member":
 		cfg := f.cassandra("worker", hook)
 		cfg.Timing.TTL = 7 * time.Second
 		sets, err := cassandra.Shards(ctx, f.db, cfg)
+		if backend == "kafka" {
+			sets, err = kafka.Shards(f.kafka("worker", hook), f.opts...)
+		}
 		if err != nil {
 			return err
 		}
@@ -226,13 +249,13 @@ func act(t *testing.T, root, f *fixture, backend, role string) (err error) {
 		must(t, err)
 		<-ctx.Done()
 		return worker.Close(t.Context())
-	case "Fence or sink", "Journal or journal sink", "Worker or sink":
+	case "Fence or sink", "Keyed sink", "Journal or journal sink", "Worker or sink":
 		go func() {
 			for !root.stored(record.Offset) && retry.Sleep(ctx, 100*time.Millisecond) == nil {
 			}
 			stop(errSucceeded)
 		}()
-		return f.runSink(ctx, group, role != "Fence or sink")
+		return f.runSink(ctx, group, map[string]sinkLayout{"Fence or sink": colocated, "Keyed sink": keyed}[role])
 	case "Transactional Worker":
 		worker, err := kafka.NewWorker(ctx, kafka.WorkerConfig{Config: group, Transactions: &kafka.FenceConfig{}, Work: func(ctx context.Context, p *kafka.Partition) error {
 			batch, err := p.Next(ctx)
