@@ -44,6 +44,7 @@ var (
 type location struct {
 	Dialect       sqlfence.Dialect
 	Address, Name string
+	Interpolate   bool // on MySQL, saves preparing each statement
 }
 
 func (l location) open() *sql.DB {
@@ -52,7 +53,7 @@ func (l location) open() *sql.DB {
 	case sqlfence.PostgreSQL:
 		driver, source = "pgx", fmt.Sprintf("postgres://root@%s/%s?sslmode=disable", l.Address, l.Name)
 	case sqlfence.MySQL:
-		driver, source = "mysql", fmt.Sprintf("root@tcp(%s)/%s?interpolateParams=true", l.Address, l.Name)
+		driver, source = "mysql", fmt.Sprintf("root@tcp(%s)/%s?interpolateParams=%t", l.Address, l.Name, l.Interpolate)
 	}
 	db, err := sql.Open(driver, source)
 	if err != nil {
@@ -86,7 +87,8 @@ type database struct {
 }
 
 func newDatabase(t testing.TB, dialect sqlfence.Dialect) *database {
-	d := &database{TB: t, location: location{Dialect: dialect}}
+	_, benchmark := t.(*testing.B) // tests use the driver's default, and benchmarks its fastest setting
+	d := &database{TB: t, location: location{Dialect: dialect, Interpolate: benchmark}}
 	switch dialect {
 	case sqlfence.PostgreSQL:
 		d.server = cluster.PostgreSQL.ForTest(t)
