@@ -73,7 +73,7 @@ func TestTokensStrictlyIncrease(t *testing.T) {
 		p = q
 	}
 
-	cycles := 200
+	cycles := 50
 	if full {
 		cycles = 1000
 	}

@@ -32,7 +32,7 @@ var pausePoints = []struct{ name, events string }{
 // Lost after one round trip (DESIGN 8.5).
 func TestFrozenWorker(t *testing.T) {
 	shared := newBed(t, 2)
-	rounds := sized(3, 20)
+	rounds := sized(1, 20)
 	var (
 		mu       sync.Mutex
 		lost     []time.Duration

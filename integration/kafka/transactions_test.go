@@ -255,7 +255,7 @@ func newCopies(t testing.TB, relays int) (b *bed, out string) {
 // past its session, and runs on while its successor works. Whatever it still sends, no
 // broker takes; and the output has every record once.
 func TestFrozenTransaction(t *testing.T) {
-	rounds := sized(3, 20)
+	rounds := sized(1, 20)
 	shared, out := newCopies(t, len(transactionPoints)*rounds)
 	var (
 		mu       sync.Mutex

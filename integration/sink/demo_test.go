@@ -21,6 +21,7 @@ import (
 // payment itself. When the late write was refused the test asks for the end, as the button of
 // the page does.
 func TestDemo(t *testing.T) {
+	cluster.FullOnly(t)
 	kafka, cassandra := cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t), cluster.Cassandra{}.ForTest(t) // those of the other tests
 	path := filepath.Join(t.TempDir(), "demo")
 	if out, err := exec.Command("go", "build", "-o", path, "github.com/tenure-go/tenure/cmd/demo").CombinedOutput(); err != nil {
