@@ -36,7 +36,7 @@ var cassandraMutants = []mutant{
 		`If(notDead, qb.EqNamed("revoked", "acknowledged"), returnTTL)),`}, "TestAdapterStore/per_resource", fakeTests},
 	{"a certificate's statement leaves seq alone", "cassandra/internal/leasestore/statements.go", []string{
 		`SetLit("seq", "-1").SetLit("dead", "true")`, `SetLit("dead", "true")`}, "TestStatementTexts", storeTests},
-	{"a certificate kills the living", "cassandra/internal/leasestore/statements.go", []string{
+	{"a death certificate ends a live session", "cassandra/internal/leasestore/statements.go", []string{
 		`SetLit("seq", "-1").SetLit("dead", "true").Set("ttl").Where(id).
 			If(qb.EqNamed("seq", "expected"), notDead, returnTTL)),`,
 		`SetLit("seq", "-1").SetLit("dead", "true").Set("ttl").Where(id).
@@ -74,7 +74,7 @@ var cassandraMutants = []mutant{
 		"cqlclient.CauseOf(err) == cqlclient.CauseClosed", "false"}, "TestClosedSessionEndsTheWait", ""},
 	{"a read is not linearizable", "cassandra/internal/leasestore/sessions.go", []string{
 		"return s.readSession(ctx, id, s.client.Serial())", "return s.readSession(ctx, id, s.client.Quorum)"}, "TestReadsAreSerial", ""},
-	{"a silent coordinator is asked again and again", "cassandra/internal/cqlclient/host_health.go", []string{
+	{"an unresponsive coordinator is never avoided", "cassandra/internal/cqlclient/host_health.go", []string{
 		"	return hostFailed // a timeout or a broken connection\n", "	return hostOK\n"}, "TestPolicyAvoidsTheSilent|TestBlame", clientTests},
 	{"a host of an unknown data centre coordinates", "cassandra/internal/cqlclient/coordinator.go", []string{`|| p.DataCenter == dc`, `|| p.DataCenter == dc || h.DataCenter() == ""`}, "TestPolicyDataCenter", clientTests},
 	{"a panic in gocql's replica map ends the process", "cassandra/internal/cqlclient/replicas.go", []string{"_ = recover()", ""}, "TestKeyspaceInAnotherDataCenter", ""},

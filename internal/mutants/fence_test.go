@@ -18,7 +18,7 @@ var fenceMutants = []mutant{
 		`If(qb.LtNamed(FenceColumn, "above"))`, `If(qb.LtOrEqNamed(FenceColumn, "above"))`}, "TestAdapterFenceSameToken", fakeTests},
 	{"a lower token takes over", "cassandra/fence_lwt.go", []string{
 		`If(qb.LtNamed(FenceColumn, "above"))`, `If(qb.NeNamed(FenceColumn, "above"))`}, contract + "/StrictTakeover", fakeTests},
-	{"a takeover starts the sequence anew", "cassandra/fence_lwt.go", []string{
+	{"a takeover resets the sequence", "cassandra/fence_lwt.go", []string{
 		`raiseToken: cqlclient.Build(qb.Update(table).TTL(0).Set(FenceColumn)`, `raiseToken: cqlclient.Build(qb.Update(table).TTL(0).Set(FenceColumn).SetLit(FenceSeqColumn, "0")`},
 		contract + "/UnknownIsTakenOver", fakeTests},
 	{"operation rows are written whatever is there", "cassandra/fence_lwt.go", []string{
@@ -98,7 +98,7 @@ var fenceMutants = []mutant{
 		contract + "/CancelledInAGroup", fakeTests},
 
 	// Tables, sessions and errors.
-	{"what is read after an ALTER TABLE is taken for the columns of before", "cassandra/internal/cqlclient/query.go", []string{
+	{"a read after ALTER TABLE uses the old column metadata", "cassandra/internal/cqlclient/query.go", []string{
 		"NoSkipMetadata()", "PageSize(0)"}, "TestQueryAfterAlterTable", ""},
 	{"Query inherits the session's retry policy", "cassandra/internal/cqlclient/query.go", []string{"RetryPolicy(&gocql.SimpleRetryPolicy{NumRetries: Attempts - 1}).", ""}, "TestQueryIsNeverDowngraded", ""},
 	{"a configured session caches result metadata", "cassandra/connect.go", []string{"DisableSkipMetadata = true", "DisableSkipMetadata = false"}, "TestQueryAfterAlterTable", ""},

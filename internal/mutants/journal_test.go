@@ -4,7 +4,7 @@ var journalMutants = []mutant{
 	{"a takeover does not replay", "cassandra/journal_takeover.go", []string{"if state.id <= state.applied {", "if true {"}, "TestJournalReplays$", ""},
 	{"a replay uses new timestamps", "cassandra/journal_takeover.go", []string{"stored.Timestamp+int64(i)", "w.nextTimestamp()+int64(i)"}, "TestJournalReplays$", ""},
 	{"an entry is applied before its commit", "cassandra/journal_commit.go", []string{
-		"		w.log.commit(ctx, calls)\n", "		w.sendAll(ctx, w.proposed)\n		w.log.commit(ctx, calls)\n"}, "TestJournalRefusesStaleOwner", ""},
+		"		w.log.commit(ctx, calls)\n", "		w.sendAll(ctx, w.proposed.validUntil, w.proposed.requests)\n		w.log.commit(ctx, calls)\n"}, "TestJournalRefusesStaleOwner", ""},
 	{"an unapplied entry is overwritten", "cassandra/journal_commit.go", []string{
 		"|| w.unapplied.Load() != nil }", "|| w.unapplied.Load() != nil && w.unapplied.Load().lastErr.Load() == nil }"}, "TestJournalBlocks", ""},
 	{"the statements of an entry share a timestamp", "cassandra/journal_commit.go", []string{"e.add(m, stored.Last())", "e.add(m, stored.Timestamp)"}, "TestJournalKeepsStatementOrder", ""},

@@ -6,7 +6,7 @@ var kafkaMutants = []mutant{
 	{"a bare offset is the token", "kafka/internal/claimlog/token.go", []string{
 		"if t := ownership.Token(base) + ownership.Token(p.epoch)*epochStep; p", "if t := ownership.Token(0); p",
 	}, "TestTokensRise", "kafka/internal/claimlog"},
-	{"a token does not outrun a lost tail", "kafka/internal/claimlog/token.go", []string{
+	{"a token repeats after the log is truncated", "kafka/internal/claimlog/token.go", []string{
 		"= 1 << 20\n\tMaxBase", "= 1\n\tMaxBase",
 	}, "TestEpochOutrunsLostTail", "kafka/internal/claimlog"},
 	{"the lowest base counts", "kafka/internal/claimlog/state.go", []string{

@@ -36,10 +36,10 @@ var leaseMutants = []mutant{
 		"TestTakeoverWritesACertificateFirst|TestSessionThatOnlyLooksExpiredIsNotOverrun", ""},
 	{"a certificate leaves seq alone", "ownership/memory/store.go", []string{"Seq: -1, TTL: c.TTL", "Seq: c.Seq, TTL: c.TTL"}, "TestTakeoverWritesACertificateFirst", ""},
 	{"every resource asks for a certificate", "ownership/lease/takeover.go", []string{"q := d.checks[id]", "q := (*sessionCheck)(nil)"}, "TestOneCertificateForADeadProcess", ""},
-	{"an inquiry about a session locks its bucket", "ownership/lease/claim.go", []string{
+	{"a session check locks its bucket", "ownership/lease/claim.go", []string{
 		"	c.o.buckets.unlock(c.bucket)\n	v.alive", "	v.alive", "b, ended := c.o.buckets.lock(ctx, c.bucket.name)", "b, ended := c.bucket, error(nil)"},
 		"TestStuckInquiryHoldsUpNoNeighbour", ""},
-	{"an inquiry that was given up is everybody's answer", "ownership/lease/takeover.go", []string{"if !q.abandoned {", "if true {"}, "TestInquiryGivenUpIsTakenOver", ""},
+	{"a cancelled session check fails the other callers", "ownership/lease/takeover.go", []string{"if !q.abandoned {", "if true {"}, "TestInquiryGivenUpIsTakenOver", ""},
 	{"a certificate is remembered by what a refusal calls it", "ownership/lease/takeover.go", []string{"o.deadSessions.record(id, o.clock.Now().Add(row.Wait", "o.deadSessions.record(row.ID, o.clock.Now().Add(row.Wait"},
 		"TestCertificatesAreToldApart", ""},
 	{"a forced certificate is not waited out", "ownership/lease/takeover.go", []string{"row.Wait+o.cfg.LockDelay", "o.cfg.LockDelay"}, "TestForcedCertificateIsWaitedOut", ""},
@@ -49,9 +49,9 @@ var leaseMutants = []mutant{
 	{"a claim replaces whatever is there", "ownership/memory/store.go", []string{"ok != r.Found || ok && g.Attempt != r.Over", "ok != r.Found && false && g.Attempt != r.Over",
 		"if now.Fence != c.Fence {", "if false {"}, "TestClaimReplacesTheJudgedRowOnly", ""},
 	{"TokenFloor is ignored", "ownership/lease/claim.go", []string{"c.o.cfg.TokenFloor) + 1", "0) + 1"}, "TestTokenFloor", ""},
-	{"a hint bears a verdict", "ownership/lease/claim.go", []string{"if len(taken) > 0 && how == plainRead {", "if false {"}, "TestOldHintIsNoVerdict", ""},
+	{"a plain read decides a claim", "ownership/lease/claim.go", []string{"if len(taken) > 0 && how == plainRead {", "if false {"}, "TestOldHintIsNoVerdict", ""},
 	{"calls take their slots in any order", "ownership/lease/claim_many.go", []string{"slices.Sorted(slices.Values(resources))", "slices.Clone(resources)"}, "TestManyCrosswise", ""},
-	{"what a store refuses as invalid is tried for ever", "ownership/lease/lease.go", []string{"case errors.Is(err, ownership.ErrInvalid):", "case false:"}, "TestInvalidForTheStore", ""},
+	{"an invalid claim is retried for ever", "ownership/lease/lease.go", []string{"case errors.Is(err, ownership.ErrInvalid):", "case false:"}, "TestInvalidForTheStore", ""},
 
 	// Unknown outcomes of claims.
 	{"a read-back reads the rows before the fence", "ownership/lease/unknown_test.go", []string{
@@ -67,8 +67,8 @@ var leaseMutants = []mutant{
 		"return nil, reserved, errors.Join(append(held, acquireError(wanted, err))...)"}, "TestCancelledAnywhere/SecondAcquire|TestAbandonedClaim", ""},
 	{"an abandoned claim is found, and left", "ownership/lease/claim_resolve.go", []string{
 		"if c.o.releaseRows(ctx, c.session, c.bucket, ours) == nil {", "if true {"}, "TestCancelledAnywhere/SecondAcquire", ""},
-	{"strays are left", "ownership/lease/claim.go", []string{"len(orphans) > 0 {", "len(orphans) < 0 {"}, "TestOwnerRemovesStrays/.*/AtTheClaim|TestOneFaultAnywhere/AcquireOverAStray", ""},
-	{"a stray in the place of a grant is left", "ownership/lease/release.go", []string{"now.Attempt == g.Attempt || now.Session == s.id", "now.Attempt == g.Attempt"},
+	{"orphaned grants are not released", "ownership/lease/claim.go", []string{"len(orphans) > 0 {", "len(orphans) < 0 {"}, "TestOwnerRemovesStrays/.*/AtTheClaim|TestOneFaultAnywhere/AcquireOverAStray", ""},
+	{"an orphaned grant that replaced another is not released", "ownership/lease/release.go", []string{"now.Attempt == g.Attempt || now.Session == s.id", "now.Attempt == g.Attempt"},
 		"TestOwnerRemovesStrays/.*/AtTheRelease", ""},
 
 	// Releases, audits, Close.
@@ -76,11 +76,11 @@ var leaseMutants = []mutant{
 	{"the store releases whatever is there", "ownership/memory/store.go", []string{"r.Attempt != g.Attempt || g.Attempt.IsZero()", "r.Attempt.IsZero() || g.Attempt.IsZero()"}, "TestReleaseIsByAttempt|TestReleaseThatArrivesLate", ""},
 	{"the lock-delay is forgotten where work goes on", "ownership/lease/claim.go", []string{"Delay: o.cfg.LockDelay,", ""}, "TestLockDelayOfStuckWork", ""},
 	{"a refused batch is forgotten", "ownership/lease/release.go", []string{"if len(left) == 0 {", "if true {"}, "TestRefusedBatchReleasesTheRest|TestOneFaultAnywhere/Release", ""},
-	{"silence counts as released", "ownership/lease/release.go", []string{"case over != nil:\n", "case over != nil:\n			return nil\n		case false:\n"},
+	{"an unanswered release counts as applied", "ownership/lease/release.go", []string{"case over != nil:\n", "case over != nil:\n			return nil\n		case false:\n"},
 		"TestReleaseThatWasNeverAnswered|TestReleaseUnderWayAtClose", ""},
 	{"a stuck bucket takes all workers", "ownership/lease/release.go", []string{"len(q.queued[g.bucket]) == 0 && !q.busy[g.bucket]", "len(q.queued[g.bucket]) == 0"}, "TestStuckBucketHoldsUpNoOther", ""},
 	{"there is no audit", "ownership/lease/session.go", []string{"	s.o.goroutines.Go(s.audit)\n", ""}, "TestAudit", ""},
-	{"an audit convicts by a plain read", "ownership/lease/audit.go", []string{"s.mismatches(s.o.store.Grants,", "s.mismatches(s.o.store.Peek,"},
+	{"an audit ends a tenure after only a plain read", "ownership/lease/audit.go", []string{"s.mismatches(s.o.store.Grants,", "s.mismatches(s.o.store.Peek,"},
 		"TestAuditByAnOldReadConvictsNobody", ""},
 	{"an audit compares attempts only", "ownership/lease/audit.go", []string{"(row.Attempt != g.attempt || row.Session != s.id || row.Token != g.token)", "row.Attempt != g.attempt"},
 		"TestAuditComparesTokenAndSession", ""},
@@ -89,8 +89,8 @@ var leaseMutants = []mutant{
 	{"Close deletes the session though work goes on", "ownership/lease/close.go", []string{"		if err == nil {\n			err = o.endSession(ctx, s)", "		{\n			_ = o.endSession(o.background, s)"},
 		"TestCloseOfWorkThatGoesOn", ""},
 	{"Close forgets a tenure", "ownership/lease/close.go", []string{"for _, g := range list {", "for _, g := range list[min(1, len(list)):] {"}, "TestCloseInOrder|TestOneFaultAnywhere/Close", ""},
-	{"Close forgets what was under way", "ownership/lease/close.go", []string{"grants := o.endTenures() //", "var grants []*grant //"}, "TestCloseInOrder|TestCloseOfWorkThatGoesOn", ""},
-	{"Close does not look for the seq that a renewal came to", "ownership/lease/close.go", []string{"seq = next //", "_ = next //"}, "TestCloseResolvesTheRenewalFirst", ""},
+	{"Close ignores requests in flight", "ownership/lease/close.go", []string{"grants := o.endTenures() //", "var grants []*grant //"}, "TestCloseInOrder|TestCloseOfWorkThatGoesOn", ""},
+	{"Close ignores the seq of an unresolved renewal", "ownership/lease/close.go", []string{"seq = next //", "_ = next //"}, "TestCloseResolvesTheRenewalFirst", ""},
 
 	// Revocations and waiting.
 	{"a revocation ends everything of its claim", "ownership/lease/revoke.go", []string{
@@ -101,5 +101,5 @@ var leaseMutants = []mutant{
 	{"an unknown revocation is called failed", "ownership/lease/revoke.go", []string{"if d.open {", "if false {"}, "TestRevokeUnknown", ""},
 	{"waiters come at once", "internal/retry/retry.go", []string{"return d/2 + rand.N(max(d, 0)+1)", "return d"}, "TestWaitersSpreadOut", ""},
 	{"a holder whose session is gone is the holder", "ownership/lease/holder.go", []string{"if s.Alive() {", "if true {"}, "TestHolder", ""},
-	{"knowledge is kept for ever", "ownership/lease/bucket.go", []string{"b.free == nil || len(b.free) >= maxCached", "b.free == nil"}, "TestMemoryOfManyNames", ""},
+	{"cached state is never evicted", "ownership/lease/bucket.go", []string{"b.free == nil || len(b.free) >= maxCached", "b.free == nil"}, "TestMemoryOfManyNames", ""},
 }

@@ -35,7 +35,7 @@ var sinkMutants = []mutant{
 	{"a key's state is not reloaded after a rejected record", "sink/state.go", []string{"		c.touched = append(c.touched, key)\n", ""}, "TestRejectedStateIsLoadedAnew", ""},
 
 	// Rules of Writer.Merge that the sink relies on.
-	{"a merged write forgets what a later one leaves alone", "cassandra/merge.go", []string{
+	{"a merge drops columns that the later write does not set", "cassandra/merge.go", []string{
 		"!slices.ContainsFunc(s.args, cqlclient.IsUnset)", "slices.IndexFunc(s.args, cqlclient.IsUnset) > -2"}, "TestMerge", "cassandra"},
 	{"merged writes of one row are mixed", "cassandra/merge.go", []string{
 		"if old, ok := m.last[row]; ok && !(", "if old, ok := m.last[row]; ok && false && !("}, "TestMerge", "cassandra"},

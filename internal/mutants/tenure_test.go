@@ -4,19 +4,19 @@ package mutants
 var tenureMutants = []mutant{
 	{"Suspect lets the work go on", "ownership/tenure.go", []string{
 		"if t.term.state != Held && t.period != nil {", "if t.term.state.Terminal() && t.period != nil {"}, "TestDoubtAndProof", "ownership/lease"},
-	{"a grant goes back before its work has stopped", "ownership/tenure.go", []string{
+	{"a grant is released before its work has stopped", "ownership/tenure.go", []string{
 		"if (!t.ended || t.working > 0) && now.Before(t.term.safe.Add(t.delay)) {", "if false {"},
 		"TestWorkStopsBeforeTheRelease|TestCloseInOrder", "ownership/lease"},
 	{"a drain outlasts the safe deadline", "ownership/drain.go", []string{"min(limit, t.term.safe.Sub(now))", "limit"}, "TestDrainPermitsCommitsUntilItEnds", ""},
 	{"a drain survives a loss", "ownership/tenure.go", []string{"ev.kind == evDoubt || ev.kind == evLose || ", ""}, "TestDrainPermitsCommitsUntilItEnds", ""},
-	{"the end is not the end", "ownership/state.go", []string{"case t.state.Terminal():\n		return t //", "case false:\n		return t //"}, "TestStep", ""},
+	{"Lost and Released are not terminal", "ownership/state.go", []string{"case t.state.Terminal():\n		return t //", "case false:\n		return t //"}, "TestStep", ""},
 	{"a deadline moves backwards", "ownership/state.go", []string{"t.safe = later(t.safe, ev.safe)", "t.safe = ev.safe"}, "TestStep|TestDeadlinesNeverMoveBackwards", ""},
-	{"a proof that comes too late is a licence", "ownership/state.go", []string{"case now.Before(ev.safe):", "case true:"}, "TestStep|TestLateProof", ""},
+	{"a late confirmation makes a tenure Held", "ownership/state.go", []string{"case now.Before(ev.safe):", "case true:"}, "TestStep|TestLateProof", ""},
 	{"the hard deadline is forgotten", "ownership/state.go", []string{"case !t.end.IsZero() && !now.Before(t.end):", "case false:"}, "TestStep", ""},
 	{"the safe deadline passes unnoticed", "ownership/state.go", []string{"case t.state == Held && !now.Before(t.safe):", "case false:"}, "TestStep", ""},
 	{"a release in doubt counts as a release", "ownership/state.go", []string{
 		"		if t.state == Held {\n			t.state = Released\n		} else {\n			t.state = Lost\n		}", "		t.state = Released"}, "TestStep|TestReleaseInDoubt", ""},
-	{"stuck work is kept in office", "ownership/tenure.go", []string{
+	{"stalled work keeps its tenure", "ownership/tenure.go", []string{
 		"case t.term.state == Held && t.stall > 0 &&", "case false &&"}, "TestWatchdog", ""},
 	{"the clock stands still in a suspend", "internal/clock/clock.go", []string{"return bootClock(boottime)", "return runtimeClock()"},
 		"TestSystemUsesBootTimeWhereThereIsOne", ""},
