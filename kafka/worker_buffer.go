@@ -37,14 +37,19 @@ func isGap(expected, first, logStart int64) bool {
 
 // newSegment filters transaction markers out of a fetch, in place.
 func newSegment(fetched []*kgo.Record, gap, keepMarkers bool) segment {
-	s := segment{records: fetched[:0], end: positionAfter(fetched[len(fetched)-1]), gap: gap}
-	for _, r := range fetched {
+	s := segment{end: positionAfter(fetched[len(fetched)-1]), gap: gap}
+	kept := 0
+	for i, r := range fetched {
 		if r.Attrs.IsControl() && !keepMarkers {
 			r.Recycle()
 			continue
 		}
-		s.records, s.bytes = append(s.records, r), s.bytes+txnclient.RecordSize(r)
+		if kept < i { // storing a pointer is slow while the garbage collector runs
+			fetched[kept] = r
+		}
+		kept, s.bytes = kept+1, s.bytes+txnclient.RecordSize(r)
 	}
+	s.records = fetched[:kept]
 	return s
 }
 
