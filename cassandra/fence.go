@@ -59,6 +59,7 @@ type FenceConfig struct {
 // A Fence is safe for concurrent use.
 type Fence struct {
 	client          *cqlclient.Client
+	policy          *cqlclient.Policy // nil unless the session comes from Connect or Configure
 	cfg             FenceConfig
 	table           cqlcheck.Table
 	columns         map[string]sysschema.Column // as NewFence found them

@@ -60,7 +60,8 @@ func (f *Fence) loadSchema(ctx context.Context) error {
 	errs := missingColumns(f.name(), t, fenceColumns, "AddColumns")
 	errs = append(errs, f.checkOperationSchema(t))
 	var r Report
-	a.checkPolicy(&r, a.Policy(ctx))
+	f.policy = a.Policy(ctx)
+	a.checkPolicy(&r, f.policy)
 	if err := errors.Join(append(errs, r.Err())...); err != nil {
 		return err
 	}

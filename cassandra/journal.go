@@ -11,7 +11,6 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -59,8 +58,7 @@ type Journal struct {
 	texts    journalTexts
 	tables   []*journalTarget
 	dryRun   dryRun
-	policy   *cqlclient.Policy // nil unless the session comes from Connect or Configure
-	inFlight chan struct{}     // one element per plain write
+	inFlight chan struct{} // one element per plain write
 
 	mu       sync.Mutex
 	prepared map[string]*journalStatement // by the caller's text
@@ -116,9 +114,6 @@ func (j *Journal) open(ctx context.Context, session *gocql.Session) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	request, cancel := context.WithTimeout(ctx, j.log.cfg.RequestTimeout)
-	defer cancel()
-	j.policy = j.log.client.Policy(request)
 	return j.calibrateDryRun(ctx)
 }
 

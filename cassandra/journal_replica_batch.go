@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// By default the server logs a warning for a batch of more than 10 partitions, or of several partitions and 5 KiB. Its size
-// includes the metadata of each cell.
+// These limits stay below Cassandra's default unlogged_batch_across_partitions_warn_threshold (10) and
+// batch_size_warn_threshold (5 KiB). The server also counts each cell's metadata, so the byte limit has a wide margin.
 const (
 	maxReplicaBatchPartitions = 8
 	maxReplicaBatchBytes      = 1536
@@ -24,7 +24,8 @@ func (w *JournalWriter) sendByReplica(ctx context.Context, e *pendingEntry) {
 	e.requests = slices.DeleteFunc(e.requests, func(r *applyRequest) bool { return batchOf[r] != nil && batchOf[r].err == nil })
 }
 
-// batchByReplica leaves out the requests that have failed before, are large, or have no known replica.
+// batchByReplica groups requests by table and coordinator, and maps each one to its batch. It leaves out the requests that
+// have failed before, are large, or have no known replica.
 func (j *Journal) batchByReplica(requests []*applyRequest) (batches []*applyRequest, batchOf map[*applyRequest]*applyRequest) {
 	type destination struct {
 		table   *journalTarget
@@ -39,7 +40,7 @@ func (j *Journal) batchByReplica(requests []*applyRequest) (batches []*applyRequ
 		if r.err != nil || r.bytes > maxReplicaBatchBytes/2 || r.target.key == "" {
 			continue
 		}
-		to := destination{r.target.table, j.policy.Coordinator(r.route)}
+		to := destination{r.target.table, j.log.policy.Coordinator(r.route)}
 		if to.replica == "" {
 			continue
 		}

@@ -32,16 +32,16 @@ func TestJournalBatchesByReplica(t *testing.T) {
 		}
 		replicas := map[string]bool{}
 		for r, b := range batchOf {
-			replica := s.j.policy.Coordinator(r.route)
+			replica := s.j.log.policy.Coordinator(r.route)
 			replicas[replica] = true
-			if to := s.j.policy.Coordinator(b.route); to != replica || len(b.stmts) > maxReplicaBatchPartitions || b.bytes > maxReplicaBatchBytes {
+			if to := s.j.log.policy.Coordinator(b.route); to != replica || len(b.stmts) > maxReplicaBatchPartitions || b.bytes > maxReplicaBatchBytes {
 				s.Errorf("a request for %s is in a batch for %s of %d partitions and %d bytes", replica, to, len(b.stmts), b.bytes)
 			}
 		}
 		if len(replicas) != 3 {
 			s.Errorf("%d of 3 nodes coordinate", len(replicas))
 		}
-		s.j.policy = nil
+		s.j.log.policy = nil
 		if batches, _ := s.j.batchByReplica(requests); len(batches) > 0 {
 			s.Error("requests with unknown replicas were batched")
 		}
