@@ -28,7 +28,7 @@
 //
 // If the tests run in a container, testcontainers-go connects to ports at the gateway's address. Set
 // TESTCONTAINERS_HOST_OVERRIDE=127.0.0.1 if that container runs the engine or uses the host's network. If it only
-// mounts the engine's socket, set the variable to the host's address, such as 172.17.0.1, and publish the ports on
+// mounts the Docker socket, set the variable to the host's address, such as 172.17.0.1, and publish the ports on
 // that address.
 //
 // If the reaper's image is unavailable, set TESTCONTAINERS_RYUK_DISABLED=true. A killed test process then leaves its

@@ -26,7 +26,7 @@ type Kafka struct {
 const addressFile = "/tmp/address"
 
 // StartKafka starts a broker. It creates the claims topic of cfg, and the slots topic or cfg.Topics, each with one
-// replica. cfg.Topics get 3 partitions, unless an option changes that:
+// replica. Each topic in cfg.Topics gets the broker's num.partitions, which is 3 unless an option sets it:
 //
 //	testcontainers.WithEnv(map[string]string{"KAFKA_NUM_PARTITIONS": "12"})
 //

@@ -26,9 +26,7 @@ var errTokenObsolete = errors.New("the resource must be claimed again with a hig
 
 var errTryTimeout = errors.New("the brokers did not answer within three times Timing.RequestTimeout")
 
-var (
-	errNotOpen = ownership.Invalid("Ownership", "nil", "must come from New", "check the error that New returned")
-)
+var errNotOpen = ownership.Invalid("Ownership", "nil", "must come from New", "check the error that New returned")
 
 var errTopicRecreated = errors.New("the topic was deleted or recreated, so its earlier offsets are invalid")
 

@@ -35,8 +35,8 @@ var (
 	// ErrDraining means that the tenure has ended but its work has not. The grant is released when the work ends or
 	// its safe deadline passes.
 	ErrDraining = errors.New("the work has not ended yet")
-	// ErrUnknown means that a request was sent and may or may not have been applied. Tenure keeps resolving it in
-	// the background.
+	// ErrUnknown means that a request was sent and may or may not have been applied. Tenure resolves a claim or
+	// release in the background. For a fenced write, pass the error to the writer's Settle method.
 	ErrUnknown = errors.New("the outcome is unknown")
 	// ErrInvalid reports invalid input. The error contains an [*InvalidError], unless a server or driver refused the
 	// input.

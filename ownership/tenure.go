@@ -294,9 +294,9 @@ func (t *Tenure) reportFreed(err error) {
 // under mu.
 func (t *Tenure) unlock() {
 	t.arm()
-	free, tell := t.freeNow, len(t.events) > 0 && !t.dispatching
+	free, dispatch := t.freeNow, len(t.events) > 0 && !t.dispatching
 	t.freeNow = false
-	if tell {
+	if dispatch {
 		t.dispatching = true
 	}
 	t.mu.Unlock()
@@ -307,7 +307,7 @@ func (t *Tenure) unlock() {
 			t.reportFreed(nil)
 		}
 	}
-	if tell {
+	if dispatch {
 		t.dispatchEvents()
 	}
 }

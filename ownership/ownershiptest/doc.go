@@ -1,7 +1,7 @@
 // Package ownershiptest is the conformance suite for implementations of [ownership.Ownership].
 //
-// To test a [lease.Store], use [OverStore]. Any other adapter provides its own [Process] values and declines the
-// capabilities that it lacks. See the examples of [Run].
+// To test a [lease.Store], use [OverStore]. Any other adapter provides its own [Process] values, and lists the
+// capabilities that it lacks in Harness.Declines. See the examples of [Run].
 //
 // Each test's comment names its invariant (DESIGN 8.n) or the public bug report that it reproduces, and reports.go
 // maps the reports to the tests. Every test also checks that transitions are legal, that no two tenures of a

@@ -46,8 +46,8 @@ type Request struct {
 	Attempt   lease.ID
 	Token     ownership.Token // of a claim: the one asked for
 
-	// Answered is false before the request is sent, and true before its response is returned. The fields below are
-	// set only then. A successful read has the outcome Applied.
+	// Answered is false in the event before the request is sent, and true in the event with its response. Only
+	// the second event sets the fields below. A successful read has the outcome Applied.
 	Answered bool
 	Outcome  ownership.Outcome
 	Err      error
@@ -108,7 +108,7 @@ type Store struct {
 
 var _ lease.Store = (*Store)(nil)
 
-// Wrap returns a Store over inner. Observers see name as Request.Client.
+// Wrap returns a Store that forwards requests to inner. Each [Request] has name in its Client field.
 func Wrap(name string, inner lease.Store) *Store { return &Store{name: name, inner: inner} }
 
 // Inject adds a fault. If several faults match a request, all count it and the earliest one applies.
