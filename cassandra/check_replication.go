@@ -9,6 +9,7 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -34,7 +35,7 @@ func (a *admin) checkKeyspace(r *Report, s clusterInfo) {
 		}
 		deciding += byDC[dc]
 		if n := byDC[dc]; n > 0 && nodes[dc] < n/2+1 {
-			r.add(Error, subject, fmt.Sprintf("it needs %s%s but has %s", plural(n, "replica"), inDataCenter(dc), plural(nodes[dc], "node")),
+			r.add(Error, subject, fmt.Sprintf("it needs %s%s but has %s", binder.Plural(n, "replica"), inDataCenter(dc), binder.Plural(nodes[dc], "node")),
 				"a quorum is impossible", "lower the replication or add nodes")
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -104,7 +105,7 @@ func (r Report) String() string {
 	case len(r.Nodes) == 0:
 		return "nothing was checked\n"
 	default:
-		return plural(len(r.Nodes), "node") + ", no problems found\n"
+		return binder.Plural(len(r.Nodes), "node") + ", no problems found\n"
 	}
 	return b.String()
 }

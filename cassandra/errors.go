@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/cqlvalue"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -14,40 +16,12 @@ import (
 // ErrStatement marks an error caused by the statements of a call, their values, their size or the partition key. The
 // same call would fail again, while other calls can succeed. Every such error also matches [ownership.ErrInvalid].
 // Outages, missing permissions, a missing table and a node with an outdated schema never match ErrStatement.
-var ErrStatement = errors.New("invalid statement or value")
+var ErrStatement = cqlvalue.ErrStatement
 
-// ErrStatementText marks an [ErrStatement] that no choice of values avoids: a syntax error, a name that the schema
-// lacks, or a form of statement that is refused. The program or the schema must change.
-var ErrStatementText = errors.New("invalid statement text")
-
-// textError marks an error as both [ErrStatement] and [ErrStatementText].
-type textError struct{ statementError }
-
-func invalidText(err error) error { return &textError{statementError{err}} }
-
-func (e *textError) Is(target error) bool {
-	return target == ErrStatementText || e.statementError.Is(target)
-}
-
-// statementError marks an error as [ErrStatement].
-type statementError struct{ err error }
-
-func (e *statementError) Error() string { return truncate(e.err.Error(), maxErrorBytes) }
-func (e *statementError) Unwrap() error { return e.err }
-func (e *statementError) Is(target error) bool {
-	return target == ErrStatement || target == ownership.ErrInvalid
-}
-
-// maxErrorBytes bounds the text of one statement's error. The driver and the server quote values in full.
-const maxErrorBytes = 450
-
-// truncate cuts the middle out of a long text, because errors name the cause first and the remedy last.
-func truncate(s string, limit int) string {
-	if len(s) <= limit {
-		return s
-	}
-	return strings.ToValidUTF8(s[:limit/2]+"…"+s[len(s)-limit/2:], "")
-}
+// ErrStatementText marks an [ErrStatement] that the program causes, not its data: a syntax error, a name that the schema
+// lacks, a form of statement that is refused, or a Go type that its column can never take. The program or the schema must
+// change.
+var ErrStatementText = cqlvalue.ErrStatementText
 
 // ErrTombstones means that the server refuses to check the fence, because too many deleted or expired cells precede the
 // partition's first live row. Retrying does not help until they are purged.
@@ -58,20 +32,12 @@ var ErrTombstones = errors.New("the partition starts with more tombstones than t
 // not look like its deadline.
 func (f *Fence) explain(ctx context.Context, err error) error {
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		return fmt.Errorf("no answer within FenceConfig.RequestTimeout = %v", f.cfg.RequestTimeout)
+		return fmt.Errorf("%w within FenceConfig.RequestTimeout = %v", cqlclient.ErrNoAnswer, f.cfg.RequestTimeout)
 	}
-	switch cqlclient.CauseOf(err) {
-	case cqlclient.CauseStatement:
-		if cqlclient.IsMalformed(err) {
-			return invalidText(err)
-		}
-		return &statementError{err}
-	case cqlclient.CauseMissingTable, cqlclient.CauseUnknownName:
-		return &cqlclient.InvalidError{Err: fmt.Errorf("%w; check the table's schema and that all nodes agree on it", err)}
-	case cqlclient.CauseTombstones:
+	if cqlclient.CauseOf(err) == cqlclient.CauseTombstones {
 		return fmt.Errorf("%w: %w", ErrTombstones, err)
 	}
-	return cqlclient.Explain(err)
+	return binder.Explain(err)
 }
 
 var (
@@ -80,8 +46,8 @@ var (
 	// ErrRival means that another Writer has written to the partition under the same token. This Writer is unusable;
 	// take over again.
 	ErrRival = errors.New("another writer uses the same token; take over again, and share one Writer")
-	// ErrFenceGone means that TRUNCATE, an unfenced partition delete or a restored backup removed the fence. Take over
-	// again.
+	// ErrFenceGone means that TRUNCATE, a recreated table, an unfenced partition delete or a restored backup removed the
+	// fence. Take over again.
 	ErrFenceGone = errors.New("the fence of the partition is gone; take over again")
 )
 
@@ -109,13 +75,6 @@ func joinContextError(ctx context.Context, errs error) error {
 		return errors.Join(ctxutil.ErrNil, errs)
 	}
 	return errs
-}
-
-func plural(n int, thing string) string {
-	if n == 1 {
-		return "1 " + thing
-	}
-	return fmt.Sprintf("%d %ss", n, thing)
 }
 
 // unknownError reports an outcome that was still unknown when waiting ended.

@@ -4,15 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
-	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
@@ -58,27 +56,21 @@ type FenceConfig struct {
 //
 // A Fence is safe for concurrent use.
 type Fence struct {
-	client          *cqlclient.Client
-	policy          *cqlclient.Policy // nil unless the session comes from Connect or Configure
-	cfg             FenceConfig
-	table           cqlcheck.Table
-	columns         map[string]sysschema.Column // as NewFence found them
-	keyTypes        []cqlclient.Type
-	stmts           fenceStatements
-	clusteringTypes []cqlclient.Type // set if operation ids are enabled
+	client     *cqlclient.Client
+	policy     *cqlclient.Policy // nil unless the session comes from Connect or Configure
+	cfg        FenceConfig
+	statements *binder.Cache
+	table      atomic.Pointer[fencedTable] // the definition that was seen last
 
 	clock clock.Clock // keeps running during suspend, as the servers' TTLs do
 
 	newPartitions atomic.Int64 // consecutive takeovers that found no fence
-
-	mu       sync.Mutex
-	prepared map[string]preparedStatement // by text
 }
 
 // NewFence validates cfg and the table's schema, and returns the table's fence. An unsafe keyspace is not an error
 // here: NewFence reports it to the OnTrouble hooks, and [Fence.Check] returns it.
 //
-// Writes to a column added later are safe, but share no batch with each other until you create a new Fence.
+// The fence follows later schema changes. After the table is recreated, take its partitions over again.
 func NewFence(ctx context.Context, session *gocql.Session, cfg FenceConfig) (*Fence, error) {
 	if ctx == nil {
 		return nil, fmt.Errorf("cassandra.NewFence: %w", ctxutil.ErrNil)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"sync/atomic"
 	"time"
 
 	"github.com/scylladb/gocqlx/v2/qb"
@@ -82,6 +83,7 @@ type casResult struct {
 // lwtPartition implements partition with lightweight transactions.
 type lwtPartition struct {
 	f     *Fence
+	table *atomic.Pointer[fencedTable] // the writer's
 	key   cqlclient.Values
 	route cqlclient.Route
 }
@@ -93,15 +95,15 @@ func (s *lwtPartition) withKey(more cqlclient.Values) cqlclient.Values {
 }
 
 func (s *lwtPartition) installToken(ctx context.Context, token ownership.Token, first bool) casResult {
-	t := s.f.stmts.raiseToken
+	t := s.table.Load().stmts.raiseToken
 	if first {
-		t = s.f.stmts.initToken
+		t = s.table.Load().stmts.initToken
 	}
 	return s.cas(ctx, t.Bind(s.withKey(cqlclient.Values{FenceColumn: int64(token), "above": int64(token)})))
 }
 
 func (s *lwtPartition) advance(ctx context.Context, token ownership.Token, last *int64, next int64, batch cqlclient.UUID, calls []*call) casResult {
-	guard := s.f.stmts.advance.Bind(s.withKey(cqlclient.Values{
+	guard := s.table.Load().stmts.advance.Bind(s.withKey(cqlclient.Values{
 		FenceBatchColumn: batch, "next": next, "expected": int64(token), "last": last,
 	}))
 	stmts := []cqlclient.Statement{guard}
@@ -111,7 +113,7 @@ func (s *lwtPartition) advance(ctx context.Context, token ownership.Token, last 
 			for i, x := range c.Value.op.row {
 				v[rowParam(i)] = x
 			}
-			record := s.f.stmts.recordOperation.Bind(v)
+			record := s.table.Load().stmts.recordOperation.Bind(v)
 			record.ReturnsRows = true
 			stmts = append(stmts, record)
 		}
@@ -121,9 +123,9 @@ func (s *lwtPartition) advance(ctx context.Context, token ownership.Token, last 
 }
 
 func (s *lwtPartition) cas(ctx context.Context, stmts ...cqlclient.Statement) casResult {
-	try, cancel := context.WithTimeout(ctx, s.f.cfg.RequestTimeout)
+	try, cancel := context.WithTimeout(ctx, cqlclient.BatchTimeout(s.f.cfg.RequestTimeout, stmts))
 	defer cancel()
-	a, err := cqlclient.CAS(try, s.f.client, s.route, s.f.destinations, stmts...)
+	a, err := cqlclient.CAS(try, s.f.client, s.route, s.destinations, stmts...)
 	r := casResult{outcome: ownership.NotApplied, err: s.diagnose(ctx, s.f.explain(ctx, err))}
 	switch {
 	case err != nil:
@@ -140,7 +142,7 @@ func (s *lwtPartition) cas(ctx context.Context, stmts ...cqlclient.Statement) ca
 }
 
 func (s *lwtPartition) readFence(ctx context.Context) (fenceState, error) {
-	rows, err := s.read(ctx, s.f.client.Serial(), s.f.stmts.readFence.Bind(s.key))
+	rows, err := s.read(ctx, s.f.client.Serial(), s.table.Load().stmts.readFence.Bind(s.key))
 	if err != nil || len(rows) == 0 {
 		return fenceState{}, s.diagnose(ctx, err)
 	}
@@ -150,14 +152,14 @@ func (s *lwtPartition) readFence(ctx context.Context) (fenceState, error) {
 func (s *lwtPartition) read(ctx context.Context, level cqlclient.Consistency, stmt cqlclient.Statement) ([]fenceRow, error) {
 	try, cancel := context.WithTimeout(ctx, s.f.cfg.RequestTimeout)
 	defer cancel()
-	a, err := cqlclient.Read(try, s.f.client, s.route, level, s.f.destinations, stmt)
+	a, err := cqlclient.Read(try, s.f.client, s.route, level, s.destinations, stmt)
 	return a.Rows, s.f.explain(ctx, err)
 }
 
 // diagnose looks for tombstones behind a replica failure. Paxos gives the reason as UNKNOWN, but a plain read names it.
 func (s *lwtPartition) diagnose(ctx context.Context, err error) error {
 	if cqlclient.CauseOf(err) == cqlclient.CauseServerFailure {
-		if _, plain := s.read(ctx, s.f.client.Quorum, s.f.stmts.readFence.Bind(s.key)); cqlclient.CauseOf(plain) == cqlclient.CauseTombstones {
+		if _, plain := s.read(ctx, s.f.client.Quorum, s.table.Load().stmts.readFence.Bind(s.key)); cqlclient.CauseOf(plain) == cqlclient.CauseTombstones {
 			return plain
 		}
 	}
@@ -171,13 +173,14 @@ type fenceRow struct {
 	operationState
 }
 
-func (f *Fence) destinations(r *fenceRow) map[string]any {
+func (s *lwtPartition) destinations(r *fenceRow) map[string]any {
 	to := r.fenceState.destinations()
-	r.row = make([]cqlclient.Raw, len(f.table.Clustering))
-	for i, c := range f.table.Clustering {
+	clustering := s.table.Load().Clustering
+	r.row = make([]cqlclient.Raw, len(clustering))
+	for i, c := range clustering {
 		to[c] = &r.row[i]
 	}
-	if f.cfg.Retention > 0 {
+	if s.f.cfg.Retention > 0 {
 		to[OpTokenColumn], to[OpBatchColumn] = &r.operationState.token, &r.operationState.batch
 	}
 	return to

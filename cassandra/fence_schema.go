@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
 	"github.com/tenure-go/tenure/ownership"
@@ -54,38 +54,59 @@ func (f *Fence) loadSchema(ctx context.Context) error {
 		}
 		return ownership.Invalid(name, "missing", "must exist", "create it, with the columns that AddColumns names")
 	}
-	if err := checkFenceable(name, t); err != nil {
-		return err
-	}
-	errs := missingColumns(f.name(), t, fenceColumns, "AddColumns")
-	errs = append(errs, f.checkOperationSchema(t))
 	var r Report
 	f.policy = a.Policy(ctx)
 	a.checkPolicy(&r, f.policy)
-	if err := errors.Join(append(errs, r.Err())...); err != nil {
+	if err := errors.Join(f.checkTable(t), r.Err()); err != nil {
 		return err
-	}
-	f.columns = t.Columns
-	f.table = cqlcheck.Table{
-		Keyspace: f.cfg.Keyspace, Name: f.cfg.Table, Partition: t.Partition, Clustering: t.Clustering,
-		Reserved: slices.Collect(maps.Keys(fenceColumns)), Operations: f.cfg.Retention > 0,
-	}
-	if f.table.Operations {
-		f.table.Reserved = append(f.table.Reserved, OpTokenColumn, OpBatchColumn)
 	}
 	if f.cfg.MaxWriteBytes == 0 {
 		f.cfg.MaxWriteBytes = a.MaxWriteBytes(ctx)
 	}
-	f.stmts = newFenceStatements(cqlclient.Quote(f.cfg.Keyspace)+"."+cqlclient.Quote(f.cfg.Table), f.table.Partition, t.Clustering)
-	if f.keyTypes, err = f.markerTypes(ctx, f.stmts.readFence.CQL); err != nil || f.cfg.Retention == 0 {
-		return err
-	}
-	types, err := f.markerTypes(ctx, f.stmts.recordOperation.CQL)
+	f.statements = binder.NewCache(binder.Config{Reader: a.Reader, Routed: f.policy != nil, Resolve: f.resolve, Check: f.checkStatement})
+	route := cqlclient.Route{Keyspace: f.cfg.Keyspace} // the keyspace starts the replica lookup
+	definition, err := f.statements.Binder(route, retryBriefly).Table(ctx, f.tableName())
 	if err != nil {
 		return err
 	}
-	f.clusteringTypes = types[len(f.table.Partition):][:len(t.Clustering)]
+	f.table.Store(newFencedTable(definition))
 	return f.checkOperationKey()
+}
+
+// fencedTable is what a fence derives from its table's primary key.
+type fencedTable struct {
+	*binder.Table
+	stmts fenceStatements
+}
+
+func newFencedTable(t *binder.Table) *fencedTable {
+	return &fencedTable{t, newFenceStatements(t.Quoted(), t.Partition, t.Clustering)}
+}
+
+// followTable returns the fencedTable for a definition. The primary key changes when a key column is renamed or the table is
+// recreated.
+func (f *Fence) followTable(t *binder.Table) (*fencedTable, error) {
+	if known := f.table.Load(); known.ID == t.ID && known.SameKey(t) {
+		return known, nil
+	}
+	if err := f.checkTable(t.Table); err != nil {
+		return nil, err
+	}
+	changed := newFencedTable(t)
+	f.table.Store(changed)
+	return changed, nil
+}
+
+func (f *Fence) tableName() binder.TableName {
+	return binder.TableName{Keyspace: f.cfg.Keyspace, Name: f.cfg.Table}
+}
+
+func (f *Fence) checkTable(t sysschema.Table) error {
+	if err := checkFenceable("table "+f.name(), t); err != nil {
+		return err
+	}
+	errs := missingColumns(f.name(), t, fenceColumns, "AddColumns")
+	return errors.Join(append(errs, f.checkOperationSchema(t))...)
 }
 
 // checkFenceable rejects tables that no ALTER TABLE can prepare for a fence.
@@ -117,16 +138,4 @@ func missingColumns(table string, t sysschema.Table, must map[string]sysschema.C
 		}
 	}
 	return errs
-}
-
-// markerTypes returns the types of a statement's bind markers.
-func (f *Fence) markerTypes(ctx context.Context, cql string) (types []cqlclient.Type, err error) {
-	err = cqlclient.Retry(ctx, f.cfg.RequestTimeout, func(ctx context.Context) error {
-		args, err := f.client.Prepare(ctx, cqlclient.Route{Keyspace: f.cfg.Keyspace}, cql) // also starts the replica lookup
-		for _, c := range args {
-			types = append(types, c.TypeInfo)
-		}
-		return err
-	})
-	return types, f.explain(ctx, err)
 }

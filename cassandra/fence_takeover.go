@@ -31,19 +31,22 @@ func (f *Fence) TakeOverAs(ctx context.Context, stamp fence.Stamp, key ...any) (
 }
 
 func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Tenure, key []any) (*Writer, error) {
-	v, r, err := f.encodeKey(key)
-	if err = errors.Join(stamp.Validate(), err, checkContext(ctx)); err != nil {
+	if err := errors.Join(stamp.Validate(), checkContext(ctx)); err != nil {
+		_, keyErr := f.PartitionKey(key...)
+		return nil, fmt.Errorf("taking over a partition of %s: %w", f.name(), errors.Join(err, keyErr))
+	}
+	w := &Writer{f: f, stamp: stamp, tenure: t, location: fmt.Sprintf("%s partition %s", f.name(), formatKey(key))}
+	w.queue = groupcommit.New(w.queueConfig())
+	verdict := fence.NotApplied
+	began := f.clock.Now()
+	err := w.locate(ctx, key)
+	if errors.Is(err, ErrStatement) {
 		return nil, fmt.Errorf("taking over a partition of %s: %w", f.name(), err)
 	}
-	w := &Writer{
-		f: f, stamp: stamp, tenure: t, location: fmt.Sprintf("%s partition %s", f.name(), formatKey(key)), route: r,
-		partition: &lwtPartition{f: f, key: v, route: r},
+	if err == nil {
+		verdict, err = w.takeOver(ctx)
+		w.schemaVerified = f.clock.Now().Sub(began) <= maxSchemaAge
 	}
-	w.queue = groupcommit.New(w.queueConfig())
-	for i := range f.table.Partition {
-		w.key = append(w.key, v[keyParam(i)].(cqlclient.Raw))
-	}
-	verdict, err := w.takeOver(ctx)
 	f.reportVerdict(stamp, verdict, err, 0)
 	if err == nil && w.batchToken > stamp.Token {
 		f.reportObserved(stamp, fence.Stale, fmt.Errorf("taking over %s: %w", w.location, w.staleError(w.batchToken, ownership.Unknown)))
@@ -62,6 +65,7 @@ func (w *Writer) takeOver(ctx context.Context) (verdict fence.Verdict, _ error) 
 		unknownCause error                                            // set once an attempt has had an unknown outcome
 	)
 	w.batchToken = w.stamp.Token
+	w.schemaVerified = false
 	defer func() {
 		// Stale resolves nothing: the token may have been installed before the higher one.
 		if verdict == fence.Accepted && unknownCause != nil {

@@ -5,12 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
+	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -53,15 +54,13 @@ type JournalConfig struct {
 //
 // A Journal is safe for concurrent use.
 type Journal struct {
-	cfg      JournalConfig
-	log      *Fence
-	texts    journalTexts
-	tables   []*journalTarget
-	dryRun   dryRun
-	inFlight chan struct{} // one element per plain write
-
-	mu       sync.Mutex
-	prepared map[string]*journalStatement // by the caller's text
+	cfg        JournalConfig
+	log        *Fence
+	texts      journalTexts
+	tables     []binder.TableName
+	statements *binder.Cache
+	dryRun     dryRun
+	inFlight   chan struct{} // one element per plain write
 }
 
 // NewJournal inspects the tables and returns their journal. It reports all invalid settings and tables together, and
@@ -109,42 +108,18 @@ func (j *Journal) open(ctx context.Context, session *gocql.Session) error {
 		errs = append(errs, ownership.Invalid("MaxWriteBytes", c.MaxWriteBytes, fmt.Sprintf("must be from 1 to the server's limit of %d", serverLimit), "leave it 0 for 1 MiB"))
 	}
 	for _, t := range j.tables {
-		errs = append(errs, t.refresh(ctx, j.log.admin().Reader))
+		_, err := j.readTable(ctx, t)
+		errs = append(errs, err)
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
+	j.statements = binder.NewCache(binder.Config{
+		Reader:   j.log.admin().Reader,
+		Routed:   j.log.policy != nil,
+		Replayed: true,
+		Resolve:  j.targetOf,
+		Check:    func(_ *cqlcheck.Statement, t *binder.Table) error { return checkIdempotent(t.TableName, t.Table) },
+	})
 	return j.calibrateDryRun(ctx)
-}
-
-// minGCGrace leaves a wide margin over applyWindow, for a process that is paused in the middle of a request.
-const minGCGrace = time.Hour
-
-// Check is [Fence.Check] for the keyspaces of the journal and of its tables. It also reports a table whose
-// gc_grace_seconds is short enough for a paused owner to resurrect deleted rows.
-func (j *Journal) Check(ctx context.Context) (Report, error) {
-	r, err := j.log.Check(ctx)
-	if err != nil {
-		return Report{}, err
-	}
-	a, checked := j.log.admin(), []string{j.cfg.Keyspace}
-	for _, t := range j.tables {
-		if !slices.Contains(checked, t.keyspace) {
-			a.cfg.Keyspace, checked = t.keyspace, append(checked, t.keyspace)
-			cluster, err := a.readCluster(ctx)
-			if err != nil {
-				return Report{}, fmt.Errorf("checking the keyspace of %v: %w", t, err)
-			}
-			a.checkKeyspace(&r, cluster)
-		}
-		if err := t.refresh(ctx, a.Reader); err != nil {
-			return Report{}, err
-		}
-		if grace := t.schema.Load().GCGrace; time.Duration(grace)*time.Second < minGCGrace {
-			r.add(Warning, "table "+t.String(), fmt.Sprintf("gc_grace_seconds is %d", grace),
-				"an owner that is paused for longer can resurrect deleted rows", "raise it to at least 3600, unless rows are never deleted")
-		}
-	}
-	r.sort()
-	return r, nil
 }

@@ -8,7 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/cassandra/internal/journalentry"
+	"github.com/tenure-go/tenure/internal/cqlvalue"
 )
 
 const (
@@ -35,7 +38,7 @@ type BlockedError struct {
 
 func (e *BlockedError) Error() string {
 	return fmt.Sprintf("journal %.60q is blocked by entry %d, statement %.200q: %s; repair the cause, or give the statement up with Journal.Discard",
-		e.Journal, e.Entry, e.Statement, truncate(fmt.Sprint(e.Err), maxErrorBytes))
+		e.Journal, e.Entry, e.Statement, cqlvalue.Truncate(fmt.Sprint(e.Err)))
 }
 
 func (e *BlockedError) Unwrap() error { return e.Err }
@@ -53,18 +56,21 @@ func (w *JournalWriter) publish(ctx context.Context, entry int64, blocked error)
 // pendingEntry is an entry that is not marked as applied yet.
 type pendingEntry struct {
 	id         int64
+	stored     journalentry.Entry
 	calls      []*call
 	checkpoint *string
 	lastErr    atomic.Pointer[error]
 
-	requests    []*applyRequest // not yet acknowledged
-	byPartition map[targetPartition]*applyRequest
-	invalid     error     // why a replayed statement has no request
-	validUntil  time.Time // see applyWindow
+	requests     []*applyRequest // not yet acknowledged
+	byPartition  map[targetPartition]*applyRequest
+	invalid      error          // why a statement has no request
+	schema       cqlclient.UUID // the version that the requests are encoded for
+	schemaReadAt time.Time
+	validUntil   time.Time // see applyWindow
 }
 
 type targetPartition struct {
-	table *journalTarget
+	table binder.TableName
 	key   string
 }
 
@@ -81,7 +87,7 @@ type applyRequest struct {
 // add appends a mutation to the request for its partition.
 func (e *pendingEntry) add(m mutation, timestamp int64) {
 	key := m.routingKey()
-	partition := targetPartition{m.table, string(key)}
+	partition := targetPartition{m.Target.TableName, string(key)}
 	r := e.byPartition[partition]
 	if r == nil || key == nil || r.bytes+m.size() > maxRequestBytes {
 		if key == nil { // any key spreads the requests over the coordinators
@@ -90,7 +96,7 @@ func (e *pendingEntry) add(m mutation, timestamp int64) {
 		if e.byPartition == nil {
 			e.byPartition = map[targetPartition]*applyRequest{}
 		}
-		r = &applyRequest{target: partition, route: cqlclient.Route{Keyspace: m.table.keyspace, Key: key}}
+		r = &applyRequest{target: partition, route: cqlclient.Route{Keyspace: m.Target.Keyspace, Key: key}}
 		e.requests, e.byPartition[partition] = append(e.requests, r), r
 	}
 	r.stmts, r.bytes = append(r.stmts, m.at(timestamp)), r.bytes+m.size()
@@ -98,18 +104,15 @@ func (e *pendingEntry) add(m mutation, timestamp int64) {
 
 // apply writes an entry to the tables and marks it as applied.
 func (w *JournalWriter) apply(ctx context.Context, e *pendingEntry) error {
-	err := w.retry(ctx, func() error {
+	return w.log.retry(ctx, func() error {
 		err := w.applyOnce(ctx, e)
 		if err != nil && ctx.Err() == nil {
 			e.lastErr.Store(&err)
 			e.validUntil = time.Time{} // a new owner or an operator may complete the entry
+			e.schemaReadAt = time.Time{}
 		}
 		return err
 	})
-	if err == nil && e.invalid != nil {
-		return w.publish(ctx, e.id, e.invalid)
-	}
-	return err
 }
 
 func (w *JournalWriter) applyOnce(ctx context.Context, e *pendingEntry) error {
@@ -121,20 +124,29 @@ func (w *JournalWriter) applyOnce(ctx context.Context, e *pendingEntry) error {
 		}
 		e.validUntil = now.Add(applyWindow)
 	}
+	if w.j.log.clock.Now().Sub(e.schemaReadAt) > maxSchemaAge {
+		if err := w.followSchema(ctx, e); err != nil {
+			return err
+		}
+	}
 	w.sendByReplica(ctx, e)
 	for again := true; again; again = e.keepFailed() {
 		w.sendAll(ctx, e.validUntil, e.requests)
 	}
 	for _, r := range e.requests {
 		if !refusedByServer(r.err) && r.failures < maxReplicaFailures {
+			e.halveTimedOut()
 			return fmt.Errorf("applying entry %d, statement %.200q: %w", e.id, r.stmts[0].CQL, cqlclient.Explain(r.err))
 		}
 	}
 	switch {
 	case len(e.requests) > 0:
+		if now, err := w.log.binder.Refresh(ctx); err == nil && now.Version() != e.schema {
+			return fmt.Errorf("applying entry %d: the schema has changed since its commit", e.id)
+		}
 		return w.publish(ctx, e.id, w.blocked(e.id, e.requests[0].stmts[0].CQL, e.requests[0].err))
 	case e.invalid != nil:
-		return nil
+		return w.publish(ctx, e.id, e.invalid)
 	}
 	return cqlclient.Explain(w.j.markApplied(ctx, w.name, e.id))
 }
@@ -161,6 +173,16 @@ func (e *pendingEntry) keepFailed() (split bool) {
 	}
 	e.requests = failed
 	return split
+}
+
+// halveTimedOut splits each batch that has timed out, for the next attempt.
+func (e *pendingEntry) halveTimedOut() {
+	for _, r := range e.requests {
+		if half := len(r.stmts) / 2; half > 0 && cqlclient.IsTimeout(r.err) {
+			e.requests = append(e.requests, &applyRequest{route: r.route, stmts: r.stmts[half:], err: r.err})
+			r.stmts = r.stmts[:half]
+		}
+	}
 }
 
 // sendAll makes one attempt at each request, concurrently.

@@ -20,7 +20,6 @@ import (
 
 // journalWrite is the payload of a journal's call. A call without one is a flush.
 type journalWrite struct {
-	mutations  []mutation
 	checkpoint *string
 }
 
@@ -43,9 +42,11 @@ func (w *JournalWriter) commit(ctx context.Context, calls []*call) {
 		w.log.finish(calls, fence.Accepted, nil)
 		return
 	}
+	calls, schema := w.log.verify(ctx, calls)
+	verified := w.j.log.clock.Now()
 	if err := w.validate(ctx, calls); err != nil {
-		if len(calls) > 1 && cqlclient.CauseOf(err) != cqlclient.CauseOutage {
-			w.log.queue.Requeue(calls, (len(calls)+1)/2) // the calls may write different tables
+		if len(calls) > 1 && (cqlclient.CauseOf(err) != cqlclient.CauseOutage || cqlclient.IsTimeout(err)) {
+			w.log.queue.Requeue(calls, (len(calls)+1)/2) // the calls may write different tables, or be too many
 		} else {
 			w.log.retryOrFail(ctx, &sentBatch{calls: calls}, err)
 		}
@@ -53,7 +54,9 @@ func (w *JournalWriter) commit(ctx context.Context, calls []*call) {
 	}
 	if calls = w.log.queue.MarkSent(calls); len(calls) > 0 {
 		w.proposed = w.buildEntry(calls)
-		w.log.commit(ctx, calls)
+		w.proposed.schema = schema.Version()
+		w.proposed.schemaReadAt = verified
+		w.log.send(ctx, calls)
 	}
 }
 
@@ -63,14 +66,15 @@ func (w *JournalWriter) buildEntry(calls []*call) *pendingEntry {
 	e := &pendingEntry{calls: slices.Clone(calls), validUntil: w.j.log.clock.Now().Add(applyWindow)}
 	for _, c := range calls {
 		c.Value.stmts = nil // left from a batch that was not applied
-		for _, m := range c.Value.journal.mutations {
-			stored.Mutations = append(stored.Mutations, journalentry.Mutation{Text: m.Text, Values: m.values})
-			e.add(m, stored.Last())
+		for _, m := range c.Value.bound {
+			stored.Mutations = append(stored.Mutations, journalentry.Mutation{Text: m.Stored, Values: m.Values})
+			e.add(mutation{m}, stored.Last())
 		}
 		if checkpoint := c.Value.journal.checkpoint; checkpoint != nil {
 			e.checkpoint = checkpoint
 		}
 	}
+	e.stored = stored
 	first := &calls[0].Value
 	if len(stored.Mutations) > 0 {
 		e.id = stored.Last()

@@ -44,8 +44,8 @@ func (w *JournalWriter) validate(ctx context.Context, calls []*call) error {
 	var stmts []cqlclient.Statement
 	timestamp := w.nextTimestamp()
 	for _, c := range calls {
-		for _, m := range c.Value.journal.mutations {
-			stmts = append(stmts, m.at(timestamp))
+		for _, m := range c.Value.bound {
+			stmts = append(stmts, mutation{m}.at(timestamp))
 		}
 	}
 	if len(stmts) == 0 {
@@ -56,8 +56,6 @@ func (w *JournalWriter) validate(ctx context.Context, calls []*call) error {
 		return errDryRunAccepted
 	case err.Error() == w.j.dryRun.refusal:
 		return nil
-	case strings.HasPrefix(err.Error(), "JSON values map contains unrecognized column"): // checkJSON has found the column
-		return fmt.Errorf("%v; check the table's schema and that all nodes agree on it", err)
 	default:
 		return fmt.Errorf("validating the statements for %.200s: %w", tablesOf(calls), w.j.log.explain(ctx, err))
 	}
@@ -67,8 +65,8 @@ func (w *JournalWriter) validate(ctx context.Context, calls []*call) error {
 func tablesOf(calls []*call) string {
 	var names []string
 	for _, c := range calls {
-		for _, m := range c.Value.journal.mutations {
-			names = append(names, m.table.String())
+		for _, m := range c.Value.bound {
+			names = append(names, m.Target.String())
 		}
 	}
 	slices.Sort(names)

@@ -100,11 +100,11 @@ func (j *Journal) markApplied(ctx context.Context, name string, id int64) error 
 
 // send makes one attempt at a plain write. Its error never matches ErrStatement.
 func (j *Journal) send(ctx context.Context, r cqlclient.Route, stmts ...cqlclient.Statement) error {
-	attempt, cancel := context.WithTimeout(ctx, j.log.cfg.RequestTimeout)
+	attempt, cancel := context.WithTimeout(ctx, cqlclient.BatchTimeout(j.log.cfg.RequestTimeout, stmts))
 	defer cancel()
 	err := j.log.client.Write(attempt, r, stmts...)
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		return fmt.Errorf("no response within JournalConfig.RequestTimeout = %v", j.log.cfg.RequestTimeout)
+		return fmt.Errorf("%w within JournalConfig.RequestTimeout = %v", cqlclient.ErrNoAnswer, j.log.cfg.RequestTimeout)
 	}
 	return err
 }

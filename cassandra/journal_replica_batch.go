@@ -3,6 +3,8 @@ package cassandra
 import (
 	"context"
 	"slices"
+
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
 )
 
 // These limits stay below Cassandra's default unlogged_batch_across_partitions_warn_threshold (10) and
@@ -28,7 +30,7 @@ func (w *JournalWriter) sendByReplica(ctx context.Context, e *pendingEntry) {
 // have failed before, are large, or have no known replica.
 func (j *Journal) batchByReplica(requests []*applyRequest) (batches []*applyRequest, batchOf map[*applyRequest]*applyRequest) {
 	type destination struct {
-		table   *journalTarget
+		table   binder.TableName
 		replica string
 	}
 	type openBatch struct {

@@ -2,11 +2,9 @@ package cassandra
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
-	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/journalentry"
 	"github.com/tenure-go/tenure/internal/groupcommit"
 	"github.com/tenure-go/tenure/ownership"
@@ -38,6 +36,7 @@ func (j *Journal) TakeOverAs(ctx context.Context, stamp fence.Stamp, name string
 func (j *Journal) newWriter(ctx context.Context, log *Writer, name string) (*JournalWriter, error) {
 	w := &JournalWriter{j: j, name: name, log: log}
 	log.location = fmt.Sprintf("journal %.60q", name)
+	log.binder = j.statements.Binder(log.route, log.retry)
 	log.queue, log.onCommitted = groupcommit.New(w.queueConfig()), w.onCommitted
 	if err := w.load(ctx); err != nil {
 		// The token is installed, so a failure is not "not applied".
@@ -50,7 +49,7 @@ func (j *Journal) newWriter(ctx context.Context, log *Writer, name string) (*Jou
 func (w *JournalWriter) load(ctx context.Context) error {
 	var state journalState
 	f := w.j.log
-	err := w.retry(ctx, func() error {
+	err := w.log.retry(ctx, func() error {
 		offset, _, err := f.admin().ReadClock(ctx, w.log.route)
 		if err != nil {
 			return err
@@ -74,8 +73,7 @@ func (w *JournalWriter) load(ctx context.Context) error {
 	return w.replay(ctx, state)
 }
 
-// replay applies a stored entry with its original timestamps. The entry is untrusted: its texts pass the same checks as
-// those of a new write.
+// replay applies a stored entry with its original timestamps.
 func (w *JournalWriter) replay(ctx context.Context, state journalState) error {
 	stored, err := journalentry.Decode(state.entry)
 	if err == nil && stored.Last() != state.id {
@@ -84,36 +82,5 @@ func (w *JournalWriter) replay(ctx context.Context, state journalState) error {
 	if err != nil {
 		return w.publish(ctx, state.id, w.blocked(state.id, "", err))
 	}
-	e := &pendingEntry{id: state.id}
-	refused := map[string]bool{}
-	for i, m := range stored.Mutations {
-		if refused[m.Text] {
-			continue
-		}
-		s, err := w.prepare(ctx, m.Text)
-		switch {
-		case err == nil && len(m.Values) == len(s.markers):
-			e.add(mutation{s, m.Values}, stored.Timestamp+int64(i))
-		case err == nil:
-			e.invalid = w.blocked(e.id, m.Text, journalentry.ErrCorrupt)
-		case ctx.Err() == nil && (errors.Is(err, ownership.ErrInvalid) || cqlclient.CauseOf(err) == cqlclient.CauseDenied):
-			refused[m.Text], e.invalid = true, w.blocked(e.id, m.Text, errors.New(err.Error())) // not the caller's ErrStatement
-		default:
-			return err
-		}
-	}
-	return w.apply(ctx, e)
-}
-
-// retry repeats a request while a retry can help, and ctx and the tenure last.
-func (w *JournalWriter) retry(ctx context.Context, request func() error) error {
-	for retries := (retrier{}); ; {
-		err := request()
-		if err == nil {
-			return nil
-		}
-		if err := w.log.awaitRetry(ctx, &retries, err); err != nil {
-			return err
-		}
-	}
+	return w.apply(ctx, &pendingEntry{id: state.id, stored: stored})
 }

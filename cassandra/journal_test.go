@@ -392,19 +392,3 @@ func TestJournalSeparatesTextFromValues(t *testing.T) {
 		}
 	})
 }
-
-func TestJournalBlamesBoundJSONForUnknownField(t *testing.T) {
-	withJournal(t, func(s journalFixture) {
-		const text = "INSERT INTO a JSON ?"
-		prepared, err := s.j.parse(text) // the fake cannot prepare INSERT JSON
-		if err != nil {
-			s.Fatal(err)
-		}
-		prepared.boundJSON, prepared.markers = true, []gocql.ColumnInfo{{TypeInfo: gocql.NewNativeType(4, gocql.TypeText, "")}}
-		s.j.prepared = map[string]*journalStatement{text: prepared}
-		err = s.send(s.own(1), CQL(text, `{"k": "k", "typo": 1}`)).err
-		if !errors.Is(err, ErrStatement) || errors.Is(err, ErrStatementText) || !strings.Contains(err.Error(), "typo") {
-			s.Error(err)
-		}
-	})
-}

@@ -10,8 +10,10 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/cqlvalue"
 	"github.com/tenure-go/tenure/internal/groupcommit"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -55,7 +57,7 @@ func (w *JournalWriter) Stamp() fence.Stamp { return w.log.stamp }
 // Write commits the statements atomically and applies them, with the same result as running them in order. They may
 // write any partitions of JournalConfig.Tables. When the error is nil, quorum reads see all of them.
 //
-// Statements that are unsafe to replay are refused with [ErrStatement]: IF conditions, USING TIMESTAMP, writes to
+// Statements that are unsafe to replay are refused with [ErrStatement]: IF conditions, USING TIMESTAMP, elements of
 // non-frozen lists, and functions such as now() and uuid(). So are invalid values, more than [MaxStatements] statements
 // and more than JournalConfig.MaxWriteBytes.
 //
@@ -90,12 +92,7 @@ func (w *JournalWriter) write(ctx context.Context, id, checkpoint *string, stmts
 	if err := cmp.Or(checkContext(ctx), w.log.queue.Err(), w.log.checkHeld()); err != nil {
 		return groupcommit.Unsent(err), err
 	}
-	build := func() (*call, error) { return w.newCall(ctx, id, checkpoint, stmts) }
-	c, err := build()
-	if err != nil {
-		return fence.NotApplied, err
-	}
-	v, err := w.log.queue.Submit(ctx, c, build)
+	v, err := w.log.submit(ctx, func() (*call, error) { return w.newCall(ctx, id, checkpoint, stmts) })
 	if v == fence.Unknown || v == fence.Accepted && err != nil {
 		w.abandoned.Add(1)
 		go w.completeAbandoned()
@@ -105,17 +102,17 @@ func (w *JournalWriter) write(ctx context.Context, id, checkpoint *string, stmts
 
 func (w *JournalWriter) newCall(ctx context.Context, id, checkpoint *string, stmts []Statement) (*call, error) {
 	if len(stmts) == 0 && checkpoint == nil {
-		return nil, &statementError{ownership.Invalid("number of statements", 0, "must be at least 1", "skip the call")}
+		return nil, cqlvalue.DataError(ownership.Invalid("number of statements", 0, "must be at least 1", "skip the call"))
 	}
 	if len(stmts) > MaxStatements {
-		return nil, &statementError{ownership.Invalid("number of statements", len(stmts), fmt.Sprintf("must be at most MaxStatements = %d", MaxStatements), "split a larger write")}
+		return nil, cqlvalue.DataError(ownership.Invalid("number of statements", len(stmts), fmt.Sprintf("must be at most MaxStatements = %d", MaxStatements), "split a larger write"))
 	}
 	c := &call{Size: groupcommit.Size{Rows: max(1, len(stmts)), Bytes: len(cqlclient.OrZero(checkpoint))}}
 	if id != nil {
 		if w.j.cfg.Retention == 0 {
 			return nil, ownership.Invalid("JournalConfig.Retention", 0, "must be set to use operation ids", "set it above the longest redelivery delay")
 		}
-		op, err := w.j.log.operationRow(*id)
+		op, err := w.j.log.operationRow(w.log.table.Load(), *id)
 		if err != nil {
 			return nil, err
 		}
@@ -123,33 +120,37 @@ func (w *JournalWriter) newCall(ctx context.Context, id, checkpoint *string, stm
 	}
 	bound := boundWrites{bytes: c.Bytes}
 	err := bound.add(ctx, w, stmts)
-	c.Value.journal, c.Bytes = &journalWrite{bound.mutations, checkpoint}, bound.bytes
+	c.Value.bound = bound.mutations
+	c.Value.journal = &journalWrite{checkpoint}
+	c.Bytes = bound.bytes
 	return c, err
 }
 
 // boundWrites collects the mutations of one entry and measures it.
 type boundWrites struct {
-	mutations []mutation
-	texts     map[*journalStatement]bool // an entry stores each text once
+	mutations []binder.Bound
+	texts     map[string]bool // an entry stores each text once
 	bytes     int
 }
 
 func (b *boundWrites) add(ctx context.Context, w *JournalWriter, stmts []Statement) error {
 	if b.texts == nil {
-		b.texts = map[*journalStatement]bool{}
+		b.texts = map[string]bool{}
 	}
 	for i, s := range stmts {
 		if err := cmp.Or(cqlclient.ContextError(ctx), w.j.checkSize(max(b.bytes, len(s.text)))); err != nil {
 			return err
 		}
-		m, err := w.bind(ctx, s)
+		m, err := s.bind(ctx, w.log.binder)
 		if err != nil {
 			return fmt.Errorf("statement %d: %w", i+1, err)
 		}
-		if !b.texts[m.journalStatement] {
-			b.texts[m.journalStatement], b.bytes = true, b.bytes+len(m.Text)
+		if !b.texts[m.Stored] {
+			b.texts[m.Stored] = true
+			b.bytes += len(m.Stored)
 		}
-		b.mutations, b.bytes = append(b.mutations, m), b.bytes+m.size()
+		b.mutations = append(b.mutations, m)
+		b.bytes += mutation{m}.size()
 	}
 	return cmp.Or(cqlclient.ContextError(ctx), w.j.checkSize(b.bytes))
 }
@@ -170,7 +171,7 @@ func (w *JournalWriter) Merge(ctx context.Context, writes ...[]Statement) (stmts
 	maxBytes := min(maxMergedBytes, w.j.cfg.MaxWriteBytes/2) // leaves room for a checkpoint
 	for _, write := range writes {
 		err := bound.add(ctx, w, write)
-		if n > 0 && (err != nil || len(bound.mutations) > maxMergedStatements || bound.bytes > maxBytes) {
+		if n > 0 && (err != nil || len(bound.mutations) > maxMergedStatements || bound.bytes > maxBytes || len(bound.texts) > cqlclient.MaxTexts) {
 			break
 		}
 		if err != nil {
@@ -185,8 +186,8 @@ func (j *Journal) checkSize(bytes int) error {
 	if bytes <= j.cfg.MaxWriteBytes {
 		return nil
 	}
-	return &statementError{ownership.Invalid("size of the write", fmt.Sprintf("at least %d bytes", bytes),
-		fmt.Sprintf("must be at most JournalConfig.MaxWriteBytes = %d", j.cfg.MaxWriteBytes), "split the write, or raise the limit")}
+	return cqlvalue.DataError(ownership.Invalid("size of the write", fmt.Sprintf("at least %d bytes", bytes),
+		fmt.Sprintf("must be at most JournalConfig.MaxWriteBytes = %d", j.cfg.MaxWriteBytes), "split the write, or raise the limit"))
 }
 
 // completeAbandoned keeps a cancelled call from leaving its write half visible until the next call. It ends with the tenure
@@ -245,7 +246,7 @@ func (w *JournalWriter) Query(ctx context.Context, cql string, args ...any) *goc
 		if err != nil {
 			return ""
 		}
-		return cqlclient.Quote(t.keyspace)
+		return cqlclient.Quote(t.Keyspace)
 	})
 	const pageSize = 5000 // gocql's default
 	return w.log.Query(ctx, cql, args...).Consistency(client.Quorum).PageSize(pageSize)

@@ -4,7 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/cqlvalue"
 )
 
 // Merge combines the first n of a sequence of writes into statements for one [Writer.Write], with the same result
@@ -19,18 +21,17 @@ func (w *Writer) Merge(ctx context.Context, writes ...[]Statement) (stmts []Stat
 	if err := checkContext(ctx); err != nil {
 		return nil, 0, err
 	}
-	m := merger{last: map[string]lastWrite{}, maxBytes: min(maxBatchBytes, w.f.cfg.MaxWriteBytes)}
+	m := merger{last: map[string]lastWrite{}, texts: map[string]bool{}, maxBytes: min(maxBatchBytes, w.f.cfg.MaxWriteBytes)}
 	for _, write := range writes {
 		c := &call{}
-		prepared, err := w.bindAll(ctx, c, write)
-		if err != nil {
+		if err := w.bindAll(ctx, c, write); err != nil {
 			return m.statements(), n, err
 		}
-		if !m.add(write, prepared, c) {
+		if !m.add(write, c) {
 			break
 		}
 		n++
-		if c.Alone {
+		if c.Alone || len(m.texts) >= cqlclient.MaxTexts {
 			break
 		}
 	}
@@ -41,7 +42,8 @@ func (w *Writer) Merge(ctx context.Context, writes ...[]Statement) (stmts []Stat
 type merger struct {
 	stmts           []*Statement         // nil where overwritten
 	last            map[string]lastWrite // by row
-	rows            int                  // number of non-nil stmts
+	texts           map[string]bool
+	rows            int // number of non-nil stmts
 	bytes, maxBytes int
 }
 
@@ -52,12 +54,12 @@ type lastWrite struct {
 }
 
 // add appends a write, or returns false if it belongs in the next batch.
-func (m *merger) add(write []Statement, prepared []preparedStatement, c *call) bool {
+func (m *merger) add(write []Statement, c *call) bool {
 	if len(m.stmts) > 0 && (c.Alone || m.rows+c.Rows > maxMergedRows || m.bytes+c.Bytes > m.maxBytes) {
 		return false
 	}
 	touched := make([][]string, len(write))
-	for i, ps := range prepared {
+	for i, ps := range c.Value.bound {
 		touched[i] = changedRows(c.Value.stmts[i].Args, ps)
 		for _, row := range touched[i] {
 			if old, ok := m.last[row]; ok && !(old.replaceable && m.stmts[old.index].text == write[i].text && overwrites(write[i], ps)) {
@@ -68,6 +70,7 @@ func (m *merger) add(write []Statement, prepared []preparedStatement, c *call) b
 	before := len(m.stmts)
 	for i := range write {
 		m.stmts = append(m.stmts, &write[i])
+		m.texts[write[i].text] = true
 		for _, row := range touched[i] {
 			old, ok := m.last[row]
 			switch {
@@ -97,20 +100,20 @@ func (m *merger) statements() []Statement {
 }
 
 // changedRows returns the keys of the rows that a statement changes.
-func changedRows(args []any, ps preparedStatement) (rows []string) {
-	if ps.row != nil {
-		key, _ := rowKey(args, ps.row)
+func changedRows(args []any, ps binder.Bound) (rows []string) {
+	if ps.Row != nil {
+		key, _ := rowKey(args, ps.Row)
 		rows = append(rows, key)
 	}
-	if ps.static {
+	if ps.Static {
 		rows = append(rows, staticRow)
 	}
 	return rows
 }
 
 // overwrites reports whether s fully replaces an earlier statement with the same text and row.
-func overwrites(s Statement, ps preparedStatement) bool {
-	return !ps.unbatchable && !slices.ContainsFunc(s.args, cqlclient.IsUnset) && ps.Overwrites()
+func overwrites(s Statement, ps binder.Bound) bool {
+	return !ps.Unbatchable && !slices.ContainsFunc(s.args, cqlvalue.IsUnset) && ps.Overwrites()
 }
 
 // maxMergedRows exceeds maxBatchRows because a caller of Merge has a backlog, and needs throughput more than latency.

@@ -8,6 +8,8 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
+	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -87,7 +89,7 @@ func TestOverwrites(t *testing.T) {
 		"UPDATE m SET l = l + ?, v = 'UPDATE m SET a = ? WHERE id' WHERE id = ?":   false,
 		"UPDATE m USING TTL ? SET l = l + ?, v = $$ SET a = ? WHERE $$ WHERE id=?": false,
 	} {
-		if got := overwrites(Statement{text: cql}, preparedStatement{Statement: parse(t, cql)}); got != want {
+		if got := overwrites(Statement{text: cql}, binder.Bound{Statement: &binder.Statement{Statement: parse(t, cql)}}); got != want {
 			t.Errorf("%s: %v", cql, got)
 		}
 	}
@@ -166,4 +168,13 @@ func TestMergeIsOneAfterTheOther(t *testing.T) {
 	if merged == 0 {
 		t.Error("nothing was merged")
 	}
+}
+
+func parse(t *testing.T, cql string) *cqlcheck.Statement {
+	t.Helper()
+	s, err := cqlcheck.Parse(cql)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
 }

@@ -1,15 +1,16 @@
 package cassandra
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
 
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/cqlvalue"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -72,40 +73,42 @@ type operationStates map[string]operationState
 var errOperationRowTaken = errors.New("a data row has the key of this operation id; make FenceConfig.OperationKey return keys that no data row uses")
 
 // operationRow returns the row that records an id.
-func (f *Fence) operationRow(id string) (*operationRow, error) {
+func (f *Fence) operationRow(t *fencedTable, id string) (*operationRow, error) {
 	switch {
 	case f.cfg.Retention == 0:
 		return nil, ownership.Invalid("FenceConfig.Retention", 0, "must be set to use operation ids", "set it, and run the statement of AddOperationColumns")
 	case id == "":
-		return nil, &statementError{ownership.Invalid("operation id", "empty", "must not be empty", "use Write for a write without an id")}
+		return nil, cqlvalue.DataError(ownership.Invalid("operation id", "empty", "must not be empty", "use Write for a write without an id"))
 	}
 	values, err := f.operationKey(id)
 	if err != nil {
 		return nil, err
 	}
 	refuse := func(got any, rule string) error {
-		return &statementError{ownership.Invalid(fmt.Sprintf("OperationKey(%.60q)", id), got, rule, "correct FenceConfig.OperationKey")}
+		return cqlvalue.DataError(ownership.Invalid(fmt.Sprintf("OperationKey(%.60q)", id), got, rule, "correct FenceConfig.OperationKey"))
 	}
-	columns := f.table.Clustering
+	columns := t.Clustering
 	if len(values) != len(columns) {
-		return nil, refuse(fmt.Sprintf("%v", values), fmt.Sprintf("must have %s: %s", plural(len(columns), "value"), strings.Join(columns, ", ")))
+		return nil, refuse(fmt.Sprintf("%v", values), fmt.Sprintf("must have %s: %s", binder.Plural(len(columns), "value"), strings.Join(columns, ", ")))
 	}
 	r := &operationRow{}
+	var size int
 	var args []any
 	var positions []int
 	for i, v := range values {
-		b, err := cqlclient.Marshal(f.clusteringTypes[i], v)
+		b, err := cqlvalue.Encode(t.Types[columns[i]], v)
 		switch {
 		case err != nil:
-			return nil, refuse(fmt.Sprintf("%v", values), fmt.Sprintf("%s must be %s: %v", columns[i], f.clusteringTypes[i].Type(), err))
+			return nil, refuse(fmt.Sprintf("%v", values), fmt.Sprintf("%s must be %s: %v", columns[i], t.Types[columns[i]].Type(), err))
 		case b == nil:
 			return nil, refuse(fmt.Sprintf("%v", values), columns[i]+" must not be null")
 		}
-		m := cqlclient.Raw(bytes.Clone(b))
+		m := cqlclient.Raw(b)
+		size += len(b)
 		r.row, args, positions = append(r.row, m), append(args, m), append(positions, i)
 	}
 	r.key, _ = rowKey(args, positions)
-	return r, checkClusteringSize(args, positions, 0)
+	return r, binder.CheckClusteringSize(size)
 }
 
 // operationKey calls the user's function and converts a panic to an error.
@@ -145,7 +148,7 @@ func (f *Fence) checkOperationKey() error {
 	}
 	var keys []string
 	for _, id := range []string{"a", "b", "a"} {
-		r, err := f.operationRow(id)
+		r, err := f.operationRow(f.table.Load(), id)
 		if err != nil {
 			return err
 		}
@@ -170,7 +173,7 @@ func operationRows(calls []*call) []*operationRow {
 func (s *lwtPartition) readOperations(ctx context.Context, rows []*operationRow) (operationStates, error) {
 	found := operationStates{}
 	err := cqlclient.InChunks(rows, func(chunk []*operationRow) error {
-		read, err := s.read(ctx, s.f.client.Serial(), s.f.selectOperations(s.key, chunk))
+		read, err := s.read(ctx, s.f.client.Serial(), s.table.Load().selectOperations(s.key, chunk))
 		for _, r := range read {
 			found.add(r)
 		}
@@ -182,13 +185,13 @@ func (s *lwtPartition) readOperations(ctx context.Context, rows []*operationRow)
 	return found, nil
 }
 
-func (f *Fence) selectOperations(key cqlclient.Values, rows []*operationRow) cqlclient.Statement {
+func (t *fencedTable) selectOperations(key cqlclient.Values, rows []*operationRow) cqlclient.Statement {
 	var names, where []string
 	var st cqlclient.Statement
-	for _, c := range f.table.Clustering {
+	for _, c := range t.Clustering {
 		names = append(names, cqlclient.Quote(c))
 	}
-	for i, k := range f.table.Partition {
+	for i, k := range t.Partition {
 		where = append(where, cqlclient.Quote(k)+"=?")
 		st.Args = append(st.Args, key[keyParam(i)])
 	}
@@ -201,7 +204,7 @@ func (f *Fence) selectOperations(key cqlclient.Values, rows []*operationRow) cql
 	}
 	columns := strings.Join(names, ",")
 	st.CQL = fmt.Sprintf("SELECT %s,%s,%s FROM %s WHERE %s AND (%s) IN (%s)", columns, OpTokenColumn, OpBatchColumn,
-		cqlclient.Quote(f.cfg.Keyspace)+"."+cqlclient.Quote(f.cfg.Table), strings.Join(where, " AND "), columns, strings.Join(list, ","))
+		t.Quoted(), strings.Join(where, " AND "), columns, strings.Join(list, ","))
 	return st
 }
 

@@ -2,54 +2,55 @@ package cassandra
 
 import (
 	"bytes"
-	"errors"
-	"fmt"
-	"math"
-	"strings"
-	"unicode/utf8"
+	"cmp"
+	"context"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
-	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/internal/cqlvalue"
 )
 
 // PartitionKey returns the encoded partition key. Values that name the same partition give the same bytes, whatever
-// their Go types. Invalid values return [ErrStatement].
+// their Go types. Invalid values return [ErrStatement]. PartitionKey sends no request, so it uses the column types that the
+// fence saw last. [Fence.TakeOver] reads them again.
 func (f *Fence) PartitionKey(key ...any) ([]byte, error) {
-	_, r, err := f.encodeKey(key)
-	return r.Key, err
+	t := f.table.Load()
+	parts, err := t.EncodeKey(key)
+	for i := range parts {
+		parts[i] = cqlvalue.TypeOf(t.Types[t.Partition[i]]).Sorted(parts[i])
+	}
+	return cqlclient.RoutingKey(parts), err
 }
 
-// encodeKey validates a partition key and returns its bind parameters and route.
-func (f *Fence) encodeKey(key []any) (cqlclient.Values, cqlclient.Route, error) {
-	if len(key) != len(f.table.Partition) {
-		return nil, cqlclient.Route{}, &statementError{ownership.Invalid("partition key", fmt.Sprintf("%v", key),
-			fmt.Sprintf("must have %s: %s", plural(len(f.table.Partition), "value"), strings.Join(f.table.Partition, ", ")), "")}
+// locate encodes the writer's partition key under the current schema.
+func (w *Writer) locate(ctx context.Context, key []any) error {
+	if err := cmp.Or(cqlclient.ContextError(ctx), w.enforceHeld()); err != nil {
+		return err
 	}
-	v, parts := cqlclient.Values{}, make([]cqlclient.Raw, len(key))
-	var errs []error
-	for i, k := range key {
-		b, err := cqlclient.Marshal(f.keyTypes[i], k)
-		switch {
-		case err != nil:
-			errs = append(errs, ownership.Invalid(f.table.Partition[i], fmt.Sprintf("%v (%T)", k, k), "must be "+f.keyTypes[i].Type().String(), err.Error()))
-		case b == nil:
-			errs = append(errs, ownership.Invalid(f.table.Partition[i], "null", "must not be null, as a part of the partition key", ""))
-		case len(b) == 0 && len(f.table.Partition) == 1: // only a component of a composite key may be empty
-			errs = append(errs, ownership.Invalid(f.table.Partition[i], "empty", "must not be empty, as the whole partition key", ""))
-		case len(b) > math.MaxUint16:
-			errs = append(errs, ownership.Invalid(f.table.Partition[i], fmt.Sprintf("%d bytes long", len(b)), "must have at most 65535, as a part of the partition key", ""))
-		case cqlclient.IsText(f.keyTypes[i]) && !utf8.Valid(b):
-			errs = append(errs, ownership.Invalid(f.table.Partition[i], fmt.Sprintf("%q", b), "must be valid UTF-8", ""))
-		}
-		parts[i] = bytes.Clone(b)
-		v[keyParam(i)] = parts[i]
+	f := w.f
+	guess, _ := f.PartitionKey(key...) // it only selects the node to ask
+	w.route = cqlclient.Route{Keyspace: f.cfg.Keyspace, Key: guess}
+	w.binder = f.statements.Binder(w.route, w.retry)
+	definition, err := w.binder.Table(ctx, f.tableName())
+	if err != nil {
+		return err
 	}
-	if err := errors.Join(errs...); err != nil {
-		return nil, cqlclient.Route{}, &statementError{err}
+	table, err := f.followTable(definition)
+	if err != nil {
+		return err
 	}
-	b := cqlclient.RoutingKey(parts)
-	if len(b) > math.MaxUint16 {
-		return nil, cqlclient.Route{}, &statementError{ownership.Invalid("partition key", fmt.Sprintf("%d bytes long", len(b)), "must have at most 65535", "")}
+	w.table.Store(table)
+	w.key, err = table.EncodeKey(key)
+	if err != nil {
+		return err
 	}
-	return v, cqlclient.Route{Keyspace: f.cfg.Keyspace, Key: b}, nil
+	w.route.Key = cqlclient.RoutingKey(w.key)
+	if !bytes.Equal(w.route.Key, guess) {
+		w.binder = f.statements.Binder(w.route, w.retry)
+	}
+	values := cqlclient.Values{}
+	for i, part := range w.key {
+		values[keyParam(i)] = part
+	}
+	w.partition = &lwtPartition{f: f, table: &w.table, key: values, route: w.route}
+	return nil
 }

@@ -6,7 +6,8 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
+	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
 )
 
 // What is sent, however often, is what the caller gave at first.
@@ -19,13 +20,12 @@ func TestValuesAreCopied(t *testing.T) {
 	if &m[0] != &b[0] {
 		t.Log("gocql copies by itself")
 	}
-	key, _, err := (&Fence{cfg: FenceConfig{Keyspace: "k", Table: "t"}, table: cqlcheck.Table{Partition: []string{"id"}},
-		keyTypes: []gocql.TypeInfo{gocql.NewNativeType(4, gocql.TypeBlob, "")}}).encodeKey([]any{b})
+	key, err := fenceWithKey(gocql.NewNativeType(4, gocql.TypeBlob, "")).table.Load().EncodeKey([]any{b})
 	if err != nil {
 		t.Fatal(err)
 	}
 	copy(b, "after!")
-	sent, err := gocql.Marshal(gocql.NewNativeType(4, gocql.TypeBlob, ""), key[keyParam(0)])
+	sent, err := gocql.Marshal(gocql.NewNativeType(4, gocql.TypeBlob, ""), key[0])
 	if err != nil || string(sent) != "before" {
 		t.Errorf("the key that is sent is %q, %v; want the one that was given", sent, err)
 	}
@@ -33,7 +33,7 @@ func TestValuesAreCopied(t *testing.T) {
 
 // A key that the server would refuse later is refused at once.
 func TestPartitionKeyTheServerRefuses(t *testing.T) {
-	f := &Fence{cfg: FenceConfig{Keyspace: "k", Table: "t"}, table: cqlcheck.Table{Partition: []string{"id"}}, keyTypes: []gocql.TypeInfo{gocql.NewNativeType(4, gocql.TypeVarchar, "")}}
+	f := fenceWithKey(gocql.NewNativeType(4, gocql.TypeVarchar, ""))
 	for key, want := range map[string]string{strings.Repeat("x", 65536): "65536 bytes long: it must have at most 65535", "\xff": "must be valid UTF-8", "": "must not be empty"} {
 		_, err := f.PartitionKey(key)
 		wantFaults(t, err, want)
@@ -41,4 +41,10 @@ func TestPartitionKeyTheServerRefuses(t *testing.T) {
 	if _, err := f.PartitionKey(strings.Repeat("x", 65535)); err != nil {
 		t.Error(err)
 	}
+}
+
+func fenceWithKey(t gocql.TypeInfo) *Fence {
+	f := &Fence{}
+	f.table.Store(&fencedTable{Table: &binder.Table{Table: sysschema.Table{Partition: []string{"id"}}, Types: map[string]gocql.TypeInfo{"id": t}}})
+	return f
 }

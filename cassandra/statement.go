@@ -7,12 +7,15 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/scylladb/gocqlx/v2"
 
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/cqlvalue"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -39,22 +42,57 @@ func Bound(q *gocqlx.Queryx) Statement {
 	return Statement{text: q.Statement(), args: q.Values(), err: err}
 }
 
+// bind checks the statement and copies its encoded values, so that retries send the same data.
+func (s Statement) bind(ctx context.Context, b *binder.Binder) (binder.Bound, error) {
+	if s.err != nil {
+		return binder.Bound{}, cqlvalue.ProgramError(s.err)
+	}
+	return b.Bind(ctx, s.text, s.args)
+}
+
+// resolve refuses a statement on any table but the fenced one.
+func (f *Fence) resolve(s *cqlcheck.Statement) (binder.TableName, error) {
+	fenced := cqlcheck.Table{Keyspace: f.cfg.Keyspace, Name: f.cfg.Table}
+	if err := fenced.CheckName(s.Keyspace, s.Table); err != nil {
+		return binder.TableName{}, cqlvalue.ProgramError(err)
+	}
+	return f.tableName(), nil
+}
+
+// checkStatement refuses a statement that could bypass or erase the fence.
+func (f *Fence) checkStatement(s *cqlcheck.Statement, t *binder.Table) error {
+	if err := checkFenceable("table "+f.name(), t.Table); err != nil {
+		return err
+	}
+	rules := cqlcheck.Table{
+		Keyspace: t.Keyspace, Name: t.Name, Partition: t.Partition, Clustering: t.Clustering,
+		Reserved: slices.Collect(maps.Keys(fenceColumns)), Operations: f.cfg.Retention > 0,
+	}
+	if rules.Operations {
+		rules.Reserved = append(rules.Reserved, OpTokenColumn, OpBatchColumn)
+	}
+	if _, err := rules.Check(s.Text); err != nil {
+		return cqlvalue.ProgramError(err)
+	}
+	return nil
+}
+
 // newCall validates and encodes a write before it is queued, so that its errors cannot fail a shared batch.
 func (w *Writer) newCall(ctx context.Context, id *string, stmts []Statement) (*call, error) {
 	c := &call{}
-	_, err := w.bindAll(ctx, c, stmts)
+	err := w.bindAll(ctx, c, stmts)
 	if len(stmts) == 0 {
-		err = &statementError{ownership.Invalid("statements", "none", "must be at least one", "")}
+		err = cqlvalue.DataError(ownership.Invalid("statements", "none", "must be at least one", ""))
 	}
 	if id == nil {
 		return c, err
 	}
-	op, opErr := w.f.operationRow(*id)
+	op, opErr := w.f.operationRow(w.table.Load(), *id)
 	if opErr != nil {
 		return c, errors.Join(opErr, err)
 	}
 	if slices.Contains(c.Keys, op.key) {
-		err = errors.Join(err, &statementError{ownership.Invalid("operation", fmt.Sprintf("%.60q", *id), "must not write to the row that records it", "make FenceConfig.OperationKey return keys that no data row uses")})
+		err = errors.Join(err, cqlvalue.DataError(ownership.Invalid("operation", fmt.Sprintf("%.60q", *id), "must not write to the row that records it", "make FenceConfig.OperationKey return keys that no data row uses")))
 	}
 	c.Value.op, c.ID, c.Keys = op, op.key, append(c.Keys, op.key)
 	c.Rows, c.Bytes = c.Rows+1, c.Bytes+statementOverhead+len(op.key)
@@ -62,34 +100,31 @@ func (w *Writer) newCall(ctx context.Context, id *string, stmts []Statement) (*c
 }
 
 // bindAll adds the statements to c and enforces the size limits.
-func (w *Writer) bindAll(ctx context.Context, c *call, stmts []Statement) ([]preparedStatement, error) {
+func (w *Writer) bindAll(ctx context.Context, c *call, stmts []Statement) error {
 	if len(stmts) > MaxStatements {
-		return nil, &statementError{ownership.Invalid("number of statements", len(stmts), fmt.Sprintf("must be at most MaxStatements = %d", MaxStatements), "split the write")}
+		return cqlvalue.DataError(ownership.Invalid("number of statements", len(stmts), fmt.Sprintf("must be at most MaxStatements = %d", MaxStatements), "split the write"))
 	}
 	var errs []error
-	prepared, used := make([]preparedStatement, len(stmts)), rowUses{}
+	used := rowUses{}
 	for i, s := range stmts {
 		if ctx.Err() != nil {
-			return nil, cqlclient.ContextError(ctx)
+			return cqlclient.ContextError(ctx)
 		}
 		if err := w.f.checkSize(max(c.Bytes, len(s.text))); err != nil {
-			return nil, err
+			return err
 		}
-		var err error
-		if prepared[i], err = w.prepare(ctx, s); err == nil {
-			if err = w.bind(c, prepared[i], s, used); err == nil {
-				continue
-			}
-			err = &statementError{err}
+		err := w.bind(ctx, c, s, used)
+		if err == nil {
+			continue
 		}
 		if err = fmt.Errorf("statement %d: %w", i+1, err); !errors.Is(err, ErrStatement) {
-			return nil, err
+			return err
 		}
 		if errs = append(errs, err); len(errs) == maxReported {
 			break
 		}
 	}
-	return prepared, cmp.Or(errors.Join(errs...), w.f.checkSize(c.Bytes))
+	return cmp.Or(errors.Join(errs...), w.f.checkSize(c.Bytes))
 }
 
 // rowUses records how the statements of one call use each row.
@@ -102,7 +137,7 @@ type rowUse struct {
 }
 
 // add rejects a statement that is certain to lose data, because all statements of a call share one timestamp.
-func (u rowUses) add(row string, s preparedStatement) error {
+func (u rowUses) add(row string, s *binder.Statement) error {
 	insert := rowUse{row: row, insert: s.Text}
 	switch {
 	case u[rowUse{row: row, deletes: !s.DeletesRows()}]:
@@ -117,49 +152,42 @@ func (u rowUses) add(row string, s preparedStatement) error {
 	return nil
 }
 
-// bind adds a statement to c. It copies the encoded values, so that retries send the same data.
-func (w *Writer) bind(c *call, ps preparedStatement, s Statement, used rowUses) error {
-	if len(ps.args) != len(s.args) {
-		return fmt.Errorf("it has %s and got %s; give one value for each marker", plural(len(ps.args), "marker"), plural(len(s.args), "value"))
-	}
-	sent := make([]any, len(ps.args))
-	for i, a := range ps.args {
-		if sent[i] = s.args[i]; cqlclient.IsUnset(sent[i]) {
-			continue
-		}
-		b, err := cqlclient.Marshal(a.TypeInfo, s.args[i])
-		if err != nil {
-			return fmt.Errorf("value of %s: %w", a.Name, err)
-		}
-		sent[i] = cqlclient.Raw(bytes.Clone(b))
-		c.Bytes += len(b)
-	}
-	if err := checkClusteringSize(sent, ps.clusteringMarkers, ps.clusteringLiteralBytes); err != nil {
+// bind adds a statement to c.
+func (w *Writer) bind(ctx context.Context, c *call, s Statement, used rowUses) error {
+	b, err := s.bind(ctx, w.binder)
+	if err != nil {
 		return err
 	}
-	for i, at := range ps.key {
-		if own := w.key[i]; !equal(sent[at], own) {
-			return ownership.Invalid("partition key", w.f.table.Partition[i]+" = "+formatValue(s.args[at]),
-				"must be that of "+w.location, "a write is atomic within one partition only")
+	if err := w.checkSameKey(b.Target); err != nil {
+		return err
+	}
+	for i, at := range b.Key {
+		value := b.Types[at].Sorted(b.Values[at].Bytes)
+		if value == nil || !bytes.Equal(value, b.Types[at].Sorted(w.key[i])) {
+			return cqlvalue.DataError(ownership.Invalid("partition key", b.Target.Partition[i]+" = "+formatValue(s.args[at]),
+				"must be that of "+w.location, "a write is atomic within one partition only"))
 		}
 	}
-	c.Rows, c.Bytes = c.Rows+1, c.Bytes+statementOverhead
-	if len(sent) == 0 || len(ps.Text) > longText {
-		c.Bytes += len(ps.Text)
+	sent := b.Args()
+	c.Rows++
+	c.Bytes += statementOverhead + b.Bytes()
+	if len(sent) == 0 || len(b.Text) > longText {
+		c.Bytes += len(b.Text)
 	}
-	c.Alone = c.Alone || ps.unbatchable
-	if ps.row != nil {
-		key, ok := rowKey(sent, ps.row)
-		if err := used.add(key, ps); err != nil {
-			return err
+	c.Alone = c.Alone || b.Unbatchable
+	if b.Row != nil {
+		key, ok := rowKey(sent, b.Row)
+		if err := used.add(key, b.Statement); err != nil {
+			return cqlvalue.DataError(err)
 		}
 		c.Keys = append(c.Keys, key)
 		c.Alone = c.Alone || !ok
 	}
-	if ps.static {
+	if b.Static {
 		c.Keys = append(c.Keys, staticRow)
 	}
-	c.Value.stmts = append(c.Value.stmts, cqlclient.Statement{CQL: ps.Text, Args: sent, ReturnsRows: ps.Conditional})
+	c.Value.bound = append(c.Value.bound, b)
+	c.Value.stmts = append(c.Value.stmts, cqlclient.Statement{CQL: b.Text, Args: sent, ReturnsRows: b.Conditional})
 	return nil
 }
 
@@ -177,9 +205,4 @@ func rowKey(args []any, positions []int) (string, bool) {
 		key = append(binary.BigEndian.AppendUint32(key, uint32(len(b))), b...)
 	}
 	return string(key), true
-}
-
-func equal(sent any, want cqlclient.Raw) bool {
-	b, ok := sent.(cqlclient.Raw)
-	return ok && b != nil && bytes.Equal(b, want)
 }

@@ -2,9 +2,8 @@ package cassandra
 
 import (
 	"fmt"
-	"math"
 
-	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/cqlvalue"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -24,19 +23,6 @@ func (f *Fence) checkSize(bytes int) error {
 	if bytes <= f.cfg.MaxWriteBytes {
 		return nil
 	}
-	return &statementError{ownership.Invalid("size of the write", fmt.Sprintf("at least %d bytes", bytes),
-		fmt.Sprintf("must be at most FenceConfig.MaxWriteBytes = %d", f.cfg.MaxWriteBytes), "split the write, or raise the limit together with the server's max_mutation_size")}
-}
-
-// checkClusteringSize enforces the storage format's key limit, which the server does not check in a conditional batch.
-func checkClusteringSize(args []any, markers []int, literalBytes int) error {
-	size := literalBytes
-	for _, i := range markers {
-		value, _ := args[i].(cqlclient.Raw)
-		size += len(value)
-	}
-	if size <= math.MaxUint16 {
-		return nil
-	}
-	return &statementError{ownership.Invalid("clustering key", fmt.Sprintf("%d bytes long", size), "must have at most 65535", "shorten or hash it")}
+	return cqlvalue.DataError(ownership.Invalid("size of the write", fmt.Sprintf("at least %d bytes", bytes),
+		fmt.Sprintf("must be at most FenceConfig.MaxWriteBytes = %d", f.cfg.MaxWriteBytes), "split the write, or raise the limit together with the server's max_mutation_size"))
 }

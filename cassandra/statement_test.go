@@ -13,8 +13,6 @@ import (
 	"github.com/scylladb/gocqlx/v2"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
-	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
-	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -77,7 +75,7 @@ func TestAnotherPartition(t *testing.T) {
 		for range 10 {
 			s.want(s.write(s.Context(), put(1, "x")), fence.Accepted, nil)
 		}
-		if prepared.Hits() > n+1 {
+		if prepared.Hits() > n+2 { // the driver prepares the text and the fence's condition
 			s.Errorf("%d requests to prepare one text", prepared.Hits()-n)
 		}
 	})
@@ -111,81 +109,11 @@ func TestPlainWritesAreRefused(t *testing.T) {
 	})
 }
 
-// What a text tells about the rows that a statement changes. Where it is in doubt,
-// the statement is alone.
-func TestShapeOf(t *testing.T) {
-	f := &Fence{table: cqlcheck.Table{Partition: []string{"id"}, Clustering: []string{"k", "l"}},
-		columns: map[string]sysschema.Column{"id": {}, "k": {}, "l": {}, "v": {}, "total": {Kind: "static"}}}
-	types := map[string]gocql.Type{"l": gocql.TypeText, "d": gocql.TypeDecimal}
-	for _, c := range []struct {
-		cql, args string
-		want      string // "row", "static" or both; else alone
-	}{
-		{"INSERT INTO t (id, k, l, v) VALUES (?, ?, ?, ?)", "id k l v", "row"},
-		{"INSERT INTO t (l, v, id, k) VALUES (?, 'IF', ?, ?) USING TTL ?", "l id k [ttl]", "row"},
-		{"UPDATE t SET v = ? WHERE id = ? AND k = ? AND l = ?", "v id k l", "row"},
-		{"UPDATE t SET v = ?, total = ? WHERE id = ? AND k = ? AND l = ?", "v total id k l", "row static"},
-		{"UPDATE t SET total = ? WHERE id = ?", "total id", "static"},
-		{"DELETE total FROM t WHERE id = ?", "id", "static"},
-		{"DELETE FROM t WHERE id = ? AND k = ? AND l = ?", "id k l", "row"},
-		{"DELETE FROM t WHERE id = ? AND k = ?", "id k", "alone"},
-		{"DELETE FROM t WHERE id = ? AND k = ? AND l > ?", "id k l", "alone"},
-		{"UPDATE t SET total = 1 WHERE id = 'x'", "", "alone"},
-		{"UPDATE t SET v = ? WHERE id = ? AND k = 1 AND l = ?", "v id l", "alone"},
-		{"UPDATE t SET v = ? WHERE id = ? AND k = ? AND l = ? IF v = ?", "v id k l v", "alone"},
-		{"INSERT INTO t (id, k, l) VALUES (?, ?, ?) IF NOT EXISTS", "id k l", "alone"},
-		{"INSERT INTO t (id, k, l, v) VALUES (:id, :v, :l, :k)", "id v l k", "row"},
-		{"UPDATE t SET added = ? WHERE id = ? AND k = ? AND l = ?", "added id k l", "row static"},
-		{"DELETE FROM t WHERE id = ? AND k = ? AND (l) = (?)", "id k l", "row"},
-		{"UPDATE t SET v = ? WHERE id = ? AND k = ? AND l = ? AND l = ?", "v id k l l", "alone"},
-	} {
-		info := gocql.QueryInfo{}
-		for _, name := range strings.Fields(c.args) {
-			info.Args = append(info.Args, gocql.ColumnInfo{Name: name, TypeInfo: gocql.NewNativeType(4, types[name], "")})
-		}
-		for i, a := range info.Args {
-			if types[a.Name] == 0 {
-				info.Args[i].TypeInfo = gocql.NewNativeType(4, gocql.TypeInt, "")
-			}
-		}
-		sh := f.analyze(parse(t, c.cql), info.Args)
-		var got []string
-		if sh.row != nil {
-			got = append(got, "row")
-		}
-		if sh.static {
-			got = append(got, "static")
-		}
-		if sh.unbatchable {
-			got = []string{"alone"}
-		}
-		if strings.Join(got, " ") != c.want {
-			t.Errorf("%s\n  is %q, want %q", c.cql, got, c.want)
-		}
-	}
-	// 1.0 and 1.00 are one row, of different bytes.
-	f.table.Clustering = []string{"d"}
-	info := gocql.QueryInfo{Args: []gocql.ColumnInfo{
-		{Name: "id", TypeInfo: gocql.NewNativeType(4, gocql.TypeText, "")}, {Name: "d", TypeInfo: gocql.NewNativeType(4, gocql.TypeDecimal, "")}}}
-	if !f.analyze(parse(t, "INSERT INTO t (id, d) VALUES (?, ?)"), info.Args).unbatchable {
-		t.Error("a row under a decimal is told by its bytes")
-	}
-}
-
 // People read keys as they wrote them, and not all of a long one.
 func TestShow(t *testing.T) {
 	if got := formatKey([]any{"eu", 7, true, strings.Repeat("x", 100)}); got != "(eu, 7, true, "+strings.Repeat("x", 60)+")" {
 		t.Error(got)
 	}
-}
-
-func parse(t *testing.T, cql string) *cqlcheck.Statement {
-	t.Helper()
-	s, err := cqlcheck.Parse(cql)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s
 }
 
 func TestInvalidWritesGetShortErrors(t *testing.T) {

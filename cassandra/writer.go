@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/cqlvalue"
 	"github.com/tenure-go/tenure/internal/groupcommit"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -28,16 +31,19 @@ type Writer struct {
 	route     cqlclient.Route
 	key       []cqlclient.Raw // the partition key
 	partition partition
+	table     atomic.Pointer[fencedTable]
+	binder    *binder.Binder
 
 	queue *groupcommit.Queue[write]
 	// onCommitted, if set, takes over finishing the calls of an accepted batch. A JournalWriter applies them first.
 	onCommitted func()
 
 	// The queue's sender goroutine owns these fields.
-	batchToken ownership.Token // the stamp's token, except in observe mode
-	seq        int64           // sequence number of the last batch
-	retries    retrier
-	pending    *sentBatch // the batch whose outcome is unknown
+	batchToken     ownership.Token // the stamp's token, except in observe mode
+	seq            int64           // sequence number of the last batch
+	retries        retrier
+	schemaVerified bool       // see writer_schema.go
+	pending        *sentBatch // the batch whose outcome is unknown
 }
 
 // Stamp returns the writer's resource, owner and token.
@@ -89,11 +95,7 @@ func (w *Writer) write(ctx context.Context, id *string, stmts []Statement) (fenc
 		}
 		return c, err
 	}
-	c, err := bind()
-	if err != nil {
-		return fence.NotApplied, err
-	}
-	return w.queue.Submit(ctx, c, bind)
+	return w.submit(ctx, bind)
 }
 
 // Settle returns the verdict of the write that returned Unknown with err, waiting until ctx ends if necessary.
@@ -136,7 +138,11 @@ func (w *Writer) Query(ctx context.Context, cql string, args ...any) *gocql.Quer
 	if err = errors.Join(checkContext(ctx), err); err != nil {
 		return w.f.client.FailingQuery(cmp.Or(ctx, context.Background()), w.route, err)
 	}
-	return w.f.client.Query(ctx, w.route, cql, args)
+	checked := make([]any, len(args))
+	for i, arg := range args {
+		checked[i] = cqlvalue.Deferred(arg, nil)
+	}
+	return w.f.client.Query(ctx, w.route, w.binder.QueryText(cql), checked)
 }
 
 // checkHeld returns an error unless the tenure is held or draining.

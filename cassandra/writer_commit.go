@@ -2,6 +2,7 @@ package cassandra
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
@@ -26,8 +27,16 @@ type sentBatch struct {
 
 func newBatchID() cqlclient.UUID { return cqlclient.UUID(lease.NewID()) }
 
-// commit sends validated calls as one conditional batch.
+// commit is the queue's Commit for a fenced table.
 func (w *Writer) commit(ctx context.Context, calls []*call) {
+	if slices.ContainsFunc(calls, w.needsVerifying) {
+		calls, _ = w.verify(ctx, calls)
+	}
+	w.send(ctx, calls)
+}
+
+// send sends validated calls as one conditional batch.
+func (w *Writer) send(ctx context.Context, calls []*call) {
 	if err := w.enforceHeld(); err != nil {
 		w.finish(calls, fence.NotApplied, err)
 		return

@@ -1,6 +1,7 @@
 package cassandra
 
 import (
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/groupcommit"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -28,6 +29,7 @@ type call = groupcommit.Call[write]
 // write is the payload of a call. Once queued, it belongs to the sender goroutine.
 type write struct {
 	stmts        []cqlclient.Statement
+	bound        []binder.Bound // the caller's statements
 	op           *operationRow  // nil without an operation id
 	journal      *journalWrite  // set by a JournalWriter
 	failedBefore bool           // a server failure has already been retried

@@ -32,6 +32,9 @@ func (w *Writer) resolve(ctx context.Context) error {
 		if err != nil {
 			w.queue.SetLastError(err)
 		}
+		if cqlclient.CauseOf(err) == cqlclient.CauseUnknownName {
+			_, _ = w.refreshSchema(ctx) // a key column may have been renamed; otherwise the next attempt fails too
+		}
 		if !retries.allow(err) {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/cqlvalue"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -24,11 +25,14 @@ type retrier struct {
 
 // allow reports whether a retry can succeed after err.
 func (r *retrier) allow(err error) bool {
+	if errors.Is(err, ErrStatement) {
+		return false
+	}
 	if c := cqlclient.CauseOf(err); c == cqlclient.CauseMissingTable || c == cqlclient.CauseUnknownName {
 		r.schemaErrors++
 		return r.schemaErrors < maxSchemaErrors
 	}
-	return !permanent(err)
+	return !permanent(err) && !errors.Is(err, ownership.ErrInvalid)
 }
 
 // permanent reports whether the same request would fail again on any node.
@@ -63,13 +67,43 @@ func (w *Writer) awaitRetry(ctx context.Context, r *retrier, err error) error {
 	return withCause(w.enforceHeld(), err)
 }
 
+// retry repeats a request while a retry can help, and ctx and the tenure last.
+func (w *Writer) retry(ctx context.Context, request func() error) error {
+	for retries := (retrier{}); ; {
+		err := request()
+		if err == nil {
+			return nil
+		}
+		if err := w.awaitRetry(ctx, &retries, err); err != nil {
+			return err
+		}
+	}
+}
+
+// retryBriefly is retry for a constructor, which does not wait out an outage.
+func retryBriefly(ctx context.Context, request func() error) (err error) {
+	for range cqlclient.Attempts {
+		err = request()
+		if err == nil || ctx.Err() != nil || permanent(err) {
+			break
+		}
+	}
+	return err
+}
+
 // retryOrFail handles a batch that provably was not applied. Outages are retried while the callers and the tenure last.
 // If one call may have caused the failure, the batch is bisected to find it.
 func (w *Writer) retryOrFail(ctx context.Context, p *sentBatch, err error) {
 	w.queue.SetLastError(nil) // a permanent error must not reach later calls
 	cause, retryable := cqlclient.CauseOf(err), w.retries.allow(err)
 	if cause != cqlclient.CauseOutage {
-		w.f.clearPrepared()
+		w.schemaVerified = false
+	}
+	if cause == cqlclient.CauseStatement {
+		p.calls, _ = w.verify(ctx, p.calls)
+	}
+	if len(p.calls) == 0 {
+		return
 	}
 	if len(p.calls) > 1 && (cause == cqlclient.CauseStatement || cause == cqlclient.CauseUnknownName || p.cancelling && !errors.Is(err, ownership.ErrNotHeld)) {
 		w.queue.Requeue(p.calls, (len(p.calls)+1)/2)
@@ -79,16 +113,20 @@ func (w *Writer) retryOrFail(ctx context.Context, p *sentBatch, err error) {
 		// The write kept failing, yet the empty batch that cancelled it succeeded. Once, that can be the end of an outage.
 		retryable, c.Value.failedBefore = !c.Value.failedBefore, true
 		if !retryable && c.Bytes > maxBatchBytes {
-			err = &statementError{fmt.Errorf("the server accepts small writes but fails this one of %d bytes: %w; "+
-				"split it, and set FenceConfig.MaxWriteBytes below the server's max_mutation_size", c.Bytes, err)}
+			err = cqlvalue.DataError(fmt.Errorf("the server accepts small writes but fails this one of %d bytes: %w; "+
+				"split it, and set FenceConfig.MaxWriteBytes below the server's max_mutation_size", c.Bytes, err))
 		}
 	}
+	w.requeueOrFail(ctx, p.calls, retryable, err)
+}
+
+func (w *Writer) requeueOrFail(ctx context.Context, calls []*call, retryable bool, err error) {
 	if !retryable {
 		w.retries = retrier{}
-		w.finish(p.calls, fence.NotApplied, err)
+		w.finish(calls, fence.NotApplied, err)
 		return
 	}
 	w.queue.SetLastError(err)
-	w.queue.Requeue(p.calls, 0)
+	w.queue.Requeue(calls, 0)
 	w.backOff(ctx, &w.retries, err)
 }

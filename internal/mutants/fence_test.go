@@ -11,7 +11,7 @@ var fenceMutants = []mutant{
 		`If(qb.EqNamed(FenceColumn, "expected"), qb.EqNamed(FenceSeqColumn, "last"))`, `If(qb.EqNamed(FenceColumn, "expected"), qb.GtOrEqLit(FenceSeqColumn, "0"))`},
 		contract + "/UnknownIsSettled", fakeTests},
 	{"the token check is separate from the write", "cassandra/fence_lwt.go", []string{
-		"guard := s.f.stmts.advance", "if now, err := s.readFence(ctx); err == nil && (now.token() != token || cqlclient.OrZero(now.seq) != cqlclient.OrZero(last)) {\nreturn casResult{outcome: ownership.NotApplied, state: now} }\nguard := s.f.stmts.advance",
+		"guard := s.table.Load().stmts.advance", "if now, err := s.readFence(ctx); err == nil && (now.token() != token || cqlclient.OrZero(now.seq) != cqlclient.OrZero(last)) {\nreturn casResult{outcome: ownership.NotApplied, state: now} }\nguard := s.table.Load().stmts.advance",
 		"If(qb.EqNamed(FenceColumn, \"expected\"), qb.EqNamed(FenceSeqColumn, \"last\"))", "If(qb.NeLit(FenceColumn, \"-1\"))"},
 		contract + "/TakeOverAtEveryPoint", fakeTests},
 	{"a takeover needs a token as high, not higher", "cassandra/fence_lwt.go", []string{
@@ -105,7 +105,7 @@ var fenceMutants = []mutant{
 	{"the fence expires under a default TTL", "cassandra/fence_lwt.go", []string{".TTL(0).Set(FenceColumn).Where", ".Set(FenceColumn).Where"}, "TestFenceSurvivesDefaultTTL", ""},
 	{"a partition delete is accepted", "cassandra/internal/cqlcheck/rules.go", []string{"return slices.Contains(t.Clustering, r.Column)", "return true"}, "TestCheckStatement", "cassandra/internal/cqlcheck"},
 	{"a missing table is blamed on the statement", "cassandra/internal/cqlclient/error_cause.go", []string{"case missingTable.MatchString(message):", "case false:"}, "TestPermanentErrorsArePromptAndBlameCorrectly", ""},
-	{"an oversized clustering key is sent", "cassandra/statement_limits.go", []string{"math.MaxUint16", "math.MaxInt32"}, "TestClusteringKeyLimit", ""},
+	{"an oversized clustering key is sent", "cassandra/internal/binder/bound.go", []string{"size <= math.MaxUint16", "size <= math.MaxInt32"}, "TestClusteringKeyLimit", ""},
 	{"a draining tenure cannot write to a table", "cassandra/writer.go", []string{"CanCommit()", "Ensure(0)"}, "TestWriteDuringDrain", ""},
 }
 

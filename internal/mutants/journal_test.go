@@ -2,15 +2,15 @@ package mutants
 
 var journalMutants = []mutant{
 	{"a takeover does not replay", "cassandra/journal_takeover.go", []string{"if state.id <= state.applied {", "if true {"}, "TestJournalReplays$", ""},
-	{"a replay uses new timestamps", "cassandra/journal_takeover.go", []string{"stored.Timestamp+int64(i)", "w.nextTimestamp()+int64(i)"}, "TestJournalReplays$", ""},
+	{"a replay uses new timestamps", "cassandra/journal_schema.go", []string{"e.stored.Timestamp+int64(i)", "w.nextTimestamp()+int64(i)"}, "TestJournalReplays$", ""},
 	{"an entry is applied before its commit", "cassandra/journal_commit.go", []string{
-		"		w.log.commit(ctx, calls)\n", "		w.sendAll(ctx, w.proposed.validUntil, w.proposed.requests)\n		w.log.commit(ctx, calls)\n"}, "TestJournalRefusesStaleOwner", ""},
+		"		w.log.send(ctx, calls)\n", "		w.sendAll(ctx, w.proposed.validUntil, w.proposed.requests)\n		w.log.send(ctx, calls)\n"}, "TestJournalRefusesStaleOwner", ""},
 	{"an unapplied entry is overwritten", "cassandra/journal_commit.go", []string{
 		"|| w.unapplied.Load() != nil }", "|| w.unapplied.Load() != nil && w.unapplied.Load().lastErr.Load() == nil }"}, "TestJournalBlocks", ""},
-	{"the statements of an entry share a timestamp", "cassandra/journal_commit.go", []string{"e.add(m, stored.Last())", "e.add(m, stored.Timestamp)"}, "TestJournalKeepsStatementOrder", ""},
+	{"the statements of an entry share a timestamp", "cassandra/journal_commit.go", []string{"e.add(mutation{m}, stored.Last())", "e.add(mutation{m}, stored.Timestamp)"}, "TestJournalKeepsStatementOrder", ""},
 	{"timestamps go back with the clock", "cassandra/journal_commit.go", []string{"return max(w.lastTimestamp+1, now)", "return now"}, "TestJournalTimestamps", ""},
 	{"an entry is committed without a dry run", "cassandra/journal_dryrun.go", []string{"if len(stmts) == 0 {", "if len(stmts) >= 0 {"}, "TestJournalRefusesBeforeCommit", ""},
 	{"an owner applies its entry after a long pause", "cassandra/journal_apply.go", []string{"if !j.log.clock.Now().Before(deadline) {", "if false {"}, "TestJournalDoesNotApplyAfterLongPause", ""},
 	{"the writes of a failed batch count as applied", "cassandra/journal_replica_batch.go", []string{" && batchOf[r].err == nil", ""}, "TestJournalResendsFailedBatches", ""},
-	{"a replay writes any table", "cassandra/journal_tables.go", []string{"t.name == s.Table && ", "found == nil && ", "	if c, ok := t.schema.Load().Columns[column]; ok {", "	if c, ok := t.schema.Load().Columns[column]; ok || true {"}, "TestJournalReplaysOnlyConfiguredWrites", ""},
+	{"a replay writes any table", "cassandra/journal_tables.go", []string{"range j.tables {", "range []binder.TableName{{Keyspace: s.Keyspace, Name: s.Table}} {"}, "TestJournalReplaysOnlyConfiguredWrites", ""},
 }

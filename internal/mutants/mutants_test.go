@@ -31,6 +31,7 @@ var groups = []struct {
 	{"The Cassandra adapter", "cassandra", cassandraMutants},
 	{"The fence for Cassandra tables", "cassandra", fenceMutants},
 	{"The journal", "cassandra", journalMutants},
+	{"Statements and schema changes", "cassandra", binderMutants},
 	{"Ownership over a consumer group", "kafka", kafkaMutants},
 	{"Transactions under a tenure, and the worker", "kafka", kafkaFenceMutants},
 	{"Kafka into Cassandra, exactly once", "sink", sinkMutants},

@@ -36,7 +36,7 @@ var sinkMutants = []mutant{
 
 	// Rules of Writer.Merge that the sink relies on.
 	{"a merge drops columns that the later write does not set", "cassandra/merge.go", []string{
-		"!slices.ContainsFunc(s.args, cqlclient.IsUnset)", "slices.IndexFunc(s.args, cqlclient.IsUnset) > -2"}, "TestMerge", "cassandra"},
+		"!slices.ContainsFunc(s.args, cqlvalue.IsUnset)", "slices.IndexFunc(s.args, cqlvalue.IsUnset) > -2"}, "TestMerge", "cassandra"},
 	{"merged writes of one row are mixed", "cassandra/merge.go", []string{
 		"if old, ok := m.last[row]; ok && !(", "if old, ok := m.last[row]; ok && false && !("}, "TestMerge", "cassandra"},
 }

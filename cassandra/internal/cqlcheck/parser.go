@@ -110,7 +110,7 @@ func (p *parser) insert() {
 	p.expect("into")
 	p.table(Insert)
 	if p.s.JSON = p.accept("json"); p.s.JSON {
-		p.term()
+		p.s.Document = new(p.term())
 		if p.accept("default") {
 			p.expect("null", "unset")
 		}
@@ -144,6 +144,7 @@ func (p *parser) update() {
 		p.references = nil
 		a.Value = p.term()
 		a.Relative = operator != "=" || slices.Contains(p.references, a.Column)
+		a.Subtracts = operator == "-=" || a.Relative && a.Value.Name == "-"
 		p.s.Assignments = append(p.s.Assignments, a)
 	})
 	p.whereAndIf()
@@ -163,7 +164,8 @@ func (p *parser) delete() {
 func (p *parser) target() Assignment {
 	a := Assignment{Column: p.name(), Value: Term{Marker: -1}}
 	if a.Element = p.accept("["); a.Element {
-		p.terms("]")
+		a.Key = new(p.term())
+		p.expect("]")
 	} else if a.Element = p.accept("."); a.Element {
 		p.name()
 	}
@@ -224,8 +226,8 @@ func (p *parser) relation() (relations []Relation) {
 	}
 	for i, c := range columns {
 		r := Relation{Column: c, Operator: operator, Value: value, Packed: multi}
-		if multi && operator != "in" && len(value.elements) == len(columns) {
-			r.Value, r.Packed = value.elements[i], false
+		if multi && operator != "in" && value.Form == Tuple && len(value.Elements) == len(columns) {
+			r.Value, r.Packed = value.Elements[i], false
 		}
 		relations = append(relations, r)
 	}
@@ -237,36 +239,48 @@ func (p *parser) term() Term {
 		p.fail(fmt.Sprintf("at most %d levels of nesting", maxDepth))
 	}
 	start, firstMarker := p.peek().start, p.s.Markers
-	t := p.operand()
+	operands := []Term{p.operand()}
+	t := operands[0]
 	for p.accept("+", "-", "*", "/", "%") {
-		p.operand()
-		t = Term{Marker: -1}
+		operator := p.tokens[p.pos-1].text
+		operands = append(operands, p.operand())
+		t = Term{Marker: -1, Form: Operation, Name: operator, Elements: operands}
 	}
 	for i := firstMarker; t.Marker < 0 && i < p.s.Markers; i++ {
 		t.nested = append(t.nested, i)
 	}
 	p.depth--
-	t.Text = p.text[start:max(start, p.tokens[p.pos-1].end)]
+	t.Text = p.textFrom(start)
 	return t
 }
 
+// textFrom returns the text from an offset to the end of the last accepted token.
+func (p *parser) textFrom(start int) string { return p.text[start:max(start, p.tokens[p.pos-1].end)] }
+
 func (p *parser) operand() Term {
 	t := Term{Marker: -1}
-	switch first := p.peek(); {
+	first := p.peek()
+	switch {
 	case p.accept("?", ":"):
 		if first.is(":") {
 			p.name()
 		}
 		t.Marker = p.s.Markers
 		p.s.Markers++
-	case p.accept("-"), p.acceptCast():
+	case p.accept("-"):
 		p.term()
+	case p.acceptCast():
+		t.Form = Cast
+		t.Elements = []Term{p.term()}
 	case p.accept("("):
-		t.elements = p.terms(")")
+		t.Form = Tuple
+		t.Elements = p.terms(")")
 	case p.accept("["):
-		p.terms("]")
+		t.Form = Collection
+		t.Elements = p.terms("]")
 	case p.accept("{"):
-		p.terms("}")
+		t.Form = Collection
+		t.Elements = p.terms("}")
 	case first.kind == constantToken:
 		p.pos++
 	case first.isName():
@@ -276,13 +290,16 @@ func (p *parser) operand() Term {
 		}
 		if p.accept("(") {
 			p.s.Functions = append(p.s.Functions, name)
-			p.terms(")")
+			t.Form = Call
+			t.Name = name
+			t.Elements = p.terms(")")
 		} else if p.depth == 1 {
 			p.references = append(p.references, name)
 		}
 	default:
 		p.fail("a value")
 	}
+	t.Text = p.textFrom(first.start)
 	return t
 }
 
@@ -294,7 +311,7 @@ func (p *parser) terms(closing string) (terms []Term) {
 	p.list(",", func() {
 		terms = append(terms, p.term())
 		if closing == "}" && p.accept(":") {
-			p.term()
+			terms = append(terms, p.term())
 		}
 	})
 	p.expect(closing)

@@ -15,9 +15,16 @@ func TestParse(t *testing.T) {
 		Text: text, Kind: Update, Keyspace: "ks", Table: `T"x`, TTL: &Term{Text: ":ttl"},
 		Assignments: []Assignment{
 			{Column: "a", Value: Term{Text: "?", Marker: 1}},
-			{Column: "l", Relative: true, Value: Term{Text: "[now()] + l", Marker: -1}},
-			{Column: "m", Element: true, Value: Term{Text: "{1: :v}", Marker: -1, nested: []int{2}}},
-			{Column: "s", Relative: true, Value: Term{Text: "ks.f(?)", Marker: -1, nested: []int{3}}},
+			{Column: "l", Relative: true, Value: Term{Text: "[now()] + l", Marker: -1, Form: Operation, Name: "+", Elements: []Term{
+				{Text: "[now()]", Marker: -1, Form: Collection, Elements: []Term{{Text: "now()", Marker: -1, Form: Call, Name: "now"}}},
+				{Text: "l", Marker: -1},
+			}}},
+			{Column: "m", Element: true, Key: &Term{Text: "'--'", Marker: -1}, Value: Term{
+				Text: "{1: :v}", Marker: -1, Form: Collection, Elements: []Term{{Text: "1", Marker: -1}, {Text: ":v", Marker: 2}}, nested: []int{2},
+			}},
+			{Column: "s", Relative: true, Subtracts: true, Value: Term{
+				Text: "ks.f(?)", Marker: -1, Form: Call, Name: "ks.f", Elements: []Term{{Text: "?", Marker: 3}}, nested: []int{3},
+			}},
 		},
 		Where: []Relation{
 			{Column: "p", Operator: "=", Value: Term{Text: "?", Marker: 4}},

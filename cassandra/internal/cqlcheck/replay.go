@@ -9,9 +9,10 @@ import (
 // deterministicFunction matches built-in functions whose result depends only on their arguments. Underscores are removed
 // first, because Cassandra 5 has both spellings.
 var deterministicFunction = regexp.MustCompile(`^(system\.)?(fromjson|todate|totimestamp|tounixtimestamp|mintimeuuid|maxtimeuuid|` +
-	`abs|round|blobas` + nativeType + `|` + nativeType + `asblob)$`)
+	`abs|round|blobas` + NativeType + `|` + NativeType + `asblob)$`)
 
-const nativeType = `(ascii|bigint|boolean|date|decimal|double|duration|float|inet|int|smallint|text|time|timestamp|timeuuid|tinyint|uuid|varchar|varint)`
+// NativeType is a regular expression for the names of the scalar types.
+const NativeType = `(ascii|bigint|boolean|date|decimal|double|duration|float|inet|int|smallint|text|time|timestamp|timeuuid|tinyint|uuid|varchar|varint)`
 
 // ValueError marks an error that is about one value rather than the statement's form.
 type ValueError struct{ error }
@@ -19,7 +20,7 @@ type ValueError struct{ error }
 func (e ValueError) Unwrap() error { return e.error }
 
 // CheckReplayable rejects a statement whose form makes a second execution with the same timestamp differ from the first.
-// The caller also checks each written column with CheckReplayableColumn.
+// Package binder applies the rules that depend on column types.
 func (s *Statement) CheckReplayable() error {
 	switch {
 	case s.Conditional:
@@ -45,17 +46,6 @@ func (s *Statement) DeletesRange() bool {
 	return s.DeletesRows() && slices.ContainsFunc(s.Where, func(r Relation) bool { return r.Operator != "=" && r.Operator != "in" })
 }
 
-// CheckReplayableColumn rejects a write that is not idempotent for the column's type. value is its CQL or JSON text.
-func (s *Statement) CheckReplayableColumn(column, cqlType, value string) error {
-	switch {
-	case strings.HasPrefix(cqlType, "list<"):
-		return Invalid(s.Text, "must not write the non-frozen list "+column+", because list writes are not idempotent", "use a frozen list, a set or a map, or use Fence")
-	case cqlType == "timestamp" && strings.EqualFold(strings.Trim(value, `'"$`), "now"):
-		return ValueError{Invalid(s.Text, "must not use 'now' for "+column+", which is another value on replay", "bind the time")}
-	}
-	return nil
-}
-
 // Qualified returns the statement's text with an explicit keyspace, so that it means the same in every session.
 func (s *Statement) Qualified(quotedKeyspace string) string {
 	if s.Keyspace != "" {
@@ -78,21 +68,6 @@ func (s *Statement) WithTimestamp() (*Statement, error) {
 	}
 	const verb = len("UPDATE") // gocql prepares a query only if a space follows its verb
 	return Parse(text[:verb] + " " + strings.TrimSpace(text[verb:]))
-}
-
-// JSONLiteral returns the document of an INSERT JSON, unless the document is bound to a marker.
-func (s *Statement) JSONLiteral() (document string, ok bool) {
-	tokens := s.fromTable()
-	if s.Keyspace != "" {
-		tokens = tokens[2:]
-	}
-	switch text := s.Text[tokens[2].start:tokens[2].end]; {
-	case strings.HasPrefix(text, "$$"):
-		return text[2 : len(text)-2], true
-	case strings.HasPrefix(text, "'"):
-		return strings.ReplaceAll(text[1:len(text)-1], "''", "'"), true
-	}
-	return "", false
 }
 
 func (s *Statement) hasWord(words ...string) bool {

@@ -23,6 +23,7 @@ type Statement struct {
 	Kind            Kind
 	Keyspace, Table string       // Keyspace is empty if the statement names none
 	JSON            bool         // INSERT JSON, which has no Assignments
+	Document        *Term        // of an INSERT JSON
 	TTL, Timestamp  *Term        // the USING clause; nil if absent
 	Assignments     []Assignment // inserted, updated or deleted columns
 	Where           []Relation
@@ -34,10 +35,12 @@ type Statement struct {
 
 // Assignment is a change to one column.
 type Assignment struct {
-	Column   string
-	Element  bool // only c[key] or c.field changes
-	Relative bool // the new value depends on the old one, as in c = c + x and c -= x
-	Value    Term // empty in a DELETE
+	Column    string
+	Element   bool  // only c[key] or c.field changes
+	Key       *Term // of c[key]
+	Subtracts bool  // c = c - x or c -= x
+	Relative  bool  // the new value depends on the old one, as in c = c + x and c -= x
+	Value     Term  // empty in a DELETE
 }
 
 // Relation is one comparison in a WHERE or IF clause. The parser splits (a, b) = (x, y) into one relation per column.
@@ -53,8 +56,36 @@ type Term struct {
 	Text   string
 	Marker int // position among the statement's markers if the term is exactly one marker, otherwise -1
 
-	elements []Term // of a tuple literal
-	nested   []int  // markers inside a compound term
+	Form     Form
+	Name     string // the function of a Call, or the last operator of an Operation
+	Elements []Term // the elements, arguments or operands; the keys and values of a map alternate
+
+	nested []int // markers inside a compound term
+}
+
+// Form is the syntax of a term.
+type Form uint8
+
+// The forms of a term.
+const (
+	Atom       Form = iota // a marker, a constant or a name
+	Tuple                  // in parentheses
+	Collection             // in brackets or braces, which includes vectors and user-defined values
+	Cast
+	Call
+	Operation
+)
+
+// Unquoted returns the content of a string constant, or else the term's text.
+func (t Term) Unquoted() string {
+	switch {
+	case t.Form != Atom:
+	case strings.HasPrefix(t.Text, "$$"):
+		return t.Text[2 : len(t.Text)-2]
+	case strings.HasPrefix(t.Text, "'"):
+		return strings.ReplaceAll(t.Text[1:len(t.Text)-1], "''", "'")
+	}
+	return t.Text
 }
 
 // DeletesRows reports whether s deletes whole rows rather than columns.

@@ -2,9 +2,6 @@ package cqlclient
 
 import (
 	"bytes"
-	"errors"
-	"fmt"
-	"reflect"
 
 	"github.com/gocql/gocql"
 
@@ -18,9 +15,6 @@ type (
 	Column      = gocql.ColumnInfo
 	Consistency = gocql.Consistency
 )
-
-// IsUnset reports whether v leaves its column unchanged.
-func IsUnset(v any) bool { return v == any(gocql.UnsetValue) }
 
 // IsText reports whether values of t must be valid UTF-8.
 func IsText(t Type) bool { return t.Type() == gocql.TypeVarchar || t.Type() == gocql.TypeText }
@@ -36,21 +30,6 @@ func (m *Raw) UnmarshalCQL(_ gocql.TypeInfo, b []byte) error {
 	*m = bytes.Clone(b)
 	return nil
 }
-
-// Marshal encodes a value. A panic in a marshaler becomes an error.
-func Marshal(t gocql.TypeInfo, v any) (b []byte, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("marshaling a %T panicked: %v", v, p)
-		}
-	}()
-	if reflect.TypeOf(v) == namedValueType {
-		return nil, errors.New("batches do not support gocql.NamedValue; pass plain values in the order of the markers")
-	}
-	return gocql.Marshal(t, v)
-}
-
-var namedValueType = reflect.TypeOf(gocql.NamedValue("", nil))
 
 // ComparesByBytes reports whether values of a type are equal only if their bytes are.
 func ComparesByBytes(t gocql.TypeInfo) bool {

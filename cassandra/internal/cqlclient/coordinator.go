@@ -93,7 +93,7 @@ func (p *Policy) eligible(h *gocql.HostInfo, r Route) bool {
 		id, dc = known.id, known.dc
 	}
 	if r.Host != "" {
-		return r.Host == id
+		return r.Host == id || r.Host == h.HostID()
 	}
 	return p.DataCenter == "" || p.DataCenter == dc
 }

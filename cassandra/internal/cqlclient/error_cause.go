@@ -28,9 +28,25 @@ const (
 // messages can quote the user's values.
 var (
 	missingTable = regexp.MustCompile(`(?i)^(unconfigured table|unknown (keyspace|table)|(keyspace|table) (\S+ )?(does not|doesn't) exist)`)
-	unknownName  = regexp.MustCompile(`(?i)^(undefined (column )?name|unknown (identifier|column|field|type|function))`)
-	clusterRule  = regexp.MustCompile(`(?i)^(guardrail \w*(disk_usage|consistency_levels|cartesian_product)|consistency level)`)
+	unknownName  = regexp.MustCompile(`(?i)^(undefined (column )?name|unknown (identifier|column|field|type|function)|json values map contains unrecognized column)`)
+	// A node that has not received an ALTER TYPE yet refuses a value with the new field.
+	unknownField = regexp.MustCompile(`^(\S+Exception: )?(Invalid remaining data after end of UDT value|UDT value contained too many fields|Expected \d+ values? for )`)
+	clusterRule  = regexp.MustCompile(`(?i)^(guardrail |consistency level)`)
+	valueRule    = regexp.MustCompile(`(?i)^guardrail (\w*(value|term|collection\w*)_size|items_per_collection) `)
 )
+
+var (
+	// ErrUnknownName is the client's own error with CauseUnknownName.
+	ErrUnknownName = errors.New("not in the coordinator's schema")
+	// ErrNoAnswer replaces context.DeadlineExceeded for a request timeout, which must not look like the caller's deadline.
+	ErrNoAnswer = errors.New("no answer")
+)
+
+// IsTimeout reports whether the client or the coordinator stopped waiting for a write.
+func IsTimeout(err error) bool {
+	_, onServer := errors.AsType[*gocql.RequestErrWriteTimeout](err)
+	return onServer || errors.Is(err, ErrNoAnswer) || errors.Is(err, gocql.ErrTimeoutNoResponse)
+}
 
 // CauseOf classifies an error of the driver or the server.
 func CauseOf(err error) Cause {
@@ -43,6 +59,8 @@ func CauseOf(err error) Cause {
 		return CauseClosed
 	case errors.As(err, &marshal), errors.Is(err, gocql.ErrTooManyStmts), errors.Is(err, gocql.ErrFrameTooBig):
 		return CauseStatement
+	case errors.Is(err, ErrUnknownName):
+		return CauseUnknownName
 	case errors.Is(err, errPanic):
 		return CauseServerFailure
 	case !errors.As(err, &request):
@@ -53,9 +71,9 @@ func CauseOf(err error) Cause {
 		switch {
 		case missingTable.MatchString(message):
 			return CauseMissingTable
-		case unknownName.MatchString(message):
+		case unknownName.MatchString(message), unknownField.MatchString(message):
 			return CauseUnknownName
-		case clusterRule.MatchString(message), request.Code() == gocql.ErrCodeConfig:
+		case clusterRule.MatchString(message) && !valueRule.MatchString(message), request.Code() == gocql.ErrCodeConfig:
 			return CauseDenied
 		}
 		return CauseStatement
@@ -65,6 +83,8 @@ func CauseOf(err error) Cause {
 		return CauseDenied
 	case gocql.ErrCodeReadFailure, gocql.ErrCodeWriteFailure, gocql.ErrCodeServer, gocql.ErrCodeProtocol:
 		switch {
+		case unknownField.MatchString(message):
+			return CauseUnknownName
 		case strings.HasPrefix(message, "org.apache.cassandra.serializers.MarshalException"): // a bad field of a user-defined value
 			return CauseStatement
 		case strings.Contains(message, "INCOMPATIBLE_SCHEMA"),

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/internal/cqlvalue"
 )
 
 // hostPenalty tracks a host that has failed.
@@ -46,6 +48,15 @@ func (p *Policy) probe(host string) {
 		if now := p.now(); !now.Before(s.until) {
 			s.until = now.Add(s.backoff)
 		}
+	}
+}
+
+// allowProbe lets the next request try a host that has answered since its last failure. The failures stay on record.
+func (p *Policy) allowProbe(host string, answered time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if s := p.penalties[host]; s != nil && !answered.Before(s.failed) {
+		s.until = time.Time{}
 	}
 }
 
@@ -91,6 +102,7 @@ func healthAfter(err error) hostHealth {
 	case err == nil,
 		errors.As(err, &notSent),
 		errors.As(err, &marshal),
+		errors.Is(err, cqlvalue.ErrStatement),
 		errors.Is(err, errUndecodable),
 		errors.Is(err, context.Canceled),
 		errors.Is(err, gocql.ErrNoConnections),
@@ -127,6 +139,12 @@ func (t *requestState) report(err error) {
 	p, host, chosen := t.policy, t.host, t.pickedAt
 	t.mu.Unlock()
 	if p == nil {
+		return
+	}
+	if err == nil && t.route.Local {
+		if t.route.Host == "" {
+			p.allowProbe(host, chosen)
+		}
 		return
 	}
 	if errors.Is(err, context.DeadlineExceeded) && p.now().Sub(chosen) < minResponseTime {

@@ -13,18 +13,21 @@ import (
 // errPrepared stops gocql between preparing a statement and executing it.
 var errPrepared = errors.New("prepared")
 
-// Prepare has the server validate a statement without executing it, and returns its markers.
-func (c *Client) Prepare(ctx context.Context, r Route, cql string) ([]Column, error) {
-	return send(ctx, r, func(ctx context.Context) (markers []Column, _ error) {
+// Prepared describes the markers and the result columns of a statement.
+type Prepared struct{ Markers, Results []Column }
+
+// Prepare has the server validate a statement without executing it. The driver caches the result by host and text.
+func (c *Client) Prepare(ctx context.Context, r Route, cql string) (Prepared, error) {
+	return send(ctx, r, func(ctx context.Context) (prepared Prepared, _ error) {
 		b := c.session.NewBatch(gocql.UnloggedBatch).WithContext(ctx).RetryPolicy(nil)
 		b.Bind(cql, func(q *gocql.QueryInfo) ([]any, error) {
-			markers = q.Args
+			prepared = Prepared{Markers: q.Args, Results: q.Rval}
 			return nil, errPrepared
 		})
 		if err := c.session.ExecuteBatch(b); !errors.Is(err, errPrepared) {
-			return nil, err
+			return Prepared{}, err
 		}
-		return markers, nil
+		return prepared, nil
 	})
 }
 

@@ -13,6 +13,7 @@ type Route struct {
 	Keyspace    string
 	Key         []byte // see RoutingKey; nil for any partition
 	Host        string // id of the required coordinator; empty for any
+	Local       bool   // the node answers alone, so a success does not show that it can reach other nodes
 	identifying bool   // the request reads the identity of that host
 }
 

@@ -1,6 +1,7 @@
 package cqlclient
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"time"
@@ -21,7 +22,7 @@ func Scan[R any](ctx context.Context, c *Client, timeout time.Duration, to Desti
 			err := Retry(ctx, timeout, func(ctx context.Context) (err error) {
 				p, err = send(ctx, Route{}, func(ctx context.Context) (page, error) {
 					rows := c.session.Query(s.CQL, s.Args...).WithContext(ctx).Consistency(c.Quorum).RetryPolicy(nil).
-						PageSize(scanPageSize).PageState(state).NoSkipMetadata().Iter()
+						PageSize(cmp.Or(s.PageSize, scanPageSize)).PageState(state).NoSkipMetadata().Iter()
 					result, err := scanRows(rows, to, false)
 					return page{result.Rows, rows.PageState()}, err
 				})

@@ -3,6 +3,7 @@ package cqlclient
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -14,6 +15,8 @@ type Statement struct {
 	Args  []any
 	// ReturnsRows marks a condition whose failure returns user columns, which gocql may be unable to decode.
 	ReturnsRows bool
+	// PageSize overrides the page size of Scan.
+	PageSize int
 }
 
 // Template is CQL with named parameters.
@@ -61,3 +64,19 @@ func (s Statement) CheckTTL() error {
 
 // Quote returns name as a case-sensitive CQL identifier.
 func Quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
+
+// MaxTexts is the number of different texts that a batch should have at most. gocql prepares them one after the other before it
+// sends the batch, and caches only 1,000 for all nodes together.
+const MaxTexts = 100
+
+// BatchTimeout extends the timeout of one request for a batch that needs many PREPARE requests first.
+func BatchTimeout(timeout time.Duration, stmts []Statement) time.Duration {
+	if len(stmts) < MaxTexts {
+		return timeout
+	}
+	texts := map[string]bool{}
+	for _, s := range stmts {
+		texts[s.CQL] = true
+	}
+	return timeout * time.Duration(1+len(texts)/MaxTexts)
+}

@@ -11,7 +11,8 @@ import (
 // Reader sends reads with retries.
 type Reader struct {
 	*cqlclient.Client
-	Timeout time.Duration // of one attempt
+	Timeout time.Duration   // of one attempt
+	Node    cqlclient.Route // where table definitions are read; the zero value is any node
 }
 
 // Read sends a SELECT with retries.
@@ -21,4 +22,9 @@ func Read[R any](ctx context.Context, a Reader, r cqlclient.Route, level cqlclie
 		return err
 	})
 	return res, cqlclient.Explain(err)
+}
+
+// column reads rows that consist of one column.
+func column[T any](name string) cqlclient.Destinations[T] {
+	return func(value *T) map[string]any { return map[string]any{name: value} }
 }

@@ -54,11 +54,14 @@ func ParseDuration(s string) (time.Duration, bool) {
 func (a Reader) MaxWriteBytes(ctx context.Context) int {
 	const mutation, frame = "max_mutation_size", "native_transport_max_frame_size"
 	found, _, _ := a.ReadSettings(ctx, cqlclient.Route{}, mutation, frame)
-	size := func(name string) int {
-		var n int
-		var unit string
-		_, _ = fmt.Sscanf(found[name], "%d%s", &n, &unit)
-		return cmp.Or(n*map[string]int{"B": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30}[unit], 16<<20)
-	}
+	size := func(name string) int { return cmp.Or(parseSize(found[name]), 16<<20) }
 	return min(size(mutation), size(frame)) / 16 * 15
+}
+
+// parseSize parses a setting such as 8KiB. It returns 0 for a setting without a value.
+func parseSize(setting string) int {
+	var n int
+	var unit string
+	_, _ = fmt.Sscanf(setting, "%d%s", &n, &unit)
+	return n * map[string]int{"B": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30}[unit]
 }

@@ -2,6 +2,7 @@ package sysschema
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"strings"
 
@@ -19,6 +20,7 @@ type Keyspace struct {
 
 // Table is a row of system_schema.tables, and its columns.
 type Table struct {
+	ID                           cqlclient.UUID // changes when the table is recreated
 	DefaultTTL, GCGrace          int
 	SpeculativeRetry, ReadRepair string
 	Caching, Compaction          map[string]string
@@ -38,7 +40,7 @@ func (r *keyspaceRow) destinations() map[string]any {
 }
 
 func (a Reader) ReadKeyspace(ctx context.Context, name string) (Keyspace, error) {
-	res, err := Read(ctx, a, cqlclient.Route{}, cqlclient.One, (*keyspaceRow).destinations,
+	res, err := Read(ctx, a, a.Node, cqlclient.One, (*keyspaceRow).destinations,
 		cqlclient.Build(qb.Select("system_schema.keyspaces").Columns("durable_writes", "replication").Where(qb.Eq("keyspace_name"))).
 			Bind(cqlclient.Values{"keyspace_name": name}))
 	if err != nil || len(res.Rows) == 0 {
@@ -48,13 +50,14 @@ func (a Reader) ReadKeyspace(ctx context.Context, name string) (Keyspace, error)
 }
 
 type tableRow struct {
+	id                  cqlclient.UUID
 	ttl, gcGrace        *int
 	speculative, repair *string
 	caching, compaction map[string]string
 }
 
 func (r *tableRow) destinations() map[string]any {
-	return map[string]any{"default_time_to_live": &r.ttl, "gc_grace_seconds": &r.gcGrace, "speculative_retry": &r.speculative,
+	return map[string]any{"id": &r.id, "default_time_to_live": &r.ttl, "gc_grace_seconds": &r.gcGrace, "speculative_retry": &r.speculative,
 		"read_repair": &r.repair, "caching": &r.caching, "compaction": &r.compaction}
 }
 
@@ -72,21 +75,22 @@ func (r *columnRow) destinations() map[string]any {
 func (a Reader) ReadTable(ctx context.Context, keyspace, name string, oldest Version) (t Table, found bool, err error) {
 	key := []qb.Cmp{qb.Eq("keyspace_name"), qb.Eq("table_name")}
 	v := cqlclient.Values{"keyspace_name": keyspace, "table_name": name}
-	columns := []string{"default_time_to_live", "gc_grace_seconds", "speculative_retry", "caching", "compaction"}
+	columns := []string{"id", "default_time_to_live", "gc_grace_seconds", "speculative_retry", "caching", "compaction"}
 	if oldest.AtLeast(4, 0) {
 		columns = append(columns, "read_repair")
 	}
-	res, err := Read(ctx, a, cqlclient.Route{}, cqlclient.One, (*tableRow).destinations,
+	res, err := Read(ctx, a, a.Node, cqlclient.One, (*tableRow).destinations,
 		cqlclient.Build(qb.Select("system_schema.tables").Columns(columns...).Where(key...)).Bind(v))
 	if err != nil || len(res.Rows) == 0 {
 		return t, false, err
 	}
 	r := res.Rows[0]
 	t = Table{
+		ID:         r.id,
 		DefaultTTL: cqlclient.OrZero(r.ttl), GCGrace: cqlclient.OrZero(r.gcGrace), SpeculativeRetry: cqlclient.OrZero(r.speculative), ReadRepair: cqlclient.OrZero(r.repair),
 		Caching: r.caching, Compaction: r.compaction, Columns: map[string]Column{},
 	}
-	cols, err := Read(ctx, a, cqlclient.Route{}, cqlclient.One, (*columnRow).destinations,
+	cols, err := Read(ctx, a, a.Node, cqlclient.One, (*columnRow).destinations,
 		cqlclient.Build(qb.Select("system_schema.columns").Columns("column_name", "kind", "type", "position").Where(key...)).Bind(v))
 	if err != nil {
 		return t, false, err
@@ -100,6 +104,30 @@ func (a Reader) ReadTable(ctx context.Context, keyspace, name string, oldest Ver
 	}
 	t.Partition, t.Clustering = trimEmpty(keys["partition_key"]), trimEmpty(keys["clustering"])
 	return t, true, nil
+}
+
+// ReadDroppedColumns returns the names of the columns that were dropped from a table.
+func (a Reader) ReadDroppedColumns(ctx context.Context, keyspace, table string) ([]string, error) {
+	res, err := Read(ctx, a, a.Node, cqlclient.One, column[string]("column_name"), cqlclient.Statement{
+		CQL:  "SELECT column_name FROM system_schema.dropped_columns WHERE keyspace_name = ? AND table_name = ?",
+		Args: []any{keyspace, table},
+	})
+	return res.Rows, err
+}
+
+// SchemaVersion makes one attempt to read the schema version of a route's coordinator. It also returns that node's id. A node
+// reports a new version only after its statements use the new schema.
+func (a Reader) SchemaVersion(ctx context.Context, r cqlclient.Route) (version cqlclient.UUID, host string, err error) {
+	r.Local = true
+	res, err := cqlclient.Read(ctx, a.Client, r, cqlclient.One, column[cqlclient.UUID]("schema_version"),
+		cqlclient.Statement{CQL: "SELECT schema_version FROM system.local WHERE key = 'local'"})
+	if err != nil {
+		return version, "", err
+	}
+	if len(res.Rows) == 0 {
+		return version, "", errors.New("system.local is empty")
+	}
+	return res.Rows[0], res.Host, nil
 }
 
 // trimEmpty cuts list at its first empty string.

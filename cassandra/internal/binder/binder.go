@@ -1,0 +1,180 @@
+// Package binder prepares, checks and encodes the statements of fences and journals, and follows schema changes.
+//
+// The driver cannot be relied on for that. It refreshes a statement's types only when the server has forgotten the statement,
+// and it never finds out if another client prepares the same text first. The binder follows these rules instead:
+//
+//  1. Everything cached belongs to one schema version of one node. A statement is prepared on that node with the version in its
+//     text, so no cache of the driver can answer with older types.
+//  2. A statement is blamed for an error only under a version that was read after the statement first failed.
+//  3. Values can be encoded under an outdated version. The caller passes them to Verify before it commits them.
+package binder
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+)
+
+// Retry repeats an attempt while that can help and the caller wants to wait.
+type Retry func(ctx context.Context, attempt func() error) error
+
+// Binder follows the schema of the node that coordinates one writer. It is safe for concurrent use.
+type Binder struct {
+	cache *Cache
+	route cqlclient.Route
+	retry Retry
+	last  atomic.Pointer[reading] // nil at first and after a failure
+}
+
+// reading is the result of one request for the schema version.
+type reading struct {
+	schema *schema
+	at     time.Time
+}
+
+// maxIdle is how long a node is assumed to be reachable after it has reported its version.
+const maxIdle = time.Second
+
+// Binder returns a binder for the coordinator of a route.
+func (c *Cache) Binder(route cqlclient.Route, retry Retry) *Binder {
+	return &Binder{cache: c, route: route, retry: retry}
+}
+
+// Bind checks a statement and copies its encoded values. It sends no request for a valid statement whose text is cached.
+func (b *Binder) Bind(ctx context.Context, text string, args []any) (bound Bound, err error) {
+	last := b.last.Load()
+	if last != nil {
+		if known := last.schema.cached(text); known != nil {
+			if bound, err = known.bind(ctx, args); err == nil {
+				return bound, nil
+			}
+			last = nil
+		}
+	}
+	source, err := b.cache.parse(text)
+	if err != nil {
+		return Bound{}, err
+	}
+	attempt := func(s *schema) error {
+		statement, err := s.statement(ctx, source)
+		if err == nil {
+			bound, err = statement.bind(ctx, args)
+		}
+		return err
+	}
+	if last != nil && time.Since(last.at) < maxIdle && attempt(last.schema) == nil {
+		return bound, nil
+	}
+	err = b.withCurrent(ctx, attempt)
+	return bound, err
+}
+
+// Table returns the current definition of a table.
+func (b *Binder) Table(ctx context.Context, name TableName) (table *Table, err error) {
+	err = b.withCurrent(ctx, func(s *schema) (err error) {
+		table, err = s.table(ctx, name)
+		return err
+	})
+	return table, err
+}
+
+// QueryText returns the text for a caller's SELECT. After a column's type has changed, it has a comment that makes the driver
+// prepare the query again.
+func (b *Binder) QueryText(cql string) string {
+	last := b.last.Load()
+	if last == nil || !b.cache.typeChanged.Load() {
+		return cql
+	}
+	return fmt.Sprintf("%s /* since schema %v */", strings.TrimRight(cql, "; \t\r\n"), last.schema.version)
+}
+
+// withCurrent reads the schema version and calls f, with retries.
+func (b *Binder) withCurrent(ctx context.Context, f func(*schema) error) error {
+	attempt := func() error {
+		current, err := b.Refresh(ctx)
+		if err != nil {
+			return err
+		}
+		return f(current.schema)
+	}
+	return b.retry(ctx, func() error {
+		err := attempt()
+		if _, ok := errors.AsType[*unknownNameError](err); !ok || b.cache.awaitAgreement(ctx) != nil {
+			return err
+		}
+		err = attempt()
+		if unknown, ok := errors.AsType[*unknownNameError](err); ok {
+			return unknown.ifAgreed
+		}
+		return err
+	})
+}
+
+// Snapshot is the coordinator's schema at one time. Its methods do not retry.
+type Snapshot struct{ schema *schema }
+
+// Refresh makes one attempt to read the coordinator's schema version.
+func (b *Binder) Refresh(ctx context.Context) (Snapshot, error) {
+	s, err := b.cache.current(ctx, b.route)
+	if err != nil {
+		b.last.Store(nil)
+		return Snapshot{}, err
+	}
+	b.last.Store(&reading{s, time.Now()})
+	return Snapshot{s}, nil
+}
+
+// Version identifies the schema. Nodes that agree have the same version.
+func (s Snapshot) Version() cqlclient.UUID { return s.schema.version }
+
+// Table returns the definition of a table.
+func (s Snapshot) Table(ctx context.Context, name TableName) (*Table, error) {
+	return s.schema.table(ctx, name)
+}
+
+// ErrOutdated means that a write must be bound again.
+var ErrOutdated = errors.New("the schema changed after the values were encoded; repeat the write")
+
+// Verify returns [ErrOutdated] unless the statements would be accepted and encoded in the same way under this schema.
+func (s Snapshot) Verify(ctx context.Context, write []Bound) error {
+	for _, b := range write {
+		if b.schema.version == s.schema.version {
+			continue
+		}
+		now, err := s.schema.statement(ctx, b.source)
+		if err != nil || !now.encodesLike(b.Statement) || (Bound{now, b.Values}).check(ctx) != nil {
+			return ErrOutdated // Bind retries or reports the error
+		}
+	}
+	return nil
+}
+
+// source is a statement's text, and what follows from it without a schema.
+type source struct {
+	text   string              // as the caller wrote it
+	parsed *cqlcheck.Statement // with its keyspace
+	table  TableName
+}
+
+func (c *Cache) parse(text string) (source, error) {
+	parsed, err := cqlcheck.Parse(text)
+	if err == nil && c.cfg.Replayed {
+		err = parsed.CheckReplayable()
+	}
+	if err != nil {
+		return source{}, blameRule(err)
+	}
+	table, err := c.cfg.Resolve(parsed)
+	if err != nil {
+		return source{}, err
+	}
+	parsed.Text = parsed.Qualified(cqlclient.Quote(table.Keyspace))
+	parsed.Keyspace = table.Keyspace
+	return source{text, parsed, table}, nil
+}

@@ -1,0 +1,144 @@
+package binder
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+)
+
+// Config says which statements a Cache accepts.
+type Config struct {
+	Reader sysschema.Reader
+	// Routed is set if the session's host policy can send a request to a chosen node.
+	Routed bool
+	// Replayed is set for a journal. Its statements must be idempotent, and they are committed before any index sees them.
+	Replayed bool
+	// Resolve returns the table that a statement writes, or refuses the statement.
+	Resolve func(*cqlcheck.Statement) (TableName, error)
+	// Check applies the caller's rules to a new text.
+	Check func(*cqlcheck.Statement, *Table) error
+}
+
+// Cache holds the tables and statements of one Fence or Journal. It is safe for concurrent use.
+type Cache struct {
+	cfg         Config
+	seenColumns sync.Map // columnName to its last cqlvalue.Type, for every column that has existed in any version
+	typeChanged atomic.Bool
+
+	mu      sync.Mutex
+	schemas map[string]*schema // by host id
+}
+
+// NewCache returns an empty cache.
+func NewCache(cfg Config) *Cache { return &Cache{cfg: cfg, schemas: map[string]*schema{}} }
+
+// schema is what one node has reported under one schema version.
+type schema struct {
+	cache   *Cache
+	node    cqlclient.Route
+	version cqlclient.UUID
+	digest  atomic.Pointer[string]
+	limits  atomic.Pointer[termLimits]
+
+	mu         sync.Mutex
+	tables     map[TableName]*Table
+	statements map[string]*Statement // by the caller's text
+}
+
+// current reads the schema version of a route's coordinator.
+func (c *Cache) current(ctx context.Context, route cqlclient.Route) (*schema, error) {
+	var version cqlclient.UUID
+	var host string
+	err := c.request(ctx, func(ctx context.Context) (err error) {
+		version, host, err = c.cfg.Reader.SchemaVersion(ctx, route)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("reading the schema version: %w", cqlclient.Explain(err))
+	}
+	if !c.cfg.Routed {
+		host = ""
+	}
+	c.mu.Lock()
+	known := c.schemas[host]
+	c.mu.Unlock()
+	if known != nil && known.version == version {
+		return known, nil
+	}
+	if known != nil && !c.cfg.Routed {
+		// Any node may prepare the statements. A node that is down never agrees, so the wait may fail.
+		_ = c.awaitAgreement(ctx)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.schemas[host] == nil || c.schemas[host].version != version {
+		c.schemas[host] = &schema{
+			cache:      c,
+			node:       cqlclient.Route{Host: host, Local: true},
+			version:    version,
+			tables:     map[TableName]*Table{},
+			statements: map[string]*Statement{},
+		}
+	}
+	return c.schemas[host], nil
+}
+
+// request bounds f by the request timeout. That timeout must not look like the caller's deadline.
+func (c *Cache) request(ctx context.Context, f func(context.Context) error) error {
+	attempt, cancel := context.WithTimeout(ctx, c.cfg.Reader.Timeout)
+	defer cancel()
+	err := f(attempt)
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		return fmt.Errorf("%w within RequestTimeout = %v", cqlclient.ErrNoAnswer, c.cfg.Reader.Timeout)
+	}
+	return err
+}
+
+func (c *Cache) awaitAgreement(ctx context.Context) error {
+	return c.request(ctx, c.cfg.Reader.AwaitSchema)
+}
+
+// prepare asks the schema's node for the types of a statement. The text with the version is never executed: on a node that is
+// behind, that would put old types into the driver's cache under the new version.
+func (s *schema) prepare(ctx context.Context, text string) (prepared cqlclient.Prepared, err error) {
+	err = s.cache.request(ctx, func(ctx context.Context) (err error) {
+		prepared, err = s.cache.cfg.Reader.Prepare(ctx, s.node, fmt.Sprintf("%s /* schema %v */", text, s.version))
+		return err
+	})
+	return prepared, err
+}
+
+// maxStatements bounds the statements of a schema, because texts with literals are all different.
+const maxStatements = 1000
+
+func (s *schema) cached(text string) *Statement {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.statements[text]
+}
+
+func (s *schema) statement(ctx context.Context, src source) (*Statement, error) {
+	if known := s.cached(src.text); known != nil {
+		return known, nil
+	}
+	statement, err := s.newStatement(ctx, src)
+	if err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for text := range s.statements { // evicts at random
+		if len(s.statements) < maxStatements {
+			break
+		}
+		delete(s.statements, text)
+	}
+	s.statements[src.text] = statement
+	return statement, nil
+}

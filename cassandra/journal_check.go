@@ -1,0 +1,70 @@
+package cassandra
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+)
+
+// minGCGrace leaves a wide margin over applyWindow, for a process that is paused in the middle of a request.
+const minGCGrace = time.Hour
+
+// Check is [Fence.Check] for the keyspaces of the journal and of its tables. It also reports a table whose
+// gc_grace_seconds is short enough for a paused owner to resurrect deleted rows.
+//
+// Check samples up to 2,000 rows of each table for write timestamps in the future, which would override the journal's writes.
+func (j *Journal) Check(ctx context.Context) (Report, error) {
+	r, err := j.log.Check(ctx)
+	if err != nil {
+		return Report{}, err
+	}
+	a, checked := j.log.admin(), []string{j.cfg.Keyspace}
+	for _, t := range j.tables {
+		if !slices.Contains(checked, t.Keyspace) {
+			a.cfg.Keyspace, checked = t.Keyspace, append(checked, t.Keyspace)
+			cluster, err := a.readCluster(ctx)
+			if err != nil {
+				return Report{}, fmt.Errorf("checking the keyspace of %v: %w", t, err)
+			}
+			a.checkKeyspace(&r, cluster)
+		}
+		table, err := j.readTable(ctx, t)
+		if err != nil {
+			return Report{}, err
+		}
+		j.checkTimestamps(ctx, &r, t, table)
+		if grace := table.GCGrace; time.Duration(grace)*time.Second < minGCGrace {
+			r.add(Warning, "table "+t.String(), fmt.Sprintf("gc_grace_seconds is %d", grace),
+				"an owner that is paused for longer can resurrect deleted rows", "raise it to at least 3600, unless rows are never deleted")
+		}
+	}
+	r.sort()
+	return r, nil
+}
+
+// maxTimestampLead is how far ahead of one server the journal's own timestamps can be, including the skew between servers.
+const maxTimestampLead = maxClockLead + time.Second
+
+// checkTimestamps looks for cells whose write timestamp is in the future.
+func (j *Journal) checkTimestamps(ctx context.Context, r *Report, name binder.TableName, t sysschema.Table) {
+	a := j.log.admin()
+	newest, sampleErr := a.NewestWrite(ctx, name.Quoted(), t)
+	offset, _, clockErr := a.ReadClock(ctx, cqlclient.Route{})
+	if err := cmp.Or(sampleErr, clockErr); err != nil {
+		r.Unchecked = append(r.Unchecked, fmt.Sprintf("write timestamps in table %v: %v", name, err))
+	}
+	written := time.UnixMicro(newest.Timestamp)
+	if clockErr != nil || time.Until(written) <= offset.High+maxTimestampLead {
+		return
+	}
+	r.add(Error, "table "+name.String(),
+		fmt.Sprintf("a value of column %s has a write timestamp in the future, %s", newest.Column, written.UTC().Format(time.RFC3339)),
+		"Cassandra ignores the journal's writes to such a cell until then",
+		"stop the writer whose clock is ahead and wait until that time, or copy the rows to a new table")
+}

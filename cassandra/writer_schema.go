@@ -1,0 +1,94 @@
+package cassandra
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
+	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+// A write is encoded under the last schema that its writer saw. Reading the schema version costs a request, so the sender
+// verifies a batch only where an outdated encoding could go unnoticed:
+//
+//  1. After a slow takeover. A takeover starts by reading the schema, and after it the missing fence reveals a recreated table.
+//  2. If a statement is Alterable.
+//  3. After the server has refused a batch, before the batch is blamed.
+//  4. Always for a journal, whose fence is not in the tables that it writes.
+
+// maxSchemaAge is how long a takeover or a journal's commit may take before the schema is read again after it. An ordinary
+// lightweight transaction takes less time, and dropping and creating a table takes more.
+const maxSchemaAge = 100 * time.Millisecond
+
+// submit queues a write, and binds it again if the sender finds it outdated.
+func (w *Writer) submit(ctx context.Context, bind func() (*call, error)) (fence.Verdict, error) {
+	for {
+		c, err := bind()
+		if err != nil {
+			return fence.NotApplied, err
+		}
+		v, err := w.queue.Submit(ctx, c, bind)
+		if v != fence.NotApplied || !errors.Is(err, binder.ErrOutdated) {
+			return v, err
+		}
+	}
+}
+
+func (w *Writer) needsVerifying(c *call) bool {
+	return slices.ContainsFunc(c.Value.bound, func(b binder.Bound) bool { return b.Alterable || !w.schemaVerified })
+}
+
+// verify returns the calls that fit the coordinator's current schema, and that schema. It finishes or requeues the other
+// calls. None of the calls may be in flight.
+func (w *Writer) verify(ctx context.Context, calls []*call) (current []*call, schema binder.Snapshot) {
+	schema, err := w.refreshSchema(ctx)
+	if errors.Is(err, ErrFenceGone) {
+		w.queue.Break(err)
+		w.finish(calls, fence.NotApplied, err)
+		return nil, schema
+	}
+	if err != nil {
+		w.requeueOrFail(ctx, calls, w.retries.allow(err), err)
+		return nil, schema
+	}
+	for _, c := range calls {
+		if err := schema.Verify(ctx, c.Value.bound); err != nil {
+			w.finish([]*call{c}, fence.NotApplied, err)
+		} else {
+			current = append(current, c)
+		}
+	}
+	return current, schema
+}
+
+// refreshSchema reads the schema version, and updates the fence's own statements.
+func (w *Writer) refreshSchema(ctx context.Context) (binder.Snapshot, error) {
+	schema, err := w.binder.Refresh(ctx)
+	if err != nil || w.onCommitted != nil { // the table of a journal's log never changes
+		return schema, err
+	}
+	definition, err := schema.Table(ctx, w.f.tableName())
+	if err != nil {
+		return schema, err
+	}
+	if err := w.checkSameKey(definition); err != nil {
+		return schema, err
+	}
+	table, err := w.f.followTable(definition)
+	if err != nil {
+		return schema, err
+	}
+	w.table.Store(table)
+	w.schemaVerified = true
+	return schema, nil
+}
+
+// checkSameKey detects a table that was recreated with another primary key, in which the writer's key means nothing.
+func (w *Writer) checkSameKey(t *binder.Table) error {
+	if own := w.table.Load(); own.ID != t.ID && !own.SameKey(t) {
+		return ErrFenceGone
+	}
+	return nil
+}

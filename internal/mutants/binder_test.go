@@ -1,0 +1,24 @@
+package mutants
+
+const schemaTests = "integration/schema"
+
+var binderMutants = []mutant{
+	{"a journal commits values of an old schema", "cassandra/internal/binder/binder.go", []string{
+		"if b.schema.version == s.schema.version {", "if true {"}, "TestJournalFollowsRecreatedTable", ""},
+	{"types come from the driver's cache", "cassandra/internal/binder/cache.go", []string{
+		`fmt.Sprintf("%s /* schema %v */", text, s.version)`, "text"}, "TestJournalFollowsRecreatedTable", ""},
+	{"a value is blamed under an old schema", "cassandra/internal/binder/binder.go", []string{
+		"			last = nil\n", "			return bound, err\n"}, "TestValueIsNotBlamedUnderOldSchema", ""},
+	{"the server's refusal of old bytes is blamed on the values", "cassandra/writer_retry.go", []string{
+		"p.calls, _ = w.verify(ctx, p.calls)", ""}, "TestJournalFollowsRecreatedTable", ""},
+	{"an entry is applied to a recreated table with its old bytes", "cassandra/internal/binder/replay.go", []string{
+		"if m.Text != text && m.Text != statement.Stored {", "if false {"}, "TestJournalFollowsRecreatedTable", ""},
+	{"a table that is recreated during a takeover goes unnoticed", "cassandra/writer_schema.go", []string{
+		" || !w.schemaVerified", ""}, "TestTableRecreatedDuringTakeOver", ""},
+	{"a fence does not notice ALTER TYPE", "cassandra/writer_schema.go", []string{"b.Alterable || ", ""}, "TestAlteredTypeIsFollowed/fence", schemaTests},
+	{"a zero vector is committed", "cassandra/internal/binder/index.go", []string{"if zero && index.Cosine {", "if false {"}, "TestVectorChecksAgreeWithServer/journal", schemaTests},
+	{"a value over an index's limit is committed", "cassandra/internal/binder/index.go", []string{"math.MaxUint16 - 1", "math.MaxUint16"}, "TestIndexChecksAgreeWithServer/legacy", schemaTests},
+	{"a journal writes list elements", "cassandra/internal/binder/replay.go", []string{"if len(elements) > 0 {", "if len(elements) < 0 {"}, "TestJournalRefusesBeforeCommit", ""},
+	{"a value of another driver is stored", "internal/cqlvalue/foreign.go", []string{"return foreignEncoder", "return driverEncoder"}, "TestForeignValuesAreRefusedEverywhere", ""},
+	{"a schema version counts as a coordinator's recovery", "cassandra/internal/sysschema/tables.go", []string{"r.Local = true", ""}, "TestJournalLeavesIsolatedCoordinator", ""},
+}
