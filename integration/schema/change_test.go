@@ -1,0 +1,76 @@
+package schema
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/tenure-go/tenure/cassandra"
+)
+
+const insert = "INSERT INTO ks.t (p, c, v) VALUES (?, ?, ?)"
+
+// Two processes use one text. The second never gets UNPREPARED, because the first has already prepared the text again.
+func TestAlteredTypeIsFollowed(t *testing.T) {
+	withBoth(t, func(t *testing.T, open opener) {
+		f := newFixture(t, "CREATE TYPE ks.address (city text)", table("p int, c int, v map<int, frozen<address>>"))
+		writers := []writer{f.own(open(f, f.db), 1), f.own(open(f, f.connect(f.cluster.Credentials())), 2)}
+		for _, step := range []struct{ change, want string }{
+			{"ALTER TABLE ks.t ADD other int", `{"v": {"1": {"city": "Bonn"}}}`},
+			{"ALTER TYPE ks.address ADD zip text", `{"v": {"1": {"city": "Bonn", "zip": "53111"}}}`},
+			{"ALTER TYPE ks.address RENAME city TO town", `{"v": {"1": {"town": "Beuel", "zip": "53111"}}}`},
+		} {
+			f.exec(step.change)
+			for i, w := range writers {
+				f.must(f.write(w, insert, i+1, 0, map[int]map[string]any{1: {"city": "Bonn", "town": "Beuel", "zip": "53111"}}))
+			}
+			f.wantRows("v", step.want, step.want)
+		}
+	})
+}
+
+func TestRecreatedTableIsFollowed(t *testing.T) {
+	withBoth(t, func(t *testing.T, open opener) {
+		f := newFixture(t, table("p int, c int, v int"))
+		take := open(f, f.db)
+		w := f.own(take, 1)
+		f.must(f.write(w, insert, 1, 0, "7"))
+		query := f.qualify("SELECT c FROM ks.t WHERE p = ?")
+		other := f.connect(f.cluster.Credentials())
+		for _, step := range []struct{ columns, value, want string }{
+			{"p int, c int, v text", "7", `{"v": "7"}`}, // the old bytes are valid text
+			{"p bigint, c bigint, v bigint", "5000000000", `{"v": 5000000000}`},
+		} {
+			f.exec("DROP TABLE ks.t", table(step.columns))
+			err := f.write(w, insert, 1, 0, step.value)
+			if errors.Is(err, cassandra.ErrFenceGone) {
+				w = f.own(take, 1)
+				err = f.write(w, insert, 1, 0, step.value)
+			}
+			f.must(err)
+			f.wantRows("v", step.want)
+			f.must(other.Query(query, 1).Exec())
+			f.must(w.Query(t.Context(), query, 1).Scan(new(int)))
+		}
+		f.exec("ALTER TABLE ks.t RENAME p TO q")
+		f.must(f.write(w, "INSERT INTO ks.t (q, c, v) VALUES (?, ?, ?)", 1, 0, 8))
+		f.wantRows("v", `{"v": 8}`)
+	})
+}
+
+func TestReplayAfterSchemaChange(t *testing.T) {
+	f := newFixture(t, "CREATE TYPE ks.point (x int, y text)", table("p int, c int, v set<frozen<point>>"))
+	take := openJournal(f, f.db)
+	f.must(f.write(f.own(take, 1), insert, 1, -2, []map[string]any{{"x": -3}}))
+	f.unmark()
+
+	f.exec("DROP TABLE ks.t", table("p int, c float, v set<frozen<point>>"))
+	_, err := take(1)
+	if _, ok := errors.AsType[*cassandra.BlockedError](err); !ok || errors.Is(err, cassandra.ErrStatement) {
+		t.Errorf("replaying an int into a float: %v", err)
+	}
+	f.wantRows("c")
+
+	f.exec("DROP TABLE ks.t", "CREATE TYPE ks.wide (y text, z int, x bigint)", table("p bigint, c varint, v set<frozen<wide>>"))
+	f.own(openJournal(f, f.db), 1)
+	f.wantRows("p, c, v", `{"p": 1, "c": -2, "v": [{"y": null, "z": null, "x": -3}]}`)
+}
