@@ -72,7 +72,7 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 	if err != nil {
 		return fail(err)
 	}
-	if w.fetcher, err = newFetcher(w.client, cfg.Topics, opts); err != nil {
+	if w.fetcher, err = newFetcher(w.client, cfg, opts); err != nil {
 		w.disconnect()
 		return fail(err)
 	}

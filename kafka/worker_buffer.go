@@ -94,6 +94,7 @@ func (b *recordBuffer) take(limit int) (batch Batch) {
 		}
 	}
 	batch.Next = b.position.Offset
+	batch.Epoch = b.position.Epoch
 	return batch
 }
 

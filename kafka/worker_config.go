@@ -20,6 +20,10 @@ type WorkerConfig struct {
 	// Transactions enables [Partition.CommitWith] and [Partition.Writer]. The worker then takes over a partition's
 	// transactional id before it reads the partition. Default: no transactions.
 	Transactions *FenceConfig
+	// ExternalOffsets is for work that stores its own offset and must not miss a record. Fetching then starts only at
+	// [Partition.StartAt], and never resets: Next and Poll fail with kerr.OffsetOutOfRange or a *kgo.ErrDataLoss instead.
+	// Default: fetching starts at the group's offset, and continues with the records that remain.
+	ExternalOffsets bool
 	// MaxBuffered is the number of buffered records at which fetching pauses for a partition, until Work has taken half
 	// of them. A fetch in flight can exceed it. From 1 to 10 million; default 10,000. Fetching also pauses when the
 	// partition has buffered its share of 256 MiB, and a share is at least 1 MiB.

@@ -41,6 +41,7 @@ type fetcher struct {
 	topics            []string
 	startOffset       startOffset
 	keepMarkers       bool // the user set kgo.KeepControlRecords
+	externalOffsets   bool
 	bytesPerPartition atomic.Int64
 	stop              context.CancelFunc
 	closed            chan struct{}
@@ -67,21 +68,26 @@ type fetchCommand struct {
 type fetchOp uint8
 
 const (
-	fetchStart fetchOp = iota
+	fetchStart      fetchOp = iota
+	fetchAwaitStart         // sets the position, and leaves the start to StartAt
 	fetchStop
 	fetchThrottle
 )
 
-func newFetcher(client *txnclient.Client, topics []string, opts []kgo.Opt) (*fetcher, error) {
+func newFetcher(client *txnclient.Client, cfg WorkerConfig, opts []kgo.Opt) (*fetcher, error) {
 	defaults := []kgo.Opt{kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(defaultFetchWait), kgo.DialTimeout(client.Timeout)}
 	// Markers are the only sign that the client has passed the end of a transaction.
-	cl, err := kgo.NewClient(slices.Concat(defaults, opts, []kgo.Opt{kgo.KeepControlRecords()})...)
+	overrides := []kgo.Opt{kgo.KeepControlRecords()}
+	if cfg.ExternalOffsets {
+		overrides = append(overrides, kgo.ConsumeResetOffset(kgo.NoResetOffset()))
+	}
+	cl, err := kgo.NewClient(slices.Concat(defaults, opts, overrides)...)
 	if err != nil {
 		return nil, ownership.Invalid("opts", "refused by kgo", "must be valid kgo options", err.Error())
 	}
-	start, _ := cl.OptValue(kgo.ConsumeStartOffset).(kgo.Offset)
+	start, _ := client.Kgo.OptValue(kgo.ConsumeStartOffset).(kgo.Offset)
 	f := &fetcher{
-		cl: cl, client: client, topics: slices.Clone(topics), startOffset: parseStartOffset(start),
+		cl: cl, client: client, topics: slices.Clone(cfg.Topics), externalOffsets: cfg.ExternalOffsets, startOffset: parseStartOffset(start),
 		keepMarkers:    client.Kgo.OptValue(kgo.KeepControlRecords) == true,
 		startRequested: make(chan struct{}, 1), refreshed: make(chan map[string]topicInfo, 1),
 		firstSeen: map[string]topicInfo{}, active: map[txnclient.TopicPartition]*Partition{},
@@ -180,7 +186,12 @@ func (f *fetcher) handleError(topic string, partition int32, err error) {
 	for key, p := range f.active {
 		if key.Topic == topic && (partition < 0 || key.Partition == partition) {
 			p.report(1, err)
-			if !kerr.IsRetriable(err) && !truncated {
+			if f.externalOffsets && (truncated || errors.Is(err, kerr.OffsetOutOfRange)) {
+				// The client keeps fetching, and would deliver the records of a log that has grown back before the error.
+				delete(f.active, key)
+				f.cl.RemoveConsumePartitions(map[string][]int32{topic: {key.Partition}})
+				p.fail(err)
+			} else if !kerr.IsRetriable(err) && !truncated {
 				p.fail(err)
 			}
 		}
@@ -233,6 +244,9 @@ func (f *fetcher) apply(commands []fetchCommand) {
 			}
 			f.active[key], start[key] = c.p, c.at
 			c.p.seek(c.at)
+		case fetchAwaitStart:
+			c.p.seek(c.at)
+			c.p.fail(ownership.Invalid("WorkerConfig.ExternalOffsets", true, "requires a start offset", "call StartAt before Next or Poll"))
 		case fetchStop:
 			if f.active[key] == c.p {
 				delete(f.active, key)

@@ -35,20 +35,24 @@ type Log struct {
 // Log asks the brokers for the current state of the partition's log, so that work can validate an offset that it stored
 // itself. Transient errors are retried until ctx ends.
 func (p *Partition) Log(ctx context.Context) (Log, error) {
+	return retryTransient(ctx, "describing the log of "+p.g.slot.name, func() (Log, error) { return p.describeLog(ctx) })
+}
+
+func retryTransient[T any](ctx context.Context, action string, try func() (T, error)) (none T, _ error) {
 	if ctx == nil {
-		return Log{}, ctxutil.ErrNil
+		return none, ctxutil.ErrNil
 	}
 	for backoff := txnclient.Backoff(); ; {
-		l, err := p.describeLog(ctx)
+		result, err := try()
 		if err == nil {
-			return l, nil
+			return result, nil
 		}
-		err = fmt.Errorf("describing the log of %s: %w", p.g.slot.name, err)
+		err = fmt.Errorf("%s: %w", action, err)
 		if txnclient.Classify(err) != txnclient.Transient {
-			return Log{}, err
+			return none, err
 		}
 		if cancelled := backoff.Wait(ctx); cancelled != nil {
-			return Log{}, fmt.Errorf("%w: %w", cancelled, err)
+			return none, fmt.Errorf("%w: %w", cancelled, err)
 		}
 	}
 }
@@ -70,10 +74,11 @@ func (p *Partition) describeLog(ctx context.Context) (l Log, err error) {
 }
 
 type topicInfo struct {
-	cluster    string
-	id         [16]byte // zero if the brokers assign no topic ids
-	partitions int
-	err        error
+	cluster      string
+	id           [16]byte // zero if the brokers assign no topic ids
+	partitions   int
+	leaderEpochs map[int32]int32 // by partition
+	err          error
 }
 
 func differentTopics(a, b [16]byte) bool { return a != b && a != [16]byte{} && b != [16]byte{} }
@@ -87,7 +92,14 @@ func (t topicInfo) offsetMetadata() string {
 	return fmt.Sprintf("%s%x", t.offsetMetadataPrefix(), t.id)
 }
 
-func (t topicInfo) offsetMetadataPrefix() string { return "tenure/1 cluster=" + t.cluster + " topic=" }
+const offsetMetadataFormat = "tenure/1 cluster="
+
+func (t topicInfo) offsetMetadataPrefix() string { return offsetMetadataFormat + t.cluster + " topic=" }
+
+// mirrored reports whether an offset with this metadata was committed on another cluster.
+func (t topicInfo) mirrored(metadata string) bool {
+	return strings.HasPrefix(metadata, offsetMetadataFormat) && !strings.HasPrefix(metadata, t.offsetMetadataPrefix())
+}
 
 // recreatedSince reports whether an offset with this metadata belongs to an earlier topic of the same name. Offsets from
 // other consumers, from tools and from mirrored clusters are trusted.
@@ -118,6 +130,10 @@ func (f *fetcher) describe(ctx context.Context, broker kmsg.Requestor, topics ..
 			continue
 		}
 		info := topicInfo{id: t.TopicID, partitions: len(t.Partitions), err: txnclient.CodeError("Metadata", t.ErrorCode)}
+		info.leaderEpochs = make(map[int32]int32, len(t.Partitions))
+		for _, p := range t.Partitions {
+			info.leaderEpochs[p.Partition] = p.LeaderEpoch
+		}
 		if resp.ClusterID != nil {
 			info.cluster = *resp.ClusterID
 		}

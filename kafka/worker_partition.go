@@ -28,15 +28,16 @@ type Partition struct {
 	changed signal // wakes Next and Poll
 	taken   signal // wakes a fetcher that waits for buffer space
 
-	mu        sync.Mutex
-	writer    *Writer // nil without transactions
-	buffer    recordBuffer
-	paused    bool
-	fetchErr  error     // why fetching has stopped
-	topic     topicInfo // the topic that this call of Work reads
-	announced int       // the partition count that Work last saw
-	start     int64     // the committed offset when Work was called, or -1
-	committed int64     // the last committed offset, or -1
+	mu         sync.Mutex
+	writer     *Writer // nil without transactions
+	buffer     recordBuffer
+	paused     bool
+	fetchErr   error     // why fetching has stopped
+	topic      topicInfo // the topic that this call of Work reads
+	announced  int       // the partition count that Work last saw
+	start      int64     // the committed offset when Work was called, or -1
+	startEpoch int32     // the leader epoch of start, or -1
+	committed  int64     // the last committed offset, or -1
 }
 
 // Batch is the result of [Partition.Poll].
@@ -51,6 +52,8 @@ type Batch struct {
 	Gap bool
 	// Partitions is the topic's partition count, which the worker refreshes every few seconds.
 	Partitions int
+	// Epoch is the leader epoch to store with Next, for [Partition.Verify]. It is -1 if it is unknown.
+	Epoch int32
 }
 
 // Tenure returns the partition's tenure. Pass its token with every effect outside Kafka (package fence).
@@ -75,6 +78,14 @@ func (p *Partition) Start() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.start
+}
+
+// StartEpoch returns the leader epoch that was committed with [Partition.Start]. It is -1 if there was none, or if a worker
+// committed the offset on another cluster.
+func (p *Partition) StartEpoch() int32 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.startEpoch
 }
 
 // Writer returns the fenced producer that [Partition.CommitWith] uses, for writes that commit no offset. It is nil
@@ -190,20 +201,28 @@ func receive[T any](ctx context.Context, p *Partition, c <-chan T) (value T, err
 // StartAt seeks to the first record at or after offset, for work that stores its own offset. It is refused once this
 // call of Work has received records.
 func (p *Partition) StartAt(ctx context.Context, offset int64) error {
+	p.mu.Lock()
+	at := p.buffer.position
+	p.mu.Unlock()
+	if at.Offset != offset { // otherwise keep the committed leader epoch, which reveals a truncation
+		at = kgo.EpochOffset{Epoch: -1, Offset: offset}
+	}
+	return p.StartAtEpoch(ctx, at)
+}
+
+// StartAtEpoch is [Partition.StartAt] for a result of [Partition.Verify]. The epoch lets the fetch detect a later truncation.
+func (p *Partition) StartAtEpoch(ctx context.Context, at kgo.EpochOffset) error {
 	if ctx == nil {
 		return ctxutil.ErrNil
 	}
-	if offset < 0 {
-		return ownership.Invalid("offset", offset, "must not be negative", "omit StartAt to start at the committed offset")
+	if at.Offset < 0 {
+		return ownership.Invalid("offset", at.Offset, "must not be negative", "omit StartAt to start at the committed offset")
 	}
 	p.mu.Lock()
-	late, at := p.buffer.delivered >= 0, p.buffer.position
+	late := p.buffer.delivered >= 0
 	p.mu.Unlock()
 	if late {
-		return ownership.Invalid("offset", offset, "must be given before the first Next", "return an error from Work to start again")
-	}
-	if at.Offset != offset { // otherwise keep the committed leader epoch, which reveals a truncation
-		at = kgo.EpochOffset{Epoch: -1, Offset: offset}
+		return ownership.Invalid("offset", at.Offset, "must be given before the first Next", "return an error from Work to start again")
 	}
 	seek := fetchCommand{p: p, op: fetchStart, at: at, done: make(chan struct{})}
 	p.w.fetcher.submit(seek)

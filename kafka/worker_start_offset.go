@@ -120,6 +120,10 @@ func (f *fetcher) tryStart(ctx context.Context, requests []startRequest) (failed
 	// Topic ids are read before offsets: if a topic is recreated in between, the first fetch detects it.
 	topics := f.describe(ctx, f.client.Kgo, f.topics...)
 	offsets, fetchErr := f.fetchOffsets(ctx, requests)
+	op := fetchStart
+	if f.externalOffsets {
+		op = fetchAwaitStart
+	}
 	var starts []fetchCommand
 	for _, r := range requests {
 		topic, offset := topics[r.p.Topic()], offsets[r.p.key()]
@@ -136,7 +140,7 @@ func (f *fetcher) tryStart(ctx context.Context, requests []startRequest) (failed
 			r.p.pin(topic, offset)
 			if result.initial = f.initialOffset(r.p, topic, offset); result.initial == nil {
 				result.started = make(chan struct{})
-				starts = append(starts, fetchCommand{p: r.p, op: fetchStart, at: offset.EpochOffset, done: result.started, cancelled: r.ctx.Done()})
+				starts = append(starts, fetchCommand{p: r.p, op: op, at: offset.EpochOffset, done: result.started, cancelled: r.ctx.Done()})
 			}
 		}
 		r.result <- result
@@ -167,6 +171,10 @@ func (p *Partition) pin(topic topicInfo, offset committedOffset) {
 	p.mu.Lock()
 	recreated := differentTopics(p.topic.id, topic.id) || topic.recreatedSince(offset.metadata)
 	p.topic, p.announced, p.start, p.committed = topic, topic.partitions, offset.Offset, offset.Offset
+	p.startEpoch = offset.Epoch
+	if offset.Offset < 0 || topic.mirrored(offset.metadata) {
+		p.startEpoch = -1
+	}
 	p.mu.Unlock()
 	if recreated {
 		p.report(1, fmt.Errorf("starting %s: %w", p.g.slot.name, errTopicRecreated))

@@ -66,6 +66,11 @@ var kafkaFenceMutants = []mutant{
 	{"a fetch without a topic id is trusted", "kafka/worker_metadata.go", []string{"		fetched.TopicID = topic.id\n", ""}, "TestTopicRecreatedDuringBatch", ""},
 	{"an added partition starts at the end of its log", "kafka/worker_start_offset.go", []string{" || int(p.ID()) >= first.partitions", ""}, "TestWorkerConsumesAddedPartitions", ""},
 	{"expired records are skipped without a report", "kafka/worker_buffer.go", []string{" || first > expected && logStart > expected", ""}, "TestExpiredRecordsAreReported", ""},
+	{"the end of a leader epoch is ignored", "kafka/worker_verify.go", []string{"if end.Offset >= 0 && end.Offset < at.Offset {", "if false {"}, "TestVerify$", ""},
+	{"an older epoch's end confirms a position", "kafka/worker_verify.go", []string{" && end.Epoch == at.Epoch", ""}, "TestVerify$", ""},
+	{"a deposed leader proves a truncation", "kafka/worker_verify.go", []string{"p.newestLeaderEpoch(ctx)}", "-1}"}, "TestVerifyDistrustsLowHighWatermark", ""},
+	{"a lagging high watermark proves a truncation", "kafka/worker_verify.go", []string{" || at.Epoch < l.epoch", ""}, "TestVerifyDistrustsLowHighWatermark", ""},
+	{"a fetch from an external offset continues after data loss", "kafka/worker_fetch.go", []string{"if f.externalOffsets &&", "if false &&"}, "TestExternalOffsetsNeverReset", ""},
 	{"a Suspect tenure commits an offset", "kafka/worker_commit.go", []string{"err := t.CanCommit(); err != nil", "err := t.Err(); err != nil"}, "TestNoCommitWhileSuspect", ""},
 	{"a transaction commits although its offset timed out", "kafka/writer_produce.go", []string{
 		"\tif err == nil || offsetErr != nil &&", "\tif offsetErr != nil &&",
