@@ -45,7 +45,7 @@ func (a *applier) write(ctx context.Context, records []*kgo.Record, end position
 		if n == len(records) {
 			return end
 		}
-		return at(*end.source, records[n].Offset)
+		return end.before(records[n].Offset)
 	}
 	// The window restarts small after a rejection, or each bad record would cost a pass over all the remaining ones.
 	for window := len(records); len(records) > 0; {

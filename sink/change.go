@@ -2,13 +2,13 @@ package sink
 
 import (
 	"fmt"
-	"slices"
 
-	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/internal/sinkpos"
 )
 
 // Change describes a source that differs from the one the stored offset belongs to, so that continuing could lose records
-// or misplace keys. It is the error that blocks the partition until Config.Accept returns true.
+// or misplace keys. It is the error that blocks the partition until Config.Accept returns true. The block is stored
+// with the offset, so it outlasts restarts and changes of owner.
 type Change struct {
 	Kind ChangeKind
 	// Topic and Partition name the Kafka partition.
@@ -28,8 +28,8 @@ type ChangeKind string
 const (
 	// Expired means that retention or DeleteRecords removed offsets that the sink had not read.
 	Expired ChangeKind = "records are gone"
-	// Truncated means that the log ends before the stored offset, as after an unclean leader election or a restore. New
-	// records reuse the offsets of records that were already written.
+	// Truncated means that the log was cut before the stored offset, as after an unclean leader election or a restore. It
+	// may have grown back since. New records reuse the offsets of records that were already written.
 	Truncated ChangeKind = "the log ends before the stored offset"
 	// Recreated means that the topic was deleted and created again. Its unread records are lost, and offsets restart.
 	Recreated ChangeKind = "the topic was created anew"
@@ -43,25 +43,15 @@ func (c *Change) Error() string {
 		c.Topic, c.Partition, c.Kind, c.Stored, c.Was, c.Is, c.Next)
 }
 
-// detectChange returns the first difference between the stored and the current source, or nil. accepted is the stored
-// source with that one difference removed.
-func detectChange(is, was source, next int64, l kafka.Log) (c *Change, accepted source) {
-	change := func(k ChangeKind, to int64) *Change {
-		return &Change{Kind: k, Topic: is.topic, Partition: is.partition, Was: was.String(), Is: is.String(), Stored: next, Next: to}
+var changeKinds = map[sinkpos.Kind]ChangeKind{
+	sinkpos.Expired: Expired, sinkpos.Truncated: Truncated, sinkpos.Recreated: Recreated, sinkpos.Repartitioned: Repartitioned,
+}
+
+// decide returns the change as an error, unless Config.Accept accepts it.
+func (s *runner) decide(c sinkpos.Change) error {
+	change := Change{Kind: changeKinds[c.Kind], Topic: c.Is.Topic, Partition: c.Is.Partition, Was: c.Was.String(), Is: c.Is.String(), Stored: c.Stored, Next: c.Next}
+	if s.cfg.Accept == nil || !s.cfg.Accept(change) {
+		return &change
 	}
-	accepted = was
-	switch {
-	case was.topicID != is.topicID:
-		accepted.topicID, accepted.truncations = is.topicID, nil
-		return change(Recreated, l.Start), accepted
-	case next < l.Start:
-		return change(Expired, l.Start), accepted
-	case next > l.End:
-		accepted.truncations = append(slices.Clip(was.truncations), l.End)
-		return change(Truncated, l.End), accepted
-	case was.partitions != is.partitions:
-		accepted.partitions = is.partitions
-		return change(Repartitioned, next), accepted
-	}
-	return nil, was
+	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -25,11 +26,8 @@ func (s *runner) consume(ctx context.Context, p *kafka.Partition) error {
 	if err != nil {
 		return err
 	}
-	src, err := s.reconcile(ctx, p, offsets)
+	reader, err := s.openReader(ctx, p, offsets)
 	if err != nil {
-		return err
-	}
-	if err := s.seek(ctx, p, offsets.position()); err != nil {
 		return err
 	}
 	writing, stop := s.drainContext(ctx, p.Tenure())
@@ -37,42 +35,19 @@ func (s *runner) consume(ctx context.Context, p *kafka.Partition) error {
 	defer commitGroupOffsets(writing, p, &progress)()
 	for {
 		progress.Store(*offsets.position().next)
-		batch, err := p.Poll(ctx)
-		switch {
-		case err != nil:
+		records, err := reader.Next(ctx)
+		if err != nil {
 			return err
-		case batch.Gap:
-			resumed := batch.Next
-			if len(batch.Records) > 0 {
-				resumed = batch.Records[0].Offset
-			}
-			if stored := offsets.position(); resumed < *stored.next {
-				s.rewinds.Store(stored.String(), resumed)
-			}
-			return fmt.Errorf("the log does not continue at %v; restarting to find out why", offsets.position())
-		case batch.Partitions > src.partitions:
-			return fmt.Errorf("the topic has grown from %d to %d partitions; restarting to ask Config.Accept", src.partitions, batch.Partitions)
-		case len(batch.Records) == 0:
-			// Store the position past markers and aborted records, or their expiry would look like data loss.
-			err = offsets.commit(writing, at(src.String(), batch.Next))
-		default:
-			err = write(writing, batch.Records, at(src.String(), batch.Next))
+		}
+		if end := encodePosition(reader.Position()); len(records) == 0 {
+			err = offsets.commit(writing, end)
+		} else {
+			err = write(writing, records, end)
 		}
 		if err != nil {
 			return err
 		}
 	}
-}
-
-// seek starts fetching at the stored position. If the brokers do not know the leader epoch of the group's offset, as after
-// mirroring, the fetch restarts at the start of the log and the worker reports that. Seeking away first drops the epoch.
-func (s *runner) seek(ctx context.Context, p *kafka.Partition, to position) error {
-	if _, rewound := s.rewinds.Load(to.String()); rewound {
-		if err := p.StartAt(ctx, 0); err != nil {
-			return err
-		}
-	}
-	return p.StartAt(ctx, *to.next)
 }
 
 // drainContext returns the context for writes. In an orderly stop it outlives ctx by half of the remaining time, so that
@@ -104,66 +79,31 @@ func (s *runner) settle(ctx context.Context, t *ownership.Tenure, settle func(co
 
 func (s *runner) drain() time.Duration { return s.cfg.Kafka.Timing.WithDefaults().Drain }
 
-// reconcile compares the stored position with the log, asks Accept about each change, and stores the result. A partition
-// without a position starts at the group's offset, or else at the start of the log.
-func (s *runner) reconcile(ctx context.Context, p *kafka.Partition, offsets store) (source, error) {
-	log, err := p.Log(ctx)
+// openReader starts reading at the stored position, unless a change blocks the partition.
+func (s *runner) openReader(ctx context.Context, p *kafka.Partition, offsets store) (*sinkpos.Reader, error) {
+	save := func(ctx context.Context, to sinkpos.Position) error { return offsets.commit(ctx, encodePosition(to)) }
+	cells := offsets.position()
+	if cells.next == nil {
+		return s.positions.Open(ctx, p, nil, save)
+	}
+	if strings.HasPrefix(orZero(cells.source), sealPrefix) {
+		return nil, errors.New("the partition has moved to the journal; set Config.Journal in this process too")
+	}
+	stored, err := cells.decode()
 	if err != nil {
-		return source{}, err
+		return nil, fmt.Errorf("%v: %w", offsets, err)
 	}
-	if log.TopicID != p.TopicID() {
-		return source{}, errors.New("the topic was recreated during the takeover; restarting")
+	if stored.Topic != p.Topic() || stored.Partition != p.ID() {
+		return nil, fmt.Errorf("%v belongs to %q, not to %s/%d; make Config.Partition return a distinct key for each Kafka partition", offsets, stored.Source, p.Topic(), p.ID())
 	}
-	s.partitionCounts.LoadOrStore(p.Topic(), log.Partitions)
-	current, stored := sourceOf(p.Topic(), p.ID(), log), offsets.position()
-	was, next := current, p.Start()
-	if stored.next != nil {
-		if strings.HasPrefix(orZero(stored.source), sealPrefix) {
-			return source{}, errors.New("the partition has moved to the journal; set Config.Journal in this process too")
-		}
-		var ok bool
-		if was, ok = parseSource(orZero(stored.source)); !ok || !was.samePartition(current) {
-			return source{}, fmt.Errorf("%v belongs to %q, not to %s/%d; make Config.Partition return a distinct key for each Kafka partition", offsets, orZero(stored.source), p.Topic(), p.ID())
-		}
-		next = *stored.next
-		// A truncated log that has grown past the stored offset looks intact. Only the fetch has seen where it diverged.
-		if diverged, ok := s.rewinds.Load(stored.String()); ok && diverged.(int64) > log.Start {
-			log.End = min(log.End, diverged.(int64))
-		}
-	} else {
-		if next < 0 {
-			next = log.Start
-		}
-		if was.partitions, err = s.partitionsBefore(ctx, current); err != nil {
-			return source{}, err
-		}
-	}
-	for {
-		c, accepted := detectChange(current, was, next, log)
-		if c == nil {
-			break
-		}
-		if s.cfg.Accept == nil || !s.cfg.Accept(*c) {
-			return source{}, c
-		}
-		was, next = accepted, c.Next
-	}
-	current.truncations = was.truncations
-	if to := at(current.String(), next); !stored.equal(to) {
-		err = offsets.commit(ctx, to)
-	}
-	return current, err
+	return s.positions.Open(ctx, p, &stored, save)
 }
 
-// partitionsBefore returns the partition count that the sink knew before it met a partition without a position. That tells
-// an added partition from the sink's first start. Partition 0 always exists, so its position remembers the count.
-func (s *runner) partitionsBefore(ctx context.Context, current source) (int, error) {
-	if first, _ := s.partitionCounts.Load(current.topic); first.(int) < current.partitions {
-		return first.(int), nil
+// storedCount is sinkpos.Tracker.StoredCount.
+func (s *runner) storedCount(ctx context.Context, topic string) (int, error) {
+	text, err := s.layout.storedSource(ctx, topic, 0)
+	if zero, invalid := sinkpos.ParseText(text, 0); invalid == nil && zero.Topic == topic {
+		return zero.Partitions, err
 	}
-	text, err := s.layout.storedSource(ctx, current.topic, 0)
-	if zero, ok := parseSource(text); ok && zero.topic == current.topic {
-		return zero.partitions, err
-	}
-	return current.partitions, err
+	return 0, err
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
@@ -54,9 +55,13 @@ type keyGroup struct {
 }
 
 func (w *keyedWriter) write(ctx context.Context, records []*kgo.Record, end position) error {
+	batchEnd, err := end.decode()
+	if err != nil {
+		return err
+	}
 	for len(records) > 0 {
 		groups, n, cause := w.groupByKey(records)
-		if err := w.writeGroups(ctx, groups, *end.source); err != nil {
+		if err := w.writeGroups(ctx, groups, batchEnd.Short()); err != nil {
 			return err
 		}
 		if cause == nil {
@@ -106,8 +111,8 @@ func (w *keyedWriter) groupByKey(records []*kgo.Record) (groups []*keyGroup, n i
 	return groups, n, err
 }
 
-func (w *keyedWriter) writeGroups(ctx context.Context, groups []*keyGroup, src string) error {
-	err := forEachKey(groups, func(g *keyGroup) error { return w.writeGroup(ctx, g, src) })
+func (w *keyedWriter) writeGroups(ctx context.Context, groups []*keyGroup, end sinkpos.Position) error {
+	err := forEachKey(groups, func(g *keyGroup) error { return w.writeGroup(ctx, g, end) })
 	for _, g := range groups {
 		w.cache[g.encoded] = g.applier
 	}
@@ -116,7 +121,7 @@ func (w *keyedWriter) writeGroups(ctx context.Context, groups []*keyGroup, src s
 }
 
 // writeGroup takes the key over if necessary, skips duplicates and writes the remaining records.
-func (w *keyedWriter) writeGroup(ctx context.Context, g *keyGroup, src string) error {
+func (w *keyedWriter) writeGroup(ctx context.Context, g *keyGroup, end sinkpos.Position) error {
 	if g.applier == nil {
 		to, err := w.data.takeOver(ctx, w.tenure, g.key)
 		if causedByRecord(err) { // the server refuses the key
@@ -126,17 +131,18 @@ func (w *keyedWriter) writeGroup(ctx context.Context, g *keyGroup, src string) e
 		}
 		g.applier = w.s.newApplier(to, w.tenure, g.key)
 	}
-	next, err := firstUnwritten(g.applier.store, src)
+	written, err := keyPosition(g.applier.store, end.Source)
 	if err != nil {
 		return err
 	}
 	records := g.records
-	for len(records) > 0 && records[0].Offset < next {
+	// After a crash a key can be ahead of its Kafka partition's position. Only the key shows a truncation between the two.
+	for len(records) > 0 && records[0].Offset < written.Next && !written.Replaced(records[0]) {
 		records = records[1:]
 		e := fence.VerdictEvent{Stamp: fence.StampOf(w.tenure), Verdict: fence.Duplicate}
 		ownership.Each(w.s.cfg.Table.Hooks, func(h fence.HookVerdict) { h.OnVerdict(e) })
 	}
-	return g.applier.write(ctx, records, at(src, g.records[len(g.records)-1].Offset+1))
+	return g.applier.write(ctx, records, encodePosition(end.Before(g.records[len(g.records)-1].Offset+1)))
 }
 
 func (w *keyedWriter) rejectAll(records []*kgo.Record, cause error) error {
@@ -148,25 +154,24 @@ func (w *keyedWriter) rejectAll(records []*kgo.Record, cause error) error {
 	return nil
 }
 
-// firstUnwritten returns the offset in src below which a key's records are duplicates.
-func firstUnwritten(key store, src string) (int64, error) {
-	stored := key.position()
-	if stored.next == nil || orZero(stored.source) == src {
-		return orZero(stored.next), nil
+// keyPosition returns the position in a source below which a key's records are duplicates.
+func keyPosition(key store, is sinkpos.Source) (none sinkpos.Position, _ error) {
+	if key.position().next == nil {
+		return none, nil
 	}
-	was, ok := parseSource(orZero(stored.source))
-	is, _ := parseSource(src)
+	was, err := key.position().decode()
 	switch {
-	case ok && was.topicID != is.topicID && was.topic == is.topic: // the topic was recreated
-		return 0, nil
-	case ok && was.samePartition(is): // partitions were added, or the log was truncated
-		next := *stored.next
-		for _, end := range is.truncations[min(len(was.truncations), len(is.truncations)):] {
-			next = min(next, end)
+	case err != nil:
+		return none, fmt.Errorf("%v: %w", key, err)
+	case was.TopicID != is.TopicID && was.Topic == is.Topic: // the topic was recreated
+		return none, nil
+	case was.SamePartition(is):
+		for _, end := range is.Truncations[min(len(was.Truncations), len(is.Truncations)):] {
+			was.Next = min(was.Next, end)
 		}
-		return next, nil
-	case ok && was.topicID == is.topicID && was.partitions < is.partitions: // the key has moved to this partition
-		return 0, nil
+		return was, nil
+	case was.TopicID == is.TopicID && was.Partitions < is.Partitions: // the key has moved to this partition
+		return none, nil
 	}
-	return 0, fmt.Errorf("%v belongs to %q, not to %s; all records of a key must be in one Kafka partition", key, orZero(stored.source), src)
+	return none, fmt.Errorf("%v belongs to %q, not to %s; all records of a key must be in one Kafka partition", key, was.Source, is)
 }

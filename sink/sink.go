@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/gocql/gocql"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -96,8 +96,7 @@ type runner struct {
 	load   Load
 	layout layout
 
-	partitionCounts sync.Map // topic name to the first partition count seen
-	rewinds         sync.Map // text of a stored position to the lower offset at which its log continued
+	positions *sinkpos.Tracker
 }
 
 // layout decides where positions and data are stored.
@@ -140,10 +139,9 @@ func run(ctx context.Context, cfg Config, load Load, invalid error) error {
 		return err
 	}
 	s.load = load
-	// An offset that is out of range resets to the start of the log, which consume then sees as a gap.
-	start := kgo.NewOffset().AtStart()
-	opts := append(slices.Clip(cfg.Client), kgo.ConsumeStartOffset(start), kgo.ConsumeResetOffset(start))
-	w, err := kafka.NewWorker(ctx, kafka.WorkerConfig{Config: cfg.Kafka, Work: s.consume, MaxBatch: cfg.maxBatch()}, opts...)
+	s.positions = &sinkpos.Tracker{Decide: s.decide, StoredCount: s.storedCount}
+	opts := append(slices.Clip(cfg.Client), kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()))
+	w, err := kafka.NewWorker(ctx, kafka.WorkerConfig{Config: cfg.Kafka, Work: s.consume, ExternalOffsets: true, MaxBatch: cfg.maxBatch()}, opts...)
 	if err != nil {
 		return err
 	}

@@ -251,3 +251,52 @@ func TestKafkaRecreatedTopicBlocksUntilAccepted(t *testing.T) {
 		t.Errorf("%d records were repeated", repeats)
 	}
 }
+
+// The group's offset is 9 and the log ends at 6. It grows to 12 in the same epoch, so only the stored block shows the change.
+func TestKafkaBlockOutlastsRegrowth(t *testing.T) {
+	t.Parallel()
+	p := newPipeline(newDatabase(t, sqlfence.SQLite), 1)
+	p.send(6)
+	var offsets kadm.Offsets
+	offsets.AddOffset(p.spec.Topic, 0, 9, -1)
+	await(t, func() error { return p.admin.CommitAllOffsets(t.Context(), p.spec.Topic, offsets) })
+	var accept atomic.Bool
+	startBlocked := func() (stop func()) {
+		var asked atomic.Bool
+		cfg := p.spec.config()
+		cfg.Fence = p.fence(sqlfence.Config{})
+		cfg.Accept = func(c sqlsink.Change) bool {
+			if want := (sqlsink.Change{Kind: sqlsink.Truncated, Topic: p.spec.Topic, Stored: 9, Next: 6}); c != want {
+				t.Errorf("change %+v, want %+v", c, want)
+			}
+			asked.Store(true)
+			return accept.Load()
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() {
+			if err := sqlsink.Run(ctx, cfg, insert); err != nil {
+				t.Log(err)
+			}
+		})
+		t.Cleanup(running.Wait)
+		await(t, func() error {
+			if rows := p.number("SELECT count(*) FROM effects"); rows > 0 {
+				t.Fatalf("%d records were stored without Accept", rows)
+			}
+			if !asked.Load() {
+				return errors.New("no change was reported")
+			}
+			return nil
+		})
+		return func() { cancel(); running.Wait() }
+	}
+	stop := startBlocked()
+	p.send(6)
+	stop()
+	startBlocked()
+	accept.Store(true)
+	if repeats := p.awaitStored(6); repeats != 0 {
+		t.Errorf("%d records were repeated", repeats)
+	}
+}

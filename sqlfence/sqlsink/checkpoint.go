@@ -2,17 +2,17 @@ package sqlsink
 
 import (
 	"context"
-	"encoding/hex"
-	"encoding/json"
-	"errors"
+	"database/sql"
 	"fmt"
 
+	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/kafka"
-	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/sqlfence"
 )
 
 // Change reports that the stored offset no longer fits the log, so continuing could lose records. It is the error that
-// blocks the partition until Config.Accept returns true.
+// blocks the partition until Config.Accept returns true. The block is stored with the offset, so it outlasts restarts and
+// changes of owner.
 type Change struct {
 	Kind      ChangeKind
 	Topic     string
@@ -35,71 +35,29 @@ func (c *Change) Error() string {
 	return fmt.Sprintf("%s/%d at offset %d: %s; set Config.Accept to continue at offset %d", c.Topic, c.Partition, c.Stored, c.Kind, c.Next)
 }
 
-const checkpointFormat = 1
+var changeKinds = map[sinkpos.Kind]ChangeKind{sinkpos.Expired: Expired, sinkpos.Truncated: Truncated, sinkpos.Recreated: Recreated}
 
-// checkpoint is a partition's stored position, as JSON.
-type checkpoint struct {
-	Format  int    `json:"format"`
-	TopicID string `json:"topic_id"`
-	Next    int64  `json:"next"`
-	// Rewound is the offset below Next at which a fetch resumed. It is stored because a truncated log looks intact once it
-	// has grown past Next again.
-	Rewound *int64 `json:"rewound,omitempty"`
-}
-
-func (at checkpoint) encode() string {
-	text, _ := json.Marshal(at) // strings and numbers always encode
-	return string(text)
-}
-
-func (at *checkpoint) noteGap(batch kafka.Batch) {
-	resumed := batch.Next
-	if len(batch.Records) > 0 {
-		resumed = batch.Records[0].Offset
+// decide returns the change as an error, unless Config.Accept accepts it.
+func (c Config) decide(found sinkpos.Change) error {
+	change := Change{Kind: changeKinds[found.Kind], Topic: found.Is.Topic, Partition: found.Is.Partition, Stored: found.Stored, Next: found.Next}
+	if c.Accept == nil || !c.Accept(change) {
+		return &change
 	}
-	if resumed < at.Next {
-		at.Rewound = &resumed
-	}
+	return nil
 }
 
-// compare returns how the log has changed, or "", and the offset at which to continue.
-func (at checkpoint) compare(log kafka.Log) (ChangeKind, int64) {
-	switch {
-	case at.TopicID != hex.EncodeToString(log.TopicID[:]):
-		return Recreated, log.Start
-	case at.Next < log.Start:
-		return Expired, log.Start
-	case at.Rewound != nil && (*at.Rewound > log.Start || at.Next <= log.End):
-		return Truncated, max(log.Start, min(*at.Rewound, log.End))
-	case at.Next > log.End:
-		return Truncated, log.End
+// openReader starts reading at the checkpoint, unless a change blocks the partition.
+func openReader(ctx context.Context, positions *sinkpos.Tracker, p *kafka.Partition, w *sqlfence.Writer) (*sinkpos.Reader, error) {
+	save := func(ctx context.Context, to sinkpos.Position) error {
+		_, err := w.WriteCheckpoint(ctx, to.JSON(), func(context.Context, *sql.Tx) error { return nil })
+		return err
 	}
-	return "", at.Next
-}
-
-// resume checks the stored checkpoint against the log and returns where to start.
-func (c Config) resume(ctx context.Context, p *kafka.Partition, stored string) (checkpoint, error) {
-	log, err := p.Log(ctx)
+	if w.Checkpoint() == "" {
+		return positions.Open(ctx, p, nil, save)
+	}
+	stored, err := sinkpos.ParseJSON(w.Checkpoint())
 	if err != nil {
-		return checkpoint{}, err
+		return nil, err
 	}
-	if log.TopicID != p.TopicID() {
-		return checkpoint{}, errors.New("the topic was recreated during the takeover; restarting")
-	}
-	start := checkpoint{Format: checkpointFormat, TopicID: hex.EncodeToString(log.TopicID[:]), Next: p.Start()}
-	if start.Next < 0 {
-		start.Next = log.Start
-	}
-	var at checkpoint
-	if stored == "" {
-		at = start
-	} else if json.Unmarshal([]byte(stored), &at) != nil || at.Format != checkpointFormat {
-		return at, ownership.Invalid("the stored checkpoint", fmt.Sprintf("%.80q", stored), fmt.Sprintf("must have format %d", checkpointFormat), "upgrade Tenure, and keep other writers off this fence")
-	}
-	change := Change{Topic: p.Topic(), Partition: p.ID(), Stored: at.Next}
-	if change.Kind, change.Next = at.compare(log); change.Kind != "" && (c.Accept == nil || !c.Accept(change)) {
-		return at, &change
-	}
-	start.Next = change.Next
-	return start, nil
+	return positions.Open(ctx, p, &stored, save)
 }

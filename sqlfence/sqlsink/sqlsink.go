@@ -5,12 +5,12 @@ package sqlsink
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/sqlfence"
@@ -38,8 +38,9 @@ func Run(ctx context.Context, cfg Config, apply Apply) error {
 	if cfg.Fence == nil || apply == nil {
 		return fmt.Errorf("sqlsink.Run: %w", ownership.Invalid("Fence or apply", "nil", "must not be nil", "pass a fence from sqlfence.New, and a function"))
 	}
-	work := func(ctx context.Context, p *kafka.Partition) error { return cfg.consume(ctx, p, apply) }
-	worker, err := kafka.NewWorker(ctx, kafka.WorkerConfig{Config: cfg.Kafka, Work: work}, cfg.Client...)
+	positions := &sinkpos.Tracker{Decide: cfg.decide}
+	work := func(ctx context.Context, p *kafka.Partition) error { return cfg.consume(ctx, positions, p, apply) }
+	worker, err := kafka.NewWorker(ctx, kafka.WorkerConfig{Config: cfg.Kafka, Work: work, ExternalOffsets: true}, cfg.Client...)
 	if err != nil {
 		return fmt.Errorf("sqlsink.Run: %w", err)
 	}
@@ -49,22 +50,19 @@ func Run(ctx context.Context, cfg Config, apply Apply) error {
 
 // consume writes one partition. After any error the worker calls it again, and the takeover rereads the checkpoint. That also
 // settles a commit whose outcome was unknown.
-func (c Config) consume(ctx context.Context, p *kafka.Partition, apply Apply) error {
+func (c Config) consume(ctx context.Context, positions *sinkpos.Tracker, p *kafka.Partition, apply Apply) error {
 	w, err := c.Fence.TakeOver(ctx, p.Tenure(), fmt.Sprintf("%s/%s/%d", c.Kafka.Group, p.Topic(), p.ID()))
 	if err != nil {
 		return err
 	}
-	at, err := c.resume(ctx, p, w.Checkpoint())
+	reader, err := openReader(ctx, positions, p, w)
 	if err != nil {
-		return err
-	}
-	if err := p.StartAt(ctx, at.Next); err != nil {
 		return err
 	}
 	draining, stop := ctxutil.CancelWith(context.WithoutCancel(ctx), p.Tenure().CommitContext())
 	defer stop()
 	commit := func(records []*kgo.Record) error {
-		_, err := w.WriteCheckpoint(draining, at.encode(), func(ctx context.Context, tx *sql.Tx) error {
+		_, err := w.WriteCheckpoint(draining, reader.Position().JSON(), func(ctx context.Context, tx *sql.Tx) error {
 			if len(records) == 0 {
 				return nil
 			}
@@ -72,21 +70,16 @@ func (c Config) consume(ctx context.Context, p *kafka.Partition, apply Apply) er
 		})
 		return err
 	}
-	// Empty batches commit too. Otherwise expired transaction markers would look like lost records.
-	for batch := (kafka.Batch{Next: at.Next}); ; {
-		at.Next = batch.Next
-		if err := commit(batch.Records); err != nil {
+	for {
+		if _, err := p.CommitOffset(draining, reader.Position().Next); err != nil { // for lag monitoring
 			return err
 		}
-		if _, err := p.CommitOffset(draining, at.Next); err != nil { // for lag monitoring
+		records, err := reader.Next(ctx)
+		if err != nil {
 			return err
 		}
-		if batch, err = p.Poll(ctx); err != nil {
+		if err := commit(records); err != nil {
 			return err
-		}
-		if batch.Gap {
-			at.noteGap(batch)
-			return errors.Join(fmt.Errorf("the log does not continue at offset %d; restarting to find out why", at.Next), commit(nil))
 		}
 	}
 }

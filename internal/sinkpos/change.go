@@ -1,0 +1,113 @@
+package sinkpos
+
+import "slices"
+
+// Kind says what has changed. Its values are stored.
+type Kind string
+
+// The kinds of changes. Package sink describes them.
+const (
+	Expired       Kind = "expired"
+	Truncated     Kind = "truncated"
+	Recreated     Kind = "recreated"
+	Repartitioned Kind = "repartitioned"
+)
+
+// Change is one difference between a position and the log.
+type Change struct {
+	Kind    Kind
+	Was, Is Source
+	Stored  int64
+	Next    int64 // where the sink continues if the change is accepted
+}
+
+// observation is what the brokers say about a position.
+type observation struct {
+	source     Source
+	start, end int64
+	common     int64 // the log agrees with Position.Epochs up to this offset
+	epoch      int32 // a leader epoch that the brokers confirm for common, or -1
+}
+
+// note adds an observation to the facts in p.Block.
+func (p *Position) note(log observation) {
+	if p.TopicID != log.source.TopicID {
+		return
+	}
+	read := p.lastRead().Offset
+	located := log.common < read
+	if located {
+		p.noteDivergence(log.common)
+	}
+	if p.rewound != nil && log.start < read && (*p.rewound > log.start || !located) {
+		p.noteDivergence(max(log.start, *p.rewound))
+	}
+	p.rewound = nil
+	if len(p.Epochs) == 1 && (!located || p.Epochs[0].Epoch < 0) { // adopt an epoch that this cluster knows
+		p.Epochs = slices.Clone(p.Epochs)
+		p.Epochs[0].Epoch = log.epoch
+	}
+	p.Block.Partitions = max(p.Block.Partitions, log.source.Partitions) // a lower count is stale metadata
+}
+
+func (p *Position) noteDivergence(offset int64) {
+	if p.Block.Diverged == nil || offset < *p.Block.Diverged {
+		p.Block.Diverged = &offset
+	}
+}
+
+// moved reports whether an operator has changed the offset.
+func (p Position) moved() bool { return p.lastRead().Offset != p.Next }
+
+// followMove adopts an offset that an operator has set. An offset within the log answers an expiry or a truncation.
+func (p *Position) followMove(log observation) {
+	p.seek(p.Next)
+	p.Block.Kind = ""
+	if p.Block.Diverged != nil && p.Next <= log.end {
+		p.acceptDivergence()
+	}
+}
+
+func (p *Position) acceptDivergence() {
+	p.Truncations = append(slices.Clip(p.Truncations), *p.Block.Diverged)
+	p.Block.Diverged = nil
+}
+
+// firstChange returns the change to decide next, or nil. The observation must have been noted.
+func (p Position) firstChange(log observation) *Change {
+	change := func(kind Kind, next int64) *Change {
+		return &Change{Kind: kind, Was: p.Source, Is: log.source, Stored: p.Next, Next: next}
+	}
+	switch {
+	case p.TopicID != log.source.TopicID:
+		return change(Recreated, log.start)
+	case p.Block.Diverged != nil:
+		return change(Truncated, *p.Block.Diverged)
+	case p.Next < log.start || p.Block.Kind == Expired:
+		return change(Expired, max(p.Next, log.start))
+	case p.Partitions != p.Block.Partitions:
+		log.source.Partitions = p.Block.Partitions
+		return change(Repartitioned, p.Next)
+	}
+	return nil
+}
+
+// accept removes one change. Others may remain. epoch is that of the observation.
+func (p *Position) accept(c Change, epoch int32) {
+	p.Block.Kind = ""
+	switch c.Kind {
+	case Recreated:
+		*p = Position{Source: p.Source}
+		p.TopicID = c.Is.TopicID
+		p.Truncations = nil
+		p.seek(c.Next)
+	case Expired:
+		p.seek(c.Next)
+	case Truncated:
+		p.acceptDivergence()
+		p.seek(c.Next)
+		p.Epochs[0].Epoch = epoch // reveals another truncation during the decision
+	case Repartitioned:
+		p.Partitions = c.Is.Partitions
+	}
+}
