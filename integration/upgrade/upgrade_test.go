@@ -1,12 +1,14 @@
 //go:build linux
 
-// Package upgrade_test runs a binary built from the released library beside one built from the current library.
+// Package upgrade_test runs a binary built from each released library beside one built from the current library.
 package upgrade_test
 
 import (
 	"bufio"
 	"cmp"
+	"database/sql"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"os/exec"
@@ -19,6 +21,7 @@ import (
 	"time"
 
 	"github.com/gocql/gocql"
+	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -29,13 +32,28 @@ func TestMain(m *testing.M) { os.Exit(cluster.Run(m)) }
 
 // TestUpgrade upgrades a running service and rolls it back. Both versions share tables, topics and groups.
 func TestUpgrade(t *testing.T) {
-	released, current := build(t)
-	d := newDeployment(t)
+	releases, err := os.ReadFile("../../.ci/released")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for commit := range strings.FieldsSeq(string(releases)) {
+		t.Run(commit[:7], func(t *testing.T) { testUpgrade(t, commit) })
+	}
+}
+
+// firstRelease has no shard sets, journals or SQL fences.
+const firstRelease = "ccf0474"
+
+func testUpgrade(t *testing.T, commit string) {
+	released, current := build(t, commit)
+	d := newDeployment(t, commit[:7])
 	d.setup(released)
+	t.Parallel()
 
 	old := d.start(released)
 	d.awaitOwns(old, "elected")
 	next := d.start(current) // on the released schema
+	d.awaitRoutes(old, next)
 	d.setup(current)
 	d.stop(old, syscall.SIGKILL)
 	d.awaitOwns(next, "elected")
@@ -44,14 +62,16 @@ func TestUpgrade(t *testing.T) {
 	d.awaitOwns(old, "elected")
 	d.awaitTotals()
 	old.signal(syscall.SIGTERM)
-	if got := d.totals(); !maps.Equal(got, d.want) {
-		t.Errorf("totals %v, want %v", got, d.want)
+	d.must(d.compareTotals())
+	d.checkBlock(released, current)
+	if d.sql != nil {
+		d.checkReplay(released, current, released)
 	}
 
 	slices.SortFunc(d.events, func(a, b event) int { return cmp.Compare(a.at, b.at) })
 	last := map[string]int64{}
 	for _, e := range d.events {
-		if e.number <= last[e.name] {
+		if e.number <= last[e.name] && !strings.Contains(e.name, "-route/") {
 			t.Errorf("%s: %d after %d", e.name, e.number, last[e.name])
 		}
 		last[e.name] = e.number
@@ -59,14 +79,15 @@ func TestUpgrade(t *testing.T) {
 	t.Logf("FIGURE %s: %d records, %d tokens and counter values checked", t.Name(), d.sent, len(d.events))
 }
 
-func build(t *testing.T) (released, current string) {
+func build(t *testing.T, commit string) (released, current string) {
 	dir := t.TempDir()
 	released, current = filepath.Join(dir, "released"), filepath.Join(dir, "current")
 	script := `set -euo pipefail
-		go build -o "$1/current" ./service
-		git -C ../.. archive "$(cat ../../.ci/released)" | tar -x -C "$1"
-		cp -r service "$1" && cd "$1" && go build -o released ./service`
-	if out, err := exec.CommandContext(t.Context(), "bash", "-c", script, "build", dir).CombinedOutput(); err != nil {
+		go build -tags "${2:0:7}" -o "$1/current" ./service
+		git -C ../.. archive "$2" | tar -x -C "$1"
+		cp -r service "$1/integration"
+		go build -C "$1/integration" -tags "${2:0:7}" -o "$1/released" ./service`
+	if out, err := exec.CommandContext(t.Context(), "bash", "-c", script, "build", dir, commit).CombinedOutput(); err != nil {
 		t.Fatalf("building both versions (this needs a clone with its history): %v\n%s", err, out)
 	}
 	return released, current
@@ -82,6 +103,24 @@ type event struct {
 type process struct {
 	cmd  *exec.Cmd
 	done chan struct{}
+	log  logBuffer
+}
+
+type logBuffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (b *logBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
+}
+
+func (b *logBuffer) lines() []string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return strings.Split(b.text.String(), "\n")
 }
 
 func (p *process) signal(s syscall.Signal) {
@@ -94,6 +133,7 @@ type deployment struct {
 	name     string
 	args     []string
 	db       *gocql.Session
+	sql      *sql.DB // nil for the first release
 	producer *kgo.Client
 	sent     int64
 	want     map[string]int64
@@ -102,10 +142,14 @@ type deployment struct {
 	events []event
 }
 
-func newDeployment(t *testing.T) *deployment {
+func newDeployment(t *testing.T, release string) *deployment {
 	nodes, brokers := cluster.Cassandra{}.ForTest(t).Addresses(), cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t).Addresses()
-	d := &deployment{T: t, name: fmt.Sprint("upgrade", time.Now().Unix()), want: map[string]int64{}}
-	d.args = []string{d.name, strings.Join(nodes, ","), strings.Join(brokers, ",")}
+	d := &deployment{T: t, name: fmt.Sprint("upgrade_", release, "_", time.Now().Unix()), want: map[string]int64{}}
+	var postgres string
+	if release != firstRelease {
+		postgres = d.createDatabase()
+	}
+	d.args = []string{d.name, strings.Join(nodes, ","), strings.Join(brokers, ","), postgres}
 	var err error
 	d.db, err = gocql.NewCluster(nodes...).CreateSession()
 	d.must(err)
@@ -116,6 +160,20 @@ func newDeployment(t *testing.T) *deployment {
 	created, err := kadm.NewClient(d.producer).CreateTopics(t.Context(), 4, 3, nil, d.name+"-in", d.name+"-out")
 	d.must(cmp.Or(err, created.Error()))
 	return d
+}
+
+func (d *deployment) createDatabase() (url string) {
+	server := "postgres://root@" + cluster.PostgreSQL.ForTest(d.T).Addresses()[0] + "/"
+	admin, err := sql.Open("pgx", server+"postgres")
+	d.must(err)
+	defer admin.Close()
+	d.await(admin.Ping)
+	_, err = admin.Exec("CREATE DATABASE " + d.name)
+	d.must(err)
+	d.sql, err = sql.Open("pgx", server+d.name)
+	d.must(err)
+	d.Cleanup(func() { d.sql.Close() })
+	return server + d.name
 }
 
 func (d *deployment) must(err error) {
@@ -146,9 +204,31 @@ func (d *deployment) setup(binary string) {
 	d.await(func() error { return d.command(binary, "setup").Run() })
 }
 
-// start starts a service, and sends records until it owns a partition in both groups and has written the counter.
+// start starts a service, and sends records until it owns a partition in each group and has written each kind of counter.
 func (d *deployment) start(binary string) *process {
+	p := d.launch(binary)
+	d.awaitOwns(p, "counter", "copy/", "keyed/")
+	if d.sql != nil {
+		d.awaitOwns(p, "journal/", "sql/", "cassandra-counter/", "kafka-counter/")
+	}
+	d.awaitTotals()
+	return p
+}
+
+// awaitRoutes waits until each process routes a shard of both sets to the other.
+func (d *deployment) awaitRoutes(a, b *process) {
+	if d.sql == nil {
+		return
+	}
+	for _, set := range []string{"cassandra", "kafka"} {
+		d.awaitOwns(a, fmt.Sprintf("%s-route/%d/", set, b.cmd.Process.Pid))
+		d.awaitOwns(b, fmt.Sprintf("%s-route/%d/", set, a.cmd.Process.Pid))
+	}
+}
+
+func (d *deployment) launch(binary string) *process {
 	p := &process{cmd: d.command(binary, "run"), done: make(chan struct{})}
+	p.cmd.Stderr = io.MultiWriter(p.cmd.Stderr, &p.log)
 	out, err := p.cmd.StdoutPipe()
 	d.must(err)
 	d.must(p.cmd.Start())
@@ -166,8 +246,6 @@ func (d *deployment) start(binary string) *process {
 		}
 		_ = p.cmd.Wait()
 	}()
-	d.awaitOwns(p, "counter", d.name+"-in", d.name+"-out")
-	d.awaitTotals()
 	return p
 }
 
@@ -203,23 +281,40 @@ func (d *deployment) send() {
 	d.must(d.producer.ProduceSync(d.Context(), records...).FirstErr())
 }
 
-func (d *deployment) totals() map[string]int64 {
-	got := map[string]int64{}
-	rows := d.db.Query("SELECT name, total FROM " + d.name + ".totals").Iter()
-	for name, total := "", int64(0); rows.Scan(&name, &total); {
-		got[name] = total
+// rows is what the results of gocql and database/sql have in common.
+type rows interface {
+	Next() bool
+	Scan(...any) error
+	Err() error
+}
+
+// compareTotals compares the table of each sink with what was sent.
+func (d *deployment) compareTotals() error {
+	tables := map[string]rows{"keyed": d.db.Query(d.named("SELECT name, total FROM NAME.totals")).Iter().Scanner()}
+	if d.sql != nil {
+		tables["journal"] = d.db.Query(d.named("SELECT name, total FROM NAME.journal_totals")).Iter().Scanner()
+		result, err := d.sql.Query("SELECT name, total FROM totals")
+		d.must(err)
+		defer result.Close()
+		tables["sql"] = result
 	}
-	d.must(rows.Close())
-	delete(got, "counter")
-	return got
+	for sink, table := range tables {
+		got := map[string]int64{}
+		for table.Next() {
+			var name string
+			var total int64
+			d.must(table.Scan(&name, &total))
+			got[name] = total
+		}
+		delete(got, "counter")
+		if err := table.Err(); err != nil || !maps.Equal(got, d.want) {
+			return fmt.Errorf("the %s sink has totals %v, want %v: %v", sink, got, d.want, err)
+		}
+	}
+	return nil
 }
 
 func (d *deployment) awaitTotals() {
 	d.send()
-	d.await(func() error {
-		if got := d.totals(); !maps.Equal(got, d.want) {
-			return fmt.Errorf("totals %v, want %v", got, d.want)
-		}
-		return nil
-	})
+	d.await(d.compareTotals)
 }

@@ -1,7 +1,7 @@
-// Command service is the program that the upgrade test builds twice, against the released library and against the
-// current one. It must use only the released API.
+// Command service is the program that the upgrade test builds twice, against a released library and against the
+// current one. It must use only that release's API, so both builds have the release's short hash as a build tag.
 //
-//	service setup|run NAME CASSANDRA_HOSTS KAFKA_BROKERS
+//	service setup|run|crash NAME CASSANDRA_HOSTS KAFKA_BROKERS POSTGRES_URL
 //
 // It copies topic NAME-in to NAME-out in transactions, sums NAME-out by key into a table, and increments a fenced
 // counter under a Cassandra lock. It prints each tenure's resource and token, and stops on SIGTERM.
@@ -29,43 +29,53 @@ import (
 	"github.com/tenure-go/tenure/sink"
 )
 
+type job func(service, context.Context) error
+
 var (
 	timing = ownership.Timing{TTL: 6 * time.Second}
-	hooks  = ownership.Hooks{tokenPrinter{}, ownership.NewLogHook(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})))}
+	setups = []job{service.setupTablesAndTopics}
+	// The jobs of a verb run concurrently.
+	verbs = map[string][]job{"setup": {service.setup}, "run": {service.copyRecords, service.sumRecords, service.count, service.lead}}
 )
 
-type tokenPrinter struct{}
+func hooks(job string) ownership.Hooks {
+	logger := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	return ownership.Hooks{tokenPrinter{job}, ownership.NewLogHook(logger.With("job", job))}
+}
 
-func (tokenPrinter) OnTransition(e ownership.Transition) {
+type tokenPrinter struct{ job string }
+
+func (p tokenPrinter) OnTransition(e ownership.Transition) {
 	if e.From == ownership.Acquiring && e.To == ownership.Held {
-		fmt.Println(e.Tenure.Resource(), e.Tenure.Token(), time.Now().UnixNano())
+		fmt.Println(p.job+"/"+e.Tenure.Resource(), e.Tenure.Token(), time.Now().UnixNano())
 	}
 }
 
 type service struct {
-	name    string
-	cfg     cassandra.Config
-	db      *gocql.Session
-	brokers []kgo.Opt
+	name     string
+	nodes    []string
+	postgres string
+	cfg      cassandra.Config
+	db       *gocql.Session
+	brokers  []kgo.Opt
 }
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	s := service{name: os.Args[2], brokers: []kgo.Opt{kgo.SeedBrokers(strings.Split(os.Args[4], ",")...), kgo.FetchIsolationLevel(kgo.ReadCommitted())}}
-	s.cfg = cassandra.Config{Keyspace: s.name, Owner: "service", Timing: timing, Hooks: hooks, Replication: map[string]int{"datacenter1": 3}}
+	s.nodes = strings.Split(os.Args[3], ",")
+	s.postgres = os.Args[5]
+	s.cfg = cassandra.Config{Keyspace: s.name, Owner: "service", Timing: timing, Hooks: hooks("lock"), Replication: map[string]int{"datacenter1": 3}}
 	var err error
-	if s.db, err = cassandra.Connect(ctx, gocql.NewCluster(strings.Split(os.Args[3], ",")...), s.cfg); err != nil {
+	if s.db, err = cassandra.Connect(ctx, gocql.NewCluster(s.nodes...), s.cfg); err != nil {
 		log.Fatal(err)
 	}
 	defer s.db.Close()
-	jobs := []func(context.Context) error{s.copyRecords, s.sumRecords, s.count, s.lead}
-	if os.Args[1] == "setup" {
-		jobs = append(jobs[:0], s.setup)
-	}
+	jobs := verbs[os.Args[1]]
 	done := make(chan error)
 	for _, job := range jobs {
-		go func() { done <- job(ctx) }()
+		go func() { done <- job(s, ctx) }()
 	}
 	for range jobs {
 		if err := <-done; err != nil && ctx.Err() == nil {
@@ -74,11 +84,20 @@ func main() {
 	}
 }
 
-func (s service) group(topic string) kafka.Config {
-	return kafka.Config{Group: s.name + topic, Topics: []string{s.name + topic}, Owner: "service", Timing: timing, Hooks: hooks}
+func (s service) group(job, topic string) kafka.Config {
+	return kafka.Config{Group: s.name + "-" + job, Topics: []string{s.name + topic}, Owner: "service", Timing: timing, Hooks: hooks(job)}
 }
 
 func (s service) setup(ctx context.Context) error {
+	for _, step := range setups {
+		if err := step(s, ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s service) setupTablesAndTopics(ctx context.Context) error {
 	err := cassandra.CreateSchema(ctx, s.db, s.cfg)
 	for _, cql := range []string{
 		"CREATE TABLE IF NOT EXISTS " + s.name + ".totals (name text, row int, total bigint, PRIMARY KEY (name, row))",
@@ -87,11 +106,11 @@ func (s service) setup(ctx context.Context) error {
 		err = errors.Join(err, s.db.Query(cql).WithContext(ctx).Exec())
 	}
 	err = errors.Join(err, kafka.CreateSlotsTopic(ctx, s.election(), s.brokers...), kafka.CreateClaimsTopic(ctx, s.election(), s.brokers...))
-	return errors.Join(err, kafka.CreateClaimsTopic(ctx, s.group("-in"), s.brokers...), kafka.CreateClaimsTopic(ctx, s.group("-out"), s.brokers...))
+	return errors.Join(err, kafka.CreateClaimsTopic(ctx, s.group("copy", "-in"), s.brokers...), kafka.CreateClaimsTopic(ctx, s.group("keyed", "-out"), s.brokers...))
 }
 
 func (s service) election() kafka.Config {
-	return kafka.Config{Group: s.name + "-election", Slots: 1, Owner: "service", Timing: timing, Hooks: hooks}
+	return kafka.Config{Group: s.name + "-election", Slots: 1, Owner: "service", Timing: timing, Hooks: hooks("election")}
 }
 
 // lead takes part in a leader election on Kafka.
@@ -128,7 +147,7 @@ func (s service) copyRecords(ctx context.Context) error {
 			}
 		}
 	}
-	w, err := kafka.NewWorker(ctx, kafka.WorkerConfig{Config: s.group("-in"), Transactions: &kafka.FenceConfig{}, Work: work}, s.brokers...)
+	w, err := kafka.NewWorker(ctx, kafka.WorkerConfig{Config: s.group("copy", "-in"), Transactions: &kafka.FenceConfig{}, Work: work}, s.brokers...)
 	if err != nil {
 		return err
 	}
@@ -140,28 +159,31 @@ func (s service) table() cassandra.FenceConfig {
 	return cassandra.FenceConfig{Keyspace: s.name, Table: "totals"}
 }
 
-func (s service) selectTotal() string {
-	return "SELECT total FROM " + s.name + ".totals WHERE name = ? AND row = 0"
+func (s service) selectTotal(table string) string {
+	return "SELECT total FROM " + s.name + "." + table + " WHERE name = ? AND row = 0"
 }
 
-func (s service) setTotal(name string, total int64) cassandra.Statement {
-	return cassandra.CQL("UPDATE "+s.name+".totals SET total = ? WHERE name = ? AND row = 0", total, name)
+func (s service) setTotal(table, name string, total int64) cassandra.Statement {
+	return cassandra.CQL("UPDATE "+s.name+"."+table+" SET total = ? WHERE name = ? AND row = 0", total, name)
 }
 
 func (s service) sumRecords(ctx context.Context) error {
-	cfg := sink.Config{
-		Kafka: s.group("-out"), Client: s.brokers, Session: s.db, Table: s.table(),
-		Key: func(r *kgo.Record) []any { return []any{string(r.Key)} },
-	}
+	return s.sum(ctx, sink.Config{Kafka: s.group("keyed", "-out"), Table: s.table()}, "totals")
+}
+
+func (s service) sum(ctx context.Context, cfg sink.Config, table string) error {
+	cfg.Client = s.brokers
+	cfg.Session = s.db
+	cfg.Key = func(r *kgo.Record) []any { return []any{string(r.Key)} }
 	return sink.RunStateful(ctx, cfg, func(ctx context.Context, state *sink.State) (sink.Apply, error) {
 		var total int64
-		if err := state.Query(ctx, s.selectTotal(), state.Key...).Scan(&total); err != nil && !errors.Is(err, gocql.ErrNotFound) {
+		if err := state.Query(ctx, s.selectTotal(table), state.Key...).Scan(&total); err != nil && !errors.Is(err, gocql.ErrNotFound) {
 			return nil, err
 		}
 		return func(r *kgo.Record) ([]cassandra.Statement, error) {
 			n, err := strconv.ParseInt(string(r.Value), 10, 64)
 			total += n
-			return []cassandra.Statement{s.setTotal(string(r.Key), total)}, err
+			return []cassandra.Statement{s.setTotal(table, string(r.Key), total)}, err
 		}, nil
 	})
 }
@@ -183,11 +205,11 @@ func (s service) count(ctx context.Context) error {
 			return err
 		}
 		var n int64
-		if err := w.Query(ctx, s.selectTotal(), "counter").Scan(&n); err != nil && !errors.Is(err, gocql.ErrNotFound) {
+		if err := w.Query(ctx, s.selectTotal("totals"), "counter").Scan(&n); err != nil && !errors.Is(err, gocql.ErrNotFound) {
 			return err
 		}
 		sent := time.Now()
-		if _, err = w.Write(ctx, s.setTotal("counter", n+1)); err == nil {
+		if _, err = w.Write(ctx, s.setTotal("totals", "counter", n+1)); err == nil {
 			fmt.Println("counter", n+1, sent.UnixNano())
 		}
 		return err
