@@ -32,12 +32,10 @@ import (
 // An unclean election cuts the log from 9 records to 6, and it grows to 12 while no sink runs.
 func TestUncleanElectionWhileStopped(t *testing.T) { testUncleanElection(t, false) }
 
-func TestUncleanElectionWhileRunning(t *testing.T) {
-	cluster.FullOnly(t)
-	testUncleanElection(t, true)
-}
+func TestUncleanElectionWhileRunning(t *testing.T) { testUncleanElection(t, true) }
 
 func testUncleanElection(t *testing.T, keepRunning bool) {
+	cluster.FullOnly(t)
 	e := newElection(t)
 	replicas := e.partition().Replicas
 	leader := e.kafka.Node(int(replicas[0]))
