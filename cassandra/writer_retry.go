@@ -112,7 +112,8 @@ func (w *Writer) retryOrFail(ctx context.Context, p *sentBatch, err error) {
 	if c := p.calls[0]; cause == cqlclient.CauseServerFailure {
 		// The write kept failing, yet the empty batch that cancelled it succeeded. Once, that can be the end of an outage.
 		retryable, c.Value.failedBefore = !c.Value.failedBefore, true
-		if !retryable && c.Bytes > maxBatchBytes {
+		// Replicas also fail writes without a reason while they apply a schema change.
+		if !retryable && c.Bytes > maxBatchBytes && w.f.statements.AwaitAgreement(ctx) == nil {
 			err = cqlvalue.DataError(fmt.Errorf("the server accepts small writes but fails this one of %d bytes: %w; "+
 				"split it, and set FenceConfig.MaxWriteBytes below the server's max_mutation_size", c.Bytes, err))
 		}

@@ -32,50 +32,81 @@ type applier struct {
 	store  store
 	tenure *ownership.Tenure
 	state  stateCache
+	limit  *batchLimit
+	window int // the number of records to pass to Apply before the next commit
 }
 
 func (s *runner) newApplier(to store, t *ownership.Tenure, key []any) *applier {
-	return &applier{s: s, store: to, tenure: t, state: &singleState{s: s, state: State{Key: key, Tenure: t, store: to}}}
+	return &applier{s: s, store: to, tenure: t, limit: s.batchLimit(t), window: journalBatch, state: &singleState{s: s, state: State{Key: key, Tenure: t, store: to}}}
+}
+
+// backlog holds the records of a batch that are not done yet.
+type backlog struct {
+	records []*kgo.Record
+	end     position
+	cause   error // why the first record must be rejected, or nil
+}
+
+// after returns the position once the first n records are done.
+func (b *backlog) after(n int) position {
+	if n == len(b.records) {
+		return b.end
+	}
+	return b.end.before(b.records[n].Offset)
+}
+
+// skip removes the first record after its rejection.
+func (b *backlog) skip() {
+	b.records = b.records[1:]
+	b.cause = nil
 }
 
 // write is a writeFunc.
 func (a *applier) write(ctx context.Context, records []*kgo.Record, end position) error {
-	// after returns the position once the first n of the remaining records are done.
-	after := func(n int) position {
-		if n == len(records) {
-			return end
+	for b := (&backlog{records: records, end: end}); ; b.skip() {
+		if err := a.writeUntilRejection(ctx, b); err != nil || b.cause == nil {
+			return err
 		}
-		return end.before(records[n].Offset)
+		commit := func(stmts []cassandra.Statement, rejected int) error {
+			return a.store.commit(ctx, b.after(1).withRejected(rejected), stmts...)
+		}
+		if err := a.s.reject(a.tenure, b, a.store.position().rejected(), commit); err != nil {
+			return err
+		}
 	}
-	// The window restarts small after a rejection, or each bad record would cost a pass over all the remaining ones.
-	for window := len(records); len(records) > 0; {
-		next := records[:min(window, len(records))]
-		apply, err := a.state.load(ctx, next)
+}
+
+// writeUntilRejection commits records until b is empty or has a cause.
+func (a *applier) writeUntilRejection(ctx context.Context, b *backlog) error {
+	for len(b.records) > 0 {
+		offered := b.records[:min(a.window, len(b.records))]
+		apply, n, err := a.state.load(ctx, offered)
 		if err != nil {
 			return err
 		}
-		writes, cause := statements(apply, next)
-		done, err := a.commitAll(ctx, writes, after)
-		records = records[done:]
+		if n < len(offered) {
+			a.window = n
+		}
+		writes, cause := statements(apply, offered[:n])
+		done, err := a.commitAll(ctx, writes, b.after)
+		b.records = b.records[done:]
 		switch {
 		case causedByRecord(err):
 			cause = err
 		case err != nil:
 			return err
 		case cause == nil:
-			window *= 4
+			a.window = min(4*a.window, journalBatch)
 			continue
-		case ctx.Err() != nil || isTransient(cause):
-			return fmt.Errorf("applying the record at offset %d: %w", records[0].Offset, cause)
+		case ctx.Err() != nil || !causedByCallbackInput(cause):
+			return fmt.Errorf("applying the record at offset %d: %w", b.records[0].Offset, cause)
 		}
 		// The state in memory may include records that were not written, and lacks what Reject writes.
 		a.state.invalidate()
-		window = 4
-		commit := func(stmts []cassandra.Statement) error { return a.store.commit(ctx, after(1), stmts...) }
-		if err := a.s.reject(a.tenure, records[0], cause, commit); err != nil {
-			return err
-		}
-		records = records[1:]
+		// The window restarts small, or each bad record would cost a pass over all the remaining ones.
+		a.window = 4
+		b.cause = cause
+		break
 	}
 	return nil
 }
@@ -99,11 +130,14 @@ func statements(apply Apply, records []*kgo.Record) (writes [][]cassandra.Statem
 // error that a record causes is that of the next write.
 func (a *applier) commitAll(ctx context.Context, writes [][]cassandra.Statement, after func(n int) position) (done int, err error) {
 	for limit := len(writes); done < len(writes); {
-		stmts, n, err := a.store.Merge(ctx, writes[done:min(done+limit, len(writes))]...)
+		stmts, n, err := a.store.Merge(ctx, writes[done:done+min(limit, a.limit.get(), len(writes)-done)]...)
 		if n == 0 {
 			return done, err
 		}
-		switch err := a.store.commit(ctx, after(done+n), stmts...); {
+		retry, err := a.commitBatch(ctx, n, after(done+n), stmts)
+		switch {
+		case retry:
+			a.s.reportTrouble(a.tenure, err)
 		case err == nil:
 			done += n
 			a.tenure.Progress()

@@ -1,7 +1,9 @@
 package sink
 
 import (
+	"cmp"
 	"errors"
+	"time"
 
 	"github.com/gocql/gocql"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -35,7 +37,8 @@ type Config struct {
 	// Key selects the keyed layout. It returns the partition key of Table that a record writes to, or nil to ignore the
 	// record. Records with the same key must be in the same Kafka partition. It needs the table of [CreateOffsetTable].
 	//
-	// With a journal, Key only divides the state of [RunStateful]: Load is called for each key when it is needed.
+	// With a journal, Key only divides the state of [RunStateful]: Load is called for each key when it is needed. Values
+	// that are equal in the columns to which Load binds them, such as a UUID in upper and lower case, share one state.
 	Key func(r *kgo.Record) []any
 
 	// Reject handles a record that cannot be written: Apply or Key failed on it, its key or values are invalid, its
@@ -48,12 +51,19 @@ type Config struct {
 	// An error blocks the partition, and the record is retried with backoff. That is
 	// also the default. Reject can be called concurrently, and more than once for a record.
 	Reject func(r *kgo.Record, err error) ([]cassandra.Statement, error)
+	// MaxConsecutiveRejections is how many records in a row Reject may handle in one Kafka partition. If the next record fails
+	// too, it blocks the partition with [ErrTooManyRejections] and is retried until it succeeds. Set it together with Reject:
+	// it limits the loss when a fault looks like bad data. The count is stored with the offset. Default: no limit.
+	MaxConsecutiveRejections int
 	// Accept decides whether a partition continues after a [Change]. Default: it stays blocked.
 	Accept func(Change) bool
 }
 
 func (c Config) validate() error {
 	var faults []error
+	if c.MaxConsecutiveRejections < 0 {
+		faults = append(faults, ownership.Invalid("MaxConsecutiveRejections", c.MaxConsecutiveRejections, "must not be negative", "leave it 0 for no limit"))
+	}
 	if c.Table.Retention != 0 {
 		faults = append(faults, ownership.Invalid("Table.Retention", c.Table.Retention, "must be 0", "the sink deduplicates by offset and needs no operation ids"))
 	}
@@ -88,7 +98,14 @@ func (c Config) maxBatch() int {
 	if c.hasTable() && c.Key != nil {
 		return keyedBatch
 	}
-	return 2000 // one journal entry
+	return journalBatch
+}
+
+// journalBatch is the number of records that can fill one journal entry.
+const journalBatch = 2000
+
+func (c Config) requestTimeout() time.Duration {
+	return cmp.Or(max(c.Journal.RequestTimeout, c.Table.RequestTimeout), 2*time.Second)
 }
 
 // withTroubleHooks adds the OnTrouble methods of Kafka.Hooks to hooks that have none.

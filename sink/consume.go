@@ -39,15 +39,23 @@ func (s *runner) consume(ctx context.Context, p *kafka.Partition) error {
 		if err != nil {
 			return err
 		}
-		if end := encodePosition(reader.Position()); len(records) == 0 {
-			err = offsets.commit(writing, end)
+		end := reader.Position()
+		if len(records) == 0 {
+			err = savePosition(writing, offsets, end)
 		} else {
-			err = write(writing, records, end)
+			end.Rejected = 0
+			err = write(writing, records, encodePosition(end))
 		}
 		if err != nil {
 			return err
 		}
 	}
+}
+
+// savePosition stores a position that has passed no record, so a series of rejections continues.
+func savePosition(ctx context.Context, offsets store, to sinkpos.Position) error {
+	to.Rejected = offsets.position().rejected()
+	return offsets.commit(ctx, encodePosition(to))
 }
 
 // drainContext returns the context for writes. In an orderly stop it outlives ctx by half of the remaining time, so that
@@ -81,7 +89,7 @@ func (s *runner) drain() time.Duration { return s.cfg.Kafka.Timing.WithDefaults(
 
 // openReader starts reading at the stored position, unless a change blocks the partition.
 func (s *runner) openReader(ctx context.Context, p *kafka.Partition, offsets store) (*sinkpos.Reader, error) {
-	save := func(ctx context.Context, to sinkpos.Position) error { return offsets.commit(ctx, encodePosition(to)) }
+	save := func(ctx context.Context, to sinkpos.Position) error { return savePosition(ctx, offsets, to) }
 	cells := offsets.position()
 	if cells.next == nil {
 		return s.positions.Open(ctx, p, nil, save)

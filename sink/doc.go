@@ -33,7 +33,8 @@
 //
 // # Failures
 //
-// A record that cannot be written blocks its partition until Config.Reject handles it. Expired records, a truncated log,
+// A record that cannot be written blocks its partition until Config.Reject handles it, up to
+// Config.MaxConsecutiveRejections in a row. Expired records, a truncated log,
 // a recreated topic and added partitions block a partition with a [Change] until Config.Accept allows it. All other
 // errors are retried. The guide, docs/sink.md, covers these cases and how to move an offset.
 package sink

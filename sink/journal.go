@@ -2,6 +2,7 @@ package sink
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -30,10 +31,16 @@ func (l journalLayout) takeOver(ctx context.Context, p *kafka.Partition) (store,
 		return nil, nil, err
 	}
 	to.stored, err = parseCheckpoint(to.Checkpoint())
-	if l.s.cfg.Key != nil {
-		return to, (&applier{s: l.s, store: to, tenure: p.Tenure(), state: newKeyedState(l.s, to, p.Tenure())}).write, err
+	a := l.s.newApplier(to, p.Tenure(), l.s.cfg.Partition(p.Topic(), p.ID()))
+	switch key := l.s.cfg.Key; {
+	case l.s.stateful && key != nil:
+		a.state = &journalState{stateCache: newKeyedState(l.s, to, p.Tenure()), writer: to.JournalWriter}
+	case l.s.stateful:
+		a.state = &journalState{stateCache: a.state, writer: to.JournalWriter}
+	case key != nil:
+		a.state = skipWithoutKey{a.state, key}
 	}
-	return to, l.s.newApplier(to, p.Tenure(), l.s.cfg.Partition(p.Topic(), p.ID())).write, err
+	return to, a.write, err
 }
 
 func (l journalLayout) storedSource(ctx context.Context, topic string, partition int32) (string, error) {
@@ -85,7 +92,7 @@ func (s *journalStore) position() position { return s.stored }
 // commit also fails if the entry is committed but not visible. The takeover after the restart replays it.
 func (s *journalStore) commit(ctx context.Context, to position, stmts ...cassandra.Statement) error {
 	verdict, err := s.WriteCheckpoint(ctx, formatCheckpoint(to), stmts...)
-	if verdict == fence.Unknown {
+	if verdict == fence.Unknown || errors.Is(err, cassandra.ErrNotVisible) && context.Cause(ctx) == errSlowCommit {
 		_, err = s.s.settle(ctx, s.tenure, s.Settle, err)
 	}
 	if err == nil {

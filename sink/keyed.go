@@ -2,7 +2,9 @@ package sink
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -49,30 +51,64 @@ type keyedWriter struct {
 // keyGroup holds the records of a batch that have one key.
 type keyGroup struct {
 	encoded string
-	key     []any
-	records []*kgo.Record
+	keys    [][]any  // as Config.Key returned them
 	applier *applier // nil until the key is taken over
+	backlog
 }
 
+// write writes the keys concurrently, each up to its first bad record. It then rejects those records in the order of the log,
+// so that it can count consecutive rejections.
 func (w *keyedWriter) write(ctx context.Context, records []*kgo.Record, end position) error {
 	batchEnd, err := end.decode()
 	if err != nil {
 		return err
 	}
-	for len(records) > 0 {
-		groups, n, cause := w.groupByKey(records)
-		if err := w.writeGroups(ctx, groups, batchEnd.Short()); err != nil {
-			return err
-		}
-		if cause == nil {
-			break
-		}
-		if err := w.s.reject(w.tenure, records[n], cause, refuseStatements); err != nil {
-			return err
-		}
-		records = records[n+1:]
+	groups, groupOf := w.groupByKey(records)
+	if err := w.writeGroups(ctx, groups, batchEnd.Short()); err != nil {
+		return err
 	}
-	return w.offsets.commit(ctx, end)
+	batch := backlog{records: records, end: end}
+	rejected := w.offsets.position().rejected()
+	for i, r := range records {
+		g := groupOf[r]
+		if g == nil || g.cause == nil || g.records[0] != r {
+			rejected = 0
+			continue
+		}
+		if err := w.reject(ctx, g, rejected, batch.after(i+1)); err != nil {
+			return err
+		}
+		rejected = min(rejected+1, w.s.cfg.MaxConsecutiveRejections)
+	}
+	return w.offsets.commit(ctx, end.withRejected(rejected))
+}
+
+// reject rejects the first record of g, and continues with its other records. next is the partition's position after it.
+func (w *keyedWriter) reject(ctx context.Context, g *keyGroup, before int, next position) error {
+	err := w.s.reject(w.tenure, &g.backlog, before, func(stmts []cassandra.Statement, rejected int) error {
+		var err error
+		if g.applier == nil {
+			err = refuseStatements(stmts)
+		} else {
+			err = g.applier.store.commit(ctx, g.after(1), stmts...)
+		}
+		if err != nil || rejected == 0 {
+			return err
+		}
+		return w.offsets.commit(ctx, next.withRejected(rejected))
+	})
+	if err != nil {
+		return err
+	}
+	if g.applier == nil && len(g.records) > 1 { // the key is invalid, so the cause stays
+		g.records = g.records[1:]
+		return nil
+	}
+	g.skip()
+	if len(g.records) == 0 {
+		return nil
+	}
+	return g.applier.writeUntilRejection(ctx, &g.backlog)
 }
 
 // refuseStatements takes the place of the commit for a rejected record that has no partition to write to.
@@ -84,31 +120,40 @@ func refuseStatements(stmts []cassandra.Statement) error {
 		"return none, or make Config.Key return a dead-letter key for each Kafka partition")
 }
 
-// groupByKey groups the first n records. The error is that of the next record's key.
-func (w *keyedWriter) groupByKey(records []*kgo.Record) (groups []*keyGroup, n int, err error) {
+// groupByKey groups the records that have a key. A record whose key is invalid gets a group of its own.
+func (w *keyedWriter) groupByKey(records []*kgo.Record) (groups []*keyGroup, groupOf map[*kgo.Record]*keyGroup) {
 	byKey := map[string]*keyGroup{}
-	err = usercode.Call(func() error {
-		for ; n < len(records); n++ {
-			key := w.s.cfg.Key(records[n])
-			if key == nil {
-				continue
-			}
+	groupOf = map[*kgo.Record]*keyGroup{}
+	for _, r := range records {
+		var key []any
+		var encoded string
+		cause := usercode.Call(func() error {
+			key = w.s.cfg.Key(r)
 			// Different Go values, such as two pointers, can name one partition. In separate groups their records would
 			// race, and the earlier one would count as a duplicate.
-			encoded, err := w.data.fence.PartitionKey(key...)
-			if err != nil {
-				return err
-			}
-			g := byKey[string(encoded)]
-			if g == nil {
-				g = &keyGroup{encoded: string(encoded), key: key, applier: w.cache[string(encoded)]}
-				byKey[g.encoded], groups = g, append(groups, g)
-			}
-			g.records = append(g.records, records[n])
+			encoded = w.encode(key)
+			return nil
+		})
+		if key == nil && cause == nil {
+			continue
 		}
-		return nil
-	})
-	return groups, n, err
+		g := byKey[encoded]
+		if g == nil || encoded == "" {
+			g = &keyGroup{encoded: encoded, applier: w.cache[encoded], backlog: backlog{cause: cause}}
+			byKey[encoded] = g
+			groups = append(groups, g)
+		}
+		g.keys = append(g.keys, key)
+		g.records = append(g.records, r)
+		groupOf[r] = g
+	}
+	return groups, groupOf
+}
+
+// encode returns "" for a key that is invalid in the last known schema. Only its takeover decides whether it is rejected.
+func (w *keyedWriter) encode(key []any) string {
+	encoded, _ := w.data.fence.PartitionKey(key...)
+	return string(encoded)
 }
 
 func (w *keyedWriter) writeGroups(ctx context.Context, groups []*keyGroup, end sinkpos.Position) error {
@@ -123,13 +168,9 @@ func (w *keyedWriter) writeGroups(ctx context.Context, groups []*keyGroup, end s
 // writeGroup takes the key over if necessary, skips duplicates and writes the remaining records.
 func (w *keyedWriter) writeGroup(ctx context.Context, g *keyGroup, end sinkpos.Position) error {
 	if g.applier == nil {
-		to, err := w.data.takeOver(ctx, w.tenure, g.key)
-		if causedByRecord(err) { // the server refuses the key
-			return w.rejectAll(g.records, err)
-		} else if err != nil {
+		if err := w.takeOverKey(ctx, g); err != nil || g.cause != nil {
 			return err
 		}
-		g.applier = w.s.newApplier(to, w.tenure, g.key)
 	}
 	written, err := keyPosition(g.applier.store, end.Source)
 	if err != nil {
@@ -142,14 +183,32 @@ func (w *keyedWriter) writeGroup(ctx context.Context, g *keyGroup, end sinkpos.P
 		e := fence.VerdictEvent{Stamp: fence.StampOf(w.tenure), Verdict: fence.Duplicate}
 		ownership.Each(w.s.cfg.Table.Hooks, func(h fence.HookVerdict) { h.OnVerdict(e) })
 	}
-	return g.applier.write(ctx, records, encodePosition(end.Before(g.records[len(g.records)-1].Offset+1)))
+	g.end = encodePosition(end.Before(g.records[len(g.records)-1].Offset + 1))
+	g.records = records
+	return g.applier.writeUntilRejection(ctx, &g.backlog)
 }
 
-func (w *keyedWriter) rejectAll(records []*kgo.Record, cause error) error {
-	for _, r := range records {
-		if err := w.s.reject(w.tenure, r, cause, refuseStatements); err != nil {
-			return err
+// takeOverKey sets g.applier, or g.cause if the key is invalid.
+func (w *keyedWriter) takeOverKey(ctx context.Context, g *keyGroup) error {
+	if g.cause != nil { // Config.Key has panicked
+		if !causedByCallbackInput(g.cause) {
+			return g.cause
 		}
+		return nil
+	}
+	to, err := w.data.takeOver(ctx, w.tenure, g.keys[0])
+	if err != nil && !causedByRecord(err) {
+		return err
+	}
+	// The takeover has read the schema. With other column types, other keys are equal.
+	regrouped := slices.ContainsFunc(g.keys, func(key []any) bool { return w.encode(key) != g.encoded })
+	switch {
+	case regrouped || err == nil && g.encoded == "":
+		return errors.New("the encoding of the partition key has changed; restarting")
+	case err != nil:
+		g.cause = err
+	default:
+		g.applier = w.s.newApplier(to, w.tenure, g.keys[0])
 	}
 	return nil
 }

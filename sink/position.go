@@ -26,6 +26,18 @@ func (p position) before(offset int64) position {
 	return encodePosition(end.Before(offset))
 }
 
+// rejected returns the number of consecutive records before p that were rejected.
+func (p position) rejected() int {
+	decoded, _ := p.decode() // without a position, it is 0
+	return decoded.Rejected
+}
+
+func (p position) withRejected(n int) position {
+	decoded, _ := p.decode() // a new position comes from encodePosition
+	decoded.Rejected = n
+	return encodePosition(decoded)
+}
+
 func (p position) equal(o position) bool {
 	return orZero(p.source) == orZero(o.source) && (p.next == nil) == (o.next == nil) && orZero(p.next) == orZero(o.next)
 }

@@ -1,14 +1,9 @@
 package sink
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"net"
-	"regexp"
-	"slices"
 
-	"github.com/gocql/gocql"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
@@ -16,13 +11,17 @@ import (
 )
 
 // ErrRetry marks an error of [Apply] that the record did not cause, such as an unreachable schema registry. The record is
-// retried with backoff and does not reach Config.Reject. Context errors, network errors and Cassandra outages are treated
-// the same way without it.
+// retried with backoff and does not reach Config.Reject. Errors of contexts, the network, HTTP and gRPC transports, the
+// operating system and Cassandra are treated the same way without it.
 var ErrRetry = errors.New("temporary failure")
 
 // ErrRejected reaches the OnTrouble hooks, together with a *[RecordError], for each record that Config.Reject has skipped
 // or replaced.
 var ErrRejected = errors.New("rejected")
+
+// ErrTooManyRejections blocks a partition at Config.MaxConsecutiveRejections. It reaches the OnTrouble hooks together with the
+// *[RecordError] of the record that is being retried.
+var ErrTooManyRejections = errors.New("too many consecutive records were rejected")
 
 // RecordError is the error of a record that cannot be written.
 type RecordError struct {
@@ -36,62 +35,35 @@ func (e *RecordError) Error() string {
 
 func (e *RecordError) Unwrap() error { return e.Err }
 
-// causedByRecord reports whether a write failed because of its own content, so that it would always fail. An invalid
-// statement text is a fault of the deployment, and would fail every record.
-func causedByRecord(err error) bool {
-	return !errors.Is(err, ownership.ErrUnknown) && !errors.Is(err, cassandra.ErrStatementText) &&
-		(errors.Is(err, cassandra.ErrStatement) || errors.Is(err, cassandra.ErrCondition))
-}
-
-var transientErrors = []error{
-	ErrRetry, context.Canceled, context.DeadlineExceeded, ownership.ErrNotHeld,
-	gocql.ErrNoConnections, gocql.ErrConnectionClosed, gocql.ErrTimeoutNoResponse, gocql.ErrTooManyTimeouts,
-	gocql.ErrNoStreams, gocql.ErrSessionClosed, gocql.ErrUnavailable,
-}
-
-// schemaError matches the invalid requests that a node with an outdated schema or a wrong name causes.
-var schemaError = regexp.MustCompile(`(?i)^(unconfigured|unknown|undefined|no keyspace|keyspace|table) `)
-
-// isTransient reports whether an error of Apply comes from its environment rather than from the record.
-func isTransient(err error) bool {
-	if _, ok := errors.AsType[*net.OpError](err); ok {
-		return true
-	}
-	if request := gocql.RequestError(nil); errors.As(err, &request) {
-		return request.Code() != gocql.ErrCodeInvalid || schemaError.MatchString(request.Message())
-	}
-	return slices.ContainsFunc(transientErrors, func(target error) bool { return errors.Is(err, target) })
-}
-
-// invalidKey matches the server's errors for a key value. Other invalid requests are faults of the query's text.
-var invalidKey = regexp.MustCompile(`(?i)^(key may not be empty|key length of|invalid (null|unset) value|invalid byte for ascii|invalid version for timeuuid|string didn't validate)`)
-
-// isInvalidKey reports whether Load failed because Cassandra cannot store the key that it was given.
-func isInvalidKey(err error) bool {
-	if _, ok := errors.AsType[gocql.MarshalError](err); ok {
-		return true
-	}
-	var request gocql.RequestError
-	return errors.As(err, &request) && invalidKey.MatchString(request.Message())
-}
-
-// reject asks Config.Reject about a record, commits the replacement and reports the record to the hooks.
-func (s *runner) reject(t *ownership.Tenure, r *kgo.Record, cause error, commit func([]cassandra.Statement) error) error {
-	cause = &RecordError{Record: r, Err: cause}
+// reject asks Config.Reject about the first record of b, commits the replacement and reports the record to the hooks. before is
+// the number of consecutive rejections that precede the record, and commit gets the number to store.
+func (s *runner) reject(t *ownership.Tenure, b *backlog, before int, commit func(stmts []cassandra.Statement, rejected int) error) error {
+	cause := &RecordError{Record: b.records[0], Err: b.cause}
 	if s.cfg.Reject == nil {
 		return fmt.Errorf("%w; fix the cause, or set Config.Reject to skip such records", cause)
 	}
-	stmts, err := s.cfg.Reject(r, cause)
+	rejected := 0
+	if limit := s.cfg.MaxConsecutiveRejections; limit > 0 {
+		if before >= limit {
+			return fmt.Errorf("%w (%d): %w; fix the cause, or raise Config.MaxConsecutiveRejections", ErrTooManyRejections, before, cause)
+		}
+		rejected = before + 1
+	}
+	stmts, err := s.cfg.Reject(cause.Record, cause)
 	if err == nil {
-		err = commit(stmts)
+		err = commit(stmts, rejected)
 	}
 	if err == nil {
-		e := ownership.TroubleEvent{Resource: t.Resource(), Owner: t.Owner(), Attempt: 1, Err: fmt.Errorf("%w: %w", ErrRejected, cause)}
-		ownership.Each(s.cfg.Kafka.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+		s.reportTrouble(t, fmt.Errorf("%w: %w", ErrRejected, cause))
 		return nil
 	}
 	if errors.Is(err, cause) {
 		return err
 	}
 	return errors.Join(err, cause)
+}
+
+func (s *runner) reportTrouble(t *ownership.Tenure, err error) {
+	e := ownership.TroubleEvent{Resource: t.Resource(), Owner: t.Owner(), Attempt: 1, Err: err}
+	ownership.Each(s.cfg.Kafka.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
 }

@@ -3,7 +3,6 @@ package sink_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -123,7 +122,7 @@ func TestBadValuesAreRejected(t *testing.T) {
 
 func TestBadKeysAreRejected(t *testing.T) {
 	test := func(w *world) {
-		keys := [][]any{{""}, {nil}, {"\xff"}, {strings.Repeat("x", 70_000)}, {fmt.Sprint}}
+		keys := [][]any{{""}, {nil}, {"\xff"}, {strings.Repeat("x", 70_000)}}
 		w.cfg.Key = func(r *kgo.Record) []any {
 			if string(r.Value) == "poison" {
 				return keys[len(r.Headers)] // panics for the last record

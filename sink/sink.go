@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/gocql/gocql"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -39,12 +40,16 @@ type State struct {
 	// Tenure is the tenure of the Kafka partition.
 	Tenure *ownership.Tenure
 
-	store store
+	store    store
+	keyTypes *keyTypes // set for a journal with Config.Key
 }
 
 // Query returns a query that sees all committed writes. Use it in Load: while Apply runs, the earlier records of its batch
 // are not committed yet.
 func (s *State) Query(ctx context.Context, cql string, args ...any) *gocql.Query {
+	if s.keyTypes != nil {
+		args = s.keyTypes.observe(s.Key, args)
+	}
 	return s.store.Query(ctx, cql, args...)
 }
 
@@ -58,7 +63,7 @@ func Run(ctx context.Context, cfg Config, apply Apply) error {
 	if apply == nil {
 		invalid = ownership.Invalid("apply", "nil", "must be a function", "return the statements of a record")
 	}
-	return prefixed("sink.Run", run(ctx, cfg, func(context.Context, *State) (Apply, error) { return apply, nil }, invalid))
+	return prefixed("sink.Run", run(ctx, cfg, func(context.Context, *State) (Apply, error) { return apply, nil }, false, invalid))
 }
 
 // RunStateful is [Run] for statements that depend on stored state.
@@ -67,7 +72,7 @@ func RunStateful(ctx context.Context, cfg Config, load Load) error {
 	if load == nil {
 		invalid = ownership.Invalid("load", "nil", "must be a function", "use Run for statements that depend on the record alone")
 	}
-	return prefixed("sink.RunStateful", run(ctx, cfg, load, invalid))
+	return prefixed("sink.RunStateful", run(ctx, cfg, load, true, invalid))
 }
 
 // Check inspects a deployment without joining the group, writing or calling hooks. The error is the one that would stop
@@ -92,9 +97,11 @@ func prefixed(name string, err error) error {
 
 // runner is one call of Run.
 type runner struct {
-	cfg    Config
-	load   Load
-	layout layout
+	cfg         Config
+	load        Load
+	stateful    bool
+	batchLimits sync.Map // resource name to *batchLimit
+	layout      layout
 
 	positions *sinkpos.Tracker
 }
@@ -133,11 +140,12 @@ func (s *runner) openLayout(ctx context.Context) (layout, error) {
 	return migration{journalLayout{s, journal}, from}, errors.Join(err, tableErr)
 }
 
-func run(ctx context.Context, cfg Config, load Load, invalid error) error {
+func run(ctx context.Context, cfg Config, load Load, stateful bool, invalid error) error {
 	s, err := open(ctx, cfg)
 	if err := errors.Join(invalid, err); err != nil {
 		return err
 	}
+	s.stateful = stateful
 	s.load = load
 	s.positions = &sinkpos.Tracker{Decide: s.decide, StoredCount: s.storedCount}
 	opts := append(slices.Clip(cfg.Client), kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/gocql/gocql"
 
@@ -16,9 +17,12 @@ import (
 type table struct {
 	s     *runner
 	fence *cassandra.Fence
-
-	selectPosition, selectSource, updatePosition string
+	cfg   cassandra.FenceConfig
+	texts atomic.Pointer[positionTexts]
 }
+
+// positionTexts are the statements that depend on the names of the partition key's columns.
+type positionTexts struct{ selectPosition, selectSource, updatePosition string }
 
 func (s *runner) openTableLayout(ctx context.Context) (layout, error) {
 	data, err := s.openTable(ctx, s.cfg.Table)
@@ -39,15 +43,24 @@ func (s *runner) openTable(ctx context.Context, cfg cassandra.FenceConfig) (*tab
 	if s.cfg.Session == nil || cfg.Keyspace == "" {
 		return nil, err
 	}
-	where, schemaErr := inspectTable(ctx, s.cfg.Session, cfg.Keyspace, cfg.Table)
-	name := quote(cfg.Keyspace) + "." + quote(cfg.Table)
-	return &table{
-		s: s, fence: f,
+	t := &table{s: s, fence: f, cfg: cfg}
+	return t, errors.Join(err, t.inspect(ctx))
+}
+
+// inspect validates the table and builds its statements.
+func (t *table) inspect(ctx context.Context) error {
+	where, err := inspectTable(ctx, t.s.cfg.Session, t.cfg.Keyspace, t.cfg.Table)
+	if err != nil {
+		return err
+	}
+	name := quote(t.cfg.Keyspace) + "." + quote(t.cfg.Table)
+	t.texts.Store(&positionTexts{
 		selectPosition: fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s LIMIT 1", SourceColumn, OffsetColumn, name, where),
 		selectSource:   fmt.Sprintf("SELECT %s FROM %s WHERE %s LIMIT 1", quote(SourceColumn), name, where),
 		// TTL 0 overrides the table's default TTL. The condition detects an offset that an operator has moved.
 		updatePosition: fmt.Sprintf("UPDATE %s USING TTL 0 SET %s = ?, %s = ? WHERE %s IF %[2]s = ? AND %[3]s = ?", name, SourceColumn, OffsetColumn, where),
-	}, errors.Join(err, schemaErr)
+	})
+	return nil
 }
 
 // readSource uses a quorum read, because a serial read would contend with the writes of the partition's owner.
@@ -56,7 +69,7 @@ func (t *table) readSource(ctx context.Context, key []any) (text string, err err
 	if t.s.cfg.Table.Serial == gocql.LocalSerial {
 		level = gocql.LocalQuorum
 	}
-	err = t.s.cfg.Session.Query(t.selectSource, key...).WithContext(ctx).Consistency(level).RetryPolicy(nil).Scan(&text)
+	err = t.s.cfg.Session.Query(t.texts.Load().selectSource, key...).WithContext(ctx).Consistency(level).RetryPolicy(nil).Scan(&text)
 	if err != nil && !errors.Is(err, gocql.ErrNotFound) {
 		return "", fmt.Errorf("reading the stored source: %w", err)
 	}
@@ -79,6 +92,9 @@ func (t *table) takeOver(ctx context.Context, tenure *ownership.Tenure, key []an
 	}
 	s := &tableStore{Writer: w, table: t, tenure: tenure, key: key}
 	s.stored, err = s.readPosition(ctx)
+	if request := gocql.RequestError(nil); errors.As(err, &request) && request.Code() == gocql.ErrCodeInvalid {
+		err = errors.Join(err, t.inspect(ctx)) // a key column may have been renamed
+	}
 	return s, err
 }
 
@@ -87,7 +103,7 @@ func (s *tableStore) String() string { return fmt.Sprintf("table partition %.100
 func (s *tableStore) position() position { return s.stored }
 
 func (s *tableStore) readPosition(ctx context.Context) (p position, err error) {
-	err = s.Query(ctx, s.table.selectPosition, s.key...).Scan(&p.source, &p.next)
+	err = s.Query(ctx, s.table.texts.Load().selectPosition, s.key...).Scan(&p.source, &p.next)
 	if err != nil && !errors.Is(err, gocql.ErrNotFound) {
 		return p, fmt.Errorf("reading the stored offset: %w", err)
 	}
@@ -97,7 +113,7 @@ func (s *tableStore) readPosition(ctx context.Context) (p position, err error) {
 func (s *tableStore) commit(ctx context.Context, to position, stmts ...cassandra.Statement) error {
 	args := append([]any{to.source, to.next}, s.key...)
 	args = append(args, s.stored.source, s.stored.next)
-	all := append([]cassandra.Statement{cassandra.CQL(s.table.updatePosition, args...)}, stmts...)
+	all := append([]cassandra.Statement{cassandra.CQL(s.table.texts.Load().updatePosition, args...)}, stmts...)
 	verdict, err := s.Write(ctx, all...)
 	if verdict == fence.Unknown {
 		verdict, err = s.table.s.settle(ctx, s.tenure, s.Settle, err)

@@ -5,14 +5,14 @@ var sinkMutants = []mutant{
 	{"the offset is not in the condition", "sink/table.go", []string{
 		` IF %[2]s = ? AND %[3]s = ?"`, `"`, "	args = append(args, s.stored.source, s.stored.next)\n", ""}, "TestOffsetSetByHand", ""},
 	{"the offset is read before the token is installed", "sink/table.go", []string{
-		"	w, err := t.fence.TakeOver(", "	var early position\n	_ = t.s.cfg.Session.Query(t.selectPosition, key...).Scan(&early.source, &early.next)\n	w, err := t.fence.TakeOver(",
+		"	w, err := t.fence.TakeOver(", "	var early position\n	_ = t.s.cfg.Session.Query(t.texts.Load().selectPosition, key...).Scan(&early.source, &early.next)\n	w, err := t.fence.TakeOver(",
 		"	s.stored, err = s.readPosition(ctx)\n", "	s.stored = early\n"},
 		"TestTokenBeforeOffset", ""},
 	{"the statements and the offset are two writes", "sink/table.go", []string{
 		"	verdict, err := s.Write(ctx, all...)\n", "	if len(stmts) > 0 {\n		if v, err := s.Write(ctx, stmts...); v != fence.Accepted {\n			return err\n		}\n	}\n	verdict, err := s.Write(ctx, all[0])\n"},
 		"TestUnknownOutcomes|TestLateWriteIsRefused|TestOffsetSetByHand", ""},
 	{"the partition's offset advances before its keys are written", "sink/keyed.go", []string{
-		"		groups, n, cause :=", "		_ = w.offsets.commit(ctx, end)\n		groups, n, cause :="}, "TestOffsetFollowsEffects", ""},
+		"	groups, groupOf :=", "		_ = w.offsets.commit(ctx, end)\n	groups, groupOf :="}, "TestOffsetFollowsEffects", ""},
 	{"a redelivered record is applied again", "sink/keyed.go", []string{
 		"records[0].Offset < written.Next", "records[0].Offset < 0"}, "TestLateWriteIsRefused|TestOffsetSetByHand", ""},
 	{"a key's offset applies to a recreated topic", "sink/keyed.go", []string{"case was.TopicID != is.TopicID && was.Topic == is.Topic:", "case false:"}, "TestChanges/recreated", ""},
@@ -44,12 +44,21 @@ var sinkMutants = []mutant{
 	{"the position expires with the table's default TTL", "sink/table.go", []string{" USING TTL 0", ""}, "TestPositionOutlivesDefaultTTL", ""},
 	{"the state is not reloaded after a rejected record", "sink/apply.go", []string{"		a.state.invalidate()\n", ""}, "TestRejected", ""},
 	{"a bad record is skipped without Reject", "sink/reject.go", []string{`fmt.Errorf("%w; fix the cause, or set Config.Reject to skip such records", cause)`, "nil"}, "TestRejected", ""},
-	{"a record is rejected for a mistake in the statement's text", "sink/reject.go", []string{" && !errors.Is(err, cassandra.ErrStatementText)", ""}, "TestMissingColumnBlocksUntilAdded", ""},
-	{"a record is rejected for a node's outdated schema", "sink/reject.go", []string{"errors.Is(err, cassandra.ErrStatement)", "errors.Is(err, ownership.ErrInvalid)"}, "TestServerErrorsAreNotRejected", ""},
-	{"a record is rejected for an outage in Apply", "sink/apply.go", []string{" || isTransient(cause)", ""}, "TestTransientApplyErrorsAreNotRejected", ""},
+	{"a record is rejected for a mistake in the statement's text", "sink/blame.go", []string{" cassandra.ErrStatementText,", ""}, "TestMissingColumnBlocksUntilAdded", ""},
+	{"a record is rejected for a node's outdated schema", "sink/blame.go", []string{"errors.Is(err, cassandra.ErrStatement)", "errors.Is(err, ownership.ErrInvalid)"}, "TestServerErrorsAreNotRejected", ""},
+	{"a record is rejected for an outage in Apply", "sink/apply.go", []string{" || !causedByCallbackInput(cause)", ""}, "TestTransientApplyErrorsAreNotRejected", ""},
 	{"a keyed sink moves to the journal without catching up", "sink/migration.go", []string{"c.records, c.logEnd = keyedBatch,", "c.records, c.logEnd = 0,"}, "TestMigration$", ""},
 	{"a migrated partition is not sealed", "sink/migration.go", []string{"c.store.commit(ctx, at(sealPrefix+", "c.store.commit(ctx, at("}, "TestMigration$", ""},
-	{"a key's state is not reloaded after a rejected record", "sink/state.go", []string{"		c.touched = append(c.touched, key)\n", ""}, "TestRejectedStateIsLoadedAnew", ""},
+	{"a key's state is not reloaded after a rejected record", "sink/state_by_key.go", []string{"		c.touched = append(c.touched, key)\n", ""}, "TestRejectedStateIsLoadedAnew", ""},
+	{"a record is rejected for its Go type", "internal/cqlvalue/encode.go", []string{"if isWrongType(err.Error()) {", "if false {"}, "TestMistakesInTheProgramAreNotRejected", ""},
+	{"a record is rejected for a failed HTTP request", "sink/blame.go", []string{`e.Op != "parse"`, "false"}, "TestOutagesInApplyAreNotRejected", ""},
+	{"rejections have no limit", "sink/reject.go", []string{"if before >= limit {", "if false {"}, "TestRejectionLimitBlocksUntilRepair", ""},
+	{"a keyed sink forgets its rejections at a restart", "sink/keyed.go", []string{"err != nil || rejected == 0", "true"}, "TestRejectionLimitBlocksUntilRepair", ""},
+	{"keys that may be equal have states at the same time", "sink/state_by_key.go", []string{"} else if inUse[other] {", "} else if false {"}, "TestEqualKeysHaveOneTotal", ""},
+	{"keys that may differ share a state", "sink/state_by_key.go", []string{" && other.Exact == key.Exact", ""}, "TestEqualKeysHaveOneTotal", ""},
+	{"a journal's state outlives its table", "sink/state.go", []string{"		c.clear()\n", ""}, "TestKeysFollowRecreatedTable", ""},
+	{"keys are grouped by their old types", "sink/keyed.go", []string{"w.encode(key) != g.encoded", "false"}, "TestKeysFollowRecreatedTable", ""},
+	{"a batch that times out keeps its size", "sink/batch_limit.go", []string{"	a.limit.shrink(n)\n", ""}, "TestBatchShrinksAndRecovers", ""},
 
 	// Rules of Writer.Merge that the sink relies on.
 	{"a merge drops columns that the later write does not set", "cassandra/merge.go", []string{

@@ -44,6 +44,7 @@ func (s Source) text(state string) string {
 
 // identity tells the positions of one partition apart. It is the same after a position was stored in either format.
 func (p Position) identity() string {
+	p.Rejected = 0
 	return fmt.Sprintln(p.Next, p.TopicID, p.Partitions, p.state())
 }
 
@@ -136,6 +137,9 @@ func (p Position) state() string {
 	if p.Block.Partitions != 0 {
 		text += fmt.Sprint(" partitions=", p.Block.Partitions)
 	}
+	if p.Rejected != 0 {
+		text += fmt.Sprint(" rejected=", p.Rejected)
+	}
 	return text
 }
 
@@ -169,6 +173,10 @@ func (p *Position) parseField(name, value string) (ok bool) {
 		offset, err := strconv.ParseInt(value, 10, 64)
 		p.Block.Diverged = &offset
 		return err == nil && offset >= 0
+	case "rejected":
+		count, err := strconv.Atoi(value)
+		p.Rejected = count
+		return err == nil && count >= 0
 	case "partitions":
 		count, err := strconv.Atoi(value)
 		p.Block.Partitions = count

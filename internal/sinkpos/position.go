@@ -33,6 +33,9 @@ type Position struct {
 	// offset equals Next, unless an operator has moved Next. It is empty in the positions of earlier releases.
 	Epochs []kgo.EpochOffset
 	Block  Block
+	// Rejected is the number of consecutive records before Next that were rejected. The sink maintains it, and only if it has a
+	// limit. A Reader ignores it.
+	Rejected int
 	// rewound is the offset to which a fetch fell back, until it has been compared with the log. An offset at or below the
 	// start of the log means that the fetch could not locate the truncation.
 	rewound *int64

@@ -14,6 +14,15 @@ var (
 	ErrGoexit = fmt.Errorf("%w: runtime.Goexit was called", ErrPanicked)
 )
 
+// PanicError is the error of a callback that panicked.
+type PanicError struct {
+	error
+	// Cause is the panic's value, if that is an error. It is not wrapped, so a panic never looks like a cancellation.
+	Cause error
+}
+
+func (e *PanicError) Unwrap() error { return e.error }
+
 // Call runs f and waits for it. It uses a new goroutine, because runtime.Goexit cannot be recovered.
 func Call(f func() error) error {
 	result := make(chan error, 1)
@@ -29,7 +38,8 @@ func Call(f func() error) error {
 func Recover(f func() error) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			err = fmt.Errorf("%w: %v\n%s", ErrPanicked, r, debug.Stack())
+			cause, _ := r.(error)
+			err = &PanicError{fmt.Errorf("%w: %v\n%s", ErrPanicked, r, debug.Stack()), cause}
 		}
 	}()
 	return f()

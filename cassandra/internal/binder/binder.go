@@ -105,7 +105,7 @@ func (b *Binder) withCurrent(ctx context.Context, f func(*schema) error) error {
 	}
 	return b.retry(ctx, func() error {
 		err := attempt()
-		if _, ok := errors.AsType[*unknownNameError](err); !ok || b.cache.awaitAgreement(ctx) != nil {
+		if _, ok := errors.AsType[*unknownNameError](err); !ok || b.cache.AwaitAgreement(ctx) != nil {
 			return err
 		}
 		err = attempt()

@@ -73,7 +73,7 @@ func (c *Cache) current(ctx context.Context, route cqlclient.Route) (*schema, er
 	}
 	if known != nil && !c.cfg.Routed {
 		// Any node may prepare the statements. A node that is down never agrees, so the wait may fail.
-		_ = c.awaitAgreement(ctx)
+		_ = c.AwaitAgreement(ctx)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -100,7 +100,8 @@ func (c *Cache) request(ctx context.Context, f func(context.Context) error) erro
 	return err
 }
 
-func (c *Cache) awaitAgreement(ctx context.Context) error {
+// AwaitAgreement waits for up to one request timeout until all nodes have the same schema version.
+func (c *Cache) AwaitAgreement(ctx context.Context) error {
 	return c.request(ctx, c.cfg.Reader.AwaitSchema)
 }
 
