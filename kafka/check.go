@@ -33,7 +33,7 @@ func (s Severity) String() string {
 	return "error"
 }
 
-// Finding is one problem with the topics or brokers. It is an error that matches [ownership.ErrInvalid].
+// Finding is one problem with the topics, brokers or group. It is an error that matches [ownership.ErrInvalid].
 type Finding struct {
 	Severity Severity
 	// InvalidError names the setting, its value, the rule and the remedy.
@@ -42,6 +42,11 @@ type Finding struct {
 
 // Unwrap returns the InvalidError.
 func (f Finding) Unwrap() error { return f.InvalidError }
+
+// Is matches [ErrGroupConverted] if that is the problem.
+func (f Finding) Is(target error) bool {
+	return target == ErrGroupConverted && f.InvalidError != nil && f.Rule == ruleClassicProtocol
+}
 
 // Report is the result of [Inspect].
 type Report struct {
@@ -78,18 +83,24 @@ func (r *Report) add(s Severity, field string, value any, rule, remedy string) {
 	r.Findings = append(r.Findings, Finding{s, &ownership.InvalidError{Field: field, Value: fmt.Sprint(value), Rule: rule, Remedy: remedy}})
 }
 
-// Inspect compares cfg with the claims topic, the owned topics and the brokers' timeouts. It changes
-// nothing. Settings that the brokers withhold, for example for lack of a DescribeConfigs ACL, are
+// Inspect compares cfg with the claims topic, the owned topics and the brokers' timeouts, and warns of group
+// members that do not use Tenure. It changes nothing.
+//
+// Settings that the brokers withhold, for example for lack of a DescribeConfigs ACL, are
 // listed as unchecked. An error means that cfg or opts are invalid or that the cluster did not answer.
 func Inspect(ctx context.Context, cfg Config, opts ...kgo.Opt) (Report, error) {
-	r, err := inspect(ctx, cfg.withDefaults(), opts)
+	cfg = cfg.withDefaults()
+	r, err := inspect(ctx, cfg, opts)
+	if err == nil {
+		err = r.inspectGroup(ctx, cfg, opts)
+	}
 	if err != nil {
 		return r, fmt.Errorf("kafka.Inspect: %w", err)
 	}
 	return r, nil
 }
 
-// Check runs [Inspect] and returns everything that would make [New] fail.
+// Check returns the findings of [Inspect] that would make [New] fail.
 func Check(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 	if err := check(ctx, cfg.withDefaults(), opts); err != nil {
 		return fmt.Errorf("kafka.Check: %w", err)

@@ -62,7 +62,7 @@ func (o *Ownership) markPrepared(g *grant) {
 	defer o.confirmMu.Unlock()
 	o.mu.Lock()
 	g.readiness = prepared
-	covered := o.proofCovers(g)
+	covered := o.proofCovers(g) && !o.session.lapsed
 	safe, end := o.deadlines()
 	o.mu.Unlock()
 	if covered {

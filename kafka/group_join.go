@@ -1,6 +1,8 @@
 package kafka
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -8,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -51,7 +54,7 @@ type balancer struct {
 
 // JoinGroupMetadata lists the slots that this process owns.
 //
-// An evicted member lists them under generation 0, below that of any live member. If two members list
+// A possibly evicted member lists them under generation 0, below that of any live member. If two members list
 // a slot, the assignor gives it to the newer generation, or to either on a tie, without waiting for
 // a revoke. Even the member's old generation is unsafe, because a deleted group restarts at 1.
 func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, generation int32) []byte {
@@ -59,8 +62,10 @@ func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, ge
 	defer b.o.mu.Unlock()
 	s := &b.o.session
 	s.joinSent, s.syncing = b.o.clock.Now(), true
+	s.refused = false
+	b.o.checkLapse()
 	if s.client != nil {
-		if member, _ := s.client.GroupMetadata(); member != s.meta.Member {
+		if member, _ := s.client.GroupMetadata(); member != s.meta.Member || s.lapsed {
 			generation = 0
 		}
 	}
@@ -73,20 +78,22 @@ func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, ge
 	for _, partitions := range owned {
 		slices.Sort(partitions)
 	}
-	return withIdentity(b.GroupBalancer.JoinGroupMetadata(interests, owned, generation), identity{b.o.owner.String(), b.o.cfg.address, b.o.announceYields()})
+	return withIdentity(b.GroupBalancer.JoinGroupMetadata(interests, owned, generation), identity{b.o.owner.String(), b.o.cfg.address, b.o.announceYields(), s.refusals})
 }
 
 // ParseSyncAssignment stores the assignment for rebalanced.
-func (b balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, error) {
-	plan, err := b.GroupBalancer.ParseSyncAssignment(assignment)
+func (b balancer) ParseSyncAssignment(encoded []byte) (_ map[string][]int32, err error) {
+	assignment := kmsg.NewConsumerMemberAssignment()
+	if len(encoded) > 0 { // The coordinator sends no bytes to a member that the leader left out.
+		err = assignment.ReadFrom(encoded)
+	}
 	b.o.mu.Lock()
 	defer b.o.mu.Unlock()
-	b.o.session.plan, b.o.session.syncing = map[string]bool{}, false
-	for topic, partitions := range plan {
-		for _, p := range partitions {
-			b.o.session.plan[slotName(topic, p)] = true
-		}
-	}
+	b.o.checkLapse()
+	s := &b.o.session
+	s.syncing = false
+	s.plan = assignedSlots(&assignment)
+	s.marked = bytes.Equal(assignment.UserData, assignmentMark)
 	return map[string][]int32{}, err
 }
 
@@ -115,11 +122,11 @@ func (r groupErrorHook) OnGroupManageError(err error) {
 	o.reportTrouble(e)
 }
 
-// notAssignedError returns ErrNotAssigned with the last join error, if any.
+// notAssignedError returns ErrNotAssigned with the last join error or ErrGroupConverted, if any.
 func (o *Ownership) notAssignedError() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if err := o.session.joinFailure.err; err != nil {
+	if err := cmp.Or(o.session.joinFailure.err, o.session.conversion); err != nil {
 		return fmt.Errorf("%w: %w", ErrNotAssigned, err)
 	}
 	return ErrNotAssigned

@@ -110,7 +110,12 @@ func (o *Ownership) applyProof(member string, p membership.Proof, err error, beg
 		return 0
 	}
 	p.Syncing = o.session.syncing
+	o.checkLapse()
 	v := o.session.tracker.Apply(p)
+	if v == membership.Proven && o.session.lapsed {
+		v = membership.Unproven
+		err = errors.New("the session may have expired during a rebalance that has not ended yet")
+	}
 	// A member id's first proof may follow an eviction, so it counts as a recovery too.
 	recovering := o.session.proofErr != nil || o.session.lastProven.IsZero()
 	if v == membership.Proven {

@@ -67,6 +67,17 @@ func (o *Ownership) findDeadHolders(log *claimlog.Log) (reap func()) {
 	}
 }
 
+// endAbsentHolders records the end of the tenures whose members have left a converted group. Their slots get no
+// new owner that would do so.
+func (o *Ownership) endAbsentHolders(v *groupView) {
+	for _, r := range v.log.HeldByOthers(o.owner) {
+		if h := v.log.Holder(r.Resource, r.Resource); h.Token == r.Token && !v.alive(h) {
+			r.Held = false
+			o.statusQueue.put(r, nil)
+		}
+	}
+}
+
 // statusQueue queues status records for publishLoop.
 type statusQueue struct {
 	added signal

@@ -29,8 +29,9 @@ type Observer struct {
 	stop    context.CancelFunc
 	done    chan struct{}
 
-	refreshing ctxMutex
-	view       atomic.Pointer[groupView]
+	refreshing   ctxMutex
+	view         atomic.Pointer[groupView]
+	wasConverted bool // After the start, only refreshLoop uses it.
 
 	mu      sync.Mutex
 	changed broadcast
@@ -75,6 +76,7 @@ func observe(ctx context.Context, cfg Config, opts []kgo.Opt) (*Observer, error)
 	for _, err = o.refresh(ctx); kerr.IsRetriable(err) && time.Now().Before(deadline) && backoff.Wait(ctx) == nil; {
 		_, err = o.refresh(ctx)
 	}
+	o.reportConversion()
 	go o.refreshLoop()
 	if err != nil {
 		return nil, errors.Join(err, o.Close(context.Background()))
@@ -142,9 +144,13 @@ func (o *Observer) List(ctx context.Context, prefix string) iter.Seq2[ownership.
 }
 
 // Members implements [ownership.Observer]. It includes consumers that do not use Tenure, without an Owner.
+// After [ErrGroupConverted] it also needs the ACL Describe on the group's topics.
 func (o *Observer) Members(ctx context.Context) iter.Seq2[ownership.Member, error] {
 	return func(yield func(ownership.Member, error) bool) {
 		v, err := o.current(ctx)
+		if err == nil && v.hidden {
+			err = kclient.WithACL(kerr.TopicAuthorizationFailed, hiddenMembersACL)
+		}
 		if err != nil {
 			yield(ownership.Member{}, fmt.Errorf("listing members: %w", err))
 			return

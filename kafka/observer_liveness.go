@@ -16,10 +16,10 @@ import (
 
 // groupView combines the live claims log with an immutable snapshot of the group's members.
 type groupView struct {
-	log     *claimlog.Log
-	members map[string]groupMember
-	readTo  int64 // The log's position before the members were listed.
-	err     error // Why the last refresh failed. The other fields are then older.
+	groupDescription
+	log    *claimlog.Log
+	readTo int64 // The log's position before the members were listed.
+	err    error // Why the last refresh failed. The other fields are then older.
 }
 
 // holding returns a resource's holder, or a vacancy if the holder has left the group.
@@ -51,15 +51,29 @@ func (o *Observer) refreshLoop() {
 			failures = 0
 		} else {
 			failures++
-			e := ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: failures, Err: err}
-			ownership.Each(o.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+			o.reportTrouble(failures, err)
 		}
+		o.reportConversion()
 	}
 	_ = o.refreshing.lock(context.Background()) // Never unlocked, so no log is opened after this.
 	if log := o.view.Load().log; log != nil {
 		log.Close()
 	}
 	o.cl.Close()
+}
+
+// reportConversion reports each conversion of the group once.
+func (o *Observer) reportConversion() {
+	v := o.view.Load()
+	if v.converted && !o.wasConverted {
+		o.reportTrouble(1, v.conversionError())
+	}
+	o.wasConverted = v.converted
+}
+
+func (o *Observer) reportTrouble(attempt int, err error) {
+	e := ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: attempt, Err: err}
+	ownership.Each(o.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
 }
 
 // current returns a view that includes everything published before the call.
@@ -110,15 +124,16 @@ func (o *Observer) update(ctx context.Context, v *groupView) error {
 		v.log, v.readTo = log, 0
 	}
 	position := v.log.Position()
-	members, _, err := describeGroup(ctx, o.cl, &o.cfg, v.log)
+	group, err := describeOwners(ctx, o.cl, &o.cfg, v.log)
 	if err != nil {
 		return err
 	}
-	for id, m := range members { // Brokers omit identities during a rebalance.
+	for id, m := range group.members { // Brokers omit identities during a rebalance and in a converted group.
 		m.Owner, m.Address = cmp.Or(m.Owner, v.members[id].Owner), cmp.Or(m.Address, v.members[id].Address)
-		members[id] = m
+		group.members[id] = m
 	}
-	v.members, v.readTo = members, position
+	v.groupDescription = group
+	v.readTo = position
 	return nil
 }
 

@@ -74,7 +74,7 @@ func TestObserver(t *testing.T) {
 		if _, err, _ := next(); !errors.Is(err, ownership.ErrClosed) {
 			t.Errorf("Watch after Close: %v", err)
 		}
-		reads := []string{"ApiVersions", "Metadata", "FindCoordinator", "DescribeGroups", "ListOffsets", "Fetch"}
+		reads := []string{"ApiVersions", "Metadata", "FindCoordinator", "DescribeGroups", "ConsumerGroupDescribe", "ListOffsets", "Fetch"}
 		for request := range count.take() {
 			if !slices.Contains(reads, request) {
 				t.Errorf("the observer sent %s", request)

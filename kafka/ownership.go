@@ -132,7 +132,7 @@ func open(ctx context.Context, cfg Config, callbacks grantCallbacks, opts ...kgo
 	}()
 	o.goroutines.Go(func() { o.reconcileLoop(o.background) })
 	o.goroutines.Go(func() { o.recoverLogLoop(o.background) })
-	o.goroutines.Go(func() { o.reportForeignMembers(o.closing) })
+	o.goroutines.Go(func() { o.monitorGroup(o.closing) })
 	o.goroutines.Go(func() { o.publishLoop(o.background) })
 	return o, nil
 }

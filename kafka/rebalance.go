@@ -19,7 +19,11 @@ func (o *Ownership) rebalanced(cl *kgo.Client) {
 	// Revoked slots get the new generation too, so that their work can commit while it drains.
 	// The cooperative assignor leaves them unassigned in this generation.
 	o.captureGeneration(member, generation)
-	plan, sameMember, revoking := o.session.plan, member == o.session.member, false
+	o.mu.Unlock()
+	plan := o.acceptedPlan(cl, member)
+	o.mu.Lock()
+	sameMember := member == o.session.member
+	revoking := false
 	for _, s := range o.slots {
 		revoking = revoking || s.listed && !plan[s.name]
 	}
@@ -45,6 +49,7 @@ func (o *Ownership) rebalanced(cl *kgo.Client) {
 func (o *Ownership) unassignExcept(keep map[string]bool) (grants []*grant) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.session.lapsed = false // Only accepted slots remain.
 	for _, s := range o.slots {
 		if s.listed && !keep[s.name] {
 			s.listed, s.assignment = false, 0

@@ -19,6 +19,11 @@ type session struct {
 	joinSent    time.Time       // Just before the last JoinGroup was sent.
 	syncing     bool            // No assignment has arrived since then.
 	plan        map[string]bool // The slots in the last SyncGroup response.
+	marked      bool            // That response has assignmentMark.
+	refused     bool            // acceptedPlan refused some of its slots.
+	refusals    int             // How many assignments had refused slots.
+	lapsed      bool            // The session may have expired during a join whose assignment is not applied yet.
+	conversion  error           // Set while the group uses the KIP-848 protocol.
 	lastProven  time.Time       // Send time of the last successful proof.
 	proofErr    error           // Why the last proof failed.
 	joinFailure joinFailure

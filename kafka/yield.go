@@ -44,7 +44,7 @@ func (b balancer) MemberBalancer(members []kmsg.JoinGroupResponseMember) (kgo.Gr
 	return group, group.MemberTopics(), err
 }
 
-// Balance computes the cooperative-sticky plan, and then moves the yielded slots.
+// Balance computes the cooperative-sticky plan, moves the yielded slots and marks the result.
 func (b balancer) Balance(group *kgo.ConsumerBalancer, topics map[string]int32) kgo.IntoSyncAssignment {
 	result := b.GroupBalancer.(kgo.ConsumerBalancerBalance).Balance(group, topics)
 	plan, ok := result.(*kgo.BalancePlan)
@@ -72,7 +72,7 @@ func (b balancer) Balance(group *kgo.ConsumerBalancer, topics map[string]int32) 
 			}
 		}
 	})
-	return plan
+	return markedPlan{plan}
 }
 
 // receiverOf returns the least loaded subscriber of topic that does not yield the slot, or nil.

@@ -151,11 +151,17 @@ func (d *doctor) checkGroup(ctx context.Context, b *kafkaBackend, group string) 
 		if err != nil {
 			return err
 		}
+		if err := b.conversion(group); err != nil {
+			d.add(&d.kafka, stateError, fmt.Sprintf("group %s: %v", group, err))
+		}
 		d.add(&d.kafka, stateUnchecked, fmt.Sprintf("group %s: its topics are not known; pass --topics", group))
 		return o.Close(ctx)
 	}
 	r, err := kafka.Inspect(ctx, cfg, b.opts...)
 	for _, f := range r.Findings {
+		if errors.Is(f, kafka.ErrGroupConverted) { // Members start, but nothing fails over.
+			f.Severity = kafka.Error
+		}
 		d.add(&d.kafka, f.Severity.String(), f.Error())
 	}
 	d.add(&d.kafka, stateUnchecked, r.Unchecked...)

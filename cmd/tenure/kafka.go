@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -26,6 +27,9 @@ type kafkaBackend struct {
 	app   *app
 	opts  []kgo.Opt
 	admin *kadm.Client
+
+	mu          sync.Mutex
+	conversions map[string]error // What observers have reported, by group.
 }
 
 func (a *app) kafkaConfig(group string) kafka.Config {
@@ -43,7 +47,7 @@ func (a *app) kafkaConfig(group string) kafka.Config {
 }
 
 func (a *app) connectKafka(ctx context.Context) (*kafkaBackend, error) {
-	b := &kafkaBackend{app: a}
+	b := &kafkaBackend{app: a, conversions: map[string]error{}}
 	return b, a.kafka.connect(ctx, b.open)
 }
 
@@ -100,7 +104,26 @@ func (b *kafkaBackend) mechanism(c connection) (sasl.Mechanism, error) {
 }
 
 func (b *kafkaBackend) observer(ctx context.Context, group string) (ownership.Observer, error) {
-	return kafka.NewObserver(ctx, b.app.kafkaConfig(group), b.opts...)
+	cfg := b.app.kafkaConfig(group)
+	cfg.Hooks = ownership.Hooks{onTrouble(b.noticeConversion)}
+	return kafka.NewObserver(ctx, cfg, b.opts...)
+}
+
+// noticeConversion warns once of each group that a KIP-848 consumer has joined.
+func (b *kafkaBackend) noticeConversion(e ownership.TroubleEvent) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if errors.Is(e.Err, kafka.ErrGroupConverted) && b.conversions[e.Resource] == nil {
+		b.conversions[e.Resource] = e.Err
+		b.app.notice("group %s: %v", e.Resource, e.Err)
+	}
+}
+
+// conversion returns kafka.ErrGroupConverted if an observer of the group has reported it.
+func (b *kafkaBackend) conversion(group string) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.conversions[group]
 }
 
 func (b *kafkaBackend) shards(ctx context.Context, set string) (shard.Backend, error) {

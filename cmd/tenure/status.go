@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/ownership"
@@ -140,6 +141,12 @@ func (b *kafkaBackend) consumed(ctx context.Context, group string) (kadm.OffsetR
 	delete(offsets, cmp.Or(b.app.claimsTopic, group+claimsSuffix)) // Renewals commit there.
 	members := described[group]
 	topics := append(members.JoinTopics(), offsets.Partitions().Topics()...)
+	if errors.Is(members.Err, kerr.GroupIDNotFound) {
+		converted, _ := b.admin.DescribeConsumerGroups(ctx, group) // If it is denied, the offsets still show the topics.
+		for _, m := range converted[group].Members {
+			topics = append(topics, m.SubscribedTopics...)
+		}
+	}
 	slices.Sort(topics)
 	return offsets, slices.Compact(topics), nil
 }
@@ -179,6 +186,9 @@ func (b *kafkaBackend) partitionRows(ctx context.Context, group string) (rows []
 			}
 			r.Lag = max(0, r.End-r.Offset)
 			r.State, r.Reason = r.diagnose(start, stable[topic][p].Offset)
+			if r.State == "unowned" && b.conversion(group) != nil {
+				r.Reason = "a KIP-848 consumer has joined the group"
+			}
 			rows = append(rows, r)
 		}
 	}

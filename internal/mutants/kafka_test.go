@@ -2,6 +2,15 @@ package mutants
 
 // kafkaMutants are of ownership over a consumer group and its claims log: DESIGN 6.
 var kafkaMutants = []mutant{
+	// Conversion to KIP-848.
+	{"assignments have no mark", "kafka/yield.go", []string{"return markedPlan{plan}", "return plan"}, "TestMarkedAssignment", ""},
+	{"an unmarked assignment is trusted", "kafka/assignment.go", []string{"if o.session.marked {", "if true {"}, "TestConvertedGroupGivesNoNewSlots", ""},
+	{"a slot that another member lists is taken", "kafka/assignment.go", []string{"if id == member {", "if id != \"\" {"}, "TestExclusiveSlots", ""},
+	{"a readmitted member keeps its slots", "kafka/assignment.go", []string{" && !o.session.lapsed", ""}, "TestSessionThatMayHaveExpired", ""},
+	{"a readmitted member's proof counts", "kafka/heartbeat.go", []string{"&& o.session.lapsed", "&& false"}, "TestSessionThatMayHaveExpired", ""},
+	{"a readmitted member lists its slots as current", "kafka/group_join.go", []string{" || s.lapsed", ""}, "TestSessionThatMayHaveExpired", ""},
+	{"refused slots are not asked for again", "kafka/group_monitor.go", []string{"o.cl.ForceRebalance()", ""}, "TestConvertedGroupGivesNoNewSlots", ""},
+
 	// Tokens.
 	{"a bare offset is the token", "kafka/internal/claimlog/token.go", []string{
 		"if t := ownership.Token(base) + ownership.Token(p.epoch)*epochStep; p", "if t := ownership.Token(0); p",

@@ -3,8 +3,11 @@
 package claimlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 
@@ -91,6 +94,19 @@ func (l *Log) Held(prefix string) (names []string) {
 		}
 	}
 	return names
+}
+
+// HoldingMembers returns the member ids that claimed the held resources.
+func (l *Log) HoldingMembers() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	ids := map[string]bool{}
+	for _, s := range l.state.resources {
+		if id := cmp.Or(s.member, s.claim.member); s.status.Held && id != "" {
+			ids[id] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(ids))
 }
 
 // Claimants maps the member ids in the latest claims to their owners.

@@ -102,6 +102,16 @@ func (m *Tracker) Deadline() time.Time {
 	return d
 }
 
+// Expired reports whether the group may have evicted the member by now. Before the first proof, the session
+// counts from the JoinGroup.
+func (m *Tracker) Expired(now time.Time) bool {
+	deadline := m.Deadline()
+	if deadline.IsZero() {
+		deadline = m.stable.Add(min(m.SessionTimeout, m.RebalanceTimeout))
+	}
+	return !now.Before(deadline)
+}
+
 // Overdue reports whether a rebalance has lasted so long that proofs no longer extend the deadline. New
 // claims are useless until it ends.
 func (m *Tracker) Overdue() bool {

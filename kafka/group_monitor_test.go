@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,5 +24,9 @@ func TestForeignConsumerIsReported(t *testing.T) {
 		}
 		defer cl.Close()
 		w.until("the consumer is reported", func() bool { return a.heard(`member "plain-`) > 0 })
+		r, err := Inspect(w.ctx(), w.cfg, w.opts(w.dial)...)
+		if err != nil || len(r.Findings) != 1 || !strings.Contains(r.String(), `warning: member "plain-`) {
+			t.Errorf("Inspect: %v, %v", r, err)
+		}
 	})
 }

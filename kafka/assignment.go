@@ -1,0 +1,117 @@
+package kafka
+
+import (
+	"maps"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// When a KIP-848 consumer joins, Kafka 4 converts the group and assigns the partitions itself. It starts from the
+// last assignment, which an interrupted rebalance has erased, so it can assign a slot whose owner is still working.
+// It also readmits an evicted member under its old id. Three rules keep ownership exclusive:
+//
+//  1. A leader marks its assignments with user data. Brokers refuse to convert a group that has such assignments,
+//     and their own assignments have no mark.
+//  2. A member takes a new slot from an unmarked assignment only if DescribeGroups shows that assignment in a stable
+//     classic group, and no other member has listed the slot as owned.
+//  3. If the session may have expired during a join, every slot counts as new, and no proof counts until the
+//     assignment has been checked.
+
+// assignmentMark is encoded as the sticky assignor's user data, without partitions, because sarama copies the user
+// data of an assignment into its next subscription.
+var assignmentMark = (&kmsg.StickyMemberMetadata{
+	CurrentAssignment: []kmsg.StickyMemberMetadataCurrentAssignment{{Topic: "tenure/1"}},
+}).AppendTo(nil)
+
+// markedPlan adds assignmentMark to each member's assignment.
+type markedPlan struct{ plan *kgo.BalancePlan }
+
+func (p markedPlan) IntoSyncAssignment() []kmsg.SyncGroupRequestGroupAssignment {
+	members := p.plan.IntoSyncAssignment()
+	for i := range members {
+		assignment := kmsg.NewConsumerMemberAssignment()
+		_ = assignment.ReadFrom(members[i].MemberAssignment) // kgo has just encoded it.
+		assignment.UserData = assignmentMark
+		members[i].MemberAssignment = assignment.AppendTo(nil)
+	}
+	return members
+}
+
+// assignedSlots returns the names of the slots in an assignment.
+func assignedSlots(assignment *kmsg.ConsumerMemberAssignment) map[string]bool {
+	slots := map[string]bool{}
+	for _, topic := range assignment.Topics {
+		for _, p := range topic.Partitions {
+			slots[slotName(topic.Topic, p)] = true
+		}
+	}
+	return slots
+}
+
+// acceptedPlan returns the slots of the last assignment that this process may own. If it refuses any,
+// monitorGroup asks for a new assignment once the group is classic and stable.
+func (o *Ownership) acceptedPlan(cl *kgo.Client, member string) map[string]bool {
+	plan, unverified := o.unverifiedSlots(member)
+	if len(unverified) == 0 {
+		return plan
+	}
+	group, _ := describeGroup(o.closing, cl, &o.cfg) // A failure verifies nothing. monitorGroup reports it.
+	verified := group.exclusiveSlots(member)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, name := range unverified {
+		if !verified[name] {
+			delete(plan, name)
+			o.session.refused = true
+		}
+	}
+	if o.session.refused {
+		o.session.refusals++
+	}
+	return plan
+}
+
+// unverifiedSlots returns a copy of the last assignment and, unless it is marked, its new slots.
+func (o *Ownership) unverifiedSlots(member string) (plan map[string]bool, unverified []string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	plan = maps.Clone(o.session.plan)
+	if o.session.marked {
+		return plan, nil
+	}
+	continuous := member == o.session.member && !o.session.lapsed
+	for name := range plan {
+		if s := o.slots[name]; !continuous || s == nil || s.assignment == 0 {
+			unverified = append(unverified, name)
+		}
+	}
+	return plan, unverified
+}
+
+// exclusiveSlots returns the slots that a stable classic group assigns to a member, except those that another
+// member listed as owned. A group that was converted back can be stable with the brokers' assignment.
+func (g groupDescription) exclusiveSlots(member string) map[string]bool {
+	if !g.stable {
+		return nil
+	}
+	slots := maps.Clone(g.members[member].assigned)
+	for id, other := range g.members {
+		if id == member {
+			continue
+		}
+		for _, topic := range other.owned {
+			for _, p := range topic.Partitions {
+				delete(slots, slotName(topic.Topic, p))
+			}
+		}
+	}
+	return slots
+}
+
+// checkLapse records that the session may have expired during the current join. The caller holds mu.
+func (o *Ownership) checkLapse() {
+	if s := &o.session; s.syncing && s.tracker.Expired(o.clock.Now()) {
+		s.lapsed = true
+	}
+}

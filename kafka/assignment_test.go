@@ -1,0 +1,163 @@
+package kafka
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// convert imitates a converted group, which kfake lacks: assignments lose their mark, and ConsumerGroupDescribe
+// replaces DescribeGroups. It shows the given members and a KIP-848 consumer. After convertBack, assignments stay
+// unmarked, as under a leader that does not use Tenure.
+func (w *world) convert(members ...string) (convertBack func()) {
+	var classic atomic.Bool
+	w.cluster.Control(func(req kmsg.Request) (kmsg.Response, error, bool) {
+		w.cluster.KeepControl()
+		switch resp := req.ResponseKind().(type) {
+		case *kmsg.SyncGroupResponse:
+			plan := req.(*kmsg.SyncGroupRequest).GroupAssignment
+			for i := range plan {
+				var assignment kmsg.ConsumerMemberAssignment
+				_ = assignment.ReadFrom(plan[i].MemberAssignment)
+				assignment.UserData = nil
+				plan[i].MemberAssignment = assignment.AppendTo(nil)
+			}
+		case *kmsg.DescribeGroupsResponse:
+			resp.Groups = []kmsg.DescribeGroupsResponseGroup{{Group: "g", ErrorCode: kerr.GroupIDNotFound.Code}}
+			return resp, nil, !classic.Load()
+		case *kmsg.ConsumerGroupDescribeResponse:
+			list := []kmsg.ConsumerGroupDescribeResponseGroupMember{{MemberID: "stranger", MemberType: 1}}
+			for _, id := range members {
+				list = append(list, kmsg.ConsumerGroupDescribeResponseGroupMember{MemberID: id})
+			}
+			resp.Groups = []kmsg.ConsumerGroupDescribeResponseGroup{{Group: "g", State: "Stable", Members: list}}
+			return resp, nil, true
+		}
+		return nil, nil, false
+	})
+	return func() { classic.Store(true) }
+}
+
+func TestMarkedAssignmentNeedsNoVerification(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.cluster.ControlKey(int16(kmsg.DescribeGroups), func(kmsg.Request) (kmsg.Response, error, bool) {
+			w.cluster.KeepControl()
+			return nil, errors.New("the connection is closed"), true
+		})
+		w.start("a").acquire("work/0")
+	})
+}
+
+func TestConvertedGroupGivesNoNewSlots(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 2)
+		a := w.start("a")
+		w.until("a has joined", a.proven)
+		convertBack := w.convert(a.Member())
+		b := w.start("b")
+		time.Sleep(time.Minute)
+		if len(a.assignedSlots()) != 1 || len(b.assignedSlots()) != 0 {
+			t.Fatalf("a has %v and b has %v, want one slot and none", a.assignedSlots(), b.assignedSlots())
+		}
+		kept := a.acquire(a.assignedSlots()[0])
+		if n := b.heard(`member "stranger"`); n < 3 || n > 4 {
+			t.Errorf("%d reports in four TTLs", n)
+		}
+		if _, err := b.TryAcquire(w.ctx(), "work/0"); !errors.Is(err, ErrNotAssigned) || !errors.Is(err, ErrGroupConverted) {
+			t.Errorf("TryAcquire: %v", err)
+		}
+		if held := collect(t, w.observe().List(w.ctx(), "")); len(held) != 1 || held[0].Token != kept.Token() {
+			t.Errorf("the observer lists %v", held)
+		}
+		r, err := Inspect(w.ctx(), w.cfg, w.opts(w.dial)...)
+		if err != nil || len(r.Findings) != 1 || !errors.Is(r.Findings[0], ErrGroupConverted) || !strings.Contains(r.String(), "stranger") {
+			t.Errorf("Inspect: %v, %v", r, err)
+		}
+		convertBack()
+		w.until("b has a slot", func() bool { return len(b.assignedSlots()) == 1 })
+		if _, err := b.TryAcquire(w.ctx(), kept.Resource()); errors.Is(err, ErrGroupConverted) || kept.Ensure(0) != nil {
+			t.Errorf("TryAcquire: %v; the kept tenure: %v", err, kept.Ensure(0))
+		}
+	})
+}
+
+func TestCrashInConvertedGroupIsShown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		a := w.start("a")
+		a.acquire("work/0")
+		b := w.start("b")
+		time.Sleep(time.Minute)
+		a.link.cut()
+		w.convert(b.Member())
+		w.until("the slot is shown as vacant", func() bool {
+			h, err := b.Holder(w.ctx(), "work/0")
+			return err == nil && h.Vacant()
+		})
+	})
+}
+
+func TestSessionThatMayHaveExpiredDuringAJoin(t *testing.T) {
+	for _, converted := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 1)
+			w.cfg.Timing.Grace = time.Minute
+			a := w.start("a")
+			tenure := a.acquire("work/0")
+			convertBack := w.convert(a.Member())
+			if !converted {
+				convertBack()
+			}
+			joins := newGate(w, nil, kmsg.JoinGroup)
+			joins.close()
+			a.cl.ForceRebalance()
+			w.until("the JoinGroup is sent", func() bool { return joins.waiting() > 0 })
+			a.clock.Suspend(a.timing.TTL)
+			time.Sleep(2 * a.timing.RenewEvery)
+			if tenure.State() != ownership.Suspect {
+				t.Errorf("the tenure is %s before the assignment", tenure.State())
+			}
+			var next kmsg.ConsumerMemberMetadata
+			_ = next.ReadFrom(balancer{kgo.CooperativeStickyBalancer(), a.Ownership}.JoinGroupMetadata(nil, nil, 7))
+			if next.Generation != 0 {
+				t.Errorf("another JoinGroup would list the slot under generation %d", next.Generation)
+			}
+			joins.open()
+			time.Sleep(2 * a.timing.RenewEvery)
+			if state := tenure.State(); converted && !state.Terminal() || !converted && state != ownership.Held {
+				t.Errorf("converted: %v, and the tenure is %s", converted, state)
+			}
+		})
+	}
+}
+
+func TestExclusiveSlots(t *testing.T) {
+	owned := func(p int32) []kmsg.ConsumerMemberMetadataOwnedPartition {
+		return []kmsg.ConsumerMemberMetadataOwnedPartition{{Topic: "work", Partitions: []int32{p}}}
+	}
+	group := groupDescription{stable: true, members: map[string]groupMember{
+		"a": {assigned: map[string]bool{"work/0": true, "work/1": true, "work/2": true}, owned: owned(0)},
+		"b": {owned: owned(1)},
+	}}
+	for member, want := range map[string][]string{"a": {"work/0", "work/2"}, "b": nil, "evicted": nil} {
+		if got := slices.Sorted(maps.Keys(group.exclusiveSlots(member))); !slices.Equal(got, want) {
+			t.Errorf("%s may take %v, want %v", member, got, want)
+		}
+	}
+	group.stable = false
+	if got := group.exclusiveSlots("a"); len(got) > 0 {
+		t.Errorf("a may take %v during a rebalance", got)
+	}
+}
