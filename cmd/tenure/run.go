@@ -36,6 +36,7 @@ func (a *app) runCommand() *cobra.Command {
 		Long: `Run a command while holding a lock.
 
 The command gets TENURE_TOKEN, TENURE_RESOURCE and TENURE_HOLDER. Signals and the exit status pass through.
+The lock is kept until the command's whole process group has ended, including background processes.
 A supervisor process kills the command's process group by the lock's safe deadline, also if tenure is
 killed or frozen. If the supervisor is frozen too, as in a paused container or VM, the command can
 overlap with the next holder's. Only checking TENURE_TOKEN where the command writes protects against that.
@@ -54,7 +55,7 @@ Exit status: 75 the lock was not acquired, 124 the lock was lost, 125 tenure fai
 		},
 	}
 	cmd.Flags().BoolVarP(&o.noWait, "no-wait", "n", false, "exit with status 75 if the lock is held")
-	cmd.Flags().DurationVar(&o.killAfter, "kill-after", 5*time.Second, "time from SIGTERM to SIGKILL when the lock ends, if the safe deadline allows")
+	cmd.Flags().DurationVar(&o.killAfter, "kill-after", 5*time.Second, "time from SIGTERM to SIGKILL when the job is stopped, if the safe deadline allows")
 	return cmd
 }
 
@@ -88,6 +89,7 @@ func (o *runOptions) run(ctx context.Context, resource string, command []string)
 	status, err := supervisor.Run(t, supervisor.Job{
 		Command: command, Env: env, Stdin: o.stdin, Stdout: o.stdout, Stderr: o.stderr, Signals: signals,
 		KillAfter: o.killAfter, Warning: min(o.killAfter, ownership.Timing{TTL: o.ttl}.WithDefaults().RequestTimeout/2),
+		OnWait: func() { o.notice("waiting for the command's background processes; Ctrl-C stops them") },
 	})
 	switch {
 	case errors.Is(err, supervisor.ErrStopped):

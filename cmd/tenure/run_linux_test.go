@@ -16,24 +16,33 @@ import (
 // job is a run in a process of its own, whose command has started a grandchild.
 type job struct {
 	*exec.Cmd
-	supervisor, grandchild int
+	supervisor, command, grandchild int
 }
 
+const printIDs = "echo $PPID $$ $!"
+
 func (c cli) startJob(trap string) job {
+	return c.startScript(trap + "; sleep 60 & " + printIDs + "; wait")
+}
+
+// startScript runs a script that starts a background process and then runs printIDs.
+func (c cli) startScript(script string, flags ...string) job {
 	out, j := new(transcript), job{Cmd: exec.CommandContext(c.Context(), "/proc/self/exe")}
-	j.Args = slices.Concat([]string{"tenure"}, c.flags, []string{"--ttl=7s", "run", "job", "--", "sh", "-c", trap + `; sleep 60 & echo $PPID $!; wait`})
+	j.Args = slices.Concat([]string{"tenure"}, c.flags, []string{"--ttl=7s", "run"}, flags, []string{"job", "--", "sh", "-c", script})
 	j.Stdout, j.WaitDelay = out, time.Second
 	must(c.T, j.Start())
 	c.Cleanup(func() { j.Wait() })
 	until(c.T, "the command runs", func() bool {
-		n, _ := fmt.Sscan(out.String(), &j.supervisor, &j.grandchild)
-		return n == 2
+		n, _ := fmt.Sscan(out.String(), &j.supervisor, &j.command, &j.grandchild)
+		return n == 3
 	})
 	return j
 }
 
-func (j job) running() bool {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", j.grandchild))
+func (j job) running() bool { return running(j.grandchild) }
+
+func running(pid int) bool {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return err == nil && !strings.Contains(string(stat), ") Z")
 }
 
@@ -49,7 +58,7 @@ func TestRun(t *testing.T) {
 		c.want(0, "job", "list")
 		c.want(exitNotAcquired, "is held by", "run", "--no-wait", "job", "--", "true")
 		c.want(exitNotAcquired, "held by", "run", "--timeout=4s", "job", "--", "true")
-		c.want(7, "", "run", "--no-wait", "other", "--", "sh", "-c", "sleep 600 & exit 7")
+		c.want(7, "late", "run", "--no-wait", "other", "--", "sh", "-c", "(sleep 0.2; echo late) & exit 7")
 		must(t, j.Process.Signal(syscall.SIGTERM))
 		if j.Wait(); j.ProcessState.ExitCode() != 9 || j.running() {
 			t.Errorf("after SIGTERM: %v, running: %v", j.ProcessState, j.running())

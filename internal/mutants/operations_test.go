@@ -6,6 +6,12 @@ var operationsMutants = []mutant{
 	{"a revoked owner claims again at once", "ownership/lease/release.go", []string{"o.pauseIfRevoked(p.grant)", ""}, "TestWaiterWinsAfterRevocation", ""},
 	{"a revocation on Kafka ends a later tenure", "kafka/revoke.go", []string{" && g.token == r.Token", ""}, "TestRevokeMovesOnlyItsSlot", ""},
 	{"a yielded slot moves while its work runs", "kafka/yield.go", []string{"if !stillOwned {", "if !stillOwned || true {"}, "TestRevokeMovesOnlyItsSlot", ""},
-	{"the supervisor kills after the deadline", "cmd/tenure/internal/supervisor/supervisor.go", []string{
-		"min(terminated+o.KillAfter, o.Deadline-killLead)", "terminated + o.KillAfter"}, "TestRunStopsTheGroup", "cmd/tenure"},
+	{"the supervisor kills after the deadline", "cmd/tenure/internal/supervisor/group.go", []string{
+		"min(g.killAt, o.Deadline-killLead)", "g.killAt"}, "TestRunStopsTheGroup", "cmd/tenure"},
+	{"background processes are stopped when the command exits", "cmd/tenure/internal/supervisor/group.go", []string{
+		"g.Exited && g.interrupted", "g.Exited"}, "TestRunWaitsForProcessSubstitution", "cmd/tenure"},
+	{"the lock is released while background processes run", "cmd/tenure/internal/supervisor/group.go", []string{
+		"case !signalGroup(g.Group, 0):", "case true:"}, "TestRunKeepsTheLock", "cmd/tenure"},
+	{"an interrupted job reports success", "cmd/tenure/internal/supervisor/group.go", []string{
+		"if g.Exited {", "if false {"}, "TestRunSignalsBackground", "cmd/tenure"},
 }

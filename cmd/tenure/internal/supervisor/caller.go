@@ -54,7 +54,7 @@ func Run(t *ownership.Tenure, job Job) (int, error) {
 	foreground := job.Stdin == os.Stdin && ownsTerminal()
 	if foreground {
 		signal.Ignore(syscall.SIGTTOU)
-		defer unix.IoctlSetPointerInt(0, unix.TIOCSPGRP, syscall.Getpgrp())
+		defer takeTerminal()
 	}
 	held := t.Context()
 	last := direct(held, t, job, foreground, supervisor.Process, orders, receive[report](reports))
@@ -77,6 +77,7 @@ func direct(held context.Context, t *ownership.Tenure, job Job, foreground bool,
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	var sent order
+	var killed bool
 	for o := (order{Warning: job.Warning, KillAfter: job.KillAfter, Foreground: foreground}); ; {
 		// The shared clock is read first, so that a pause between the two reads shortens the deadline.
 		deadline := now() + time.Until(t.Deadline())
@@ -94,13 +95,19 @@ func direct(held context.Context, t *ownership.Tenure, job Job, foreground bool,
 			}
 		}
 		if now() >= o.Deadline-tick && !last.Done {
-			signalGroup(last.Group, syscall.SIGKILL)
+			found := signalGroup(last.Group, syscall.SIGKILL)
+			killed = killed || found
 			_ = supervisor.Signal(syscall.SIGCONT)
 		}
 		select {
 		case r, open := <-reports:
 			if !open {
+				last.Stopped = last.Stopped || killed // A frozen supervisor does not know why the group ended.
 				return last
+			}
+			if foreground && r.Exited && !last.Exited {
+				takeTerminal() // Background processes ignore Ctrl-C, so this process must receive it.
+				defer time.AfterFunc(time.Second, job.OnWait).Stop()
 			}
 			last = r
 		case s := <-job.Signals:
@@ -109,6 +116,8 @@ func direct(held context.Context, t *ownership.Tenure, job Job, foreground bool,
 		}
 	}
 }
+
+func takeTerminal() { _ = unix.IoctlSetPointerInt(0, unix.TIOCSPGRP, syscall.Getpgrp()) }
 
 // ownsTerminal reports whether the command may take the terminal. In a pipeline, a pager may need it instead.
 func ownsTerminal() bool {

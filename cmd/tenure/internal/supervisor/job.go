@@ -22,6 +22,7 @@ type Job struct {
 	Signals        <-chan os.Signal // forwarded to the process group
 	Warning        time.Duration    // how long before an unrenewed deadline the group gets SIGTERM
 	KillAfter      time.Duration    // the longest time from SIGTERM to SIGKILL
+	OnWait         func()           // called on a terminal, a second after the command has exited, if its group still runs
 }
 
 // ErrStopped means that the command did not finish under the tenure.

@@ -30,11 +30,13 @@ type order struct {
 	Signal                       syscall.Signal
 }
 
-// report goes from the supervisor to the caller: once after the start, and once when the group is gone.
+// report goes from the supervisor to the caller: after the start, and at each change.
 type report struct {
-	Group         int
-	Done, Stopped bool
-	Status        int
+	Group   int
+	Exited  bool // The command has exited. Other processes of the group may still run.
+	Stopped bool // The lock ended before the group.
+	Done    bool // The group has ended.
+	Status  int
 }
 
 // now reads a monotonic clock that all processes share.

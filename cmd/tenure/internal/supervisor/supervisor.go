@@ -43,61 +43,41 @@ func supervise(command []string, orders <-chan order, reports *json.Encoder) rep
 		fmt.Fprintf(os.Stderr, "tenure: %q\n", err)
 		return report{Status: StartStatus(err)}
 	}
-	_ = reports.Encode(report{Group: cmd.Process.Pid})
-	return watchGroup(cmd.Process.Pid, first, orders)
+	return watchGroup(cmd.Process.Pid, first, orders, reports)
 }
 
 func (o order) stopDue() bool { return o.Stop || now() >= o.Deadline-killLead-o.Warning }
 
-// watchGroup returns when the group is empty. It stops the group when the lock ends or the command exits.
-func watchGroup(group int, o order, orders <-chan order) (r report) {
+// watchGroup follows the caller's orders until the group has ended.
+func watchGroup(id int, o order, orders <-chan order, reports *json.Encoder) report {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
-	var exited bool
-	var terminated time.Duration
+	g := processGroup{report: report{Group: id}, forwarded: map[syscall.Signal]bool{}}
+	var sent report
 	for {
+		if g.report != sent {
+			sent = g.report
+			_ = reports.Encode(sent) // The caller may be dead.
+		}
 		select {
 		case next, open := <-orders:
-			if !open { // The caller is dead.
-				o.Stop, orders = true, nil
-			} else if o = next; o.Signal != 0 {
-				signalGroup(group, o.Signal)
-				signalGroup(group, syscall.SIGCONT) // A command that waits for the terminal is stopped.
+			if open {
+				o = next
+			} else { // The caller is dead.
+				o.Stop = true
+				orders = nil
+			}
+			if next.Signal != 0 {
+				g.forward(next.Signal)
 			}
 		case <-ticker.C:
 		}
-		r.Stopped = r.Stopped || !exited && o.stopDue()
-		if status, ok := reap(group); ok {
-			r.Status, exited = status, true
+		g.reap()
+		ended := g.ended() // Before the clock is read, so that success means that the group ended under the lock.
+		g.Stopped = g.Stopped || o.stopDue()
+		if ended {
+			return g.report
 		}
-		if terminated == 0 && (r.Stopped || exited) {
-			terminated = now()
-			signalGroup(group, syscall.SIGTERM)
-		}
-		if terminated == 0 {
-			continue
-		}
-		killAt := min(terminated+o.KillAfter, o.Deadline-killLead)
-		if now() >= killAt {
-			signalGroup(group, syscall.SIGKILL)
-		}
-		if exited && !signalGroup(group, 0) {
-			return r
-		}
-	}
-}
-
-// reap collects all children that have ended, and returns the shell's exit status for pid if it is among them.
-func reap(pid int) (status int, found bool) {
-	for {
-		var s syscall.WaitStatus
-		switch child, _ := syscall.Wait4(-1, &s, syscall.WNOHANG, nil); {
-		case child <= 0:
-			return status, found
-		case child == pid && s.Signaled():
-			status, found = 128+int(s.Signal()), true
-		case child == pid:
-			status, found = s.ExitStatus(), true
-		}
+		g.stopIfDue(o)
 	}
 }

@@ -14,3 +14,6 @@ const sharedClock = unix.CLOCK_MONOTONIC
 func executable() (string, error) { return os.Executable() }
 
 func adopt(*syscall.SysProcAttr) {}
+
+// onlyZombies cannot tell on these systems.
+func onlyZombies(int) bool { return false }

@@ -1,6 +1,11 @@
 package supervisor
 
 import (
+	"bytes"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -15,4 +20,37 @@ func executable() (string, error) { return "/proc/self/exe", nil }
 func adopt(command *syscall.SysProcAttr) {
 	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) // If it fails, init reaps them.
 	command.Pdeathsig = syscall.SIGKILL
+}
+
+// onlyZombies reports whether all processes of the group have exited. A zombie keeps the group in existence if its
+// parent has left the group and does not collect it.
+func onlyZombies(group int) bool {
+	if unix.Waitid(unix.P_PGID, group, new(unix.Siginfo), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) != unix.ECHILD {
+		return false // This process has a child in the group.
+	}
+	// One scan misses the child of a process that forks and exits meanwhile.
+	first := scanZombies(group)
+	return len(first) > 0 && slices.Equal(first, scanZombies(group))
+}
+
+// scanZombies returns the group's processes, or nil unless all are zombies.
+func scanZombies(group int) (zombies []int) {
+	const state, threads = 0, 17 // Fields of /proc/PID/stat after the command name.
+	entries, _ := os.ReadDir("/proc")
+	for _, entry := range entries {
+		pid, err := strconv.Atoi(entry.Name())
+		if err != nil {
+			continue
+		}
+		if id, _ := syscall.Getpgid(pid); id != group {
+			continue
+		}
+		stat, _ := os.ReadFile("/proc/" + entry.Name() + "/stat")
+		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
+		if len(fields) <= threads || fields[state] != "Z" || fields[threads] != "1" { // The state is that of the main thread.
+			return nil
+		}
+		zombies = append(zombies, pid)
+	}
+	return zombies
 }

@@ -1,0 +1,89 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+)
+
+func (j job) awaitCommandExit(t *testing.T) {
+	until(t, "the command has exited", func() bool { return syscall.Kill(j.command, 0) != nil })
+}
+
+func (j job) wantStatus(t *testing.T, status int) {
+	t.Helper()
+	until(t, "tenure has exited", func() bool { return !running(j.Process.Pid) })
+	j.Wait()
+	if j.ProcessState.ExitCode() != status || j.running() {
+		t.Errorf("%v, want %d; the background process runs: %v", j.ProcessState, status, j.running())
+	}
+}
+
+func TestRunWaitsForProcessSubstitution(t *testing.T) {
+	c, _, _ := onCassandra(t)
+	dump := filepath.Join(t.TempDir(), "dump.gz")
+	c.want(0, "", "run", "job", "--", "bash", "-c", `seq 1000000 | tee >(sort -r | gzip >"$0") >/dev/null`, dump)
+	c.want(0, "1000000", "run", "job", "--", "sh", "-c", `gzip -dc "$0" | wc -l`, dump)
+}
+
+func TestRunKeepsTheLockForBackgroundProcesses(t *testing.T) {
+	c, _, _ := onCassandra(t)
+	for _, test := range []struct {
+		end    string
+		status int
+	}{
+		{"exit 0", 0},
+		{"exit 7", 7},
+		{"kill -KILL $$", 137},
+		{`trap "exit 0" INT; read -r _ _ _ tenure _ </proc/$PPID/stat; kill -INT $tenure; wait`, 0},
+	} {
+		gate := file(t, "")
+		j := c.startScript(fmt.Sprintf(`trap "" INT; (while [ -e %s ]; do sleep 0.05; done; : >%[1]s) & %s; %s`, gate, printIDs, test.end), "--kill-after=0")
+		j.awaitCommandExit(t)
+		c.want(exitNotAcquired, "is held by", "run", "--no-wait", "job", "--", "true")
+		must(t, os.Remove(gate))
+		j.wantStatus(t, test.status)
+		if _, err := os.Stat(gate); err != nil {
+			t.Errorf("%s: the background process did not finish", test.end)
+		}
+	}
+}
+
+func TestRunSignalsBackgroundProcesses(t *testing.T) {
+	c, _, _ := onCassandra(t)
+	const stubborn = `trap "" TERM; sleep 60 & ` + printIDs
+	for _, s := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGUSR1} {
+		j := c.startScript(stubborn, "--kill-after=100ms")
+		j.awaitCommandExit(t)
+		must(t, j.Process.Signal(s))
+		j.wantStatus(t, 128+int(s))
+	}
+	j := c.startScript("ulimit -c 0; "+stubborn+"; exec sleep 60", "--kill-after=100ms")
+	must(t, syscall.Kill(j.command, syscall.SIGQUIT)) // as from a terminal, which bypasses tenure
+	j.wantStatus(t, 128+int(syscall.SIGQUIT))
+}
+
+func TestRunLosesTheLockAfterTheCommand(t *testing.T) {
+	t.Parallel()
+	for _, frozen := range []bool{false, true} {
+		c, _, _ := onCassandra(t)
+		j := c.startScript("sleep 60 & " + printIDs)
+		j.awaitCommandExit(t)
+		if frozen {
+			must(t, syscall.Kill(j.supervisor, syscall.SIGSTOP))
+		}
+		c.want(0, "", "revoke", "--yes", fmt.Sprint("--force=", frozen), "job")
+		j.wantStatus(t, exitLost)
+	}
+}
+
+func TestRunDoesNotWaitForZombies(t *testing.T) {
+	c, _, _ := onCassandra(t)
+	// The short sleep stays in the group. Its parent leaves the group and never collects it.
+	j := c.startScript("(sleep 0.3 & exec setsid sleep 60) >/dev/null & " + printIDs)
+	defer syscall.Kill(j.grandchild, syscall.SIGKILL)
+	until(t, "tenure has exited", func() bool { return !running(j.Process.Pid) })
+	must(t, j.Wait())
+}
