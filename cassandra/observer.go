@@ -24,6 +24,7 @@ type Observer struct {
 	store   *leasestore.Store
 	reader  *lease.Ownership // It never claims, so it opens no session.
 	timeout time.Duration
+	skew    time.Duration
 	closing context.Context
 	stop    context.CancelCauseFunc
 }
@@ -39,7 +40,7 @@ func NewObserver(ctx context.Context, session *gocql.Session, cfg Config) (*Obse
 		return nil, fmt.Errorf("cassandra.NewObserver: %w", err)
 	}
 	cfg.Buckets, cfg.Owner = stored.Buckets, "observer"
-	o := &Observer{store: cfg.store(session), timeout: cfg.Timing.RequestTimeout}
+	o := &Observer{store: cfg.store(session), timeout: cfg.Timing.RequestTimeout, skew: cfg.Timing.Skew}
 	reader := cfg.leaseConfig(session)
 	reader.Store = quorumStore{o.store}
 	o.reader, err = lease.New(reader)
@@ -101,10 +102,15 @@ func (o *Observer) List(ctx context.Context, prefix string) iter.Seq2[ownership.
 					return err
 				})
 			}
-			if err != nil || !sessions[g.Session].Alive() {
+			h := ownership.Holder{Resource: g.Resource, Owner: ownership.ParseOwner(g.Owner), Token: g.Token, Fence: max(fence, g.Token)}
+			if left := sessions[g.Session].WaitLeft(o.skew); left > 0 {
+				h.Revoked = true
+				h.RevokedUntil = time.Now().Add(left)
+			}
+			if err != nil || !sessions[g.Session].Alive() && !h.Revoked {
 				return err
 			}
-			return emit(ownership.Holder{Resource: g.Resource, Owner: ownership.ParseOwner(g.Owner), Token: g.Token, Fence: max(fence, g.Token)})
+			return emit(h)
 		})
 	})
 }

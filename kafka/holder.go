@@ -72,7 +72,7 @@ func watch(ctx context.Context, o holderSource, retryEvery time.Duration, slot, 
 			if !failing && !yield(ownership.Holder{}, fmt.Errorf("watching %s: %w", resource, err)) {
 				return nil
 			}
-		case first || h.Owner != last.Owner || h.Token != last.Token:
+		case first || h.Owner != last.Owner || h.Token != last.Token || h.Revoked != last.Revoked:
 			first, last = false, h
 			if !yield(h, nil) {
 				return nil
@@ -112,7 +112,7 @@ func (o *Ownership) watchedHolder(ctx context.Context, slot, resource string, fr
 	return log.Holder(slot, resource).Holder, nil
 }
 
-// slotChanged returns a channel that is closed at the next status record for a resource in the slot.
+// slotChanged returns a channel that is closed at the next status or revocation of a resource in the slot.
 func (o *Ownership) slotChanged(slot string) <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -120,6 +120,14 @@ func (o *Ownership) slotChanged(slot string) <-chan struct{} {
 		o.watchers[slot] = &broadcast{}
 	}
 	return o.watchers[slot].next()
+}
+
+// wakeSlotWatchers wakes every Watch in a resource's slot. The caller holds mu.
+func (o *Ownership) wakeSlotWatchers(resource string) {
+	if slot, _ := o.slotOf(resource); o.watchers[slot] != nil {
+		o.watchers[slot].notify()
+		delete(o.watchers, slot)
+	}
 }
 
 // wakeWatchers wakes every Watch after a change in the health of the log or the session.

@@ -151,6 +151,7 @@ func (o *Ownership) onLogRecord(c claimlog.Change) {
 	}
 	if c.Kind == claimlog.KindRevoke {
 		o.onRevocation(c.Record)
+		o.wakeSlotWatchers(c.Resource)
 	}
 	if c.Kind != claimlog.KindStatus {
 		return
@@ -164,8 +165,5 @@ func (o *Ownership) onLogRecord(c claimlog.Change) {
 		g.superseded = fmt.Errorf("%w: the claims log shows %s as the holder with token %d", ownership.ErrRefused, c.Owner, c.Token)
 		o.reconcileNow.notify()
 	}
-	if slot, _ := o.slotOf(c.Resource); o.watchers[slot] != nil {
-		o.watchers[slot].notify()
-		delete(o.watchers, slot)
-	}
+	o.wakeSlotWatchers(c.Resource)
 }

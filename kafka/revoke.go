@@ -31,9 +31,13 @@ func Revoke(ctx context.Context, cfg Config, holder ownership.Holder, opts ...kg
 		return fmt.Errorf("kafka.Revoke: %w", err)
 	}
 	defer o.Close(ctx)
-	return resourceCall(ctx, o.closing, &o.cfg, "revoking", holder.Resource, func(ctx context.Context, _ string) error {
-		err := o.view.Load().log.Publish(ctx, claimlog.Record{
-			Kind: claimlog.KindRevoke, Resource: holder.Resource, Owner: holder.Owner.String(), Token: holder.Token,
+	return resourceCall(ctx, o.closing, &o.cfg, "revoking", holder.Resource, func(ctx context.Context, slot string) error {
+		log, resource := o.view.Load().log, holder.Resource
+		if log.IsSlotTenure(slot, holder.Token) { // Readers must see the revocation under every name in the slot.
+			resource = slot
+		}
+		err := log.Publish(ctx, claimlog.Record{
+			Kind: claimlog.KindRevoke, Resource: resource, Owner: holder.Owner.String(), Token: holder.Token,
 		})
 		if err == nil || errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed) {
 			return err

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"errors"
+	"iter"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -65,6 +66,24 @@ func TestRevokeOfTheOnlyMember(t *testing.T) {
 		events, err := a.History(w.ctx(), "job")
 		if !slices.ContainsFunc(events, func(e Event) bool { return e.Kind == Revoked && e.Token == job.Token() }) {
 			t.Errorf("history: %v, %v", events, err)
+		}
+	})
+}
+
+func TestRevokeOfANameMarksItsSlotTenure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newSlotsWorld(t, 1)
+		a := w.start("a")
+		tenure := a.acquire("g-slots/0")
+		next, stop := iter.Pull2(a.Watch(w.ctx(), "other"))
+		defer stop()
+		h, _, _ := next()
+		h.Resource = "job"
+		if err := Revoke(w.ctx(), Config{Group: "g"}, h, w.opts(w.dial)...); err != nil {
+			t.Fatal(err)
+		}
+		if h, err, _ := next(); !h.Revoked || h.Token != tenure.Token() {
+			t.Errorf("while the work runs: %v, %v", h, err)
 		}
 	})
 }

@@ -78,8 +78,8 @@ type HeldError struct {
 
 // Error names the holder and what to do.
 func (e *HeldError) Error() string {
-	return fmt.Sprintf("%s is held by %s under token %d; wait with Acquire, or try again later",
-		e.Holder.Resource, e.Holder.Owner, e.Holder.Token)
+	return fmt.Sprintf("%s is held by %s under token %d%s; wait with Acquire, or try again later",
+		e.Holder.Resource, e.Holder.Owner, e.Holder.Token, e.Holder.revocationNote())
 }
 
 // Is makes errors.Is(err, ErrHeld) true.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 )
 
@@ -68,6 +69,12 @@ type Holder struct {
 	// Fence is the highest token known to have been granted by this resource's counter, or 0. It never decreases,
 	// and the next grant is higher. It can exceed Token, because resources can share a counter.
 	Fence Token
+	// Revoked reports that an operator has ended the tenure, but its work may still run. On Cassandra only a forced
+	// revocation is shown, and the resource cannot be acquired meanwhile.
+	Revoked bool
+	// RevokedUntil is when a revoked holder's lease has certainly ended, by this process's clock. Each process
+	// computes its own bound. It is zero on Kafka, where the holder is shown until its work or its session ends.
+	RevokedUntil time.Time
 }
 
 // Vacant reports whether nobody holds the resource.
@@ -78,7 +85,17 @@ func (h Holder) String() string {
 	if h.Vacant() {
 		return fmt.Sprintf("%s: vacant (fence %d)", h.Resource, h.Fence)
 	}
-	return fmt.Sprintf("%s: held by %s under token %d", h.Resource, h.Owner, h.Token)
+	return fmt.Sprintf("%s: held by %s under token %d%s", h.Resource, h.Owner, h.Token, h.revocationNote())
+}
+
+func (h Holder) revocationNote() string {
+	switch {
+	case !h.Revoked:
+		return ""
+	case h.RevokedUntil.IsZero():
+		return " (revoked)"
+	}
+	return " (revoked; may run until " + h.RevokedUntil.Format(time.RFC3339Nano) + ")"
 }
 
 // CheckResource reports everything that is wrong with a resource name: it must

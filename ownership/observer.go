@@ -6,8 +6,8 @@ import (
 )
 
 // Observer reads who owns what. It writes nothing, joins no group and needs only read permissions, so it cannot disturb
-// the owners. A resource whose owner's session has ended is reported as vacant. Get one from cassandra.NewObserver or
-// kafka.NewObserver. All methods are safe for concurrent use.
+// the owners. A resource whose owner's session has ended is reported as vacant, except while [Holder].Revoked
+// is set. Get one from cassandra.NewObserver or kafka.NewObserver. All methods are safe for concurrent use.
 type Observer interface {
 	// List yields the holder of every held resource whose name starts with prefix, in no defined order. It reads in pages,
 	// so it is not a snapshot. An error ends the sequence.

@@ -22,9 +22,9 @@ type Ownership interface {
 	// Never use Holder to decide whether to write.
 	Holder(ctx context.Context, resource string) (Holder, error)
 
-	// Watch yields the current holder and then each change, until ctx ends. A slow reader may miss intermediate
-	// states, but gets the latest, and never an older state after a newer one. The watch continues after yielding
-	// an error, except [ErrClosed] and [ErrInvalid].
+	// Watch yields the current holder and then each change, including a revocation, until ctx ends. A slow reader
+	// may miss intermediate states, but gets the latest, and never an older state after a newer one. The watch
+	// continues after yielding an error, except [ErrClosed] and [ErrInvalid].
 	Watch(ctx context.Context, resource string) iter.Seq2[Holder, error]
 
 	// Close cancels all work, waits for it to end and releases the grants. Work ends when its body of [Run]

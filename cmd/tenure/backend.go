@@ -17,6 +17,8 @@ type backend interface {
 	observer(ctx context.Context, group string) (ownership.Observer, error)
 	// shards returns the backend of the named shard set.
 	shards(ctx context.Context, set string) (shard.Backend, error)
+	// revokedShards returns the tokens of the set's revoked tenures whose work may still run.
+	revokedShards(ctx context.Context, set string) (map[ownership.Token]bool, error)
 	// lock prepares to acquire the resource for run.
 	lock(ctx context.Context, resource, owner string, hooks ownership.Hooks) (ownership.Ownership, error)
 	revoke(ctx context.Context, group string, h ownership.Holder, force bool) error

@@ -97,6 +97,10 @@ func (b *cassandraBackend) shards(ctx context.Context, _ string) (shard.Backend,
 	return cassandra.Shards(ctx, b.session, b.readConfig())
 }
 
+func (*cassandraBackend) revokedShards(context.Context, string) (map[ownership.Token]bool, error) {
+	return nil, nil // Shards cannot be revoked on Cassandra.
+}
+
 func (b *cassandraBackend) lock(ctx context.Context, _, owner string, hooks ownership.Hooks) (ownership.Ownership, error) {
 	cfg := b.cfg
 	cfg.Owner, cfg.Hooks = owner, hooks

@@ -95,6 +95,11 @@ func TestSinkStatus(t *testing.T) {
 	hold(t, own, "orders/0")
 	c.want(0, `"offset":1,"end":3,"lag":2,"state":"behind"`, "status", "sink", "app", "--json")
 	c.want(0, "unowned", "status", "sink", "app")
+	slow, err := own.Acquire(t.Context(), "orders/1")
+	must(t, err)
+	defer slow.Release(t.Context())
+	must(t, kafka.Revoke(t.Context(), kafka.Config{Group: "app"}, ownership.Holder{Resource: "orders/1", Token: slow.Token()}, seeds))
+	c.want(0, `"state":"revoked"`, "status", "sink", "app", "--json")
 }
 
 func TestDiscard(t *testing.T) {

@@ -54,7 +54,7 @@ type changeRow struct {
 }
 
 func (r changeRow) cells() []string {
-	return []string{formatTime(r.Time), nonZero(r.Token), cmp.Or(r.Owner, "(vacant)")}
+	return []string{formatTime(r.Time), nonZero(r.Token), cmp.Or(r.Owner, "(vacant)") + r.note()}
 }
 
 func formatTime(t time.Time) string {
@@ -101,7 +101,7 @@ func (a *app) watch(ctx context.Context, resource string) error {
 			return err
 		case err != nil && !failing:
 			a.notice("%v; retrying", err)
-		case err == nil && (h.Token != last.Token || failing):
+		case err == nil && (h.Token != last.Token || h.Revoked != last.Revoked || failing):
 			if err := show(h); err != nil {
 				return err
 			}
@@ -117,10 +117,11 @@ type eventRow struct {
 	Event kafka.EventKind `json:"event"`
 	Owner string          `json:"owner"`
 	Token ownership.Token `json:"token"`
+	revocation
 }
 
 func (r eventRow) cells() []string {
-	return []string{formatTime(r.Time), string(r.Event), r.Owner, nonZero(r.Token)}
+	return []string{formatTime(r.Time), string(r.Event), r.Owner, nonZero(r.Token) + r.note()}
 }
 
 func (a *app) historyCommand() *cobra.Command {
@@ -140,12 +141,12 @@ func (a *app) historyCommand() *cobra.Command {
 				return err
 			}
 			for _, e := range events {
-				rows = append(rows, eventRow{e.Time, e.Kind, e.Owner.String(), e.Token})
+				rows = append(rows, eventRow{Time: e.Time, Event: e.Kind, Owner: e.Owner.String(), Token: e.Token})
 			}
 		default:
 			a.notice("Cassandra stores only the current grant; use 'tenure watch' to record changes")
 			if !h.Vacant() {
-				rows = append(rows, eventRow{Event: kafka.Held, Owner: h.Owner.String(), Token: h.Token})
+				rows = append(rows, eventRow{Event: kafka.Held, Owner: h.Owner.String(), Token: h.Token, revocation: revocationOf(h)})
 			}
 		}
 		return printRows(a.table("TIME", "EVENT", "OWNER", "TOKEN"), rows...)

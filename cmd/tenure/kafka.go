@@ -126,17 +126,46 @@ func (b *kafkaBackend) conversion(group string) error {
 	return b.conversions[group]
 }
 
-func (b *kafkaBackend) shards(ctx context.Context, set string) (shard.Backend, error) {
+// shardPrefix returns the Config.Group of a shard set.
+func (b *kafkaBackend) shardPrefix(ctx context.Context, set string) (string, error) {
 	group, suffix := b.app.group, "-shards-"+set
 	if group == "" {
 		groups, _ := b.groups(ctx) // The default group can be read without a list.
 		groups = slices.DeleteFunc(groups, func(g string) bool { return !strings.HasSuffix(g, suffix) })
 		if len(groups) > 1 {
-			return nil, usageError("several groups have a shard set %q: choose one with --group: %s", set, strings.Join(groups, ", "))
+			return "", usageError("several groups have a shard set %q: choose one with --group: %s", set, strings.Join(groups, ", "))
 		}
 		group = cmp.Or(groups...)
 	}
-	return kafka.Shards(kafka.Config{Group: strings.TrimSuffix(group, suffix)}, b.opts...)
+	return cmp.Or(strings.TrimSuffix(group, suffix), "tenure"), nil
+}
+
+func (b *kafkaBackend) shards(ctx context.Context, set string) (shard.Backend, error) {
+	prefix, err := b.shardPrefix(ctx, set)
+	if err != nil {
+		return nil, err
+	}
+	return kafka.Shards(kafka.Config{Group: prefix, Hooks: ownership.Hooks{onTrouble(b.noticeConversion)}}, b.opts...)
+}
+
+func (b *kafkaBackend) revokedShards(ctx context.Context, set string) (map[ownership.Token]bool, error) {
+	prefix, err := b.shardPrefix(ctx, set)
+	if err != nil {
+		return nil, err
+	}
+	o, err := b.observer(ctx, prefix+"-shards-"+set)
+	if err != nil {
+		return nil, err
+	}
+	defer o.Close(ctx)
+	revoked := map[ownership.Token]bool{}
+	for h, err := range o.List(ctx, "") {
+		if err != nil {
+			return nil, err
+		}
+		revoked[h.Token] = h.Revoked
+	}
+	return revoked, nil
 }
 
 func (b *kafkaBackend) revoke(ctx context.Context, group string, h ownership.Holder, _ bool) error {

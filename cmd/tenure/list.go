@@ -17,14 +17,21 @@ type holderRow struct {
 	Owner    string          `json:"owner"`
 	Token    ownership.Token `json:"token"`
 	Group    string          `json:"group,omitempty"`
+	revocation
 }
 
 func newHolderRow(h ownership.Holder, group string) holderRow {
-	return holderRow{h.Resource, !h.Vacant(), h.Owner.String(), h.Token, group}
+	return holderRow{h.Resource, !h.Vacant(), h.Owner.String(), h.Token, group, revocationOf(h)}
 }
 
 func (r holderRow) cells() []string {
-	return []string{r.Resource, cmp.Or(r.Owner, "(vacant)"), nonZero(r.Token), r.Group}
+	cells := []string{r.Resource, cmp.Or(r.Owner, "(vacant)"), nonZero(r.Token), r.Group}
+	if r.Group == "" {
+		cells[2] += r.note()
+	} else {
+		cells[3] += r.note()
+	}
+	return cells
 }
 
 func (a *app) holderTable() *table {

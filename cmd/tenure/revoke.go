@@ -12,6 +12,27 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
+// revocation is the part of a row that marks its owner as revoked.
+type revocation struct {
+	Revoked bool      `json:"revoked,omitempty"`
+	Until   time.Time `json:"revoked_until,omitzero"`
+}
+
+func revocationOf(h ownership.Holder) revocation {
+	return revocation{h.Revoked, h.RevokedUntil.Add(time.Second - 1).Truncate(time.Second)} // Rounded up.
+}
+
+// note is appended to the last cell of a row, so that the other columns keep their positions.
+func (r revocation) note() string {
+	switch {
+	case !r.Revoked:
+		return ""
+	case r.Until.IsZero():
+		return " (revoked; held until its work ends)"
+	}
+	return " (revoked; may run until " + formatTime(r.Until) + ")"
+}
+
 func (a *app) revokeCommand() *cobra.Command {
 	var yes, force bool
 	cmd := resourceCommand("revoke", "Ask the owner to give a resource up, and wait until it has", func(ctx context.Context, resource string) error {
@@ -36,7 +57,7 @@ func (a *app) revokeCommand() *cobra.Command {
 		return a.revoke(a.bounded(ctx, time.Minute), t, h, force)
 	})
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
-	cmd.Flags().BoolVar(&force, "force", false, "on Cassandra, end the owner's session and all its tenures")
+	cmd.Flags().BoolVar(&force, "force", false, "on Cassandra, end the owner's session and all its tenures, and show until when they may run")
 	return cmd
 }
 
@@ -85,7 +106,7 @@ func (a *app) revoke(ctx context.Context, t target, h ownership.Holder, force bo
 		return err
 	}
 	for now, err := range t.Watch(ctx, h.Resource) {
-		if err == nil && now.Token != h.Token {
+		if err == nil && (now.Token != h.Token || force && now.Revoked) {
 			return printRows(a.holderTable(), newHolderRow(now, t.group))
 		}
 	}

@@ -182,7 +182,7 @@ func (o *runOptions) acquire(ctx context.Context, abort context.CancelCauseFunc,
 }
 
 func heldError(h ownership.Holder) error {
-	return exitError{exitNotAcquired, fmt.Errorf("%q is held by %s with token %d", h.Resource, h.Owner, h.Token)}
+	return exitError{exitNotAcquired, fmt.Errorf("%q is held by %s with token %d%s", h.Resource, h.Owner, h.Token, revocationOf(h).note())}
 }
 
 type onTrouble func(ownership.TroubleEvent)

@@ -48,7 +48,11 @@ func (a *app) checkNotShard(ctx context.Context, b backend, resource string) err
 		return nil
 	}
 	if route, ok := router.Lookup(n); ok {
-		return &shardError{set, ownership.Holder{Resource: resource, Owner: route.Owner, Token: route.Token}}
+		revoked, err := b.revokedShards(ctx, set)
+		if err != nil {
+			return err
+		}
+		return &shardError{set, ownership.Holder{Resource: resource, Owner: route.Owner, Token: route.Token, Revoked: revoked[route.Token]}}
 	}
 	return nil
 }

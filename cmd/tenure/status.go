@@ -38,10 +38,11 @@ type routeRow struct {
 	Owner   string          `json:"owner"`
 	Address string          `json:"address"`
 	Token   ownership.Token `json:"token"`
+	revocation
 }
 
 func (r routeRow) cells() []string {
-	return []string{strconv.Itoa(r.Shard), r.Owner, r.Address, nonZero(r.Token)}
+	return []string{strconv.Itoa(r.Shard), r.Owner, r.Address, nonZero(r.Token) + r.note()}
 }
 
 func (a *app) shardsCommand() *cobra.Command {
@@ -60,10 +61,14 @@ func (a *app) shardsCommand() *cobra.Command {
 		if !*showRoutes {
 			return printRows(a.table("OWNER", "ADDRESS", "SHARDS", "TARGET", "STATE"), balanceRows(router)...)
 		}
+		revoked, err := b.revokedShards(ctx, args[0])
+		if err != nil {
+			return err
+		}
 		routes := make([]routeRow, router.Size())
 		for i := range routes {
 			route, _ := router.Lookup(i)
-			routes[i] = routeRow{i, route.Owner.String(), route.Address, route.Token}
+			routes[i] = routeRow{i, route.Owner.String(), route.Address, route.Token, revocation{Revoked: revoked[route.Token]}}
 		}
 		return printRows(a.table("SHARD", "OWNER", "ADDRESS", "TOKEN"), routes...)
 	}
@@ -98,6 +103,7 @@ type partitionRow struct {
 	Lag       int64  `json:"lag"`
 	State     string `json:"state"`
 	Reason    string `json:"reason,omitempty"`
+	revocation
 }
 
 func (r partitionRow) cells() []string {
@@ -157,12 +163,12 @@ func (b *kafkaBackend) partitionRows(ctx context.Context, group string) (rows []
 		return nil, err
 	}
 	defer o.Close(ctx)
-	owners := map[string]string{}
+	holders := map[string]ownership.Holder{}
 	for h, err := range o.List(ctx, "") {
 		if err != nil {
 			return nil, err
 		}
-		owners[h.Resource] = h.Owner.String()
+		holders[h.Resource] = h
 	}
 	offsets, topics, err := b.consumed(ctx, group)
 	if err != nil || len(topics) == 0 {
@@ -180,7 +186,8 @@ func (b *kafkaBackend) partitionRows(ctx context.Context, group string) (rows []
 		}
 		for p := range int32(len(ends[topic])) {
 			name, start := fmt.Sprintf("%s/%d", topic, p), starts[topic][p].Offset
-			r := partitionRow{Partition: name, Owner: owners[name], Offset: start, End: ends[topic][p].Offset}
+			r := partitionRow{Partition: name, Owner: holders[name].Owner.String(), Offset: start, End: ends[topic][p].Offset}
+			r.revocation = revocationOf(holders[name])
 			if committed, ok := offsets.Lookup(topic, p); ok && committed.At >= 0 {
 				r.Offset = committed.At
 			}
@@ -204,6 +211,8 @@ func (r partitionRow) diagnose(start, stable int64) (state, reason string) {
 		return "blocked", "the topic was truncated or recreated"
 	case r.Owner == "":
 		return "unowned", "no member holds the partition"
+	case r.Revoked:
+		return "revoked", "the owner holds the partition until its work ends"
 	case r.Lag == 0:
 		return "ok", ""
 	case r.Offset >= stable:

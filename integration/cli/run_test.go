@@ -22,6 +22,20 @@ func TestRunTwentyRounds(t *testing.T) {
 	testRounds(t, fullFixture(t), append(slices.Repeat([]string{"cut", "kill"}, 10), "freeze", "revoke"))
 }
 
+func TestForcedRevocationOfAJob(t *testing.T) {
+	tenure := sharedFixture(t).commands["cassandra"]
+	job := tenure.start(t, "run", "job", "--", "sh", "-c", "sleep 300 & echo started")
+	job.await("started")
+	must(t, job.Process.Signal(syscall.SIGSTOP)) // The job keeps running, because tenure cannot learn of the revocation.
+	const revoked = "(revoked; may run until 2"
+	tenure.start(t, "revoke", "--force", "--yes", "job").want(0, revoked)
+	tenure.start(t, "holder", "job").want(0, revoked)
+	tenure.start(t, "list").want(0, revoked)
+	tenure.start(t, "run", "--no-wait", "job", "--", "true").want(75, revoked)
+	must(t, job.Process.Signal(syscall.SIGCONT))
+	job.want(124, "the lock was lost")
+}
+
 func testRounds(t *testing.T, f *fixture, faults []string) {
 	inParallel(t, func(t *testing.T, backend string) {
 		lock, tenure := file(t, ""), f.commands[backend].with("--ttl=7s")

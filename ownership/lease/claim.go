@@ -245,7 +245,9 @@ func (c *claimer) splitFree(ctx context.Context, reserved []*reservation) (free 
 			free = append(free, s)
 			continue
 		}
-		taken = append(taken, fmt.Errorf("acquiring %s: %w", s.resource, heldBy(g, c.bucket.fence)))
+		held := heldBy(g, c.bucket.fence)
+		held.Holder = c.o.withRevocation(held.Holder, v.ready)
+		taken = append(taken, fmt.Errorf("acquiring %s: %w", s.resource, held))
 	}
 	return free, taken, nil
 }

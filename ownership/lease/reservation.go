@@ -91,7 +91,7 @@ type heldError struct {
 
 func (e *heldError) Unwrap() error { return &e.HeldError }
 
-func heldBy(g Grant, fence ownership.Token) error {
+func heldBy(g Grant, fence ownership.Token) *heldError {
 	return &heldError{HeldError: ownership.HeldError{Holder: holderOf(g, fence)}, grant: g}
 }
 

@@ -34,7 +34,7 @@ func (o *Ownership) Revoke(ctx context.Context, resource string) error {
 
 // RevokeForce declares the owner's whole session dead, which ends all of its tenures. Use it for an owner that
 // renews but does not release. The owner learns of it at its next renewal, and other processes wait until its
-// lease would have expired. Errors are as for Revoke.
+// lease would have expired. Until then, Holder reports it as Revoked. Errors are as for Revoke.
 func (o *Ownership) RevokeForce(ctx context.Context, resource string) error {
 	return o.revoke(ctx, resource, "kill", func(ctx context.Context, _ Grant, s Session) (bool, Result[Session]) {
 		res := o.store.Kill(ctx, s.ID, &s.Seq, s.TTL+o.timing.Skew)
@@ -97,7 +97,7 @@ func (o *Ownership) revoke(ctx context.Context, resource, op string, try func(co
 		switch {
 		case err != nil:
 			last = err
-		case h.Vacant(), !first.Attempt.IsZero() && row.Attempt != first.Attempt:
+		case h.Vacant(), h.Revoked, !first.Attempt.IsZero() && row.Attempt != first.Attempt:
 			d.resolved(ownership.Applied) // the grant is gone; do not revoke its successor
 			return nil
 		default:

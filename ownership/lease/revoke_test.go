@@ -3,6 +3,7 @@ package lease_test
 import (
 	"context"
 	"errors"
+	"iter"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -254,4 +255,30 @@ func TestWaiterWinsAfterRevocation(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestForcedRevocationIsReported(t *testing.T) {
+	scenario(t, func(w *world) {
+		p := w.process("p")
+		operator := w.process("operator", func(c *lease.Config) { c.LockDelay = time.Hour })
+		tenure := p.acquire("a")
+		ctx := w.within(time.Minute)
+		next, stop := iter.Pull2(operator.Watch(ctx, "a"))
+		defer stop()
+		next()
+		if err := errors.Join(operator.RevokeForce(ctx, "a"), operator.RevokeForce(ctx, "a"), operator.Revoke(ctx, "a")); err != nil {
+			w.Fatal(err)
+		}
+		p.crash()
+		read, _ := operator.Holder(ctx, "a")
+		watched, _, _ := next()
+		for _, h := range []ownership.Holder{read, watched, operator.refused("a")} {
+			if !h.Revoked || h.Token != tenure.Token() || h.RevokedUntil.Before(tenure.Deadline()) {
+				w.Errorf("%v; the safe deadline is %v", h, tenure.Deadline())
+			}
+		}
+		if h, err, ok := next(); !ok || err != nil || !h.Vacant() || time.Now().Before(read.RevokedUntil) {
+			w.Errorf("after %v: %v, %v at %v", read, h, err, time.Now())
+		}
+	})
 }

@@ -162,6 +162,10 @@ type Session struct {
 // Alive reports whether the session may still be renewed.
 func (s Session) Alive() bool { return !s.Dead && s.Found && s.Seq >= 0 }
 
+// WaitLeft returns how much of a certificate's Wait may remain if the servers' clocks differ by skew. It is
+// negative afterwards.
+func (s Session) WaitLeft(skew time.Duration) time.Duration { return s.Wait - max(0, s.Age-skew) }
+
 // Grant is the row of one resource: who holds it, if anybody.
 type Grant struct {
 	Resource string

@@ -143,8 +143,7 @@ func (o *Ownership) interpret(id ID, row Session) (alive bool, ready time.Time, 
 	case row.Dead:
 		// The delay counts from the certificate's write. Otherwise a process that lives shorter than the delay
 		// could never acquire the resource.
-		elapsed := max(0, row.Age-o.timing.Skew)
-		return false, o.deadSessions.record(id, o.clock.Now().Add(row.Wait+o.cfg.LockDelay-elapsed)), true
+		return false, o.deadSessions.record(id, o.clock.Now().Add(row.WaitLeft(o.timing.Skew)+o.cfg.LockDelay)), true
 	case row.Alive():
 		return true, time.Time{}, true
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
@@ -61,11 +62,16 @@ func (w *watcher) next(ctx context.Context, first bool) (changed bool, err error
 	}
 	defer leave()
 	if !first {
-		alive, err := w.wait(ctx, ownership.MaxTTL)
+		limit := ownership.MaxTTL
+		if w.holder.Revoked { // nothing is written when its lease ends
+			limit = w.o.cfg.PollEvery
+		}
+		alive, err := w.wait(ctx, limit)
 		if err != nil {
 			return false, err
 		}
-		if w.known && alive != w.holder.Vacant() { // the session's state is as last read
+		expired := w.holder.Revoked && !time.Now().Before(w.holder.RevokedUntil)
+		if w.known && !expired && alive == hasLiveSession(w.holder) { // the session's state is as last read
 			if row, err := w.o.peek(ctx, w.row); err != nil || row.Attempt == w.row.Attempt {
 				return false, ctxutil.CauseOr(ctx, err)
 			}
@@ -75,8 +81,10 @@ func (w *watcher) next(ctx context.Context, first bool) (changed bool, err error
 	if err != nil {
 		return false, ctxutil.CauseOr(ctx, err)
 	}
-	w.follow(row.Session, !h.Vacant())
-	changed = !w.known || h.Owner != w.holder.Owner || h.Token != w.holder.Token
+	w.follow(row.Session, hasLiveSession(h))
+	changed = !w.known || h.Owner != w.holder.Owner || h.Token != w.holder.Token || h.Revoked != w.holder.Revoked
 	w.known, w.row, w.holder = true, row, h
 	return changed, nil
 }
+
+func hasLiveSession(h ownership.Holder) bool { return !h.Vacant() && !h.Revoked }

@@ -71,6 +71,14 @@ func (l *Log) Holder(slot, resource string) Holding {
 	return l.state.holder(slot, resource)
 }
 
+// IsSlotTenure reports whether a token belongs to the latest tenure of the whole slot.
+func (l *Log) IsSlotTenure(slot string, token ownership.Token) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := l.state.resources[slot]
+	return s != nil && s.status.Token == token && !s.status.IsSummary()
+}
+
 // HeldByOthers returns the status records of the tenures that other processes hold.
 func (l *Log) HeldByOthers(self ownership.Owner) (held []Record) {
 	l.mu.Lock()

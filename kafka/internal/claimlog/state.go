@@ -29,6 +29,7 @@ type resourceState struct {
 	member  string // The member id that claimed that token, unless compaction removed the claim.
 	offset  int64  // The offset of status.
 	address address
+	revoked ownership.Token // The highest token that a revocation has named.
 }
 
 type lastClaim struct {
@@ -97,6 +98,9 @@ func (l *logState) apply(at position, key, value []byte) (Change, error) {
 		if s := l.resource(r.Resource); r.Token >= s.address.token {
 			s.address = address{r.Token, r.Address}
 		}
+	case KindRevoke:
+		s := l.resource(r.Resource)
+		s.revoked = max(s.revoked, r.Token)
 	case kindBase:
 		switch {
 		case r.topic != l.topic:
@@ -142,6 +146,7 @@ func (l *logState) holder(slot, resource string) Holding {
 	h := Holding{Holder: ownership.Holder{Resource: resource, Fence: max(own.claim.token, s.status.Token)}}
 	if s.status.Held {
 		h.Owner, h.Token, h.Member, h.Offset = ownership.ParseOwner(s.status.Owner), s.status.Token, s.member, s.offset
+		h.Revoked = s.revoked == h.Token || own.revoked == h.Token
 		if s.address.token == h.Token {
 			h.Address = s.address.value
 		}
