@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 		}
 	}
 	os.Setenv("GORACE", "atexit_sleep_ms=0") // for child processes
-	if signal.Ignored(os.Interrupt) { // as in a background job; child processes would inherit that
+	if signal.Ignored(os.Interrupt) {        // as in a background job; child processes would inherit that
 		signal.Notify(make(chan os.Signal, 1), os.Interrupt)
 	}
 	os.Exit(m.Run())

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-func TestConvertedGroup(t *testing.T) {
-	f := sharedFixture(t)
+func testConvertedGroup(t *testing.T, f *fixture) {
+	t.Parallel()
 	group, topic := f.name+"-mixed", f.name+"-orders"
 	tenure := f.commands["kafka"].with("--group", group)
 	f.createTopics(t, topic)

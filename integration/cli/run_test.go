@@ -15,23 +15,27 @@ import (
 const stubborn = `trap "" TERM; exec 9>"$0"; flock -n 9 || echo OVERLAP; sleep 300 & echo "token $TENURE_TOKEN"; wait`
 
 func TestRunHandsOver(t *testing.T) {
-	testRounds(t, sharedFixture(t), []string{"cut"})
+	f := sharedFixture(t) // Creating its schema is slow, so the subtests share it.
+	testRounds(t, f, []string{"cut"})
+	t.Run("forced revocation", func(t *testing.T) { testForcedRevocation(t, f) })
+	t.Run("converted group", func(t *testing.T) { testConvertedGroup(t, f) })
 }
 
 func TestRunTwentyRounds(t *testing.T) {
 	testRounds(t, fullFixture(t), append(slices.Repeat([]string{"cut", "kill"}, 10), "freeze", "revoke"))
 }
 
-func TestForcedRevocationOfAJob(t *testing.T) {
-	tenure := sharedFixture(t).commands["cassandra"]
-	job := tenure.start(t, "run", "job", "--", "sh", "-c", "sleep 300 & echo started")
+func testForcedRevocation(t *testing.T, f *fixture) {
+	t.Parallel()
+	tenure := f.commands["cassandra"]
+	job := tenure.start(t, "run", "forced", "--", "sh", "-c", "sleep 300 & echo started")
 	job.await("started")
 	must(t, job.Process.Signal(syscall.SIGSTOP)) // The job keeps running, because tenure cannot learn of the revocation.
 	const revoked = "(revoked; may run until 2"
-	tenure.start(t, "revoke", "--force", "--yes", "job").want(0, revoked)
-	tenure.start(t, "holder", "job").want(0, revoked)
+	tenure.start(t, "revoke", "--force", "--yes", "forced").want(0, revoked)
+	tenure.start(t, "holder", "forced").want(0, revoked)
 	tenure.start(t, "list").want(0, revoked)
-	tenure.start(t, "run", "--no-wait", "job", "--", "true").want(75, revoked)
+	tenure.start(t, "run", "--no-wait", "forced", "--", "true").want(75, revoked)
 	must(t, job.Process.Signal(syscall.SIGCONT))
 	job.want(124, "the lock was lost")
 }
