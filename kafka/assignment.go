@@ -15,8 +15,8 @@ import (
 //     and their own assignments have no mark.
 //  2. A member takes a new slot from an unmarked assignment only if DescribeGroups shows that assignment in a stable
 //     classic group, and no other member has listed the slot as owned.
-//  3. If the session may have expired during a join, every slot counts as new, and no proof counts until the
-//     assignment has been checked.
+//  3. If the session may have expired during a join, no proof counts until the assignment arrives. All tenures
+//     then end, and every slot counts as new. The group may be classic again by then, so this applies to any group.
 
 // assignmentMark is encoded as the sticky assignor's user data, without partitions, because sarama copies the user
 // data of an assignment into its next subscription.

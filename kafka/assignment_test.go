@@ -136,8 +136,8 @@ func TestSessionThatMayHaveExpiredDuringAJoin(t *testing.T) {
 			}
 			joins.open()
 			time.Sleep(2 * a.timing.RenewEvery)
-			if state := tenure.State(); converted && !state.Terminal() || !converted && state != ownership.Held {
-				t.Errorf("converted: %v, and the tenure is %s", converted, state)
+			if tenure.State() != ownership.Lost || converted != (len(a.assignedSlots()) == 0) {
+				t.Errorf("converted: %v; the tenure is %s, and the slots are %v", converted, tenure.State(), a.assignedSlots())
 			}
 		})
 	}

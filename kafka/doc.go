@@ -37,7 +37,8 @@
 //	safe deadline = time sent + TTL − Granularity − Skew − Margin
 //
 // During a rebalance, Config.RebalanceTimeout also bounds the deadline. A tenure keeps its token through a
-// network or broker outage unless the group evicts the member or Timing.Grace passes.
+// network or broker outage unless the group evicts the member, Timing.Grace passes, or the session may have
+// expired during a rebalance.
 //
 // # Client options
 //

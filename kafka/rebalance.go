@@ -23,6 +23,11 @@ func (o *Ownership) rebalanced(cl *kgo.Client) {
 	plan := o.acceptedPlan(cl, member)
 	o.mu.Lock()
 	sameMember := member == o.session.member
+	keep := plan
+	if o.session.lapsed { // Another member may have owned any slot meanwhile, so each needs a new token.
+		sameMember = false
+		keep = nil
+	}
 	revoking := false
 	for _, s := range o.slots {
 		revoking = revoking || s.listed && !plan[s.name]
@@ -33,7 +38,7 @@ func (o *Ownership) rebalanced(cl *kgo.Client) {
 		// Keep working while more members join, so that one round serves them all and no shard moves twice.
 		_ = retry.Sleep(o.closing, min(o.timing.RenewEvery/2, 2*time.Second))
 	}
-	if grants := o.unassignExcept(plan); sameMember {
+	if grants := o.unassignExcept(keep); sameMember {
 		o.revoke(grants)
 	} else {
 		o.evicted(grants) // Another member may own these slots already.
@@ -49,7 +54,7 @@ func (o *Ownership) rebalanced(cl *kgo.Client) {
 func (o *Ownership) unassignExcept(keep map[string]bool) (grants []*grant) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.session.lapsed = false // Only accepted slots remain.
+	o.session.lapsed = false // After a lapse, no slot is kept.
 	for _, s := range o.slots {
 		if s.listed && !keep[s.name] {
 			s.listed, s.assignment = false, 0

@@ -264,11 +264,13 @@ func rejoinAfterEviction(g *mixedGroup) {
 		members := groups[g.name].Members
 		return len(members) == 1 && len(members[0].Assignment) == 0 && groups[g.name].State == "Stable"
 	})
+	// The group is classic again before the owner gets an assignment, so nothing shows that it was converted.
+	syncs := network.Add(faultproxy.Rule{Ops: "SyncGroup", Times: -1, Fate: faultproxy.Withhold, Reply: faultproxy.Cut})
 	joins.Remove()
 	until(g.t, time.Minute, "the owner is readmitted", func() bool { return g.convertedMembers() == 2 })
 	proofs.Remove()
-	g.awaitTrouble("KIP-848")
 	stranger.Close()
+	syncs.Remove()
 	g.awaitHeld(mixedSlots)
 	for slot, token := range g.judge.tokens() {
 		if token <= before[slot] {
