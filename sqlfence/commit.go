@@ -2,33 +2,20 @@ package sqlfence
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
-
-// errRollback ends a transaction that has nothing to commit.
-var errRollback = errors.New("nothing to commit")
 
 // maxInterruptions bounds the attempts that lose their connection after the function has started, because the function may
 // be the cause.
 const maxInterruptions = 3
 
-// attempt is one transaction of a write.
-type attempt struct {
-	request
-	w    *Writer
-	next fenceRow
-
-	duplicate, called, fnFailed bool
-	stale                       *fence.StaleError
-}
+// cancelGrace is how long a write that is cancelled inside its function may take to find out that nothing was committed.
+const cancelGrace = 500 * time.Millisecond
 
 func (w *Writer) write(ctx context.Context, req request) (fence.Verdict, error) {
 	ctx, stop := w.whileOwner(ctx)
@@ -40,35 +27,41 @@ func (w *Writer) write(ctx context.Context, req request) (fence.Verdict, error) 
 	if err := w.resolve(ctx); err != nil {
 		return fence.NotApplied, fmt.Errorf("resolving the previous write: %w", err)
 	}
+	extended, stop := withGrace(ctx)
+	defer stop()
+	opts := txOptions{isolation: w.f.cfg.Isolation, timeout: w.f.cfg.Timeout, commitTimeout: w.f.cfg.Timeout, lifetime: extended}
 	for r, interruptions := w.newRetrier(), 0; ; {
-		a, start := attempt{request: req, w: w}, time.Now()
-		res := w.f.transact(ctx, w.f.cfg.Isolation, w.f.cfg.Timeout, a.run)
+		a := w.newAttempt(req)
+		res := w.transact(ctx, opts, a.run)
 		switch {
+		case a.stale != nil:
+			if res.err == nil { // the barrier behind the operation id was replicated
+				a.stale.Applied = ownership.Applied
+			}
+			return fence.Stale, a.stale
 		case res.err == nil:
 			w.row.Store(&a.next)
 			return fence.Accepted, nil
 		case a.duplicate:
+			// No barrier is needed. The commit id matched, so the record is no newer than this Writer's last replicated commit.
 			return fence.Duplicate, nil
-		case a.stale != nil:
-			return fence.Stale, a.stale
-		case res.mayHaveCommitted:
-			u := &unknownCommit{w: w, row: a.next, started: start, cause: res.err}
-			w.pending = u
-			w.reportUnknown(fence.OpWrite, res.err, ownership.Unknown)
-			if verdict, err := u.verdict(w.resolve(ctx)); verdict != fence.NotApplied {
+		case res.mayHaveCommitted || a.leak != noLeak:
+			until := extended
+			if res.mayHaveCommitted {
+				until = ctx
+			}
+			if verdict, err := w.resolveAttempt(until, a, res); verdict != fence.NotApplied {
 				return verdict, err
 			}
-		}
-		if errors.Is(res.err, sql.ErrTxDone) || strings.Contains(res.err.Error(), "commit unexpectedly resulted in rollback") {
-			res.err = fmt.Errorf("%w: %w", errRolledBack, res.err)
 		}
 		retryable := isTransient(res.err)
 		if a.fnFailed { // its error may come from elsewhere than the database
 			retryable = isConflict(res.err) || res.connectionLost
 		}
-		if retryable && a.called && !isConflict(res.err) && ctx.Err() == nil {
+		if retryable && a.called && !isConflict(res.err) && !errors.Is(res.err, errUnreplicated) && ctx.Err() == nil {
 			interruptions++
-			res.err, retryable = fmt.Errorf("%w: %w", errConnectionLost, res.err), interruptions < maxInterruptions
+			res.err = fmt.Errorf("%w: %w", errConnectionLost, res.err)
+			retryable = interruptions < maxInterruptions
 		}
 		if err := r.wait(ctx, res.err, retryable); err != nil {
 			return fence.NotApplied, err
@@ -76,57 +69,18 @@ func (w *Writer) write(ctx context.Context, req request) (fence.Verdict, error) 
 	}
 }
 
-// run checks the token first. That locks the fence's row until the transaction ends, so a takeover cannot come between the
-// check and the commit.
-func (a *attempt) run(tx *transaction) error {
-	w, last := a.w, a.w.row.Load()
-	a.next = fenceRow{token: last.token, commitID: newCommitID(), checkpoint: last.checkpoint}
-	if a.checkpoint != nil {
-		a.next.checkpoint = *a.checkpoint
-	}
-	matched, err := tx.exec(w.f.sql.advance, a.next.commitID, []byte(a.next.checkpoint), w.name, last.token, last.commitID)
-	if err != nil {
-		return err
-	}
-	if matched != 1 {
-		return a.explainRefusal(tx)
-	}
-	if a.operation != "" {
-		inserted, err := w.insertRecord(tx, operationKey(a.operation), w.f.cfg.Retention)
-		if err != nil {
-			return err
+// withGrace returns a context that ends cancelGrace after ctx, with the same cause.
+func withGrace(ctx context.Context) (_ context.Context, stop func()) {
+	extended, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	unlink := context.AfterFunc(ctx, func() {
+		select {
+		case <-time.After(cancelGrace):
+			cancel(context.Cause(ctx))
+		case <-extended.Done():
 		}
-		if a.duplicate = !inserted; a.duplicate {
-			return errRollback
-		}
+	})
+	return extended, func() {
+		unlink()
+		cancel(nil)
 	}
-
-	tx.timer.Stop()
-	err = usercode.Recover(func() error { return a.fn(tx.ctx, tx.Tx) })
-	if a.called, a.fnFailed = true, err != nil; a.fnFailed || !w.f.sql.recheck {
-		return err
-	}
-	tx.timer.Reset(w.f.cfg.Timeout)
-	row, err := w.readRow(tx)
-	if err == nil && row.commitID != a.next.commitID {
-		return errRolledBack
-	}
-	return err
-}
-
-func (a *attempt) explainRefusal(tx *transaction) error {
-	row, err := a.w.readRow(tx)
-	if err != nil {
-		return err
-	}
-	if row.token <= a.w.stamp.Token {
-		return ErrSuperseded
-	}
-	a.stale = a.w.staleError(row)
-	if recorded, err := a.w.hasRecord(tx, operationKey(a.operation)); recorded {
-		a.stale.Applied = ownership.Applied
-	} else if err == nil {
-		a.stale.Applied = ownership.NotApplied
-	}
-	return errRollback
 }

@@ -1,7 +1,9 @@
 package sqlfence
 
 import (
+	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -19,15 +21,15 @@ const (
 
 // statements is the SQL of one dialect. An empty statement is skipped.
 type statements struct {
-	lock, read, install, advance     string // on tenure_fence
-	insertRecord, countRecord, purge string // on tenure_operation
+	now string // an expression for the Unix time
 
-	// configure and restore change session settings around a transaction.
+	lock, read, install                                                     string // on tenure_fence
+	insertRecord, countRecord, deleteRecord, reserve, deleteReserved, purge string // on tenure_operation
+
+	// configure and restore change session settings after BEGIN, and after the transaction.
 	configure, restore string
 	// terminate ends the server session that has a fence's row locked, if the row's token is lower.
 	terminate string
-	// recheck is set if the database keeps accepting statements after it has rolled a transaction back.
-	recheck bool
 	// lockIsolation is a level at which reads after lock see the latest commit.
 	lockIsolation sql.IsolationLevel
 }
@@ -35,30 +37,31 @@ type statements struct {
 // purgeLimit bounds the expired records that one transaction deletes.
 const purgeLimit = 1000
 
-func (d Dialect) statements(timeout time.Duration) statements {
+// statements takes the result of readOnlyVariable.
+func (d Dialect) statements(timeout time.Duration, readOnly string) statements {
 	now := map[Dialect]string{
 		PostgreSQL: "floor(extract(epoch FROM now()))::bigint", MySQL: "UNIX_TIMESTAMP()", SQLite: "CAST(strftime('%s', 'now') AS integer)",
 	}[d]
 	const insertFence = "INSERT INTO tenure_fence (name, token, commit_id, checkpoint) VALUES (?, 0, 0, '')"
 	expired := fmt.Sprintf("FROM tenure_operation WHERE name = ? AND expires < %s LIMIT %d", now, purgeLimit)
 	s := statements{
-		lock:    insertFence + " ON CONFLICT (name) DO UPDATE SET token = tenure_fence.token",
-		read:    "SELECT token, commit_id, checkpoint FROM tenure_fence WHERE name = ?",
-		install: "UPDATE tenure_fence SET token = ?, commit_id = ? WHERE name = ?",
-		// commit_id always changes, because MySQL counts changed rows rather than matched ones.
-		advance:      "UPDATE tenure_fence SET commit_id = ?, checkpoint = ? WHERE name = ? AND token = ? AND commit_id = ?",
-		insertRecord: d.insertIfAbsent("tenure_operation (name, id, expires) VALUES (?, ?, " + now + " + ?)"),
-		countRecord:  "SELECT count(*) FROM tenure_operation WHERE name = ? AND id = ?",
-		purge:        "DELETE FROM tenure_operation WHERE (name, id) IN (SELECT name, id " + expired + ")",
-		recheck:      d != PostgreSQL,
+		now:            now,
+		lock:           insertFence + " ON CONFLICT (name) DO UPDATE SET token = tenure_fence.token",
+		read:           "SELECT token, commit_id, checkpoint FROM tenure_fence WHERE name = ?",
+		install:        "UPDATE tenure_fence SET token = ?, commit_id = ? WHERE name = ?",
+		insertRecord:   d.insertIfAbsent("tenure_operation (name, id, expires) VALUES (?, ?, " + now + " + ?)"),
+		countRecord:    "SELECT count(*) FROM tenure_operation WHERE name = ? AND id = ? AND expires > 0",
+		deleteRecord:   "DELETE FROM tenure_operation WHERE name = ? AND id = ?",
+		reserve:        d.insertIfAbsent("tenure_operation (name, id, expires) VALUES (?, ?, 0)"),
+		deleteReserved: "DELETE FROM tenure_operation WHERE name = ? AND expires = 0",
+		purge:          "DELETE FROM tenure_operation WHERE (name, id) IN (SELECT name, id " + expired + ")",
 	}
 	switch d {
 	case PostgreSQL:
-		// The statement that takes the lock also sets the timeout, for this transaction only.
-		limit := fmt.Sprintf(" RETURNING set_config('idle_in_transaction_session_timeout', '%d', true)", timeout.Milliseconds())
-		s.lock, s.advance, s.lockIsolation = s.lock+limit, s.advance+limit, sql.LevelReadCommitted
+		s.lock += " RETURNING " + idleTimeout(timeout)
+		s.lockIsolation = sql.LevelReadCommitted
 		s.terminate = "SELECT pg_terminate_backend(a.pid) FROM tenure_fence f JOIN pg_stat_activity a ON a.backend_xid = f.xmax WHERE f.name = ? AND f.token < ?"
-		for _, text := range []*string{&s.lock, &s.read, &s.install, &s.advance, &s.insertRecord, &s.countRecord, &s.purge, &s.terminate} {
+		for _, text := range []*string{&s.lock, &s.read, &s.install, &s.insertRecord, &s.countRecord, &s.deleteRecord, &s.reserve, &s.deleteReserved, &s.purge, &s.terminate} {
 			for n := 1; strings.Contains(*text, "?"); n++ {
 				*text = strings.Replace(*text, "?", fmt.Sprint("$", n), 1)
 			}
@@ -67,12 +70,30 @@ func (d Dialect) statements(timeout time.Duration) statements {
 		s.lock, s.purge = insertFence+" ON DUPLICATE KEY UPDATE token = token", "DELETE "+expired
 		// Without autocommit, a statement that follows a deadlock's rollback cannot commit outside the fence.
 		s.configure, s.restore = "SET @tenure_autocommit = @@autocommit, @@autocommit = 0", "SET @@autocommit = @tenure_autocommit"
+		// The open transaction stays writable. If the user's function ends it, the server refuses later writes and the DDL itself.
+		s.configure += fmt.Sprintf(", @tenure_read_only = @@SESSION.%s, @@SESSION.%[1]s = 1", readOnly)
+		s.restore += fmt.Sprintf(", @@SESSION.%s = @tenure_read_only", readOnly)
 		for _, name := range []string{"wait_timeout", "net_read_timeout", "net_write_timeout"} {
 			s.configure += fmt.Sprintf(", @tenure_%s = @@%[1]s, @@%[1]s = %d", name, seconds(timeout))
 			s.restore += fmt.Sprintf(", @@%s = @tenure_%[1]s", name)
 		}
 	}
 	return s
+}
+
+// idleTimeout is an expression that sets PostgreSQL's timeout for this transaction only. It is part of the statement that takes
+// the lock.
+func idleTimeout(timeout time.Duration) string {
+	return fmt.Sprintf("set_config('idle_in_transaction_session_timeout', '%d', true)", timeout.Milliseconds())
+}
+
+// readOnlyVariable returns the name of MySQL's default access mode, which older MariaDB versions spell differently.
+func readOnlyVariable(ctx context.Context, db *sql.DB) (name string, err error) {
+	err = db.QueryRowContext(ctx, "SHOW VARIABLES LIKE 'transaction_read_only'").Scan(&name, new(string))
+	if errors.Is(err, sql.ErrNoRows) {
+		return "tx_read_only", nil
+	}
+	return name, err
 }
 
 func (d Dialect) insertIfAbsent(into string) string {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
@@ -31,6 +32,10 @@ type Config struct {
 	Timeout time.Duration
 	// Retention is how long, at least, [Writer.Do] remembers an operation id. Do requires it.
 	Retention time.Duration
+	// AllowUnreplicated accepts every commit that the server reports as successful, so a failover can lose accepted writes.
+	// Set it to keep writing when MySQL's semi-synchronous replication falls back to asynchronous. By default, on a server
+	// that is configured to replicate synchronously, a write is Accepted only once it is replicated.
+	AllowUnreplicated bool
 	// Hooks receive verdicts, unknown outcomes, and retried errors such as lock waits.
 	Hooks ownership.Hooks
 }
@@ -40,6 +45,8 @@ type Fence struct {
 	db  *sql.DB
 	cfg Config
 	sql statements
+
+	semiSyncDisabled atomic.Pointer[time.Time] // when the server last said so
 }
 
 // New checks cfg and the tables of [CreateSchema], and writes nothing. db must reach the primary.
@@ -49,13 +56,17 @@ func New(ctx context.Context, db *sql.DB, cfg Config) (*Fence, error) {
 	if err == nil {
 		err = cfg.Dialect.checkSchema(ctx, db)
 	}
+	var readOnly string
+	if err == nil && cfg.Dialect == MySQL {
+		readOnly, err = readOnlyVariable(ctx, db)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("sqlfence.New: %w", err)
 	}
 	if cfg.Dialect == SQLite {
 		cfg.Isolation = sql.LevelDefault
 	}
-	return &Fence{db: db, cfg: cfg, sql: cfg.Dialect.statements(cfg.Timeout)}, nil
+	return &Fence{db: db, cfg: cfg, sql: cfg.Dialect.statements(cfg.Timeout, readOnly)}, nil
 }
 
 func (c Config) validate() error {

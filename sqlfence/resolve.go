@@ -11,20 +11,31 @@ import (
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
-// unknownCommit is a commit that returned an error. It is also the error of an Unknown verdict.
+// unknownCommit is an attempt that may have committed. It is also the error of an Unknown verdict.
 type unknownCommit struct {
 	w       *Writer
 	row     fenceRow // what the commit would have stored
+	marker  int64
+	sent    bool // whether the fence sent its commit; otherwise only the user's function can have committed
 	started time.Time
 	cause   error
-	outcome ownership.Outcome // guarded by the Writer's lock
+
+	// These are guarded by the Writer's lock.
+	outcome  ownership.Outcome
+	partial  bool
+	reported bool
 }
 
-func (u *unknownCommit) Error() string {
-	return fmt.Sprintf("%v; call Settle to resolve it: %v", ownership.ErrUnknown, u.cause)
-}
+func (u *unknownCommit) Error() string { return fmt.Sprintf("%v: %v", ownership.ErrUnknown, u.cause) }
 
 func (u *unknownCommit) Unwrap() []error { return []error{ownership.ErrUnknown, u.cause} }
+
+func (u *unknownCommit) report() {
+	if !u.reported {
+		u.reported = true
+		u.w.reportUnknown(fence.OpWrite, u.cause, ownership.Unknown)
+	}
+}
 
 // verdict takes the error of the last attempt to resolve the commit.
 func (u *unknownCommit) verdict(err error) (fence.Verdict, error) {
@@ -34,11 +45,15 @@ func (u *unknownCommit) verdict(err error) (fence.Verdict, error) {
 	case ownership.NotApplied:
 		return fence.NotApplied, fmt.Errorf("the transaction did not commit: %w", u.cause)
 	}
-	return fence.Unknown, errors.Join(u, err)
+	if u.partial {
+		return fence.Unknown, errors.Join(u, ErrPartialCommit, err)
+	}
+	return fence.Unknown, errors.Join(fmt.Errorf("%w; call Settle to resolve it", u), err)
 }
 
 // Settle resolves an Unknown verdict of this Writer to Accepted or NotApplied. Pass the error that came with it. Settle
-// works after the tenure has ended, and for three days after a takeover. The next write settles it too.
+// works after the tenure has ended, and for three days after a takeover. The next write settles it too. A write with
+// [ErrPartialCommit] stays Unknown.
 func (w *Writer) Settle(ctx context.Context, unknown error) (fence.Verdict, error) {
 	u, ok := errors.AsType[*unknownCommit](unknown)
 	if !ok || u.w != w {
@@ -58,43 +73,98 @@ func (w *Writer) Settle(ctx context.Context, unknown error) (fence.Verdict, erro
 	return u.verdict(err)
 }
 
+// resolveAttempt makes the attempt the pending commit and resolves it. The caller holds the lock.
+func (w *Writer) resolveAttempt(ctx context.Context, a *attempt, res result) (fence.Verdict, error) {
+	u := &unknownCommit{
+		w: w, row: a.next, marker: a.marker, started: a.started,
+		sent: res.mayHaveCommitted, cause: res.err, partial: a.leak == leakUnmarked,
+	}
+	w.pending = u
+	if u.sent {
+		u.report()
+	}
+	verdict, err := u.verdict(w.resolve(ctx))
+	if verdict == fence.Unknown {
+		u.report()
+	}
+	return verdict, err
+}
+
 // resolve reads back the pending commit, if there is one. The caller holds the lock.
 func (w *Writer) resolve(ctx context.Context) error {
 	u := w.pending
 	if u == nil {
 		return nil
 	}
+	var outcome ownership.Outcome // counts only once the read-back is replicated
 	for r := w.newRetrier(); ; {
-		res := w.f.transact(ctx, w.f.sql.lockIsolation, r.lockTimeout(), u.readBack)
-		if errors.Is(res.err, errRollback) {
+		res := r.transact(ctx, func(tx *transaction) (err error) {
+			outcome, err = u.readBack(tx)
+			return err
+		})
+		if res.err == nil || errors.Is(res.err, errRollback) {
 			break
 		}
 		if err := r.wait(ctx, res.err, isTransient(res.err)); err != nil {
 			return err
 		}
 	}
-	if w.pending = nil; u.outcome == ownership.Applied {
+	u.outcome = outcome
+	w.pending = nil
+	if outcome == ownership.Applied {
 		w.row.Store(&u.row)
 	}
-	w.reportUnknown(fence.OpWrite, nil, u.outcome)
+	if u.reported {
+		w.reportUnknown(fence.OpWrite, nil, outcome)
+	}
 	return nil
 }
 
 // readBack takes the row's lock, because a plain read could come before a commit that is still on its way.
-func (u *unknownCommit) readBack(tx *transaction) error {
+func (u *unknownCommit) readBack(tx *transaction) (ownership.Outcome, error) {
 	row, err := u.w.lockRow(tx)
 	if err != nil {
-		return err
+		return ownership.Unknown, err
 	}
-	receipt, err := u.w.hasRecord(tx, receiptKey(u.row.commitID))
+	id := u.marker
+	if u.sent {
+		id = u.row.commitID
+	}
+	receipt, err := u.w.hasRecord(tx, receiptKey(id))
+	if err != nil {
+		return ownership.Unknown, err
+	}
+	stored := row.commitID == id || receipt
+	if u.partial || stored && !u.sent {
+		u.partial = true
+		return ownership.Unknown, u.block(tx, row)
+	}
+
+	outcome := ownership.Unknown
 	age := max(time.Since(u.started), time.Since(u.started.Round(0))) // the wall clock includes a system suspend
 	switch {
-	case err != nil:
-		return err
-	case row.commitID == u.row.commitID || receipt:
-		u.outcome = ownership.Applied
+	case stored:
+		outcome = ownership.Applied
 	case row.commitID == u.w.row.Load().commitID || age < receiptRetention/2: // later, a receipt may have been purged
-		u.outcome = ownership.NotApplied
+		outcome = ownership.NotApplied
 	}
-	return errRollback
+	if !u.sent || u.w.f.cfg.Dialect == SQLite {
+		return outcome, errRollback
+	}
+	// NotApplied needs the barrier too: after a failover, another replica may have the commit that this server lacks.
+	if err := u.w.purge(tx); err != nil {
+		return ownership.Unknown, err
+	}
+	return outcome, u.w.insertBarrier(tx)
+}
+
+// block records a partial commit. It also takes the marker out of the row, so that the Writer can repair the data.
+func (u *unknownCommit) block(tx *transaction, row fenceRow) error {
+	w := u.w
+	if row.commitID == u.marker {
+		if _, err := tx.exec(w.f.sql.install, row.token, w.row.Load().commitID, w.name); err != nil {
+			return err
+		}
+	}
+	return w.recordPartialCommit(tx)
 }

@@ -12,20 +12,29 @@ import (
 
 // retrier paces and reports the attempts of one call.
 type retrier struct {
-	w        *Writer
-	backoff  retry.Backoff
-	began    time.Time
-	failures int
-	last     error
+	w             *Writer
+	backoff       retry.Backoff
+	began         time.Time
+	failures      int
+	last          error
+	commitTimeout time.Duration
 }
 
 func (w *Writer) newRetrier() *retrier {
-	return &retrier{w: w, backoff: retry.Backoff{Min: 5 * time.Millisecond, Max: 500 * time.Millisecond}, began: time.Now()}
+	return &retrier{w: w, backoff: retry.Backoff{Min: 5 * time.Millisecond, Max: 500 * time.Millisecond}, began: time.Now(), commitTimeout: time.Second}
 }
 
-// lockTimeout starts at a second, so that a wait for the lock is reported early, and grows for a slow database.
-func (r *retrier) lockTimeout() time.Duration {
-	return min(time.Duration(r.failures+1)*time.Second, r.w.f.cfg.Timeout)
+// transact runs one attempt of a takeover or a read-back. Its timeout starts at a second, so that a wait for the lock is
+// reported early, and grows for a slow database. The commit's timeout grows further, because on MySQL each abandoned commit
+// keeps a connection until the replica answers.
+func (r *retrier) transact(ctx context.Context, body func(*transaction) error) result {
+	f := r.w.f
+	timeout := min(time.Duration(r.failures+1)*time.Second, f.cfg.Timeout)
+	res := r.w.transact(ctx, txOptions{isolation: f.sql.lockIsolation, timeout: timeout, commitTimeout: max(timeout, r.commitTimeout)}, body)
+	if res.mayHaveCommitted && errors.Is(res.err, errTimeout) {
+		r.commitTimeout = min(2*r.commitTimeout, time.Minute)
+	}
+	return res
 }
 
 // wait takes an attempt's error. It returns nil after a backoff if the caller should retry, and otherwise the final error.

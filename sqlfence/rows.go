@@ -18,10 +18,11 @@ type fenceRow struct {
 	checkpoint string
 }
 
+// newCommitID returns a negative number, so never a marker.
 func newCommitID() int64 {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // never fails
-	return int64(binary.BigEndian.Uint64(b[:]))
+	return int64(binary.BigEndian.Uint64(b[:]) | 1<<63)
 }
 
 // readRow returns the zero row if there is none.
@@ -41,25 +42,41 @@ func (w *Writer) lockRow(tx *transaction) (fenceRow, error) {
 	return w.readRow(tx)
 }
 
-// tenure_operation holds two kinds of records: operation ids, and receipts. A takeover stores a receipt for the commit id
-// that it replaces, so the previous owner can still resolve its last commit.
+// tenure_operation holds operation ids, receipts, barriers and the record of a partial commit. A takeover stores a receipt for
+// the commit id that it replaces, so the previous owner can still resolve its last commit.
 func operationKey(id string) []byte    { return []byte("o" + id) }
 func receiptKey(commitID int64) []byte { return fmt.Append(nil, "r", commitID) }
 
 const receiptRetention = 7 * 24 * time.Hour
 
-// insertRecord returns false if the record exists. It also deletes expired records, once a second or while a backlog lasts.
-func (w *Writer) insertRecord(tx *transaction, key []byte, retention time.Duration) (bool, error) {
-	if time.Since(w.purged) >= time.Second {
-		n, err := tx.exec(w.f.sql.purge, w.name)
-		if err != nil {
-			return false, err
-		}
-		if n < purgeLimit {
-			w.purged = time.Now()
-		}
+// purge deletes expired records, once a second or while a backlog lasts.
+func (w *Writer) purge(tx *transaction) error {
+	if time.Since(w.purged) < time.Second {
+		return nil
 	}
-	n, err := tx.exec(w.f.sql.insertRecord, w.name, key, seconds(retention))
+	n, err := tx.exec(w.f.sql.purge, w.name)
+	if err == nil && n < purgeLimit {
+		w.purged = time.Now()
+	}
+	return err
+}
+
+// insertRecord does nothing if the record exists.
+func (w *Writer) insertRecord(tx *transaction, key []byte, retention time.Duration) error {
+	if err := w.purge(tx); err != nil {
+		return err
+	}
+	_, err := tx.exec(w.f.sql.insertRecord, w.name, key, seconds(retention))
+	return err
+}
+
+// reserveOperation returns false if the id is recorded. Otherwise it inserts the id as already expired, so that the id does not
+// count if the user's function commits. A read instead of the insert would lock a gap that other fences share.
+func (w *Writer) reserveOperation(tx *transaction, id string) (bool, error) {
+	if err := w.purge(tx); err != nil {
+		return false, err
+	}
+	n, err := tx.exec(w.f.sql.reserve, w.name, operationKey(id))
 	return n == 1, err
 }
 

@@ -28,7 +28,7 @@ func (f *Fence) TakeOverAs(ctx context.Context, stamp fence.Stamp, name string) 
 
 func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Tenure, name string) (*Writer, error) {
 	if f == nil {
-		return nil, ownership.Invalid("Fence", "nil", "must come from New", "check the error that New returned")
+		return nil, errNilFence
 	}
 	w := &Writer{f: f, stamp: stamp, tenure: t, name: []byte(name), turn: make(chan struct{}, 1)}
 	err := errors.Join(checkArguments(ctx, f.db), stamp.Validate(), checkSize("name", name, 1, ownership.MaxResource))
@@ -49,7 +49,7 @@ func (w *Writer) takeOver(ctx context.Context) error {
 	defer stop()
 	unknown := false
 	for r := w.newRetrier(); ; {
-		res := w.f.transact(ctx, w.f.sql.lockIsolation, r.lockTimeout(), w.install)
+		res := r.transact(ctx, w.install)
 		if res.mayHaveCommitted {
 			unknown = true
 			w.reportUnknown(fence.OpTakeOver, res.err, ownership.Unknown)
@@ -78,10 +78,19 @@ func (w *Writer) install(tx *transaction) error {
 	if row.token > w.stamp.Token {
 		return w.staleError(row)
 	}
-	if _, err := w.insertRecord(tx, receiptKey(row.commitID), receiptRetention); err != nil {
+	if isMarker(row.commitID) {
+		err = w.recordPartialCommit(tx)
+	} else {
+		w.blocked, err = w.hasRecord(tx, partialKey())
+	}
+	if err != nil {
 		return err
 	}
-	row.token, row.commitID = w.stamp.Token, newCommitID()
+	if err := w.insertRecord(tx, receiptKey(row.commitID), receiptRetention); err != nil {
+		return err
+	}
+	row.token = w.stamp.Token
+	row.commitID = newCommitID() // also with the same token, so the commit always waits for replication
 	w.row.Store(&row)
 	_, err = tx.exec(w.f.sql.install, row.token, row.commitID, w.name)
 	return err

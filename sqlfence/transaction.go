@@ -1,64 +1,94 @@
 package sqlfence
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
 )
 
+// txOptions configures one transaction.
+type txOptions struct {
+	isolation sql.IsolationLevel
+	// timeout bounds the statements, and commitTimeout the commit with its replication.
+	timeout, commitTimeout time.Duration
+	// lifetime, if set, replaces the call's context as the one whose end makes database/sql roll back.
+	lifetime context.Context
+}
+
 // transaction is one attempt, on its own connection.
 type transaction struct {
 	*sql.Tx
-	ctx     context.Context
-	timer   *time.Timer // cancels ctx; stopped while the user's function runs
-	restore string
-	conn    *sql.Conn
+	w        *Writer
+	conn     *sql.Conn
+	ctx      context.Context // for statements
+	lifetime context.Context // of the Tx
+	timer    *time.Timer     // cancels ctx; stopped while the user's function runs
+
+	// dirty is set if the user's function may have left settings or locks in the session.
+	dirty bool
+	// commitsRefused is set while SQLite's commit hook is installed.
+	commitsRefused bool
+	// synchronous says whether PostgreSQL waits for standbys, if a statement has already shown that.
+	synchronous *bool
 }
 
-// result says how a transaction ended. err is nil if it committed.
+// result says how a transaction ended. err is nil if it was committed and replicated.
 type result struct {
 	err error
-	// mayHaveCommitted is set if the commit failed. The error does not prove a rollback.
+	// mayHaveCommitted is set if the commit was sent. Its error does not prove a rollback.
 	mayHaveCommitted bool
 	connectionLost   bool
 }
 
 // transact runs body in a transaction, and commits if body returns nil.
-func (f *Fence) transact(ctx context.Context, level sql.IsolationLevel, timeout time.Duration, body func(*transaction) error) (res result) {
+func (w *Writer) transact(ctx context.Context, opts txOptions, body func(*transaction) error) (res result) {
+	lifetime, abort := context.WithCancel(cmp.Or(opts.lifetime, ctx))
+	defer abort()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	tx := &transaction{ctx: ctx, restore: f.sql.restore, timer: time.AfterFunc(timeout, func() { cancel(errTimeout) })}
+	tx := &transaction{w: w, ctx: ctx, lifetime: lifetime, timer: time.AfterFunc(opts.timeout, func() { cancel(errTimeout) })}
 	defer tx.timer.Stop()
-	if err := tx.begin(f, level); err != nil {
+	unlink := context.AfterFunc(ctx, abort) // BEGIN runs under the lifetime, and must time out too
+	err := tx.begin(opts.isolation)
+	unlink()
+	if err != nil {
 		return result{err: ctxutil.CauseOr(ctx, err)}
 	}
+
+	var confirm func() error
 	res.err = errors.New("the function did not return")
 	defer func() { // also after runtime.Goexit
-		tx.timer.Reset(timeout)
 		if res.err == nil {
-			res.err = tx.end(tx.Commit)
+			tx.timer.Reset(opts.commitTimeout)
+			res.err = tx.end(func() error { return tx.commit(confirm) })
 			res.mayHaveCommitted = res.err != nil
 			return
 		}
-		err := tx.end(tx.Rollback)
-		res.mayHaveCommitted = errors.Is(err, sql.ErrTxDone) // the user's function ended the transaction
+		tx.timer.Reset(opts.timeout)
+		err := tx.end(tx.rollback)
 		res.connectionLost = err != nil && isTransient(err)
 	}()
-	return result{err: ctxutil.CauseOr(ctx, body(tx))}
+	err = tx.set(w.f.sql.configure)
+	if err == nil {
+		err = body(tx)
+	}
+	if err == nil {
+		confirm, err = tx.replicationCheck()
+	}
+	return result{err: ctxutil.CauseOr(ctx, err)}
 }
 
-func (tx *transaction) begin(f *Fence, level sql.IsolationLevel) (err error) {
-	if tx.conn, err = f.db.Conn(tx.ctx); err != nil {
+func (tx *transaction) begin(level sql.IsolationLevel) (err error) {
+	if tx.conn, err = tx.w.f.db.Conn(tx.ctx); err != nil {
 		return err
 	}
-	if err = tx.set(f.sql.configure); err == nil {
-		tx.Tx, err = tx.conn.BeginTx(tx.ctx, &sql.TxOptions{Isolation: level})
-	}
-	if err != nil {
+	if tx.Tx, err = tx.conn.BeginTx(tx.lifetime, &sql.TxOptions{Isolation: level}); err != nil {
 		tx.discard()
 	}
 	return err
@@ -71,19 +101,38 @@ func (tx *transaction) set(statement string) (err error) {
 	return err
 }
 
+func (tx *transaction) commit(confirm func() error) error {
+	tx.allowCommits()
+	if err := tx.Commit(); err != nil {
+		return err
+	}
+	// When the context ends, lib/pq cancels the wait for the standby, and the commit then reports success.
+	if err := tx.lifetime.Err(); err != nil {
+		return err
+	}
+	return confirm()
+}
+
+func (tx *transaction) rollback() error {
+	defer tx.allowCommits()
+	err := tx.Rollback()
+	if err == nil || tx.w.f.cfg.Dialect != SQLite {
+		return err
+	}
+	// The transaction has already ended. An error would discard the connection, and an in-memory database with it.
+	if errors.Is(err, sql.ErrTxDone) || strings.Contains(err.Error(), "no transaction is active") {
+		return nil
+	}
+	return err
+}
+
 // end commits or rolls back, and frees the connection. Some drivers ignore the context in those calls, so they run in a
 // goroutine that ends when the driver returns.
 func (tx *transaction) end(commitOrRollback func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		err := commitOrRollback()
-		clean := err == nil && tx.set(tx.restore) == nil
-		// database/sql has already rolled back a cancelled transaction. Discarding would drop an in-memory SQLite database.
-		if clean || tx.restore == "" && errors.Is(err, sql.ErrTxDone) {
-			tx.conn.Close()
-		} else {
-			tx.discard()
-		}
+		tx.release(err)
 		done <- err
 	}()
 	select {
@@ -95,6 +144,22 @@ func (tx *transaction) end(commitOrRollback func() error) error {
 	case <-tx.ctx.Done():
 		return context.Cause(tx.ctx)
 	}
+}
+
+// release returns the connection to the pool if its session is clean. err is that of the commit or rollback.
+func (tx *transaction) release(err error) {
+	cancelled := errors.Is(err, sql.ErrTxDone) || errors.Is(err, tx.lifetime.Err())
+	if cancelled && tx.w.f.cfg.Dialect == SQLite { // database/sql has rolled back; keep an in-memory database
+		err = nil
+	}
+	if err == nil && !tx.dirty {
+		err = tx.set(tx.w.f.sql.restore)
+	}
+	if err != nil || tx.dirty {
+		tx.discard()
+		return
+	}
+	tx.conn.Close()
 }
 
 // discard closes the connection, so that the pool never gets one with an open transaction or changed settings.

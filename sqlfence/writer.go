@@ -14,7 +14,8 @@ import (
 )
 
 // Func is the body of a fenced transaction. It may be called more than once, so it must have no effects outside tx. It must
-// return every statement's error, and must not commit, roll back, run DDL or call its own Writer. A panic becomes an error.
+// return every statement's error and close its Rows. It must not commit, roll back, run DDL or call its own Writer; see
+// [ErrPartialCommit]. A panic becomes an error.
 type Func func(ctx context.Context, tx *sql.Tx) error
 
 // Writer writes under one token. It is safe for concurrent use, and runs one transaction at a time.
@@ -28,6 +29,7 @@ type Writer struct {
 	turn    chan struct{} // a lock for the fields below
 	pending *unknownCommit
 	purged  time.Time
+	blocked bool // by a partial commit, when last read
 }
 
 // request is the arguments of a write.
@@ -40,8 +42,8 @@ type request struct {
 // Write runs fn in a transaction together with the token check. The error is nil only for Accepted.
 //
 // Serialization failures, deadlocks and outages are retried while ctx and the tenure last. Any other error of fn rolls back,
-// with verdict NotApplied. If the commit's response is lost, Write reads the outcome back. It returns Unknown only if that
-// fails too; see [Writer.Settle].
+// with verdict NotApplied. If the connection is lost or the commit is not replicated, Write reads the outcome back. It returns
+// Unknown if that fails too (see [Writer.Settle]), and if fn may have committed by itself (see [ErrPartialCommit]).
 func (w *Writer) Write(ctx context.Context, fn Func) (fence.Verdict, error) {
 	return w.submit(ctx, request{fn: fn}, nil)
 }

@@ -4,6 +4,7 @@
 package sqlfence_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"database/sql"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 	_ "github.com/jackc/pgx/v5/stdlib"
+	_ "github.com/lib/pq"
 	_ "modernc.org/sqlite"
 
 	"github.com/tenure-go/tenure/integration/cluster"
@@ -30,6 +32,8 @@ func TestMain(m *testing.M) {
 		runOwner(spec)
 	} else if spec := os.Getenv(consumerVariable); spec != "" {
 		runConsumer(spec)
+	} else if spec := os.Getenv(crashVariable); spec != "" {
+		runCrashingOwner(spec)
 	} else {
 		os.Exit(cluster.Run(m))
 	}
@@ -44,18 +48,19 @@ var (
 type location struct {
 	Dialect       sqlfence.Dialect
 	Address, Name string
-	Interpolate   bool // on MySQL, saves preparing each statement
+	Driver, User  string // if not the usual ones
+	Interpolate   bool   // on MySQL, saves preparing each statement
 }
 
 func (l location) open() *sql.DB {
 	driver, source := "sqlite", l.Name+"?_pragma=busy_timeout(1000)&_pragma=journal_mode(WAL)"
 	switch l.Dialect {
 	case sqlfence.PostgreSQL:
-		driver, source = "pgx", fmt.Sprintf("postgres://root@%s/%s?sslmode=disable", l.Address, l.Name)
+		driver, source = "pgx", fmt.Sprintf("postgres://%s@%s/%s?sslmode=disable", cmp.Or(l.User, "root"), l.Address, l.Name)
 	case sqlfence.MySQL:
 		driver, source = "mysql", fmt.Sprintf("root@tcp(%s)/%s?interpolateParams=%t", l.Address, l.Name, l.Interpolate)
 	}
-	db, err := sql.Open(driver, source)
+	db, err := sql.Open(cmp.Or(l.Driver, driver), source)
 	if err != nil {
 		panic(err)
 	}
@@ -87,14 +92,18 @@ type database struct {
 }
 
 func newDatabase(t testing.TB, dialect sqlfence.Dialect) *database {
+	return newDatabaseOn(t, dialect, cluster.SQL.ForTest)
+}
+
+func newDatabaseOn(t testing.TB, dialect sqlfence.Dialect, start func(cluster.SQL, testing.TB) *cluster.Cluster) *database {
 	_, benchmark := t.(*testing.B) // tests use the driver's default, and benchmarks its fastest setting
 	d := &database{TB: t, location: location{Dialect: dialect, Interpolate: benchmark}}
 	switch dialect {
 	case sqlfence.PostgreSQL:
-		d.server = cluster.PostgreSQL.ForTest(t)
+		d.server = start(cluster.PostgreSQL, t)
 		d.Address, d.location.Name = d.server.Addresses()[0]+":5432", "postgres"
 	case sqlfence.MySQL:
-		d.server = cluster.MariaDB.ForTest(t)
+		d.server = start(cluster.MariaDB, t)
 		d.Address = d.server.Addresses()[0] + ":3306"
 	}
 	name := filepath.Join(t.TempDir(), "test.db")
@@ -110,6 +119,15 @@ func newDatabase(t testing.TB, dialect sqlfence.Dialect) *database {
 	must(t, sqlfence.CreateSchema(t.Context(), d.db, dialect))
 	d.run("CREATE TABLE effects (place varchar(40), effect varchar(100))", "CREATE TABLE counters (id int PRIMARY KEY, n bigint)", "INSERT INTO counters VALUES (0, 0), (1, 0)")
 	return d
+}
+
+// with returns the database with a new connection pool for a changed location.
+func (d *database) with(t testing.TB, change func(*location)) *database {
+	other := &database{TB: t, location: d.location, server: d.server}
+	change(&other.location)
+	other.db = other.open()
+	t.Cleanup(func() { other.db.Close() })
+	return other
 }
 
 func onEach(t *testing.T, dialects []sqlfence.Dialect, test func(*testing.T, *database)) {

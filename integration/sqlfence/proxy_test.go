@@ -6,6 +6,7 @@ import (
 	"net"
 	"regexp"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/tenure-go/tenure/ownership/fence/fencetest"
@@ -17,6 +18,9 @@ type proxy struct {
 	net.Listener
 	mu     sync.Mutex
 	faults []*fault
+
+	server     atomic.Pointer[string]
+	roundTrips atomic.Int32
 }
 
 type fault struct {
@@ -35,9 +39,10 @@ func newProxy(t testing.TB, server string) *proxy {
 	must(t, err)
 	t.Cleanup(func() { listener.Close() })
 	p := &proxy{Listener: listener}
+	p.server.Store(&server)
 	go func() {
 		for client, err := p.Accept(); err == nil; client, err = p.Accept() {
-			go p.serve(client, server)
+			go p.serve(client, *p.server.Load())
 		}
 	}()
 	return p
@@ -104,12 +109,18 @@ func (p *proxy) serve(client net.Conn, address string) {
 	}
 	responses, stop := packets(server)
 	defer stop()
+	asked := false
 	for open := true; open; {
 		var packet []byte
 		select {
 		case packet, open = <-responses:
+			if asked {
+				p.roundTrips.Add(1)
+			}
+			asked = false
 			_, _ = client.Write(packet)
 		case packet, open = <-requests:
+			asked = true
 			if f := p.match(packet); f == nil {
 				_, _ = server.Write(packet)
 			} else if packet = f.apply(server, packet, responses); packet != nil {

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -75,7 +76,7 @@ func TestFailingFunctionChangesNothing(t *testing.T) {
 		}
 		if d.Dialect == sqlfence.MySQL { // as after an ignored deadlock error
 			failures["return every"] = func(ctx context.Context, tx *sql.Tx) error {
-				return cmp.Or(d.exec("ROLLBACK")(ctx, tx), d.exec(increment, 1)(ctx, tx))
+				return cmp.Or(d.exec("ROLLBACK AND CHAIN")(ctx, tx), d.exec(increment, 1)(ctx, tx))
 			}
 		}
 		for text, fail := range failures {
@@ -167,6 +168,37 @@ func TestBadSchemaAndNames(t *testing.T) {
 			go func() { results <- sqlfence.CreateSchema(t.Context(), d.db, d.Dialect) }()
 		}
 		must(t, errors.Join(<-results, <-results, <-results, <-results))
+	})
+}
+
+// The deferred trigger needs the function's role and search path, with which the fence's tables are out of reach.
+func TestFunctionMayChangeRoleAndSearchPath(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, sqlfence.PostgreSQL)
+	role := newName()
+	d.run("CREATE ROLE "+role, "CREATE SCHEMA tenant AUTHORIZATION "+role+" CREATE TABLE orders (id int) CREATE TABLE audit (who text)",
+		"CREATE FUNCTION log_order() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO audit VALUES (current_user); RETURN NULL; END'",
+		"CREATE CONSTRAINT TRIGGER log_order AFTER INSERT ON tenant.orders INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION log_order()")
+	w := d.takeOver(withOperations, "a", 1)
+	expect(t, fence.Accepted, "")(w.Do(t.Context(), "op", d.script("SET LOCAL ROLE "+role, "SET LOCAL search_path = tenant", "INSERT INTO orders VALUES (1)")))
+	d.wantNumber("SELECT count(*) FROM tenant.audit WHERE who = '"+role+"'", 1)
+}
+
+// The counts are in addition to BEGIN and COMMIT.
+func TestRoundTrips(t *testing.T) {
+	t.Parallel()
+	onEach(t, servers, func(t *testing.T, d *database) {
+		p := newProxy(t, d.Address)
+		w := d.with(t, func(l *location) { l.Address = p.Addr().String() }).takeOver(sqlfence.Config{}, "a", 1)
+		var counts []int32
+		for range 10 { // some writes also connect, or check the replication settings
+			p.roundTrips.Store(0)
+			expect(t, fence.Accepted, "")(w.WriteCheckpoint(t.Context(), "1", d.script()))
+			counts = append(counts, p.roundTrips.Load()-2)
+		}
+		if want := map[sqlfence.Dialect]int32{sqlfence.PostgreSQL: 2, sqlfence.MySQL: 6}[d.Dialect]; slices.Min(counts) != want {
+			t.Errorf("the fence adds %v round trips, want %d", counts, want)
+		}
 	})
 }
 

@@ -1,0 +1,174 @@
+package sqlfence
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/usercode"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+// errRollback ends a transaction that has nothing to commit.
+var errRollback = errors.New("nothing to commit")
+
+// attempt is one transaction of a write. The user's function can end that transaction, for example by DDL on MySQL. Three
+// rules keep the verdict true:
+//
+//  1. Before the function, the token check stores only a marker as the commit id. An early commit stores that marker with the
+//     partial effects, so the next owner finds it even if this process crashes.
+//  2. The checkpoint, the operation id and the final commit id are stored after the function, and only if a savepoint from
+//     before the function still exists.
+//  3. If the savepoint is gone or cannot be checked, the row is read back before any verdict or retry.
+type attempt struct {
+	request
+	w          *Writer
+	started    time.Time
+	last, next fenceRow
+	marker     int64
+
+	duplicate, called, fnFailed bool
+	leak                        leak
+	stale                       *fence.StaleError
+}
+
+// leak says what the user's function may have committed by itself.
+type leak int
+
+const (
+	noLeak       leak = iota
+	leakIfMarked      // something, if the marker was stored
+	leakUnmarked      // something, even if the marker was rolled back
+)
+
+func (w *Writer) newAttempt(req request) *attempt {
+	a := &attempt{request: req, w: w, started: time.Now(), last: *w.row.Load(), marker: newMarker()}
+	a.next = a.last
+	a.next.commitID = newCommitID()
+	if req.checkpoint != nil {
+		a.next.checkpoint = *req.checkpoint
+	}
+	return a
+}
+
+// run checks the token first. That locks the fence's row until the transaction ends, so a takeover cannot come between the
+// check and the commit.
+func (a *attempt) run(tx *transaction) error {
+	matched, err := a.start(tx)
+	if err != nil {
+		return err
+	}
+	if matched != 1 {
+		return a.explainRefusal(tx)
+	}
+	if a.operation != "" || a.checkpoint != nil {
+		if err := a.w.checkPartialCommit(tx); err != nil {
+			return err
+		}
+	}
+	if a.operation != "" {
+		reserved, err := a.w.reserveOperation(tx, a.operation)
+		if err != nil {
+			return err
+		}
+		if !reserved {
+			a.duplicate = true
+			return errRollback
+		}
+	}
+	return a.call(tx)
+}
+
+// call runs the user's function, completes the write if it succeeds, and sets a.leak.
+func (a *attempt) call(tx *transaction) error {
+	if a.w.f.cfg.Dialect == SQLite {
+		tx.refuseCommits()
+	} else {
+		tx.dirty = true
+	}
+	tx.timer.Stop()
+	err := usercode.Recover(func() error { return a.fn(tx.ctx, tx.Tx) })
+	tx.timer.Reset(a.w.f.cfg.Timeout)
+	a.called = true
+	a.fnFailed = err != nil
+
+	ctx, cancel := context.WithTimeout(tx.lifetime, a.w.f.cfg.Timeout)
+	defer cancel()
+	var savepointErr error
+	err = ctxutil.CauseOr(tx.ctx, err)
+	if err == nil {
+		savepointErr = a.finish(tx)
+	}
+	if isAborted(savepointErr) { // the function ignored an error on PostgreSQL
+		err = errEnded
+	}
+	if err != nil {
+		_, savepointErr = tx.ExecContext(ctx, rollbackToSavepoint)
+	}
+	if savepointErr == nil {
+		tx.dirty = false
+		return err
+	}
+
+	a.leak = a.findLeak(ctx, tx, savepointErr)
+	ended := isSavepointGone(savepointErr) || errors.Is(savepointErr, sql.ErrTxDone)
+	switch {
+	case err == nil && ended:
+		return errEnded
+	case err == nil:
+		return fmt.Errorf("completing the write after the function, which must close its Rows: %w", savepointErr)
+	case ended && !isConflict(err) && !errors.Is(err, errEnded):
+		return fmt.Errorf("%w: %w", errEnded, err)
+	}
+	return err
+}
+
+// findLeak takes the error of the statement that named the savepoint.
+func (a *attempt) findLeak(ctx context.Context, tx *transaction, savepointErr error) leak {
+	switch dialect := a.w.f.cfg.Dialect; {
+	case tx.commitsRefused:
+		return noLeak
+	case !isSavepointGone(savepointErr):
+		return leakIfMarked
+	case dialect == SQLite && tx.ctx.Err() != nil: // SQLite rolls back when a write is interrupted
+		return leakIfMarked
+	case dialect == MySQL:
+		// After a deadlock's rollback the session stays writable, without autocommit. A commit or an explicit rollback makes
+		// it read-only, and those two cannot be told apart.
+		if _, err := tx.ExecContext(ctx, emptyWrite); !isReadOnly(err) {
+			return leakIfMarked
+		}
+	}
+	return leakUnmarked
+}
+
+// explainRefusal returns nil, so that the transaction commits, only if a stale write finds its operation id.
+func (a *attempt) explainRefusal(tx *transaction) error {
+	row, err := a.w.readRow(tx)
+	if err != nil {
+		return err
+	}
+	if row.token <= a.w.stamp.Token {
+		return ErrSuperseded
+	}
+	a.stale = a.w.staleError(row)
+	if a.operation != "" {
+		recorded, err := a.w.hasRecord(tx, operationKey(a.operation))
+		if err != nil {
+			return err
+		}
+		if recorded { // perhaps by a commit of the new owner that is not replicated
+			return a.w.insertBarrier(tx)
+		}
+		partial, err := a.w.hasRecord(tx, partialKey())
+		if err != nil || partial || isMarker(row.commitID) {
+			return errRollback
+		}
+	}
+	a.stale.Applied = ownership.NotApplied
+	return errRollback
+}

@@ -1,0 +1,64 @@
+package sqlfence
+
+import (
+	"database/sql"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/retry"
+)
+
+const waitsForStandbys = "current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') NOT IN ('off', 'local')"
+
+// standbyQuery takes a WAL position, or null for the current one. It returns that position, the number of standbys that a
+// commit needs, the number that have reached the position, and the number that are connected but whose position is hidden.
+// A role without pg_read_all_stats sees only the standbys' names and their replication slots.
+const standbyQuery = `WITH config AS (
+	SELECT coalesce($1::text::pg_lsn, pg_current_wal_flush_lsn()) AS target, lower(current_setting('synchronous_standby_names')) AS list
+), standby AS (
+	SELECT r.state IS NULL AND s.restart_lsn IS NULL AS hidden,
+		coalesce(CASE current_setting('synchronous_commit') WHEN 'remote_write' THEN r.write_lsn ELSE r.flush_lsn END, s.restart_lsn) AS lsn
+	FROM config, pg_stat_replication r LEFT JOIN pg_replication_slots s ON s.active_pid = r.pid AND s.slot_type = 'physical'
+	WHERE coalesce(r.sync_state IN ('sync', 'quorum'), regexp_split_to_array(trim(list), ' *[,()"] *') && ARRAY['*', lower(r.application_name)])
+)
+SELECT target::text, CASE list WHEN '' THEN 0 ELSE coalesce(substring(list FROM '^[^"(0-9]*([0-9]+) *[(]')::int, 1) END,
+	(SELECT count(*) FROM standby WHERE lsn >= target), (SELECT count(*) FROM standby WHERE hidden)
+FROM config`
+
+// promptCommit is the time within which a repeated commit must return to count as acknowledged rather than cancelled.
+const promptCommit = 500 * time.Millisecond
+
+// awaitStandbys waits until the synchronous standbys have the commit. PostgreSQL reports a cancelled wait only by a warning,
+// which database/sql does not pass on.
+func (tx *transaction) awaitStandbys() error {
+	if tx.synchronous == nil {
+		if err := tx.conn.QueryRowContext(tx.ctx, "SELECT "+waitsForStandbys).Scan(&tx.synchronous); err != nil {
+			return err
+		}
+	}
+	if !*tx.synchronous {
+		return nil
+	}
+	var target sql.NullString
+	backoff := retry.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}
+	for {
+		var needed, reached, hidden int
+		if err := tx.conn.QueryRowContext(tx.ctx, standbyQuery, target).Scan(&target, &needed, &reached, &hidden); err != nil {
+			return err
+		}
+		if reached >= needed {
+			return nil
+		}
+		if reached+hidden >= needed { // another commit is the only evidence that this role can get
+			start := time.Now()
+			if _, err := tx.conn.ExecContext(tx.ctx, tx.w.f.sql.lock, tx.w.name); err != nil {
+				return err
+			}
+			if time.Since(start) < promptCommit {
+				return tx.ctx.Err()
+			}
+		}
+		if err := backoff.Wait(tx.ctx); err != nil {
+			return err
+		}
+	}
+}
