@@ -33,7 +33,8 @@ func (kind SQL) ForTest(t testing.TB) *Cluster {
 // asynchronously under the name walreceiver. MariaDB servers write binary logs, and the test connects them.
 func (kind SQL) WithReplica(t testing.TB) *Cluster {
 	t.Helper()
-	c := forTest(t, t, nil, func(ctx context.Context) (*Cluster, error) { return kind.start(ctx, 2) })
+	unshared := new(kind)
+	c := forTest(t, unshared, nil, func(ctx context.Context) (*Cluster, error) { return kind.start(ctx, 2) })
 	t.Cleanup(func() { _ = c.Close() }) // Run reports the error
 	return c
 }
