@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -384,4 +385,40 @@ func TestKafkaPartialCommitBlocksUntilCleared(t *testing.T) {
 	if repeats := p.awaitStored(100); repeats != 0 {
 		t.Errorf("%d records were repeated", repeats)
 	}
+}
+
+// Deadlocks and cancellations at random points must never look like a partial commit.
+func TestCorrectFunctionIsNeverBlocked(t *testing.T) {
+	onEachDriver(t, checkRandomInterruptions)
+}
+
+func checkRandomInterruptions(t *testing.T, d *database) {
+	var accepted atomic.Int64
+	var running sync.WaitGroup
+	for i := range 3 {
+		w := d.takeOver(withOperations, newName(), 1)
+		running.Go(func() {
+			for n := range 30 {
+				ctx, cancel := context.WithTimeout(t.Context(), rand.N(time.Millisecond<<(n%8)))
+				verdict, err := w.Do(ctx, fmt.Sprint(n), func(ctx context.Context, tx *sql.Tx) error {
+					if err := d.exec(increment, i%2)(ctx, tx); err != nil {
+						return err
+					}
+					return d.exec(increment, 1-i%2)(ctx, tx)
+				})
+				cancel()
+				if verdict == fence.Unknown {
+					verdict, err = w.Settle(t.Context(), err)
+				}
+				if verdict == fence.Accepted {
+					accepted.Add(1)
+				} else if verdict != fence.NotApplied {
+					t.Errorf("got %v, %v", verdict, err)
+				}
+			}
+			expect(t, fence.Accepted, "")(w.Do(t.Context(), "last", d.script()))
+		})
+	}
+	running.Wait()
+	d.wantNumber(total, 2*accepted.Load())
 }
