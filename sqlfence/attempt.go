@@ -1,7 +1,6 @@
 package sqlfence
 
 import (
-	"context"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -96,8 +95,9 @@ func (a *attempt) call(tx *transaction) error {
 	a.called = true
 	a.fnFailed = err != nil
 
-	ctx, cancel := context.WithTimeout(tx.lifetime, a.w.f.cfg.Timeout)
-	defer cancel()
+	// The savepoint is checked after a cancellation too, so under the transaction's lifetime.
+	timeout := time.AfterFunc(a.w.f.cfg.Timeout, tx.abort)
+	defer timeout.Stop()
 	var savepointErr error
 	err = ctxutil.CauseOr(tx.ctx, err)
 	if err == nil {
@@ -107,14 +107,14 @@ func (a *attempt) call(tx *transaction) error {
 		err = errEnded
 	}
 	if err != nil {
-		_, savepointErr = tx.ExecContext(ctx, rollbackToSavepoint)
+		_, savepointErr = tx.ExecContext(tx.lifetime, rollbackToSavepoint)
 	}
 	if savepointErr == nil {
 		tx.dirty = false
 		return err
 	}
 
-	a.leak = a.findLeak(ctx, tx, savepointErr)
+	a.leak = a.findLeak(tx, savepointErr)
 	ended := isSavepointGone(savepointErr) || errors.Is(savepointErr, sql.ErrTxDone)
 	switch {
 	case err == nil && ended:
@@ -128,7 +128,7 @@ func (a *attempt) call(tx *transaction) error {
 }
 
 // findLeak takes the error of the statement that named the savepoint.
-func (a *attempt) findLeak(ctx context.Context, tx *transaction, savepointErr error) leak {
+func (a *attempt) findLeak(tx *transaction, savepointErr error) leak {
 	switch dialect := a.w.f.cfg.Dialect; {
 	case tx.commitsRefused:
 		return noLeak
@@ -139,7 +139,7 @@ func (a *attempt) findLeak(ctx context.Context, tx *transaction, savepointErr er
 	case dialect == MySQL:
 		// After a deadlock's rollback the session stays writable, without autocommit. A commit or an explicit rollback makes
 		// it read-only, and those two cannot be told apart.
-		if _, err := tx.ExecContext(ctx, emptyWrite); !isReadOnly(err) {
+		if _, err := tx.ExecContext(tx.lifetime, emptyWrite); !isReadOnly(err) {
 			return leakIfMarked
 		}
 	}

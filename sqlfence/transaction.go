@@ -28,6 +28,7 @@ type transaction struct {
 	conn     *sql.Conn
 	ctx      context.Context // for statements
 	lifetime context.Context // of the Tx
+	abort    func()          // ends lifetime
 	timer    *time.Timer     // cancels ctx; stopped while the user's function runs
 
 	// dirty is set if the user's function may have left settings or locks in the session.
@@ -52,7 +53,7 @@ func (w *Writer) transact(ctx context.Context, opts txOptions, body func(*transa
 	defer abort()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	tx := &transaction{w: w, ctx: ctx, lifetime: lifetime, timer: time.AfterFunc(opts.timeout, func() { cancel(errTimeout) })}
+	tx := &transaction{w: w, ctx: ctx, lifetime: lifetime, abort: abort, timer: time.AfterFunc(opts.timeout, func() { cancel(errTimeout) })}
 	defer tx.timer.Stop()
 	unlink := context.AfterFunc(ctx, abort) // BEGIN runs under the lifetime, and must time out too
 	err := tx.begin(opts.isolation)
