@@ -34,9 +34,13 @@ func (kind SQL) ForTest(t testing.TB) *Cluster {
 func (kind SQL) WithReplica(t testing.TB) *Cluster {
 	t.Helper()
 	unshared := new(kind)
-	c := forTest(t, unshared, nil, func(ctx context.Context) (*Cluster, error) { return kind.start(ctx, 2) })
-	t.Cleanup(func() { _ = c.Close() }) // Run reports the error
-	return c
+	return forTest(t, unshared, nil, func(ctx context.Context) (*Cluster, error) {
+		c, err := kind.start(ctx, 2)
+		if err == nil {
+			t.Cleanup(func() { _ = c.Close() }) // Run reports the error
+		}
+		return c, err
+	})
 }
 
 // mysqldVariable names a mysqld of Oracle's MySQL, 8.0.26 or later, to run in place of MariaDB.
@@ -119,14 +123,16 @@ func (m *sqlServers) postgresql(node int, data string) (initialise [][]string, s
 }
 
 func (m *sqlServers) mysql(node int, data string) (initialise [][]string, serve []string) {
-	base := []string{m.program, "--no-defaults", "--datadir=" + data}
+	temporary := data + "-tmp" // a starting server deletes the temporary tables in this folder, which crashes their owner
+	mkdir := []string{"mkdir", data, temporary}
+	base := []string{m.program, "--no-defaults", "--datadir=" + data, "--tmpdir=" + temporary}
 	serve = slices.Concat(base, []string{"--socket=" + data + "/socket", "--bind-address=" + m.address(node), "--max-connections=500"})
 	if m.replicated {
 		serve = append(serve, "--log-bin=binlog", "--binlog-format=ROW", fmt.Sprint("--server-id=", node+1))
 	}
 	if os.Getenv(mysqldVariable) != "" {
-		return [][]string{append(base, "--initialize-insecure")}, append(serve, "--mysqlx=0", "--plugin-load=semisync_source.so;semisync_replica.so")
+		return [][]string{mkdir, append(base, "--initialize-insecure")}, append(serve, "--mysqlx=0", "--plugin-load=semisync_source.so;semisync_replica.so")
 	}
 	// InnoDB can recover from a kill only after one clean shutdown.
-	return [][]string{{"mkdir", data}, append(base, "--bootstrap")}, append(serve, "--skip-grant-tables", "--skip-name-resolve")
+	return [][]string{mkdir, append(base, "--bootstrap")}, append(serve, "--skip-grant-tables", "--skip-name-resolve")
 }
