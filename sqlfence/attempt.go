@@ -8,7 +8,6 @@ import (
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/usercode"
-	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -146,7 +145,6 @@ func (a *attempt) findLeak(tx *transaction, savepointErr error) leak {
 	return leakUnmarked
 }
 
-// explainRefusal returns nil, so that the transaction commits, only if a stale write finds its operation id.
 func (a *attempt) explainRefusal(tx *transaction) error {
 	row, err := a.w.readRow(tx)
 	if err != nil {
@@ -156,19 +154,5 @@ func (a *attempt) explainRefusal(tx *transaction) error {
 		return ErrSuperseded
 	}
 	a.stale = a.w.staleError(row)
-	if a.operation != "" {
-		recorded, err := a.w.hasRecord(tx, operationKey(a.operation))
-		if err != nil {
-			return err
-		}
-		if recorded { // perhaps by a commit of the new owner that is not replicated
-			return a.w.insertBarrier(tx)
-		}
-		partial, err := a.w.hasRecord(tx, partialKey())
-		if err != nil || partial || isMarker(row.commitID) {
-			return errRollback
-		}
-	}
-	a.stale.Applied = ownership.NotApplied
 	return errRollback
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -35,9 +34,7 @@ func (w *Writer) write(ctx context.Context, req request) (fence.Verdict, error) 
 		res := w.transact(ctx, opts, a.run)
 		switch {
 		case a.stale != nil:
-			if res.err == nil { // the barrier behind the operation id was replicated
-				a.stale.Applied = ownership.Applied
-			}
+			a.stale.Applied = w.earlierDelivery(ctx, req.operation)
 			return fence.Stale, a.stale
 		case res.err == nil:
 			w.row.Store(&a.next)

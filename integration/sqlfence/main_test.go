@@ -154,6 +154,7 @@ func (d *database) number(query string) (n int64) {
 }
 
 func (d *database) fence(cfg sqlfence.Config) *sqlfence.Fence {
+	d.Helper()
 	cfg.Dialect = d.Dialect
 	f, err := sqlfence.New(d.Context(), d.db, cfg)
 	must(d.TB, err)

@@ -129,7 +129,15 @@ func each(clients []*client, f func(*client)) {
 	running.Wait()
 }
 
-func TestFailoverKeepsAcceptedWrites(t *testing.T) {
+// These cases start their own servers and use short timeouts, so they do not run beside the other tests.
+func TestReplication(t *testing.T) {
+	t.Run("Failover", testFailover)
+	t.Run("CancelledWait", testCancelledWait)
+	t.Run("FrozenStandby", testFrozenStandby)
+	t.Run("SemiSyncFallback", testSemiSyncFallback)
+}
+
+func testFailover(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, sqlfence.PostgreSQL)
 	route := newProxy(t, p.Address)
@@ -153,7 +161,7 @@ func TestFailoverKeepsAcceptedWrites(t *testing.T) {
 }
 
 // Every COMMIT reports success here, though the replica receives nothing.
-func TestCancelledReplicationWait(t *testing.T) {
+func testCancelledWait(t *testing.T) {
 	t.Parallel()
 	for _, dialect := range servers {
 		t.Run(string(dialect), func(t *testing.T) {
@@ -228,7 +236,7 @@ func (p *pair) disconnect() (resume func()) {
 }
 
 // A frozen standby stays in pg_stat_replication.
-func TestFrozenStandby(t *testing.T) {
+func testFrozenStandby(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, sqlfence.PostgreSQL)
 	check := func(cancelAfter time.Duration, fault func() (heal func())) {
@@ -258,7 +266,7 @@ func TestFrozenStandby(t *testing.T) {
 	})
 }
 
-func TestSemiSyncFallback(t *testing.T) {
+func testSemiSyncFallback(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, sqlfence.MySQL)
 	c := p.clients(t)[0]

@@ -184,9 +184,8 @@ func TestFunctionMayChangeRoleAndSearchPath(t *testing.T) {
 	d.wantNumber("SELECT count(*) FROM tenant.audit WHERE who = '"+role+"'", 1)
 }
 
-// The counts are in addition to BEGIN and COMMIT.
+// The counts are in addition to BEGIN and COMMIT. The test runs alone, because a write after a pause also pings the server.
 func TestRoundTrips(t *testing.T) {
-	t.Parallel()
 	onEach(t, servers, func(t *testing.T, d *database) {
 		p := newProxy(t, d.Address)
 		w := d.with(t, func(l *location) { l.Address = p.Addr().String() }).takeOver(sqlfence.Config{}, "a", 1)

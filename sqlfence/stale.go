@@ -1,0 +1,53 @@
+package sqlfence
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// maxLookupRetries bounds the delay of a Stale verdict, which is certain whatever the lookup finds.
+const maxLookupRetries = 2
+
+// earlierDelivery returns whether the operation of a stale write has been applied.
+func (w *Writer) earlierDelivery(ctx context.Context, operation string) ownership.Outcome {
+	if operation == "" {
+		return ownership.NotApplied
+	}
+	for r := w.newRetrier(); ; {
+		var outcome ownership.Outcome
+		res := r.transact(ctx, func(tx *transaction) (err error) {
+			outcome, err = w.lookUpOperation(tx, operation)
+			return err
+		})
+		if res.err == nil || errors.Is(res.err, errRollback) {
+			return outcome
+		}
+		if err := r.wait(ctx, res.err, isTransient(res.err) && r.failures < maxLookupRetries); err != nil {
+			return ownership.Unknown
+		}
+	}
+}
+
+func (w *Writer) lookUpOperation(tx *transaction, operation string) (ownership.Outcome, error) {
+	row, err := w.readRow(tx)
+	if err != nil {
+		return ownership.Unknown, err
+	}
+	recorded, err := w.hasRecord(tx, operationKey(operation))
+	if err != nil {
+		return ownership.Unknown, err
+	}
+	if recorded { // perhaps by a commit of the new owner that is not replicated
+		return ownership.Applied, w.insertBarrier(tx)
+	}
+	partial, err := w.hasRecord(tx, partialKey())
+	if err != nil {
+		return ownership.Unknown, err
+	}
+	if partial || isMarker(row.commitID) {
+		return ownership.Unknown, errRollback
+	}
+	return ownership.NotApplied, errRollback
+}
