@@ -47,7 +47,6 @@ func (wrappedSQLite) Open(name string) (driver.Conn, error) {
 }
 
 func onEachDriver(t *testing.T, test func(*testing.T, *database)) {
-	t.Parallel()
 	for name, dialect := range map[string]sqlfence.Dialect{
 		"pgx": sqlfence.PostgreSQL, "postgres": sqlfence.PostgreSQL, "mysql": sqlfence.MySQL, "sqlite": sqlfence.SQLite, "wrapped": sqlfence.SQLite,
 	} {
