@@ -1,8 +1,12 @@
 package sink_test
 
 import (
+	"context"
 	"errors"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
@@ -26,4 +30,23 @@ func TestDeployTwice(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+func TestRecreatedTableWithOtherKeyName(t *testing.T) {
+	layouts(t, func(w *world) {
+		w.run("a", func(context.Context, *sink.State) (sink.Apply, error) {
+			return func(r *kgo.Record) ([]cassandra.Statement, error) {
+				return []cassandra.Statement{cassandra.CQL("INSERT INTO ledger (renamed, entry) VALUES (?, 'x')", w.place(r))}, nil
+			}, nil
+		}, w.neverReject)
+		w.pay(1)
+		time.Sleep(10 * time.Second)
+		w.exec("DROP TABLE app.ledger")
+		w.exec("CREATE TABLE app.ledger (renamed text, entry text, PRIMARY KEY (renamed, entry))")
+		w.exec(cassandra.AddColumns("app", "ledger"))
+		w.exec(sink.AddColumns("app", "ledger"))
+		w.until("both records are written", func() bool {
+			return w.db.Query("SELECT entry FROM app.ledger WHERE entry = 'x' ALLOW FILTERING").Iter().NumRows() == 2
+		})
+	})
 }

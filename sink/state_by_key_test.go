@@ -117,6 +117,8 @@ func TestKeysFollowRecreatedTable(t *testing.T) {
 		w.wantTotal(10, "1", "01")
 		w.createTotals("bigint")
 		w.wantTotal(5, "5000000000")
+		w.createTotals("bigint")
+		w.wantTotal(5, "5000000000")
 		w.createTotals("text")
 		w.wantTotal(5, "08", "8")
 	})
