@@ -15,8 +15,12 @@ in_modules() {
 install_packages() (
   command -v apt-get >/dev/null || exit 0 # the tests name what is missing
   flock 9
-  ! dpkg-query -W -f '${db:Status-Status}\n' "$@" 2>&1 | grep -vx installed >/dev/null ||
-    { apt-get update -qq && DEBIAN_FRONTEND=noninteractive retry apt-get install -y -qq --no-install-recommends "$@" >/dev/null; }
+  missing=()
+  for package; do
+    [ "$(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || missing+=("$package")
+  done
+  [ ${#missing[@]} -gt 0 ] || exit 0
+  retry apt-get update -qq && DEBIAN_FRONTEND=noninteractive retry apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
 ) 9>"$logs/apt.lock"
 
 # tests DIR ARGUMENT...: runs go test, keeps its events for the total, and prints failures and figures.
