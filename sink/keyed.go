@@ -2,7 +2,6 @@ package sink
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -10,7 +9,6 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/internal/sinkpos"
-	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -48,29 +46,69 @@ type keyedWriter struct {
 	cache   map[string]*applier // by encoded key
 }
 
-// keyGroup holds the records of a batch that have one key.
+// keyGroup holds consecutive records of one key.
 type keyGroup struct {
-	encoded string
-	keys    [][]any  // as Config.Key returned them
-	applier *applier // nil until the key is taken over
+	applier *applier
 	backlog
 }
 
-// write writes the keys concurrently, each up to its first bad record. It then rejects those records in the order of the log,
-// so that it can count consecutive rejections.
+// write is a writeFunc. It writes nothing beyond a record whose key has failed until that record is rejected. A retry may find
+// a valid key for the record, and would take it for a duplicate if that key had a later record.
 func (w *keyedWriter) write(ctx context.Context, records []*kgo.Record, end position) error {
-	batchEnd, err := end.decode()
+	keyOf, err := w.takeOverKeys(ctx, records)
 	if err != nil {
 		return err
 	}
-	groups, groupOf := w.groupByKey(records)
-	if err := w.writeGroups(ctx, groups, batchEnd.Short()); err != nil {
+	keyFailed := func(r *kgo.Record) bool { return keyOf[r] != nil && keyOf[r].applier == nil }
+	for b := (&backlog{records: records, end: end}); len(b.records) > 0; {
+		n := slices.IndexFunc(b.records, keyFailed)
+		if n < 0 {
+			n = len(b.records)
+		}
+		if n > 0 {
+			err = w.writeValid(ctx, backlog{records: b.records[:n], end: b.after(n)}, keyOf)
+			b.records = b.records[n:]
+		} else {
+			err = w.rejectKey(ctx, b, keyOf[b.records[0]])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rejectKey rejects and removes the first record of b, which has no partition to write to.
+func (w *keyedWriter) rejectKey(ctx context.Context, b *backlog, key *batchKey) error {
+	if !key.invalid {
+		return fmt.Errorf("the key of the record at offset %d: %w", b.records[0].Offset, key.err)
+	}
+	b.cause = key.err
+	err := w.s.reject(w.tenure, b, w.offsets.position().rejected(), func(stmts []cassandra.Statement, rejected int) error {
+		if len(stmts) > 0 {
+			return ownership.Invalid("the number of statements from Reject", len(stmts), "must be 0 for a record without a valid key",
+				"return none, or make Config.Key return a dead-letter key for each Kafka partition")
+		}
+		return w.offsets.commit(ctx, b.after(1).withRejected(rejected))
+	})
+	b.skip()
+	return err
+}
+
+// writeValid writes the keys concurrently, each up to its first bad record. It then rejects those records in the order of the
+// log, so that it can count consecutive rejections.
+func (w *keyedWriter) writeValid(ctx context.Context, batch backlog, keyOf map[*kgo.Record]*batchKey) error {
+	end, err := batch.end.decode()
+	if err != nil {
 		return err
 	}
-	batch := backlog{records: records, end: end}
+	groups, groupOf := groupByKey(batch.records, keyOf)
+	if err := forEachKey(groups, func(g *keyGroup) error { return w.writeGroup(ctx, g, end.Short()) }); err != nil {
+		return err
+	}
 	rejected := w.offsets.position().rejected()
-	for i, r := range records {
-		g := groupOf[r]
+	for i, r := range batch.records {
+		g := groupOf[keyOf[r]]
 		if g == nil || g.cause == nil || g.records[0] != r {
 			rejected = 0
 			continue
@@ -80,18 +118,13 @@ func (w *keyedWriter) write(ctx context.Context, records []*kgo.Record, end posi
 		}
 		rejected = min(rejected+1, w.s.cfg.MaxConsecutiveRejections)
 	}
-	return w.offsets.commit(ctx, end.withRejected(rejected))
+	return w.offsets.commit(ctx, batch.end.withRejected(rejected))
 }
 
 // reject rejects the first record of g, and continues with its other records. next is the partition's position after it.
 func (w *keyedWriter) reject(ctx context.Context, g *keyGroup, before int, next position) error {
 	err := w.s.reject(w.tenure, &g.backlog, before, func(stmts []cassandra.Statement, rejected int) error {
-		var err error
-		if g.applier == nil {
-			err = refuseStatements(stmts)
-		} else {
-			err = g.applier.store.commit(ctx, g.after(1), stmts...)
-		}
+		err := g.applier.store.commit(ctx, g.after(1), stmts...)
 		if err != nil || rejected == 0 {
 			return err
 		}
@@ -100,78 +133,29 @@ func (w *keyedWriter) reject(ctx context.Context, g *keyGroup, before int, next 
 	if err != nil {
 		return err
 	}
-	if g.applier == nil && len(g.records) > 1 { // the key is invalid, so the cause stays
-		g.records = g.records[1:]
-		return nil
-	}
 	g.skip()
-	if len(g.records) == 0 {
-		return nil
-	}
 	return g.applier.writeUntilRejection(ctx, &g.backlog)
 }
 
-// refuseStatements takes the place of the commit for a rejected record that has no partition to write to.
-func refuseStatements(stmts []cassandra.Statement) error {
-	if len(stmts) == 0 {
-		return nil
-	}
-	return ownership.Invalid("the number of statements from Reject", len(stmts), "must be 0 for a record without a valid key",
-		"return none, or make Config.Key return a dead-letter key for each Kafka partition")
-}
-
-// groupByKey groups the records that have a key. A record whose key is invalid gets a group of its own.
-func (w *keyedWriter) groupByKey(records []*kgo.Record) (groups []*keyGroup, groupOf map[*kgo.Record]*keyGroup) {
-	byKey := map[string]*keyGroup{}
-	groupOf = map[*kgo.Record]*keyGroup{}
+// groupByKey groups the records that have a key.
+func groupByKey(records []*kgo.Record, keyOf map[*kgo.Record]*batchKey) (groups []*keyGroup, groupOf map[*batchKey]*keyGroup) {
+	groupOf = map[*batchKey]*keyGroup{}
 	for _, r := range records {
-		var key []any
-		var encoded string
-		cause := usercode.Call(func() error {
-			key = w.s.cfg.Key(r)
-			// Different Go values, such as two pointers, can name one partition. In separate groups their records would
-			// race, and the earlier one would count as a duplicate.
-			encoded = w.encode(key)
-			return nil
-		})
-		if key == nil && cause == nil {
+		key := keyOf[r]
+		if key == nil {
 			continue
 		}
-		g := byKey[encoded]
-		if g == nil || encoded == "" {
-			g = &keyGroup{encoded: encoded, applier: w.cache[encoded], backlog: backlog{cause: cause}}
-			byKey[encoded] = g
-			groups = append(groups, g)
+		if groupOf[key] == nil {
+			groupOf[key] = &keyGroup{applier: key.applier}
+			groups = append(groups, groupOf[key])
 		}
-		g.keys = append(g.keys, key)
-		g.records = append(g.records, r)
-		groupOf[r] = g
+		groupOf[key].records = append(groupOf[key].records, r)
 	}
 	return groups, groupOf
 }
 
-// encode returns "" for a key that is invalid in the last known schema. Only its takeover decides whether it is rejected.
-func (w *keyedWriter) encode(key []any) string {
-	encoded, _ := w.data.fence.PartitionKey(key...)
-	return string(encoded)
-}
-
-func (w *keyedWriter) writeGroups(ctx context.Context, groups []*keyGroup, end sinkpos.Position) error {
-	err := forEachKey(groups, func(g *keyGroup) error { return w.writeGroup(ctx, g, end) })
-	for _, g := range groups {
-		w.cache[g.encoded] = g.applier
-	}
-	evictKeys(w.cache)
-	return err
-}
-
-// writeGroup takes the key over if necessary, skips duplicates and writes the remaining records.
+// writeGroup skips duplicates and writes the remaining records.
 func (w *keyedWriter) writeGroup(ctx context.Context, g *keyGroup, end sinkpos.Position) error {
-	if g.applier == nil {
-		if err := w.takeOverKey(ctx, g); err != nil || g.cause != nil {
-			return err
-		}
-	}
 	written, err := keyPosition(g.applier.store, end.Source)
 	if err != nil {
 		return err
@@ -186,31 +170,6 @@ func (w *keyedWriter) writeGroup(ctx context.Context, g *keyGroup, end sinkpos.P
 	g.end = encodePosition(end.Before(g.records[len(g.records)-1].Offset + 1))
 	g.records = records
 	return g.applier.writeUntilRejection(ctx, &g.backlog)
-}
-
-// takeOverKey sets g.applier, or g.cause if the key is invalid.
-func (w *keyedWriter) takeOverKey(ctx context.Context, g *keyGroup) error {
-	if g.cause != nil { // Config.Key has panicked
-		if !causedByCallbackInput(g.cause) {
-			return g.cause
-		}
-		return nil
-	}
-	to, err := w.data.takeOver(ctx, w.tenure, g.keys[0])
-	if err != nil && !causedByRecord(err) {
-		return err
-	}
-	// The takeover has read the schema. With other column types, other keys are equal.
-	regrouped := slices.ContainsFunc(g.keys, func(key []any) bool { return w.encode(key) != g.encoded })
-	switch {
-	case regrouped || err == nil && g.encoded == "":
-		return errors.New("the encoding of the partition key has changed; restarting")
-	case err != nil:
-		g.cause = err
-	default:
-		g.applier = w.s.newApplier(to, w.tenure, g.keys[0])
-	}
-	return nil
 }
 
 // keyPosition returns the position in a source below which a key's records are duplicates.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/gocql/gocql"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -49,6 +50,39 @@ func TestCallbacksExit(t *testing.T) {
 		})
 		w.settled()
 	})
+}
+
+// The key of the middle record fails until it is repaired. If the key's last record were written meanwhile, the middle one
+// would count as a duplicate.
+func TestFailedKeyIsNotOvertaken(t *testing.T) {
+	for name, fail := range map[string]func() []any{
+		"outage":      func() []any { panic(sink.ErrRetry) },
+		"panic":       func() []any { panic("bad record") },
+		"invalid key": func() []any { return []any{""} },
+		"wrong type":  func() []any { return []any{1.5} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, true, func(w *world) {
+				var repaired atomic.Bool
+				w.pay(3 * accounts)
+				w.start("a", func(cfg *sink.Config) {
+					cfg.Key = func(r *kgo.Record) []any {
+						if r.Offset == accounts && !repaired.Load() {
+							return fail()
+						}
+						return w.cfg.Key(r)
+					}
+				})
+				w.until("the earlier records are written", func() bool { return len(w.ledger()) >= 4*accounts })
+				time.Sleep(time.Minute)
+				if got := w.offset(0); got != accounts {
+					w.t.Errorf("the offset is %d, want that of the failing record", got)
+				}
+				repaired.Store(true)
+				w.settled()
+			})
+		})
+	}
 }
 
 func TestServerErrorsAreNotRejected(t *testing.T) {

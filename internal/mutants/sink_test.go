@@ -12,7 +12,7 @@ var sinkMutants = []mutant{
 		"	verdict, err := s.Write(ctx, all...)\n", "	if len(stmts) > 0 {\n		if v, err := s.Write(ctx, stmts...); v != fence.Accepted {\n			return err\n		}\n	}\n	verdict, err := s.Write(ctx, all[0])\n"},
 		"TestUnknownOutcomes|TestLateWriteIsRefused|TestOffsetSetByHand", ""},
 	{"the partition's offset advances before its keys are written", "sink/keyed.go", []string{
-		"	groups, groupOf :=", "		_ = w.offsets.commit(ctx, end)\n	groups, groupOf :="}, "TestOffsetFollowsEffects", ""},
+		"	groups, groupOf :=", "		_ = w.offsets.commit(ctx, batch.end)\n	groups, groupOf :="}, "TestOffsetFollowsEffects", ""},
 	{"a redelivered record is applied again", "sink/keyed.go", []string{
 		"records[0].Offset < written.Next", "records[0].Offset < 0"}, "TestLateWriteIsRefused|TestOffsetSetByHand", ""},
 	{"a key's offset applies to a recreated topic", "sink/keyed.go", []string{"case was.TopicID != is.TopicID && was.Topic == is.Topic:", "case false:"}, "TestChanges/recreated", ""},
@@ -57,7 +57,10 @@ var sinkMutants = []mutant{
 	{"keys that may be equal have states at the same time", "sink/state_by_key.go", []string{"} else if inUse[other] {", "} else if false {"}, "TestEqualKeysHaveOneTotal", ""},
 	{"keys that may differ share a state", "sink/state_by_key.go", []string{" && other.Exact == key.Exact", ""}, "TestEqualKeysHaveOneTotal", ""},
 	{"a journal's state outlives its table", "sink/state.go", []string{"		c.clear()\n", ""}, "TestKeysFollowRecreatedTable", ""},
-	{"keys are grouped by their old types", "sink/keyed.go", []string{"w.encode(key) != g.encoded", "false"}, "TestKeysFollowRecreatedTable", ""},
+	{"keys are grouped by their old types", "sink/keyed_takeover.go", []string{"w.encode(values) != key.encoded", "false"}, "TestKeysFollowRecreatedTable", ""},
+	{"keys are written beyond a record whose key has failed", "sink/keyed.go", []string{
+		"	for b := (&backlog{", "	_ = w.writeValid(ctx, backlog{records: slices.DeleteFunc(slices.Clone(records), keyFailed), end: end.before(records[0].Offset)}, keyOf)\n	for b := (&backlog{"},
+		"TestFailedKeyIsNotOvertaken", ""},
 	{"a batch that times out keeps its size", "sink/batch_limit.go", []string{"	a.limit.shrink(n)\n", ""}, "TestBatchShrinksAndRecovers", ""},
 
 	// Rules of Writer.Merge that the sink relies on.

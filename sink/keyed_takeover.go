@@ -1,0 +1,94 @@
+package sink
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/usercode"
+)
+
+// batchKey is a partition key that occurs in a batch. Once the batch's keys are taken over, it has an applier or an error.
+type batchKey struct {
+	encoded string
+	values  [][]any // as Config.Key returned them
+	applier *applier
+	err     error
+	invalid bool // the record caused err
+}
+
+// takeOverKeys returns the key of each record, or none if Config.Key ignores the record.
+func (w *keyedWriter) takeOverKeys(ctx context.Context, records []*kgo.Record) (map[*kgo.Record]*batchKey, error) {
+	keyOf, missing := w.lookUpKeys(records)
+	if err := forEachKey(missing, func(key *batchKey) error { return w.takeOverKey(ctx, key) }); err != nil {
+		return nil, err
+	}
+	for _, key := range missing {
+		if key.applier != nil {
+			w.cache[key.encoded] = key.applier
+		}
+	}
+	evictKeys(w.cache)
+	return keyOf, nil
+}
+
+// lookUpKeys calls Config.Key for each record. missing are the keys that need a takeover.
+func (w *keyedWriter) lookUpKeys(records []*kgo.Record) (keyOf map[*kgo.Record]*batchKey, missing []*batchKey) {
+	keyOf = map[*kgo.Record]*batchKey{}
+	byEncoding := map[string]*batchKey{}
+	for _, r := range records {
+		var values []any
+		var encoded string
+		err := usercode.Call(func() error {
+			values = w.s.cfg.Key(r)
+			// Different Go values, such as two pointers, can name one partition. As separate keys their records would
+			// race, and the earlier one would count as a duplicate.
+			encoded = w.encode(values)
+			return nil
+		})
+		if err != nil {
+			keyOf[r] = &batchKey{err: err, invalid: causedByCallbackInput(err)}
+			continue
+		}
+		if values == nil {
+			continue
+		}
+		key := byEncoding[encoded]
+		if key == nil || encoded == "" {
+			key = &batchKey{encoded: encoded, applier: w.cache[encoded]}
+			byEncoding[encoded] = key
+			if key.applier == nil {
+				missing = append(missing, key)
+			}
+		}
+		key.values = append(key.values, values)
+		keyOf[r] = key
+	}
+	return keyOf, missing
+}
+
+// encode returns "" for a key that is invalid in the last known schema. Only its takeover decides whether it is rejected.
+func (w *keyedWriter) encode(values []any) string {
+	encoded, _ := w.data.fence.PartitionKey(values...)
+	return string(encoded)
+}
+
+// takeOverKey sets key.applier or key.err. It returns an error only if the batch must be grouped again.
+func (w *keyedWriter) takeOverKey(ctx context.Context, key *batchKey) error {
+	to, err := w.data.takeOver(ctx, w.tenure, key.values[0])
+	// The takeover has read the schema. With other column types, other keys are equal.
+	regrouped := slices.ContainsFunc(key.values, func(values []any) bool { return w.encode(values) != key.encoded })
+	if regrouped || err == nil && key.encoded == "" {
+		return errors.New("the encoding of the partition key has changed; restarting")
+	}
+	if err != nil {
+		key.err = err
+		key.invalid = causedByRecord(err)
+		return nil
+	}
+	key.applier = w.s.newApplier(to, w.tenure, key.values[0])
+	w.tenure.Progress()
+	return nil
+}
