@@ -86,6 +86,7 @@ func withFixture(t *testing.T, change func(*FenceConfig), test func(*fixture)) {
 			t.Fatal(err)
 		}
 		s.w = s.takeOver(1)
+		synctest.Wait() // the partition's coordinator can change until the ring is built in the background
 		s.slow(10 * time.Millisecond)
 		s.c.Observe(s.note)
 		test(s)
