@@ -220,7 +220,10 @@ func (m *migrations) changeIndex() {
 		m.index = ""
 		return
 	}
-	class := []string{"legacy_local_table", "sai"}[m.rng.IntN(2)]
+	class := "legacy_local_table" // comes first, so that every run has records to reject
+	if m.bad > 0 && m.rng.IntN(2) == 0 {
+		class = "sai"
+	}
 	m.execUnderLoad("CREATE INDEX {t}_note ON ks.{t} (note) USING '" + class + "'")
 	m.index = class
 }
