@@ -16,6 +16,7 @@ import (
 // DESIGN 5: one frozen or dead node, the coordinator of the session included,
 // must not cost a tenure. Default timings.
 func TestOneNodeFrozenThenOneKilled(t *testing.T) {
+	cluster.FullOnly(t)
 	b := newBed(t, cluster.Cassandra{}, func(c *cassandra.Config) { c.Timing = ownership.Timing{} })
 	if !b.cluster.CanFault() {
 		t.Skip("the servers come from the environment and cannot be frozen; unset TENURE_CASSANDRA to run this on processes of its own")
@@ -38,9 +39,6 @@ func TestOneNodeFrozenThenOneKilled(t *testing.T) {
 		name string
 		do   func(*cluster.Node) error
 	}{{"frozen", (*cluster.Node).Freeze}, {"killed", (*cluster.Node).Kill}}
-	if !full {
-		faults = faults[:1] // a frozen node is the harder case, because its connections stay open
-	}
 	for _, f := range faults {
 		coordinator := processes[0].wire.lastRenewer()
 		node := nodeAt(t, b.cluster, coordinator)

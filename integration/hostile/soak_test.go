@@ -12,6 +12,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -37,15 +38,13 @@ func soakTimingOf(ttl time.Duration) ownership.Timing {
 // lost, resources changing hands all the time. Tenures are lost, and each loss is
 // traced to what was seen of it: on the wire, and by the process.
 func TestSoak(t *testing.T) {
+	cluster.FullOnly(t)
 	const (
 		churned   = 40 // resources that change hands
 		perSecond = 10
 		loss      = 0.2
+		length    = 10 * time.Minute
 	)
-	length := 30 * time.Second
-	if full {
-		length = 10 * time.Minute
-	}
 	b := newBed(t)
 	const shortest = 2 * time.Second
 	shorter := soakTimingOf(shortest)

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -28,17 +29,15 @@ const (
 )
 
 // TestSoak freezes, kills and restarts workers and brokers at random, in several groups
-// at once, for 15 minutes (full) or about one. The judge watches all the time that no
+// at once, for 15 minutes. The judge watches all the time that no
 // slot has two owners and that its tokens rise; after each round every slot is owned
 // again. TENURE_SEED replays who is hit, how and for how long.
 //
 //	TENURE_SIZE=full go test -timeout 30m -run TestSoak ./kafka
 func TestSoak(t *testing.T) {
+	cluster.FullOnly(t)
 	c := three.ForTest(t) // brokers of somebody else's are left alone
-	length := 40 * time.Second
-	if full {
-		length = 15 * time.Minute
-	}
+	const length = 15 * time.Minute
 	seed := rand.Uint64() >> 1
 	if s := os.Getenv("TENURE_SEED"); s != "" {
 		var err error
@@ -118,7 +117,7 @@ func TestSoak(t *testing.T) {
 	figure(t, "%d slots of frozen and dead workers were taken over %v after they had last been held at p50, %v at p99; all slots of a group were owned again %v after healing at p50, %v at most; session %v",
 		len(takeovers), quantile(takeovers, 0.5), quantile(takeovers, 0.99), quantile(again, 0.5), quantile(again, 1), short.TTL)
 	// A small machine that does other things too can be late without any fault of ours.
-	if limit := short.TTL + 5*time.Second; full && quantile(again, 1) > limit {
+	if limit := short.TTL + 5*time.Second; quantile(again, 1) > limit {
 		t.Errorf("a slot was owned again only %v after healing, more than %v", quantile(again, 1), limit)
 	}
 }
