@@ -66,8 +66,12 @@ func (a *attempt) finish(tx *transaction) (err error) {
 	advance := fmt.Sprintf("UPDATE tenure_fence SET commit_id = %d, checkpoint = %s %s", a.next.commitID, d.literal([]byte(a.next.checkpoint)), a.where(a.marker))
 	if d == PostgreSQL {
 		steps = append(steps, "SELECT "+afterFunction)
+		waits := waitsForStandbys
+		if a.w.f.cfg.AllowUnreplicated {
+			waits = "false"
+		}
 		// Only a row count comes back, so a second row says that the commit will wait for standbys.
-		advance = fmt.Sprintf("WITH advanced AS (%s RETURNING 1) SELECT %s FROM advanced, generate_series(0, (%s)::int)", advance, beforeCommit, waitsForStandbys)
+		advance = fmt.Sprintf("WITH advanced AS (%s RETURNING 1) SELECT %s FROM advanced, generate_series(0, (%s)::int)", advance, beforeCommit, waits)
 	}
 	if a.operation != "" {
 		steps = append(steps, fmt.Sprintf("UPDATE tenure_operation SET expires = %s + %d WHERE name = %s AND id = %s",

@@ -34,7 +34,8 @@ type Config struct {
 	Retention time.Duration
 	// AllowUnreplicated accepts every commit that the server reports as successful, so a failover can lose accepted writes.
 	// Set it to keep writing when MySQL's semi-synchronous replication falls back to asynchronous. By default, on a server
-	// that is configured to replicate synchronously, a write is Accepted only once it is replicated.
+	// that is configured to replicate synchronously, a write is Accepted only once it is replicated, and on PostgreSQL the
+	// fence turns synchronous_commit on for its transactions.
 	AllowUnreplicated bool
 	// Hooks receive verdicts, unknown outcomes, and retried errors such as lock waits.
 	Hooks ownership.Hooks

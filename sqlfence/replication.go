@@ -20,7 +20,7 @@ func (tx *transaction) replicationCheck() (confirm func() error, err error) {
 	case cfg.AllowUnreplicated || cfg.Dialect == SQLite:
 		return func() error { return nil }, nil
 	case cfg.Dialect == PostgreSQL:
-		return tx.awaitStandbys, nil
+		return tx.standbyCheck()
 	}
 	return tx.semiSyncCheck()
 }

@@ -7,7 +7,10 @@ import (
 	"github.com/tenure-go/tenure/internal/retry"
 )
 
-const waitsForStandbys = "current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') NOT IN ('off', 'local')"
+// waitsForStandbys is an expression that says whether the commit will wait for standbys. It also turns synchronous_commit on
+// for the transaction, because the role, the session or the user's function may have turned it off.
+const waitsForStandbys = `set_config('synchronous_commit', regexp_replace(current_setting('synchronous_commit'), '^(off|local)$', 'on'), true) <> ''
+	AND current_setting('synchronous_standby_names') <> ''`
 
 // standbyQuery takes a WAL position, or null for the current one. It returns that position, the number of standbys that a
 // commit needs, the number that have reached the position, and the number that are connected but whose position is hidden.
@@ -27,14 +30,16 @@ FROM config`
 // promptCommit is the time within which a repeated commit must return to count as acknowledged rather than cancelled.
 const promptCommit = 500 * time.Millisecond
 
+func (tx *transaction) standbyCheck() (confirm func() error, err error) {
+	if tx.synchronous == nil {
+		err = tx.QueryRowContext(tx.ctx, "SELECT "+waitsForStandbys).Scan(&tx.synchronous)
+	}
+	return tx.awaitStandbys, err
+}
+
 // awaitStandbys waits until the synchronous standbys have the commit. PostgreSQL reports a cancelled wait only by a warning,
 // which database/sql does not pass on.
 func (tx *transaction) awaitStandbys() error {
-	if tx.synchronous == nil {
-		if err := tx.conn.QueryRowContext(tx.ctx, "SELECT "+waitsForStandbys).Scan(&tx.synchronous); err != nil {
-			return err
-		}
-	}
 	if !*tx.synchronous {
 		return nil
 	}
@@ -50,7 +55,7 @@ func (tx *transaction) awaitStandbys() error {
 		}
 		if reached+hidden >= needed { // another commit is the only evidence that this role can get
 			start := time.Now()
-			if _, err := tx.conn.ExecContext(tx.ctx, tx.w.f.sql.lock, tx.w.name); err != nil {
+			if _, err := tx.conn.ExecContext(tx.ctx, tx.w.f.sql.lock+", "+waitsForStandbys, tx.w.name); err != nil {
 				return err
 			}
 			if time.Since(start) < promptCommit {

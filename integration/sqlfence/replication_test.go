@@ -32,7 +32,8 @@ func newPair(t *testing.T, dialect sqlfence.Dialect) *pair {
 	hosts := p.server.Addresses()
 	p.replica = p.with(t, func(l *location) { l.Address = strings.Replace(l.Address, hosts[0], hosts[1], 1) })
 	if dialect == sqlfence.PostgreSQL {
-		p.run("CREATE USER service", "GRANT ALL ON ALL TABLES IN SCHEMA public TO service")
+		p.run("CREATE USER service", "CREATE USER hasty", "ALTER USER hasty SET synchronous_commit = local",
+			"GRANT ALL ON ALL TABLES IN SCHEMA public TO service, hasty")
 		p.setStandbys(`FIRST 1 (other, "WalReceiver")`)
 	} else {
 		if p.number("SELECT VERSION() LIKE '%MariaDB%'") == 0 {
@@ -99,7 +100,8 @@ type client struct {
 func (p *pair) clients(t *testing.T) (clients []*client) {
 	pools := []*database{p.database}
 	if p.Dialect == sqlfence.PostgreSQL {
-		pools = append(pools, p.with(t, func(l *location) { l.Driver = "postgres" }), p.with(t, func(l *location) { l.User = "service" }))
+		pools = append(pools, p.with(t, func(l *location) { l.Driver = "postgres" }), p.with(t, func(l *location) { l.User = "service" }),
+			p.with(t, func(l *location) { l.User = "hasty" }))
 	}
 	for _, d := range pools {
 		c := &client{database: d, name: newName()}

@@ -184,6 +184,23 @@ func TestFunctionMayChangeRoleAndSearchPath(t *testing.T) {
 	d.wantNumber("SELECT count(*) FROM tenant.audit WHERE who = '"+role+"'", 1)
 }
 
+// The deferred trigger sees the setting with which the transaction commits.
+func TestCommitIsSynchronous(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, sqlfence.PostgreSQL)
+	d.run(`CREATE FUNCTION log_level() RETURNS trigger LANGUAGE plpgsql
+		AS $$BEGIN INSERT INTO effects (effect) VALUES (current_setting('synchronous_commit')); RETURN NULL; END$$`,
+		"CREATE CONSTRAINT TRIGGER log_level AFTER UPDATE ON counters INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION log_level()")
+	for _, c := range []struct {
+		set, want string
+		allow     bool
+	}{{"off", "on", false}, {"local", "on", false}, {"remote_apply", "remote_apply", false}, {"off", "off", true}} {
+		w := d.takeOver(sqlfence.Config{AllowUnreplicated: c.allow}, "a", 1)
+		expect(t, fence.Accepted, "")(w.Write(t.Context(), d.script("DELETE FROM effects", "SET LOCAL synchronous_commit = "+c.set, writeBefore)))
+		d.wantNumber("SELECT count(*) FROM effects WHERE effect = '"+c.want+"'", 1)
+	}
+}
+
 // The counts are in addition to BEGIN and COMMIT. The test runs alone, because a write after a pause also pings the server.
 func TestRoundTrips(t *testing.T) {
 	onEach(t, servers, func(t *testing.T, d *database) {

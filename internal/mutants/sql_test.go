@@ -30,4 +30,5 @@ var sqlMutants = []mutant{
 	{"a second takeover forgets a partial commit", "sqlfence/takeover.go", []string{"w.blocked, err =", "_, err ="}, "TestCrashAfterEarlyCommit/wrapped", ""},
 	{"a partly committed write can be repeated", "sqlfence/partial.go", []string{"if found {", "if found && false {"}, "TestTransactionEndsInsideFunction/wrapped", ""},
 	{"a partial commit keeps its operation id", "sqlfence/dialect.go", []string{"AND expires = 0", "AND expires < 0"}, "TestTransactionEndsInsideFunction/wrapped", ""},
+	{"a SQL commit keeps synchronous_commit off", "sqlfence/replication_postgresql.go", []string{"^(off|local)$", "^local$"}, "TestCommitIsSynchronous", ""},
 }
