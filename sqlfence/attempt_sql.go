@@ -18,12 +18,16 @@ const (
 // Select lists for PostgreSQL. The read-only default takes effect only if the function commits, and then refuses its later
 // writes. The function may change its role and search path: the fence's last statements need the original ones, and deferred
 // triggers the changed ones.
+//
+// Unless the session had its own read-only default, that setting is reset (to NULL) instead of set back. A session that has set
+// it ignores the server's value, with which operators stop writes before a switchover.
 var (
 	beforeFunction = copyScope("", "tenure.fence_") +
 		", set_config('tenure.read_only', current_setting('default_transaction_read_only'), true)" +
+		", set_config('tenure.read_only', nullif(current_setting('tenure.read_only'), set_config('default_transaction_read_only', NULL, true)), true)" +
 		", set_config('default_transaction_read_only', 'on', false)"
 	afterFunction = copyScope("", "tenure.function_") + ", " + copyScope("tenure.fence_", "") +
-		", set_config('default_transaction_read_only', current_setting('tenure.read_only'), false)"
+		", set_config('default_transaction_read_only', nullif(current_setting('tenure.read_only'), ''), false)"
 	beforeCommit = copyScope("tenure.function_", "")
 )
 

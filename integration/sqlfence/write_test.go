@@ -201,6 +201,22 @@ func TestCommitIsSynchronous(t *testing.T) {
 	}
 }
 
+// A setting whose source is the session ignores a reload of the server's configuration.
+func TestSessionKeepsItsReadOnlyDefault(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, sqlfence.PostgreSQL)
+	write := func(d *database, source string, setup ...string) {
+		d.db.SetMaxOpenConns(1)
+		d.db.SetConnMaxIdleTime(0)
+		d.run(setup...)
+		expect(t, fence.Accepted, "")(d.takeOver(sqlfence.Config{}, "a", 1).Write(t.Context(), d.script()))
+		d.wantNumber("SELECT count(*) FROM pg_settings WHERE name = 'default_transaction_read_only' AND setting = 'off' AND source = '"+source+"'", 1)
+	}
+	write(d, "default")
+	d.run("ALTER DATABASE " + d.location.Name + " SET default_transaction_read_only = on")
+	write(d.with(t, func(*location) {}), "session", "SET default_transaction_read_only = off")
+}
+
 // The counts are in addition to BEGIN and COMMIT. The test runs alone, because a write after a pause also pings the server.
 func TestRoundTrips(t *testing.T) {
 	onEach(t, servers, func(t *testing.T, d *database) {
