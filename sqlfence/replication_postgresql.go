@@ -1,6 +1,7 @@
 package sqlfence
 
 import (
+	"cmp"
 	"database/sql"
 	"time"
 
@@ -27,7 +28,8 @@ SELECT target::text, CASE list WHEN '' THEN 0 ELSE coalesce(substring(list FROM 
 	(SELECT count(*) FROM standby WHERE lsn >= target), (SELECT count(*) FROM standby WHERE hidden)
 FROM config`
 
-// promptCommit is the time within which a repeated commit must return to count as acknowledged rather than cancelled.
+// promptCommit is the time within which a repeated commit must return to count as acknowledged rather than cancelled, if the
+// driver hides the server's warnings.
 const promptCommit = 500 * time.Millisecond
 
 func (tx *transaction) standbyCheck() (confirm func() error, err error) {
@@ -54,16 +56,28 @@ func (tx *transaction) awaitStandbys() error {
 			return nil
 		}
 		if reached+hidden >= needed { // another commit is the only evidence that this role can get
-			start := time.Now()
-			if _, err := tx.conn.ExecContext(tx.ctx, tx.w.f.sql.lock+", "+waitsForStandbys, tx.w.name); err != nil {
-				return err
-			}
-			if time.Since(start) < promptCommit {
-				return tx.ctx.Err()
+			acknowledged, err := tx.commitAgain()
+			if acknowledged || err != nil {
+				return cmp.Or(err, tx.ctx.Err())
 			}
 		}
 		if err := backoff.Wait(tx.ctx); err != nil {
 			return err
 		}
 	}
+}
+
+// commitAgain commits an empty change, and reports whether the standbys acknowledged it.
+func (tx *transaction) commitAgain() (acknowledged bool, err error) {
+	statement := tx.w.f.sql.lock + ", set_config('client_min_messages', 'warning', true), " + waitsForStandbys
+	trace := tx.traceMessages()
+	start := time.Now()
+	if _, err := tx.conn.ExecContext(tx.ctx, statement, tx.w.name); err != nil {
+		return false, err // the connection is discarded, with its trace
+	}
+	trace.stop()
+	if trace.ready {
+		return !trace.notice, nil
+	}
+	return time.Since(start) < promptCommit, nil
 }

@@ -56,7 +56,7 @@ func (l location) open() *sql.DB {
 	driver, source := "sqlite", l.Name+"?_pragma=busy_timeout(1000)&_pragma=journal_mode(WAL)"
 	switch l.Dialect {
 	case sqlfence.PostgreSQL:
-		driver, source = "pgx", fmt.Sprintf("postgres://%s@%s/%s?sslmode=disable", cmp.Or(l.User, "root"), l.Address, l.Name)
+		driver, source = "pgx", fmt.Sprintf("postgres://%s@%s/%s?sslmode=disable&application_name=%s", cmp.Or(l.User, "root"), l.Address, l.Name, l.Driver)
 	case sqlfence.MySQL:
 		driver, source = "mysql", fmt.Sprintf("root@tcp(%s)/%s?interpolateParams=%t", l.Address, l.Name, l.Interpolate)
 	}

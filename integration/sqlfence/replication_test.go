@@ -56,14 +56,16 @@ func (p *pair) setStandbys(names string) {
 	})
 }
 
-// cancelWaits cancels every commit that has waited that long for the replica, as a watchdog for slow statements would.
+// cancelWaits cancels every commit that waits for the replica, as a watchdog for slow statements would. It gives lib/pq's
+// sessions that much time first.
 func (p *pair) cancelWaits(after time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(p.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
 		for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
 			if p.Dialect == sqlfence.PostgreSQL {
-				_, _ = p.db.Exec("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND now() - query_start > $1", after)
+				_, _ = p.db.Exec("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep' "+
+					"AND (application_name <> 'postgres' OR now() - query_start > $1)", after)
 				continue
 			}
 			var ids string
@@ -101,7 +103,7 @@ func (p *pair) clients(t *testing.T) (clients []*client) {
 	pools := []*database{p.database}
 	if p.Dialect == sqlfence.PostgreSQL {
 		pools = append(pools, p.with(t, func(l *location) { l.Driver = "postgres" }), p.with(t, func(l *location) { l.User = "service" }),
-			p.with(t, func(l *location) { l.User = "hasty" }))
+			p.with(t, func(l *location) { l.User = "hasty" }), p.with(t, func(l *location) { l.Driver, l.User = "postgres", "service" }))
 	}
 	for _, d := range pools {
 		c := &client{database: d, name: newName()}

@@ -32,4 +32,5 @@ var sqlMutants = []mutant{
 	{"a partial commit keeps its operation id", "sqlfence/dialect.go", []string{"AND expires = 0", "AND expires < 0"}, "TestTransactionEndsInsideFunction/wrapped", ""},
 	{"a SQL commit keeps synchronous_commit off", "sqlfence/replication_postgresql.go", []string{"^(off|local)$", "^local$"}, "TestCommitIsSynchronous", ""},
 	{"a SQL write pins the session's read-only default", "sqlfence/attempt_sql.go", []string{"nullif(current_setting('tenure.read_only'), '')", "'off'"}, "TestSessionKeepsItsReadOnlyDefault", ""},
+	{"a commit with a warning counts as replicated", "sqlfence/replication_postgresql.go", []string{"return !trace.notice, nil", "return true, nil"}, "TestReplication/FrozenStandby", ""},
 }

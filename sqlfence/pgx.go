@@ -1,0 +1,45 @@
+package sqlfence
+
+import (
+	"bytes"
+	"reflect"
+)
+
+// messageTrace records which messages PostgreSQL has sent. Both flags stay false unless the driver is pgx.
+type messageTrace struct {
+	ready  bool // a statement has ended, so the trace works
+	notice bool // such as the warning that a wait for the standbys was cancelled
+	stop   func()
+}
+
+// Write takes one line of the trace. B marks a message from the backend.
+func (t *messageTrace) Write(line []byte) (int, error) {
+	t.ready = t.ready || bytes.Contains(line, []byte("B\tReadyForQuery"))
+	t.notice = t.notice || bytes.Contains(line, []byte("B\tNoticeResponse"))
+	return len(line), nil
+}
+
+// traceMessages starts pgx's protocol trace, which is its only way to see warnings on an open connection. It uses reflection
+// because this package imports no driver.
+func (tx *transaction) traceMessages() *messageTrace {
+	trace := &messageTrace{stop: func() {}}
+	_ = tx.conn.Raw(func(conn any) error { // fails only if the connection is closed
+		frontend := reflect.ValueOf(conn)
+		for _, name := range []string{"Conn", "PgConn", "Frontend"} {
+			getter := frontend.MethodByName(name)
+			if !getter.IsValid() || getter.Type().NumIn() != 0 || getter.Type().NumOut() != 1 {
+				return nil
+			}
+			frontend = getter.Call(nil)[0]
+		}
+		start := frontend.MethodByName("Trace")
+		tracer, ok := frontend.Interface().(interface{ Untrace() })
+		if !ok || !start.IsValid() || start.Type().NumIn() != 2 || !reflect.TypeOf(trace).AssignableTo(start.Type().In(0)) {
+			return nil
+		}
+		start.Call([]reflect.Value{reflect.ValueOf(trace), reflect.Zero(start.Type().In(1))})
+		trace.stop = tracer.Untrace
+		return nil
+	})
+	return trace
+}
