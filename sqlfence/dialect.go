@@ -73,6 +73,9 @@ func (d Dialect) statements(timeout time.Duration, readOnly string) statements {
 		// The open transaction stays writable. If the user's function ends it, the server refuses later writes and the DDL itself.
 		s.configure += fmt.Sprintf(", @tenure_read_only = @@SESSION.%s, @@SESSION.%[1]s = 1", readOnly)
 		s.restore += fmt.Sprintf(", @@SESSION.%s = @tenure_read_only", readOnly)
+		// With completion_type = CHAIN, every commit or rollback would start another writable transaction.
+		s.configure += ", @tenure_completion_type = @@completion_type, @@completion_type = 'NO_CHAIN'"
+		s.restore += ", @@completion_type = @tenure_completion_type"
 		for _, name := range []string{"wait_timeout", "net_read_timeout", "net_write_timeout"} {
 			s.configure += fmt.Sprintf(", @tenure_%s = @@%[1]s, @@%[1]s = %d", name, seconds(timeout))
 			s.restore += fmt.Sprintf(", @@%s = @tenure_%[1]s", name)

@@ -288,6 +288,18 @@ func TestIgnoredDeadlock(t *testing.T) {
 	}
 }
 
+func TestChainedTransactions(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, sqlfence.MySQL)
+	d.db.SetMaxOpenConns(1)
+	d.db.SetConnMaxIdleTime(0)
+	d.run("SET completion_type = 'CHAIN'")
+	w := d.takeOver(withOperations, "a", 1)
+	d.wantNumber("SELECT @@completion_type = 'CHAIN'", 1)
+	expect(t, fence.Unknown, partly)(w.Write(t.Context(), d.script("ROLLBACK", writeAfter, "COMMIT")))
+	d.wantNumber(total, 0)
+}
+
 // Neither a lost connection nor a cancellation leaves a savepoint to check.
 func TestInterruptedFunction(t *testing.T) {
 	onEachDriver(t, func(t *testing.T, d *database) {
