@@ -28,6 +28,8 @@ type statements struct {
 
 	// configure and restore change session settings after BEGIN, and after the transaction.
 	configure, restore string
+	// configureInternal and restoreInternal are appended to those in a transaction without a user's function.
+	configureInternal, restoreInternal string
 	// terminate ends the server session that has a fence's row locked, if the row's token is lower.
 	terminate string
 	// lockIsolation is a level at which reads after lock see the latest commit.
@@ -80,6 +82,9 @@ func (d Dialect) statements(timeout time.Duration, readOnly string) statements {
 			s.configure += fmt.Sprintf(", @tenure_%s = @@%[1]s, @@%[1]s = %d", name, seconds(timeout))
 			s.restore += fmt.Sprintf(", @@%s = @tenure_%[1]s", name)
 		}
+		// A session keeps waiting for a lock after its client has disconnected, so retries could use up max_connections.
+		s.configureInternal = fmt.Sprintf(", @tenure_lock_wait = @@innodb_lock_wait_timeout, @@innodb_lock_wait_timeout = %d", seconds(timeout)+1)
+		s.restoreInternal = ", @@innodb_lock_wait_timeout = @tenure_lock_wait"
 	}
 	return s
 }

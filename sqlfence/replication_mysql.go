@@ -13,6 +13,7 @@ type semiSync struct {
 	enabled        bool
 	active         bool   // false after a fallback to asynchronous replication
 	unacknowledged string // the server's count of commits that no replica acknowledged
+	stalled        bool   // commits are waiting, and no replica is connected
 }
 
 // semiSyncRecheck is how long a Fence remembers that semi-synchronous replication is disabled.
@@ -28,8 +29,12 @@ func (tx *transaction) semiSyncCheck() (confirm func() error, err error) {
 	if before.enabled && !before.active {
 		return nil, fmt.Errorf("%w: the server has fallen back to asynchronous replication; restore a replica, or set Config.AllowUnreplicated", errUnreplicated)
 	}
+	if before.stalled && tx.internal { // the commit would only keep one more session waiting, even after its client has left
+		return nil, fmt.Errorf("%w: no semi-synchronous replica is connected", errUnreplicated)
+	}
 	return func() error {
 		after, err := tx.w.f.readSemiSync(tx.ctx, tx.conn)
+		after.stalled = before.stalled // says nothing about this commit
 		if err == nil && after != before {
 			return errUnreplicated
 		}
@@ -48,7 +53,8 @@ func (f *Fence) readSemiSync(ctx context.Context, q querier) (semiSync, error) {
 	}
 	status, err := showSemiSync(ctx, q, "STATUS")
 	if err != nil || status["status"] == "ON" {
-		return semiSync{enabled: true, active: true, unacknowledged: status["no_tx"]}, err
+		stalled := status["clients"] == "0" && status["wait_sessions"] != "0"
+		return semiSync{enabled: true, active: true, unacknowledged: status["no_tx"], stalled: stalled}, err
 	}
 	if len(status) > 0 { // MySQL has no such variables without the plugin
 		settings, err := showSemiSync(ctx, q, "VARIABLES")

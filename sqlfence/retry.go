@@ -30,7 +30,8 @@ func (w *Writer) newRetrier() *retrier {
 func (r *retrier) transact(ctx context.Context, body func(*transaction) error) result {
 	f := r.w.f
 	timeout := min(time.Duration(r.failures+1)*time.Second, f.cfg.Timeout)
-	res := r.w.transact(ctx, txOptions{isolation: f.sql.lockIsolation, timeout: timeout, commitTimeout: max(timeout, r.commitTimeout)}, body)
+	opts := txOptions{isolation: f.sql.lockIsolation, timeout: timeout, commitTimeout: max(timeout, r.commitTimeout), internal: true}
+	res := r.w.transact(ctx, opts, body)
 	if res.mayHaveCommitted && errors.Is(res.err, errTimeout) {
 		r.commitTimeout = min(2*r.commitTimeout, time.Minute)
 	}

@@ -19,6 +19,8 @@ type txOptions struct {
 	timeout, commitTimeout time.Duration
 	// lifetime, if set, replaces the call's context as the one whose end makes database/sql roll back.
 	lifetime context.Context
+	// internal is set for a takeover or a read-back, which is repeated for as long as an outage lasts.
+	internal bool
 }
 
 // transaction is one attempt, on its own connection.
@@ -30,6 +32,7 @@ type transaction struct {
 	lifetime context.Context // of the Tx
 	abort    func()          // ends lifetime
 	timer    *time.Timer     // cancels ctx; stopped while the user's function runs
+	internal bool            // as in txOptions
 
 	// dirty is set if the user's function may have left settings or locks in the session.
 	dirty bool
@@ -53,7 +56,8 @@ func (w *Writer) transact(ctx context.Context, opts txOptions, body func(*transa
 	defer abort()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	tx := &transaction{w: w, ctx: ctx, lifetime: lifetime, abort: abort, timer: time.AfterFunc(opts.timeout, func() { cancel(errTimeout) })}
+	tx := &transaction{w: w, ctx: ctx, lifetime: lifetime, abort: abort, internal: opts.internal}
+	tx.timer = time.AfterFunc(opts.timeout, func() { cancel(errTimeout) })
 	defer tx.timer.Stop()
 	unlink := context.AfterFunc(ctx, abort) // BEGIN runs under the lifetime, and must time out too
 	err := tx.begin(opts.isolation)
@@ -75,7 +79,7 @@ func (w *Writer) transact(ctx context.Context, opts txOptions, body func(*transa
 		err := tx.end(tx.rollback)
 		res.connectionLost = err != nil && isTransient(err)
 	}()
-	err = tx.set(w.f.sql.configure)
+	err = tx.set(w.f.sql.configure, w.f.sql.configureInternal)
 	if err == nil {
 		err = body(tx)
 	}
@@ -95,7 +99,10 @@ func (tx *transaction) begin(level sql.IsolationLevel) (err error) {
 	return err
 }
 
-func (tx *transaction) set(statement string) (err error) {
+func (tx *transaction) set(statement, ifInternal string) (err error) {
+	if tx.internal {
+		statement += ifInternal
+	}
 	if statement != "" {
 		_, err = tx.conn.ExecContext(tx.ctx, statement)
 	}
@@ -154,7 +161,7 @@ func (tx *transaction) release(err error) {
 		err = nil
 	}
 	if err == nil && !tx.dirty {
-		err = tx.set(tx.w.f.sql.restore)
+		err = tx.set(tx.w.f.sql.restore, tx.w.f.sql.restoreInternal)
 	}
 	if err != nil || tx.dirty {
 		tx.discard()

@@ -139,6 +139,7 @@ func TestReplication(t *testing.T) {
 	t.Run("CancelledWait", testCancelledWait)
 	t.Run("FrozenStandby", testFrozenStandby)
 	t.Run("SemiSyncFallback", testSemiSyncFallback)
+	t.Run("WaitingSessions", testWaitingSessions)
 }
 
 func testFailover(t *testing.T) {
@@ -289,4 +290,38 @@ func testSemiSyncFallback(t *testing.T) {
 	if c.w.Checkpoint() != "2" {
 		t.Errorf("the checkpoint is %q after it is replicated", c.w.Checkpoint())
 	}
+}
+
+// MySQL keeps a session that waits for a replica or a lock, even after its client has given up.
+func testWaitingSessions(t *testing.T) {
+	t.Parallel()
+	p := newPair(t, sqlfence.MySQL)
+	w := p.takeOver(impatient, "a", 1)
+	p.takeOver(impatient, "locked", 1)
+	rival, err := p.db.Begin()
+	must(t, err)
+	defer rival.Rollback()
+	must(t, p.exec("UPDATE tenure_fence SET token = 2 WHERE name = 'locked'")(t.Context(), rival))
+	p.disconnect()
+	awaitTrue(t, "the replica's exit", func() bool { return p.semiSyncStatus("clients") == 0 })
+
+	var running sync.WaitGroup
+	running.Go(func() { expect(t, fence.Unknown, "")(w.Write(briefly(t), p.script())) })
+	_, _ = p.fence(sqlfence.Config{Timeout: time.Second}).TakeOverAs(briefly(t), fence.Stamp{Token: 3}, "locked")
+	running.Wait()
+	if n := p.semiSyncStatus("wait_sessions"); n != 1 {
+		t.Errorf("%d commits are waiting, want 1", n)
+	}
+	start := time.Now()
+	awaitTrue(t, "the end of the lock waits", func() bool {
+		return p.number("SELECT count(*) FROM information_schema.processlist WHERE info LIKE 'INSERT INTO tenure_fence%'") == 0
+	})
+	if waited := time.Since(start); waited > 30*time.Second {
+		t.Errorf("abandoned sessions waited for the lock for another %v", waited)
+	}
+}
+
+func (p *pair) semiSyncStatus(name string) (n int) {
+	must(p.TB, p.db.QueryRow(p.terms.Replace("SHOW GLOBAL STATUS LIKE 'rpl_semi_sync_master_"+name+"'")).Scan(new(string), &n))
+	return n
 }

@@ -34,4 +34,5 @@ var sqlMutants = []mutant{
 	{"a SQL write pins the session's read-only default", "sqlfence/attempt_sql.go", []string{"nullif(current_setting('tenure.read_only'), '')", "'off'"}, "TestSessionKeepsItsReadOnlyDefault", ""},
 	{"a commit with a warning counts as replicated", "sqlfence/replication_postgresql.go", []string{"return !trace.notice, nil", "return true, nil"}, "TestReplication/FrozenStandby", ""},
 	{"MySQL chains a writable transaction to the fence's", "sqlfence/dialect.go", []string{", @@completion_type = 'NO_CHAIN'", ""}, "TestChainedTransactions", ""},
+	{"read-backs pile up behind a missing replica", "sqlfence/replication_mysql.go", []string{"before.stalled && tx.internal", "false"}, "TestReplication/WaitingSessions", ""},
 }
