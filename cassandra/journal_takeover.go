@@ -36,7 +36,7 @@ func (j *Journal) TakeOverAs(ctx context.Context, stamp fence.Stamp, name string
 func (j *Journal) newWriter(ctx context.Context, log *Writer, name string) (*JournalWriter, error) {
 	w := &JournalWriter{j: j, name: name, log: log}
 	log.location = fmt.Sprintf("journal %.60q", name)
-	log.binder = j.statements.Binder(log.route, log.retry)
+	log.binder = log.binder.Next(j.statements, log.route)
 	log.queue, log.onCommitted = groupcommit.New(w.queueConfig()), w.onCommitted
 	if err := w.load(ctx); err != nil {
 		// The token is installed, so a failure is not "not applied".

@@ -45,7 +45,7 @@ func (w *Writer) locate(ctx context.Context, key []any) error {
 	}
 	w.route.Key = cqlclient.RoutingKey(w.key)
 	if !bytes.Equal(w.route.Key, guess) {
-		w.binder = f.statements.Binder(w.route, w.retry)
+		w.binder = w.binder.Next(f.statements, w.route)
 	}
 	values := cqlclient.Values{}
 	for i, part := range w.key {

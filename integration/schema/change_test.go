@@ -57,6 +57,17 @@ func TestRecreatedTableIsFollowed(t *testing.T) {
 	})
 }
 
+// Another process prepares the query first, so the server never tells this one's driver about the new key type.
+func TestQueryFollowsRecreatedTable(t *testing.T) {
+	f := newFixture(t, table("p int, c int, v int"))
+	take := openJournal(f, f.db)
+	query := f.qualify("SELECT v FROM ks.t WHERE p = 1 AND c = ?")
+	f.must(f.own(take, 1).Query(t.Context(), query, "7").Exec())
+	f.exec("DROP TABLE ks.t", table("p int, c text, v int"), "INSERT INTO ks.t (p, c, v) VALUES (1, '7', 1)")
+	f.must(f.connect(f.cluster.Credentials()).Query(query, "7").Exec())
+	f.must(f.own(take, 1).Query(t.Context(), query, "7").Scan(new(int)))
+}
+
 func TestReplayAfterSchemaChange(t *testing.T) {
 	f := newFixture(t, "CREATE TYPE ks.point (x int, y text)", table("p int, c int, v set<frozen<point>>"))
 	take := openJournal(f, f.db)

@@ -30,6 +30,8 @@ type Binder struct {
 	route cqlclient.Route
 	retry Retry
 	last  atomic.Pointer[reading] // nil at first and after a failure
+	// version is the last one that was read. It outlives a failure.
+	version atomic.Pointer[cqlclient.UUID]
 }
 
 // reading is the result of one request for the schema version.
@@ -44,6 +46,13 @@ const maxIdle = time.Second
 // Binder returns a binder for the coordinator of a route.
 func (c *Cache) Binder(route cqlclient.Route, retry Retry) *Binder {
 	return &Binder{cache: c, route: route, retry: retry}
+}
+
+// Next returns the binder that replaces b for another cache or route. Its queries keep the version that b has read.
+func (b *Binder) Next(c *Cache, route cqlclient.Route) *Binder {
+	next := c.Binder(route, b.retry)
+	next.version.Store(b.version.Load())
+	return next
 }
 
 // Bind checks a statement and copies its encoded values. It sends no request for a valid statement whose text is cached.
@@ -84,14 +93,14 @@ func (b *Binder) Table(ctx context.Context, name TableName) (table *Table, err e
 	return table, err
 }
 
-// QueryText returns the text for a caller's SELECT. After a column's type has changed, it has a comment that makes the driver
-// prepare the query again.
+// QueryText returns the text for a caller's SELECT, with a comment that makes the driver prepare it again after a schema change.
+// The comment is needed even if this binder has seen no change, because the driver's cache can be older than the binder.
 func (b *Binder) QueryText(cql string) string {
-	last := b.last.Load()
-	if last == nil || !b.cache.typeChanged.Load() {
+	version := b.version.Load()
+	if version == nil {
 		return cql
 	}
-	return fmt.Sprintf("%s /* since schema %v */", strings.TrimRight(cql, "; \t\r\n"), last.schema.version)
+	return fmt.Sprintf("%s /* since schema %v */", strings.TrimRight(cql, "; \t\r\n"), *version)
 }
 
 // withCurrent reads the schema version and calls f, with retries.
@@ -127,6 +136,7 @@ func (b *Binder) Refresh(ctx context.Context) (Snapshot, error) {
 		return Snapshot{}, err
 	}
 	b.last.Store(&reading{s, time.Now()})
+	b.version.Store(&s.version)
 	return Snapshot{s}, nil
 }
 

@@ -28,8 +28,7 @@ type Config struct {
 // Cache holds the tables and statements of one Fence or Journal. It is safe for concurrent use.
 type Cache struct {
 	cfg         Config
-	seenColumns sync.Map // columnName to its last cqlvalue.Type, for every column that has existed in any version
-	typeChanged atomic.Bool
+	seenColumns sync.Map // has the columnName of every column that has existed in any version
 
 	mu      sync.Mutex
 	schemas map[string]*schema // by host id

@@ -82,11 +82,7 @@ func (s *schema) table(ctx context.Context, name TableName) (*Table, error) {
 		return nil, fmt.Errorf("reading the schema of %v: %w", name, err)
 	}
 	for column := range t.Columns {
-		now := cqlvalue.TypeOf(t.Types[column])
-		before, seen := s.cache.seenColumns.Swap(columnName{name, column}, now)
-		if seen && !now.Equal(before.(cqlvalue.Type)) {
-			s.cache.typeChanged.Store(true)
-		}
+		s.cache.seenColumns.Store(columnName{name, column}, true)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
