@@ -34,6 +34,9 @@ type applier struct {
 	state  stateCache
 	limit  *batchLimit
 	window int // the number of records to pass to Apply before the next commit
+
+	doubted  *kgo.Record // the last record whose failure may have been a closed connection
+	attempts int         // how often it has failed so
 }
 
 func (s *runner) newApplier(to store, t *ownership.Tenure, key []any) *applier {
@@ -105,10 +108,30 @@ func (a *applier) writeUntilRejection(ctx context.Context, b *backlog) error {
 		a.state.invalidate()
 		// The window restarts small, or each bad record would cost a pass over all the remaining ones.
 		a.window = 4
+		if a.deservesAnotherAttempt(b.records[0], cause) {
+			continue
+		}
 		b.cause = cause
 		break
 	}
 	return nil
+}
+
+// maxDoubtedAttempts exceeds the two connections that gocql has to a node.
+const maxDoubtedAttempts = 3
+
+// deservesAnotherAttempt counts a failure that may be a closed connection. A truncated record fails in the same way each time,
+// while the next request uses another connection, or fails with an error that is known to be an outage.
+func (a *applier) deservesAnotherAttempt(r *kgo.Record, cause error) bool {
+	if !mayBeClosedConnection(cause) {
+		return false
+	}
+	if a.doubted != r {
+		a.doubted = r
+		a.attempts = 0
+	}
+	a.attempts++
+	return a.attempts < maxDoubtedAttempts
 }
 
 // statements calls Apply until it fails. The error is that of the record after the returned writes.

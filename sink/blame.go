@@ -56,7 +56,12 @@ func isInvalidKey(err error) bool {
 	return fromQuery && causedByCallbackInput(err)
 }
 
-// io.EOF and io.ErrUnexpectedEOF are missing here, because decoders return them for a truncated record.
+// mayBeClosedConnection reports whether an error can come from a connection as well as from a record. Decoders return these
+// errors for a truncated record. gocql and other clients return them for a request whose connection the server has closed.
+func mayBeClosedConnection(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
 var deploymentErrors = []error{
 	ErrRetry, cassandra.ErrStatementText, ownership.ErrUnknown, ownership.ErrNotHeld,
 	context.Canceled, context.DeadlineExceeded, net.ErrClosed, io.ErrClosedPipe, driver.ErrBadConn,
@@ -67,6 +72,9 @@ var deploymentErrors = []error{
 
 // grpcOutage matches the text of a gRPC status, so that this package need not import gRPC.
 var grpcOutage = regexp.MustCompile(`^rpc error: code = (Unavailable|DeadlineExceeded|Canceled|ResourceExhausted|Aborted|Internal|Unimplemented|Unauthenticated|PermissionDenied) `)
+
+// gocqlFailure matches the errors of gocql that have no variable or type, such as a failed heartbeat or a wrong number of values.
+var gocqlFailure = regexp.MustCompile(`^(gocql: |unable to read frame body)`)
 
 // causedByDeployment reports whether an error is known to come from the program or its environment, so that it would fail good
 // records too. No such list is complete, which is why Config.MaxConsecutiveRejections exists.
@@ -95,7 +103,7 @@ func isOutage(err error) bool {
 	if e, ok := err.(interface{ Unwrap() []error }); ok {
 		return slices.ContainsFunc(e.Unwrap(), isOutage)
 	}
-	return grpcOutage.MatchString(err.Error()) || isOutage(errors.Unwrap(err))
+	return grpcOutage.MatchString(err.Error()) || gocqlFailure.MatchString(err.Error()) || isOutage(errors.Unwrap(err))
 }
 
 func hasType[E error](err error) bool {

@@ -44,6 +44,21 @@ func TestOutagesInApplyAreNotRejected(t *testing.T) {
 	})
 }
 
+func TestClosedConnectionInApplyIsNotRejected(t *testing.T) {
+	layouts(t, func(w *world) {
+		errs := []error{
+			io.EOF, fmt.Errorf("lookup: %w", io.ErrUnexpectedEOF), errors.New("unable to read frame body: read 1/9 bytes: unexpected EOF"),
+			w.db.Query("SELECT * FROM app.ledger WHERE place = ?", 1, 2).Exec(), nil,
+		}
+		var calls atomic.Int32
+		w.pay(3)
+		w.send(&kgo.Record{Topic: topic, Key: []byte("a0"), Value: []byte("poison")})
+		w.pay(3)
+		w.run("a", w.poisoned(func(*kgo.Record) ([]cassandra.Statement, error) { return nil, errs[calls.Add(1)-1] }), w.neverReject)
+		w.settled()
+	})
+}
+
 func TestParseErrorsAreRejected(t *testing.T) {
 	layouts(t, func(w *world) {
 		_, badURL := url.ParseRequestURI("no URL")
