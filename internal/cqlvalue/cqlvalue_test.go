@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gocql/gocql"
+	"github.com/scylladb/gocqlx/v2"
 )
 
 var (
@@ -64,6 +65,18 @@ type raw []byte
 
 func (r raw) MarshalCQL(gocql.TypeInfo) ([]byte, error) { return r, nil }
 
+type gocqlxUDT struct {
+	gocqlx.UDT
+	A string
+	B foreignText
+}
+
+// bindWithGocqlx returns the value that gocqlx passes to gocql for v.
+func bindWithGocqlx(v any) any {
+	q := gocqlx.Queryx{Query: new(gocql.Query), Mapper: gocqlx.DefaultMapper}
+	return q.Bind(v).Values()[0]
+}
+
 type typed struct {
 	t gocql.TypeInfo
 	v any
@@ -80,7 +93,7 @@ func TestForeignValuesAreRefused(t *testing.T) {
 		{mapOf(text, text), map[foreignText]string{secret: ""}}, {mapOf(text, setOf(text)), map[string]any{"k": []any{&secret}}},
 		{tupleOf(text, text), []any{nil, secret}}, {tupleOf(text), tagged{&secret}},
 		{userType("a"), map[string]any{"a": secret}}, {userType("a"), &tagged{&secret}}, {userType("Field"), tagged{&secret}},
-		{setOf(userType("A")), []foreignUDT{{"secret"}}},
+		{setOf(userType("A")), []foreignUDT{{"secret"}}}, {userType("a", "b"), bindWithGocqlx(gocqlxUDT{B: secret})},
 	} {
 		_, err := Encode(c.t, c.v)
 		if !errors.Is(err, ErrStatementText) || !strings.Contains(err.Error(), "another Cassandra driver") || strings.Contains(err.Error(), "secret") {

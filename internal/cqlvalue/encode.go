@@ -26,7 +26,7 @@ func Encode(t gocql.TypeInfo, v any) (encoded []byte, err error) {
 	if reflect.TypeOf(v) == namedValueType {
 		return nil, ProgramError(errors.New("batches do not support gocql.NamedValue; pass plain values in the order of the markers"))
 	}
-	if err := checkDriver(t, reflect.ValueOf(v)); err != nil {
+	if err := walk(t, reflect.ValueOf(v), checkDriver); err != nil {
 		return nil, ProgramError(err)
 	}
 	encoded, err = gocql.Marshal(t, v)
