@@ -2,6 +2,7 @@ package cqlvalue
 
 import (
 	"fmt"
+	"math/big"
 	"slices"
 
 	"github.com/gocql/gocql"
@@ -71,6 +72,9 @@ func convertScalar(from, to Type, value []byte) (_ []byte, ok bool) {
 	}
 	if id, isUUID := decoded.(*gocql.UUID); isUUID && to.IsString() && to.ID != gocql.TypeBlob {
 		decoded = id.String()
+	}
+	if n, isVarint := decoded.(**big.Int); isVarint && *n != nil && (*n).IsInt64() {
+		decoded = (*n).Int64()
 	}
 	converted, err := Encode(native(to.ID), decoded)
 	return converted, err == nil && converted != nil

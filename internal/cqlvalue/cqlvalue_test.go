@@ -107,17 +107,38 @@ func TestForeignValuesAreRefused(t *testing.T) {
 	}
 }
 
+// strictUDT knows the fields a and b. It refuses an empty a, and every field if it is marked as invalid.
+type strictUDT struct {
+	a       string
+	invalid bool
+}
+
+func (s strictUDT) MarshalUDT(name string, _ gocql.TypeInfo) ([]byte, error) {
+	switch {
+	case s.invalid || name == "a" && s.a == "":
+		return nil, errors.New("invalid " + name)
+	case name != "a" && name != "b":
+		return nil, errors.New("unknown field " + name)
+	}
+	return nil, nil
+}
+
+type timeout time.Duration
+
 func TestBlame(t *testing.T) {
 	for program, cases := range map[bool][]typed{
 		true: {
 			{integer, 1.5}, {text, 1}, {uuid, 1}, {inet, 1}, {date, 1}, {native(gocql.TypeFloat), 1.5}, {native(gocql.TypeTimestamp), "2020-01-01"},
 			{native(gocql.TypeCustom), []float32{1}}, {setOf(text), "x"}, {setOf(text), []int{1}}, {mapOf(text, integer), map[string]bool{"": true}},
 			{userType("a"), map[string]string{}}, {userType("a"), map[string]any{"a": 1}}, {tupleOf(text), struct{}{}}, {text, gocql.NamedValue("a", "")},
+			{setOf(userType("a", "added")), []*strictUDT{{a: "x"}}}, {userType("renamed"), bindWithGocqlx(gocqlxUDT{})},
+			{bigint, big.NewInt(5)}, {setOf(native(gocql.TypeDuration)), []timeout{5}},
 		},
 		false: {
 			{integer, "x into y"}, {integer, int64(1) << 40}, {bigint, ""}, {native(gocql.TypeSmallInt), "x"}, {native(gocql.TypeTinyInt), "300"},
 			{native(gocql.TypeVarint), "x"}, {uuid, "x"}, {uuid, []byte{1}}, {inet, "x into y"}, {date, "x"}, {native(gocql.TypeDuration), "x"},
 			{setOf(integer), []string{"x"}}, {tupleOf(text), []string{}}, {tupleOf(text), []any{}}, {setOf(userType("a")), []any{nil}},
+			{userType("a", "b"), strictUDT{}}, {userType("a", "b"), strictUDT{invalid: true}},
 		},
 	} {
 		for _, c := range cases {
@@ -134,6 +155,7 @@ func TestConvert(t *testing.T) {
 	fields := map[string]any{"a": "1", "b": "2"}
 	for _, c := range []struct{ from, want typed }{ // want.v is nil if the conversion must fail
 		{typed{integer, -1}, typed{bigint, -1}},
+		{typed{native(gocql.TypeVarint), -1}, typed{bigint, -1}},
 		{typed{bigint, int64(1) << 40}, typed{integer, nil}},
 		{typed{integer, 1}, typed{native(gocql.TypeFloat), nil}},
 		{typed{integer, 1}, typed{setOf(integer), nil}},

@@ -4,6 +4,7 @@ package cqlvalue
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -26,14 +27,21 @@ func Encode(t gocql.TypeInfo, v any) (encoded []byte, err error) {
 	if reflect.TypeOf(v) == namedValueType {
 		return nil, ProgramError(errors.New("batches do not support gocql.NamedValue; pass plain values in the order of the markers"))
 	}
-	if err := walk(t, reflect.ValueOf(v), checkDriver); err != nil {
+	if err := walk(t, reflect.ValueOf(v), checkType); err != nil {
 		return nil, ProgramError(err)
 	}
 	encoded, err = gocql.Marshal(t, v)
-	if err != nil {
-		return nil, Blame(err)
+	if err == nil {
+		return bytes.Clone(encoded), nil
 	}
-	return bytes.Clone(encoded), nil
+	if remedy := walk(t, reflect.ValueOf(v), checkFields); remedy != nil {
+		return nil, ProgramError(fmt.Errorf("%w; %w", err, remedy))
+	}
+	return nil, Blame(err)
+}
+
+func checkType(t gocql.TypeInfo, v reflect.Value) error {
+	return cmp.Or(checkDriver(v), checkEncoding(t, v))
 }
 
 // Blame decides whether the program or the data caused an error of gocql.Marshal.

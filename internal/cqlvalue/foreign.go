@@ -13,7 +13,7 @@ import (
 
 // checkDriver refuses a value that was written for another driver. gocql would ignore its marshaling method and store the
 // underlying Go value, such as the plaintext of a type that encrypts itself.
-func checkDriver(_ gocql.TypeInfo, v reflect.Value) error {
+func checkDriver(v reflect.Value) error {
 	if encoderOf(v.Type()) != foreignEncoder {
 		return nil
 	}
