@@ -26,6 +26,10 @@ func setOf(element gocql.TypeInfo) gocql.TypeInfo {
 	return gocql.CollectionType{NativeType: gocql.NewNativeType(4, gocql.TypeSet, ""), Elem: element}
 }
 
+func listOf(element gocql.TypeInfo) gocql.TypeInfo {
+	return gocql.CollectionType{NativeType: gocql.NewNativeType(4, gocql.TypeList, ""), Elem: element}
+}
+
 func mapOf(key, value gocql.TypeInfo) gocql.TypeInfo {
 	return gocql.CollectionType{NativeType: gocql.NewNativeType(4, gocql.TypeMap, ""), Key: key, Elem: value}
 }
@@ -195,6 +199,8 @@ func TestCompareKey(t *testing.T) {
 		{native(gocql.TypeTimestamp), []any{noon, noon.Add(time.Microsecond), noon.In(time.FixedZone("", 3600))}, noon.AddDate(0, 0, 1)},
 		{text, []any{"a", []byte("a"), new("a"), lowerCase{"A"}}, "A"},
 		{setOf(integer), []any{[]int{1, 2}, []int{2, 1, 2}}, []int{1}},
+		{listOf(setOf(integer)), []any{[][]int{{1, 2}}, [][]int{{2, 1}}}, [][]int{{1}}},
+		{setOf(setOf(integer)), []any{[][]int{{1, 3}, {2}}, [][]int{{2}, {3, 1}, {1, 3}}}, [][]int{{1}}},
 	} {
 		first := c.equal[0]
 		for _, v := range c.equal {

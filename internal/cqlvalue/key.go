@@ -15,14 +15,21 @@ import (
 )
 
 // Sorted returns the same bytes for all encodings of one set or map. The server sorts and deduplicates a bound collection,
-// while gocql sends the elements in any order. The result is for comparison only. Other values are returned unchanged.
+// while gocql sends the elements in any order. The server does the same within other collections, but not within tuples and
+// user-defined types. The result is for comparison only. Other values are returned unchanged.
 func (t Type) Sorted(value []byte) []byte {
-	if t.ID != gocql.TypeSet && t.ID != gocql.TypeMap {
+	if !t.IsCollection() {
 		return value
 	}
 	parts, ok := t.Split(value)
 	if !ok {
 		return value
+	}
+	for i, part := range parts {
+		parts[i] = t.Part(i).Sorted(part)
+	}
+	if t.ID == gocql.TypeList {
+		return t.Join(parts)
 	}
 	entries := slices.Collect(slices.Chunk(parts, len(t.Parts)))
 	slices.SortFunc(entries, func(a, b [][]byte) int { return bytes.Compare(a[0], b[0]) })
