@@ -14,7 +14,7 @@ import (
 // verifies a batch only where an outdated encoding could go unnoticed:
 //
 //  1. After a slow takeover. A takeover starts by reading the schema, and after it the missing fence reveals a recreated table.
-//  2. If a statement is Alterable.
+//  2. If a statement is Alterable, or has a value that a new index could not take.
 //  3. After the server has refused a batch, before the batch is blamed.
 //  4. Always for a journal, whose fence is not in the tables that it writes.
 
@@ -37,7 +37,7 @@ func (w *Writer) submit(ctx context.Context, bind func() (*call, error)) (fence.
 }
 
 func (w *Writer) needsVerifying(c *call) bool {
-	return slices.ContainsFunc(c.Value.bound, func(b binder.Bound) bool { return b.Alterable || !w.schemaVerified })
+	return slices.ContainsFunc(c.Value.bound, func(b binder.Bound) bool { return b.MayBeOutdated() || !w.schemaVerified })
 }
 
 // verify returns the calls that fit the coordinator's current schema, and that schema. It finishes or requeues the other

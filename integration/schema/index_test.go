@@ -128,3 +128,22 @@ func TestVectorChecksAgreeWithServer(t *testing.T) {
 		}
 	})
 }
+
+// The coordinator accepts a null in a frozen collection, and replicas fail when they compare it.
+func TestNullElementsAreRefusedWhereSorted(t *testing.T) {
+	withBoth(t, func(t *testing.T, open opener) {
+		f := newFixture(t, table("p int, c frozen<list<text>>, v frozen<list<text>>"))
+		w := f.own(open(f, f.db), 1)
+		good := []string{"a"}
+		bad := []*string{nil}
+		f.must(f.write(w, insert, 1, good, good))
+		if err := f.write(w, insert, 1, bad, good); !errors.Is(err, cassandra.ErrStatement) {
+			t.Fatalf("in a clustering key: %v", err)
+		}
+		f.exec("CREATE INDEX ON ks.t (FULL(v))")
+		if err := f.write(w, insert, 1, good, bad); !errors.Is(err, cassandra.ErrStatement) {
+			t.Fatalf("in an indexed column: %v", err)
+		}
+		f.must(f.write(w, insert, 1, good, good))
+	})
+}

@@ -67,6 +67,17 @@ func (t Type) HasUserType() bool {
 	return t.ID == gocql.TypeUDT || slices.ContainsFunc(t.Parts, Type.HasUserType)
 }
 
+// HasNullElement reports whether a value is or contains a collection with a null element.
+func (t Type) HasNullElement(value []byte) bool {
+	parts, _ := t.Split(value)
+	for i, part := range parts {
+		if part == nil && t.IsCollection() || t.Part(i).HasNullElement(part) {
+			return true
+		}
+	}
+	return false
+}
+
 // Part returns the type of the i-th result of [Type.Split].
 func (t Type) Part(i int) Type { return t.Parts[i%len(t.Parts)] }
 

@@ -15,7 +15,7 @@ var binderMutants = []mutant{
 		"if m.Text != text && m.Text != statement.Stored {", "if false {"}, "TestJournalFollowsRecreatedTable", ""},
 	{"a table that is recreated during a takeover goes unnoticed", "cassandra/writer_schema.go", []string{
 		" || !w.schemaVerified", ""}, "TestTableRecreatedDuringTakeOver", ""},
-	{"a fence does not notice ALTER TYPE", "cassandra/writer_schema.go", []string{"b.Alterable || ", ""}, "TestAlteredTypeIsFollowed/fence", schemaTests},
+	{"a fence does not notice ALTER TYPE", "cassandra/writer_schema.go", []string{"b.MayBeOutdated() || ", ""}, "TestAlteredTypeIsFollowed/fence", schemaTests},
 	{"a zero vector is committed", "cassandra/internal/binder/index.go", []string{"if zero && index.Cosine {", "if false {"}, "TestVectorChecksAgreeWithServer/journal", schemaTests},
 	{"a value over an index's limit is committed", "cassandra/internal/binder/index.go", []string{"math.MaxUint16 - 1", "math.MaxUint16"}, "TestIndexChecksAgreeWithServer/legacy", schemaTests},
 	{"a journal writes list elements", "cassandra/internal/binder/replay.go", []string{"if len(elements) > 0 {", "if len(elements) < 0 {"}, "TestJournalRefusesBeforeCommit", ""},

@@ -143,6 +143,9 @@ func (b Bound) checkDocument(ctx context.Context) error {
 // needsCheck reports whether checkCell can refuse a value of a column. In a lightweight transaction, the coordinator checks the
 // indexed values itself, except vectors.
 func (s *Statement) needsCheck(column string) bool {
+	if s.Target.isSortedAndFrozen(column) {
+		return true
+	}
 	indexed := len(s.Target.indexes[column]) > 0
 	if s.schema.cache.cfg.Replayed {
 		return indexed || s.Target.isList(column)
@@ -154,5 +157,29 @@ func (b Bound) checkCell(ctx context.Context, cell cqlcheck.Assignment) error {
 	if b.Target.isList(cell.Column) {
 		return b.checkEmptyList(cell)
 	}
+	if b.Target.isSortedAndFrozen(cell.Column) && b.hasNullElement(cell) {
+		return cqlvalue.DataError(ownership.Invalid("value of "+cell.Column, "a collection with a null element",
+			"must have none, because the column is indexed or a clustering key", "remove the element"))
+	}
 	return b.checkIndexes(ctx, cell)
+}
+
+// hasNullElement finds a value that the coordinator accepts in a frozen collection, but that replicas cannot compare. They fail
+// after the commit, which blocks a journal, and every later lightweight transaction on a fenced partition.
+func (b Bound) hasNullElement(cell cqlcheck.Assignment) bool {
+	t := cqlvalue.TypeOf(b.Target.Types[cell.Column])
+	if cell.Value.Marker >= 0 && cell.Value.Marker < len(b.Types) {
+		t = b.Types[cell.Value.Marker] // a list for IN
+	}
+	return t.HasNullElement(b.evaluate(cell.Value, t))
+}
+
+// MayBeOutdated reports whether a schema change could affect b without being noticed. See [Statement.Alterable].
+func (b Bound) MayBeOutdated() bool {
+	for i, v := range b.Values {
+		if b.Types[i].HasNullElement(v.Bytes) { // CREATE INDEX restricts it
+			return true
+		}
+	}
+	return b.Alterable
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
 	"github.com/tenure-go/tenure/internal/cqlvalue"
 )
 
@@ -162,6 +163,13 @@ func (s *Statement) encodesLike(o *Statement) bool {
 
 func (t *Table) isVector(column string) bool {
 	return strings.HasPrefix(t.Columns[column].Type, "vector<")
+}
+
+// isSortedAndFrozen reports whether replicas sort by a column of a frozen type.
+func (t *Table) isSortedAndFrozen(column string) bool {
+	builtIn := func(index sysschema.Index) bool { return !index.SAI }
+	sorted := slices.Contains(t.Clustering, column) || slices.ContainsFunc(t.indexes[column], builtIn)
+	return sorted && strings.HasPrefix(t.Columns[column].Type, "frozen<")
 }
 
 // isList reports whether a column is a non-frozen list.
