@@ -101,6 +101,7 @@ func (w *Writer) retryOrFail(ctx context.Context, p *sentBatch, err error) {
 	}
 	if cause == cqlclient.CauseStatement {
 		p.calls, _ = w.verify(ctx, p.calls)
+		err = w.binder.BlameSchema(err)
 	}
 	if len(p.calls) == 0 {
 		return

@@ -25,6 +25,12 @@ func TestAlteredTypeIsFollowed(t *testing.T) {
 			}
 			f.wantRows("v", step.want, step.want)
 		}
+		for field, renamed := range map[string]bool{"city": true, "typo": false} {
+			err := f.write(writers[0], "UPDATE ks.t SET v = fromJson(?) WHERE p = 1 AND c = 0", `{"1": {"`+field+`": "Bonn"}}`)
+			if !errors.Is(err, cassandra.ErrStatement) || errors.Is(err, cassandra.ErrStatementText) != renamed {
+				t.Errorf("JSON with the field %s: %v, want ErrStatementText: %v", field, err, renamed)
+			}
+		}
 	})
 }
 

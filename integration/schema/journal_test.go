@@ -48,7 +48,7 @@ func TestJournalClearsLists(t *testing.T) {
 }
 
 func TestJournalBlame(t *testing.T) {
-	f := newFixture(t, table("p int, c text, l list<int>, n int, gone int, a ascii, b blob, d date, ti time, ts timestamp, ip inet, id timeuuid, s set<int>"), "ALTER TABLE ks.t DROP gone")
+	f := newFixture(t, table("p int, c text, l list<int>, n int, gone int, a ascii, b blob, d date, ti time, ts timestamp, ip inet, id timeuuid, s set<int>, small smallint"), "ALTER TABLE ks.t DROP gone")
 	w := f.own(openJournal(f, f.db), 1)
 	for program, statements := range map[bool][]statement{
 		true: {
@@ -60,6 +60,7 @@ func TestJournalBlame(t *testing.T) {
 			set("ip = '::zz'"), set("id = 5132b130-ae79-41e4-ab27-0800200c9a66"), set("s = {'x'}"), set("s = {null}"),
 			cql(`INSERT INTO ks.t JSON '{"p": "x", "c": "c"}'`), cql("INSERT INTO ks.t (p, c) VALUES (1, 'c') USING TTL -1"),
 			document(`"typo": 1`), document(`"n": "x"`), document(""), set("n = ?", "x"), set("n = ?", int64(1)<<40),
+			set("small = fromJson(?)", `""`),
 		},
 	} {
 		for _, s := range statements {

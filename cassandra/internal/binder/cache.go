@@ -29,6 +29,7 @@ type Config struct {
 type Cache struct {
 	cfg         Config
 	seenColumns sync.Map // has the columnName of every column that has existed in any version
+	seenFields  sync.Map // has the fieldName of every field of their user-defined types
 
 	mu      sync.Mutex
 	schemas map[string]*schema // by host id

@@ -83,6 +83,7 @@ func (s *schema) table(ctx context.Context, name TableName) (*Table, error) {
 	}
 	for column := range t.Columns {
 		s.cache.seenColumns.Store(columnName{name, column}, true)
+		s.cache.rememberFields(t.Types[column])
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -33,6 +33,8 @@ var (
 	unknownField = regexp.MustCompile(`^(\S+Exception: )?(Invalid remaining data after end of UDT value|UDT value contained too many fields|Expected \d+ values? for )`)
 	clusterRule  = regexp.MustCompile(`(?i)^(guardrail |consistency level)`)
 	valueRule    = regexp.MustCompile(`(?i)^guardrail (\w*(value|term|collection\w*)_size|items_per_collection) `)
+	// fromJson turns "" into an empty value, which a smallint, tinyint or duration cannot be.
+	invalidJSONResult = regexp.MustCompile(`^java\.lang\.RuntimeException: Return of function system\.from_?json `)
 )
 
 var (
@@ -86,6 +88,8 @@ func CauseOf(err error) Cause {
 		case unknownField.MatchString(message):
 			return CauseUnknownName
 		case strings.HasPrefix(message, "org.apache.cassandra.serializers.MarshalException"): // a bad field of a user-defined value
+			return CauseStatement
+		case invalidJSONResult.MatchString(message):
 			return CauseStatement
 		case strings.Contains(message, "INCOMPATIBLE_SCHEMA"),
 			strings.Contains(message, "IllegalArgumentException: Unknown CF "): // the node is still opening a new table
