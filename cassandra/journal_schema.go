@@ -45,8 +45,8 @@ func (w *JournalWriter) followSchema(ctx context.Context, e *pendingEntry) error
 	return nil
 }
 
-// SchemaID returns a text that changes when one of JournalConfig.Tables is dropped or recreated, or gains or loses a column. An
-// owner that keeps rows in memory compares it to find out when to read them again. It normally costs one request.
+// SchemaID returns a text that changes when one of JournalConfig.Tables is dropped or recreated, or has other columns than
+// before. An owner that keeps rows in memory compares it to find out when to read them again. It normally costs one request.
 func (w *JournalWriter) SchemaID(ctx context.Context) (id string, err error) {
 	if err := checkContext(ctx); err != nil {
 		return "", err

@@ -14,7 +14,7 @@ import (
 // verifies a batch only where an outdated encoding could go unnoticed:
 //
 //  1. After a slow takeover. A takeover starts by reading the schema, and after it the missing fence reveals a recreated table.
-//  2. If a statement is Alterable, or has a value that a new index could not take.
+//  2. If ALTER or CREATE INDEX could affect a statement; see binder.Bound.MayBeOutdated.
 //  3. After the server has refused a batch, before the batch is blamed.
 //  4. Always for a journal, whose fence is not in the tables that it writes.
 

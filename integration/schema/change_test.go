@@ -34,6 +34,18 @@ func TestAlteredTypeIsFollowed(t *testing.T) {
 	})
 }
 
+// The server takes the old encoding of the address as a blob.
+func TestColumnAddedAgainIsFollowed(t *testing.T) {
+	withBoth(t, func(t *testing.T, open opener) {
+		f := newFixture(t, table("p int, c int, v inet"))
+		w := f.own(open(f, f.db), 1)
+		f.must(f.write(w, insert, 1, 0, "::1"))
+		f.exec("ALTER TABLE ks.t DROP v", "ALTER TABLE ks.t ADD v blob")
+		f.must(f.write(w, insert, 1, 0, "::1"))
+		f.wantRows("v", `{"v": "0x3a3a31"}`)
+	})
+}
+
 func TestRecreatedTableIsFollowed(t *testing.T) {
 	withBoth(t, func(t *testing.T, open opener) {
 		f := newFixture(t, table("p int, c int, v int"))

@@ -90,3 +90,31 @@ func TestCheckFindsFutureTimestamps(t *testing.T) {
 		}
 	}
 }
+
+// A replay would store 'now' as another element or key.
+func TestNowIsRefusedAtAnyDepth(t *testing.T) {
+	f := newFixture(t, table("p int, c int, at timestamp, s set<timestamp>, byTime map<timestamp, text>, byText map<text, timestamp>"))
+	w := f.own(openJournal(f, f.db), 1)
+	for assignment, refused := range map[string]bool{
+		"at = 'now'":                   true,
+		"at = fromJson('\"now\"')":     true,
+		"s = {0, 'NOW'}":               true,
+		"s = s + {'now'}":              true,
+		"byTime = {'now': 'a'}":        true,
+		"byTime['now'] = 'a'":          true,
+		"byTime = byTime - {'now'}":    true,
+		"byText['a'] = 'now'":          true,
+		"s = {0, '2020-01-01'}":        false,
+		"byTime = byTime + {0: 'now'}": false,
+		"byText['now'] = 0":            false,
+		"byText = byText - {'now'}":    false,
+	} {
+		err := f.write(w, "UPDATE ks.t SET "+assignment+" WHERE p = 1 AND c = 0")
+		if refused && !errors.Is(err, cassandra.ErrStatement) || !refused && err != nil {
+			t.Errorf("%s: %v, want a refusal: %v", assignment, err, refused)
+		}
+	}
+	if err := f.write(w, "INSERT INTO ks.t JSON ?", `{"p": 1, "c": 0, "s": ["now"]}`); !errors.Is(err, cassandra.ErrStatement) {
+		t.Errorf("bound JSON: %v", err)
+	}
+}

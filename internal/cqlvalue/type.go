@@ -63,8 +63,11 @@ func (t Type) IsVector() bool {
 }
 
 // HasUserType reports whether t is or contains a user-defined type.
-func (t Type) HasUserType() bool {
-	return t.ID == gocql.TypeUDT || slices.ContainsFunc(t.Parts, Type.HasUserType)
+func (t Type) HasUserType() bool { return t.Has(gocql.TypeUDT) }
+
+// Has reports whether t is or contains a type.
+func (t Type) Has(id gocql.Type) bool {
+	return t.ID == id || slices.ContainsFunc(t.Parts, func(part Type) bool { return part.Has(id) })
 }
 
 // HasNullElement reports whether a value is or contains a collection with a null element.

@@ -16,6 +16,9 @@ var binderMutants = []mutant{
 	{"a table that is recreated during a takeover goes unnoticed", "cassandra/writer_schema.go", []string{
 		" || !w.schemaVerified", ""}, "TestTableRecreatedDuringTakeOver", ""},
 	{"a fence does not notice ALTER TYPE", "cassandra/writer_schema.go", []string{"b.MayBeOutdated() || ", ""}, "TestAlteredTypeIsFollowed/fence", schemaTests},
+	{"a fence does not notice a column that was added again", "cassandra/internal/binder/bound.go", []string{" || b.fromString\n", "\n"}, "TestColumnAddedAgainIsFollowed/fence", schemaTests},
+	{"a query keeps the types of a dropped table", "cassandra/internal/binder/binder.go", []string{"if version == nil {", "if true {"}, "TestQueryFollowsRecreatedTable", schemaTests},
+	{"a journal commits 'now' within a collection", "cassandra/internal/binder/replay.go", []string{"if hasNow(t.Part(i), part) {", "if hasNow(t.Part(i), part) && false {"}, "TestNowIsRefusedAtAnyDepth", schemaTests},
 	{"a zero vector is committed", "cassandra/internal/binder/index.go", []string{"if zero && index.Cosine {", "if false {"}, "TestVectorChecksAgreeWithServer/journal", schemaTests},
 	{"a value over an index's limit is committed", "cassandra/internal/binder/index.go", []string{"math.MaxUint16 - 1", "math.MaxUint16"}, "TestIndexChecksAgreeWithServer/legacy", schemaTests},
 	{"a journal writes list elements", "cassandra/internal/binder/replay.go", []string{"if len(elements) > 0 {", "if len(elements) < 0 {"}, "TestJournalRefusesBeforeCommit", ""},

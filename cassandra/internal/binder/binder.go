@@ -157,8 +157,8 @@ func (s Snapshot) Verify(ctx context.Context, write []Bound) error {
 		if b.schema.version == s.schema.version {
 			continue
 		}
-		now, err := s.schema.statement(ctx, b.source)
-		if err != nil || !now.encodesLike(b.Statement) || (Bound{now, b.Values}).check(ctx) != nil {
+		current, err := s.schema.statement(ctx, b.source)
+		if err != nil || !current.encodesLike(b.Statement) || (Bound{Statement: current, Values: b.Values}).check(ctx) != nil {
 			return ErrOutdated // Bind retries or reports the error
 		}
 	}

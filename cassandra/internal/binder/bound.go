@@ -4,6 +4,10 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"reflect"
+	"slices"
+
+	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
@@ -16,6 +20,9 @@ import (
 type Bound struct {
 	*Statement
 	Values []journalentry.Value
+
+	committed  bool // it comes from a journal entry
+	fromString bool // see parsesString
 }
 
 // Args returns the values for the driver.
@@ -43,7 +50,7 @@ func (s *Statement) bind(ctx context.Context, args []any) (Bound, error) {
 	if err := s.checkCount(len(args)); err != nil {
 		return Bound{}, err
 	}
-	b := Bound{s, make([]journalentry.Value, len(args))}
+	b := Bound{Statement: s, Values: make([]journalentry.Value, len(args))}
 	for i, arg := range args {
 		if cqlvalue.IsUnset(arg) {
 			b.Values[i].Unset = true
@@ -54,8 +61,25 @@ func (s *Statement) bind(ctx context.Context, args []any) (Bound, error) {
 			return Bound{}, fmt.Errorf("value of %s: %w", s.markers[i].Name, err)
 		}
 		b.Values[i].Bytes = encoded
+		b.fromString = b.fromString || s.parsesString(i, arg)
 	}
 	return b, b.check(ctx)
+}
+
+// blobCompatible are the types of variable length that gocql parses from a string. A dropped column of such a type can be added
+// again as a blob, which takes the old encoding without an error.
+var blobCompatible = []gocql.Type{
+	gocql.TypeTinyInt, gocql.TypeSmallInt, gocql.TypeVarint, gocql.TypeInet, gocql.TypeDate, gocql.TypeDuration,
+}
+
+// parsesString reports whether an argument would have another encoding if its column became a blob.
+func (s *Statement) parsesString(marker int, arg any) bool {
+	if !slices.Contains(blobCompatible, s.Types[marker].ID) {
+		return false
+	}
+	kind := s.Target.Columns[s.markers[marker].Name].Kind
+	droppable := kind == "regular" || kind == "static"
+	return droppable && reflect.Indirect(reflect.ValueOf(arg)).Kind() == reflect.String
 }
 
 // checkCount blames the data for a wrong number of values only if the program has passed the right number before.
@@ -130,7 +154,7 @@ func (b Bound) checkDocument(ctx context.Context) error {
 		if err := b.checkReplay(cell); err != nil {
 			return err
 		}
-		if !b.needsCheck(cell.Column) {
+		if !b.needsCheck(cell) {
 			continue
 		}
 		if err := b.checkCell(ctx, cell); err != nil {
@@ -140,10 +164,11 @@ func (b Bound) checkDocument(ctx context.Context) error {
 	return nil
 }
 
-// needsCheck reports whether checkCell can refuse a value of a column. In a lightweight transaction, the coordinator checks the
+// needsCheck reports whether checkCell can refuse a cell. In a lightweight transaction, the coordinator checks the
 // indexed values itself, except vectors.
-func (s *Statement) needsCheck(column string) bool {
-	if s.Target.isSortedAndFrozen(column) {
+func (s *Statement) needsCheck(cell cqlcheck.Assignment) bool {
+	column := cell.Column
+	if s.Target.isSortedAndFrozen(column) || s.mayUseNow(cell) {
 		return true
 	}
 	indexed := len(s.Target.indexes[column]) > 0
@@ -156,6 +181,9 @@ func (s *Statement) needsCheck(column string) bool {
 func (b Bound) checkCell(ctx context.Context, cell cqlcheck.Assignment) error {
 	if b.Target.isList(cell.Column) {
 		return b.checkEmptyList(cell)
+	}
+	if err := b.checkNow(cell); err != nil {
+		return err
 	}
 	if b.Target.isSortedAndFrozen(cell.Column) && b.hasNullElement(cell) {
 		return cqlvalue.DataError(ownership.Invalid("value of "+cell.Column, "a collection with a null element",
@@ -181,5 +209,5 @@ func (b Bound) MayBeOutdated() bool {
 			return true
 		}
 	}
-	return b.Alterable
+	return b.Alterable || b.fromString
 }

@@ -95,9 +95,14 @@ var scalarSizes = map[gocql.Type]int{
 	gocql.TypeDecimal: 4, // the scale, which precedes the digits
 }
 
+// now is the literal for the coordinator's time. It evaluates to itself, which is shorter than any other timestamp.
+const now = "now"
+
 func evaluateScalar(text string, t cqlvalue.Type) []byte {
 	size := scalarSizes[t.ID]
 	switch {
+	case t.ID == gocql.TypeTimestamp && strings.EqualFold(text, now):
+		return []byte(now)
 	case t.ID == gocql.TypeBlob:
 		decoded, _ := hex.DecodeString(strings.TrimPrefix(strings.ToLower(text), "0x"))
 		return decoded

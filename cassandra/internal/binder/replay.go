@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gocql/gocql"
+
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/journalentry"
@@ -15,15 +17,45 @@ import (
 
 // checkReplay refuses a journal's write whose form is not idempotent for the column's type.
 func (s *Statement) checkReplay(cell cqlcheck.Assignment) error {
-	switch {
-	case !s.schema.cache.cfg.Replayed:
-		return nil
-	case s.Target.isList(cell.Column) && (cell.Element || cell.Relative):
+	if s.schema.cache.cfg.Replayed && s.Target.isList(cell.Column) && (cell.Element || cell.Relative) {
 		return s.listError(cell.Column)
-	case s.Target.Columns[cell.Column].Type == "timestamp" && strings.EqualFold(cell.Value.Unquoted(), "now"):
-		return cqlvalue.DataError(cqlcheck.Invalid(s.Text, "must not use 'now' for "+cell.Column+", which is another value on replay", "bind the time"))
 	}
 	return nil
+}
+
+// mayUseNow reports whether the server parses a timestamp in a journal's cell. The driver encodes a bound one.
+func (s *Statement) mayUseNow(cell cqlcheck.Assignment) bool {
+	parsed := cell.Value.Marker < 0 || cell.Key != nil
+	return s.schema.cache.cfg.Replayed && parsed && cqlvalue.TypeOf(s.Target.Types[cell.Column]).Has(gocql.TypeTimestamp)
+}
+
+// checkNow refuses the timestamp 'now', at any depth. It permits a committed one, which an earlier release may have accepted.
+func (b Bound) checkNow(cell cqlcheck.Assignment) error {
+	if b.committed || !b.mayUseNow(cell) {
+		return nil
+	}
+	t := cqlvalue.TypeOf(b.Target.Types[cell.Column])
+	found := false
+	if t.ID == gocql.TypeMap && (cell.Key != nil || cell.Subtracts) {
+		found = slices.ContainsFunc(b.entries(cell, t), func(e entry) bool { return hasNow(t.Part(0), e.key) || hasNow(t.Part(1), e.value) })
+	} else {
+		found = hasNow(t, b.evaluate(cell.Value, t))
+	}
+	if !found {
+		return nil
+	}
+	return cqlvalue.DataError(cqlcheck.Invalid(b.Text, "must not use 'now' for "+cell.Column+", which is another value on replay", "bind the time"))
+}
+
+// hasNow takes a result of evaluate.
+func hasNow(t cqlvalue.Type, value []byte) bool {
+	parts, _ := t.Split(value)
+	for i, part := range parts {
+		if hasNow(t.Part(i), part) {
+			return true
+		}
+	}
+	return t.ID == gocql.TypeTimestamp && string(value) == now
 }
 
 // checkEmptyList allows a non-frozen list only to be cleared, which writes nothing but a tombstone. The coordinator gives each
@@ -83,7 +115,7 @@ func (s Snapshot) Restore(ctx context.Context, m journalentry.Mutation) (Bound, 
 			return Bound{}, err
 		}
 	}
-	b := Bound{statement, m.Values}
+	b := Bound{Statement: statement, Values: m.Values, committed: true}
 	if len(b.Values) != len(b.Types) {
 		return Bound{}, &cqlclient.InvalidError{Err: journalentry.ErrCorrupt}
 	}

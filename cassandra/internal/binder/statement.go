@@ -86,7 +86,7 @@ func (s *Statement) checkText(ctx context.Context) error {
 		if err := s.checkReplay(cell); err != nil {
 			return err
 		}
-		if s.needsCheck(cell.Column) {
+		if s.needsCheck(cell) {
 			s.checked = append(s.checked, cell)
 		}
 	}
