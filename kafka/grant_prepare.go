@@ -18,6 +18,8 @@ type grantCallbacks struct {
 	prepare func(ctx context.Context, g *grant) error
 	// held, if set, receives each grant when it first becomes Held and must release it. It must not block.
 	held func(g *grant)
+	// proven, if set, receives the coordinator of each successful proof, before the proof confirms a tenure. It must not block.
+	proven func(coordinator int32)
 }
 
 // maxConcurrentPrepares limits concurrent prepare callbacks. More InitProducerID requests in flight gain nothing.

@@ -134,6 +134,9 @@ func (o *Ownership) applyProof(member string, p membership.Proof, err error, beg
 	grants = slices.DeleteFunc(grants, func(g *grant) bool { return !o.proofCovers(g) })
 	o.mu.Unlock()
 	if v == membership.Proven {
+		if o.callbacks.proven != nil {
+			o.callbacks.proven(p.CommitBroker)
+		}
 		for _, g := range grants {
 			o.confirm(g, safe, end)
 		}

@@ -77,7 +77,8 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 		return fail(err)
 	}
 	// Partitions can start before open returns, so they reach the Ownership through their grant.
-	if w.own, err = open(ctx, cfg.Config, grantCallbacks{claimAll: true, prepare: w.prepare, held: w.held}, opts...); err != nil {
+	callbacks := grantCallbacks{claimAll: true, prepare: w.prepare, held: w.held, proven: w.fetcher.setCoordinator}
+	if w.own, err = open(ctx, cfg.Config, callbacks, opts...); err != nil {
 		w.fetcher.close()
 		w.disconnect()
 		return fail(err)

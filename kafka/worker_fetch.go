@@ -43,6 +43,7 @@ type fetcher struct {
 	keepMarkers       bool // the user set kgo.KeepControlRecords
 	externalOffsets   bool
 	bytesPerPartition atomic.Int64
+	coordinator       atomic.Pointer[kgo.Broker] // nil before the first proof of membership
 	stop              context.CancelFunc
 	closed            chan struct{}
 	startRequested    signal

@@ -68,7 +68,7 @@ func (p *Partition) describeLog(ctx context.Context) (l Log, err error) {
 		return l, err
 	}
 	// The id is read last, so that the offsets of a new topic never appear under the old id.
-	topic := p.w.fetcher.describe(ctx, f.Kgo, p.Topic())[p.Topic()]
+	topic := p.w.fetcher.describe(ctx, p.w.fetcher.topicAuthority(), p.Topic())[p.Topic()]
 	l.TopicID, l.Partitions = topic.id, topic.partitions
 	return l, topic.err
 }
@@ -106,6 +106,18 @@ func (t topicInfo) mirrored(metadata string) bool {
 func (t topicInfo) recreatedSince(metadata string) bool {
 	return t.id != [16]byte{} && strings.HasPrefix(metadata, t.offsetMetadataPrefix()) && metadata != t.offsetMetadata()
 }
+
+// topicAuthority returns the broker to ask for topic ids, which is the group's coordinator. Ids have no order, so the
+// former id from a broker that lags or is cut off from the controller would look like another recreation, and the new
+// topic would be read again. A coordinator that is cut off is replaced, and its successor has newer metadata.
+func (f *fetcher) topicAuthority() kmsg.Requestor {
+	if coordinator := f.coordinator.Load(); coordinator != nil {
+		return coordinator
+	}
+	return f.client.Kgo
+}
+
+func (f *fetcher) setCoordinator(id int32) { f.coordinator.Store(f.client.Kgo.Broker(int(id))) }
 
 // describe sends one Metadata request. The result has an entry, perhaps with an error, for each topic.
 func (f *fetcher) describe(ctx context.Context, broker kmsg.Requestor, topics ...string) map[string]topicInfo {
@@ -149,7 +161,7 @@ func (f *fetcher) describe(ctx context.Context, broker kmsg.Requestor, topics ..
 func (f *fetcher) watchTopics(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
-		case f.refreshed <- f.describe(ctx, f.client.Kgo, f.topics...):
+		case f.refreshed <- f.describe(ctx, f.topicAuthority(), f.topics...):
 			f.submit()
 		case <-ctx.Done():
 		}
@@ -181,7 +193,7 @@ func (f *fetcher) verifyTopicID(ctx context.Context, p *Partition, fetched *kgo.
 		leader, _, _ := f.cl.PartitionLeader(p.Topic(), p.ID())
 		topic := f.describe(ctx, f.cl.Broker(int(leader)), p.Topic())[p.Topic()]
 		if txnclient.Unanswered(topic.err) {
-			topic = f.describe(ctx, f.client.Kgo, p.Topic())[p.Topic()]
+			topic = f.describe(ctx, f.topicAuthority(), p.Topic())[p.Topic()]
 		}
 		if topic.err != nil {
 			return fmt.Errorf("verifying the topic id: %w", topic.err)

@@ -1,9 +1,11 @@
 package kafka
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -228,6 +230,56 @@ func TestTopicRecreatedDuringBatch(t *testing.T) {
 			})
 		})
 	}
+}
+
+// staleConn shows a recreated topic under its former id.
+type staleConn struct {
+	net.Conn
+	former, current [16]byte
+}
+
+func (c staleConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	copy(b, bytes.ReplaceAll(b[:n], c.current[:], c.former[:]))
+	return n, err
+}
+
+// A broker that is cut off from the controller still shows the deleted topic. That is not another recreation.
+func TestStaleTopicIDIsIgnored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		former := w.cluster.TopicInfo("work").TopicID
+		recreate(t, w)
+		current := w.cluster.TopicInfo("work").TopicID
+		coordinator := w.cluster.CoordinatorFor(w.cfg.Group)
+		if err := w.cluster.MoveTopicPartition("work", 0, coordinator); err != nil {
+			t.Fatal(err)
+		}
+		w.produce(1, 0, 5)
+		stale := w.cluster.ListenAddrs()[(coordinator+1)%3]
+		dial := kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := w.net.DialContext(ctx, network, address)
+			if err == nil && address == stale {
+				conn = staleConn{conn, former, current}
+			}
+			return conn, err
+		})
+		y := newDeliveries()
+		work := func(ctx context.Context, p *Partition) error {
+			log, err := p.Log(ctx)
+			if err == nil && (log.TopicID != current || p.TopicID() != current) {
+				t.Errorf("Log has topic id %x and the partition %x, want %x", log.TopicID, p.TopicID(), current)
+			}
+			return y.each(ctx, p)
+		}
+		for range 10 {
+			h := w.startWorker("a", func(cfg *WorkerConfig) { cfg.Work = work }, dial)
+			w.untilCommitted(1, 5)
+			time.Sleep(2 * topicRefreshInterval)
+			_ = h.Close(w.ctx())
+		}
+		y.wantOnce(t, 5)
+	})
 }
 
 func TestOffsetMetadata(t *testing.T) {

@@ -118,7 +118,7 @@ func (f *fetcher) startLoop(ctx context.Context) {
 // tryStart answers requests, and returns those that failed with a transient error.
 func (f *fetcher) tryStart(ctx context.Context, requests []startRequest) (failed []startRequest) {
 	// Topic ids are read before offsets: if a topic is recreated in between, the first fetch detects it.
-	topics := f.describe(ctx, f.client.Kgo, f.topics...)
+	topics := f.describe(ctx, f.topicAuthority(), f.topics...)
 	offsets, fetchErr := f.fetchOffsets(ctx, requests)
 	op := fetchStart
 	if f.externalOffsets {
