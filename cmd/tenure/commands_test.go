@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -100,6 +101,17 @@ func TestSinkStatus(t *testing.T) {
 	defer slow.Release(t.Context())
 	must(t, kafka.Revoke(t.Context(), kafka.Config{Group: "app"}, ownership.Holder{Resource: "orders/1", Token: slow.Token()}, seeds))
 	c.want(0, `"state":"revoked"`, "status", "sink", "app", "--json")
+
+	// The offsets fit the log again, so only the checkpoint shows the block.
+	tables, _, db := onCassandra(t, "--journal")
+	c.flags = slices.Concat(c.flags, tables.flags)
+	for checkpoint, want := range map[string]string{
+		"sink/1 offset 1 of orders/0 of 2, topic id ab [v2 epochs=0@1]":                               `"lag":2,"state":"behind"`,
+		"sink/1 offset 1 of orders/-1 of 2, topic id ab [v2 epochs=0@1 blocked=truncated diverged=0]": `"lag":2,"state":"blocked","reason":"the input has changed (truncated)`,
+	} {
+		must(t, db.Query("INSERT INTO app.tenure_journal (journal, item, checkpoint) VALUES ('app/orders/0', 'entry', ?)", checkpoint).Exec())
+		c.want(0, want, "status", "sink", "app", "--json")
+	}
 }
 
 func TestDiscard(t *testing.T) {

@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
@@ -223,11 +225,31 @@ func (r partitionRow) diagnose(start, stable int64) (state, reason string) {
 
 func (a *app) markBlocked(ctx context.Context, rows []partitionRow) error {
 	journals, err := a.journals(ctx)
-	for i := 0; i < len(rows) && err == nil; i++ {
-		var s cassandra.JournalStatus
-		if s, err = journals.Status(ctx, a.group+"/"+rows[i].Partition); s.Blocked != "" {
-			rows[i].State, rows[i].Reason = "blocked", fmt.Sprintf("journal entry %d: %s", s.Entry, s.Blocked)
+	if err != nil {
+		return err
+	}
+	for i := range rows {
+		s, err := journals.Status(ctx, a.group+"/"+rows[i].Partition)
+		if err != nil {
+			return err
+		}
+		if reason := blockReason(s); reason != "" {
+			rows[i].State = "blocked"
+			rows[i].Reason = reason
 		}
 	}
-	return err
+	return nil
+}
+
+// blockReason says why a sink's journal is blocked, or returns "".
+func blockReason(s cassandra.JournalStatus) string {
+	if s.Blocked != "" {
+		return fmt.Sprintf("journal entry %d: %s", s.Entry, s.Blocked)
+	}
+	_, source, _ := strings.Cut(s.Checkpoint, " of ") // It follows the offset.
+	position, _ := sinkpos.ParseText(source, 0)       // Other checkpoints have no block.
+	if position.Block.Kind == "" {
+		return ""
+	}
+	return fmt.Sprintf("the input has changed (%s); see Config.Accept", position.Block.Kind)
 }
