@@ -63,6 +63,7 @@ var kafkaFenceMutants = []mutant{
 	{"the worker reads aborted records", "kafka/worker_fetch.go", []string{"kgo.ReadCommitted()", "kgo.ReadUncommitted()"}, "TestWorkerIsolation", ""},
 	{"the worker commits past markers while records are uncommitted", "kafka/worker_commit.go", []string{"p.committed < p.buffer.skipFrom || ", ""}, "TestMarkersWaitForCommit", ""},
 	{"an old topic's offset applies to the recreated topic", "kafka/worker_start_offset.go", []string{"case topic.recreatedSince(offset.metadata):", "case false:"}, "TestTopicRecreatedDuringBatch", ""},
+	{"a stale broker's topic id counts as a recreation", "kafka/worker_metadata.go", []string{"coordinator != nil {", "false {"}, "TestStaleTopicIDIsIgnored", ""},
 	{"a fetch without a topic id is trusted", "kafka/worker_metadata.go", []string{"		fetched.TopicID = topic.id\n", ""}, "TestTopicRecreatedDuringBatch", ""},
 	{"an added partition starts at the end of its log", "kafka/worker_start_offset.go", []string{" || int(p.ID()) >= first.partitions", ""}, "TestWorkerConsumesAddedPartitions", ""},
 	{"expired records are skipped without a report", "kafka/worker_buffer.go", []string{" || first > expected && logStart > expected", ""}, "TestExpiredRecordsAreReported", ""},
