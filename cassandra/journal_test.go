@@ -272,7 +272,7 @@ func TestJournalRefusesBeforeCommit(t *testing.T) {
 			"IF condition":  CQL("INSERT INTO b (k) VALUES ('k') IF NOT EXISTS"),
 			"TIMESTAMP":     CQL("DELETE FROM b USING TIMESTAMP 1 WHERE k = 'k'"),
 			"now()":         CQL("UPDATE a SET at = toTimestamp(now()) WHERE k = 'k'"),
-			"'now'":         CQL(`INSERT INTO a JSON '{"k": "k", "AT": "now"}'`),
+			"'now'":         CQL("INSERT INTO a (k, AT) VALUES ('k', 'now')"),
 			"list l":        CQL("UPDATE a SET l = ? WHERE k = 'k'", []int{1}),
 			"frozen list":   CQL("DELETE l[0] FROM a WHERE k = 'k'"),
 			"list added":    CQL("UPDATE b SET added = added + [1] WHERE k = 'k'"),

@@ -117,4 +117,7 @@ func TestNowIsRefusedAtAnyDepth(t *testing.T) {
 	if err := f.write(w, "INSERT INTO ks.t JSON ?", `{"p": 1, "c": 0, "s": ["now"]}`); !errors.Is(err, cassandra.ErrStatement) {
 		t.Errorf("bound JSON: %v", err)
 	}
+	if err := f.write(w, `INSERT INTO ks.t JSON '{"p": 1, "c": 0, "AT": "now"}'`); !strings.Contains(fmt.Sprint(err), "must not use 'now'") {
+		t.Errorf("literal JSON: %v", err)
+	}
 }
