@@ -288,13 +288,14 @@ func TestIgnoredDeadlock(t *testing.T) {
 	}
 }
 
+// The test runs alone, because a transaction that times out under load loses the session with its setting.
 func TestChainedTransactions(t *testing.T) {
-	t.Parallel()
 	d := newDatabase(t, sqlfence.MySQL)
 	d.db.SetMaxOpenConns(1)
 	d.db.SetConnMaxIdleTime(0)
-	d.run("SET completion_type = 'CHAIN'")
 	w := d.takeOver(withOperations, "a", 1)
+	d.run("SET completion_type = 'CHAIN'")
+	expect(t, fence.Accepted, "")(w.Write(t.Context(), d.script()))
 	d.wantNumber("SELECT @@completion_type = 'CHAIN'", 1)
 	expect(t, fence.Unknown, partly)(w.Write(t.Context(), d.script("ROLLBACK", writeAfter, "COMMIT")))
 	d.wantNumber(total, 0)

@@ -201,9 +201,9 @@ func TestCommitIsSynchronous(t *testing.T) {
 	}
 }
 
-// A setting whose source is the session ignores a reload of the server's configuration.
+// A setting whose source is the session ignores a reload of the server's configuration. The test runs alone, because a
+// transaction that times out under load loses the session.
 func TestSessionKeepsItsReadOnlyDefault(t *testing.T) {
-	t.Parallel()
 	d := newDatabase(t, sqlfence.PostgreSQL)
 	write := func(d *database, source string, setup ...string) {
 		d.db.SetMaxOpenConns(1)
