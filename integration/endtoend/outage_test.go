@@ -88,6 +88,7 @@ func nodeAt(t testing.TB, c *cluster.Cluster, address string) *cluster.Node {
 // Lost when the hard deadline and the grace have passed; no call outlives its
 // context; and everything recovers by itself when the quorum is back.
 func TestTwoOfThreeNodesDead(t *testing.T) {
+	cluster.FullOnly(t)
 	b := newBed(t, cluster.Cassandra{}, nil)
 	if !b.cluster.CanFault() {
 		t.Skip("the servers come from the environment and cannot be killed; unset TENURE_CASSANDRA to run this on processes of its own")

@@ -54,6 +54,7 @@ func TestEveryPaymentOnce(t *testing.T) {
 
 // The same without a fence does damage: a run that shows none could not show any.
 func TestUnfencedDoesDamage(t *testing.T) {
+	cluster.FullOnly(t)
 	if len(newBed(t, unfenced).play(t, newPlan())) == 0 {
 		t.Error("a plain consumer did no damage")
 	}
