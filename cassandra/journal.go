@@ -117,6 +117,7 @@ func (j *Journal) open(ctx context.Context, session *gocql.Session) error {
 	j.statements = binder.NewCache(binder.Config{
 		Reader:   j.log.admin().Reader,
 		Routed:   j.log.policy != nil,
+		Hosts:    j.log.policy.Connected,
 		Replayed: true,
 		Resolve:  j.targetOf,
 		Check:    func(_ *cqlcheck.Statement, t *binder.Table) error { return checkIdempotent(t.TableName, t.Table) },

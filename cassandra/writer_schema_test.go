@@ -102,6 +102,41 @@ func TestJournalLeavesIsolatedCoordinator(t *testing.T) {
 	}
 }
 
+// A real node in that state would acknowledge the write and discard it.
+func TestJournalWaitsForNodesToOpenNewTable(t *testing.T) {
+	opening := &cqlfake.Error{Code: gocql.ErrCodeServer, Message: "java.lang.IllegalArgumentException: Unknown CF 1"}
+	for name, c := range map[string]struct {
+		fault cqlfake.Fault
+		wait  time.Duration
+	}{
+		"opening": {cqlfake.Fault{Err: opening}, 30 * time.Second},
+		"frozen":  {cqlfake.Fault{Answer: cqlfake.NoAnswer}, 2 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withJournal(t, func(s journalFixture) {
+				w := s.own(1)
+				s.want(s.setBoth(w, 1), fence.Accepted, nil)
+				s.recreateB("int")
+				c.fault.Node = s.c.Nodes()[2]
+				c.fault.Kind = cqlfake.KindPrepare
+				c.fault.Statement = regexp.MustCompile(`/\* table `)
+				c.fault.Times = -1
+				s.c.Inject(c.fault)
+				began := time.Now()
+				for time.Since(began) < time.Minute {
+					if v, _ := w.Write(s.timeout(5*time.Second), setIn("b", 2)); v == fence.Accepted {
+						break
+					}
+				}
+				if waited := time.Since(began); waited < c.wait || waited > c.wait+2*time.Second {
+					s.Errorf("the write was accepted after %v, want %v", waited, c.wait)
+				}
+				s.wantValues(1, 2)
+			})
+		})
+	}
+}
+
 func TestWriteWithManyTexts(t *testing.T) {
 	withJournal(t, func(s journalFixture) {
 		var fenced, journaled []Statement

@@ -57,6 +57,8 @@ type migrations struct {
 	fields, columns []string // those that were added
 	index           string   // the class of the index on note, or ""
 
+	creating sync.RWMutex // keeps the plain consumer out, because nodes discard writes while they open a table
+
 	sent, bad          int64
 	consumed, rejected atomic.Int64
 }
@@ -157,7 +159,9 @@ func (m *migrations) consumePlain(ctx context.Context) {
 			decoded := rowOf(r)
 			cql, args := decoded.insert(m.spec.Keyspace + ".plain")
 			for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+				m.creating.RLock()
 				err := m.db.Query(fmt.Sprintf("%s /* %d */", cql, decoded.Changes), args...).WithContext(ctx).Exec()
+				m.creating.RUnlock()
 				if err == nil || strings.HasPrefix(err.Error(), "Cannot index") {
 					break
 				}
@@ -193,6 +197,8 @@ func (m *migrations) execUnderLoad(cql string) {
 }
 
 func (m *migrations) createTables() {
+	m.creating.Lock()
+	defer m.creating.Unlock()
 	m.exec("CREATE TABLE ks.{t} (k " + m.keyType + ", c int, n " + m.nType + ", note text, address frozen<address>, " +
 		"fence bigint STATIC, fence_seq bigint STATIC, fence_batch uuid STATIC, source text STATIC, source_offset bigint STATIC, PRIMARY KEY (k, c))")
 }

@@ -19,6 +19,8 @@ var binderMutants = []mutant{
 	{"a fence does not notice a column that was added again", "cassandra/internal/binder/bound.go", []string{" || b.fromString\n", "\n"}, "TestColumnAddedAgainIsFollowed/fence", schemaTests},
 	{"a query keeps the types of a dropped table", "cassandra/internal/binder/binder.go", []string{"if version == nil {", "if true {"}, "TestQueryFollowsRecreatedTable", schemaTests},
 	{"a journal commits 'now' within a collection", "cassandra/internal/binder/replay.go", []string{"if hasNow(t.Part(i), part) {", "if hasNow(t.Part(i), part) && false {"}, "TestNowIsRefusedAtAnyDepth", schemaTests},
+	{"a journal writes to a table that a node is still opening", "cassandra/internal/binder/table.go", []string{
+		"if err == nil && s.cache.cfg.Replayed {", "if false {"}, "TestJournalWaitsForNodesToOpenNewTable", ""},
 	{"a zero vector is committed", "cassandra/internal/binder/index.go", []string{"if zero && index.Cosine {", "if false {"}, "TestVectorChecksAgreeWithServer/journal", schemaTests},
 	{"a value over an index's limit is committed", "cassandra/internal/binder/index.go", []string{"math.MaxUint16 - 1", "math.MaxUint16"}, "TestIndexChecksAgreeWithServer/legacy", schemaTests},
 	{"a journal writes list elements", "cassandra/internal/binder/replay.go", []string{"if len(elements) > 0 {", "if len(elements) < 0 {"}, "TestJournalRefusesBeforeCommit", ""},

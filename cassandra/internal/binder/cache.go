@@ -17,6 +17,8 @@ type Config struct {
 	Reader sysschema.Reader
 	// Routed is set if the session's host policy can send a request to a chosen node.
 	Routed bool
+	// Hosts returns the ids of the connected nodes. It is needed if Routed and Replayed are set.
+	Hosts func() []string
 	// Replayed is set for a journal. Its statements must be idempotent, and they are committed before any index sees them.
 	Replayed bool
 	// Resolve returns the table that a statement writes, or refuses the statement.
@@ -30,6 +32,7 @@ type Cache struct {
 	cfg         Config
 	seenColumns sync.Map // has the columnName of every column that has existed in any version
 	seenFields  sync.Map // has the fieldName of every field of their user-defined types
+	openBy      sync.Map // table id to the time at which awaitOpen stops waiting for it
 
 	mu      sync.Mutex
 	schemas map[string]*schema // by host id

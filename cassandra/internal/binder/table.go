@@ -78,6 +78,9 @@ func (s *schema) table(ctx context.Context, name TableName) (*Table, error) {
 		return known, nil
 	}
 	t, err := s.readTable(ctx, name)
+	if err == nil && s.cache.cfg.Replayed {
+		err = s.cache.awaitOpen(ctx, t)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("reading the schema of %v: %w", name, err)
 	}

@@ -1,6 +1,7 @@
 package cqlclient
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -126,6 +127,13 @@ func (p *Policy) Ready() bool {
 			return up > all/2
 		}
 	}
+}
+
+// Connected returns the ids of the connected hosts in all data centres.
+func (p *Policy) Connected() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Collect(maps.Keys(p.up))
 }
 
 // connected counts the eligible hosts and how many of them are connected.

@@ -130,6 +130,18 @@ func (a Reader) SchemaVersion(ctx context.Context, r cqlclient.Route) (version c
 	return res.Rows[0], res.Host, nil
 }
 
+// TableID makes one attempt to read the id that a node has for a table. It is zero if the node lacks the table.
+func (a Reader) TableID(ctx context.Context, r cqlclient.Route, keyspace, table string) (id cqlclient.UUID, err error) {
+	res, err := cqlclient.Read(ctx, a.Client, r, cqlclient.One, column[cqlclient.UUID]("id"), cqlclient.Statement{
+		CQL:  "SELECT id FROM system_schema.tables WHERE keyspace_name = ? AND table_name = ?",
+		Args: []any{keyspace, table},
+	})
+	if err != nil || len(res.Rows) == 0 {
+		return id, err
+	}
+	return res.Rows[0], nil
+}
+
 // trimEmpty cuts list at its first empty string.
 func trimEmpty(list []string) []string {
 	for i, s := range list {

@@ -1,0 +1,83 @@
+package binder
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+)
+
+// A node learns of a new table before it has opened the table's storage. In between, it acknowledges the plain writes of other
+// coordinators and discards them ("Attempting to mutate non-existant table" in its log). So a journal uses a new table only once
+// the nodes have opened it. A lightweight transaction needs no such wait, because it fails on those nodes.
+
+const (
+	// maxOpenWait bounds the wait for one table over all calls, so that a node that never gets the table stops nobody for good.
+	maxOpenWait = 30 * time.Second
+	// maxNewTableAge is the age from which a table needs no check. It leaves room for a wrong clock.
+	maxNewTableAge = time.Hour
+)
+
+// awaitOpen waits until the connected nodes have opened a table.
+func (c *Cache) awaitOpen(ctx context.Context, t *Table) error {
+	if timeBased := t.ID.Version() == 1; timeBased && time.Since(t.ID.Time()) > maxNewTableAge {
+		return nil
+	}
+	for backoff := cqlclient.NewBackoff(); ; {
+		deadline, _ := c.openBy.LoadOrStore(t.ID, time.Now().Add(maxOpenWait))
+		if time.Now().After(deadline.(time.Time)) {
+			return nil
+		}
+		open := c.isOpen(ctx, t)
+		if open && ctx.Err() == nil {
+			c.openBy.Store(t.ID, time.Time{})
+			return nil
+		}
+		if backoff.Wait(ctx) != nil {
+			return fmt.Errorf("waiting for all nodes to open the new table: %w", cqlclient.ContextError(ctx))
+		}
+	}
+}
+
+// isOpen permits one node that does not respond, because one false acknowledgement is no quorum.
+func (c *Cache) isOpen(ctx context.Context, t *Table) bool {
+	if !c.cfg.Routed {
+		_ = c.AwaitAgreement(ctx) // A node that is down never agrees.
+		return true
+	}
+	hosts := c.cfg.Hosts()
+	errs := make([]error, len(hosts))
+	var probes sync.WaitGroup
+	for i, host := range hosts {
+		probes.Go(func() { errs[i] = c.probe(ctx, cqlclient.Route{Host: host, Local: true}, t) })
+	}
+	probes.Wait()
+	silent := 0
+	for _, err := range errs {
+		if err == nil {
+			continue
+		}
+		if cqlclient.CauseOf(err) != cqlclient.CauseOutage {
+			return false
+		}
+		silent++
+	}
+	return silent <= 1
+}
+
+// probe returns nil if a node has opened a table. The node needs the storage to prepare a SELECT, and checks no permission.
+func (c *Cache) probe(ctx context.Context, node cqlclient.Route, t *Table) error {
+	return c.request(ctx, func(ctx context.Context) error {
+		id, err := c.cfg.Reader.TableID(ctx, node, t.Keyspace, t.Name)
+		if err != nil {
+			return err
+		}
+		if id != t.ID {
+			return cqlclient.ErrUnknownName
+		}
+		_, err = c.cfg.Reader.Prepare(ctx, node, fmt.Sprintf("SELECT * FROM %s /* table %v */", t.Quoted(), t.ID))
+		return err
+	})
+}
