@@ -78,7 +78,7 @@ func (w *keyedWriter) encode(values []any) string {
 // takeOverKey sets key.applier or key.err. It returns an error only if the batch must be grouped again.
 func (w *keyedWriter) takeOverKey(ctx context.Context, key *batchKey) error {
 	to, err := w.data.takeOver(ctx, w.tenure, key.values[0])
-	// The takeover has read the schema. With other column types, other keys are equal.
+	// The takeover has read the schema. If a key column has a new type, values that were one key may now be two, or the reverse.
 	regrouped := slices.ContainsFunc(key.values, func(values []any) bool { return w.encode(values) != key.encoded })
 	if regrouped || err == nil && key.encoded == "" {
 		return errors.New("the encoding of the partition key has changed; restarting")

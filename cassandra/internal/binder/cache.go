@@ -32,7 +32,7 @@ type Cache struct {
 	cfg         Config
 	seenColumns sync.Map // has the columnName of every column that has existed in any version
 	seenFields  sync.Map // has the fieldName of every field of their user-defined types
-	openBy      sync.Map // table id to the time at which awaitOpen stops waiting for it
+	openBy      sync.Map // table id to the time at which awaitOpen stops waiting; zero once the table is open
 
 	mu      sync.Mutex
 	schemas map[string]*schema // by host id

@@ -95,14 +95,15 @@ var scalarSizes = map[gocql.Type]int{
 	gocql.TypeDecimal: 4, // the scale, which precedes the digits
 }
 
-// now is the literal for the coordinator's time. It evaluates to itself, which is shorter than any other timestamp.
-const now = "now"
+// nowLiteral is the timestamp literal for the coordinator's current time. evaluate returns its three letters, which hasNow can
+// tell from the eight bytes of any other timestamp.
+const nowLiteral = "now"
 
 func evaluateScalar(text string, t cqlvalue.Type) []byte {
 	size := scalarSizes[t.ID]
 	switch {
-	case t.ID == gocql.TypeTimestamp && strings.EqualFold(text, now):
-		return []byte(now)
+	case t.ID == gocql.TypeTimestamp && strings.EqualFold(text, nowLiteral):
+		return []byte(nowLiteral)
 	case t.ID == gocql.TypeBlob:
 		decoded, _ := hex.DecodeString(strings.TrimPrefix(strings.ToLower(text), "0x"))
 		return decoded

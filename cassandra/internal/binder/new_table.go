@@ -14,7 +14,7 @@ import (
 // the nodes have opened it. A lightweight transaction needs no such wait, because it fails on those nodes.
 
 const (
-	// maxOpenWait bounds the wait for one table over all calls, so that a node that never gets the table stops nobody for good.
+	// maxOpenWait bounds the total wait for one table, so that a node that never gets the table cannot block writes.
 	maxOpenWait = 30 * time.Second
 	// maxNewTableAge is the age from which a table needs no check. It leaves room for a wrong clock.
 	maxNewTableAge = time.Hour
@@ -41,7 +41,8 @@ func (c *Cache) awaitOpen(ctx context.Context, t *Table) error {
 	}
 }
 
-// isOpen permits one node that does not respond, because one false acknowledgement is no quorum.
+// isOpen reports whether the connected nodes have opened a table. It tolerates one unresponsive node: with three replicas, a
+// quorum write still reaches a node that stores it.
 func (c *Cache) isOpen(ctx context.Context, t *Table) bool {
 	if !c.cfg.Routed {
 		_ = c.AwaitAgreement(ctx) // A node that is down never agrees.

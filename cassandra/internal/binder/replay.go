@@ -47,7 +47,7 @@ func (b Bound) checkNow(cell cqlcheck.Assignment) error {
 	return cqlvalue.DataError(cqlcheck.Invalid(b.Text, "must not use 'now' for "+cell.Column+", which is another value on replay", "bind the time"))
 }
 
-// hasNow takes a result of evaluate.
+// hasNow reports whether a result of evaluate is or contains the timestamp 'now'.
 func hasNow(t cqlvalue.Type, value []byte) bool {
 	parts, _ := t.Split(value)
 	for i, part := range parts {
@@ -55,7 +55,7 @@ func hasNow(t cqlvalue.Type, value []byte) bool {
 			return true
 		}
 	}
-	return t.ID == gocql.TypeTimestamp && string(value) == now
+	return t.ID == gocql.TypeTimestamp && string(value) == nowLiteral
 }
 
 // checkEmptyList allows a non-frozen list only to be cleared, which writes nothing but a tombstone. The coordinator gives each
