@@ -30,6 +30,9 @@ var (
 
 	// ErrHeld means that the resource already has an owner. The error is a [*HeldError].
 	ErrHeld = errors.New("the resource is held")
+	// ErrQueueFull means that a limit on waiters or on names in use was reached. The error also matches [ErrInvalid],
+	// and names the limit. The same call can succeed later.
+	ErrQueueFull = errors.New("the queue is full")
 	// ErrClosed means that the Ownership is closed or closing.
 	ErrClosed = errors.New("the ownership is closed")
 	// ErrDraining means that the tenure has ended but its work has not. The grant is released when the work ends or
