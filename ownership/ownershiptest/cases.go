@@ -46,6 +46,21 @@ func cases() []testCase {
 		{name: "SilentAfterClose", needs: needs{Faults}, test: testSilentAfterClose},
 		{name: "CloseDuringRenewal", needs: needs{Faults}, test: testCloseDuringRenewal},
 
+		{name: "AnyProcessGetsFreeName", needs: needs{Contends}, test: testAnyProcessGetsFreeName},
+		{name: "ReleaseHandsOver", needs: needs{Contends}, test: testReleaseHandsOver},
+		{name: "NamesAreIndependent", needs: needs{Contends}, test: testNamesAreIndependent},
+
+		{name: "ServedInOrderOfArrival", fair: true, test: testServedInOrderOfArrival},
+		{name: "LongWaitKeepsPlace", fair: true, test: testLongWaitKeepsPlace},
+		{name: "CancelledWaitersHoldNobodyUp", fair: true, test: testCancelledWaitersHoldNobodyUp},
+		{name: "CancelDuringHandover", fair: true, test: testCancelDuringHandover},
+		{name: "DeadWaiter", needs: needs{Cuts}, fair: true, test: testDeadWaiter},
+		{name: "DeadWaitersInARow", needs: needs{Cuts}, fair: true, test: testDeadWaitersInARow},
+		{name: "WaitersAreListed", fair: true, test: testWaitersAreListed},
+
+		{name: "NobodyStarves", fair: true, test: testNobodyStarves},
+		{name: "NobodyStarvesBesideManyGoroutines", fair: true, test: testNobodyStarvesBesideManyGoroutines},
+
 		{name: "HolderVacancy", needs: needs{Cuts}, test: testHolderVacancy},
 		{name: "Watch", needs: needs{Contends, Cuts}, test: testWatch},
 		{name: "WatchSlowReader", test: testWatchSlowReader},

@@ -7,6 +7,9 @@
 // maps the reports to the tests. Every test also checks that transitions are legal, that no two tenures of a
 // resource are Held at once, and that tokens increase.
 //
+// An adapter with a queue of waiters sets Harness.Queue, which adds the tests of order, starvation, and cancelled or
+// dead waiters.
+//
 // With VirtualTime the tests run under testing/synctest. Otherwise they wait for conditions.
 //
 // [lease.Store]: https://pkg.go.dev/github.com/tenure-go/tenure/ownership/lease#Store

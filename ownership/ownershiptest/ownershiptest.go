@@ -29,6 +29,21 @@ type Harness struct {
 	// Packages are those whose goroutines must not outlive a Close, as prefixes
 	// of functions' names in a stack; package ownership and below are added.
 	Packages []string
+	// Queue says that the adapter serves waiters in order of arrival, and within which times. It requires the
+	// Contends capability. Default nil: the tests of fairness are skipped.
+	Queue *Queue
+}
+
+// Queue states the time limits of an adapter's queue of waiters, under Harness.Timing. Both must be positive. In real
+// time, leave room for a busy machine.
+type Queue struct {
+	// Handover is the longest time from the return of Release until the next waiter holds the resource, even if
+	// waiters ahead of it were cancelled. An adapter that is no [ownership.WaiterLister] must also queue a new
+	// Acquire within this time.
+	Handover time.Duration
+	// DeadWaiters replaces Handover when up to four waiters at the head of the queue were cut off just before the
+	// Release.
+	DeadWaiters time.Duration
 }
 
 // Authority starts a process on the backend of one test.
@@ -108,6 +123,8 @@ type testCase struct {
 	test  func(*env)
 	// alone: it counts what all goroutines of the process share.
 	alone bool
+	// fair: it runs only with Harness.Queue.
+	fair bool
 }
 
 // Run runs the suite.
@@ -119,6 +136,9 @@ func Run(t *testing.T, h Harness) {
 	if err := h.Timing.Validate(); err != nil {
 		t.Fatalf("ownershiptest.Harness.Timing: %v", err)
 	}
+	if q := h.Queue; q != nil && (q.Handover <= 0 || q.DeadWaiters <= 0 || slices.Contains(h.Declines, Contends)) {
+		t.Fatalf("ownershiptest.Harness.Queue is %+v: it needs positive times and the Contends capability", *q)
+	}
 	h.Packages = append(slices.Clone(h.Packages), "github.com/tenure-go/tenure/ownership")
 	if !h.VirtualTime {
 		t.Cleanup(func() { checkLeaks(t, h.Packages) }) // after all parallel tests
@@ -129,6 +149,9 @@ func Run(t *testing.T, h Harness) {
 				if slices.Contains(h.Declines, n) {
 					t.Skipf("not applicable: the adapter declines %q", n)
 				}
+			}
+			if c.fair && h.Queue == nil {
+				t.Skip("not applicable: Harness.Queue is not set")
 			}
 			if h.VirtualTime {
 				synctest.Test(t, func(t *testing.T) { newEnv(t, h, c).run() })
