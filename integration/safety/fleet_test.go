@@ -18,7 +18,7 @@ import (
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
-// fleet runs the workers of one shard set, one per shard, and records their operations.
+// fleet runs the workers of one shard set, one per shard, and records their operations. They also contend for one lock.
 type fleet struct {
 	t             *testing.T
 	backend       string
@@ -27,8 +27,9 @@ type fleet struct {
 	ids           [shards]int
 	lostResponses atomic.Int64
 
-	mu  sync.Mutex
-	ops map[registerID][]operation
+	mu    sync.Mutex
+	ops   map[registerID][]operation
+	turns turns
 }
 
 type registerID struct {
@@ -54,6 +55,8 @@ func (f *fleet) start(i int) {
 			f.t.Error(err)
 		} else if r.LostResponse {
 			f.lostResponses.Add(1)
+		} else if r.Turn != nil {
+			f.recordTurn(*r.Turn)
 		} else {
 			f.record(r.Operation)
 		}
@@ -75,6 +78,50 @@ func (f *fleet) record(op operation) {
 			return
 		}
 	}
+}
+
+func (f *fleet) recordTurn(t turn) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.turns.record(t)
+}
+
+// awaitTurns waits until every worker, except those that are down, has held the lock.
+func (f *fleet) awaitTurns(since int64, down ...int) {
+	f.t.Helper()
+	await(f.t, func() error {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		for i, id := range f.ids {
+			if !slices.Contains(down, i) && len(f.turns.since(since, id)) == 0 {
+				return fmt.Errorf("%s: worker %d does not get the lock", f.backend, id)
+			}
+		}
+		return nil
+	})
+}
+
+// awaitHolding returns at the start of a long turn of worker i.
+func (f *fleet) awaitHolding(i int) {
+	f.t.Helper()
+	since := now()
+	f.workers[i].Tell(takeLongTurn)
+	await(f.t, func() error {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if !slices.ContainsFunc(f.turns.since(since, f.ids[i]), func(t turn) bool { return t.Long }) {
+			return fmt.Errorf("%s: worker %d does not get the lock", f.backend, f.ids[i])
+		}
+		return nil
+	})
+}
+
+// awaitProgressWithout waits until the other workers have taken over the shard of worker i, and each has held the lock.
+func (f *fleet) awaitProgressWithout(i int) {
+	f.t.Helper()
+	since := now()
+	f.awaitProgress(1)
+	f.awaitTurns(since, i)
 }
 
 // awaitProgress waits until an owner has written and read every register, and at least n workers took part.
@@ -111,6 +158,10 @@ func (f *fleet) awaitProgress(n int) {
 // check verifies the history. The workers must have exited.
 func (f *fleet) check() {
 	t, controlFailed := f.t, false
+	figure(t, "%s: %d tenures of the contended lock checked", f.backend, len(f.turns))
+	if err := f.turns.check(); err != nil {
+		t.Errorf("%s: %v", f.backend, err)
+	}
 	for s := range shards {
 		controlFailed = controlFailed || porcupine.CheckOperationsTimeout(model, history(f.ops[registerID{s, unfenced}]), patience) == porcupine.Illegal
 	}

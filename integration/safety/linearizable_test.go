@@ -50,22 +50,23 @@ var serverFaults = []fault[*cluster.Cluster]{
 
 var workerFaults = []fault[*fleet]{
 	{"freeze worker", func(_ *testing.T, f *fleet, i int) func() {
+		f.awaitHolding(i)
 		f.workers[i].Freeze()
 		return func() {
-			f.awaitProgress(1) // its shard has moved
+			f.awaitProgressWithout(i)
 			f.workers[i].Thaw()
 		}
 	}},
 	{"kill worker", func(_ *testing.T, f *fleet, i int) func() {
 		f.workers[i].Kill()
 		return func() {
-			f.awaitProgress(1)
+			f.awaitProgressWithout(i)
 			f.start(i)
 		}
 	}},
 	{"lose responses of worker", func(t *testing.T, f *fleet, i int) func() {
 		f.lostResponses.Store(0)
-		f.workers[i].Tell("lose responses")
+		f.workers[i].Tell(loseResponses)
 		return func() {
 			await(t, func() error {
 				if n := f.lostResponses.Load(); n < lostResponses {
@@ -78,7 +79,9 @@ var workerFaults = []fault[*fleet]{
 }
 
 // TestLinearizable runs one shard set on each backend, with registers in Cassandra, and checks their histories with
-// porcupine. Each step combines a server fault in both clusters with a worker fault in both sets.
+// porcupine. The workers of each set also contend for a lock on its backend: tenures must not overlap, tokens must
+// rise, and every healthy worker must get turns. Each step combines a server fault in both clusters with a worker
+// fault in both sets.
 func TestLinearizable(t *testing.T) {
 	nodes, brokers := cluster.Cassandra{}.ForTest(t), cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t)
 	needPartitions(t, nodes)
@@ -168,8 +171,10 @@ func (s *schedule) heal() {
 }
 
 func (s *schedule) awaitBalance() {
+	since := now()
 	for _, f := range s.fleets {
 		f.awaitProgress(shards)
+		f.awaitTurns(since)
 	}
 }
 

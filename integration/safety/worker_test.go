@@ -42,10 +42,38 @@ type workerSpec struct {
 	Idle           uint
 }
 
+func (s workerSpec) owner() string { return fmt.Sprint("worker-", s.ID) }
+
+func (s workerSpec) cassandraConfig() cassandra.Config {
+	return cassandra.Config{Keyspace: keyspace, Owner: s.owner(), Timing: ownership.Timing{TTL: ttl}}
+}
+
+// connect reaches Cassandra through a new proxy.
+func (s workerSpec) connect(ctx context.Context) (*gocql.Session, *faultproxy.Network, error) {
+	proxy, err := faultproxy.New(faultproxy.NewCQL(), s.Nodes...)
+	if err != nil {
+		return nil, nil, err
+	}
+	config := gocql.NewCluster(s.Nodes...)
+	config.Dialer = proxy
+	config.NumConns = 1
+	config.ReconnectInterval = time.Second
+	config.Logger = log.New(io.Discard, "", 0)
+	db, err := cassandra.Connect(ctx, config, s.cassandraConfig())
+	return db, proxy, err
+}
+
+// The lines of a worker's input.
+const (
+	loseResponses = "lose responses"
+	takeLongTurn  = "take a long turn"
+)
+
 // report is a line of a worker's output.
 type report struct {
 	Operation    operation
 	LostResponse bool
+	Turn         *turn
 }
 
 // worker is a member of a shard set that ignores cancellation. It uses a shard's registers until a write is refused as
@@ -57,8 +85,8 @@ type worker struct {
 	tenures sync.Map
 }
 
-// lostResponses is how many responses a worker loses for each line of its input.
-const lostResponses = 3
+// lostResponses is how many responses a worker loses each time it is told to.
+const lostResponses = 4
 
 // runWorker runs until its input ends.
 func runWorker(spec string) {
@@ -69,12 +97,8 @@ func runWorker(spec string) {
 	}
 	ctx, w := context.Background(), &worker{parent: child.NewTeller()}
 	check(json.Unmarshal([]byte(spec), &w.workerSpec))
-	nodes, err := faultproxy.New(faultproxy.NewCQL(), w.Nodes...)
-	check(err)
-	config := gocql.NewCluster(w.Nodes...)
-	config.Dialer, config.NumConns, config.ReconnectInterval, config.Logger = nodes, 1, time.Second, log.New(io.Discard, "", 0)
-	cfg := cassandra.Config{Keyspace: keyspace, Owner: fmt.Sprint("worker-", w.ID), Timing: ownership.Timing{TTL: ttl}}
-	db, err := cassandra.Connect(ctx, config, cfg)
+	cfg := w.cassandraConfig()
+	db, nodes, err := w.connect(ctx)
 	check(err)
 	w.store, err = newStore(ctx, db, cfg)
 	check(err)
@@ -91,10 +115,21 @@ func runWorker(spec string) {
 	}
 	check(err)
 
+	lock, err := newLocker(ctx, w.workerSpec, w.parent)
+	check(err)
+
 	running, stop := context.WithCancel(ctx)
+	var locking sync.WaitGroup
+	defer locking.Wait()
+	locking.Go(func() { check(lock.run(running)) })
 	go func() {
 		defer stop()
 		for input := bufio.NewScanner(os.Stdin); input.Scan(); {
+			if input.Text() == takeLongTurn {
+				lock.linger.Store(true)
+				continue
+			}
+			go w.loseResponse(lock.proxy, lock.write)
 			go w.loseResponse(backendProxy, renewal)
 			go w.loseResponse(nodes, faultproxy.Rule{Table: string(fenced), Conditional: true})
 			go w.loseResponse(nodes, faultproxy.Rule{Table: cassandra.JournalTable, Conditional: true})
