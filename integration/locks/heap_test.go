@@ -1,0 +1,112 @@
+//go:build linux
+
+package locks_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/kafka"
+)
+
+// Released names leave nothing in the memory of the process that locked them, of its Fence, of another process or of an
+// Observer. The test measures the whole heap, so it does not run in parallel.
+func TestHeapAfterManyNames(t *testing.T) {
+	cluster.FullOnly(t)
+	g := newGroup(t, threeBrokers.ForTest(t))
+	open := func(owner string) *kafka.Ownership { // without hooks, which would remember the names
+		own, err := kafka.New(bounded(t), kafka.Config{Group: g.cfg.Group, Owner: owner}, g.seeds)
+		must(t, err)
+		t.Cleanup(func() { shutDown(own) })
+		return own
+	}
+	c := churn{own: open("locker"), topic: newName("output")}
+	bystander := open("bystander")
+	observer, err := kafka.NewObserver(bounded(t), g.cfg, g.seeds)
+	must(t, err)
+	defer observer.Close(t.Context())
+	c.fence, err = kafka.NewFence(bounded(t), c.own, kafka.FenceConfig{})
+	must(t, err)
+	defer c.fence.Close()
+	_, err = g.admin.CreateTopic(bounded(t), 1, 3, nil, c.topic)
+	must(t, err)
+
+	heapAfter := func(from, to int) int64 {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+		defer cancel()
+		must(t, c.lockNames(ctx, from, to))
+		// Holder reads the log to its end.
+		_, err := bystander.Holder(ctx, "any")
+		must(t, err)
+		_, err = observer.Holder(ctx, "any")
+		must(t, err)
+		return liveHeap()
+	}
+	few := heapAfter(0, 10_000)
+	many := heapAfter(10_000, 100_000)
+	figure(t, "the live heap is %d KiB after 10,000 names and %d KiB after 100,000", few>>10, many>>10)
+	// That is 6 bytes for each further name, or 120 bytes for each further takeover.
+	const tolerance = 528 << 10
+	if many > few+tolerance {
+		t.Errorf("the live heap grew by %d KiB, want at most %d KiB", (many-few)>>10, tolerance>>10)
+	}
+}
+
+// liveHeap returns the lowest of several samples, because buffers in flight come and go.
+func liveHeap() int64 {
+	var samples []int64
+	for range 5 {
+		time.Sleep(200 * time.Millisecond)
+		runtime.GC()
+		var stats runtime.MemStats
+		runtime.ReadMemStats(&stats)
+		samples = append(samples, int64(stats.HeapAlloc))
+	}
+	return slices.Min(samples)
+}
+
+// churn locks and releases numbered names, and writes through a Fence under every twentieth.
+type churn struct {
+	own   *kafka.Ownership
+	fence *kafka.Fence
+	topic string
+}
+
+func (c churn) lockNames(ctx context.Context, from, to int) error {
+	const goroutines = 199 // a prime, so that all of them share the fenced names
+	errs := make([]error, goroutines)
+	var running sync.WaitGroup
+	for i := range goroutines {
+		running.Go(func() {
+			for n := from + i; n < to && errs[i] == nil; n += goroutines {
+				errs[i] = c.lock(ctx, n)
+			}
+		})
+	}
+	running.Wait()
+	return errors.Join(errs...)
+}
+
+func (c churn) lock(ctx context.Context, n int) error {
+	held, err := c.own.Acquire(ctx, fmt.Sprint("name-", n))
+	if err != nil {
+		return err
+	}
+	if n%20 == 0 {
+		var w *kafka.Writer
+		w, err = c.fence.TakeOver(ctx, held)
+		if err == nil {
+			_, err = w.Write(ctx, &kgo.Record{Topic: c.topic})
+		}
+	}
+	return errors.Join(err, held.Release(ctx))
+}
