@@ -31,13 +31,15 @@ import (
 func TestMain(m *testing.M) { os.Exit(cluster.Run(m)) }
 
 // TestUpgrade upgrades a running service and rolls it back. Both versions share tables, topics and groups.
-func TestUpgrade(t *testing.T) {
+func TestUpgrade(t *testing.T) { forEachRelease(t, testUpgrade) }
+
+func forEachRelease(t *testing.T, test func(t *testing.T, commit string)) {
 	releases, err := os.ReadFile("../../.ci/released")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for commit := range strings.FieldsSeq(string(releases)) {
-		t.Run(commit[:7], func(t *testing.T) { testUpgrade(t, commit) })
+		t.Run(commit[:7], func(t *testing.T) { test(t, commit) })
 	}
 }
 
@@ -45,7 +47,7 @@ func TestUpgrade(t *testing.T) {
 const firstRelease = "ccf0474"
 
 func testUpgrade(t *testing.T, commit string) {
-	released, current := build(t, commit)
+	released, current := build(t, commit, "service")
 	d := newDeployment(t, commit[:7])
 	d.setup(released)
 	t.Parallel()
@@ -79,15 +81,16 @@ func testUpgrade(t *testing.T, commit string) {
 	t.Logf("FIGURE %s: %d records, %d tokens and counter values checked", t.Name(), d.sent, len(d.events))
 }
 
-func build(t *testing.T, commit string) (released, current string) {
+// build compiles the program in a directory against a release and against the current library.
+func build(t *testing.T, commit, program string) (released, current string) {
 	dir := t.TempDir()
 	released, current = filepath.Join(dir, "released"), filepath.Join(dir, "current")
 	script := `set -euo pipefail
-		go build -tags "${2:0:7}" -o "$1/current" ./service
+		go build -tags "${2:0:7}" -o "$1/current" "./$3"
 		git -C ../.. archive "$2" | tar -x -C "$1"
-		cp -r service "$1/integration"
-		go build -C "$1/integration" -tags "${2:0:7}" -o "$1/released" ./service`
-	if out, err := exec.CommandContext(t.Context(), "bash", "-c", script, "build", dir, commit).CombinedOutput(); err != nil {
+		cp -r "$3" "$1/integration"
+		go build -C "$1/integration" -tags "${2:0:7}" -o "$1/released" "./$3"`
+	if out, err := exec.CommandContext(t.Context(), "bash", "-c", script, "build", dir, commit, program).CombinedOutput(); err != nil {
 		t.Fatalf("building both versions (this needs a clone with its history): %v\n%s", err, out)
 	}
 	return released, current
@@ -226,8 +229,11 @@ func (d *deployment) awaitRoutes(a, b *process) {
 	}
 }
 
-func (d *deployment) launch(binary string) *process {
-	p := &process{cmd: d.command(binary, "run"), done: make(chan struct{})}
+func (d *deployment) launch(binary string) *process { return d.follow(d.command(binary, "run")) }
+
+// follow starts a command and records the events that it prints.
+func (d *deployment) follow(cmd *exec.Cmd) *process {
+	p := &process{cmd: cmd, done: make(chan struct{})}
 	p.cmd.Stderr = io.MultiWriter(p.cmd.Stderr, &p.log)
 	out, err := p.cmd.StdoutPipe()
 	d.must(err)

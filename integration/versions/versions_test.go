@@ -33,7 +33,8 @@ func TestVersions(t *testing.T) {
 	} {
 		t.Run("cassandra-"+v.cassandra+",kafka-"+v.kafka, func(t *testing.T) {
 			nodes := start(t, cluster.Cassandra{Version: v.cassandra, Paxos: v.paxos, Nodes: 1}.Start)
-			s := servers{version: v.cassandra, brokers: kgo.SeedBrokers(start(t, cluster.Kafka{Version: v.kafka, Brokers: 1}.Start)...)}
+			brokers := start(t, cluster.Kafka{Version: v.kafka, Brokers: 1}.Start)
+			s := servers{version: v.cassandra, broker: brokers[0], brokers: kgo.SeedBrokers(brokers...)}
 			config := gocql.NewCluster(nodes...)
 			config.Timeout = time.Minute
 			var err error
@@ -46,6 +47,7 @@ func TestVersions(t *testing.T) {
 			var suites sync.WaitGroup
 			for name, suite := range map[string]func(*testing.T){
 				"store": s.testStore, "cassandra-shards": s.testCassandraShards, "kafka-shards": s.testKafkaShards, "pipeline": s.testPipeline,
+				"kafka-locks": s.testKafkaLocks,
 			} {
 				suites.Go(func() { t.Run(name, suite) })
 			}
@@ -57,6 +59,7 @@ func TestVersions(t *testing.T) {
 type servers struct {
 	db      *gocql.Session
 	version string // Cassandra's
+	broker  string // the only broker's host
 	brokers kgo.Opt
 }
 

@@ -1,0 +1,99 @@
+//go:build linux
+
+package upgrade_test
+
+import (
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/kafka"
+)
+
+// TestMoveToQueue moves an election from released processes with Slots: 1 to current processes in the queue mode. One
+// released process stops cleanly, one is frozen during the move, and one tries to start afterwards.
+func TestMoveToQueue(t *testing.T) {
+	cluster.FullOnly(t)
+	forEachRelease(t, testMoveToQueue)
+}
+
+func testMoveToQueue(t *testing.T, commit string) {
+	const ttl = 6 * time.Second // as in the elector
+	released, current := build(t, commit, "elector")
+	brokers := cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t).Addresses()
+	t.Parallel()
+	d := &deployment{T: t, name: fmt.Sprint("move-", commit[:7], "-", time.Now().Unix())}
+	cfg := kafka.Config{Group: d.name, Slots: 1}
+	d.must(kafka.CreateClaimsTopic(t.Context(), cfg, kgo.SeedBrokers(brokers...)))
+	d.must(kafka.CreateSlotsTopic(t.Context(), cfg, kgo.SeedBrokers(brokers...)))
+	start := func(binary, slots string) *process {
+		cmd := exec.Command(binary, d.name, slots, strings.Join(brokers, ","))
+		cmd.Stderr = d.Output()
+		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+		return d.follow(cmd)
+	}
+
+	leader := start(released, "1")
+	d.awaitEvent(leader, "elected")
+	standby := start(released, "1")
+	d.awaitEvent(standby, "started")
+	queued := start(current, "0")
+	d.awaitEvent(queued, "started")
+	time.Sleep(ttl) // the queue process could wrongly lead
+	leader.signal(syscall.SIGTERM)
+	d.awaitEvent(standby, "elected")
+	if len(d.eventsOf(queued, "elected")) > 0 {
+		t.Fatal("the queue process led beside released processes")
+	}
+
+	d.must(standby.cmd.Process.Signal(syscall.SIGSTOP))
+	first := d.awaitEvent(queued, "elected")
+	d.must(standby.cmd.Process.Signal(syscall.SIGCONT))
+	late := start(released, "1")
+	select {
+	case <-late.done:
+	case <-time.After(time.Minute):
+		t.Fatal("a released process runs after the move")
+	}
+	if len(d.eventsOf(late, "started")) > 0 {
+		t.Error("New of a released process succeeded after the move")
+	}
+	time.Sleep(2 * ttl) // the thawed process could wrongly lead
+	for _, e := range slices.Concat(d.eventsOf(leader, "elected"), d.eventsOf(standby, "elected")) {
+		if e.at > first.at || e.number >= first.number {
+			t.Errorf("a released process led with token %d, %v after the queue process led with token %d", e.number, time.Duration(e.at-first.at), first.number)
+		}
+	}
+
+	successor := start(current, "0") // beside the thawed process
+	d.awaitEvent(successor, "started")
+	queued.signal(syscall.SIGTERM)
+	if second := d.awaitEvent(successor, "elected"); second.number <= first.number {
+		t.Errorf("token %d after %d", second.number, first.number)
+	}
+}
+
+func (d *deployment) eventsOf(p *process, name string) []event {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(d.events), func(e event) bool { return e.from != p || e.name != name })
+}
+
+// awaitEvent returns the process's first event of a name.
+func (d *deployment) awaitEvent(p *process, name string) event {
+	d.Helper()
+	d.await(func() error {
+		if len(d.eventsOf(p, name)) == 0 {
+			return fmt.Errorf("%s does not report %q", p.cmd.Path, name)
+		}
+		return nil
+	})
+	return d.eventsOf(p, name)[0]
+}

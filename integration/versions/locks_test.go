@@ -1,0 +1,89 @@
+//go:build linux
+
+package versions_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// testKafkaLocks covers the requests of the queue mode that differ between brokers: the proof that a group is empty,
+// which the move from Slots and the removal of a dead holder need, and a fenced write under a session's group.
+func (s servers) testKafkaLocks(t *testing.T) {
+	const ttl = 10 * time.Second
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	queue := kafka.Config{Group: "locks", Owner: "locker", Replicas: 1, AllowSingleReplica: true, Timing: ownership.Timing{TTL: ttl}}
+	slots := queue
+	slots.Slots = 1
+	must(t, kafka.CreateClaimsTopic(ctx, slots, s.brokers))
+	must(t, kafka.CreateSlotsTopic(ctx, slots, s.brokers))
+	client, err := kgo.NewClient(s.brokers)
+	must(t, err)
+	defer client.Close()
+	_, err = kadm.NewClient(client).CreateTopic(ctx, 1, 1, nil, "locked")
+	must(t, err)
+	proxy, err := faultproxy.New(faultproxy.NewKafka(), net.JoinHostPort(s.broker, "9092"))
+	must(t, err)
+	t.Cleanup(proxy.Close)
+
+	old := s.openLocks(t, slots)
+	first := s.openLocks(t, queue, kgo.Dialer(proxy.DialContext))
+	second := s.openLocks(t, queue)
+	held, err := old.Acquire(ctx, "lock")
+	must(t, err)
+
+	held = takeOver(ctx, t, first, held, time.Second, func() error { return errors.Join(held.Release(ctx), old.Close(ctx)) })
+	// A live holder is not removed, however long another process waits.
+	held = takeOver(ctx, t, second, held, ttl+2*time.Second, func() error { return held.Release(ctx) })
+	held = takeOver(ctx, t, first, held, 0, func() error { return held.Release(ctx) })
+	held = takeOver(ctx, t, second, held, 0, func() error {
+		proxy.Add(faultproxy.Rule{Ops: "*", Fate: faultproxy.Withhold, Times: -1})
+		return nil
+	})
+
+	f, err := kafka.NewFence(ctx, second, kafka.FenceConfig{})
+	must(t, err)
+	defer f.Close()
+	w, err := f.TakeOver(ctx, held)
+	must(t, err)
+	_, err = w.Write(ctx, &kgo.Record{Topic: "locked"})
+	must(t, err)
+	must(t, held.Release(ctx))
+}
+
+func (s servers) openLocks(t *testing.T, cfg kafka.Config, opts ...kgo.Opt) *kafka.Ownership {
+	t.Helper()
+	own, err := kafka.New(t.Context(), cfg, append(opts, s.brokers)...)
+	must(t, err)
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+		defer cancel()
+		_ = own.Close(ctx) // fails for a process that is cut off
+	})
+	return own
+}
+
+// takeOver lets next wait for a held lock, calls end after a delay, and returns the next tenure.
+func takeOver(ctx context.Context, t *testing.T, next *kafka.Ownership, held *ownership.Tenure, delay time.Duration, end func() error) *ownership.Tenure {
+	t.Helper()
+	ended := make(chan error, 1)
+	time.AfterFunc(delay, func() { ended <- errors.Join(held.Ensure(0), end()) })
+	got, err := next.Acquire(ctx, held.Resource())
+	must(t, err)
+	if held.State() == ownership.Held || got.Token() <= held.Token() {
+		t.Errorf("token %d was granted while token %d is %s", got.Token(), held.Token(), held.State())
+	}
+	must(t, <-ended)
+	return got
+}
