@@ -29,7 +29,10 @@ type Observer struct {
 	stop    context.CancelCauseFunc
 }
 
-var _ ownership.Observer = (*Observer)(nil)
+var (
+	_ ownership.Observer     = (*Observer)(nil)
+	_ ownership.WaiterLister = (*Observer)(nil)
+)
 
 // NewObserver returns an observer of cfg.Keyspace. It uses the stored Buckets and needs no Owner. Serial and
 // DataCenter must match the stored values; see [StoredConfig]. Call Close before closing the session.
@@ -70,6 +73,12 @@ func (o *Observer) Holder(ctx context.Context, resource string) (ownership.Holde
 // Watch implements [ownership.Observer]. It polls every Config.PollEvery.
 func (o *Observer) Watch(ctx context.Context, resource string) iter.Seq2[ownership.Holder, error] {
 	return o.reader.Watch(ctx, resource)
+}
+
+// Waiters implements [ownership.WaiterLister]. It needs SELECT on [HintTable], and the list is empty in a keyspace
+// without that table.
+func (o *Observer) Waiters(ctx context.Context, resource string) ([]ownership.Waiter, error) {
+	return o.reader.Waiters(ctx, resource)
 }
 
 // Close implements [ownership.Observer].

@@ -23,7 +23,7 @@ const (
 	OwnershipTable = leasestore.OwnershipTable // grants and token counters
 	MetaTable      = "tenure_meta"             // settings shared by all processes
 	ShardTable     = leasestore.ShardTable     // grants and token counters of shard sets
-	HintTable      = leasestore.HintTable      // members of shard sets, and recent releases
+	HintTable      = leasestore.HintTable      // queues of waiters, members of shard sets, and recent releases
 )
 
 // gcGrace is the session table's gc_grace_seconds. It exceeds ordinary TTLs, so a tombstone outlives the row it

@@ -1,13 +1,14 @@
-// Package hint stores advisory records: shard-set membership and release notifications. A hint may be stale or missing.
-// That costs time but never safety, because only a claim grants ownership.
+// Package hint stores advisory records: shard-set membership, release notifications and the tickets of waiters. A hint may
+// be stale or missing. That costs time or order but never safety, because only a claim grants ownership.
 package hint
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
-// Hint is one record. Only one process writes a given Scope and Key.
+// Hint is one record. A Scope starts with a prefix for its kind of record, such as "queue/".
 type Hint struct {
 	Scope, Key, Value string
 	// Version orders the writes of one key: a store ignores a delayed write with a lower version.
@@ -20,4 +21,24 @@ type Store interface {
 	PutHint(ctx context.Context, h Hint) error
 	// Hints returns the unexpired values of a scope by key.
 	Hints(ctx context.Context, scope string) (map[string]string, error)
+}
+
+// ErrNoTable is matched by the error of a Store whose table has not been created.
+var ErrNoTable = errors.New("the store has no table for hints")
+
+// Provider is a store that may or may not have hints, such as a wrapper of another store.
+type Provider interface {
+	// HintStore returns nil if there are none.
+	HintStore() Store
+}
+
+// Of returns the hints of a store, or nil if it has none.
+func Of(store any) Store {
+	switch s := store.(type) {
+	case Store:
+		return s
+	case Provider:
+		return s.HintStore()
+	}
+	return nil
 }

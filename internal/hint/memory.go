@@ -2,6 +2,7 @@ package hint
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"time"
 )
@@ -10,6 +11,7 @@ import (
 type Memory struct {
 	mu     sync.Mutex
 	scopes map[string]map[string]entry
+	writes int // since the last sweep
 }
 
 type entry struct {
@@ -30,7 +32,23 @@ func (m *Memory) PutHint(_ context.Context, h Hint) error {
 	if h.Version > m.scopes[h.Scope][h.Key].Version {
 		m.scopes[h.Scope][h.Key] = entry{h, time.Now().Add(h.TTL)}
 	}
+	m.writes++
+	if m.writes > max(len(m.scopes)/2, 1000) {
+		m.sweep()
+	}
 	return nil
+}
+
+// sweep frees expired hints, including those of scopes that nobody reads any more. The caller holds mu.
+func (m *Memory) sweep() {
+	m.writes = 0
+	now := time.Now()
+	for scope, entries := range m.scopes {
+		maps.DeleteFunc(entries, func(_ string, e entry) bool { return !now.Before(e.expires) })
+		if len(entries) == 0 {
+			delete(m.scopes, scope)
+		}
+	}
 }
 
 // Hints implements [Store].

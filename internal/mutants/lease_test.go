@@ -51,7 +51,7 @@ var leaseMutants = []mutant{
 	{"TokenFloor is ignored", "ownership/lease/claim.go", []string{"c.o.cfg.TokenFloor) + 1", "0) + 1"}, "TestTokenFloor", ""},
 	{"a plain read decides a claim", "ownership/lease/claim.go", []string{"if len(taken) > 0 && how == plainRead {", "if false {"}, "TestOldHintIsNoVerdict", ""},
 	{"calls take their slots in any order", "ownership/lease/claim_many.go", []string{"slices.Sorted(slices.Values(resources))", "slices.Clone(resources)"}, "TestManyCrosswise", ""},
-	{"an invalid claim is retried for ever", "ownership/lease/lease.go", []string{"case errors.Is(err, ownership.ErrInvalid):", "case false:"}, "TestInvalidForTheStore", ""},
+	{"an invalid claim is retried for ever", "ownership/lease/acquire.go", []string{"case errors.Is(err, ownership.ErrInvalid):", "case false:"}, "TestInvalidForTheStore", ""},
 
 	// Unknown outcomes of claims.
 	{"a read-back reads the rows before the fence", "ownership/lease/unknown_test.go", []string{

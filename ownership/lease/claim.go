@@ -12,7 +12,7 @@ import (
 
 // claim tries to acquire reserved resources of one bucket. Each reservation gets a grant, is cancelled, or stays
 // until the background has resolved its claim. The error covers every resource that was not granted.
-func (o *Ownership) claim(ctx context.Context, name string, reserved []*reservation) ([]*grant, error) {
+func (o *Ownership) claim(ctx context.Context, name string, reserved []*reservation, a admission) ([]*grant, error) {
 	sess, err := o.sessions.get(ctx, o)
 	if err != nil {
 		o.unreserve(reserved...)
@@ -25,7 +25,7 @@ func (o *Ownership) claim(ctx context.Context, name string, reserved []*reservat
 	}
 	sess.claimBegins()
 	c := &claimer{
-		o: o, session: sess, bucket: b, started: o.clock.Now(),
+		o: o, session: sess, bucket: b, admission: a, started: o.clock.Now(),
 		sessions: map[ID]sessionStatus{}, unknown: unknownReporter{o: o, op: "claim", on: name},
 	}
 	got, rest, err := c.run(ctx, reserved)
@@ -88,14 +88,15 @@ var canceled = func() context.Context {
 
 // claimer runs one claim while it holds the bucket's lock.
 type claimer struct {
-	o        *Ownership
-	session  *session
-	bucket   *bucket
-	started  time.Time
-	rows     map[string]Grant     // as last read
-	sessions map[ID]sessionStatus // the holders' sessions, each read once
-	unknown  unknownReporter
-	unlocked bool // the caller must not unlock the bucket; see checkSession and abandon
+	o         *Ownership
+	session   *session
+	bucket    *bucket
+	admission admission
+	started   time.Time
+	rows      map[string]Grant     // as last read
+	sessions  map[ID]sessionStatus // the holders' sessions, each read once
+	unknown   unknownReporter
+	unlocked  bool // the caller must not unlock the bucket; see checkSession and abandon
 }
 
 // sessionStatus is the result of checking a holder's session.
@@ -128,7 +129,8 @@ func (c *claimer) run(ctx context.Context, reserved []*reservation) (got []*gran
 	fail := func(err error) ([]*grant, []*reservation, error) {
 		return nil, reserved, errors.Join(append(held, acquireError(wanted, err))...)
 	}
-	if c.rows = c.bucket.cachedFree(wanted); c.rows != nil {
+	rows, admitted := c.knownRows(wanted)
+	if c.rows = rows; rows != nil {
 		next = noRead
 	}
 	for {
@@ -162,6 +164,10 @@ func (c *claimer) run(ctx context.Context, reserved []*reservation) (got []*gran
 			return nil, reserved, errors.Join(held...)
 		}
 		wanted = free
+		if !admitted && c.mustQueue(ctx) {
+			return nil, reserved, &queuedError{row: c.rows[wanted[0].resource]}
+		}
+		admitted = false // a refusal means that another process has claimed since
 		claim := c.build(wanted)
 		switch res := c.send(ctx, claim); {
 		case res.Outcome == ownership.Applied:
@@ -308,12 +314,14 @@ func (c *claimer) granted(claim Claim, reserved []*reservation) []*grant {
 	for _, s := range reserved {
 		c.bucket.setFree(s.resource, false, false)
 		g := &grant{resource: s.resource, bucket: c.bucket.name, token: claim.Next, attempt: claim.Attempt, session: c.session, reservation: s}
+		g.single = c.admission.single
 		g.driver = ownership.NewDriver(ownership.DriverConfig{
 			Resource: s.resource, Owner: o.owner, Token: claim.Next, Stall: o.timing.Stall, Delay: o.cfg.LockDelay, Hooks: o.hooks, Clock: o.clock,
 			Free: func(done func(error)) { o.releases.push(o, g, done) },
 		})
 		o.mu.Lock()
 		s.grant = g
+		close(s.claimed)
 		o.mu.Unlock()
 		got = append(got, g)
 	}

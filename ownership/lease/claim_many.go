@@ -13,7 +13,7 @@ import (
 // TryAcquireMany makes one attempt to acquire each resource. Resources of one bucket are claimed together under
 // one token, with one request per Limits.MaxBatch of them. It returns the acquired tenures in the order given, and
 // joined errors that cover every other resource, with a *[ownership.HeldError] for each held one. An invalid or
-// repeated name fails the call before anything is sent.
+// repeated name fails the call before anything is sent. It ignores the queues of waiters.
 func (o *Ownership) TryAcquireMany(ctx context.Context, resources []string) ([]*ownership.Tenure, error) {
 	if err := checkMany(resources); err != nil {
 		return nil, fmt.Errorf("acquiring: %w", err)
@@ -36,7 +36,7 @@ func (o *Ownership) TryAcquireMany(ctx context.Context, resources []string) ([]*
 		work.Go(func() {
 			defer func() { <-semaphore }()
 			for batch := range slices.Chunk(reserved, o.limits.MaxBatch) {
-				grants, err := o.claim(ctx, bucket, batch)
+				grants, err := o.claim(ctx, bucket, batch, admission{})
 				mu.Lock()
 				for _, g := range grants {
 					got[g.resource] = g.driver.Tenure()

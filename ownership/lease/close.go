@@ -71,6 +71,8 @@ func (o *Ownership) close(ctx context.Context) error {
 		}
 	}
 
+	o.tickets.flush(ctx)
+
 	// Cancel whatever is still in flight.
 	open := fmt.Errorf("%w before its outcome was known: %w", ownership.ErrClosed, ownership.ErrUnknown)
 	o.releases.close(o, open)

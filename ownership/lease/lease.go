@@ -43,6 +43,10 @@ type Ownership struct {
 	releases     releaseQueue
 	pollers      pollers
 
+	lines         lines
+	tickets       *ticketStore
+	releaseChecks releaseChecks
+
 	mu        sync.Mutex
 	calls     int           // API calls in progress
 	abandoned int           // abandoned claims being resolved
@@ -65,7 +69,9 @@ func New(cfg Config) (*Ownership, error) {
 		owner: ownership.NewOwner(cfg.Owner), closed: make(chan struct{}), reserved: map[string]*reservation{}, paused: map[string]time.Time{},
 	}
 	o.limits.MaxBatch = max(o.limits.MaxBatch, 1)
-	o.hints, _ = cfg.Store.(hint.Store)
+	o.hints = hint.Of(cfg.Store)
+	o.tickets = newTicketStore(o)
+	o.lines.byResource = map[string]*line{}
 	o.pollers.bySession = map[ID]*poller{}
 	o.ownerText = o.owner.String()
 	o.closing, o.beginClosing = context.WithCancelCause(context.Background())
@@ -82,73 +88,6 @@ func (o *Ownership) Session() string {
 		return s.id.String()
 	}
 	return ""
-}
-
-// Acquire implements [ownership.Ownership].
-func (o *Ownership) Acquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
-	fail := func(err error) (*ownership.Tenure, error) {
-		return nil, fmt.Errorf("acquiring %s: %w", resource, err)
-	}
-	if err := ownership.CheckResource(resource); err != nil {
-		return nil, fmt.Errorf("acquiring: %w", err)
-	}
-	ctx, leave, err := o.enter(ctx)
-	if err != nil {
-		return fail(err)
-	}
-	defer leave()
-	backoff := newBackoff(o.cfg.PollEvery)
-	failures := 0
-	began := o.clock.Now()
-	for {
-		t, err := o.acquireOnce(ctx, resource)
-		if err == nil {
-			return t, nil
-		}
-		held := (*heldError)(nil)
-		switch {
-		case ctx.Err() != nil:
-			return fail(withCause(ctx, err))
-		case errors.Is(err, ownership.ErrInvalid): // a permanent store error
-			return fail(err)
-		case errors.As(err, &held):
-			backoff.Reset()
-			failures = 0
-			if o.waitFor(ctx, held.grant) != nil {
-				return fail(withCause(ctx, held))
-			}
-		default:
-			// Retrying is safe: claim has resolved its request or passed it to the background.
-			failures++
-			e := ownership.TroubleEvent{Resource: resource, Owner: o.owner, Attempt: failures, Waited: o.clock.Now().Sub(began), Err: err}
-			ownership.Each(o.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
-			if backoff.Wait(ctx) != nil {
-				return fail(withCause(ctx, err))
-			}
-		}
-	}
-}
-
-// acquireOnce makes one attempt, after any other claim or tenure of the resource in this process has ended.
-func (o *Ownership) acquireOnce(ctx context.Context, resource string) (*ownership.Tenure, error) {
-	s, err := o.reserve(ctx, resource, true)
-	if err != nil {
-		return nil, err
-	}
-	got, err := o.claim(ctx, o.store.Bucket(resource), []*reservation{s})
-	if len(got) == 0 {
-		return nil, err
-	}
-	return got[0].driver.Tenure(), nil
-}
-
-// TryAcquire implements [ownership.Ownership].
-func (o *Ownership) TryAcquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
-	got, err := o.TryAcquireMany(ctx, []string{resource})
-	if len(got) == 1 {
-		return got[0], nil
-	}
-	return nil, err
 }
 
 // enter registers an API call and returns a context that Close cancels.
@@ -210,10 +149,8 @@ var errNoAnswer = errors.New("the store did not answer within Timing.RequestTime
 // Driver returns the driver of the tenure that this process has of resource, or
 // nil. It is for the test kit of package memory.
 func (o *Ownership) Driver(_ kit.Key, resource string) *ownership.Driver {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if s := o.reserved[resource]; s != nil && s.grant != nil {
-		return s.grant.driver
+	if g := o.grantOf(resource); g != nil {
+		return g.driver
 	}
 	return nil
 }

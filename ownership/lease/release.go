@@ -155,6 +155,7 @@ func (o *Ownership) release(ctx context.Context, name string, batch []pendingRel
 	rows := map[*session][]Grant{}
 	for _, p := range batch {
 		rows[p.grant.session] = append(rows[p.grant.session], p.grant.row())
+		o.releaseChecks.start(o, p.grant)
 	}
 	results := map[*session]error{}
 	b, err := o.buckets.lock(ctx, name)

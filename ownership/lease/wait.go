@@ -3,59 +3,232 @@ package lease
 import (
 	"context"
 	"errors"
+	"time"
 
+	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// waitFor returns nil when a claim may succeed: the row is free, or its holder's session has ended. It uses plain reads,
-// and the claim decides. It returns an error only when ctx ends.
-func (o *Ownership) waitFor(ctx context.Context, seen Grant) error {
-	w := o.newWaiter(seen.Resource)
-	defer w.close()
-	w.follow(seen.Session, true)
+// turn is a waiter's permission to claim without regard to the queue.
+type turn struct {
+	seen    *Bucket  // the read that found the resource vacant, or nil
+	skipped []ticket // the waiters ahead, which have left it vacant for too long
+}
+
+// wait is one stretch of waiting in a place. It uses plain reads, and the claim decides.
+type wait struct {
+	*place
+	waiter *waiter
+
+	row   Grant   // as last read
+	known bool    // row may still be current
+	alive bool    // the session of row, as last read
+	seen  *Bucket // the answer of the last poll, if it read the row
+}
+
+// await joins the queue and waits. It returns a turn when the resource is vacant and this process is next. It returns no
+// turn when an ordinary attempt has to look into the row, such as one of an expired session. row is the grant that the last
+// attempt found, if any. await fails only when ctx ends or the queue is full.
+func (p *place) await(ctx context.Context, row Grant) (*turn, error) {
+	w := &wait{place: p, waiter: p.o.newWaiter(p.resource), row: Grant{Resource: p.resource}}
+	defer w.waiter.close()
+	if !row.Free() {
+		w.observe(row)
+	}
+	if _, err := p.sync(ctx); err != nil {
+		return nil, err
+	}
 	for {
-		limit := ownership.MaxTTL
-		ready, dead := o.deadSessions.known(seen.Session)
-		if dead {
-			limit = o.clock.Until(ready)
-		}
-		alive, err := w.wait(ctx, limit)
-		if err != nil || dead && !o.clock.Now().Before(ready) {
-			return err
-		}
-		switch row, err := o.peek(ctx, seen); {
+		err := w.poll(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return nil, context.Cause(ctx)
+		case errors.Is(err, ownership.ErrQueueFull):
+			return nil, err
 		case errors.Is(err, ownership.ErrInvalid): // the claim reports it
-			return nil
+			return nil, nil
 		case err != nil:
-			w.readFailed()
-		case row.Attempt == seen.Attempt:
-			if !alive && !dead {
-				return nil
-			}
-		case row.Free() || row.Session.IsZero() || o.isOurs(row.Session):
-			return nil
-		default:
-			// Another waiter won, so wait for that one. A claim here would cost N waiters N linearizable reads at
-			// each of N handovers.
-			seen = row
-			w.follow(seen.Session, true)
+			w.waiter.readFailed()
+		case w.needsAttempt():
+			return nil, nil
+		}
+		if !w.claimable() {
+			p.vacant = time.Time{}
+			continue
+		}
+		if t := w.takeTurn(ctx); t != nil && err == nil {
+			return t, nil
 		}
 	}
 }
 
-// peek rereads a row with a plain read. It returns last if the store's answer leaves the row out.
-func (o *Ownership) peek(ctx context.Context, last Grant) (Grant, error) {
+// poll sleeps, and then reads only what can tell this waiter something new.
+func (w *wait) poll(ctx context.Context) error {
+	w.seen = nil
+	if w.known && !w.claimable() && (!w.joined.Load() || w.pace.slow(w.o) || !w.o.tickets.available()) {
+		return w.pollLongHold(ctx)
+	}
+	if err := retry.Sleep(ctx, min(w.interval(), w.untilClaim())); err != nil {
+		return err
+	}
+	if len(w.ahead) == 0 {
+		return w.pollAsFirst(ctx)
+	}
+	return w.pollFromBehind(ctx)
+}
+
+// pollLongHold polls the row as a Watch does, and shares requests with the process's other waiters.
+func (w *wait) pollLongHold(ctx context.Context) (err error) {
+	limit := w.untilClaim()
+	if w.o.tickets.available() {
+		limit = min(limit, w.untilSync())
+	}
+	if w.alive, err = w.waiter.wait(ctx, limit); err != nil {
+		return err
+	}
+	changed, err := w.readRow(ctx)
+	if err == nil && (changed || w.claimable() || w.syncDue()) {
+		_, err = w.sync(ctx)
+	}
+	return err
+}
+
+// pollAsFirst polls the row. Another holder means that the queue is not as it was read.
+func (w *wait) pollAsFirst(ctx context.Context) error {
+	changed, err := w.readRow(ctx)
+	if err == nil && !w.claimable() && (changed || w.syncDue()) {
+		_, err = w.sync(ctx)
+	}
+	return err
+}
+
+// pollFromBehind polls the queue. The row matters only if the queue has stopped or this waiter has become the first.
+func (w *wait) pollFromBehind(ctx context.Context) error {
+	moved, err := w.sync(ctx)
+	if err != nil {
+		return err
+	}
+	if moved && len(w.ahead) > 0 {
+		w.known = false
+		w.waiter.close()
+		return nil
+	}
+	_, err = w.readRow(ctx)
+	return err
+}
+
+func (w *wait) interval() time.Duration {
+	if !w.joined.Load() {
+		return retry.Jitter(w.o.cfg.PollEvery)
+	}
+	return w.pace.interval(w.o, len(w.ahead))
+}
+
+// untilSync returns the time until the ticket must be read back or refreshed.
+func (w *wait) untilSync() time.Duration {
+	if left := w.o.clock.Until(w.refreshAt); w.confirmed && left > 0 {
+		return left
+	}
+	return retry.Jitter(w.o.cfg.PollEvery)
+}
+
+// untilClaim returns the time until a dead holder's delay or the patience of the waiters ahead runs out.
+func (w *wait) untilClaim() time.Duration {
+	var at time.Time
+	if !w.vacant.IsZero() {
+		at = w.vacant.Add(w.o.skipDelay(w.ahead))
+	} else if ready, dead := w.o.deadSessions.known(w.row.Session); dead && w.known {
+		at = ready
+	}
+	if left := w.o.clock.Until(at); !at.IsZero() && left > 0 {
+		return left
+	}
+	return ownership.MaxTTL
+}
+
+// readRow reads the resource's row, and reports whether it has changed.
+func (w *wait) readRow(ctx context.Context) (changed bool, err error) {
+	state, err := w.o.peekBucket(ctx, w.resource)
+	row, known := state.Row(w.resource)
+	if err != nil || !known {
+		return false, err
+	}
+	if !state.Partial {
+		w.seen = &state
+	}
+	if w.known && row.Attempt == w.row.Attempt {
+		return false, nil
+	}
+	// If another waiter has won, wait for that one. A claim here would cost N waiters N linearizable reads at each of
+	// N handovers.
+	w.observe(row)
+	if !row.Free() {
+		w.holder.Store(heldBy(row, state.Fence))
+	}
+	return true, nil
+}
+
+// observe records a new state of the row.
+func (w *wait) observe(row Grant) {
+	w.row = row
+	w.known = true
+	w.alive = true
+	w.pace.changed = w.o.clock.Now()
+	w.waiter.follow(row.Session, true)
+}
+
+// claimable reports whether the row is free, or belongs to a dead session whose delay has passed.
+func (w *wait) claimable() bool {
+	if !w.known || w.row.Free() {
+		return w.known
+	}
+	ready, dead := w.o.deadSessions.known(w.row.Session)
+	return dead && !w.o.clock.Now().Before(ready)
+}
+
+// needsAttempt reports whether the row names no session, this process's session, or an expired one without a certificate.
+func (w *wait) needsAttempt() bool {
+	if !w.known || w.row.Free() {
+		return false
+	}
+	_, dead := w.o.deadSessions.known(w.row.Session)
+	return !dead && (!w.alive || w.row.Session.IsZero() || w.row.Session == w.o.sessionID())
+}
+
+// takeTurn returns nil while a vacant resource is left to the waiters ahead.
+func (w *wait) takeTurn(ctx context.Context) *turn {
+	o := w.o
+	if w.vacant.IsZero() {
+		w.vacant = o.clock.Now()
+	}
+	vacantFor := o.clock.Now().Sub(w.vacant)
+	w.ahead = o.dropDead(ctx, w.resource, w.ahead)
+	if vacantFor < o.skipDelay(w.ahead) {
+		return nil
+	}
+	return &turn{seen: w.seen, skipped: w.ahead}
+}
+
+// peekBucket reads a resource's row and its fence with a plain read.
+func (o *Ownership) peekBucket(ctx context.Context, resource string) (Bucket, error) {
 	ctx, cancel := o.request(ctx)
 	defer cancel()
-	state, err := o.store.Peek(ctx, o.store.Bucket(last.Resource), []string{last.Resource})
+	return o.store.Peek(ctx, o.store.Bucket(resource), []string{resource})
+}
+
+// peek rereads a row with a plain read. It returns last if the store's answer leaves the row out.
+func (o *Ownership) peek(ctx context.Context, last Grant) (Grant, error) {
+	state, err := o.peekBucket(ctx, last.Resource)
 	if row, known := state.Row(last.Resource); known {
 		return row, err
 	}
 	return last, err
 }
 
-// isOurs reports whether id is this process's session.
-func (o *Ownership) isOurs(id ID) bool {
-	s := o.sessions.current()
-	return s != nil && s.id == id
+// sessionID returns the id of this process's session, or zero.
+func (o *Ownership) sessionID() ID {
+	if s := o.sessions.current(); s != nil {
+		return s.id
+	}
+	return ID{}
 }

@@ -42,4 +42,6 @@ const (
 	OpGrants      = faults.OpGrants
 	OpPeek        = faults.OpPeek
 	OpPeekSession = faults.OpPeekSession
+	OpPutHint     = faults.OpPutHint
+	OpHints       = faults.OpHints
 )

@@ -109,6 +109,9 @@ func (s *Store) Client(name string) *Store {
 
 var _ lease.Store = (*data)(nil)
 
+// HintStore implements [hint.Provider].
+func (d *data) HintStore() hint.Store { return &d.hints }
+
 func (d *data) Limits() lease.Limits {
 	return lease.Limits{MaxBatch: d.opts.MaxBatch, KeepsRows: d.opts.Buckets > 0}
 }

@@ -2,6 +2,7 @@ package leasestore
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/scylladb/gocqlx/v2/qb"
 
@@ -51,5 +52,8 @@ func (s *Store) Hints(ctx context.Context, scope string) (map[string]string, err
 
 func (s *Store) sendHint(ctx context.Context, scope string, stmt cqlclient.Statement) ([]hintRow, error) {
 	res, err := cqlclient.Read(ctx, s.client, s.bucketRoute(scope), s.client.Quorum, (*hintRow).destinations, stmt)
+	if cqlclient.CauseOf(err) == cqlclient.CauseMissingTable {
+		return nil, fmt.Errorf("%w: %w", hint.ErrNoTable, storeError(err))
+	}
 	return res.Rows, storeError(err)
 }

@@ -162,11 +162,13 @@ func (s *Store) Observe(f func(Request)) {
 	s.observe = f
 }
 
-// Counts returns how many requests of each kind this client has started.
+// Counts returns how many requests of each kind this client has started, except those of [Store.HintCounts].
 func (s *Store) Counts() map[Op]int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return maps.Clone(s.counts)
+	counts := maps.Clone(s.counts)
+	maps.DeleteFunc(counts, func(op Op, _ int) bool { return op.isHint() })
+	return counts
 }
 
 // begin counts the request, tells the observer and picks what will happen to it.
@@ -178,7 +180,7 @@ func (s *Store) begin(req Request) Fault {
 	s.counts[req.Op]++
 	observe := s.observe
 	s.mu.Unlock()
-	if observe != nil {
+	if observe != nil && !req.Op.isHint() {
 		observe(req)
 	}
 	s.mu.Lock()
@@ -189,7 +191,7 @@ func (s *Store) begin(req Request) Fault {
 	var hit Fault
 	kept := s.injected[:0]
 	for _, x := range s.injected {
-		if (x.Op == "" || x.Op == req.Op) && (x.If == nil || x.If(req)) {
+		if (x.Op == "" && !req.Op.isHint() || x.Op == req.Op) && (x.If == nil || x.If(req)) {
 			if x.Nth--; x.Nth <= 0 {
 				if hit.Mode == "" {
 					hit = *x
@@ -210,7 +212,7 @@ func (s *Store) answered(req Request, o ownership.Outcome, err error) {
 	s.mu.Lock()
 	observe := s.observe
 	s.mu.Unlock()
-	if observe != nil {
+	if observe != nil && !req.Op.isHint() {
 		req.Answered, req.Outcome, req.Err = true, o, err
 		observe(req)
 	}

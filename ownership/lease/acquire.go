@@ -1,0 +1,114 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Acquire implements [ownership.Ownership]. Processes are served in order of arrival if the store keeps queues, and so are
+// the calls of one process; see the package documentation. Past [MaxWaiters] it fails with [ownership.ErrQueueFull].
+func (o *Ownership) Acquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
+	fail := func(err error) (*ownership.Tenure, error) {
+		return nil, fmt.Errorf("acquiring %s: %w", resource, err)
+	}
+	if err := ownership.CheckResource(resource); err != nil {
+		return nil, fmt.Errorf("acquiring: %w", err)
+	}
+	ctx, leave, err := o.enter(ctx)
+	if err != nil {
+		return fail(err)
+	}
+	defer leave()
+	p, leaveLine, err := o.lines.enter(ctx, o, resource)
+	if err != nil {
+		return fail(err)
+	}
+	defer leaveLine()
+	t, err := o.acquire(ctx, p)
+	if err != nil {
+		return fail(err)
+	}
+	p.leave(t.Token())
+	return t, nil
+}
+
+// acquire alternates between attempts and waiting, as the first call of its line.
+func (o *Ownership) acquire(ctx context.Context, p *place) (*ownership.Tenure, error) {
+	backoff := newBackoff(o.cfg.PollEvery)
+	failures := 0
+	began := o.clock.Now()
+	var next *turn
+	for {
+		t, err := o.acquireOnce(ctx, p.resource, next)
+		if err == nil {
+			return t, nil
+		}
+		next = nil
+		held, isHeld := errors.AsType[*heldError](err)
+		queued, isQueued := errors.AsType[*queuedError](err)
+		var row Grant
+		switch {
+		case ctx.Err() != nil && isQueued:
+			return nil, p.gaveUp(ctx)
+		case ctx.Err() != nil:
+			return nil, withCause(ctx, err)
+		case errors.Is(err, ownership.ErrInvalid): // a permanent store error
+			return nil, err
+		case isHeld:
+			p.holder.Store(held)
+			p.vacant = time.Time{}
+			row = held.grant
+		case isQueued:
+			row = queued.row
+		default:
+			// Retrying is safe: claim has resolved its request or passed it to the background.
+			failures++
+			e := ownership.TroubleEvent{Resource: p.resource, Owner: o.owner, Attempt: failures, Waited: o.clock.Now().Sub(began), Err: err}
+			ownership.Each(o.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+			if backoff.Wait(ctx) != nil {
+				return nil, withCause(ctx, err)
+			}
+			continue
+		}
+		backoff.Reset()
+		failures = 0
+		next, err = p.await(ctx, row)
+		if ctx.Err() != nil {
+			return nil, p.gaveUp(ctx)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+// acquireOnce makes one attempt, after any other claim or tenure of the resource in this process has ended.
+func (o *Ownership) acquireOnce(ctx context.Context, resource string, t *turn) (*ownership.Tenure, error) {
+	s, err := o.reserve(ctx, resource, true)
+	if err != nil {
+		return nil, err
+	}
+	return o.claimOne(ctx, s, t)
+}
+
+// claimOne claims a reserved resource. Without a turn, it returns a *queuedError instead of overtaking other processes.
+func (o *Ownership) claimOne(ctx context.Context, s *reservation, t *turn) (*ownership.Tenure, error) {
+	a, err := o.admit(ctx, s.resource, t)
+	if err != nil {
+		o.unreserve(s)
+		return nil, err
+	}
+	defer a.finish()
+	got, err := o.claim(ctx, o.store.Bucket(s.resource), []*reservation{s}, a)
+	if len(got) == 0 {
+		return nil, err
+	}
+	if t != nil {
+		o.markSkipped(s.resource, t.skipped)
+	}
+	return got[0].driver.Tenure(), nil
+}

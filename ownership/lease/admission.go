@@ -1,0 +1,168 @@
+package lease
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// admission says how the claim of one resource treats the queue. The zero value ignores it.
+//
+// A claim that has not waited its turn must know that nobody waits, and must not spend a round trip on that:
+//
+//   - The queue is read in parallel with the claim's first request.
+//   - A claim of a row that is cached as free sends no read first. It relies on a read that ran in parallel with the
+//     release. If nobody waited then, and the fence has not moved since, nobody has had a reason to join.
+type admission struct {
+	// single is set for Acquire and TryAcquire. The release of their grants reads the queue.
+	single bool
+	// check is the read that must find no waiter. It is nil if the claim need not ask.
+	check *queueCheck
+	// emptyAtRelease lets the claim of a row that is cached as free go ahead without check.
+	emptyAtRelease bool
+	// seen is the bucket as the caller has just read it, or nil.
+	seen *Bucket
+}
+
+// queuedError says that a claim was not sent because other calls wait for the resource. It never leaves this package.
+type queuedError struct {
+	row Grant // free, or of a dead holder
+}
+
+func (*queuedError) Error() string { return "other calls wait for the resource" }
+
+// queueCheck is a read of a queue in the background.
+type queueCheck struct {
+	resource string
+	started  time.Time
+	cancel   context.CancelFunc
+	done     chan struct{}
+	others   bool // other processes wait; set before done is closed
+}
+
+// checkValidity is how long the read at a release stands in for a new one.
+const checkValidity = 100 * time.Millisecond
+
+// admit returns the admission of a claim, which has waited its turn unless t is nil. It returns a *queuedError if this
+// process has just released the resource and others were waiting.
+func (o *Ownership) admit(ctx context.Context, resource string, t *turn) (admission, error) {
+	a := admission{single: true}
+	last := o.releaseChecks.take(resource)
+	if t != nil {
+		a.seen = t.seen
+		return a, nil
+	}
+	if last != nil && o.tickets.available() {
+		a.emptyAtRelease = !o.othersWait(ctx, last)
+	}
+	switch {
+	case !o.tickets.available():
+	case last == nil || o.clock.Now().Sub(last.started) > checkValidity:
+		a.check = o.startCheck(resource, func() {})
+	case a.emptyAtRelease:
+		a.check = last
+	default:
+		return a, &queuedError{row: Grant{Resource: resource}}
+	}
+	return a, nil
+}
+
+// finish stops a read that the claim did not need.
+func (a admission) finish() {
+	if a.check != nil {
+		a.check.cancel()
+		<-a.check.done
+	}
+}
+
+// knownRows returns the wanted rows if the claim needs no read first, and whether it then needs no check of the queue.
+func (c *claimer) knownRows(wanted []*reservation) (rows map[string]Grant, admitted bool) {
+	a := c.admission
+	switch {
+	case a.seen != nil:
+		return c.bucket.update(*a.seen, wanted), true
+	case a.check == nil || a.emptyAtRelease && !c.o.lines.hasTicket(a.check.resource):
+		rows = c.bucket.cachedFree(wanted)
+		return rows, rows != nil
+	}
+	return nil, false
+}
+
+// mustQueue reports whether the claim has to leave a vacant resource to its waiters. A ticket of this process counts too:
+// either it belongs to another call, or the caller has to wait its turn.
+func (c *claimer) mustQueue(ctx context.Context) bool {
+	check := c.admission.check
+	if check == nil || c.bucket.fence == 0 { // nobody waits for a resource that has never been granted
+		return false
+	}
+	return c.o.lines.hasTicket(check.resource) || c.o.othersWait(ctx, check)
+}
+
+// startCheck starts a read of the queue, and calls finished after it.
+func (o *Ownership) startCheck(resource string, finished func()) *queueCheck {
+	ctx, cancel := context.WithCancel(o.background)
+	check := &queueCheck{resource: resource, started: o.clock.Now(), cancel: cancel, done: make(chan struct{})}
+	o.goroutines.Go(func() {
+		defer finished()
+		defer close(check.done)
+		defer cancel()
+		q, ok := o.tickets.read(ctx, resource)
+		check.others = ok && len(q.without(o.ownerText)) > 0
+	})
+	return check
+}
+
+// othersWait returns the result of a check. A read that is late counts as failed.
+func (o *Ownership) othersWait(ctx context.Context, check *queueCheck) bool {
+	grace := time.NewTimer(hintGrace)
+	defer grace.Stop()
+	select {
+	case <-check.done:
+		return check.others
+	case <-grace.C:
+		o.tickets.trip(check.resource)
+		return false
+	case <-ctx.Done():
+		return true // the claim must not be sent
+	}
+}
+
+// releaseChecks keeps the reads that ran in parallel with releases, until the resource is acquired again.
+type releaseChecks struct {
+	mu         sync.Mutex
+	byResource map[string]*queueCheck
+	running    int
+}
+
+// maxReleaseChecks bounds the reads in flight during a mass release. Without one, the next claim reads its row first.
+const maxReleaseChecks = 4 * concurrency
+
+// start reads the queue of a grant that is about to be released.
+func (r *releaseChecks) start(o *Ownership, g *grant) {
+	if !g.single || o.closing.Err() != nil || !o.tickets.available() {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.running >= maxReleaseChecks {
+		return
+	}
+	if r.byResource == nil || len(r.byResource) >= maxCached {
+		r.byResource = map[string]*queueCheck{}
+	}
+	r.running++
+	r.byResource[g.resource] = o.startCheck(g.resource, func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.running--
+	})
+}
+
+// take removes and returns the read of the resource's last release, or nil.
+func (r *releaseChecks) take(resource string) *queueCheck {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	check := r.byResource[resource]
+	delete(r.byResource, resource)
+	return check
+}

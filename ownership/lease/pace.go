@@ -1,0 +1,66 @@
+package lease
+
+import (
+	"math/rand/v2"
+	"time"
+)
+
+// pace sets a waiter's poll interval from its position and from how fast the queue moves. A waiter sleeps for half of the
+// time that it expects to wait, so the number of its reads grows with the logarithm of the queue's length.
+type pace struct {
+	turn    time.Duration // the estimated time from one grant to the next; 0: unknown
+	moved   time.Time     // when the queue last moved
+	changed time.Time     // when the queue or the resource's row last changed
+}
+
+// minPoll is the shortest poll interval of a process that waits for one resource.
+const minPoll = 4 * time.Millisecond
+
+func (p *pace) start(o *Ownership) {
+	now := o.clock.Now()
+	*p = pace{moved: now, changed: now}
+}
+
+// advanced records that waiters have been served. The estimate falls at once and rises slowly, because a waiter that
+// oversleeps delays everybody behind it.
+func (p *pace) advanced(o *Ownership, positions int) {
+	now := o.clock.Now()
+	sample := now.Sub(p.moved) / time.Duration(max(positions, 1))
+	switch {
+	case sample >= longHold(o): // the end of a long hold says nothing about the next one
+		p.turn = 0
+	case p.turn == 0 || sample < p.turn:
+		p.turn = sample
+	default:
+		p.turn += (sample - p.turn) / 4
+	}
+	p.moved = now
+	p.changed = now
+}
+
+// longHold is the time after which the first waiter's interval has grown to PollEvery.
+func longHold(o *Ownership) time.Duration { return 4 * o.cfg.PollEvery }
+
+// shortestPoll grows with the number of resources that the process waits for, which bounds its total rate.
+func shortestPoll(o *Ownership) time.Duration {
+	return minPoll * time.Duration(max(o.lines.tickets.Load(), 1))
+}
+
+// slow reports whether polling more often than PollEvery is not worth its cost.
+func (p *pace) slow(o *Ownership) bool {
+	return o.clock.Now().Sub(p.changed) >= longHold(o) || shortestPoll(o) >= o.cfg.PollEvery
+}
+
+// interval returns the time until the next poll of a waiter that has position others ahead of it.
+func (p *pace) interval(o *Ownership, position int) time.Duration {
+	poll := o.cfg.PollEvery
+	unchanged := o.clock.Now().Sub(p.changed)
+	d := max(p.turn/8, unchanged/4)
+	if position > 0 {
+		d = max(p.turn, unchanged, 2*minPoll) * time.Duration(2*position-1) / 4
+	}
+	// The waiters ahead may all give up, or be much faster than expected.
+	longest := min(max(poll*time.Duration(position)/4, poll), max(poll, 2*time.Second))
+	d = min(max(d, shortestPoll(o)), longest)
+	return d - rand.N(d/4+1)
+}

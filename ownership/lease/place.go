@@ -1,0 +1,156 @@
+package lease
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// MaxWaiters is how many processes can wait for one resource. An Acquire that finds that many in the queue fails with
+// [ownership.ErrQueueFull]. All goroutines of a process count as one.
+const MaxWaiters = 1000
+
+// place is this process's place in the queue for one resource.
+type place struct {
+	o        *Ownership
+	resource string
+
+	// Other calls read these two.
+	joined atomic.Bool
+	holder atomic.Pointer[heldError] // the last one seen
+
+	placeState
+}
+
+// placeState lasts from joining the queue to leaving it.
+type placeState struct {
+	mine      ticket    // as last written
+	confirmed bool      // a read has shown mine
+	losses    int       // writes that did not show
+	refreshAt time.Time // when mine must be written again
+	ahead     []ticket  // as last read; empty while queues are unavailable
+	lastToken ownership.Token
+	pace      pace
+	vacant    time.Time // since when the resource has been vacant and the queue has not moved, or zero
+}
+
+// sync reads the queue, and joins it or writes the ticket again if that is needed. It reports whether a waiter has been
+// served since the last read. Its only error is a full queue.
+func (p *place) sync(ctx context.Context) (moved bool, err error) {
+	o := p.o
+	position := len(p.ahead)
+	p.ahead = nil
+	if !o.tickets.available() {
+		return false, nil
+	}
+	q, ok := o.tickets.read(ctx, p.resource)
+	if !ok {
+		return false, nil
+	}
+	moved = p.joined.Load() && q.lastToken > p.lastToken
+	p.lastToken = max(p.lastToken, q.lastToken)
+	if err := p.keepTicket(ctx, q); err != nil {
+		return false, err
+	}
+	p.ahead = q.ahead(p.mine)
+	if moved {
+		p.pace.advanced(o, position-len(p.ahead))
+		p.vacant = time.Time{}
+	}
+	return moved, nil
+}
+
+// keepTicket makes sure that the queue has this process's ticket.
+func (p *place) keepTicket(ctx context.Context, q queue) error {
+	o := p.o
+	stored := q.slots[p.mine.slot]
+	found := stored.Owner == o.ownerText && stored.Number == p.mine.Number
+	switch {
+	case !p.joined.Load():
+		if n := len(q.without(o.ownerText)); n >= MaxWaiters {
+			return queueFullError(n)
+		}
+		p.mine = ticket{
+			State: ticketWaiting, Number: q.lastNumber + 1, Owner: o.ownerText,
+			Since: time.Now().UnixMilli(), Patience: o.patience(), slot: q.pickSlot(o.ownerText, 0),
+		}
+		p.pace.start(o)
+		p.joined.Store(true)
+		o.lines.tickets.Add(1)
+	case found && stored.State == ticketWaiting:
+		p.confirmed = true
+		if !p.refreshDue() {
+			return nil
+		}
+	case found && stored.State == ticketSkipped:
+		p.mine.Patience = min(2*p.mine.Patience, maxPatienceFactor*o.patience())
+	default: // overwritten or expired
+		p.confirmed = false
+		p.losses++
+		p.mine.slot = q.pickSlot(o.ownerText, p.losses)
+	}
+	p.write(ctx, q)
+	return nil
+}
+
+func queueFullError(waiting int) error {
+	rule := fmt.Sprintf("must be below %d (lease.MaxWaiters)", MaxWaiters)
+	remedy := "try again later, or spread the work over more resources"
+	return fmt.Errorf("%w: %w", ownership.ErrQueueFull, ownership.Invalid("the number of waiting processes", waiting, rule, remedy))
+}
+
+// A ticket lasts as long as a session. A process with many tickets makes them last longer, so that it refreshes less
+// than one a second.
+const (
+	ticketTTLStep = 4 * time.Second
+	maxTicketTTL  = time.Hour
+)
+
+func (p *place) write(ctx context.Context, q queue) {
+	o := p.o
+	t := &p.mine
+	t.Session = o.sessionID()
+	t.Token = p.lastToken
+	t.TTL = max(o.timing.TTL, min(time.Duration(o.lines.tickets.Load())*ticketTTLStep, maxTicketTTL))
+	// The step of 2 also overrides a write in flight that ends the slot's ticket. The clock overrides expired cells,
+	// whose versions cannot be read.
+	t.Version = max(time.Now().UnixMicro(), t.Version+2, q.slots[t.slot].Version+2)
+	p.refreshAt = o.clock.Now().Add(t.TTL/3 + rand.N(t.TTL/6))
+	if !o.tickets.write(ctx, p.resource, *t) {
+		p.refreshAt = time.Time{}
+	}
+}
+
+func (p *place) refreshDue() bool {
+	return !p.o.clock.Now().Before(p.refreshAt) || p.mine.Session != p.o.sessionID()
+}
+
+// syncDue reports whether the ticket needs a call of sync, whatever happens to the resource.
+func (p *place) syncDue() bool { return !p.confirmed || p.refreshDue() }
+
+// leave ends the ticket in the background. granted is the token that the process has got, or 0.
+func (p *place) leave(granted ownership.Token) {
+	if p.joined.Swap(false) {
+		p.o.lines.tickets.Add(-1)
+		left := p.mine.ended(ticketLeft)
+		left.Token = max(p.lastToken, granted)
+		p.o.tickets.end(p.resource, []ticket{left})
+	}
+	p.holder.Store(nil)
+	p.placeState = placeState{}
+}
+
+// gaveUp returns the error of a waiting call whose context has ended. It names the holder if one is known.
+func (p *place) gaveUp(ctx context.Context) error {
+	if g := p.o.grantOf(p.resource); g != nil {
+		return notReleasedError(ctx, g)
+	}
+	if held := p.holder.Load(); held != nil {
+		return withCause(ctx, held)
+	}
+	return context.Cause(ctx)
+}

@@ -1,0 +1,66 @@
+package lease
+
+import (
+	"context"
+	"time"
+)
+
+// A waiter that does not claim a vacant resource is skipped, by these rules:
+//
+//   - Each ticket states its patience. A waiter claims out of turn when the resource has been vacant for the sum of the
+//     patience of the tickets ahead of it. The sum is capped, so that many dead tickets cost no more than a few.
+//   - The waiter that wins marks the tickets that it skipped, so each dead ticket delays only one handover.
+//   - A skipped waiter that is alive writes its ticket again with the same number, and with twice the patience.
+const (
+	minPatience = time.Second
+	// maxPatienceFactor limits the doubling, because a waiter may be able to write tickets and unable to claim.
+	maxPatienceFactor = 4
+	// maxFurtherDelay is what all tickets after the first may add to the delay.
+	maxFurtherDelay = 4 * time.Second
+)
+
+// patience is what a new ticket of this process asks for. It covers a poll, a read of the queue and a claim.
+func (o *Ownership) patience() time.Duration { return max(minPatience, 4*o.cfg.PollEvery) }
+
+// skipDelay returns how long a resource must be vacant before the tickets may be skipped.
+func (o *Ownership) skipDelay(ahead []ticket) time.Duration {
+	if len(ahead) == 0 {
+		return 0
+	}
+	var further time.Duration
+	for _, t := range ahead[1:] {
+		further = min(further+t.Patience, maxFurtherDelay)
+	}
+	return min(ahead[0].Patience+further, max(o.timing.TTL, 2*minPatience))
+}
+
+// markSkipped ends the tickets of other waiters.
+func (o *Ownership) markSkipped(resource string, tickets []ticket) {
+	var ended []ticket
+	for _, t := range tickets {
+		ended = append(ended, t.ended(ticketSkipped))
+	}
+	o.tickets.end(resource, ended)
+}
+
+// outlivedSession reports whether a ticket's process is gone. It reads the session only for a ticket that lasts longer
+// than a session, as those of a process that waits for many resources do.
+func (o *Ownership) outlivedSession(ctx context.Context, t ticket) bool {
+	if t.TTL <= o.timing.TTL || t.Session.IsZero() {
+		return false
+	}
+	ctx, cancel := o.request(ctx)
+	defer cancel()
+	s, err := o.store.PeekSession(ctx, t.Session)
+	return err == nil && !s.Alive()
+}
+
+// dropDead skips the first tickets at once while their processes are gone, and returns the rest.
+func (o *Ownership) dropDead(ctx context.Context, resource string, ahead []ticket) []ticket {
+	dead := 0
+	for dead < len(ahead) && o.outlivedSession(ctx, ahead[dead]) {
+		dead++
+	}
+	o.markSkipped(resource, ahead[:dead])
+	return ahead[dead:]
+}

@@ -1,0 +1,163 @@
+package lease
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/hint"
+	"github.com/tenure-go/tenure/internal/retry"
+)
+
+// hintGrace is how long a call that could go on without the queue waits for a hint request.
+const hintGrace = 250 * time.Millisecond
+
+// ticketStore reads and writes tickets behind a circuit breaker. After a request has failed, the process ignores all queues
+// until a probe in the background succeeds. So a missing table, a missing permission or an outage delays no further call.
+type ticketStore struct {
+	o *Ownership
+
+	mu        sync.Mutex
+	down      bool
+	probing   bool
+	scope     string // of the request that failed
+	nextProbe time.Time
+	recovered time.Time
+	backoff   retry.Backoff
+	ending    map[chan struct{}]struct{} // one for each call of end that is still writing
+}
+
+func newTicketStore(o *Ownership) *ticketStore {
+	return &ticketStore{
+		o:       o,
+		backoff: retry.Backoff{Min: 50 * time.Millisecond, Max: 30 * time.Second},
+		ending:  map[chan struct{}]struct{}{},
+	}
+}
+
+// available reports whether queues are in use, and starts a probe if one is due.
+func (s *ticketStore) available() bool {
+	if s.o.hints == nil {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.down && !s.probing && !s.o.clock.Now().Before(s.nextProbe) {
+		s.probing = true
+		scope := s.scope
+		s.o.goroutines.Go(func() { s.probe(scope) })
+	}
+	return !s.down
+}
+
+// trip opens the circuit breaker.
+func (s *ticketStore) trip(resource string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.down {
+		return
+	}
+	now := s.o.clock.Now()
+	if now.Sub(s.recovered) > s.backoff.Max { // otherwise the same fault has probably come back
+		s.backoff.Reset()
+	}
+	s.down = true
+	s.scope = queueScope(resource)
+	s.nextProbe = now.Add(s.backoff.Next())
+}
+
+// probe writes and reads, because a role can have one permission without the other.
+func (s *ticketStore) probe(scope string) {
+	ctx, cancel := s.o.request(s.o.background)
+	defer cancel()
+	err := s.o.hints.PutHint(ctx, hint.Hint{Scope: scope, Key: "probe", Version: time.Now().UnixMicro(), TTL: time.Second})
+	if err == nil {
+		_, err = s.o.hints.Hints(ctx, scope)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.probing = false
+	if err != nil {
+		s.nextProbe = s.o.clock.Now().Add(s.backoff.Next())
+		return
+	}
+	s.down = false
+	s.recovered = s.o.clock.Now()
+}
+
+// send runs one request, and reports whether it succeeded.
+func (s *ticketStore) send(ctx context.Context, resource string, request func(context.Context) error) bool {
+	rctx, cancel := s.o.request(ctx)
+	defer cancel()
+	err := request(rctx)
+	if err != nil && ctx.Err() == nil {
+		s.trip(resource)
+	}
+	return err == nil
+}
+
+func (s *ticketStore) read(ctx context.Context, resource string) (q queue, ok bool) {
+	ok = s.send(ctx, resource, func(ctx context.Context) error {
+		values, err := s.o.hints.Hints(ctx, queueScope(resource))
+		q = decodeQueue(values)
+		return err
+	})
+	return q, ok
+}
+
+func (s *ticketStore) write(ctx context.Context, resource string, t ticket) bool {
+	h := hint.Hint{Scope: queueScope(resource), Key: strconv.Itoa(t.slot), Value: t.encode(), Version: t.Version, TTL: t.TTL}
+	return s.send(ctx, resource, func(ctx context.Context) error { return s.o.hints.PutHint(ctx, h) })
+}
+
+// end writes ended tickets in the background. It does not retry: a ticket that stays is skipped like a dead waiter's.
+func (s *ticketStore) end(resource string, tickets []ticket) {
+	if len(tickets) == 0 {
+		return
+	}
+	done := make(chan struct{})
+	s.mu.Lock()
+	s.ending[done] = struct{}{}
+	s.mu.Unlock()
+	s.o.goroutines.Go(func() {
+		for batch := range slices.Chunk(tickets, concurrency) {
+			var writes sync.WaitGroup
+			for _, t := range batch {
+				writes.Go(func() { s.write(s.o.background, resource, t) })
+			}
+			writes.Wait()
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.ending, done)
+		close(done)
+	})
+}
+
+// flush waits for the writes of end, as long as one of them finishes in each hintGrace.
+func (s *ticketStore) flush(ctx context.Context) {
+	for done := s.anyEnding(); done != nil; done = s.anyEnding() {
+		select {
+		case <-done:
+		case <-time.After(hintGrace):
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// anyEnding returns nil if there is no write to wait for.
+func (s *ticketStore) anyEnding() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.down {
+		return nil
+	}
+	for done := range s.ending {
+		return done
+	}
+	return nil
+}
