@@ -9,18 +9,21 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Acquire implements [ownership.Ownership]. It waits until the group assigns the resource's slot to
-// this process and the claim is confirmed. If this process already holds the resource, Acquire waits
-// for its release.
+// Acquire implements [ownership.Ownership]. If this process already holds the resource, Acquire waits for its release.
 //
-// A resource whose slot belongs to a member that never asks for it stays vacant. Acquire reports
-// that to OnTrouble, with [ErrNotAssigned], once every Timing.TTL.
+// In the queue mode, calls are served in order of arrival. A call goes to the back of the queue if its process loses
+// its session. Past [MaxWaiters] or [MaxNames], the error is [ownership.ErrQueueFull].
+//
+// With Slots or Topics, Acquire waits until the group assigns the resource's slot to this process. A resource whose slot
+// belongs to a member that never asks for it stays vacant. Acquire reports that to OnTrouble, with [ErrNotAssigned],
+// once every Timing.TTL.
 func (o *Ownership) Acquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
 	return o.acquire(ctx, resource, true)
 }
 
-// TryAcquire implements [ownership.Ownership]. If the slot is not assigned to this process, the error
-// matches [ErrNotAssigned], and also *[ownership.HeldError] if the resource has a holder.
+// TryAcquire implements [ownership.Ownership]. In the queue mode it never passes a waiter. If the resource's slot is
+// not assigned to this process, the error matches [ErrNotAssigned], and also *[ownership.HeldError] if the resource has
+// a holder.
 func (o *Ownership) TryAcquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
 	return o.acquire(ctx, resource, false)
 }
@@ -31,6 +34,14 @@ func (o *Ownership) acquire(ctx context.Context, resource string, wait bool) (t 
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithTimeoutCause(ctx, 3*o.timing.RequestTimeout, errTryTimeout)
 			defer cancel()
+		}
+		switch {
+		case o.queue != nil && wait:
+			t, err = o.queue.Acquire(ctx, resource)
+			return err
+		case o.queue != nil:
+			t, err = o.queue.TryAcquire(ctx, resource)
+			return err
 		}
 		for {
 			g, err := o.awaitGrant(ctx, slot, resource, wait)
@@ -57,15 +68,15 @@ func (o *Ownership) awaitGrant(ctx context.Context, slot, resource string, wait 
 	r.waiters++
 	oldFailures := r.failures
 	o.mu.Unlock()
-	o.reconcileNow.notify()
+	o.reconcileNow.Notify()
 	defer func() {
 		o.mu.Lock()
 		r.waiters--
 		o.prune(s, resource)
-		r.changed.notify()
-		o.offerChanged.notify() // Tenures may now take a grant that it left for this caller.
+		r.changed.Notify()
+		o.offerChanged.Notify() // Tenures may now take a grant that it left for this caller.
 		o.mu.Unlock()
-		o.reconcileNow.notify() // Release a grant that no caller wants any more.
+		o.reconcileNow.Notify() // Release a grant that no caller wants any more.
 	}()
 	starvation := starvationCheck{o: o, slot: slot, resource: resource, began: o.clock.Now()}
 	tick := time.NewTicker(o.timing.TTL / starvationSamples)
@@ -73,7 +84,7 @@ func (o *Ownership) awaitGrant(ctx context.Context, slot, resource string, wait 
 	for {
 		var blocked error
 		o.mu.Lock()
-		g, assigned, changed := r.grant, s.assignment != 0, r.changed.next()
+		g, assigned, changed := r.grant, s.assignment != 0, r.changed.Next()
 		switch {
 		case g != nil && g.take():
 			o.mu.Unlock()
@@ -147,7 +158,7 @@ func (c *starvationCheck) sample(assigned bool) {
 		c.o.reportTrouble(ownership.TroubleEvent{
 			Resource: c.resource, Attempt: c.vacant / starvationSamples, Waited: c.o.clock.Now().Sub(c.began),
 			Err: fmt.Errorf("%w, and no other member has acquired the resource (slot %s); "+
-				"ask for the same resources in every member, or give this one its own Group", ErrNotAssigned, c.slot),
+				"to own partitions or slots, ask for the same resources in every member", ErrNotAssigned, c.slot),
 		})
 	}
 }

@@ -118,6 +118,9 @@ func inspect(ctx context.Context, cfg Config, opts []kgo.Opt) (r Report, err err
 		if _, err := r.inspectClaimsTopic(ctx, admin, cfg); err != nil {
 			return err
 		}
+		if cfg.queueMode() {
+			return r.inspectBrokers(ctx, admin, cfg)
+		}
 		topics, err := admin.ListTopicsWithInternal(ctx, cfg.Topics...)
 		if err != nil {
 			return fmt.Errorf("describing the topics: %w", kclient.WithACL(err, cfg.ownedTopicsACL()))

@@ -33,6 +33,13 @@ func (r *Report) inspectGroup(ctx context.Context, cfg Config, opts []kgo.Opt) e
 	if err != nil {
 		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the group's members: %v", err))
 	}
+	if cfg.queueMode() {
+		if len(group.members) > 0 || group.hidden {
+			r.add(Warning, "group "+cfg.Group, "in use by consumers or by members with Slots or Topics", "must be empty before the queue mode can start",
+				"stop them, or give the locks a Group of their own")
+		}
+		return context.Cause(ctx)
+	}
 	if group.converted {
 		r.add(Warning, "the protocol of group "+cfg.Group, "KIP-848", ruleClassicProtocol, group.conversionRemedy())
 	}

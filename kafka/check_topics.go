@@ -16,10 +16,11 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 )
 
-// Settings of the claims topic that tokens depend on.
+// Settings of the claims topic that are checked.
 const (
 	cleanupPolicy  = "cleanup.policy"
 	minInSync      = "min.insync.replicas"
+	segmentBytes   = "segment.bytes"
 	uncleanEnabled = "unclean.leader.election.enable"
 )
 
@@ -105,6 +106,9 @@ func (r *Report) checkClaimsTopic(cfg Config, t topicDescription) {
 	}
 	if t.replicas < 3 && !cfg.AllowSingleReplica {
 		fail("replicas", t.replicas, "must be at least 3", "add replicas"+development)
+	}
+	if size, err := strconv.Atoi(t.settings[segmentBytes]); err == nil && cfg.queueMode() && size > 8*queueSegmentBytes {
+		r.add(Warning, "topic "+cfg.ClaimsTopic+": "+segmentBytes, size, fmt.Sprintf("should be about %d in the queue mode, because each process reads the uncompacted segment when it starts", queueSegmentBytes), alter)
 	}
 	v, ok := setting(minInSync)
 	switch n, err := strconv.Atoi(v); {

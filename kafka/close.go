@@ -6,23 +6,28 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/membership"
+	"github.com/tenure-go/tenure/kafka/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 
 // Close implements [ownership.Ownership]. Work can still commit while it drains. When all work has ended,
 // Close leaves the group, so other members take over at once. If work outlasts ctx or Timing.Drain, Close
-// does not leave: the slots then move when the session expires, which is after the work's safe deadline.
+// does not leave: the resources then move when the session expires, which is after the work's safe deadline.
 func (o *Ownership) Close(ctx context.Context) error {
-	if o == nil || o.cl == nil {
+	if !o.isOpen() {
 		return nil // New failed.
 	}
 	if ctx == nil {
 		return fmt.Errorf("closing: %w", ctxutil.ErrNil)
+	}
+	if o.queue != nil {
+		if err := o.queue.Close(ctx); err != nil {
+			return fmt.Errorf("closing: %w", err)
+		}
+		return nil
 	}
 	o.mu.Lock()
 	if o.closeCalled {
@@ -103,8 +108,8 @@ func drainGrants(ctx context.Context, grants []*grant) (working, unpublished []*
 		case <-ctx.Done():
 		}
 		switch {
-		case isClosed(freed):
-		case isClosed(g.workEnded):
+		case wake.IsClosed(freed):
+		case wake.IsClosed(g.workEnded):
 			unpublished = append(unpublished, g)
 		default:
 			working = append(working, g)
@@ -134,21 +139,7 @@ func (o *Ownership) leaveGroup(ctx context.Context, member string) error {
 	cl, err := kclient.New(o.timing.RequestTimeout, o.opts)
 	if err == nil {
 		defer cl.Close()
-		req := kmsg.NewPtrLeaveGroupRequest()
-		req.Group, req.MemberID = o.cfg.Group, member
-		m := kmsg.NewLeaveGroupRequestMember()
-		m.MemberID = member
-		req.Members = append(req.Members, m)
-		var resp *kmsg.LeaveGroupResponse
-		if resp, err = req.RequestWith(ctx, cl); err == nil {
-			code := resp.ErrorCode
-			if len(resp.Members) == 1 && code == 0 {
-				code = resp.Members[0].ErrorCode
-			}
-			if err = kerr.ErrorForCode(code); errors.Is(err, kerr.UnknownMemberID) {
-				err = nil // Already evicted.
-			}
-		}
+		err = membership.Leave(ctx, cl, o.cfg.Group, member)
 	}
 	if err != nil {
 		return fmt.Errorf("leaving the group (member %s expires with its session): %w: %w", member, ownership.ErrUnknown, kclient.WithRemedy(err))

@@ -13,15 +13,17 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Config names the consumer group and what it owns. Zero values select defaults.
+// Config names a group of processes and what they own. Zero values select defaults. With neither Topics nor Slots, the
+// group is in the queue mode: any process can lock any name, and waiters take turns.
 type Config struct {
-	// Group is the consumer group whose assignment decides ownership, at most 255 bytes. All its members must
-	// use this package, with the same Topics and timings.
+	// Group names the processes that exclude each other, in at most 255 bytes. They must all use this package, with the
+	// same Topics, Slots, ClaimsTopic and timings. With Topics or Slots it is their consumer group. In the queue mode,
+	// each process has a group of its own, whose name starts with Group + "-session-".
 	Group string
 	// Topics are the topics whose partitions are owned. Each partition is a slot, and its resource name is
 	// "topic/partition".
 	Topics []string
-	// Slots, from 1 to 10,000, replaces Topics for leader election and named locks. The group then shares the
+	// Slots, from 1 to 10,000, spreads long-running named jobs evenly over the members. The group then shares the
 	// partitions of an empty topic, Group + "-slots" (see [CreateSlotsTopic]), and every name hashes to one of
 	// them. Each name has its own tenure, but only the member that has its slot can acquire it, so all members
 	// should ask for the same names. Do not change the number while a member runs.
@@ -65,6 +67,8 @@ type Config struct {
 const maxSlots = 10_000
 
 func (c Config) slotsTopic() string { return c.Group + "-slots" }
+
+func (c Config) queueMode() bool { return len(c.Topics) == 0 && c.Slots == 0 }
 
 func (c Config) withDefaults() Config {
 	if c.ClaimsTopic == "" && c.Group != "" {
@@ -115,9 +119,6 @@ func (c Config) validate() error {
 	if err := c.validateSlots(); err != nil {
 		errs = append(errs, err)
 	}
-	if len(c.Topics) == 0 && c.Slots == 0 {
-		errs = append(errs, ownership.Invalid("Topics", "empty", "must name at least one topic", "set Topics or Slots"))
-	}
 	seen := map[string]bool{}
 	for i, topic := range c.Topics {
 		field := "Topics[" + strconv.Itoa(i) + "]"
@@ -146,7 +147,7 @@ func (c Config) validateGroup() error {
 func (c Config) validateSlots() error {
 	var errs []error
 	if c.Slots < 0 || c.Slots > maxSlots {
-		errs = append(errs, ownership.Invalid("Slots", c.Slots, fmt.Sprintf("must be from 0 to %d", maxSlots), "leave it 0 to own the partitions of Topics"))
+		errs = append(errs, ownership.Invalid("Slots", c.Slots, fmt.Sprintf("must be from 0 to %d", maxSlots), "leave it 0 for locks, or to own the partitions of Topics"))
 	}
 	if c.Slots != 0 && len(c.Topics) > 0 && !slices.Equal(c.Topics, []string{c.slotsTopic()}) {
 		errs = append(errs, ownership.Invalid("Topics", fmt.Sprintf("%.60q", c.Topics), "must be empty if Slots is set", "set one of the two"))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"strconv"
@@ -25,7 +26,7 @@ import (
 // AllowSingleReplica of cfg.
 //
 // The topic has one compacted partition, a majority as min.insync.replicas, and no unclean leader
-// election.
+// election. Without Slots and Topics it also gets small segments, so that released names are compacted away soon.
 func CreateClaimsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 	cfg = cfg.withDefaults()
 	err := withAdmin(ctx, cfg, cfg.validateClaims(), opts, func(admin *kadm.Client) error {
@@ -43,8 +44,21 @@ func CreateClaimsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 	return nil
 }
 
+const queueSegmentBytes = 16 << 20
+
+// queueSettings keep the log of the queue mode short, because every process reads all of it when it starts. By default
+// the brokers compact nothing until a segment has 1 GiB or is a week old, and then keep tombstones for a day.
+var queueSettings = map[string]string{
+	segmentBytes:          strconv.Itoa(queueSegmentBytes),
+	"segment.ms":          strconv.FormatInt(time.Hour.Milliseconds(), 10),
+	"delete.retention.ms": strconv.FormatInt((10 * time.Minute).Milliseconds(), 10),
+}
+
 func createClaimsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (kadm.TopicDetail, error) {
 	settings := map[string]string{cleanupPolicy: "compact", uncleanEnabled: "false", minInSync: strconv.Itoa(minInSyncFor(cfg.Replicas))}
+	if cfg.queueMode() {
+		maps.Copy(settings, queueSettings)
+	}
 	return createTopic(ctx, admin, cfg.ClaimsTopic, 1, cfg.Replicas, settings)
 }
 

@@ -8,8 +8,9 @@ import (
 )
 
 // ErrNotAssigned means that the group has not assigned the resource's slot to this process. Acquire waits
-// for the assignment; a process cannot take a slot from another member.
-var ErrNotAssigned = errors.New("the group has not assigned the slot to this process")
+// for the assignment; a process cannot take a slot from another member. For locks that any process can take, use the
+// queue mode.
+var ErrNotAssigned = errors.New("the group has not assigned the slot to this process (for locks that any process can take, set neither Slots nor Topics)")
 
 // ErrReassigned is the cause of a tenure that a rebalance ended. The next owner starts only after its work
 // has ended or its safe deadline has passed.

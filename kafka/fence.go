@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -61,10 +62,10 @@ func (c FenceConfig) validate() error {
 // Fence writes to Kafka under the tenures of one [Ownership], so that a former owner's writes have no
 // effect.
 //
-// Each slot has the transactional id Group + "/" + slot, such as "payments/orders/7". A takeover fences
-// earlier producers of that id. Every transaction also commits an offset with the member's generation, so
-// the group rejects a former owner even if it takes the id over late. Names that share a slot share the
-// id, and their transactions run one at a time.
+// In the queue mode, each name has the transactional id Group + "/" + name. Otherwise each slot has one, such as
+// "payments/orders/7"; names that share a slot share the id, and their transactions run one at a time. A takeover
+// fences earlier producers of the id. Every transaction also commits an offset with the member's generation, so the
+// group rejects a former owner even if it takes the id over late.
 //
 // A Fence uses one client of its own for all slots, so writes cannot delay heartbeats. It is safe for
 // concurrent use.
@@ -76,6 +77,7 @@ type Fence struct {
 	client        *txnclient.Client
 	compressor    kgo.Compressor
 	producers     *producerRegistry
+	formerSlots   formerSlots
 	running       context.Context
 	stop          context.CancelCauseFunc
 	senders       sync.WaitGroup
@@ -87,7 +89,7 @@ type Fence struct {
 // NewFence connects to the brokers with the options of own. ctx bounds only the connection. Close the
 // Fence after own, so that work can commit while it drains.
 func NewFence(ctx context.Context, own *Ownership, cfg FenceConfig) (*Fence, error) {
-	if ctx == nil || own == nil || own.cl == nil {
+	if ctx == nil || !own.isOpen() {
 		return nil, fmt.Errorf("kafka.NewFence: %w", ownership.Invalid("ctx or own", "nil", "must not be nil", "open an Ownership with New"))
 	}
 	f, err := newFence(ctx, own.cfg, cfg, own.opts...)
@@ -95,6 +97,9 @@ func NewFence(ctx context.Context, own *Ownership, cfg FenceConfig) (*Fence, err
 		return nil, fmt.Errorf("kafka.NewFence: %w", err)
 	}
 	f.own, f.producers = own, &own.producers
+	if own.queue != nil {
+		f.client.Coordinators = kclient.NewCoordinators(f.client.Kgo, kclient.TransactionCoordinator)
+	}
 	return f, nil
 }
 

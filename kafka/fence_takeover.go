@@ -22,8 +22,8 @@ func (f *Fence) TakeOver(ctx context.Context, t *ownership.Tenure) (*Writer, err
 	if ctx == nil || t == nil {
 		return nil, ownership.Invalid("ctx or tenure", "nil", "must not be nil", "pass the tenure that Acquire returned")
 	}
-	g := f.own.grantOf(t)
-	if g == nil {
+	takeOver := f.takeOverOf(t)
+	if takeOver == nil {
 		if err := t.Err(); err != nil {
 			return nil, fmt.Errorf("taking over the transactional id of %s: %w", t.Resource(), err)
 		}
@@ -33,7 +33,7 @@ func (f *Fence) TakeOver(ctx context.Context, t *ownership.Tenure) (*Writer, err
 	if err := t.CanCommit(); err != nil {
 		return nil, err
 	}
-	w, err := f.takeOver(ctx, g, g.slot.name)
+	w, err := takeOver(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -43,9 +43,27 @@ func (f *Fence) TakeOver(ctx context.Context, t *ownership.Tenure) (*Writer, err
 	return w, nil
 }
 
-// takeOver is TakeOver for a tenure that may still be Acquiring.
+// takeOverOf returns the takeover of a tenure that the Fence's Ownership has granted, or nil.
+func (f *Fence) takeOverOf(t *ownership.Tenure) func(context.Context) (*Writer, error) {
+	if queue := f.own.queue; queue != nil {
+		if r := queue.RequestOf(t); r != nil {
+			return func(ctx context.Context) (*Writer, error) { return f.takeOverName(ctx, r) }
+		}
+	} else if g := f.own.grantOf(t); g != nil {
+		return func(ctx context.Context) (*Writer, error) { return f.takeOver(ctx, g, g.slot.name) }
+	}
+	return nil
+}
+
+// takeOver is TakeOver for a slot's tenure, which may still be Acquiring.
 func (f *Fence) takeOver(ctx context.Context, g grantView, slot string) (*Writer, error) {
-	w := newWriter(f, g, f.client.Group+"/"+slot)
+	w := newWriter(f, g, f.transactionalID(slot))
+	return f.installWriter(ctx, w, f.producers.get(w.txnID))
+}
+
+func (f *Fence) transactionalID(name string) string { return f.client.Group + "/" + name }
+
+func (f *Fence) installWriter(ctx context.Context, w *Writer, users *producerUsers) (*Writer, error) {
 	if !f.addSender() {
 		return nil, fmt.Errorf("taking over %s: %w", w.label, ownership.ErrClosed)
 	}
@@ -54,7 +72,7 @@ func (f *Fence) takeOver(ctx context.Context, g grantView, slot string) (*Writer
 	defer cancel(nil)
 	defer context.AfterFunc(f.running, func() { cancel(ownership.ErrClosed) })()
 
-	verdict, err := w.install(ctx)
+	verdict, err := w.install(ctx, users)
 	reportVerdict(f.hooks, w.stamp, verdict, err, 0)
 	if err != nil {
 		w.queue.Break(err)
@@ -64,9 +82,8 @@ func (f *Fence) takeOver(ctx context.Context, g grantView, slot string) (*Writer
 }
 
 // install attaches w to the slot's producer and fences every other process.
-func (w *Writer) install(ctx context.Context) (fence.Verdict, error) {
+func (w *Writer) install(ctx context.Context, users *producerUsers) (fence.Verdict, error) {
 	// Takeovers of one id run one at a time, or the newer Writer could get the older epoch.
-	users := w.f.producers.get(w.txnID)
 	if err := users.takeover.lock(ctx); err != nil {
 		return fence.NotApplied, err
 	}

@@ -134,8 +134,8 @@ func (o *Ownership) confirm(g *grant, safe, end time.Time) {
 	if o.subscribers > 0 && g == g.slot.grant {
 		o.offered = append(o.offered, g)
 	}
-	g.slot.resource(g.resource).changed.notify()
-	o.offerChanged.notify()
+	g.slot.resource(g.resource).changed.Notify()
+	o.offerChanged.Notify()
 	o.mu.Unlock()
 	o.reportClaim(ownership.ClaimEvent{Resources: []string{g.resource}, Token: g.token, Outcome: ownership.Applied}, g.claimSent)
 	if toCallback {
@@ -179,7 +179,7 @@ func (o *Ownership) free(g *grant, done func(error)) {
 	}
 	r := g.slot.resource(g.resource)
 	r.grant = nil
-	r.changed.notify()
+	r.changed.Notify()
 	wasHeld := g.wasHeld()
 	if wasHeld {
 		o.publishEnded(g, done)
@@ -190,7 +190,7 @@ func (o *Ownership) free(g *grant, done func(error)) {
 		done(nil)
 		o.reportClaim(ownership.ClaimEvent{Resources: []string{g.resource}, Outcome: ownership.NotApplied, Err: cause}, g.claimSent)
 	}
-	o.reconcileNow.notify()
+	o.reconcileNow.Notify()
 }
 
 // meta returns the member id and generation for a commit that starts now; ok is false once the tenure

@@ -70,7 +70,7 @@ func (o *Ownership) markPrepared(g *grant) {
 	if covered {
 		o.confirm(g, safe, end)
 	}
-	o.heartbeatNow.notify()
+	o.heartbeatNow.Notify()
 }
 
 // revalidate makes the tenure Suspect until membership is proven again and the prepare callback has run
@@ -87,7 +87,7 @@ func (g *grant) revalidate(cause error) {
 	g.proveAfter = o.clock.Now()
 	o.mu.Unlock()
 	g.driver.Doubt(cause)
-	o.heartbeatNow.notify()
+	o.heartbeatNow.Notify()
 }
 
 // prepareRevalidated prepares the grants that were waiting for the proof that just succeeded.

@@ -172,7 +172,7 @@ func TestJoinAfterGroupDeletion(t *testing.T) {
 		b := c.join("b", 0)
 		c.shared(1, b)
 		owner := b.Member()
-		a.heartbeatNow.notify()
+		a.heartbeatNow.Notify()
 		w.until("a is a member again", func() bool { return a.Member() != old && a.Member() != "" })
 		mu.Lock()
 		defer mu.Unlock()

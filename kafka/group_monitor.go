@@ -35,7 +35,7 @@ func (o *Ownership) monitorGroup(ctx context.Context) {
 		_ = retry.Sleep(ctx, o.timing.RenewEvery) // Members of the first release are known only by their claims.
 		again := m.check(ctx)
 		if again {
-			o.membersChanged.notify()
+			o.membersChanged.Notify()
 		}
 	}
 }

@@ -8,9 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/membership"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -53,8 +51,7 @@ func (o *Ownership) renew(ctx context.Context) time.Duration {
 
 // sendProof sends a Heartbeat and an OffsetCommit with the session's member id and the live generation, so
 // that retained tenures survive a rebalance. That is safe because the group moves a slot only after this
-// process has revoked it or been evicted. The commit is for the claims topic, so it moves no consumer's
-// position.
+// process has revoked it or been evicted.
 func (o *Ownership) sendProof(ctx context.Context, member string, id [16]byte, offset int64) (membership.Proof, error) {
 	ctx, cancel := context.WithTimeout(ctx, o.timing.RequestTimeout)
 	defer cancel()
@@ -64,40 +61,8 @@ func (o *Ownership) sendProof(ctx context.Context, member string, id [16]byte, o
 		p.HeartbeatBroker, p.HeartbeatCode = 0, kerr.UnknownMemberID.Code
 		return p, errors.New("the coordinator no longer knows the member id")
 	}
-	heartbeat := kmsg.NewPtrHeartbeatRequest()
-	heartbeat.Group, heartbeat.MemberID, heartbeat.Generation = o.cfg.Group, member, generation
-	p.HeartbeatSent = o.clock.Now()
-	shard := o.cl.RequestSharded(ctx, heartbeat)[0]
-	if shard.Err != nil {
-		return p, fmt.Errorf("heartbeat: %w", kclient.WithRemedy(shard.Err))
-	}
-	p.HeartbeatBroker, p.HeartbeatCode = shard.Meta.NodeID, shard.Resp.(*kmsg.HeartbeatResponse).ErrorCode
-	if membership.IsEviction(p.HeartbeatCode) {
-		return p, fmt.Errorf("heartbeat: %w", kerr.ErrorForCode(p.HeartbeatCode))
-	}
-
-	commit := kmsg.NewPtrOffsetCommitRequest()
-	commit.Group, commit.MemberID, commit.Generation = o.cfg.Group, member, generation
-	topic := kmsg.NewOffsetCommitRequestTopic()
-	topic.Topic, topic.TopicID = o.cfg.ClaimsTopic, id
-	partition := kmsg.NewOffsetCommitRequestTopicPartition()
-	partition.Offset = offset
-	topic.Partitions = append(topic.Partitions, partition)
-	commit.Topics = append(commit.Topics, topic)
-	p.CommitSent = o.clock.Now()
-	shard = o.cl.RequestSharded(ctx, commit)[0]
-	if shard.Err != nil {
-		return p, fmt.Errorf("offset commit: %w", kclient.WithRemedy(shard.Err))
-	}
-	resp := shard.Resp.(*kmsg.OffsetCommitResponse)
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return p, errors.New("offset commit: the response omits the partition")
-	}
-	p.CommitBroker, p.CommitCode = shard.Meta.NodeID, resp.Topics[0].Partitions[0].ErrorCode
-	if p.CommitCode != 0 {
-		return p, fmt.Errorf("offset commit: %w", kclient.WithRemedy(kerr.ErrorForCode(p.CommitCode)))
-	}
-	return p, nil
+	self := membership.Member{Group: o.cfg.Group, ID: member, Generation: generation}
+	return membership.Prove(ctx, o.cl, o.clock, self, membership.Offset{Topic: o.cfg.ClaimsTopic, TopicID: id, Offset: offset})
 }
 
 // applyProof passes the result of a proof to tenures and hooks, and returns the delay until the next.
@@ -157,17 +122,12 @@ func (o *Ownership) applyProof(member string, p membership.Proof, err error, beg
 	}
 	e := ownership.RenewalEvent{Session: member, Owner: o.owner, Outcome: outcome, Latency: o.clock.Now().Sub(began), Remaining: left, Tenures: tenures, Err: err}
 	ownership.Each(o.hooks, func(h ownership.HookRenewal) { h.OnRenewal(e) })
-	o.reconcileNow.notify()
+	o.reconcileNow.Notify()
 	if v != membership.Proven || recovering {
 		o.wakeWatchers()
 	}
 	if v == membership.Proven {
 		return max(0, o.clock.Until(p.HeartbeatSent.Add(o.timing.RenewEvery)))
 	}
-	// Retry within half of the remaining lease, to reach brokers that recover in time.
-	next := o.timing.RenewEvery / 4
-	if left > 0 {
-		next = min(next, max(left/2, o.timing.RequestTimeout/8))
-	}
-	return next
+	return membership.RetryDelay(o.timing, left)
 }

@@ -26,7 +26,7 @@ func TestProofFromBeforeTheClaim(t *testing.T) {
 		w.until("the membership is proven", func() bool { return len(a.assignedSlots()) == 1 && a.proven() })
 		commits := newGate(w, nil, kmsg.OffsetCommit)
 		commits.close()
-		a.heartbeatNow.notify()
+		a.heartbeatNow.Notify()
 		w.until("a proof is under way", func() bool { return commits.waiting() == 1 })
 		got := make(chan *ownership.Tenure, 1)
 		go func() { got <- a.acquire("work/0") }()
@@ -90,7 +90,7 @@ func TestExpelled(t *testing.T) {
 		c.u.mu.Unlock()
 		w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.OffsetCommit}, Err: kerr.UnknownMemberID, Count: 1})
 		began := time.Now()
-		a.heartbeatNow.notify()
+		a.heartbeatNow.Notify()
 		<-x.Done()
 		<-y.Done()
 		if took := time.Since(began); took > 10*time.Millisecond || !errors.Is(x.Err(), ownership.ErrRefused) || !strings.Contains(x.Err().Error(), "evicted this member") {
@@ -174,7 +174,7 @@ func TestDeadlineFromTheSend(t *testing.T) {
 			slow := newGate(w, nil, key)
 			slow.close()
 			sent := time.Now()
-			a.heartbeatNow.notify()
+			a.heartbeatNow.Notify()
 			time.Sleep(time.Second) // within the request's time
 			slow.open()
 			w.until("the deadline has moved", func() bool { return x.Deadline().After(before) })

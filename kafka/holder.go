@@ -7,20 +7,25 @@ import (
 	"iter"
 	"time"
 
+	"github.com/tenure-go/tenure/kafka/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 
 // Holder implements [ownership.Ownership] by reading the claims log to its current end.
 //
-// The result is not linearizable, because owners publish their status asynchronously. A new tenure is
-// visible when Acquire returns, unless the brokers take longer than Timing.RequestTimeout. A crashed
-// owner is reported until the group has reassigned its slot, which takes about Timing.TTL. Use the
-// result for routing and display; only a fence makes a write safe.
+// The result is not linearizable. In the queue mode it is the earliest request, whose Acquire may not have returned
+// yet. Otherwise owners publish their status asynchronously: a new tenure is visible when Acquire returns, unless the
+// brokers take longer than Timing.RequestTimeout. A crashed owner is reported for about Timing.TTL. Use the result for
+// routing and display; only a fence makes a write safe.
 //
 // With Config.Slots, a name without a tenure of its own reports the holder of its whole slot, if
 // there is one (see [Ownership.Tenures]).
 func (o *Ownership) Holder(ctx context.Context, resource string) (h ownership.Holder, err error) {
 	err = o.withResource(ctx, "reading the holder of", resource, func(ctx context.Context, slot string) (err error) {
+		if o.queue != nil {
+			h, err = o.queue.Holder(ctx, resource)
+			return err
+		}
 		h, err = o.holder(ctx, slot, resource)
 		return err
 	})
@@ -46,6 +51,9 @@ func (o *Ownership) holder(ctx context.Context, slot, resource string) (ownershi
 func (o *Ownership) Watch(ctx context.Context, resource string) iter.Seq2[ownership.Holder, error] {
 	return func(yield func(ownership.Holder, error) bool) {
 		err := o.withResource(ctx, "watching", resource, func(ctx context.Context, slot string) error {
+			if o.queue != nil {
+				return watch(ctx, queueHolders{o.queue, o.timing}, o.timing.RenewEvery, resource, resource, yield)
+			}
 			return watch(ctx, o, o.timing.RenewEvery, slot, resource, yield)
 		})
 		if errors.Is(err, ownership.ErrInvalid) || err != nil && ctx.Err() == nil {
@@ -117,15 +125,15 @@ func (o *Ownership) slotChanged(slot string) <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.watchers[slot] == nil {
-		o.watchers[slot] = &broadcast{}
+		o.watchers[slot] = &wake.Broadcast{}
 	}
-	return o.watchers[slot].next()
+	return o.watchers[slot].Next()
 }
 
 // wakeSlotWatchers wakes every Watch in a resource's slot. The caller holds mu.
 func (o *Ownership) wakeSlotWatchers(resource string) {
 	if slot, _ := o.slotOf(resource); o.watchers[slot] != nil {
-		o.watchers[slot].notify()
+		o.watchers[slot].Notify()
 		delete(o.watchers, slot)
 	}
 }
@@ -135,7 +143,7 @@ func (o *Ownership) wakeWatchers() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, b := range o.watchers {
-		b.notify()
+		b.Notify()
 	}
 	clear(o.watchers)
 }

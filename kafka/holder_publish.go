@@ -8,6 +8,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/wake"
 )
 
 // Status records in the claims log say which tenures are held and which have ended. Holder, Watch and
@@ -80,7 +81,7 @@ func (o *Ownership) endAbsentHolders(v *groupView) {
 
 // statusQueue queues status records for publishLoop.
 type statusQueue struct {
-	added signal
+	added wake.Signal
 
 	mu       sync.Mutex
 	queued   []pendingStatus
@@ -99,7 +100,7 @@ func (p *statusQueue) put(r claimlog.Record, done func(error)) {
 	if p.closeErr != nil {
 		p.finish(1, p.closeErr)
 	}
-	p.added.notify()
+	p.added.Notify()
 }
 
 // finish removes the first n records and reports their outcome. The caller holds p.mu.

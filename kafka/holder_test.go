@@ -146,7 +146,7 @@ func TestLiveHolderIsNotReaped(t *testing.T) {
 		b := w.start("b")
 		y := b.acquire("work/0") // when a's session has ended
 		for range 20 {
-			a.reconcileNow.notify()
+			a.reconcileNow.Notify()
 			time.Sleep(100 * time.Millisecond)
 			if len(a.assignedSlots()) != 1 {
 				t.Fatal("a has heard of it")

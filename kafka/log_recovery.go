@@ -70,7 +70,7 @@ func (o *Ownership) reopenLog(ctx context.Context, known ownership.Token, cause 
 				}
 			}
 			o.wakeWatchers()
-			o.reconcileNow.notify()
+			o.reconcileNow.Notify()
 			return true
 		}
 		if ctx.Err() != nil {
@@ -85,6 +85,9 @@ func (o *Ownership) reopenLog(ctx context.Context, known ownership.Token, cause 
 
 // currentLog returns the open claims log, or an error while it is being reopened.
 func (o *Ownership) currentLog() (*claimlog.Log, error) {
+	if o.queue != nil {
+		return o.queue.Log()
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.log == nil {
@@ -103,6 +106,7 @@ func (o *Ownership) setLog(l *claimlog.Log) {
 func openLog(ctx context.Context, cfg Config, known ownership.Token, onChange func(claimlog.Change), opts ...kgo.Opt) (*claimlog.Log, error) {
 	return claimlog.Open(ctx, claimlog.Config{
 		Topic: cfg.ClaimsTopic, Group: cfg.Group, Timing: cfg.Timing, Client: opts, Floor: max(known, cfg.TokenFloor), OnChange: onChange,
+		Queue: cfg.queueMode(),
 		CheckTopic: func(ctx context.Context, admin *kadm.Client) (string, error) {
 			var r Report
 			id, err := r.inspectClaimsTopic(ctx, admin, cfg)

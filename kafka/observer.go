@@ -14,33 +14,38 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/lockqueue"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/kafka/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 
 // Observer implements [ownership.Observer] from the claims log and the group's member list. It needs only
-// the ACLs Read on the claims topic and Describe on the group. Like [Ownership.Holder], its results are
-// not linearizable. A crashed owner is reported until the group evicts it, after Timing.TTL.
+// the ACLs Read on the claims topic and Describe on the group, and in the queue mode on the groups of its sessions.
+// Like [Ownership.Holder], its results are not linearizable. A crashed owner is reported until the group evicts it,
+// after Timing.TTL.
 type Observer struct {
-	cfg     Config
-	opts    []kgo.Opt
-	cl      *kgo.Client
-	closing context.Context
-	stop    context.CancelFunc
-	done    chan struct{}
+	cfg      Config
+	opts     []kgo.Opt
+	cl       *kgo.Client
+	sessions *lockqueue.Groups
+	closing  context.Context
+	stop     context.CancelFunc
+	done     chan struct{}
 
 	refreshing   ctxMutex
 	view         atomic.Pointer[groupView]
 	wasConverted bool // After the start, only refreshLoop uses it.
 
 	mu      sync.Mutex
-	changed broadcast
+	changed wake.Broadcast
 }
 
 var _ ownership.Observer = (*Observer)(nil)
 
-// NewObserver reads the claims log of cfg.Group and then follows it. Only Group is required; Slots is
-// detected if the slots topic can be described. ctx bounds only the first read. Call Close when done.
+// NewObserver reads the claims log of cfg.Group and then follows it. Only Group is required: the log shows the
+// queue mode, and Slots is detected if the slots topic can be described.
+// ctx bounds only the first read. Call Close when done.
 func NewObserver(ctx context.Context, cfg Config, opts ...kgo.Opt) (*Observer, error) {
 	o, err := observe(ctx, cfg.withDefaults(), opts)
 	if err != nil {
@@ -71,6 +76,7 @@ func observe(ctx context.Context, cfg Config, opts []kgo.Opt) (*Observer, error)
 	if o.cl, err = kclient.New(cfg.Timing.RequestTimeout, opts, kgo.WithContext(o.closing)); err != nil {
 		return nil, err
 	}
+	o.sessions = lockqueue.NewGroups(o.cl, cfg.Group)
 	// A cluster's first group has no coordinator for a moment.
 	backoff, deadline := txnclient.Backoff(), time.Now().Add(cfg.Timing.TTL)
 	for _, err = o.refresh(ctx); kerr.IsRetriable(err) && time.Now().Before(deadline) && backoff.Wait(ctx) == nil; {
@@ -84,6 +90,18 @@ func observe(ctx context.Context, cfg Config, opts []kgo.Opt) (*Observer, error)
 	return o, nil
 }
 
+// naming returns the configuration that maps resources to slots. A group can move to the queue mode while it is observed.
+func (o *Observer) naming() *Config {
+	if o.Queued() {
+		return &Config{}
+	}
+	return &o.cfg
+}
+
+func (o *Observer) withResource(ctx context.Context, op, resource string, do func(ctx context.Context, slot string) error) error {
+	return resourceCall(ctx, o.closing, o.naming(), op, resource, do)
+}
+
 // Close implements [ownership.Observer]. It waits for no broker.
 func (o *Observer) Close(context.Context) error {
 	if o != nil {
@@ -95,7 +113,7 @@ func (o *Observer) Close(context.Context) error {
 
 // Holder implements [ownership.Observer].
 func (o *Observer) Holder(ctx context.Context, resource string) (h ownership.Holder, err error) {
-	err = resourceCall(ctx, o.closing, &o.cfg, "reading the holder of", resource, func(ctx context.Context, slot string) error {
+	err = o.withResource(ctx, "reading the holder of", resource, func(ctx context.Context, slot string) error {
 		v, err := o.current(ctx)
 		if err == nil {
 			h = v.holding(slot, resource).Holder
@@ -109,7 +127,7 @@ func (o *Observer) Holder(ctx context.Context, resource string) (h ownership.Hol
 // Timing.RenewEvery.
 func (o *Observer) Watch(ctx context.Context, resource string) iter.Seq2[ownership.Holder, error] {
 	return func(yield func(ownership.Holder, error) bool) {
-		err := resourceCall(ctx, o.closing, &o.cfg, "watching", resource, func(ctx context.Context, slot string) error {
+		err := o.withResource(ctx, "watching", resource, func(ctx context.Context, slot string) error {
 			return watch(ctx, o, o.cfg.Timing.RenewEvery, slot, resource, yield)
 		})
 		if errors.Is(err, ownership.ErrInvalid) || err != nil && ctx.Err() == nil {
@@ -120,8 +138,8 @@ func (o *Observer) Watch(ctx context.Context, resource string) iter.Seq2[ownersh
 
 // History is as in [Ownership.History].
 func (o *Observer) History(ctx context.Context, resource string) (events []Event, err error) {
-	err = resourceCall(ctx, o.closing, &o.cfg, "reading the history of", resource, func(ctx context.Context, slot string) (err error) {
-		events, err = readHistory(ctx, o.view.Load().log, &o.cfg, slot, resource)
+	err = o.withResource(ctx, "reading the history of", resource, func(ctx context.Context, slot string) (err error) {
+		events, err = readHistory(ctx, o.view.Load().log, o.naming(), slot, resource)
 		return err
 	})
 	return events, err
@@ -156,6 +174,9 @@ func (o *Observer) Members(ctx context.Context) iter.Seq2[ownership.Member, erro
 			return
 		}
 		for id, m := range v.members {
+			if v.queued {
+				id = o.sessions.Name(id)
+			}
 			if !yield(ownership.Member{Owner: ownership.ParseOwner(m.Owner), Session: id, Host: m.host}, nil) {
 				return
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -20,6 +21,9 @@ type groupView struct {
 	log    *claimlog.Log
 	readTo int64 // The log's position before the members were listed.
 	err    error // Why the last refresh failed. The other fields are then older.
+
+	queued bool            // The members are sessions of the queue mode.
+	ended  map[string]bool // The sessions that have ended.
 }
 
 // holding returns a resource's holder, or a vacancy if the holder has left the group.
@@ -32,6 +36,9 @@ func (v *groupView) holding(slot, resource string) claimlog.Holding {
 }
 
 func (v *groupView) alive(h claimlog.Holding) bool {
+	if v.queued {
+		return !v.ended[h.Member]
+	}
 	if _, listed := v.members[h.Member]; listed || h.Offset >= v.readTo { // It may have joined after the snapshot.
 		return true
 	}
@@ -84,7 +91,7 @@ func (o *Observer) current(ctx context.Context) (*groupView, error) {
 	}
 	defer leave()
 	log := o.view.Load().log
-	if err := log.Sync(ctx); err != nil && !isClosed(log.Done) {
+	if err := log.Sync(ctx); err != nil && !wake.IsClosed(log.Done) {
 		return nil, err
 	}
 	return o.refresh(ctx)
@@ -107,7 +114,7 @@ func (o *Observer) refresh(ctx context.Context) (*groupView, error) {
 }
 
 func (o *Observer) update(ctx context.Context, v *groupView) error {
-	if v.log == nil || isClosed(v.log.Done) {
+	if v.log == nil || wake.IsClosed(v.log.Done) {
 		log, err := claimlog.Open(ctx, claimlog.Config{
 			Topic: o.cfg.ClaimsTopic, Group: o.cfg.Group, Timing: o.cfg.Timing, Client: o.opts, ReadOnly: true,
 			OnChange: func(claimlog.Change) { o.notify() },
@@ -124,6 +131,13 @@ func (o *Observer) update(ctx context.Context, v *groupView) error {
 		v.log, v.readTo = log, 0
 	}
 	position := v.log.Position()
+	if v.log.Queued() {
+		group, ended, err := o.describeSessions(ctx, v.log)
+		if err == nil {
+			*v = groupView{groupDescription: group, log: v.log, queued: true, ended: ended}
+		}
+		return err
+	}
 	group, err := describeOwners(ctx, o.cl, &o.cfg, v.log)
 	if err != nil {
 		return err
@@ -134,6 +148,7 @@ func (o *Observer) update(ctx context.Context, v *groupView) error {
 	}
 	v.groupDescription = group
 	v.readTo = position
+	v.queued = false
 	return nil
 }
 
@@ -148,13 +163,13 @@ func claimsTopicID(ctx context.Context, admin *kadm.Client, topic string) (strin
 func (o *Observer) notify() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.changed.notify()
+	o.changed.Notify()
 }
 
 func (o *Observer) slotChanged(string) <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.changed.next()
+	return o.changed.Next()
 }
 
 func (o *Observer) watchedHolder(ctx context.Context, slot, resource string, fresh bool) (_ ownership.Holder, err error) {

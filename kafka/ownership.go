@@ -12,12 +12,15 @@ import (
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/lockqueue"
+	"github.com/tenure-go/tenure/kafka/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Ownership implements [ownership.Ownership] on a consumer group. It is safe for concurrent use.
+// Ownership implements [ownership.Ownership] on Kafka. It is safe for concurrent use.
 //
-// The group decides which process has each slot. Releasing a tenure leaves the slot with this process;
+// In the queue mode, any process can acquire any name, and a release passes it to the next waiter. With Slots or Topics,
+// the consumer group decides which process has each slot. Releasing a tenure then leaves the slot with this process;
 // only Close or a rebalance moves it to another.
 type Ownership struct {
 	cfg       Config
@@ -27,6 +30,9 @@ type Ownership struct {
 	owner     ownership.Owner
 	callbacks grantCallbacks
 	opts      []kgo.Opt // The user's options.
+
+	// queue is set in the queue mode. Of the fields below, only closing and producers are used then.
+	queue *lockqueue.Member
 
 	cl            *kgo.Client // The group member.
 	stopClient    context.CancelCauseFunc
@@ -44,8 +50,8 @@ type Ownership struct {
 	closed         chan struct{} // Closed after closeErr is set.
 	closeErr       error
 
-	heartbeatNow, reconcileNow signal
-	membersChanged             signal
+	heartbeatNow, reconcileNow wake.Signal
+	membersChanged             wake.Signal
 	prepareLimit               chan struct{} // Semaphore for prepare callbacks.
 	statusQueue                statusQueue
 	producers                  producerRegistry
@@ -63,12 +69,12 @@ type Ownership struct {
 	assignments  uint64
 	subscribers  int      // Running Tenures loops.
 	offered      []*grant // Available grants for those loops.
-	offerChanged broadcast
-	watchers     map[string]*broadcast // By slot name.
-	minToken     ownership.Token       // The log's raised base. Lower tokens are obsolete.
-	log          *claimlog.Log         // Nil while it is being reopened.
-	logErr       error                 // Why log is nil.
-	topicID      [16]byte              // The claims topic's id.
+	offerChanged wake.Broadcast
+	watchers     map[string]*wake.Broadcast // By slot name.
+	minToken     ownership.Token            // The log's raised base. Lower tokens are obsolete.
+	log          *claimlog.Log              // Nil while it is being reopened.
+	logErr       error                      // Why log is nil.
+	topicID      [16]byte                   // The claims topic's id.
 }
 
 var _ ownership.Ownership = (*Ownership)(nil)
@@ -77,9 +83,11 @@ var _ ownership.Ownership = (*Ownership)(nil)
 // and reports warnings and unchecked settings to OnTrouble. The topics must exist; see [CreateClaimsTopic]
 // and [CreateSlotsTopic].
 //
-// ctx bounds only the startup, which does not wait for the first assignment. opts configure the
-// connection; the package documentation lists those that are refused. Call Close at shutdown, or the other
-// members wait for the session timeout.
+// ctx bounds only the startup. In the queue mode that includes opening a session, which takes the brokers'
+// group.initial.rebalance.delay.ms, by default 3 s. Otherwise New does not wait for the first assignment.
+//
+// opts configure the connection; the package documentation lists those that are refused. Call Close at shutdown, or
+// the other members wait for the session timeout.
 func New(ctx context.Context, cfg Config, opts ...kgo.Opt) (*Ownership, error) {
 	o, err := open(ctx, cfg, grantCallbacks{}, opts...)
 	if err != nil {
@@ -98,14 +106,20 @@ func open(ctx context.Context, cfg Config, callbacks grantCallbacks, opts ...kgo
 	o := &Ownership{
 		cfg: cfg, timing: cfg.Timing, clock: cfg.clock, hooks: cfg.Hooks, owner: ownership.NewOwner(cfg.Owner), callbacks: callbacks, opts: opts,
 		clientStopped: make(chan struct{}), closed: make(chan struct{}), heartbeatsDone: make(chan struct{}),
-		heartbeatNow: make(signal, 1), reconcileNow: make(signal, 1), prepareLimit: make(chan struct{}, maxConcurrentPrepares),
-		membersChanged: make(signal, 1), slots: map[string]*slot{}, watchers: map[string]*broadcast{}, yielding: map[string]yieldState{},
+		heartbeatNow: wake.NewSignal(), reconcileNow: wake.NewSignal(), prepareLimit: make(chan struct{}, maxConcurrentPrepares),
+		membersChanged: wake.NewSignal(), slots: map[string]*slot{}, watchers: map[string]*wake.Broadcast{}, yielding: map[string]yieldState{},
 	}
 	if !o.clock.Valid() {
 		o.clock = clock.System()
 	}
 	o.reportStartup(report)
-	o.statusQueue.added = make(signal, 1)
+	if cfg.queueMode() {
+		if err := o.openQueue(ctx, opts); err != nil {
+			return nil, err
+		}
+		return o, nil
+	}
+	o.statusQueue.added = wake.NewSignal()
 	resilient, err := kclient.OutageOptions(o.timing.RequestTimeout, opts)
 	if err != nil {
 		return nil, err
@@ -137,13 +151,19 @@ func open(ctx context.Context, cfg Config, callbacks grantCallbacks, opts ...kgo
 	return o, nil
 }
 
+// isOpen reports whether o came from New.
+func (o *Ownership) isOpen() bool { return o != nil && (o.cl != nil || o.queue != nil) }
+
 // Owner returns the identity of this process in its tenures.
 func (o *Ownership) Owner() ownership.Owner { return o.owner }
 
 // Member returns this process's current member id, or "" if it is not in the group.
 func (o *Ownership) Member() string {
-	if o == nil || o.cl == nil {
+	if !o.isOpen() {
 		return ""
+	}
+	if o.queue != nil {
+		return o.queue.ID()
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -159,7 +179,7 @@ var noWait = func() context.Context {
 
 // callContext validates a caller's context and derives one that Close cancels.
 func (o *Ownership) callContext(ctx context.Context) (_ context.Context, leave func(), _ error) {
-	if o == nil || o.cl == nil {
+	if !o.isOpen() {
 		return nil, nil, errNotOpen
 	}
 	return untilClosed(ctx, o.closing)
@@ -186,7 +206,7 @@ func untilClosed(ctx, closing context.Context) (_ context.Context, leave func(),
 // withResource validates a call about one resource, runs do under a context that Close cancels, and
 // prefixes any error with op.
 func (o *Ownership) withResource(ctx context.Context, op, resource string, do func(ctx context.Context, slot string) error) error {
-	if o == nil || o.cl == nil {
+	if !o.isOpen() {
 		return fmt.Errorf("%s a resource: %w", op, errNotOpen)
 	}
 	return resourceCall(ctx, o.closing, &o.cfg, op, resource, do)

@@ -30,7 +30,8 @@ func (p *producer) set(next txnclient.ProducerID) {
 	p.open = false
 }
 
-// producerRegistry tracks the Writers of each transactional id, across all Fences of an Ownership.
+// producerRegistry tracks the Writers of each transactional id, across all Fences of an Ownership. In the queue
+// mode its key is the request, which lasts only as long as one tenure.
 type producerRegistry struct {
 	mu  sync.Mutex
 	ids map[string]*producerUsers
@@ -41,16 +42,22 @@ type producerUsers struct {
 	writers  []*Writer // They share one producer.
 }
 
-func (r *producerRegistry) get(txnID string) *producerUsers {
+func (r *producerRegistry) get(key string) *producerUsers {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ids == nil {
 		r.ids = map[string]*producerUsers{}
 	}
-	if r.ids[txnID] == nil {
-		r.ids[txnID] = &producerUsers{takeover: make(ctxMutex, 1)}
+	if r.ids[key] == nil {
+		r.ids[key] = &producerUsers{takeover: make(ctxMutex, 1)}
 	}
-	return r.ids[txnID]
+	return r.ids[key]
+}
+
+func (r *producerRegistry) forget(key string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.ids, key)
 }
 
 // attach retires the previous Writer of w's resource. It gives w the producer of the other active

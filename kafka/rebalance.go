@@ -44,7 +44,7 @@ func (o *Ownership) rebalanced(cl *kgo.Client) {
 		o.evicted(grants) // Another member may own these slots already.
 	}
 	o.assign(cl, txnclient.GroupMeta{Member: member, Generation: generation}, plan)
-	o.membersChanged.notify()
+	o.membersChanged.Notify()
 	if revoking || yielding {
 		cl.ForceRebalance() // The second round of a cooperative rebalance hands the slots over.
 	}
@@ -122,8 +122,8 @@ func (o *Ownership) assign(cl *kgo.Client, meta txnclient.GroupMeta, plan map[st
 		}
 		o.reportSession(ownership.SessionEvent{Session: meta.Member, Open: true})
 	}
-	o.reconcileNow.notify()
-	o.heartbeatNow.notify()
+	o.reconcileNow.Notify()
+	o.heartbeatNow.Notify()
 }
 
 // captureGeneration sets the generation that commits carry from now on. Only a rebalance may call it, after

@@ -97,7 +97,7 @@ func (o *Ownership) claim(log *claimlog.Log, meta txnclient.GroupMeta, batch map
 		t.resource.claiming, t.resource.failures, t.resource.claimErr = false, 0, nil
 		if t.slot.assignment == t.assignment && log == o.log && o.closing.Err() == nil {
 			t.resource.grant = o.newGrant(t, c, log, began, read)
-			o.heartbeatNow.notify()
+			o.heartbeatNow.Notify()
 		} else {
 			orphaned = append(orphaned, c.Resource)
 			o.prune(t.slot, c.Resource)
@@ -110,7 +110,7 @@ func (o *Ownership) claim(log *claimlog.Log, meta txnclient.GroupMeta, batch map
 	if len(batch) > 0 {
 		o.claimFailed(batch, began, err)
 	}
-	o.reconcileNow.notify()
+	o.reconcileNow.Notify()
 }
 
 // claimFailed reports failed claims to waiters and hooks, and allows a retry after a delay.
@@ -127,7 +127,7 @@ func (o *Ownership) claimFailed(batch map[string]claimTask, began time.Time, err
 		o.mu.Lock()
 		t.resource.failures++
 		t.resource.claimErr = err
-		t.resource.changed.notify()
+		t.resource.changed.Notify()
 		e := ownership.TroubleEvent{Resource: name, Attempt: t.resource.failures, Waited: o.clock.Now().Sub(began), Err: err}
 		o.mu.Unlock()
 		o.reportTrouble(e)
@@ -147,7 +147,7 @@ func (o *Ownership) onLogRecord(c claimlog.Change) {
 	defer o.mu.Unlock()
 	if c.Raised {
 		o.minToken = max(o.minToken, ownership.Token(c.Base))
-		o.reconcileNow.notify()
+		o.reconcileNow.Notify()
 	}
 	if c.Kind == claimlog.KindRevoke {
 		o.onRevocation(c.Record)
@@ -163,7 +163,7 @@ func (o *Ownership) onLogRecord(c claimlog.Change) {
 	case c.Token > g.token && c.Held:
 		// Another process holds a higher token, so the group's exclusivity was violated.
 		g.superseded = fmt.Errorf("%w: the claims log shows %s as the holder with token %d", ownership.ErrRefused, c.Owner, c.Token)
-		o.reconcileNow.notify()
+		o.reconcileNow.Notify()
 	}
 	o.wakeSlotWatchers(c.Resource)
 }

@@ -13,11 +13,12 @@ import (
 )
 
 // Revoke asks the owner of one tenure, as an [Observer] reported it, to give it up. The owner ends the tenure with
-// [ownership.ErrRevoked]. When the work has ended, the slot moves to another member if there is one, together with the
-// other resources in it; see [Observer.Slot]. A later tenure of the resource is never affected.
+// [ownership.ErrRevoked]. When the work has ended, the next waiter gets the resource. With Slots or Topics, the slot
+// moves to another member if there is one, together with the other resources in it; see [Observer.Slot]. A later tenure
+// of the resource is never affected.
 //
 // Revoke returns when the request is in the claims log; use Watch to wait for the result. It neither joins the group
-// nor removes a member: a frozen owner keeps the slot until its session expires. An owner of the first release
+// nor removes a member: a frozen owner keeps the resource until its session expires. An owner of the first release
 // ignores the request, and a group leader of that release leaves the slot where it is.
 //
 // It needs the Observer's cfg and ACLs, and Write on the claims topic. [ownership.ErrUnknown] means that the request
@@ -31,14 +32,18 @@ func Revoke(ctx context.Context, cfg Config, holder ownership.Holder, opts ...kg
 		return fmt.Errorf("kafka.Revoke: %w", err)
 	}
 	defer o.Close(ctx)
-	return resourceCall(ctx, o.closing, &o.cfg, "revoking", holder.Resource, func(ctx context.Context, slot string) error {
-		log, resource := o.view.Load().log, holder.Resource
-		if log.IsSlotTenure(slot, holder.Token) { // Readers must see the revocation under every name in the slot.
-			resource = slot
+	return o.withResource(ctx, "revoking", holder.Resource, func(ctx context.Context, slot string) error {
+		log := o.view.Load().log
+		record := claimlog.Record{Kind: claimlog.KindRevoke, Resource: holder.Resource, Owner: holder.Owner.String(), Token: holder.Token}
+		if log.Queued() {
+			var current bool
+			if record, current = revocationOf(log, holder); !current {
+				return nil
+			}
+		} else if log.IsSlotTenure(slot, holder.Token) { // Readers must see the revocation under every name in the slot.
+			record.Resource = slot
 		}
-		err := log.Publish(ctx, claimlog.Record{
-			Kind: claimlog.KindRevoke, Resource: resource, Owner: holder.Owner.String(), Token: holder.Token,
-		})
+		err := log.Publish(ctx, record)
 		if err == nil || errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed) {
 			return err
 		}
@@ -46,8 +51,9 @@ func Revoke(ctx context.Context, cfg Config, holder ownership.Holder, opts ...kg
 	})
 }
 
-// Slot returns the "topic/partition" that a resource belongs to. All resources of a slot move together.
-func (o *Observer) Slot(resource string) (string, error) { return slotOf(&o.cfg, resource) }
+// Slot returns the "topic/partition" that a resource belongs to. All resources of a slot move together. In the queue
+// mode, each resource moves alone and Slot returns its name.
+func (o *Observer) Slot(resource string) (string, error) { return slotOf(o.naming(), resource) }
 
 // onRevocation ends the tenure that a revocation names, and starts to yield its slot. The caller holds mu.
 func (o *Ownership) onRevocation(r claimlog.Record) {
@@ -56,7 +62,23 @@ func (o *Ownership) onRevocation(r claimlog.Record) {
 		if g != nil && g.token == r.Token && g.superseded == nil {
 			g.superseded = ownership.ErrRevoked
 			o.yielding[slot] = yieldRequested
-			o.reconcileNow.notify()
+			o.reconcileNow.Notify()
 		}
 	}
+}
+
+// revocationOf returns the record that revokes a tenure of the queue mode. It returns false if the tenure has ended.
+func revocationOf(log *claimlog.Log, holder ownership.Holder) (claimlog.Record, bool) {
+	head, _, ok := log.Head(holder.Resource)
+	if !ok || head.Token != holder.Token {
+		return claimlog.Record{}, false
+	}
+	return claimlog.Record{
+		Kind:     claimlog.KindRevocation,
+		Attempt:  head.Attempt,
+		Resource: head.Resource,
+		Owner:    head.Owner,
+		Session:  head.Session,
+		Token:    head.Token,
+	}, true
 }

@@ -3,6 +3,7 @@ package kafka
 import (
 	"maps"
 
+	"github.com/tenure-go/tenure/kafka/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -28,7 +29,7 @@ type resourceState struct {
 	grant    *grant // Set until the tenure's work has ended.
 	waiters  int    // Acquire calls in progress.
 	failures int    // Consecutive failed claims.
-	changed  broadcast
+	changed  wake.Broadcast
 	claimErr error // Error of the last failed claim.
 }
 
@@ -75,7 +76,7 @@ func (s *slot) anyHeld() bool {
 // wake wakes every Acquire call that waits for a resource in s.
 func (s *slot) wake() {
 	for r := range s.resources {
-		r.changed.notify()
+		r.changed.Notify()
 	}
 }
 

@@ -23,6 +23,10 @@ func (o *Ownership) Tenures(ctx context.Context) iter.Seq2[*ownership.Tenure, er
 			return
 		}
 		defer leave()
+		if o.queue != nil {
+			yield(nil, ownership.Invalid("Config.Topics", "empty", "must name a topic for Tenures", "set Topics or Slots, or acquire names with Acquire"))
+			return
+		}
 		o.addSubscribers(1)
 		defer o.addSubscribers(-1)
 		for {
@@ -61,7 +65,7 @@ func (o *Ownership) addSubscribers(n int) {
 		}
 	}
 	o.mu.Unlock()
-	o.reconcileNow.notify()
+	o.reconcileNow.Notify()
 }
 
 // takeOffered takes an available grant, or returns a channel that is closed when there may be one.
@@ -83,5 +87,5 @@ func (o *Ownership) takeOffered() (*grant, <-chan struct{}) {
 		}
 	}
 	o.offered = o.offered[:kept]
-	return nil, o.offerChanged.next()
+	return nil, o.offerChanged.Next()
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/kafka/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -107,7 +108,7 @@ func (w *Worker) Close(ctx context.Context) error {
 		return nil
 	}
 	err := w.own.Close(ctx)
-	if !isClosed(w.own.closed) {
+	if !wake.IsClosed(w.own.closed) {
 		return err // ctx is nil, or ended while another Close is draining: the work still needs the clients
 	}
 	w.fetcher.close()

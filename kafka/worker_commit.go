@@ -198,7 +198,7 @@ func (p *Partition) setCommitted(at txnclient.Commit) {
 	p.committed = at.Offset
 	p.mu.Unlock()
 	p.Tenure().Progress()
-	p.changed.notify() // Next may now be able to commit past markers
+	p.changed.Notify() // Next may now be able to commit past markers
 }
 
 // hasAdvanced reports whether this call of Work has moved the committed offset.

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/kafka/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -216,7 +217,7 @@ func TestNoCommitWhileSuspect(t *testing.T) {
 		w.startWorker("a", func(c *WorkerConfig) {
 			c.Work = func(ctx context.Context, p *Partition) error {
 				batch, err := p.Poll(ctx)
-				if err != nil || isClosed(done) {
+				if err != nil || wake.IsClosed(done) {
 					return err
 				}
 				defer close(done)

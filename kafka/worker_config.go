@@ -85,6 +85,9 @@ func (c WorkerConfig) validate() error {
 	if c.Slots != 0 {
 		errs = append(errs, ownership.Invalid("Config.Slots", c.Slots, "must be 0 for a Worker", "set Topics instead"))
 	}
+	if c.queueMode() {
+		errs = append(errs, ownership.Invalid("Topics", "empty", "must name at least one topic", "set the topics that the Worker consumes"))
+	}
 	if c.Transactions != nil {
 		errs = append(errs, c.Transactions.withDefaults(c.Config.withDefaults().Timing.TTL).validate())
 	}

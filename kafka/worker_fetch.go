@@ -14,6 +14,7 @@ import (
 
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/kafka/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -46,7 +47,7 @@ type fetcher struct {
 	coordinator       atomic.Pointer[kgo.Broker] // nil before the first proof of membership
 	stop              context.CancelFunc
 	closed            chan struct{}
-	startRequested    signal
+	startRequested    wake.Signal
 	refreshed         chan map[string]topicInfo // from watchTopics to the poll loop
 
 	mu         sync.Mutex
@@ -120,7 +121,7 @@ func (f *fetcher) submit(commands ...fetchCommand) {
 	defer f.mu.Unlock()
 	for _, c := range commands {
 		// The caller of a cancelled start may have queued its stop already, and nothing would stop the partition again.
-		if !isClosed(c.cancelled) {
+		if !wake.IsClosed(c.cancelled) {
 			f.commands = append(f.commands, c)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/tenure-go/tenure/kafka/internal/wake"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -198,7 +199,7 @@ func TestTopicRecreatedDuringBatch(t *testing.T) {
 				h := w.startWorker("a", func(cfg *WorkerConfig) {
 					cfg.Transactions = c.transactions
 					cfg.Work = func(ctx context.Context, p *Partition) error {
-						if !isClosed(committed) {
+						if !wake.IsClosed(committed) {
 							batch, err := p.Next(ctx)
 							if err != nil {
 								return err

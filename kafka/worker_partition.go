@@ -12,6 +12,7 @@ import (
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/kafka/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -25,8 +26,8 @@ type Partition struct {
 	w *Worker
 	g *grant
 
-	changed signal // wakes Next and Poll
-	taken   signal // wakes a fetcher that waits for buffer space
+	changed wake.Signal // wakes Next and Poll
+	taken   wake.Signal // wakes a fetcher that waits for buffer space
 
 	mu         sync.Mutex
 	writer     *Writer // nil without transactions
@@ -158,7 +159,7 @@ func (p *Partition) tryPoll(ctx context.Context) (batch Batch, changed bool, err
 	}
 	resume := p.paused && p.buffer.belowLowWater(p.limits())
 	p.mu.Unlock()
-	p.taken.notify()
+	p.taken.Notify()
 	if resume {
 		p.w.fetcher.submit(fetchCommand{p: p, op: fetchThrottle})
 	}
@@ -258,7 +259,7 @@ func (p *Partition) fail(err error) {
 	p.mu.Lock()
 	p.fetchErr = err
 	p.mu.Unlock()
-	p.changed.notify()
+	p.changed.Notify()
 }
 
 func (p *Partition) setPartitionCount(n int) {
@@ -266,7 +267,7 @@ func (p *Partition) setPartitionCount(n int) {
 	defer p.mu.Unlock()
 	if n > p.topic.partitions { // a lower count is stale metadata
 		p.topic.partitions = n
-		p.changed.notify()
+		p.changed.Notify()
 	}
 }
 
@@ -285,7 +286,7 @@ func (p *Partition) put(fetch kgo.FetchPartition) {
 	p.mu.Lock()
 	p.buffer.put(s)
 	p.mu.Unlock()
-	p.changed.notify()
+	p.changed.Notify()
 }
 
 func (p *Partition) limits() (records, bytes int) {

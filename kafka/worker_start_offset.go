@@ -87,7 +87,7 @@ func (f *fetcher) requestStart(requests ...startRequest) {
 	f.mu.Lock()
 	f.starts = append(f.starts, requests...)
 	f.mu.Unlock()
-	f.startRequested.notify()
+	f.startRequested.Notify()
 }
 
 // startLoop serves start requests in batches.

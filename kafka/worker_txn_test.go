@@ -409,7 +409,7 @@ func TestDoubtWithinATransaction(t *testing.T) {
 		}()
 		w.until("it is being filled", func() bool { return appends.waiting() > 0 })
 		a.grantOf(x).driver.Doubt(errors.New("a proof is late"))
-		a.heartbeatNow.notify()
+		a.heartbeatNow.Notify()
 		w.until("it is held again", func() bool { return x.State() == ownership.Held })
 		appends.open()
 		if v := <-verdict; v != fence.NotApplied {

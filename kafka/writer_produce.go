@@ -65,7 +65,7 @@ func (w *Writer) produceWithOffset(ctx context.Context, tx *txn) error {
 			})
 		}
 		if err == nil {
-			err = w.retryRequest(ctx, tx, func() error { return w.f.client.AddGroup(ctx, tx.producer) })
+			err = w.retryRequest(ctx, tx, func() error { return w.f.client.AddGroup(ctx, tx.producer, tx.meta) })
 		}
 		if err != nil {
 			return err

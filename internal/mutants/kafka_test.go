@@ -75,11 +75,11 @@ var kafkaMutants = []mutant{
 	{"a tenure has no deadline", "kafka/grant.go", []string{
 		"if g.driver.Confirm(safe, end) !=", "if g.driver.Confirm(safe.Add(time.Hour), end.Add(time.Hour)) !=",
 	}, "TestCrash", ""},
-	{"the group's deadline counts from the response", "kafka/heartbeat.go", []string{
-		"\tp.HeartbeatBroker, p.HeartbeatCode = shard", "\tp.HeartbeatSent = o.clock.Now()\n\tp.HeartbeatBroker, p.HeartbeatCode = shard",
-	}, "TestDeadlineFromTheSend", ""},
+	{"the group's deadline counts from the response", "kafka/internal/membership/send.go", []string{
+		"\tp.HeartbeatBroker = shard", "\tp.HeartbeatSent = now.Now()\n\tp.HeartbeatBroker = shard",
+	}, "TestDeadlineFromTheSend", "kafka"},
 	{"proofs keep using the first generation", "kafka/heartbeat.go", []string{
-		"\theartbeat := kmsg.NewPtrHeartbeatRequest()\n", "\tgeneration = 1\n\theartbeat := kmsg.NewPtrHeartbeatRequest()\n",
+		"ID: member, Generation: generation}", "ID: member, Generation: min(generation, 1)}",
 	}, "TestRevokeDrains", ""},
 	{"a proof confirms a tenure whose log is invalid", "kafka/grant.go", []string{
 		" && g.log == o.log", "",

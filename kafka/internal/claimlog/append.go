@@ -58,7 +58,7 @@ func (l *Log) Claim(ctx context.Context, owner ownership.Owner, member string, g
 			return nil, logErr
 		case len(left) == 0:
 			return granted, nil
-		case permanent(err) || errors.Is(err, ownership.ErrInvalid):
+		case Permanent(err) || errors.Is(err, ownership.ErrInvalid):
 			return granted, err
 		case ctx.Err() != nil:
 			return granted, fmt.Errorf("%w: %d of %d claims were not read back: %w", ownership.ErrUnknown, len(left), len(left)+len(granted), errors.Join(context.Cause(ctx), err))
@@ -94,17 +94,7 @@ func (l *Log) Publish(ctx context.Context, records ...Record) error {
 	if err != nil {
 		return err
 	}
-	for {
-		changed, err := l.progress(appended[len(appended)-1].Offset + 1)
-		if err != nil || changed == nil {
-			return err
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
+	return l.readTo(ctx, appended[len(appended)-1].Offset+1)
 }
 
 // append produces records. After an error, any of them may or may not be appended.
@@ -126,10 +116,10 @@ func (l *Log) append(ctx context.Context, records ...Record) ([]*kgo.Record, err
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	}
-	if permanent(err) {
+	if Permanent(err) {
 		// kgo caches a rejected InitProducerID for ever, so the log must be reopened. That happens before the
 		// first append, so no tenure is affected.
-		if _, _, refused := l.cl.ProducerID(ctx); permanent(refused) {
+		if _, _, refused := l.cl.ProducerID(ctx); Permanent(refused) {
 			l.stop(fmt.Errorf("%w: InitProducerID was rejected: %w", ErrLogInvalid, kclient.WithACL(refused, l.writeACL())))
 		}
 	}
@@ -139,8 +129,8 @@ func (l *Log) append(ctx context.Context, records ...Record) ([]*kgo.Record, err
 	return list, nil
 }
 
-// permanent reports whether a retry cannot help.
-func permanent(err error) bool {
+// Permanent reports whether a retry cannot help.
+func Permanent(err error) bool {
 	var k *kerr.Error
 	return errors.Is(err, ErrLogInvalid) || errors.Is(err, ownership.ErrClosed) || errors.As(err, &k) && !k.Retriable || errors.Is(err, kerr.UnknownTopicID)
 }

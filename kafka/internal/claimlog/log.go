@@ -1,4 +1,4 @@
-// Package claimlog stores claims in a compacted Kafka topic and derives fencing tokens from their
+// Package claimlog stores claims and lock requests in a compacted Kafka topic and derives fencing tokens from their
 // positions.
 package claimlog
 
@@ -27,6 +27,7 @@ type Log struct {
 	cl       *kgo.Client
 	connect  func(context.Context) (*kgo.Client, error)
 	readOnly bool
+	forSlots string // The group, if this process claims slots. Its reader stops when the queue mode starts.
 	admin    *kadm.Client
 	topic    string
 	TopicID  string
@@ -36,11 +37,16 @@ type Log struct {
 	mu        sync.Mutex
 	state     *logState
 	next      int64           // Offset after the last record read.
-	lastValid int64           // Offset of the last record in our format.
+	lastValid int64           // Offset of the last record in our format, other than a tombstone.
 	highest   ownership.Token // Highest base or token seen.
 	err       error           // Why the reader stopped.
 	changed   chan struct{}   // Closed at the next record, or when the reader stops.
 	waiting   map[string]chan ownership.Token
+
+	queues      *queueState
+	gaps        int   // How often the reader skipped offsets.
+	gapEnd      int64 // The offset after the last gap.
+	checkedGaps int   // The value of gaps at the last complete DropCompacted.
 }
 
 // Close stops the reader and the client without waiting for a broker.
@@ -68,6 +74,9 @@ func (l *Log) Failure() (known ownership.Token, err error) {
 func (l *Log) Holder(slot, resource string) Holding {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.state.queueReady {
+		return l.queueHolder(resource)
+	}
 	return l.state.holder(slot, resource)
 }
 
@@ -96,6 +105,14 @@ func (l *Log) HeldByOthers(self ownership.Owner) (held []Record) {
 func (l *Log) Held(prefix string) (names []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.state.queueReady {
+		for name := range l.queues.queues {
+			if strings.HasPrefix(name, prefix) {
+				names = append(names, name)
+			}
+		}
+		return names
+	}
 	for name, s := range l.state.resources {
 		if s.status.Held && !s.status.IsSummary() && strings.HasPrefix(name, prefix) {
 			names = append(names, name)

@@ -21,6 +21,8 @@ type Config struct {
 	Client       []kgo.Opt
 	// ReadOnly keeps Open and Sync from appending.
 	ReadOnly bool
+	// Queue opens the log for the queue mode. Otherwise a log in that mode can be opened only with ReadOnly.
+	Queue bool
 	// Floor is below every token that the opened log grants.
 	Floor ownership.Token
 	// CheckTopic validates the topic and returns its id.
@@ -31,6 +33,10 @@ type Config struct {
 
 // clientOptions override the user's options.
 func clientOptions(cfg Config) []kgo.Opt {
+	linger := time.Millisecond
+	if cfg.Queue {
+		linger = 0 // Each handover waits for one append.
+	}
 	return []kgo.Opt{
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{cfg.Topic: {0: kgo.NewOffset().AtStart()}}),
 		// An out-of-range offset means data loss and must not reset the position.
@@ -44,7 +50,7 @@ func clientOptions(cfg Config) []kgo.Opt {
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		// Without this, an append to a frozen leader ignores its context.
 		kgo.AllowIdempotentProduceCancellation(),
-		kgo.ProducerLinger(time.Millisecond),
+		kgo.ProducerLinger(linger),
 		kgo.FetchMaxWait(time.Second), // A longer wait detects a deleted topic late.
 		// An append to a frozen leader blocks later appends until it times out.
 		kgo.ProduceRequestTimeout(max(cfg.Timing.RequestTimeout, 100*time.Millisecond)),
@@ -67,6 +73,10 @@ func Open(ctx context.Context, cfg Config) (*Log, error) {
 	l := &Log{
 		connect: connect, cl: cl, admin: kadm.NewClient(cl), topic: cfg.Topic, highest: cfg.Floor, readOnly: cfg.ReadOnly,
 		Done: make(chan struct{}), changed: make(chan struct{}), waiting: map[string]chan ownership.Token{},
+		queues: newQueueState(), lastValid: -1,
+	}
+	if !cfg.Queue && !cfg.ReadOnly {
+		l.forSlots = cfg.Group
 	}
 	if l.TopicID, err = cfg.CheckTopic(ctx, l.admin); err != nil {
 		stop(nil)
@@ -91,7 +101,7 @@ func (l *Log) catchUp(ctx context.Context, cfg Config) error {
 		if err == nil {
 			break
 		}
-		if permanent(err) || time.Now().After(until) || retry.Sleep(ctx, 100*time.Millisecond) != nil {
+		if Permanent(err) || time.Now().After(until) || retry.Sleep(ctx, 100*time.Millisecond) != nil {
 			return err
 		}
 	}
@@ -136,7 +146,7 @@ func (l *Log) writeHeader(ctx context.Context, cfg Config) error {
 			err = l.Sync(rctx)
 		}
 		cancel()
-		if permanent(err) {
+		if Permanent(err) {
 			return err
 		}
 		if ctx.Err() != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
@@ -88,8 +89,17 @@ func (l *Log) apply(r *kgo.Record) (Change, error) {
 	if err != nil {
 		return c, fmt.Errorf("%w: %w", ErrLogInvalid, err)
 	}
+	if l.forSlots != "" && (c.Kind == kindQueueMode || c.Kind == KindQueueReady) {
+		return c, fmt.Errorf("%w: %w", ErrLogInvalid, errQueueMode(l.forSlots))
+	}
+	if r.Offset > l.next {
+		l.gaps++
+		l.gapEnd = r.Offset
+	}
+	c.Gaps = l.gaps
+	l.queues.apply(&c, r.Timestamp)
 	l.next = r.Offset + 1
-	if c.Kind != kindForeign && c.Kind != kindDamaged {
+	if c.Kind != kindForeign && c.Kind != kindDamaged && c.Kind != KindTombstone {
 		l.lastValid = r.Offset
 	}
 	l.highest = max(l.highest, c.Granted, ownership.Token(l.state.base))
@@ -165,10 +175,25 @@ func (l *Log) Replay(ctx context.Context, visit func(c Change, written time.Time
 	if err := l.Sync(ctx); err != nil {
 		return err
 	}
-	// Compaction removes a valid record only if a later one replaces it, so this offset is always reached.
+	// Compaction removes such a record only after a later one has replaced it, so this offset is always reached.
 	l.mu.Lock()
 	last := l.lastValid
 	l.mu.Unlock()
+	state := newLogState(l.TopicID)
+	queues := newQueueState()
+	return l.reread(ctx, last, func(r *kgo.Record) error {
+		c, err := state.apply(position{r.LeaderEpoch, r.Offset}, r.Key, r.Value)
+		if err != nil {
+			return err
+		}
+		queues.apply(&c, r.Timestamp)
+		visit(c, r.Timestamp)
+		return nil
+	})
+}
+
+// reread reads the log from its start with a new client, until it has visited a record at or after the offset last.
+func (l *Log) reread(ctx context.Context, last int64, visit func(*kgo.Record) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	cl, err := l.connect(ctx)
@@ -178,18 +203,66 @@ func (l *Log) Replay(ctx context.Context, visit func(c Change, written time.Time
 	defer cl.Close()
 	defer stop(nil) // Runs first, so that Close waits for no broker.
 	defer context.AfterFunc(l.cl.Context(), func() { stop(ErrLogInvalid) })()
-	for state := newLogState(l.TopicID); state.last.offset < last; {
+	for reached := int64(-1); reached < last; {
 		records, err := l.poll(ctx, cl)
 		if err != nil {
 			return err
 		}
 		for _, r := range records {
-			c, err := state.apply(position{r.LeaderEpoch, r.Offset}, r.Key, r.Value)
-			if err != nil {
+			if err := visit(r); err != nil {
 				return err
 			}
-			visit(c, r.Timestamp)
+			reached = r.Offset
 		}
 	}
 	return nil
+}
+
+// CheckCurrent waits until the reader has reached the log's end. Unlike Sync, it fails if the log has become shorter
+// than what was read, which the reader itself may notice much later.
+func (l *Log) CheckCurrent(ctx context.Context) error {
+	read := l.Position()
+	end, err := l.endOffset(ctx)
+	if err != nil {
+		return fmt.Errorf("listing the end of the claims log: %w", kclient.WithRemedy(err))
+	}
+	if end < read {
+		return fmt.Errorf("the claims log ends at offset %d, but was read to offset %d", end, read)
+	}
+	return l.readTo(ctx, end)
+}
+
+func (l *Log) endOffset(ctx context.Context) (int64, error) {
+	const latest = -1
+	partition := kmsg.NewListOffsetsRequestTopicPartition()
+	partition.Timestamp = latest
+	topic := kmsg.NewListOffsetsRequestTopic()
+	topic.Topic = l.topic
+	topic.Partitions = append(topic.Partitions, partition)
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.Topics = append(req.Topics, topic)
+	resp, err := req.RequestWith(ctx, l.cl)
+	if err != nil {
+		return 0, err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return 0, errors.New("the response omits the partition")
+	}
+	result := resp.Topics[0].Partitions[0]
+	return result.Offset, kerr.ErrorForCode(result.ErrorCode)
+}
+
+// readTo waits until the reader has reached an offset.
+func (l *Log) readTo(ctx context.Context, offset int64) error {
+	for {
+		changed, err := l.progress(offset)
+		if err != nil || changed == nil {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return fmt.Errorf("reading the claims log to offset %d, now at %d: %w", offset, l.Position(), context.Cause(ctx))
+		}
+	}
 }

@@ -53,6 +53,14 @@ const (
 	kindGroup
 	KindAddress // Where a shard's owner takes requests. The first release ignores these records.
 	KindRevoke  // An operator's request to end one tenure. The first release ignores these too.
+
+	// The queue mode; see queue_record.go.
+	KindRequest
+	KindRevocation
+	KindSession
+	KindTombstone
+	kindQueueMode
+	KindQueueReady
 )
 
 // Record is a decoded record. Which fields are set depends on the kind.
@@ -70,6 +78,8 @@ type Record struct {
 	group      string          // group
 	nonce      string          // base, group, mark
 	Address    string          // address
+	Session    string          // request, revocation, session
+	Key        string          // tombstone
 }
 
 // storedValue is the JSON value of every kind of record. The field order is part of the format.
@@ -87,6 +97,7 @@ type storedValue struct {
 	Group      string          `json:"group,omitempty"`
 	Nonce      string          `json:"nonce,omitempty"`
 	Address    string          `json:"address,omitempty"`
+	Session    string          `json:"session,omitempty"`
 }
 
 const (
@@ -134,6 +145,18 @@ func (r Record) encode() (key, value []byte) {
 		v = storedValue{Resource: r.Resource, Owner: r.Owner, Token: r.Token}
 	case kindMark:
 		v = storedValue{Nonce: r.nonce}
+	case KindRequest:
+		v = storedValue{Resource: r.Resource, Owner: r.Owner, Session: r.Session}
+	case KindRevocation:
+		v = storedValue{Resource: r.Resource, Owner: r.Owner, Token: r.Token, Session: r.Session}
+	case KindSession:
+		v = storedValue{Owner: r.Owner}
+	case KindTombstone:
+		return []byte(r.Key), nil
+	case kindQueueMode:
+		return []byte(queueModeKey), modeValue(r.topic)
+	case KindQueueReady:
+		return []byte(queueReadyKey), modeValue(r.topic)
 	}
 	v.V = formatVersion
 	value, _ = json.Marshal(v) // Strings and numbers cannot fail.
@@ -154,6 +177,12 @@ func (r Record) key() string {
 		return addressPrefix + r.Resource
 	case KindRevoke:
 		return revokePrefix + r.Resource
+	case KindRequest:
+		return RequestKey(r.Attempt)
+	case KindRevocation:
+		return RevocationKey(r.Attempt)
+	case KindSession:
+		return SessionKey(r.Session)
 	default:
 		return markKey
 	}
@@ -162,8 +191,14 @@ func (r Record) key() string {
 // decode parses a record. Foreign and damaged records are not errors; only a newer format is.
 func decode(key, value []byte) (Record, error) {
 	name := string(key)
-	var k Kind
+	if r, ok := decodeMode(name, value); ok {
+		return r, nil
+	}
+	k, id := queueKind(name)
 	switch {
+	case k != kindForeign && value == nil:
+		return Record{Kind: KindTombstone, Key: name}, nil
+	case k != kindForeign:
 	case strings.HasPrefix(name, claimPrefix):
 		k = KindClaim
 	case strings.HasPrefix(name, statusPrefix):
@@ -188,9 +223,15 @@ func decode(key, value []byte) (Record, error) {
 		r := Record{
 			Kind: k, Resource: v.Resource, Attempt: v.Attempt, Owner: v.Owner, member: v.Member, generation: *cmp.Or(v.Generation, new(int32)),
 			Token: v.Token, Held: v.Event == eventHeld, topic: v.Topic, Base: v.Base, group: v.Group, nonce: v.Nonce, Address: v.Address,
+			Session: v.Session,
 		}
-		if r.Kind == kindBase || r.Kind == kindGroup {
+		switch r.Kind {
+		case kindBase, kindGroup:
 			r.nonce = name[strings.LastIndexByte(name, '/')+1:]
+		case KindRequest, KindRevocation:
+			r.Attempt = id
+		case KindSession:
+			r.Session = id
 		}
 		if k, v := r.encode(); bytes.Equal(k, key) && bytes.Equal(v, value) && r.validate() == nil {
 			return r, nil
@@ -217,9 +258,11 @@ func (r Record) validate() error {
 		}
 	}
 	switch r.Kind {
-	case KindClaim, KindStatus:
+	case KindClaim, KindStatus, KindRequest, KindRevocation:
 		errs = append(errs, ownership.CheckResource(r.Resource))
 		hexDigits("attempt", r.Attempt)
+		fallthrough
+	case KindSession:
 		if r.Owner == "" || len(r.Owner) > ownership.MaxOwner+64 || !utf8.ValidString(r.Owner) {
 			invalid("owner", fmt.Sprintf("%.40q", r.Owner), fmt.Sprintf("must be 1 to %d bytes of UTF-8", ownership.MaxOwner+64))
 		}
@@ -250,6 +293,8 @@ func (r Record) validate() error {
 		}
 	case kindMark:
 		hexDigits("nonce", r.nonce)
+	case KindRequest, KindRevocation, KindSession:
+		hexDigits("session", r.Session)
 	}
 	return errors.Join(errs...)
 }

@@ -20,6 +20,8 @@ type logState struct {
 	group     string // The first group that the log names.
 	last      position
 	resources map[string]*resourceState
+
+	queueReady bool // The queue mode has started.
 }
 
 // resourceState is what the log says about one resource.
@@ -60,6 +62,14 @@ type Change struct {
 	at      position
 	Granted ownership.Token // A claim's token, or 0 if no base precedes it.
 	Raised  bool            // A higher base has made lower tokens obsolete.
+
+	// The queue mode. A request has a token in Granted, unless it is a duplicate.
+	Gaps    int     // How many gaps the reader has passed; see [Log.Gaps].
+	Ahead   int     // For a request: how many requests for its resource precede it.
+	Names   int     // For a request: how many resources have requests, including its own.
+	Removed Request // For a tombstone: the request that it removed, if any.
+	WasHead bool    // That request was the earliest.
+	NewHead Request // The request that became the earliest, if any.
 }
 
 // apply processes the next record. After an error the state must not be used.
@@ -74,6 +84,7 @@ func (l *logState) apply(at position, key, value []byte) (Change, error) {
 	}
 	l.last = at
 	r.Owner, r.member = unique.Make(r.Owner).Value(), unique.Make(r.member).Value() // Many resources share them.
+	r.Session = unique.Make(r.Session).Value()
 	c := Change{Record: r, at: at}
 	switch r.Kind {
 	case KindClaim:
@@ -84,6 +95,15 @@ func (l *logState) apply(at position, key, value []byte) (Change, error) {
 			return Change{}, err
 		}
 		l.resource(r.Resource).claim = lastClaim{c.Granted, r.Owner, r.member}
+	case KindRequest:
+		if l.base == 0 {
+			break
+		}
+		if c.Granted, err = tokenAt(l.base, at); err != nil {
+			return Change{}, err
+		}
+	case KindQueueReady:
+		l.queueReady = l.queueReady || r.topic == l.topic // A copy from another cluster says nothing about this group.
 	case KindStatus:
 		// Ignore a delayed status with a lower token, and one with the same token but another attempt.
 		if s := l.resource(r.Resource); r.Token > s.status.Token || r.Token == s.status.Token && r.Attempt == s.status.Attempt && s.status.Held {

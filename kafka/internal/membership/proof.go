@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // Proof is a Heartbeat followed by an OffsetCommit, with their send times and responses.
@@ -116,6 +118,16 @@ func (m *Tracker) Expired(now time.Time) bool {
 // claims are useless until it ends.
 func (m *Tracker) Overdue() bool {
 	return !m.stable.IsZero() && !m.heartbeat.Before(m.stable.Add(m.RebalanceTimeout))
+}
+
+// RetryDelay returns the delay after a failed proof. It is at most half of the remaining lease, to reach brokers that
+// recover in time.
+func RetryDelay(timing ownership.Timing, left time.Duration) time.Duration {
+	next := timing.RenewEvery / 4
+	if left > 0 {
+		next = min(next, max(left/2, timing.RequestTimeout/8))
+	}
+	return next
 }
 
 func later(a, b time.Time) time.Time {

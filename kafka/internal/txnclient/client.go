@@ -27,6 +27,9 @@ type Client struct {
 	Timeout time.Duration
 	V2      bool     // The cluster uses transaction version 2 (KIP-890).
 	topics  sync.Map // Topic name to topicMetadata.
+
+	// Coordinators, if set, routes the requests of transactional ids. Set it if their number has no bound.
+	Coordinators *kclient.Coordinators
 }
 
 // Open connects and negotiates the transaction version.

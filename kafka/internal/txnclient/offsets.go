@@ -10,6 +10,7 @@ import (
 
 // GroupMeta is the member id and generation that an offset commit carries.
 type GroupMeta struct {
+	Group      string // Empty for the Client's own group.
 	Member     string
 	Generation int32
 }
@@ -34,7 +35,7 @@ func (c *Client) TxnCommitOffset(ctx context.Context, p ProducerID, meta GroupMe
 		return ErrNoMember
 	}
 	resp, err := request[*kmsg.TxnOffsetCommitResponse](ctx, c, c.Kgo, &kmsg.TxnOffsetCommitRequest{
-		TransactionalID: p.TxnID, ProducerID: p.ID, ProducerEpoch: p.Epoch, Group: c.Group, MemberID: meta.Member, Generation: meta.Generation,
+		TransactionalID: p.TxnID, ProducerID: p.ID, ProducerEpoch: p.Epoch, Group: cmp.Or(meta.Group, c.Group), MemberID: meta.Member, Generation: meta.Generation,
 		Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: at.Topic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{
 			{Partition: at.Partition, Offset: at.Offset, LeaderEpoch: at.Epoch, Metadata: &at.Metadata},
 		}}},

@@ -1,6 +1,7 @@
 package txnclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -16,10 +17,17 @@ type ProducerID struct {
 	Epoch int16
 }
 
+func (c *Client) coordinatorOf(p ProducerID) kmsg.Requestor {
+	if c.Coordinators != nil {
+		return c.Coordinators.Of(p.TxnID)
+	}
+	return c.Kgo
+}
+
 // InitProducer returns the next epoch and fences all earlier ones, after ending any open transaction.
 // It is unconditional if the id and epoch of p are -1; otherwise it fails if p has been fenced.
 func (c *Client) InitProducer(ctx context.Context, p ProducerID, txnTimeout time.Duration) (ProducerID, error) {
-	resp, err := request[*kmsg.InitProducerIDResponse](ctx, c, c.Kgo, &kmsg.InitProducerIDRequest{
+	resp, err := request[*kmsg.InitProducerIDResponse](ctx, c, c.coordinatorOf(p), &kmsg.InitProducerIDRequest{
 		TransactionalID: &p.TxnID, ProducerID: p.ID, ProducerEpoch: p.Epoch, TransactionTimeoutMillis: int32(txnTimeout.Milliseconds()),
 	})
 	if err != nil {
@@ -30,7 +38,7 @@ func (c *Client) InitProducer(ctx context.Context, p ProducerID, txnTimeout time
 
 // EndTxn commits or aborts the open transaction and returns the epoch for the next one.
 func (c *Client) EndTxn(ctx context.Context, p ProducerID, commit bool) (ProducerID, error) {
-	resp, err := request[*kmsg.EndTxnResponse](ctx, c, c.Kgo, &kmsg.EndTxnRequest{
+	resp, err := request[*kmsg.EndTxnResponse](ctx, c, c.coordinatorOf(p), &kmsg.EndTxnRequest{
 		TransactionalID: p.TxnID, ProducerID: p.ID, ProducerEpoch: p.Epoch, Commit: commit,
 	})
 	if err != nil {
@@ -52,7 +60,7 @@ func (c *Client) AddPartitions(ctx context.Context, p ProducerID, batches []*Bat
 	for topic, partitions := range byTopic {
 		req.Topics = append(req.Topics, kmsg.AddPartitionsToTxnRequestTopic{Topic: topic, Partitions: partitions})
 	}
-	resp, err := request[*kmsg.AddPartitionsToTxnResponse](ctx, c, c.Kgo, req)
+	resp, err := request[*kmsg.AddPartitionsToTxnResponse](ctx, c, c.coordinatorOf(p), req)
 	if err != nil {
 		return err
 	}
@@ -68,9 +76,9 @@ func (c *Client) AddPartitions(ctx context.Context, p ProducerID, batches []*Bat
 }
 
 // AddGroup adds the group's offsets to the transaction. Only version 1 needs it.
-func (c *Client) AddGroup(ctx context.Context, p ProducerID) error {
-	resp, err := request[*kmsg.AddOffsetsToTxnResponse](ctx, c, c.Kgo, &kmsg.AddOffsetsToTxnRequest{
-		TransactionalID: p.TxnID, ProducerID: p.ID, ProducerEpoch: p.Epoch, Group: c.Group,
+func (c *Client) AddGroup(ctx context.Context, p ProducerID, meta GroupMeta) error {
+	resp, err := request[*kmsg.AddOffsetsToTxnResponse](ctx, c, c.coordinatorOf(p), &kmsg.AddOffsetsToTxnRequest{
+		TransactionalID: p.TxnID, ProducerID: p.ID, ProducerEpoch: p.Epoch, Group: cmp.Or(meta.Group, c.Group),
 	})
 	if err != nil {
 		return err

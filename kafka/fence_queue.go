@@ -1,0 +1,113 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/lockqueue"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// queueGrant is the grantView of the queue mode.
+type queueGrant struct{ r *lockqueue.Request }
+
+func (g queueGrant) meta() (txnclient.GroupMeta, bool) { return g.r.GroupMeta(), !finished(g.tenure()) }
+func (g queueGrant) revalidate(cause error)            { g.r.Revalidate(cause) }
+func (g queueGrant) tenure() *ownership.Tenure         { return g.r.Tenure() }
+func (g queueGrant) assignmentID() uint64              { return 0 }
+func (g queueGrant) evictionError() error              { return g.r.EvictionError() }
+
+// takeOverName is takeOver in the queue mode, where each name has its own transactional id. The Fence remembers nothing
+// about the name once the tenure's work has ended.
+func (f *Fence) takeOverName(ctx context.Context, r *lockqueue.Request) (*Writer, error) {
+	name := r.Tenure().Resource()
+	if err := f.fenceFormerSlot(ctx, name); err != nil {
+		return nil, fmt.Errorf("taking over the former slot of %s: %w", name, err)
+	}
+	w := newWriter(f, queueGrant{r}, f.transactionalID(name))
+	defer r.AfterFree(func() {
+		f.producers.forget(r.Attempt())
+		f.client.Coordinators.Forget(w.txnID)
+	})
+	return f.installWriter(ctx, w, f.producers.get(r.Attempt()))
+}
+
+// formerSlots records which slots of the group's time with Config.Slots a Fence has taken over.
+type formerSlots struct {
+	mu     sync.Mutex
+	known  bool
+	count  int
+	fenced map[int32]bool
+}
+
+// fenceFormerSlot ends the open transaction of the slot that a name had before the queue mode. The slot's last owner
+// cannot start another, because it has left the group, but it may have been frozen just before its commit.
+func (f *Fence) fenceFormerSlot(ctx context.Context, name string) error {
+	ctx, leave, err := untilClosed(ctx, f.running)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	slots := &f.formerSlots
+	topic := f.own.cfg.slotsTopic()
+	count, err := slots.load(ctx, f.client, topic)
+	if err != nil || count == 0 {
+		return err
+	}
+	partition := hashSlot(name, count)
+	slots.mu.Lock()
+	done := slots.fenced[partition]
+	slots.mu.Unlock()
+	if done {
+		return nil
+	}
+	former := txnclient.ProducerID{TxnID: f.transactionalID(slotName(topic, partition)), ID: -1, Epoch: -1}
+	for backoff := txnclient.Backoff(); ; {
+		_, err := f.client.InitProducer(ctx, former, f.cfg.TransactionTimeout)
+		if err == nil {
+			break
+		}
+		if txnclient.Classify(err) != txnclient.Transient || backoff.Wait(ctx) != nil {
+			return errors.Join(context.Cause(ctx), err)
+		}
+	}
+	slots.mu.Lock()
+	defer slots.mu.Unlock()
+	slots.fenced[partition] = true
+	return nil
+}
+
+// load returns the number of partitions of the slots topic, or 0 if this process can see no such topic.
+func (s *formerSlots) load(ctx context.Context, client *txnclient.Client, topic string) (int, error) {
+	s.mu.Lock()
+	known, count := s.known, s.count
+	s.mu.Unlock()
+	if known {
+		return count, nil
+	}
+	for backoff := txnclient.Backoff(); ; {
+		detail, _, err := kclient.DescribeTopic(ctx, kadm.NewClient(client.Kgo), topic)
+		if err == nil || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.TopicAuthorizationFailed) {
+			count = len(detail.Partitions)
+			break
+		}
+		if backoff.Wait(ctx) != nil {
+			return 0, errors.Join(context.Cause(ctx), err)
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.known {
+		s.known = true
+		s.count = count
+		s.fenced = map[int32]bool{}
+	}
+	return s.count, nil
+}

@@ -1,0 +1,276 @@
+package lockqueue
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/wake"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Acquire waits for the resource. It queues again, at the back, after its request or its session failed. ctx must end
+// when Close begins.
+func (m *Member) Acquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
+	began := m.clock.Now()
+	backoff := retry.Backoff{Min: 50 * time.Millisecond, Max: m.timing.RenewEvery / 4}
+	for failures := 1; ; failures++ {
+		r, err := m.enqueue(ctx, resource)
+		if err == nil {
+			var t *ownership.Tenure
+			if t, err = m.awaitTurn(ctx, r); err == nil {
+				return t, nil
+			}
+		}
+		if ctx.Err() != nil || errors.Is(err, ownership.ErrQueueFull) {
+			return nil, withCause(ctx, err)
+		}
+		m.reportTrouble(ownership.TroubleEvent{Resource: resource, Attempt: failures, Waited: m.clock.Now().Sub(began), Err: err})
+		if backoff.Wait(ctx) != nil {
+			return nil, withCause(ctx, err)
+		}
+	}
+}
+
+// TryAcquire makes one attempt. It appends nothing if the log already shows a live holder. ctx must have a deadline.
+func (m *Member) TryAcquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
+	if err := m.checkVacant(ctx, resource); err != nil {
+		return nil, withCause(ctx, err)
+	}
+	r, err := m.enqueue(ctx, resource)
+	if err != nil {
+		return nil, withCause(ctx, err)
+	}
+	head, err := m.liveHolder(ctx, r.session.log, resource)
+	if err == nil && head.Token != r.token && !head.Vacant() {
+		err = &ownership.HeldError{Holder: head}
+	}
+	if err != nil {
+		// Until its tombstone is in the log, the request could make another TryAcquire fail.
+		removed := make(chan error, 1)
+		m.abandon(r, err, func(err error) { removed <- err })
+		select {
+		case <-removed:
+		case <-ctx.Done():
+		}
+		return nil, err
+	}
+	t, err := m.awaitTurn(ctx, r)
+	if err != nil {
+		return nil, withCause(ctx, err)
+	}
+	return t, nil
+}
+
+// checkVacant returns a HeldError if the records read so far show a holder, and the brokers confirm one.
+func (m *Member) checkVacant(ctx context.Context, resource string) error {
+	log, err := m.Log()
+	if err != nil {
+		return err
+	}
+	if !log.Holder(resource, resource).Vacant() {
+		h, err := m.Holder(ctx, resource)
+		if err != nil {
+			return err
+		}
+		if !h.Vacant() {
+			return &ownership.HeldError{Holder: h}
+		}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.notReady
+}
+
+// enqueue appends a request and waits until it is read back.
+func (m *Member) enqueue(ctx context.Context, resource string) (*Request, error) {
+	select {
+	case m.appends <- struct{}{}:
+		defer func() { <-m.appends }()
+	case <-ctx.Done():
+		return nil, m.whyWaiting(resource)
+	}
+	r, err := m.newRequest(ctx, resource)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.timing.RequestTimeout)
+	defer cancel()
+	// The key is never sent again, because a copy behind later requests would survive compaction in place of the first.
+	appendErr := r.session.log.Append(ctx, claimlog.Record{
+		Kind: claimlog.KindRequest, Attempt: r.attempt, Resource: resource, Owner: m.owner, Session: r.session.id,
+	})
+	for {
+		m.mu.Lock()
+		token, invalid := r.token, r.invalid
+		m.mu.Unlock()
+		switch {
+		case invalid != nil:
+			err = invalid
+		case token != 0:
+			return r, nil
+		case claimlog.Permanent(appendErr):
+			err = appendErr
+		case appendErr != nil || ctx.Err() != nil:
+			err = fmt.Errorf("%w: the request was not read back: %w", ownership.ErrUnknown, cmp.Or(appendErr, context.Cause(ctx)))
+		}
+		if err != nil {
+			m.abandon(r, err, nil)
+			return nil, err
+		}
+		select {
+		case <-r.changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// newRequest waits for a session and for the queue mode, and registers a request.
+func (m *Member) newRequest(ctx context.Context, resource string) (*Request, error) {
+	for {
+		m.mu.Lock()
+		if m.closing.Err() != nil {
+			m.mu.Unlock()
+			return nil, ownership.ErrClosed
+		}
+		if s := m.session; s != nil && s.log.Queued() {
+			r := &Request{
+				m:        m,
+				session:  s,
+				attempt:  claimlog.NewID(),
+				resource: resource,
+				gaps:     s.log.Gaps(),
+				sent:     m.clock.Now(),
+				changed:  wake.NewSignal(),
+			}
+			m.requests[r.attempt] = r
+			m.waiting[r] = true
+			m.mu.Unlock()
+			return r, nil
+		}
+		changed := m.changed.Next()
+		m.mu.Unlock()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return nil, m.whyWaiting(resource)
+		}
+	}
+}
+
+// awaitTurn waits until r is granted. It withdraws r if it fails.
+func (m *Member) awaitTurn(ctx context.Context, r *Request) (*ownership.Tenure, error) {
+	for {
+		t, err := m.tryGrant(r)
+		if t != nil || err != nil {
+			return t, err
+		}
+		select {
+		case <-r.changed:
+		case <-ctx.Done():
+			err := m.whyWaiting(r.resource)
+			m.abandon(r, withCause(ctx, err), nil)
+			return nil, err
+		}
+	}
+}
+
+// tryGrant makes r a Held tenure if it is the earliest request and its session is within its safe deadline. That needs
+// no new proof: nobody removes the request of a live session. It returns neither a tenure nor an error if r must wait.
+func (m *Member) tryGrant(r *Request) (*ownership.Tenure, error) {
+	m.mu.Lock()
+	if err := cmp.Or(context.Cause(m.closing), r.invalid); err != nil {
+		m.mu.Unlock()
+		m.abandon(r, err, nil)
+		return nil, err
+	}
+	head, _, _ := r.session.log.Head(r.resource)
+	safe, end := m.deadlines(r.session)
+	if head.Attempt != r.attempt || !m.clock.Now().Before(safe) {
+		m.mu.Unlock()
+		return nil, nil
+	}
+	r.driver = ownership.NewDriver(ownership.DriverConfig{
+		Resource: r.resource,
+		Owner:    m.cfg.Owner,
+		Token:    r.token,
+		Stall:    m.timing.Stall,
+		Hooks:    m.cfg.Hooks,
+		Clock:    m.clock,
+		Free:     func(done func(error)) { m.withdraw(r, done) },
+	})
+	t := r.driver.Tenure()
+	delete(m.waiting, r)
+	m.granted[t] = r
+	m.mu.Unlock()
+
+	if r.driver.Confirm(safe, end) != ownership.Held {
+		err := t.Ensure(0)
+		if err != nil {
+			_ = t.Release(noWait)
+			m.reportClaim(ownership.ClaimEvent{Outcome: ownership.NotApplied, Err: err}, r)
+			return nil, err
+		}
+	}
+	m.reportClaim(ownership.ClaimEvent{Outcome: ownership.Applied, Token: r.token}, r)
+	return t, nil
+}
+
+// abandon withdraws a request that was never granted.
+func (m *Member) abandon(r *Request, cause error, done func(error)) {
+	m.withdraw(r, done)
+	e := ownership.ClaimEvent{Outcome: ownership.NotApplied, Err: cause}
+	if errors.Is(cause, ownership.ErrUnknown) {
+		e.Outcome = ownership.Unknown
+	}
+	m.reportClaim(e, r)
+}
+
+// reportClaim reports a request that is withdrawn or granted. Its latency leaves out the time in the queue.
+func (m *Member) reportClaim(e ownership.ClaimEvent, r *Request) {
+	e.Resources = []string{r.resource}
+	e.Owner = m.cfg.Owner
+	e.Latency = r.latency
+	if r.token == 0 {
+		e.Latency = m.clock.Now().Sub(r.sent)
+	}
+	ownership.Each(m.cfg.Hooks, func(h ownership.HookClaim) { h.OnClaim(e) })
+}
+
+var errBrokersSlow = errors.New("the brokers have not answered")
+
+// whyWaiting says what a call for a resource is waiting for.
+func (m *Member) whyWaiting(resource string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := m.session
+	if s == nil {
+		return fmt.Errorf("this process has no session: %w", m.down)
+	}
+	head, _, _ := s.log.Head(resource)
+	h := s.log.Holder(resource, resource).Holder
+	if own := m.requests[head.Attempt]; !h.Vacant() && !m.waiting[own] && m.notReady == nil {
+		return &ownership.HeldError{Holder: h}
+	}
+	return cmp.Or(m.notReady, s.renewErr, errBrokersSlow)
+}
+
+// withCause adds the cause of an ended ctx to err.
+func withCause(ctx context.Context, err error) error {
+	cause := context.Cause(ctx)
+	if cause == nil || errors.Is(err, cause) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", cause, err)
+}
+
+// noWait is a cancelled context, for a Release that must not block.
+var noWait = func() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}()

@@ -1,0 +1,218 @@
+// Package lockqueue implements the queue mode of package kafka: the claims log is the queue of every name.
+//
+// Acquire appends a request, a release appends its tombstone, and the earliest remaining request holds the name.
+// Five rules keep that exclusive (DESIGN 6):
+//
+//  1. A process works only until its session's safe deadline.
+//  2. It removes its own request only when the work has ended or that deadline has passed.
+//  3. It removes another process's request only after a replicated write has proved that the session is over.
+//  4. A request counts only if the reader saw every record between its sending and its position.
+//  5. No request is sent until the log stops processes with slots, and their group was empty after that.
+package lockqueue
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/clock"
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/wake"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Limits, over all processes of a group.
+const (
+	MaxWaiters = 10_000  // Behind the holder of one name.
+	MaxNames   = 100_000 // Held at once.
+)
+
+// maxAppends limits the requests in flight, so that a burst of calls does not time out in the producer's buffer.
+const maxAppends = 1024
+
+// Config is a validated configuration.
+type Config struct {
+	Group            string
+	ClaimsTopic      string
+	Owner            ownership.Owner
+	Timing           ownership.Timing
+	RebalanceTimeout time.Duration
+	Hooks            ownership.Hooks
+	Clock            clock.Clock
+	Client           []kgo.Opt
+	// OpenLog opens the claims log so that its tokens exceed known.
+	OpenLog func(ctx context.Context, known ownership.Token, onChange func(claimlog.Change)) (*claimlog.Log, error)
+}
+
+// Member is one process. It is safe for concurrent use.
+type Member struct {
+	cfg    Config
+	timing ownership.Timing
+	clock  clock.Clock
+	owner  string // As in the log.
+	cl     *kgo.Client
+	groups *Groups
+
+	// closing ends when Close begins, and cancels the user's calls.
+	closing      context.Context
+	beginClosing context.CancelCauseFunc
+	// background ends after the drain, and stops the goroutines.
+	background    context.Context
+	endBackground context.CancelFunc
+	goroutines    sync.WaitGroup
+	stopSessions  context.CancelFunc
+	sessionsDone  chan struct{}
+	closed        chan struct{} // Closed after closeErr is set.
+	closeErr      error
+
+	renewNow wake.Signal
+	appends  chan struct{} // Semaphore for maxAppends.
+	removals removals
+
+	// confirmMu keeps an older renewal from confirming a tenure that is just being made Suspect. Take it before mu.
+	confirmMu sync.Mutex
+
+	// mu guards the fields below, and those of sessions and requests. Never call a driver or a hook under it.
+	mu       sync.Mutex
+	log      *claimlog.Log                  // Nil while it is being reopened.
+	session  *session                       // Nil between sessions.
+	down     error                          // Why log or session is nil.
+	notReady error                          // Why the log is not in the queue mode yet.
+	requests map[string]*Request            // By attempt: the requests that this process still wants.
+	waiting  map[*Request]bool              // Those without a tenure.
+	granted  map[*ownership.Tenure]*Request // Those with one.
+	changed  wake.Broadcast                 // For a change of session, log or mode.
+	watchers map[string]*wake.Broadcast
+}
+
+// Open reads the log and opens a session. If the group still has members with slots, it succeeds, and the queue mode
+// starts when they have left.
+func Open(ctx context.Context, cfg Config) (*Member, error) {
+	m := &Member{
+		cfg:          cfg,
+		timing:       cfg.Timing,
+		clock:        cfg.Clock,
+		owner:        cfg.Owner.String(),
+		sessionsDone: make(chan struct{}),
+		closed:       make(chan struct{}),
+		renewNow:     wake.NewSignal(),
+		appends:      make(chan struct{}, maxAppends),
+		removals:     removals{added: wake.NewSignal()},
+		requests:     map[string]*Request{},
+		waiting:      map[*Request]bool{},
+		granted:      map[*ownership.Tenure]*Request{},
+		watchers:     map[string]*wake.Broadcast{},
+	}
+	m.closing, m.beginClosing = context.WithCancelCause(context.Background())
+	m.background, m.endBackground = context.WithCancel(context.Background())
+	first, err := m.connect(ctx)
+	if err != nil {
+		m.disconnect()
+		return nil, err
+	}
+	sessions, stop := context.WithCancel(m.background)
+	m.stopSessions = stop
+	m.goroutines.Go(m.removeLoop)
+	m.startSession(first)
+	go func() {
+		defer close(m.sessionsDone)
+		m.sessionLoop(sessions, first)
+	}()
+	m.goroutines.Go(func() { m.monitorLoop(m.closing) })
+	return m, nil
+}
+
+func (m *Member) connect(ctx context.Context) (*session, error) {
+	opts, err := kclient.OutageOptions(m.timing.RequestTimeout, m.cfg.Client)
+	if err != nil {
+		return nil, err
+	}
+	m.cl, err = kclient.New(m.timing.RequestTimeout, m.cfg.Client, append(opts, kgo.WithContext(m.background))...)
+	if err != nil {
+		return nil, err
+	}
+	m.groups = NewGroups(m.cl, m.cfg.Group)
+	log, err := m.cfg.OpenLog(ctx, 0, m.onChange)
+	if err != nil {
+		return nil, err
+	}
+	m.mu.Lock()
+	m.log = log
+	m.mu.Unlock()
+
+	var s *session
+	err = m.retryStartup(ctx, func() (err error) {
+		s, err = m.openSession(ctx, log)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = m.retryStartup(ctx, func() error { return m.startQueueMode(ctx, log) })
+	if err != nil && !errors.Is(err, errSlotsRunning) {
+		_ = m.closeSession(ctx, s) // Otherwise it expires.
+		return nil, err
+	}
+	return s, nil
+}
+
+// disconnect stops the goroutines and the clients. sessionLoop must not be running.
+func (m *Member) disconnect() {
+	m.beginClosing(ownership.ErrClosed)
+	m.endBackground()
+	if m.log != nil {
+		m.log.Close() // Its reader starts goroutines, so it stops first.
+	}
+	m.goroutines.Wait()
+	if m.cl != nil {
+		m.cl.Close()
+	}
+}
+
+// Closing returns a context that ends when Close begins.
+func (m *Member) Closing() context.Context { return m.closing }
+
+// ID returns the member id of the current session, or "".
+func (m *Member) ID() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.session == nil {
+		return ""
+	}
+	return m.session.member.ID
+}
+
+func (m *Member) reportTrouble(e ownership.TroubleEvent) {
+	e.Owner = m.cfg.Owner
+	ownership.Each(m.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+}
+
+// trouble reports the consecutive failures of one background task.
+type trouble struct {
+	m        *Member
+	every    time.Duration // The least time between two reports.
+	attempts int
+	began    time.Time
+	reported time.Time
+}
+
+// note records the result of an attempt.
+func (t *trouble) note(err error) {
+	if err == nil || t.m.closing.Err() != nil {
+		t.attempts = 0
+		return
+	}
+	now := t.m.clock.Now()
+	t.attempts++
+	if t.attempts == 1 {
+		t.began = now
+	} else if now.Sub(t.reported) < t.every {
+		return
+	}
+	t.reported = now
+	t.m.reportTrouble(ownership.TroubleEvent{Resource: t.m.cfg.Group, Attempt: t.attempts, Waited: now.Sub(t.began), Err: err})
+}

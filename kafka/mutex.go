@@ -1,0 +1,17 @@
+package kafka
+
+import "context"
+
+// ctxMutex is a mutex whose lock honours a context. Make it with capacity 1.
+type ctxMutex chan struct{}
+
+func (m ctxMutex) lock(ctx context.Context) error {
+	select {
+	case m <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (m ctxMutex) unlock() { <-m }

@@ -1,0 +1,141 @@
+package kafka
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/kafka/internal/membership"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// newQueueWorld is newWorld for processes in the queue mode.
+func newQueueWorld(t testing.TB, opts ...kfake.Opt) *world {
+	w := newWorld(t, 1, opts...)
+	w.cfg.Topics = nil
+	return w
+}
+
+// inQueueWorld runs a test in virtual time.
+func inQueueWorld(t *testing.T, test func(t *testing.T, w *world)) {
+	synctest.Test(t, func(t *testing.T) { test(t, newQueueWorld(t)) })
+}
+
+// client returns a client of no process.
+func (w *world) client(opts ...kgo.Opt) *kgo.Client {
+	cl, err := kgo.NewClient(append(w.opts(w.dial), opts...)...)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.t.Cleanup(cl.Close)
+	return cl
+}
+
+// sessionGroup returns the group of the process's latest session.
+func (n *node) sessionGroup() (group string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, e := range n.events {
+		if fields := strings.Fields(e); fields[1] == "session" && fields[4] == "true:" {
+			group = fields[2]
+		}
+	}
+	return group
+}
+
+// dropSession ends a process's session as an administrator could.
+func (n *node) dropSession(ctx context.Context) error {
+	return membership.Leave(ctx, n.w.client(), n.sessionGroup(), n.Member())
+}
+
+// waiting is an Acquire call in progress.
+type waiting struct {
+	w      *world
+	cancel context.CancelFunc
+	done   chan struct{}
+	tenure *ownership.Tenure
+	err    error
+}
+
+// wait starts an Acquire and returns when it has nothing left to do.
+func (n *node) wait(resource string) *waiting {
+	ctx, cancel := testCancel(n.w)
+	a := &waiting{w: n.w, cancel: cancel, done: make(chan struct{})}
+	go func() {
+		defer close(a.done)
+		a.tenure, a.err = n.Acquire(ctx, resource)
+	}()
+	n.w.t.Cleanup(cancel)
+	settle()
+	return a
+}
+
+// settle lets the requests in flight finish.
+func settle() {
+	time.Sleep(300 * time.Millisecond)
+	synctest.Wait()
+}
+
+func (a *waiting) granted() *ownership.Tenure {
+	a.w.t.Helper()
+	<-a.done
+	if a.err != nil {
+		a.w.t.Fatal(a.err)
+	}
+	return a.tenure
+}
+
+// stillWaits fails the test if the call returns within d.
+func (a *waiting) stillWaits(d time.Duration) {
+	a.w.t.Helper()
+	select {
+	case <-a.done:
+		a.w.t.Fatalf("Acquire returned early, with the error %v", a.err)
+	case <-time.After(d):
+	}
+}
+
+func (w *world) release(t *ownership.Tenure) {
+	w.t.Helper()
+	if err := t.Release(w.ctx()); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// claimRecords reads the claims topic.
+func (w *world) claimRecords() (records []*kgo.Record) {
+	cl := w.client(kgo.ConsumeTopics("g-claims"))
+	defer cl.Close()
+	for {
+		ctx, cancel := context.WithTimeout(w.ctx(), 100*time.Millisecond)
+		batch := cl.PollFetches(ctx).Records()
+		cancel()
+		if len(batch) == 0 {
+			return records
+		}
+		records = append(records, batch...)
+	}
+}
+
+// requestOf returns the last request record of an owner.
+func (w *world) requestOf(n *node) (request *kgo.Record) {
+	for _, r := range w.claimRecords() {
+		if strings.HasPrefix(string(r.Key), "request/") && strings.Contains(string(r.Value), n.Owner().String()) {
+			request = r
+		}
+	}
+	return request
+}
+
+// appendClaim appends a record to the claims topic.
+func (w *world) appendClaim(key, value []byte) {
+	w.t.Helper()
+	if err := w.client().ProduceSync(w.ctx(), &kgo.Record{Topic: "g-claims", Key: key, Value: value}).FirstErr(); err != nil {
+		w.t.Fatal(err)
+	}
+}
