@@ -120,7 +120,7 @@ func (o *Ownership) othersWait(ctx context.Context, check *queueCheck) bool {
 	case <-check.done:
 		return check.others
 	case <-grace.C:
-		o.tickets.trip(check.resource)
+		o.tickets.trip(queueScope(check.resource))
 		return false
 	case <-ctx.Done():
 		return true // the claim must not be sent

@@ -28,7 +28,8 @@ type place struct {
 
 // placeState lasts from joining the queue to leaving it.
 type placeState struct {
-	mine      ticket    // as last written
+	mine      ticket // as last written
+	joinedAt  time.Time
 	confirmed bool      // a read has shown mine
 	losses    int       // writes that did not show
 	refreshAt time.Time // when mine must be written again
@@ -78,6 +79,7 @@ func (p *place) keepTicket(ctx context.Context, q queue) error {
 			State: ticketWaiting, Number: q.lastNumber + 1, Owner: o.ownerText,
 			Since: time.Now().UnixMilli(), Patience: o.patience(), slot: q.pickSlot(o.ownerText, 0),
 		}
+		p.joinedAt = o.clock.Now()
 		p.pace.start(o)
 		p.joined.Store(true)
 		o.lines.tickets.Add(1)
@@ -103,19 +105,26 @@ func queueFullError(waiting int) error {
 	return fmt.Errorf("%w: %w", ownership.ErrQueueFull, ownership.Invalid("the number of waiting processes", waiting, rule, remedy))
 }
 
-// A ticket lasts as long as a session. A process with many tickets makes them last longer, so that it refreshes less
-// than one a second.
 const (
 	ticketTTLStep = 4 * time.Second
 	maxTicketTTL  = time.Hour
 )
+
+// ticketTTL starts at the session's TTL. It grows with the wait, which keeps a standby cheap, and with the number of the
+// process's tickets, so that less than one is refreshed in a second.
+func (p *place) ticketTTL() time.Duration {
+	o := p.o
+	waited := o.clock.Now().Sub(p.joinedAt).Truncate(time.Second)
+	forMany := time.Duration(o.lines.tickets.Load()) * ticketTTLStep
+	return max(o.timing.TTL, min(waited, time.Minute), min(forMany, maxTicketTTL))
+}
 
 func (p *place) write(ctx context.Context, q queue) {
 	o := p.o
 	t := &p.mine
 	t.Session = o.sessionID()
 	t.Token = p.lastToken
-	t.TTL = max(o.timing.TTL, min(time.Duration(o.lines.tickets.Load())*ticketTTLStep, maxTicketTTL))
+	t.TTL = p.ticketTTL()
 	// The step of 2 also overrides a write in flight that ends the slot's ticket. The clock overrides expired cells,
 	// whose versions cannot be read.
 	t.Version = max(time.Now().UnixMicro(), t.Version+2, q.slots[t.slot].Version+2)

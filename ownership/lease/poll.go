@@ -12,14 +12,22 @@ import (
 // pollers runs one goroutine per holder that this process waits for. It reads the holder's session and release log on
 // behalf of every Acquire and Watch.
 type pollers struct {
-	mu        sync.Mutex
-	bySession map[ID]*poller
+	mu           sync.Mutex
+	bySession    map[ID]*poller
+	pollingInbox bool // pollInbox runs
 }
 
 type poller struct {
 	session ID
-	waiters map[*waiter]struct{}
 	stop    context.CancelFunc
+
+	// Guarded by pollers.mu.
+	waiters    map[*waiter]struct{}
+	seen       int // the highest count of the holder's release log
+	subscribed bool
+	inboxText  string     // the holder's entry in the inbox, as last read
+	inboxLog   releaseLog // inboxText, decoded
+	notified   bool       // inboxLog is valid, so the holder is alive and reports its releases
 }
 
 // waiter tells one Acquire or Watch when to read its resource's row again.
@@ -69,6 +77,8 @@ func (w *waiter) follow(session ID, alive bool) {
 	w.poller.waiters[w] = struct{}{}
 }
 
+func (w *waiter) watches() bool { return w.failed != nil }
+
 func (w *waiter) close() { w.follow(ID{}, false) }
 
 // wait returns when the row is due to be read, at the latest after limit, and reports whether the holder's session is
@@ -112,17 +122,28 @@ func (w *waiter) notify() {
 // must not multiply the load on a slow store.
 const maxLogFailures = 3
 
+// logPollEvery is a little below PollEvery, to make up for the log's extra write and read in a handover.
+func (o *Ownership) logPollEvery() time.Duration { return o.cfg.PollEvery * 7 / 8 }
+
+func (o *Ownership) sessionPollEvery() time.Duration { return max(o.cfg.PollEvery, o.timing.TTL/8) }
+
 func (p *poller) run(ctx context.Context, o *Ownership) {
-	sessionEvery := max(o.cfg.PollEvery, o.timing.TTL/8)
-	nextSession := o.clock.Now().Add(retry.Jitter(sessionEvery))
-	tryLog, seen, failures := true, 0, 0
-	// The interval is a little below PollEvery, to make up for the log's extra write and read in a handover.
-	for retry.Sleep(ctx, retry.Jitter(o.cfg.PollEvery*7/8)) == nil {
-		if !o.clock.Now().Before(nextSession) {
-			p.readSession(ctx, o)
-			nextSession, tryLog = o.clock.Now().Add(retry.Jitter(sessionEvery)), true
+	nextSession := o.clock.Now().Add(retry.Jitter(o.sessionPollEvery()))
+	nextSubscription := o.clock.Now().Add(2 * o.sessionPollEvery()) // a short wait is not worth one
+	tryLog := true
+	failures := 0
+	for retry.Sleep(ctx, retry.Jitter(o.logPollEvery())) == nil {
+		if !o.clock.Now().Before(nextSubscription) && p.subscribe(ctx, o) {
+			nextSubscription = o.clock.Now().Add(retry.Jitter(subscriptionTTL / 2))
 		}
-		if o.hints == nil || !tryLog || !p.needsLog(o) {
+		notified, watched := p.state(o)
+		// A Watch must show a forced revocation before the holder has learnt of it.
+		if (!notified || watched) && !o.clock.Now().Before(nextSession) {
+			p.readSession(ctx, o)
+			nextSession = o.clock.Now().Add(retry.Jitter(o.sessionPollEvery()))
+			tryLog = true
+		}
+		if notified || o.hints == nil || !tryLog || !p.needsLog(o) {
 			continue
 		}
 		log, found, err := o.readReleaseLog(ctx, p.session)
@@ -131,14 +152,32 @@ func (p *poller) run(ctx context.Context, o *Ownership) {
 		} else if failures++; failures < maxLogFailures {
 			continue
 		}
-		p.each(o, func(w *waiter) {
-			w.covered = found && w.alive // another process may claim a dead holder's rows without a release
-			if w.synced && (!w.covered || log.mayHaveReleased(w.resource, seen)) {
-				w.notify()
-			}
-		})
-		tryLog, seen = found, max(seen, log.Count)
+		o.pollers.mu.Lock()
+		p.deliver(log, found)
+		o.pollers.mu.Unlock()
+		tryLog = found
 	}
+}
+
+// state reports whether the holder's log is in the inbox, and whether any waiter is a Watch.
+func (p *poller) state(o *Ownership) (notified, watched bool) {
+	p.each(o, func(w *waiter) {
+		notified = p.notified
+		watched = watched || w.watches()
+	})
+	return notified, watched
+}
+
+// deliver wakes the waiters whose resources the log may list, or all that relied on it if it was not found. The caller
+// holds pollers.mu.
+func (p *poller) deliver(log releaseLog, found bool) {
+	for w := range p.waiters {
+		w.covered = found && w.alive // another process may claim a dead holder's rows without a release
+		if w.synced && (!w.covered || log.mayHaveReleased(w.resource, p.seen)) {
+			w.notify()
+		}
+	}
+	p.seen = max(p.seen, log.Count)
 }
 
 // needsLog is false for a single waiter that polls its row, which costs the same as polling the log.

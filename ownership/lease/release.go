@@ -181,6 +181,7 @@ func (o *Ownership) release(ctx context.Context, name string, batch []pendingRel
 // or the store has refused the session. It retries until then, or until the session ends or the store returns a
 // permanent error. The caller holds the bucket's lock and the reservations.
 func (o *Ownership) releaseRows(ctx context.Context, s *session, b *bucket, rows []Grant) error {
+	defer s.notifier.flush()
 	defer s.releaseLog.add(ctx, rows)
 	d := unknownReporter{o: o, op: "release", on: b.name}
 	backoff := newBackoff(o.timing.RequestTimeout)

@@ -45,8 +45,19 @@ func (o *Ownership) readReleaseLog(ctx context.Context, session ID) (log release
 	ctx, cancel := o.request(ctx)
 	defer cancel()
 	values, err := o.hints.Hints(ctx, releaseLogScope(session))
-	found = err == nil && json.Unmarshal([]byte(values[releaseLogKey]), &log) == nil && log.Format == releaseLogFormat
-	return log, found, err
+	if err != nil {
+		return releaseLog{}, false, err
+	}
+	log, found = decodeReleaseLog(values[releaseLogKey])
+	return log, found, nil
+}
+
+// decodeReleaseLog returns false for a value in an unknown format.
+func decodeReleaseLog(text string) (log releaseLog, ok bool) {
+	if json.Unmarshal([]byte(text), &log) != nil || log.Format != releaseLogFormat {
+		return releaseLog{}, false
+	}
+	return log, true
 }
 
 // releaseLogWriter publishes one session's releaseLog.
@@ -66,7 +77,6 @@ func (w *releaseLogWriter) start(s *session) {
 	if o.hints == nil || w.publisher != nil {
 		return
 	}
-	w.log.Format = releaseLogFormat
 	w.publisher = hint.NewPublisher(o.hints, hint.Hint{Scope: releaseLogScope(s.id), Key: releaseLogKey, TTL: releaseLogTTL}, o.timing.RequestTimeout, w.encode)
 	w.publisher.Changed()
 	w.working.Store(true)
@@ -82,10 +92,14 @@ func (w *releaseLogWriter) start(s *session) {
 	})
 }
 
-func (w *releaseLogWriter) encode() string {
+func (w *releaseLogWriter) encode() string { return w.encodeLast(releaseLogLength) }
+
+// encodeLast returns the log with at most n recent releases.
+func (w *releaseLogWriter) encodeLast(n int) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	text, _ := json.Marshal(w.log) // numbers always encode
+	recent := w.log.Recent[max(0, len(w.log.Recent)-n):]
+	text, _ := json.Marshal(releaseLog{Format: releaseLogFormat, Count: w.log.Count, Recent: recent}) // numbers always encode
 	return string(text)
 }
 

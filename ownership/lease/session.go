@@ -79,6 +79,7 @@ type session struct {
 	done chan struct{} // the renewing goroutine has returned
 
 	releaseLog releaseLogWriter
+	notifier   notifier
 
 	mu      sync.Mutex
 	seq     int64     // last one known to be applied
@@ -126,11 +127,12 @@ func (o *Ownership) openSession(ctx context.Context) (*session, error) {
 	}
 }
 
-// start starts the renewal and audit goroutines.
+// start starts the session's goroutines.
 func (s *session) start() {
 	s.emit(ownership.SessionEvent{Open: true})
 	s.o.goroutines.Go(s.renew)
 	s.o.goroutines.Go(s.audit)
+	s.notifier.start(s)
 }
 
 // deadlines returns the deadlines from the last renewal, and why the session has ended, if it has.
@@ -200,6 +202,12 @@ func (s *session) discard(g *grant) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.grants, g)
+}
+
+func (s *session) hasGrants() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.grants) > 0
 }
 
 // listGrants returns the grants that have not been released.

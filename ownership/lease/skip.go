@@ -44,7 +44,7 @@ func (o *Ownership) markSkipped(resource string, tickets []ticket) {
 }
 
 // outlivedSession reports whether a ticket's process is gone. It reads the session only for a ticket that lasts longer
-// than a session, as those of a process that waits for many resources do.
+// than a session; see place.ticketTTL.
 func (o *Ownership) outlivedSession(ctx context.Context, t ticket) bool {
 	if t.TTL <= o.timing.TTL || t.Session.IsZero() {
 		return false

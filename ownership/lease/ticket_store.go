@@ -53,7 +53,7 @@ func (s *ticketStore) available() bool {
 }
 
 // trip opens the circuit breaker.
-func (s *ticketStore) trip(resource string) {
+func (s *ticketStore) trip(scope string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.down {
@@ -64,7 +64,7 @@ func (s *ticketStore) trip(resource string) {
 		s.backoff.Reset()
 	}
 	s.down = true
-	s.scope = queueScope(resource)
+	s.scope = scope
 	s.nextProbe = now.Add(s.backoff.Next())
 }
 
@@ -88,18 +88,18 @@ func (s *ticketStore) probe(scope string) {
 }
 
 // send runs one request, and reports whether it succeeded.
-func (s *ticketStore) send(ctx context.Context, resource string, request func(context.Context) error) bool {
+func (s *ticketStore) send(ctx context.Context, scope string, request func(context.Context) error) bool {
 	rctx, cancel := s.o.request(ctx)
 	defer cancel()
 	err := request(rctx)
 	if err != nil && ctx.Err() == nil {
-		s.trip(resource)
+		s.trip(scope)
 	}
 	return err == nil
 }
 
 func (s *ticketStore) read(ctx context.Context, resource string) (q queue, ok bool) {
-	ok = s.send(ctx, resource, func(ctx context.Context) error {
+	ok = s.send(ctx, queueScope(resource), func(ctx context.Context) error {
 		values, err := s.o.hints.Hints(ctx, queueScope(resource))
 		q = decodeQueue(values)
 		return err
@@ -109,7 +109,7 @@ func (s *ticketStore) read(ctx context.Context, resource string) (q queue, ok bo
 
 func (s *ticketStore) write(ctx context.Context, resource string, t ticket) bool {
 	h := hint.Hint{Scope: queueScope(resource), Key: strconv.Itoa(t.slot), Value: t.encode(), Version: t.Version, TTL: t.TTL}
-	return s.send(ctx, resource, func(ctx context.Context) error { return s.o.hints.PutHint(ctx, h) })
+	return s.send(ctx, h.Scope, func(ctx context.Context) error { return s.o.hints.PutHint(ctx, h) })
 }
 
 // end writes ended tickets in the background. It does not retry: a ticket that stays is skipped like a dead waiter's.

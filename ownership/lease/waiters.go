@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
@@ -50,11 +52,32 @@ func (o *Ownership) waiters(ctx context.Context, resource string) ([]ownership.W
 	}
 	var list []ownership.Waiter
 	listed := map[string]bool{row.Owner: !row.Free()} // a new holder ends its ticket in the background
-	for _, t := range decodeQueue(values).waiting {
-		if !listed[t.Owner] && !o.outlivedSession(ctx, t) {
+	for _, t := range o.withoutDead(ctx, decodeQueue(values).waiting) {
+		if !listed[t.Owner] {
 			listed[t.Owner] = true
 			list = append(list, ownership.Waiter{Owner: ownership.ParseOwner(t.Owner), Since: time.UnixMilli(t.Since)})
 		}
 	}
-	return list, ctx.Err()
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	return list, nil
+}
+
+// withoutDead returns the tickets that have not outlived their sessions.
+func (o *Ownership) withoutDead(ctx context.Context, tickets []ticket) (alive []ticket) {
+	for batch := range slices.Chunk(tickets, concurrency) {
+		dead := make([]bool, len(batch))
+		var reads sync.WaitGroup
+		for i, t := range batch {
+			reads.Go(func() { dead[i] = o.outlivedSession(ctx, t) })
+		}
+		reads.Wait()
+		for i, t := range batch {
+			if !dead[i] {
+				alive = append(alive, t)
+			}
+		}
+	}
+	return alive
 }
