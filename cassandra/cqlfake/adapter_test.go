@@ -172,6 +172,7 @@ func conformance(t *testing.T, config string, pick func(test string) bool) {
 		Timing:      ownership.Timing{TTL: 8 * time.Second, Granularity: time.Second},
 		VirtualTime: true,
 		Light:       config != "per resource", // once is enough of what only repeats
+		Queue:       &ownershiptest.Queue{Handover: 400 * time.Millisecond, DeadWaiters: 4500 * time.Millisecond},
 	})
 }
 

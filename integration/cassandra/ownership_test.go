@@ -19,6 +19,7 @@ func TestOwnership(t *testing.T) {
 			ownershiptest.Run(t, ownershiptest.Harness{
 				New:      ownershiptest.OverStore(func(t *testing.T) lease.Store { return newStore(t, s, cfg) }),
 				Timing:   ownership.Timing{TTL: 8 * time.Second, Granularity: time.Second},
+				Queue:    &ownershiptest.Queue{Handover: 3 * time.Second, DeadWaiters: 8 * time.Second},
 				Packages: []string{"github.com/tenure-go/tenure/cassandra"},
 			})
 		})

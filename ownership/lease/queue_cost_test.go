@@ -3,8 +3,13 @@ package lease_test
 import (
 	"maps"
 	"slices"
+	"sync"
 	"testing"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/hint"
+	"github.com/tenure-go/tenure/ownership/lease"
+	"github.com/tenure-go/tenure/ownership/memory"
 )
 
 func TestContendedLockIsFairAndCheap(t *testing.T) {
@@ -31,4 +36,73 @@ func TestContendedLockIsFairAndCheap(t *testing.T) {
 	if perGrant[16] > 25 || perGrant[160] > 2*perGrant[16] {
 		t.Errorf("requests per grant: %v", perGrant)
 	}
+}
+
+func TestUncontendedTurnTakesNoExtraRoundTrip(t *testing.T) {
+	for name, opts := range stores {
+		t.Run(name, func(t *testing.T) {
+			with := uncontendedTimes(t, opts, defaults)
+			without := uncontendedTimes(t, opts, withoutHints)
+			if !slices.Equal(with, without) {
+				t.Errorf("with the queue: %v, without: %v", with, without)
+			}
+		})
+	}
+}
+
+// uncontendedTimes times Acquire and Release of a new resource, of one's own last one, and of another process's.
+func uncontendedTimes(t *testing.T, opts memory.StoreOptions, configure func(*lease.Config)) (times []time.Duration) {
+	scenarioOn(t, opts, func(w *world) {
+		p := w.process("p", configure).delay(time.Millisecond)
+		q := w.process("q", configure).delay(time.Millisecond)
+		for _, pause := range []time.Duration{0, 200 * time.Millisecond} {
+			for _, next := range []*process{p, p, q, p, q, q} {
+				time.Sleep(pause)
+				began := w.now()
+				held := next.acquire("a")
+				times = append(times, w.now()-began)
+				w.release(held)
+				times = append(times, w.now()-began)
+			}
+		}
+	})
+	return times
+}
+
+func TestStandbyBehindALeaderIsAsCheapAsWithoutQueue(t *testing.T) {
+	scenario(t, func(w *world) {
+		w.hold()
+		c := w.contest()
+		procs := []*process{c.join("without", withoutHints), c.join("first"), c.join("second"), c.join("third")}
+		time.Sleep(10 * time.Minute)
+		for _, p := range procs[1:] {
+			if with, without := requests(p), requests(procs[0]); with > without*11/10 {
+				w.Errorf("%s: %d requests, and %d without the queue", p.Owner().Name, with, without)
+			}
+		}
+	})
+}
+
+func TestTicketsUseFewKeys(t *testing.T) {
+	scenario(t, func(w *world) {
+		var keys sync.Map
+		record := onPut(func(h hint.Hint) hint.Hint {
+			keys.Store(h.Key, true)
+			return h
+		})
+		w.hold()
+		for i := range 300 {
+			p := w.process("short-lived", defaults, record)
+			_, _ = p.Acquire(w.within(10*time.Millisecond), "a")
+			_ = p.Close(w.Context())
+			time.Sleep(time.Duration(i) * time.Millisecond)
+		}
+		n := 0
+		for range keys.Range {
+			n++
+		}
+		if n == 0 || n > 64 {
+			w.Errorf("300 processes wrote %d keys, want at most 64", n)
+		}
+	})
 }

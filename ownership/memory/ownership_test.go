@@ -21,6 +21,7 @@ func TestOwnership(t *testing.T) {
 				New:         ownershiptest.OverStore(func(*testing.T) lease.Store { return memory.NewStore(opts) }),
 				Timing:      ownership.Timing{TTL: 10 * time.Second},
 				VirtualTime: true,
+				Queue:       &ownershiptest.Queue{Handover: 400 * time.Millisecond, DeadWaiters: 4500 * time.Millisecond},
 			})
 		})
 	}
