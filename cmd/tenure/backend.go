@@ -19,9 +19,16 @@ type backend interface {
 	shards(ctx context.Context, set string) (shard.Backend, error)
 	// revokedShards returns the tokens of the set's revoked tenures whose work may still run.
 	revokedShards(ctx context.Context, set string) (map[ownership.Token]bool, error)
-	// lock prepares to acquire the resource for run.
-	lock(ctx context.Context, resource, owner string, hooks ownership.Hooks) (ownership.Ownership, error)
+	// lock prepares to acquire a resource for run.
+	lock(ctx context.Context, r lockRequest) (ownership.Ownership, error)
 	revoke(ctx context.Context, group string, h ownership.Holder, force bool) error
+}
+
+// lockRequest describes the lock of a run.
+type lockRequest struct {
+	resource, owner string
+	hooks           ownership.Hooks
+	queue           bool // On Kafka, lock in --group instead of the resource's own group.
 }
 
 var errNeverHeld = errors.New("no active group has held the resource; pass --group to read an empty group")

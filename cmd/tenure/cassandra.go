@@ -101,9 +101,10 @@ func (*cassandraBackend) revokedShards(context.Context, string) (map[ownership.T
 	return nil, nil // Shards cannot be revoked on Cassandra.
 }
 
-func (b *cassandraBackend) lock(ctx context.Context, _, owner string, hooks ownership.Hooks) (ownership.Ownership, error) {
+func (b *cassandraBackend) lock(ctx context.Context, r lockRequest) (ownership.Ownership, error) {
 	cfg := b.cfg
-	cfg.Owner, cfg.Hooks = owner, hooks
+	cfg.Owner = r.owner
+	cfg.Hooks = r.hooks
 	return cassandra.New(ctx, b.session, cfg)
 }
 

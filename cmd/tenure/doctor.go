@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 type checkRow struct {
@@ -141,8 +142,18 @@ func (d *doctor) checkKafka(ctx context.Context) error {
 
 func (d *doctor) checkGroup(ctx context.Context, b *kafkaBackend, group string) error {
 	cfg := d.kafkaConfig(group)
-	if cfg.Owner, cfg.Topics = "doctor", d.topics; len(cfg.Topics) == 0 { // A failed detection is reported as not checked.
-		if cfg.Slots, _ = b.partitions(ctx, group+slotsSuffix); cfg.Slots == 0 {
+	cfg.Owner = "doctor"
+	queued, modeErr := b.queued(ctx, group)
+	if queued {
+		if len(d.topics) > 0 && group == d.group {
+			d.add(&d.kafka, stateError, fmt.Sprintf("group %s is in the queue mode, so it cannot own topics; omit --topics, or choose another --group", group))
+		}
+		return d.inspect(ctx, b, cfg)
+	}
+	cfg.Topics = d.topics
+	if len(cfg.Topics) == 0 { // A failed detection is reported as not checked.
+		cfg.Slots, _ = b.partitions(ctx, group+slotsSuffix)
+		if cfg.Slots == 0 {
 			_, cfg.Topics, _ = b.consumed(ctx, group)
 		}
 	}
@@ -154,9 +165,16 @@ func (d *doctor) checkGroup(ctx context.Context, b *kafkaBackend, group string) 
 		if err := b.conversion(group); err != nil {
 			d.add(&d.kafka, stateError, fmt.Sprintf("group %s: %v", group, err))
 		}
-		d.add(&d.kafka, stateUnchecked, fmt.Sprintf("group %s: its topics are not known; pass --topics", group))
+		d.add(&d.kafka, stateUnchecked, fmt.Sprintf("group %s: its topics are not known; pass --topics, or for the queue mode start a process first", group))
 		return o.Close(ctx)
 	}
+	if modeErr != nil && !errors.Is(modeErr, ownership.ErrInvalid) { // Inspect reports a missing topic or a wrong setting.
+		d.add(&d.kafka, stateUnchecked, fmt.Sprintf("whether group %s has moved to the queue mode: %v", group, modeErr))
+	}
+	return d.inspect(ctx, b, cfg)
+}
+
+func (d *doctor) inspect(ctx context.Context, b *kafkaBackend, cfg kafka.Config) error {
 	r, err := kafka.Inspect(ctx, cfg, b.opts...)
 	for _, f := range r.Findings {
 		if errors.Is(f, kafka.ErrGroupConverted) { // Members start, but nothing fails over.

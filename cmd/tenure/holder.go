@@ -25,14 +25,16 @@ func resourceCommand(name, short string, run func(ctx context.Context, resource 
 }
 
 func (a *app) holderCommand() *cobra.Command {
-	return resourceCommand("holder", "Show who holds a resource", func(ctx context.Context, resource string) error {
-		t, h, err := a.readHolder(a.bounded(ctx, defaultTimeout), resource)
-		if owned, ok := errors.AsType[*shardError](err); ok {
-			h = owned.holder
-		} else if err != nil {
+	return resourceCommand("holder", "Show who holds a resource and who waits for it", func(ctx context.Context, resource string) error {
+		ctx = a.bounded(ctx, defaultTimeout)
+		t, h, err := a.readHolder(ctx, resource)
+		if owned, ok := errors.AsType[*shardError](err); ok { // Shards have no queue.
+			return printRows(a.holderTable(), newHolderRow(owned.holder, t.group))
+		}
+		if err != nil {
 			return err
 		}
-		return printRows(a.holderTable(), newHolderRow(h, t.group))
+		return a.printQueue(ctx, t, h)
 	})
 }
 

@@ -17,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -104,6 +103,10 @@ func (b *kafkaBackend) mechanism(c connection) (sasl.Mechanism, error) {
 }
 
 func (b *kafkaBackend) observer(ctx context.Context, group string) (ownership.Observer, error) {
+	return b.observe(ctx, group)
+}
+
+func (b *kafkaBackend) observe(ctx context.Context, group string) (*kafka.Observer, error) {
 	cfg := b.app.kafkaConfig(group)
 	cfg.Hooks = ownership.Hooks{onTrouble(b.noticeConversion)}
 	return kafka.NewObserver(ctx, cfg, b.opts...)
@@ -179,36 +182,4 @@ func (b *kafkaBackend) createTopics(ctx context.Context, cfg kafka.Config) error
 		}
 	}
 	return kafka.CreateClaimsTopic(ctx, cfg, b.opts...)
-}
-
-func (b *kafkaBackend) lock(ctx context.Context, resource, owner string, hooks ownership.Hooks) (ownership.Ownership, error) {
-	if err := b.checkNotOfService(ctx, resource); err != nil {
-		return nil, err
-	}
-	cfg := b.app.kafkaConfig(b.app.jobGroup(resource))
-	cfg.Slots, cfg.Owner, cfg.Hooks = 1, owner, hooks
-	if err := b.createTopics(ctx, cfg); err != nil {
-		return nil, err
-	}
-	// Brokers learn of new topics one after another.
-	for backoff := (retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); ; {
-		own, err := kafka.New(ctx, cfg, b.opts...)
-		finding, found := errors.AsType[kafka.Finding](err)
-		lagging := kerr.IsRetriable(err) || found && finding.Rule == "must exist"
-		if !lagging || backoff.Wait(ctx) != nil {
-			return jobLock{own}, err
-		}
-	}
-}
-
-// jobLock delays TryAcquire until the group has made its first assignment. Before that, even a free lock is refused.
-type jobLock struct{ *kafka.Ownership }
-
-func (l jobLock) TryAcquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
-	for l.Member() == "" {
-		if err := retry.Sleep(ctx, 20*time.Millisecond); err != nil {
-			return nil, fmt.Errorf("joining the group: %w", err)
-		}
-	}
-	return l.Ownership.TryAcquire(ctx, resource)
 }

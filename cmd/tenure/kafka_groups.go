@@ -10,8 +10,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -51,12 +53,14 @@ func (b *kafkaBackend) groups(ctx context.Context) (names []string, _ error) {
 		}
 		b.app.notice("jobs and shard sets may be missing: %v", err) // One broker that is down must not hide the group itself.
 	}
+	active := activeGroups(groups)
 	found := false
 	for _, topic := range topics.Sorted() {
 		name, isClaims := strings.CutSuffix(topic.Topic, claimsSuffix)
 		related := given == "" || strings.HasPrefix(name, b.app.jobPrefix()) || strings.HasPrefix(name, given+"-shards-")
-		if group, exists := groups[name]; isClaims && related && exists && len(topic.Partitions) == 1 {
-			if found = true; group.State != "Empty" {
+		if isActive, exists := active[name]; isClaims && related && exists && len(topic.Partitions) == 1 {
+			found = true
+			if isActive {
 				names = append(names, name)
 			}
 		}
@@ -70,6 +74,22 @@ func (b *kafkaBackend) groups(ctx context.Context) (names []string, _ error) {
 	return names, nil
 }
 
+// sessionGroup matches the group of one session in the queue mode. The submatch is the group that it belongs to.
+var sessionGroup = regexp.MustCompile(`^(.+)-session-[0-9a-f]{32}$`)
+
+// activeGroups says of each group whether it has members. In the queue mode a group is empty or missing, and its
+// members are those of its sessions' groups.
+func activeGroups(listed kadm.ListedGroups) map[string]bool {
+	active := map[string]bool{}
+	for name, group := range listed {
+		if match := sessionGroup.FindStringSubmatch(name); match != nil && group.ProtocolType == "tenure" {
+			name = match[1]
+		}
+		active[name] = active[name] || group.State != "Empty"
+	}
+	return active
+}
+
 var errNoGroups = errors.New("no group with a claims topic is visible; pass --group, and check the ACLs Describe on the group and Read on its claims topic")
 
 func (b *kafkaBackend) groupOf(ctx context.Context, resource string) (string, error) {
@@ -80,7 +100,7 @@ func (b *kafkaBackend) groupOf(ctx context.Context, resource string) (string, er
 	}
 	if b.app.group != "" {
 		if n > 0 {
-			return job, nil
+			return b.jobOrQueue(ctx, job, resource)
 		}
 		return b.app.group, nil
 	}
@@ -95,9 +115,9 @@ func (b *kafkaBackend) groupOf(ctx context.Context, resource string) (string, er
 		if otherJob || otherSet {
 			continue
 		}
-		if h, err := b.holder(ctx, group, resource); err != nil {
+		if u, err := b.useOf(ctx, group, resource); err != nil {
 			return "", fmt.Errorf("%w; or pass --group", err)
-		} else if h.Fence.Valid() {
+		} else if u.known {
 			matches = append(matches, group)
 		}
 	}
@@ -112,6 +132,69 @@ func (b *kafkaBackend) groupOf(ctx context.Context, resource string) (string, er
 	return "", errNeverHeld
 }
 
+// jobOrQueue chooses between a resource's job group and --group. A job's topics stay after its runs have moved to the
+// queue, so they do not show where the resource is now.
+func (b *kafkaBackend) jobOrQueue(ctx context.Context, job, resource string) (string, error) {
+	group := b.app.group
+	if found, err := b.visible(ctx, cmp.Or(b.app.claimsTopic, group+claimsSuffix)); !found {
+		return job, err
+	}
+	switch u, err := b.useOf(ctx, group, resource); {
+	case isDenied(err):
+		return job, nil
+	case err != nil: // Trouble in a service's group must not hide the job.
+		b.app.notice("group %s was not checked: %v", group, err)
+		return job, nil
+	case !u.queued || !u.known:
+		return job, nil
+	case u.held:
+		return group, nil
+	}
+	if h, err := b.holder(ctx, job, resource); err != nil || !h.Vacant() {
+		return job, err
+	}
+	return group, nil
+}
+
+// use is what a group's claims log says about a resource.
+type use struct {
+	queued bool // The group is in the queue mode.
+	known  bool // The log has records of the resource.
+	held   bool
+}
+
+func (b *kafkaBackend) useOf(ctx context.Context, group, resource string) (use, error) {
+	o, err := b.observe(ctx, group)
+	if err != nil {
+		return use{}, err
+	}
+	defer o.Close(ctx)
+	h, err := o.Holder(ctx, resource)
+	if err != nil {
+		return use{}, err
+	}
+	u := use{queued: o.Queued(), known: h.Fence.Valid(), held: !h.Vacant()}
+	if u.queued && !u.held { // In the queue mode, even an unused name has a fence.
+		events, err := o.History(ctx, resource)
+		if err != nil {
+			return use{}, err
+		}
+		u.known = len(events) > 0
+	}
+	return u, nil
+}
+
+// queued reports whether a group is in the queue mode. Only its claims log shows that: the slots topic of an earlier
+// mode can remain, and an idle group has no sessions.
+func (b *kafkaBackend) queued(ctx context.Context, group string) (bool, error) {
+	o, err := kafka.NewObserver(ctx, b.app.kafkaConfig(group), b.opts...)
+	if err != nil {
+		return false, err
+	}
+	defer o.Close(ctx)
+	return o.Queued(), nil
+}
+
 func (b *kafkaBackend) holder(ctx context.Context, group, resource string) (ownership.Holder, error) {
 	o, err := b.observer(ctx, group)
 	if err != nil {
@@ -119,23 +202,4 @@ func (b *kafkaBackend) holder(ctx context.Context, group, resource string) (owne
 	}
 	defer o.Close(ctx)
 	return o.Holder(ctx, resource)
-}
-
-// checkNotOfService refuses to run under a name that the members of --group use, because they would not be excluded.
-func (b *kafkaBackend) checkNotOfService(ctx context.Context, resource string) error {
-	group := b.app.group
-	if group == "" {
-		return nil
-	}
-	if n, err := b.partitions(ctx, cmp.Or(b.app.claimsTopic, group+claimsSuffix)); n == 0 {
-		if errors.Is(err, kerr.TopicAuthorizationFailed) { // A job needs ACLs only for its own group.
-			return nil
-		}
-		return err
-	}
-	h, err := b.holder(ctx, group, resource)
-	if h.Fence.Valid() {
-		return fmt.Errorf("the members of group %s use %q, and on Kafka run excludes only other runs; choose another name", group, resource)
-	}
-	return err
 }

@@ -66,7 +66,7 @@ const maxAffectedShown = 20
 func (a *app) describeRevocation(ctx context.Context, t target, h ownership.Holder, force bool) error {
 	a.notice("revoking %q from %s (token %d)", h.Resource, h.Owner, h.Token)
 	affects := func(string) bool { return true }
-	if o, ok := t.Observer.(*kafka.Observer); ok {
+	if o, ok := t.Observer.(*kafka.Observer); ok && !o.Queued() {
 		slot, _ := o.Slot(h.Resource)
 		a.notice("group %s rebalances, and slot %s moves to another member if there is one", t.group, slot)
 		affects = func(resource string) bool {

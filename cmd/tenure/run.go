@@ -26,6 +26,7 @@ import (
 type runOptions struct {
 	*app
 	noWait    bool
+	queue     bool
 	killAfter time.Duration
 }
 
@@ -41,6 +42,11 @@ A supervisor process kills the command's process group by the lock's safe deadli
 killed or frozen. If the supervisor is frozen too, as in a paused container or VM, the command can
 overlap with the next holder's. Only checking TENURE_TOKEN where the command writes protects against that.
 
+On Kafka, each resource has a group and two topics of its own, and a run excludes only other runs.
+With --queue it takes the name in the queue-mode group --group instead. It then waits in order of
+arrival and also excludes services that lock the name. Runs with and without --queue do not exclude
+each other. On Cassandra, every run behaves as with --queue.
+
 Exit status: 75 the lock was not acquired, 124 the lock was lost, 125 tenure failed,
 126 the command cannot be executed, 127 it was not found.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -55,6 +61,7 @@ Exit status: 75 the lock was not acquired, 124 the lock was lost, 125 tenure fai
 		},
 	}
 	cmd.Flags().BoolVarP(&o.noWait, "no-wait", "n", false, "exit with status 75 if the lock is held")
+	cmd.Flags().BoolVar(&o.queue, "queue", false, "on Kafka, lock in the queue-mode group --group; does not exclude runs without this flag")
 	cmd.Flags().DurationVar(&o.killAfter, "kill-after", 5*time.Second, "time from SIGTERM to SIGKILL when the job is stopped, if the safe deadline allows")
 	return cmd
 }
@@ -68,6 +75,8 @@ func (o *runOptions) run(ctx context.Context, resource string, command []string)
 		return usageError("--kill-after is %v: it must not be negative", o.killAfter)
 	case o.lockDelay != 0 && o.backend == o.kafka.name:
 		return usageError("--lock-delay is not available on Kafka")
+	case o.queue && o.group == "" && o.backend == o.kafka.name:
+		return usageError("--queue needs the group that has the lock: pass --group, or set TENURE_GROUP")
 	}
 	if _, err := exec.LookPath(command[0]); err != nil {
 		return exitError{supervisor.StartStatus(err), err}
@@ -132,8 +141,10 @@ func (o *runOptions) acquire(ctx context.Context, abort context.CancelCauseFunc,
 	if err != nil {
 		return nil, err
 	}
+	host, _ := os.Hostname()
+	request := lockRequest{resource: resource, owner: cmp.Or(o.owner, fmt.Sprintf("%s:%d", host, os.Getpid())), queue: o.queue}
 	if k, ok := b.(*kafkaBackend); ok && o.noWait { // Reading is quicker than joining, and causes no rebalance.
-		if h, err := k.holder(connecting, o.jobGroup(resource), resource); err == nil && !h.Vacant() {
+		if h, err := k.holder(connecting, k.lockGroup(request), resource); err == nil && !h.Vacant() {
 			return nil, heldError(h)
 		}
 	}
@@ -145,8 +156,11 @@ func (o *runOptions) acquire(ctx context.Context, abort context.CancelCauseFunc,
 			o.notice("%v", e.Err)
 		}
 	})
-	host, _ := os.Hostname()
-	own, err := b.lock(connecting, resource, cmp.Or(o.owner, fmt.Sprintf("%s:%d", host, os.Getpid())), ownership.Hooks{trouble})
+	request.hooks = ownership.Hooks{trouble}
+	own, err := b.lock(connecting, request)
+	if err != nil && ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -157,11 +171,11 @@ func (o *runOptions) acquire(ctx context.Context, abort context.CancelCauseFunc,
 		acquire = own.TryAcquire
 	}
 	t, err := acquire(waiting, resource)
-	if k, ok := b.(*kafkaBackend); ok && err != nil { // A member without the slot does not learn its holder.
+	if k, ok := b.(*kafkaBackend); ok && err != nil && !o.queue { // A member without the slot does not learn its holder.
 		reading, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
 		if waiting.Err() != nil || errors.Is(err, kafka.ErrNotAssigned) {
-			if h, readErr := k.holder(reading, o.jobGroup(resource), resource); readErr == nil && !h.Vacant() {
+			if h, readErr := k.holder(reading, k.lockGroup(request), resource); readErr == nil && !h.Vacant() {
 				err = &ownership.HeldError{Holder: h}
 			}
 		}

@@ -97,6 +97,9 @@ func (o *schemaOptions) topics() (kafka.Config, error) {
 	return cfg, nil
 }
 
+// queueSettings are those that kafka.CreateClaimsTopic adds without Slots, so that released names are compacted away soon.
+const queueSettings = " --config segment.bytes=16777216 --config segment.ms=3600000 --config delete.retention.ms=600000"
+
 func (o *schemaOptions) topicCommands() ([]string, error) {
 	cfg, err := o.topics()
 	const create = `kafka-topics.sh --bootstrap-server "$BROKERS" --create --if-not-exists --topic %s --partitions %d --replication-factor %d`
@@ -104,6 +107,8 @@ func (o *schemaOptions) topicCommands() ([]string, error) {
 		cfg.ClaimsTopic, 1, cfg.Replicas, cfg.Replicas/2+1)}
 	if cfg.Slots > 0 {
 		commands = append(commands, fmt.Sprintf(create, cfg.Group+slotsSuffix, cfg.Slots, cfg.Replicas))
+	} else {
+		commands[0] += queueSettings
 	}
 	return commands, err
 }

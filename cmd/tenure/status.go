@@ -160,11 +160,14 @@ func (b *kafkaBackend) consumed(ctx context.Context, group string) (kadm.OffsetR
 }
 
 func (b *kafkaBackend) partitionRows(ctx context.Context, group string) (rows []partitionRow, _ error) {
-	o, err := b.observer(ctx, group)
+	o, err := b.observe(ctx, group)
 	if err != nil {
 		return nil, err
 	}
 	defer o.Close(ctx)
+	if o.Queued() {
+		return nil, fmt.Errorf("group %s is not a sink or Worker: it is in the queue mode; use 'tenure list --group %[1]s'", group)
+	}
 	holders := map[string]ownership.Holder{}
 	for h, err := range o.List(ctx, "") {
 		if err != nil {

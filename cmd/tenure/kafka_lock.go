@@ -1,0 +1,151 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// lockGroup returns the group in which run takes a lock.
+func (b *kafkaBackend) lockGroup(r lockRequest) string {
+	if r.queue {
+		return b.app.group
+	}
+	return b.app.jobGroup(r.resource)
+}
+
+func (b *kafkaBackend) lock(ctx context.Context, r lockRequest) (ownership.Ownership, error) {
+	cfg := b.app.kafkaConfig(b.lockGroup(r))
+	cfg.Owner = r.owner
+	cfg.Hooks = r.hooks
+	if r.queue {
+		return b.joinQueue(ctx, cfg, r.resource)
+	}
+	if err := b.checkNotOfService(ctx, r.resource); err != nil {
+		return nil, err
+	}
+	cfg.Slots = 1
+	own, err := b.join(ctx, cfg)
+	return jobLock{own}, err
+}
+
+func (b *kafkaBackend) joinQueue(ctx context.Context, cfg kafka.Config, resource string) (ownership.Ownership, error) {
+	if err := b.checkNoSlots(ctx, cfg.Group); err != nil {
+		return nil, err
+	}
+	if err := b.checkNoJob(ctx, resource); err != nil {
+		return nil, err
+	}
+	own, err := b.join(ctx, cfg)
+	if err != nil && ctx.Err() != nil && b.app.timeout > 0 { // Without --queue, the join also counts as waiting.
+		return nil, exitError{exitNotAcquired, fmt.Errorf("%q was not acquired, because no session opened within --timeout: %w", resource, err)}
+	}
+	return own, err
+}
+
+// join creates the missing topics and starts a member.
+func (b *kafkaBackend) join(ctx context.Context, cfg kafka.Config) (*kafka.Ownership, error) {
+	if err := b.createTopics(ctx, cfg); err != nil {
+		return nil, err
+	}
+	// Brokers learn of new topics one after another.
+	for backoff := (retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); ; {
+		own, err := kafka.New(ctx, cfg, b.opts...)
+		finding, found := errors.AsType[kafka.Finding](err)
+		lagging := kerr.IsRetriable(err) || found && finding.Rule == "must exist"
+		if !lagging || backoff.Wait(ctx) != nil {
+			return own, err
+		}
+	}
+}
+
+// jobLock delays TryAcquire until the group has made its first assignment. Before that, even a free lock is refused.
+type jobLock struct{ *kafka.Ownership }
+
+func (l jobLock) TryAcquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
+	for l.Member() == "" {
+		if err := retry.Sleep(ctx, 20*time.Millisecond); err != nil {
+			return nil, fmt.Errorf("joining the group: %w", err)
+		}
+	}
+	return l.Ownership.TryAcquire(ctx, resource)
+}
+
+// visible reports whether a topic exists. One that the ACLs hide counts as missing, because a run needs ACLs only for
+// the group of its lock.
+func (b *kafkaBackend) visible(ctx context.Context, topic string) (bool, error) {
+	n, err := b.partitions(ctx, topic)
+	if isDenied(err) {
+		return false, nil
+	}
+	return n > 0, err
+}
+
+// checkNotOfService refuses to run under a name that the members of --group use, because they would not be excluded.
+func (b *kafkaBackend) checkNotOfService(ctx context.Context, resource string) error {
+	group := b.app.group
+	if group == "" {
+		return nil
+	}
+	if found, err := b.visible(ctx, cmp.Or(b.app.claimsTopic, group+claimsSuffix)); !found {
+		return err
+	}
+	switch u, err := b.useOf(ctx, group, resource); {
+	case err != nil || !u.known:
+		return err
+	case u.queued:
+		return fmt.Errorf("the members of group %s use %q, and a run without --queue would not exclude them; pass --queue, or choose another name", group, resource)
+	}
+	return fmt.Errorf("the members of group %s use %q, and on Kafka run excludes only other runs; choose another name", group, resource)
+}
+
+// checkNoJob refuses --queue while a run without it holds the name. Like checkNotOfService, it catches a mistake but
+// is no lock: two runs that start together can both pass.
+func (b *kafkaBackend) checkNoJob(ctx context.Context, resource string) error {
+	job := b.app.jobGroup(resource)
+	if found, err := b.visible(ctx, job+claimsSuffix); !found {
+		return err
+	}
+	h, err := b.holder(ctx, job, resource)
+	switch {
+	case isDenied(err):
+		return nil
+	case err != nil || h.Vacant():
+		return err
+	}
+	return exitError{exitNotAcquired, fmt.Errorf("%q is held by %s, a run without --queue; let it end, and pass --queue to every run of this name", resource, h.Owner)}
+}
+
+// checkNoSlots keeps run from switching the group of a stopped service to the queue mode. The switch is permanent, so
+// the service could not start again.
+func (b *kafkaBackend) checkNoSlots(ctx context.Context, group string) error {
+	hasSlots, err := b.visible(ctx, group+slotsSuffix)
+	if err != nil {
+		return err
+	}
+	described, err := b.admin.DescribeGroups(ctx, group)
+	if err != nil && !isDenied(err) { // The switch needs an ACL on the group too.
+		return fmt.Errorf("describing group %s: %w", group, err)
+	}
+	if !hasSlots && described[group].ProtocolType != "consumer" { // An empty group keeps its protocol type.
+		return nil
+	}
+	found, err := b.visible(ctx, cmp.Or(b.app.claimsTopic, group+claimsSuffix))
+	if err != nil {
+		return err
+	}
+	if found {
+		if queued, err := b.queued(ctx, group); queued || err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("group %s is set up for Slots or Topics, and --queue needs the queue mode; choose another --group, or move its service to the queue mode first", group)
+}

@@ -1,0 +1,76 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// maxWaitersShown limits the table. JSON has all waiters.
+const maxWaitersShown = 20
+
+type waiterRow struct {
+	Position int       `json:"position"`
+	Owner    string    `json:"owner"`
+	Since    time.Time `json:"since,omitzero"`
+}
+
+func (r waiterRow) cells() []string {
+	return []string{strconv.Itoa(r.Position), r.Owner, formatTime(r.Since)}
+}
+
+// queueRow is a holder and its waiters as one JSON object.
+type queueRow struct {
+	holderRow
+	Waiters        []waiterRow `json:"waiters,omitempty"`
+	WaitersUnknown bool        `json:"waiters_unknown,omitempty"`
+}
+
+// printQueue prints a holder and then its waiters. A failure to read the waiters is only a warning.
+func (a *app) printQueue(ctx context.Context, t target, h ownership.Holder) error {
+	holder := newHolderRow(h, t.group)
+	if a.json {
+		waiters, ok := a.readWaiters(ctx, t, h.Resource)
+		return writeJSON(a.stdout, queueRow{holder, waiters, !ok})
+	}
+	if err := printRows(a.holderTable(), holder); err != nil {
+		return err
+	}
+	waiters, _ := a.readWaiters(ctx, t, h.Resource)
+	return a.printWaiters(waiters)
+}
+
+// readWaiters warns and returns false if the waiters cannot be read.
+func (a *app) readWaiters(ctx context.Context, t target, resource string) (rows []waiterRow, ok bool) {
+	lister, ok := t.Observer.(ownership.WaiterLister)
+	if !ok { // No group has the resource.
+		return nil, true
+	}
+	waiters, err := lister.Waiters(ctx, resource)
+	if err != nil {
+		a.notice("the waiters are not shown: %v", err)
+		return nil, false
+	}
+	for i, w := range waiters {
+		rows = append(rows, waiterRow{i + 1, w.Owner.String(), w.Since})
+	}
+	return rows, true
+}
+
+func (a *app) printWaiters(waiters []waiterRow) error {
+	if len(waiters) == 0 {
+		return nil
+	}
+	if _, err := fmt.Fprintln(a.stdout); err != nil {
+		return err
+	}
+	shown := min(len(waiters), maxWaitersShown)
+	err := printRows(a.table("POSITION", "WAITER", "SINCE"), waiters[:shown]...)
+	if err == nil && shown < len(waiters) {
+		_, err = fmt.Fprintf(a.stdout, "and %d more; --json shows all\n", len(waiters)-shown)
+	}
+	return err
+}
