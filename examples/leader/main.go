@@ -7,7 +7,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"time"
@@ -64,12 +63,12 @@ func setUp(ctx context.Context, env *example.Env) (func(name string) (ownership.
 		if err != nil {
 			return nil, err
 		}
-		cfg.Slots = 1 // with one slot, a joining standby never interrupts the leader
+		// With neither Slots nor Topics, the group is in the queue mode: standbys lead in order of arrival.
 		return func(name string) (ownership.Ownership, error) {
 			cfg := cfg
 			cfg.Owner = name
 			return kafka.New(ctx, cfg, brokers)
-		}, errors.Join(kafka.CreateSlotsTopic(ctx, cfg, brokers), kafka.CreateClaimsTopic(ctx, cfg, brokers))
+		}, kafka.CreateClaimsTopic(ctx, cfg, brokers)
 	}
 	return nil, fmt.Errorf("-backend is %q: it must be cassandra or kafka", *backend)
 }
