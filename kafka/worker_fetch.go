@@ -150,8 +150,9 @@ func (f *fetcher) pollLoop(ctx context.Context) {
 		}
 		fetches := f.cl.PollRecords(poll, maxPollRecords)
 		cancel()
-		full := f.deliver(ctx, fetches)
+		// One poll can return a truncation together with the records after it, which must not be delivered first.
 		fetches.EachError(f.handleError)
+		full := f.deliver(ctx, fetches)
 		f.pauseSlow(ctx, full)
 	}
 }
