@@ -81,7 +81,9 @@ func TestConfigFaultsAllAtOnce(t *testing.T) {
 
 	c = validConfig()
 	c.Topics, c.Replicas, c.AllowSingleReplica = nil, 1, true
-	wantFaults(t, c.withDefaults().validate(), "Topics is empty")
+	if err := c.withDefaults().validate(); err != nil {
+		t.Errorf("the queue mode: %v", err)
+	}
 }
 
 func TestOptionsThatAreRefused(t *testing.T) {

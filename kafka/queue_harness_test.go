@@ -2,13 +2,18 @@ package kafka
 
 import (
 	"context"
+	"encoding/binary"
+	"net"
+	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/kafka/internal/membership"
 	"github.com/tenure-go/tenure/ownership"
@@ -25,6 +30,8 @@ func newQueueWorld(t testing.TB, opts ...kfake.Opt) *world {
 func inQueueWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	synctest.Test(t, func(t *testing.T) { test(t, newQueueWorld(t)) })
 }
+
+func fullSize() bool { return os.Getenv("TENURE_SIZE") == "full" }
 
 // client returns a client of no process.
 func (w *world) client(opts ...kgo.Opt) *kgo.Client {
@@ -138,4 +145,70 @@ func (w *world) appendClaim(key, value []byte) {
 	if err := w.client().ProduceSync(w.ctx(), &kgo.Record{Topic: "g-claims", Key: key, Value: value}).FirstErr(); err != nil {
 		w.t.Fatal(err)
 	}
+}
+
+func (w *world) queueObserver() *Observer {
+	w.t.Helper()
+	o, err := NewObserver(w.ctx(), Config{Group: w.cfg.Group}, w.opts(w.dial)...)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.t.Cleanup(func() { _ = o.Close(context.Background()) })
+	return o
+}
+
+func (w *world) fence(n *node) *Fence {
+	w.t.Helper()
+	f, err := NewFence(w.ctx(), n.Ownership, FenceConfig{})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.t.Cleanup(f.Close)
+	return f
+}
+
+func (w *world) writerOf(f *Fence, t *ownership.Tenure) *Writer {
+	w.t.Helper()
+	writer, err := f.TakeOver(w.ctx(), t)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return writer
+}
+
+// requestFilter silently drops one process's requests of one kind.
+type requestFilter struct {
+	key      kmsg.Key
+	dropping atomic.Bool
+}
+
+// startFiltered starts a process behind a filter.
+func (w *world) startFiltered(name string, filter *requestFilter, change ...func(*Config, *grantCallbacks)) *node {
+	w.t.Helper()
+	dial := w.dial
+	defer func() { w.dial = dial }()
+	w.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		return filteredConn{conn, filter}, err
+	}
+	return w.start(name, change...)
+}
+
+// cutFromLog starts a process and returns the filter for its requests of one kind.
+func cutFromLog(w *world, name string, key kmsg.Key) (*node, *requestFilter) {
+	filter := &requestFilter{key: key}
+	return w.startFiltered(name, filter), filter
+}
+
+type filteredConn struct {
+	net.Conn
+	filter *requestFilter
+}
+
+// Write gets one whole request: its size, and then its key.
+func (c filteredConn) Write(b []byte) (int, error) {
+	if c.filter.dropping.Load() && kmsg.Key(binary.BigEndian.Uint16(b[4:])) == c.filter.key {
+		return len(b), nil
+	}
+	return c.Conn.Write(b)
 }

@@ -33,6 +33,7 @@ var groups = []struct {
 	{"The journal", "cassandra", journalMutants},
 	{"Statements and schema changes", "cassandra", binderMutants},
 	{"Ownership over a consumer group", "kafka", kafkaMutants},
+	{"The queue mode on Kafka", "kafka", queueMutants},
 	{"Transactions under a tenure, and the worker", "kafka", kafkaFenceMutants},
 	{"Kafka into Cassandra, exactly once", "sink", sinkMutants},
 	{"Observers, revocation and the command", "", operationsMutants},

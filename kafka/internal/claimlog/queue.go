@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -31,10 +32,17 @@ func errQueueMode(group string) error {
 		"leave both empty, or use another Group; to switch the group back, stop its processes and recreate its claims topic")
 }
 
-// Append appends a record without waiting for the reader. After an error, the record may or may not be appended.
-func (l *Log) Append(ctx context.Context, r Record) error {
-	_, err := l.append(ctx, r)
-	return err
+// Send appends a record in the background and delivers the result within timeout. After an error, the record may or may
+// not be appended. Send takes no context, because kgo fails all buffered records when the first one's context ends.
+func (l *Log) Send(r Record, timeout time.Duration) <-chan error {
+	result := make(chan error, 1)
+	go func() {
+		ctx, cancel := context.WithTimeout(l.cl.Context(), timeout)
+		defer cancel()
+		_, err := l.append(ctx, r)
+		result <- err
+	}()
+	return result
 }
 
 // Remove appends tombstones and waits until the reader has applied them. A mark follows them, so the log never ends

@@ -98,33 +98,40 @@ func (m *Member) enqueue(ctx context.Context, resource string) (*Request, error)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.timing.RequestTimeout)
-	defer cancel()
 	// The key is never sent again, because a copy behind later requests would survive compaction in place of the first.
-	appendErr := r.session.log.Append(ctx, claimlog.Record{
-		Kind: claimlog.KindRequest, Attempt: r.attempt, Resource: resource, Owner: m.owner, Session: r.session.id,
-	})
+	record := claimlog.Record{Kind: claimlog.KindRequest, Attempt: r.attempt, Resource: resource, Owner: m.owner, Session: r.session.id}
+	appended := r.session.log.Send(record, m.timing.RequestTimeout)
+	if err := m.awaitReadBack(ctx, r, appended); err != nil {
+		m.abandon(r, err, nil)
+		return nil, err
+	}
+	return r, nil
+}
+
+func (m *Member) awaitReadBack(ctx context.Context, r *Request, appended <-chan error) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*m.timing.RequestTimeout)
+	defer cancel()
+	var failure error
 	for {
 		m.mu.Lock()
-		token, invalid := r.token, r.invalid
+		token := r.token
+		invalid := r.invalid
 		m.mu.Unlock()
 		switch {
 		case invalid != nil:
-			err = invalid
+			return invalid
 		case token != 0:
-			return r, nil
-		case claimlog.Permanent(appendErr):
-			err = appendErr
-		case appendErr != nil || ctx.Err() != nil:
-			err = fmt.Errorf("%w: the request was not read back: %w", ownership.ErrUnknown, cmp.Or(appendErr, context.Cause(ctx)))
-		}
-		if err != nil {
-			m.abandon(r, err, nil)
-			return nil, err
+			return nil
+		case claimlog.Permanent(failure):
+			return failure
+		case failure != nil:
+			return fmt.Errorf("%w: the request was not read back: %w", ownership.ErrUnknown, failure)
 		}
 		select {
 		case <-r.changed:
+		case failure = <-appended:
 		case <-ctx.Done():
+			failure = context.Cause(ctx)
 		}
 	}
 }
