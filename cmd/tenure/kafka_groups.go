@@ -9,10 +9,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -40,6 +42,24 @@ func (b *kafkaBackend) partitions(ctx context.Context, topic string) (int, error
 		return 0, fmt.Errorf("describing topic %s: %w", topic, err)
 	}
 	return len(topics[topic].Partitions), nil
+}
+
+// protocolType returns "" for a missing group. An empty group keeps the type of its last members.
+func (b *kafkaBackend) protocolType(ctx context.Context, group string) (string, error) {
+	// A cluster's first group has no coordinator for a moment.
+	for backoff := (retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); ; {
+		described, err := b.admin.DescribeGroups(ctx, group)
+		if shards, ok := errors.AsType[*kadm.ShardErrors](err); ok {
+			err = shards.Errs[0].Err
+		}
+		err = cmp.Or(err, described[group].Err)
+		if errors.Is(err, kerr.GroupIDNotFound) {
+			return "", nil
+		}
+		if !kerr.IsRetriable(err) || backoff.Wait(ctx) != nil {
+			return described[group].ProtocolType, err
+		}
+	}
 }
 
 // groups returns --group with its active jobs and shard sets, or else every active group that has a claims topic.

@@ -131,11 +131,11 @@ func (b *kafkaBackend) checkNoSlots(ctx context.Context, group string) error {
 	if err != nil {
 		return err
 	}
-	described, err := b.admin.DescribeGroups(ctx, group)
+	protocol, err := b.protocolType(ctx, group)
 	if err != nil && !isDenied(err) { // The switch needs an ACL on the group too.
 		return fmt.Errorf("describing group %s: %w", group, err)
 	}
-	if !hasSlots && described[group].ProtocolType != "consumer" { // An empty group keeps its protocol type.
+	if !hasSlots && protocol != "consumer" {
 		return nil
 	}
 	found, err := b.visible(ctx, cmp.Or(b.app.claimsTopic, group+claimsSuffix))

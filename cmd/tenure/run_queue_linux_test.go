@@ -4,6 +4,10 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/kafka"
 )
@@ -73,4 +77,32 @@ func TestRunLeavesAStoppedServiceItsGroup(t *testing.T) {
 		member(t, fake, kafka.Config{Group: cfg.Group})
 		c.want(0, "", "run", "--queue", "--group", cfg.Group, "job", "--", "true")
 	}
+}
+
+func TestRunWaitsForTheFirstCoordinator(t *testing.T) {
+	t.Parallel()
+	c, fake := onKafka(t)
+	ready := time.Now().Add(time.Second)
+	fake.ControlKey(kmsg.FindCoordinator.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		if time.Now().After(ready) {
+			return nil, nil, false
+		}
+		fake.KeepControl()
+		resp := req.ResponseKind().(*kmsg.FindCoordinatorResponse)
+		for _, key := range req.(*kmsg.FindCoordinatorRequest).CoordinatorKeys {
+			resp.Coordinators = append(resp.Coordinators, kmsg.FindCoordinatorResponseCoordinator{Key: key, ErrorCode: kerr.CoordinatorNotAvailable.Code})
+		}
+		return resp, nil, true
+	})
+	c.want(0, "", "run", "--queue", "--group=app", "job", "--", "true")
+}
+
+func TestRunTimesOutWhileItsSessionOpens(t *testing.T) {
+	t.Parallel()
+	c, fake := onKafka(t)
+	fake.ControlKey(kmsg.JoinGroup.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+		fake.KeepControl()
+		return nil, nil, true
+	})
+	c.want(exitNotAcquired, "within --timeout", "run", "--queue", "--group=app", "--timeout=3s", "job", "--", "true")
 }
