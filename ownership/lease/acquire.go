@@ -63,6 +63,7 @@ func (o *Ownership) acquire(ctx context.Context, p *place) (*ownership.Tenure, e
 			p.vacant = time.Time{}
 			row = held.grant
 		case isQueued:
+			p.contended = true
 			row = queued.row
 		default:
 			// Retrying is safe: claim has resolved its request or passed it to the background.

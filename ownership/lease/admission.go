@@ -20,6 +20,8 @@ type admission struct {
 	check *queueCheck
 	// emptyAtRelease lets the claim of a row that is cached as free go ahead without check.
 	emptyAtRelease bool
+	// contended says that the caller has seen other waiters.
+	contended bool
 	// seen is the bucket as the caller has just read it, or nil.
 	seen *Bucket
 }
@@ -37,6 +39,7 @@ type queueCheck struct {
 	started  time.Time
 	cancel   context.CancelFunc
 	done     chan struct{}
+	presumed bool // the answer if the read is late or fails
 	others   bool // other processes wait; set before done is closed
 }
 
@@ -50,19 +53,20 @@ func (o *Ownership) admit(ctx context.Context, resource string, t *turn) (admiss
 	last := o.releaseChecks.take(resource)
 	if t != nil {
 		a.seen = t.seen
+		a.contended = t.contended
 		return a, nil
 	}
-	if last != nil && o.tickets.available() {
-		a.emptyAtRelease = !o.othersWait(ctx, last)
-	}
+	recent := last != nil && o.clock.Now().Sub(last.started) <= checkValidity
+	crowded := last != nil && o.othersWait(ctx, last)
+	a.emptyAtRelease = last != nil && !crowded
 	switch {
+	case crowded && o.clock.Now().Sub(last.started) <= o.timing.RequestTimeout: // which covers a slow release
+		return a, &queuedError{row: Grant{Resource: resource}}
 	case !o.tickets.available():
-	case last == nil || o.clock.Now().Sub(last.started) > checkValidity:
-		a.check = o.startCheck(resource, func() {})
-	case a.emptyAtRelease:
+	case recent:
 		a.check = last
 	default:
-		return a, &queuedError{row: Grant{Resource: resource}}
+		a.check = o.startCheck(resource, false, func() {})
 	}
 	return a, nil
 }
@@ -81,6 +85,8 @@ func (c *claimer) knownRows(wanted []*reservation) (rows map[string]Grant, admit
 	switch {
 	case a.seen != nil:
 		return c.bucket.update(*a.seen, wanted), true
+	case a.contended:
+		return nil, true
 	case a.check == nil || a.emptyAtRelease && !c.o.lines.hasTicket(a.check.resource):
 		rows = c.bucket.cachedFree(wanted)
 		return rows, rows != nil
@@ -91,6 +97,10 @@ func (c *claimer) knownRows(wanted []*reservation) (rows map[string]Grant, admit
 // mustQueue reports whether the claim has to leave a vacant resource to its waiters. A ticket of this process counts too:
 // either it belongs to another call, or the caller has to wait its turn.
 func (c *claimer) mustQueue(ctx context.Context) bool {
+	if c.admission.contended {
+		// A claim that is refused after this long has probably been skipped. Its ticket has to be written again.
+		return c.o.clock.Now().Sub(c.started) > minPatience
+	}
 	check := c.admission.check
 	if check == nil || c.bucket.fence == 0 { // nobody waits for a resource that has never been granted
 		return false
@@ -99,22 +109,32 @@ func (c *claimer) mustQueue(ctx context.Context) bool {
 }
 
 // startCheck starts a read of the queue, and calls finished after it.
-func (o *Ownership) startCheck(resource string, finished func()) *queueCheck {
+func (o *Ownership) startCheck(resource string, presumed bool, finished func()) *queueCheck {
 	ctx, cancel := context.WithCancel(o.background)
-	check := &queueCheck{resource: resource, started: o.clock.Now(), cancel: cancel, done: make(chan struct{})}
+	check := &queueCheck{resource: resource, started: o.clock.Now(), cancel: cancel, presumed: presumed, done: make(chan struct{})}
 	o.goroutines.Go(func() {
 		defer finished()
 		defer close(check.done)
 		defer cancel()
-		q, ok := o.tickets.read(ctx, resource)
-		check.others = ok && len(q.without(o.ownerText)) > 0
+		check.others = presumed
+		if q, ok := o.tickets.read(ctx, resource); ok {
+			check.others = len(q.without(o.ownerText)) > 0
+		}
 	})
 	return check
 }
 
 // othersWait returns the result of a check. A read that is late counts as failed.
 func (o *Ownership) othersWait(ctx context.Context, check *queueCheck) bool {
-	grace := time.NewTimer(hintGrace)
+	select {
+	case <-check.done:
+		return check.others
+	default:
+	}
+	if check.presumed || !o.tickets.available() {
+		return check.presumed
+	}
+	grace := time.NewTimer(o.tickets.grace())
 	defer grace.Stop()
 	select {
 	case <-check.done:
@@ -139,7 +159,7 @@ const maxReleaseChecks = 4 * concurrency
 
 // start reads the queue of a grant that is about to be released.
 func (r *releaseChecks) start(o *Ownership, g *grant) {
-	if !g.single || o.closing.Err() != nil || !o.tickets.available() {
+	if !g.single || o.closing.Err() != nil || o.hints == nil {
 		return
 	}
 	r.mu.Lock()
@@ -151,7 +171,7 @@ func (r *releaseChecks) start(o *Ownership, g *grant) {
 		r.byResource = map[string]*queueCheck{}
 	}
 	r.running++
-	r.byResource[g.resource] = o.startCheck(g.resource, func() {
+	r.byResource[g.resource] = o.startCheck(g.resource, g.contended, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.running--

@@ -315,6 +315,7 @@ func (c *claimer) granted(claim Claim, reserved []*reservation) []*grant {
 		c.bucket.setFree(s.resource, false, false)
 		g := &grant{resource: s.resource, bucket: c.bucket.name, token: claim.Next, attempt: claim.Attempt, session: c.session, reservation: s}
 		g.single = c.admission.single
+		g.contended = c.admission.contended
 		g.driver = ownership.NewDriver(ownership.DriverConfig{
 			Resource: s.resource, Owner: o.owner, Token: claim.Next, Stall: o.timing.Stall, Delay: o.cfg.LockDelay, Hooks: o.hooks, Clock: o.clock,
 			Free: func(done func(error)) { o.releases.push(o, g, done) },

@@ -9,6 +9,7 @@ import (
 // time that it expects to wait, so the number of its reads grows with the logarithm of the queue's length.
 type pace struct {
 	turn    time.Duration // the estimated time from one grant to the next; 0: unknown
+	latency time.Duration // of the last read of the queue
 	moved   time.Time     // when the queue last moved
 	changed time.Time     // when the queue or the resource's row last changed
 }
@@ -18,7 +19,8 @@ const minPoll = 4 * time.Millisecond
 
 func (p *pace) start(o *Ownership) {
 	now := o.clock.Now()
-	*p = pace{moved: now, changed: now}
+	p.moved = now
+	p.changed = now
 }
 
 // advanced records that waiters have been served. The estimate falls at once and rises slowly, because a waiter that
@@ -60,7 +62,18 @@ func (p *pace) interval(o *Ownership, position int) time.Duration {
 		d = max(p.turn, unchanged, 2*minPoll) * time.Duration(2*position-1) / 4
 	}
 	// The waiters ahead may all give up, or be much faster than expected.
-	longest := min(max(poll*time.Duration(position)/4, poll), max(poll, 2*time.Second))
+	longest := max(poll, min(poll*time.Duration(position)/4, p.longestSleep()))
 	d = min(max(d, shortestPoll(o)), longest)
 	return d - rand.N(d/4+1)
+}
+
+// longestSleep is 2 s, and up to 8 s while the store answers slowly, so that a long queue does not keep it overloaded.
+func (p *pace) longestSleep() time.Duration {
+	return min(max(100*p.latency, 2*time.Second), 8*time.Second)
+}
+
+// extraSleep returns what a waiter far from the front adds to PollEvery during a long hold.
+func (p *pace) extraSleep(o *Ownership, position int) time.Duration {
+	poll := o.cfg.PollEvery
+	return max(0, min(poll*time.Duration(position)/32, p.longestSleep())-poll)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -33,7 +34,9 @@ type placeState struct {
 	confirmed bool      // a read has shown mine
 	losses    int       // writes that did not show
 	refreshAt time.Time // when mine must be written again
-	ahead     []ticket  // as last read; empty while queues are unavailable
+	ahead     []ticket  // as last read
+	contended bool      // other processes wait, as far as is known
+	failing   time.Time // since when reads of the queue fail, or zero
 	lastToken ownership.Token
 	pace      pace
 	vacant    time.Time // since when the resource has been vacant and the queue has not moved, or zero
@@ -44,14 +47,15 @@ type placeState struct {
 func (p *place) sync(ctx context.Context) (moved bool, err error) {
 	o := p.o
 	position := len(p.ahead)
-	p.ahead = nil
-	if !o.tickets.available() {
-		return false, nil
-	}
+	began := o.clock.Now()
 	q, ok := o.tickets.read(ctx, p.resource)
 	if !ok {
+		p.readFailed()
 		return false, nil
 	}
+	p.failing = time.Time{}
+	p.pace.latency = o.clock.Now().Sub(began)
+	p.contended = slices.ContainsFunc(q.waiting, func(t ticket) bool { return t.Owner != o.ownerText })
 	moved = p.joined.Load() && q.lastToken > p.lastToken
 	p.lastToken = max(p.lastToken, q.lastToken)
 	if err := p.keepTicket(ctx, q); err != nil {
@@ -63,6 +67,21 @@ func (p *place) sync(ctx context.Context) (moved bool, err error) {
 		p.vacant = time.Time{}
 	}
 	return moved, nil
+}
+
+// staleLimit is how long a waiter that cannot read the queue relies on what it knew. If all waiters of an overloaded store
+// claimed at their first failure, they would overload it further.
+const staleLimit = 3 * time.Second
+
+func (p *place) readFailed() {
+	now := p.o.clock.Now()
+	if p.failing.IsZero() {
+		p.failing = now
+	}
+	if now.Sub(p.failing) >= staleLimit {
+		p.ahead = nil
+		p.contended = false
+	}
 }
 
 // keepTicket makes sure that the queue has this process's ticket.
@@ -139,7 +158,7 @@ func (p *place) refreshDue() bool {
 }
 
 // syncDue reports whether the ticket needs a call of sync, whatever happens to the resource.
-func (p *place) syncDue() bool { return !p.confirmed || p.refreshDue() }
+func (p *place) syncDue() bool { return !p.confirmed || !p.failing.IsZero() || p.refreshDue() }
 
 // leave ends the ticket in the background. granted is the token that the process has got, or 0.
 func (p *place) leave(granted ownership.Token) {

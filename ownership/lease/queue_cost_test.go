@@ -38,6 +38,31 @@ func TestContendedLockIsFairAndCheap(t *testing.T) {
 	}
 }
 
+// Reading a long queue is slow on an overloaded store, and sometimes fails. That must not dissolve the queue.
+func TestOverloadedStoreStaysFair(t *testing.T) {
+	scenario(t, func(w *world) {
+		c := w.contest()
+		var procs []*process
+		for _, name := range numbered("p", 20) {
+			p := w.process(name, defaults)
+			p.view.Inject(memory.Fault{Op: memory.OpHints, Nth: 20, Mode: memory.Hang})
+			p.view.Inject(memory.Fault{Op: memory.OpHints, Times: -1, Mode: memory.Slow, Delay: 400 * time.Millisecond})
+			procs = append(procs, p.delay(30*time.Millisecond))
+		}
+		w.Cleanup(func() { time.Sleep(time.Second) })
+		_, held := w.hold()
+		for _, p := range procs {
+			c.loop(p, 20*time.Millisecond)
+		}
+		time.Sleep(2 * time.Second)
+		w.release(held)
+		time.Sleep(time.Minute)
+		if turns := slices.Collect(maps.Values(c.turns())); len(turns) < 20 || slices.Max(turns)-slices.Min(turns) > 2 {
+			t.Errorf("turns: %v", turns)
+		}
+	})
+}
+
 func TestUncontendedTurnTakesNoExtraRoundTrip(t *testing.T) {
 	for name, opts := range stores {
 		t.Run(name, func(t *testing.T) {

@@ -74,6 +74,22 @@ func TestLatecomerDoesNotOvertake(t *testing.T) {
 	}
 }
 
+// A process whose cached fence is stale learns from the refusal that others have held the resource since.
+func TestRefusedClaimConsultsTheQueue(t *testing.T) {
+	scenario(t, func(w *world) {
+		late, held := w.hold()
+		w.release(held)
+		_, held = w.hold()
+		c := w.contest()
+		c.join("dead").crash()
+		w.release(held)
+		time.Sleep(time.Second)
+		c.call(late, "late")
+		c.wantOrder(900 * time.Millisecond)
+		c.wantOrder(longestPoll, "late")
+	})
+}
+
 // Versions come from clocks, and expired cells with later versions hide writes. Neither affects the order.
 func TestOrderDoesNotDependOnClocks(t *testing.T) {
 	scenario(t, func(w *world) {
@@ -265,9 +281,7 @@ func TestSlowWaiterDoesNotStarve(t *testing.T) {
 		time.Sleep(time.Second)
 		slow := w.process("slow", defaults)
 		slow.view.Inject(memory.Fault{Op: memory.OpClaim, Times: -1, Mode: memory.Slow, Delay: 1800 * time.Millisecond})
-		c.call(slow, "slow")
-		time.Sleep(10 * time.Second)
-		if c.turns()["slow"] != 1 {
+		if !c.turn(w.within(15*time.Second), slow, "slow", 0) {
 			w.Errorf("turns: %v", c.turns())
 		}
 		slow.view.Heal()
@@ -331,6 +345,23 @@ func TestTryAcquireLetsAWaiterGoFirst(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTryAcquireLoopStarvesNoCallOfItsProcess(t *testing.T) {
+	scenario(t, func(w *world) {
+		p, held := w.hold()
+		for range 200 {
+			next := make(chan *ownership.Tenure, 1)
+			go func() {
+				t, _ := p.Acquire(w.Context(), "a")
+				next <- t
+			}()
+			time.Sleep(time.Millisecond)
+			w.release(held)
+			p.refused("a")
+			held = <-next
+		}
+	})
 }
 
 func TestTryAcquireSkipsDeadWaiters(t *testing.T) {
@@ -452,6 +483,20 @@ func TestLocksWorkWhileHintsFail(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A waiter's last known position must not keep it behind others for ever.
+func TestHintsFailDuringContention(t *testing.T) {
+	scenario(t, func(w *world) {
+		_, held := w.hold()
+		c := w.contest()
+		c.join("first").crash()
+		second := c.join("second")
+		second.view.Inject(memory.Fault{Op: memory.OpHints, Times: -1, Mode: memory.Reject})
+		time.Sleep(defaultTTL)
+		w.release(held)
+		c.wantOrder(longestPoll, "second")
+	})
 }
 
 func wantLocksWithoutHints(w *world, mode memory.Mode, ops []memory.Op) {

@@ -33,6 +33,7 @@ type grant struct {
 	driver      *ownership.Driver
 	reservation *reservation
 	single      bool        // see admission
+	contended   bool        // see admission
 	releasing   atomic.Bool // its work has ended and its release is queued
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/tenure-go/tenure/internal/retry"
 )
 
-// hintGrace is how long a call that could go on without the queue waits for a hint request.
+// hintGrace is how long a call that could go on without the queue waits for a hint request, at least.
 const hintGrace = 250 * time.Millisecond
 
 // ticketStore reads and writes tickets behind a circuit breaker. After a request has failed, the process ignores all queues
@@ -20,6 +20,7 @@ type ticketStore struct {
 	o *Ownership
 
 	mu        sync.Mutex
+	latency   time.Duration // of the last read that succeeded
 	down      bool
 	probing   bool
 	scope     string // of the request that failed
@@ -52,6 +53,13 @@ func (s *ticketStore) available() bool {
 	return !s.down
 }
 
+// grace returns how long a call waits for a read before it treats the read as failed. A store that is only slow gets more time.
+func (s *ticketStore) grace() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return max(hintGrace, 2*s.latency)
+}
+
 // trip opens the circuit breaker.
 func (s *ticketStore) trip(scope string) {
 	s.mu.Lock()
@@ -74,7 +82,7 @@ func (s *ticketStore) probe(scope string) {
 	defer cancel()
 	err := s.o.hints.PutHint(ctx, hint.Hint{Scope: scope, Key: "probe", Version: time.Now().UnixMicro(), TTL: time.Second})
 	if err == nil {
-		_, err = s.o.hints.Hints(ctx, scope)
+		_, err = s.timedRead(ctx, scope)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,9 +106,25 @@ func (s *ticketStore) send(ctx context.Context, scope string, request func(conte
 	return err == nil
 }
 
+func (s *ticketStore) timedRead(ctx context.Context, scope string) (map[string]string, error) {
+	began := s.o.clock.Now()
+	values, err := s.o.hints.Hints(ctx, scope)
+	if err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.latency = s.o.clock.Now().Sub(began)
+	return values, nil
+}
+
+// read returns false if the request fails or queues are unavailable.
 func (s *ticketStore) read(ctx context.Context, resource string) (q queue, ok bool) {
+	if !s.available() {
+		return queue{}, false
+	}
 	ok = s.send(ctx, queueScope(resource), func(ctx context.Context) error {
-		values, err := s.o.hints.Hints(ctx, queueScope(resource))
+		values, err := s.timedRead(ctx, queueScope(resource))
 		q = decodeQueue(values)
 		return err
 	})

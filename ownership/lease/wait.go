@@ -11,8 +11,9 @@ import (
 
 // turn is a waiter's permission to claim without regard to the queue.
 type turn struct {
-	seen    *Bucket  // the read that found the resource vacant, or nil
-	skipped []ticket // the waiters ahead, which have left it vacant for too long
+	seen      *Bucket  // the read that found the resource vacant, or nil
+	skipped   []ticket // the waiters ahead, which have left it vacant for too long
+	contended bool     // other processes wait
 }
 
 // wait is one stretch of waiting in a place. It uses plain reads, and the claim decides.
@@ -79,6 +80,11 @@ func (w *wait) poll(ctx context.Context) error {
 
 // pollLongHold polls the row as a Watch does, and shares requests with the process's other waiters.
 func (w *wait) pollLongHold(ctx context.Context) (err error) {
+	if extra := w.pace.extraSleep(w.o, len(w.ahead)); extra > 0 {
+		if err := retry.Sleep(ctx, extra); err != nil {
+			return err
+		}
+	}
 	limit := w.untilClaim()
 	if w.o.tickets.available() {
 		limit = min(limit, w.untilSync())
@@ -96,7 +102,7 @@ func (w *wait) pollLongHold(ctx context.Context) (err error) {
 // pollAsFirst polls the row. Another holder means that the queue is not as it was read.
 func (w *wait) pollAsFirst(ctx context.Context) error {
 	changed, err := w.readRow(ctx)
-	if err == nil && !w.claimable() && (changed || w.syncDue()) {
+	if err == nil && (!w.joined.Load() || !w.claimable() && (changed || w.syncDue())) {
 		_, err = w.sync(ctx)
 	}
 	return err
@@ -118,7 +124,7 @@ func (w *wait) pollFromBehind(ctx context.Context) error {
 }
 
 func (w *wait) interval() time.Duration {
-	if !w.joined.Load() {
+	if !w.joined.Load() || !w.o.tickets.available() {
 		return retry.Jitter(w.o.cfg.PollEvery)
 	}
 	return w.pace.interval(w.o, len(w.ahead))
@@ -203,10 +209,14 @@ func (w *wait) takeTurn(ctx context.Context) *turn {
 	}
 	vacantFor := o.clock.Now().Sub(w.vacant)
 	w.ahead = o.dropDead(ctx, w.resource, w.ahead)
-	if vacantFor < o.skipDelay(w.ahead) {
+	delay := o.skipDelay(w.ahead)
+	if w.contended && !w.joined.Load() { // others wait, but their tickets could not be read
+		delay = o.patience()
+	}
+	if vacantFor < delay {
 		return nil
 	}
-	return &turn{seen: w.seen, skipped: w.ahead}
+	return &turn{seen: w.seen, skipped: w.ahead, contended: w.contended}
 }
 
 // peekBucket reads a resource's row and its fence with a plain read.
