@@ -102,4 +102,78 @@ var leaseMutants = []mutant{
 	{"waiters come at once", "internal/retry/retry.go", []string{"return d/2 + rand.N(max(d, 0)+1)", "return d"}, "TestWaitersSpreadOut", ""},
 	{"a holder whose session is gone is the holder", "ownership/lease/holder.go", []string{"if s.Alive() {", "if true {"}, "TestHolder", ""},
 	{"cached state is never evicted", "ownership/lease/bucket.go", []string{"b.free == nil || len(b.free) >= maxCached", "b.free == nil"}, "TestMemoryOfManyNames", ""},
+
+	// DESIGN 5, waiting.
+	{"a new ticket goes to the front", "ownership/lease/place.go", []string{
+		"Number: q.lastNumber + 1", "Number: 1"},
+		"TestWaitersAreServedInOrderOfArrival", ""},
+	{"a newcomer overtakes the queue", "ownership/lease/claim.go", []string{
+		"if !admitted && c.mustQueue(ctx) {", "if !admitted && false {"},
+		"TestLatecomerDoesNotOvertake", ""},
+	{"a holder that asks again overtakes the queue", "ownership/lease/admission.go", []string{
+		"crowded := last != nil && o.othersWait(ctx, last)", "crowded := false"},
+		"TestLatecomerDoesNotOvertake", ""},
+	{"a refused claim is retried ahead of the queue", "ownership/lease/claim.go", []string{
+		"admitted = false //", "//"},
+		"TestRefusedClaimConsultsTheQueue", ""},
+	{"an overwritten ticket goes to the back", "ownership/lease/place.go", []string{
+		"p.losses++", "p.losses++\n\t\tp.mine.Number = q.lastNumber + 5"},
+		"TestOverwrittenTicketKeepsItsPlace", ""},
+	{"the calls of a process are served last in first out", "ownership/lease/line.go", []string{
+		"call := l.calls.PushBack(first)", "call := l.calls.PushBack(first)\n\tif l.calls.Len() > 1 {\n\t\tl.calls.MoveAfter(call, l.calls.Front())\n\t}"},
+		"TestCallsOfOneProcessAreServedInOrder", ""},
+	{"a cancelled waiter keeps its ticket", "ownership/lease/line.go", []string{
+		"\t\tl.place.leave(0)\n", ""},
+		"TestCancelledWaitersHoldNobodyUp", ""},
+	{"Close abandons the end of a ticket", "ownership/lease/close.go", []string{
+		"\to.tickets.flush(ctx)\n", ""},
+		"TestCloseWaitsUntilTheTicketHasEnded", ""},
+	{"the delays of dead waiters add up", "ownership/lease/skip.go", []string{
+		"min(further+t.Patience, maxFurtherDelay)", "further + t.Patience"},
+		"TestDeadWaitersAreSkippedOnce", ""},
+	{"a dead waiter delays every handover", "ownership/lease/acquire.go", []string{
+		"o.markSkipped(s.resource, t.skipped)", "_ = t"},
+		"TestDeadWaitersAreSkippedOnce", ""},
+	{"a moving queue is skipped", "ownership/lease/place.go", []string{
+		"len(p.ahead))\n\t\tp.vacant = time.Time{}", "len(p.ahead))"},
+		"TestMovingQueueIsNotSkipped", ""},
+	{"a slow waiter is skipped for ever", "ownership/lease/place.go", []string{
+		"min(2*p.mine.Patience,", "min(p.mine.Patience,"},
+		"TestSlowWaiterDoesNotStarve", ""},
+	{"a ticket outlives its session", "ownership/lease/skip.go", []string{
+		"return err == nil && !s.Alive()", "return err == nil && !s.Alive() && false"},
+		"TestLongTicketEndsWithItsSession", ""},
+	{"TryAcquire overtakes the queue", "ownership/lease/try_acquire.go", []string{
+		"o.giveWay(ctx, queued.row)", "&turn{contended: queued == nil}"},
+		"TestTryAcquireLetsAWaiterGoFirst", ""},
+	{"TryAcquire overtakes a call of its own process", "ownership/lease/reservation.go", []string{
+		"\t\t\ts.heir = mine\n", ""},
+		"TestTryAcquireLoopStarvesNoCallOfItsProcess", ""},
+	{"a ticket in an unknown format counts", "ownership/lease/ticket.go", []string{
+		"if field() != ticketFormat {", "if field() == \"\" {"},
+		"TestUnknownTicketsAreIgnored", ""},
+	{"every ticket has a new key", "ownership/lease/ticket.go", []string{
+		"rand.N(choice)", "rand.N(choice << 20)"},
+		"TestTicketsUseFewKeys", ""},
+	{"the queue has no limit", "ownership/lease/place.go", []string{
+		"n >= MaxWaiters {", "n < 0 {"},
+		"TestQueueIsFull", ""},
+	{"failing hints delay every Acquire", "ownership/lease/ticket_store.go", []string{
+		"s.down = true", "s.down = false"},
+		"TestLocksWorkWhileHintsFail", ""},
+	{"a waiter trusts a queue that it cannot read", "ownership/lease/place.go", []string{
+		"now.Sub(p.failing) >= staleLimit", "false"},
+		"TestHintsFailDuringContention", ""},
+	{"all waiters poll as often as the first", "ownership/lease/pace.go", []string{
+		"if position > 0 {", "if false {"},
+		"TestContendedLockIsFairAndCheap", ""},
+	{"a release is not written to the inboxes", "ownership/lease/release.go", []string{
+		"\tdefer s.notifier.flush()\n", ""},
+		"TestInboxKeepsTheHandoverTime", ""},
+	{"an expired holder stays in the inboxes", "ownership/lease/notifier.go", []string{
+		"over != nil || !o.clock.Now().Before(safe)", "over != nil && safe.IsZero()"},
+		"TestInboxShowsTheEndOfAHolder", ""},
+	{"a Watch subscribes", "ownership/lease/inbox.go", []string{
+		"!w.watches() && ", ""},
+		"TestWatchWritesNothing", ""},
 }

@@ -18,6 +18,17 @@
 // expiry may still be applied. A claimant first writes a death certificate, a session row that makes every later
 // renewal fail, and then claims. A takeover costs one certificate per dead process.
 //
+// # Waiting
+//
+// The stores of packages cassandra and memory keep a queue of waiting processes for each resource. Acquire serves them
+// in order of arrival, and a holder that asks again goes to the back. The calls of one process share its place, first
+// in, first out; over any other store, only that order is kept. The queue is advice: only a claim grants, so a wrong or
+// unavailable queue costs order and never exclusion.
+//
+// A cancelled waiter leaves at once. A dead one delays one handover by a second, or by 4 · PollEvery if that is longer.
+// All dead waiters behind it add at most 4 s. A waiter that was skipped but is alive keeps its place, and gets up to
+// four times as long.
+//
 // # Unknown outcomes
 //
 // A compare-and-set that times out may have been applied, or may be applied later. The package resolves it with a
