@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
 )
 
@@ -23,13 +24,14 @@ func (p *process) awaitFiring(fault *faultproxy.Fault) *faultproxy.Firing {
 	return firing
 }
 
-// deliver sends a delayed append to the broker, and waits for the broker's answer.
-func deliver(t *testing.T, late *faultproxy.Firing) {
+// deliver sends a delayed append to the broker, and reports whether the broker applied it. The broker refuses an append
+// once its producer has moved on to a new epoch.
+func deliver(t *testing.T, late *faultproxy.Firing) (applied bool) {
 	t.Helper()
 	late.Release()
 	seen, err := late.Wait(bounded(t))
 	must(t, errors.Join(err, seen.Err))
-	t.Logf("the broker answered the late append with %+v", *seen.Response)
+	return seen.Response.Applied
 }
 
 // newPair returns two processes that have each used the name, so that their next append is a request for it.
@@ -77,7 +79,7 @@ func TestLateRequestAfterClose(t *testing.T) {
 	lockInTurn("lock", other, g.start("newcomer"))
 }
 
-// The first copy of a request arrives while the process holds the lock through the second.
+// A request arrives while the process holds the lock through its next request.
 func TestLateRequestWhileHeld(t *testing.T) {
 	slow, other := newPair(parallelGroup(t), "lock")
 	fault := slow.delayAppend()
@@ -108,9 +110,40 @@ func TestLateTombstone(t *testing.T) {
 	next.granted()
 }
 
+// The process is cut off with its request in flight. The request arrives after the others have removed its session.
+func TestLateRequestOfExpiredSession(t *testing.T) {
+	cluster.FullOnly(t)
+	g := parallelGroup(t)
+	slow, other := newPair(g, "lock")
+	slow.acquire("marker")
+	fault := slow.delayAppend()
+	attempt := slow.ask("lock")
+	late := slow.awaitFiring(fault)
+	cut := slow.proxy.Add(dropRequests)
+	other.acquire("marker")
+
+	if !deliver(t, late) {
+		t.Fatal("the broker refused the late request")
+	}
+	held := other.acquire("lock")
+	cut.Remove()
+	attempt.wantWaiting(time.Second)
+	other.release(held)
+	attempt.granted()
+}
+
+// A request and a tombstone are applied, but their responses are lost. The request is not sent again under its key,
+// because compaction would keep only the later copy.
 func TestLostResponsesToAppends(t *testing.T) {
-	slow, other := newPair(parallelGroup(t), "lock")
-	lose := faultproxy.Rule{Ops: "Produce", Reply: faultproxy.Cut}
+	for name, reply := range map[string]faultproxy.Reply{"connection ends": faultproxy.Cut, "request times out": faultproxy.Drop} {
+		t.Run(name, func(t *testing.T) { testLostResponses(parallelGroup(t), reply) })
+	}
+}
+
+func testLostResponses(g *group, reply faultproxy.Reply) {
+	t := g.t
+	slow, other := newPair(g, "lock")
+	lose := faultproxy.Rule{Ops: "Produce", Reply: reply}
 	ofRequest := slow.proxy.Add(lose)
 	held := slow.acquire("lock")
 	next := other.enqueue("lock")
@@ -119,11 +152,22 @@ func TestLostResponsesToAppends(t *testing.T) {
 	slow.release(held)
 	other.release(next.granted())
 	lockInTurn("lock", other, slow)
+
 	for _, fault := range []*faultproxy.Fault{ofRequest, ofTombstone} {
 		seen, err := slow.awaitFiring(fault).Wait(bounded(t))
 		if err != nil || seen.Response == nil || !seen.Response.Applied || seen.Delivered {
 			t.Errorf("no response to an applied append was lost: %+v, %v", seen, err)
 		}
+	}
+	keys := map[string]bool{}
+	for _, r := range g.read(g.cfg.ClaimsTopic) {
+		if !isRequest(r) || r.Value == nil {
+			continue
+		}
+		if keys[string(r.Key)] {
+			t.Errorf("%s was appended twice", r.Key)
+		}
+		keys[string(r.Key)] = true
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // Released names leave nothing in the memory of the process that locked them, of its Fence, of another process or of an
@@ -29,7 +30,7 @@ func TestHeapAfterManyNames(t *testing.T) {
 		t.Cleanup(func() { shutDown(own) })
 		return own
 	}
-	c := churn{own: open("locker"), topic: newName("output")}
+	c := churn{own: open("locker"), topic: newName("output"), writing: make(chan struct{}, 8)}
 	bystander := open("bystander")
 	observer, err := kafka.NewObserver(bounded(t), g.cfg, g.seeds)
 	must(t, err)
@@ -41,7 +42,7 @@ func TestHeapAfterManyNames(t *testing.T) {
 	must(t, err)
 
 	heapAfter := func(from, to int) int64 {
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
 		must(t, c.lockNames(ctx, from, to))
 		// Holder reads the log to its end.
@@ -54,7 +55,7 @@ func TestHeapAfterManyNames(t *testing.T) {
 	few := heapAfter(0, 10_000)
 	many := heapAfter(10_000, 100_000)
 	figure(t, "the live heap is %d KiB after 10,000 names and %d KiB after 100,000", few>>10, many>>10)
-	// That is 6 bytes for each further name, or 120 bytes for each further takeover.
+	// That is 6 bytes for each further name, or 240 bytes for each further takeover.
 	const tolerance = 528 << 10
 	if many > few+tolerance {
 		t.Errorf("the live heap grew by %d KiB, want at most %d KiB", (many-few)>>10, tolerance>>10)
@@ -74,26 +75,30 @@ func liveHeap() int64 {
 	return slices.Min(samples)
 }
 
-// churn locks and releases numbered names, and writes through a Fence under every twentieth.
+// churn locks and releases numbered names, and writes through a Fence under every fortieth.
 type churn struct {
-	own   *kafka.Ownership
-	fence *kafka.Fence
-	topic string
+	own     *kafka.Ownership
+	fence   *kafka.Fence
+	topic   string
+	writing chan struct{} // bounds the transactions in flight, which cost the brokers far more than locks
 }
 
 func (c churn) lockNames(ctx context.Context, from, to int) error {
 	const goroutines = 199 // a prime, so that all of them share the fenced names
-	errs := make([]error, goroutines)
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
 	var running sync.WaitGroup
 	for i := range goroutines {
 		running.Go(func() {
-			for n := from + i; n < to && errs[i] == nil; n += goroutines {
-				errs[i] = c.lock(ctx, n)
+			for n := from + i; n < to && ctx.Err() == nil; n += goroutines {
+				if err := c.lock(ctx, n); err != nil {
+					fail(err)
+				}
 			}
 		})
 	}
 	running.Wait()
-	return errors.Join(errs...)
+	return context.Cause(ctx)
 }
 
 func (c churn) lock(ctx context.Context, n int) error {
@@ -101,12 +106,19 @@ func (c churn) lock(ctx context.Context, n int) error {
 	if err != nil {
 		return err
 	}
-	if n%20 == 0 {
-		var w *kafka.Writer
-		w, err = c.fence.TakeOver(ctx, held)
-		if err == nil {
-			_, err = w.Write(ctx, &kgo.Record{Topic: c.topic})
-		}
+	if n%40 == 0 {
+		err = c.write(ctx, held)
 	}
 	return errors.Join(err, held.Release(ctx))
+}
+
+func (c churn) write(ctx context.Context, held *ownership.Tenure) error {
+	c.writing <- struct{}{}
+	defer func() { <-c.writing }()
+	w, err := c.fence.TakeOver(ctx, held)
+	if err != nil {
+		return err
+	}
+	_, err = w.Write(ctx, &kgo.Record{Topic: c.topic})
+	return err
 }

@@ -86,7 +86,7 @@ func (p *process) enqueue(name string) *pending {
 
 // waiters returns the names of the waiters, next in turn first.
 func (p *process) waiters(name string) (owners []string, err error) {
-	waiters, err := any(p.Ownership).(ownership.WaiterLister).Waiters(bounded(p.t), name)
+	waiters, err := p.Waiters(bounded(p.t), name)
 	for _, w := range waiters {
 		owners = append(owners, w.Owner.Name)
 	}
