@@ -1,8 +1,8 @@
 // Package kafka provides leader election, locks and partition ownership with fencing tokens on Apache
-// Kafka 2.8 or later. A consumer group decides who owns what, and a log of claims provides the tokens.
+// Kafka 2.8 or later. Group membership shows which processes are alive, and a log of claims provides the tokens.
 //
-//	cfg := kafka.Config{Group: "scheduler", Slots: 1, Owner: "web-1"}
-//	err := errors.Join(kafka.CreateClaimsTopic(ctx, cfg, seeds), kafka.CreateSlotsTopic(ctx, cfg, seeds))
+//	cfg := kafka.Config{Group: "scheduler", Owner: "web-1"}
+//	err := kafka.CreateClaimsTopic(ctx, cfg, seeds)
 //	own, err := kafka.New(ctx, cfg, seeds)
 //	defer own.Close(context.WithoutCancel(ctx))
 //	err = ownership.Run(ctx, own, "leader", lead)
@@ -10,9 +10,17 @@
 // [Worker] consumes each owned partition under its tenure. [Fence] writes to Kafka so that a former
 // owner's writes are refused. [Inspect] checks a cluster. The guide is docs/kafka.md in the repository.
 //
+// # Queue mode
+//
+// With neither Config.Slots nor Config.Topics, any process can acquire any name. Each Acquire appends a request
+// to the claims log, a release removes it, and the earliest request holds the name. So waiters take turns, and
+// a handover needs no rebalance. See [MaxWaiters] and [MaxNames] for the limits.
+//
+// The first such process switches the group to this mode for good, once its members with slots have stopped.
+//
 // # Slots
 //
-// The group assigns slots. A slot is a partition of one of Config.Topics, with the resource name
+// Otherwise the consumer group assigns slots. A slot is a partition of one of Config.Topics, with the resource name
 // "topic/partition". With Config.Slots instead, any name is a resource and hashes to a slot.
 //
 // A process can acquire only resources whose slot is assigned to it; see [ErrNotAssigned]. When a rebalance
@@ -22,7 +30,7 @@
 //
 // # Tokens
 //
-// An owner appends a claim to the group's claims topic and reads it back. Its position is the token:
+// An owner appends a claim or request to the group's claims topic and reads it back. Its position is the token:
 //
 //	token = highest base before it + leader epoch · 2²⁰ + offset + 1
 //

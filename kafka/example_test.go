@@ -23,16 +23,15 @@ func brokers(opts ...kfake.Opt) (seeds kgo.Opt, stop func()) {
 	return kgo.SeedBrokers(c.ListenAddrs()...), c.Close
 }
 
-// A program that has no topic of its own to divide: any name can be owned, by one of
-// the processes of the group.
+// Any process of the group can lock any name.
 func ExampleNew() {
 	seeds, stop := brokers()
 	defer stop()
 	ctx := context.Background()
-	cfg := kafka.Config{Group: "billing", Slots: 12, Owner: "web-1"}
+	cfg := kafka.Config{Group: "billing", Owner: "web-1"}
 
 	// Once, when the system is set up; it does no harm to do it at every start.
-	if err := errors.Join(kafka.CreateClaimsTopic(ctx, cfg, seeds), kafka.CreateSlotsTopic(ctx, cfg, seeds)); err != nil {
+	if err := kafka.CreateClaimsTopic(ctx, cfg, seeds); err != nil {
 		fmt.Println(err)
 		return
 	}

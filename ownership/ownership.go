@@ -9,8 +9,8 @@ import (
 // methods are safe for concurrent use and return when ctx ends.
 type Ownership interface {
 	// Acquire waits until this process owns the resource. It retries backend errors and reports them to
-	// [HookTrouble]. It fails only with the error of ctx, [ErrClosed] or [ErrInvalid]. If ctx ends, a claim in
-	// flight is undone in the background.
+	// [HookTrouble]. It fails only with the error of ctx, [ErrClosed] or [ErrInvalid], which includes
+	// [ErrQueueFull]. If ctx ends, a claim in flight is undone in the background.
 	Acquire(ctx context.Context, resource string) (*Tenure, error)
 
 	// TryAcquire makes one attempt. If the resource is held, even by this process, the error is a *[HeldError].
@@ -18,7 +18,7 @@ type Ownership interface {
 	TryAcquire(ctx context.Context, resource string) (*Tenure, error)
 
 	// Holder returns the resource's holder. A vacant resource is not an error. On Cassandra and in memory the read
-	// is linearizable. On Kafka it is eventually consistent, because owners publish their status asynchronously.
+	// is linearizable. On Kafka it is eventually consistent.
 	// Never use Holder to decide whether to write.
 	Holder(ctx context.Context, resource string) (Holder, error)
 
