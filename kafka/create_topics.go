@@ -95,7 +95,8 @@ func withAdmin(ctx context.Context, cfg Config, errs error, opts []kgo.Opt, do f
 	if err := errors.Join(errs, kclient.CheckOptions(opts)); err != nil {
 		return err
 	}
-	cl, err := kclient.New(cfg.Timing.RequestTimeout, opts)
+	// kadm caches metadata, and by default would report a new topic as missing for another five seconds.
+	cl, err := kclient.New(cfg.Timing.RequestTimeout, opts, kgo.MetadataMinAge(50*time.Millisecond))
 	if err != nil {
 		return err
 	}
