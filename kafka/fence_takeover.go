@@ -96,6 +96,11 @@ func (w *Writer) install(ctx context.Context, users *producerUsers) (fence.Verdi
 		return fence.NotApplied, err
 	}
 	defer w.producer.turn.unlock()
+	done, err := w.f.admit(ctx)
+	if err != nil {
+		return fence.NotApplied, err
+	}
+	defer done()
 	if p := w.producer; p.usable {
 		// Another name has fenced earlier owners already. An epoch bump still waits until this name's
 		// last commit is visible, and if it is interrupted the other names can repeat it.

@@ -44,18 +44,29 @@ func (w *Writer) commit(ctx context.Context, calls []*writeCall) {
 		return
 	}
 	if tx.err = w.lockProducer(ctx); tx.err == nil {
-		w.rotatePartitioners()
-		tx.calls = w.queue.MarkSent(calls)
-		tx.outcome, tx.err = w.transact(ctx, tx)
-		if tx.outcome == ownership.Unknown {
-			w.pending, w.producer.unresolved = tx, tx
-		}
+		w.send(ctx, tx)
 		w.unlockProducer(tx)
 	}
 	if w.pending != nil {
 		_ = w.settle(ctx) // If ctx ends, the queue calls it again for the next caller.
 	} else {
 		w.deliver(ctx, tx)
+	}
+}
+
+// send waits for admission and runs tx. The caller has the producer's turn.
+func (w *Writer) send(ctx context.Context, tx *txn) {
+	done, err := w.f.admit(ctx)
+	if err != nil {
+		tx.err = err
+		return
+	}
+	defer done()
+	w.rotatePartitioners()
+	tx.calls = w.queue.MarkSent(tx.calls)
+	tx.outcome, tx.err = w.transact(ctx, tx)
+	if tx.outcome == ownership.Unknown {
+		w.pending, w.producer.unresolved = tx, tx
 	}
 }
 
