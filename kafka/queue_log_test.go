@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // compact runs compaction, which also removes tombstones.
@@ -99,6 +101,24 @@ func TestQueueTopicRecreated(t *testing.T) {
 		second := next.granted()
 		if first.Ensure(0) == nil || second.Token() <= first.Token() {
 			t.Errorf("token %d is %v, and token %d is %v", first.Token(), first.State(), second.Token(), second.State())
+		}
+	})
+}
+
+// After a lost tail, the holder's request may be gone while its session and its reader show nothing.
+func TestQueueHolderStopsWhenTheLogIsShorter(t *testing.T) {
+	inQueueWorld(t, func(t *testing.T, w *world) {
+		a := w.start("a")
+		held := a.acquire("x")
+		w.cluster.ControlKey(kmsg.ListOffsets.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+			w.cluster.KeepControl()
+			resp := r.ResponseKind().(*kmsg.ListOffsetsResponse)
+			resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: "g-claims", Partitions: []kmsg.ListOffsetsResponseTopicPartition{{Offset: 1}}}}
+			return resp, nil, true
+		})
+		time.Sleep(a.timing.Usable())
+		if state := held.State(); state != ownership.Suspect {
+			t.Errorf("the tenure is %v", state)
 		}
 	})
 }

@@ -6,7 +6,7 @@ var queueMutants = []mutant{
 		"head.Attempt != r.attempt || ", "head.Attempt == \"\" || ",
 	}, "TestQueueHandoverNeedsNoGroupRequest|TestQueueDuplicateKeepsItsPlace", ""},
 	{"a request is granted after its session's deadline", "kafka/internal/lockqueue/acquire.go", []string{
-		" || !m.clock.Now().Before(safe) {", " {", "r.driver.Confirm(safe, end)", "r.driver.Confirm(safe.Add(time.Hour), end.Add(time.Hour))", "\t\"fmt\"\n", "\t\"fmt\"\n\t\"time\"\n",
+		" || !m.clock.Now().Before(safe) {", " {", "r.driver.Confirm(safe, end)", "r.driver.Confirm(safe.Add(time.Hour), end.Add(time.Hour))",
 	}, "TestQueueGrantsOnlyWithinTheDeadline", ""},
 	{"a session's deadline is an hour late", "kafka/internal/lockqueue/session.go", []string{
 		"d.Add(m.timing.Usable() - m.timing.TTL)", "d.Add(time.Hour)",
@@ -46,10 +46,10 @@ var queueMutants = []mutant{
 	}, "TestQueueCompactionHidesTombstone", ""},
 	{"a holder that cannot check the log keeps working", "kafka/internal/lockqueue/session.go", []string{
 		"fromLog.Before(d) {", "false && fromLog.IsZero() {",
-	}, "TestQueueTopicRecreated", ""},
+	}, "TestQueueHolderStopsWhenTheLogIsShorter", ""},
 	{"a shorter log counts as checked", "kafka/internal/claimlog/read.go", []string{
 		"if end < read {", "if false {",
-	}, "TestQueueTopicRecreated", ""},
+	}, "TestQueueHolderStopsWhenTheLogIsShorter", ""},
 	{"a new log is used before the old one's holders have stopped", "kafka/internal/lockqueue/follow.go", []string{
 		"m.clock.Now().Add(m.timing.TTL)", "m.clock.Now()",
 	}, "TestQueueTopicRecreated", ""},

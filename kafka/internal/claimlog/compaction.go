@@ -26,7 +26,7 @@ func (l *Log) DropCompacted(ctx context.Context) ([]Change, error) {
 	gaps, end, missing := l.beforeLastGap()
 	if len(missing) > 0 {
 		err := l.reread(ctx, end, func(r *kgo.Record) error {
-			if kind, attempt := queueKind(string(r.Key)); kind == KindRequest {
+			if kind, attempt := queueKind(string(r.Key)); kind == KindRequest && r.Offset < end {
 				delete(missing, attempt)
 			}
 			return nil
