@@ -14,11 +14,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tenure-go/tenure/integration/cluster"
 )
 
 // The live page, in a browser: an owner is frozen by a button, others take over, its late
 // write is refused, and the audit is clean.
 func TestDemoPage(t *testing.T) {
+	cluster.FullOnly(t)
 	var found []string
 	for _, program := range []string{"chromium", "node", "npm"} {
 		path, err := exec.LookPath(program)

@@ -16,6 +16,7 @@ import (
 // DESIGN 8.1: tokens strictly increase over release, crash, expiry, a restart of
 // every server, and many fast cycles.
 func TestTokensStrictlyIncrease(t *testing.T) {
+	cluster.FullOnly(t)
 	b := newBed(t, cluster.Cassandra{}, nil)
 	const resource = "shard-7"
 	var last ownership.Token

@@ -18,6 +18,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -80,6 +81,7 @@ func (w *wire) take() map[string]int {
 // 1,000 partitions claimed by one member: the target is 150 ms after the assignment
 // has arrived, 50 MB, and 3 s from the start.
 func TestThousandPartitions(t *testing.T) {
+	cluster.FullOnly(t)
 	const slots = 1000
 	b := newBed(t, slots)
 	var after []time.Duration

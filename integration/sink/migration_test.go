@@ -6,11 +6,14 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/tenure-go/tenure/integration/cluster"
 )
 
 // A keyed sink moves to the journal while payments flow. Its last old process is frozen in the middle of a batch, and
 // resumes after the move.
 func TestMigrationToJournal(t *testing.T) {
+	cluster.FullOnly(t)
 	b := newBed(t, spread)
 	s := &staff{t: t, bed: b, told: map[string]int{}}
 	defer s.logIfFailed()

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -23,6 +24,7 @@ import (
 // With default settings: a producer that aborts a tenth of its transactions, two Workers, and two sinks on a table with a
 // default TTL. All four processes restart in turn. Then one Worker and one sink freeze until their groups evict them.
 func TestTransactionalPipeline(t *testing.T) {
+	cluster.FullOnly(t)
 	out := newBed(t, together)
 	out.spec.Kafka.Timing = ownership.Timing{}
 	must(t, out.db.Query("ALTER TABLE "+out.spec.Keyspace+".ledger WITH default_time_to_live = 3600").Exec())
