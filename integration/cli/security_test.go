@@ -179,6 +179,8 @@ func act(t *testing.T, root, f *fixture, backend, role string) (err error) {
 	must(t, root.client.ProduceSync(ctx, record).FirstErr())
 
 	switch role {
+	case "Queue owner", "Queue owner with a Fence", "Queue observer", "Queue operator":
+		return actInQueue(ctx, t, root, f, role, hook)
 	case "Observer", "Operator":
 		own, err := root.open(ctx, backend, "worker", nil)
 		must(t, err)
