@@ -135,8 +135,11 @@ var leaseMutants = []mutant{
 		"o.markSkipped(s.resource, t.skipped)", "_ = t"},
 		"TestDeadWaitersAreSkippedOnce", ""},
 	{"a moving queue is skipped", "ownership/lease/place.go", []string{
-		"len(p.ahead))\n\t\tp.vacant = time.Time{}", "len(p.ahead))"},
+		"moved = p.joined.Load() && q.lastToken > p.lastToken", "moved = false"},
 		"TestMovingQueueIsNotSkipped", ""},
+	{"the first waiter is skipped after a holder's crash", "ownership/lease/skip.go", []string{
+		"if !row.Free() {", "if false {"},
+		"TestCrashedHolderIsFollowedInOrder", ""},
 	{"a slow waiter is skipped for ever", "ownership/lease/place.go", []string{
 		"min(2*p.mine.Patience,", "min(p.mine.Patience,"},
 		"TestSlowWaiterDoesNotStarve", ""},

@@ -6,7 +6,8 @@ import (
 )
 
 // pace sets a waiter's poll interval from its position and from how fast the queue moves. A waiter sleeps for half of the
-// time that it expects to wait, so the number of its reads grows with the logarithm of the queue's length.
+// time that it expects to wait, or three quarters far from the front. So the number of its reads grows with the
+// logarithm of the queue's length.
 type pace struct {
 	turn    time.Duration // the estimated time from one grant to the next; 0: unknown
 	latency time.Duration // of the last read of the queue
@@ -59,21 +60,24 @@ func (p *pace) interval(o *Ownership, position int) time.Duration {
 	unchanged := o.clock.Now().Sub(p.changed)
 	d := max(p.turn/8, unchanged/4)
 	if position > 0 {
-		d = max(p.turn, unchanged, 2*minPoll) * time.Duration(2*position-1) / 4
+		quarters := max(2*position-1, 3*position-16) // of a turn
+		d = max(p.turn, unchanged, 2*minPoll) * time.Duration(quarters) / 4
 	}
 	// The waiters ahead may all give up, or be much faster than expected.
-	longest := max(poll, min(poll*time.Duration(position)/4, p.longestSleep()))
+	longest := max(poll, min(poll*time.Duration(position)/4, p.longestSleep(o)))
 	d = min(max(d, shortestPoll(o)), longest)
 	return d - rand.N(d/4+1)
 }
 
-// longestSleep is 2 s, and up to 8 s while the store answers slowly, so that a long queue does not keep it overloaded.
-func (p *pace) longestSleep() time.Duration {
-	return min(max(100*p.latency, 2*time.Second), 8*time.Second)
+// longestSleep is a third of the TTL, from 2 s to 5 s. It doubles while the store answers slowly, so that a long queue does
+// not keep it overloaded.
+func (p *pace) longestSleep(o *Ownership) time.Duration {
+	usual := min(max(o.timing.TTL/3, 2*time.Second), 5*time.Second)
+	return min(max(200*p.latency, usual), 2*usual)
 }
 
 // extraSleep returns what a waiter far from the front adds to PollEvery during a long hold.
 func (p *pace) extraSleep(o *Ownership, position int) time.Duration {
 	poll := o.cfg.PollEvery
-	return max(0, min(poll*time.Duration(position)/32, p.longestSleep())-poll)
+	return max(0, min(poll*time.Duration(position)/32, p.longestSleep(o))-poll)
 }

@@ -18,7 +18,7 @@ func TestContendedLockIsFairAndCheap(t *testing.T) {
 		scenario(t, func(w *world) {
 			const run = 15 * time.Second
 			c := w.contest()
-			procs := c.loops(clients)
+			procs := c.loops(clients, 2500*time.Microsecond)
 			time.Sleep(run)
 			grants := len(c.order())
 			rate := float64(grants) / run.Seconds()
@@ -32,6 +32,9 @@ func TestContendedLockIsFairAndCheap(t *testing.T) {
 				t.Errorf("%.1f grants a second, want 22", rate)
 			}
 		})
+		if perGrant[16] > 25 {
+			break
+		}
 	}
 	if perGrant[16] > 25 || perGrant[160] > 2*perGrant[16] {
 		t.Errorf("requests per grant: %v", perGrant)

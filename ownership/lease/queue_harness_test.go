@@ -104,10 +104,10 @@ func (c *contest) loop(p *process, hold time.Duration) {
 	})
 }
 
-// loops starts n processes with realistic latencies that hold the resource for 20 ms and ask again.
-func (c *contest) loops(n int) (procs []*process) {
+// loops starts n processes that hold the resource for 20 ms and ask again.
+func (c *contest) loops(n int, latency time.Duration) (procs []*process) {
 	for i := range n {
-		p := c.w.process(fmt.Sprint("p", i), defaults).delay(2500 * time.Microsecond)
+		p := c.w.process(fmt.Sprint("p", i), defaults).delay(latency)
 		procs = append(procs, p)
 		c.loop(p, 20*time.Millisecond)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -118,15 +119,21 @@ func TestOverwrittenTicketKeepsItsPlace(t *testing.T) {
 	scenario(t, func(w *world) {
 		_, held := w.hold()
 		c := w.contest()
-		overwritten := false
+		var mu sync.Mutex
+		var ticket hint.Hint
 		c.join("first", onPut(func(h hint.Hint) hint.Hint {
-			if !overwritten {
-				overwritten = true
-				h.Value = "2 another process's write"
-			}
+			mu.Lock()
+			defer mu.Unlock()
+			ticket = h
 			return h
 		}))
 		c.join("second")
+		mu.Lock()
+		ticket.Value = "2 another process's write"
+		ticket.Version++
+		w.putHint(ticket)
+		mu.Unlock()
+		time.Sleep(defaultTTL)
 		w.release(held)
 		c.wantOrder(time.Second, "first", "second")
 	})
@@ -269,15 +276,16 @@ func TestMovingQueueIsNotSkipped(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 			p.view.Inject(memory.Fault{Op: memory.OpClaim, Mode: memory.Slow, Delay: 500 * time.Millisecond})
 		}
+		c.join("fast")
 		w.release(held)
-		c.wantOrder(12*time.Second, want...)
+		c.wantOrder(12*time.Second, append(want, "fast")...)
 	})
 }
 
 func TestSlowWaiterDoesNotStarve(t *testing.T) {
 	scenario(t, func(w *world) {
 		c := w.contest()
-		c.loops(3)
+		c.loops(3, 2500*time.Microsecond)
 		time.Sleep(time.Second)
 		slow := w.process("slow", defaults)
 		slow.view.Inject(memory.Fault{Op: memory.OpClaim, Times: -1, Mode: memory.Slow, Delay: 1800 * time.Millisecond})
@@ -314,16 +322,16 @@ func TestLongTicketEndsWithItsSession(t *testing.T) {
 }
 
 func TestCrashedHolderIsFollowedInOrder(t *testing.T) {
-	scenario(t, func(w *world) {
-		holder, _ := w.hold()
-		c := w.contest()
-		want := []string{"e", "b", "f", "a", "d", "c"}
-		for _, name := range want {
-			c.join(name)
-		}
-		holder.crash()
-		c.wantOrder(defaultTTL+5*time.Second, want...)
-	})
+	for range 60 { // the waiters read the session at random times
+		scenario(t, func(w *world) {
+			holder, _ := w.hold()
+			c := w.contest()
+			c.join("first")
+			c.join("second")
+			holder.crash()
+			c.wantOrder(defaultTTL+4*time.Second, "first", "second")
+		})
+	}
 }
 
 func TestTryAcquireLetsAWaiterGoFirst(t *testing.T) {

@@ -22,8 +22,8 @@ const (
 // patience is what a new ticket of this process asks for. It covers a poll, a read of the queue and a claim.
 func (o *Ownership) patience() time.Duration { return max(minPatience, 4*o.cfg.PollEvery) }
 
-// skipDelay returns how long a resource must be vacant before the tickets may be skipped.
-func (o *Ownership) skipDelay(ahead []ticket) time.Duration {
+// skipDelay returns how long a row must be claimable before the tickets may be skipped.
+func (o *Ownership) skipDelay(row Grant, ahead []ticket) time.Duration {
 	if len(ahead) == 0 {
 		return 0
 	}
@@ -31,7 +31,11 @@ func (o *Ownership) skipDelay(ahead []ticket) time.Duration {
 	for _, t := range ahead[1:] {
 		further = min(further+t.Patience, maxFurtherDelay)
 	}
-	return min(ahead[0].Patience+further, max(o.timing.TTL, 2*minPatience))
+	delay := min(ahead[0].Patience+further, max(o.timing.TTL, 2*minPatience))
+	if !row.Free() { // each waiter finds a dead holder at its own next read of the session
+		delay += o.sessionPollEvery() * 3 / 2
+	}
+	return delay
 }
 
 // markSkipped ends the tickets of other waiters.

@@ -59,7 +59,7 @@ func (o *Ownership) giveWay(ctx context.Context, vacant Grant) *turn {
 			break
 		}
 		waiting = o.dropDead(ctx, resource, waiting)
-		if o.clock.Now().Sub(began) >= o.skipDelay(waiting) {
+		if o.clock.Now().Sub(began) >= o.skipDelay(row, waiting) {
 			return &turn{skipped: waiting}
 		}
 		if backoff.Wait(ctx) != nil {

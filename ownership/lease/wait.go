@@ -69,7 +69,7 @@ func (w *wait) poll(ctx context.Context) error {
 	if w.known && !w.claimable() && (!w.joined.Load() || w.pace.slow(w.o) || !w.o.tickets.available()) {
 		return w.pollLongHold(ctx)
 	}
-	if err := retry.Sleep(ctx, min(w.interval(), w.untilClaim())); err != nil {
+	if err := retry.Sleep(ctx, min(w.interval(), w.untilClaim(), w.untilLastRefresh())); err != nil {
 		return err
 	}
 	if len(w.ahead) == 0 {
@@ -81,7 +81,7 @@ func (w *wait) poll(ctx context.Context) error {
 // pollLongHold polls the row as a Watch does, and shares requests with the process's other waiters.
 func (w *wait) pollLongHold(ctx context.Context) (err error) {
 	if extra := w.pace.extraSleep(w.o, len(w.ahead)); extra > 0 {
-		if err := retry.Sleep(ctx, extra); err != nil {
+		if err := retry.Sleep(ctx, min(extra, w.untilLastRefresh())); err != nil {
 			return err
 		}
 	}
@@ -138,11 +138,19 @@ func (w *wait) untilSync() time.Duration {
 	return retry.Jitter(w.o.cfg.PollEvery)
 }
 
+// untilLastRefresh bounds a sleep, so that the ticket is refreshed well before it expires.
+func (w *wait) untilLastRefresh() time.Duration {
+	if !w.joined.Load() || w.refreshAt.IsZero() {
+		return ownership.MaxTTL
+	}
+	return max(w.o.clock.Until(w.refreshAt)+w.mine.TTL/4, w.o.cfg.PollEvery)
+}
+
 // untilClaim returns the time until a dead holder's delay or the patience of the waiters ahead runs out.
 func (w *wait) untilClaim() time.Duration {
 	var at time.Time
 	if !w.vacant.IsZero() {
-		at = w.vacant.Add(w.o.skipDelay(w.ahead))
+		at = w.vacant.Add(w.o.skipDelay(w.row, w.ahead))
 	} else if ready, dead := w.o.deadSessions.known(w.row.Session); dead && w.known {
 		at = ready
 	}
@@ -209,7 +217,7 @@ func (w *wait) takeTurn(ctx context.Context) *turn {
 	}
 	vacantFor := o.clock.Now().Sub(w.vacant)
 	w.ahead = o.dropDead(ctx, w.resource, w.ahead)
-	delay := o.skipDelay(w.ahead)
+	delay := o.skipDelay(w.row, w.ahead)
 	if w.contended && !w.joined.Load() { // others wait, but their tickets could not be read
 		delay = o.patience()
 	}
