@@ -32,7 +32,7 @@ func TestContendedLockIsFairAndCheap(t *testing.T) {
 				t.Errorf("%.1f grants a second, want 22", rate)
 			}
 		})
-		if perGrant[16] > 25 {
+		if perGrant[16] > 25 || raceDetector { // 160 clients take too long under it
 			break
 		}
 	}

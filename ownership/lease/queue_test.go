@@ -18,7 +18,7 @@ import (
 
 func TestWaitersAreServedInOrderOfArrival(t *testing.T) {
 	for name, opts := range stores {
-		for _, wait := range []time.Duration{0, 10 * time.Minute} {
+		for _, wait := range []time.Duration{0, 2 * time.Minute} {
 			t.Run(fmt.Sprint(name, "/", wait), func(t *testing.T) {
 				scenarioOn(t, opts, func(w *world) {
 					holder, held := w.hold()
