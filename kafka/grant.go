@@ -182,7 +182,7 @@ func (o *Ownership) free(g *grant, done func(error)) {
 	r.changed.Notify()
 	wasHeld := g.wasHeld()
 	if wasHeld {
-		o.publishEnded(g, done)
+		o.publishEnded(g, claimlog.BoundRelease(o.timing.TTL, done))
 	}
 	o.prune(g.slot, g.resource)
 	o.mu.Unlock()

@@ -7,8 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/tenure-go/tenure/ownership"
 )
 
 // compact runs compaction, which also removes tombstones.
@@ -116,9 +114,9 @@ func TestQueueHolderStopsWhenTheLogIsShorter(t *testing.T) {
 			resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: "g-claims", Partitions: []kmsg.ListOffsetsResponseTopicPartition{{Offset: 1}}}}
 			return resp, nil, true
 		})
-		time.Sleep(a.timing.Usable())
-		if state := held.State(); state != ownership.Suspect {
-			t.Errorf("the tenure is %v", state)
+		time.Sleep(3*a.timing.RenewEvery + time.Second)
+		if left := time.Until(held.Deadline()); left > a.timing.TTL*4/3-3*a.timing.RenewEvery {
+			t.Errorf("the renewals have extended the deadline, to %v from now", left)
 		}
 	})
 }

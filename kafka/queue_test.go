@@ -127,6 +127,70 @@ func TestQueueCloseKeepsRunningWork(t *testing.T) {
 	})
 }
 
+// The lock recipe releases with a context that never ends.
+func TestReleaseReturnsDuringAnOutage(t *testing.T) {
+	for name, topics := range map[string][]string{"queue": nil, "topics": {"work"}} {
+		t.Run(name, func(t *testing.T) {
+			inQueueWorld(t, func(t *testing.T, w *world) {
+				w.cfg.Topics = topics
+				a := w.start("a")
+				held := a.acquire("work/0")
+				a.link.cut()
+				began := time.Now()
+				err := held.Release(w.ctx())
+				if took := time.Since(began); !errors.Is(err, ownership.ErrUnknown) || took > a.timing.TTL {
+					t.Errorf("after %v: %v", took, err)
+				}
+			})
+		})
+	}
+}
+
+func TestQueueCloseDoesNotWaitOutAnOutage(t *testing.T) {
+	inQueueWorld(t, func(t *testing.T, w *world) {
+		w.cfg.Timing.Drain = time.Minute
+		w.start("a").acquire("x")
+		b := w.start("b")
+		b.wait("x")
+		b.link.cut()
+		began := time.Now()
+		err := b.Close(w.ctx())
+		if took := time.Since(began); !errors.Is(err, ownership.ErrUnknown) || took > 4*b.timing.RequestTimeout {
+			t.Errorf("after %v: %v", took, err)
+		}
+	})
+}
+
+// The session ends at Close, so others remove what the closing process could not.
+func TestQueueCloseWithoutTombstones(t *testing.T) {
+	inQueueWorld(t, func(t *testing.T, w *world) {
+		a, filter := cutFromLog(w, "a", kmsg.Produce)
+		held := a.acquire("x")
+		next := w.start("b").wait("x")
+		filter.dropping.Store(true)
+		_ = held.Release(noWait)
+		if err := a.Close(w.ctx()); err != nil {
+			t.Error(err)
+		}
+		began := time.Now()
+		next.granted()
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("the name was blocked for %v", took)
+		}
+	})
+}
+
+func TestQueueTryAcquireOutlastsOneLostAppend(t *testing.T) {
+	inQueueWorld(t, func(t *testing.T, w *world) {
+		a, filter := cutFromLog(w, "a", kmsg.Produce)
+		filter.dropping.Store(true)
+		time.AfterFunc(time.Second, func() { filter.dropping.Store(false) })
+		if _, err := a.TryAcquire(w.ctx(), "x"); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestQueueRemovedRequestEndsTheTenure(t *testing.T) {
 	inQueueWorld(t, func(t *testing.T, w *world) {
 		a := w.start("a")
@@ -236,7 +300,7 @@ func TestQueueKeepsTenuresWhileAppendsFail(t *testing.T) {
 			t.Errorf("the tenure entered %v", states)
 		}
 		filter.dropping.Store(false)
-		w.release(other)
+		w.release(a.acquire("other"))
 	})
 }
 

@@ -88,7 +88,7 @@
 //     write is enough, use that.
 //   - If a resource cannot check a token, a short TTL, [Tenure.Ensure] and [ExitOnLoss] make a late write rare,
 //     but not impossible.
-//   - Waiters are not served in order.
+//   - Waiters are served in order of arrival, except on Kafka with Slots or Topics, where the group chooses the owner.
 //
 // # Writing an adapter
 //

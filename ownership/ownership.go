@@ -13,8 +13,10 @@ type Ownership interface {
 	// [ErrQueueFull]. If ctx ends, a claim in flight is undone in the background.
 	Acquire(ctx context.Context, resource string) (*Tenure, error)
 
-	// TryAcquire makes one attempt. If the resource is held, even by this process, the error is a *[HeldError].
-	// [ErrUnknown] means that ctx ended with the claim in flight; the claim is undone in the background.
+	// TryAcquire makes one attempt. If the resource is held, even by this process, the error is a *[HeldError]. It
+	// does not join the queue, and may wait briefly for a waiter to take a resource that has just become vacant.
+	// [ErrUnknown] means that ctx ended, or the backend did not answer in time, with the claim in flight. The claim
+	// is undone in the background, and the call can be repeated.
 	TryAcquire(ctx context.Context, resource string) (*Tenure, error)
 
 	// Holder returns the resource's holder. A vacant resource is not an error. On Cassandra and in memory the read

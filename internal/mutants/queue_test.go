@@ -21,7 +21,7 @@ var queueMutants = []mutant{
 		"\t\tr.driver.Lose(cause)\n", "\t\tr.driver.Lose(cause)\n\t\tr.m.withdraw(r, nil)\n",
 	}, "TestQueueTokenFloor", ""},
 	{"a process ends its session while its work runs", "kafka/internal/lockqueue/close.go", []string{
-		"\t\tif len(working) == 0 {\n\t\t\terr = errors.Join(err, m.closeSession(ctx, s))", "\t\tif true {\n\t\t\terr = errors.Join(err, m.closeSession(m.background, s))",
+		"\t\tif len(working) == 0 {\n\t\t\terr = m.closeSession(ctx, s)", "\t\tif true {\n\t\t\t_ = m.closeSession(m.background, s)",
 	}, "TestQueueCloseKeepsRunningWork", ""},
 	{"a tenure outlasts its request", "kafka/internal/lockqueue/follow.go", []string{
 		"\t\tm.end(m.requests[c.Removed.Attempt], errRemoved)\n", "",
@@ -51,7 +51,7 @@ var queueMutants = []mutant{
 		"if end < read {", "if false {",
 	}, "TestQueueHolderStopsWhenTheLogIsShorter", ""},
 	{"a new log is used before the old one's holders have stopped", "kafka/internal/lockqueue/follow.go", []string{
-		"m.clock.Now().Add(m.timing.TTL)", "m.clock.Now()",
+		"m.clock.Now().Add(m.logCheckValidity())", "m.clock.Now()",
 	}, "TestQueueTopicRecreated", ""},
 	{"a process that cannot use the log keeps its session", "kafka/internal/lockqueue/renew.go", []string{
 		"case now.Sub(s.stuckSince) >= m.timing.TTL:", "case false:",

@@ -217,7 +217,7 @@ func testGoroutines(e *env) {
 		a.take(e.nameFor(a))
 	}
 	settled := func() int {
-		n := runtime.NumGoroutine()
+		n := -1 // The two equal counts must have a pause between them, in which requests in flight end.
 		e.eventually("goroutines have settled", func() bool {
 			before := n
 			n = runtime.NumGoroutine()

@@ -17,7 +17,7 @@ import (
 // when Close begins.
 func (m *Member) Acquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
 	began := m.clock.Now()
-	backoff := retry.Backoff{Min: 50 * time.Millisecond, Max: m.timing.RenewEvery / 4}
+	backoff := m.backoff()
 	for failures := 1; ; failures++ {
 		r, err := m.enqueue(ctx, resource)
 		if err == nil {
@@ -36,12 +36,23 @@ func (m *Member) Acquire(ctx context.Context, resource string) (*ownership.Tenur
 	}
 }
 
-// TryAcquire makes one attempt. It appends nothing if the log already shows a live holder. ctx must have a deadline.
+func (m *Member) backoff() retry.Backoff {
+	return retry.Backoff{Min: 50 * time.Millisecond, Max: m.timing.RenewEvery / 4}
+}
+
+// TryAcquire waits for the brokers but not for a holder, and appends nothing if the log already shows a live one. ctx
+// must have a deadline.
 func (m *Member) TryAcquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
 	if err := m.checkVacant(ctx, resource); err != nil {
 		return nil, withCause(ctx, err)
 	}
 	r, err := m.enqueue(ctx, resource)
+	for backoff := m.backoff(); errors.Is(err, ownership.ErrUnknown) && backoff.Wait(ctx) == nil; {
+		var again error
+		if r, again = m.enqueue(ctx, resource); again == nil || ctx.Err() == nil {
+			err = again
+		}
+	}
 	if err != nil {
 		return nil, withCause(ctx, err)
 	}
@@ -208,7 +219,7 @@ func (m *Member) tryGrant(r *Request) (*ownership.Tenure, error) {
 		Stall:    m.timing.Stall,
 		Hooks:    m.cfg.Hooks,
 		Clock:    m.clock,
-		Free:     func(done func(error)) { m.withdraw(r, done) },
+		Free:     func(done func(error)) { m.withdraw(r, claimlog.BoundRelease(m.timing.TTL, done)) },
 	})
 	t := r.driver.Tenure()
 	delete(m.waiting, r)

@@ -2,7 +2,6 @@ package lockqueue
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -50,8 +49,8 @@ func (m *Member) close(ctx context.Context) error {
 	if len(working) > 0 {
 		err = fmt.Errorf("%d tenures, including %s (token %d), have not been released: %w; they stay with this process until its session ends",
 			len(working), working[0].resource, working[0].token, ownership.ErrDraining)
-	} else if m.removals.flush(ctx) != nil && m.removals.pending() {
-		err = fmt.Errorf("released names may stay in the claims log until the session ends: %w", ownership.ErrUnknown)
+	} else {
+		m.removals.flushUntilFailure(ctx)
 	}
 	m.stopSessions()
 	<-m.sessionsDone
@@ -63,9 +62,11 @@ func (m *Member) close(ctx context.Context) error {
 	m.mu.Unlock()
 	if s != nil {
 		if len(working) == 0 {
-			err = errors.Join(err, m.closeSession(ctx, s))
+			err = m.closeSession(ctx, s)
 		}
 		m.reportSession(ownership.SessionEvent{Session: s.member.Group, Cause: err})
+	} else if err == nil && m.removals.pending() {
+		err = fmt.Errorf("released names may stay in the claims log until their session has expired: %w", ownership.ErrUnknown)
 	}
 	for _, r := range working {
 		r.driver.Abandon(errClosedUnknown)

@@ -97,10 +97,10 @@ func (m *Member) end(r *Request, cause error) {
 // reopenLog replaces a log that was truncated, recreated or unreadable. It returns nil if ctx ends first.
 //
 // The new log may lack the request of a holder that has not noticed yet. That holder's checks of the log fail, so it
-// stops within a TTL, and reopenLog waits that long.
+// stops within logCheckValidity, and reopenLog waits that long.
 func (m *Member) reopenLog(ctx context.Context, old *claimlog.Log) *claimlog.Log {
 	known, cause := old.Failure()
-	resume := m.clock.Now().Add(m.timing.TTL)
+	resume := m.clock.Now().Add(m.logCheckValidity())
 	m.mu.Lock()
 	m.log = nil
 	m.down = cause

@@ -27,6 +27,7 @@ type removals struct {
 	queued  []removal // Oldest first, including the batch in flight.
 	lastErr error     // Of the last batch.
 	stopped bool
+	tried   wake.Broadcast // After each batch.
 }
 
 type removal struct {
@@ -57,6 +58,23 @@ func (q *removals) flush(ctx context.Context, keys ...string) error {
 		return err
 	case <-ctx.Done():
 		return context.Cause(ctx)
+	}
+}
+
+// flushUntilFailure waits until the queue is empty or a batch has failed.
+func (q *removals) flushUntilFailure(ctx context.Context) {
+	for ctx.Err() == nil {
+		q.mu.Lock()
+		over := len(q.queued) == 0 || q.lastErr != nil
+		tried := q.tried.Next()
+		q.mu.Unlock()
+		if over {
+			return
+		}
+		select {
+		case <-tried:
+		case <-ctx.Done():
+		}
 	}
 }
 
@@ -121,6 +139,7 @@ func (m *Member) removeLoop() {
 		err := m.remove(ctx, keys)
 		q.mu.Lock()
 		q.lastErr = err
+		q.tried.Notify()
 		if err == nil {
 			q.finish(n, nil)
 		}

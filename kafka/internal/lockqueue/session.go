@@ -34,14 +34,18 @@ type session struct {
 }
 
 // deadlines returns the safe deadline of the session's tenures, and the time at which they are lost. The last check of
-// the log bounds them too, so that a tenure stops within a TTL after its request was lost. The caller holds mu.
+// the log bounds them too, so that a tenure stops soon after its request was lost. The caller holds mu.
 func (m *Member) deadlines(s *session) (safe, end time.Time) {
 	d := s.tracker.Deadline()
-	if fromLog := s.logChecked.Add(m.timing.TTL); fromLog.Before(d) {
+	if fromLog := s.logChecked.Add(m.logCheckValidity()); fromLog.Before(d) {
 		d = fromLog
 	}
 	return d.Add(m.timing.Usable() - m.timing.TTL), d.Add(m.timing.Grace)
 }
+
+// logCheckValidity is how long a check of the log keeps tenures Held. It exceeds the TTL, so that finding the claims
+// topic's new leader after a broker failure does not make them Suspect.
+func (m *Member) logCheckValidity() time.Duration { return m.timing.TTL * 4 / 3 }
 
 // sessionLoop renews s and its successors until ctx ends.
 func (m *Member) sessionLoop(ctx context.Context, s *session) {
@@ -141,6 +145,9 @@ func (m *Member) join(ctx context.Context, s *session) error {
 		defer cancel()
 		join.MemberID = joined.MemberID
 		joined, err = join.RequestWith(slow, m.cl)
+		if err != nil && slow.Err() != nil {
+			err = fmt.Errorf("%w; allow more time than the brokers' group.initial.rebalance.delay.ms, by default 3 s", err)
+		}
 	}
 	if err == nil {
 		err = kerr.ErrorForCode(joined.ErrorCode)
@@ -209,11 +216,14 @@ func (m *Member) endSession(s *session, cause error) {
 	m.reportSession(ownership.SessionEvent{Session: s.member.Group, Cause: cause})
 }
 
-// closeSession removes the record and the group of a session whose work has ended.
+// closeSession removes the record and the group of a session whose work has ended. Once the group is empty, other
+// processes remove whatever this one could not.
 func (m *Member) closeSession(ctx context.Context, s *session) error {
-	remove, cancel := context.WithTimeout(ctx, m.timing.RequestTimeout)
-	defer cancel()
-	_ = s.log.Remove(remove, []string{claimlog.SessionKey(s.id)}) // Otherwise another process removes it.
+	if !m.removals.pending() {
+		remove, cancel := context.WithTimeout(ctx, m.timing.RequestTimeout)
+		defer cancel()
+		_ = s.log.Remove(remove, []string{claimlog.SessionKey(s.id)})
+	}
 	return m.leave(ctx, s)
 }
 
