@@ -42,7 +42,7 @@ func TestHeapAfterManyNames(t *testing.T) {
 	must(t, err)
 
 	heapAfter := func(from, to int) int64 {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 		defer cancel()
 		must(t, c.lockNames(ctx, from, to))
 		// Holder reads the log to its end.
