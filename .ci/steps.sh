@@ -34,7 +34,7 @@ tests() {
 suites() {
   ls /usr/lib/jvm/*17*/bin/java >/dev/null 2>&1 || install_packages openjdk-17-jre-headless || return
   command -v mvn >/dev/null || install_packages maven || return
-  command -v npm >/dev/null || install_packages nodejs npm || return
+  [ "$TENURE_SIZE" = ci ] || command -v npm >/dev/null || install_packages nodejs npm || return
   wrapper="go run -race ./cluster/share" tests integration -race -p 1 "$@"
 }
 

@@ -32,9 +32,24 @@ func Check(ctx context.Context, session *gocql.Session, cfg Config) (Report, err
 	if err != nil {
 		return r, fmt.Errorf("cassandra.Check: %w", err)
 	}
+	if r.Err() == nil {
+		a.checkHintTable(ctx, &r)
+	}
 	a.checkNodes(ctx, &r)
 	r.sort()
 	return r, nil
+}
+
+// checkHintTable warns if the keyspace has no table for queues. Ownership works without it.
+func (a *admin) checkHintTable(ctx context.Context, r *Report) {
+	s, err := a.readCluster(ctx, HintTable)
+	if err != nil {
+		r.Unchecked = append(r.Unchecked, fmt.Sprintf("table %s: %v", HintTable, err))
+		return
+	}
+	if _, found := s.tables[HintTable]; !found {
+		r.add(Warning, fmt.Sprintf("table %s.%s", a.cfg.Keyspace, HintTable), "it does not exist", "waiters are served in no particular order", "run CreateSchema")
+	}
 }
 
 func (a *admin) verify(ctx context.Context, extraTables ...string) error {

@@ -363,6 +363,13 @@ func TestQueueNameLimit(t *testing.T) {
 		w.release(next.granted())
 		w.release(a.acquire("one too many"))
 		w.release(last)
+
+		// A process that starts after the crash finds the limit reached, but only by an ended session.
+		a.acquire("x")
+		a.acquire("y")
+		a.link.cut()
+		time.Sleep(a.timing.TTL + time.Second)
+		w.start("b").acquire("new")
 	})
 }
 

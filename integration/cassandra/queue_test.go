@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -126,6 +127,10 @@ func TestKeyspaceWithoutHints(t *testing.T) {
 	}
 	if err := s.Query("DROP TABLE " + cfg.Keyspace + "." + cassandra.HintTable).Exec(); err != nil {
 		t.Fatal(err)
+	}
+	report, err := cassandra.Check(t.Context(), s, cfg)
+	if err != nil || report.Err() != nil || !strings.Contains(report.String(), "waiters are served in no particular order") {
+		t.Errorf("Check must only warn: %v, %v", report, err)
 	}
 	observer, err := cassandra.NewObserver(t.Context(), s, cfg)
 	if err != nil {

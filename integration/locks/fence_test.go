@@ -6,9 +6,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -156,5 +159,41 @@ func testFrozenWriter(g *group, freezeAt string) {
 	}
 	if want := []string{"before", "first", "second"}; !slices.Equal(got, want) {
 		t.Errorf("the output has %q, want %q", got, want)
+	}
+}
+
+// More transactions than the brokers can serve within a request's timeout must not keep each other from finishing.
+func TestFenceWithManyNamesAtOnce(t *testing.T) {
+	cluster.FullOnly(t)
+	g := newGroup(t, threeBrokers.ForTest(t), func(c *kafka.Config) { c.Timing = ownership.Timing{} })
+	topic := newName("output")
+	_, err := g.admin.CreateTopic(bounded(t), 1, 3, nil, topic)
+	must(t, err)
+	p := g.start("writer")
+	f, err := kafka.NewFence(bounded(t), p.Ownership, kafka.FenceConfig{})
+	must(t, err)
+	defer f.Close()
+	var tenures []*ownership.Tenure
+	for i := range 1000 {
+		tenures = append(tenures, p.acquire(fmt.Sprint("name-", i)))
+	}
+	ctx := bounded(t)
+	var writes sync.WaitGroup
+	var failures atomic.Int64
+	for _, held := range tenures {
+		writes.Go(func() {
+			w, err := f.TakeOver(ctx, held)
+			if err == nil {
+				_, err = w.Write(ctx, &kgo.Record{Topic: topic})
+			}
+			if err != nil && failures.Add(1) == 1 {
+				t.Errorf("the first failure: %v", err)
+			}
+			_ = held.Release(ctx)
+		})
+	}
+	writes.Wait()
+	if n := failures.Load(); n > 0 {
+		t.Errorf("%d of %d writes failed", n, len(tenures))
 	}
 }

@@ -179,4 +179,6 @@ var leaseMutants = []mutant{
 	{"a Watch subscribes", "ownership/lease/inbox.go", []string{
 		"!w.watches() && ", ""},
 		"TestWatchWritesNothing", ""},
+	{"a waiter that gives up deducts nothing", "ownership/lease/wait.go", []string{"\t\t\tw.deductVacancy()\n", ""}, "TestShortTimeoutsGetPastDeadWaiters", ""},
+	{"a deducted vacancy counts twice", "ownership/lease/place.go", []string{"\tp.discountDeductions(q)\n", ""}, "TestShortTimeoutsDoNotPassALiveWaiter", ""},
 }

@@ -78,6 +78,9 @@ func (o *Ownership) acquire(ctx context.Context, p *place) (*ownership.Tenure, e
 		backoff.Reset()
 		failures = 0
 		next, err = p.await(ctx, row)
+		if ctx.Err() != nil && !p.vacant.IsZero() {
+			return nil, fmt.Errorf("%w: the resource is vacant, but %d waiters are ahead in its queue", context.Cause(ctx), len(p.ahead))
+		}
 		if ctx.Err() != nil {
 			return nil, p.gaveUp(ctx)
 		}

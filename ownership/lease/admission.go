@@ -2,6 +2,7 @@ package lease
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 )
@@ -124,6 +125,8 @@ func (o *Ownership) startCheck(resource string, presumed bool, finished func()) 
 	return check
 }
 
+var errHintsSlow = errors.New("a read of it was too slow")
+
 // othersWait returns the result of a check. A read that is late counts as failed.
 func (o *Ownership) othersWait(ctx context.Context, check *queueCheck) bool {
 	select {
@@ -140,7 +143,7 @@ func (o *Ownership) othersWait(ctx context.Context, check *queueCheck) bool {
 	case <-check.done:
 		return check.others
 	case <-grace.C:
-		o.tickets.trip(queueScope(check.resource))
+		o.tickets.trip(queueScope(check.resource), errHintsSlow)
 		return false
 	case <-ctx.Done():
 		return true // the claim must not be sent

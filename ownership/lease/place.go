@@ -50,6 +50,7 @@ func (p *place) sync(ctx context.Context) (moved bool, err error) {
 	began := o.clock.Now()
 	q, ok := o.tickets.read(ctx, p.resource)
 	if !ok {
+		o.tickets.reportDown(p.resource)
 		p.readFailed()
 		return false, nil
 	}
@@ -61,6 +62,7 @@ func (p *place) sync(ctx context.Context) (moved bool, err error) {
 	if err := p.keepTicket(ctx, q); err != nil {
 		return false, err
 	}
+	p.discountDeductions(q)
 	p.ahead = q.ahead(p.mine)
 	if moved {
 		p.pace.advanced(o, position-len(p.ahead))
@@ -144,9 +146,9 @@ func (p *place) write(ctx context.Context, q queue) {
 	t.Session = o.sessionID()
 	t.Token = p.lastToken
 	t.TTL = p.ticketTTL()
-	// The step of 2 also overrides a write in flight that ends the slot's ticket. The clock overrides expired cells,
+	// Two steps also override a write in flight that ends the slot's ticket. The clock overrides expired cells,
 	// whose versions cannot be read.
-	t.Version = max(time.Now().UnixMicro(), t.Version+2, q.slots[t.slot].Version+2)
+	t.Version = max(time.Now().UnixMicro(), t.Version+2*versionStep, q.slots[t.slot].Version+2*versionStep)
 	p.refreshAt = o.clock.Now().Add(t.TTL/3 + rand.N(t.TTL/6))
 	if !o.tickets.write(ctx, p.resource, *t) {
 		p.refreshAt = time.Time{}

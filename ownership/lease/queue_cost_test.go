@@ -28,8 +28,9 @@ func TestContendedLockIsFairAndCheap(t *testing.T) {
 			if len(turns) < clients || slices.Max(turns)-slices.Min(turns) > 1 {
 				t.Errorf("turns of %d clients: %v", clients, turns)
 			}
-			if rate < 22 { // a hold, a release and a claim take 35 ms
-				t.Errorf("%.1f grants a second, want 22", rate)
+			// A hold, a release and a claim take 35 ms. A long queue also takes a while to form.
+			if least := map[int]float64{16: 22, 160: 19}[clients]; rate < least {
+				t.Errorf("%.1f grants a second, want %v", rate, least)
 			}
 		})
 		if perGrant[16] > 25 || raceDetector { // 160 clients take too long under it

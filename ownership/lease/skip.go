@@ -11,6 +11,8 @@ import (
 //     patience of the tickets ahead of it. The sum is capped, so that many dead tickets cost no more than a few.
 //   - The waiter that wins marks the tickets that it skipped, so each dead ticket delays only one handover.
 //   - A skipped waiter that is alive writes its ticket again with the same number, and with twice the patience.
+//   - A waiter that gives up deducts the vacancy that it has seen from the patience of the tickets ahead. Otherwise
+//     callers with a timeout below that patience would never get the resource.
 const (
 	minPatience = time.Second
 	// maxPatienceFactor limits the doubling, because a waiter may be able to write tickets and unable to claim.
@@ -45,6 +47,51 @@ func (o *Ownership) markSkipped(resource string, tickets []ticket) {
 		ended = append(ended, t.ended(ticketSkipped))
 	}
 	o.tickets.end(resource, ended)
+}
+
+// minDeduction keeps the deductions from one ticket below versionStep.
+const minDeduction = 10 * time.Millisecond
+
+// deductVacancy is called when the wait is given up.
+func (w *wait) deductVacancy() {
+	if w.vacant.IsZero() || len(w.ahead) == 0 {
+		return
+	}
+	o := w.o
+	toNoticeCrash := o.skipDelay(w.row, w.ahead) - o.skipDelay(Grant{}, w.ahead)
+	left := o.clock.Now().Sub(w.vacant) - toNoticeCrash
+	var writes []ticket
+	for _, t := range w.ahead {
+		switch {
+		case left >= t.Patience:
+			writes = append(writes, t.ended(ticketSkipped))
+		case left >= minDeduction:
+			writes = append(writes, t.deducted(left))
+		}
+		left -= t.Patience
+	}
+	o.tickets.end(w.resource, writes)
+}
+
+// discountDeductions keeps a vacancy from counting twice, when another waiter has deducted it from the tickets ahead.
+func (p *place) discountDeductions(q queue) {
+	if p.vacant.IsZero() {
+		return
+	}
+	var remaining []ticket
+	for _, t := range p.ahead {
+		stored := q.slots[t.slot]
+		if stored.Owner == t.Owner && stored.State == ticketSkipped {
+			continue
+		}
+		if stored.Owner == t.Owner {
+			t.Patience = min(t.Patience, stored.Patience)
+		}
+		remaining = append(remaining, t)
+	}
+	o := p.o
+	deducted := o.skipDelay(Grant{}, p.ahead) - o.skipDelay(Grant{}, remaining)
+	p.vacant = p.vacant.Add(min(deducted, o.clock.Now().Sub(p.vacant)))
 }
 
 // outlivedSession reports whether a ticket's process is gone. It reads the session only for a ticket that lasts longer

@@ -88,9 +88,21 @@ func decodeTicket(slot int, value string) (ticket, bool) {
 	return t, valid && err == nil
 }
 
-// ended returns the write that ends t. Its version is just above that of t, so it cannot overwrite a later ticket in the slot.
+// versionStep separates the writes of one ticket. Deductions of patience use the versions below one step, its end uses
+// one step, and a new ticket in the slot at least two. So an end overrides every deduction, and neither overrides a
+// later ticket.
+const versionStep = 1000
+
+// ended returns the write that ends t.
 func (t ticket) ended(state ticketState) ticket {
 	t.State = state
+	t.Version += versionStep
+	return t
+}
+
+// deducted returns the write that takes d from the patience of t.
+func (t ticket) deducted(d time.Duration) ticket {
+	t.Patience -= d
 	t.Version++
 	return t
 }

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"sync"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/hint"
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // hintGrace is how long a call that could go on without the queue waits for a hint request, at least.
@@ -24,6 +26,7 @@ type ticketStore struct {
 	down      bool
 	probing   bool
 	scope     string // of the request that failed
+	cause     error  // of that failure; nil once it is reported
 	nextProbe time.Time
 	recovered time.Time
 	backoff   retry.Backoff
@@ -61,7 +64,7 @@ func (s *ticketStore) grace() time.Duration {
 }
 
 // trip opens the circuit breaker.
-func (s *ticketStore) trip(scope string) {
+func (s *ticketStore) trip(scope string, cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.down {
@@ -73,7 +76,22 @@ func (s *ticketStore) trip(scope string) {
 	}
 	s.down = true
 	s.scope = scope
+	s.cause = cause
 	s.nextProbe = now.Add(s.backoff.Next())
+}
+
+// reportDown tells the hooks, once for each outage, that a waiter has no queue. A process that never waits reports nothing.
+func (s *ticketStore) reportDown(resource string) {
+	s.mu.Lock()
+	cause := s.cause
+	s.cause = nil
+	s.mu.Unlock()
+	if cause == nil {
+		return
+	}
+	err := fmt.Errorf("the queue is unavailable, so waiters are served in no particular order: %w", cause)
+	e := ownership.TroubleEvent{Resource: resource, Owner: s.o.owner, Attempt: 1, Err: err}
+	ownership.Each(s.o.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
 }
 
 // probe writes and reads, because a role can have one permission without the other.
@@ -92,6 +110,7 @@ func (s *ticketStore) probe(scope string) {
 		return
 	}
 	s.down = false
+	s.cause = nil
 	s.recovered = s.o.clock.Now()
 }
 
@@ -101,7 +120,7 @@ func (s *ticketStore) send(ctx context.Context, scope string, request func(conte
 	defer cancel()
 	err := request(rctx)
 	if err != nil && ctx.Err() == nil {
-		s.trip(scope)
+		s.trip(scope, err)
 	}
 	return err == nil
 }
@@ -136,7 +155,7 @@ func (s *ticketStore) write(ctx context.Context, resource string, t ticket) bool
 	return s.send(ctx, h.Scope, func(ctx context.Context) error { return s.o.hints.PutHint(ctx, h) })
 }
 
-// end writes ended tickets in the background. It does not retry: a ticket that stays is skipped like a dead waiter's.
+// end writes ended or deducted tickets in the background. It does not retry: a ticket that stays is skipped like a dead waiter's.
 func (s *ticketStore) end(resource string, tickets []ticket) {
 	if len(tickets) == 0 {
 		return

@@ -43,6 +43,7 @@ func (p *place) await(ctx context.Context, row Grant) (*turn, error) {
 		err := w.poll(ctx)
 		switch {
 		case ctx.Err() != nil:
+			w.deductVacancy()
 			return nil, context.Cause(ctx)
 		case errors.Is(err, ownership.ErrQueueFull):
 			return nil, err

@@ -97,8 +97,16 @@ func (m *Member) checkVacant(ctx context.Context, resource string) error {
 	return m.notReady
 }
 
-// enqueue appends a request and waits until it is read back.
+// enqueue appends a request and waits until it is read back. The requests of ended sessions do not fill a queue.
 func (m *Member) enqueue(ctx context.Context, resource string) (*Request, error) {
+	r, err := m.send(ctx, resource)
+	if errors.Is(err, ownership.ErrQueueFull) && m.removeAllEnded(ctx) == nil {
+		return m.send(ctx, resource)
+	}
+	return r, err
+}
+
+func (m *Member) send(ctx context.Context, resource string) (*Request, error) {
 	select {
 	case m.appends <- struct{}{}:
 		defer func() { <-m.appends }()

@@ -99,6 +99,16 @@ func (m *Member) removeEnded(ctx context.Context, log *claimlog.Log, sessions []
 	return true, failure
 }
 
+// removeAllEnded checks every session, and waits until the log has the tombstones of those that have ended.
+func (m *Member) removeAllEnded(ctx context.Context) error {
+	log, err := m.Log()
+	if err != nil {
+		return err
+	}
+	_, _ = m.removeEnded(ctx, log, slices.Collect(maps.Keys(log.Sessions()))) // It limits its own wait.
+	return m.removals.flush(ctx)
+}
+
 // dropCompacted applies the tombstones that compaction removed before this process had read them.
 func (m *Member) dropCompacted(ctx context.Context, log *claimlog.Log) error {
 	ctx, cancel := context.WithTimeout(ctx, m.timing.TTL)

@@ -1,0 +1,104 @@
+package lease_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/lease"
+	"github.com/tenure-go/tenure/ownership/memory"
+)
+
+// retry takes one turn, with a new process and a short timeout for each attempt.
+func (c *contest) retry(name string, timeout time.Duration) {
+	var procs []*process
+	for range 60 {
+		procs = append(procs, c.w.process(name, defaults))
+	}
+	c.calls.Go(func() {
+		for _, p := range procs {
+			ctx, cancel := context.WithTimeout(c.w.Context(), timeout)
+			served := c.turn(ctx, p, name, 20*time.Millisecond)
+			cancel()
+			if served {
+				return
+			}
+			time.Sleep(time.Millisecond)
+		}
+	})
+}
+
+func TestShortTimeoutsGetPastDeadWaiters(t *testing.T) {
+	for _, timeout := range []time.Duration{200 * time.Millisecond, 900 * time.Millisecond} {
+		scenario(t, func(w *world) {
+			_, held := w.hold()
+			c := w.contest()
+			c.join("dead-1").crash()
+			c.join("dead-2").crash()
+			w.release(held)
+			c.retry("impatient", timeout)
+			c.wantOrder(2*time.Second - time.Millisecond)
+			c.wantOrder(time.Second, "impatient")
+		})
+	}
+}
+
+// Many callers see the same vacancy. It must count only once against a waiter that is slow to claim.
+func TestShortTimeoutsDoNotPassALiveWaiter(t *testing.T) {
+	scenario(t, func(w *world) {
+		_, held := w.hold()
+		c := w.contest()
+		c.join("patient").view.Inject(memory.Fault{Op: memory.OpClaim, Times: -1, Mode: memory.Slow, Delay: 400 * time.Millisecond})
+		time.Sleep(3 * time.Second)
+		for i := range 10 {
+			c.retry(fmt.Sprint("impatient-", i), 100*time.Millisecond)
+			time.Sleep(10 * time.Millisecond)
+		}
+		w.release(held)
+		time.Sleep(time.Second)
+		if order := c.order(); len(order) == 0 || order[0] != "patient" {
+			w.Errorf("served: %v", order)
+		}
+	})
+}
+
+// troubleTexts collects what OnTrouble hears.
+type troubleTexts struct {
+	mu   sync.Mutex
+	errs []error
+}
+
+func (t *troubleTexts) OnTrouble(e ownership.TroubleEvent) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.errs = append(t.errs, e.Err)
+}
+
+func (t *troubleTexts) text() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return fmt.Sprint(t.errs)
+}
+
+func TestWaiterReportsAnUnavailableQueueOnce(t *testing.T) {
+	scenario(t, func(w *world) {
+		var heard troubleTexts
+		p := w.process("p", defaults, func(c *lease.Config) { c.Hooks = append(c.Hooks, &heard) })
+		p.view.Inject(memory.Fault{Op: memory.OpHints, Times: -1, Mode: memory.Reject})
+		w.release(p.acquire("a"))
+		w.release(p.acquire("a"))
+		if text := heard.text(); text != "[]" {
+			w.Errorf("a process that never waited heard %s", text)
+		}
+		_, held := w.hold()
+		time.AfterFunc(40*time.Second, func() { w.release(held) })
+		p.acquire("a")
+		if text := heard.text(); strings.Count(text, "in no particular order") != 1 {
+			w.Errorf("the waiter heard %s", text)
+		}
+	})
+}
