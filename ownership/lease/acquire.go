@@ -78,14 +78,16 @@ func (o *Ownership) acquire(ctx context.Context, p *place) (*ownership.Tenure, e
 		backoff.Reset()
 		failures = 0
 		next, err = p.await(ctx, row)
-		if ctx.Err() != nil && !p.vacant.IsZero() {
-			return nil, fmt.Errorf("%w: the resource is vacant, but %d waiters are ahead in its queue", context.Cause(ctx), len(p.ahead))
-		}
-		if ctx.Err() != nil {
-			return nil, p.gaveUp(ctx)
-		}
-		if err != nil {
+		switch {
+		case ctx.Err() == nil && err == nil:
+		case ctx.Err() == nil:
 			return nil, err
+		case p.outage.last != nil:
+			return nil, fmt.Errorf("%w (out of date, because the store does not answer: %v)", p.gaveUp(ctx), p.outage.last)
+		case !p.vacant.IsZero():
+			return nil, fmt.Errorf("%w: the resource is vacant, but %d waiters are ahead in its queue", context.Cause(ctx), len(p.ahead))
+		default:
+			return nil, p.gaveUp(ctx)
 		}
 	}
 }

@@ -39,6 +39,7 @@ type placeState struct {
 	failing   time.Time // since when reads of the queue fail, or zero
 	lastToken ownership.Token
 	pace      pace
+	outage    outage
 	vacant    time.Time // since when the resource has been vacant and the queue has not moved, or zero
 }
 

@@ -36,7 +36,7 @@ type ticketStore struct {
 func newTicketStore(o *Ownership) *ticketStore {
 	return &ticketStore{
 		o:       o,
-		backoff: retry.Backoff{Min: 50 * time.Millisecond, Max: 30 * time.Second},
+		backoff: retry.Backoff{Min: 50 * time.Millisecond, Max: 8 * time.Second},
 		ending:  map[chan struct{}]struct{}{},
 	}
 }

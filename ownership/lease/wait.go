@@ -51,8 +51,11 @@ func (p *place) await(ctx context.Context, row Grant) (*turn, error) {
 			return nil, nil
 		case err != nil:
 			w.waiter.readFailed()
+			w.reportFailure(err)
 		case w.needsAttempt():
 			return nil, nil
+		default:
+			p.outage = outage{}
 		}
 		if !w.claimable() {
 			p.vacant = time.Time{}
@@ -62,6 +65,30 @@ func (p *place) await(ctx context.Context, row Grant) (*turn, error) {
 			return t, nil
 		}
 	}
+}
+
+// outage is a run of failed polls.
+type outage struct {
+	last     error
+	polls    int
+	began    time.Time
+	reported time.Time
+}
+
+// reportFailure passes a failed poll to the hooks, at most once per RenewEvery.
+func (w *wait) reportFailure(err error) {
+	o := w.o
+	now := o.clock.Now()
+	w.outage.last = err
+	w.outage.polls++
+	if w.outage.polls == 1 {
+		w.outage.began = now
+	} else if now.Sub(w.outage.reported) < o.timing.RenewEvery {
+		return
+	}
+	w.outage.reported = now
+	e := ownership.TroubleEvent{Resource: w.resource, Owner: o.owner, Attempt: w.outage.polls, Waited: now.Sub(w.outage.began), Err: err}
+	ownership.Each(o.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
 }
 
 // poll sleeps, and then reads only what can tell this waiter something new.

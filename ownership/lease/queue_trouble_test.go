@@ -102,3 +102,27 @@ func TestWaiterReportsAnUnavailableQueueOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestWaitingAcquireReportsAnOutage(t *testing.T) {
+	scenario(t, func(w *world) {
+		var heard troubleTexts
+		p := w.process("p", defaults, func(c *lease.Config) { c.Hooks = append(c.Hooks, &heard) })
+		w.hold()
+		time.AfterFunc(3*time.Second, func() {
+			for _, op := range reads {
+				p.view.Inject(memory.Fault{Op: op, Times: -1, Mode: memory.Reject})
+			}
+		})
+		ctx, cancel := context.WithTimeout(w.Context(), 18*time.Second)
+		defer cancel()
+		_, err := p.Acquire(ctx, "a")
+		if !strings.Contains(fmt.Sprint(err), "the store does not answer") {
+			w.Errorf("Acquire: %v", err)
+		}
+		heard.mu.Lock()
+		defer heard.mu.Unlock()
+		if n := len(heard.errs); n < 3 || n > 5 {
+			w.Errorf("%d reports in 15 s, want one for each RenewEvery: %v", n, heard.errs)
+		}
+	})
+}
