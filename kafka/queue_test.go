@@ -306,7 +306,7 @@ func TestQueueKeepsTenuresWhileAppendsFail(t *testing.T) {
 
 func TestQueueWaiterLimit(t *testing.T) {
 	if !fullSize() {
-		t.Skip("set TENURE_SIZE=full")
+		t.Skip("left out: set TENURE_SIZE=full to run this long test")
 	}
 	inQueueWorld(t, func(t *testing.T, w *world) {
 		a := w.start("a")
@@ -338,7 +338,7 @@ func TestQueueWaiterLimit(t *testing.T) {
 
 func TestQueueNameLimit(t *testing.T) {
 	if !fullSize() {
-		t.Skip("set TENURE_SIZE=full")
+		t.Skip("left out: set TENURE_SIZE=full to run this long test")
 	}
 	inQueueWorld(t, func(t *testing.T, w *world) {
 		a := w.start("a")

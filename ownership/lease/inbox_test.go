@@ -51,7 +51,7 @@ func TestIdleStandbyIsCheapBehindAnyNumberOfHolders(t *testing.T) {
 	for _, holders := range []int{1, 2, 10, 250} {
 		t.Run(fmt.Sprint(holders), func(t *testing.T) {
 			if raceDetector && holders != 10 {
-				t.Skip("too slow under the race detector")
+				t.Skip("left out: too slow under the race detector")
 			}
 			scenario(t, func(w *world) {
 				s := newSpreadStandby(w, 250, holders)
