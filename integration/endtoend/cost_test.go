@@ -31,6 +31,14 @@ func TestCostOnTheWire(t *testing.T) {
 		}
 	}
 
+	// Besides the reads of queues, a session looks for subscribers, at most once per renewal.
+	hintReads := func(during func()) int {
+		reads := p.wire.hintReads.Load()
+		renewed := p.events.renewed()
+		during()
+		return int(p.wire.hintReads.Load()-reads) - (p.events.renewed() - renewed + 1)
+	}
+
 	quiet()
 	tn := acquire(t, p, "first")
 	lwt, reads := p.wire.take()
@@ -54,6 +62,14 @@ func TestCostOnTheWire(t *testing.T) {
 	if !only(lwt, map[string]int{"claim": 1}) || reads != 1 {
 		t.Errorf("acquire of a resource that is not known: %v, %d reads; want one LWT and one read", lwt, reads)
 	}
+	const turns = 20
+	if n := hintReads(func() {
+		for range turns {
+			release(acquire(t, p, "first"))
+		}
+	}); n > 2*turns {
+		t.Errorf("%d reads of hints in %d turns; want at most one for each Acquire and Release", n, turns)
+	}
 
 	one := renewals(t, p)
 	const many = 1000
@@ -65,7 +81,11 @@ func TestCostOnTheWire(t *testing.T) {
 	before := heap()
 	goroutines := runtime.NumGoroutine()
 	start := time.Now()
-	held, err := p.TryAcquireMany(ctx, names)
+	var held []*ownership.Tenure
+	var err error
+	if n := hintReads(func() { held, err = p.TryAcquireMany(ctx, names) }); n > 1 {
+		t.Errorf("%d reads of hints; TryAcquireMany reads no queue", n)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
