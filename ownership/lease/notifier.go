@@ -55,6 +55,9 @@ func (n *notifier) run(s *session) {
 		if !s.hasGrants() && !n.hasSubscribers() {
 			continue
 		}
+		if s.renewalOverdue() { // The store may be overloaded, and the renewal matters more.
+			continue
+		}
 		if names, ok := readSubscribers(ctx, s); ok {
 			n.setSubscribers(ctx, s, names)
 		}

@@ -142,6 +142,13 @@ func (s *session) deadlines() (safe, end time.Time, over error) {
 	return s.o.timing.Safe(s.sent), s.o.timing.End(s.sent), s.cause
 }
 
+// renewalOverdue reports whether the last successful renewal is older than RenewEvery.
+func (s *session) renewalOverdue() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.o.clock.Now().After(s.sent.Add(s.o.timing.RenewEvery))
+}
+
 // nextRenewal returns a channel that is closed at the next successful renewal or when the session ends.
 func (s *session) nextRenewal() <-chan struct{} {
 	s.mu.Lock()
