@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -175,7 +176,7 @@ func (o *Ownership) awaitPublished(ctx context.Context, g *grant) bool {
 	case <-ctx.Done():
 	}
 	if g.tenure().State().Terminal() {
-		_ = g.tenure().Release(noWait)
+		_ = g.tenure().Release(ctxutil.Cancelled)
 		return false
 	}
 	return true

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -163,7 +164,7 @@ func (o *Ownership) releaseUndelivered(g *grant) {
 	discarded := g.discard()
 	o.mu.Unlock()
 	if discarded {
-		_ = g.tenure().Release(noWait)
+		_ = g.tenure().Release(ctxutil.Cancelled)
 	}
 }
 

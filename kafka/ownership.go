@@ -170,13 +170,6 @@ func (o *Ownership) Member() string {
 	return o.session.member
 }
 
-// noWait is a cancelled context, for a Release that must not block.
-var noWait = func() context.Context {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	return ctx
-}()
-
 // callContext validates a caller's context and derives one that Close cancels.
 func (o *Ownership) callContext(ctx context.Context) (_ context.Context, leave func(), _ error) {
 	if !o.isOpen() {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -108,7 +109,7 @@ func TestContextsWithoutNetwork(t *testing.T) {
 		x := a.acquire("work/0")
 		a.link.cut()
 		<-x.Context().Done()
-		_ = x.Release(noWait)
+		_ = x.Release(ctxutil.Cancelled)
 		time.Sleep(time.Minute)
 		within("Close", a.Close)
 		a.link.heal()

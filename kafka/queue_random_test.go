@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -86,7 +87,7 @@ func contend(ctx context.Context, n *node, name string, random *rand.Rand, turns
 			if t.State() == ownership.Held {
 				turns.Add(1)
 			}
-			_ = t.Release(noWait)
+			_ = t.Release(ctxutil.Cancelled)
 		}
 	}
 }

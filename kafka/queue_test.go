@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -168,7 +169,7 @@ func TestQueueCloseWithoutTombstones(t *testing.T) {
 		held := a.acquire("x")
 		next := w.start("b").wait("x")
 		filter.dropping.Store(true)
-		_ = held.Release(noWait)
+		_ = held.Release(ctxutil.Cancelled)
 		if err := a.Close(w.ctx()); err != nil {
 			t.Error(err)
 		}
@@ -294,7 +295,7 @@ func TestQueueKeepsTenuresWhileAppendsFail(t *testing.T) {
 		a, filter := cutFromLog(w, "a", kmsg.Produce)
 		leader, other := a.acquire("leader"), a.acquire("other")
 		filter.dropping.Store(true)
-		_ = other.Release(noWait)
+		_ = other.Release(ctxutil.Cancelled)
 		time.Sleep(4 * a.timing.TTL)
 		if states := a.entered(leader); len(states) != 1 {
 			t.Errorf("the tenure entered %v", states)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
@@ -74,7 +75,7 @@ func (o *Ownership) reconcile() {
 		o.cl.ForceRebalance()
 	}
 	for _, g := range unwanted {
-		_ = g.tenure().Release(noWait)
+		_ = g.tenure().Release(ctxutil.Cancelled)
 	}
 	if len(batch) > 0 {
 		o.goroutines.Go(func() { o.claim(log, meta, batch) })

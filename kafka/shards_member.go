@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/ownership"
@@ -47,7 +48,7 @@ func joinShards(ctx context.Context, cfg Config, opts []kgo.Opt, serve shardset.
 
 func (m *shardMember) run(g *grant) {
 	t, turn := g.tenure(), m.turns[g.slot.partition]
-	defer func() { _ = t.Release(noWait) }()
+	defer func() { _ = t.Release(ctxutil.Cancelled) }()
 	if turn.lock(g.ctx) != nil {
 		return
 	}

@@ -159,7 +159,7 @@ func (w *Worker) held(g *grant) {
 	w.runs.Add(1)
 	w.mu.Unlock()
 	if old != nil { // it ended before its work could start
-		_ = old.g.tenure().Release(noWait)
+		_ = old.g.tenure().Release(ctxutil.Cancelled)
 	}
 	go func() {
 		defer w.runs.Done()

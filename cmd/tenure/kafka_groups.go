@@ -204,8 +204,8 @@ func (b *kafkaBackend) useOf(ctx context.Context, group, resource string) (use, 
 	return u, nil
 }
 
-// queued reports whether a group is in the queue mode. Only its claims log shows that: the slots topic of an earlier
-// mode can remain, and an idle group has no sessions.
+// queued reports whether a group is in the queue mode. It reads the claims log, because nothing else is reliable: a
+// group that moved from Slots may still have its slots topic, and a group without processes has no session groups.
 func (b *kafkaBackend) queued(ctx context.Context, group string) (bool, error) {
 	o, err := kafka.NewObserver(ctx, b.app.kafkaConfig(group), b.opts...)
 	if err != nil {

@@ -3,6 +3,8 @@ package ctxutil
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -17,6 +19,25 @@ func CauseOr(ctx context.Context, err error) error {
 	}
 	return err
 }
+
+// WithCause adds the cause of ctx to err, if ctx has ended and err does not have that cause. err may be nil.
+func WithCause(ctx context.Context, err error) error {
+	cause := context.Cause(ctx)
+	switch {
+	case err == nil:
+		return cause
+	case cause == nil, errors.Is(err, cause):
+		return err
+	}
+	return fmt.Errorf("%w: %w", cause, err)
+}
+
+// Cancelled is a context that has ended, for a Release that must not block.
+var Cancelled = func() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}()
 
 // CancelWith returns a child of parent that also ends with other, with other's cause. Call stop when done.
 func CancelWith(parent, other context.Context) (_ context.Context, stop func()) {

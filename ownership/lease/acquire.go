@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -55,7 +56,7 @@ func (o *Ownership) acquire(ctx context.Context, p *place) (*ownership.Tenure, e
 		case ctx.Err() != nil && isQueued:
 			return nil, p.gaveUp(ctx)
 		case ctx.Err() != nil:
-			return nil, withCause(ctx, err)
+			return nil, ctxutil.WithCause(ctx, err)
 		case errors.Is(err, ownership.ErrInvalid): // a permanent store error
 			return nil, err
 		case isHeld:
@@ -71,7 +72,7 @@ func (o *Ownership) acquire(ctx context.Context, p *place) (*ownership.Tenure, e
 			e := ownership.TroubleEvent{Resource: p.resource, Owner: o.owner, Attempt: failures, Waited: o.clock.Now().Sub(began), Err: err}
 			ownership.Each(o.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
 			if backoff.Wait(ctx) != nil {
-				return nil, withCause(ctx, err)
+				return nil, ctxutil.WithCause(ctx, err)
 			}
 			continue
 		}

@@ -127,18 +127,6 @@ func (o *Ownership) noteIdle() {
 	}
 }
 
-// withCause returns the cause of ctx, combined with err.
-func withCause(ctx context.Context, err error) error {
-	cause := context.Cause(ctx)
-	switch {
-	case err == nil:
-		return cause
-	case errors.Is(err, cause):
-		return err
-	}
-	return fmt.Errorf("%w: %w", cause, err)
-}
-
 // request applies RequestTimeout, with a cause that distinguishes it from the caller's deadline.
 func (o *Ownership) request(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, o.timing.RequestTimeout, errNoAnswer)

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -181,7 +182,7 @@ func (p *place) gaveUp(ctx context.Context) error {
 		return notReleasedError(ctx, g)
 	}
 	if held := p.holder.Load(); held != nil {
-		return withCause(ctx, held)
+		return ctxutil.WithCause(ctx, held)
 	}
 	return context.Cause(ctx)
 }

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -117,7 +118,7 @@ func (o *Ownership) revoke(ctx context.Context, resource, op string, try func(co
 			return fail(last)
 		}
 		if backoff.Wait(ctx) != nil {
-			last = withCause(ctx, last)
+			last = ctxutil.WithCause(ctx, last)
 			if d.open {
 				last = fmt.Errorf("%w: %w", ownership.ErrUnknown, last)
 			}

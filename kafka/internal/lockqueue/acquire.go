@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/wake"
@@ -27,11 +28,11 @@ func (m *Member) Acquire(ctx context.Context, resource string) (*ownership.Tenur
 			}
 		}
 		if ctx.Err() != nil || errors.Is(err, ownership.ErrQueueFull) {
-			return nil, withCause(ctx, err)
+			return nil, ctxutil.WithCause(ctx, err)
 		}
 		m.reportTrouble(ownership.TroubleEvent{Resource: resource, Attempt: failures, Waited: m.clock.Now().Sub(began), Err: err})
 		if backoff.Wait(ctx) != nil {
-			return nil, withCause(ctx, err)
+			return nil, ctxutil.WithCause(ctx, err)
 		}
 	}
 }
@@ -44,7 +45,7 @@ func (m *Member) backoff() retry.Backoff {
 // must have a deadline.
 func (m *Member) TryAcquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
 	if err := m.checkVacant(ctx, resource); err != nil {
-		return nil, withCause(ctx, err)
+		return nil, ctxutil.WithCause(ctx, err)
 	}
 	r, err := m.enqueue(ctx, resource)
 	for backoff := m.backoff(); errors.Is(err, ownership.ErrUnknown) && backoff.Wait(ctx) == nil; {
@@ -54,7 +55,7 @@ func (m *Member) TryAcquire(ctx context.Context, resource string) (*ownership.Te
 		}
 	}
 	if err != nil {
-		return nil, withCause(ctx, err)
+		return nil, ctxutil.WithCause(ctx, err)
 	}
 	head, err := m.liveHolder(ctx, r.session.log, resource)
 	if err == nil && head.Token != r.token && !head.Vacant() {
@@ -72,7 +73,7 @@ func (m *Member) TryAcquire(ctx context.Context, resource string) (*ownership.Te
 	}
 	t, err := m.awaitTurn(ctx, r)
 	if err != nil {
-		return nil, withCause(ctx, err)
+		return nil, ctxutil.WithCause(ctx, err)
 	}
 	return t, nil
 }
@@ -199,7 +200,7 @@ func (m *Member) awaitTurn(ctx context.Context, r *Request) (*ownership.Tenure, 
 		case <-r.changed:
 		case <-ctx.Done():
 			err := m.whyWaiting(r.resource)
-			m.abandon(r, withCause(ctx, err), nil)
+			m.abandon(r, ctxutil.WithCause(ctx, err), nil)
 			return nil, err
 		}
 	}
@@ -237,7 +238,7 @@ func (m *Member) tryGrant(r *Request) (*ownership.Tenure, error) {
 	if r.driver.Confirm(safe, end) != ownership.Held {
 		err := t.Ensure(0)
 		if err != nil {
-			_ = t.Release(noWait)
+			_ = t.Release(ctxutil.Cancelled)
 			m.reportClaim(ownership.ClaimEvent{Outcome: ownership.NotApplied, Err: err}, r)
 			return nil, err
 		}
@@ -284,19 +285,3 @@ func (m *Member) whyWaiting(resource string) error {
 	}
 	return cmp.Or(m.notReady, s.renewErr, errBrokersSlow)
 }
-
-// withCause adds the cause of an ended ctx to err.
-func withCause(ctx context.Context, err error) error {
-	cause := context.Cause(ctx)
-	if cause == nil || errors.Is(err, cause) {
-		return err
-	}
-	return fmt.Errorf("%w: %w", cause, err)
-}
-
-// noWait is a cancelled context, for a Release that must not block.
-var noWait = func() context.Context {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	return ctx
-}()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
@@ -16,7 +17,7 @@ func (m *Member) Holder(ctx context.Context, resource string) (ownership.Holder,
 		err = log.Sync(ctx)
 	}
 	if err != nil {
-		return ownership.Holder{}, withCause(ctx, err)
+		return ownership.Holder{}, ctxutil.WithCause(ctx, err)
 	}
 	return m.liveHolder(ctx, log, resource)
 }
@@ -45,7 +46,7 @@ func (m *Member) liveHolder(ctx context.Context, log *claimlog.Log, resource str
 			}
 		}
 		if ctx.Err() != nil || wake.IsClosed(log.Done) {
-			return ownership.Holder{}, withCause(ctx, claimlog.ErrLogInvalid)
+			return ownership.Holder{}, ctxutil.WithCause(ctx, claimlog.ErrLogInvalid)
 		}
 	}
 }
