@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/membership"
-	"github.com/tenure-go/tenure/kafka/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 

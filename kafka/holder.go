@@ -7,7 +7,7 @@ import (
 	"iter"
 	"time"
 
-	"github.com/tenure-go/tenure/kafka/internal/wake"
+	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 

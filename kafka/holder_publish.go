@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
-	"github.com/tenure-go/tenure/kafka/internal/wake"
 )
 
 // Status records in the claims log say which tenures are held and which have ended. Holder, Watch and

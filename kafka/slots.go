@@ -3,7 +3,7 @@ package kafka
 import (
 	"maps"
 
-	"github.com/tenure-go/tenure/kafka/internal/wake"
+	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/tenure-go/tenure/kafka/internal/wake"
+	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
