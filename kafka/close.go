@@ -69,6 +69,7 @@ func (o *Ownership) close(ctx context.Context) error {
 	err := drainError(working, unpublished)
 	o.stopHeartbeats()
 	<-o.heartbeatsDone
+	<-o.probationDone
 
 	// Stop the client before unblocking its callbacks, or it would rejoin and give up slots that are in use.
 	o.stopClient(ownership.ErrClosed)
@@ -77,6 +78,9 @@ func (o *Ownership) close(ctx context.Context) error {
 	member, _ := o.cl.GroupMetadata()
 	if len(working) == 0 && member != "" {
 		err = errors.Join(err, o.leaveGroup(ctx, member))
+	}
+	if err == nil {
+		o.probation.End(ctx)
 	}
 	o.mu.Lock()
 	session := o.session.member

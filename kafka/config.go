@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/clock"
+	"github.com/tenure-go/tenure/internal/shardset/health"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -58,9 +59,10 @@ type Config struct {
 	// [MaxTokenFloor].
 	TokenFloor ownership.Token
 
-	shardSet bool        // Set by Shards.
-	address  string      // A shard member's advertised address.
-	clock    clock.Clock // Set by tests.
+	shardSet bool            // Set by Shards.
+	health   *health.Tracker // A shard member's. Its methods call nothing, so they may run under Ownership.mu.
+	address  string          // A shard member's advertised address.
+	clock    clock.Clock     // Set by tests.
 }
 
 // maxSlots is a practical limit on the partitions of one topic.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -20,6 +21,10 @@ type grantCallbacks struct {
 	held func(g *grant)
 	// proven, if set, receives the coordinator of each successful proof, before the proof confirms a tenure. It must not block.
 	proven func(coordinator int32)
+	// degraded, if set, reports whether some of the group's work does not run. That can end a probation.
+	degraded func() bool
+	// requested, if set, is notified of each request to a shard member.
+	requested wake.Signal
 }
 
 // maxConcurrentPrepares limits concurrent prepare callbacks. More InitProducerID requests in flight gain nothing.

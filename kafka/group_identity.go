@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tenure-go/tenure/internal/shardset/health"
 )
 
 // identity is appended, after identityMarker, to the user data of a member's subscription. Assignors ignore
@@ -17,6 +19,8 @@ type identity struct {
 	// Refusals changes the subscription after a refused assignment. A follower that rejoins with an unchanged
 	// subscription gets the same assignment without a rebalance.
 	Refusals int `json:"refusals,omitempty"`
+	// Health has the shards that a shard member refuses. Earlier releases neither send nor read it.
+	Health health.Report `json:"health,omitzero"`
 }
 
 const identityMarker = "\x00tenure/1"

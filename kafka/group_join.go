@@ -24,11 +24,15 @@ func (o *Ownership) groupOptions() []kgo.Opt {
 	if o.cfg.shardSet {
 		heartbeat = time.Second // A moving shard is unowned until every member has noticed the rebalance.
 	}
+	topics := o.cfg.Topics
+	if o.onProbation.Load() {
+		topics = nil // See admit.
+	}
 	return []kgo.Opt{
 		// A client whose context has ended sends no LeaveGroup, so Close decides whether to leave.
 		kgo.WithContext(ctx),
 		kgo.ConsumerGroup(o.cfg.Group),
-		kgo.ConsumeTopics(o.cfg.Topics...),
+		kgo.ConsumeTopics(topics...),
 		kgo.Balancers(balancer{kgo.CooperativeStickyBalancer(), o}),
 		kgo.SessionTimeout(o.timing.TTL),
 		kgo.RebalanceTimeout(o.cfg.RebalanceTimeout),
@@ -78,7 +82,11 @@ func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, ge
 	for _, partitions := range owned {
 		slices.Sort(partitions)
 	}
-	return withIdentity(b.GroupBalancer.JoinGroupMetadata(interests, owned, generation), identity{b.o.owner.String(), b.o.cfg.address, b.o.announceYields(), s.refusals})
+	id := identity{Owner: b.o.owner.String(), Address: b.o.cfg.address, Yield: b.o.announceYields(), Refusals: s.refusals}
+	if b.o.cfg.health != nil {
+		id.Health = b.o.cfg.health.Refusals()
+	}
+	return withIdentity(b.GroupBalancer.JoinGroupMetadata(interests, owned, generation), id)
 }
 
 // ParseSyncAssignment stores the assignment for rebalanced.

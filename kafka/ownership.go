@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/probation"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
@@ -55,6 +57,8 @@ type Ownership struct {
 	prepareLimit               chan struct{} // Semaphore for prepare callbacks.
 	statusQueue                statusQueue
 	producers                  producerRegistry
+	onProbation                atomic.Bool
+	probationDone              chan struct{}
 
 	// confirmMu keeps an older proof from confirming a tenure that is just being made Suspect. Take it before
 	// mu. Hooks run under it.
@@ -74,7 +78,8 @@ type Ownership struct {
 	minToken     ownership.Token            // The log's raised base. Lower tokens are obsolete.
 	log          *claimlog.Log              // Nil while it is being reopened.
 	logErr       error                      // Why log is nil.
-	topicID      [16]byte                   // The claims topic's id.
+	probation    *probation.Probation
+	topicID      [16]byte // The claims topic's id.
 }
 
 var _ ownership.Ownership = (*Ownership)(nil)
@@ -131,6 +136,10 @@ func open(ctx context.Context, cfg Config, callbacks grantCallbacks, opts ...kgo
 	o.mu.Lock()
 	o.setLog(log)
 	o.mu.Unlock()
+	if err := o.beginProbation(ctx); err != nil {
+		log.Close()
+		return nil, err
+	}
 	o.closing, o.beginClosing = context.WithCancelCause(context.Background())
 	o.background, o.endBackground = context.WithCancel(context.Background())
 	if o.cl, err = kclient.New(o.timing.RequestTimeout, opts, append(resilient, o.groupOptions()...)...); err != nil {
@@ -143,6 +152,11 @@ func open(ctx context.Context, cfg Config, callbacks grantCallbacks, opts ...kgo
 	go func() {
 		defer close(o.heartbeatsDone)
 		o.heartbeatLoop(proofs)
+	}()
+	o.probationDone = make(chan struct{})
+	go func() {
+		defer close(o.probationDone)
+		o.probation.Run(o.closing)
 	}()
 	o.goroutines.Go(func() { o.reconcileLoop(o.background) })
 	o.goroutines.Go(func() { o.recoverLogLoop(o.background) })

@@ -324,6 +324,7 @@ func TestNoClaimsInALongRebalance(t *testing.T) {
 		defer c.end()
 		a, b := c.join("a", 0), c.join("b", 0)
 		c.shared(2, a, b)
+		time.Sleep(3 * time.Minute) // Young members append hints.
 		var anew atomic.Bool
 		w.cluster.ControlKey(int16(kmsg.SyncGroup), func(r kmsg.Request) (kmsg.Response, error, bool) {
 			w.cluster.KeepControl()

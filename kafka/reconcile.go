@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
@@ -53,7 +54,7 @@ func (o *Ownership) reconcile() {
 			wanted := r.waiters > 0 || wantSlot && r.name == s.name
 			switch g := r.grant; {
 			case g == nil:
-				if canClaim && wanted && s.assignment != 0 && !r.claiming && o.yielding[s.name] == 0 {
+				if canClaim && wanted && s.assignment != 0 && !r.claiming && o.yielding[s.name] == 0 && o.canStart(s) {
 					r.claiming = true
 					batch[r.name] = claimTask{s, r, s.assignment}
 				}
@@ -80,6 +81,11 @@ func (o *Ownership) reconcile() {
 	if len(batch) > 0 {
 		o.goroutines.Go(func() { o.claim(log, meta, batch) })
 	}
+}
+
+// canStart reports whether a shard's earlier work has returned, and its backoff has passed.
+func (o *Ownership) canStart(s *slot) bool {
+	return o.cfg.health == nil || o.cfg.health.MayClaim(int(s.partition))
 }
 
 // claim appends a batch of claims and creates a grant for each that is read back while still valid.
@@ -149,6 +155,12 @@ func (o *Ownership) onLogRecord(c claimlog.Change) {
 	if c.Raised {
 		o.minToken = max(o.minToken, ownership.Token(c.Base))
 		o.reconcileNow.Notify()
+	}
+	switch scope := c.HintScope(); {
+	case scope == requestScope:
+		o.callbacks.requested.Notify()
+	case scope == restartScope && c.NewHint && o.probation != nil && !strings.HasSuffix(c.Key, o.owner.String()):
+		o.probation.Notice()
 	}
 	if c.Kind == claimlog.KindRevoke {
 		o.onRevocation(c.Record)

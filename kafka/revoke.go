@@ -43,12 +43,16 @@ func Revoke(ctx context.Context, cfg Config, holder ownership.Holder, opts ...kg
 		} else if log.IsSlotTenure(slot, holder.Token) { // Readers must see the revocation under every name in the slot.
 			record.Resource = slot
 		}
-		err := log.Publish(ctx, record)
-		if err == nil || errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed) {
-			return err
-		}
-		return fmt.Errorf("%w: %w", ownership.ErrUnknown, err)
+		return appendOutcome(log.Publish(ctx, record))
 	})
+}
+
+// appendOutcome marks the error of an append as unknown, unless the brokers have refused it.
+func appendOutcome(err error) error {
+	if err == nil || errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", ownership.ErrUnknown, err)
 }
 
 // Slot returns the "topic/partition" that a resource belongs to. All resources of a slot move together. In the queue

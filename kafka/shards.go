@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -58,27 +59,52 @@ func (b shardBackend) Settings() (ownership.Hooks, ownership.Timing) {
 
 func (b shardBackend) Observe(ctx context.Context, name string) (shardset.View, error) {
 	o, err := observe(ctx, b.configOf(name, 0), b.opts)
-	if err != nil {
+	if err == nil && o.cfg.Slots == 0 {
+		topic := o.cfg.slotsTopic()
+		err = errors.Join(ownership.Invalid("topic "+topic, missingTopic, "must exist", "start a member, or grant the ACL Describe on topic "+topic), o.Close(ctx))
+	}
+	switch {
+	case isMissingTopic(err):
+		return nil, shardset.Missing(err)
+	case err != nil:
 		return nil, err
 	}
-	if o.cfg.Slots == 0 {
-		return nil, errors.Join(ownership.Invalid("topic "+o.cfg.slotsTopic(), missingTopic, "must exist", "start a member, or grant the ACL Describe on topic "+o.cfg.slotsTopic()), o.Close(ctx))
-	}
-	return shardRoutes{o}, nil
+	return &shardRoutes{o}, nil
+}
+
+// isMissingTopic is also true of a new topic, because brokers learn of it one after another.
+func isMissingTopic(err error) bool {
+	invalid, _ := errors.AsType[*ownership.InvalidError](err)
+	return errors.Is(err, kerr.UnknownTopicOrPartition) || invalid != nil && invalid.Value == missingTopic
+}
+
+// Sets implements shardset.Lister.
+func (b shardBackend) Sets(ctx context.Context) (names []string, _ error) {
+	cfg := b.configOf("", 1)
+	err := withAdmin(ctx, cfg, nil, b.opts, func(admin *kadm.Client) error {
+		topics, err := admin.ListTopics(ctx)
+		for topic := range topics {
+			group, isSlots := strings.CutSuffix(topic, "-slots")
+			name, isSet := strings.CutPrefix(group, cfg.Group)
+			if isSlots && isSet && name != "" && topics.Has(group+"-claims") {
+				names = append(names, name)
+			}
+		}
+		return err
+	})
+	return names, err
 }
 
 func (b shardBackend) Join(ctx context.Context, spec shardset.Spec, serve shardset.Serve) (shardset.Membership, error) {
 	cfg := b.configOf(spec.Name, spec.Size)
 	cfg.address = spec.Address
+	cfg.health = spec.Health
 	if err := b.create(ctx, cfg, cmp.Or(validateSpec(spec), cfg.validate())); err != nil {
 		return nil, err
 	}
-	// Brokers learn of new topics one after another.
 	for backoff, deadline := txnclient.Backoff(), time.Now().Add(cfg.Timing.TTL); ; {
 		m, err := joinShards(ctx, cfg, b.opts, serve)
-		invalid, _ := errors.AsType[*ownership.InvalidError](err)
-		lagging := errors.Is(err, kerr.UnknownTopicOrPartition) || invalid != nil && invalid.Value == missingTopic
-		if !lagging || time.Now().After(deadline) || backoff.Wait(ctx) != nil {
+		if !isMissingTopic(err) || time.Now().After(deadline) || backoff.Wait(ctx) != nil {
 			return m, err
 		}
 	}

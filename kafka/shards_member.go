@@ -5,26 +5,28 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/shardset"
+	"github.com/tenure-go/tenure/internal/shardset/health"
+	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 
 // shardMember runs the shards that the group assigns to this process. Its routes come from a separate
 // Observer, so they stay current after Drain has left the group.
 type shardMember struct {
-	shardRoutes
-	own     *Ownership
-	serve   shardset.Serve
-	turns   []ctxMutex // By shard. Held while its work runs.
-	runs    sync.WaitGroup
-	serving atomic.Int32
+	*shardRoutes
+	own    *Ownership
+	serve  shardset.Serve
+	health *health.Tracker
+	runs   sync.WaitGroup
+
+	reportChanged, requested wake.Signal
+	background               sync.WaitGroup // Its goroutines end when own begins to close.
 
 	leaveOnce   sync.Once
 	cancelLeave context.CancelFunc
@@ -35,57 +37,69 @@ func joinShards(ctx context.Context, cfg Config, opts []kgo.Opt, serve shardset.
 	if err != nil {
 		return nil, err
 	}
-	m := &shardMember{shardRoutes: shardRoutes{observer}, serve: serve, turns: make([]ctxMutex, cfg.Slots)}
-	for i := range m.turns {
-		m.turns[i] = make(ctxMutex, 1)
+	m := &shardMember{
+		shardRoutes:   &shardRoutes{observer: observer},
+		serve:         serve,
+		health:        cfg.health,
+		reportChanged: wake.NewSignal(),
+		requested:     wake.NewSignal(),
 	}
-	held := func(g *grant) { m.runs.Go(func() { m.run(g) }) }
-	if m.own, err = open(ctx, cfg, grantCallbacks{claimAll: true, held: held}, opts...); err != nil {
+	callbacks := grantCallbacks{
+		claimAll:  true,
+		held:      m.start,
+		requested: m.requested,
+		degraded:  func() bool { return shardset.Degraded(m.shardRoutes) },
+	}
+	if m.own, err = open(ctx, cfg, callbacks, opts...); err != nil {
 		return nil, errors.Join(err, observer.Close(ctx))
 	}
+	m.background.Go(m.followHealth)
+	m.background.Go(m.publishReports)
+	m.background.Go(m.obeyRequests)
 	return m, nil
 }
 
-func (m *shardMember) run(g *grant) {
-	t, turn := g.tenure(), m.turns[g.slot.partition]
-	defer func() { _ = t.Release(ctxutil.Cancelled) }()
-	if turn.lock(g.ctx) != nil {
-		return
-	}
-	defer turn.unlock()
-	func() {
-		m.serving.Add(1)
-		defer m.serving.Add(-1)
-		m.serve(context.Background(), int(g.slot.partition), t)
-	}()
-	if errors.Unwrap(t.Err()) == ownership.ErrReleased { // The work released it. Do not restart in a tight loop.
-		_ = retry.Sleep(g.o.closing, time.Second)
-	}
+func (m *shardMember) start(g *grant) {
+	shard := int(g.slot.partition)
+	m.health.Claimed(shard)
+	m.runs.Go(func() {
+		defer m.health.Released(shard)
+		defer func() { _ = g.tenure().Release(ctxutil.Cancelled) }()
+		m.serve(context.Background(), shard, g.tenure())
+	})
 }
 
 func (m *shardMember) Self() ownership.Owner { return m.own.owner }
 
-// Drain leaves the group in the background and waits for that.
-func (m *shardMember) Drain(ctx context.Context) error {
+// Drain leaves the group in the background.
+func (m *shardMember) Drain() <-chan struct{} {
 	m.leaveOnce.Do(func() {
 		var leaving context.Context
 		leaving, m.cancelLeave = context.WithCancel(context.Background())
-		m.runs.Go(func() { _ = m.own.Close(leaving) })
+		m.background.Go(func() { _ = m.own.Close(leaving) })
 	})
-	select {
-	case <-m.own.closed:
-		return m.own.closeErr
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return m.own.closed
 }
 
+func (m *shardMember) DrainError() error {
+	if errors.Is(m.own.closeErr, ownership.ErrUnknown) {
+		return m.own.closeErr
+	}
+	return nil
+}
+
+// RouteDelay covers one fetch of the claims log, which every router follows.
+func (m *shardMember) RouteDelay() time.Duration { return m.own.timing.RequestTimeout / 4 }
+
 func (m *shardMember) Close(ctx context.Context) error {
-	_ = m.Drain(ctx)
+	select {
+	case <-m.Drain():
+	case <-ctx.Done():
+	}
 	m.cancelLeave()
-	<-m.own.closed
+	m.background.Wait()
 	err := errors.Join(m.own.closeErr, m.observer.Close(ctx))
-	if n := m.serving.Load(); n > 0 {
+	if n := m.health.Activity().Working; n > 0 {
 		return errors.Join(err, fmt.Errorf("%d shards are still running: %w", n, ownership.ErrDraining))
 	}
 	m.runs.Wait()

@@ -44,9 +44,20 @@ func (b balancer) MemberBalancer(members []kmsg.JoinGroupResponseMember) (kgo.Gr
 	return group, group.MemberTopics(), err
 }
 
-// Balance computes the cooperative-sticky plan, moves the yielded slots and marks the result.
+// basePlan is the cooperative-sticky plan, unless a member of a shard set refuses a shard.
+func (b balancer) basePlan(group *kgo.ConsumerBalancer, topics map[string]int32) kgo.IntoSyncAssignment {
+	if b.o.cfg.shardSet {
+		topic := b.o.cfg.Topics[0]
+		if plan := assignShards(group, topic, int(topics[topic])); plan != nil {
+			return plan
+		}
+	}
+	return b.GroupBalancer.(kgo.ConsumerBalancerBalance).Balance(group, topics)
+}
+
+// Balance computes a plan, moves the yielded slots and marks the result.
 func (b balancer) Balance(group *kgo.ConsumerBalancer, topics map[string]int32) kgo.IntoSyncAssignment {
-	result := b.GroupBalancer.(kgo.ConsumerBalancerBalance).Balance(group, topics)
+	result := b.basePlan(group, topics)
 	plan, ok := result.(*kgo.BalancePlan)
 	if !ok {
 		return result

@@ -130,7 +130,5 @@ var kafkaMutants = []mutant{
 	{"an observer writes to the claims log", "kafka/observer_liveness.go", []string{
 		"ReadOnly: true", "ReadOnly: false",
 	}, "TestObserver$", ""},
-	{"a shard's work runs twice in one member", "kafka/shards_member.go", []string{
-		"m.turns[i] = make(ctxMutex, 1)", "m.turns[i] = make(ctxMutex, 2)",
-	}, "TestShardRunsOnceAtATime", ""},
+	{"a shard's work runs twice in one member", "kafka/reconcile.go", []string{" && o.canStart(s) {", " {"}, "TestShardRunsOnceAtATime", ""},
 }

@@ -4,7 +4,9 @@ package shardset
 import (
 	"context"
 	"errors"
+	"time"
 
+	"github.com/tenure-go/tenure/internal/shardset/health"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -17,18 +19,35 @@ const MaxWeight = 1000
 // ErrMoved is the cause with which a backend cancels work for a planned move.
 var ErrMoved = errors.New("the shard is moving to another member")
 
-// Backend stores shard sets. Package shard has validated the arguments. The contexts bound only the calls.
+// ErrNoSet is matched by the error of Observe for a set that does not exist.
+var ErrNoSet = errors.New("the shard set does not exist")
+
+// Missing makes err, an ErrInvalid, match ErrNoSet too.
+func Missing(err error) error { return missingError{err} }
+
+type missingError struct{ error }
+
+func (e missingError) Unwrap() []error { return []error{e.error, ErrNoSet} }
+
+// Backend stores shard sets. It is exported as shard.Backend, so it can get no more methods.
+// Package shard has validated the arguments. The contexts bound only the calls.
 type Backend interface {
 	// Settings returns the adapter's hooks, and its timing with defaults.
 	Settings() (ownership.Hooks, ownership.Timing)
 	// Join creates the set if it is missing, and joins it. A size that differs from the stored one, or an option that
 	// the backend lacks, is an ErrInvalid that changes nothing.
 	Join(ctx context.Context, spec Spec, serve Serve) (Membership, error)
-	// Observe loads an existing set and follows it. It writes nothing. A missing set is an ErrInvalid.
+	// Observe loads an existing set and follows it. It writes nothing. The error for a missing set comes from Missing.
 	Observe(ctx context.Context, name string) (View, error)
 }
 
-// Spec has the fields of shard.Config.
+// Lister is a Backend that can list its sets.
+type Lister interface {
+	// Sets returns the names in any order.
+	Sets(ctx context.Context) ([]string, error)
+}
+
+// Spec has the fields of shard.Config, and the member's tracker.
 type Spec struct {
 	Name      string
 	Size      int
@@ -36,6 +55,9 @@ type Spec struct {
 	Weight    int
 	MaxShards int
 	MaxMoves  int
+
+	// Health is run by the backend, which reports its tenures to it, publishes its report and obeys its MayClaim.
+	Health *health.Tracker
 }
 
 // Serve runs a shard's work until ctx or the tenure ends. A backend calls it once per tenure, in a new goroutine, and
@@ -43,12 +65,22 @@ type Spec struct {
 // with runtime.Goexit.
 type Serve func(ctx context.Context, shard int, t *ownership.Tenure)
 
-// View is a cache of a set's state. Only Close may send requests.
-type View interface {
+// Routes is a cache of a set's state. Its methods send no request.
+type Routes interface {
 	Size() int
 	// Route returns the zero Route if the shard has no live owner. shard is in range.
 	Route(shard int) Route
 	Members() []MemberInfo
+}
+
+// View keeps Routes up to date.
+type View interface {
+	Routes
+	// NextChange returns a channel that is closed when a route may have changed. The call shows that a request is waiting,
+	// so a view that polls does so sooner.
+	NextChange() <-chan struct{}
+	// Request stores an operator's request for a member.
+	Request(ctx context.Context, r Request) error
 	// Close is idempotent.
 	Close(ctx context.Context) error
 }
@@ -57,8 +89,13 @@ type View interface {
 type Membership interface {
 	View
 	Self() ownership.Owner
-	// Drain hands over all shards and accepts no more. The View stays up to date.
-	Drain(ctx context.Context) error
+	// Drain starts to hand over all shards and accepts no more. The View stays up to date. The channel is closed when the
+	// member has no tenure left and has published that, or has given up.
+	Drain() <-chan struct{}
+	// DrainError returns an ErrUnknown if a finished drain could not confirm its releases.
+	DrainError() error
+	// RouteDelay is how long the other processes need to see a published change.
+	RouteDelay() time.Duration
 }
 
 // Route has the fields of shard.Route.
@@ -68,11 +105,27 @@ type Route struct {
 	Token   ownership.Token
 }
 
-// MemberInfo has the fields of shard.MemberInfo.
+// MemberInfo is the source of shard.MemberInfo.
 type MemberInfo struct {
 	Owner    ownership.Owner
 	Address  string
 	Shards   int
 	Target   int
 	Draining bool
+	Report   health.Report // It may be the zero Report if all shards run.
+}
+
+// Degraded reports whether some shard has no owner, or fails or has stalled on its owner.
+func Degraded(v Routes) bool {
+	owned := 0
+	for _, m := range v.Members() {
+		owned += m.Shards
+		for shard, c := range m.Report.Conditions(v.Size()) {
+			broken := c.State == health.Failing || c.State == health.Stalled
+			if broken && v.Route(shard).Owner == m.Owner {
+				return true
+			}
+		}
+	}
+	return owned < v.Size()
 }

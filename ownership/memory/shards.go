@@ -3,6 +3,8 @@ package memory
 import (
 	"context"
 	"fmt"
+	"strings"
+	"time"
 
 	"github.com/tenure-go/tenure/internal/hint"
 	"github.com/tenure-go/tenure/internal/shardset/leased"
@@ -55,4 +57,23 @@ func (s shardStore) Hints(ctx context.Context, scope string) (map[string]string,
 		return nil, err
 	}
 	return s.data.hints.Hints(ctx, scope)
+}
+
+func (s shardStore) ScanGrants(ctx context.Context, _ time.Duration, visit func(lease.Grant, ownership.Token) error) error {
+	if _, err := s.PeekSession(ctx, lease.ID{}); err != nil {
+		return err
+	}
+	s.data.mu.Lock()
+	defer s.data.mu.Unlock()
+	for name, bucket := range s.data.buckets {
+		for _, g := range bucket.rows {
+			if !strings.HasPrefix(name, shardPrefix) || g.Free() {
+				continue
+			}
+			if err := visit(g, bucket.fence); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

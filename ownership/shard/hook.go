@@ -21,6 +21,9 @@ type BalanceEvent struct {
 	Surplus int             // shards that members own beyond their targets
 	Unowned int             // shards without a live owner
 	Closed  bool            // the member has closed; the counts are 0
+
+	// The shards in each [State] other than Running. A failing or stalled shard can also be unowned.
+	Starting, Failing, Stalled int
 }
 
 // reportingView stops the balance reports when it closes.
@@ -45,6 +48,16 @@ func (m *Member) reportBalance(set string) shardset.View {
 				for _, member := range m.membership.Members() {
 					e.Surplus += max(0, member.Shards-member.Target)
 					e.Unowned = max(0, e.Unowned-member.Shards)
+				}
+				for _, status := range statuses(m.membership) {
+					switch status.State {
+					case Starting:
+						e.Starting++
+					case Failing:
+						e.Failing++
+					case Stalled:
+						e.Stalled++
+					}
 				}
 				h.OnBalance(e)
 			}

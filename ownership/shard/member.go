@@ -4,10 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/shardset"
+	"github.com/tenure-go/tenure/internal/shardset/health"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -15,20 +14,13 @@ import (
 type Member struct {
 	Router
 	membership shardset.Membership
+	routable   bool // The member has an address.
 	work       Work
 	values     context.Context // supplies the values of the work's context
 	hooks      ownership.Hooks
 	timing     ownership.Timing
-
-	mu    sync.RWMutex
-	owned map[int]*ownedShard
-}
-
-// ownedShard is a shard that accepts calls of Do.
-type ownedShard struct {
-	ctx      context.Context
-	tenure   *ownership.Tenure
-	requests sync.WaitGroup
+	health     *health.Tracker
+	tenures    requestTable[*ownership.Tenure]
 }
 
 // Join joins a set, and creates it if it does not exist. Shards are assigned in the background, so work may start before
@@ -44,13 +36,35 @@ func Join(ctx context.Context, backend Backend, cfg Config, work Work) (*Member,
 	if err != nil {
 		return nil, fmt.Errorf("shard.Join: %w", err)
 	}
-	m := &Member{work: work, values: context.WithoutCancel(ctx), owned: map[int]*ownedShard{}}
-	m.hooks, m.timing = backend.Settings()
-	if m.membership, err = backend.Join(ctx, shardset.Spec(cfg), m.serve); err != nil {
-		return nil, fmt.Errorf("joining shard set %s: %w", cfg.Name, err)
+	m := newMember(ctx, backend)
+	m.work = m.plain(work)
+	if err := m.join(ctx, backend, cfg); err != nil {
+		return nil, err
 	}
-	m.Router = Router{name: cfg.Name, view: m.reportBalance(cfg.Name)}
 	return m, nil
+}
+
+func newMember(ctx context.Context, backend Backend) *Member {
+	hooks, timing := backend.Settings()
+	return &Member{values: context.WithoutCancel(ctx), hooks: hooks, timing: timing, health: health.NewTracker(timing)}
+}
+
+func (m *Member) join(ctx context.Context, backend Backend, cfg Config) (err error) {
+	spec := shardset.Spec{
+		Name:      cfg.Name,
+		Size:      cfg.Size,
+		Address:   cfg.Address,
+		Weight:    cfg.Weight,
+		MaxShards: cfg.MaxShards,
+		MaxMoves:  cfg.MaxMoves,
+		Health:    m.health,
+	}
+	if m.membership, err = backend.Join(ctx, spec, m.serve); err != nil {
+		return fmt.Errorf("joining shard set %s: %w", cfg.Name, err)
+	}
+	m.routable = cfg.Address != ""
+	m.Router = newRouter(cfg.Name, m.reportBalance(cfg.Name))
+	return nil
 }
 
 // Run joins a set and stays a member until ctx ends. It then drains for up to Timing.Drain, closes, and returns nil if all
@@ -70,49 +84,34 @@ func Run(ctx context.Context, backend Backend, cfg Config, work Work) error {
 // Owner returns this member's identity, as routes show it.
 func (m *Member) Owner() ownership.Owner { return m.membership.Self() }
 
-// Drain hands this member's shards to the others, and returns when it owns none. The member gets no more shards, but it
-// can still route requests until Close. If ctx ends first, Drain returns an error and the handover continues.
-func (m *Member) Drain(ctx context.Context) error {
-	if ctx == nil {
-		return ctxutil.ErrNil
-	}
-	if err := m.membership.Drain(ctx); err != nil {
-		return fmt.Errorf("draining shard set %s: %w", m.name, err)
-	}
-	return nil
-}
-
 // Do calls f with the tenure of a shard that this member owns, and returns f's error. A move waits for f, for up to
-// Timing.Drain. The context of f ends with ctx, or when the tenure can no longer commit. f may run before [Work] has
-// loaded the shard's state, and concurrently with other calls.
+// Timing.Drain. The context of f ends with ctx, or when the tenure can no longer commit. f may run concurrently with other
+// calls, and before [Work] has started. If requests need state that is loaded for each tenure, use [JoinStateful].
 //
-// If this member does not own the shard, or is handing it over, Do returns a *[NotOwnerError] without calling f.
+// If this member does not own the shard, or is handing it over, Do returns a *[NotOwnerError] at once, without calling f.
+// [Router.Await] waits for the next owner.
 func (m *Member) Do(ctx context.Context, shard int, f func(ctx context.Context, t *ownership.Tenure) error) error {
-	switch {
-	case ctx == nil:
-		return ctxutil.ErrNil
-	case f == nil:
-		return ownership.Invalid("f", "nil", "must be a function", "pass the request to run")
-	case shard < 0 || shard >= m.Size():
-		return ownership.Invalid("shard", shard, fmt.Sprintf("must be from 0 to %d", m.Size()-1), "get it from ShardOf")
-	}
-	m.mu.RLock()
-	s := m.owned[shard]
-	if s != nil {
-		s.requests.Add(1)
-		defer s.requests.Done()
-	}
-	m.mu.RUnlock()
-	if s == nil || s.ctx.Err() != nil {
-		err := &NotOwnerError{Set: m.name, Shard: shard}
-		if route, _ := m.Lookup(shard); route.Owner != m.Owner() {
-			err.Route = route
-		}
+	if err := m.checkCall(ctx, shard); err != nil {
 		return err
 	}
-	ctx, stop := ctxutil.CancelWith(ctx, s.tenure.CommitContext())
-	defer stop()
-	return f(ctx, s.tenure)
+	if f == nil {
+		return errNilRequest
+	}
+	if s := m.tenures.enter(shard); s != nil {
+		return s.run(ctx, f)
+	}
+	return &NotOwnerError{Set: m.name, Shard: shard, Route: m.otherOwner(shard)}
+}
+
+var errNilRequest = ownership.Invalid("f", "nil", "must be a function", "pass the request to run")
+
+// otherOwner returns the cached route, unless it is this member's or older than this member's last tenure.
+func (m *Member) otherOwner(shard int) Route {
+	route, _ := m.Lookup(shard)
+	if route.Owner == m.Owner() || route.Token < m.tenures.lastToken(shard) {
+		return Route{}
+	}
+	return route
 }
 
 // ErrNotOwner matches every *[NotOwnerError].

@@ -1,13 +1,18 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/shardset"
+	"github.com/tenure-go/tenure/internal/shardset/plan"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -35,6 +40,12 @@ type MemberInfo struct {
 	Shards   int // how many shards it owns
 	Target   int // how many it owns once the set is balanced
 	Draining bool
+	// Probation is set while the member takes no shards because an earlier process crashed soon after its start.
+	Probation bool
+	// Refused counts the shards that failed or stalled on the member, or that an operator is moving away.
+	Refused int
+	// Error is the start of the last error of one of those shards.
+	Error string
 }
 
 // Router finds the owners of a set's shards in a local cache, which it refreshes in the background. While the backend is
@@ -42,7 +53,23 @@ type MemberInfo struct {
 type Router struct {
 	name string
 	view shardset.View
+
+	closing context.Context // ends when Close begins
+	stop    context.CancelFunc
 }
+
+func newRouter(name string, view shardset.View) Router {
+	closing, stop := context.WithCancel(context.Background())
+	return Router{name: name, view: view, closing: closing, stop: stop}
+}
+
+// ErrNoSet is matched by the error of [NewRouter] for a set that no member has created. That error is also an
+// [ownership.ErrInvalid].
+var ErrNoSet = shardset.ErrNoSet
+
+// ErrUnavailable means that a wait for a shard ended before the shard had an owner or had loaded its state. The request
+// did not run, so it is safe to send it again.
+var ErrUnavailable = errors.New("the shard is unavailable")
 
 // NewRouter follows an existing set without joining it, and writes nothing. ctx bounds only the first load. Call
 // [Router.Close] when done.
@@ -54,7 +81,27 @@ func NewRouter(ctx context.Context, backend Backend, name string) (*Router, erro
 	if err != nil {
 		return nil, fmt.Errorf("reading shard set %s: %w", name, err)
 	}
-	return &Router{name: name, view: view}, nil
+	r := newRouter(name, view)
+	return &r, nil
+}
+
+// AwaitRouter is [NewRouter] for a process that may start before the set's first member. It waits until the set exists or
+// ctx ends, and calls OnTrouble meanwhile.
+func AwaitRouter(ctx context.Context, backend Backend, name string) (*Router, error) {
+	began := time.Now()
+	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 2 * time.Second}
+	for attempt := 1; ; attempt++ {
+		r, err := NewRouter(ctx, backend, name)
+		if !errors.Is(err, ErrNoSet) {
+			return r, err
+		}
+		hooks, _ := backend.Settings()
+		e := ownership.TroubleEvent{Resource: name, Attempt: attempt, Waited: time.Since(began), Err: err}
+		ownership.Each(hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+		if backoff.Wait(ctx) != nil {
+			return nil, ctxutil.WithCause(ctx, err)
+		}
+	}
 }
 
 // Name returns the name of the set.
@@ -76,11 +123,66 @@ func (r *Router) Lookup(shard int) (route Route, ok bool) {
 	return route, route.Token.Valid()
 }
 
+// Await returns a shard's route as soon as its token is above after. Pass 0 to wait for any owner, or the token of a route
+// that proved stale to wait for the next one. If ctx ends or the router closes first, the error matches [ErrUnavailable].
+func (r *Router) Await(ctx context.Context, shard int, after ownership.Token) (route Route, err error) {
+	if err := r.checkCall(ctx, shard); err != nil {
+		return Route{}, err
+	}
+	found := func() (ok bool) {
+		route, ok = r.Lookup(shard)
+		return ok && route.Token > after
+	}
+	for !found() {
+		changed := r.view.NextChange()
+		if found() {
+			break
+		}
+		if err := r.awaitChange(ctx, shard, changed, nil); err != nil {
+			return Route{}, err
+		}
+	}
+	return route, nil
+}
+
+// awaitChange waits for either channel.
+func (r *Router) awaitChange(ctx context.Context, shard int, routes, local <-chan struct{}) error {
+	var cause error
+	select {
+	case <-routes:
+		return nil
+	case <-local:
+		return nil
+	case <-ctx.Done():
+		cause = context.Cause(ctx)
+	case <-r.closing.Done():
+		cause = ownership.ErrClosed
+	}
+	return fmt.Errorf("%w: shard %d of %s is %v: %w", ErrUnavailable, shard, r.name, r.status(shard), cause)
+}
+
+func (r *Router) checkCall(ctx context.Context, shard int) error {
+	switch {
+	case ctx == nil:
+		return ctxutil.ErrNil
+	case shard < 0 || shard >= r.Size():
+		return ownership.Invalid("shard", shard, fmt.Sprintf("must be from 0 to %d", r.Size()-1), "get it from ShardOf")
+	}
+	return nil
+}
+
 // Members returns the live members, from the cache.
 func (r *Router) Members() []MemberInfo {
 	var list []MemberInfo
 	for _, m := range r.view.Members() {
-		list = append(list, MemberInfo(m))
+		info := MemberInfo{Owner: m.Owner, Address: m.Address, Shards: m.Shards, Target: m.Target, Draining: m.Draining, Probation: m.Report.Probation}
+		for _, c := range m.Report.Conditions(r.Size()) {
+			if c.Refusal >= plan.Failed {
+				info.Refused++
+				info.Error = cmp.Or(info.Error, c.Error)
+			}
+		}
+		list = append(list, info)
 	}
 	return list
 }
@@ -92,6 +194,7 @@ func (r *Router) Close(ctx context.Context) error {
 	if ctx == nil {
 		return ctxutil.ErrNil
 	}
+	r.stop()
 	if err := r.view.Close(ctx); err != nil {
 		return fmt.Errorf("closing shard set %s: %w", r.name, err)
 	}

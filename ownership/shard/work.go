@@ -3,7 +3,9 @@ package shard
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/retry"
@@ -16,53 +18,80 @@ import (
 //   - ctx is cancelled when the shard moves or its ownership is in doubt, and Work must then return. During a planned move
 //     or Close it can first commit, with [ownership.Tenure.CommitContext].
 //   - If ownership was in doubt and is confirmed, Work starts again with the same token.
-//   - If Work returns an error or panics, the member calls OnTrouble and restarts Work after a backoff of up to 30 s. The
-//     member keeps the shard, and other shards are unaffected.
+//   - If Work returns an error or panics, the member calls OnTrouble and restarts Work after a backoff of up to 30 s. Other
+//     shards are unaffected.
+//   - If Work keeps failing for 3 s, stalls (see Timing.Stall) or releases its tenure, the shard moves to a member on which
+//     it has not failed. If there is none, Work is retried with backoff.
 //   - If Work returns nil, the member keeps the shard for [Member.Do].
 type Work func(ctx context.Context, shard int, t *ownership.Tenure) error
 
-const maxBackoff = 30 * time.Second
+var errReleasedByWork = fmt.Errorf("%w by the shard's work", ownership.ErrReleased)
+
+// plain adapts work that loads no state.
+func (m *Member) plain(work Work) Work {
+	return func(ctx context.Context, shard int, t *ownership.Tenure) error {
+		m.health.Started(shard)
+		return work(ctx, shard, t)
+	}
+}
 
 // serve implements shardset.Serve.
-func (m *Member) serve(ctx context.Context, shard int, t *ownership.Tenure) {
-	_ = t.Run(withValues{ctx, m.values}, func(ctx context.Context, t *ownership.Tenure) error {
-		s := &ownedShard{ctx: ctx, tenure: t}
-		m.mu.Lock()
-		m.owned[shard] = s
-		m.mu.Unlock()
-		defer func() {
-			m.mu.Lock()
-			delete(m.owned, shard)
-			m.mu.Unlock()
-			s.requests.Wait()
-		}()
+func (m *Member) serve(owned context.Context, shard int, t *ownership.Tenure) {
+	_ = t.Run(withValues{owned, m.values}, func(ctx context.Context, t *ownership.Tenure) error {
+		began := time.Now()
+		m.health.Began(shard)
+		defer m.health.Returned(shard)
+		// Hung work never returns, so the cancellation is recorded when it happens.
+		cancelled := sync.OnceFunc(func() { m.cancelled(owned, shard, t, began) })
+		defer context.AfterFunc(ctx, cancelled)()
+		defer cancelled()
+		defer m.tenures.close(shard, m.tenures.open(ctx, shard, t, t))
 
 		// The first attempt uses this goroutine, so a healthy shard needs only one. The retries are deferred so that they
 		// also follow runtime.Goexit.
-		attempt := func() error { return m.work(ctx, shard, t) }
 		err := usercode.ErrGoexit
-		defer func() { m.retry(ctx, t, attempt, err) }()
-		err = usercode.Recover(attempt)
+		defer func() { m.retry(ctx, shard, t, began, err) }()
+		err = usercode.Recover(func() error { return m.work(ctx, shard, t) })
 		return nil
 	})
 }
 
-// retry repeats attempt, whose last result was err, until it succeeds. It returns when ctx ends.
-func (m *Member) retry(ctx context.Context, t *ownership.Tenure, attempt func() error, err error) {
-	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: maxBackoff}
-	for n := 1; err != nil && (ctx.Err() == nil || errors.Is(err, usercode.ErrPanicked)); n++ {
-		e := ownership.TroubleEvent{Resource: t.Resource(), Owner: t.Owner(), Attempt: n, Err: err}
-		ownership.Each(m.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
-		if m.idle(ctx, t, backoff.Next()); ctx.Err() != nil {
+// cancelled records why the context of a shard's work has ended.
+func (m *Member) cancelled(owned context.Context, shard int, t *ownership.Tenure, began time.Time) {
+	cause := errors.Unwrap(t.Err())
+	if cause == ownership.ErrReleased && owned.Err() == nil { // After a planned stop, the backend releases the tenure.
+		cause = errReleasedByWork
+	}
+	if cause == errReleasedByWork || errors.Is(cause, ownership.ErrStalled) {
+		m.reportFailure(t, m.health.Abandoned(shard, began, cause), cause)
+	}
+	m.health.Cancelled(shard)
+}
+
+// retry repeats the work, whose last attempt returned err, until it succeeds. It returns when ctx ends.
+func (m *Member) retry(ctx context.Context, shard int, t *ownership.Tenure, began time.Time, err error) {
+	for err != nil && ctx.Err() == nil {
+		failures, delay := m.health.Failed(shard, began, err)
+		m.reportFailure(t, failures, err)
+		m.idle(ctx, t, delay)
+		if ctx.Err() != nil {
 			return
 		}
-		start := time.Now()
-		if err = usercode.Call(attempt); time.Since(start) > maxBackoff {
-			backoff.Reset()
-			n = 0
-		}
+		began = time.Now()
+		err = usercode.Call(func() error { return m.work(ctx, shard, t) })
 	}
-	m.idle(ctx, t, math.MaxInt64)
+	if errors.Is(err, usercode.ErrPanicked) {
+		m.reportFailure(t, 1, err)
+	}
+	if ctx.Err() == nil {
+		m.health.Succeeded(shard)
+		m.idle(ctx, t, math.MaxInt64)
+	}
+}
+
+func (m *Member) reportFailure(t *ownership.Tenure, attempt int, err error) {
+	e := ownership.TroubleEvent{Resource: t.Resource(), Owner: t.Owner(), Attempt: attempt, Err: err}
+	ownership.Each(m.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
 }
 
 // idle sleeps for d or until ctx ends. It reports progress, so that the watchdog does not take the pause for stuck work.

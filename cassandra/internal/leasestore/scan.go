@@ -15,9 +15,9 @@ func (s *Store) selectAll(table string, columns []string) cqlclient.Statement {
 	return cqlclient.Build(qb.Select(cqlclient.Quote(s.keyspace) + "." + table).Columns(columns...)).Bind(nil)
 }
 
-// ScanGrants visits each grant of OwnershipTable with its bucket's counter, until visit returns an error.
+// ScanGrants visits each grant with its bucket's counter, until visit returns an error.
 func (s *Store) ScanGrants(ctx context.Context, timeout time.Duration, visit func(lease.Grant, ownership.Token) error) error {
-	for r, err := range cqlclient.Scan(ctx, s.client, timeout, (*grantRow).destinations, s.selectAll(OwnershipTable, ownershipMeta.Columns)) {
+	for r, err := range cqlclient.Scan(ctx, s.client, timeout, (*grantRow).destinations, s.selectAll(s.grantTable, ownershipMeta.Columns)) {
 		if err != nil {
 			return storeError(err)
 		}

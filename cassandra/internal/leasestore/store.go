@@ -11,11 +11,12 @@ import (
 
 // Store implements [lease.Store]. Every change is one lightweight transaction, sent once.
 type Store struct {
-	client   *cqlclient.Client
-	keyspace string
-	buckets  Buckets
-	stmts    statements
-	hints    hintStatements
+	client     *cqlclient.Client
+	keyspace   string
+	grantTable string
+	buckets    Buckets
+	stmts      statements
+	hints      hintStatements
 	// keepsRows makes a release leave a free marker. smallBuckets makes a read fetch the whole bucket.
 	keepsRows, smallBuckets bool
 }
@@ -39,7 +40,7 @@ const (
 func New(c *cqlclient.Client, keyspace string, buckets Buckets) *Store {
 	return &Store{
 		client: c, keyspace: keyspace, buckets: buckets, stmts: newStatements(keyspace, OwnershipTable), hints: newHintStatements(keyspace),
-		keepsRows: !buckets.perResource(), smallBuckets: buckets.perResource(),
+		keepsRows: !buckets.perResource(), smallBuckets: buckets.perResource(), grantTable: OwnershipTable,
 	}
 }
 
@@ -47,6 +48,7 @@ func New(c *cqlclient.Client, keyspace string, buckets Buckets) *Store {
 func NewForShards(c *cqlclient.Client, keyspace string) *Store {
 	s := New(c, keyspace, 0)
 	s.stmts, s.keepsRows = newStatements(keyspace, ShardTable), true
+	s.grantTable = ShardTable
 	return s
 }
 

@@ -23,6 +23,8 @@ import (
 type Store interface {
 	lease.Store
 	hint.Store
+	// ScanGrants visits each grant with its bucket's counter. timeout bounds each request.
+	ScanGrants(ctx context.Context, timeout time.Duration, visit func(lease.Grant, ownership.Token) error) error
 }
 
 type backend struct {

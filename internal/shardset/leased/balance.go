@@ -8,6 +8,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/shardset/plan"
+	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -22,6 +23,10 @@ type balancer struct {
 	wantedAt              time.Time // when the wanted shards last changed
 	progressAt            time.Time // when this member last had no shard waiting for a receiver
 	skipHandshake         bool
+
+	known     []ownership.Owner // all members
+	receivers map[ownership.Owner]receiverWatch
+	beatAt    time.Time
 }
 
 func newBalancer(m *member) *balancer {
@@ -34,6 +39,7 @@ type round struct {
 	want    []int // shards that other members will release
 	blocked error // why an unowned shard cannot be claimed
 	giving  bool  // a receiver is expected to ask for a shard soon
+	drained bool  // the member is draining and holds nothing
 }
 
 func (b *balancer) run(ctx context.Context) {
@@ -45,6 +51,9 @@ func (b *balancer) run(ctx context.Context) {
 			b.claimUnowned(ctx, r)
 		}
 		b.publish()
+		if r.drained && !wake.IsClosed(b.drained) && b.publisher.Flush(ctx) == nil {
+			b.markDrained()
+		}
 		b.pause(ctx, r, len(s.members))
 		err := b.refresh(ctx, b.member)
 		if ctx.Err() != nil {
@@ -74,23 +83,13 @@ func (b *balancer) pause(ctx context.Context, r round, members int) {
 	} else if untilSettled := time.Until(b.settleAt); untilSettled > 0 {
 		idle = min(idle, untilSettled)
 	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(idle):
-	case <-b.wake:
-		_ = retry.Sleep(ctx, b.activePoll(0)/2) // changes come in bursts
-	}
+	b.awaitPoll(ctx, idle, b.wake)
 }
 
 // settled reports whether a rebalance may run. Continuous changes of the membership postpone it by at most five times
 // settleTime.
 func (b *balancer) settled(s *snapshot) bool {
-	var peers []ownership.Owner
-	for i, r := range s.records {
-		if !r.Draining {
-			peers = append(peers, s.members[i])
-		}
-	}
+	peers := s.takers()
 	now, settle := time.Now(), b.settleTime(len(s.members))
 	if !slices.Equal(peers, b.peers) {
 		if !now.Before(b.settleAt) {
@@ -104,13 +103,21 @@ func (b *balancer) settled(s *snapshot) bool {
 // decide picks this member's next moves, and starts the outgoing ones.
 func (b *balancer) decide(s *snapshot) (r round) {
 	self, settled := slices.Index(s.members, b.Self()), b.settled(s)
+	var due []plan.Move
+	for _, move := range b.planFor(s).Moves {
+		if move.From == plan.None || settled || s.records[move.From].Draining {
+			due = append(due, move)
+		}
+	}
+	b.watchReceivers(s, due)
+	b.noticeNewMembers(s)
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.obey(s)
+	b.beat(s, slices.ContainsFunc(due, func(move plan.Move) bool { return move.To == self }))
 	var outgoing []plan.Move
-	for _, move := range s.plan.Moves {
-		due := move.From == plan.None || settled || s.records[move.From].Draining
+	for _, move := range due {
 		switch {
-		case !due:
 		case move.From == self:
 			outgoing = append(outgoing, move)
 		case move.To != self || b.record.Draining:
@@ -118,6 +125,7 @@ func (b *balancer) decide(s *snapshot) (r round) {
 			if move.From == plan.None {
 				r.blocked = fmt.Errorf("claiming %s again: %w", b.set.resource(move.Shard), ownership.ErrDraining)
 			}
+		case !b.health.MayClaim(move.Shard):
 		case move.From == plan.None:
 			r.claim = append(r.claim, move.Shard)
 		case len(r.want) < b.maxMoves:
@@ -131,9 +139,7 @@ func (b *balancer) decide(s *snapshot) (r round) {
 		b.record.Wants, b.wantedAt = r.want, time.Now()
 	}
 	r.giving = b.give(s, outgoing)
-	if b.record.Draining && len(b.running) == 0 {
-		b.markDrained()
-	}
+	r.drained = b.record.Draining && !slices.ContainsFunc(b.tokens, ownership.Token.Valid)
 	return r
 }
 

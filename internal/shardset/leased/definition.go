@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/retry"
@@ -74,6 +75,17 @@ func (b *backend) readSet(ctx context.Context, name string) (set, error) {
 		return s, ownership.Invalid("the stored definition", fmt.Sprintf("%.60q", row.Owner), fmt.Sprintf("must have format %d", format), "upgrade Tenure")
 	}
 	return s, nil
+}
+
+// Sets implements shardset.Lister. Only a definition has a resource name without a slash.
+func (b *backend) Sets(ctx context.Context) (names []string, _ error) {
+	err := b.store.ScanGrants(ctx, b.cfg.Timing.RequestTimeout, func(g lease.Grant, _ ownership.Token) error {
+		if !strings.Contains(g.Resource, "/") {
+			names = append(names, g.Resource)
+		}
+		return nil
+	})
+	return names, err
 }
 
 // define stores the definition if it is missing, and otherwise checks it.

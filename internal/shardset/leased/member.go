@@ -3,12 +3,17 @@ package leased
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"reflect"
 	"sync"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/hint"
+	"github.com/tenure-go/tenure/internal/probation"
 	"github.com/tenure-go/tenure/internal/shardset"
+	"github.com/tenure-go/tenure/internal/shardset/health"
+	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
@@ -20,7 +25,9 @@ type member struct {
 	maxMoves  int
 	own       *lease.Ownership
 	publisher *hint.Publisher
-	wake      chan struct{} // starts the next round of the balancer early
+	health    *health.Tracker
+	probation *probation.Probation
+	wake      wake.Signal // starts the next round of the balancer early
 	workers   sync.WaitGroup
 
 	stopBalancer, stopPublisher func()
@@ -33,6 +40,7 @@ type member struct {
 	running     map[int]*worker
 	suspects    int // tenures in state Suspect
 	pausedUntil time.Time
+	onProbation bool
 	left        bool
 
 	drained     chan struct{} // closed when a draining member owns nothing
@@ -43,11 +51,12 @@ func defaultMaxMoves(size int) int { return max(8, min(size/32, maxBucketSize)) 
 
 func (b *backend) Join(ctx context.Context, spec shardset.Spec, serve shardset.Serve) (shardset.Membership, error) {
 	m := &member{
-		view:  view{backend: b, set: set{spec.Name, spec.Size}},
-		serve: serve, maxMoves: cmp.Or(spec.MaxMoves, defaultMaxMoves(spec.Size)),
+		view:   view{backend: b, set: set{spec.Name, spec.Size}, demand: demand{signal: wake.NewSignal()}},
+		health: spec.Health,
+		serve:  serve, maxMoves: cmp.Or(spec.MaxMoves, defaultMaxMoves(spec.Size)),
 		record: record{Format: format, Address: spec.Address, Weight: cmp.Or(spec.Weight, 1), Cap: min(cmp.Or(spec.MaxShards, spec.Size), spec.Size)},
 		tokens: make([]ownership.Token, spec.Size), running: map[int]*worker{},
-		wake: make(chan struct{}, 1), drained: make(chan struct{}),
+		wake: wake.NewSignal(), drained: make(chan struct{}),
 	}
 	m.markDrained = sync.OnceFunc(func() { close(m.drained) })
 	cfg := b.cfg
@@ -57,6 +66,10 @@ func (b *backend) Join(ctx context.Context, spec shardset.Spec, serve shardset.S
 		return nil, err
 	}
 	if err := b.retryAtStart(ctx, func(ctx context.Context) error { return b.define(ctx, m.set) }); err != nil {
+		return nil, err
+	}
+
+	if err := b.retryAtStart(ctx, m.beginProbation); err != nil {
 		return nil, err
 	}
 
@@ -72,8 +85,25 @@ func (b *backend) Join(ctx context.Context, spec shardset.Spec, serve shardset.S
 		m.leave(ctx)
 		return nil, err
 	}
-	m.stopBalancer = background(newBalancer(m).run)
+	m.stopBalancer = background(func(ctx context.Context) {
+		var loops sync.WaitGroup
+		loops.Go(func() { m.probation.Run(ctx) })
+		loops.Go(func() { m.followHealth(ctx) })
+		newBalancer(m).run(ctx)
+		loops.Wait()
+	})
 	return m, nil
+}
+
+// followHealth runs the tracker, and wakes the balancer when the report changes.
+func (m *member) followHealth(ctx context.Context) {
+	last := m.health.Report()
+	m.health.Run(ctx, func() {
+		if report := m.health.Report(); !reflect.DeepEqual(report, last) {
+			last = report
+			m.wake.Notify()
+		}
+	})
 }
 
 func (m *member) Self() ownership.Owner { return m.own.Owner() }
@@ -86,6 +116,9 @@ func (m *member) encodeRecord() string {
 	}
 	r := m.record
 	r.Holds, r.Paused = runsOf(m.tokens), m.suspects > 0 || time.Now().Before(m.pausedUntil)
+	r.Health = m.health.Report()
+	r.Health.Probation = m.onProbation && !r.Draining
+	r.Draining = r.Draining || m.onProbation
 	return r.encode()
 }
 
@@ -94,21 +127,26 @@ func (m *member) update(change func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	change()
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	m.wake.Notify()
 }
 
-func (m *member) Drain(ctx context.Context) error {
+func (m *member) Drain() <-chan struct{} {
 	m.update(func() { m.record.Draining = true })
-	select {
-	case <-m.drained:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("%w: %w", ownership.ErrDraining, context.Cause(ctx))
-	}
+	return m.drained
 }
+
+// DrainError can fail only after Close, because the balancer finishes a drain when the releases are stored.
+func (m *member) DrainError() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.left && errors.Is(m.closeErr, ownership.ErrUnknown) {
+		return m.closeErr
+	}
+	return nil
+}
+
+// RouteDelay covers the longest interval between reads, which Jitter puts at 1.5 times the mean.
+func (m *member) RouteDelay() time.Duration { return 2 * m.idlePoll(len(m.latest.Load().members)) }
 
 func (m *member) Close(ctx context.Context) error {
 	m.closeOnce.Do(func() {
@@ -119,6 +157,9 @@ func (m *member) Close(ctx context.Context) error {
 		defer cancel()
 		m.closeErr = cmp.Or(m.own.Close(ctx), m.awaitWorkers(limit))
 		m.leave(ctx)
+		if m.closeErr == nil {
+			m.probation.End(ctx)
+		}
 		m.markDrained()
 	})
 	return m.closeErr

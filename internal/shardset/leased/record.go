@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 
 	"github.com/tenure-go/tenure/internal/shardset"
+	"github.com/tenure-go/tenure/internal/shardset/health"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -20,6 +21,11 @@ type record struct {
 	Holds  []run `json:"holds,omitempty"`
 	// Wants lists the shards that the member is ready to receive.
 	Wants []int `json:"wants,omitempty"`
+
+	// Earlier releases neither write nor read the remaining fields. A member on probation also sets Draining, so that they
+	// give it nothing.
+	Health health.Report `json:"health,omitzero"`
+	Beats  int           `json:"beats,omitempty"` // See silence.go.
 }
 
 // run is a range of shards held under one token: the first shard, the last shard and the token.

@@ -4,65 +4,28 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"sync/atomic"
 
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/internal/shardset/plan"
+	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
-
-// snapshot is a set's state and plan, derived from one read of its records. It is immutable.
-type snapshot struct {
-	source  map[string]string
-	members []ownership.Owner // sorted by key
-	records []record          // by member
-	owners  []int             // by shard: an index in members, or plan.None
-	tokens  []ownership.Token // by shard
-	plan    plan.Plan
-}
-
-func newSnapshot(size int, source map[string]string) *snapshot {
-	s := &snapshot{source: source, owners: slices.Repeat([]int{plan.None}, size), tokens: make([]ownership.Token, size)}
-	var candidates []plan.Member
-	for _, key := range slices.Sorted(maps.Keys(source)) {
-		r, ok := decodeRecord(source[key], size)
-		if !ok {
-			continue
-		}
-		held := 0
-		for _, run := range r.Holds {
-			for shard, token := run[0], ownership.Token(run[2]); shard <= run[1]; shard++ {
-				held++
-				if token > s.tokens[shard] { // the previous owner's record may still list the shard
-					s.owners[shard], s.tokens[shard] = len(s.members), token
-				}
-			}
-		}
-		candidate := plan.Member{Weight: r.Weight, Cap: r.Cap}
-		if r.Draining {
-			candidate.Cap = 0
-		} else if r.Paused {
-			candidate.Cap = min(r.Cap, held)
-		}
-		s.members, s.records, candidates = append(s.members, ownership.ParseOwner(key)), append(s.records, r), append(candidates, candidate)
-	}
-	s.plan = plan.New(candidates, s.owners)
-	return s
-}
 
 // view caches the latest snapshot.
 type view struct {
 	*backend
 	set    set
 	latest atomic.Pointer[snapshot]
+	demand
 }
 
 // refresh reads the records. A member passes itself, because its own state is newer than its stored record.
 func (v *view) refresh(ctx context.Context, self *member) error {
 	ctx, cancel := v.request(ctx)
 	defer cancel()
+	defer v.readEnded()
 	source, err := v.store.Hints(ctx, v.set.scope())
 	if err != nil {
 		return fmt.Errorf("reading the members: %w", err)
@@ -91,7 +54,14 @@ func (v *view) Members() []shardset.MemberInfo {
 	s := v.latest.Load()
 	list := make([]shardset.MemberInfo, len(s.members))
 	for i, r := range s.records {
-		list[i] = shardset.MemberInfo{Owner: s.members[i], Address: r.Address, Shards: s.plan.Counts[i], Target: s.plan.Targets[i], Draining: r.Draining}
+		list[i] = shardset.MemberInfo{
+			Owner:    s.members[i],
+			Address:  r.Address,
+			Shards:   s.plan.Counts[i],
+			Target:   s.plan.Targets[i],
+			Draining: r.Draining && !r.Health.Probation,
+			Report:   r.Health,
+		}
 	}
 	return list
 }
@@ -103,13 +73,13 @@ type observer struct {
 }
 
 func (b *backend) Observe(ctx context.Context, name string) (shardset.View, error) {
-	o := &observer{view: view{backend: b}}
+	o := &observer{view: view{backend: b, demand: demand{signal: wake.NewSignal()}}}
 	err := b.retryAtStart(ctx, func(ctx context.Context) (err error) {
 		if o.set, err = b.readSet(ctx, name); err != nil {
 			return err
 		}
 		if o.set.size == 0 {
-			return ownership.Invalid("name", fmt.Sprintf("%q", name), "must name an existing shard set", "start a member first")
+			return shardset.Missing(ownership.Invalid("name", fmt.Sprintf("%q", name), "must name an existing shard set", "start a member first"))
 		}
 		return o.refresh(ctx, nil)
 	})
@@ -118,7 +88,11 @@ func (b *backend) Observe(ctx context.Context, name string) (shardset.View, erro
 	}
 	o.stop = background(func(ctx context.Context) {
 		reads := b.newFailures(name, ownership.Owner{})
-		for retry.Sleep(ctx, retry.Jitter(b.idlePoll(len(o.latest.Load().members)))) == nil {
+		for ctx.Err() == nil {
+			o.awaitPoll(ctx, retry.Jitter(b.idlePoll(len(o.latest.Load().members))), nil)
+			if ctx.Err() != nil {
+				return
+			}
 			if err := o.refresh(ctx, nil); ctx.Err() == nil {
 				reads.record(err)
 			}

@@ -22,6 +22,7 @@ func (m *member) start(t *ownership.Tenure) {
 	shard := m.set.shard(t.Resource())
 	ctx, cancel := context.WithCancelCause(context.Background())
 	w := &worker{tenure: t, cancel: cancel, done: make(chan struct{})}
+	m.health.Claimed(shard)
 	m.update(func() { m.running[shard] = w })
 	m.workers.Go(func() {
 		defer m.finish(shard, w)
@@ -40,6 +41,7 @@ func (m *member) finish(shard int, w *worker) {
 	}
 	_ = w.tenure.Release(context.Background()) // package lease retries until the session ends
 	m.update(func() {
+		m.health.Released(shard)
 		delete(m.running, shard)
 		m.tokens[shard] = 0
 	})

@@ -16,6 +16,9 @@ const None = -1
 type Member struct {
 	Weight int // at least 1
 	Cap    int // the most shards it accepts
+
+	Refuses  map[int]Refusal // by shard
+	TrialCap int             // the most running shards that it accepts during a trial; 0 outside one
 }
 
 // Move transfers a shard. From is None for an unowned shard, and To is None if every member is at its cap.
@@ -34,6 +37,10 @@ func New(members []Member, owners []int) Plan {
 		if m != None {
 			p.Counts[m]++
 		}
+	}
+	if slices.ContainsFunc(members, hasRefusals) {
+		p.planWithRefusals(members, owners)
+		return p
 	}
 	p.Targets = Targets(members, p.Counts, len(owners))
 

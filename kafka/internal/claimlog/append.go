@@ -107,6 +107,13 @@ func (l *Log) append(ctx context.Context, records ...Record) ([]*kgo.Record, err
 		key, value := r.encode()
 		list[i] = &kgo.Record{Topic: l.topic, Partition: 0, Key: key, Value: value}
 	}
+	if err := l.produce(ctx, list); err != nil {
+		return nil, err
+	}
+	return list, nil
+}
+
+func (l *Log) produce(ctx context.Context, list []*kgo.Record) error {
 	// ProduceSync ignores ctx while the dialer blocks.
 	appended := make(chan error, 1)
 	go func() { appended <- l.cl.ProduceSync(ctx, list...).FirstErr() }()
@@ -124,9 +131,9 @@ func (l *Log) append(ctx context.Context, records ...Record) ([]*kgo.Record, err
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("appending to the claims log: %w", kclient.WithACL(err, l.writeACL()))
+		return fmt.Errorf("appending to the claims log: %w", kclient.WithACL(err, l.writeACL()))
 	}
-	return list, nil
+	return nil
 }
 
 // Permanent reports whether a retry cannot help.

@@ -42,6 +42,7 @@ type Log struct {
 	err       error           // Why the reader stopped.
 	changed   chan struct{}   // Closed at the next record, or when the reader stops.
 	waiting   map[string]chan ownership.Token
+	hints     map[string]storedHint // By record key.
 
 	queues      *queueState
 	gaps        int   // How often the reader skipped offsets.

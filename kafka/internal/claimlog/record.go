@@ -79,7 +79,7 @@ type Record struct {
 	nonce      string          // base, group, mark
 	Address    string          // address
 	Session    string          // request, revocation, session
-	Key        string          // tombstone
+	Key        string          // tombstone, hint
 }
 
 // storedValue is the JSON value of every kind of record. The field order is part of the format.

@@ -1,0 +1,275 @@
+// Package probation keeps a process that restarts in a loop from taking work, which would be out of service for a TTL
+// after each crash.
+//
+//  1. While a process is young, it keeps a hint that says how long its successor must wait. The wait exceeds the
+//     process's age, so a successor that crashes at the same age gets no work. A clean exit removes the hint.
+//  2. A new process waits if it finds such a hint with its own name. It also waits for a hint of another name, if that
+//     process had itself followed a crash, because some supervisors give each restart a new name.
+//  3. A young process rewrites its hint whenever another one starts. The hint of a live process causes no wait.
+//  4. The wait ends early if no member is trusted, or if the members leave work undone. A process that was admitted
+//     early is not trusted until its wait would have ended, so a fleet that crashed together restarts together.
+//
+// Hints are advice. If they are lost, a crash loop costs time but never safety.
+package probation
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/hint"
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Durations, in units of the TTL or of maxUnit, whichever is less.
+const (
+	maxUnit      = 15 * time.Second
+	maxFirstWait = 2  // after a single crash
+	maxWait      = 20 // after repeated crashes
+	youth        = 8  // from the admission
+)
+
+// maxGrowth limits the ratio of a successor's wait to this process's.
+const maxGrowth = 4
+
+// hintTTL is longer than the longest wait and youth, and than the usual backoff of a supervisor.
+const hintTTL = 15 * time.Minute
+
+const version = 1
+
+// record is the value of a hint. Its key is the process's ownership.Owner.
+type record struct {
+	Version int   `json:"v"`
+	Wait    int64 `json:"wait"`             // of a successor, in milliseconds
+	Repeat  bool  `json:"repeat,omitempty"` // The process followed a crash under another name.
+	Early   bool  `json:"early,omitempty"`  // Rule 4.
+	Replies int   `json:"replies,omitempty"`
+}
+
+// Config describes one process and its group.
+type Config struct {
+	Store  hint.Store
+	Scope  string
+	Self   ownership.Owner
+	Timing ownership.Timing
+	// Group is called repeatedly during the wait.
+	Group func(context.Context) (Group, error)
+	// Admit is called once, by Run, when the wait ends. It is not called if there was no wait.
+	Admit func()
+	// Warn receives the reason for a wait.
+	Warn func(error)
+}
+
+// Group is the state of the other processes.
+type Group struct {
+	Members  []ownership.Owner // Those that take work. An unknown member is the zero Owner.
+	Degraded bool              // Some work does not run.
+}
+
+// Probation is the state of one process. After Begin, only Notice may be called while Run runs.
+type Probation struct {
+	cfg     Config
+	unit    time.Duration
+	started time.Time
+	noticed wake.Signal
+
+	// silent has the hints that were there at the start and have not been rewritten since.
+	silent  map[ownership.Owner]record
+	latest  map[ownership.Owner]record
+	removed bool // The predecessors' hints have been removed.
+
+	admittedAt    time.Time // zero during the wait
+	degradedSince time.Time
+	replies       int
+	stored        record // the last write that succeeded
+	dirty         bool   // The store may have a hint of this process.
+	lastVersion   int64
+}
+
+// Begin reads the hints of the other processes. Call it before they can see this one, and then call Run.
+func Begin(ctx context.Context, cfg Config) (*Probation, error) {
+	p := &Probation{cfg: cfg, unit: min(cfg.Timing.TTL, maxUnit), started: time.Now(), noticed: wake.NewSignal()}
+	var err error
+	if p.silent, err = p.read(ctx); err != nil {
+		return nil, fmt.Errorf("reading the recent restarts: %w", err)
+	}
+	if p.wait() == 0 {
+		p.admittedAt = p.started
+	}
+	return p, nil
+}
+
+// Waits reports whether the process must wait for Config.Admit. Call it before Run.
+func (p *Probation) Waits() bool { return p.admittedAt.IsZero() }
+
+// Notice tells p that another process has started.
+func (p *Probation) Notice() { p.noticed.Notify() }
+
+// Run applies the rules until ctx ends or the process is no longer young. It retries failed requests without reporting
+// them, because the process's other requests report an outage.
+func (p *Probation) Run(ctx context.Context) {
+	for p.Waits() || time.Since(p.admittedAt) < youth*p.unit || !p.End(ctx) {
+		p.step(ctx)
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(min(max(p.age()/4, p.unit/150), p.unit/15)):
+		case <-p.noticed:
+			p.replies++
+			_ = retry.Sleep(ctx, p.unit/150) // One reply serves the processes that start together.
+		}
+	}
+}
+
+// End removes the process's hint, and reports whether it is gone. Call it after a clean exit, when Run has returned.
+func (p *Probation) End(ctx context.Context) bool {
+	if p.dirty && p.put(ctx, p.cfg.Self, "") == nil {
+		p.dirty = false
+	}
+	return !p.dirty
+}
+
+func (p *Probation) age() time.Duration { return time.Since(p.started) }
+
+// replyTime is how long a live process usually needs to rewrite its hint.
+func (p *Probation) replyTime() time.Duration { return p.unit / 5 }
+
+func (p *Probation) step(ctx context.Context) {
+	p.publish(ctx)
+	if len(p.silent) > 0 && (p.Waits() || !p.removed) {
+		p.checkReplies(ctx)
+	}
+	if p.Waits() && (p.age() >= p.wait() || p.needed(ctx)) {
+		p.admittedAt = time.Now()
+		p.publish(ctx)
+		p.cfg.Admit()
+	}
+}
+
+// precedes reports whether rule 2 applies to a silent process.
+func (p *Probation) precedes(owner ownership.Owner) bool {
+	return owner.Name == p.cfg.Self.Name || p.silent[owner].Repeat
+}
+
+// wait returns the length of this process's wait.
+func (p *Probation) wait() (wait time.Duration) {
+	for owner, r := range p.silent {
+		if p.precedes(owner) {
+			wait = max(wait, time.Duration(r.Wait)*time.Millisecond)
+		}
+	}
+	return min(wait, maxWait*p.unit)
+}
+
+// successorWait applies rule 1. It doubles well before the process reaches that age.
+func (p *Probation) successorWait() time.Duration {
+	inherited := p.wait()
+	limit := min(max(maxGrowth*inherited, maxFirstWait*p.unit), maxWait*p.unit)
+	wait := max(inherited, p.unit)
+	for wait < limit && 2*wait <= 3*p.age() {
+		wait *= 2
+	}
+	return min(wait, limit)
+}
+
+func (p *Probation) publish(ctx context.Context) {
+	r := record{
+		Version: version,
+		Wait:    p.successorWait().Milliseconds(),
+		Repeat:  p.followsAnotherName(),
+		Early:   !p.Waits() && p.age() < p.wait(),
+		Replies: p.replies,
+	}
+	if r == p.stored {
+		return
+	}
+	value, _ := json.Marshal(r) // Numbers cannot fail.
+	p.dirty = true
+	if p.put(ctx, p.cfg.Self, string(value)) == nil {
+		p.stored = r
+	}
+}
+
+// followsAnotherName reports whether some process is silent, and none of them has this process's name.
+func (p *Probation) followsAnotherName() bool {
+	for owner := range p.silent {
+		if owner.Name == p.cfg.Self.Name {
+			return false
+		}
+	}
+	return len(p.silent) > 0
+}
+
+// checkReplies applies rule 3. After replyTime it removes the predecessors' hints, which this process's hint replaces.
+func (p *Probation) checkReplies(ctx context.Context) {
+	late := p.age() >= p.replyTime()
+	latest, err := p.read(ctx)
+	if err != nil {
+		return
+	}
+	p.latest = latest
+	for owner, first := range p.silent {
+		// A hint that disappears early shows a clean exit. Later, this process removes hints itself.
+		if now, found := latest[owner]; now != first && (found || !late) {
+			delete(p.silent, owner)
+		}
+	}
+	if !late || p.removed || p.stored == (record{}) {
+		return
+	}
+	p.removed = true
+	for owner := range p.silent {
+		if p.precedes(owner) {
+			_ = p.put(ctx, owner, "") // Otherwise it expires.
+		}
+	}
+	if p.Waits() && p.wait() > 0 {
+		p.cfg.Warn(fmt.Errorf("an earlier process crashed soon after its start, so this one takes no work for %v, unless it is needed", p.wait()))
+	}
+}
+
+// needed applies rule 4.
+func (p *Probation) needed(ctx context.Context) bool {
+	group, err := p.cfg.Group(ctx)
+	if err != nil {
+		return false
+	}
+	if !group.Degraded {
+		p.degradedSince = time.Time{}
+	} else if p.degradedSince.IsZero() {
+		p.degradedSince = time.Now()
+	}
+	if group.Degraded && time.Since(p.degradedSince) > 3*p.cfg.Timing.TTL/2 { // The predecessor's work is out for a TTL.
+		return true
+	}
+	return !slices.ContainsFunc(group.Members, func(member ownership.Owner) bool {
+		_, silent := p.silent[member]
+		dead := silent && p.removed
+		return !dead && !p.latest[member].Early
+	})
+}
+
+func (p *Probation) read(ctx context.Context) (map[ownership.Owner]record, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.cfg.Timing.RequestTimeout)
+	defer cancel()
+	values, err := p.cfg.Store.Hints(ctx, p.cfg.Scope)
+	records := map[ownership.Owner]record{}
+	for key, value := range values {
+		var r record
+		if json.Unmarshal([]byte(value), &r) == nil && r.Version == version {
+			records[ownership.ParseOwner(key)] = r
+		}
+	}
+	return records, err
+}
+
+func (p *Probation) put(ctx context.Context, owner ownership.Owner, value string) error {
+	ctx, cancel := context.WithTimeout(ctx, p.cfg.Timing.RequestTimeout)
+	defer cancel()
+	p.lastVersion = max(p.lastVersion+1, time.Now().UnixMicro())
+	return p.cfg.Store.PutHint(ctx, hint.Hint{Scope: p.cfg.Scope, Key: owner.String(), Value: value, Version: p.lastVersion, TTL: hintTTL})
+}

@@ -1,0 +1,152 @@
+package health
+
+import (
+	"errors"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// The events of one tenure arrive in this order. Work begins again if a Suspect tenure is confirmed, and it is attempted
+// again after a failure.
+//
+//	Claimed → Began → [Loading] → Started → Failed or Succeeded → Cancelled → Returned → Released
+
+// update applies an event to a shard's entry.
+func (t *Tracker) update(shard int, apply func(e *entry, now time.Time)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.shards[shard]
+	if e == nil {
+		e = &entry{backoff: retry.Backoff{Min: 100 * time.Millisecond, Max: 30 * time.Second}}
+		t.shards[shard] = e
+	}
+	apply(e, time.Now())
+	t.report = nil
+	t.changed.Notify()
+}
+
+// Claimed records a new tenure. The backend calls it before it starts the goroutine of the work.
+func (t *Tracker) Claimed(shard int) {
+	t.update(shard, func(e *entry, now time.Time) {
+		e.tenures++
+		e.avoidUntil = time.Time{}
+		if t.trialCap > 0 && t.trialClaims == 0 {
+			t.trialUntil = now.Add(t.trial)
+		}
+		t.trialClaims++
+	})
+}
+
+// Released records that the work of a tenure will not begin again. The backend calls it.
+func (t *Tracker) Released(shard int) {
+	t.update(shard, func(e *entry, now time.Time) {
+		e.tenures--
+		if !e.refused {
+			e.recover()
+		}
+		if e.moving {
+			e.moving = false
+			e.blockedUntil = now.Add(t.move)
+			e.avoidUntil = now.Add(t.maxPeriod)
+		}
+	})
+}
+
+// Move records an operator's request to give a shard to another member. The backend calls it.
+func (t *Tracker) Move(shard int) {
+	t.update(shard, func(e *entry, _ time.Time) { e.moving = e.tenures > 0 })
+}
+
+// Began records that the tenure is Held and its work runs.
+func (t *Tracker) Began(shard int) {
+	t.update(shard, func(e *entry, _ time.Time) { e.working = true })
+}
+
+// Loading records that the work loads its state.
+func (t *Tracker) Loading(shard int) {
+	t.update(shard, func(e *entry, _ time.Time) { e.loading = true })
+}
+
+// Started records that an attempt has its state, if it needs any.
+func (t *Tracker) Started(shard int) {
+	t.update(shard, func(e *entry, now time.Time) {
+		e.loading = false
+		if e.failures > 0 {
+			e.recoverAt = now.Add(e.recovery)
+		}
+	})
+}
+
+// Succeeded records that the work is complete and can no longer fail.
+func (t *Tracker) Succeeded(shard int) {
+	t.update(shard, func(e *entry, _ time.Time) { e.recover() })
+}
+
+// Failed records an attempt that began at the given time. It returns the number of consecutive failures, and the delay
+// before the next attempt.
+func (t *Tracker) Failed(shard int, began time.Time, err error) (failures int, delay time.Duration) {
+	t.update(shard, func(e *entry, now time.Time) {
+		t.fail(e, began, now, err)
+		if e.failures > 1 && (now.Sub(e.failingSince) >= t.patience || t.trialCap > 0) {
+			t.refuse(e, now)
+		}
+		failures = e.failures
+		delay = e.backoff.Next()
+	})
+	return failures, delay
+}
+
+// Abandoned records that the work has stalled or released its tenure, so that it cannot be attempted again without a
+// new claim. It returns the number of consecutive failures.
+func (t *Tracker) Abandoned(shard int, began time.Time, err error) (failures int) {
+	t.update(shard, func(e *entry, now time.Time) {
+		t.fail(e, began, now, err)
+		t.refuse(e, now)
+		if errors.Is(err, ownership.ErrStalled) {
+			t.stall(e)
+		}
+		e.claimAt = now.Add(time.Second + e.backoff.Next())
+		failures = e.failures
+	})
+	return failures
+}
+
+func (t *Tracker) fail(e *entry, began, now time.Time, err error) {
+	if e.failures == 0 {
+		e.failingSince = began
+	}
+	e.failures++
+	e.err = errorText(err)
+	e.loading = false
+	e.recoverAt = time.Time{}
+	e.recovery = min(max(2*now.Sub(began), t.minRecovery), t.maxRecovery)
+}
+
+func (t *Tracker) stall(e *entry) {
+	e.stalled = true
+	t.stopped.Notify()
+}
+
+// Cancelled records that the work must return.
+func (t *Tracker) Cancelled(shard int) {
+	t.update(shard, func(e *entry, now time.Time) {
+		e.recoverAt = time.Time{}
+		if !e.stalled {
+			e.stallAt = now.Add(t.stop)
+		}
+	})
+}
+
+// Returned records that the work and its requests have returned.
+func (t *Tracker) Returned(shard int) {
+	t.update(shard, func(e *entry, _ time.Time) {
+		e.working = false
+		e.loading = false
+		e.stalled = false
+		e.stallAt = time.Time{}
+		e.recoverAt = time.Time{}
+		t.stopped.Notify()
+	})
+}

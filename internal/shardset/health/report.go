@@ -1,0 +1,126 @@
+// Package health tracks which shards run on a member, and decides which shards the member refuses. Package shard tells a
+// [Tracker] what the work does. The backends publish its [Report], and plan with the reports of all members.
+package health
+
+import (
+	"fmt"
+	"iter"
+	"strings"
+
+	"github.com/tenure-go/tenure/internal/shardset/plan"
+)
+
+// State is what a shard's work does on one member. The values are stored.
+type State string
+
+const (
+	Starting State = "starting"
+	Running  State = "running"
+	Failing  State = "failing"
+	Stalled  State = "stalled"
+)
+
+// version is the version of a stored Report.
+const version = 1
+
+// Report is what a member publishes about its work, as JSON. It omits the shards that run normally.
+type Report struct {
+	Version   int     `json:"v"`
+	Groups    []Group `json:"groups,omitempty"`
+	TrialCap  int     `json:"trialCap,omitempty"` // See plan.Member.
+	Probation bool    `json:"probation,omitempty"`
+}
+
+// Group lists the shards that have the same Condition.
+type Group struct {
+	Condition
+	Shards [][2]int `json:"shards"` // Ranges: the first and the last shard.
+}
+
+// Condition is a member's relation to one shard.
+type Condition struct {
+	State   State        `json:"state,omitempty"`
+	Refusal plan.Refusal `json:"refusal,omitempty"`
+	Error   string       `json:"error,omitempty"`
+}
+
+// Limits of a Report, which every member reads often.
+const (
+	maxErrors     = 32  // distinct texts
+	maxErrorRunes = 200 // of one text
+)
+
+// errorText returns the start of the first line of err. A panic's stack follows that line.
+func errorText(err error) string {
+	line, _, _ := strings.Cut(err.Error(), "\n")
+	return fmt.Sprintf("%.*s", maxErrorRunes, strings.ToValidUTF8(line, "?"))
+}
+
+// newReport groups conditions, which are in the order of their shards.
+func newReport(conditions iter.Seq2[int, Condition]) Report {
+	r := Report{Version: version}
+	groups := map[Condition]int{}
+	texts := map[string]bool{}
+	for shard, c := range conditions {
+		if c.Error != "" && !texts[c.Error] && len(texts) == maxErrors {
+			c.Error = "see the member's log"
+		} else if c.Error != "" {
+			texts[c.Error] = true
+		}
+		i, known := groups[c]
+		if !known {
+			i = len(r.Groups)
+			groups[c] = i
+			r.Groups = append(r.Groups, Group{Condition: c})
+		}
+		r.Groups[i].add(shard)
+	}
+	return r
+}
+
+func (g *Group) add(shard int) {
+	if n := len(g.Shards); n > 0 && g.Shards[n-1][1] == shard-1 {
+		g.Shards[n-1][1] = shard
+		return
+	}
+	g.Shards = append(g.Shards, [2]int{shard, shard})
+}
+
+// Known reports whether this release can read r. The zero Report stands for a member of an earlier release.
+func (r Report) Known() bool { return r.Version == version }
+
+// Normal reports whether r has nothing to tell.
+func (r Report) Normal() bool { return len(r.Groups) == 0 && r.TrialCap == 0 && !r.Probation }
+
+// Conditions yields the listed shards of a set of the given size.
+func (r Report) Conditions(size int) iter.Seq2[int, Condition] {
+	return func(yield func(int, Condition) bool) {
+		if !r.Known() {
+			return
+		}
+		for _, g := range r.Groups {
+			for _, shards := range g.Shards {
+				for shard := max(shards[0], 0); shard <= min(shards[1], size-1); shard++ {
+					if !yield(shard, g.Condition) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
+// Candidate adds the report's refusals to a planner's member.
+func (r Report) Candidate(m plan.Member, size int) plan.Member {
+	m.TrialCap = max(r.TrialCap, 0)
+	for shard, c := range r.Conditions(size) {
+		if c.Refusal <= plan.Accepted {
+			continue
+		}
+		if m.Refuses == nil {
+			m.Refuses = map[int]plan.Refusal{}
+		}
+		m.Refuses[shard] = min(c.Refusal, plan.Blocked)
+	}
+	return m
+}

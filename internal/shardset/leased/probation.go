@@ -1,0 +1,47 @@
+package leased
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tenure-go/tenure/internal/probation"
+	"github.com/tenure-go/tenure/internal/shardset"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// beginProbation must precede the member's first record, to which the others reply.
+func (m *member) beginProbation(ctx context.Context) (err error) {
+	m.probation, err = probation.Begin(ctx, probation.Config{
+		Store:  m.store,
+		Scope:  "restarts/" + m.set.name,
+		Self:   m.Self(),
+		Timing: m.cfg.Timing,
+		Group:  m.group,
+		Admit:  func() { m.update(func() { m.onProbation = false }) },
+		Warn:   m.newFailures(m.set.name, m.Self()).record,
+	})
+	if err == nil {
+		m.onProbation = m.probation.Waits()
+	}
+	return err
+}
+
+func (m *member) group(context.Context) (probation.Group, error) {
+	s := m.latest.Load()
+	return probation.Group{Members: s.takers(), Degraded: shardset.Degraded(m)}, nil
+}
+
+// noticeNewMembers tells the probation when a member has appeared.
+func (b *balancer) noticeNewMembers(s *snapshot) {
+	if slices.Equal(s.members, b.known) {
+		return
+	}
+	known := map[ownership.Owner]bool{}
+	for _, member := range b.known {
+		known[member] = true
+	}
+	if b.known != nil && slices.ContainsFunc(s.members, func(member ownership.Owner) bool { return !known[member] }) {
+		b.probation.Notice()
+	}
+	b.known = s.members
+}

@@ -1,0 +1,101 @@
+package claimlog
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/hint"
+)
+
+// The log also stores hints, which affect no token. Earlier releases skip their keys as foreign.
+//
+//	hint/<scope>/<key>   {"v":1,"expires":…,"value":…}
+//
+// A scope has no slash. "expires" is in Unix milliseconds, by the writer's clock. A tombstone removes a hint, and every
+// writer removes some expired ones, so that the keys of crashed processes do not accumulate.
+const (
+	hintPrefix  = "hint/"
+	hintVersion = 1
+	maxSwept    = 100 // expired hints that one write removes
+)
+
+type storedHint struct {
+	Version int    `json:"v"`
+	Expires int64  `json:"expires"`
+	Value   string `json:"value"`
+}
+
+func (h storedHint) expired() bool { return time.Now().UnixMilli() >= h.Expires }
+
+var _ hint.Store = (*Log)(nil)
+
+// HintScope returns the scope of a hint's record, or "" for another record.
+func (c Change) HintScope() string {
+	name, isHint := strings.CutPrefix(c.Key, hintPrefix)
+	if !isHint {
+		return ""
+	}
+	scope, _, _ := strings.Cut(name, "/")
+	return scope
+}
+
+// applyHint applies a foreign record if it is a hint. The caller holds mu.
+func (l *Log) applyHint(c *Change, key string, value []byte) {
+	if !strings.HasPrefix(key, hintPrefix) {
+		return
+	}
+	c.Key = key
+	var h storedHint
+	if json.Unmarshal(value, &h) != nil || h.Version != hintVersion {
+		delete(l.hints, key)
+		return
+	}
+	_, known := l.hints[key]
+	c.NewHint = !known
+	l.hints[key] = h
+}
+
+// Hints implements [hint.Store], from the records read so far.
+func (l *Log) Hints(_ context.Context, scope string) (map[string]string, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	prefix := hintPrefix + scope + "/"
+	values := map[string]string{}
+	for key, h := range l.hints {
+		if name, found := strings.CutPrefix(key, prefix); found && !h.expired() {
+			values[name] = h.Value
+		}
+	}
+	return values, nil
+}
+
+// PutHint implements [hint.Store]. An empty value removes the hint. The log orders the writes, so h.Version is unused.
+func (l *Log) PutHint(ctx context.Context, h hint.Hint) error {
+	records := l.expiredHints()
+	record := &kgo.Record{Topic: l.topic, Key: []byte(hintPrefix + h.Scope + "/" + h.Key)}
+	records = append(records, record)
+	if h.Value != "" {
+		record.Value, _ = json.Marshal(storedHint{hintVersion, time.Now().Add(h.TTL).UnixMilli(), h.Value}) // It cannot fail.
+	} else {
+		// Compaction removes tombstones. A reader that cannot append needs a record at the end of the log; see Sync.
+		key, value := Record{Kind: kindMark, nonce: newNonce()}.encode()
+		records = append(records, &kgo.Record{Topic: l.topic, Key: key, Value: value})
+	}
+	return l.produce(ctx, records)
+}
+
+// expiredHints returns tombstones.
+func (l *Log) expiredHints() (records []*kgo.Record) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for key, h := range l.hints {
+		if h.expired() && len(records) < maxSwept {
+			records = append(records, &kgo.Record{Topic: l.topic, Key: []byte(key)})
+		}
+	}
+	return records
+}

@@ -1,0 +1,75 @@
+package kafka
+
+import (
+	"context"
+
+	"github.com/tenure-go/tenure/internal/hint"
+	"github.com/tenure-go/tenure/internal/probation"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// A process on probation does not join the group. A member that crashes delays every rebalance until its session expires,
+// even if it owns nothing.
+
+// restartScope is the scope of the probation's hints in the claims log.
+const restartScope = "restart"
+
+// beginProbation reads the open log and sends no request.
+func (o *Ownership) beginProbation(ctx context.Context) (err error) {
+	p, err := probation.Begin(ctx, probation.Config{
+		Store:  logHints{o},
+		Scope:  restartScope,
+		Self:   o.owner,
+		Timing: o.timing,
+		Group:  o.describeForProbation,
+		Admit:  o.admit,
+		Warn: func(err error) {
+			o.reportTrouble(ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: 1, Err: err})
+		},
+	})
+	if err != nil {
+		return err
+	}
+	o.onProbation.Store(p.Waits())
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.probation = p
+	return nil
+}
+
+// admit joins the group: kgo joins as soon as it has a topic to consume.
+func (o *Ownership) admit() {
+	o.onProbation.Store(false)
+	o.cl.AddConsumeTopics(o.cfg.Topics...)
+}
+
+func (o *Ownership) describeForProbation(ctx context.Context) (probation.Group, error) {
+	described, err := describeGroup(ctx, o.cl, &o.cfg)
+	group := probation.Group{Degraded: o.callbacks.degraded != nil && o.callbacks.degraded()}
+	for _, m := range described.members {
+		group.Members = append(group.Members, ownership.ParseOwner(m.Owner))
+	}
+	if described.hidden {
+		group.Members = append(group.Members, ownership.Owner{})
+	}
+	return group, err
+}
+
+// logHints is the hints of the current claims log.
+type logHints struct{ o *Ownership }
+
+func (s logHints) PutHint(ctx context.Context, h hint.Hint) error {
+	log, err := s.o.currentLog()
+	if err != nil {
+		return err
+	}
+	return log.PutHint(ctx, h)
+}
+
+func (s logHints) Hints(ctx context.Context, scope string) (map[string]string, error) {
+	log, err := s.o.currentLog()
+	if err != nil {
+		return nil, err
+	}
+	return log.Hints(ctx, scope)
+}

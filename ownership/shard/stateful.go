@@ -1,0 +1,164 @@
+package shard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/usercode"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Lifecycle has the functions of a shard whose requests need state. A state belongs to one tenure: it is loaded again
+// whenever the shard comes back to this member, and after its ownership was in doubt.
+//
+// Errors and panics of Load and Work are handled as those of a [Work] function. The next attempt starts with Load.
+type Lifecycle[S any] struct {
+	// Load returns the shard's state. It should first take over the shard's fence with t, and then read the data. ctx stays
+	// alive for as long as the state accepts requests. If Timing.Stall is set, a long Load must call t.Progress.
+	Load func(ctx context.Context, shard int, t *ownership.Tenure) (S, error)
+	// Work is optional. It runs beside the requests, and must return when ctx ends.
+	Work func(ctx context.Context, shard int, state S) error
+	// Unload is optional. It is called once for each loaded state, after its requests and Work have returned. ctx is alive
+	// while the tenure can commit, so Unload can flush during a planned move. Its error goes to OnTrouble.
+	Unload func(ctx context.Context, shard int, state S) error
+}
+
+// ErrReload makes [Stateful.Do] discard the shard's state and load it again. Wrap it in a request's error when the state
+// may differ from the stored data, as after a write with an unknown outcome.
+var ErrReload = errors.New("the shard's state must be loaded again")
+
+// reloadDelay keeps failing requests from reloading a shard in a tight loop.
+const reloadDelay = 100 * time.Millisecond
+
+// Stateful is a [Member] whose requests receive their shard's state.
+type Stateful[S any] struct {
+	*Member
+	lifecycle Lifecycle[S]
+	states    requestTable[loaded[S]]
+}
+
+type loaded[S any] struct {
+	state   S
+	discard context.CancelCauseFunc
+}
+
+// JoinStateful is [Join] for shards that load state before they serve requests.
+func JoinStateful[S any](ctx context.Context, backend Backend, cfg Config, lifecycle Lifecycle[S]) (*Stateful[S], error) {
+	err := errors.Join(checkSet(ctx, backend, cfg.Name), cfg.validate())
+	if lifecycle.Load == nil {
+		err = errors.Join(err, ownership.Invalid("Lifecycle.Load", "nil", "must be a function", "pass the function that loads a shard's state"))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("shard.JoinStateful: %w", err)
+	}
+	m := &Stateful[S]{Member: newMember(ctx, backend), lifecycle: lifecycle}
+	m.work = m.keepLoaded
+	if err := m.join(ctx, backend, cfg); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// keepLoaded is the member's Work. A reload is not a failure, so that bad requests cannot drive a shard away.
+func (m *Stateful[S]) keepLoaded(ctx context.Context, shard int, t *ownership.Tenure) error {
+	for {
+		if err := m.serveState(ctx, shard, t); err != nil {
+			return err
+		}
+		m.idle(ctx, t, reloadDelay)
+		if ctx.Err() != nil {
+			return nil
+		}
+	}
+}
+
+// serveState loads one state and serves it until ctx ends, a request discards it, or Work fails.
+func (m *Stateful[S]) serveState(ctx context.Context, shard int, t *ownership.Tenure) error {
+	ctx, discard := context.WithCancelCause(ctx)
+	defer discard(nil)
+	m.health.Loading(shard)
+	state, err := m.lifecycle.Load(ctx, shard, t)
+	if err != nil {
+		return fmt.Errorf("loading: %w", err)
+	}
+	defer m.unload(shard, t, state)
+	m.health.Started(shard)
+	defer m.states.close(shard, m.states.open(ctx, shard, t, loaded[S]{state, discard}))
+	defer discard(nil)
+	if m.lifecycle.Work != nil {
+		err = m.lifecycle.Work(ctx, shard, state)
+	}
+	switch {
+	case ctx.Err() != nil:
+		return nil
+	case err != nil:
+		return err
+	}
+	m.health.Succeeded(shard)
+	m.idle(ctx, t, math.MaxInt64)
+	return nil
+}
+
+func (m *Stateful[S]) unload(shard int, t *ownership.Tenure, state S) {
+	if m.lifecycle.Unload == nil {
+		return
+	}
+	err := usercode.Call(func() error { return m.lifecycle.Unload(withValues{t.CommitContext(), m.values}, shard, state) })
+	if err != nil {
+		m.reportFailure(t, 1, fmt.Errorf("unloading: %w", err))
+	}
+}
+
+// Do calls f with the state of a shard that this member owns, and returns f's error. Calls for one shard run concurrently.
+// A move waits for f, for up to Timing.Drain. The context of f ends with ctx, or when the tenure can no longer commit.
+//
+// While the shard is loading, failing, moving or unowned, Do waits. Without calling f, it returns a *[NotOwnerError] once
+// another member owns the shard, and an [ErrUnavailable] if ctx ends or the member closes first.
+//
+// If f returns an [ErrReload] or panics, later requests get a newly loaded state. The panic continues in the caller.
+func (m *Stateful[S]) Do(ctx context.Context, shard int, f func(ctx context.Context, state S) error) error {
+	if err := m.checkCall(ctx, shard); err != nil {
+		return err
+	}
+	if f == nil {
+		return errNilRequest
+	}
+	s, err := m.await(ctx, shard)
+	if err != nil {
+		return err
+	}
+	return s.run(ctx, func(ctx context.Context, l loaded[S]) (err error) {
+		returned := false
+		defer func() {
+			if !returned || errors.Is(err, ErrReload) {
+				l.discard(ErrReload)
+			}
+		}()
+		err = f(ctx, l.state)
+		returned = true
+		return err
+	})
+}
+
+// await admits one request. It looks before it subscribes to changes, because a subscription makes the view poll sooner.
+func (m *Stateful[S]) await(ctx context.Context, shard int) (*openShard[loaded[S]], error) {
+	var routes, opened <-chan struct{}
+	for {
+		if s := m.states.enter(shard); s != nil {
+			return s, nil
+		}
+		if route := m.otherOwner(shard); route.Token.Valid() {
+			return nil, &NotOwnerError{Set: m.name, Shard: shard, Route: route}
+		}
+		if opened != nil {
+			if err := m.awaitChange(ctx, shard, routes, opened); err != nil {
+				return nil, err
+			}
+		}
+		routes = m.view.NextChange()
+		opened = m.states.nextOpen()
+	}
+}
