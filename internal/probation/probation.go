@@ -3,8 +3,8 @@
 //
 //  1. While a process is young, it keeps a hint that says how long its successor must wait. The wait exceeds the
 //     process's age, so a successor that crashes at the same age gets no work. A clean exit removes the hint.
-//  2. A new process waits if it finds such a hint with its own name. It also waits for a hint of another name, if that
-//     process had itself followed a crash, because some supervisors give each restart a new name.
+//  2. A new process waits if it finds such a hint with its own name. Without one, it waits for a hint of another name if
+//     that process had itself followed a crash, because some supervisors give each restart a new name.
 //  3. A young process rewrites its hint whenever another one starts. The hint of a live process causes no wait.
 //  4. The wait ends early if no member is trusted, or if the members leave work undone. A process that was admitted
 //     early is not trusted until its wait would have ended, so a fleet that crashed together restarts together.
@@ -67,7 +67,7 @@ type Config struct {
 // Group is the state of the other processes.
 type Group struct {
 	Members  []ownership.Owner // Those that take work. An unknown member is the zero Owner.
-	Degraded bool              // Some work does not run.
+	Degraded bool              // The members cannot do the work without this process.
 }
 
 // Probation is the state of one process. After Begin, only Notice may be called while Run runs.
@@ -150,17 +150,21 @@ func (p *Probation) step(ctx context.Context) {
 	}
 }
 
-// precedes reports whether rule 2 applies to a silent process.
-func (p *Probation) precedes(owner ownership.Owner) bool {
-	return owner.Name == p.cfg.Self.Name || p.silent[owner].Repeat
+// predecessors applies rule 2 to the silent processes.
+func (p *Probation) predecessors() (owners []ownership.Owner) {
+	renamed := p.followsAnotherName()
+	for owner, r := range p.silent {
+		if owner.Name == p.cfg.Self.Name || renamed && r.Repeat {
+			owners = append(owners, owner)
+		}
+	}
+	return owners
 }
 
 // wait returns the length of this process's wait.
 func (p *Probation) wait() (wait time.Duration) {
-	for owner, r := range p.silent {
-		if p.precedes(owner) {
-			wait = max(wait, time.Duration(r.Wait)*time.Millisecond)
-		}
+	for _, owner := range p.predecessors() {
+		wait = max(wait, time.Duration(p.silent[owner].Wait)*time.Millisecond)
 	}
 	return min(wait, maxWait*p.unit)
 }
@@ -222,10 +226,8 @@ func (p *Probation) checkReplies(ctx context.Context) {
 		return
 	}
 	p.removed = true
-	for owner := range p.silent {
-		if p.precedes(owner) {
-			_ = p.put(ctx, owner, "") // Otherwise it expires.
-		}
+	for _, owner := range p.predecessors() {
+		_ = p.put(ctx, owner, "") // Otherwise it expires.
 	}
 	if p.Waits() && p.wait() > 0 {
 		p.cfg.Warn(fmt.Errorf("an earlier process crashed soon after its start, so this one takes no work for %v, unless it is needed", p.wait()))

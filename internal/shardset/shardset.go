@@ -115,17 +115,22 @@ type MemberInfo struct {
 	Report   health.Report // It may be the zero Report if all shards run.
 }
 
-// Degraded reports whether some shard has no owner, or fails or has stalled on its owner.
+// Degraded reports whether a set needs even a member that is on probation: most shards fail, or some shard has no owner
+// although it has not failed. A few shards that fail everywhere would probably fail on that member too.
 func Degraded(v Routes) bool {
-	owned := 0
+	failed := map[int]bool{}
 	for _, m := range v.Members() {
-		owned += m.Shards
 		for shard, c := range m.Report.Conditions(v.Size()) {
-			broken := c.State == health.Failing || c.State == health.Stalled
-			if broken && v.Route(shard).Owner == m.Owner {
-				return true
+			route := v.Route(shard)
+			if (c.State == health.Failing || c.State == health.Stalled) && (route.Owner == m.Owner || route.Token == 0) {
+				failed[shard] = true
 			}
 		}
 	}
-	return owned < v.Size()
+	for shard := range v.Size() {
+		if v.Route(shard).Token == 0 && !failed[shard] {
+			return true
+		}
+	}
+	return 2*len(failed) > v.Size()
 }

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 )
 
@@ -20,9 +21,9 @@ const (
 //  1. A shard leaves a member that refuses it, if another member refuses it less and is not sick. So a shard that fails
 //     everywhere stops moving, and an outage that makes every member sick moves nothing.
 //  2. A member receives no running shard while it fails a shard that may run elsewhere, because that one would probably
-//     fail too. A trial lifts this rule up to the member's TrialCap.
-//  3. A member with a surplus gives up its failing shards first. A shard that has failed on every member therefore
-//     restores the balance by itself, and no other shard moves for it.
+//     fail too. A member on trial receives shards up to its TrialCap.
+//  3. A member with a surplus first gives up the shards that fail on it or on others. A shard that has failed on every
+//     member therefore restores the balance by itself, and no other shard moves for it.
 //
 // Unlike a plan without refusals, planning again can change the receiver of a move that has not happened yet.
 
@@ -84,6 +85,9 @@ func (r *refusalPlanner) assess() {
 	}
 	for m, failed := range r.ownFailures() { // Sick members no longer count as places where a shard may run.
 		r.limited[m] = failed > 0 || r.standings[m] == sick
+		if r.members[m].TrialCap > 0 && !slices.Contains(slices.Collect(maps.Values(r.members[m].Refuses)), Failed) {
+			r.limited[m] = false // Work that never returns must not limit its member for ever.
+		}
 		if failed > running[m] {
 			r.standings[m] = max(r.standings[m], suspect)
 		}
@@ -187,7 +191,9 @@ func (r *refusalPlanner) targets(staying [][]int) []int {
 	owned := 0
 	for m, member := range r.members {
 		owned += r.counts[m]
-		if r.limited[m] || member.TrialCap > 0 {
+		if r.limited[m] {
+			capped[m].Cap = min(member.Cap, r.counts[m])
+		} else if member.TrialCap > 0 {
 			capped[m].Cap = min(member.Cap, max(r.counts[m], member.TrialCap))
 		}
 		for _, shard := range staying[m] {
@@ -201,9 +207,19 @@ func (r *refusalPlanner) targets(staying [][]int) []int {
 
 // balance plans the moves from members above their targets to members below theirs.
 func (r *refusalPlanner) balance(staying [][]int, targets []int) {
+	failures := map[int]int{} // by shard
+	for m, member := range r.members {
+		for shard := range member.Refuses {
+			if r.fails(m, shard) {
+				failures[shard]++
+			}
+		}
+	}
 	for from, shards := range staying {
 		refuses := r.members[from].Refuses
-		slices.SortFunc(shards, func(a, b int) int { return cmp.Or(cmp.Compare(refuses[b], refuses[a]), b-a) })
+		slices.SortFunc(shards, func(a, b int) int {
+			return cmp.Or(cmp.Compare(refuses[b], refuses[a]), failures[b]-failures[a], b-a)
+		})
 		for _, shard := range shards {
 			if r.counts[from] <= targets[from] {
 				break
