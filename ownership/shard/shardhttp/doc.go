@@ -1,0 +1,42 @@
+// Package shardhttp serves each HTTP request on the owner of its key's shard.
+//
+// Every member of a set serves a handler from [NewHandler], and publishes its server's address as shard.Config.Address:
+// host:port, or a URL such as https://host:port. Any member then accepts any request. It runs the request if it owns the
+// shard, and forwards it otherwise. A process that is not a member forwards with [NewProxy].
+//
+// # Resending
+//
+// A request waits while its shard moves or loads, for up to [Config].MaxWait. It is sent again only if it certainly did
+// not run: no connection was made, or the receiver refused it. This holds for every method, including GET. A forwarded
+// request is never forwarded further, so stale routes cannot form a loop.
+//
+// If an owner stops answering, a forward to it ends about two seconds after the routes show that it has lost the shard.
+// While it keeps the shard, only the request's context ends the forward.
+//
+// # Status codes
+//
+//	503       The request did not run. The response has Retry-After, and the client can send the request again.
+//	502, 504  The request may have run. The connection to the owner failed, the owner lost the shard without
+//	          answering, or the function returned an ownership.ErrUnknown.
+//	500       The function returned another error, or Key consumed the body.
+//	400, 413  The body could not be read. The request did not run.
+//	421       A receiver refuses a forwarded request. Clients do not see this.
+//
+// The responses contain no error text; see [Config].OnError. A function's own response is passed on unchanged, so the
+// function must not answer 503 after it has had an effect.
+//
+// # What the owner receives
+//
+// The owner receives the Host, path and query that the client sent, even under [http.StripPrefix], so all processes must
+// serve the same paths. End-to-end headers, including X-Forwarded-For, are unchanged. Trailers, streamed responses and
+// protocol upgrades are passed on. RemoteAddr and TLS describe the forwarding process, and middleware around the handler
+// runs in both processes.
+//
+// A body of up to 1 MiB is read into memory before it is forwarded, so full-duplex requests are not supported. A larger
+// body is streamed once the owner starts to read it. If it cannot be sent again after a refusal, the answer is 503.
+//
+// # Shutdown
+//
+// Call Drain on the member, then Shutdown on the server, then Close on the member. Drain returns when the other processes
+// no longer forward to this one, so Shutdown closes no connection that they are about to use.
+package shardhttp

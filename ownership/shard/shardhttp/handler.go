@@ -1,0 +1,101 @@
+package shardhttp
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/shard"
+)
+
+// Member is a *[shard.Stateful] with state S, or a *[shard.Member], for which S is *[ownership.Tenure].
+type Member[S any] interface {
+	ShardOf(key string) int
+	Lookup(shard int) (shard.Route, bool)
+	Await(ctx context.Context, shard int, after ownership.Token) (shard.Route, error)
+	Do(ctx context.Context, shard int, f func(ctx context.Context, state S) error) error
+}
+
+// NewHandler returns a handler that calls serve on the member that owns a request's shard, at most once for each request.
+//
+// serve runs inside the member's Do: calls for one shard are concurrent, a move waits for them, and the request's context
+// also ends when the tenure can no longer commit. Its error is returned to Do, so it can wrap [shard.ErrReload].
+//
+// If serve returns an error, the handler answers 500 or 502. If serve has already written an error status, that response
+// stays. If it has begun any other response, the response is aborted, so that the client does not take it for a success.
+func NewHandler[S any](member Member[S], cfg Config, serve func(w http.ResponseWriter, r *http.Request, state S) error) (http.Handler, error) {
+	err := cfg.validate()
+	if member == nil {
+		err = errors.Join(err, ownership.Invalid("member", "nil", "must not be nil", "get one from shard.JoinStateful"))
+	}
+	if serve == nil {
+		err = errors.Join(err, ownership.Invalid("serve", "nil", "must be a function", "pass the function that serves a request"))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("shardhttp.NewHandler: %w", err)
+	}
+	l := local[S]{member: member, serve: serve}
+	return &handler{cfg: cfg.withDefaults(), routes: member, serveOrLocate: l.serveOrLocate}, nil
+}
+
+// NewProxy returns a handler that forwards every request to the owner of its shard. The members must serve a handler from
+// [NewHandler] with the same Key.
+func NewProxy(router *shard.Router, cfg Config) (http.Handler, error) {
+	err := cfg.validate()
+	if router == nil {
+		err = errors.Join(err, ownership.Invalid("router", "nil", "must not be nil", "get one from shard.AwaitRouter"))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("shardhttp.NewProxy: %w", err)
+	}
+	locate := func(x *exchange) (shard.Route, error) {
+		ctx, cancel := context.WithDeadline(x.r.Context(), x.deadline)
+		defer cancel()
+		return router.Await(ctx, x.shard, 0)
+	}
+	return &handler{cfg: cfg.withDefaults(), routes: router, serveOrLocate: locate}, nil
+}
+
+// routes is the part of a *shard.Router that forwarding needs.
+type routes interface {
+	ShardOf(key string) int
+	Lookup(shard int) (shard.Route, bool)
+	Await(ctx context.Context, shard int, after ownership.Token) (shard.Route, error)
+}
+
+type handler struct {
+	cfg    Config
+	routes routes
+	// serveOrLocate runs the request in this process, or returns its owner's route, which is zero if none is known.
+	// An error means that the request did not run and cannot wait any longer.
+	serveOrLocate func(*exchange) (shard.Route, error)
+}
+
+// exchange is one request and its response.
+type exchange struct {
+	w        http.ResponseWriter
+	r        *http.Request // a shallow copy, whose fields may be replaced
+	cfg      *Config
+	shard    int
+	deadline time.Time    // of the wait for the shard
+	body     *requestBody // nil until the first forward
+	// ran is set once the request may have run. It then has its response, and must not be run or sent again.
+	ran bool
+}
+
+func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	x := &exchange{w: w, r: r.WithContext(r.Context()), cfg: &h.cfg}
+	nonce := takeNonce(x.r)
+	x.shard = h.routes.ShardOf(h.cfg.Key(x.r))
+	if nonce != "" {
+		h.receive(x, nonce)
+		return
+	}
+	x.deadline = time.Now().Add(h.cfg.MaxWait)
+	if err := h.deliver(x); err != nil {
+		x.fail(statusOfUndelivered(err), err)
+	}
+}

@@ -1,0 +1,104 @@
+package shardhttp
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/shard"
+)
+
+// local runs requests on this process's member.
+type local[S any] struct {
+	member Member[S]
+	serve  func(http.ResponseWriter, *http.Request, S) error
+}
+
+func (l local[S]) serveOrLocate(x *exchange) (shard.Route, error) {
+	// Do derives the function's context from ctx, so the limit is a timer that stops when the function starts.
+	ctx, cancel := context.WithCancelCause(x.r.Context())
+	defer cancel(nil)
+	limit := time.AfterFunc(time.Until(x.deadline), func() { cancel(errMaxWait) })
+	defer limit.Stop()
+
+	w := &statusWriter{ResponseWriter: x.w}
+	err := l.member.Do(ctx, x.shard, func(ctx context.Context, state S) error {
+		if !limit.Stop() {
+			return fmt.Errorf("%w: %w", shard.ErrUnavailable, errMaxWait)
+		}
+		x.ran = true
+		return l.serve(w, x.r.WithContext(ctx), state)
+	})
+	// The function may have called another shard, so the type of its error says nothing about this request.
+	if x.ran {
+		x.finish(w.status, err)
+		return shard.Route{}, nil
+	}
+	if elsewhere, ok := errors.AsType[*shard.NotOwnerError](err); ok {
+		return elsewhere.Route, nil
+	}
+	return shard.Route{}, err
+}
+
+// finish completes the response of a function that has returned err. written is its status, or 0 if it wrote nothing.
+func (x *exchange) finish(written int, err error) {
+	switch {
+	case err == nil:
+	case written >= http.StatusBadRequest:
+		x.cfg.OnError(x.r, err)
+	case written != 0:
+		x.cfg.OnError(x.r, err)
+		panic(http.ErrAbortHandler)
+	case errors.Is(err, ownership.ErrUnknown):
+		x.fail(http.StatusBadGateway, err)
+	default:
+		x.fail(http.StatusInternalServerError, err)
+	}
+}
+
+// statusWriter records the status of a response that has begun.
+type statusWriter struct {
+	http.ResponseWriter
+	status int
+}
+
+func (w *statusWriter) begin(status int) {
+	if w.status == 0 {
+		w.status = status
+	}
+}
+
+func (w *statusWriter) WriteHeader(status int) {
+	if status >= http.StatusOK || status == http.StatusSwitchingProtocols {
+		w.begin(status)
+	}
+	w.ResponseWriter.WriteHeader(status)
+}
+
+func (w *statusWriter) Write(p []byte) (int, error) {
+	w.begin(http.StatusOK)
+	return w.ResponseWriter.Write(p)
+}
+
+func (w *statusWriter) Flush() { _ = w.FlushError() }
+
+func (w *statusWriter) FlushError() error {
+	w.begin(http.StatusOK)
+	return http.NewResponseController(w.ResponseWriter).Flush()
+}
+
+func (w *statusWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	conn, buffer, err := http.NewResponseController(w.ResponseWriter).Hijack()
+	if err == nil {
+		w.begin(http.StatusSwitchingProtocols)
+	}
+	return conn, buffer, err
+}
+
+// Unwrap is for [http.ResponseController].
+func (w *statusWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
