@@ -2,6 +2,7 @@
 // a request and forwards it to the owner of the key's shard. The counters are in a fenced Cassandra table.
 //
 //	go run ./examples/shards [-backend kafka]
+//	go run ./examples/shards -cassandra HOSTS -replica NAME [-listen ADDRESS]   # one replica
 //	curl -X POST http://ADDRESS/counters/alice
 package main
 
@@ -9,20 +10,19 @@ import (
 	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"net"
 	"net/http"
 	"time"
 
-	"github.com/gocql/gocql"
-
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/examples/internal/example"
-	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/examples/internal/replicas"
+	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
+	"github.com/tenure-go/tenure/ownership/shard/shardhttp"
 )
 
-var backend = flag.String("backend", "cassandra", "where the shard set is stored: cassandra or kafka")
+var listen = flag.String("listen", "127.0.0.1:0", "`address` at which clients and the other replicas reach this one")
 
 func main() { example.Main(run) }
 
@@ -37,59 +37,38 @@ func run(ctx context.Context, env *example.Env) error {
 	if err != nil {
 		return err
 	}
-	open, err := chooseBackend(ctx, env, db, cfg)
-	if err != nil {
-		return err
-	}
-	return example.Replicas(ctx, 3, func(ctx context.Context, name string) error {
-		sets, err := open(name)
-		if err != nil {
-			return err
-		}
+	return replicas.Run(ctx, env, db, cfg, func(ctx context.Context, sets shard.Backend) error {
 		return serve(ctx, env, sets, table)
 	})
 }
 
-func chooseBackend(ctx context.Context, env *example.Env, db *gocql.Session, cfg cassandra.Config) (func(name string) (shard.Backend, error), error) {
-	switch *backend {
-	case "cassandra":
-		return func(name string) (shard.Backend, error) {
-			cfg := cfg
-			cfg.Owner = name
-			return cassandra.Shards(ctx, db, cfg)
-		}, nil
-	case "kafka":
-		brokers, cfg, err := env.Kafka("example")
-		return func(name string) (shard.Backend, error) {
-			cfg := cfg
-			cfg.Owner = name
-			return kafka.Shards(cfg, brokers)
-		}, err
-	}
-	return nil, fmt.Errorf("-backend is %q: it must be cassandra or kafka", *backend)
-}
-
-// serve runs one replica.
+// serve runs one replica. sets comes from cassandra.Shards or kafka.Shards.
 func serve(ctx context.Context, env *example.Env, sets shard.Backend, table *cassandra.Fence) error {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", *listen)
 	if err != nil {
 		return err
 	}
 	defer listener.Close()
-	s := &service{table: table}
-	s.member, err = shard.Join(ctx, sets, shard.Config{Name: "counters", Size: shards, Address: listener.Addr().String()}, s.own)
+	cfg := shard.Config{Name: "counters", Size: 16, Address: listener.Addr().String()}
+	member, err := shard.JoinStateful(ctx, sets, cfg, shard.Lifecycle[*counters]{
+		Load: func(ctx context.Context, _ int, t *ownership.Tenure) (*counters, error) { return load(ctx, table, t) },
+	})
 	if err != nil {
 		return err
 	}
+	handler, err := shardhttp.NewHandler(member, shardhttp.Config{Key: counterName}, increment)
+	if err != nil {
+		return errors.Join(err, member.Close(ctx))
+	}
 	mux := http.NewServeMux()
-	mux.HandleFunc("POST /counters/{name}", s.handle)
+	mux.Handle("POST /counters/{name}", handler)
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second}
 	go server.Serve(listener)
-	env.Log.Printf("%s: curl -X POST http://%s/counters/alice", s.member.Owner().Name, listener.Addr())
+	env.Log.Printf("%s: curl -X POST http://%s/counters/alice", member.Owner().Name, listener.Addr())
 
 	<-ctx.Done()
 	// Drain first: the replica keeps serving and forwarding while its shards move.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
 	defer cancel()
-	return errors.Join(s.member.Drain(ctx), server.Shutdown(ctx), s.member.Close(ctx))
+	return errors.Join(member.Drain(ctx), server.Shutdown(ctx), member.Close(ctx))
 }
