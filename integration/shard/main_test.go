@@ -28,13 +28,24 @@ func TestMain(m *testing.M) {
 		runMember(spec)
 		return
 	}
+	if spec := os.Getenv(replicaVariable); spec != "" {
+		runReplica(spec)
+		return
+	}
+	if spec := os.Getenv(releasedVariable); spec != "" {
+		runReleased(spec)
+		return
+	}
 	os.Exit(cluster.Run(m))
 }
 
 const keyspace = "shard_sets"
 
 // servers names either Cassandra nodes or Kafka brokers.
-type servers struct{ Nodes, Brokers []string }
+type servers struct {
+	Nodes, Brokers []string
+	timing         ownership.Timing // of the backends; zero for the defaults
+}
 
 func cassandraServers(t testing.TB) servers {
 	s := servers{Nodes: cluster.Cassandra{}.ForTest(t).Addresses()}
@@ -85,16 +96,16 @@ func (s servers) session(ctx context.Context, requests *counter) (*gocql.Session
 	return db, err
 }
 
-// open returns a backend with default settings that works until ctx ends.
+// open returns a backend that works until ctx ends.
 func (s servers) open(ctx context.Context, owner string, hooks ownership.Hooks, requests *counter) (shard.Backend, error) {
 	if s.Brokers != nil {
-		return kafka.Shards(kafka.Config{Owner: owner, Hooks: hooks}, kgo.SeedBrokers(s.Brokers...), kgo.WithHooks(requests))
+		return kafka.Shards(kafka.Config{Owner: owner, Hooks: hooks, Timing: s.timing}, kgo.SeedBrokers(s.Brokers...), kgo.WithHooks(requests))
 	}
 	db, err := s.session(ctx, requests)
 	if err != nil {
 		return nil, err
 	}
-	return cassandra.Shards(ctx, db, cassandra.Config{Keyspace: keyspace, Owner: owner, Hooks: hooks})
+	return cassandra.Shards(ctx, db, cassandra.Config{Keyspace: keyspace, Owner: owner, Hooks: hooks, Timing: s.timing})
 }
 
 func (s servers) backend(t testing.TB, owner string, hooks ownership.Hooks, requests *counter) shard.Backend {
