@@ -1,8 +1,21 @@
-# Prometheus alert rules. docs/operations.md has the runbook.
+# Prometheus alert rules. docs/operations.md has the runbook, and *_test.yaml are the tests.
 # Remove TenureNoOwner for jobs that hold locks only now and then.
 groups:
   - name: tenure
     rules:
+      # A process that is gone exports nothing, so these two rules record which jobs and shard sets are expected. A record
+      # continues while every target of its job is down. The alerts fire for one more day after a record ends, because
+      # service discovery can remove the targets of a job that has failed.
+      - record: job:tenure_expected:group
+        expr: |
+          group by (job) (tenure_held)
+          or
+          (group by (job) (last_over_time(job:tenure_expected:group[1d])) and on (job) max by (job) (up) == 0)
+      - record: job_set:tenure_expected:group
+        expr: |
+          group by (job, set) (tenure_shard_unowned)
+          or
+          (group by (job, set) (last_over_time(job_set:tenure_expected:group[1d])) and on (job) max by (job) (up) == 0)
       - alert: TenureStaleWrite
         expr: increase(tenure_verdicts_total{verdict=~"stale|expired"}[10m]) > 0
         labels: {severity: warning}
@@ -13,12 +26,16 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} lost a tenure ({{ $labels.cause }})."
+      # The last line has no job label. It applies if no job is known at all.
       - alert: TenureNoOwner
-        expr: sum by (job) (tenure_held) == 0
+        expr: |
+          (group by (job) (last_over_time(job:tenure_expected:group[1d])) unless on (job) tenure_held > 0)
+          or
+          absent_over_time(job:tenure_expected:group[1d])
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "No process of {{ $labels.job }} holds a tenure."
+          summary: 'No process of {{ or $labels.job "any job" }} holds a tenure.'
       - alert: TenureSlowRenewals
         expr: histogram_quantile(0.9, sum by (job, instance, le) (rate(tenure_renewal_duration_seconds_bucket[5m]))) > 1
         for: 5m
@@ -43,6 +60,20 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} shards of {{ $labels.set }} have no owner."
+      # TenureShardsUnowned needs a member that reports it.
+      - alert: TenureShardsNoMember
+        expr: group by (job, set) (last_over_time(job_set:tenure_expected:group[1d])) unless on (job, set) tenure_shard_unowned
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "No member of shard set {{ $labels.set }} reports."
+      # A failing shard appears to run for a moment after each move, so the rule asks for three quarters of the time.
+      - alert: TenureShardsNotRunning
+        expr: avg_over_time((max by (job, set) (tenure_shard_not_running{state!="unowned"}) > bool 0)[5m:15s]) > 0.75
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Shards of {{ $labels.set }} stay starting, failing or stalled."
       - alert: TenureShardImbalance
         expr: min by (job, set) (tenure_shard_imbalance) > 1
         for: 15m

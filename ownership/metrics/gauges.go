@@ -31,16 +31,38 @@ func (h *Hook) OnBalance(e shard.BalanceEvent) {
 
 func (h *Hook) observeSets(value func(shard.BalanceEvent) int) metric.Int64Callback {
 	return func(_ context.Context, o metric.Int64Observer) error {
-		worst := map[string]int64{}
-		h.mu.Lock()
-		for _, e := range h.balance {
-			set := h.boundedName(e.Set)
-			worst[set] = max(worst[set], int64(value(e)))
-		}
-		h.mu.Unlock()
-		observeAll(o, "set", worst)
+		observeAll(o, "set", h.worstBySet(value))
 		return nil
 	}
+}
+
+// worstBySet returns the highest value among this process's members of each set.
+func (h *Hook) worstBySet(value func(shard.BalanceEvent) int) map[string]int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	worst := map[string]int64{}
+	for _, e := range h.balance {
+		set := h.boundedName(e.Set)
+		worst[set] = max(worst[set], int64(value(e)))
+	}
+	return worst
+}
+
+// notRunning has the count of each state other than Running.
+var notRunning = map[shard.State]func(shard.BalanceEvent) int{
+	shard.Unowned:  func(e shard.BalanceEvent) int { return e.Unowned },
+	shard.Starting: func(e shard.BalanceEvent) int { return e.Starting },
+	shard.Failing:  func(e shard.BalanceEvent) int { return e.Failing },
+	shard.Stalled:  func(e shard.BalanceEvent) int { return e.Stalled },
+}
+
+func (h *Hook) observeNotRunning(_ context.Context, o metric.Int64Observer) error {
+	for state, count := range notRunning {
+		for set, n := range h.worstBySet(count) {
+			o.Observe(n, metric.WithAttributes(attribute.String("set", set), attribute.String("state", string(state))))
+		}
+	}
+	return nil
 }
 
 // lagEvent is sink.LagEvent. Importing package sink would compile both drivers.

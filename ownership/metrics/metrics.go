@@ -68,6 +68,7 @@ func New(provider metric.MeterProvider) (*Hook, error) {
 	gauge("tenure.held", "Tenures in state Held.", h.observeHeld)
 	gauge("tenure.shard.imbalance", "Shards that members own beyond their targets.", h.observeSets(func(e shard.BalanceEvent) int { return e.Surplus }))
 	gauge("tenure.shard.unowned", "Shards without a live owner.", h.observeSets(func(e shard.BalanceEvent) int { return e.Unowned }))
+	gauge("tenure.shard.not_running", "Shards whose work does not run, by state.", h.observeNotRunning)
 	gauge("tenure.sink.lag", "Offsets that this process's partitions are behind.", h.observeLag)
 	_, err := meter.Int64ObservableCounter("tenure.verdicts", metric.WithDescription("Verdicts of fenced writes and takeovers."), metric.WithInt64Callback(h.observeVerdicts))
 	if err := errors.Join(append(errs, err)...); err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"regexp"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -123,6 +124,41 @@ func TestShardMetrics(t *testing.T) {
 	})
 }
 
+func TestShardsThatDoNotRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecorder(t)
+		backend, _ := memory.Shards(memory.NewStore(memory.StoreOptions{}), "a", r.attach)
+		var repaired atomic.Bool
+		m, err := shard.Join(t.Context(), backend, shard.Config{Name: "s", Size: 8}, func(ctx context.Context, n int, _ *ownership.Tenure) error {
+			if n < 2 && !repaired.Load() {
+				return errors.New("broken")
+			}
+			<-ctx.Done()
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		r.want("shard.not_running{set=s,state=failing}", 2)
+		r.want("shard.not_running{set=s,state=stalled}", 0)
+		repaired.Store(true)
+		time.Sleep(2 * time.Minute)
+		r.want("shard.not_running{set=s,state=failing}", 0)
+		_ = m.Close(t.Context())
+		r.want("shard.not_running{set=s,state=failing}", absent)
+	})
+}
+
+func TestEachStateHasItsCount(t *testing.T) {
+	r := newRecorder(t)
+	r.OnBalance(shard.BalanceEvent{Set: "s", Owner: ownership.Owner{Name: "a"}, Unowned: 1, Starting: 2, Failing: 3, Stalled: 4})
+	r.OnBalance(shard.BalanceEvent{Set: "s", Owner: ownership.Owner{Name: "b"}, Failing: 3})
+	for state, n := range map[string]int64{"unowned": 1, "starting": 2, "failing": 3, "stalled": 4} {
+		r.want("shard.not_running{set=s,state="+state+"}", n)
+	}
+}
+
 func TestVerdictMetrics(t *testing.T) {
 	r := newRecorder(t)
 	for label, e := range map[string]fence.VerdictEvent{
@@ -145,10 +181,12 @@ func TestLabelsAreBounded(t *testing.T) {
 		r.OnUnknown(ownership.UnknownEvent{Op: name, Resolved: ownership.Applied})
 		r.OnTransition(ownership.Transition{To: ownership.Suspect, Cause: errors.New(name)})
 		r.OnLag(sink.LagEvent{Group: name, Topic: name, Lag: 1})
+		r.OnBalance(shard.BalanceEvent{Set: name, Failing: 1})
 	}
 	r.want("unknown_outcomes{operation=other}", 1000)
 	r.want("transitions{cause=other,state=suspect}", 1000)
 	r.want("sink.lag{group=other}", 1000-maxNames)
+	r.want("shard.not_running{set=other,state=failing}", 1)
 }
 
 func TestImportsOnlyTheAPI(t *testing.T) {
