@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/tenure-go/tenure/ownership"
-	"github.com/tenure-go/tenure/ownership/shard"
 )
 
 // backend is what differs between Cassandra and Kafka. A group is a Kafka consumer group, and "" on Cassandra.
@@ -15,10 +14,12 @@ type backend interface {
 	// groupOf returns the group of a resource, or errNeverHeld.
 	groupOf(ctx context.Context, resource string) (string, error)
 	observer(ctx context.Context, group string) (ownership.Observer, error)
-	// shards returns the backend of the named shard set.
-	shards(ctx context.Context, set string) (shard.Backend, error)
-	// revokedShards returns the tokens of the set's revoked tenures whose work may still run.
-	revokedShards(ctx context.Context, set string) (map[ownership.Token]bool, error)
+	// shardSets returns the shard sets, including those without members.
+	shardSets(ctx context.Context) ([]setLocation, error)
+	// locateSet returns where the named shard set is stored, if it exists.
+	locateSet(ctx context.Context, name string) (setLocation, error)
+	// revokedShards returns the tokens of the revoked tenures in a set's group whose work may still run.
+	revokedShards(ctx context.Context, group string) (map[ownership.Token]bool, error)
 	// lock prepares to acquire a resource for run.
 	lock(ctx context.Context, r lockRequest) (ownership.Ownership, error)
 	revoke(ctx context.Context, group string, h ownership.Holder, force bool) error

@@ -93,12 +93,29 @@ func (b *cassandraBackend) observer(ctx context.Context, _ string) (ownership.Ob
 	return cassandra.NewObserver(ctx, b.session, b.cfg)
 }
 
-func (b *cassandraBackend) shards(ctx context.Context, _ string) (shard.Backend, error) {
-	return cassandra.Shards(ctx, b.session, b.readConfig())
+func (b *cassandraBackend) shardSets(ctx context.Context) ([]setLocation, error) {
+	store, err := cassandra.Shards(ctx, b.session, b.readConfig())
+	if err != nil {
+		return nil, err
+	}
+	names, err := shard.Sets(ctx, store)
+	if err != nil {
+		return nil, err
+	}
+	sets := make([]setLocation, len(names))
+	for i, name := range names {
+		sets[i] = setLocation{name: name, store: store}
+	}
+	return sets, nil
+}
+
+func (b *cassandraBackend) locateSet(ctx context.Context, name string) (setLocation, error) {
+	store, err := cassandra.Shards(ctx, b.session, b.readConfig())
+	return setLocation{name: name, store: store}, err
 }
 
 func (*cassandraBackend) revokedShards(context.Context, string) (map[ownership.Token]bool, error) {
-	return nil, nil // Shards cannot be revoked on Cassandra.
+	return nil, nil // On Cassandra, shards are only moved.
 }
 
 func (b *cassandraBackend) lock(ctx context.Context, r lockRequest) (ownership.Ownership, error) {

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
@@ -27,27 +29,62 @@ func resourceCommand(name, short string, run func(ctx context.Context, resource 
 func (a *app) holderCommand() *cobra.Command {
 	return resourceCommand("holder", "Show who holds a resource and who waits for it", func(ctx context.Context, resource string) error {
 		ctx = a.bounded(ctx, defaultTimeout)
-		t, h, err := a.readHolder(ctx, resource)
-		if owned, ok := errors.AsType[*shardError](err); ok { // Shards have no queue.
-			return printRows(a.holderTable(), newHolderRow(owned.holder, t.group))
-		}
-		if err != nil {
+		found, err := a.lookUp(ctx, resource)
+		switch {
+		case err != nil:
 			return err
+		case found.shard != nil: // Shards have no queue.
+			return a.printShard(ctx, found.target.backend, *found.shard)
 		}
-		return a.printQueue(ctx, t, h)
+		return a.printQueue(ctx, found.target, found.holder)
 	})
 }
 
-func (a *app) readHolder(ctx context.Context, resource string) (t target, h ownership.Holder, err error) {
-	if t, err = a.locate(ctx, resource); err == nil {
-		h, err = t.Holder(ctx, resource)
+// lookup is what a name refers to: a plain resource, or else a shard.
+type lookup struct {
+	target target
+	holder ownership.Holder
+	shard  *shardRef
+	// shardsDenied is set if the name may be that of a shard which the role cannot read.
+	shardsDenied error
+}
+
+// lookUp prefers a held resource to a shard of the same name.
+func (a *app) lookUp(ctx context.Context, resource string) (found lookup, err error) {
+	found.target, err = a.locate(ctx, resource)
+	if err == nil {
+		found.holder, err = found.target.Holder(ctx, resource)
 	} else if errors.Is(err, errNeverHeld) {
-		h, err = ownership.Holder{Resource: resource}, nil
+		found.holder.Resource = resource
+		err = nil
 	}
-	if h.Vacant() && (err == nil || errors.Is(err, ownership.ErrInvalid)) { // A --group with only shard sets has no claims topic.
-		err = cmp.Or(a.checkNotShard(ctx, t.backend, resource), err)
+	set, number, isShardName := parseShardName(resource)
+	// In a set's own group, any name hashes to one of the slots, so its holder means nothing.
+	held := !found.holder.Vacant() && !strings.HasSuffix(found.target.group, shardsInfix+set)
+	// A --group with only shard sets has no claims topic, and a role for shard sets cannot read other resources.
+	failed := err != nil && !errors.Is(err, ownership.ErrInvalid) && !isDenied(err)
+	if !isShardName || held || failed || found.target.backend == nil {
+		return found, err
 	}
-	return t, h, err
+	switch ref, shardErr := a.openShard(ctx, found.target.backend, set, number); {
+	case shardErr == nil:
+		found.shard = &ref
+		return found, nil
+	case isDenied(shardErr):
+		found.shardsDenied = shardErr
+	case !errors.Is(shardErr, ownership.ErrInvalid): // The set may exist.
+		a.notice("shard sets were not checked: %v", shardErr)
+	}
+	return found, err
+}
+
+// readHolder is lookUp for the commands that cannot show a shard.
+func (a *app) readHolder(ctx context.Context, resource string) (target, ownership.Holder, error) {
+	found, err := a.lookUp(ctx, resource)
+	if found.shard != nil {
+		err = fmt.Errorf("%q is a shard; see 'tenure status shards %s --routes'", resource, found.shard.set.Name())
+	}
+	return found.target, found.holder, err
 }
 
 type changeRow struct {

@@ -1,11 +1,9 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -19,7 +17,6 @@ import (
 
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
-	"github.com/tenure-go/tenure/ownership/shard"
 )
 
 type kafkaBackend struct {
@@ -127,48 +124,6 @@ func (b *kafkaBackend) conversion(group string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.conversions[group]
-}
-
-// shardPrefix returns the Config.Group of a shard set.
-func (b *kafkaBackend) shardPrefix(ctx context.Context, set string) (string, error) {
-	group, suffix := b.app.group, "-shards-"+set
-	if group == "" {
-		groups, _ := b.groups(ctx) // The default group can be read without a list.
-		groups = slices.DeleteFunc(groups, func(g string) bool { return !strings.HasSuffix(g, suffix) })
-		if len(groups) > 1 {
-			return "", usageError("several groups have a shard set %q: choose one with --group: %s", set, strings.Join(groups, ", "))
-		}
-		group = cmp.Or(groups...)
-	}
-	return cmp.Or(strings.TrimSuffix(group, suffix), "tenure"), nil
-}
-
-func (b *kafkaBackend) shards(ctx context.Context, set string) (shard.Backend, error) {
-	prefix, err := b.shardPrefix(ctx, set)
-	if err != nil {
-		return nil, err
-	}
-	return kafka.Shards(kafka.Config{Group: prefix, Hooks: ownership.Hooks{onTrouble(b.noticeConversion)}}, b.opts...)
-}
-
-func (b *kafkaBackend) revokedShards(ctx context.Context, set string) (map[ownership.Token]bool, error) {
-	prefix, err := b.shardPrefix(ctx, set)
-	if err != nil {
-		return nil, err
-	}
-	o, err := b.observer(ctx, prefix+"-shards-"+set)
-	if err != nil {
-		return nil, err
-	}
-	defer o.Close(ctx)
-	revoked := map[ownership.Token]bool{}
-	for h, err := range o.List(ctx, "") {
-		if err != nil {
-			return nil, err
-		}
-		revoked[h.Token] = h.Revoked
-	}
-	return revoked, nil
 }
 
 func (b *kafkaBackend) revoke(ctx context.Context, group string, h ownership.Holder, _ bool) error {

@@ -77,7 +77,7 @@ func (b *kafkaBackend) groups(ctx context.Context) (names []string, _ error) {
 	found := false
 	for _, topic := range topics.Sorted() {
 		name, isClaims := strings.CutSuffix(topic.Topic, claimsSuffix)
-		related := given == "" || strings.HasPrefix(name, b.app.jobPrefix()) || strings.HasPrefix(name, given+"-shards-")
+		related := given == "" || strings.HasPrefix(name, b.app.jobPrefix()) || strings.HasPrefix(name, given+shardsInfix)
 		if isActive, exists := active[name]; isClaims && related && exists && len(topic.Partitions) == 1 {
 			found = true
 			if isActive {
@@ -131,7 +131,7 @@ func (b *kafkaBackend) groupOf(ctx context.Context, resource string) (string, er
 	var matches []string
 	for _, group := range groups {
 		otherJob := group != job && strings.HasPrefix(group, b.app.jobPrefix())
-		otherSet := strings.Contains(group, "-shards-") && !strings.HasPrefix(resource, group+slotsSuffix) // Any name hashes to one of its slots.
+		otherSet := strings.Contains(group, shardsInfix) && !strings.HasPrefix(resource, group+slotsSuffix) // Any name hashes to one of its slots.
 		if otherJob || otherSet {
 			continue
 		}

@@ -5,10 +5,13 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/shard"
 )
 
 type holderRow struct {
@@ -34,23 +37,80 @@ func (r holderRow) cells() []string {
 	return cells
 }
 
-func (a *app) holderTable() *table {
+func (a *app) holderTable() *table { return a.tableWithGroup("RESOURCE", "OWNER", "TOKEN") }
+
+// tableWithGroup adds the column GROUP on Kafka.
+func (a *app) tableWithGroup(header ...string) *table {
 	if a.backend == a.kafka.name {
-		return a.table("RESOURCE", "OWNER", "TOKEN", "GROUP")
+		header = append(header, "GROUP")
 	}
-	return a.table("RESOURCE", "OWNER", "TOKEN")
+	return a.table(header...)
 }
 
 func (a *app) listCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "list [PREFIX]", Short: "List the held resources", Args: cobra.MaximumNArgs(1),
+		Use: "list [PREFIX]", Short: "List the held resources and owned shards", Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			list := func(o ownership.Observer, ctx context.Context) iter.Seq2[ownership.Holder, error] {
-				return o.List(ctx, cmp.Or(args...))
-			}
-			return listAll(cmd.Context(), a, a.holderTable(), list, newHolderRow)
+			return a.list(cmd.Context(), cmp.Or(args...))
 		},
 	}
+}
+
+func (a *app) list(ctx context.Context, prefix string) error {
+	list := func(o ownership.Observer, ctx context.Context) iter.Seq2[ownership.Holder, error] {
+		return o.List(ctx, prefix)
+	}
+	return a.printListing(ctx, a.holderTable(), func(b backend, t *table) error {
+		err := addFromGroups(ctx, a, b, t, list, newHolderRow)
+		if err != nil || a.backend == a.kafka.name { // On Kafka, the shards are the slots of their groups.
+			return err
+		}
+		return a.addShards(ctx, b, t, prefix)
+	})
+}
+
+// addShards adds the owned shards. A keyspace without the shard tables, or a role that cannot read them, is no failure.
+func (a *app) addShards(ctx context.Context, b backend, t *table, prefix string) error {
+	sets, err := b.shardSets(a.bounded(ctx, defaultTimeout))
+	if errors.Is(err, ownership.ErrInvalid) {
+		return nil
+	}
+	sets = slices.DeleteFunc(sets, func(s setLocation) bool {
+		return !strings.HasPrefix(s.name, prefix) && !strings.HasPrefix(prefix, s.name+"/")
+	})
+	if err == nil {
+		err = a.eachSet(ctx, sets, func(set shardSet) error { return addOwnedShards(t, set, prefix) })
+	}
+	if isDenied(err) {
+		reason, _, _ := strings.Cut(err.Error(), "\n") // Each set has the same error.
+		a.notice("shards are not listed: %s", reason)
+		return nil
+	}
+	return err
+}
+
+// listedShardRow is a shard among other resources, whose table has no column for the state.
+type listedShardRow struct{ shardRow }
+
+func (r listedShardRow) cells() []string {
+	cells := []string{r.Resource, r.Owner, nonZero(r.Token)}
+	if r.State != shard.Running {
+		cells[2] += " (" + string(r.State) + ")"
+	}
+	return cells
+}
+
+func addOwnedShards(t *table, set shardSet, prefix string) error {
+	for number, status := range set.Statuses() {
+		r := newShardRow(shardRef{set, number}, status)
+		if !r.Held || !strings.HasPrefix(r.Resource, prefix) {
+			continue
+		}
+		if err := t.add(listedShardRow{r}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 type memberRow struct {
@@ -58,6 +118,10 @@ type memberRow struct {
 	Session string `json:"session"`
 	Host    string `json:"host,omitempty"`
 	Group   string `json:"group,omitempty"`
+}
+
+func newMemberRow(m ownership.Member, group string) memberRow {
+	return memberRow{m.Owner.String(), m.Session, m.Host, group}
 }
 
 func (r memberRow) cells() []string { return []string{r.Owner, r.Session, r.Host, r.Group} }
@@ -70,25 +134,33 @@ func (a *app) membersCommand() *cobra.Command {
 			if a.backend == a.kafka.name {
 				header = append(header, "HOST", "GROUP")
 			}
-			return listAll(cmd.Context(), a, a.table(header...), ownership.Observer.Members, func(m ownership.Member, group string) memberRow {
-				return memberRow{m.Owner.String(), m.Session, m.Host, group}
+			return a.printListing(cmd.Context(), a.table(header...), func(b backend, t *table) error {
+				return addFromGroups(cmd.Context(), a, b, t, ownership.Observer.Members, newMemberRow)
 			})
 		},
 	}
 }
 
-// listAll streams the items of every group. --timeout does not bound the stream, because its reader may be slow.
-func listAll[T any, R row](ctx context.Context, a *app, t *table, list func(ownership.Observer, context.Context) iter.Seq2[T, error], toRow func(T, string) R) error {
-	connecting := a.bounded(ctx, defaultTimeout)
-	b, err := a.connect(connecting)
-	if err != nil {
-		return err
-	}
-	groups, err := b.groups(connecting)
+// printListing connects and prints the rows that fill adds, even if it then fails.
+func (a *app) printListing(ctx context.Context, t *table, fill func(backend, *table) error) error {
+	b, err := a.connect(a.bounded(ctx, defaultTimeout))
 	if err != nil {
 		return err
 	}
 	t.sorted = true
+	err = fill(b, t)
+	if err != nil && !t.json && len(t.block) == 0 { // A lone header would look like an empty result.
+		return err
+	}
+	return cmp.Or(err, t.flush())
+}
+
+// addFromGroups streams the items of every group. --timeout does not bound the stream, because its reader may be slow.
+func addFromGroups[T any, R row](ctx context.Context, a *app, b backend, t *table, list func(ownership.Observer, context.Context) iter.Seq2[T, error], toRow func(T, string) R) error {
+	groups, err := b.groups(a.bounded(ctx, defaultTimeout))
+	if err != nil {
+		return err
+	}
 	listGroup := func(group string) error {
 		o, err := b.observer(a.bounded(ctx, defaultTimeout), group)
 		if err != nil {
@@ -108,8 +180,5 @@ func listAll[T any, R row](ctx context.Context, a *app, t *table, list func(owne
 	for _, group := range groups {
 		err = errors.Join(err, listGroup(group))
 	}
-	if err != nil && !t.json && len(t.block) == 0 { // A lone header would look like an empty result.
-		return err
-	}
-	return cmp.Or(err, t.flush())
+	return err
 }

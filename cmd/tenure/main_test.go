@@ -110,6 +110,7 @@ func TestWithoutACluster(t *testing.T) {
 		"lst": "list", "list": "--cassandra or --kafka", "doctor": "--cassandra or --kafka", "holder": "RESOURCE", "status x": "shards, sink, journal",
 		"run job true": "then --", "list --backend=x": "cassandra or kafka", "list --timeout=-1s": "negative", "schema print --group=a;b": "letters",
 		"list --backend=cassandra": "--keyspace", "revoke --backend=kafka --force x": "two owners", "discard j x": "ENTRY",
+		"move orders": "SET/NUMBER", "drain orders": "SET MEMBER", "status shards --routes": "name of a set",
 	} {
 		c.want(exitUsage, text, strings.Fields(args)...)
 	}

@@ -35,15 +35,24 @@ func (r revocation) note() string {
 
 func (a *app) revokeCommand() *cobra.Command {
 	var yes, force bool
-	cmd := resourceCommand("revoke", "Ask the owner to give a resource up, and wait until it has", func(ctx context.Context, resource string) error {
+	cmd := resourceCommand("revoke", "Ask the owner to give a resource or shard up, and wait until it has", func(ctx context.Context, resource string) error {
 		if force && a.backend == a.kafka.name {
 			return usageError("--force is not available on Kafka, where removing a live member would allow two owners; stop the owner's process instead")
 		}
 		reading := a.bounded(ctx, time.Minute)
-		t, h, err := a.readHolder(reading, resource)
-		if err != nil {
+		found, err := a.lookUp(reading, resource)
+		switch {
+		case err != nil:
 			return err
+		case found.shard != nil && force:
+			return usageError("--force is not available for a shard; revoke it without --force, or stop its owner's process, whose shards then move within a TTL")
+		case found.shard != nil:
+			return a.revokeShard(ctx, *found.shard, yes)
+		case found.shardsDenied != nil:
+			a.notice("shard sets were not checked: %v", found.shardsDenied)
 		}
+		t := found.target
+		h := found.holder
 		if h.Vacant() {
 			a.notice("%q is vacant, so there is nothing to revoke", resource)
 			return printRows(a.holderTable(), newHolderRow(h, t.group))
@@ -56,9 +65,13 @@ func (a *app) revokeCommand() *cobra.Command {
 		}
 		return a.revoke(a.bounded(ctx, time.Minute), t, h, force)
 	})
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	addYesFlag(cmd, &yes)
 	cmd.Flags().BoolVar(&force, "force", false, "on Cassandra, end the owner's session and all its tenures, and show until when they may run")
 	return cmd
+}
+
+func addYesFlag(cmd *cobra.Command, yes *bool) {
+	cmd.Flags().BoolVarP(yes, "yes", "y", false, "do not ask for confirmation")
 }
 
 const maxAffectedShown = 20

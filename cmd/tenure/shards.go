@@ -11,48 +11,79 @@ import (
 	"github.com/tenure-go/tenure/ownership/shard"
 )
 
-func (a *app) router(ctx context.Context, b backend, set string) (*shard.Router, error) {
-	sets, err := b.shards(ctx, set)
+// setLocation says where a shard set is stored.
+type setLocation struct {
+	name  string
+	group string
+	store shard.Backend
+}
+
+// shardSet is a view of a set. It follows the set in the background.
+type shardSet struct {
+	*shard.Router
+	group string
+}
+
+func (l setLocation) open(ctx context.Context) (shardSet, error) {
+	router, err := shard.NewRouter(ctx, l.store, l.name)
+	return shardSet{router, l.group}, err
+}
+
+// openSet returns a view that is closed when the command ends.
+func (a *app) openSet(ctx context.Context, b backend, name string) (shardSet, error) {
+	location, err := b.locateSet(ctx, name)
 	if err != nil {
-		return nil, err
+		return shardSet{}, err
 	}
-	router, err := shard.NewRouter(ctx, sets, set)
+	set, err := location.open(ctx)
 	if err == nil {
-		a.closeAtExit(router)
+		a.closeAtExit(set)
 	}
-	return router, err
+	return set, err
 }
 
-// shardError says that a name refers to an owned shard. Shards are stored apart from other resources.
-type shardError struct {
-	set    string
-	holder ownership.Holder
-}
-
-func (e *shardError) Error() string {
-	return fmt.Sprintf("%q is a shard that %s owns; see 'tenure status shards %s --routes'", e.holder.Resource, e.holder.Owner, e.set)
-}
-
-// checkNotShard returns a *shardError if resource is SET/NUMBER of an owned shard.
-func (a *app) checkNotShard(ctx context.Context, b backend, resource string) error {
-	set, number, _ := strings.Cut(resource, "/")
-	n, err := strconv.Atoi(number)
-	if err != nil || b == nil {
-		return nil
-	}
-	router, err := a.router(ctx, b, set)
-	if err != nil {
-		if !errors.Is(err, ownership.ErrInvalid) && !isDenied(err) { // The set may exist.
-			a.notice("shard sets were not checked: %v", err)
-		}
-		return nil
-	}
-	if route, ok := router.Lookup(n); ok {
-		revoked, err := b.revokedShards(ctx, set)
+// eachSet opens one set at a time. A set that cannot be read does not hide the others.
+func (a *app) eachSet(ctx context.Context, sets []setLocation, visit func(shardSet) error) error {
+	var unread []error
+	for _, location := range sets {
+		set, err := location.open(a.bounded(ctx, defaultTimeout))
 		if err != nil {
+			unread = append(unread, err)
+			continue
+		}
+		if err := errors.Join(visit(set), set.Close(ctx)); err != nil {
 			return err
 		}
-		return &shardError{set, ownership.Holder{Resource: resource, Owner: route.Owner, Token: route.Token, Revoked: revoked[route.Token]}}
 	}
-	return nil
+	return errors.Join(unread...)
+}
+
+// shardRef is one shard of an open set.
+type shardRef struct {
+	set    shardSet
+	number int
+}
+
+func (r shardRef) String() string { return fmt.Sprintf("%s/%d", r.set.Name(), r.number) }
+
+func (r shardRef) status() shard.Status { return r.set.Statuses()[r.number] }
+
+// parseShardName splits SET/NUMBER. A name such as "orders/07" belongs to a plain resource.
+func parseShardName(name string) (set string, number int, ok bool) {
+	set, digits, _ := strings.Cut(name, "/")
+	number, err := strconv.Atoi(digits)
+	return set, number, err == nil && number >= 0 && digits == strconv.Itoa(number)
+}
+
+// openShard returns an ErrInvalid if the set or the shard does not exist.
+func (a *app) openShard(ctx context.Context, b backend, name string, number int) (shardRef, error) {
+	set, err := a.openSet(ctx, b, name)
+	if err != nil {
+		return shardRef{}, err
+	}
+	if number >= set.Size() {
+		rule := fmt.Sprintf("must be from 0 to %d", set.Size()-1)
+		return shardRef{}, ownership.Invalid("the shard", number, rule, "see 'tenure status shards "+name+" --routes'")
+	}
+	return shardRef{set, number}, nil
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,85 +15,10 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/ownership"
-	"github.com/tenure-go/tenure/ownership/shard"
 )
 
 func (a *app) statusCommand() *cobra.Command {
-	return parentCommand("status", "Show the state of a shard set, sink or journal", a.shardsCommand(), a.sinkCommand(), a.journalCommand())
-}
-
-type shardMemberRow struct {
-	Owner   string `json:"owner"`
-	Address string `json:"address"`
-	Shards  int    `json:"shards"`
-	Target  int    `json:"target"`
-	State   string `json:"state"`
-}
-
-func (r shardMemberRow) cells() []string {
-	return []string{r.Owner, r.Address, strconv.Itoa(r.Shards), strconv.Itoa(r.Target), r.State}
-}
-
-type routeRow struct {
-	Shard   int             `json:"shard"`
-	Owner   string          `json:"owner"`
-	Address string          `json:"address"`
-	Token   ownership.Token `json:"token"`
-	revocation
-}
-
-func (r routeRow) cells() []string {
-	return []string{strconv.Itoa(r.Shard), r.Owner, r.Address, nonZero(r.Token) + r.note()}
-}
-
-func (a *app) shardsCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "shards NAME", Aliases: []string{"shard"}, Short: "Show the balance of a shard set", Args: cobra.ExactArgs(1)}
-	showRoutes := cmd.Flags().Bool("routes", false, "show the owner of each shard")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		ctx := a.bounded(cmd.Context(), defaultTimeout)
-		b, err := a.connect(ctx)
-		if err != nil {
-			return err
-		}
-		router, err := a.router(ctx, b, args[0])
-		if err != nil {
-			return err
-		}
-		if !*showRoutes {
-			return printRows(a.table("OWNER", "ADDRESS", "SHARDS", "TARGET", "STATE"), balanceRows(router)...)
-		}
-		revoked, err := b.revokedShards(ctx, args[0])
-		if err != nil {
-			return err
-		}
-		routes := make([]routeRow, router.Size())
-		for i := range routes {
-			route, _ := router.Lookup(i)
-			routes[i] = routeRow{i, route.Owner.String(), route.Address, route.Token, revocation{Revoked: revoked[route.Token]}}
-		}
-		return printRows(a.table("SHARD", "OWNER", "ADDRESS", "TOKEN"), routes...)
-	}
-	return cmd
-}
-
-func balanceRows(router *shard.Router) (rows []shardMemberRow) {
-	unowned := router.Size()
-	for _, m := range router.Members() {
-		state := "balanced"
-		switch {
-		case m.Draining:
-			state = "draining"
-		case m.Shards > m.Target:
-			state = "above target"
-		case m.Shards < m.Target:
-			state = "below target"
-		}
-		rows, unowned = append(rows, shardMemberRow{m.Owner.String(), m.Address, m.Shards, m.Target, state}), unowned-m.Shards
-	}
-	if unowned > 0 {
-		rows = append(rows, shardMemberRow{Shards: unowned, State: "unowned"})
-	}
-	return rows
+	return parentCommand("status", "Show the state of shard sets, a sink or journals", a.shardsCommand(), a.sinkCommand(), a.journalCommand())
 }
 
 type partitionRow struct {
