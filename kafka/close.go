@@ -75,9 +75,12 @@ func (o *Ownership) close(ctx context.Context) error {
 	o.stopClient(ownership.ErrClosed)
 	close(o.clientStopped)
 	o.cl.Close()
-	member, _ := o.cl.GroupMetadata()
+	member, generation := o.cl.GroupMetadata()
 	if len(working) == 0 && member != "" {
 		err = errors.Join(err, o.leaveGroup(ctx, member))
+	}
+	if err == nil && member != "" && o.cfg.shardSet {
+		o.announceRebalance(ctx, generation)
 	}
 	if err == nil {
 		o.probation.End(ctx)

@@ -19,6 +19,8 @@ type identity struct {
 	// Refusals changes the subscription after a refused assignment. A follower that rejoins with an unchanged
 	// subscription gets the same assignment without a rebalance.
 	Refusals int `json:"refusals,omitempty"`
+	// Leaving changes the subscription before a shard member leaves, for the same reason.
+	Leaving bool `json:"leaving,omitempty"`
 	// Health has the shards that a shard member refuses. Earlier releases neither send nor read it.
 	Health health.Report `json:"health,omitzero"`
 }

@@ -67,6 +67,8 @@ func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, ge
 	s := &b.o.session
 	s.joinSent, s.syncing = b.o.clock.Now(), true
 	s.refused = false
+	s.rejoin = false
+	s.sentLeaving = s.leaving != nil
 	b.o.checkLapse()
 	if s.client != nil {
 		if member, _ := s.client.GroupMetadata(); member != s.meta.Member || s.lapsed {
@@ -82,7 +84,7 @@ func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, ge
 	for _, partitions := range owned {
 		slices.Sort(partitions)
 	}
-	id := identity{Owner: b.o.owner.String(), Address: b.o.cfg.address, Yield: b.o.announceYields(), Refusals: s.refusals}
+	id := identity{Owner: b.o.owner.String(), Address: b.o.cfg.address, Yield: b.o.announceYields(), Refusals: s.refusals, Leaving: s.sentLeaving}
 	if b.o.cfg.health != nil {
 		id.Health = b.o.cfg.health.Refusals()
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -19,6 +20,10 @@ func (o *Ownership) rebalanced(cl *kgo.Client) {
 	// Revoked slots get the new generation too, so that their work can commit while it drains.
 	// The cooperative assignor leaves them unassigned in this generation.
 	o.captureGeneration(member, generation)
+	o.session.generation = generation
+	if o.session.sentLeaving && !wake.IsClosed(o.session.leaving) {
+		close(o.session.leaving)
+	}
 	o.mu.Unlock()
 	plan := o.acceptedPlan(cl, member)
 	o.mu.Lock()
@@ -47,6 +52,9 @@ func (o *Ownership) rebalanced(cl *kgo.Client) {
 	o.membersChanged.Notify()
 	if revoking || yielding {
 		cl.ForceRebalance() // The second round of a cooperative rebalance hands the slots over.
+	}
+	if revoking && o.cfg.shardSet {
+		o.goroutines.Go(func() { o.announceRebalance(o.closing, generation) })
 	}
 }
 

@@ -67,7 +67,8 @@ func (o *Ownership) reconcile() {
 			}
 		}
 	}
-	rejoin := slices.Contains(slices.Collect(maps.Values(o.yielding)), yieldRequested)
+	rejoin := o.session.rejoin || slices.Contains(slices.Collect(maps.Values(o.yielding)), yieldRequested)
+	o.session.rejoin = false
 	o.mu.Unlock()
 	for g, cause := range superseded {
 		o.lose(g, cause)
@@ -83,9 +84,10 @@ func (o *Ownership) reconcile() {
 	}
 }
 
-// canStart reports whether a shard's earlier work has returned, and its backoff has passed.
+// canStart reports whether the member stays, a shard's earlier work has returned, and its backoff has passed. The caller
+// holds mu.
 func (o *Ownership) canStart(s *slot) bool {
-	return o.cfg.health == nil || o.cfg.health.MayClaim(int(s.partition))
+	return o.cfg.health == nil || o.session.leaving == nil && o.cfg.health.MayClaim(int(s.partition))
 }
 
 // claim appends a batch of claims and creates a grant for each that is read back while still valid.
@@ -157,6 +159,8 @@ func (o *Ownership) onLogRecord(c claimlog.Change) {
 		o.reconcileNow.Notify()
 	}
 	switch scope := c.HintScope(); {
+	case scope == rebalanceScope:
+		o.onRebalanceHint(c.Hint)
 	case scope == requestScope:
 		o.callbacks.requested.Notify()
 	case scope == restartScope && c.NewHint && o.probation != nil && !strings.HasSuffix(c.Key, o.owner.String()):

@@ -27,6 +27,12 @@ type session struct {
 	lastProven  time.Time       // Send time of the last successful proof.
 	proofErr    error           // Why the last proof failed.
 	joinFailure joinFailure
+
+	// For shard sets; see shards_rebalance.go.
+	generation  int32         // Of the last assignment, even before it is applied.
+	rejoin      bool          // Another member has started a rebalance.
+	leaving     chan struct{} // Set by prepareToLeave. Closed when a JoinGroup that said so has led to an assignment.
+	sentLeaving bool          // The last JoinGroup said so.
 }
 
 // setMember starts a new session if the member id has changed, and reports whether it did. The caller

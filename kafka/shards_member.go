@@ -29,6 +29,8 @@ type shardMember struct {
 	background               sync.WaitGroup // Its goroutines end when own begins to close.
 
 	leaveOnce   sync.Once
+	preparing   context.Context // Bounds prepareToLeave. Close ends it.
+	hurry       context.CancelFunc
 	cancelLeave context.CancelFunc
 }
 
@@ -53,6 +55,7 @@ func joinShards(ctx context.Context, cfg Config, opts []kgo.Opt, serve shardset.
 	if m.own, err = open(ctx, cfg, callbacks, opts...); err != nil {
 		return nil, errors.Join(err, observer.Close(ctx))
 	}
+	m.preparing, m.hurry = context.WithCancel(context.Background())
 	m.background.Go(m.followHealth)
 	m.background.Go(m.publishReports)
 	m.background.Go(m.obeyRequests)
@@ -76,7 +79,10 @@ func (m *shardMember) Drain() <-chan struct{} {
 	m.leaveOnce.Do(func() {
 		var leaving context.Context
 		leaving, m.cancelLeave = context.WithCancel(context.Background())
-		m.background.Go(func() { _ = m.own.Close(leaving) })
+		m.background.Go(func() {
+			m.own.prepareToLeave(m.preparing)
+			_ = m.own.Close(leaving)
+		})
 	})
 	return m.own.closed
 }
@@ -92,6 +98,7 @@ func (m *shardMember) DrainError() error {
 func (m *shardMember) RouteDelay() time.Duration { return m.own.timing.RequestTimeout / 4 }
 
 func (m *shardMember) Close(ctx context.Context) error {
+	m.hurry()
 	select {
 	case <-m.Drain():
 	case <-ctx.Done():

@@ -55,6 +55,7 @@ func (l *Log) applyHint(c *Change, key string, value []byte) {
 		return
 	}
 	_, known := l.hints[key]
+	c.Hint = h.Value
 	c.NewHint = !known
 	l.hints[key] = h
 }

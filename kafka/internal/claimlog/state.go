@@ -62,6 +62,7 @@ type Change struct {
 	at      position
 	Granted ownership.Token // A claim's token, or 0 if no base precedes it.
 	Raised  bool            // A higher base has made lower tokens obsolete.
+	Hint    string          // The value of a hint.
 	NewHint bool            // The record is a hint whose key was absent.
 
 	// The queue mode. A request has a token in Granted, unless it is a duplicate.
