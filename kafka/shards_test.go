@@ -115,7 +115,7 @@ func TestShardRunsOnceAtATime(t *testing.T) {
 			switch runs.Add(1) {
 			case 1:
 				network.cut()
-				<-x.Done()
+				time.Sleep(17 * time.Second) // The session has expired, but the work does not count as stalled yet.
 				network.heal()
 				time.Sleep(time.Minute)
 			case 2:

@@ -25,6 +25,8 @@ type Open func(owner string, hooks ownership.Hooks) shard.Backend
 func Run(t *testing.T, setup func(t *testing.T, test func(*testing.T, Open))) {
 	for name, test := range map[string]func(*env){
 		"Balance": balance, "Routing": routing, "FailingWork": failingWork, "CommitDuringMove": commitDuringMove, "WrongSize": wrongSize,
+		"RequestsWaitForState": requestsWaitForState, "DrainOutlastsRoutes": drainOutlastsRoutes, "DrainErrors": drainErrors,
+		"RouterWaitsForItsSet": routerWaitsForItsSet, "Statuses": statuses, "OperatorRequests": operatorRequests,
 	} {
 		t.Run(name, func(t *testing.T) {
 			setup(t, func(t *testing.T, open Open) {
@@ -209,7 +211,7 @@ func commitDuringMove(e *env) {
 }
 
 func wrongSize(e *env) {
-	if _, err := shard.NewRouter(e.Context(), e.open("", nil), e.set); !errors.Is(err, ownership.ErrInvalid) {
+	if _, err := shard.NewRouter(e.Context(), e.open("", nil), e.set); !errors.Is(err, ownership.ErrInvalid) || !errors.Is(err, shard.ErrNoSet) {
 		e.Errorf("NewRouter of a missing set: %v", err)
 	}
 	a := e.join("a", e.ledger.Work)

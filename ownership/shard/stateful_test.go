@@ -1,0 +1,146 @@
+package shard_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/memory"
+	"github.com/tenure-go/tenure/ownership/shard"
+)
+
+// loader has one shard, whose state is the number of its load.
+type loader struct {
+	*testing.T
+	*shard.Stateful[int32]
+	store          *memory.Store
+	loads, unloads atomic.Int32
+}
+
+func withLoader(t *testing.T, work func(context.Context, int, int32) error, test func(*loader)) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &loader{T: t, store: memory.NewStore(memory.StoreOptions{})}
+		backend, err := memory.Shards(l.store, "a")
+		must(t, err)
+		l.Stateful, err = shard.JoinStateful(t.Context(), backend, shard.Config{Name: "set", Size: 1}, shard.Lifecycle[int32]{
+			Load: func(context.Context, int, *ownership.Tenure) (int32, error) {
+				if l.loads.Load() != l.unloads.Load() {
+					t.Error("Load runs before the previous state was unloaded")
+				}
+				return l.loads.Add(1), nil
+			},
+			Work: work,
+			Unload: func(context.Context, int, int32) error {
+				l.unloads.Add(1)
+				return nil
+			},
+		})
+		must(t, err)
+		test(l)
+		must(t, l.Close(t.Context()))
+		if l.loads.Load() != l.unloads.Load() {
+			t.Errorf("%d loads and %d unloads", l.loads.Load(), l.unloads.Load())
+		}
+	})
+}
+
+func (l *loader) wantState(want int32) {
+	l.Helper()
+	must(l, l.Do(l.Context(), 0, func(_ context.Context, state int32) error {
+		if state != want {
+			return fmt.Errorf("state %d, want %d", state, want)
+		}
+		return nil
+	}))
+}
+
+func TestRequestsDiscardTheState(t *testing.T) {
+	withLoader(t, nil, func(l *loader) {
+		_ = l.Do(l.Context(), 0, func(context.Context, int32) error { return errors.New("bad input") })
+		l.wantState(1)
+		for state := range int32(100) {
+			_ = l.Do(l.Context(), 0, func(context.Context, int32) error { return fmt.Errorf("writing: %w", shard.ErrReload) })
+			l.wantState(state + 2)
+		}
+		func() {
+			defer func() { _ = recover() }()
+			_ = l.Do(l.Context(), 0, func(context.Context, int32) error { panic("boom") })
+			l.Error("the panic did not reach the caller")
+		}()
+		l.wantState(102)
+		if m := l.Members()[0]; m.Refused != 0 {
+			l.Errorf("reloads made the member refuse its shard: %+v", m)
+		}
+	})
+}
+
+func TestFailedWorkLoadsAgainAfterItsRequests(t *testing.T) {
+	work := func(_ context.Context, _ int, state int32) error {
+		if state == 1 {
+			time.Sleep(time.Second)
+			panic("boom")
+		}
+		return nil
+	}
+	withLoader(t, work, func(l *loader) {
+		must(l, l.Do(l.Context(), 0, func(context.Context, int32) error {
+			time.Sleep(5 * time.Second)
+			if l.unloads.Load() > 0 {
+				return errors.New("the state was unloaded during a request")
+			}
+			return nil
+		}))
+		l.wantState(2)
+	})
+}
+
+func TestStateIsLoadedAgainAfterDoubt(t *testing.T) {
+	withLoader(t, nil, func(l *loader) {
+		l.wantState(1)
+		l.store.Cut()
+		time.Sleep(ttl - time.Second/2) // Past the safe deadline.
+		time.AfterFunc(time.Millisecond, l.store.Heal)
+		l.wantState(2)
+	})
+}
+
+func TestCloseEndsWaits(t *testing.T) {
+	withLoader(t, nil, func(l *loader) {
+		l.wantState(1)
+		must(l, l.Drain(l.Context()))
+		waits := make(chan error)
+		go func() { waits <- l.Do(l.Context(), 0, func(context.Context, int32) error { return nil }) }()
+		go func() {
+			_, err := l.Await(l.Context(), 0, 1)
+			waits <- err
+		}()
+		time.Sleep(time.Minute)
+		before := l.store.Counts()[memory.OpPeekSession]
+		time.Sleep(time.Minute)
+		if rate := (l.store.Counts()[memory.OpPeekSession] - before) / 60; rate > 3 {
+			l.Errorf("a long wait costs %d reads a second", rate)
+		}
+		must(l, l.Close(l.Context()))
+		for range 2 {
+			if err := <-waits; !errors.Is(err, shard.ErrUnavailable) || !errors.Is(err, ownership.ErrClosed) {
+				l.Errorf("got %v", err)
+			}
+		}
+	})
+}
+
+func TestDrainWithoutABackend(t *testing.T) {
+	withFleet(t, 4, func(f *fleet) {
+		a := f.join("a", shard.Config{})
+		f.want(time.Second, counts{"a": 4})
+		a.store.Cut()
+		if err := a.Drain(f.Context()); !errors.Is(err, ownership.ErrUnknown) || errors.Is(err, ownership.ErrDraining) {
+			f.Errorf("Drain: %v", err)
+		}
+	})
+}
