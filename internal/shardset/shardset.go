@@ -107,12 +107,13 @@ type Route struct {
 
 // MemberInfo is the source of shard.MemberInfo.
 type MemberInfo struct {
-	Owner    ownership.Owner
-	Address  string
-	Shards   int
-	Target   int
-	Draining bool
-	Report   health.Report // It may be the zero Report if all shards run.
+	Owner     ownership.Owner
+	Address   string
+	Shards    int
+	Target    int
+	Draining  bool
+	MaxShards int
+	Report    health.Report // It may be the zero Report if all shards run.
 }
 
 // Degraded reports whether a set needs even a member that is on probation: most shards fail, or some shard has no owner

@@ -40,6 +40,8 @@ type MemberInfo struct {
 	Shards   int // how many shards it owns
 	Target   int // how many it owns once the set is balanced
 	Draining bool
+	// MaxShards is the member's cap, or 0 if it has none.
+	MaxShards int
 	// Probation is set while the member takes no shards because an earlier process crashed soon after its start.
 	Probation bool
 	// Refused counts the shards that failed or stalled on the member, or that an operator is moving away.
@@ -175,7 +177,15 @@ func (r *Router) checkCall(ctx context.Context, shard int) error {
 func (r *Router) Members() []MemberInfo {
 	var list []MemberInfo
 	for _, m := range r.view.Members() {
-		info := MemberInfo{Owner: m.Owner, Address: m.Address, Shards: m.Shards, Target: m.Target, Draining: m.Draining, Probation: m.Report.Probation}
+		info := MemberInfo{
+			Owner:     m.Owner,
+			Address:   m.Address,
+			Shards:    m.Shards,
+			Target:    m.Target,
+			Draining:  m.Draining,
+			MaxShards: m.MaxShards,
+			Probation: m.Report.Probation,
+		}
 		for _, c := range m.Report.Conditions(r.Size()) {
 			if c.Refusal >= plan.Failed {
 				info.Refused++

@@ -62,6 +62,9 @@ func (v *view) Members() []shardset.MemberInfo {
 			Draining: r.Draining && !r.Health.Probation,
 			Report:   r.Health,
 		}
+		if r.Cap < v.set.size {
+			list[i].MaxShards = r.Cap
+		}
 	}
 	return list
 }

@@ -20,8 +20,8 @@ const (
 //
 //  1. A shard leaves a member that refuses it, if another member refuses it less and is not sick. So a shard that fails
 //     everywhere stops moving, and an outage that makes every member sick moves nothing.
-//  2. A member receives no running shard while it fails a shard that may run elsewhere, because that one would probably
-//     fail too. A member on trial receives shards up to its TrialCap.
+//  2. A member receives no running shard while it fails a shard that may run elsewhere, or fails some and runs none,
+//     because the next one would probably fail too. A member on trial receives shards up to its TrialCap.
 //  3. A member with a surplus first gives up the shards that fail on it or on others. A shard that has failed on every
 //     member therefore restores the balance by itself, and no other shard moves for it.
 //
@@ -84,9 +84,12 @@ func (r *refusalPlanner) assess() {
 		}
 	}
 	for m, failed := range r.ownFailures() { // Sick members no longer count as places where a shard may run.
+		refusals := slices.Collect(maps.Values(r.members[m].Refuses))
 		r.limited[m] = failed > 0 || r.standings[m] == sick
-		if r.members[m].TrialCap > 0 && !slices.Contains(slices.Collect(maps.Values(r.members[m].Refuses)), Failed) {
-			r.limited[m] = false // Work that never returns must not limit its member for ever.
+		if r.members[m].TrialCap > 0 {
+			r.limited[m] = r.limited[m] && slices.Contains(refusals, Failed) // Hung work must not limit its member for ever.
+		} else if running[m] == 0 && slices.Contains(refusals, Failed) {
+			r.limited[m] = true
 		}
 		if failed > running[m] {
 			r.standings[m] = max(r.standings[m], suspect)

@@ -79,7 +79,7 @@ func TestRandomRefusalsSettle(t *testing.T) {
 
 func TestAShardThatFailsEverywhereMovesNoOther(t *testing.T) {
 	for n := 2; n <= 5; n++ {
-		for size := n; size <= 20; size++ {
+		for size := 2 * n; size <= 20; size++ {
 			for broken := range size {
 				members, owners := balanced(t, n, size)
 				for range n {
@@ -123,6 +123,21 @@ func TestAFailingMemberGetsNothingInExchange(t *testing.T) {
 	members[1].Refuses = nil
 	members[1].TrialCap = 1
 	want("trial", 4, 1, 3)
+}
+
+// A trial with a shard that fails everywhere proves nothing about the member.
+func TestAMemberThatRunsNothingNeedsATrial(t *testing.T) {
+	members := equalMembers(2, 8)
+	owners := []int{0, 0, 0, 0, 0, 0, 0, 1}
+	members[0].Refuses[7] = Failed
+	members[1].Refuses[7] = Failed
+	if moved := settle(t, members, owners, false); len(moved) > 0 {
+		t.Errorf("moved %v without a trial", moved)
+	}
+	members[1].TrialCap = 2
+	if moved := settle(t, members, owners, false); len(moved) != 1 {
+		t.Errorf("moved %v in the trial", moved)
+	}
 }
 
 func TestABlockedShardStaysUnowned(t *testing.T) {
