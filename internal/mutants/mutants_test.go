@@ -38,6 +38,7 @@ var groups = []struct {
 	{"Kafka into Cassandra, exactly once", "sink", sinkMutants},
 	{"Observers, revocation and the command", "", operationsMutants},
 	{"Shard sets", "ownership/shard", shardMutants},
+	{"HTTP requests for shards", "", shardHTTPMutants},
 	{"The SQL fence", "integration/sqlfence", sqlMutants},
 }
 

@@ -2,6 +2,7 @@ package shardhttp
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"log/slog"
 	"net"
@@ -25,7 +26,7 @@ type Config struct {
 	// Transport sends requests to other members. It must not retry them. For TLS, set TLSClientConfig on the result of
 	// [NewTransport], which is the default.
 	Transport http.RoundTripper
-	// OnError receives the cause of each failed request. Default: log it with [slog.Default].
+	// OnError receives the cause of each failed request. Default: log it with [slog.Default], unless the client has left.
 	OnError func(r *http.Request, err error)
 }
 
@@ -52,6 +53,9 @@ func (c Config) withDefaults() Config {
 }
 
 func logError(r *http.Request, err error) {
+	if errors.Is(err, context.Canceled) && errors.Is(r.Context().Err(), context.Canceled) {
+		return
+	}
 	slog.ErrorContext(r.Context(), "shard request failed", "method", r.Method, "path", r.URL.Path, "error", err)
 }
 

@@ -32,7 +32,9 @@ func (l local[S]) serveOrLocate(x *exchange) (shard.Route, error) {
 			return fmt.Errorf("%w: %w", shard.ErrUnavailable, errMaxWait)
 		}
 		x.ran = true
-		return l.serve(w, x.r.WithContext(ctx), state)
+		r := x.r.WithContext(ctx)
+		defer removeUploads(r, x.r)
+		return l.serve(w, r, state)
 	})
 	// The function may have called another shard, so the type of its error says nothing about this request.
 	if x.ran {
@@ -43,6 +45,13 @@ func (l local[S]) serveOrLocate(x *exchange) (shard.Route, error) {
 		return elsewhere.Route, nil
 	}
 	return shard.Route{}, err
+}
+
+// removeUploads removes the temporary files of a form that was parsed on a copy of the request, which the server cannot see.
+func removeUploads(copied, original *http.Request) {
+	if copied.MultipartForm != nil && copied.MultipartForm != original.MultipartForm {
+		_ = copied.MultipartForm.RemoveAll()
+	}
 }
 
 // finish completes the response of a function that has returned err. written is its status, or 0 if it wrote nothing.
