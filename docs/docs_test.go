@@ -54,7 +54,7 @@ func TestLinks(t *testing.T) {
 }
 
 // imports lists the packages that the manual's code may use. A leading slash stands for this module.
-const imports = `context errors fmt iter log os strconv strings time crypto/tls database/sql encoding/json log/slog net/http
+const imports = `context errors fmt iter log os strconv strings time crypto/tls database/sql encoding/json log/slog net/http sync/atomic /ownership/shard/shardhttp
 	github.com/gocql/gocql github.com/twmb/franz-go/pkg/kgo github.com/twmb/franz-go/pkg/sasl/scram
 	/cassandra /kafka /sink /sqlfence /sqlfence/sqlsink /ownership /ownership/fence /ownership/memory /ownership/shard
 	/ownership/health /ownership/metrics go.opentelemetry.io/otel/metric`

@@ -45,7 +45,9 @@ const (
 type refusalPlanner struct {
 	members   []Member
 	owners    []int
-	counts    []int // by member, after the moves so far
+	counts    []int       // by member, after the moves so far
+	running   []int       // by member, before the moves
+	failures  map[int]int // by shard: on how many members it fails
 	standings []standing
 	limited   []bool // Rule 2 applies.
 	moves     []Move
@@ -74,6 +76,15 @@ func (r *refusalPlanner) assess() {
 	for shard, m := range r.owners {
 		if m != None && !r.fails(m, shard) {
 			running[m]++
+		}
+	}
+	r.running = running
+	r.failures = map[int]int{}
+	for m, member := range r.members {
+		for shard := range member.Refuses {
+			if r.fails(m, shard) {
+				r.failures[shard]++
+			}
 		}
 	}
 	r.standings = make([]standing, len(r.members))
@@ -123,10 +134,19 @@ func (r *refusalPlanner) ownFailures() []int {
 	return counts
 }
 
-func (r *refusalPlanner) standing(m int) standing {
+// risksTwice reports whether a shard that has failed on one member would be the trial of another that runs nothing. The
+// outages of that shard would add up.
+func (r *refusalPlanner) risksTwice(m, shard int) bool {
+	return r.members[m].TrialCap > 0 && r.running[m] == 0 && r.failures[shard] > 0
+}
+
+// standing returns that of a member as the receiver of a shard.
+func (r *refusalPlanner) standing(m, shard int) standing {
 	switch trialCap := r.members[m].TrialCap; {
 	case trialCap == 0:
 		return r.standings[m]
+	case r.counts[m] < trialCap && r.risksTwice(m, shard):
+		return suspect
 	case r.counts[m] < trialCap:
 		return trusted
 	}
@@ -142,7 +162,7 @@ func (r *refusalPlanner) place() (staying [][]int) {
 		case from == None || r.counts[from] > r.members[from].Cap || r.members[from].Refuses[shard] == Blocked:
 			to = r.receiver(shard, from)
 		case r.fails(from, shard):
-			if best := r.receiver(shard, from); best != None && !r.fails(best, shard) && r.standing(best) != sick {
+			if best := r.receiver(shard, from); best != None && !r.fails(best, shard) && r.standing(best, shard) != sick {
 				to = best
 			}
 		}
@@ -174,7 +194,7 @@ func (r *refusalPlanner) compare(shard, a, b int) int {
 		return refusal
 	}
 	load := cmp.Compare(r.counts[a]*r.members[b].Weight, r.counts[b]*r.members[a].Weight)
-	return cmp.Or(cmp.Compare(r.standing(a), r.standing(b)), refusal, load)
+	return cmp.Or(cmp.Compare(r.standing(a, shard), r.standing(b, shard)), refusal, load)
 }
 
 func (r *refusalPlanner) move(shard, from, to int) {
@@ -210,25 +230,17 @@ func (r *refusalPlanner) targets(staying [][]int) []int {
 
 // balance plans the moves from members above their targets to members below theirs.
 func (r *refusalPlanner) balance(staying [][]int, targets []int) {
-	failures := map[int]int{} // by shard
-	for m, member := range r.members {
-		for shard := range member.Refuses {
-			if r.fails(m, shard) {
-				failures[shard]++
-			}
-		}
-	}
 	for from, shards := range staying {
 		refuses := r.members[from].Refuses
 		slices.SortFunc(shards, func(a, b int) int {
-			return cmp.Or(cmp.Compare(refuses[b], refuses[a]), failures[b]-failures[a], b-a)
+			return cmp.Or(cmp.Compare(refuses[b], refuses[a]), r.failures[b]-r.failures[a], b-a)
 		})
 		for _, shard := range shards {
 			if r.counts[from] <= targets[from] {
 				break
 			}
 			for to, member := range r.members {
-				if r.counts[to] < targets[to] && member.Refuses[shard] <= refuses[shard] {
+				if r.counts[to] < targets[to] && member.Refuses[shard] <= refuses[shard] && !r.risksTwice(to, shard) {
 					r.move(shard, from, to)
 					break
 				}
