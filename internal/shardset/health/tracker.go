@@ -107,7 +107,7 @@ func (t *Tracker) advance(now time.Time) (next time.Time) {
 	if passed(&t.refuseUntil) {
 		t.startTrial(now)
 	}
-	undecided := false
+	undecided := t.trialCap == 1 && t.trialClaims == 0 // A trial without any shard proves nothing.
 	for shard, e := range t.shards {
 		if passed(&e.recoverAt) {
 			e.recover()

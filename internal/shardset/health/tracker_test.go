@@ -109,6 +109,10 @@ func TestTrialsBackOffAndEnd(t *testing.T) {
 				m.Fatalf("trial %+v after %v, want it after %d min", m.Report(), got, minutes)
 			}
 		}
+		time.Sleep(time.Hour)
+		if m.Report().TrialCap != 1 {
+			m.Error("the trial ended without a shard")
+		}
 		m.start(0)
 		time.Sleep(31 * time.Second)
 		if r := m.Report(); !r.Normal() {

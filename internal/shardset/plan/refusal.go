@@ -101,6 +101,7 @@ func (r *refusalPlanner) assess() {
 			r.limited[m] = r.limited[m] && slices.Contains(refusals, Failed) // Hung work must not limit its member for ever.
 		} else if running[m] == 0 && slices.Contains(refusals, Failed) {
 			r.limited[m] = true
+			r.standings[m] = max(r.standings[m], suspect)
 		}
 		if failed > running[m] {
 			r.standings[m] = max(r.standings[m], suspect)
@@ -135,9 +136,9 @@ func (r *refusalPlanner) ownFailures() []int {
 }
 
 // risksTwice reports whether a shard that has failed on one member would be the trial of another that runs nothing. The
-// outages of that shard would add up.
+// outages of that shard would add up, so it is used only if there is no other.
 func (r *refusalPlanner) risksTwice(m, shard int) bool {
-	return r.members[m].TrialCap > 0 && r.running[m] == 0 && r.failures[shard] > 0
+	return r.members[m].TrialCap > 0 && r.running[m] == 0 && r.failures[shard] > 0 && len(r.failures) < len(r.owners)
 }
 
 // standing returns that of a member as the receiver of a shard.
