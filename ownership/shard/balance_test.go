@@ -122,6 +122,23 @@ func TestCrashAndReturn(t *testing.T) {
 	})
 }
 
+func TestAMemberThatKeepsFreezingGetsOneShard(t *testing.T) {
+	withFleet(t, 64, func(f *fleet) {
+		a := f.join("a", shard.Config{})
+		f.join("b", shard.Config{})
+		for round := range 20 {
+			time.Sleep(10 * time.Second)
+			if n := f.Counts()["a"]; round >= 3 && n > 1 {
+				f.Fatalf("it has %d shards after %d freezes", n, round)
+			}
+			a.store.Cut()
+			time.Sleep(20 * time.Second)
+			a.store.Heal()
+		}
+		f.want(11*time.Minute, counts{"a": 32, "b": 32})
+	})
+}
+
 func TestMaxMoves(t *testing.T) {
 	withFleet(t, 30, func(f *fleet) {
 		var stopping atomic.Int32

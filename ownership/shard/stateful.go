@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sync"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -43,6 +45,7 @@ type Stateful[S any] struct {
 type loaded[S any] struct {
 	state   S
 	discard context.CancelCauseFunc
+	expired context.Context // Ends Timing.Drain after the state was discarded.
 }
 
 // JoinStateful is [Join] for shards that load state before they serve requests.
@@ -76,17 +79,19 @@ func (m *Stateful[S]) keepLoaded(ctx context.Context, shard int, t *ownership.Te
 }
 
 // serveState loads one state and serves it until ctx ends, a request discards it, or Work fails.
-func (m *Stateful[S]) serveState(ctx context.Context, shard int, t *ownership.Tenure) error {
-	ctx, discard := context.WithCancelCause(ctx)
+func (m *Stateful[S]) serveState(held context.Context, shard int, t *ownership.Tenure) error {
+	ctx, discard := context.WithCancelCause(held)
 	defer discard(nil)
 	m.health.Loading(shard)
 	state, err := m.lifecycle.Load(ctx, shard, t)
 	if err != nil {
 		return fmt.Errorf("loading: %w", err)
 	}
+	expired, unloaded := m.limitUnloading(held, ctx, shard)
+	defer unloaded()
 	defer m.unload(shard, t, state)
 	m.health.Started(shard)
-	defer m.states.close(shard, m.states.open(ctx, shard, t, loaded[S]{state, discard}))
+	defer m.states.close(shard, m.states.open(ctx, shard, t, loaded[S]{state, discard, expired}))
 	defer discard(nil)
 	if m.lifecycle.Work != nil {
 		err = m.lifecycle.Work(ctx, shard, state)
@@ -100,6 +105,28 @@ func (m *Stateful[S]) serveState(ctx context.Context, shard int, t *ownership.Te
 	m.health.Succeeded(shard)
 	m.idle(ctx, t, math.MaxInt64)
 	return nil
+}
+
+// limitUnloading bounds the wait for a state that is discarded while its tenure continues, as a move would. After
+// Timing.Drain the result ends, and work that still runs counts as stalled.
+func (m *Stateful[S]) limitUnloading(held, state context.Context, shard int) (expired context.Context, unloaded func()) {
+	expired, expire := context.WithCancelCause(context.Background())
+	var timer *time.Timer
+	discarded := sync.OnceFunc(func() {
+		if held.Err() == nil {
+			m.health.Discarded(shard)
+			timer = time.AfterFunc(m.timing.Drain, func() { expire(ErrReload) })
+		}
+	})
+	context.AfterFunc(state, discarded)
+	return expired, func() {
+		discarded()
+		if timer != nil {
+			timer.Stop()
+		}
+		expire(nil)
+		m.health.Unloaded(shard)
+	}
 }
 
 func (m *Stateful[S]) unload(shard int, t *ownership.Tenure, state S) {
@@ -118,7 +145,8 @@ func (m *Stateful[S]) unload(shard int, t *ownership.Tenure, state S) {
 // While the shard is loading, failing, moving or unowned, Do waits. Without calling f, it returns a *[NotOwnerError] once
 // another member owns the shard, and an [ErrUnavailable] if ctx ends or the member closes first.
 //
-// If f returns an [ErrReload] or panics, later requests get a newly loaded state. The panic continues in the caller.
+// If f returns an [ErrReload] or panics, later requests get a newly loaded state. The other running requests then have
+// Timing.Drain to return. The panic continues in the caller.
 func (m *Stateful[S]) Do(ctx context.Context, shard int, f func(ctx context.Context, state S) error) error {
 	if err := m.checkCall(ctx, shard); err != nil {
 		return err
@@ -131,6 +159,8 @@ func (m *Stateful[S]) Do(ctx context.Context, shard int, f func(ctx context.Cont
 		return err
 	}
 	return s.run(ctx, func(ctx context.Context, l loaded[S]) (err error) {
+		ctx, stop := ctxutil.CancelWith(ctx, l.expired)
+		defer stop()
 		returned := false
 		defer func() {
 			if !returned || errors.Is(err, ErrReload) {

@@ -99,6 +99,23 @@ func TestFailedWorkLoadsAgainAfterItsRequests(t *testing.T) {
 	})
 }
 
+func TestAnEndlessRequestDoesNotBlockAReload(t *testing.T) {
+	withLoader(t, nil, func(l *loader) {
+		l.wantState(1)
+		go l.Do(l.Context(), 0, func(ctx context.Context, _ int32) error {
+			<-ctx.Done()
+			return nil
+		})
+		synctest.Wait()
+		_ = l.Do(l.Context(), 0, func(context.Context, int32) error { return shard.ErrReload })
+		l.wantState(2)
+		time.Sleep(5 * time.Second)
+		if status := l.Statuses()[0]; status.State != shard.Running || status.Token != 1 || l.Members()[0].Refused != 0 {
+			l.Errorf("got %#v", status)
+		}
+	})
+}
+
 func TestStateIsLoadedAgainAfterDoubt(t *testing.T) {
 	withLoader(t, nil, func(l *loader) {
 		l.wantState(1)

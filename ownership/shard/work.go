@@ -54,6 +54,9 @@ func (m *Member) serve(owned context.Context, shard int, t *ownership.Tenure) {
 		err = usercode.Recover(func() error { return m.work(ctx, shard, t) })
 		return nil
 	})
+	if cause := errors.Unwrap(t.Err()); errors.Is(cause, ownership.ErrExpired) || errors.Is(cause, ownership.ErrRefused) {
+		m.health.Lost(shard, cause)
+	}
 }
 
 // cancelled records why the context of a shard's work has ended.

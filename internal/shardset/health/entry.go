@@ -25,8 +25,9 @@ type entry struct {
 	refused      bool
 	claimAt      time.Time
 
-	stallAt time.Time
-	stalled bool
+	cancelled bool // between Cancelled and Returned
+	stallAt   time.Time
+	stalled   bool
 
 	moving       bool // An operator has asked for a move, and the tenure has not ended.
 	blockedUntil time.Time

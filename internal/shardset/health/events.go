@@ -2,6 +2,7 @@ package health
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/retry"
@@ -11,7 +12,9 @@ import (
 // The events of one tenure arrive in this order. Work begins again if a Suspect tenure is confirmed, and it is attempted
 // again after a failure.
 //
-//	Claimed → Began → [Loading] → Started → Failed or Succeeded → Cancelled → Returned → Released
+//	Claimed → Began → attempts → Cancelled → Returned → [Lost] → Released
+//
+// An attempt is Started and then Failed or Succeeded. With a state it is Loading, Started, Discarded and Unloaded.
 
 // update applies an event to a shard's entry.
 func (t *Tracker) update(shard int, apply func(e *entry, now time.Time)) {
@@ -129,20 +132,64 @@ func (t *Tracker) stall(e *entry) {
 	t.stopped.Notify()
 }
 
+// lossLimit is the number of expired sessions at which a member refuses the shards that it has lost.
+const lossLimit = 3
+
+// Lost records that a tenure has ended with its session.
+func (t *Tracker) Lost(shard int, err error) {
+	t.update(shard, func(e *entry, now time.Time) {
+		switch since := now.Sub(t.lostAt); {
+		case since > t.maxPeriod:
+			t.losses = 1
+		case since > t.minRecovery: // Otherwise it is another tenure of the same session.
+			t.losses++
+		}
+		t.lostAt = now
+		if t.losses >= lossLimit {
+			t.fail(e, now, now, fmt.Errorf("the member's session has expired %d times: %w", t.losses, err))
+			t.refuse(e, now)
+		}
+	})
+}
+
+// Discarded records that a state must be unloaded, so that the next one can load.
+func (t *Tracker) Discarded(shard int) {
+	t.update(shard, func(e *entry, now time.Time) {
+		e.loading = true
+		t.awaitStop(e, now)
+	})
+}
+
+// Unloaded records that nothing uses a state any more.
+func (t *Tracker) Unloaded(shard int) {
+	t.update(shard, func(e *entry, _ time.Time) {
+		if !e.cancelled {
+			e.stalled = false
+			e.stallAt = time.Time{}
+		}
+	})
+}
+
 // Cancelled records that the work must return.
 func (t *Tracker) Cancelled(shard int) {
 	t.update(shard, func(e *entry, now time.Time) {
-		e.recoverAt = time.Time{}
-		if !e.stalled {
-			e.stallAt = now.Add(t.stop)
-		}
+		e.cancelled = true
+		t.awaitStop(e, now)
 	})
+}
+
+func (t *Tracker) awaitStop(e *entry, now time.Time) {
+	e.recoverAt = time.Time{}
+	if !e.stalled {
+		e.stallAt = now.Add(t.stop)
+	}
 }
 
 // Returned records that the work and its requests have returned.
 func (t *Tracker) Returned(shard int) {
 	t.update(shard, func(e *entry, _ time.Time) {
 		e.working = false
+		e.cancelled = false
 		e.loading = false
 		e.stalled = false
 		e.stallAt = time.Time{}

@@ -15,7 +15,8 @@ import (
 
 // A member decides by these rules which shards it refuses:
 //
-//  1. It refuses a shard whose work keeps failing, stalls, or releases the tenure. The refusal ends if the work recovers.
+//  1. It refuses a shard whose work keeps failing, stalls, or releases the tenure. It also refuses the shards that it loses
+//     when its session keeps expiring, as in repeated freezes. A refusal ends if the work recovers.
 //  2. It blocks a shard while cancelled work has not returned, because it could not start that shard.
 //  3. A refusal period after its last new refusal, it forgets the shards that have left it and starts a trial, in which it
 //     accepts one more shard. A new refusal in or soon after the trial doubles the period.
@@ -39,7 +40,7 @@ func newDurations(timing ownership.Timing) durations {
 		minPeriod:   4 * unit,
 		maxPeriod:   40 * unit,
 		trial:       max(2*unit, timing.Stall+unit),
-		stop:        timing.Drain,
+		stop:        timing.Drain + unit/15, // The contexts of requests end after Drain.
 		move:        unit / 3,
 	}
 }
@@ -53,6 +54,9 @@ type Tracker struct {
 	shards  map[int]*entry
 	report  *Report // nil after a change
 	stopped wake.Broadcast
+
+	losses int // of the session, each within maxPeriod of the previous one
+	lostAt time.Time
 
 	period      time.Duration
 	refuseUntil time.Time // zero outside a refusal period
