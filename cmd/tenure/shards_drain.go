@@ -120,7 +120,7 @@ func (s shardSet) checkDrain(m shard.MemberInfo) error {
 	if m.Shards == 0 && m.Target == 0 {
 		return nil
 	}
-	if err := s.checkReceiver(m.Owner); err != nil {
+	if err := s.checkReceivers(m.Owner, m.Shards); err != nil {
 		return fmt.Errorf("nothing was drained: %w", err)
 	}
 	return nil

@@ -44,7 +44,7 @@ func (a *app) moveShard(ctx context.Context, ref shardRef, yes bool) error {
 		return fmt.Errorf("%s has no owner, so there is nothing to move; it is %v", ref, from)
 	}
 	checkReceiver := func() error {
-		if err := ref.set.checkReceiver(from.Owner); err != nil {
+		if err := ref.set.checkReceivers(from.Owner, 1); err != nil {
 			return fmt.Errorf("nothing was moved: %w, or restart the shard on its owner with 'tenure revoke %s'", err, ref)
 		}
 		return nil
@@ -73,7 +73,7 @@ func (a *app) revokeShard(ctx context.Context, ref shardRef, yes bool) error {
 		a.notice("%s has no owner, so there is nothing to revoke", ref)
 		return printRows(a.shardTable(), newShardRow(ref, from))
 	}
-	if ref.set.checkReceiver(from.Owner) == nil {
+	if ref.set.checkReceivers(from.Owner, 1) == nil {
 		a.describeMove(ref, from)
 	} else {
 		a.notice("revoking %s from %s (token %d); it is %v", ref, from.Owner, from.Token, from)

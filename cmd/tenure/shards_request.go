@@ -1,10 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/retry"
@@ -12,30 +12,35 @@ import (
 	"github.com/tenure-go/tenure/ownership/shard"
 )
 
-// checkReceiver returns an error unless a member other than owner could take a shard.
-func (s shardSet) checkReceiver(owner ownership.Owner) error {
+// checkReceivers returns an error unless the members other than owner could take count more shards.
+func (s shardSet) checkReceivers(owner ownership.Owner, count int) error {
 	working := map[ownership.Owner]bool{}
 	for _, status := range s.Statuses() {
 		if status.State == shard.Running {
 			working[status.Owner] = true
 		}
 	}
-	members := s.Members()
-	others := slices.DeleteFunc(slices.Clone(members), func(m shard.MemberInfo) bool { return m.Owner == owner })
-	able := func(m shard.MemberInfo) bool {
-		return !m.Draining && !m.Probation && (m.Error == "" || working[m.Owner])
-	}
-	planned := 0
-	for _, m := range members {
-		planned += m.Target
+	var others, able, room int
+	unowned := s.Size()
+	for _, m := range s.Members() {
+		unowned -= m.Shards
+		if m.Owner == owner {
+			continue
+		}
+		others++
+		onlyFails := m.Error != "" && !working[m.Owner]
+		if !m.Draining && !m.Probation && !onlyFails {
+			able++
+			room += max(0, cmp.Or(m.MaxShards, s.Size())-m.Shards)
+		}
 	}
 	switch {
-	case len(others) == 0:
+	case others == 0:
 		return fmt.Errorf("%s has no other member; start one first", s.Name())
-	case !slices.ContainsFunc(others, able):
+	case able == 0:
 		return fmt.Errorf("the other members of %s are draining, on probation or failing; start or repair one first", s.Name())
-	case planned < s.Size():
-		return fmt.Errorf("the members of %s have no room for more shards; start another one, or raise MaxShards", s.Name())
+	case room < count+unowned: // The unowned shards need room too.
+		return fmt.Errorf("the other members of %s have room for %d of %d shards; start another one, or raise MaxShards", s.Name(), room, count+unowned)
 	}
 	return nil
 }

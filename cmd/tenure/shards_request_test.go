@@ -95,11 +95,12 @@ func testFailingMemberIsNoReceiver(t *testing.T) {
 
 func testFullMemberIsNoReceiver(t *testing.T) {
 	c, _, _ := shardsOnCassandra(t)
-	capped := shard.Config{Name: "orders", Size: 3, MaxShards: 1}
+	capped := shard.Config{Name: "orders", Size: 4, MaxShards: 3}
 	c.join("a", capped, idle)
 	c.join("b", capped, idle)
-	c.await(`orders +3 +2 +2 `, "status", "shards")
-	c.want(1, "raise MaxShards", "drain", "--yes", "orders", "a")
+	c.awaitBalance(2)
+	c.want(1, "room for 1 of 2 shards; start another one, or raise MaxShards", "drain", "--yes", "orders", "a")
+	c.want(1, "nothing was changed", "move", "orders/0")
 }
 
 func testRequestTimesOut(t *testing.T) {

@@ -106,6 +106,8 @@ func TestShardInspection(t *testing.T) {
 		"ShardNames":                testShardNames,
 		"ShardSetsUnderEveryPrefix": testShardSetsUnderEveryPrefix,
 		"ShardStatesAreShownAsText": testShardStatesAreShownAsText,
+		"StalledShard":              testStalledShard,
+		"Probation":                 testProbation,
 		"ListHasShardsOnCassandra":  testListHasShardsOnCassandra,
 	})
 }
@@ -179,6 +181,44 @@ func testShardStatesAreShownAsText(t *testing.T) {
 		}
 		c.want(1, escaped, "revoke", "orders/2")
 	})
+}
+
+func testStalledShard(t *testing.T) {
+	c, _, db := shardsOnCassandra(t)
+	c.backend = func(owner string) (shard.Backend, error) {
+		timing := shardTiming
+		timing.Stall = 2 * time.Second
+		return cassandra.Shards(t.Context(), db, cassandra.Config{Keyspace: "app", Owner: owner, AllowSingleReplica: true, Timing: timing})
+	}
+	c.join("worker", orders, func(context.Context, int, *ownership.Tenure) error {
+		<-t.Context().Done()
+		return nil
+	})
+	c.await(`"running":0,"starting":0,"failing":0,"stalled":2,"unowned":0`, "status", "shards", "--json")
+	c.want(0, `"state":"stalled","error":`, "holder", "orders/1", "--json")
+}
+
+func testProbation(t *testing.T) {
+	c, fake, _ := shardsOnCassandra(t)
+	c.join("healthy", orders, idle)
+	cfg := cassandra.Config{Keyspace: "app", Owner: "crashing", AllowSingleReplica: true}
+	db, err := cassandra.Connect(t.Context(), fake.ClusterConfig(), cfg)
+	must(t, err)
+	defer db.Close()
+	backend, err := cassandra.Shards(t.Context(), db, cfg)
+	must(t, err)
+	crashed, err := shard.Join(t.Context(), backend, orders, idle)
+	must(t, err)
+	c.awaitBalance(2)
+	db.Close()
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	_ = crashed.Close(ended) // Without a session it removes nothing, as in a crash.
+
+	restarted := c.join("crashing", orders, idle).Owner().String()
+	c.await(restarted+` +- +0 +0 +probation`, "status", "shards", "orders")
+	c.want(0, `"probation":true`, "status", "shards", "orders", "--json")
+	c.want(1, "is on probation", "drain", "--yes", "orders", restarted)
 }
 
 func TestMemberStates(t *testing.T) {
