@@ -23,6 +23,7 @@ import (
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/shard"
 	"github.com/tenure-go/tenure/sink"
 )
 
@@ -122,6 +123,15 @@ func (f *fixture) open(ctx context.Context, backend, owner string, hook ownershi
 	cfg := f.kafka(owner, hook)
 	cfg.Slots = 4
 	return kafka.New(ctx, cfg, f.opts...)
+}
+
+func (f *fixture) shards(ctx context.Context, backend, owner string, hook ownership.Hook) (shard.Backend, error) {
+	if backend == "kafka" {
+		return kafka.Shards(f.kafka(owner, hook), f.opts...)
+	}
+	cfg := f.cassandra(owner, hook)
+	cfg.Timing.TTL = 7 * time.Second
+	return cassandra.Shards(ctx, f.db, cfg)
 }
 
 func (f *fixture) exec(t testing.TB, format string, args ...any) {

@@ -226,12 +226,7 @@ func act(t *testing.T, root, f *fixture, backend, role string) (err error) {
 	case "Job":
 		return tenure("--group= run job -- true")
 	case "Shard member":
-		cfg := f.cassandra("worker", hook)
-		cfg.Timing.TTL = 7 * time.Second
-		sets, err := cassandra.Shards(ctx, f.db, cfg)
-		if backend == "kafka" {
-			sets, err = kafka.Shards(f.kafka("worker", hook), f.opts...)
-		}
+		sets, err := f.shards(ctx, backend, "worker", hook)
 		if err != nil {
 			return err
 		}
@@ -240,7 +235,12 @@ func act(t *testing.T, root, f *fixture, backend, role string) (err error) {
 			return hold(ctx, t)
 		})
 	case "Shard router":
-		return tenure("status shards set")
+		if err := tenure("status shards set"); err != nil {
+			return err
+		}
+		return errors.Join(tenure("status shards"), tenure("holder set/0"))
+	case "Shard operator":
+		return operateShards(t, root, backend, tenure)
 	case "Journal status":
 		return tenure("status journal")
 	case "Sink status":
