@@ -34,6 +34,13 @@ func crashLoopCostsOneShare(f *Fleet) {
 	const bound = ttl + moveBound
 	f.startHealthy("a", "b", "c")
 	start := time.Now()
+	first := f.Start("loop", Healthy)
+	time.Sleep(4 * time.Second)
+	// On a slow machine, a loop could otherwise pass by never getting work.
+	f.Await("the first incarnation to work", func() bool { return first.Working() > 0 })
+	first.Kill()
+	crashed := time.Now()
+	time.Sleep(time.Second)
 	f.crashLoop(named("loop"), 4*time.Second, time.Second)
 	time.Sleep(2 * time.Minute)
 
@@ -44,7 +51,7 @@ func crashLoopCostsOneShare(f *Fleet) {
 	if peak(outages) > share || total(outages) > share*bound {
 		f.t.Errorf("want at most %d shards out, for %v", share, bound)
 	}
-	f.wantWithin(0, f.outages(start.Add(3*ttl)))
+	f.wantWithin(0, f.outages(crashed.Add(2*ttl)))
 }
 
 // A loop whose name changes, like that of a replaced pod, is recognised later.
