@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
@@ -69,8 +70,12 @@ func runReplica(text string) {
 			program.Set(c)
 		}
 	}()
-	if err := shard.Run(ctx, backend, r.Config, program.Work); err != nil {
-		log.Fatal(err)
+	// Join can give up on overloaded servers, and a supervisor would then restart the process.
+	for ctx.Err() == nil {
+		if err := shard.Run(ctx, backend, r.Config, program.Work); err != nil {
+			log.Print(err)
+			time.Sleep(time.Second)
+		}
 	}
 }
 
