@@ -15,6 +15,7 @@ var shardHTTPMutants = []mutant{
 	{"a forwarded request is forwarded again", shardHTTP + "handler.go", []string{`if nonce != "" {`, "if false {"}, "TestOneHop", ""},
 	{"a forward to a frozen owner does not end", shardHTTP + "watch.go", []string{">= answerGrace:", ">= 100*answerGrace:"}, "TestFrozenOwner", ""},
 	{"a slow request is taken for a frozen owner", shardHTTP + "watch.go", []string{"if owned {", "if false {"}, "TestMaxWaitBoundsOnlyTheWait", ""},
+	{"a slow client is taken for a frozen owner", shardHTTP + "forward.go", []string{"f.silence.end()", ""}, "TestSlowClientOutlastsMove", ""},
 	{"MaxWait cancels a running function", shardHTTP + "local.go", []string{"if !limit.Stop() {", "if false {"}, "TestMaxWaitBoundsOnlyTheWait", ""},
 	{"a failed function's response looks complete", shardHTTP + "local.go", []string{"panic(http.ErrAbortHandler)", ""}, "TestErrorAfterResponseBegan", ""},
 }

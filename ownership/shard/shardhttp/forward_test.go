@@ -90,20 +90,37 @@ func TestStreamedResponseAndTrailer(t *testing.T) {
 	})
 }
 
+// slowWriter stands for a slow client. It does not block in Write, where ReverseProxy holds a mutex, because a goroutine
+// that waits for a mutex stops virtual time.
+type slowWriter struct {
+	http.ResponseWriter
+	wait func()
+}
+
+func (w slowWriter) WriteHeader(status int) {
+	w.wait()
+	w.ResponseWriter.WriteHeader(status)
+}
+
 // A former owner's response is not cut off while it is the client that is slow.
 func TestSlowClientOutlastsMove(t *testing.T) {
 	simulate(t, func(w *world) {
-		const size = 1 << 20
-		owner, _ := w.pair()
-		w.listen("owner", http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) { _, _ = rw.Write(make([]byte, size)) }))
-		response, err := w.client.Get("http://other/key")
-		w.must(err)
-		defer response.Body.Close()
-		w.must(owner.Drain(w.Context()))
-		time.Sleep(10 * time.Second)
-		if n, err := io.Copy(io.Discard, response.Body); n != size || err != nil {
-			w.Errorf("read %d bytes: %v", n, err)
+		body := strings.Repeat("a", 1<<20)
+		owner, other := w.pair()
+		w.listen("owner", http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
+			w.runs.Add(1)
+			fmt.Fprint(rw, body)
+		}))
+		move := func() {
+			if err := owner.Drain(w.Context()); err != nil {
+				w.Error(err)
+			}
+			time.Sleep(10 * time.Second)
 		}
+		w.listen("other", http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+			other.handler.ServeHTTP(slowWriter{rw, move}, r)
+		}))
+		w.expectBody(w.post("other"), body)
 	})
 }
 
