@@ -104,7 +104,8 @@ func (b shardBackend) Join(ctx context.Context, spec shardset.Spec, serve shards
 	}
 	for backoff, deadline := txnclient.Backoff(), time.Now().Add(cfg.Timing.TTL); ; {
 		m, err := joinShards(ctx, cfg, b.opts, serve)
-		if !isMissingTopic(err) || time.Now().After(deadline) || backoff.Wait(ctx) != nil {
+		transient := isMissingTopic(err) || kerr.IsRetriable(err)
+		if !transient || time.Now().After(deadline) || backoff.Wait(ctx) != nil {
 			return m, err
 		}
 	}
