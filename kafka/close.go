@@ -50,8 +50,8 @@ func (o *Ownership) Close(ctx context.Context) error {
 	return o.closeErr
 }
 
-func (o *Ownership) close(ctx context.Context) error {
-	ctx, cancel := context.WithCancelCause(ctx)
+func (o *Ownership) close(caller context.Context) error {
+	ctx, cancel := context.WithCancelCause(caller)
 	defer cancel(nil)
 	timeout := time.AfterFunc(o.timing.Drain, func() {
 		cancel(fmt.Errorf("after Timing.Drain = %v", o.timing.Drain))
@@ -67,6 +67,9 @@ func (o *Ownership) close(ctx context.Context) error {
 	}
 	working, unpublished := drainGrants(ctx, grants) // Heartbeats continue, so the slots stay here.
 	err := drainError(working, unpublished)
+	if err == nil {
+		ctx = caller // Work that used up Timing.Drain must not keep the member from leaving.
+	}
 	o.stopHeartbeats()
 	<-o.heartbeatsDone
 	<-o.probationDone

@@ -87,6 +87,7 @@ func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, ge
 	id := identity{Owner: b.o.owner.String(), Address: b.o.cfg.address, Yield: b.o.announceYields(), Refusals: s.refusals, Leaving: s.sentLeaving}
 	if b.o.cfg.health != nil {
 		id.Health = b.o.cfg.health.Refusals()
+		s.sentSick = id.Health.Sick
 	}
 	return withIdentity(b.GroupBalancer.JoinGroupMetadata(interests, owned, generation), id)
 }

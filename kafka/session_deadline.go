@@ -32,6 +32,7 @@ type session struct {
 	generation  int32         // Of the last assignment, even before it is applied.
 	rejoin      bool          // Another member has started a rebalance.
 	leaving     chan struct{} // Set by prepareToLeave. Closed when a JoinGroup that said so has led to an assignment.
+	sentSick    bool          // The last JoinGroup said that the member is sick.
 	sentLeaving bool          // The last JoinGroup said so.
 }
 

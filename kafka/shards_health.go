@@ -30,17 +30,30 @@ const (
 	reportInterval = 250 * time.Millisecond
 )
 
-// followHealth runs the tracker, and starts a rebalance when the member's refusals change.
+// followHealth runs the tracker, and starts a rebalance when the member's refusals change. Being sick only keeps
+// shards away, so it needs a rebalance only when it ends.
 func (m *shardMember) followHealth() {
 	announced := health.NewTracker(m.own.timing).Refusals()
 	m.health.Run(m.own.closing, func() {
 		m.own.reconcileNow.Notify()
 		m.reportChanged.Notify()
-		if refusals := m.health.Refusals(); !reflect.DeepEqual(refusals, announced) {
+		refusals := m.health.Refusals()
+		recovered := !refusals.Sick && m.own.forgetSick()
+		refusals.Sick = false
+		if recovered || !reflect.DeepEqual(refusals, announced) {
 			announced = refusals
 			m.own.cl.ForceRebalance()
 		}
 	})
+}
+
+// forgetSick reports, once, that the group's leader was last told that this member is sick.
+func (o *Ownership) forgetSick() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	sent := o.session.sentSick
+	o.session.sentSick = false
+	return sent
 }
 
 // publishReports writes the member's report when it changes. A member on probation is not in the group, so its report has

@@ -8,7 +8,7 @@ var shardMutants = []mutant{
 	{"Drain succeeds while work runs", "ownership/shard/drain.go", []string{"case working > 0:", "case false:"}, "TestConformance/DrainErrors", ""},
 	{"Drain returns before the routes have changed", "ownership/shard/drain.go", []string{"if m.routable && ", "if false && "}, "TestConformance/DrainOutlastsRoutes", ""},
 	{"a state is unloaded during a request", "ownership/shard/requests.go", []string{"	s.requests.Wait()\n", ""}, "TestFailedWorkLoadsAgainAfterItsRequests", ""},
-	{"a discarded state serves requests", "ownership/shard/stateful.go", []string{"l.discard(ErrReload)", "_ = l"}, "TestRequestsDiscardTheState", ""},
+	{"a discarded state serves requests", "ownership/shard/stateful.go", []string{"l.discard(err)", "_ = l"}, "TestRequestsDiscardTheState", ""},
 	{"a request moves a later tenure", "internal/shardset/leased/request.go", []string{"b.tokens[r.Shard] == r.Token:", "true:"}, "TestConformance/OperatorRequests", ""},
 	{"a request moves a later tenure on Kafka", "kafka/shards_health.go", []string{"g != nil && g.token == r.Token", "g != nil"}, "TestShardConformance/OperatorRequests", "kafka"},
 	{"a refused shard is reassigned before its work has stopped", "kafka/shards_assign.go", []string{"result.AdjustCooperative(group)", "_ = group"}, "TestShardConformance/OperatorRequests", "kafka"},

@@ -14,7 +14,7 @@ import (
 
 // Drain gives up this member's shards. The member gets no more, but it can still route requests until Close. Drain
 // returns nil when all work and all calls of Do have returned and the shards are released. If the member has an Address,
-// Drain then waits about a second, within ctx, until the other processes no longer route to it.
+// Drain then waits about a second, within ctx, for the other processes to refresh their routes.
 //
 // After an error the handover continues, and Drain may be called again. The error matches:
 //

@@ -29,8 +29,12 @@ type Lifecycle[S any] struct {
 }
 
 // ErrReload makes [Stateful.Do] discard the shard's state and load it again. Wrap it in a request's error when the state
-// may differ from the stored data, as after a write with an unknown outcome.
+// may differ from the stored data, as after a write with an unknown outcome. If that happens five times in a row, each
+// within 5 s of the last, the shard counts as failing and moves.
 var ErrReload = errors.New("the shard's state must be loaded again")
+
+// errRequestPanicked is no ErrReload, so that bad requests cannot drive a shard away.
+var errRequestPanicked = errors.New("a request panicked")
 
 // reloadDelay keeps failing requests from reloading a shard in a tight loop.
 const reloadDelay = 100 * time.Millisecond
@@ -65,11 +69,15 @@ func JoinStateful[S any](ctx context.Context, backend Backend, cfg Config, lifec
 	return m, nil
 }
 
-// keepLoaded is the member's Work. A reload is not a failure, so that bad requests cannot drive a shard away.
+// keepLoaded is the member's Work. A reload has no backoff, because the requests in between may succeed.
 func (m *Stateful[S]) keepLoaded(ctx context.Context, shard int, t *ownership.Tenure) error {
-	for {
-		if err := m.serveState(ctx, shard, t); err != nil {
+	for reloaded := false; ; reloaded = true {
+		discarded, err := m.serveState(ctx, shard, t, reloaded)
+		if err != nil || ctx.Err() != nil {
 			return err
+		}
+		if errors.Is(discarded, ErrReload) {
+			m.reportFailure(t, m.health.Reloaded(shard, discarded), discarded)
 		}
 		m.idle(ctx, t, reloadDelay)
 		if ctx.Err() != nil {
@@ -78,14 +86,14 @@ func (m *Stateful[S]) keepLoaded(ctx context.Context, shard int, t *ownership.Te
 	}
 }
 
-// serveState loads one state and serves it until ctx ends, a request discards it, or Work fails.
-func (m *Stateful[S]) serveState(held context.Context, shard int, t *ownership.Tenure) error {
+// serveState loads one state and serves it until held ends, a request discards it, or Work fails.
+func (m *Stateful[S]) serveState(held context.Context, shard int, t *ownership.Tenure, reloaded bool) (discarded, err error) {
 	ctx, discard := context.WithCancelCause(held)
 	defer discard(nil)
 	m.health.Loading(shard)
 	state, err := m.lifecycle.Load(ctx, shard, t)
 	if err != nil {
-		return fmt.Errorf("loading: %w", err)
+		return nil, fmt.Errorf("loading: %w", err)
 	}
 	expired, unloaded := m.limitUnloading(held, ctx, shard)
 	defer unloaded()
@@ -96,15 +104,14 @@ func (m *Stateful[S]) serveState(held context.Context, shard int, t *ownership.T
 	if m.lifecycle.Work != nil {
 		err = m.lifecycle.Work(ctx, shard, state)
 	}
-	switch {
-	case ctx.Err() != nil:
-		return nil
-	case err != nil:
-		return err
+	if err != nil && ctx.Err() == nil {
+		return nil, err
 	}
-	m.health.Succeeded(shard)
+	if !reloaded && ctx.Err() == nil { // After a reload, only the next requests show whether the shard has recovered.
+		m.health.Succeeded(shard)
+	}
 	m.idle(ctx, t, math.MaxInt64)
-	return nil
+	return context.Cause(ctx), nil
 }
 
 // limitUnloading bounds the wait for a state that is discarded while its tenure continues, as a move would. After
@@ -163,8 +170,10 @@ func (m *Stateful[S]) Do(ctx context.Context, shard int, f func(ctx context.Cont
 		defer stop()
 		returned := false
 		defer func() {
-			if !returned || errors.Is(err, ErrReload) {
-				l.discard(ErrReload)
+			if !returned {
+				l.discard(errRequestPanicked)
+			} else if errors.Is(err, ErrReload) {
+				l.discard(err)
 			}
 		}()
 		err = f(ctx, l.state)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -64,17 +65,26 @@ func TestRequestsDiscardTheState(t *testing.T) {
 		_ = l.Do(l.Context(), 0, func(context.Context, int32) error { return errors.New("bad input") })
 		l.wantState(1)
 		for state := range int32(100) {
-			_ = l.Do(l.Context(), 0, func(context.Context, int32) error { return fmt.Errorf("writing: %w", shard.ErrReload) })
+			func() {
+				defer func() { _ = recover() }()
+				_ = l.Do(l.Context(), 0, func(context.Context, int32) error { panic("boom") })
+				l.Error("the panic did not reach the caller")
+			}()
 			l.wantState(state + 2)
 		}
-		func() {
-			defer func() { _ = recover() }()
-			_ = l.Do(l.Context(), 0, func(context.Context, int32) error { panic("boom") })
-			l.Error("the panic did not reach the caller")
-		}()
-		l.wantState(102)
 		if m := l.Members()[0]; m.Refused != 0 {
-			l.Errorf("reloads made the member refuse its shard: %+v", m)
+			l.Errorf("panics made the member refuse its shard: %+v", m)
+		}
+		for state := range int32(100) {
+			_ = l.Do(l.Context(), 0, func(context.Context, int32) error { return fmt.Errorf("writing: %w", shard.ErrReload) })
+			l.wantState(state + 102)
+		}
+		if m := l.Members()[0]; m.Refused != 1 || !strings.HasPrefix(m.Error, "writing") {
+			l.Errorf("after 10 s of reloads: %+v", m)
+		}
+		time.Sleep(10 * time.Second)
+		if m := l.Members()[0]; m.Refused != 0 {
+			l.Errorf("after the recovery: %+v", m)
 		}
 	})
 }
@@ -109,7 +119,7 @@ func TestAnEndlessRequestDoesNotBlockAReload(t *testing.T) {
 		synctest.Wait()
 		_ = l.Do(l.Context(), 0, func(context.Context, int32) error { return shard.ErrReload })
 		l.wantState(2)
-		time.Sleep(5 * time.Second)
+		time.Sleep(10 * time.Second)
 		if status := l.Statuses()[0]; status.State != shard.Running || status.Token != 1 || l.Members()[0].Refused != 0 {
 			l.Errorf("got %#v", status)
 		}

@@ -22,7 +22,7 @@ func (t *Tracker) update(shard int, apply func(e *entry, now time.Time)) {
 	defer t.mu.Unlock()
 	e := t.shards[shard]
 	if e == nil {
-		e = &entry{backoff: retry.Backoff{Min: 100 * time.Millisecond, Max: 30 * time.Second}}
+		e = &entry{backoff: retry.Backoff{Min: 100 * time.Millisecond, Max: maxBackoff}}
 		t.shards[shard] = e
 	}
 	apply(e, time.Now())
@@ -101,6 +101,21 @@ func (t *Tracker) Failed(shard int, began time.Time, err error) (failures int, d
 	return failures, delay
 }
 
+// reloadLimit is the number of consecutive reloads at which a member refuses a shard.
+const reloadLimit = 5
+
+// Reloaded records that a request has found the state unusable. It returns the number of consecutive failures.
+func (t *Tracker) Reloaded(shard int, err error) (failures int) {
+	t.update(shard, func(e *entry, now time.Time) {
+		t.fail(e, now, now, err)
+		if e.failures >= reloadLimit && now.Sub(e.failingSince) >= t.patience {
+			t.refuse(e, now)
+		}
+		failures = e.failures
+	})
+	return failures
+}
+
 // Abandoned records that the work has stalled or released its tenure, so that it cannot be attempted again without a
 // new claim. It returns the number of consecutive failures.
 func (t *Tracker) Abandoned(shard int, began time.Time, err error) (failures int) {
@@ -118,7 +133,7 @@ func (t *Tracker) Abandoned(shard int, began time.Time, err error) (failures int
 
 func (t *Tracker) fail(e *entry, began, now time.Time, err error) {
 	if e.failures == 0 {
-		e.failingSince = began
+		e.failingSince = now
 	}
 	e.failures++
 	e.err = errorText(err)

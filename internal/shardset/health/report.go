@@ -28,6 +28,7 @@ type Report struct {
 	Version   int     `json:"v"`
 	Groups    []Group `json:"groups,omitempty"`
 	TrialCap  int     `json:"trialCap,omitempty"` // See plan.Member.
+	Sick      bool    `json:"sick,omitempty"`     // See plan.Member.
 	Probation bool    `json:"probation,omitempty"`
 }
 
@@ -113,6 +114,7 @@ func (r Report) Conditions(size int) iter.Seq2[int, Condition] {
 // Candidate adds the report's refusals to a planner's member.
 func (r Report) Candidate(m plan.Member, size int) plan.Member {
 	m.TrialCap = max(r.TrialCap, 0)
+	m.Sick = r.Sick
 	for shard, c := range r.Conditions(size) {
 		if c.Refusal <= plan.Accepted {
 			continue

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -20,6 +21,11 @@ import (
 //  2. It blocks a shard while cancelled work has not returned, because it could not start that shard.
 //  3. A refusal period after its last new refusal, it forgets the shards that have left it and starts a trial, in which it
 //     accepts one more shard. A new refusal in or soon after the trial doubles the period.
+//  4. It is sick while nearly all its work fails, and then for as long as a retry can take on the other members. Otherwise
+//     the first member to recover from a common outage would get the shards of all the others.
+
+// maxBackoff is the longest delay between attempts.
+const maxBackoff = 30 * time.Second
 
 // durations are those of the rules. They shrink with a TTL below the default.
 type durations struct {
@@ -54,6 +60,9 @@ type Tracker struct {
 	shards  map[int]*entry
 	report  *Report // nil after a change
 	stopped wake.Broadcast
+
+	sickSince time.Time // zero unless the member is sick
+	sickUntil time.Time // zero unless it has recovered
 
 	losses int // of the session, each within maxPeriod of the previous one
 	lostAt time.Time
@@ -130,10 +139,36 @@ func (t *Tracker) advance(now time.Time) (next time.Time) {
 			delete(t.shards, shard)
 		}
 	}
+	t.updateSickness(now)
+	if passed(&t.sickUntil) {
+		t.sickSince = time.Time{}
+	}
 	if until := t.trialUntil; t.trialCap > 0 && passed(&until) && !undecided {
 		t.trialCap = 0
 	}
 	return next
+}
+
+// updateSickness applies rule 4. The caller holds mu.
+func (t *Tracker) updateSickness(now time.Time) {
+	running := 0
+	failing := 0
+	for _, e := range t.shards {
+		switch {
+		case !e.working:
+		case e.failures > 0:
+			failing++
+		default:
+			running++
+		}
+	}
+	switch {
+	case failing > 1 && failing > plan.SickRatio*running:
+		t.sickSince = cmp.Or(t.sickSince, now)
+		t.sickUntil = time.Time{}
+	case !t.sickSince.IsZero() && t.sickUntil.IsZero():
+		t.sickUntil = now.Add(min(2*now.Sub(t.sickSince), maxBackoff) + t.minRecovery)
+	}
 }
 
 // refuse applies rule 1 to e. The caller holds mu.
@@ -216,6 +251,7 @@ func (t *Tracker) describe(filter func(Condition) Condition) Report {
 		}
 	})
 	r.TrialCap = t.trialCap
+	r.Sick = !t.sickSince.IsZero()
 	return r
 }
 

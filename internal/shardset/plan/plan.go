@@ -19,6 +19,9 @@ type Member struct {
 
 	Refuses  map[int]Refusal // by shard
 	TrialCap int             // the most running shards that it accepts during a trial; 0 outside one
+	// Sick is set while nearly all of the member's work fails, even before it refuses any shard. Otherwise an outage of all
+	// members would move every shard to the one that is last to refuse.
+	Sick bool
 }
 
 // Move transfers a shard. From is None for an unowned shard, and To is None if every member is at its cap.

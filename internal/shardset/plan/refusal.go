@@ -36,10 +36,10 @@ const (
 	sick             // It fails nearly every shard.
 )
 
-// A member is sick if it fails at least sickMinimum shards, and over sickRatio times as many as it runs.
+// A member is sick if it fails at least sickMinimum shards, and over SickRatio times as many as it runs.
 const (
 	sickMinimum = 3
-	sickRatio   = 4
+	SickRatio   = 4
 )
 
 type refusalPlanner struct {
@@ -90,7 +90,7 @@ func (r *refusalPlanner) assess() {
 	r.standings = make([]standing, len(r.members))
 	r.limited = make([]bool, len(r.members))
 	for m, failed := range r.ownFailures() {
-		if failed >= sickMinimum && failed > sickRatio*running[m] {
+		if r.members[m].Sick || failed >= sickMinimum && failed > SickRatio*running[m] {
 			r.standings[m] = sick
 		}
 	}
@@ -150,6 +150,8 @@ func (r *refusalPlanner) standing(m, shard int) standing {
 		return suspect
 	case r.counts[m] < trialCap:
 		return trusted
+	case r.running[m] == 0: // Its trial has not begun.
+		return sick
 	}
 	return max(r.standings[m], suspect)
 }

@@ -27,6 +27,7 @@ func Run(t *testing.T, setup func(t *testing.T, test func(*testing.T, Open))) {
 		"Balance": balance, "Routing": routing, "FailingWork": failingWork, "CommitDuringMove": commitDuringMove, "WrongSize": wrongSize,
 		"RequestsWaitForState": requestsWaitForState, "DrainOutlastsRoutes": drainOutlastsRoutes, "DrainErrors": drainErrors,
 		"RouterWaitsForItsSet": routerWaitsForItsSet, "Statuses": statuses, "OperatorRequests": operatorRequests,
+		"BriefFailure": briefFailure, "OutageEverywhere": outageEverywhere,
 	} {
 		t.Run(name, func(t *testing.T) {
 			setup(t, func(t *testing.T, open Open) {

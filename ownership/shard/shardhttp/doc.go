@@ -37,8 +37,8 @@
 //
 // # Shutdown
 //
-// Call Drain on the member, then Shutdown on the server, then Close on the member. Drain returns when the other processes
-// no longer forward to this one, so Shutdown closes no connection that they are about to use.
+// Call Drain on the member, then Shutdown on the server, then Close on the member. Drain waits about a second for the other
+// processes to stop forwarding to this one, so that Shutdown closes no connection that they are about to use.
 //
 // The handler does not limit how many requests run or wait. A move waits for the running ones for only Timing.Drain, so
 // bound any queue inside the function.
