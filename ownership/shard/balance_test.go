@@ -139,6 +139,25 @@ func TestAMemberThatKeepsFreezingGetsOneShard(t *testing.T) {
 	})
 }
 
+func TestAMemberStaysSickAfterACommonOutage(t *testing.T) {
+	withFleet(t, 12, func(f *fleet) {
+		end := time.Now().Add(3 * time.Minute)
+		f.work = func(ctx context.Context, s int, t *ownership.Tenure) error {
+			if t.Owner().Name == "sick" || time.Now().Before(end) {
+				return errors.New("the database is down")
+			}
+			return f.Work(ctx, s, t)
+		}
+		for _, name := range []string{"a", "b", "sick"} {
+			f.join(name, shard.Config{})
+		}
+		time.Sleep(time.Until(end) + 32*time.Second)
+		if got := f.Counts(); got["a"]+got["b"] != 12 {
+			f.Errorf("32 s after the outage: %v", got)
+		}
+	})
+}
+
 func TestMaxMoves(t *testing.T) {
 	withFleet(t, 30, func(f *fleet) {
 		var stopping atomic.Int32

@@ -97,6 +97,9 @@ func (t *Tracker) Failed(shard int, began time.Time, err error) (failures int, d
 		}
 		failures = e.failures
 		delay = e.backoff.Next()
+		if !t.sickSince.IsZero() && delay > maxSickBackoff {
+			delay = retry.Jitter(2 * maxSickBackoff / 3)
+		}
 	})
 	return failures, delay
 }

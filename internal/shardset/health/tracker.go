@@ -24,8 +24,11 @@ import (
 //  4. It is sick while nearly all its work fails, and then for as long as a retry can take on the other members. Otherwise
 //     the first member to recover from a common outage would get the shards of all the others.
 
-// maxBackoff is the longest delay between attempts.
-const maxBackoff = 30 * time.Second
+// The longest delays between attempts. That of a sick member is shorter, because rule 4 makes the others wait for it.
+const (
+	maxBackoff     = 30 * time.Second
+	maxSickBackoff = 10 * time.Second
+)
 
 // durations are those of the rules. They shrink with a TTL below the default.
 type durations struct {
@@ -167,7 +170,7 @@ func (t *Tracker) updateSickness(now time.Time) {
 		t.sickSince = cmp.Or(t.sickSince, now)
 		t.sickUntil = time.Time{}
 	case !t.sickSince.IsZero() && t.sickUntil.IsZero():
-		t.sickUntil = now.Add(min(2*now.Sub(t.sickSince), maxBackoff) + t.minRecovery)
+		t.sickUntil = now.Add(min(2*now.Sub(t.sickSince), maxSickBackoff) + t.minRecovery)
 	}
 }
 
