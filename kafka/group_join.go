@@ -68,6 +68,7 @@ func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, ge
 	s.joinSent, s.syncing = b.o.clock.Now(), true
 	s.refused = false
 	s.rejoin = false
+	b.o.rebalanceBegan.Clear()
 	s.sentLeaving = s.leaving != nil
 	b.o.checkLapse()
 	if s.client != nil {

@@ -54,6 +54,7 @@ type Ownership struct {
 
 	heartbeatNow, reconcileNow wake.Signal
 	membersChanged             wake.Signal
+	rebalanceBegan             wake.Signal
 	prepareLimit               chan struct{} // Semaphore for prepare callbacks.
 	statusQueue                statusQueue
 	producers                  producerRegistry
@@ -112,7 +113,7 @@ func open(ctx context.Context, cfg Config, callbacks grantCallbacks, opts ...kgo
 		cfg: cfg, timing: cfg.Timing, clock: cfg.clock, hooks: cfg.Hooks, owner: ownership.NewOwner(cfg.Owner), callbacks: callbacks, opts: opts,
 		clientStopped: make(chan struct{}), closed: make(chan struct{}), heartbeatsDone: make(chan struct{}),
 		heartbeatNow: wake.NewSignal(), reconcileNow: wake.NewSignal(), prepareLimit: make(chan struct{}, maxConcurrentPrepares),
-		membersChanged: wake.NewSignal(), slots: map[string]*slot{}, watchers: map[string]*wake.Broadcast{}, yielding: map[string]yieldState{},
+		membersChanged: wake.NewSignal(), rebalanceBegan: wake.NewSignal(), slots: map[string]*slot{}, watchers: map[string]*wake.Broadcast{}, yielding: map[string]yieldState{},
 	}
 	if !o.clock.Valid() {
 		o.clock = clock.System()

@@ -2,11 +2,9 @@ package kafka
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -40,8 +38,7 @@ func (o *Ownership) rebalanced(cl *kgo.Client) {
 	yielding := o.finishYields(plan)
 	o.mu.Unlock()
 	if revoking && sameMember && o.cfg.shardSet {
-		// Keep working while more members join, so that one round serves them all and no shard moves twice.
-		_ = retry.Sleep(o.closing, min(o.timing.RenewEvery/2, 2*time.Second))
+		o.awaitMoreMembers()
 	}
 	if grants := o.unassignExcept(keep); sameMember {
 		o.revoke(grants)

@@ -29,7 +29,18 @@ func (o *Ownership) onRebalanceHint(generation string) {
 	s := &o.session
 	if s.client != nil && !s.syncing && generation == strconv.Itoa(int(s.generation)) {
 		s.rejoin = true
+		o.rebalanceBegan.Notify()
 		o.reconcileNow.Notify()
+	}
+}
+
+// awaitMoreMembers keeps the work running while more members join, so that one round serves them all and no shard moves
+// twice. It ends when another member has stopped its shards, because those are out until this member rejoins.
+func (o *Ownership) awaitMoreMembers() {
+	select {
+	case <-o.closing.Done():
+	case <-o.rebalanceBegan:
+	case <-time.After(min(o.timing.RenewEvery/2, 2*time.Second)):
 	}
 }
 

@@ -15,6 +15,14 @@ func (s Signal) Notify() {
 	}
 }
 
+// Clear removes a notification that nobody has received.
+func (s Signal) Clear() {
+	select {
+	case <-s:
+	default:
+	}
+}
+
 // Broadcast wakes any number of goroutines. Its user must guard it with a mutex.
 type Broadcast struct{ c chan struct{} }
 

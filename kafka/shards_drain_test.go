@@ -1,0 +1,76 @@
+package kafka
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/shardset/shardtest"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/shard"
+)
+
+func TestShardDrainWithoutBrokers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		ledger := shardtest.NewLedger(t)
+		var network link
+		a := w.joinShards("a", 4, ledger.Work, kgo.Dialer(network.dialer(w.dial)))
+		w.until("the shards run", func() bool { return ledger.Counts()["a"] == 4 })
+		network.cut()
+		if err := a.Drain(w.ctx()); !errors.Is(err, ownership.ErrUnknown) || errors.Is(err, ownership.ErrDraining) {
+			t.Errorf("Drain: %v", err)
+		}
+	})
+}
+
+// A crashed member delays every rebalance. The shards of a draining member must keep running meanwhile.
+func TestShardDrainBesideACrashedMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		ledger := shardtest.NewLedger(t)
+		var network link
+		w.joinShards("a", 6, ledger.Work)
+		leaver := w.joinShards("leaver", 6, ledger.Work)
+		w.joinShards("crashed", 6, ledger.Work, kgo.Dialer(network.dialer(w.dial)))
+		w.until("the set is balanced", func() bool { return ledger.Counts()["crashed"] == 2 && ledger.Counts()["leaver"] == 2 })
+		network.cut()
+		wantQuickDrain(w, leaver, ledger, func() bool { return ledger.Counts()["a"] == 6 })
+	})
+}
+
+// In a deploy, a member drains while the others wait for further members before they give shards to a new one.
+func TestShardDrainBesideANewMember(t *testing.T) {
+	for delay := time.Duration(0); delay < 1500*time.Millisecond; delay += 300 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 1)
+			ledger := shardtest.NewLedger(t)
+			w.joinShards("a", 12, ledger.Work)
+			leaver := w.joinShards("leaver", 12, ledger.Work)
+			w.until("the set is balanced", func() bool { return ledger.Counts()["leaver"] == 6 })
+			w.joinShards("new", 12, ledger.Work)
+			time.Sleep(delay)
+			wantQuickDrain(w, leaver, ledger, func() bool { return ledger.Counts()["new"] == 6 })
+		})
+	}
+}
+
+// wantQuickDrain drains a member, and checks for how long its shards are out before done is true.
+func wantQuickDrain(w *world, leaver *shard.Member, ledger *shardtest.Ledger, done func() bool) {
+	w.t.Helper()
+	drained := make(chan error, 1)
+	go func() { drained <- leaver.Drain(w.ctx()) }()
+	var out time.Duration
+	const step = 10 * time.Millisecond
+	for ; !done() && out < time.Minute; time.Sleep(step) {
+		if ledger.Counts()["leaver"] == 0 {
+			out += step
+		}
+	}
+	if err := <-drained; err != nil || out > 200*time.Millisecond {
+		w.t.Errorf("the shards were out for %v; Drain: %v", out, err)
+	}
+}
