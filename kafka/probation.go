@@ -16,8 +16,13 @@ const restartScope = "restart"
 
 // beginProbation reads the open log and sends no request.
 func (o *Ownership) beginProbation(ctx context.Context) (err error) {
+	var store hint.Store = logHints{o}
+	if o.cfg.Slots == 1 && !o.cfg.shardSet {
+		// One slot is a lock. A new member takes nothing from its holder, and must join to learn that the lock is held.
+		store = new(hint.Memory)
+	}
 	p, err := probation.Begin(ctx, probation.Config{
-		Store:  logHints{o},
+		Store:  store,
 		Scope:  restartScope,
 		Self:   o.owner,
 		Timing: o.timing,

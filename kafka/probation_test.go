@@ -61,3 +61,25 @@ func TestWorkerInACrashLoopStaysOutOfTheGroup(t *testing.T) {
 		w.until("the repaired worker has its share", func() bool { return looping.Load() == partitions/4 })
 	})
 }
+
+// "tenure run --no-wait" gives its answer when it has joined.
+func TestNoProbationForASingleSlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.cfg.Topics = nil
+		w.cfg.Slots = 1
+		if err := CreateSlotsTopic(w.ctx(), w.cfg, w.opts(w.dial)...); err != nil {
+			t.Fatal(err)
+		}
+		w.start("holder").acquire("job")
+		crashed := w.start("standby")
+		time.Sleep(20 * time.Second)
+		crashed.link.cut()
+		time.Sleep(20 * time.Second)
+		restarted := w.start("standby")
+		time.Sleep(10 * time.Second)
+		if restarted.Member() == "" {
+			t.Error("the restarted process has not joined")
+		}
+	})
+}
