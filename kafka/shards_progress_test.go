@@ -5,7 +5,7 @@ import (
 	"io"
 	"net"
 	"os"
-	"strings"
+	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -16,8 +16,7 @@ func TestShardProgress(t *testing.T) {
 	quick := raceDetector && os.Getenv("TENURE_SIZE") != "full"
 	for _, scenario := range append(shardtest.Scenarios(), shardtest.Mixes(t, 1, 60)...) {
 		t.Run(scenario.Name, func(t *testing.T) {
-			slow := scenario.Name == "RenamedCrashLoop" || scenario.Name == "CleanStopBesideLoop"
-			if quick && (slow || strings.HasPrefix(scenario.Name, "Joiner")) {
+			if quick && !slices.Contains([]string{"CrashLoop", "MemberFails", "MemberDeadlocks", "LoneRelease", "BrokenShard"}, scenario.Name) {
 				t.Skip("left out: set TENURE_SIZE=full to run this case under the race detector")
 			}
 			t.Parallel()

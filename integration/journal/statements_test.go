@@ -20,6 +20,7 @@ import (
 	"github.com/scylladb/gocqlx/v2/qb"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -73,6 +74,7 @@ func randomStatement(rng *rand.Rand) (cql string, args []any) {
 
 // The journal, with every entry replayed, leaves the same rows as the plain statements run once in order.
 func TestReplayEqualsPlainStatements(t *testing.T) {
+	cluster.FullOnly(t)
 	f := newFixture(t, pointType, "CREATE TABLE ks.plain"+columns, "CREATE TABLE ks.fenced"+columns)
 	seed, rounds := uint64(1), 40
 	_, _ = fmt.Sscan(os.Getenv("TENURE_SEED"), &seed)

@@ -11,6 +11,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/integration/cluster"
 )
 
 // sizedStatements returns statements whose indexed value has n bytes.
@@ -60,6 +61,7 @@ func (f *fixture) wantAgreement(db *gocql.Session, w writer, statements []statem
 }
 
 func TestIndexChecksAgreeWithServer(t *testing.T) {
+	cluster.FullOnly(t)
 	for kind, limit := range map[string]int{"legacy_local_table": 65534, "sai": 8192} {
 		t.Run(kind, func(t *testing.T) {
 			f := newFixture(t, "CREATE TYPE ks.point (x int, y text)", table(`p int, c text, v text, "Odd" text, plain text, s set<text>,

@@ -8,6 +8,8 @@ import (
 	"crypto/rand"
 	"fmt"
 	"os"
+	"path"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -119,6 +121,9 @@ func (s servers) backend(t testing.TB, owner string, hooks ownership.Hooks, requ
 func TestConformance(t *testing.T) {
 	onBoth(t, func(t *testing.T, s servers) {
 		shardtest.Run(t, func(t *testing.T, test func(*testing.T, shardtest.Open)) {
+			if slices.Contains([]string{"OutageEverywhere", "BriefFailure", "DrainErrors"}, path.Base(t.Name())) {
+				cluster.FullOnly(t) // They wait long.
+			}
 			t.Parallel()
 			test(t, func(owner string, hooks ownership.Hooks) shard.Backend {
 				return s.backend(t, owner, hooks, new(counter))

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/sink"
 )
@@ -65,6 +66,7 @@ type migrations struct {
 
 // Two sinks and a plain gocql consumer write the same records while the schema changes.
 func TestSchemaChangesBesidePlainConsumer(t *testing.T) {
+	cluster.FullOnly(t)
 	for _, name := range []string{"journal", "keyed"} {
 		t.Run(name, func(t *testing.T) {
 			seed := seed()

@@ -56,13 +56,18 @@ type Router struct {
 	name string
 	view shardset.View
 
-	closing context.Context // ends when Close begins
-	stop    context.CancelFunc
+	closing *closing // A pointer keeps Router comparable.
+}
+
+// closing is a context that ends when Close begins.
+type closing struct {
+	context.Context
+	begin context.CancelFunc
 }
 
 func newRouter(name string, view shardset.View) Router {
-	closing, stop := context.WithCancel(context.Background())
-	return Router{name: name, view: view, closing: closing, stop: stop}
+	ctx, cancel := context.WithCancel(context.Background())
+	return Router{name: name, view: view, closing: &closing{ctx, cancel}}
 }
 
 // ErrNoSet is matched by the error of [NewRouter] for a set that no member has created. That error is also an
@@ -204,7 +209,7 @@ func (r *Router) Close(ctx context.Context) error {
 	if ctx == nil {
 		return ctxutil.ErrNil
 	}
-	r.stop()
+	r.closing.begin()
 	if err := r.view.Close(ctx); err != nil {
 		return fmt.Errorf("closing shard set %s: %w", r.name, err)
 	}
