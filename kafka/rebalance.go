@@ -19,6 +19,7 @@ func (o *Ownership) rebalanced(cl *kgo.Client) {
 	// The cooperative assignor leaves them unassigned in this generation.
 	o.captureGeneration(member, generation)
 	o.session.generation = generation
+	o.followRebalanceHint()
 	if o.session.sentLeaving && !wake.IsClosed(o.session.leaving) {
 		close(o.session.leaving)
 	}

@@ -160,7 +160,8 @@ func (o *Ownership) onLogRecord(c claimlog.Change) {
 	}
 	switch scope := c.HintScope(); {
 	case scope == rebalanceScope:
-		o.onRebalanceHint(c.Hint)
+		o.session.announced = c.Hint
+		o.followRebalanceHint()
 	case scope == requestScope:
 		o.callbacks.requested.Notify()
 	case scope == restartScope && c.NewHint && o.probation != nil && !strings.HasSuffix(c.Key, o.owner.String()):

@@ -30,6 +30,7 @@ type session struct {
 
 	// For shard sets; see shards_rebalance.go.
 	generation  int32         // Of the last assignment, even before it is applied.
+	announced   string        // The generation in the last hint.
 	rejoin      bool          // Another member has started a rebalance.
 	leaving     chan struct{} // Set by prepareToLeave. Closed when a JoinGroup that said so has led to an assignment.
 	sentSick    bool          // The last JoinGroup said that the member is sick.

@@ -24,10 +24,11 @@ func (o *Ownership) announceRebalance(ctx context.Context, generation int32) {
 	_ = logHints{o}.PutHint(ctx, hint.Hint{Scope: rebalanceScope, Key: "last", Value: strconv.Itoa(int(generation)), TTL: time.Hour})
 }
 
-// onRebalanceHint makes the member rejoin, unless it has already begun to. The caller holds mu.
-func (o *Ownership) onRebalanceHint(generation string) {
+// followRebalanceHint makes the member rejoin if the last hint names its generation, unless it has already begun to. The
+// hint can arrive before that generation's assignment. The caller holds mu.
+func (o *Ownership) followRebalanceHint() {
 	s := &o.session
-	if s.client != nil && !s.syncing && generation == strconv.Itoa(int(s.generation)) {
+	if s.generation > 0 && !s.syncing && s.announced == strconv.Itoa(int(s.generation)) {
 		s.rejoin = true
 		o.rebalanceBegan.Notify()
 		o.reconcileNow.Notify()

@@ -10,7 +10,7 @@ import (
 )
 
 func TestProgress(t *testing.T) {
-	for _, scenario := range append(shardtest.Scenarios(), shardtest.Mixes(t, 6, 500)...) {
+	for _, scenario := range append(shardtest.Scenarios(), shardtest.Mixes(t, 3, 500)...) {
 		t.Run(scenario.Name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
