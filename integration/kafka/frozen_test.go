@@ -3,6 +3,7 @@
 package kafka_test
 
 import (
+	"log/slog"
 	"math"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -78,7 +80,9 @@ func freezeAt(t *testing.T, shared *bed, pause []string) (lost []time.Duration, 
 	victim := b.child(t, "victim", j, pause, nil)
 	victim.Stopped()
 	froze := boot()
-	rival := b.process(t, "rival", j, nil)
+	rival := b.process(t, "rival", j, func(c *kafka.Config) {
+		c.Hooks = append(c.Hooks, ownership.NewLogHook(slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelInfo}))))
+	})
 	rival.serve()
 	until(t, time.Minute, "the rival holds both slots", func() bool { return j.holders()[rival.Owner().String()] == 2 })
 	handover = boot() - froze
