@@ -34,7 +34,7 @@ type session struct {
 	rejoin      bool          // Another member has started a rebalance.
 	leaving     chan struct{} // Set by prepareToLeave. Closed when a JoinGroup that said so has led to an assignment.
 	sentSick    bool          // The last JoinGroup said that the member is sick.
-	sentLeaving bool          // The last JoinGroup said so.
+	sentLeaving bool          // The last JoinGroup said that the member is leaving.
 }
 
 // setMember starts a new session if the member id has changed, and reports whether it did. The caller

@@ -147,10 +147,10 @@ func (s shardSet) pendingDrain(member ownership.Owner, owned []int) string {
 			unowned++
 		}
 	}
-	if err := s.checkReceivers(member, 0); unowned > 0 && err != nil { // Another member may have been drained meanwhile.
-		return fmt.Sprintf("%d shards are unowned: %v", unowned, err)
-	}
 	if unowned > 0 {
+		if err := s.checkReceivers(member, 0); err != nil { // Another member may have been drained meanwhile.
+			return fmt.Sprintf("%d shards are unowned: %v", unowned, err)
+		}
 		return fmt.Sprintf("no member has taken %d of the shards that %q owned", unowned, member)
 	}
 	if slices.ContainsFunc(s.Members(), func(m shard.MemberInfo) bool { return m.Owner == member && !m.Draining }) {

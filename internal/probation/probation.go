@@ -6,8 +6,8 @@
 //  2. A new process waits if it finds such a hint with its own name. Without one, it waits for a hint of another name if
 //     that process had itself followed a crash, because some supervisors give each restart a new name.
 //  3. A young process rewrites its hint whenever another one starts. The hint of a live process causes no wait.
-//  4. The wait ends early if no member is trusted, or if the members leave work undone. A process that was admitted
-//     early is not trusted until its wait would have ended, so a fleet that crashed together restarts together.
+//  4. The wait ends early if the group stays degraded, or if each of its members is dead or had its own wait ended early.
+//     So processes that crashed together restart together, and the first one does not get all the work.
 //
 // Hints are advice. If they are lost, a crash loop costs time but never safety.
 package probation

@@ -46,14 +46,13 @@ func (m *Member) awaitHandover(ctx context.Context) error {
 		}
 		select {
 		case <-finished:
-			finished = nil
 		case <-a.Changed:
 		case <-ctx.Done():
 			expired = true
 		case <-time.After(m.timing.TTL + m.timing.Drain):
 			expired = true
 		}
-		if wake.IsClosed(finished) {
+		if wake.IsClosed(finished) { // It may have finished although another case was selected.
 			finished = nil
 		}
 	}

@@ -33,7 +33,8 @@ type Lifecycle[S any] struct {
 // within 5 s of the last, the shard counts as failing and moves.
 var ErrReload = errors.New("the shard's state must be loaded again")
 
-// errRequestPanicked is no ErrReload, so that bad requests cannot drive a shard away.
+// errRequestPanicked does not match ErrReload, so it is not counted as a failure of the shard. Otherwise a client could move
+// a shard by repeating a request that panics.
 var errRequestPanicked = errors.New("a request panicked")
 
 // reloadDelay keeps failing requests from reloading a shard in a tight loop.

@@ -111,7 +111,7 @@ func (r Report) Conditions(size int) iter.Seq2[int, Condition] {
 	}
 }
 
-// Candidate adds the report's refusals to a planner's member.
+// Candidate returns m, an input of plan.New, with Refuses, TrialCap and Sick set from the report.
 func (r Report) Candidate(m plan.Member, size int) plan.Member {
 	m.TrialCap = max(r.TrialCap, 0)
 	m.Sick = r.Sick

@@ -91,7 +91,7 @@ func (b *backend) Observe(ctx context.Context, name string) (shardset.View, erro
 	}
 	o.stop = background(func(ctx context.Context) {
 		reads := b.newFailures(name, ownership.Owner{})
-		for ctx.Err() == nil {
+		for {
 			o.awaitPoll(ctx, retry.Jitter(b.idlePoll(len(o.latest.Load().members))), nil)
 			if ctx.Err() != nil {
 				return
