@@ -99,7 +99,7 @@ func (s *servers) positions(ctx context.Context, a access) (map[int32]int64, err
 				WithContext(ctx).Consistency(gocql.Quorum).Scan(&offset)
 		})
 		if err != nil && !errors.Is(err, gocql.ErrNotFound) {
-			return next, fmt.Errorf("reading how far partition %d has come: %w", p, err)
+			return next, fmt.Errorf("reading the offset of partition %d: %w", p, err)
 		}
 		next[p] = offset
 	}

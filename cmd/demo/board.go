@@ -179,7 +179,7 @@ func (b *board) await(ctx context.Context, what string, is func(s *state) bool) 
 		case <-ctx.Done():
 			err := fmt.Errorf("waiting until %s: %w", what, context.Cause(ctx))
 			if trouble != "" {
-				err = fmt.Errorf("%w; the last trouble was that of %s", err, trouble)
+				err = fmt.Errorf("%w; the last error came from worker %s", err, trouble)
 			}
 			return err
 		}
@@ -318,10 +318,10 @@ func (s *state) lateWrite(now int64, name string, e event, p *partitionState) {
 	}
 	s.Late = append(s.Late, late{Partition: e.Partition, Worker: name, Token: e.Token, Highest: p.Token, At: now, Refused: e.Refused})
 	n := entry{Kind: kindRefused, Who: name, Partition: &e.Partition, Token: e.Token,
-		Text: fmt.Sprintf("%s's late write to partition %d is REFUSED: token %d, and the ledger has seen %d", name, e.Partition, e.Token, p.Token)}
+		Text: fmt.Sprintf("%s's late write to partition %d is REFUSED: token %d is below the stored token %d", name, e.Partition, e.Token, p.Token)}
 	if !e.Refused {
 		n.Kind = kindLanded
-		n.Text = fmt.Sprintf("%s's late write to partition %d LANDS, over %s's work: nothing asks for a token", name, e.Partition, p.Owner)
+		n.Text = fmt.Sprintf("%s's late write to partition %d is APPLIED and overwrites %s's work, because no fence checks the token", name, e.Partition, p.Owner)
 	}
 	s.say(now, n)
 }

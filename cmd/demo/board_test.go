@@ -36,7 +36,7 @@ func TestBoard(t *testing.T) {
 		"A owns partition 1, token 1",
 		"A hands partition 1 to B, token 2",
 		"A takes partition 1 over from B, token 5",
-		"B's late write to partition 1 is REFUSED: token 2, and the ledger has seen 5",
+		"B's late write to partition 1 is REFUSED: token 2 is below the stored token 5",
 	}
 	b.look(func(s *state) {
 		var got []string

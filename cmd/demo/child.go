@@ -72,7 +72,7 @@ type child struct {
 func newChild(n *nursery, cfg childConfig) (*child, error) {
 	program, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("looking for this program: %w", err)
+		return nil, fmt.Errorf("finding the demo's executable: %w", err)
 	}
 	r, err := newRelay()
 	if err != nil {
@@ -162,7 +162,7 @@ func (c *child) freeze() error {
 
 func (c *child) thaw() error {
 	if err := thaw(c.cmd.Process); err != nil {
-		return fmt.Errorf("thawing process %d: %w", c.cmd.Process.Pid, err)
+		return fmt.Errorf("resuming process %d: %w", c.cmd.Process.Pid, err)
 	}
 	return nil
 }

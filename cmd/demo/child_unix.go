@@ -29,7 +29,7 @@ func freeze(p *os.Process) error {
 		case err != nil:
 			return fmt.Errorf("waiting for it to stop: %w", err)
 		case !status.Stopped():
-			return errors.New("it has ended")
+			return errors.New("the process has exited")
 		default:
 			return nil
 		}

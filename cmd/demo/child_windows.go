@@ -25,7 +25,7 @@ func attributes() (*syscall.SysProcAttr, error) {
 var shareFate = sync.OnceValue(func() error {
 	h, err := windows.CreateJobObject(nil, nil)
 	if err != nil {
-		return fmt.Errorf("making a job: %w", err)
+		return fmt.Errorf("creating a job object: %w", err)
 	}
 	limits := windows.JOBOBJECT_EXTENDED_LIMIT_INFORMATION{BasicLimitInformation: windows.JOBOBJECT_BASIC_LIMIT_INFORMATION{
 		LimitFlags: windows.JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE,
@@ -36,7 +36,7 @@ var shareFate = sync.OnceValue(func() error {
 		err = windows.AssignProcessToJobObject(h, windows.CurrentProcess())
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("setting up a job: %w", err), windows.CloseHandle(h))
+		return errors.Join(fmt.Errorf("configuring a job object: %w", err), windows.CloseHandle(h))
 	}
 	return nil
 })

@@ -9,20 +9,18 @@
 //
 // # Structure
 //
-// The parent process produces the payments, injects the faults and runs the audit. Workers run package sink, or the
-// plain consumer in unfenced.go. They exchange the messages of protocol.go with the parent, as JSON lines on stdin
-// and stdout. Without --kafka and --cassandra, the parent runs kfake and cqlfake on loopback, which allow shorter
-// sessions.
+// The parent process produces the payments, injects the faults and runs the audit. Workers run package sink, or with
+// --unfenced a plain consumer. They exchange JSON lines with the parent on stdin and stdout. Without --kafka and
+// --cassandra, the parent runs the fake servers kfake and cqlfake on loopback, which allow shorter sessions.
 //
-// A worker connects through a [relay] in the parent, whose [wire] can delay a write until its sender is frozen or
-// dead. The parent freezes a worker with SIGSTOP, or with process suspension on Windows. No worker outlives the
-// parent; see [nursery].
+// Each worker connects to the servers through a proxy in the parent, which can delay a write until its sender is
+// frozen or killed. The parent freezes a worker with SIGSTOP, or with process suspension on Windows. All workers exit
+// when the parent does.
 //
-// With --workers, the workers run elsewhere, as in compose/, and connect to the parent over TCP (remote.go). The
-// user then injects the faults; see [session.host].
+// With --workers, the workers are remote processes, such as the containers of compose/, and connect to the parent
+// over TCP. The user then injects the faults.
 //
-// A [board] records the events for the terminal, the [page] and the report. They show tokens relative to the run's
-// first token.
+// The terminal, the web page and the report show the same events. They count tokens from the start of the round.
 //
 // # Exit status
 //

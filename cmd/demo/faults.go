@@ -24,7 +24,7 @@ func (r *round) condition(name string) (c condition) {
 // if the worker owns nothing, and so writes nothing.
 func (r *round) catch(ctx context.Context, name string, arrived bool) (c *child, id string, err error) {
 	if r.condition(name) != running {
-		return nil, "", fmt.Errorf("%q is no worker that runs", name)
+		return nil, "", fmt.Errorf("%q is not a running worker", name)
 	}
 	c, idle := r.crew[name], false
 	r.board.look(func(s *state) { idle = len(s.owned(name)) == 0 })
@@ -40,9 +40,9 @@ func (r *round) catch(ctx context.Context, name string, arrived bool) (c *child,
 			err = r.inLedger(ctx, id)
 		}
 	case <-c.done:
-		err = fmt.Errorf("%s has ended: %w", name, c.err)
+		err = fmt.Errorf("worker %s has exited: %w", name, c.err)
 	case <-ctx.Done():
-		err = fmt.Errorf("%s writes nothing: %w", name, context.Cause(ctx))
+		err = fmt.Errorf("worker %s sent no write: %w", name, context.Cause(ctx))
 	}
 	if err != nil {
 		c.hold(false, false)
@@ -84,7 +84,7 @@ func (r *round) cut(ctx context.Context, name string) error {
 		return err
 	}
 	c.hold(true, true)
-	r.struck(name, cutOff, "is CUT OFF from the network", id)
+	r.struck(name, cutOff, "is DISCONNECTED from the network", id)
 	return nil
 }
 
@@ -99,7 +99,7 @@ func (r *round) kill(ctx context.Context, name string) (err error) {
 	}
 	r.struck(name, dead, "is KILLED", "")
 	if id != "" {
-		r.note(name + "'s last write has arrived; it never read the answer")
+		r.note(name + "'s last write was applied, but the worker died before it read the response")
 	}
 	c.kill()
 	return nil
@@ -111,9 +111,9 @@ func (r *round) recover(name string) error {
 	if was != frozen && was != cutOff {
 		return nil
 	}
-	text := "has its network back"
+	text := "is RECONNECTED"
 	if was == frozen {
-		text = "is THAWED, and goes on where it stopped"
+		text = "is RESUMED"
 	}
 	r.struck(name, running, text, "")
 	c.hold(false, false)
@@ -126,7 +126,7 @@ func (r *round) recover(name string) error {
 // struck notes what was done to a worker.
 func (r *round) struck(name string, to condition, text, id string) {
 	if p, ok := r.books.partitionOf(id); ok {
-		text += fmt.Sprintf(", a write to partition %d under way", p)
+		text += fmt.Sprintf(" during a write to partition %d", p)
 	}
 	r.board.update(func(s *state, now int64) {
 		s.worker(name).Condition = to

@@ -94,7 +94,7 @@ func (s *session) occasion(ctx context.Context, r *round, returns *int, end <-ch
 				fenced = !fenced
 				return &fenced, nil
 			}
-			o.answer <- errors.New("the workers run elsewhere; pause them there")
+			o.answer <- errors.New("the workers are remote; pause their containers or processes instead")
 		}
 	}
 }

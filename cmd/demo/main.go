@@ -42,7 +42,7 @@ func run(args []string, getenv func(string) string, out, errOut io.Writer) int {
 	}
 	ok, err := play(ctx, opts, out)
 	if s := (*signalError)(nil); errors.As(context.Cause(ctx), &s) {
-		fmt.Fprintf(errOut, "demo: ended by %v; no worker is left\n", s.signal)
+		fmt.Fprintf(errOut, "demo: ended by %v; all workers have stopped\n", s.signal)
 		return exitSignal + int(s.signal.(syscall.Signal))
 	}
 	switch {

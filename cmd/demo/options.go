@@ -30,10 +30,11 @@ type options struct {
 
 const usage = `Usage: demo [options]
 
-Payments are credited to accounts by workers that are frozen, killed and cut off
-meanwhile. Then every payment and every balance is looked at: with the fence nothing
-is lost or credited twice; without it, by --unfenced, some is. Without --kafka and
---cassandra nothing is needed: this process stands in for the servers.
+Worker processes credit payments from Kafka to accounts in Cassandra. The demo
+freezes, kills and disconnects the workers, and then audits every payment and
+balance. With the fence, no payment is lost or credited twice. With --unfenced,
+late writes overwrite newer balances. Without --kafka and --cassandra, the demo
+runs fake servers in its own process.
 
 `
 
@@ -46,14 +47,14 @@ func parse(args []string, getenv func(string) string, out io.Writer) (options, e
 	brokers := fs.String("kafka", "", "`brokers` to use, host[:port],… (user and password: $KAFKA_USER, $KAFKA_PASSWORD; SASL/PLAIN)")
 	nodes := fs.String("cassandra", "", "`nodes` to use, host[:port],… (user and password: $CASSANDRA_USER, $CASSANDRA_PASSWORD)")
 	fs.StringVar(&o.keyspace, "keyspace", "tenure_demo", "Cassandra keyspace; created if it is missing")
-	fs.BoolVar(&o.unfenced, "unfenced", false, "write to a ledger that checks no token, and show the damage")
+	fs.BoolVar(&o.unfenced, "unfenced", false, "turn the fence off, so that late writes corrupt the balances")
 	fs.Uint64Var(&o.seed, "seed", 0, "seed of the fault schedule (default: random)")
-	fs.StringVar(&o.page, "page", "127.0.0.1:0", "`address` of the live page; empty: no page")
+	fs.StringVar(&o.page, "page", "127.0.0.1:0", "`address` of the web page; an empty address turns the page off")
 	fs.BoolVar(&o.stay, "stay", false, "run one round after another until Ctrl-C")
 	fs.StringVar(&o.report, "report", "", "save the final page to this `file`")
 	fs.BoolVar(&o.json, "json", false, "print one JSON object per line")
 	fs.StringVar(&o.workers, "workers", "", "listen on this `address` for remote workers, and send them the server addresses and passwords")
-	fs.StringVar(&o.join, "join", "", "be a worker of the demo whose --workers is this `address`")
+	fs.StringVar(&o.join, "join", "", "run as a remote worker of the demo that listens on this `address` (its --workers)")
 	fs.StringVar(&o.name, "name", "", "name of the joining worker, one `letter`")
 
 	var faults []error
@@ -98,22 +99,22 @@ func parse(args []string, getenv func(string) string, out io.Writer) (options, e
 		}
 	}
 	if set["keyspace"] && !set["cassandra"] {
-		faults = append(faults, errors.New("--keyspace is for a cluster; give --cassandra too, or leave it out"))
+		faults = append(faults, errors.New("--keyspace needs --cassandra"))
 	}
 	if !keyspaceName.MatchString(o.keyspace) {
 		faults = append(faults, fmt.Errorf("--keyspace is %q: it must be a letter and up to 47 letters, digits and underscores", o.keyspace))
 	}
 	if _, _, err := net.SplitHostPort(o.page); o.page != "" && err != nil {
-		faults = append(faults, fmt.Errorf("--page is %q: it must be host:port, as 127.0.0.1:8080", o.page))
+		faults = append(faults, fmt.Errorf("--page is %q: it must be host:port, such as 127.0.0.1:8080", o.page))
 	}
 	if o.stay && o.page == "" {
-		faults = append(faults, errors.New("--stay keeps the page, but there is none; give --page too, or leave it out"))
+		faults = append(faults, errors.New("--stay needs the web page; give --page an address"))
 	}
 	if info, err := os.Stat(filepath.Dir(o.report)); o.report != "" && (err != nil || !info.IsDir()) {
-		faults = append(faults, fmt.Errorf("--report is %q: its folder must exist", o.report))
+		faults = append(faults, fmt.Errorf("--report is %q: its directory must exist", o.report))
 	}
 	if o.workers != "" && (!set["kafka"] || !set["cassandra"]) {
-		faults = append(faults, errors.New("--workers needs --kafka and --cassandra: the stand-ins can be reached from this machine only"))
+		faults = append(faults, errors.New("--workers needs --kafka and --cassandra: the fake servers listen only on loopback"))
 	}
 	for option, address := range map[string]string{"workers": o.workers, "join": o.join} {
 		if _, _, err := net.SplitHostPort(address); address != "" && err != nil {
@@ -121,7 +122,7 @@ func parse(args []string, getenv func(string) string, out io.Writer) (options, e
 		}
 	}
 	if o.join != "" && !workerNames.MatchString(o.name) || o.join == "" && o.name != "" {
-		faults = append(faults, fmt.Errorf("--name is %q: it must be a letter from A to Z, and goes with --join", o.name))
+		faults = append(faults, fmt.Errorf("--name is %q: it must be a letter from A to Z, and be used together with --join", o.name))
 	}
 	if !set["seed"] {
 		o.seed = rand.Uint64N(1 << 32) // short enough to type
@@ -138,13 +139,13 @@ func checkHost(h string) error {
 	if strings.Contains(h, ":") && net.ParseIP(h) == nil {
 		var err error
 		if host, port, err = net.SplitHostPort(h); err != nil {
-			return fmt.Errorf("%q is no host or host:port", h)
+			return fmt.Errorf("%q is not a host or host:port", h)
 		}
 	}
 	n, err := strconv.Atoi(port)
 	switch {
 	case host == "" || strings.ContainsAny(host, " /\t"):
-		return fmt.Errorf("%q is no host name or address", h)
+		return fmt.Errorf("%q is not a host name or address", h)
 	case err != nil || n < 1 || n > 65535:
 		return fmt.Errorf("%q: the port must be from 1 to 65535", h)
 	}

@@ -97,12 +97,12 @@ func (p *page) handler() http.Handler {
 // act does what a button asks for.
 func (p *page) act(w http.ResponseWriter, r *http.Request) {
 	if subtle.ConstantTimeCompare([]byte(r.Header.Get("Demo-Key")), []byte(p.key)) != 1 {
-		http.Error(w, "The buttons need the key of this run: open the address that the demo has printed.", http.StatusForbidden)
+		http.Error(w, "The buttons need the key of this run: open the full address that the demo printed.", http.StatusForbidden)
 		return
 	}
 	var asked request
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 1000)).Decode(&asked); err != nil {
-		http.Error(w, "This is no request.", http.StatusBadRequest)
+		http.Error(w, "The request body is not valid.", http.StatusBadRequest)
 		return
 	}
 	if err := p.do(r.Context(), asked); err != nil {

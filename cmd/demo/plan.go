@@ -60,7 +60,7 @@ func (r *round) perform(ctx context.Context, a act) error {
 	defer cancel()
 	var name string
 	var owned []int32
-	err := r.board.await(ctx, "every worker owns something", func(s *state) bool {
+	err := r.board.await(ctx, "every worker owns a partition", func(s *state) bool {
 		var names []string
 		for _, w := range s.Workers {
 			if w.Condition != running {
@@ -111,7 +111,7 @@ func (r *round) perform(ctx context.Context, a act) error {
 	defer cancel()
 	err = r.board.await(soon, "", func(s *state) bool { return len(s.Late) > before })
 	if err != nil && ctx.Err() == nil {
-		r.note(name + " does not know what became of its late write; the audit will tell")
+		r.note(name + " did not learn the outcome of its late write; the audit will check the balances")
 		return nil
 	}
 	return err
@@ -120,7 +120,7 @@ func (r *round) perform(ctx context.Context, a act) error {
 // takenOver waits until others own what was a worker's, and have credited all that was
 // paid by then.
 func (r *round) takenOver(ctx context.Context, name string, owned []int32) error {
-	err := r.board.await(ctx, "others own what "+name+" had", func(s *state) bool {
+	err := r.board.await(ctx, "other workers own the partitions of "+name, func(s *state) bool {
 		for _, p := range owned {
 			if s.Partitions[p].Owner == name || s.Partitions[p].State != held {
 				return false

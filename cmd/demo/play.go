@@ -46,7 +46,7 @@ func play(ctx context.Context, o options, out io.Writer) (ok bool, err error) {
 	for fenced := !o.unfenced; ; {
 		r, err := newRound(ctx, s.servers, o, past, fenced)
 		if err != nil && len(past) > 0 && ctx.Err() == nil { // a server may be frozen, and come back
-			v.text("The next round waits: "+err.Error(), "")
+			v.text("The next round cannot start yet: "+err.Error(), "")
 			_ = sleep(ctx, 5*time.Second)
 			continue
 		}
@@ -129,7 +129,7 @@ func (s *session) direct(ctx context.Context, r *round) (next *bool, err error) 
 	case o = <-s.asked:
 		leave()
 		<-done // whom it has frozen stays so
-		r.note("the page directs from here on; the plan is left")
+		r.note("the automatic faults have stopped; the buttons on the page now control this round")
 	}
 	for {
 		switch o.Do {
@@ -201,5 +201,5 @@ func (r *round) obey(ctx context.Context, what request) error {
 	case "add":
 		return r.hire(ctx)
 	}
-	return fmt.Errorf("%q is nothing that the demo does", what.Do)
+	return fmt.Errorf("unknown action %q", what.Do)
 }

@@ -134,7 +134,7 @@ func (r *round) host(g guest) {
 		} else {
 			s.Workers = append(s.Workers, workerState{Name: g.name, Place: g.place, Condition: joining})
 		}
-		s.say(now, entry{Kind: kindNote, Who: g.name, Text: fmt.Sprintf("%s comes from %s", g.name, g.place)})
+		s.say(now, entry{Kind: kindNote, Who: g.name, Text: fmt.Sprintf("%s joins from %s", g.name, g.place)})
 	})
 	defer r.board.update(func(s *state, now int64) {
 		s.gone(now, g.name)
@@ -167,12 +167,12 @@ func (r *round) host(g guest) {
 				return
 			}
 			if r.condition(g.name) == unheard {
-				r.struck(g.name, running, "speaks again", "")
+				r.struck(g.name, running, "responds again", "")
 			}
 			quiet.Reset(silence)
 			r.board.hear(g.name, e)
 		case <-quiet.C:
-			r.struck(g.name, unheard, "is SILENT: paused, or cut off", "")
+			r.struck(g.name, unheard, "is SILENT: it is paused or disconnected", "")
 		}
 	}
 }
@@ -182,7 +182,7 @@ func (r *round) host(g guest) {
 func join(ctx context.Context, address, name string, out io.Writer) {
 	place, err := os.Hostname()
 	if err != nil {
-		place = "a host without a name"
+		place = "unknown host"
 	}
 	for said := ""; ctx.Err() == nil; {
 		err := visit(ctx, address, name, place)

@@ -149,7 +149,7 @@ func (r *round) drain(ctx context.Context) error {
 	}
 	for name, c := range r.crew {
 		if err := c.wait(ctx); err != nil && !c.killed() {
-			return fmt.Errorf("%s did not end in good order: %w", name, err)
+			return fmt.Errorf("worker %s did not exit cleanly: %w", name, err)
 		}
 	}
 	return nil

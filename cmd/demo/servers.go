@@ -86,7 +86,7 @@ func (a access) connect(ctx context.Context, through *relayDialer) (*gocql.Sessi
 		db.Authenticator = gocql.PasswordAuthenticator{Username: a.Cassandra.User, Password: a.Cassandra.Password}
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, connectTimeout,
-		fmt.Errorf("no answer within %v; check that Cassandra is up there and can be reached from here", connectTimeout))
+		fmt.Errorf("no answer within %v; check that Cassandra is running and reachable at that address", connectTimeout))
 	defer cancel()
 	return cassandra.Connect(ctx, db, cassandra.Config{Keyspace: a.Keyspace, AllowSingleReplica: true})
 }
@@ -153,7 +153,7 @@ func (s *servers) stand(names *[]string) (err error) {
 			return fmt.Errorf("serving the Kafka protocol on loopback: %w", err)
 		}
 		s.Kafka.Hosts = s.kfake.ListenAddrs()
-		*names = append(*names, "kfake stands in for Kafka")
+		*names = append(*names, "fake Kafka (kfake)")
 	}
 	if len(s.Cassandra.Hosts) > 0 {
 		*names = append(*names, "Cassandra at "+strings.Join(s.Cassandra.Hosts, ", ")+", keyspace "+s.Keyspace)
@@ -165,7 +165,7 @@ func (s *servers) stand(names *[]string) (err error) {
 		return fmt.Errorf("serving CQL on loopback: %w", err)
 	}
 	s.Cassandra.Hosts = s.cql.Addresses()
-	*names = append(*names, "cqlfake for Cassandra")
+	*names = append(*names, "fake Cassandra (cqlfake)")
 	return nil
 }
 
@@ -179,11 +179,11 @@ func (s *servers) prepare(ctx context.Context) error {
 		return fmt.Errorf("%w\n(addresses come from --cassandra; user and password from CASSANDRA_USER and CASSANDRA_PASSWORD)", err)
 	}
 	asked, cancel := context.WithTimeoutCause(ctx, connectTimeout,
-		fmt.Errorf("no answer within %v; check that Kafka is up there and can be reached from here", connectTimeout))
+		fmt.Errorf("no answer within %v; check that Kafka is running and reachable at that address", connectTimeout))
 	defer cancel()
 	brokers, err := s.admin.ListBrokers(asked)
 	if err != nil {
-		return fmt.Errorf("asking for the brokers: %w\n(addresses come from --kafka; user and password from KAFKA_USER and KAFKA_PASSWORD)",
+		return fmt.Errorf("listing the brokers: %w\n(addresses come from --kafka; user and password from KAFKA_USER and KAFKA_PASSWORD)",
 			errors.Join(err, context.Cause(asked)))
 	}
 	s.replicas = int16(min(3, len(brokers)))
@@ -215,7 +215,7 @@ func (s *servers) change(ctx context.Context, cql string) error {
 		return fmt.Errorf("changing the schema: %w", err)
 	}
 	if err := s.db.AwaitSchemaAgreement(ctx); err != nil {
-		return fmt.Errorf("waiting until all nodes of Cassandra know the new schema: %w; look whether all are up, and try again", err)
+		return fmt.Errorf("waiting for schema agreement: %w; check that all Cassandra nodes are up, and try again", err)
 	}
 	return nil
 }

@@ -53,19 +53,18 @@ func (v *view) begin(b *board, web *page) {
 			v.text("", fmt.Sprintf("Round %d, %s a fence.", n+1, map[bool]string{true: "with", false: "without"}[s.Fenced]), "")
 			return
 		}
-		how := "The ledger refuses every token below the highest that it has seen."
+		how := "The fence is on: Cassandra refuses a write whose token is below the highest it has stored."
 		if !s.Fenced {
-			how = "This ledger looks at no token, as most do."
+			how = "The fence is off: Cassandra accepts every write, whatever its token."
 		}
-		trouble := "Workers will be frozen, killed and cut off meanwhile."
+		trouble := "The demo will freeze, kill and disconnect workers."
 		if s.Elsewhere {
-			trouble = "Pause one, and let it go on when others own what it had."
+			trouble = "Pause a worker, and resume it after the others have taken over its partitions."
 		}
 		v.text("",
-			"Payments → ledger. Workers, each a process of its own, credit payments from Kafka",
-			"to accounts in Cassandra. Whoever owns a partition does so, under a token that is",
-			"higher than any before. "+trouble,
-			how, "",
+			"Worker processes credit payments from Kafka to accounts in Cassandra. Each partition",
+			"has one owner, and each new owner gets a higher fencing token.",
+			trouble, how, "",
 			fmt.Sprintf("Servers: %s. Seed %d.", s.Servers, s.Seed))
 		if web != nil {
 			v.text("Live page: " + web.address())
@@ -159,12 +158,12 @@ func (s *state) summary() []string {
 	lines := []string{""}
 	for i, p := range s.Partitions {
 		left := time.Duration(p.Deadline-s.Now) * time.Millisecond
-		lease := fmt.Sprintf("good for %.1fs", left.Seconds())
+		lease := fmt.Sprintf("valid for %.1fs", left.Seconds())
 		switch {
 		case p.Owner == "":
-			lease = "nobody owns it yet"
+			lease = "no owner yet"
 		case left <= 0 || p.State != held:
-			lease = "run out"
+			lease = "expired"
 		}
 		lines = append(lines, fmt.Sprintf("  partition %d   %-2s token %-4d %-18s %6d credited", i, p.Owner, p.Token, lease, p.Next))
 	}
@@ -189,17 +188,17 @@ func (v *view) end(a audit, err error) {
 		OK   bool   `json:"ok"`
 		audit
 	}{"audit", a.clean() == a.Fenced, a})
-	v.text("", fmt.Sprintf("Audit of %d payments to %d accounts, %s in all:", a.Payments, a.Accounts, money(a.Cents)),
+	v.text("", fmt.Sprintf("Audit of %d payments to %d accounts, %s in total:", a.Payments, a.Accounts, money(a.Cents)),
 		fmt.Sprintf("  %d lost, %d duplicated, %d balances wrong", a.Lost, a.Duplicated, a.Wrong))
 	switch {
 	case a.clean() && a.Fenced:
 		v.text(fmt.Sprintf("  %d late writes were refused. Now try --unfenced.", a.Refused))
 	case a.clean():
-		v.text("  No damage this time, by luck: nothing prevented it.")
+		v.text("  No late write changed a balance in this round. Without the fence, that is only chance.")
 	case a.Fenced:
-		v.text("  That must not be. We would like to hear of it, with the seed and all that is above.")
+		v.text("  This is a bug in Tenure. Please report it with the seed and the output above.")
 	default:
-		v.text(fmt.Sprintf("  Balances are off by %s together. %d late writes landed, and nobody was told. The fence refuses them.", money(a.OffBy), a.Landed))
+		v.text(fmt.Sprintf("  The balances are wrong by %s in total. %d late writes were applied without an error. The fence would refuse them.", money(a.OffBy), a.Landed))
 	}
 }
 

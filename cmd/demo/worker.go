@@ -46,7 +46,7 @@ func childMain(name string, work job, stdin io.Reader, stdout, stderr io.Writer)
 	in := bufio.NewReader(stdin)
 	cfg, err := readConfig(in)
 	if err != nil {
-		fmt.Fprintf(stderr, "%s is for the demo's own use: worker %s got no configuration: %v\n", workerFlag, name, err)
+		fmt.Fprintf(stderr, "%s is internal to the demo: worker %s got no configuration: %v\n", workerFlag, name, err)
 		return exitUsage
 	}
 	// An orphan ends at once: without a parent there is nothing in good order to do. And

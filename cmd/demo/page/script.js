@@ -55,6 +55,9 @@ function place(e, x, from, to) {
   e.style.width = width + '%';
 }
 
+// conditionName returns the text for a worker's condition, whose JSON values are fixed.
+const conditionName = (c) => ({ 'cut off': 'disconnected', dead: 'killed', left: 'stopped' })[c] || c;
+
 const isGone = (w) => w.condition === 'dead' || w.condition === 'left';
 
 // ownerOf returns the name of a partition's owner, or '' if its last tenure or its last owner has ended.
@@ -88,7 +91,7 @@ function drawLanes() {
     bar.firstChild.style.width = (good ? Math.min(100, 100 * left / state.session) : 0) + '%';
     const over = state.phase === 'finished' || !owner;
     bar.hidden = over;
-    write(lane.querySelector('.seconds'), over ? '' : good ? (left / 1000).toFixed(1) + ' s' : 'run out');
+    write(lane.querySelector('.seconds'), over ? '' : good ? (left / 1000).toFixed(1) + ' s' : 'expired');
 
     const track = lane.querySelector('.track');
     for (const s of state.spans) {
@@ -97,17 +100,17 @@ function drawLanes() {
       place(element(track, 's' + s.token, 'div', 'span ' + hue(s.worker), (e) => {
         add(e, 'span', '', s.worker);
         add(e, 'small', '', String(s.token));
-        e.title = `${s.worker} owns partition ${i} under token ${s.token}`;
+        e.title = `${s.worker} owns partition ${i} with token ${s.token}`;
       }), x, s.from, end);
       for (const f of state.faults) {
         const from = Math.max(f.from, s.from), to = Math.min(f.to || t, end);
         if (f.worker === s.worker && from < to) {
-          place(element(track, `f${s.token}-${f.from}`, 'div', 'asleep', (e) => { e.title = f.worker + ' is ' + f.what; }), x, from, to);
+          place(element(track, `f${s.token}-${f.from}`, 'div', 'asleep', (e) => { e.title = f.worker + ' is ' + conditionName(f.what); }), x, from, to);
         }
       }
       if (s.believed) {
         place(element(track, 'b' + s.token, 'div', 'believes ' + hue(s.worker), (e) => {
-          e.title = `${s.worker} has lost partition ${i}, and does not know`;
+          e.title = `${s.worker} has lost partition ${i}, but has not noticed yet`;
         }), x, s.to, s.believed < 0 ? t : s.believed);
       }
     }
@@ -115,7 +118,7 @@ function drawLanes() {
       if (l.partition !== i) continue;
       const m = element(track, 'l' + l.token, 'b', 'mark ' + (l.refused ? 'refused' : 'landed'), (e) => {
         e.textContent = l.refused ? '✕' : '!';
-        e.title = `late write of ${l.worker}, token ${l.token}: ` + (l.refused ? 'refused' : 'landed');
+        e.title = `late write by ${l.worker}, token ${l.token}: ` + (l.refused ? 'refused' : 'applied');
       });
       m.style.left = x.at(l.at) + '%';
       m.hidden = l.at < x.from;
@@ -135,8 +138,8 @@ function drawLanes() {
 
 // What the buttons of a worker do, by its condition: its first, second and third.
 const actions = {
-  running: [['freeze', 'Freeze'], ['cut', 'Cut off'], ['kill', 'Kill']],
-  frozen: [['thaw', 'Thaw'], null, ['kill', 'Kill']],
+  running: [['freeze', 'Freeze'], ['cut', 'Disconnect'], ['kill', 'Kill']],
+  frozen: [['thaw', 'Resume'], null, ['kill', 'Kill']],
   'cut off': [['thaw', 'Reconnect'], null, ['kill', 'Kill']],
 };
 
@@ -151,9 +154,9 @@ function drawWorkers() {
     });
     const gone = isGone(w);
     card.classList.toggle('gone', gone);
-    write(card.querySelector('.condition'), w.condition);
+    write(card.querySelector('.condition'), conditionName(w.condition));
     const owned = state.partitions.flatMap((p, i) => ownerOf(i) === w.name ? [i] : []);
-    write(card.querySelector('p'), gone ? w.place : w.place + ', ' + (owned.length ? 'owns ' + owned.join(', ') : 'owns nothing'));
+    write(card.querySelector('p'), gone ? w.place : w.place + ', ' + (owned.length ? 'owns ' + owned.join(', ') : 'owns no partition'));
     const buttons = card.querySelector('.buttons');
     const wanted = (state.phase === 'paying' && key && !saved && !state.elsewhere && actions[w.condition]) || [];
     for (let i = 0; i < 3; i++) {
@@ -187,20 +190,20 @@ function drawLog() {
 
 const leads = {
   starting: 'The workers are starting.',
-  paying: 'Money is moving. Whoever owns a partition credits its payments, under a token. ',
-  draining: 'No more payments. Those that were made are being credited.',
-  auditing: 'Every payment and every balance is looked at.',
+  paying: 'Workers credit payments from Kafka to accounts in Cassandra. Each partition has one owner, which writes with a fencing token. ',
+  draining: 'The demo has stopped producing payments. The workers are crediting the remaining ones.',
+  auditing: 'The demo is auditing every payment and balance.',
   finished: 'The round is over.',
 };
 
 function drawFigures() {
-  const trouble = state.phase !== 'paying' ? '' : state.elsewhere ? 'Pause a worker, and let it go on when others own what it had.' : 'Workers are frozen, cut off and killed meanwhile.';
-  write($('lead'), leads[state.phase] + trouble + (state.fenced ? '' : ' This ledger checks no token.'));
+  const trouble = state.phase !== 'paying' ? '' : state.elsewhere ? 'Pause a worker, and resume it after the others have taken over its partitions.' : 'The demo freezes, disconnects and kills workers.';
+  write($('lead'), leads[state.phase] + trouble + (state.fenced ? '' : ' The fence is off, so Cassandra accepts every write.'));
   write($('credited'), number.format(state.credited));
   const done = state.rate.slice(0, Math.floor(state.now / 1000));
   write($('rate'), number.format(done.at(-1) || 0));
   write($('late'), number.format(state.late.length));
-  write($('late-name'), state.fenced ? 'late writes refused' : 'late writes landed');
+  write($('late-name'), state.fenced ? 'late writes refused' : 'late writes applied');
   const shown = done.slice(-60), top = Math.max(1, ...shown);
   $('spark').firstElementChild.setAttribute('d', shown.map((n, i) => `${i ? 'L' : 'M'}${60 * i / Math.max(24, shown.length - 1)} ${19 - 18 * n / top}`).join(''));
   write($('servers'), `Servers: ${state.servers}. Seed ${state.seed}.`);
@@ -212,9 +215,9 @@ function drawFigures() {
   const clean = !a.lost && !a.duplicated && !a.wrong;
   verdict.classList.toggle('damage', !clean);
   write($('verdict-title'), clean ? 'Nothing lost, nothing credited twice' : `${number.format(a.lost)} payments lost, ${number.format(a.duplicated)} credited twice`);
-  write($('verdict-text'), `${number.format(a.payments)} payments to ${a.accounts} accounts, ${money.format(a.cents / 100)} in all. ` + (clean
-    ? `Every balance is right. ${a.refused} late writes were refused.`
-    : `${a.wrong} balances are wrong, by ${money.format(a.off_by / 100)} together.` + (a.landed ? ` ${a.landed} late writes landed.` : '')));
+  write($('verdict-text'), `${number.format(a.payments)} payments to ${a.accounts} accounts, ${money.format(a.cents / 100)} in total. ` + (clean
+    ? `Every balance is correct. ${a.refused} late writes were refused.`
+    : `${a.wrong} balances are wrong, by ${money.format(a.off_by / 100)} in total.` + (a.landed ? ` ${a.landed} late writes were applied.` : '')));
 }
 
 function drawControls() {
@@ -228,7 +231,7 @@ function drawControls() {
   $('fence').setAttribute('aria-checked', state.fenced);
   $('audit').disabled = !paying && !over;
   $('audit').dataset.do = over ? 'again' : 'audit';
-  write($('audit'), over ? 'Play again' : 'Audit now');
+  write($('audit'), over ? 'Start the next round' : 'Audit now');
 }
 
 function show(next) {
@@ -259,7 +262,7 @@ document.addEventListener('click', async (event) => {
     });
     if (!r.ok) said.textContent = await r.text();
   } catch {
-    said.textContent = 'The demo does not answer.';
+    said.textContent = 'The demo is not responding.';
   }
 });
 
@@ -271,8 +274,8 @@ if (saved) {
   events.addEventListener('end', () => {
     events.close();
     $('controls').hidden = true;
-    if (state) write($('lead'), 'The demo has ended. This page keeps what happened.');
+    if (state) write($('lead'), 'The demo has ended. This page shows its final state.');
   });
-  events.onerror = () => { if (events.readyState !== EventSource.CLOSED) write($('lead'), 'The demo does not answer. Trying again …'); };
+  events.onerror = () => { if (events.readyState !== EventSource.CLOSED) write($('lead'), 'The demo is not responding. Trying again …'); };
   setInterval(() => { if (state && state.phase !== 'finished') drawLanes(); }, 100);
 }

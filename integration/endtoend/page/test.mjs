@@ -47,8 +47,8 @@ await page.locator('.log .owner', { hasText: `over from ${name},` }).first().wai
 await look(page, 'frozen');
 await look(phone, 'frozen-phone');
 
-// Thaw it: its late write is refused.
-await worker.getByRole('button', { name: 'Thaw' }).press('Enter');
+// Resume it: its late write is refused.
+await worker.getByRole('button', { name: 'Resume' }).press('Enter');
 await page.locator('.log .refused', { hasText: `${name}'s late write` }).first().waitFor();
 await page.locator('.track .refused').first().waitFor();
 
