@@ -65,7 +65,7 @@
 //
 //   - The backend is slow or unreachable: renewals are retried. Work stops at the safe deadline and restarts if a
 //     renewal succeeds.
-//   - The process crashes: its resources are free after one TTL, 15 s by default. Close frees them at once.
+//   - The process crashes: its resources are free after about one TTL, 15 s by default. Close frees them at once.
 //   - A virtual machine is started twice from one snapshot: both clones hold the same token. Restart the service
 //     after a restore. Package lease ends one clone's session at its next renewal.
 //   - The work hangs: set [Timing].Stall and call [Tenure.Progress].

@@ -20,9 +20,9 @@ var (
 	ErrReleased = errors.New("the tenure was released")
 
 	// ErrExpired means that the deadline passed without a successful renewal.
-	ErrExpired = errors.New("the lease passed its deadline without proof")
+	ErrExpired = errors.New("the lease was not renewed before its deadline")
 	// ErrRefused means that the backend no longer recognises the lease.
-	ErrRefused = errors.New("the authority refused the lease")
+	ErrRefused = errors.New("the backend refused the lease")
 	// ErrRevoked means that an operator revoked the tenure.
 	ErrRevoked = errors.New("the tenure was revoked by an operator")
 	// ErrStalled means that the work reported no progress within [Timing].Stall.
@@ -105,11 +105,11 @@ func (e *NotHeldError) Error() string {
 	s := fmt.Sprintf("%s (token %d) is %s", e.Resource, e.Token, e.State)
 	switch e.State {
 	case Acquiring:
-		s += ": wait until it is proven"
+		s += ": wait until the claim is confirmed"
 	case Held:
-		return fmt.Sprintf("%s for another %v only, less than was asked for; try again after the next renewal", s, e.Remaining)
+		return fmt.Sprintf("%s for only %v more, which is less than requested; try again after the next renewal", s, e.Remaining)
 	case Suspect:
-		s += ": stop work until it is proven again"
+		s += ": stop work until a renewal confirms it"
 	case Lost, Released:
 		s += ": stop, and acquire it again for a new token"
 	}

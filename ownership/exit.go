@@ -13,10 +13,10 @@ type ExitOnLoss struct {
 	// OnSuspect exits as soon as the tenure is Suspect, when another process may already take over. Set it if no
 	// fence protects the work's writes.
 	OnSuspect bool
-	// After is how long the process has left to stop by itself; 0 ends it at
-	// once, before any deferred function runs.
+	// After delays the exit, so that the process can stop by itself. Default 0: it exits at once, and no deferred
+	// function runs.
 	After time.Duration
-	// Code is the exit status; 0 stands for 1.
+	// Code is the exit status. Default 1.
 	Code int
 	// Exit replaces os.Exit in tests.
 	Exit func(code int)

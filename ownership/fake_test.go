@@ -19,7 +19,7 @@ const (
 	endsIn  = 25 * time.Second
 )
 
-var errNetwork = errors.New("no route to the authority")
+var errNetwork = errors.New("no route to the backend")
 
 // rig is one tenure, its driver, a clock that can be suspended, and a record of
 // what happened.

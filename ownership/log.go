@@ -93,7 +93,7 @@ func (h logHook) OnTrouble(e TroubleEvent) {
 	if e.Waited > 0 {
 		attrs = append(attrs, slog.Duration(KeyWaited, e.Waited))
 	}
-	h.write(level, "trouble, trying again", withError(attrs, e.Err)...)
+	h.write(level, "retried error or warning", withError(attrs, e.Err)...)
 }
 
 func (h logHook) OnRenewal(e RenewalEvent) {

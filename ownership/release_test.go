@@ -165,7 +165,7 @@ func TestReleaseReportsTheOutcome(t *testing.T) {
 			callers.Go(func() {
 				err := r.tenure.Release(t.Context())
 				wantErr(t, err, ownership.ErrRefused)
-				if want := "releasing shard-7 (token 7): the authority refused the lease"; err.Error() != want {
+				if want := "releasing shard-7 (token 7): the backend refused the lease"; err.Error() != want {
 					t.Errorf("got %q, want %q", err, want)
 				}
 			})

@@ -176,7 +176,7 @@ func (t *Tenure) Release(ctx context.Context) error {
 	default:
 	}
 	if !freeing && ctx.Value(bodyKey{t}) != nil {
-		return t.releaseError(fmt.Errorf("called by its own work, so the grant follows when that returns: %w", ErrDraining))
+		return t.releaseError(fmt.Errorf("Release was called by the tenure's own work, so the grant is released when that work returns: %w", ErrDraining))
 	}
 	select {
 	case <-t.freed:
@@ -187,9 +187,9 @@ func (t *Tenure) Release(ctx context.Context) error {
 	freeing = t.freeing
 	t.unlock()
 	if !freeing {
-		return t.releaseError(fmt.Errorf("%w, and the grant follows when it does: %w", ErrDraining, context.Cause(ctx)))
+		return t.releaseError(fmt.Errorf("%w, and the grant is released when it ends: %w", ErrDraining, context.Cause(ctx)))
 	}
-	return t.releaseError(fmt.Errorf("%w, it is resolved in the background: %w", ErrUnknown, context.Cause(ctx)))
+	return t.releaseError(fmt.Errorf("%w, and the release continues in the background: %w", ErrUnknown, context.Cause(ctx)))
 }
 
 func (t *Tenure) releaseError(err error) error {
@@ -241,7 +241,7 @@ func (t *Tenure) apply(now time.Time, ev event, cause error) {
 		cause = ErrExpired
 	case before.state == Suspect && ev.kind != evLose && t.cause != nil && t.cause != ErrExpired:
 		// Keep the reason why the tenure became Suspect.
-		cause = fmt.Errorf("%w, in doubt because: %w", cause, t.cause)
+		cause = fmt.Errorf("%w; the tenure had become suspect: %w", cause, t.cause)
 	}
 	t.cause = cause
 	var remaining time.Duration

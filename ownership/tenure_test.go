@@ -459,11 +459,11 @@ func TestNotHeldErrorText(t *testing.T) {
 		err  ownership.NotHeldError
 		want string
 	}{
-		{ownership.NotHeldError{State: ownership.Acquiring}, "r (token 3) is acquiring: wait until it is proven"},
+		{ownership.NotHeldError{State: ownership.Acquiring}, "r (token 3) is acquiring: wait until the claim is confirmed"},
 		{ownership.NotHeldError{State: ownership.Held, Remaining: time.Second},
-			"r (token 3) is held for another 1s only, less than was asked for; try again after the next renewal"},
+			"r (token 3) is held for only 1s more, which is less than requested; try again after the next renewal"},
 		{ownership.NotHeldError{State: ownership.Suspect, Cause: ownership.ErrExpired},
-			"r (token 3) is suspect: stop work until it is proven again: the lease passed its deadline without proof"},
+			"r (token 3) is suspect: stop work until a renewal confirms it: the lease was not renewed before its deadline"},
 		{ownership.NotHeldError{State: ownership.Lost, Cause: ownership.ErrRevoked},
 			"r (token 3) is lost: stop, and acquire it again for a new token: the tenure was revoked by an operator"},
 		{ownership.NotHeldError{State: ownership.Released},

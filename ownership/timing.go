@@ -17,9 +17,11 @@ import (
 // Granularity + 7 s, RequestTimeout can fall under 2 s, and a slow server or four lost responses in a row can end
 // a session. Use such a TTL only if failover must be that fast.
 type Timing struct {
-	// TTL is how long the backend keeps a session that is not renewed: the
-	// longest time a resource stays blocked after its owner died. Default 15 s,
-	// at most [MaxTTL].
+	// TTL is how long the backend keeps a session after its last renewal. Default 15 s, at most [MaxTTL].
+	//
+	// Failover after a crash takes about one TTL, but TTL is not an upper bound. The successor must also notice the
+	// expiry and claim the resource, which needs a reachable backend. On Cassandra, polling, clock skew, LockDelay
+	// and crashed waiters add to the time. On Kafka, a rebalance or the queue's check for ended sessions does.
 	TTL time.Duration
 	// RenewEvery is the pause between renewals. Default: TTL/4, or less if that
 	// is needed for the rule above.
@@ -153,7 +155,7 @@ func (t Timing) Validate() error {
 	}
 	if stall && renew && t.Stall > 0 && t.Stall < t.RenewEvery {
 		fault("Stall", t.Stall, fmt.Sprintf("must be 0 or at least RenewEvery = %v", t.RenewEvery),
-			"raise it: so short a pause is no sign that work is stuck")
+			"raise it, because a shorter pause does not show that work is stuck")
 	}
 	return errors.Join(faults...)
 }

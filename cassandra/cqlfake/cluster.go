@@ -43,7 +43,7 @@ type Options struct {
 	// Listen is the address of the first node, as 127.0.0.1:0, for TCP on loopback.
 	// The others follow on the next addresses (127.0.0.2 …) and the same port,
 	// which drivers want; with port 0 one is found that is free on all of them.
-	// Empty: in memory, at made-up addresses.
+	// Empty: in memory, at fictitious addresses.
 	Listen string
 	// Users are names and passwords; with any, clients must log in. A user that
 	// Permissions does not name is a superuser, who may do everything; others can be
@@ -251,7 +251,7 @@ func consecutive(first netip.Addr, port, n int) []*net.TCPAddr {
 	return list
 }
 
-// Close ends all connections and waits for what is under way. Requests that a
+// Close ends all connections and waits for running requests. Requests that a
 // fault holds back are dropped. Close it after the sessions on it: they would try
 // to reconnect.
 func (c *Cluster) Close() {

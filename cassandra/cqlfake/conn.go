@@ -120,7 +120,7 @@ func (c *conn) sendError(stream int16, e *Error, flush bool) {
 	c.send(finish(appendError(appendHeader(nil, stream, opError), e)), flush)
 }
 
-// handle starts one request. What waits for nothing is carried out here, in the
+// handle starts one request. What waits for nothing is executed here, in the
 // order of arrival; all else gets a goroutine.
 func (c *conn) handle(f frame) {
 	j := &job{conn: c, stream: f.stream}

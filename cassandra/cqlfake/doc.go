@@ -1,12 +1,10 @@
-// Package cqlfake is a Cassandra for tests: a server of the native protocol,
-// version 4, in the test's own process. Unmodified gocql and gocqlx connect to it,
-// in memory or over loopback, and a test says what goes wrong and what time it is.
-// It is no evidence that anything is safe: see what it does not do.
+// Package cqlfake is an in-process Cassandra server for tests. It implements version 4 of the native protocol, so
+// unmodified gocql and gocqlx connect to it, in memory or over loopback. A test can inject faults and move the nodes'
+// clocks. The fake has no replication and no Paxos, so a passing test is no evidence of safety.
 //
-// # Use
+// # Usage
 //
-// [Start] makes a cluster for a test, and [Cluster.ClusterConfig] what gocql needs to
-// connect to it:
+// [Start] creates a cluster for a test, and [Cluster.ClusterConfig] returns the gocql configuration for it:
 //
 //	cluster := cqlfake.Start(t, cqlfake.Options{Nodes: 3})
 //	cfg := cassandra.Config{Keyspace: "app", Owner: "test", Replication: map[string]int{"datacenter1": 3}}
@@ -19,69 +17,64 @@
 //		t.Fatal(err)
 //	}
 //
-// Every [Node] has a clock, which [Node.Advance] moves, so that two coordinators
-// can disagree about what has expired. The clock of the test's process stays: an owner
-// whose session is over by the clocks of the nodes still believes that it holds its
-// resource, up to its next renewal. If its write is refused before that,
-// ownership.Run returns the fence.StaleError. A process that really slept knows that
-// its time is over, and there Run starts anew.
+// [Cluster.Inject] drops a request before or after its execution, delays it, or answers it with an error such as a
+// timeout. [Cluster.Observe] reports every request. [Options.Users] and [Options.Permissions] configure authentication
+// and authorization, and CREATE ROLE, GRANT and REVOKE change them.
 //
-// [Cluster.Inject] makes requests go wrong: lost before or after they are carried out,
-// late, answered with a timeout.
-// [Cluster.Observe] sees every request. [Options.Users] and [Options.Permissions]
-// say who may do what, and CREATE ROLE, GRANT and REVOKE change it.
+// # Clocks
 //
-// Deletions are kept for the table's gc_grace_seconds, by the slowest of the clocks,
-// and may be forgotten thereafter, as in a server: a write whose timestamp is older
-// than that is then found again.
+// Each [Node] has its own clock, which [Node.Advance] moves, so two coordinators can disagree about what has expired.
+// Advance does not move the test process's clock. An owner whose session has expired on the nodes therefore stays Held
+// until its next renewal. If a fence refuses its write before then, ownership.Run returns the fence.StaleError. A
+// process that was really paused sees that its deadline has passed, and Run acquires the resource again instead.
+//
+// Tombstones are kept for the table's gc_grace_seconds, measured by the slowest clock, and may then be purged. As on a
+// real server, a write with a timestamp older than a purged tombstone is then visible.
 //
 // # Timestamps
 //
-// The nodes choose those of all writes, and they only grow: of two writes the later one
-// counts, whatever the clocks show. [Cluster.Configure] sees to it, and so does
-// ClusterConfig. In a configuration that is made without them, turn DefaultTimestamp off:
-// gocql otherwise sends the time of the process with ordinary writes. Where a node's
-// clock was moved, these hide conditional writes that come after them, or are hidden by
-// earlier ones; and where time stands still two of them have the same timestamp, so that
-// a deletion wins, or the greater value.
+// The nodes assign strictly increasing write timestamps, so the later of two writes wins, whatever the clocks show.
+// This needs gocql's DefaultTimestamp to be off, which [Cluster.Configure] and ClusterConfig ensure. Turn it off
+// yourself in any other configuration. Otherwise gocql sends the process's time with plain writes, with two effects:
 //
-// # Under testing/synctest
+//   - After a node's clock was moved, a plain write can hide a later conditional write, or be hidden by an earlier one.
+//   - While time stands still, two plain writes have the same timestamp, so a deletion or the greater value wins.
 //
-// In memory all of it works inside a bubble, where TTLs take no time. Goroutines of
-// gocql outlive its sessions, and a bubble ends only when all of them have. So:
+// # Use with testing/synctest
 //
-//  1. Make the cluster within the bubble.
-//  2. Sleep a moment, a millisecond is enough, before a session is closed.
-//  3. Close all sessions, and then sleep a minute, before the bubble ends.
+// An in-memory cluster works inside a synctest bubble, where waiting for a TTL takes no real time. Some of gocql's
+// goroutines outlive their session, and a bubble ends only when all its goroutines have. So follow these steps:
 //
-// # What it does not do
+//  1. Create the cluster inside the bubble.
+//  2. Sleep for a millisecond before you close a session.
+//  3. Close all sessions, and then sleep for a minute before the bubble ends.
 //
-// A test against it shows that a program sends the statements it should and copes
-// with the answers; only real servers show what happens between them. It has
+// # Differences from Cassandra
 //
-//   - no replication: all nodes of a [Cluster] are coordinators of one set of data,
-//     and nothing is ever stale, repaired, hinted or lost
-//   - no Paxos: conditional statements are carried out one at a time. They do not
-//     contend, time out on each other, or leave a round half done, other than by a
-//     [Fault]. Their timestamps are above those that nodes gave to ordinary writes
-//     before. A server's have whole milliseconds: within one, an ordinary write hides
-//     what a conditional one sets after it, though that was applied. So never write
-//     in both ways to one row of a real cluster
-//   - no write that is lost because the clock of its node is behind that of another
-//   - no effect of consistency levels: ONE, QUORUM and SERIAL read the same. None
-//     is unavailable because a node is gone
-//   - no batch log, no read repair, no compaction, no disk: a closed cluster
-//     forgets everything. Where a server's answer depends on what it has flushed or
-//     compacted, it answers as one that only ALTER TABLE makes flush
-//   - no secondary index, view, trigger, function of the user or user-defined type;
-//     no vector and no custom type; no writing to counters; no arithmetic, JSON,
-//     GROUP BY or CAST; no SUM and AVG but of whole numbers up to bigint; no TTL and
-//     WRITETIME of collections that are not frozen. A statement that it does not know
-//     is an error that says so, and never a guess
-//   - no look at most options of compaction: a server may refuse a table for them
-//   - no CREATE USER, no roles that are granted to roles, no permissions on anything
-//     but keyspaces and tables, no LIST, and no tables of system_auth
-//   - no versions 3 and 5 of the protocol, no compression, no TLS, no tracing, no
-//     warnings, and no events of topology
-//   - no limits on the size of batches and mutations, and none of the guardrails
+// A test against the fake shows that a program sends the right statements and handles the responses. Only real
+// servers show the effects of replication and concurrency.
+//
+//   - Replication: all nodes of a [Cluster] coordinate one copy of the data. Nothing is stale, repaired, hinted or lost.
+//   - Paxos: conditional statements run one at a time. They never contend, time out or stop halfway, unless a [Fault]
+//     says so.
+//   - Timestamps: a conditional write always wins over an earlier plain write. A real server gives it a timestamp in
+//     whole milliseconds, so a plain write in the same millisecond can hide it although it was applied. Never mix both
+//     kinds of write on one row of a real cluster. The fake also loses no write because a node's clock is behind.
+//   - Consistency levels have no effect: ONE, QUORUM and SERIAL read the same data, and a stopped node makes none of
+//     them unavailable.
+//   - Storage: there is no batch log, read repair, compaction or disk, so Close discards all data. Where a real server's
+//     answer depends on flushes, the fake behaves like a server that flushes only on ALTER TABLE.
+//   - Most compaction options are not validated, so a real server may refuse a table that the fake accepts.
+//   - Batches and mutations have no size limit, and there are no guardrails.
+//
+// # Unsupported features
+//
+// An unsupported statement fails with an error that says so.
+//
+//   - Schema: secondary indexes, materialized views, triggers, user-defined functions and types, vectors and custom types.
+//   - Statements: counter updates, arithmetic, JSON, GROUP BY, CAST, SUM and AVG of types other than integers up to
+//     bigint, and TTL and WRITETIME of non-frozen collections.
+//   - Access control: CREATE USER, LIST, roles granted to roles, permissions on anything but keyspaces and tables, and
+//     the tables of system_auth.
+//   - Protocol: versions 3 and 5, compression, TLS, tracing, warnings and topology events.
 package cqlfake

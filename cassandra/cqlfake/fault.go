@@ -23,7 +23,7 @@ const (
 	KindAuth
 	KindRegister
 
-	// Statements are the kinds that carry statements out.
+	// Statements are the kinds that execute statements.
 	Statements = KindQuery | KindExecute | KindBatch
 	// Everything is all that a client can send: a fault on it makes a node look
 	// dead to those that are connected, too.
@@ -42,7 +42,7 @@ func (k Kind) String() string {
 	return strings.Join(names, "|")
 }
 
-// Request describes one request to those who watch or pick requests. It is
+// Request describes one request to an observer or a fault's filter. It is
 // shared: do not change what it points to.
 type Request struct {
 	Node *Node
@@ -57,9 +57,9 @@ type Request struct {
 
 	// Answered is false when the request arrives, and true when its answer is
 	// about to be sent; the fields below belong to the latter. A request whose
-	// answer a fault keeps back is answered never.
+	// answer a fault keeps back has no second event.
 	Answered bool
-	Err      *Error // nil: it went well
+	Err      *Error // nil on success
 	// Applied is the [applied] of a conditional statement or batch.
 	Applied bool
 }
@@ -92,15 +92,15 @@ type Value struct {
 	Unset bool
 }
 
-// Answer is what a client gets instead of the answer.
+// Answer selects the response that a [Fault] sends.
 type Answer uint8
 
 const (
-	// TrueAnswer is the answer of the node, and requires nothing of Apply.
+	// TrueAnswer executes the request and sends its real response, whatever Fault.Apply says.
 	TrueAnswer Answer = iota
-	// NoAnswer: the client hears nothing.
+	// NoAnswer sends no response.
 	NoAnswer
-	// CloseConnection: the connection ends without an answer.
+	// CloseConnection closes the connection without a response.
 	CloseConnection
 	// Timeout is an error of 0 received answers: of a write, with the write type
 	// that fits (CAS for a conditional one), or of a read.
@@ -110,7 +110,7 @@ const (
 	// Unavailable is an error of 0 living replicas; at the serial consistency for
 	// a conditional statement, at the ordinary one for others.
 	Unavailable
-	// Overloaded is that error.
+	// Overloaded is an overloaded error.
 	Overloaded
 )
 
@@ -138,17 +138,17 @@ type Fault struct {
 
 	// Delay is how long the node waits before it looks at the request. Others on
 	// the same connection pass it. A client that has gone by then changes nothing:
-	// the request is carried out late.
+	// the request is executed late.
 	Delay time.Duration
 	// Answer is what the client gets. With anything but TrueAnswer the request is
-	// not carried out, unless Apply is set.
+	// not executed, unless Apply is set.
 	Answer Answer
-	// Apply: the request is carried out, whatever the answer.
+	// Apply executes the request, whatever the answer.
 	Apply bool
 	// Err, if set, is answered in place of Answer.
 	Err *Error
-	// AnswerDelay is how long the answer stays away once the request has, or has
-	// not, been carried out.
+	// AnswerDelay delays the response after the request has, or has
+	// not, been executed.
 	AnswerDelay time.Duration
 }
 
@@ -179,7 +179,7 @@ func (c *Cluster) Inject(f Fault) *Injection {
 	return i
 }
 
-// Remove ends the fault. What it has hit stays hit.
+// Remove ends the fault. Requests that it has already hit are still affected.
 func (i *Injection) Remove() {
 	c := i.cluster
 	c.mu.Lock()

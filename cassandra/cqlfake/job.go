@@ -79,7 +79,7 @@ func (j *job) parse(f frame) *Error {
 	if kind&(Statements|KindPrepare) != 0 {
 		j.parsed = make([]*engine.Statement, len(j.entries))
 		for i := range j.entries {
-			j.parsed[i], _ = j.statement(i) // an error counts when it is carried out
+			j.parsed[i], _ = j.statement(i) // an error counts when it is executed
 		}
 	}
 	return nil

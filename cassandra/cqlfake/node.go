@@ -61,7 +61,7 @@ func (n *Node) Now() time.Time {
 	return n.cluster.opts.Now().Add(time.Duration(n.offset.Load()))
 }
 
-// Advance moves the node's clock, for good: d is added to what it shows, and may
+// Advance moves the node's clock permanently: d is added to what it shows, and may
 // be negative. Other nodes do not notice.
 func (n *Node) Advance(d time.Duration) { n.offset.Add(int64(d)) }
 

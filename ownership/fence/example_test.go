@@ -113,7 +113,7 @@ func Example() {
 	// worker-2 reads "from worker-1", <nil>
 	// worker-2: accepted <nil>
 	// worker-1: stale true
-	// the register refused token 1: it has accepted token 2; stop, a newer owner is at work; the operation had not taken effect
+	// the register refused token 1: it has accepted token 2; stop writing, because a newer owner has taken over; the operation had not taken effect
 	// worker-1 again: stale true
 	// worker-2 again: duplicate <nil>
 	// the value is from worker-2

@@ -92,12 +92,12 @@ func (e *StaleError) Error() string {
 	if e.Current.Valid() {
 		current = "token " + e.Current.String()
 	}
-	text := fmt.Sprintf("%s refused token %d: it has accepted %s; stop, a newer owner is at work", e.Resource, e.Token, current)
+	text := fmt.Sprintf("%s refused token %d: it has accepted %s; stop writing, because a newer owner has taken over", e.Resource, e.Token, current)
 	if e.Ahead {
 		text = fmt.Sprintf("%s refused token %d, whose tenure is held: it has accepted %s; "+
-			"if clocks differ by more than Timing.Skew, a newer owner is at work: set them right; "+
-			"else a backup was restored, tokens were changed by hand, or two resources share this place: "+
-			"set the TokenFloor of the authority above that", e.Resource, e.Token, current)
+			"if clocks differ by more than Timing.Skew, a newer owner has taken over: synchronize the clocks; "+
+			"otherwise a backup was restored, tokens were edited, or two resources share this fence: "+
+			"set the backend's TokenFloor above the accepted token", e.Resource, e.Token, current)
 	}
 	if e.Applied != ownership.Unknown {
 		text += "; the operation had " + map[ownership.Outcome]string{ownership.Applied: "taken effect", ownership.NotApplied: "not taken effect"}[e.Applied]

@@ -126,14 +126,14 @@ func TestTexts(t *testing.T) {
 		t.Error("a verdict that nobody set claims to know")
 	}
 	for _, c := range []struct{ got, want string }{
-		{(&fence.StaleError{Resource: "r", Token: 1, Current: 2}).Error(), "r refused token 1: it has accepted token 2; stop, a newer owner is at work"},
-		{(&fence.StaleError{Resource: "r", Token: 1}).Error(), "r refused token 1: it has accepted a higher one; stop, a newer owner is at work"},
+		{(&fence.StaleError{Resource: "r", Token: 1, Current: 2}).Error(), "r refused token 1: it has accepted token 2; stop writing, because a newer owner has taken over"},
+		{(&fence.StaleError{Resource: "r", Token: 1}).Error(), "r refused token 1: it has accepted a higher one; stop writing, because a newer owner has taken over"},
 		{(&fence.StaleError{Resource: "r", Token: 1, Current: 2, Applied: ownership.Applied}).Error(),
-			"r refused token 1: it has accepted token 2; stop, a newer owner is at work; the operation had taken effect"},
+			"r refused token 1: it has accepted token 2; stop writing, because a newer owner has taken over; the operation had taken effect"},
 		{(&fence.StaleError{Resource: "r", Token: 1, Current: 2, Applied: ownership.NotApplied, Ahead: true}).Error(),
 			"r refused token 1, whose tenure is held: it has accepted token 2; if clocks differ by more than Timing.Skew, " +
-				"a newer owner is at work: set them right; else a backup was restored, tokens were changed by hand, or two resources " +
-				"share this place: set the TokenFloor of the authority above that; " +
+				"a newer owner has taken over: synchronize the clocks; otherwise a backup was restored, tokens were edited, or two resources " +
+				"share this fence: set the backend's TokenFloor above the accepted token; " +
 				"the operation had not taken effect"},
 		{fence.Stamp{}.Validate().Error(), "Stamp.Token is 0: it must be greater than 0; take the stamp from a tenure with StampOf"},
 	} {
@@ -164,7 +164,7 @@ func TestLogHook(t *testing.T) {
 	})
 	const want = `level=DEBUG msg="fence: accepted" resource=r owner=w#1 token=3 verdict=accepted
 level=DEBUG msg="fence: duplicate" resource=r owner=w#1 token=3 verdict=duplicate
-level=WARN msg="fence: stale" resource=r owner=w#1 token=3 verdict=stale error="t refused token 3: it has accepted token 4; stop, a newer owner is at work"
+level=WARN msg="fence: stale" resource=r owner=w#1 token=3 verdict=stale error="t refused token 3: it has accepted token 4; stop writing, because a newer owner has taken over"
 level=WARN msg="fence: unknown" resource=r owner=w#1 token=3 verdict=unknown error="the outcome is unknown"
 level=INFO msg="fence: not applied" resource=r owner=w#1 token=3 verdict="not applied" error=overloaded
 level=WARN msg="fence: would have been stale" resource=r owner=w#1 token=3 verdict=stale observed=true

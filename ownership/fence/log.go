@@ -16,7 +16,7 @@ const (
 
 // NewLogHook returns a [ownership.Hook] that writes every verdict to log: stale
 // and unknown ones as warnings, other refusals as information, the rest as debug.
-// A nil log stands for slog.Default() at the time of the call.
+// A nil log means slog.Default() at the time of the call.
 func NewLogHook(log *slog.Logger) ownership.Hook {
 	if log == nil {
 		log = slog.Default()

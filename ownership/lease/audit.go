@@ -38,7 +38,7 @@ func (s *session) auditBatch(grants []*grant) {
 	grants, state := s.mismatches(s.o.store.Grants, grants) // the plain read may have been stale
 	for _, g := range grants {
 		row := state.Rows[g.resource]
-		g.driver.Lose(fmt.Errorf("%w: the row of %s names attempt %s of %q under token %d, though only its own session may change it",
+		g.driver.Lose(fmt.Errorf("%w: the row of %s names attempt %s of %q with token %d; the table was edited, truncated or restored",
 			ownership.ErrRefused, g.resource, row.Attempt, row.Owner, row.Token))
 	}
 }

@@ -174,7 +174,7 @@ func (c *claimer) run(ctx context.Context, reserved []*reservation) (got []*gran
 			return c.granted(claim, wanted), without(reserved, wanted), errors.Join(held...)
 		case res.Outcome == ownership.Unknown:
 			c.abandon(claim, wanted)
-			err := fmt.Errorf("%w: it is undone in the background: %w", ownership.ErrUnknown, res.Err)
+			err := fmt.Errorf("%w: the claim is undone in the background: %w", ownership.ErrUnknown, res.Err)
 			return nil, without(reserved, wanted), errors.Join(append(held, acquireError(wanted, err))...)
 		case res.Err != nil: // not applied, and no state returned
 			return fail(res.Err)

@@ -205,7 +205,7 @@ func (r *renewal) interpret(row Session, a *renewResult) {
 }
 
 func notOurs(row Session) error {
-	return fmt.Errorf("stands at renewal %d, which this process did not make: is it a copy of another, of a virtual machine for example?", row.Seq)
+	return fmt.Errorf("has renewal %d, which this process did not send; the process may have been cloned, for example from a virtual machine snapshot", row.Seq)
 }
 
 func (s *session) report(a renewResult, sent time.Time) {

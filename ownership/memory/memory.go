@@ -78,7 +78,7 @@ func (c *Control) Doubt(resource string) error {
 		return err
 	}
 	c.store.Cut() // first, or the next renewal would end the doubt
-	d.Doubt(fmt.Errorf("%w: the authority does not answer", ErrForced))
+	d.Doubt(fmt.Errorf("%w: the backend does not answer", ErrForced))
 	return nil
 }
 

@@ -380,5 +380,5 @@ func read[T any](ctx context.Context, d *data, look func() T) (T, error) {
 }
 
 func invalidTTL(ttl time.Duration) error {
-	return ownership.Invalid("TTL", ttl, "must be positive", "0 would mean for ever")
+	return ownership.Invalid("TTL", ttl, "must be positive", "a TTL of 0 would never expire")
 }

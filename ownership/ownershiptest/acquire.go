@@ -26,7 +26,7 @@ func testFirstGrant(e *env) {
 	// DESIGN 2, Time: counted from before the request was sent.
 	usable := e.timing.Usable()
 	if d := t.Deadline(); d.Before(before) || d.After(time.Now().Add(usable)) {
-		e.Fatalf("the deadline is in %v; at most %v can be proven", time.Until(d), usable)
+		e.Fatalf("the deadline is in %v; a renewal allows at most %v", time.Until(d), usable)
 	}
 	if err := t.Ensure(usable + time.Second); !errors.Is(err, ownership.ErrNotHeld) {
 		e.Fatalf("Ensure for longer than any lease: %v", err)
@@ -81,7 +81,7 @@ func testBadNames(e *env) {
 func testEndedContext(e *env) {
 	a, b := e.process("alice"), e.process("bob")
 	r := e.nameFor(b)
-	why := errors.New("the test ended it")
+	why := errors.New("cancelled by the test")
 	ctx, cancel := context.WithCancelCause(context.Background())
 	cancel(why)
 	_, acquire := a.Acquire(ctx, r)
@@ -105,7 +105,7 @@ func testHeldErrorNamesTheOther(e *env) {
 	a.refused(t) // another tenure of this process is no different
 	e.wantState(t, ownership.Held)
 	if n := len(a.transitions(t)); n != 1 {
-		e.Errorf("the attempts of others moved the tenure: %v", a.transitions(t))
+		e.Errorf("other processes' attempts changed the tenure's state: %v", a.transitions(t))
 	}
 }
 
@@ -117,7 +117,7 @@ func testSameNameStillRivals(e *env) {
 	a.release(t)
 	u := b.take(t.Resource())
 	if u.Owner() == t.Owner() || u.Owner().Name != t.Owner().Name {
-		e.Fatalf("owners %v and %v: want equal names and unlike nonces", t.Owner(), u.Owner())
+		e.Fatalf("owners %v and %v: want equal names and different nonces", t.Owner(), u.Owner())
 	}
 	a.refused(u)
 }
@@ -151,7 +151,7 @@ func testRaceOneWins(e *env) {
 		}
 		var held *ownership.HeldError
 		if !errors.As(err[loser], &held) || held.Holder.Owner != got[winner].Owner() {
-			e.Fatalf("the loser heard %v, want that %v holds it", err[loser], got[winner].Owner())
+			e.Fatalf("the loser got %v, want an error that names the holder %v", err[loser], got[winner].Owner())
 		}
 		if tok := got[winner].Token(); tok <= last {
 			e.Fatalf("token %d after %d", tok, last)
@@ -206,7 +206,7 @@ func testTokensIncreaseOverCrashes(e *env) {
 		}
 		t := p.acquire(r) // waits until the one before has expired
 		if t.Token() <= last {
-			e.Fatalf("life %d: token %d after %d", i, t.Token(), last)
+			e.Fatalf("process %d: token %d after %d", i, t.Token(), last)
 		}
 		last = t.Token()
 		p.crash()
@@ -258,7 +258,7 @@ func testWaitersOneAtATime(e *env) {
 				return
 			}
 			if inside.Add(1) != 1 {
-				e.Errorf("%s is not alone", p.owner)
+				e.Errorf("%s holds the resource at the same time as another process", p.owner)
 			}
 			mu.Lock()
 			tokens = append(tokens, t.Token())
@@ -298,7 +298,7 @@ func testOneProcessTakesTurns(e *env) {
 				return
 			}
 			if inside.Add(1) != 1 {
-				e.Error("two of one process hold it at once")
+				e.Error("two callers in one process hold the resource at once")
 			}
 			tokens <- t.Token()
 			time.Sleep(e.timing.TTL / 200)
@@ -336,11 +336,11 @@ func testCancelAtEveryPoint(e *env) {
 			point := 1
 			for e.cancelAt(a, b, acquire, point, mode) {
 				if point++; point > 200 {
-					e.Fatalf("%s with failure %q has no end", name, mode)
+					e.Fatalf("%s with failure %q never stops sending requests", name, mode)
 				}
 			}
 			if point < 3 {
-				e.Fatalf("%s with failure %q had %d points only; nothing was shown", name, mode, point-1)
+				e.Fatalf("%s with failure %q had only %d points at which to inject it, too few for this test", name, mode, point-1)
 			}
 		}
 		e.wantHeld(keeper)
@@ -383,7 +383,7 @@ func (e *env) cancelAt(a, b *proc, acquire func(context.Context, string) (*owner
 	}
 	u, err := b.Acquire(e.ctx(), r)
 	if err != nil {
-		e.Fatalf("point %d, failure %q: a grant was left that nobody holds: %v", point, mode, err)
+		e.Fatalf("point %d, failure %q: a grant remains without a tenure: %v", point, mode, err)
 	}
 	if err := u.Release(e.ctx()); err != nil {
 		e.Fatal(err)
@@ -432,7 +432,7 @@ func testUnknownIsReported(e *env) {
 		e.Fatalf("TryAcquire: %v, %v; want ErrUnknown", t != nil, err)
 	}
 	if errors.Is(err, ownership.ErrHeld) || errors.Is(err, ownership.ErrInvalid) {
-		e.Fatalf("unknown, and something else: %v", err)
+		e.Fatalf("the error matches ErrUnknown and also a definite result: %v", err)
 	}
 	u := b.acquire(r)
 	e.wantState(u, ownership.Held)
@@ -447,7 +447,7 @@ func testThrottledIsBackOff(e *env) {
 	t := a.acquire(e.name())
 	a.Fail(Reject, 1)
 	a.Fail(LoseAnswer, 1)
-	e.pass(2*e.timing.TTL, "while renewals are refused unseen now and then", func() error { return t.Ensure(0) })
+	e.pass(2*e.timing.TTL, "while some renewals are rejected without being executed", func() error { return t.Ensure(0) })
 	if got := a.transitions(t); len(got) != 1 {
 		e.Fatalf("the tenure went through %v", got)
 	}

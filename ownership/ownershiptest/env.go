@@ -110,7 +110,7 @@ func (e *env) eventually(what string, cond func() bool) {
 			return
 		}
 		if time.Now().After(deadline) {
-			e.Fatalf("waited in vain until %s", what)
+			e.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
@@ -231,8 +231,8 @@ func (p *proc) acquire(resource string) *ownership.Tenure {
 	return t
 }
 
-// take wants the resource at once. Where the authority chooses the owner, that one may
-// hear of it a moment after the authority has settled, and waits for that.
+// take wants the resource at once. Where the backend chooses the owner, that one may
+// hear of it a moment after the backend has settled, and waits for that.
 func (p *proc) take(resource string) *ownership.Tenure {
 	p.e.Helper()
 	if !p.e.can(Contends) {
@@ -270,7 +270,7 @@ func (p *proc) release(t *ownership.Tenure) {
 	}
 }
 
-// crash leaves the process as it is: it never reaches the authority again.
+// crash leaves the process as it is: it never reaches the backend again.
 func (p *proc) crash() { p.Cut() }
 
 // canceled says "my work has ended" without waiting for what follows.
@@ -332,7 +332,7 @@ func (e *env) wantEnded(t *ownership.Tenure, ctx context.Context, want ...error)
 		e.Fatalf("%s (token %d) is %s, and Done is open", t.Resource(), t.Token(), t.State())
 	}
 	if ctx.Err() == nil || t.Context().Err() == nil {
-		e.Fatalf("%s (token %d) is %s, and its work goes on", t.Resource(), t.Token(), t.State())
+		e.Fatalf("%s (token %d) is %s, but its work was not cancelled", t.Resource(), t.Token(), t.State())
 	}
 	for _, w := range append(want, ownership.ErrNotHeld) {
 		for what, err := range map[string]error{"Err": t.Err(), "Ensure": t.Ensure(0)} {
@@ -370,7 +370,7 @@ type history struct {
 	held    map[string]*ownership.Tenure
 	highest map[string]ownership.Token
 	faults  []string
-	// early: the test makes the authority give a resource away under a living
+	// early: the test makes the backend give a resource away under a living
 	// owner, so two may believe at once.
 	early bool
 }
@@ -401,7 +401,7 @@ func (h *history) note(tr ownership.Transition) {
 		}
 	default:
 		if tr.Remaining <= 0 {
-			fault = fmt.Sprintf("%s (token %d) is held on a proof that ended %v ago (DESIGN 2.3)", resource, token, -tr.Remaining)
+			fault = fmt.Sprintf("%s (token %d) is held although its safe deadline passed %v ago (DESIGN 2.3)", resource, token, -tr.Remaining)
 		}
 		if token <= h.highest[resource] && tr.From == ownership.Acquiring || token < h.highest[resource] && !h.early {
 			fault = fmt.Sprintf("%s is held under token %d after token %d was granted (DESIGN 8.1)", resource, token, h.highest[resource])

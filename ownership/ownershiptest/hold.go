@@ -11,7 +11,7 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// wide raises the margin, so that doubt begins well before the authority would
+// wide raises the margin, so that doubt begins well before the backend would
 // let the lease go, and recovery from it does not depend on a busy machine.
 func wide(t *ownership.Timing) {
 	t.Margin = t.TTL / 4
@@ -119,7 +119,7 @@ func testCutOff(e *env) {
 		if s := t.State(); s != ownership.Lost {
 			return fmt.Errorf("the old tenure is %s", s)
 		}
-		if !e.can(Contends) { // the authority may assign it to the old owner again
+		if !e.can(Contends) { // the backend may assign it to the old owner again
 			return nil
 		}
 		return u.Ensure(0)
@@ -136,7 +136,7 @@ func (e *env) wantNotHeld(t *ownership.Tenure) {
 		e.Fatalf("Ensure of a tenure that is %s: %v", t.State(), err)
 	}
 	if t.Context().Err() == nil {
-		e.Fatalf("a tenure that is %s has a context that is alive", t.State())
+		e.Fatalf("a tenure that is %s has a context that is not cancelled", t.State())
 	}
 }
 
@@ -150,15 +150,15 @@ func testRecoversInTime(e *env) {
 	e.cause(old)
 	e.wantState(t, ownership.Suspect)
 	a.Heal()
-	e.eventually("it is held again", func() bool {
+	e.eventually("the tenure is held again", func() bool {
 		if s := t.State(); s.Terminal() {
-			e.Fatalf("healed in time, it is %s: %v", s, t.Err())
+			e.Fatalf("the network recovered in time, but the tenure is %s: %v", s, t.Err())
 		}
 		return t.State() == ownership.Held
 	})
 	e.wantHeld(t)
 	if old.Err() == nil || t.Context() == old {
-		e.Error("the context of an earlier period came back to life")
+		e.Error("the cancelled context of an earlier Held period is no longer cancelled")
 	}
 	b.refused(t)
 }
@@ -191,7 +191,7 @@ func testSuspended(e *env) {
 		},
 		func(t *ownership.Tenure, _ context.Context) error {
 			if t.Context().Err() == nil {
-				return errors.New("the context is alive")
+				return errors.New("the context is not cancelled")
 			}
 			return nil
 		},
@@ -206,15 +206,15 @@ func testSuspended(e *env) {
 			e.Fatalf("the first call after waking: %v", err)
 		}
 		a.Heal()
-		// The authority's time did not move: the lease can still be proven.
-		e.eventually("it is held again", func() bool {
+		// The backend's time did not move: the lease can still be proven.
+		e.eventually("the tenure is held again", func() bool {
 			if s := t.State(); s.Terminal() {
-				e.Fatalf("it is %s: %v", s, t.Err())
+				e.Fatalf("the tenure is %s: %v", s, t.Err())
 			}
 			return t.State() == ownership.Held
 		})
 		if work.Err() == nil {
-			e.Error("the context of an earlier period came back to life")
+			e.Error("the cancelled context of an earlier Held period is no longer cancelled")
 		}
 		a.release(t)
 	}
@@ -228,9 +228,9 @@ func testSuspendedPastEnd(e *env) {
 	a.Suspend(e.timing.TTL + e.timing.Grace)
 	e.wantState(t, ownership.Lost)
 	e.wantEnded(t, work, ownership.ErrLost, ownership.ErrExpired)
-	e.pass(e.timing.TTL, "while the process goes on", func() error {
+	e.pass(e.timing.TTL, "while the process keeps running", func() error {
 		if s := t.State(); s != ownership.Lost {
-			return fmt.Errorf("it is %s", s)
+			return fmt.Errorf("the tenure is %s", s)
 		}
 		return nil
 	})
@@ -262,7 +262,7 @@ func testSlowAnswer(e *env) {
 	}
 	atMost := func(t *ownership.Tenure, most time.Duration) error {
 		if remaining := time.Until(t.Deadline()); remaining > most {
-			return fmt.Errorf("the lease is good for another %v; at most %v can be proven", remaining, most)
+			return fmt.Errorf("the lease is valid for another %v; a renewal allows at most %v", remaining, most)
 		}
 		return nil
 	}
@@ -282,8 +282,8 @@ func testSlowAnswer(e *env) {
 	})
 	answers = slowNext(e.timing.Usable() + e.timing.Margin)
 	e.eventually("a renewal was answered too late", func() bool { return answers.Load() > 0 })
-	e.eventually("it was noticed", func() bool { return a.entered(t, ownership.Suspect) > 0 })
-	e.eventually("it is held again", func() bool { return t.State() == ownership.Held })
+	e.eventually("the process has noticed the fault", func() bool { return a.entered(t, ownership.Suspect) > 0 })
+	e.eventually("the tenure is held again", func() bool { return t.State() == ownership.Held })
 }
 
 // reaper#285; Timing: two renewals in a row may be lost, answers included, and
@@ -401,7 +401,7 @@ func testStalled(e *env) {
 	b := e.next(a, e.process("bob"))
 	stuck, busy := a.take(e.nameFor(a)), a.take(e.nameFor(a))
 	work := stuck.Context()
-	e.eventually("the stuck one is lost", func() bool {
+	e.eventually("the stalled tenure is lost", func() bool {
 		busy.Progress()
 		return stuck.State() == ownership.Lost
 	})
@@ -424,7 +424,7 @@ func testStalled(e *env) {
 	})
 	b.own(u)
 	if early := time.Until(deadline); early > 0 {
-		e.Errorf("given away %v before the deadline that the work was told", early)
+		e.Errorf("the resource was granted to another process %v before the old owner's deadline", early)
 	}
 	e.wantHeld(busy)
 }
@@ -441,11 +441,11 @@ func testRunStartsAnew(e *env) {
 		a.Suspend(e.timing.Usable())
 		<-ctx.Done()
 		if !errors.Is(context.Cause(ctx), ownership.ErrSuspect) {
-			e.Errorf("the body was cancelled because of %v", context.Cause(ctx))
+			e.Errorf("Run's function was cancelled because of %v", context.Cause(ctx))
 		}
 		return ctx.Err()
 	})
 	if err != nil || len(tokens) != 2 || tokens[0] != tokens[1] {
-		e.Fatalf("Run: %v, under tokens %v; want two bodies under one token", err, tokens)
+		e.Fatalf("Run: %v, under tokens %v; want two calls of the function with one token", err, tokens)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/tenure-go/tenure/ownership/lease/storetest/faults"
 )
 
-// OverStore makes processes of [lease.Ownership] on the store that newStore
+// OverStore creates processes of [lease.Ownership] on the store that newStore
 // returns for a test; it declines nothing. Each configure may change the
 // configuration of every process.
 func OverStore(newStore func(t *testing.T) lease.Store, configure ...func(*lease.Config)) func(*testing.T) Authority {

@@ -64,7 +64,7 @@ func testReleaseAfterWork(e *env) {
 	})
 	t := <-begun
 	if err := t.Release(canceled); !errors.Is(err, ownership.ErrDraining) {
-		e.Errorf("Release while the body works, under an ended context: %v, want ErrDraining", err)
+		e.Errorf("Release while Run's function runs, under an ended context: %v, want ErrDraining", err)
 	}
 	e.wantState(t, ownership.Released)
 	got := make(chan *ownership.Tenure, 1)
@@ -73,11 +73,11 @@ func testReleaseAfterWork(e *env) {
 		if err != nil {
 			e.Errorf("Acquire: %v", err)
 		} else if !ended.Load() && time.Now().Before(t.Deadline()) {
-			e.Error("let in while the work went on, before the deadline that it was told")
+			e.Error("another process acquired the resource while the old owner's work ran, before its deadline")
 		}
 		got <- u
 	})
-	e.pass(e.timing.Usable()/4, "while the body works", func() error {
+	e.pass(e.timing.Usable()/4, "while Run's function runs", func() error {
 		if t.State() != ownership.Released {
 			return fmt.Errorf("the tenure is %s", t.State())
 		}
@@ -156,11 +156,11 @@ func testCloseOrder(e *env) {
 				e.Error("cancelled while still held")
 			}
 			if !errors.Is(context.Cause(ctx), ownership.ErrClosed) {
-				e.Errorf("the body was cancelled because of %v, want ErrClosed", context.Cause(ctx))
+				e.Errorf("Run's function was cancelled because of %v, want ErrClosed", context.Cause(ctx))
 			}
 			if u, err := b.TryAcquire(e.ctx(), r); err == nil {
 				b.own(u)
-				e.Error("let in before the body had ended")
+				e.Error("another process acquired the resource before Run's function had returned")
 			}
 			return ctx.Err()
 		})
@@ -182,7 +182,7 @@ func testCloseOrder(e *env) {
 	// At once: nobody waits for a lease of a process that closed in order.
 	take := b.take
 	if !e.can(Contends) {
-		take = b.acquire // once the authority has assigned it
+		take = b.acquire // once the backend has assigned it
 	}
 	take(r)
 	take(idle.Resource())
@@ -214,7 +214,7 @@ func testCloseIdempotent(e *env) {
 		watch = err
 	}
 	run := ownership.Run(e.ctx(), a, t.Resource(), func(context.Context, *ownership.Tenure) error {
-		e.Error("a body began after Close")
+		e.Error("Run called its function after Close")
 		return nil
 	})
 	for what, err := range map[string]error{"Acquire": acquire, "TryAcquire": try, "Holder": holder, "Watch": watch, "Run": run} {
@@ -226,7 +226,7 @@ func testCloseIdempotent(e *env) {
 
 	unused := e.process("unused")
 	if err := unused.Close(e.ctx()); err != nil {
-		e.Errorf("Close of one that was never used: %v", err)
+		e.Errorf("Close of an unused Ownership: %v", err)
 	}
 }
 
@@ -286,7 +286,7 @@ func testCloseWhileAcquiring(e *env) {
 		closed.Store(true)
 		wg.Wait()
 		if running.Load() {
-			e.Error("a body ran for a resource that was held by another all the time")
+			e.Error("Run called its function while another process held the resource")
 		}
 		for _, r := range names {
 			b.release(b.take(r)) // at once, or a grant was left
@@ -316,11 +316,11 @@ func testCloseBounded(e *env) {
 		e.Fatalf("token %d after %d", u.Token(), t.Token())
 	}
 	if early := time.Until(t.Deadline()); early > 0 {
-		e.Errorf("given away %v before the deadline that the work was told", early)
+		e.Errorf("the resource was granted to another process %v before the old owner's deadline", early)
 	}
 }
 
-// The same when it is the authority that does not answer.
+// The same when it is the backend that does not answer.
 func testCloseCutOff(e *env) {
 	a, b := e.process("alice"), e.process("bob")
 	t := a.take(e.nameFor(a))
@@ -334,10 +334,10 @@ func testCloseCutOff(e *env) {
 	ctx, cancel := context.WithTimeout(e.ctx(), e.timing.TTL/10)
 	defer cancel()
 	if err := a.Close(ctx); err == nil {
-		e.Error("Close without an answer says that all went well")
+		e.Error("Close returned nil although the backend did not answer")
 	}
 	if work.Err() == nil {
-		e.Error("the work goes on")
+		e.Error("the work was not cancelled")
 	}
 	u := b.acquire(t.Resource()) // by expiry
 	if u.Token() <= t.Token() {

@@ -6,7 +6,7 @@ type report struct {
 	source    string
 	behaviour string
 	tests     []string // of this suite
-	elsewhere string   // the rest of it, or why it is no matter of an authority
+	elsewhere string   // the rest of it, or why it does not concern a backend
 }
 
 // reports leads from every report in the project's list to its test. The test of
@@ -55,11 +55,11 @@ var reports = []report{
 	{"reaper#285", "renewals retry inside a budget; loss has its own path",
 		[]string{"TwoLostRenewals", "RecoversInTime"}, ""},
 	{"franz-go #1484, #1534", "a failed in-flight batch or abort does not kill the tenure silently",
-		nil, "no matter of an authority: fenced writes into Kafka"},
+		nil, "not a backend's concern: fenced writes into Kafka"},
 	{"sarama #3491, franz-go #1500", "teardown is bounded",
 		[]string{"CloseBounded", "CloseCutOff"}, ""},
 	{"KAFKA-17754", "a late EndTxn never touches the next claim",
-		nil, "no matter of an authority: fenced writes into Kafka"},
+		nil, "not a backend's concern: fenced writes into Kafka"},
 	{"Nomad LockLeaser", "conflict cancels the work first; no panic on close",
 		[]string{"SessionDropped", "CloseIdempotent"}, ""},
 }

@@ -101,26 +101,26 @@ func testWatch(e *env) {
 	t := a.take(e.name())
 	r := t.Resource()
 	one, two, far := e.watch(a, r), e.watch(a, r), e.watch(b, r)
-	all := map[string]*watcher{"the first": one, "the second": two, "the far one": far}
+	all := map[string]*watcher{"the first watch": one, "the second watch": two, "the other process's watch": far}
 	for name, w := range all {
-		e.shows(name+" tells the current state first", w, t)
+		e.shows(name+" yields the current state first", w, t)
 	}
 	a.release(t)
 	for name, w := range all {
-		e.shows(name+" tells of the vacancy", w, nil)
+		e.shows(name+" yields the vacancy", w, nil)
 	}
 	u := b.take(r)
 	for name, w := range all {
-		e.shows(name+" tells of the new owner", w, u)
+		e.shows(name+" yields the new owner", w, u)
 	}
 	b.crash()
 	for name, w := range all {
 		if w != far {
-			e.shows(name+" tells that the owner is gone", w, nil)
+			e.shows(name+" yields the vacancy after the owner is gone", w, nil)
 		}
 	}
 	v := a.acquire(r)
-	e.shows("the first tells of the last owner", one, v)
+	e.shows("the first watch yields the last owner", one, v)
 	for name, w := range all {
 		w.mu.Lock()
 		if w.seen[0].Owner != t.Owner() {
@@ -128,10 +128,10 @@ func testWatch(e *env) {
 		}
 		for i := 1; i < len(w.seen); i++ {
 			if w.seen[i] == w.seen[i-1] {
-				e.Errorf("%s told twice of %v", name, w.seen[i])
+				e.Errorf("%s yielded %v twice", name, w.seen[i])
 			}
 			if w.seen[i].Fence < w.seen[i-1].Fence || !w.seen[i].Vacant() && w.seen[i].Token < w.seen[i-1].Token {
-				e.Errorf("%s told of %v after %v", name, w.seen[i], w.seen[i-1])
+				e.Errorf("%s yielded %v after %v", name, w.seen[i], w.seen[i-1])
 			}
 		}
 		w.mu.Unlock()
@@ -168,24 +168,24 @@ func testWatchSlowReader(e *env) {
 		}
 	}
 	if n > 2 {
-		e.Errorf("%d states for a reader that slept through 12 changes; the second should be the latest", n)
+		e.Errorf("%d states for a reader that paused during 12 changes; the second should be the latest", n)
 	}
 }
 
-// DESIGN 4: an error is yielded and the watch goes on; Close ends it.
+// DESIGN 4: an error is yielded and the watch continues; Close ends it.
 func testWatchThroughTrouble(e *env) {
 	a, b := e.process("alice"), e.process("bob")
 	t := b.take(e.nameFor(b))
 	w := e.watch(a, t.Resource())
-	e.shows("the holder is told", w, t)
+	e.shows("the watch yields the holder", w, t)
 	a.Cut()
 	b.release(t)
-	e.eventually("the watch tells of trouble", func() bool { return len(w.errors()) > 0 })
+	e.eventually("the watch yields an error", func() bool { return len(w.errors()) > 0 })
 	a.Heal()
-	e.shows("the watch goes on", w, nil)
+	e.shows("the watch continues", w, nil)
 	if e.can(Contends) {
 		u := b.take(t.Resource())
-		e.shows("the watch goes on", w, u)
+		e.shows("the watch continues", w, u)
 	}
 	if err := a.Close(e.ctx()); err != nil {
 		e.Fatalf("Close: %v", err)
@@ -193,7 +193,7 @@ func testWatchThroughTrouble(e *env) {
 	select {
 	case <-w.ended:
 	case <-e.ctx().Done():
-		e.Fatal("the watch goes on after Close")
+		e.Fatal("the watch continues after Close")
 	}
 	errs := w.errors()
 	if len(errs) == 0 || !errors.Is(errs[len(errs)-1], ownership.ErrClosed) {
@@ -201,7 +201,7 @@ func testWatchThroughTrouble(e *env) {
 	}
 	for _, err := range errs[:len(errs)-1] {
 		if errors.Is(err, ownership.ErrClosed) {
-			e.Error("the watch went on after ErrClosed")
+			e.Error("the watch continued after ErrClosed")
 		}
 	}
 }

@@ -108,7 +108,7 @@ func (p *place) stale(err error, token ownership.Token) *fence.StaleError {
 		p.e.Errorf("%v is a *StaleError or an ErrStale, and not both", err)
 	}
 	if s != nil && (s.Token != token || s.Current != 0 && s.Current <= token || s.Resource == "") {
-		p.e.Errorf("the refusal of token %d is %+v: it must name the place, that token and the higher one", token, s)
+		p.e.Errorf("the refusal of token %d is %+v: it must name the resource, that token and the higher one", token, s)
 	}
 	return s
 }
@@ -195,13 +195,13 @@ func (c *call) told(v fence.Verdict, err error) {
 	case v > fence.NotApplied:
 		e.Errorf("%v: there is no such verdict", c)
 	case good != (err == nil):
-		e.Errorf("%v: the error must be nil if the verdict is good, and only then", c)
+		e.Errorf("%v: the error must be nil exactly when the verdict is Accepted or Duplicate", c)
 	case errors.Is(err, ownership.ErrUnknown) != (v == fence.Unknown):
 		e.Errorf("%v: ErrUnknown must come with Unknown, and nothing else", c)
 	case errors.Is(err, fence.ErrStale) != (v == fence.Stale) && v != fence.Unknown:
 		e.Errorf("%v: ErrStale must come with Stale, and nothing else", c)
 	case v == fence.Duplicate && c.op == "":
-		e.Errorf("%v: a write without an id is no duplicate", c)
+		e.Errorf("%v: a write without an operation id cannot be a Duplicate", c)
 	}
 	if v == fence.Stale {
 		c.stale = c.w.p.stale(err, c.w.token)
@@ -314,6 +314,6 @@ func (p *place) agree() {
 		}
 	}
 	if len(left) > 0 {
-		e.Errorf("effects that nobody made: %v", slices.Sorted(maps.Keys(left)))
+		e.Errorf("effects that no write of the test applied: %v", slices.Sorted(maps.Keys(left)))
 	}
 }

@@ -126,7 +126,7 @@ func testGroupUnderFaults(e *env) {
 				}
 				for _, c := range calls {
 					if c.wait(); c.verdict == fence.Stale {
-						e.Errorf("%s, %d writes: %v; nobody else is there", how, n, c)
+						e.Errorf("%s, %d writes: %v; there is no other owner to cause that", how, n, c)
 					}
 				}
 				s.Release()
@@ -197,7 +197,7 @@ func (e *env) cancelledInAGroup(how Failure, mixed bool) {
 			continue
 		}
 		if c.wait(); c.verdict == fence.Stale { // though the group may still be held
-			e.Errorf("%s: %v; nobody else is there", how, c)
+			e.Errorf("%s: %v; there is no other owner to cause that", how, c)
 		}
 	}
 	if how == HoldAnswer {
@@ -205,7 +205,7 @@ func (e *env) cancelledInAGroup(how Failure, mixed bool) {
 	}
 	for i, c := range calls {
 		if c.wait(); !leaves(i) && c.verdict != fence.Accepted && c.verdict != fence.Duplicate {
-			e.Errorf("%s: %v; another caller left", how, c)
+			e.Errorf("%s: %v; only another caller's context was cancelled", how, c)
 		}
 	}
 	s.Release()

@@ -80,7 +80,7 @@ func testLowerTokenRefused(e *env) {
 		}
 		late := old.write(e.op()).wantStale(8)
 		if late.stale.Ahead {
-			e.Errorf("%v; it says that the place is ahead of its authority, which it cannot know", late)
+			e.Errorf("%v; it sets Ahead, which a writer without a tenure cannot know", late)
 		}
 		newer.wantRead(done...)
 		newer.write(e.op()).want(fence.Accepted)
@@ -136,7 +136,7 @@ func testBadTokens(e *env) {
 
 // What is cancelled before it is sent is not sent, and says so.
 func testEndedContext(e *env) {
-	why := errors.New("the caller has left")
+	why := errors.New("cancelled by the test")
 	ended, cancel := context.WithCancelCause(context.Background())
 	cancel(why)
 	p := e.fresh()
@@ -164,7 +164,7 @@ func testPlacesAreApart(e *env) {
 	w.write("").want(fence.Accepted)
 }
 
-// A place that refuses a tenure which is held knows a higher token than its authority
+// A place that refuses a tenure which is held knows a higher token than its backend
 // ever gave: a backup was restored, or tokens were changed by hand. It says so, to
 // an owner that comes and to one that is there.
 func testAhead(e *env) {

@@ -58,7 +58,7 @@ func (e *env) unknownIsSettled(how Failure, op string, n int) bool {
 	}
 	c.settle(e.ctx())
 	if c.verdict != fence.Accepted && c.verdict != fence.NotApplied {
-		e.Fatalf("%s: %v; nobody else is there, so it must be settled", how, c)
+		e.Fatalf("%s: %v; there is no other owner, so the outcome must be resolved", how, c)
 	}
 	s.Release()
 	w.write(e.op()).want(fence.Accepted)
@@ -82,7 +82,7 @@ func testWaitingCaller(e *env) {
 			s.Release()
 			c.settle(e.ctx())
 			if c.verdict != fence.Accepted && c.verdict != fence.NotApplied {
-				e.Fatalf("%s: %v; nobody else is there, so it must be settled", how, c)
+				e.Fatalf("%s: %v; there is no other owner, so the outcome must be resolved", how, c)
 			}
 			w.write(e.op()).want(fence.Accepted)
 		}
@@ -225,13 +225,13 @@ func testUnknownTakeover(e *env) {
 				break
 			}
 			if errors.Is(err, fence.ErrStale) {
-				e.Errorf("%s, request %d: %v; nobody else is there", how, n, err)
+				e.Errorf("%s, request %d: %v; there is no other owner to cause that", how, n, err)
 			}
 			late := old.write("")
 			if err == nil {
 				late.wantStale(5)
 			} else if !errors.Is(err, ownership.ErrUnknown) && late.verdict != fence.Accepted {
-				e.Errorf("%s, request %d: a takeover that failed (%v) shut the owner out: %v", how, n, err, late)
+				e.Errorf("%s, request %d: a failed takeover (%v) made the fence refuse the current owner: %v", how, n, err, late)
 			}
 			p.takeOver(5).write("").want(fence.Accepted)
 			old.write("").wantStale(0)

@@ -1,4 +1,4 @@
-// Package kit holds the key to what only this module's own test kit may reach.
+// Package kit has the key type that restricts some functions to this module's test helpers.
 package kit
 
 // Key opens methods that exist for package memory's test kit. Nobody outside

@@ -1,4 +1,3 @@
-// Package storetest is the conformance suite of [lease.Store]. A store that
-// passes it can carry package lease; whoever writes one runs [Run] on it, and
-// then package ownershiptest on the whole.
+// Package storetest is the conformance suite for implementations of [lease.Store]. Call [Run] on a new store, and then
+// test package lease on top of it with package ownershiptest.
 package storetest

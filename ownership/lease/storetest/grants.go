@@ -32,7 +32,7 @@ func testClaimStaleFence(e *env) {
 	e.wantTold("Claim under an old fence", told, newer.Next, grantOf(newer, r))
 	future := e.claimOf(r)
 	future.Fence, future.Next = newer.Next+5, newer.Next+6
-	refused(e, "Claim under a fence that is not yet", e.store.Claim(e.ctx(), future))
+	refused(e, "Claim under a future fence", e.store.Claim(e.ctx(), future))
 	fresh := e.claimOf(r)
 	fresh.Fence, fresh.Next = 0, first.Next
 	refused(e, "Claim as if there were no fence", e.store.Claim(e.ctx(), fresh))
@@ -65,7 +65,7 @@ func testClaimOverDeadRow(e *env) {
 	dead := e.claim(r)
 	c := e.claimOf(r)
 	if c.Rows[0].Over != dead.Attempt {
-		e.Fatalf("the row tells attempt %v, want %v", c.Rows[0].Over, dead.Attempt)
+		e.Fatalf("the row has attempt %v, want %v", c.Rows[0].Over, dead.Attempt)
 	}
 	c.Owner = "successor#2"
 	applied(e, "Claim over a dead holder's row", e.store.Claim(e.ctx(), c))
@@ -238,7 +238,7 @@ func testClaimRace(e *env) {
 			case res.Outcome == ownership.Unknown:
 				unknown++
 			case row.Attempt == claims[i].Attempt:
-				e.Fatalf("claim %d was not applied (%v), and yet it has the row", i, res.Err)
+				e.Fatalf("claim %d was not applied (%v), but the row has its attempt", i, res.Err)
 			}
 		}
 		if applied > 1 || applied == 0 && unknown == 0 {
@@ -329,7 +329,7 @@ func testFenceSurvives(e *env) {
 	}
 	// Rows that are absent must not hide the fence.
 	if b := e.grants(r); b.Fence != last {
-		e.Fatalf("with nothing granted Grants tells fence %d, want %d", b.Fence, last)
+		e.Fatalf("with nothing granted, Grants returns fence %d, want %d", b.Fence, last)
 	}
 	b, err := e.second.Peek(e.ctx(), e.store.Bucket(r), []string{r})
 	if err != nil || b.Fence > last {

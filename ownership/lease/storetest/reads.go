@@ -68,7 +68,7 @@ func testGrantsFenceFirst(e *env) {
 					continue
 				}
 				if g, _ := b.Row(r); g.Token < b.Fence {
-					e.Errorf("a row of token %d was told with fence %d", g.Token, b.Fence)
+					e.Errorf("a row of token %d was returned with fence %d", g.Token, b.Fence)
 					return
 				}
 				time.Sleep(time.Millisecond) // lets a bubble's other goroutines in
@@ -139,7 +139,7 @@ func testOddNames(e *env) {
 // A context that has ended before the call: nothing is sent, and the answer says
 // so. Unknown here would cost every caller a round trip for nothing.
 func testEndedContext(e *env) {
-	why := errors.New("the test ended it")
+	why := errors.New("cancelled by the test")
 	ctx, cancel := context.WithCancelCause(context.Background())
 	cancel(why)
 	s := e.open(20 * e.ttl)
@@ -155,7 +155,7 @@ func testEndedContext(e *env) {
 	} {
 		notSent(e, what+" under an ended context", res)
 		if !errors.Is(res.Err, context.Canceled) && !errors.Is(res.Err, why) {
-			e.Errorf("%s: %v does not say why", what, res.Err)
+			e.Errorf("%s: %v does not wrap the context's cause", what, res.Err)
 		}
 	}
 	claim := e.claimOf(r)

@@ -14,7 +14,7 @@ func testLimits(e *env) {
 		e.Fatalf("%+v: durations must not be negative and MaxBatch at least 1", l)
 	}
 	if l.WholeTTL > 0 && e.ttl%l.WholeTTL != 0 {
-		e.Fatalf("Harness.TTL %v is no multiple of %v", e.ttl, l.WholeTTL)
+		e.Fatalf("Harness.TTL %v is not a multiple of %v", e.ttl, l.WholeTTL)
 	}
 	if l != e.second.Limits() {
 		e.Fatalf("two clients disagree: %+v and %+v", l, e.second.Limits())
@@ -119,7 +119,7 @@ func testRenewRefused(e *env) {
 func testRenewAcknowledges(e *env) {
 	s := e.open(5 * e.ttl)
 	attempt := lease.NewID()
-	refused(e, "Renew that acknowledges what was not asked", e.store.Renew(e.ctx(), next(s), s.Seq, attempt))
+	refused(e, "Renew that acknowledges a revocation that does not exist", e.store.Renew(e.ctx(), next(s), s.Seq, attempt))
 	applied(e, "Revoke", e.store.Revoke(e.ctx(), s.ID, attempt, 5*e.ttl))
 	revoked := s
 	revoked.Revoked = attempt
@@ -204,7 +204,7 @@ func testKillAbsent(e *env) {
 
 func testKillLivingRefused(e *env) {
 	s := e.open(5 * e.ttl)
-	e.toldAlive("refused Kill", refused(e, "Kill of the living", e.store.Kill(e.ctx(), s.ID, nil, 0)), s)
+	e.toldAlive("refused Kill", refused(e, "Kill of a live session", e.store.Kill(e.ctx(), s.ID, nil, 0)), s)
 	other := s.Seq + 3
 	e.toldAlive("refused Kill", refused(e, "Kill by another seq", e.store.Kill(e.ctx(), s.ID, &other, 0)), s)
 	e.wantAlive("Session", e.session(s.ID), s)

@@ -167,7 +167,7 @@ func (e *env) eventually(what string, cond func() bool) {
 			return
 		}
 		if time.Now().After(deadline) {
-			e.Fatalf("waited in vain until %s", what)
+			e.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
@@ -178,7 +178,7 @@ func applied[T any](e *env, what string, r lease.Result[T]) {
 		e.Fatalf("%s: %v (err %v, current %+v), want applied", what, r.Outcome, r.Err, r.Current)
 	}
 	if r.Err != nil {
-		e.Fatalf("%s: applied, and yet an error: %v", what, r.Err)
+		e.Fatalf("%s: applied, but with an error: %v", what, r.Err)
 	}
 }
 
@@ -255,7 +255,7 @@ func (e *env) grants(resources ...string) lease.Bucket {
 		e.Fatalf("Grants(%q): %v", resources, err)
 	}
 	if b.Partial {
-		e.Fatalf("Grants(%q) is partial; a read must tell everything", resources)
+		e.Fatalf("Grants(%q) is partial; a read must return every row", resources)
 	}
 	return b
 }
@@ -308,11 +308,11 @@ func (e *env) wantRow(c lease.Claim, resource string) {
 func (e *env) wantTold(what string, b lease.Bucket, fence ownership.Token, rows ...lease.Grant) {
 	e.Helper()
 	if b.Fence != fence && !(b.Partial && b.Fence == 0) {
-		e.Fatalf("%s: the refusal tells fence %d, want %d", what, b.Fence, fence)
+		e.Fatalf("%s: the refusal reports fence %d, want %d", what, b.Fence, fence)
 	}
 	for _, want := range rows {
 		if got, known := b.Row(want.Resource); known && got != want {
-			e.Fatalf("%s: the refusal tells %+v, want %+v", what, got, want)
+			e.Fatalf("%s: the refusal reports %+v, want %+v", what, got, want)
 		}
 	}
 }
