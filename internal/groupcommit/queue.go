@@ -174,13 +174,6 @@ func (q *Queue[T]) Requeue(calls []*Call[T], maxBatch int) {
 	q.calls = append(again, q.calls...)
 }
 
-// Abandoned reports whether the caller of a sent call has stopped waiting.
-func (q *Queue[T]) Abandoned(c *Call[T]) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return c.abandoned != nil
-}
-
 // SetLastError records the sender's latest failure, or nil. Callers that stop waiting see it in their error.
 func (q *Queue[T]) SetLastError(err error) {
 	q.mu.Lock()

@@ -91,11 +91,6 @@ func (t Term) Unquoted() string {
 // DeletesRows reports whether s deletes whole rows rather than columns.
 func (s *Statement) DeletesRows() bool { return s.Kind == Delete && len(s.Assignments) == 0 }
 
-// Assigns reports whether s changes the column.
-func (s *Statement) Assigns(column string) bool {
-	return slices.ContainsFunc(s.Assignments, func(a Assignment) bool { return a.Column == column })
-}
-
 // Columns returns every column that s names.
 func (s *Statement) Columns() (names []string) {
 	for _, a := range s.Assignments {
