@@ -320,17 +320,18 @@ func TestTruncatedAndRegrown(t *testing.T) {
 	}
 }
 
+// A mirrored group's offset carries a leader epoch of the other cluster. Asked where that epoch ends, brokers answer
+// offset -1, which is no truncation. Only a sink without a stored position starts from the group's offset.
 func TestUnknownLeaderEpochDoesNotBlock(t *testing.T) {
 	inWorld(t, false, func(w *world) {
-		w.pay(6)
-		a := w.start("a")
-		w.settled()
-		a.end()
+		w.send(&kgo.Record{Topic: topic, Key: []byte("a0"), Value: []byte("100")}) // processed on the other cluster
 		var mirrored kadm.Offsets
-		mirrored.AddOffset(topic, 0, 6, 99)
-		must(w.admin.CommitOffsets(w.ctx(), w.cfg.Kafka.Group, mirrored))
+		mirrored.AddOffset(topic, 0, 1, 99)
+		if err := w.admin.CommitAllOffsets(w.ctx(), w.cfg.Kafka.Group, mirrored); err != nil {
+			w.t.Fatal(err)
+		}
 		w.pay(6)
-		w.start("b")
+		w.start("a")
 		w.settled()
 	})
 }

@@ -20,6 +20,7 @@ var sinkMutants = []mutant{
 	{"records that expired before a start are skipped", "internal/sinkpos/change.go", []string{"p.Next < log.start || ", ""}, "TestChanges/expired", ""},
 	{"records that expire under a running sink are skipped", "internal/sinkpos/reader.go", []string{"\tbatch, err := r.p.Poll(ctx)\n", "\tbatch, err := r.p.Poll(ctx)\n\tif log, _ := r.p.Log(ctx); log.Start > r.at.Next {\n\t\tr.at.seek(log.Start)\n\t\t_ = r.save(ctx, r.at)\n\t}\n"}, "TestRecordsGoWhileItRuns", ""},
 	{"a truncated log is not detected", "internal/sinkpos/change.go", []string{"case p.Block.Diverged != nil:", "case false:"}, "TestChanges/truncated", ""},
+	{"a leader epoch that the brokers do not know counts as a truncation", "kafka/worker_verify.go", []string{"if end.Offset >= 0 && end.Offset < at.Offset {", "if end.Offset < at.Offset {"}, "TestUnknownLeaderEpochDoesNotBlock", ""},
 	{"a new partition count is not detected", "internal/sinkpos/change.go", []string{"case p.Partitions != p.Block.Partitions:", "case false:"}, "TestChanges/repartitioned", ""},
 	{"an added partition is written without Accept", "sink/partition.go", []string{"return zero.Partitions, err", "return 0, err"}, "TestAddedPartitionStaysBlockedAlone", ""},
 	{"changes are accepted by default", "sink/change.go", []string{"s.cfg.Accept == nil ||", "s.cfg.Accept != nil &&"}, "TestChanges$", ""},
