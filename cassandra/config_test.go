@@ -119,12 +119,14 @@ func TestOthersRefuseBadInput(t *testing.T) {
 func TestNoContextIsBadInput(t *testing.T) {
 	var none context.Context
 	untouched := &gocql.Session{}
+	unreachable := gocql.NewCluster("127.0.0.1")
+	unreachable.Dialer = dialer(func(context.Context) error { return errors.New("no network") })
 	for name, call := range map[string]func() error{
 		"New":          func() error { _, err := New(none, untouched, good()); return err },
 		"Check":        func() error { _, err := Check(none, untouched, good()); return err },
 		"CreateSchema": func() error { return CreateSchema(none, untouched, good()) },
 		"Migrate":      func() error { return Migrate(none, untouched, good()) },
-		"Connect":      func() error { _, err := Connect(none, gocql.NewCluster("127.0.0.1"), good()); return err },
+		"Connect":      func() error { _, err := Connect(none, unreachable, good()); return err },
 	} {
 		t.Run(name, func(t *testing.T) { wantFaults(t, call(), "ctx is nil") })
 	}

@@ -2,18 +2,12 @@ package kafka
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
@@ -37,39 +31,16 @@ func turns(b *testing.B, n int, base, ours func() time.Duration) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// benchCluster is kfake, or the brokers that TENURE_KAFKA names: fresh ones, for topics are
-// left there.
-func benchCluster(b *testing.B) []kgo.Opt {
-	b.Helper()
-	if addresses := os.Getenv("TENURE_KAFKA"); addresses != "" {
-		opts := []kgo.Opt{kgo.SeedBrokers(strings.Split(addresses, ",")...)}
-		cl, err := kgo.NewClient(opts...)
-		if err != nil {
-			b.Fatal(err)
-		}
-		b.Cleanup(cl.Close)
-		admin := kadm.NewClient(cl)
-		for topic, partitions := range map[string]int32{"payments": 4, "out": 4, "payments-claims": 1} {
-			if _, err := admin.CreateTopic(b.Context(), partitions, -1, nil, topic); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-				b.Fatal(err)
-			}
-		}
-		return opts
-	}
-	c, err := kfake.NewCluster(kfake.NumBrokers(3), kfake.SeedTopics(4, "payments", "out"), kfake.SeedTopics(1, "payments-claims"))
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(c.Close)
-	return []kgo.Opt{kgo.SeedBrokers(c.ListenAddrs()...)}
-}
-
 // BenchmarkFencedWrite writes the same batches as an ordinary transactional producer:
 // 500 records of 100 bytes a transaction, 50 of them a turn.
 func BenchmarkFencedWrite(b *testing.B) {
-	opts := benchCluster(b)
+	bed := newBenchBed(b)
+	opts := bed.opts
+	in := bed.newTopic(4)
+	out := bed.newTopic(4)
+	cfg := bed.newGroup(in)
 	ctx := context.Background()
-	member, err := kgo.NewClient(append(opts, kgo.ConsumerGroup("payments"), kgo.ConsumeTopics("payments"), kgo.DisableAutoCommit())...)
+	member, err := kgo.NewClient(append(opts, kgo.ConsumerGroup(cfg.Group), kgo.ConsumeTopics(in), kgo.DisableAutoCommit())...)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -81,18 +52,18 @@ func BenchmarkFencedWrite(b *testing.B) {
 		time.Sleep(time.Millisecond)
 	}
 	id, generation := member.GroupMetadata()
-	f, err := newFence(ctx, validConfig().withDefaults(), FenceConfig{}, opts...)
+	f, err := newFence(ctx, cfg.withDefaults(), FenceConfig{}, opts...)
 	if err != nil {
 		b.Fatal(err)
 	}
 	defer f.Close()
 	g := newFakeGrant(1, txnclient.GroupMeta{Member: id, Generation: generation})
 	defer g.lose(ownership.ErrClosed)
-	w, err := f.takeOver(ctx, g, "payments/0")
+	w, err := f.takeOver(ctx, g, slotName(in, 0))
 	if err != nil {
 		b.Fatal(err)
 	}
-	plain, err := kgo.NewClient(append(opts, kgo.TransactionalID("plain"), kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
+	plain, err := kgo.NewClient(append(opts, kgo.TransactionalID(benchName()), kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -100,7 +71,7 @@ func BenchmarkFencedWrite(b *testing.B) {
 	batch := func() []*kgo.Record {
 		records := make([]*kgo.Record, 500)
 		for i := range records {
-			records[i] = &kgo.Record{Topic: "out", Value: make([]byte, 100)}
+			records[i] = &kgo.Record{Topic: out, Value: make([]byte, 100)}
 		}
 		return records
 	}
@@ -138,7 +109,9 @@ func BenchmarkFencedWrite(b *testing.B) {
 // calls PollRecords and commits nothing, in a group of its own each turn, from the first
 // record to the last. It commits every second.
 func BenchmarkWorker(b *testing.B) {
-	opts := benchCluster(b)
+	bed := newBenchBed(b)
+	opts := bed.opts
+	topic := bed.newTopic(4)
 	ctx := context.Background()
 	const total = 4_000_000
 	producer, err := kgo.NewClient(opts...)
@@ -146,20 +119,15 @@ func BenchmarkWorker(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer producer.Close()
-	if ends, err := kadm.NewClient(producer).ListEndOffsets(ctx, "payments"); err != nil {
-		b.Fatal(err)
-	} else if end, _ := ends.Lookup("payments", 0); end.Offset > 0 {
-		b.Fatal("the topic payments has records of an earlier run; give it new brokers")
-	}
 	for i := range total {
-		producer.Produce(ctx, &kgo.Record{Topic: "payments", Key: fmt.Append(nil, i), Value: make([]byte, 100)}, nil)
+		producer.Produce(ctx, &kgo.Record{Topic: topic, Key: fmt.Append(nil, i), Value: make([]byte, 100)}, nil)
 	}
 	if err := producer.Flush(ctx); err != nil {
 		b.Fatal(err)
 	}
 	start := kgo.ConsumeResetOffset(kgo.NewOffset().AtStart())
 	base := func() time.Duration {
-		cl, err := kgo.NewClient(append(opts, kgo.ConsumeTopics("payments"), start)...)
+		cl, err := kgo.NewClient(append(opts, kgo.ConsumeTopics(topic), start)...)
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -174,14 +142,8 @@ func BenchmarkWorker(b *testing.B) {
 		}
 		return time.Since(began)
 	}
-	turn := 0
 	ours := func() time.Duration {
-		turn++
-		cfg := WorkerConfig{Config: validConfig(), MaxBuffered: 100_000, MaxBatch: 10_000}
-		cfg.Group, cfg.ClaimsTopic = fmt.Sprint("g", turn), fmt.Sprint("claims-", turn)
-		if err := CreateClaimsTopic(ctx, cfg.Config, opts...); err != nil {
-			b.Fatal(err)
-		}
+		cfg := WorkerConfig{Config: bed.newGroup(topic), MaxBuffered: 100_000, MaxBatch: 10_000}
 		var n atomic.Int64
 		var began atomic.Int64
 		done := make(chan struct{})

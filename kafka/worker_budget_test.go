@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -139,7 +140,7 @@ func TestRefusedBatchesAreFetchedAgain(t *testing.T) {
 }
 
 func TestMeterRefusesBatchesAboveItsLimit(t *testing.T) {
-	cl, err := kgo.NewClient()
+	cl, err := kgo.NewClient(kgo.Dialer(new(kfake.VirtualNetwork).DialContext))
 	if err != nil {
 		t.Fatal(err)
 	}

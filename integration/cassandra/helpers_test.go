@@ -88,7 +88,7 @@ func base(t testing.TB, v variant) cassandra.Config {
 	t.Helper()
 	c := server().ForTest(t)
 	cfg := cassandra.Config{
-		Keyspace: "tenure_test_" + strings.ReplaceAll(v.name, " ", "_"), Owner: "tester",
+		Keyspace: cluster.RunName("tenure_" + strings.ReplaceAll(v.name, " ", "_")), Owner: "tester",
 		Replication: map[string]int{dataCenter: len(c.Addresses())}, AllowSingleReplica: len(c.Addresses()) == 1,
 	}
 	if v.change != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -165,9 +166,14 @@ func TestNewOnNothing(t *testing.T) {
 func TestConnectErrors(t *testing.T) {
 	server().ForTest(t)
 	cfg := cassandra.Config{Keyspace: "nobody_is_here", Owner: "tester"}
-	cl := gocql.NewCluster("127.0.99.254")
+	unused, err := net.Listen("tcp", "127.0.99.254:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	unused.Close()
+	cl := gocql.NewCluster(unused.Addr().String())
 	cl.ConnectTimeout = time.Second
-	_, err := cassandra.Connect(t.Context(), cl, cfg)
+	_, err = cassandra.Connect(t.Context(), cl, cfg)
 	contains(t, err, "127.0.99.254", "no node answers", "check that Cassandra is up")
 
 	missing := plain(server().ForTest(t))

@@ -21,7 +21,7 @@ import (
 // order, and reports the median ratio. One node is the worst case, because its writes are the cheapest.
 func BenchmarkMetricsHook(b *testing.B) {
 	const writers, writes = 64, 8
-	f := (&fixture{name: "hook_cost", hosts: map[string][]string{"cassandra": cluster.Cassandra{Nodes: 1}.ForTest(b).Addresses()}}).as(b, "", "")
+	f := (&fixture{name: cluster.RunName("hook_cost"), hosts: map[string][]string{"cassandra": cluster.Cassandra{Nodes: 1}.ForTest(b).Addresses()}}).as(b, "", "")
 	f.exec(b, "CREATE KEYSPACE %s WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 1}", f.name)
 	defer f.exec(b, "DROP KEYSPACE %s", f.name)
 	f.createLedger(b)

@@ -38,7 +38,9 @@ func (p *process) address() (address string) {
 // It needs prometheus in PATH (Debian: apt-get install prometheus).
 func TestFrozenOwnerFiresTheAlert(t *testing.T) {
 	cluster.FullOnly(t)
-	args := []string{"-cassandra", cluster.Cassandra{Nodes: 1}.ForTest(t).Addresses()[0], "-replication=1", "-listen=127.0.0.1:0"}
+	node := cluster.Cassandra{Nodes: 1}.ForTest(t)
+	node.StartedOnly(t, "uses the example's keyspace")
+	args := []string{"-cassandra", node.Addresses()[0], "-replication=1", "-listen=127.0.0.1:0"}
 	example, err := build("./examples/metrics")
 	must(t, err)
 	leader := start(t, example, args...)

@@ -93,7 +93,7 @@ func (cfg Cassandra) resolve() (Cassandra, error) {
 var tokens = []string{"-9223372036854775808", "-3074457345618258603", "3074457345618258602"}
 
 // Start returns a cluster that is whole: every node answers, logs clients in and sees all others up. Addresses in the
-// environment (TENURE_CASSANDRA) come first; else it starts servers, and downloads them the first time (see the package). The
+// environment (TENURE_TEST_CASSANDRA) come first; else it starts servers, and downloads them the first time (see the package). The
 // caller must Close the cluster.
 //
 // A wrong field is reported together with all other wrong ones, before anything starts. errors.Is(err, ErrNoServer) tells

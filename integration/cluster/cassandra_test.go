@@ -75,9 +75,7 @@ func setting(t *testing.T, c *Cluster, name string) (v string) {
 func TestCassandraSurvivesFaults(t *testing.T) {
 	FullOnly(t)
 	c := start(t, Cassandra{CASTimeout: 1500 * time.Millisecond})
-	if !c.CanFault() {
-		t.Skip("freezes and kills nodes, which needs servers started here: unset " + cassandraVariables.addresses)
-	}
+	c.StartedOnly(t, "freezes and kills servers")
 	for i, n := range c.Nodes() {
 		if strings.Contains(n.Log(10000), "removing from gossip") {
 			t.Errorf("node %d forgot another while it joined, and will never ask it for a change of the schema", i)
@@ -169,6 +167,7 @@ func TestCassandraLogin(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := start(t, cfg)
+			c.StartedOnly(t, "creates a role")
 			user, password := c.Credentials()
 			run(t, c, 0, `CREATE KEYSPACE logins WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}`)
 			run(t, c, 0, `CREATE TABLE logins.t (k text PRIMARY KEY)`)
@@ -209,9 +208,7 @@ func TestCassandraLogin(t *testing.T) {
 func TestCassandraLoginWithItsNodeDead(t *testing.T) {
 	FullOnly(t)
 	c := start(t, Cassandra{Version: "4.1.10", Auth: true})
-	if !c.CanFault() {
-		t.Skip("kills a node, which needs servers started here: unset " + cassandraVariables.addresses)
-	}
+	c.StartedOnly(t, "kills servers")
 	if want := ", Cassandra 4.1.10, 3 nodes on "; !strings.Contains(c.Chosen(), want) {
 		t.Errorf("chosen: %s, want ...%s...", c.Chosen(), want)
 	}
@@ -234,7 +231,7 @@ func TestCassandraLoginWithItsNodeDead(t *testing.T) {
 // Both tests below get the same cluster, whole again although the first one leaves it broken.
 func TestCassandraSharedFirst(t *testing.T) {
 	c := Cassandra{Nodes: 1}.ForTest(t)
-	run(t, c, 0, `CREATE KEYSPACE shared WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}`)
+	run(t, c, 0, `CREATE KEYSPACE `+RunName("shared")+` WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}`)
 	if c.CanFault() {
 		must(t, c.Node(0).Kill())
 	}
@@ -242,7 +239,7 @@ func TestCassandraSharedFirst(t *testing.T) {
 
 func TestCassandraSharedSecond(t *testing.T) {
 	c := Cassandra{Nodes: 1}.ForTest(t)
-	run(t, c, 0, `DROP KEYSPACE IF EXISTS shared`)
+	run(t, c, 0, `DROP KEYSPACE IF EXISTS `+RunName("shared"))
 	wantStates(t, c, Running)
 }
 

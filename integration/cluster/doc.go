@@ -25,9 +25,11 @@
 //
 // # Where the servers come from
 //
-//  1. TENURE_CASSANDRA, addresses with one comma between two, names a cluster that is there. It is taken as it is, whatever
-//     the test describes, and left as it is: nodes cannot be faulted. TENURE_CASSANDRA_USER and TENURE_CASSANDRA_PASSWORD
-//     log in; a test that asks for Auth needs them. TENURE_KAFKA and so on are the same for Kafka (SCRAM-SHA-256).
+//  1. TENURE_TEST_CASSANDRA names an existing cluster, as addresses separated by commas. Tests use it whatever they
+//     describe, cannot fault its nodes, and leave their data there under unique names (see [RunName]).
+//     TENURE_TEST_CASSANDRA_USER and TENURE_TEST_CASSANDRA_PASSWORD log in; a test that asks for Auth needs them.
+//     TENURE_TEST_KAFKA, with _USER and _PASSWORD, does the same for Kafka (SCRAM-SHA-256). The variables of the tenure
+//     command, such as TENURE_KAFKA, are ignored. SQL servers and object stores are always started.
 //  2. Otherwise servers are started, on Linux, in the first way that this machine has: JVM processes, then containers.
 //     TENURE_SERVERS sets another order, as containers,jvm, or names one way alone.
 //  3. Otherwise a test fails where CI is set, and is skipped elsewhere; either way it says what to install or set.

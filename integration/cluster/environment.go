@@ -11,13 +11,27 @@ import (
 	"time"
 )
 
-// variables are the names of those that give a cluster instead of starting one.
+// variables name an existing cluster that tests may write to. They differ from the variables of the tenure command,
+// whose cluster may be in production.
 type variables struct{ addresses, user, password string }
 
 var (
-	cassandraVariables = variables{"TENURE_CASSANDRA", "TENURE_CASSANDRA_USER", "TENURE_CASSANDRA_PASSWORD"}
-	kafkaVariables     = variables{"TENURE_KAFKA", "TENURE_KAFKA_USER", "TENURE_KAFKA_PASSWORD"}
+	cassandraVariables = variables{"TENURE_TEST_CASSANDRA", "TENURE_TEST_CASSANDRA_USER", "TENURE_TEST_CASSANDRA_PASSWORD"}
+	kafkaVariables     = variables{"TENURE_TEST_KAFKA", "TENURE_TEST_KAFKA_USER", "TENURE_TEST_KAFKA_PASSWORD"}
 )
+
+// clientPrefixes begin the names of variables that direct the tenure command or a SQL client to a server.
+var clientPrefixes = []string{"TENURE_CASSANDRA", "TENURE_KAFKA", "TENURE_KEYSPACE", "TENURE_GROUP", "PG", "MYSQL_"}
+
+// unsetClientVariables hides the user's servers from drivers and child processes. For example, pgx and initdb read PGPORT.
+func unsetClientVariables() {
+	for _, entry := range os.Environ() {
+		name, _, _ := strings.Cut(entry, "=")
+		if slices.ContainsFunc(clientPrefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) }) {
+			os.Unsetenv(name)
+		}
+	}
+}
 
 // serversVariable says how servers are started here, and in which order the ways are tried.
 const serversVariable = "TENURE_SERVERS"
@@ -69,12 +83,6 @@ func (v variables) given() (*given, error) {
 			break
 		}
 		g.addresses = append(g.addresses, a)
-	}
-	// The tenure command reads the same addresses, and its cluster may be in production.
-	for _, name := range []string{"TENURE_KEYSPACE", "TENURE_GROUP"} {
-		if os.Getenv(name) != "" {
-			faults = append(faults, fmt.Errorf("cluster: %s is set, so %s=%q seems meant for the tenure command: tests write to that cluster; unset both", name, v.addresses, list))
-		}
 	}
 	if (user == "") != (password == "") {
 		faults = append(faults, fmt.Errorf("cluster: set both %s and %s, or neither", v.user, v.password))

@@ -36,18 +36,6 @@ func TestResolve(t *testing.T) {
 	}
 }
 
-func TestClusterOfTheCommandIsRefused(t *testing.T) {
-	for name, v := range map[string]variables{"TENURE_KEYSPACE": cassandraVariables, "TENURE_GROUP": kafkaVariables} {
-		t.Run(name, func(t *testing.T) {
-			t.Setenv(v.addresses, "127.0.0.1")
-			t.Setenv(name, "app")
-			if g, err := v.given(); g != nil || !strings.Contains(fmt.Sprint(err), name) {
-				t.Errorf("got %v, %v; want an error that names %s", g, err, name)
-			}
-		})
-	}
-}
-
 func TestGivenCassandra(t *testing.T) {
 	set := func(addresses, user, password string) {
 		t.Setenv(cassandraVariables.addresses, addresses)
@@ -66,12 +54,12 @@ func TestGivenCassandra(t *testing.T) {
 	}
 	set("10.0.0.1,,10.0.0.2", "user", "")
 	_, err = cassandraVariables.given()
-	if err == nil || !strings.Contains(err.Error(), `TENURE_CASSANDRA is "10.0.0.1,,10.0.0.2"`) || !strings.Contains(err.Error(), "set both TENURE_CASSANDRA_USER and TENURE_CASSANDRA_PASSWORD") {
+	if err == nil || !strings.Contains(err.Error(), `TENURE_TEST_CASSANDRA is "10.0.0.1,,10.0.0.2"`) || !strings.Contains(err.Error(), "set both TENURE_TEST_CASSANDRA_USER and TENURE_TEST_CASSANDRA_PASSWORD") {
 		t.Errorf("not both faults: %v", err)
 	}
 	set("10.0.0.1", "", "")
 	_, err = Cassandra{Auth: true}.Start(t.Context())
-	if !errors.Is(err, ErrNoServer) || !strings.Contains(err.Error(), "TENURE_CASSANDRA_USER") {
+	if !errors.Is(err, ErrNoServer) || !strings.Contains(err.Error(), "TENURE_TEST_CASSANDRA_USER") {
 		t.Errorf("a login is needed and none given: %v", err)
 	}
 }
@@ -94,7 +82,7 @@ func TestGivenCassandraIsSilent(t *testing.T) {
 		cancel(errors.New("enough"))
 	}()
 	_, err = Cassandra{}.Start(ctx)
-	if err == nil || !strings.Contains(err.Error(), "TENURE_CASSANDRA="+l.Addr().String()) || !strings.Contains(err.Error(), "enough") {
+	if err == nil || !strings.Contains(err.Error(), "TENURE_TEST_CASSANDRA="+l.Addr().String()) || !strings.Contains(err.Error(), "enough") {
 		t.Errorf("error: %v", err)
 	}
 }

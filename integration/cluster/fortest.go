@@ -23,10 +23,12 @@ type startOnce struct {
 }
 
 // Run runs the tests, ends every cluster that ForTest has started, and returns the exit code, which is not 0 either when
-// a cluster could not be ended. A package that uses ForTest needs
+// a cluster could not be ended. It first unsets the variables that name the servers of the tenure command and of SQL
+// clients. A package that uses ForTest needs
 //
 //	func TestMain(m *testing.M) { os.Exit(cluster.Run(m)) }
 func Run(m interface{ Run() int }) int {
+	unsetClientVariables()
 	shared.mu.Lock()
 	shared.running, shared.clusters = true, map[any]*startOnce{}
 	shared.mu.Unlock()
@@ -133,5 +135,14 @@ func FullOnly(t testing.TB) {
 	t.Helper()
 	if os.Getenv("TENURE_SIZE") != "full" {
 		t.Skip("left out: set TENURE_SIZE=full to run this long test")
+	}
+}
+
+// StartedOnly skips a test if the cluster is an existing one from the environment. The reason says what the test does,
+// such as "kills brokers".
+func (c *Cluster) StartedOnly(t testing.TB, reason string) {
+	t.Helper()
+	if !c.CanFault() {
+		t.Skipf("not applicable: the test %s, so it needs its own servers: unset %s and %s", reason, cassandraVariables.addresses, kafkaVariables.addresses)
 	}
 }

@@ -93,7 +93,7 @@ func TestFindJava(t *testing.T) {
 func TestNoMaven(t *testing.T) {
 	cache := fakes(t, javaIs17, "")
 	_, err := Cassandra{}.Start(t.Context())
-	wantError(t, err, "no Maven (mvn) found", "apt-get install openjdk-17-jre-headless maven", "TENURE_CASSANDRA=host,host")
+	wantError(t, err, "no Maven (mvn) found", "apt-get install openjdk-17-jre-headless maven", "TENURE_TEST_CASSANDRA=host,host")
 	if !errors.Is(err, ErrNoServer) {
 		t.Errorf("not ErrNoServer: %v", err)
 	}

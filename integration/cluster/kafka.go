@@ -78,7 +78,7 @@ func (cfg Kafka) resolve() (Kafka, error) {
 }
 
 // Start returns a cluster that is whole: every broker answers, lets clients log in, knows all others, and every partition
-// has all its replicas in sync. All else is as for [Cassandra.Start]; the environment's variable is TENURE_KAFKA.
+// has all its replicas in sync. All else is as for [Cassandra.Start]; the environment's variable is TENURE_TEST_KAFKA.
 func (cfg Kafka) Start(ctx context.Context) (*Cluster, error) {
 	cfg, err := cfg.resolve()
 	if err != nil {

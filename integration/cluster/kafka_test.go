@@ -34,7 +34,7 @@ func TestResolveKafka(t *testing.T) {
 	}
 	t.Setenv(kafkaVariables.addresses, "10.0.0.1")
 	t.Setenv(kafkaVariables.user, "")
-	if _, err = (Kafka{Auth: true}).Start(t.Context()); !errors.Is(err, ErrNoServer) || !strings.Contains(err.Error(), "TENURE_KAFKA_USER") {
+	if _, err = (Kafka{Auth: true}).Start(t.Context()); !errors.Is(err, ErrNoServer) || !strings.Contains(err.Error(), "TENURE_TEST_KAFKA_USER") {
 		t.Errorf("a login is needed and none given: %v", err)
 	}
 }
@@ -127,9 +127,7 @@ func TestKafkaSurvivesFaults(t *testing.T) {
 	FullOnly(t)
 	began := time.Now()
 	c := startKafka(t, Kafka{BrokerSession: 3 * time.Second})
-	if !c.CanFault() {
-		t.Skip("freezes and kills brokers, which needs brokers started here: unset " + kafkaVariables.addresses)
-	}
+	c.StartedOnly(t, "freezes and kills servers")
 	t.Logf("started in %.1fs", time.Since(began).Seconds())
 	if want := ", Kafka 4.1.1, 3 nodes on "; !strings.Contains(c.Chosen(), want) {
 		t.Errorf("chosen: %s, want ...%s...", c.Chosen(), want)
@@ -195,6 +193,7 @@ func TestKafkaSurvivesFaults(t *testing.T) {
 func TestKafkaLogin(t *testing.T) {
 	FullOnly(t)
 	c := startKafka(t, Kafka{Brokers: 1, Auth: true})
+	c.StartedOnly(t, "creates a user")
 	user, password := c.Credentials()
 	admin := client(t, c, user, password)
 	_, err := admin.CreateTopic(minute(t), 1, 1, nil, "logins")
@@ -242,7 +241,7 @@ func TestKafkaLogin(t *testing.T) {
 // Both tests below get the same cluster, whole again although the first one leaves it broken.
 func TestKafkaSharedFirst(t *testing.T) {
 	c := Kafka{Brokers: 1, BrokerSession: time.Second}.ForTest(t)
-	_, err := client(t, c, "", "").CreateTopic(minute(t), 1, 1, nil, "shared")
+	_, err := client(t, c, "", "").CreateTopic(minute(t), 1, 1, nil, RunName("shared"))
 	must(t, err)
 	if c.CanFault() {
 		must(t, c.Node(0).Kill())
@@ -251,7 +250,7 @@ func TestKafkaSharedFirst(t *testing.T) {
 
 func TestKafkaSharedSecond(t *testing.T) {
 	c := Kafka{Brokers: 1, BrokerSession: time.Second}.ForTest(t)
-	_, err := client(t, c, "", "").DeleteTopic(minute(t), "shared")
+	_, err := client(t, c, "", "").DeleteTopic(minute(t), RunName("shared"))
 	must(t, err)
 	wantStates(t, c, Running)
 }

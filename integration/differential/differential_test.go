@@ -118,7 +118,7 @@ func compare(t *testing.T, version string) {
 	next := scripts(seed, size, scriptSize)
 	for i := range workers {
 		wg.Go(func() {
-			w, err := newWorker(addr, fmt.Sprintf("d%d_%d", os.Getpid(), i), version)
+			w, err := newWorker(addr, cluster.RunName(fmt.Sprint("d", i)), version)
 			if err != nil {
 				t.Error(err)
 				return

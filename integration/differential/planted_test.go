@@ -2,10 +2,11 @@ package differential
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tenure-go/tenure/integration/cluster"
 )
 
 // planted are bugs of cqlfake, made by sending it other statements than the real
@@ -42,7 +43,7 @@ func TestPlanted(t *testing.T) {
 	for name, change := range planted {
 		i++
 		t.Run(name, func(t *testing.T) {
-			w, err := newWorker(addr, fmt.Sprintf("p%d_%d", os.Getpid(), i), "5.0.6")
+			w, err := newWorker(addr, cluster.RunName(fmt.Sprint("p", i)), "5.0.6")
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -51,7 +51,7 @@ func newBed(t testing.TB, on cluster.Cassandra, change func(*cassandra.Config)) 
 	c := on.ForTest(t)
 	replicas := min(len(c.Addresses()), 3)
 	b := &bed{cluster: c, cfg: cassandra.Config{
-		Keyspace:           fmt.Sprintf("endtoend_%d_%d", time.Now().Unix(), keyspaces.Add(1)),
+		Keyspace:           cluster.RunName(fmt.Sprint("endtoend_", keyspaces.Add(1))),
 		Replication:        map[string]int{"datacenter1": replicas},
 		AllowSingleReplica: replicas == 1,
 		Owner:              "process",

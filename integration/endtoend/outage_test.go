@@ -18,9 +18,7 @@ import (
 func TestOneNodeFrozenThenOneKilled(t *testing.T) {
 	cluster.FullOnly(t)
 	b := newBed(t, cluster.Cassandra{}, func(c *cassandra.Config) { c.Timing = ownership.Timing{} })
-	if !b.cluster.CanFault() {
-		t.Skip("the servers come from the environment and cannot be frozen; unset TENURE_CASSANDRA to run this on processes of its own")
-	}
+	b.cluster.StartedOnly(t, "freezes servers")
 	const tenures = 20
 	const outage = 30 * time.Second
 	var processes []*process
@@ -90,9 +88,7 @@ func nodeAt(t testing.TB, c *cluster.Cluster, address string) *cluster.Node {
 func TestTwoOfThreeNodesDead(t *testing.T) {
 	cluster.FullOnly(t)
 	b := newBed(t, cluster.Cassandra{}, nil)
-	if !b.cluster.CanFault() {
-		t.Skip("the servers come from the environment and cannot be killed; unset TENURE_CASSANDRA to run this on processes of its own")
-	}
+	b.cluster.StartedOnly(t, "kills servers")
 	p := b.process(t, "owner", nil)
 	other := b.process(t, "waiter", nil)
 	timing := b.cfg.Timing

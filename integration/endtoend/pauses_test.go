@@ -16,9 +16,7 @@ import (
 func TestPausesOfServers(t *testing.T) {
 	cluster.FullOnly(t)
 	b := newBed(t, cluster.Cassandra{}, func(c *cassandra.Config) { c.Timing = ownership.Timing{} })
-	if !b.cluster.CanFault() {
-		t.Skip("the servers come from the environment and cannot be frozen; unset TENURE_CASSANDRA to run this on processes of its own")
-	}
+	b.cluster.StartedOnly(t, "freezes servers")
 	timing := ownership.Timing{Granularity: time.Second}.WithDefaults()
 	var processes []*process
 	for i := range 3 {

@@ -110,7 +110,7 @@ func (y *yard) connect(t testing.TB, through *faultproxy.Network) *gocql.Session
 	c.Timeout, c.ConnectTimeout = time.Minute, 10*time.Second // a busy machine is slow at the schema
 	c.NumConns = 1
 	c.Logger = silent{}
-	if user, password := os.Getenv("TENURE_CASSANDRA_USER"), os.Getenv("TENURE_CASSANDRA_PASSWORD"); user != "" {
+	if user, password := os.Getenv("TENURE_TEST_CASSANDRA_USER"), os.Getenv("TENURE_TEST_CASSANDRA_PASSWORD"); user != "" {
 		c.Authenticator = gocql.PasswordAuthenticator{Username: user, Password: password}
 	}
 	if through != nil {

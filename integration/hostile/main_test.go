@@ -129,7 +129,7 @@ func (b *bed) connect(t testing.TB, through *faultproxy.Network, change func(*go
 	c.ConnectTimeout = 5 * time.Second
 	c.NumConns = 1
 	c.Logger = silent{}
-	if user, password := os.Getenv("TENURE_CASSANDRA_USER"), os.Getenv("TENURE_CASSANDRA_PASSWORD"); user != "" {
+	if user, password := os.Getenv("TENURE_TEST_CASSANDRA_USER"), os.Getenv("TENURE_TEST_CASSANDRA_PASSWORD"); user != "" {
 		c.Authenticator = gocql.PasswordAuthenticator{Username: user, Password: password}
 	}
 	if through != nil {

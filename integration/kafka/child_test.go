@@ -24,7 +24,7 @@ import (
 
 // childVariable carries a childSpec to this test's own binary, which is then an owner
 // and no test: one that can be stopped and killed for real.
-const childVariable = "TENURE_KAFKA_CHILD"
+const childVariable = "TENURE_TEST_KAFKA_CHILD"
 
 type childSpec struct {
 	Config kafka.Config

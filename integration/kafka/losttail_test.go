@@ -20,9 +20,7 @@ func TestLostTail(t *testing.T) {
 	cluster.FullOnly(t)
 	const slots = 4
 	b := newBed(t, slots)
-	if !b.cluster.CanFault() {
-		t.Skip("kills brokers, which needs brokers started here: unset TENURE_KAFKA")
-	}
+	b.cluster.StartedOnly(t, "kills servers")
 	b.cfg.Group, b.cfg.Replicas, b.cfg.AllowSingleReplica = unique("tail"), 2, true
 	b.createClaims(t)
 	log := func() (p kadm.PartitionDetail) {

@@ -84,7 +84,7 @@ var names atomic.Int64
 // unique returns a name that no test before had, nor a run before on brokers from the
 // environment.
 func unique(prefix string) string {
-	return fmt.Sprintf("%s-%d-%d", prefix, time.Now().Unix(), names.Add(1))
+	return fmt.Sprint(cluster.RunName(prefix), "-", names.Add(1))
 }
 
 // newBed makes a group and a topic of so many partitions, for the test alone.

@@ -89,7 +89,7 @@ func needsProxies(t *testing.T) *bed {
 	t.Helper()
 	b := newBed(t, 1)
 	if user, _ := b.cluster.Credentials(); user != "" {
-		t.Skip("requests cannot be sent late in the name of a client that has logged in")
+		t.Skip("not applicable: requests cannot be sent late in the name of a client that has logged in")
 	}
 	return b
 }

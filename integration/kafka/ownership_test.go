@@ -27,7 +27,7 @@ func TestOwnership(t *testing.T) {
 	var shared *bed
 	t.Run("brokers", func(t *testing.T) { shared = newBed(t, suiteSlots) }) // its own client ends with it
 	if shared == nil {
-		t.Skip("there are no brokers")
+		t.Skip("left out: there are no brokers")
 	}
 	ownershiptest.Run(t, ownershiptest.Harness{
 		New: func(t *testing.T) ownershiptest.Authority {

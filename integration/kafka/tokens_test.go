@@ -133,9 +133,7 @@ func (p *process) churn(ctx context.Context, slots []string) *sync.WaitGroup {
 func TestTokensWhenBrokersDie(t *testing.T) {
 	const slots = 6
 	b := newBed(t, slots)
-	if !b.cluster.CanFault() {
-		t.Skip("kills brokers, which needs brokers started here: unset TENURE_KAFKA")
-	}
+	b.cluster.StartedOnly(t, "kills servers")
 	j := newJudge(t)
 	p := b.process(t, "p", j, func(c *kafka.Config) { c.Timing.TTL = 8 * time.Second })
 	var list []string

@@ -236,7 +236,7 @@ func newCopies(t testing.TB, relays int) (b *bed, out string) {
 	t.Helper()
 	b = newBed(t, 1)
 	if user, _ := b.cluster.Credentials(); user != "" {
-		t.Skip("the processes of this test do not log in")
+		t.Skip("not applicable: the processes of this test do not log in")
 	}
 	cl, err := kgo.NewClient(append(append([]kgo.Opt{}, b.opts...), kgo.DefaultProduceTopic(b.topic()))...)
 	must(t, err)

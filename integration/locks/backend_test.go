@@ -18,7 +18,7 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-const keyspace = "locks"
+var keyspace = cluster.RunName("locks")
 
 // threeBrokers is the cluster that the Kafka suites share.
 var threeBrokers = cluster.Kafka{BrokerSession: 3 * time.Second}

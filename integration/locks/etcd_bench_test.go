@@ -16,10 +16,10 @@ import (
 // BenchmarkBesideEtcd compares a contended lock with etcd's mutex: 16 clients hold it for 20 ms and ask again at once.
 // Each iteration is one round on etcd and one on Tenure. It reports medians, and the worst spread of turns in a round.
 //
-//	TENURE_ETCD=host:2379,host:2379,host:2379 go test -tags etcd ./locks -run '^$' -bench BesideEtcd/kafka -benchtime 5x
+//	TENURE_TEST_ETCD=host:2379,host:2379,host:2379 go test -tags etcd ./locks -run '^$' -bench BesideEtcd/kafka -benchtime 5x
 func BenchmarkBesideEtcd(b *testing.B) {
-	if os.Getenv("TENURE_ETCD") == "" {
-		b.Skip("set TENURE_ETCD to the endpoints of a three-member etcd cluster")
+	if os.Getenv("TENURE_TEST_ETCD") == "" {
+		b.Skip("left out: set TENURE_TEST_ETCD to the endpoints of a three-member etcd cluster")
 	}
 	for _, kind := range backends {
 		b.Run(kind.name, func(b *testing.B) { compareWithEtcd(b, kind.start(b)) })
@@ -61,7 +61,7 @@ func compareWithEtcd(b *testing.B, servers backend) {
 
 // etcdLocker returns a client with its own connections and session.
 func etcdLocker(b *testing.B) locker {
-	client, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(os.Getenv("TENURE_ETCD"), ",")})
+	client, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(os.Getenv("TENURE_TEST_ETCD"), ",")})
 	must(b, err)
 	b.Cleanup(func() { _ = client.Close() })
 	session, err := concurrency.NewSession(client)

@@ -61,9 +61,7 @@ func parallelGroup(t *testing.T) *group {
 func faultableBrokers(t *testing.T) *cluster.Cluster {
 	t.Helper()
 	c := threeBrokers.ForTest(t)
-	if !c.CanFault() {
-		t.Skip("faults brokers, which needs brokers started here: unset TENURE_KAFKA")
-	}
+	c.StartedOnly(t, "faults servers")
 	t.Cleanup(func() { must(t, c.Heal(context.Background())) })
 	return c
 }

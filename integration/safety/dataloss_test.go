@@ -32,9 +32,7 @@ func TestUnsyncedCommitLog(t *testing.T) {
 // testDataLoss rolls back folders on the first nodes of the damaged cluster, which issues the tokens. Both clusters store
 // registers.
 func testDataLoss(t *testing.T, damaged, intact *cluster.Cluster, victims []*cluster.Node, folders ...string) {
-	if !damaged.CanFault() {
-		t.Skip("this test needs its own servers: unset TENURE_CASSANDRA")
-	}
+	damaged.StartedOnly(t, "deletes the files of servers")
 	cfg := cassandra.Config{Keyspace: newName("loss"), AllowSingleReplica: true}
 	for _, c := range []*cluster.Cluster{intact, damaged} {
 		cfg.Replication = map[string]int{"datacenter1": len(c.Nodes())}

@@ -65,6 +65,8 @@ func withPort(hosts []string, port string) (addresses []string) {
 	return addresses
 }
 
+var keyspace = cluster.RunName("safety")
+
 func newName(prefix string) string { return fmt.Sprint(prefix, "_", time.Now().UnixMicro()) }
 
 func must(t *testing.T, err error) {

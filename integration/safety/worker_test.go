@@ -30,7 +30,6 @@ import (
 
 const (
 	workerVariable = "TENURE_TEST_SAFETY_WORKER"
-	keyspace       = "safety"
 	shards         = 3
 	ttl            = 8 * time.Second
 )

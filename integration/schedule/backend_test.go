@@ -33,7 +33,7 @@ type backend struct {
 	Timing ownership.Timing
 }
 
-const sharedKeyspace = "scheduled_jobs"
+var sharedKeyspace = cluster.RunName("scheduled_jobs")
 
 // sharedSchema lets only the first of the parallel tests create the shared keyspace.
 var sharedSchema struct {

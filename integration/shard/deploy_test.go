@@ -47,12 +47,15 @@ func TestRollingDeploy(t *testing.T) {
 	}
 	for _, backend := range []string{"cassandra", "kafka"} {
 		t.Run(backend, func(t *testing.T) {
-			nodes := cluster.Cassandra{}.ForTest(t).Addresses() // The counters are in Cassandra with either backend.
+			counters := cluster.Cassandra{}.ForTest(t) // The counters are in Cassandra with either backend.
+			counters.StartedOnly(t, "uses the example's keyspace")
+			nodes := counters.Addresses()
 			dropExampleCounters(t, nodes)
 			command := []string{binary, "-backend", backend, "-cassandra", strings.Join(nodes, ",")}
 			if backend == "kafka" {
-				brokers := cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t).Addresses()
-				command = append(command, "-kafka", strings.Join(brokers, ","))
+				brokers := cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t)
+				brokers.StartedOnly(t, "uses the example's group")
+				command = append(command, "-kafka", strings.Join(brokers.Addresses(), ","))
 			}
 			testRollingDeploy(t, command)
 		})

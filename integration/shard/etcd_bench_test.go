@@ -21,14 +21,14 @@ import (
 
 // BenchmarkBesideEtcd compares shard sets on Cassandra with etcd's mutexes. The sides take turns, and it reports medians.
 //
-//	TENURE_ETCD=host:2379,host:2379,host:2379 go test -tags etcd ./shard -run '^$' -bench BesideEtcd -benchtime 5x
+//	TENURE_TEST_ETCD=host:2379,host:2379,host:2379 go test -tags etcd ./shard -run '^$' -bench BesideEtcd -benchtime 5x
 func BenchmarkBesideEtcd(b *testing.B) {
-	if os.Getenv("TENURE_ETCD") == "" {
-		b.Skip("set TENURE_ETCD to the endpoints of a three-member etcd cluster")
+	if os.Getenv("TENURE_TEST_ETCD") == "" {
+		b.Skip("left out: set TENURE_TEST_ETCD to the endpoints of a three-member etcd cluster")
 	}
 	s := cassandraServers(b)
 	first, second := s.backend(b, "a", nil, new(counter)), s.backend(b, "b", nil, new(counter))
-	etcd, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(os.Getenv("TENURE_ETCD"), ",")})
+	etcd, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(os.Getenv("TENURE_TEST_ETCD"), ",")})
 	must(b, err)
 	defer etcd.Close()
 

@@ -41,7 +41,7 @@ func TestMain(m *testing.M) {
 	os.Exit(cluster.Run(m))
 }
 
-const keyspace = "shard_sets"
+var keyspace = cluster.RunName("shard_sets")
 
 // servers names either Cassandra nodes or Kafka brokers.
 type servers struct {

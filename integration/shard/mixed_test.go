@@ -86,8 +86,9 @@ func buildReleased(t *testing.T) string {
 	dir := t.TempDir()
 	script := `set -euo pipefail
 		git -C ../.. archive "$2" | tar -x -C "$1"
+		sed -i "s/\"shard_sets\"/\"$3\"/" "$1/integration/shard/main_test.go" # use this run's keyspace
 		go test -C "$1/integration" -c -o "$1/released" ./shard`
-	if out, err := exec.CommandContext(t.Context(), "bash", "-c", script, "build", dir, releasedCommit).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "bash", "-c", script, "build", dir, releasedCommit, keyspace).CombinedOutput(); err != nil {
 		t.Fatalf("building the released version (this needs a clone with its history): %v\n%s", err, out)
 	}
 	return filepath.Join(dir, "released")

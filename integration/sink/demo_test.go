@@ -29,7 +29,8 @@ func TestDemo(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	demo := exec.CommandContext(ctx, path, "--json", "--kafka", strings.Join(kafka.Addresses(), ","), "--cassandra", strings.Join(cassandra.Addresses(), ","))
+	demo := exec.CommandContext(ctx, path, "--json", "--keyspace", cluster.RunName("demo"),
+		"--kafka", strings.Join(kafka.Addresses(), ","), "--cassandra", strings.Join(cassandra.Addresses(), ","))
 	for name, c := range map[string]*cluster.Cluster{"KAFKA": kafka, "CASSANDRA": cassandra} {
 		if user, password := c.Credentials(); user != "" {
 			demo.Env = append(demo.Environ(), name+"_USER="+user, name+"_PASSWORD="+password)

@@ -65,7 +65,7 @@ func newBed(t testing.TB, layout layout) *bed {
 func newBedOn(t testing.TB, brokers cluster.Kafka, layout layout) *bed {
 	t.Helper()
 	b := &bed{kafka: brokers.ForTest(t), cassandra: cluster.Cassandra{}.ForTest(t)}
-	id := fmt.Sprintf("%d_%d", time.Now().Unix(), names.Add(1))
+	id := cluster.RunName(fmt.Sprint(names.Add(1)))
 	b.spec = workerSpec{
 		Brokers: b.kafka.Addresses(), Nodes: b.cassandra.Addresses(), Layout: layout, Keyspace: "sink_" + id,
 		// The shortest timing that a frozen broker does not end.

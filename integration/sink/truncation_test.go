@@ -98,9 +98,7 @@ type electionSink struct {
 
 func newElection(t *testing.T) *election {
 	e := &election{bed: newBed(t, together), t: t}
-	if !e.kafka.CanFault() {
-		t.Skip("freezes brokers, which needs brokers started here: unset TENURE_KAFKA")
-	}
+	e.kafka.StartedOnly(t, "freezes servers")
 	e.topic = e.spec.topic() + "-unclean"
 	_, err := e.admin.CreateTopic(t.Context(), 1, 2, map[string]*string{"min.insync.replicas": new("1")}, e.topic)
 	must(t, err)

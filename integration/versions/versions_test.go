@@ -24,8 +24,8 @@ import (
 // TestVersions pairs the versions, so that each server starts once.
 func TestVersions(t *testing.T) {
 	cluster.FullOnly(t)
-	t.Setenv("TENURE_CASSANDRA", "") // an existing cluster has only one version
-	t.Setenv("TENURE_KAFKA", "")
+	t.Setenv("TENURE_TEST_CASSANDRA", "") // an existing cluster has only one version
+	t.Setenv("TENURE_TEST_KAFKA", "")
 	for _, v := range []struct{ cassandra, paxos, kafka string }{
 		{"4.0.17", "v1", "2.8.2"},
 		{"4.1.10", "v1", "3.9.1"},
