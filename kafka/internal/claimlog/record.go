@@ -283,7 +283,7 @@ func (r Record) validate() error {
 		hexDigits("topic", r.topic)
 		hexDigits("nonce", r.nonce)
 		if r.Base < 1 || r.Base > MaxBase {
-			invalid("base", r.Base, fmt.Sprintf("must be from 1 to %d", MaxBase))
+			invalid("base", r.Base, fmt.Sprintf("must be from 1 to %d", int64(MaxBase)))
 		}
 	case kindGroup:
 		hexDigits("topic", r.topic)
