@@ -1,6 +1,6 @@
 // Command metrics is a leader that serves Prometheus metrics at /metrics and a readiness probe at /readyz.
 //
-//	go run ./examples/metrics
+//	go run -C examples/metrics .
 //	curl localhost:9464/metrics
 //
 // To fire the alert TenureStaleWrite, run two with -cassandra and different -listen addresses. Freeze the leader with

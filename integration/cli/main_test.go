@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 // build compiles a package of the main module. Without the race detector, memory figures are those of users.
 func build(pkg string) (string, error) {
 	path := filepath.Join(binaries, filepath.Base(pkg))
-	if out, err := exec.Command("go", "build", "-C", "../..", "-o", path, pkg).CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-C", filepath.Join("../..", pkg), "-o", path).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("%w: %s", err, out)
 	}
 	return path, nil

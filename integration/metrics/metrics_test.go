@@ -1,11 +1,10 @@
-package metrics
+// Package metrics_test reads the metrics through the OpenTelemetry SDK, which the library does not require. It needs no server.
+package metrics_test
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
-	"regexp"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -19,21 +18,22 @@ import (
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/memory"
+	"github.com/tenure-go/tenure/ownership/metrics"
 	"github.com/tenure-go/tenure/ownership/shard"
 	"github.com/tenure-go/tenure/sink"
 )
 
-var _ sink.HookLag = (*Hook)(nil)
+var _ sink.HookLag = (*metrics.Hook)(nil)
 
 type recorder struct {
-	*Hook
+	*metrics.Hook
 	t      testing.TB
 	reader *metric.ManualReader
 }
 
 func newRecorder(t testing.TB) recorder {
 	reader := metric.NewManualReader()
-	h, err := New(metric.NewMeterProvider(metric.WithReader(reader)))
+	h, err := metrics.New(metric.NewMeterProvider(metric.WithReader(reader)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -174,6 +174,7 @@ func TestVerdictMetrics(t *testing.T) {
 }
 
 func TestLabelsAreBounded(t *testing.T) {
+	const maxNames = 100
 	r := newRecorder(t)
 	for i := range 1000 {
 		name := fmt.Sprint("name-", i)
@@ -187,13 +188,6 @@ func TestLabelsAreBounded(t *testing.T) {
 	r.want("transitions{cause=other,state=suspect}", 1000)
 	r.want("sink.lag{group=other}", 1000-maxNames)
 	r.want("shard.not_running{set=other,state=failing}", 1)
-}
-
-func TestImportsOnlyTheAPI(t *testing.T) {
-	out, err := exec.Command("go", "list", "-deps").Output()
-	if heavy := regexp.MustCompile(`otel/sdk|prometheus|gocql|franz-go`).Find(out); err != nil || heavy != nil {
-		t.Errorf("imports %s, %v", heavy, err)
-	}
 }
 
 func TestThrottlesAreCounted(t *testing.T) {
