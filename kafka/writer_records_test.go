@@ -62,7 +62,7 @@ func TestBadWrites(t *testing.T) {
 		if v, err := w.Write(testContext(t), text("a")...); v != fence.NotApplied || !errors.Is(err, ownership.ErrSuspect) {
 			t.Error(v, err)
 		}
-		for _, cfg := range []FenceConfig{{TransactionTimeout: -1, MaxBatchBytes: -1}, {TransactionTimeout: time.Second + 1, MaxBatchBytes: 2 << 30}} {
+		for _, cfg := range []FenceConfig{{TransactionTimeout: -1, MaxBatchBytes: -1}, {TransactionTimeout: time.Second + 1, MaxBatchBytes: 1<<30 + 1}} {
 			_, err := newFence(testContext(t), validConfig().withDefaults(), cfg, s.opts...)
 			wantFaults(t, err, "FenceConfig.TransactionTimeout", "FenceConfig.MaxBatchBytes")
 		}
