@@ -30,6 +30,15 @@ type clusterInfo struct {
 	tables   map[string]sysschema.Table
 }
 
+func (s clusterInfo) hasTables(names ...string) bool {
+	for _, name := range names {
+		if _, ok := s.tables[name]; !ok {
+			return false
+		}
+	}
+	return true
+}
+
 // oldest returns the lowest version of any node.
 func (s clusterInfo) oldest() sysschema.Version {
 	var v sysschema.Version

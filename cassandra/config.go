@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/gocql/gocql"
@@ -30,10 +31,11 @@ type Config struct {
 	// because tokens would restart from 1.
 	Buckets Buckets
 
-	// Replication gives the replication factor per data centre. If it is set, CreateSchema creates a missing keyspace.
+	// Replication gives the replication factor per data centre. If it is set, Open and CreateSchema create a missing keyspace.
 	Replication map[string]int
-	// AllowSingleReplica accepts a keyspace with one replica. Use it for development only: losing the disk loses the
-	// tokens, and restarting the node interrupts ownership.
+	// AllowSingleReplica accepts a keyspace with one replica. It is the only setting that a single node needs: without
+	// Replication, a missing keyspace is then created with one replica, or three in a data centre that has three nodes.
+	// Use it for development only: losing the disk loses the tokens, and restarting the node interrupts ownership.
 	AllowSingleReplica bool
 
 	// Owner is a readable name for this process; see [ownership.Owner]. It is required.
@@ -50,6 +52,39 @@ type Config struct {
 	TokenFloor ownership.Token
 	// LockDelay delays the next grant after a crash, or after work that ignores cancellation; see [lease.Config].
 	LockDelay time.Duration
+}
+
+// FenceConfig returns the settings for fencing a table, which is named as "table" within Keyspace or as "keyspace.table".
+// They have the Serial, DataCenter, Timing.RequestTimeout, Hooks and AllowSingleReplica of c.
+func (c Config) FenceConfig(table string) FenceConfig {
+	keyspace, name, qualified := strings.Cut(table, ".")
+	if !qualified {
+		keyspace = c.Keyspace
+		name = table
+	}
+	return FenceConfig{
+		Keyspace:           keyspace,
+		Table:              name,
+		Serial:             c.Serial,
+		DataCenter:         c.DataCenter,
+		RequestTimeout:     c.Timing.RequestTimeout,
+		Hooks:              c.Hooks,
+		AllowSingleReplica: c.AllowSingleReplica,
+	}
+}
+
+// JournalConfig returns the settings for a journal in Keyspace that writes to the tables. It takes the same fields from c as
+// [Config.FenceConfig].
+func (c Config) JournalConfig(tables ...string) JournalConfig {
+	return JournalConfig{
+		Keyspace:           c.Keyspace,
+		Tables:             tables,
+		Serial:             c.Serial,
+		DataCenter:         c.DataCenter,
+		RequestTimeout:     c.Timing.RequestTimeout,
+		Hooks:              c.Hooks,
+		AllowSingleReplica: c.AllowSingleReplica,
+	}
 }
 
 // Buckets is the number of token counters. The default, 0, gives each resource its own, which suits leader election

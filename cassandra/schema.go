@@ -31,8 +31,8 @@ const (
 // deletes.
 const gcGrace = time.Hour
 
-// CreateSchema creates the missing ownership tables, and the keyspace if cfg.Replication is set. It stores Serial,
-// DataCenter, Buckets and the format version, and fails if different values are already stored.
+// CreateSchema creates the missing ownership tables, and the keyspace if cfg.Replication or cfg.AllowSingleReplica is
+// set. It stores Serial, DataCenter, Buckets and the format version, and fails if different values are already stored.
 //
 // It does not recreate a dropped grant table unless cfg.TokenFloor is set, because tokens would restart
 // from 1. TokenFloor is not stored, so every process needs it from then on.
@@ -81,8 +81,11 @@ func (a *admin) create(ctx context.Context) error {
 	}
 	var ddl []string
 	if !s.keyspace.Found {
+		if len(a.cfg.Replication) == 0 && a.cfg.AllowSingleReplica {
+			a.cfg.Replication = developmentReplication(s.nodes)
+		}
 		if len(a.cfg.Replication) == 0 {
-			return ownership.Invalid("keyspace "+a.cfg.Keyspace, "missing", "must exist unless Replication is set", "create it, or set Replication")
+			return ownership.Invalid("keyspace "+a.cfg.Keyspace, "missing", "must exist unless Replication is set", "create it, or set Replication, or, for development, AllowSingleReplica")
 		}
 		if err := a.checkReplication(s.nodes); err != nil {
 			return err
@@ -103,7 +106,12 @@ func (a *admin) create(ctx context.Context) error {
 	if err := retryNewTable(ctx, func(ctx context.Context) error { return a.verify(ctx) }); err != nil {
 		return err
 	}
-	err = a.applySchema(ctx, a.missingTables(s, slices.Concat(shardTables, []string{JobTable})), shardsMetaID)
+	return a.createOptional(ctx, s)
+}
+
+// createOptional creates the missing tables of shard sets and scheduled jobs, if the role may.
+func (a *admin) createOptional(ctx context.Context, s clusterInfo) error {
+	err := a.applySchema(ctx, a.missingTables(s, slices.Concat(shardTables, []string{JobTable})), shardsMetaID)
 	if cqlclient.CauseOf(err) != cqlclient.CauseDenied {
 		return err
 	}
@@ -114,6 +122,45 @@ func (a *admin) create(ctx context.Context) error {
 	e := ownership.TroubleEvent{Resource: a.cfg.Keyspace, Attempt: 1, Err: fmt.Errorf("%s are unavailable: %w", unavailable, err)}
 	ownership.Each(a.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
 	return nil
+}
+
+// createMissing is create, but writes nothing that is already there. So it needs no permission beyond an owner's, unless
+// the ownership tables are missing.
+func (a *admin) createMissing(ctx context.Context) error {
+	s, err := a.readCluster(ctx, allTables...)
+	if err != nil {
+		return err
+	}
+	created, err := a.isCreated(ctx, s, ownershipTables, metaID)
+	if err != nil {
+		return err
+	}
+	if !created {
+		return a.create(ctx)
+	}
+	complete, err := a.isCreated(ctx, s, allTables, shardsMetaID)
+	if err != nil || complete {
+		return err
+	}
+	if err := errors.Join(a.verify(ctx), a.checkTokensNotLost(ctx, s, ShardTable, shardsMetaID)); err != nil {
+		return err
+	}
+	return a.createOptional(ctx, s)
+}
+
+// isCreated reports whether the tables exist, and also the meta row that is written after them.
+func (a *admin) isCreated(ctx context.Context, s clusterInfo, tables []string, id string) (bool, error) {
+	if !s.hasTables(tables...) {
+		return false, nil
+	}
+	err := retryNewTable(ctx, func(ctx context.Context) error {
+		_, err := a.readMeta(ctx, id)
+		return err
+	})
+	if errors.Is(err, errMetaEmpty) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // missingTables returns the statements that create those of the tables that do not exist.
@@ -190,6 +237,25 @@ func createKeyspace(name string, replication map[string]int) string {
 	slices.Sort(dcs)
 	return fmt.Sprintf("CREATE KEYSPACE IF NOT EXISTS %s WITH replication = {'class': 'NetworkTopologyStrategy', %s} AND durable_writes = true",
 		cqlclient.Quote(name), strings.Join(dcs, ", "))
+}
+
+// createsKeyspace reports whether a missing keyspace may be created.
+func (c Config) createsKeyspace() bool { return len(c.Replication) > 0 || c.AllowSingleReplica }
+
+// developmentReplication puts three replicas into each data centre, or one if it has fewer than three nodes.
+func developmentReplication(nodes []Node) map[string]int {
+	sizes := map[string]int{}
+	for _, n := range nodes {
+		sizes[n.DataCenter]++
+	}
+	replication := map[string]int{}
+	for dc, size := range sizes {
+		replication[dc] = 1
+		if size >= 3 {
+			replication[dc] = 3
+		}
+	}
+	return replication
 }
 
 // plannedKeyspace describes the keyspace that Replication asks for.

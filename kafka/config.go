@@ -33,11 +33,11 @@ type Config struct {
 	// ClaimsTopic stores this group's claims. New refuses a topic that another group has used. Default: Group
 	// + "-claims".
 	ClaimsTopic string
-	// Replicas is the replication factor for CreateClaimsTopic and CreateSlotsTopic. Default 3; less requires
-	// AllowSingleReplica.
+	// Replicas is the replication factor of the topics that this package creates. Less than 3 requires
+	// AllowSingleReplica. Default 3, or 1 if AllowSingleReplica is set and the cluster has fewer than 3 brokers.
 	Replicas int
-	// AllowSingleReplica accepts a claims topic with fewer than 3 replicas or with min.insync.replicas=1. Use
-	// it only for development: a lost disk then loses tokens.
+	// AllowSingleReplica accepts a claims topic with fewer than 3 replicas or with min.insync.replicas=1. It is the
+	// only setting that a single broker needs. Use it only for development: a lost disk then loses tokens.
 	AllowSingleReplica bool
 
 	// Owner is a readable name for this process; see [ownership.Owner]. It is required.
@@ -59,10 +59,11 @@ type Config struct {
 	// [MaxTokenFloor].
 	TokenFloor ownership.Token
 
-	shardSet bool            // Set by Shards.
-	health   *health.Tracker // A shard member's. Its methods call nothing, so they may run under Ownership.mu.
-	address  string          // A shard member's advertised address.
-	clock    clock.Clock     // Set by tests.
+	fitReplicas bool            // Replicas is the default, which a small development cluster may lower.
+	shardSet    bool            // Set by Shards.
+	health      *health.Tracker // A shard member's. Its methods call nothing, so they may run under Ownership.mu.
+	address     string          // A shard member's advertised address.
+	clock       clock.Clock     // Set by tests.
 }
 
 // maxSlots is a practical limit on the partitions of one topic.
@@ -81,6 +82,7 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Replicas == 0 {
 		c.Replicas = 3
+		c.fitReplicas = c.AllowSingleReplica
 	}
 	c.Timing = c.Timing.WithDefaults()
 	if c.RebalanceTimeout == 0 {

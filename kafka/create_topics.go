@@ -18,6 +18,7 @@ import (
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -55,11 +56,30 @@ var queueSettings = map[string]string{
 }
 
 func createClaimsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (kadm.TopicDetail, error) {
-	settings := map[string]string{cleanupPolicy: "compact", uncleanEnabled: "false", minInSync: strconv.Itoa(minInSyncFor(cfg.Replicas))}
+	replicas, err := replicationFactor(ctx, admin, cfg)
+	if err != nil {
+		return kadm.TopicDetail{}, err
+	}
+	settings := map[string]string{cleanupPolicy: "compact", uncleanEnabled: "false", minInSync: strconv.Itoa(minInSyncFor(replicas))}
 	if cfg.queueMode() {
 		maps.Copy(settings, queueSettings)
 	}
-	return createTopic(ctx, admin, cfg.ClaimsTopic, 1, cfg.Replicas, settings)
+	return createTopic(ctx, admin, cfg.ClaimsTopic, 1, replicas, settings)
+}
+
+// replicationFactor returns the number of replicas for a new topic.
+func replicationFactor(ctx context.Context, admin *kadm.Client, cfg Config) (int, error) {
+	if !cfg.fitReplicas {
+		return cfg.Replicas, nil
+	}
+	brokers, err := admin.ListBrokers(ctx)
+	if err != nil {
+		return 0, fmt.Errorf("listing the brokers: %w", kclient.WithRemedy(err))
+	}
+	if len(brokers) < cfg.Replicas {
+		return 1, nil
+	}
+	return cfg.Replicas, nil
 }
 
 // CreateSlotsTopic creates the slots topic unless it exists, and checks that it has Config.Slots
@@ -73,7 +93,7 @@ func CreateSlotsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 		errs = errors.Join(errs, cfg.validateSlots())
 	}
 	err := withAdmin(ctx, cfg, errs, opts, func(admin *kadm.Client) error {
-		detail, err := createTopic(ctx, admin, cfg.slotsTopic(), cfg.Slots, cfg.Replicas, nil)
+		detail, err := createSlotsTopic(ctx, admin, cfg)
 		if err != nil {
 			return err
 		}
@@ -85,6 +105,59 @@ func CreateSlotsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 		return fmt.Errorf("kafka.CreateSlotsTopic: %w", err)
 	}
 	return nil
+}
+
+func createSlotsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (kadm.TopicDetail, error) {
+	replicas, err := replicationFactor(ctx, admin, cfg)
+	if err != nil {
+		return kadm.TopicDetail{}, err
+	}
+	return createTopic(ctx, admin, cfg.slotsTopic(), cfg.Slots, replicas, nil)
+}
+
+// createMissingTopics creates those of the group's own topics that do not exist. It creates nothing while one of the
+// application's topics is missing.
+func createMissingTopics(ctx context.Context, admin *kadm.Client, cfg Config) error {
+	for _, topic := range cfg.Topics {
+		detail, _, err := kclient.DescribeTopic(ctx, admin, topic)
+		switch {
+		case cfg.Slots == 0 && errors.Is(err, kerr.UnknownTopicOrPartition):
+			return ownership.Invalid("topic "+topic, missingTopic, "must exist", "create it, or correct Config.Topics")
+		case cfg.Slots > 0 && needsCreation(detail, err):
+			_, err = createSlotsTopic(ctx, admin, cfg)
+		}
+		if err != nil && !kerr.IsRetriable(err) {
+			return err
+		}
+	}
+	detail, _, err := kclient.DescribeTopic(ctx, admin, cfg.ClaimsTopic)
+	if needsCreation(detail, err) {
+		_, err = createClaimsTopic(ctx, admin, cfg)
+	}
+	return err
+}
+
+// needsCreation reports whether a described topic is missing, or may still be growing to its size.
+func needsCreation(detail kadm.TopicDetail, err error) bool {
+	return kerr.IsRetriable(err) || len(detail.Partitions) == maxCreatePartitions
+}
+
+// isMissingTopic is also true of a new topic, because brokers learn of it one after another.
+func isMissingTopic(err error) bool {
+	invalid, _ := errors.AsType[*ownership.InvalidError](err)
+	return errors.Is(err, kerr.UnknownTopicOrPartition) || invalid != nil && invalid.Value == missingTopic
+}
+
+// retryNewTopics repeats start for up to one TTL while a broker does not know the group's topics yet.
+func retryNewTopics[T any](ctx context.Context, cfg Config, start func() (T, error)) (T, error) {
+	deadline := time.Now().Add(cfg.Timing.TTL)
+	for backoff := txnclient.Backoff(); ; {
+		started, err := start()
+		transient := isMissingTopic(err) || kerr.IsRetriable(err)
+		if !transient || time.Now().After(deadline) || backoff.Wait(ctx) != nil {
+			return started, err
+		}
+	}
 }
 
 // withAdmin runs do with an admin client, unless errs is set or the arguments are invalid.
@@ -134,7 +207,7 @@ func createTopic(ctx context.Context, admin *kadm.Client, topic string, partitio
 	case err == nil || errors.Is(err, kerr.TopicAlreadyExists):
 	case errors.Is(err, kerr.InvalidReplicationFactor):
 		return detail, ownership.Invalid("Replicas", replicas,
-			"must be at most the number of brokers", "add brokers, or, for development, set Replicas lower, and AllowSingleReplica in the Config of every process")
+			"must be at most the number of brokers", "add brokers, or, for development, leave Replicas 0 and set AllowSingleReplica in the Config of every process")
 	default:
 		// The topic may have been created although the response was lost.
 		if _, _, describeErr := kclient.DescribeTopic(ctx, admin, topic); describeErr != nil {

@@ -84,7 +84,7 @@ func TestTooFewBrokers(t *testing.T) {
 	// kfake creates it all the same; brokers do not.
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Err: kerr.InvalidReplicationFactor, Count: -1})
 	wantFaults(t, CreateClaimsTopic(testContext(t), validConfig(), opts...), "Replicas is 3: it must be at most the number of brokers; "+
-		"add brokers, or, for development, set Replicas lower, and AllowSingleReplica in the Config of every process")
+		"add brokers, or, for development, leave Replicas 0 and set AllowSingleReplica in the Config of every process")
 }
 
 // Kafka 4.1 rejects a request for 10,000 partitions in the same way.

@@ -7,15 +7,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
-	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
@@ -72,12 +69,6 @@ func (b shardBackend) Observe(ctx context.Context, name string) (shardset.View, 
 	return &shardRoutes{o}, nil
 }
 
-// isMissingTopic is also true of a new topic, because brokers learn of it one after another.
-func isMissingTopic(err error) bool {
-	invalid, _ := errors.AsType[*ownership.InvalidError](err)
-	return errors.Is(err, kerr.UnknownTopicOrPartition) || invalid != nil && invalid.Value == missingTopic
-}
-
 // Sets implements shardset.Lister.
 func (b shardBackend) Sets(ctx context.Context) (names []string, _ error) {
 	cfg := b.configOf("", 1)
@@ -102,13 +93,9 @@ func (b shardBackend) Join(ctx context.Context, spec shardset.Spec, serve shards
 	if err := b.create(ctx, cfg, cmp.Or(validateSpec(spec), cfg.validate())); err != nil {
 		return nil, err
 	}
-	for backoff, deadline := txnclient.Backoff(), time.Now().Add(cfg.Timing.TTL); ; {
-		m, err := joinShards(ctx, cfg, b.opts, serve)
-		transient := isMissingTopic(err) || kerr.IsRetriable(err)
-		if !transient || time.Now().After(deadline) || backoff.Wait(ctx) != nil {
-			return m, err
-		}
-	}
+	return retryNewTopics(ctx, cfg, func() (shardset.Membership, error) {
+		return joinShards(ctx, cfg, b.opts, serve)
+	})
 }
 
 func validateSpec(spec shardset.Spec) error {
@@ -129,8 +116,8 @@ func validateSpec(spec shardset.Spec) error {
 func (b shardBackend) create(ctx context.Context, cfg Config, invalid error) error {
 	return withAdmin(ctx, cfg, invalid, b.opts, func(admin *kadm.Client) error {
 		detail, _, err := kclient.DescribeTopic(ctx, admin, cfg.slotsTopic())
-		if kerr.IsRetriable(err) || len(detail.Partitions) == maxCreatePartitions { // Missing, or perhaps still growing.
-			detail, err = createTopic(ctx, admin, cfg.slotsTopic(), cfg.Slots, cfg.Replicas, nil)
+		if needsCreation(detail, err) {
+			detail, err = createSlotsTopic(ctx, admin, cfg)
 		}
 		if err != nil {
 			return err

@@ -110,7 +110,7 @@ var commandTerms = strings.NewReplacer(
 	"run CreateSchema", "run 'tenure schema apply'",
 	"with CreateClaimsTopic", "with 'tenure schema apply'",
 	"with CreateSlotsTopic", "with 'tenure schema apply'",
-	"set Replicas lower, and AllowSingleReplica in the Config of every process", "pass --allow-single-replica",
+	"leave Replicas 0 and set AllowSingleReplica in the Config of every process", "pass --allow-single-replica",
 	"FenceConfig.AllowSingleReplica", "--allow-single-replica",
 	"JournalConfig.AllowSingleReplica", "--allow-single-replica",
 	"AllowSingleReplica", "--allow-single-replica",

@@ -1,0 +1,146 @@
+package cassandra
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/ownership/lease"
+)
+
+// Client is an [ownership.Ownership] together with its session. Its fences and journals take their settings from the
+// [Config] that was passed to [Open]. It is safe for concurrent use.
+type Client struct {
+	*lease.Ownership
+	session     *gocql.Session
+	cfg         Config
+	closeCalled atomic.Bool
+}
+
+// Open does the work of [Connect], [CreateSchema] and [New], and returns a Client that the caller must close.
+//
+// It changes the schema only if a table is missing, and then needs all nodes to be up. Otherwise it needs a quorum and
+// the permissions of New. Many processes may call it at once.
+func Open(ctx context.Context, cluster *gocql.ClusterConfig, cfg Config) (*Client, error) {
+	c, err := open(ctx, cluster, cfg.withDefaults())
+	if err != nil {
+		return nil, fmt.Errorf("cassandra.Open: %w", err)
+	}
+	return c, nil
+}
+
+func open(ctx context.Context, cluster *gocql.ClusterConfig, cfg Config) (*Client, error) {
+	_, invalid := lease.New(cfg.leaseConfig(nil))
+	if err := joinContextError(ctx, errors.Join(cfg.validateLayout(), errors.Unwrap(invalid))); err != nil {
+		return nil, err
+	}
+	if cluster != nil && cluster.Keyspace == cfg.Keyspace && cfg.createsKeyspace() {
+		if err := createOnOwnSession(ctx, *cluster, cfg); err != nil {
+			return nil, err
+		}
+	}
+	session, err := connect(ctx, cluster, cfg)
+	if err != nil {
+		return nil, err
+	}
+	own, err := createAndVerify(ctx, session, cfg)
+	if err != nil {
+		session.Close()
+		return nil, err
+	}
+	return &Client{Ownership: own, session: session, cfg: cfg}, nil
+}
+
+func connect(ctx context.Context, cluster *gocql.ClusterConfig, cfg Config) (*gocql.Session, error) {
+	own, err := configuredCopy(ctx, cluster, cfg)
+	if err != nil {
+		return nil, err
+	}
+	return cqlclient.Open(ctx, own)
+}
+
+// createOnOwnSession creates the missing schema on a temporary session, because gocql cannot connect while
+// ClusterConfig.Keyspace does not exist.
+func createOnOwnSession(ctx context.Context, cluster gocql.ClusterConfig, cfg Config) error {
+	cluster.Keyspace = ""
+	cluster.PoolConfig.HostSelectionPolicy = nil // A policy serves only one session.
+	session, err := connect(ctx, &cluster, cfg)
+	if err != nil {
+		return err
+	}
+	defer session.Close()
+	return newAdmin(session, cfg).createMissing(ctx)
+}
+
+func createAndVerify(ctx context.Context, session *gocql.Session, cfg Config) (*lease.Ownership, error) {
+	a := newAdmin(session, cfg)
+	if err := a.createMissing(ctx); err != nil {
+		return nil, err
+	}
+	if err := a.verify(ctx); err != nil {
+		return nil, err
+	}
+	return cfg.build(session)
+}
+
+// Session returns the session, for the application's own queries and for the functions of this package that take one.
+// Close closes it.
+func (c *Client) Session() *gocql.Session { return c.session }
+
+// ChangeSchema executes DDL statements in order, and then waits up to 10 s for the connected nodes to agree on the schema.
+// Unlike with a plain query, every process may execute the same CREATE TABLE IF NOT EXISTS at once, because all use the
+// same coordinator. A statement that changes something needs all nodes to be up. After a timeout it may have been applied.
+func (c *Client) ChangeSchema(ctx context.Context, statements ...string) error {
+	if ctx == nil {
+		return fmt.Errorf("changing the schema: %w", ctxutil.ErrNil)
+	}
+	a := newAdmin(c.session, c.cfg)
+	for _, cql := range statements {
+		if err := a.ChangeSchema(ctx, cql); err != nil {
+			return err
+		}
+	}
+	return a.awaitConnectedNodes(ctx)
+}
+
+// Fence calls [NewFence] with the settings of [Config.FenceConfig]. It does not add the columns of [AddColumns], because
+// they can break the table's readers.
+func (c *Client) Fence(ctx context.Context, table string) (*Fence, error) {
+	return NewFence(ctx, c.session, c.cfg.FenceConfig(table))
+}
+
+// Journal creates [JournalTable] if it is missing, and calls [NewJournal] with the settings of [Config.JournalConfig].
+func (c *Client) Journal(ctx context.Context, tables ...string) (*Journal, error) {
+	if err := c.createJournalTable(ctx); err != nil {
+		return nil, fmt.Errorf("creating the journal's table: %w", err)
+	}
+	return NewJournal(ctx, c.session, c.cfg.JournalConfig(tables...))
+}
+
+func (c *Client) createJournalTable(ctx context.Context) error {
+	if ctx == nil {
+		return ctxutil.ErrNil
+	}
+	s, err := newAdmin(c.session, c.cfg).readCluster(ctx, JournalTable)
+	if err != nil || s.hasTables(JournalTable) {
+		return err
+	}
+	return c.ChangeSchema(ctx, CreateJournalTable(c.cfg.Keyspace))
+}
+
+// Close closes the ownership, which waits for its work to end, and then the session.
+func (c *Client) Close(ctx context.Context) error {
+	if c == nil || c.session == nil {
+		return nil // Open failed.
+	}
+	// A second call can return while the first is still releasing grants, so only the first closes the session.
+	if ctx != nil && !c.closeCalled.Swap(true) {
+		defer c.session.Close()
+	}
+	return c.Ownership.Close(ctx)
+}

@@ -1,0 +1,198 @@
+package cassandra
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log"
+	"maps"
+	"reflect"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+// onEmptyCluster runs a test in virtual time, on nodes that have no keyspace.
+func onEmptyCluster(t *testing.T, nodes int, test func(t *testing.T, cluster *gocql.ClusterConfig)) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // gocql's goroutines outlive a session.
+		cluster := cqlfake.Start(t, cqlfake.Options{Nodes: nodes}).ClusterConfig()
+		cluster.Logger = log.New(io.Discard, "", 0)
+		test(t, cluster)
+	})
+}
+
+func openClient(t *testing.T, cluster *gocql.ClusterConfig, cfg Config) *Client {
+	t.Helper()
+	c, err := Open(t.Context(), cluster, cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close(context.Background()) })
+	return c
+}
+
+func developmentConfig() Config { return Config{Keyspace: "app", Owner: "a", AllowSingleReplica: true} }
+
+func TestDevelopmentReplication(t *testing.T) {
+	var nodes []Node
+	for _, dc := range "abbcccddddd" {
+		nodes = append(nodes, Node{DataCenter: string(dc)})
+	}
+	want := map[string]int{"a": 1, "b": 1, "c": 3, "d": 3}
+	if got := developmentReplication(nodes); !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestRefusedOpenCreatesNothing(t *testing.T) {
+	onEmptyCluster(t, 1, func(t *testing.T, cluster *gocql.ClusterConfig) {
+		for want, cfg := range map[string]Config{
+			"for development, AllowSingleReplica": {Keyspace: "app", Owner: "a"},
+			"it has one replica":                  {Keyspace: "app", Owner: "a", Replication: map[string]int{"datacenter1": 1}},
+			"Owner":                               {Keyspace: "app", AllowSingleReplica: true},
+			"Keyspace":                            {Owner: "a", AllowSingleReplica: true},
+		} {
+			c, err := Open(t.Context(), cluster, cfg)
+			if !errors.Is(err, ownership.ErrInvalid) || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want %q", err, want)
+			}
+			if err := c.Close(t.Context()); err != nil {
+				t.Error(err)
+			}
+		}
+		session, err := Connect(t.Context(), cluster, developmentConfig())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer session.Close()
+		if s, err := newAdmin(session, developmentConfig().withDefaults()).readCluster(t.Context()); err != nil || s.keyspace.Found {
+			t.Errorf("the keyspace exists: %t, %v", s.keyspace.Found, err)
+		}
+		if _, err := Open(t.Context(), nil, developmentConfig()); !errors.Is(err, ownership.ErrInvalid) {
+			t.Errorf("without a cluster: %v", err)
+		}
+	})
+}
+
+func TestOpenCreatesTheSessionsKeyspace(t *testing.T) {
+	onEmptyCluster(t, 1, func(t *testing.T, cluster *gocql.ClusterConfig) {
+		cluster.Keyspace = "app"
+		cluster.PoolConfig.HostSelectionPolicy = gocql.TokenAwareHostPolicy(gocql.RoundRobinHostPolicy()) // It panics if it is shared.
+		c := openClient(t, cluster, developmentConfig())
+		execute(t, c.Session(), "SELECT id FROM "+MetaTable)
+	})
+}
+
+func TestOpenCompletesAnInterruptedSchema(t *testing.T) {
+	for _, damage := range []string{"DROP TABLE app." + JobTable, "DROP TABLE app." + SessionTable, "TRUNCATE app." + MetaTable} {
+		onEmptyCluster(t, 1, func(t *testing.T, cluster *gocql.ClusterConfig) {
+			execute(t, openClient(t, cluster, developmentConfig()).Session(), damage)
+			c := openClient(t, cluster, developmentConfig())
+			if complete, err := newAdmin(c.session, c.cfg).isCreated(t.Context(), readAll(t, c), allTables, shardsMetaID); !complete {
+				t.Errorf("the schema is incomplete after %s: %v", damage, err)
+			}
+		})
+	}
+}
+
+func readAll(t *testing.T, c *Client) clusterInfo {
+	s, err := newAdmin(c.session, c.cfg).readCluster(t.Context(), allTables...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func TestOpenDoesNotRestartTokens(t *testing.T) {
+	for _, table := range []string{OwnershipTable, ShardTable} {
+		onEmptyCluster(t, 1, func(t *testing.T, cluster *gocql.ClusterConfig) {
+			execute(t, openClient(t, cluster, developmentConfig()).Session(), "DROP TABLE app."+table)
+			c, err := Open(t.Context(), cluster, developmentConfig())
+			defer c.Close(t.Context())
+			if err == nil || !strings.Contains(err.Error(), "TokenFloor") {
+				t.Errorf("without %s: %v", table, err)
+			}
+		})
+	}
+}
+
+func TestOpenRefusesOtherSettings(t *testing.T) {
+	onEmptyCluster(t, 1, func(t *testing.T, cluster *gocql.ClusterConfig) {
+		cfg := developmentConfig()
+		openClient(t, cluster, cfg)
+		cfg.Buckets = 4
+		c, err := Open(t.Context(), cluster, cfg)
+		defer c.Close(t.Context())
+		if err == nil || !strings.Contains(err.Error(), "Buckets") {
+			t.Error(err)
+		}
+	})
+}
+
+// A field that the configurations share must be copied, or a fence could use another consistency level than its owner.
+func TestDerivedConfigs(t *testing.T) {
+	cfg := Config{
+		Keyspace: "app", Serial: gocql.LocalSerial, DataCenter: "east", AllowSingleReplica: true,
+		Hooks: ownership.Hooks{ownership.NewLogHook(nil)}, Timing: ownership.Timing{RequestTimeout: time.Second},
+	}
+	for _, derived := range []reflect.Value{reflect.ValueOf(cfg.FenceConfig("t")), reflect.ValueOf(cfg.JournalConfig("t"))} {
+		for field, got := range derived.Fields() {
+			want := reflect.ValueOf(cfg).FieldByName(field.Name)
+			if !want.IsValid() {
+				want = reflect.ValueOf(cfg.Timing).FieldByName(field.Name)
+			}
+			if want.IsValid() && (want.IsZero() || !reflect.DeepEqual(got.Interface(), want.Interface())) {
+				t.Errorf("%v.%s is %v, want %v", derived.Type(), field.Name, got, want)
+			}
+		}
+	}
+	if got := cfg.FenceConfig("other.t"); got.Keyspace != "other" || got.Table != "t" {
+		t.Errorf("other.t is the table %q in %q", got.Table, got.Keyspace)
+	}
+}
+
+func TestWorkCommitsWhileTheClientCloses(t *testing.T) {
+	onEmptyCluster(t, 3, func(t *testing.T, cluster *gocql.ClusterConfig) {
+		c := openClient(t, cluster, testConfig())
+		if err := c.ChangeSchema(t.Context(), shelfTable, AddColumns("app", "shelf")); err != nil {
+			t.Fatal(err)
+		}
+		f, err := c.Fence(t.Context(), "shelf")
+		if err != nil {
+			t.Fatal(err)
+		}
+		leading := make(chan struct{})
+		var verdict fence.Verdict
+		var all sync.WaitGroup
+		all.Go(func() {
+			_ = ownership.Run(t.Context(), c, "leader", func(ctx context.Context, tenure *ownership.Tenure) error {
+				w, err := f.TakeOver(ctx, tenure, "a")
+				close(leading)
+				if err != nil {
+					return err
+				}
+				<-ctx.Done()
+				impatient, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				_ = c.Close(impatient) // A second call that gives up must leave the session open.
+				verdict, err = w.Write(tenure.CommitContext(), CQL(`INSERT INTO app.shelf (id, k) VALUES (?, ?)`, "a", 1))
+				return err
+			})
+		})
+		<-leading
+		err = c.Close(t.Context())
+		all.Wait()
+		if err != nil || verdict != fence.Accepted || !c.Session().Closed() {
+			t.Errorf("Close returned %v, the last write was %v, and the session is closed: %t", err, verdict, c.Session().Closed())
+		}
+	})
+}

@@ -1,0 +1,85 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Client is an [Ownership] together with a [Fence] that has the default settings. For other settings, pass the
+// Ownership field to [NewFence]. A Client is safe for concurrent use.
+type Client struct {
+	*Ownership
+	fence       *Fence
+	closeCalled atomic.Bool
+}
+
+// Open does the work of [CreateClaimsTopic], [CreateSlotsTopic] if cfg.Slots is set, [New] and [NewFence], and returns
+// a Client that the caller must close. It needs the ACL Create only while a topic is missing. Many processes may call it
+// at once.
+func Open(ctx context.Context, cfg Config, opts ...kgo.Opt) (*Client, error) {
+	own, err := createAndOpen(ctx, cfg.withDefaults(), opts)
+	if err != nil {
+		return nil, fmt.Errorf("kafka.Open: %w", err)
+	}
+	fence, err := NewFence(ctx, own, FenceConfig{})
+	if err != nil {
+		return nil, fmt.Errorf("kafka.Open: %w", errors.Join(err, own.Close(context.WithoutCancel(ctx))))
+	}
+	return &Client{Ownership: own, fence: fence}, nil
+}
+
+func createAndOpen(ctx context.Context, cfg Config, opts []kgo.Opt) (*Ownership, error) {
+	err := withAdmin(ctx, cfg, cfg.validate(), opts, func(admin *kadm.Client) error {
+		return createMissingTopics(ctx, admin, cfg)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return retryNewTopics(ctx, cfg, func() (*Ownership, error) {
+		return open(ctx, cfg, grantCallbacks{}, opts...)
+	})
+}
+
+// CreateTopic creates a topic for the application's records unless it exists, and waits until its partitions have leaders.
+// The topic gets Config.Replicas, a majority of them as min.insync.replicas, and otherwise the brokers' defaults. An
+// existing topic is not changed.
+func (c *Client) CreateTopic(ctx context.Context, topic string, partitions int) error {
+	invalid := kclient.CheckTopicName("topic", topic)
+	if partitions < 1 || partitions > maxSlots {
+		invalid = errors.Join(invalid, ownership.Invalid("partitions", partitions, fmt.Sprintf("must be from 1 to %d", maxSlots), "use 1 for a single ordered log"))
+	}
+	return withAdmin(ctx, c.cfg, invalid, c.opts, func(admin *kadm.Client) error {
+		replicas, err := replicationFactor(ctx, admin, c.cfg)
+		if err != nil {
+			return err
+		}
+		_, err = createTopic(ctx, admin, topic, partitions, replicas, map[string]string{minInSync: strconv.Itoa(minInSyncFor(replicas))})
+		return err
+	})
+}
+
+// TakeOver is [Fence.TakeOver]: it fences the resource's earlier owners and returns a Writer.
+func (c *Client) TakeOver(ctx context.Context, t *ownership.Tenure) (*Writer, error) {
+	return c.fence.TakeOver(ctx, t)
+}
+
+// Close closes the Ownership, which waits for its work to end, and then the Fence.
+func (c *Client) Close(ctx context.Context) error {
+	if c == nil {
+		return nil // Open failed.
+	}
+	// A second call can return while the work still commits, so only the first closes the Fence.
+	if ctx != nil && !c.closeCalled.Swap(true) {
+		defer c.fence.Close()
+	}
+	return c.Ownership.Close(ctx)
+}
