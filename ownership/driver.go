@@ -55,7 +55,7 @@ func NewDriver(cfg DriverConfig) *Driver {
 func (d *Driver) Tenure() *Tenure { return d.t }
 
 // Now reads the tenure's clock. Instants for [Driver.Confirm] come from here,
-// taken before the request that proves ownership is sent.
+// taken before the request that confirms ownership is sent.
 func (d *Driver) Now() time.Time { return d.t.clock.Now() }
 
 // Confirm reports that the backend has confirmed uninterrupted ownership. safe is the new safe deadline, and end

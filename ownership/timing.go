@@ -13,9 +13,9 @@ import (
 //
 //	3 · RenewEvery + RequestTimeout ≤ TTL − Granularity − Skew − Margin
 //
-// The shortest TTL is Granularity + [MinTTL], which is 2 s on Cassandra. The defaults shrink with the TTL. Below
-// Granularity + 7 s, RequestTimeout can fall under 2 s, and a slow server or four lost responses in a row can end
-// a session. Use such a TTL only if failover must be that fast.
+// The shortest TTL is Granularity + [MinTTL]. Cassandra needs whole seconds, so there it is 2 s. The defaults shrink
+// with the TTL. Below Granularity + 7 s, RequestTimeout can fall under 2 s, and a slow server or four lost responses
+// in a row can end a session. Use such a TTL only if failover must be that fast.
 type Timing struct {
 	// TTL is how long the backend keeps a session after its last renewal. Default 15 s, at most [MaxTTL].
 	//

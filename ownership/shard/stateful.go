@@ -30,7 +30,7 @@ type Lifecycle[S any] struct {
 
 // ErrReload makes [Stateful.Do] discard the shard's state and load it again. Wrap it in a request's error when the state
 // may differ from the stored data, as after a write with an unknown outcome. If that happens five times in a row, each
-// within 5 s of the last, the shard counts as failing and moves.
+// within 5 s of the last and over at least 3 s in all, the shard counts as failing and moves.
 var ErrReload = errors.New("the shard's state must be loaded again")
 
 // errRequestPanicked does not match ErrReload, so it is not counted as a failure of the shard. Otherwise a client could move

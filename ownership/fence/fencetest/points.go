@@ -161,7 +161,7 @@ func testRace(e *env) {
 					}
 				}
 				once.Do(func() { close(enough) })
-				e.Errorf("the owner of token %d made no progress in time", w.token)
+				e.Errorf("the owner of token %d timed out before enough of its writes were accepted, or one was refused", w.token)
 			})
 		}
 		<-enough
