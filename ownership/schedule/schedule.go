@@ -73,7 +73,7 @@ func backendOf(own ownership.Ownership) (jobstore.Backend, error) {
 	}
 	if backend.Store == nil {
 		return backend, ownership.Invalid("own", fmt.Sprintf("a %T", own), "must be able to store jobs",
-			"pass the result of a successful cassandra.New, kafka.New or memory.New, without a wrapper")
+			"pass the result of a successful Open or New of package cassandra, kafka or memory, without a wrapper")
 	}
 	return backend, nil
 }
