@@ -76,8 +76,8 @@ func TestClientVariablesAreUnset(t *testing.T) {
 func TestSuitesIgnoreTheServersOfTheCommand(t *testing.T) {
 	FullOnly(t)
 	for name, args := range map[string]string{
-		"benchmarks": "../../kafka -run ^$ -bench FencedWrite -benchtime 1x",
-		"programs":   "../../cmd/... ../../examples/...",
+		"benchmarks": "-C ../.. ./kafka -run ^$ -bench FencedWrite -benchtime 1x",
+		"programs":   "-C ../.. ./cmd/... ./examples/...",
 		"kafka":      "../kafka -run TestBadInput$",
 		"cassandra":  "../cassandra -run TestConnectErrors$",
 		"sql":        "../sqlfence -run TestContract$",
@@ -86,7 +86,7 @@ func TestSuitesIgnoreTheServersOfTheCommand(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			exportUserServers(t)
 			t.Setenv("TENURE_SIZE", "")
-			cmd := exec.CommandContext(t.Context(), "go", append([]string{"test", "-count=1"}, strings.Fields(args)...)...)
+			cmd := exec.CommandContext(t.Context(), "go", strings.Fields("test "+args+" -count=1")...)
 			out, err := cmd.CombinedOutput()
 			if err != nil || strings.Contains(string(out), "no tests to run") {
 				t.Errorf("go test %s: %v\n%s", args, err, out)
