@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"slices"
 
@@ -27,11 +28,18 @@ type identity struct {
 
 const identityMarker = "\x00tenure/1"
 
+// withIdentity replaces the user data of a subscription with the member's generation and its identity.
+//
+// A Java leader before 3.4 reads the generation from the first four bytes of the user data, where kgo puts a count of
+// topics. It ignores the owned partitions of a member with an old generation, and reassigns them without waiting for
+// a revoke. Other leaders read the subscription's own fields, except that kgo needs a generation of at least 0 there.
 func withIdentity(subscription []byte, id identity) []byte {
 	meta := kmsg.NewConsumerMemberMetadata()
 	_ = meta.ReadFrom(subscription) // kgo has just encoded it.
 	text, _ := json.Marshal(id)
-	meta.UserData = slices.Concat(meta.UserData, []byte(identityMarker), text)
+	meta.Generation = max(meta.Generation, 0)
+	generation := binary.BigEndian.AppendUint32(nil, uint32(meta.Generation))
+	meta.UserData = slices.Concat(generation, []byte(identityMarker), text)
 	return meta.AppendTo(nil)
 }
 

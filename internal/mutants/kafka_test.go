@@ -131,4 +131,5 @@ var kafkaMutants = []mutant{
 		"ReadOnly: true", "ReadOnly: false",
 	}, "TestObserver$", ""},
 	{"a shard's work runs twice in one member", "kafka/reconcile.go", []string{" && o.canStart(s) {", " {"}, "TestShardRunsOnceAtATime", ""},
+	{"an older Java leader reads a wrong generation from the subscription", "kafka/group_identity.go", []string{"slices.Concat(generation, ", "slices.Concat(meta.UserData, generation, "}, "TestUserDataBeginsWithTheGeneration", ""},
 }
