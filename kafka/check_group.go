@@ -45,9 +45,18 @@ func (r *Report) inspectGroup(ctx context.Context, cfg Config, opts []kgo.Opt) e
 	}
 	for _, member := range group.foreignMembers(&cfg) {
 		r.add(Warning, member, "in group "+cfg.Group, "must use Tenure, or its partitions get no tenure",
-			"stop it or give it another group, unless it runs Tenure's first release")
+			foreignMemberRemedy(&cfg)+", unless it runs Tenure's first release")
 	}
 	return context.Cause(ctx)
+}
+
+// foreignMemberRemedy says what to do about a member that does not use Tenure. In another group, a consumer that is
+// being replaced would process every record a second time.
+func foreignMemberRemedy(cfg *Config) string {
+	if cfg.Slots > 0 {
+		return "stop it or give it another group"
+	}
+	return "this is expected while Workers replace the group's consumers; otherwise stop it"
 }
 
 // foreignMembers names the members of a stable classic group that have no known owner.

@@ -34,7 +34,7 @@ func TestGroupRefusesMember(t *testing.T) {
 		_, waited := n.Acquire(ctx, "work/0")
 		_, tried := n.TryAcquire(w.ctx(), "work/0")
 		for name, err := range map[string]error{"Acquire": waited, "TryAcquire": tried} {
-			if !errors.Is(err, ErrNotAssigned) || !errors.Is(err, kerr.InconsistentGroupProtocol) || !strings.Contains(err.Error(), "use another assignor") {
+			if !errors.Is(err, ErrNotAssigned) || !errors.Is(err, kerr.InconsistentGroupProtocol) || !strings.Contains(err.Error(), "also offer cooperative-sticky") {
 				t.Errorf("%s: %v", name, err)
 			}
 		}

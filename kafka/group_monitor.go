@@ -72,7 +72,7 @@ func (m *groupMonitor) check(ctx context.Context) (again bool) {
 	}
 	for _, member := range group.foreignMembers(&o.cfg) {
 		o.reportTrouble(ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: 1, Err: fmt.Errorf(
-			"%s does not use Tenure, or is an idle older release; its partitions get no tenure, so stop it or give it another group", member)})
+			"%s does not use Tenure, or is an idle older release, so its partitions are not fenced; %s", member, foreignMemberRemedy(&o.cfg))})
 	}
 	return refused || group.converted || txnclient.Classify(err) == txnclient.Transient
 }

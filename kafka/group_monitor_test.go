@@ -24,6 +24,9 @@ func TestForeignConsumerIsReported(t *testing.T) {
 		}
 		defer cl.Close()
 		w.until("the consumer is reported", func() bool { return a.heard(`member "plain-`) > 0 })
+		if a.heard("expected while Workers replace") == 0 || a.heard("another group") > 0 {
+			t.Error("the report does not allow for a roll-out")
+		}
 		r, err := Inspect(w.ctx(), w.cfg, w.opts(w.dial)...)
 		if err != nil || len(r.Findings) != 1 || !strings.Contains(r.String(), `warning: member "plain-`) {
 			t.Errorf("Inspect: %v, %v", r, err)

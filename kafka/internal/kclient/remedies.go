@@ -26,7 +26,8 @@ func WithRemedy(err error) error {
 	case errors.Is(err, kerr.GroupAuthorizationFailed):
 		return fmt.Errorf("%w; grant the ACL Read on the group", err)
 	case errors.Is(err, kerr.InconsistentGroupProtocol):
-		return fmt.Errorf("%w; stop the group's other consumers, which use another assignor", err)
+		return fmt.Errorf("%w; the group's other consumers use another assignor: let them also offer cooperative-sticky "+
+			"(partition.assignment.strategy in Java), or stop them", err)
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		return fmt.Errorf("%w; check user and password", err)
 	case errors.Is(err, kerr.UnsupportedVersion):
