@@ -100,7 +100,7 @@ func TestForeignValuesAreRefused(t *testing.T) {
 		{setOf(userType("A")), []foreignUDT{{"secret"}}}, {userType("a", "b"), bindWithGocqlx(gocqlxUDT{B: secret})},
 	} {
 		_, err := Encode(c.t, c.v)
-		if !errors.Is(err, ErrStatementText) || !strings.Contains(err.Error(), "another Cassandra driver") || strings.Contains(err.Error(), "secret") {
+		if !errors.Is(err, ErrStatementText) || !strings.Contains(err.Error(), "cassandra/gocqlv2") || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%T as %v: %v", c.v, c.t, err)
 		}
 	}

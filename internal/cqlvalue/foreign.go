@@ -18,7 +18,8 @@ func checkDriver(v reflect.Value) error {
 		return nil
 	}
 	return ownership.Invalid("Go type "+v.Type().String(), "written for another Cassandra driver",
-		"must use the types and marshaling interfaces of github.com/gocql/gocql", "convert the value, or implement that package's Marshaler")
+		"must use the types and marshaling interfaces of github.com/gocql/gocql",
+		"for driver v2, bind it with CQL or Value of the module cassandra/gocqlv2; otherwise convert the value")
 }
 
 // encoder says which code is meant to encode a Go type.

@@ -48,6 +48,9 @@ func identity(v reflect.Value, depth int) string {
 	if !v.IsValid() || depth > maxDepth {
 		return "null"
 	}
+	if a, ok := asAdapted(v); ok {
+		return identity(reflect.ValueOf(a.UnwrapCQL()), depth)
+	}
 	var parts []string
 	switch kind := v.Kind(); {
 	case kind == reflect.Pointer || kind == reflect.Interface:
@@ -128,7 +131,7 @@ func comparePart(v any, types []gocql.TypeInfo) (c Comparable) {
 		encodings = append(encodings, t.ID.String()+" "+string(t.Sorted(encoded)))
 	}
 	if len(encodings) == 0 {
-		return Comparable{Exact: Identity(v), Loose: guessLoose(reflect.ValueOf(v), 0)}
+		return Comparable{Exact: Identity(v), Loose: guessLoose(reflect.ValueOf(v), nil, 0)}
 	}
 	slices.Sort(encodings)
 	c.Exact = joinTexts("", slices.Compact(encodings)...)
@@ -176,14 +179,20 @@ func looseAs(v any, ids ...gocql.Type) (text string, ok bool) {
 	return "", false
 }
 
-// guessLoose is [Type.loose] for a value whose column type is unknown.
-func guessLoose(v reflect.Value, depth int) string {
+// guessLoose is [Type.loose] for a value whose column type is unknown. outer is the adapted value that v is a part of, or nil.
+func guessLoose(v reflect.Value, outer adapted, depth int) string {
 	if !v.IsValid() || !v.CanInterface() || depth > maxDepth {
 		return identity(v, depth)
+	}
+	if a, ok := asAdapted(v); ok {
+		return guessLoose(reflect.ValueOf(a.UnwrapCQL()), a, depth)
 	}
 	value := v.Interface()
 	if ip, ok := value.(net.IP); ok {
 		value = ip.String()
+	}
+	if outer != nil {
+		value = outer.WrapCQL(value)
 	}
 	if text, ok := looseAs(value, gocql.TypeBlob, gocql.TypeUUID, gocql.TypeVarint, gocql.TypeDecimal, gocql.TypeDate); ok {
 		return text
@@ -191,16 +200,16 @@ func guessLoose(v reflect.Value, depth int) string {
 	var parts []string
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
-		return guessLoose(v.Elem(), depth+1)
+		return guessLoose(v.Elem(), outer, depth+1)
 	case reflect.Struct:
 		for i := range v.NumField() {
-			parts = append(parts, guessLoose(v.Field(i), depth+1))
+			parts = append(parts, guessLoose(v.Field(i), outer, depth+1))
 		}
 	case reflect.Slice, reflect.Array, reflect.Map:
 		for key, element := range v.Seq2() {
-			text := guessLoose(element, depth+1)
+			text := guessLoose(element, outer, depth+1)
 			if v.Kind() == reflect.Map {
-				text += guessLoose(key, depth+1)
+				text += guessLoose(key, outer, depth+1)
 			}
 			parts = append(parts, text)
 		}

@@ -79,7 +79,7 @@ func (s *Statement) parsesString(marker int, arg any) bool {
 	}
 	kind := s.Target.Columns[s.markers[marker].Name].Kind
 	droppable := kind == "regular" || kind == "static"
-	return droppable && reflect.Indirect(reflect.ValueOf(arg)).Kind() == reflect.String
+	return droppable && reflect.Indirect(reflect.ValueOf(cqlvalue.Unwrap(arg))).Kind() == reflect.String
 }
 
 // checkCount blames the data for a wrong number of values only if the program has passed the right number before.
