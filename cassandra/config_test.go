@@ -110,9 +110,11 @@ func TestOthersRefuseBadInput(t *testing.T) {
 	}
 	_, err = NewFence(t.Context(), nil, FenceConfig{Keyspace: "k", Table: "a.b", RequestTimeout: time.Nanosecond})
 	wantFaults(t, err, "session", "Table", "RequestTimeout")
-	for _, ours := range []string{SessionTable, OwnershipTable, MetaTable} {
+	for _, ours := range []string{SessionTable, OwnershipTable, MetaTable, ShardTable, HintTable, JobTable} {
 		_, err = NewFence(t.Context(), &gocql.Session{}, FenceConfig{Keyspace: "k", Table: ours})
 		wantFaults(t, err, `Table is "`+ours+`": it must be an application table; this package manages that table`)
+		_, err = parseJournalTargets("k", []string{ours})
+		wantFaults(t, err, "it must name one of the application's tables")
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -97,8 +98,7 @@ func (c FenceConfig) validate(session *gocql.Session) error {
 	if !keyspaceName.MatchString(c.Table) {
 		errs = append(errs, ownership.Invalid("Table", fmt.Sprintf("%.60q", c.Table), "must be 1 to 48 letters, digits and underscores", "name the table to fence"))
 	}
-	switch c.Table {
-	case SessionTable, OwnershipTable, MetaTable:
+	if slices.Contains(allTables, c.Table) {
 		errs = append(errs, ownership.Invalid("Table", fmt.Sprintf("%q", c.Table), "must be an application table", "this package manages that table"))
 	}
 	if c.RequestTimeout < time.Millisecond || c.RequestTimeout > ownership.MaxTTL {
