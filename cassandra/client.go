@@ -119,7 +119,12 @@ func (c *Client) Journal(ctx context.Context, tables ...string) (*Journal, error
 	if err := c.createJournalTable(ctx); err != nil {
 		return nil, fmt.Errorf("creating the journal's table: %w", err)
 	}
-	return NewJournal(ctx, c.session, c.cfg.JournalConfig(tables...))
+	var journal *Journal
+	err := retryNewTable(ctx, func(ctx context.Context) (err error) {
+		journal, err = NewJournal(ctx, c.session, c.cfg.JournalConfig(tables...))
+		return err
+	})
+	return journal, err
 }
 
 func (c *Client) createJournalTable(ctx context.Context) error {

@@ -36,6 +36,7 @@ var groups = []struct {
 	{"The queue mode on Kafka", "kafka", queueMutants},
 	{"Transactions under a tenure, and the worker", "kafka", kafkaFenceMutants},
 	{"Kafka into Cassandra, exactly once", "sink", sinkMutants},
+	{"Open and its clients", "", clientMutants},
 	{"Observers, revocation and the command", "", operationsMutants},
 	{"Shard sets", "ownership/shard", shardMutants},
 	{"HTTP requests for shards", "", shardHTTPMutants},
