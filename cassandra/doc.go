@@ -2,12 +2,15 @@
 // the tables that owners write to. Both use lightweight transactions.
 //
 // It supports Cassandra 4.1 and 5.0, and 4.0 with the change noted at [AddColumns]. Use three or more replicas, NTP and
-// preferably paxos_variant v2. [Check] verifies all of these.
+// preferably paxos_variant v2. [Check] verifies all of these. ScyllaDB is refused.
 //
 // # Ownership
 //
-// Open a session with [Connect] or [Configure], which install a host policy that avoids Paxos contention and frozen
-// nodes. [CreateSchema] creates the tables, and [New] returns an [ownership.Ownership] on them.
+// [Open] connects, creates the missing tables and returns a [Client]. The client is an [ownership.Ownership], and provides
+// fences and journals with the settings of the same [Config].
+//
+// The steps are also available separately. [Connect] or [Configure] install a host policy that avoids Paxos contention and
+// frozen nodes. [CreateSchema] creates the tables, and [New] returns an ownership on them.
 //
 // Each process renews one row, however many resources it holds. A claim increments a counter atomically with the
 // grant, so tokens strictly increase. Never edit or truncate these tables. If tokens are lost, fences reject the new
@@ -16,11 +19,16 @@
 // Leases expire by the servers' clocks, so Timing.Skew must bound the difference between any two of them. Beyond that
 // bound, only the fence protects the data.
 //
-// # Fenced writes
+// # Fenced writes to unchanged tables
 //
-// A [Fence] stores the highest token of each partition in static columns. A new owner calls [Fence.TakeOver], reads
-// with [Writer.Query], and writes with [Writer.Write]. A late write by the previous owner fails with a
-// [fence.StaleError]. [Writer.Do] also deduplicates by an operation id.
+// A [Journal] commits each write to a fenced log, and then applies it. The tables need no extra columns, and one write can
+// change several partitions and tables atomically. It refuses conditions, counter tables and the elements of non-frozen lists.
+//
+// # Fenced writes to one partition
+//
+// A [Fence] needs only one request for each write, and accepts conditions. It stores the highest token of each partition in
+// static columns. A new owner calls [Fence.TakeOver], reads with [Writer.Query], and writes with [Writer.Write]. A late write
+// by the previous owner fails with a [fence.StaleError]. [Writer.Do] also deduplicates by an operation id.
 //
 // Never write to a fenced table directly, truncate it or delete a partition. A default TTL is safe, but the server
 // scans to a partition's first live row on every write, so tombstones there slow writes and finally cause

@@ -53,7 +53,7 @@ func (w *Writer) handleFailedConditions(p *sentBatch, found operationStates) {
 // staleError reports a higher token. applied says whether an earlier delivery of the operation was applied.
 func (w *Writer) staleError(current ownership.Token, applied ownership.Outcome) error {
 	return &fence.StaleError{Resource: w.location, Token: w.stamp.Token, Current: current, Applied: applied,
-		// The authority grants no higher token while this tenure is held.
+		// The backend grants no higher token while this tenure is held.
 		Ahead: w.tenure != nil && w.tenure.Ensure(0) == nil}
 }
 

@@ -56,7 +56,7 @@ func TestLinks(t *testing.T) {
 // imports lists the packages that the manual's code may use. A leading slash stands for this module.
 const imports = `context errors fmt iter log os strconv strings time crypto/tls database/sql encoding/json log/slog net/http sync/atomic /ownership/shard/shardhttp
 	github.com/gocql/gocql github.com/twmb/franz-go/pkg/kgo github.com/twmb/franz-go/pkg/sasl/scram
-	/cassandra /kafka /sink /sqlfence /sqlfence/sqlsink /ownership /ownership/fence /ownership/memory /ownership/shard
+	/cassandra /cassandra/gocqlv2 /kafka /sink /sqlfence /sqlfence/sqlsink /ownership /ownership/fence /ownership/memory /ownership/shard
 	/ownership/schedule github.com/robfig/cron/v3 io /s3fence github.com/aws/aws-sdk-go-v2/service/s3
 	/ownership/health /ownership/metrics go.opentelemetry.io/otel/metric`
 
@@ -79,6 +79,10 @@ func TestCodeCompiles(t *testing.T) {
 				continue
 			}
 			module = "../s3fence"
+		}
+		if strings.Contains(code, "gocqlv2.") {
+			module = "../cassandra/gocqlv2"
+			header += "import v2 \"github.com/apache/cassandra-gocql-driver/v2\"\n"
 		}
 		for pkg := range strings.FieldsSeq(imports) {
 			if pkg[0] == '/' {

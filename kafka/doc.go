@@ -2,10 +2,9 @@
 // Kafka 2.8 or later. Group membership shows which processes are alive, and a log of claims provides the tokens.
 //
 //	cfg := kafka.Config{Group: "scheduler", Owner: "web-1"}
-//	err := kafka.CreateClaimsTopic(ctx, cfg, seeds)
-//	own, err := kafka.New(ctx, cfg, seeds)
-//	defer own.Close(context.WithoutCancel(ctx))
-//	err = ownership.Run(ctx, own, "leader", lead)
+//	client, err := kafka.Open(ctx, cfg, seeds)
+//	defer client.Close(context.WithoutCancel(ctx))
+//	err = ownership.Run(ctx, client, "leader", lead)
 //
 // [Worker] consumes each owned partition under its tenure. [Fence] writes to Kafka so that a former
 // owner's writes are refused. [Inspect] checks a cluster. The guide is docs/kafka.md in the repository.

@@ -1,0 +1,2 @@
+// Package quickstart runs the first examples of the README and the guides on one empty node or broker.
+package quickstart

@@ -1,0 +1,89 @@
+package quickstart
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/gocql/gocql"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+func lead(ctx context.Context, cluster *gocql.ClusterConfig, hostname string, singleNode bool) error {
+	cfg := cassandra.Config{Keyspace: "app", Owner: hostname, AllowSingleReplica: singleNode}
+	cfg.Hooks = ownership.Hooks{ownership.NewLogHook(nil)}
+	db, err := cassandra.Open(ctx, cluster, cfg)
+	if err != nil {
+		return err
+	}
+	defer db.Close(context.WithoutCancel(ctx))
+	if err := db.ChangeSchema(ctx, `CREATE TABLE IF NOT EXISTS app.reports (name text PRIMARY KEY, author text)`); err != nil {
+		return err
+	}
+	journal, err := db.Journal(ctx, "reports")
+	if err != nil {
+		return err
+	}
+	return ownership.Run(ctx, db, "leader", func(ctx context.Context, t *ownership.Tenure) error {
+		w, err := journal.TakeOver(ctx, t, t.Resource()) // From here on, the writes of earlier leaders are refused.
+		if err != nil {
+			return err
+		}
+		_, err = w.Write(ctx, cassandra.CQL(`UPDATE reports SET author = ? WHERE name = ?`, hostname, "daily"))
+		return err // To remain the leader, keep working until ctx ends.
+	})
+}
+
+func createLedger(ctx context.Context, db *cassandra.Client) (*cassandra.Fence, error) {
+	const table = `CREATE TABLE IF NOT EXISTS app.ledger (shard text, account text, balance bigint, PRIMARY KEY (shard, account))`
+	if err := db.ChangeSchema(ctx, table, cassandra.AddColumns("app", "ledger")); err != nil {
+		return nil, err
+	}
+	return db.Fence(ctx, "ledger")
+}
+
+func deposit(ctx context.Context, ledger *cassandra.Fence, t *ownership.Tenure, account string, amount int64) error {
+	shard := t.Resource()
+	w, err := ledger.TakeOver(ctx, t, shard) // The last argument is the partition key.
+	if err != nil {
+		return err
+	}
+	var balance int64
+	err = w.Query(ctx, `SELECT balance FROM app.ledger WHERE shard = ? AND account = ?`, shard, account).Scan(&balance)
+	if err != nil && !errors.Is(err, gocql.ErrNotFound) {
+		return err
+	}
+	_, err = w.Write(ctx, cassandra.CQL(`UPDATE app.ledger SET balance = ? WHERE shard = ? AND account = ?`, balance+amount, shard, account))
+	return err
+}
+
+func ledgerWithOperationIDs(ctx context.Context, session *gocql.Session, cfg cassandra.Config) (*cassandra.Fence, error) {
+	settings := cfg.FenceConfig("ledger")
+	settings.Retention = 24 * time.Hour
+	return cassandra.NewFence(ctx, session, settings)
+}
+
+func publish(ctx context.Context, seeds kgo.Opt, hostname string, singleBroker bool) error {
+	cfg := kafka.Config{Group: "reporter", Owner: hostname, AllowSingleReplica: singleBroker}
+	cfg.Hooks = ownership.Hooks{ownership.NewLogHook(nil)} // Without this hook, retried errors are not logged.
+	client, err := kafka.Open(ctx, cfg, seeds)
+	if err != nil {
+		return err
+	}
+	defer client.Close(context.WithoutCancel(ctx))
+	if err := client.CreateTopic(ctx, "reports", 1); err != nil {
+		return err
+	}
+	return ownership.Run(ctx, client, "leader", func(ctx context.Context, t *ownership.Tenure) error {
+		w, err := client.TakeOver(ctx, t) // From here on, the writes of earlier leaders are refused.
+		if err != nil {
+			return err
+		}
+		_, err = w.Write(ctx, &kgo.Record{Topic: "reports", Value: []byte(hostname)})
+		return err // To remain the leader, keep working until ctx ends.
+	})
+}

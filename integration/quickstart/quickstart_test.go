@@ -1,0 +1,151 @@
+package quickstart
+
+import (
+	"context"
+	"errors"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/gocql/gocql"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+func TestMain(m *testing.M) { os.Exit(cluster.Run(m)) }
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestTheManualShowsTheseExamples(t *testing.T) {
+	pages := map[string]string{
+		"lead":                   "README.md",
+		"createLedger":           "docs/cassandra.md",
+		"deposit":                "docs/cassandra.md",
+		"ledgerWithOperationIDs": "docs/cassandra.md",
+		"publish":                "docs/kafka.md",
+	}
+	source, err := os.ReadFile("examples_test.go")
+	must(t, err)
+	for name, page := range pages {
+		function := regexp.MustCompile(`(?ms)^func ` + name + `\(.*?^}\n`).FindString(string(source))
+		text, err := os.ReadFile("../../" + page)
+		must(t, err)
+		if function == "" || !strings.Contains(string(text), function) {
+			t.Errorf("%s does not show %s:\n%s", page, name, function)
+		}
+		if lines := strings.Count(function, "\n"); lines > 25 {
+			t.Errorf("%s has %d lines, want at most 25", name, lines)
+		}
+	}
+}
+
+// startReplicas runs an example without its setting for one server, which must be refused, and then as three replicas that
+// start together.
+func startReplicas(t *testing.T, servers *cluster.Cluster, example func(ctx context.Context, hostname string, single bool) error) []string {
+	if !servers.CanFault() {
+		t.Skip("not applicable: the examples use fixed names, so they do not run on existing servers")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	if err := example(ctx, "a", false); !errors.Is(err, ownership.ErrInvalid) || !strings.Contains(err.Error(), "AllowSingleReplica") {
+		t.Fatalf("without the setting: %v; want an error that names it", err)
+	}
+	hostnames := []string{"a", "b", "c"}
+	var replicas sync.WaitGroup
+	for _, hostname := range hostnames {
+		replicas.Go(func() {
+			if err := example(ctx, hostname, true); err != nil {
+				t.Errorf("replica %s: %v", hostname, err)
+			}
+		})
+	}
+	replicas.Wait()
+	return hostnames
+}
+
+func TestCassandra(t *testing.T) {
+	t.Parallel()
+	node := cluster.Cassandra{Nodes: 1}.ForTest(t)
+	hostnames := startReplicas(t, node, func(ctx context.Context, hostname string, single bool) error {
+		return lead(ctx, gocql.NewCluster(node.Addresses()...), hostname, single)
+	})
+	ctx := t.Context()
+	cfg := cassandra.Config{Keyspace: "app", Owner: "reader", AllowSingleReplica: true}
+	db, err := cassandra.Open(ctx, gocql.NewCluster(node.Addresses()...), cfg)
+	must(t, err)
+	defer db.Close(ctx)
+	var author string
+	must(t, db.Session().Query(`SELECT author FROM app.reports WHERE name = 'daily'`).Scan(&author))
+	if !slices.Contains(hostnames, author) {
+		t.Errorf("the author is %q", author)
+	}
+
+	quick, cancel := context.WithTimeout(ctx, 15*time.Second) // The wait for a new table is longer.
+	defer cancel()
+	if _, err := db.Journal(quick, "misspelt"); !errors.Is(err, ownership.ErrInvalid) || quick.Err() != nil {
+		t.Errorf("a missing table: %v, %v", err, quick.Err())
+	}
+	journal, err := db.Journal(ctx, "reports")
+	must(t, err)
+	_, err = journal.TakeOverAs(ctx, fence.Stamp{Resource: "leader", Token: 1}, "leader")
+	if _, stale := errors.AsType[*fence.StaleError](err); !stale {
+		t.Errorf("the first leader took over again: %v", err)
+	}
+	testLedger(t, db, cfg)
+	must(t, db.ChangeSchema(ctx, "DROP KEYSPACE app"))
+}
+
+func testLedger(t *testing.T, db *cassandra.Client, cfg cassandra.Config) {
+	ctx := t.Context()
+	for range 2 {
+		ledger, err := createLedger(ctx, db)
+		must(t, err)
+		must(t, ownership.Run(ctx, db, "shard-7", func(ctx context.Context, tenure *ownership.Tenure) error {
+			return deposit(ctx, ledger, tenure, "alice", 50)
+		}))
+	}
+	var balance int64
+	must(t, db.Session().Query(`SELECT balance FROM app.ledger WHERE shard = 'shard-7' AND account = 'alice'`).Scan(&balance))
+	if balance != 100 {
+		t.Errorf("the balance is %d, want 100", balance)
+	}
+	must(t, db.ChangeSchema(ctx, cassandra.AddOperationColumns("app", "ledger")))
+	_, err := ledgerWithOperationIDs(ctx, db.Session(), cfg)
+	must(t, err)
+}
+
+func TestKafka(t *testing.T) {
+	t.Parallel()
+	broker := cluster.Kafka{Brokers: 1}.ForTest(t)
+	seeds := kgo.SeedBrokers(broker.Addresses()...)
+	hostnames := startReplicas(t, broker, func(ctx context.Context, hostname string, single bool) error {
+		return publish(ctx, seeds, hostname, single)
+	})
+	consumer, err := kgo.NewClient(seeds, kgo.ConsumeTopics("reports"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	must(t, err)
+	defer consumer.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var authors []string
+	for len(authors) < len(hostnames) {
+		fetches := consumer.PollFetches(ctx)
+		must(t, fetches.Err())
+		fetches.EachRecord(func(r *kgo.Record) { authors = append(authors, string(r.Value)) })
+	}
+	if slices.Sort(authors); !slices.Equal(authors, hostnames) {
+		t.Errorf("the reports are by %v, want %v", authors, hostnames)
+	}
+}
