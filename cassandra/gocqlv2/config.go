@@ -12,8 +12,9 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// ClusterConfig converts a configuration of driver v2 for cassandra.Connect. It does not change cluster, which the service can
-// use for its own session before or afterwards. The result contains a host policy, so use it for one session only.
+// ClusterConfig converts a configuration of driver v2 for cassandra.Open or cassandra.Connect. It does not change cluster, which the
+// service can use for its own session before or afterwards. The result contains a host policy, so use it for one
+// session only.
 //
 // The error matches [ownership.ErrInvalid], and names every setting that cannot be converted. That includes a non-zero field
 // that a later driver has added. Clear such a setting in a copy of cluster, and set its counterpart in the result if needed.

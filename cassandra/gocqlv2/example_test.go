@@ -32,8 +32,8 @@ func Example() {
 	}
 	// Output:
 	// the account is new
-	// entry 1 is due in 1 months
-	// entry 2 is due in 2 months
+	// entry 1 is due in month 1
+	// entry 2 is due in month 2
 }
 
 func run(ctx context.Context, cluster *v2.ClusterConfig) error {
@@ -42,33 +42,24 @@ func run(ctx context.Context, cluster *v2.ClusterConfig) error {
 		return err
 	}
 	cfg := cassandra.Config{Keyspace: "app", Owner: "worker-1", Replication: map[string]int{"datacenter1": 3}}
-	session, err := cassandra.Connect(ctx, converted, cfg)
+	client, err := cassandra.Open(ctx, converted, cfg)
 	if err != nil {
 		return err
 	}
-	defer session.Close()
+	defer client.Close(ctx)
 
-	// Once, at deployment.
-	err = errors.Join(
-		cassandra.CreateSchema(ctx, session, cfg),
-		session.Query("CREATE TABLE app.ledger (account uuid, entry int, due duration, PRIMARY KEY (account, entry))").Exec(),
-		session.Query(cassandra.AddColumns("app", "ledger")).Exec(),
-	)
+	err = client.ChangeSchema(ctx,
+		"CREATE TABLE IF NOT EXISTS app.ledger (account uuid, entry int, due duration, PRIMARY KEY (account, entry))",
+		cassandra.AddColumns("app", "ledger"))
 	if err != nil {
 		return err
 	}
-
-	ledger, err := cassandra.NewFence(ctx, session, cassandra.FenceConfig{Keyspace: "app", Table: "ledger"})
+	ledger, err := client.Fence(ctx, "ledger")
 	if err != nil {
 		return err
 	}
-	owner, err := cassandra.New(ctx, session, cfg)
-	if err != nil {
-		return err
-	}
-	defer owner.Close(ctx)
 	account := v2.MustRandomUUID()
-	t, err := owner.Acquire(ctx, account.String())
+	t, err := client.Acquire(ctx, account.String())
 	if err != nil {
 		return err
 	}
@@ -101,7 +92,7 @@ func book(ctx context.Context, ledger *cassandra.Fence, t *ownership.Tenure, acc
 
 	rows := w.Query(ctx, entries, gocqlv2.Values(account, 0)...).Iter()
 	for dest := gocqlv2.Into(&entry, &due); rows.Scan(dest...); {
-		fmt.Printf("entry %d is due in %d months\n", entry, due.Months)
+		fmt.Printf("entry %d is due in month %d\n", entry, due.Months)
 	}
 	return gocqlv2.Error(rows.Close())
 }

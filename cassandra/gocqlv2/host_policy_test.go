@@ -79,7 +79,7 @@ func TestQueriesStayInTheDataCenter(t *testing.T) {
 			const query = "SELECT rack FROM system.local"
 			var coordinators sync.Map
 			fake.Observe(func(r cqlfake.Request) {
-				if len(r.Statements) == 1 && r.Statements[0].Text == query {
+				if r.Kind == cqlfake.KindExecute && r.Statements[0].Text == query {
 					coordinators.Store(r.Node.DataCenter(), true)
 				}
 			})
