@@ -43,6 +43,7 @@ var groups = []struct {
 	{"The SQL fence", "integration/sqlfence", sqlMutants},
 	{"Scheduled jobs", "ownership/schedule", jobMutants},
 	{"The fence for object stores", "integration/s3fence", s3Mutants},
+	{"Services on driver v2", "cassandra/gocqlv2", driverV2Mutants},
 }
 
 const root = "../.."
