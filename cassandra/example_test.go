@@ -19,24 +19,19 @@ import (
 // app.shard, whose primary key is (id, item).
 func Example() {
 	ctx := context.Background()
-	cfg := cassandra.Config{Keyspace: "ownership", Owner: "worker-1"}
+	cfg := cassandra.Config{Keyspace: "app", Owner: "worker-1"}
 
-	session, err := cassandra.Connect(ctx, gocql.NewCluster("10.0.0.1", "10.0.0.2"), cfg)
+	db, err := cassandra.Open(ctx, gocql.NewCluster("10.0.0.1", "10.0.0.2"), cfg)
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer session.Close()
-	own, err := cassandra.New(ctx, session, cfg)
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer own.Close(context.WithoutCancel(ctx)) // bounded by Timing.Drain
-	shards, err := cassandra.NewFence(ctx, session, cassandra.FenceConfig{Keyspace: "app", Table: "shard"})
+	defer db.Close(context.WithoutCancel(ctx)) // bounded by Timing.Drain
+	shards, err := db.Fence(ctx, "shard")
 	if err != nil {
 		log.Fatal(err)
 	}
 
-	err = ownership.Run(ctx, own, "shard-7", func(ctx context.Context, t *ownership.Tenure) error {
+	err = ownership.Run(ctx, db, "shard-7", func(ctx context.Context, t *ownership.Tenure) error {
 		w, err := shards.TakeOver(ctx, t, 7) // first: from now on no older write lands
 		if err != nil {
 			return err

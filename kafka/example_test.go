@@ -23,6 +23,33 @@ func brokers(opts ...kfake.Opt) (seeds kgo.Opt, stop func()) {
 	return kgo.SeedBrokers(c.ListenAddrs()...), c.Close
 }
 
+// A leader writes a record, which the brokers would refuse from a former leader.
+func ExampleOpen() {
+	seeds, stop := brokers(kfake.SeedTopics(1, "reports"))
+	defer stop()
+	ctx := context.Background()
+	client, err := kafka.Open(ctx, kafka.Config{Group: "reporter", Owner: "web-1"}, seeds)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer client.Close(ctx)
+
+	err = ownership.Run(ctx, client, "leader", func(ctx context.Context, t *ownership.Tenure) error {
+		w, err := client.TakeOver(ctx, t)
+		if err != nil {
+			return err
+		}
+		verdict, err := w.Write(ctx, &kgo.Record{Topic: "reports", Value: []byte("daily")})
+		fmt.Println(verdict)
+		return err
+	})
+	fmt.Println(err)
+	// Output:
+	// accepted
+	// <nil>
+}
+
 // Any process of the group can lock any name.
 func ExampleNew() {
 	seeds, stop := brokers()

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -110,11 +109,7 @@ func (d *doctor) checkCassandra(ctx context.Context) error {
 		return record(cassandra.Check(ctx, b.session, b.cfg))
 	}
 	for _, table := range d.tables {
-		cfg := cassandra.FenceConfig{Keyspace: d.keyspace, Table: table, Serial: b.cfg.Serial, DataCenter: b.cfg.DataCenter, AllowSingleReplica: d.allowSingleReplica}
-		if keyspace, name, ok := strings.Cut(table, "."); ok {
-			cfg.Keyspace, cfg.Table = keyspace, name
-		}
-		if err := record(cassandra.CheckFence(ctx, b.session, cfg)); err != nil {
+		if err := record(cassandra.CheckFence(ctx, b.session, b.cfg.FenceConfig(table))); err != nil {
 			d.add(&d.cassandra, stateError, err.Error())
 		}
 	}

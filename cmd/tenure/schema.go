@@ -38,6 +38,7 @@ func (a *app) schemaCommand() *cobra.Command {
 		})
 	f := cmd.PersistentFlags()
 	f.StringToIntVar(&o.replication, "replication", nil, "create the keyspace with these `replicas`, as in dc1=3,dc2=3")
+	f.Lookup("replication").DefValue = "none" // The help would show "[]".
 	f.IntVar(&o.buckets, "buckets", 0, "number of token counters on Cassandra (default: one per resource)")
 	f.BoolVar(&o.journal, "journal", false, "include the journal table")
 	f.IntVar(&o.slots, "slots", 0, "include a slots topic with this many partitions")
