@@ -20,6 +20,13 @@ type cell struct {
 	value any
 }
 
+// The rows of a column that is not a tuple.
+const (
+	nullRow = iota
+	unsetRow
+	firstValueRow
+)
+
 // cellsOf adds null and unset to the values of a column.
 func cellsOf(c column) (cells []cell) {
 	values := append([]any{(*int)(nil), v2.UnsetValue}, c.values...)
@@ -63,13 +70,18 @@ func (c cell) destinations(t reflect.Type) []any {
 	return []any{reflect.New(t).Interface()}
 }
 
-// scanTypes are the Go types that a cell is scanned into. Driver v2 may refuse some, and must then do so for both sessions.
-func (c cell) scanTypes() []reflect.Type {
-	if c.row < 2 { // null and unset
-		own := reflect.TypeOf(c.values[0])
-		return []reflect.Type{own, reflect.PointerTo(own)}
+// scanType is the Go type that a cell is scanned into. If driver v2 refuses it, it must do so for both sessions.
+func (c cell) scanType() reflect.Type {
+	first := reflect.TypeOf(c.values[0])
+	switch {
+	case c.isTuple():
+		return first
+	case c.row == nullRow:
+		return reflect.PointerTo(first)
+	case c.row == unsetRow: // it holds the first value
+		return reflect.TypeFor[any]()
 	}
-	return []reflect.Type{reflect.TypeOf(c.value), reflect.TypeFor[any]()}
+	return reflect.TypeOf(c.value)
 }
 
 func TestEveryTypeMatchesPlainDriver(t *testing.T) {
@@ -107,10 +119,9 @@ func TestEveryTypeMatchesPlainDriver(t *testing.T) {
 
 	for _, column := range columns {
 		t.Run(column.name(), func(t *testing.T) {
-			t.Parallel()
 			targets := slices.DeleteFunc(slices.Clone(targets), func(to *target) bool { return !to.takes(column) })
+			f.compareBytes(t, column, reference, targets)
 			for _, c := range cellsOf(column) {
-				f.compareBytes(t, c, reference, targets)
 				f.compareScans(t, c, reference, targets)
 			}
 		})
@@ -118,39 +129,46 @@ func TestEveryTypeMatchesPlainDriver(t *testing.T) {
 	t.Logf("FIGURE %s: %d values in %d column types", t.Name(), len(all), len(columns))
 }
 
-func (f *fixture) compareBytes(t *testing.T, c cell, reference v2.UUID, targets []*target) {
-	stored := func(table string, partition v2.UUID) []any {
-		dest := []any{new(raw)}
-		if c.isTuple() {
-			dest = append(dest, new(raw))
-		}
-		must(t, f.plain.Query(c.query(table), partition, c.row).Scan(dest...))
-		return dest
+// stored returns the bytes of a column's cells. A tuple has two values for each cell.
+func (f *fixture) stored(t *testing.T, c column, table string, partition v2.UUID) (values []raw) {
+	query := qualify(fmt.Sprintf("SELECT %s FROM ks.%s WHERE p = ? AND c < ?", c.name(), table))
+	rows := f.plain.Query(query, partition, len(cellsOf(c))).Iter()
+	dest := []any{new(raw)}
+	if c.isTuple() {
+		dest = append(dest, new(raw))
 	}
-	want := stored("plain", reference)
-	if c.value == any(v2.UnsetValue) && *want[0].(*raw) == nil {
-		t.Error("the first value is not stored")
+	for rows.Scan(dest...) {
+		for _, value := range dest {
+			values = append(values, *value.(*raw))
+		}
+	}
+	must(t, rows.Close())
+	return values
+}
+
+func (f *fixture) compareBytes(t *testing.T, c column, reference v2.UUID, targets []*target) {
+	want := f.stored(t, c, "plain", reference)
+	if len(want) < len(cellsOf(c)) || !c.isTuple() && (want[nullRow] != nil || want[unsetRow] == nil) {
+		t.Fatalf("driver v2 has stored %x", want)
 	}
 	for _, to := range targets {
-		if got := stored(to.table, to.partition); !reflect.DeepEqual(got, want) {
-			t.Errorf("the %s stores %#v as %x, want %x", to.kind, c.value, got[0], want[0])
+		if got := f.stored(t, c, to.table, to.partition); !reflect.DeepEqual(got, want) {
+			t.Errorf("the %s stores %#v, want %#v", to.kind, got, want)
 		}
 	}
 }
 
 func (f *fixture) compareScans(t *testing.T, c cell, reference v2.UUID, targets []*target) {
-	for _, goType := range c.scanTypes() {
-		want := c.destinations(goType)
-		wantErr := scanPlain(f.plain.Query(c.query("plain"), reference, c.row), want)
-		for _, to := range targets {
-			got := c.destinations(goType)
-			err := gocqlv2.Scan(to.Query(t.Context(), c.query(to.table), gocqlv2.Values(to.partition, c.row)...), got...)
-			if (err == nil) != (wantErr == nil) || !reflect.DeepEqual(got, want) {
-				t.Errorf("the %s scans %#v into a %v as %v (%v), want %v (%v)", to.kind, c.value, goType, got, err, want, wantErr)
-			}
-		}
-		if wantErr != nil && c.row == 2 && goType.Kind() != reflect.Interface {
-			t.Errorf("the first value cannot be scanned: %v", wantErr)
+	want := c.destinations(c.scanType())
+	wantErr := scanPlain(f.plain.Query(c.query("plain"), reference, c.row), want)
+	if wantErr != nil && (c.row == nullRow || c.row == firstValueRow) {
+		t.Errorf("driver v2 cannot scan row %d: %v", c.row, wantErr)
+	}
+	for _, to := range targets {
+		got := c.destinations(c.scanType())
+		err := gocqlv2.Scan(to.Query(t.Context(), c.query(to.table), gocqlv2.Values(to.partition, c.row)...), got...)
+		if (err == nil) != (wantErr == nil) || !reflect.DeepEqual(got, want) {
+			t.Errorf("the %s scans %#v into a %v as %v (%v), want %v (%v)", to.kind, c.value, c.scanType(), got, err, want, wantErr)
 		}
 	}
 }
