@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
+	"os"
 	"slices"
 	"time"
 
@@ -123,6 +125,10 @@ func (r groupErrorHook) OnGroupManageError(err error) {
 	o := r.o
 	err = fmt.Errorf("not in the group: %w", kclient.WithACL(err, "Read on group "+o.cfg.Group))
 	o.mu.Lock()
+	if errors.Is(err, os.ErrDeadlineExceeded) && o.session.syncing && o.clock.Now().Sub(o.session.joinSent) >= o.cfg.RebalanceTimeout {
+		err = fmt.Errorf("%w; the rebalance outlasted Config.RebalanceTimeout = %v; if the group has other consumers, "+
+			"raise it to their timeout (max.poll.interval.ms in Java)", err, o.cfg.RebalanceTimeout)
+	}
 	failure := &o.session.joinFailure
 	if failure.err == nil {
 		failure.since = o.clock.Now()

@@ -195,3 +195,18 @@ func joinGroup(t *testing.T, r kmsg.Request) (q *kmsg.JoinGroupRequest, m kmsg.C
 	}
 	return q, m
 }
+
+// The coordinator answers a JoinGroup only after the longest rebalance timeout of any member.
+func TestLongRebalanceNamesTheTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		answer := make(chan struct{})
+		defer close(answer)
+		w.cluster.ControlKey(int16(kmsg.JoinGroup), func(kmsg.Request) (kmsg.Response, error, bool) {
+			w.cluster.SleepControl(func() { <-answer })
+			return nil, nil, false
+		})
+		a := w.start("a")
+		w.until("the timeout is named", func() bool { return a.heard("outlasted Config.RebalanceTimeout") > 0 })
+	})
+}
