@@ -26,12 +26,17 @@ func (cfg Kafka) launch(ctx context.Context, say func(string, ...any)) (*Cluster
 	}, say)
 }
 
-func (cfg Kafka) processes(ctx context.Context, say func(string, ...any)) (*Cluster, error) {
-	machine, err := newJVMs(ctx, artifact{
+// artifact names the broker's jars, which include the Java client.
+func (cfg Kafka) artifact() artifact {
+	return artifact{
 		group: "org.apache.kafka", name: "kafka_2.13", version: cfg.Version,
 		// Kafka comes without anything that writes its log.
 		with: &artifact{group: "org.slf4j", name: "slf4j-simple", version: "1.7.36"},
-	}, cfg.Brokers, []int{kafkaPort, controllerPort, replicaPort}, kafkaVariables, say)
+	}
+}
+
+func (cfg Kafka) processes(ctx context.Context, say func(string, ...any)) (*Cluster, error) {
+	machine, err := newJVMs(ctx, cfg.artifact(), cfg.Brokers, []int{kafkaPort, controllerPort, replicaPort}, kafkaVariables, say)
 	if err != nil {
 		return nil, err
 	}
