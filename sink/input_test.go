@@ -109,7 +109,7 @@ func TestSharedPlace(t *testing.T) {
 			x.mu.Lock()
 			defer x.mu.Unlock()
 			told := fmt.Sprint(x.trouble)
-			return strings.Contains(told, "belongs to") || strings.Contains(told, "share this place")
+			return strings.Contains(told, "belongs to") || strings.Contains(told, "share this fence")
 		})
 	})
 }

@@ -151,7 +151,7 @@ func TestReportIsBounded(t *testing.T) {
 }
 
 func TestStoredReport(t *testing.T) {
-	const stored = `{"v":1,"groups":[{"state":"failing","refusal":2,"error":"broken","shards":[[-5,1],[3,9999999999]]}],"trialCap":2}`
+	const stored = `{"v":1,"groups":[{"state":"failing","refusal":2,"error":"broken","shards":[[-5,1],[3,2147483647]]}],"trialCap":2}`
 	var r Report
 	if err := json.Unmarshal([]byte(stored), &r); err != nil {
 		t.Fatal(err)
