@@ -24,8 +24,10 @@ type Client struct {
 
 // Open does the work of [Connect], [CreateSchema] and [New], and returns a Client that the caller must close.
 //
-// It changes the schema only if a table is missing, and then needs all nodes to be up. Otherwise it needs a quorum and
-// the permissions of New. Many processes may call it at once.
+// It changes the schema only if a table is missing, and otherwise needs just the permissions of New. Processes that connect to
+// the same nodes may call it at once.
+//
+// A host policy in cluster serves one session, so make a new one before calling Open again, unless no node was reached.
 func Open(ctx context.Context, cluster *gocql.ClusterConfig, cfg Config) (*Client, error) {
 	c, err := open(ctx, cluster, cfg.withDefaults())
 	if err != nil {
@@ -92,20 +94,20 @@ func createAndVerify(ctx context.Context, session *gocql.Session, cfg Config) (*
 // Close closes it.
 func (c *Client) Session() *gocql.Session { return c.session }
 
-// ChangeSchema executes DDL statements in order, and then waits up to 10 s for the connected nodes to agree on the schema.
-// Unlike with a plain query, every process may execute the same CREATE TABLE IF NOT EXISTS at once, because all use the
-// same coordinator. A statement that changes something needs all nodes to be up. After a timeout it may have been applied.
+// ChangeSchema executes DDL statements in order, and then waits up to 10 s for the nodes that are up to agree on the schema.
+// Unlike with a plain query, processes that connect to the same nodes may execute one CREATE TABLE IF NOT EXISTS at once,
+// because they all use the same coordinator.
+//
+// A statement has 30 s. If it may have been applied, the error matches [ownership.ErrUnknown].
 func (c *Client) ChangeSchema(ctx context.Context, statements ...string) error {
 	if ctx == nil {
 		return fmt.Errorf("changing the schema: %w", ctxutil.ErrNil)
 	}
 	a := newAdmin(c.session, c.cfg)
-	for _, cql := range statements {
-		if err := a.ChangeSchema(ctx, cql); err != nil {
-			return err
-		}
+	if err := a.executeDDL(ctx, statements); err != nil {
+		return err
 	}
-	return a.awaitConnectedNodes(ctx)
+	return a.awaitAgreementBriefly(ctx)
 }
 
 // Fence calls [NewFence] with the settings of [Config.FenceConfig]. It does not add the columns of [AddColumns], because

@@ -6,9 +6,12 @@ import (
 	"io"
 	"log"
 	"maps"
+	"net"
 	"reflect"
+	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -193,6 +196,66 @@ func TestWorkCommitsWhileTheClientCloses(t *testing.T) {
 		all.Wait()
 		if err != nil || verdict != fence.Accepted || !c.Session().Closed() {
 			t.Errorf("Close returned %v, the last write was %v, and the session is closed: %t", err, verdict, c.Session().Closed())
+		}
+	})
+}
+
+type refusingDialer struct{}
+
+func (refusingDialer) DialContext(context.Context, string, string) (net.Conn, error) {
+	return nil, syscall.ECONNREFUSED
+}
+
+// The bubble also fails if a refused session leaves goroutines behind.
+func TestOpenAgainWithTheSamePolicy(t *testing.T) {
+	onEmptyCluster(t, 1, func(t *testing.T, cluster *gocql.ClusterConfig) {
+		cluster.PoolConfig.HostSelectionPolicy = gocql.TokenAwareHostPolicy(gocql.RoundRobinHostPolicy())
+		booting := *cluster
+		booting.HostDialer = nil
+		booting.Dialer = refusingDialer{}
+		if _, err := Open(t.Context(), &booting, developmentConfig()); err == nil {
+			t.Fatal("Open succeeded without a node")
+		}
+		c := openClient(t, cluster, developmentConfig())
+		_, err := Open(t.Context(), cluster, developmentConfig())
+		if !errors.Is(err, ownership.ErrInvalid) || !strings.Contains(err.Error(), "make a new policy") {
+			t.Errorf("a second session with one policy: %v", err)
+		}
+		execute(t, c.Session(), "SELECT id FROM app."+MetaTable)
+	})
+}
+
+func TestErrorsAboutTheSchemaNameARemedy(t *testing.T) {
+	onEmptyCluster(t, 1, func(t *testing.T, cluster *gocql.ClusterConfig) {
+		ctx := t.Context()
+		c := openClient(t, cluster, developmentConfig())
+		const create = "CREATE TABLE app.myTable (k int PRIMARY KEY)"
+		if err := c.ChangeSchema(ctx, create); err != nil {
+			t.Fatal(err)
+		}
+		_, journal := c.Journal(ctx, "myTable")
+		_, fence := c.Fence(ctx, "myTable")
+		for want, err := range map[string]error{
+			"Tables; a name that was created without quotes is in lower case": journal,
+			"names; a name that was created without quotes is in lower case":  fence,
+			"add IF NOT EXISTS": c.ChangeSchema(ctx, create),
+			"check the name":    c.ChangeSchema(ctx, "CREATE TABLE other.t (k int PRIMARY KEY)"),
+		} {
+			if err == nil || !strings.Contains(err.Error(), want) || errors.Is(err, ownership.ErrUnknown) {
+				t.Errorf("got %v, want %q", err, want)
+			}
+		}
+	})
+}
+
+func TestSchemaChangeWithoutAResponseIsUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) })
+		fake := cqlfake.Start(t, cqlfake.Options{Nodes: 1})
+		c := openClient(t, fake.ClusterConfig(), developmentConfig())
+		fake.Inject(cqlfake.Fault{Statement: regexp.MustCompile("^CREATE"), Answer: cqlfake.NoAnswer, Apply: true})
+		if err := c.ChangeSchema(t.Context(), shelfTable); !errors.Is(err, ownership.ErrUnknown) {
+			t.Error(err)
 		}
 	})
 }

@@ -89,3 +89,11 @@ func withCause(reason, last error) error {
 	}
 	return fmt.Errorf("%w: %w", reason, last)
 }
+
+// lowerCaseHint extends the remedy for a missing name, which is matched exactly.
+func lowerCaseHint(name string) string {
+	if name == strings.ToLower(name) {
+		return ""
+	}
+	return "; a name that was created without quotes is in lower case"
+}

@@ -50,9 +50,9 @@ func (f *Fence) loadSchema(ctx context.Context) error {
 		if k, err := a.ReadKeyspace(ctx, f.cfg.Keyspace); err != nil {
 			return err
 		} else if !k.Found {
-			return ownership.Invalid("keyspace "+f.cfg.Keyspace, "missing", "must exist", "create it, or correct FenceConfig.Keyspace")
+			return ownership.Invalid("keyspace "+f.cfg.Keyspace, "missing", "must exist", "create it, or correct FenceConfig.Keyspace"+lowerCaseHint(f.cfg.Keyspace))
 		}
-		return ownership.Invalid(name, "missing", "must exist", "create it, with the columns that AddColumns names")
+		return ownership.Invalid(name, "missing", "must exist", "create it, with the columns that AddColumns names"+lowerCaseHint(f.cfg.Table))
 	}
 	var r Report
 	f.policy = a.Policy(ctx)

@@ -39,8 +39,8 @@ const gcGrace = time.Hour
 //
 // If only the tables for [Shards] or for scheduled jobs are missing and the role may not create them, it calls OnTrouble and succeeds.
 //
-// CreateSchema is idempotent. Processes that use [Connect] may call it concurrently. All nodes should be up, or
-// gocql waits a minute for each schema change.
+// CreateSchema is idempotent. Processes that use [Connect] and connect to the same nodes may call it concurrently, and
+// do not wait for nodes that are down. On any other session all nodes must be up.
 func CreateSchema(ctx context.Context, session *gocql.Session, cfg Config) error {
 	cfg = cfg.withDefaults()
 	if err := joinContextError(ctx, cfg.validateStore(session)); err != nil {
@@ -85,7 +85,7 @@ func (a *admin) create(ctx context.Context) error {
 			a.cfg.Replication = developmentReplication(s.nodes)
 		}
 		if len(a.cfg.Replication) == 0 {
-			return ownership.Invalid("keyspace "+a.cfg.Keyspace, "missing", "must exist unless Replication is set", "create it, or set Replication, or, for development, AllowSingleReplica")
+			return ownership.Invalid("keyspace "+a.cfg.Keyspace, "missing", "must exist unless Replication is set", "create it, or set Replication, or, for development, AllowSingleReplica"+lowerCaseHint(a.cfg.Keyspace))
 		}
 		if err := a.checkReplication(s.nodes); err != nil {
 			return err
@@ -175,17 +175,21 @@ func (a *admin) missingTables(s clusterInfo, tables []string) (ddl []string) {
 
 // applySchema runs the statements and then writes a meta row.
 func (a *admin) applySchema(ctx context.Context, ddl []string, id string) error {
-	for _, cql := range ddl {
-		if err := a.ChangeSchema(ctx, cql); err != nil {
-			return err
-		}
+	if err := a.executeDDL(ctx, ddl); err != nil {
+		return err
 	}
-	if len(ddl) > 0 {
-		if err := a.AwaitSchema(ctx); err != nil {
-			return fmt.Errorf("waiting for all nodes to agree on the schema: %w; call CreateSchema again when they are up", cqlclient.Explain(err))
+	// Without its meta row, a table that another process has created may still be replaced by a concurrent one.
+	if len(ddl) > 0 || !a.hasMeta(ctx, id) {
+		if err := a.awaitAgreement(ctx); err != nil {
+			return fmt.Errorf("waiting for the nodes to agree on the schema: %w; try again when they are up", cqlclient.Explain(err))
 		}
 	}
 	return retryNewTable(ctx, func(ctx context.Context) error { return a.storeMeta(ctx, id) })
+}
+
+func (a *admin) hasMeta(ctx context.Context, id string) bool {
+	_, err := a.readMeta(ctx, id)
+	return err == nil
 }
 
 // retryNewTable retries a request on a table that another process may have just created. Until every node has opened

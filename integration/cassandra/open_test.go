@@ -65,30 +65,37 @@ func TestReplicasOpenAtOnce(t *testing.T) {
 	}
 }
 
-// A node that has missed a schema change does not agree until it is back. That must not stop a service from starting.
+// A node that is down cannot agree on the schema. That must stop neither the first start of a service nor a later one.
 func TestOpenWhileANodeIsDown(t *testing.T) {
 	cluster.FullOnly(t)
-	servers := server().ForTest(t)
-	if !servers.CanFault() || len(servers.Nodes()) < 3 {
-		t.Skip("not applicable: this test kills one of three nodes")
-	}
-	cfg := blank(t)
-	nodes := plain(servers)
-	if err := startService(t.Context(), nodes, cfg, createStarts(cfg)); err != nil {
-		t.Fatal(err)
-	}
-	if err := servers.Node(0).Kill(); err != nil {
-		t.Fatal(err)
-	}
-	hasty := plain(servers)
-	hasty.MaxWaitSchemaAgreement = time.Millisecond
-	if err := startService(t.Context(), hasty, cfg, "CREATE TABLE "+cfg.Keyspace+".missed (id int PRIMARY KEY)"); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 9*time.Second) // This is less than any wait for agreement.
-	defer cancel()
-	if err := startService(ctx, nodes, cfg, createStarts(cfg)); err != nil {
-		t.Error(err)
+	for name, fault := range map[string]func(*cluster.Node) error{"killed": (*cluster.Node).Kill, "frozen": (*cluster.Node).Freeze} {
+		t.Run(name, func(t *testing.T) {
+			servers := server().ForTest(t)
+			if !servers.CanFault() || len(servers.Nodes()) < 3 {
+				t.Skip("not applicable: this test faults one of three nodes")
+			}
+			cfg := blank(t)
+			if err := fault(servers.Node(2)); err != nil {
+				t.Fatal(err)
+			}
+			nodes := gocql.NewCluster(servers.Addresses()[:2]...)
+			for _, owner := range []string{"first", "second"} {
+				cfg.Owner = owner
+				began := time.Now()
+				if err := startService(t.Context(), nodes, cfg, createStarts(cfg)); err != nil {
+					t.Fatal(err)
+				}
+				t.Logf("the %s start took %v", owner, time.Since(began).Round(100*time.Millisecond))
+			}
+			if err := servers.Heal(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			var rows int
+			err := connect(t, cfg).Query("SELECT COUNT(*) FROM " + cfg.Keyspace + ".starts").Consistency(gocql.All).Scan(&rows)
+			if err != nil || rows != 2 {
+				t.Errorf("all nodes together have %d rows, %v; want 2", rows, err)
+			}
+		})
 	}
 }
 

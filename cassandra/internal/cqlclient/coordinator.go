@@ -19,6 +19,9 @@ type Policy struct {
 	NoHostLookup bool   // the session has DisableInitialHostLookup
 	now          func() time.Time
 	session      *gocql.Session
+	userInit     sync.Once
+	userPanic    any  // what the Init of the user's policy panicked with
+	refused      bool // AddHosts has passed that panic on
 
 	mu          sync.Mutex
 	partitioner string

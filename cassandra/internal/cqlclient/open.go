@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // Open creates a session. Unlike gocql, it returns when ctx ends.
@@ -14,6 +17,7 @@ func Open(ctx context.Context, cluster *gocql.ClusterConfig) (*gocql.Session, er
 	opened := make(chan *gocql.Session, 1)
 	session, err := interruptible(ctx, func(context.Context) (*gocql.Session, error) {
 		defer close(opened)
+		defer closeAfterPanic(cluster)
 		s, err := cluster.CreateSession()
 		opened <- s
 		return s, err
@@ -31,12 +35,22 @@ func Open(ctx context.Context, cluster *gocql.ClusterConfig) (*gocql.Session, er
 	return session, nil
 }
 
+// closeAfterPanic closes the half-open session that gocql leaves behind if the user's host policy refuses it.
+func closeAfterPanic(cluster *gocql.ClusterConfig) {
+	if p, ok := cluster.PoolConfig.HostSelectionPolicy.(*Policy); ok && p.refused {
+		time.Sleep(50 * time.Millisecond) // Close misses gocql's heartbeat goroutine unless that has started.
+		p.session.Close()
+	}
+}
+
 // explainConnect is Explain for connection errors, which gocql flattens to text.
 func explainConnect(err error) error {
 	text := strings.ToLower(err.Error())
 	switch {
 	case err == context.DeadlineExceeded: // only without a custom cause
 		return fmt.Errorf("no node has answered in time: %w; check that Cassandra is up and the addresses are right", err)
+	case strings.Contains(text, "sharing token aware"):
+		return ownership.Invalid("PoolConfig.HostSelectionPolicy", "a policy that has served a session", "must be new", "make a new policy, or a new configuration, for each call")
 	case errors.Is(err, gocql.ErrNoHosts):
 		return fmt.Errorf("no address was given: %w; pass some to gocql.NewCluster", err)
 	case strings.Contains(text, "provided username") || strings.Contains(text, "credential") || strings.Contains(text, "authentication"):

@@ -3,9 +3,7 @@ package cqlclient
 import (
 	"context"
 	"errors"
-	"fmt"
 	"reflect"
-	"strings"
 
 	"github.com/gocql/gocql"
 )
@@ -29,21 +27,6 @@ func (c *Client) Prepare(ctx context.Context, r Route, cql string) (Prepared, er
 		}
 		return prepared, nil
 	})
-}
-
-// ChangeSchema executes DDL. Every process uses the same coordinator, because two nodes that create a table
-// concurrently give it different ids.
-func (c *Client) ChangeSchema(ctx context.Context, cql string) error {
-	ctx, cancel := context.WithTimeout(ctx, SchemaTimeout)
-	defer cancel()
-	_, err := send(ctx, Route{}, func(ctx context.Context) (struct{}, error) {
-		return struct{}{}, c.session.Query(cql).WithContext(ctx).RetryPolicy(nil).Consistency(gocql.Quorum).Exec()
-	})
-	if err != nil {
-		verb, _, _ := strings.Cut(cql, "(")
-		return fmt.Errorf("%s: %w", strings.TrimSpace(verb), Explain(err))
-	}
-	return nil
 }
 
 // Query returns a linearizable query for the user to execute.
@@ -71,12 +54,6 @@ func (c *Client) Policy(ctx context.Context) *Policy {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.policy
-}
-
-// AwaitSchema waits until all nodes report the same schema version.
-func (c *Client) AwaitSchema(ctx context.Context) error {
-	_, err := interruptible(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, c.session.AwaitSchemaAgreement(ctx) })
-	return err
 }
 
 // HasTimestamp reports whether WithTimestamp was called. gocql has no accessor for it.

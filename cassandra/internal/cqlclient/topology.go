@@ -9,10 +9,17 @@ import (
 	"github.com/gocql/gocql"
 )
 
-// Init implements [gocql.HostSelectionPolicy]. Like the other event methods, it also notifies the user's policy.
-func (p *Policy) Init(s *gocql.Session) {
-	p.session = s
-	p.HostSelectionPolicy.Init(s)
+// Init implements [gocql.HostSelectionPolicy]. The other event methods also notify the user's policy.
+func (p *Policy) Init(s *gocql.Session) { p.session = s }
+
+// user returns the user's policy, and initializes it at the first event. A token-aware policy panics at its second Init, so
+// a session that reaches no node must leave it untouched for the caller's next attempt.
+func (p *Policy) user() gocql.HostSelectionPolicy {
+	p.userInit.Do(func() {
+		defer func() { p.userPanic = recover() }() // The first event can come from one of gocql's goroutines.
+		p.HostSelectionPolicy.Init(p.session)
+	})
+	return p.HostSelectionPolicy
 }
 
 func (p *Policy) SetPartitioner(name string) {
@@ -20,7 +27,7 @@ func (p *Policy) SetPartitioner(name string) {
 	p.partitioner = name
 	p.invalidateRings()
 	p.mu.Unlock()
-	p.HostSelectionPolicy.SetPartitioner(name)
+	p.user().SetPartitioner(name)
 }
 
 func (p *Policy) KeyspaceChanged(e gocql.KeyspaceUpdateEvent) {
@@ -33,16 +40,21 @@ func (p *Policy) KeyspaceChanged(e gocql.KeyspaceUpdateEvent) {
 	// A token-aware policy fetches the metadata under its lock, and deadlocks if the connection breaks meanwhile.
 	// Fetching it first fills gocql's cache.
 	if _, err := p.session.KeyspaceMetadata(e.Keyspace); err == nil {
-		p.HostSelectionPolicy.KeyspaceChanged(e)
+		p.user().KeyspaceChanged(e)
 	}
 }
 
 // AddHosts passes the initial hosts on in one call. A token-aware policy can panic on a partial ring.
 func (p *Policy) AddHosts(hosts []*gocql.HostInfo) {
+	user := p.user()
+	if p.userPanic != nil {
+		p.refused = true
+		panic(p.userPanic) // gocql calls this method from CreateSession, so its caller gets the panic as without this policy.
+	}
 	for _, h := range hosts {
 		p.setMember(h, true)
 	}
-	addHosts(p.HostSelectionPolicy, hosts)
+	addHosts(user, hosts)
 }
 
 func addHosts(policy gocql.HostSelectionPolicy, hosts []*gocql.HostInfo) {
@@ -57,24 +69,24 @@ func addHosts(policy gocql.HostSelectionPolicy, hosts []*gocql.HostInfo) {
 
 func (p *Policy) AddHost(h *gocql.HostInfo) {
 	p.setMember(h, true)
-	p.HostSelectionPolicy.AddHost(h)
+	p.user().AddHost(h)
 }
 
 func (p *Policy) RemoveHost(h *gocql.HostInfo) {
 	p.setMember(h, false)
-	p.HostSelectionPolicy.RemoveHost(h)
+	p.user().RemoveHost(h)
 	p.setUp(h, false)
 }
 
 func (p *Policy) HostUp(h *gocql.HostInfo) {
 	p.setMember(h, true)
-	p.HostSelectionPolicy.HostUp(h)
+	p.user().HostUp(h)
 	p.setUp(h, true)
 }
 
 // HostDown keeps the host in the list, so that the order of the others does not change.
 func (p *Policy) HostDown(h *gocql.HostInfo) {
-	p.HostSelectionPolicy.HostDown(h)
+	p.user().HostDown(h)
 	p.setUp(h, false)
 }
 
@@ -134,6 +146,16 @@ func (p *Policy) Connected() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Collect(maps.Keys(p.up))
+}
+
+// LacksConnection reports whether a known host of any data centre is not connected. It is false for a nil policy.
+func (p *Policy) LacksConnection() bool {
+	if p == nil {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(p.hosts, func(h *gocql.HostInfo) bool { return !p.up[h.HostID()] })
 }
 
 // connected counts the eligible hosts and how many of them are connected.
