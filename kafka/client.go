@@ -37,16 +37,22 @@ func Open(ctx context.Context, cfg Config, opts ...kgo.Opt) (*Client, error) {
 	return &Client{Ownership: own, fence: fence}, nil
 }
 
-func createAndOpen(ctx context.Context, cfg Config, opts []kgo.Opt) (*Ownership, error) {
-	err := withAdmin(ctx, cfg, cfg.validate(), opts, func(admin *kadm.Client) error {
-		return createMissingTopics(ctx, admin, cfg)
+func createAndOpen(ctx context.Context, cfg Config, opts []kgo.Opt) (own *Ownership, _ error) {
+	err := withAdmin(ctx, cfg, cfg.validate(), opts, func(admin *kadm.Client) (err error) {
+		if cfg.Slots == 0 {
+			if err := checkTopicsExist(ctx, admin, cfg.Topics); err != nil {
+				return err
+			}
+		}
+		own, err = retryNewTopics(ctx, cfg, func() (*Ownership, error) {
+			if err := createMissingTopics(ctx, admin, cfg); err != nil {
+				return nil, err
+			}
+			return open(ctx, cfg, grantCallbacks{}, opts...)
+		})
+		return err
 	})
-	if err != nil {
-		return nil, err
-	}
-	return retryNewTopics(ctx, cfg, func() (*Ownership, error) {
-		return open(ctx, cfg, grantCallbacks{}, opts...)
-	})
+	return own, err
 }
 
 // CreateTopic creates a topic for the application's records unless it exists, and waits until its partitions have leaders.

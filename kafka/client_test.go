@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -163,4 +164,37 @@ func TestCreateTopicRefusesBadInput(t *testing.T) {
 		c := openClient(t, Config{Group: "g", Owner: "a"}, opts)
 		wantFaults(t, c.CreateTopic(t.Context(), "a b", 0), `topic is "a b"`, "partitions is 0")
 	})
+}
+
+func TestOpenRecreatesATopicThatIsDeletedMeanwhile(t *testing.T) {
+	onEmptyCluster(t, 3, func(t *testing.T, brokers *kfake.Cluster, opts []kgo.Opt) {
+		brokers.ControlKey(kmsg.DescribeConfigs.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+			brokers.DropControl()
+			brokers.SleepControl(func() {
+				if _, err := admin(t, opts).DeleteTopic(t.Context(), "g-claims"); err != nil {
+					t.Error(err)
+				}
+			})
+			return nil, nil, false
+		})
+		openClient(t, Config{Group: "g", Owner: "a"}, opts)
+	})
+}
+
+func TestOpenExplainsTheBrokersRefusals(t *testing.T) {
+	for key, fault := range map[kmsg.Key]struct {
+		err  *kerr.Error
+		want string
+	}{
+		kmsg.FindCoordinator: {kerr.CoordinatorNotAvailable, "offsets.topic.replication.factor"},
+		kmsg.CreateTopics:    {kerr.InvalidTopicException, "must be a name that the brokers accept"},
+	} {
+		onEmptyCluster(t, 1, func(t *testing.T, brokers *kfake.Cluster, opts []kgo.Opt) {
+			brokers.Fault(kfake.Fault{Keys: []kmsg.Key{key}, Err: fault.err, Count: -1})
+			_, err := Open(t.Context(), Config{Group: "g", Owner: "a", AllowSingleReplica: true}, opts...)
+			if err == nil || !strings.Contains(err.Error(), fault.want) {
+				t.Errorf("got %v, want %q", err, fault.want)
+			}
+		})
+	}
 }

@@ -37,7 +37,7 @@ type Config struct {
 	// AllowSingleReplica. Default 3, or 1 if AllowSingleReplica is set and the cluster has fewer than 3 brokers.
 	Replicas int
 	// AllowSingleReplica accepts a claims topic with fewer than 3 replicas or with min.insync.replicas=1. It is the
-	// only setting that a single broker needs. Use it only for development: a lost disk then loses tokens.
+	// only field that a single broker needs. Use it only for development: a lost disk then loses tokens.
 	AllowSingleReplica bool
 
 	// Owner is a readable name for this process; see [ownership.Owner]. It is required.

@@ -115,18 +115,28 @@ func createSlotsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (kadm
 	return createTopic(ctx, admin, cfg.slotsTopic(), cfg.Slots, replicas, nil)
 }
 
-// createMissingTopics creates those of the group's own topics that do not exist. It creates nothing while one of the
-// application's topics is missing.
-func createMissingTopics(ctx context.Context, admin *kadm.Client, cfg Config) error {
-	for _, topic := range cfg.Topics {
-		detail, _, err := kclient.DescribeTopic(ctx, admin, topic)
-		switch {
-		case cfg.Slots == 0 && errors.Is(err, kerr.UnknownTopicOrPartition):
+// checkTopicsExist refuses a missing topic of the application.
+func checkTopicsExist(ctx context.Context, admin *kadm.Client, topics []string) error {
+	for _, topic := range topics {
+		_, _, err := kclient.DescribeTopic(ctx, admin, topic)
+		if errors.Is(err, kerr.UnknownTopicOrPartition) {
 			return ownership.Invalid("topic "+topic, missingTopic, "must exist", "create it, or correct Config.Topics")
-		case cfg.Slots > 0 && needsCreation(detail, err):
-			_, err = createSlotsTopic(ctx, admin, cfg)
 		}
 		if err != nil && !kerr.IsRetriable(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// createMissingTopics creates those of the group's own topics that do not exist.
+func createMissingTopics(ctx context.Context, admin *kadm.Client, cfg Config) error {
+	if cfg.Slots > 0 {
+		detail, _, err := kclient.DescribeTopic(ctx, admin, cfg.slotsTopic())
+		if needsCreation(detail, err) {
+			_, err = createSlotsTopic(ctx, admin, cfg)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -196,7 +206,7 @@ func createTopic(ctx context.Context, admin *kadm.Client, topic string, partitio
 	for k, v := range configs {
 		settings[k] = &v
 	}
-	_, err = admin.CreateTopic(ctx, int32(min(partitions, maxCreatePartitions)), int16(replicas), settings, topic)
+	response, err := admin.CreateTopic(ctx, int32(min(partitions, maxCreatePartitions)), int16(replicas), settings, topic)
 	if err == nil && partitions > maxCreatePartitions {
 		grown, err := admin.UpdatePartitions(ctx, partitions, topic)
 		if err = cmp.Or(err, grown.Error()); err != nil {
@@ -208,6 +218,8 @@ func createTopic(ctx context.Context, admin *kadm.Client, topic string, partitio
 	case errors.Is(err, kerr.InvalidReplicationFactor):
 		return detail, ownership.Invalid("Replicas", replicas,
 			"must be at most the number of brokers", "add brokers, or, for development, leave Replicas 0 and set AllowSingleReplica in the Config of every process")
+	case errors.Is(err, kerr.InvalidTopicException):
+		return detail, ownership.Invalid("topic", topic, "must be a name that the brokers accept", fmt.Sprintf("choose another; they say: %.200q", response.ErrMessage))
 	default:
 		// The topic may have been created although the response was lost.
 		if _, _, describeErr := kclient.DescribeTopic(ctx, admin, topic); describeErr != nil {

@@ -15,7 +15,11 @@ func WithACL(err error, acl string) error {
 	return WithRemedy(err)
 }
 
-// WithRemedy adds advice to authorization and compatibility errors.
+// RemedyNoCoordinator is for COORDINATOR_NOT_AVAILABLE, which lasts for ever if the brokers cannot create their internal topics.
+const RemedyNoCoordinator = "if this persists, check the brokers, and that there are as many as offsets.topic.replication.factor " +
+	"and transaction.state.log.replication.factor"
+
+// WithRemedy adds advice to errors of authorization, compatibility and configuration.
 func WithRemedy(err error) error {
 	switch {
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
@@ -28,6 +32,8 @@ func WithRemedy(err error) error {
 	case errors.Is(err, kerr.InconsistentGroupProtocol):
 		return fmt.Errorf("%w; the group's other consumers use another assignor: let them also offer cooperative-sticky "+
 			"(partition.assignment.strategy in Java), or stop them", err)
+	case errors.Is(err, kerr.CoordinatorNotAvailable):
+		return fmt.Errorf("%w; %s", err, RemedyNoCoordinator)
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		return fmt.Errorf("%w; check user and password", err)
 	case errors.Is(err, kerr.UnsupportedVersion):

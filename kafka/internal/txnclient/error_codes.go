@@ -4,6 +4,8 @@ import (
 	"errors"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
 )
 
 // Class says what an error code means for a transaction.
@@ -48,7 +50,7 @@ var codes = map[*kerr.Error]codeInfo{
 	kerr.RequestTimedOut:              {Transient, remedyWait},
 	kerr.NetworkException:             {Transient, remedyWait},
 	kerr.CoordinatorLoadInProgress:    {Transient, remedyWait},
-	kerr.CoordinatorNotAvailable:      {Transient, remedyWait},
+	kerr.CoordinatorNotAvailable:      {Transient, kclient.RemedyNoCoordinator},
 	kerr.NotCoordinator:               {Transient, remedyWait},
 	kerr.NotController:                {Transient, remedyWait},
 	kerr.NotEnoughReplicas:            {Transient, "restore the out-of-sync replicas"},
