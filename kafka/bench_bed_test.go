@@ -70,6 +70,7 @@ func (b *benchBed) newGroup(topic string) Config {
 	cfg.Group = benchName()
 	cfg.ClaimsTopic = cfg.Group + "-claims"
 	cfg.Topics = []string{topic}
+	cfg.AllowSingleReplica = true // takes effect only with fewer than three brokers
 	if err := CreateClaimsTopic(b.t.Context(), cfg, b.opts...); err != nil {
 		b.t.Fatal(err)
 	}
