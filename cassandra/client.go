@@ -8,6 +8,7 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -24,8 +25,8 @@ type Client struct {
 
 // Open does the work of [Connect], [CreateSchema] and [New], and returns a Client that the caller must close.
 //
-// It changes the schema only if a table is missing, and otherwise needs just the permissions of New. Processes that connect to
-// the same nodes may call it at once.
+// It changes the schema only if a table is missing, and then needs all nodes to be up. Otherwise it needs a quorum and
+// the permissions of New. Many processes may call it at once.
 //
 // A host policy in cluster serves one session, so make a new one before calling Open again, unless no node was reached.
 func Open(ctx context.Context, cluster *gocql.ClusterConfig, cfg Config) (*Client, error) {
@@ -94,18 +95,20 @@ func createAndVerify(ctx context.Context, session *gocql.Session, cfg Config) (*
 // Close closes it.
 func (c *Client) Session() *gocql.Session { return c.session }
 
-// ChangeSchema executes DDL statements in order, and then waits up to 10 s for the nodes that are up to agree on the schema.
-// Unlike with a plain query, processes that connect to the same nodes may execute one CREATE TABLE IF NOT EXISTS at once,
-// because they all use the same coordinator.
+// ChangeSchema executes DDL statements in order, and then waits up to 10 s for all nodes to agree on the schema. Unlike with a
+// plain query, every process may execute the same CREATE TABLE IF NOT EXISTS at its start. Name each table with its keyspace.
 //
-// A statement has 30 s. If it may have been applied, the error matches [ownership.ErrUnknown].
+// A statement that changes something needs all nodes to be up. Otherwise it is applied, but fails after 30 s. If a statement's
+// outcome is unknown, the error matches [ownership.ErrUnknown].
 func (c *Client) ChangeSchema(ctx context.Context, statements ...string) error {
 	if ctx == nil {
 		return fmt.Errorf("changing the schema: %w", ctxutil.ErrNil)
 	}
 	a := newAdmin(c.session, c.cfg)
-	if err := a.executeDDL(ctx, statements); err != nil {
-		return err
+	for _, cql := range statements {
+		if err := a.ChangeSchema(ctx, cql); err != nil {
+			return err
+		}
 	}
 	return a.awaitAgreementBriefly(ctx)
 }
@@ -133,11 +136,18 @@ func (c *Client) createJournalTable(ctx context.Context) error {
 	if ctx == nil {
 		return ctxutil.ErrNil
 	}
-	s, err := newAdmin(c.session, c.cfg).readCluster(ctx, JournalTable)
-	if err != nil || s.hasTables(JournalTable) {
+	a := newAdmin(c.session, c.cfg)
+	s, err := a.readCluster(ctx, JournalTable)
+	if err != nil {
 		return err
 	}
-	return c.ChangeSchema(ctx, CreateJournalTable(c.cfg.Keyspace))
+	if !s.hasTables(JournalTable) {
+		return c.ChangeSchema(ctx, CreateJournalTable(c.cfg.Keyspace))
+	}
+	if binder.MayBeNew(s.tables[JournalTable].ID) {
+		return a.awaitAgreementBriefly(ctx)
+	}
+	return nil
 }
 
 // Close closes the ownership, which waits for its work to end, and then the session.

@@ -39,8 +39,8 @@ const gcGrace = time.Hour
 //
 // If only the tables for [Shards] or for scheduled jobs are missing and the role may not create them, it calls OnTrouble and succeeds.
 //
-// CreateSchema is idempotent. Processes that use [Connect] and connect to the same nodes may call it concurrently, and
-// do not wait for nodes that are down. On any other session all nodes must be up.
+// CreateSchema is idempotent. Processes that use [Connect] may call it concurrently. If a table is missing, all nodes must
+// be up, or it fails after at most a minute.
 func CreateSchema(ctx context.Context, session *gocql.Session, cfg Config) error {
 	cfg = cfg.withDefaults()
 	if err := joinContextError(ctx, cfg.validateStore(session)); err != nil {
@@ -119,8 +119,7 @@ func (a *admin) createOptional(ctx context.Context, s clusterInfo) error {
 	if len(a.missingTables(s, shardTables)) == 0 {
 		unavailable = "scheduled jobs"
 	}
-	e := ownership.TroubleEvent{Resource: a.cfg.Keyspace, Attempt: 1, Err: fmt.Errorf("%s are unavailable: %w", unavailable, err)}
-	ownership.Each(a.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+	a.reportTrouble(fmt.Errorf("%s are unavailable: %w", unavailable, err))
 	return nil
 }
 
@@ -145,7 +144,17 @@ func (a *admin) createMissing(ctx context.Context) error {
 	if err := errors.Join(a.verify(ctx), a.checkTokensNotLost(ctx, s, ShardTable, shardsMetaID)); err != nil {
 		return err
 	}
-	return a.createOptional(ctx, s)
+	err = a.createOptional(ctx, s)
+	if errors.Is(err, cqlclient.ErrNoAgreement) && ctx.Err() == nil { // Ownership works without these tables.
+		a.reportTrouble(fmt.Errorf("shard sets and scheduled jobs may be unavailable: %w", err))
+		return nil
+	}
+	return err
+}
+
+func (a *admin) reportTrouble(err error) {
+	e := ownership.TroubleEvent{Resource: a.cfg.Keyspace, Attempt: 1, Err: err}
+	ownership.Each(a.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
 }
 
 // isCreated reports whether the tables exist, and also the meta row that is written after them.
@@ -171,39 +180,6 @@ func (a *admin) missingTables(s clusterInfo, tables []string) (ddl []string) {
 		}
 	}
 	return ddl
-}
-
-// applySchema runs the statements and then writes a meta row.
-func (a *admin) applySchema(ctx context.Context, ddl []string, id string) error {
-	if err := a.executeDDL(ctx, ddl); err != nil {
-		return err
-	}
-	// Without its meta row, a table that another process has created may still be replaced by a concurrent one.
-	if len(ddl) > 0 || !a.hasMeta(ctx, id) {
-		if err := a.awaitAgreement(ctx); err != nil {
-			return fmt.Errorf("waiting for the nodes to agree on the schema: %w; try again when they are up", cqlclient.Explain(err))
-		}
-	}
-	return retryNewTable(ctx, func(ctx context.Context) error { return a.storeMeta(ctx, id) })
-}
-
-func (a *admin) hasMeta(ctx context.Context, id string) bool {
-	_, err := a.readMeta(ctx, id)
-	return err == nil
-}
-
-// retryNewTable retries a request on a table that another process may have just created. Until every node has opened
-// the table, a coordinator reports it as missing, or a replica fails without giving a reason.
-func retryNewTable(ctx context.Context, request func(context.Context) error) error {
-	wait, cancel := context.WithTimeout(ctx, cqlclient.SchemaTimeout)
-	defer cancel()
-	for backoff := cqlclient.NewBackoff(); ; {
-		err := request(ctx)
-		cause := cqlclient.CauseOf(err)
-		if cause != cqlclient.CauseMissingTable && cause != cqlclient.CauseServerFailure || backoff.Wait(wait) != nil {
-			return err
-		}
-	}
 }
 
 // checkTokensNotLost fails if a meta row exists but its grant table does not. It reads the table's schema

@@ -3,66 +3,59 @@ package cassandra
 import (
 	"context"
 	"fmt"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 )
 
-// A schema change is complete when the nodes agree on the schema. A node that is down cannot agree, and fetches the schema when
-// it returns. So while the session lacks a connection to some node, only the connected ones are awaited.
+// Two nodes that create a table at once give it different ids. When they exchange their schemas, one table replaces the other,
+// and its rows are lost. Processes choose the same coordinator to prevent that, but a paused node or a host filter can make them
+// differ. So a new table is used only after all nodes agree on the schema: from then on, no node creates it again.
 
-// executeDDL executes the statements in order.
-func (a *admin) executeDDL(ctx context.Context, statements []string) error {
-	for _, cql := range statements {
-		if err := a.ChangeSchema(ctx, cql, !a.Policy(ctx).LacksConnection()); err != nil {
+// applySchema runs the statements, waits for all nodes, and then writes a meta row. Processes that find the row need not wait.
+func (a *admin) applySchema(ctx context.Context, ddl []string, id string) error {
+	for _, cql := range ddl {
+		if err := a.ChangeSchema(ctx, cql); err != nil {
 			return err
 		}
 	}
-	return nil
-}
-
-// awaitAgreement waits until the nodes report one schema version, for up to a minute by default.
-func (a *admin) awaitAgreement(ctx context.Context) error {
-	policy := a.Policy(ctx)
-	if !policy.LacksConnection() {
-		return a.AwaitSchema(ctx)
-	}
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	for backoff := cqlclient.NewBackoff(); !a.agree(ctx, policy.Connected()); {
-		if backoff.Wait(ctx) != nil {
-			return cqlclient.ContextError(ctx)
+	if len(ddl) > 0 || !a.hasMeta(ctx, id) {
+		if err := a.AwaitSchema(ctx); err != nil {
+			return fmt.Errorf("%w (%w); try again when all nodes are up", cqlclient.ErrNoAgreement, cqlclient.Explain(err))
 		}
 	}
-	return nil
+	return retryNewTable(ctx, func(ctx context.Context) error { return a.storeMeta(ctx, id) })
+}
+
+func (a *admin) hasMeta(ctx context.Context, id string) bool {
+	_, err := a.readMeta(ctx, id)
+	return err == nil
 }
 
 // briefAgreementWait bounds awaitAgreementBriefly.
 const briefAgreementWait = 10 * time.Second
 
-// awaitAgreementBriefly is for statements that a service executes at every start. It fails only if ctx ends, because nodes of
-// different major versions never agree, and an upgrade of the cluster must not keep the service from starting.
+// awaitAgreementBriefly is for a table without a meta row, which another process may have just created. It fails only if ctx
+// ends, because a node that is down, or of another major version, must not keep a service from starting.
 func (a *admin) awaitAgreementBriefly(ctx context.Context) error {
 	wait, cancel := context.WithTimeout(ctx, briefAgreementWait)
 	defer cancel()
-	if a.awaitAgreement(wait) != nil && ctx.Err() != nil {
-		return fmt.Errorf("waiting for the nodes to agree on the changed schema: %w", cqlclient.ContextError(ctx))
+	if a.AwaitSchema(wait) != nil && ctx.Err() != nil {
+		return fmt.Errorf("waiting for the nodes to agree on the schema: %w", cqlclient.ContextError(ctx))
 	}
 	return nil
 }
 
-// agree reports whether those of the hosts that respond have the same schema version.
-func (a *admin) agree(ctx context.Context, hosts []string) bool {
-	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
+// retryNewTable retries a request on a table that another process may have just created. Until every node has opened
+// the table, a coordinator reports it as missing, or a replica fails without giving a reason.
+func retryNewTable(ctx context.Context, request func(context.Context) error) error {
+	wait, cancel := context.WithTimeout(ctx, cqlclient.SchemaTimeout)
 	defer cancel()
-	versions := make([]cqlclient.UUID, len(hosts))
-	var reads sync.WaitGroup
-	for i, host := range hosts {
-		reads.Go(func() { versions[i], _, _ = a.SchemaVersion(ctx, cqlclient.Route{Host: host}) })
+	for backoff := cqlclient.NewBackoff(); ; {
+		err := request(ctx)
+		cause := cqlclient.CauseOf(err)
+		if cause != cqlclient.CauseMissingTable && cause != cqlclient.CauseServerFailure || backoff.Wait(wait) != nil {
+			return err
+		}
 	}
-	reads.Wait()
-	versions = slices.DeleteFunc(versions, func(v cqlclient.UUID) bool { return v == cqlclient.UUID{} })
-	return len(slices.Compact(versions)) == 1
 }

@@ -2,6 +2,7 @@ package cassandra_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -65,37 +66,36 @@ func TestReplicasOpenAtOnce(t *testing.T) {
 	}
 }
 
-// A node that is down cannot agree on the schema. That must stop neither the first start of a service nor a later one.
+// A node that is down cannot agree on the schema. That must stop the first use of new tables, but no other start.
 func TestOpenWhileANodeIsDown(t *testing.T) {
 	cluster.FullOnly(t)
-	for name, fault := range map[string]func(*cluster.Node) error{"killed": (*cluster.Node).Kill, "frozen": (*cluster.Node).Freeze} {
-		t.Run(name, func(t *testing.T) {
-			servers := server().ForTest(t)
-			if !servers.CanFault() || len(servers.Nodes()) < 3 {
-				t.Skip("not applicable: this test faults one of three nodes")
-			}
-			cfg := blank(t)
-			if err := fault(servers.Node(2)); err != nil {
-				t.Fatal(err)
-			}
-			nodes := gocql.NewCluster(servers.Addresses()[:2]...)
-			for _, owner := range []string{"first", "second"} {
-				cfg.Owner = owner
-				began := time.Now()
-				if err := startService(t.Context(), nodes, cfg, createStarts(cfg)); err != nil {
-					t.Fatal(err)
-				}
-				t.Logf("the %s start took %v", owner, time.Since(began).Round(100*time.Millisecond))
-			}
-			if err := servers.Heal(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			var rows int
-			err := connect(t, cfg).Query("SELECT COUNT(*) FROM " + cfg.Keyspace + ".starts").Consistency(gocql.All).Scan(&rows)
-			if err != nil || rows != 2 {
-				t.Errorf("all nodes together have %d rows, %v; want 2", rows, err)
-			}
-		})
+	servers := server().ForTest(t)
+	if !servers.CanFault() || len(servers.Nodes()) < 3 {
+		t.Skip("not applicable: this test kills one of three nodes")
+	}
+	existing := blank(t)
+	missing := blank(t)
+	nodes := gocql.NewCluster(servers.Addresses()[:2]...)
+	start := func(cfg cassandra.Config) error {
+		began := time.Now()
+		err := startService(t.Context(), nodes, cfg, createStarts(cfg))
+		t.Logf("after %v: %v", time.Since(began).Round(time.Second), err)
+		return err
+	}
+	if err := errors.Join(start(existing), servers.Node(2).Kill(), start(existing)); err != nil {
+		t.Fatal(err)
+	}
+	contains(t, start(missing), "the statement was applied", "try again when all nodes are up")
+	if err := start(existing); err != nil { // The node has now missed a change.
+		t.Fatal(err)
+	}
+	nodes.MaxWaitSchemaAgreement = time.Second // gocql now gives up on each statement, and reports success.
+	for range 2 {
+		contains(t, start(missing), "try again when all nodes are up")
+	}
+	nodes.MaxWaitSchemaAgreement = time.Minute
+	if err := errors.Join(servers.Heal(t.Context()), start(missing)); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -5,6 +5,7 @@ var clientMutants = []mutant{
 	{"a client's fence ignores the serial level", "cassandra/config.go", []string{"Table:              name,\n\t\tSerial:             c.Serial,", "Table: name,"}, "TestDerivedConfigs", ""},
 	{"Open creates an unreplicated keyspace unasked", "cassandra/schema.go", []string{"len(a.cfg.Replication) == 0 && a.cfg.AllowSingleReplica {", "len(a.cfg.Replication) == 0 {\na.cfg.AllowSingleReplica = true"}, "TestRefusedOpenCreatesNothing", ""},
 	{"Open recreates a dropped shard table", "cassandra/schema.go", []string{"errors.Join(a.verify(ctx), a.checkTokensNotLost(ctx, s, ShardTable, shardsMetaID))", "a.verify(ctx)"}, "TestOpenDoesNotRestartTokens", ""},
+	{"tables that another process created are used before the nodes agree", "cassandra/schema_change.go", []string{" || !a.hasMeta(ctx, id)", ""}, "TestNewTablesAreNotUsedBefore", ""},
 	{"Open ignores the stored settings", "cassandra/client.go", []string{"a.verify(ctx)", "error(nil)"}, "TestOpenRefusesOtherSettings", ""},
 	{"a second Close closes the session under the work", "cassandra/client.go", []string{" && !c.closeCalled.Swap(true)", ""}, "TestWorkCommitsWhileTheClientCloses", ""},
 	{"a second Close closes the fence under the work", "kafka/client.go", []string{" && !c.closeCalled.Swap(true)", ""}, "TestWorkCommitsWhileTheClientCloses", ""},

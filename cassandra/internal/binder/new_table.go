@@ -20,9 +20,15 @@ const (
 	maxNewTableAge = time.Hour
 )
 
+// MayBeNew reports whether the table with this id may have been created within the last hour.
+func MayBeNew(id cqlclient.UUID) bool {
+	timeBased := id.Version() == 1
+	return !timeBased || time.Since(id.Time()) <= maxNewTableAge
+}
+
 // awaitOpen waits until the connected nodes have opened a table.
 func (c *Cache) awaitOpen(ctx context.Context, t *Table) error {
-	if timeBased := t.ID.Version() == 1; timeBased && time.Since(t.ID.Time()) > maxNewTableAge {
+	if !MayBeNew(t.ID) {
 		return nil
 	}
 	for backoff := cqlclient.NewBackoff(); ; {

@@ -12,34 +12,33 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
+// ErrNoAgreement means that the nodes have different schemas.
+var ErrNoAgreement = errors.New("the nodes do not agree on the schema")
+
 // ChangeSchema executes DDL. Every process uses the same coordinator, because two nodes that create a table
 // concurrently give it different ids.
-//
-// After the response, gocql waits for all nodes to agree on the schema, including those that are down, and then reports success
-// whatever the result. So ChangeSchema skips that wait unless awaitAll is set.
-func (c *Client) ChangeSchema(ctx context.Context, cql string, awaitAll bool) error {
+func (c *Client) ChangeSchema(ctx context.Context, cql string) error {
 	ctx, cancel := context.WithTimeout(ctx, SchemaTimeout+time.Second) // It ends after gocql has reported its result.
 	defer cancel()
-	_, err := send(ctx, Route{}, func(ctx context.Context) (struct{}, error) {
+	agreed, err := send(ctx, Route{}, func(ctx context.Context) (bool, error) {
 		ctx, cancel := context.WithTimeout(ctx, SchemaTimeout)
 		defer cancel()
-		q := c.session.Query(cql).WithContext(ctx).RetryPolicy(nil).Consistency(gocql.Quorum)
-		if !awaitAll {
-			q.Trace(onResponse(cancel))
-		}
-		return struct{}{}, q.Exec()
+		// After a change gocql waits for all nodes to agree, and reports success also if ctx ends first.
+		err := c.session.Query(cql).WithContext(ctx).RetryPolicy(nil).Consistency(gocql.Quorum).Exec()
+		return ctx.Err() == nil, err
 	})
-	if err == nil {
+	switch {
+	case err != nil:
+		err = explainSchemaChange(err)
+	case !agreed:
+		err = fmt.Errorf("the statement was applied, but %w; try again when all nodes are up", ErrNoAgreement)
+	default:
 		return nil
 	}
 	verb, _, _ := strings.Cut(cql, "(")
-	return fmt.Errorf("%.120s: %w", strings.TrimSpace(verb), explainSchemaChange(err))
+	verb, _, _ = strings.Cut(verb, " WITH ")
+	return fmt.Errorf("%.120s: %w", strings.TrimSpace(verb), err)
 }
-
-// onResponse is called when a response has arrived. A tracer is gocql's only callback before its wait for agreement.
-type onResponse func()
-
-func (f onResponse) Trace([]byte) { f() }
 
 func explainSchemaChange(err error) error {
 	_, exists := errors.AsType[*gocql.RequestErrAlreadyExists](err)

@@ -148,16 +148,6 @@ func (p *Policy) Connected() []string {
 	return slices.Collect(maps.Keys(p.up))
 }
 
-// LacksConnection reports whether a known host of any data centre is not connected. It is false for a nil policy.
-func (p *Policy) LacksConnection() bool {
-	if p == nil {
-		return false
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return slices.ContainsFunc(p.hosts, func(h *gocql.HostInfo) bool { return !p.up[h.HostID()] })
-}
-
 // connected counts the eligible hosts and how many of them are connected.
 func (p *Policy) connected() (up, all int, changed <-chan struct{}) {
 	p.mu.Lock()
