@@ -64,11 +64,8 @@ func (c *Client) CreateTopic(ctx context.Context, topic string, partitions int) 
 		invalid = errors.Join(invalid, ownership.Invalid("partitions", partitions, fmt.Sprintf("must be from 1 to %d", maxSlots), "use 1 for a single ordered log"))
 	}
 	return withAdmin(ctx, c.cfg, invalid, c.opts, func(admin *kadm.Client) error {
-		replicas, err := replicationFactor(ctx, admin, c.cfg)
-		if err != nil {
-			return err
-		}
-		_, err = createTopic(ctx, admin, topic, partitions, replicas, map[string]string{minInSync: strconv.Itoa(minInSyncFor(replicas))})
+		replicas := replicationFactor(ctx, admin, c.cfg, topic)
+		_, err := createTopic(ctx, admin, topic, partitions, replicas, map[string]string{minInSync: strconv.Itoa(minInSyncFor(replicas))})
 		return err
 	})
 }

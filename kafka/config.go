@@ -47,7 +47,8 @@ type Config struct {
 	// one session.
 	Timing ownership.Timing
 	// RebalanceTimeout is how long the group waits for a member to give up partitions before evicting it. It
-	// must be whole milliseconds and at least Timing.TTL + Timing.RequestTimeout. Default: twice the TTL.
+	// must be whole milliseconds and at least Timing.TTL + Timing.RequestTimeout. Default: twice the TTL. In a group
+	// with other consumers, set it to their rebalance timeout, or a rebalance that waits for one of them ends every tenure.
 	RebalanceTimeout time.Duration
 	// AllowShortSession accepts a TTL below the time that the cluster needs to fence a frozen broker. One
 	// frozen broker can then end every tenure in the group.

@@ -56,10 +56,7 @@ var queueSettings = map[string]string{
 }
 
 func createClaimsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (kadm.TopicDetail, error) {
-	replicas, err := replicationFactor(ctx, admin, cfg)
-	if err != nil {
-		return kadm.TopicDetail{}, err
-	}
+	replicas := replicationFactor(ctx, admin, cfg, cfg.ClaimsTopic)
 	settings := map[string]string{cleanupPolicy: "compact", uncleanEnabled: "false", minInSync: strconv.Itoa(minInSyncFor(replicas))}
 	if cfg.queueMode() {
 		maps.Copy(settings, queueSettings)
@@ -67,19 +64,17 @@ func createClaimsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (kad
 	return createTopic(ctx, admin, cfg.ClaimsTopic, 1, replicas, settings)
 }
 
-// replicationFactor returns the number of replicas for a new topic.
-func replicationFactor(ctx context.Context, admin *kadm.Client, cfg Config) (int, error) {
+// replicationFactor returns the number of replicas for a new topic. It asks the controller, because a list of the brokers
+// would omit those that are down.
+func replicationFactor(ctx context.Context, admin *kadm.Client, cfg Config, topic string) int {
 	if !cfg.fitReplicas {
-		return cfg.Replicas, nil
+		return cfg.Replicas
 	}
-	brokers, err := admin.ListBrokers(ctx)
-	if err != nil {
-		return 0, fmt.Errorf("listing the brokers: %w", kclient.WithRemedy(err))
+	responses, _ := admin.ValidateCreateTopics(ctx, 1, int16(cfg.Replicas), nil, topic) // The creation reports other errors.
+	if errors.Is(responses[topic].Err, kerr.InvalidReplicationFactor) {
+		return 1
 	}
-	if len(brokers) < cfg.Replicas {
-		return 1, nil
-	}
-	return cfg.Replicas, nil
+	return cfg.Replicas
 }
 
 // CreateSlotsTopic creates the slots topic unless it exists, and checks that it has Config.Slots
@@ -108,10 +103,7 @@ func CreateSlotsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 }
 
 func createSlotsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (kadm.TopicDetail, error) {
-	replicas, err := replicationFactor(ctx, admin, cfg)
-	if err != nil {
-		return kadm.TopicDetail{}, err
-	}
+	replicas := replicationFactor(ctx, admin, cfg, cfg.slotsTopic())
 	return createTopic(ctx, admin, cfg.slotsTopic(), cfg.Slots, replicas, nil)
 }
 
