@@ -26,4 +26,5 @@ var binderMutants = []mutant{
 	{"a journal writes list elements", "cassandra/internal/binder/replay.go", []string{"if len(elements) > 0 {", "if len(elements) < 0 {"}, "TestJournalRefusesBeforeCommit", ""},
 	{"a value of another driver is stored", "internal/cqlvalue/foreign.go", []string{"return foreignEncoder", "return driverEncoder"}, "TestForeignValuesAreRefusedEverywhere", ""},
 	{"a schema version counts as a coordinator's recovery", "cassandra/internal/sysschema/tables.go", []string{"r.Local = true", ""}, "TestJournalLeavesIsolatedCoordinator", ""},
+	{"a null element that a node cannot replay is stored", "cassandra/internal/binder/bound.go", []string{"b.checkNullElements()", "nil"}, "TestNullElementsAreNotStored", schemaTests},
 }

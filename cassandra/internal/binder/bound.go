@@ -63,7 +63,10 @@ func (s *Statement) bind(ctx context.Context, args []any) (Bound, error) {
 		b.Values[i].Bytes = encoded
 		b.fromString = b.fromString || s.parsesString(i, arg)
 	}
-	return b, b.check(ctx)
+	if err := b.check(ctx); err != nil {
+		return b, err
+	}
+	return b, b.checkNullElements()
 }
 
 // blobCompatible are the types of variable length that gocql parses from a string. A dropped column of such a type can be added
@@ -204,10 +207,5 @@ func (b Bound) hasNullElement(cell cqlcheck.Assignment) bool {
 
 // MayBeOutdated reports whether a schema change could affect b without being noticed. See [Statement.Alterable].
 func (b Bound) MayBeOutdated() bool {
-	for i, v := range b.Values {
-		if b.Types[i].HasNullElement(v.Bytes) { // CREATE INDEX restricts it
-			return true
-		}
-	}
 	return b.Alterable || b.fromString
 }

@@ -29,11 +29,12 @@ type Statement struct {
 	Timestamped *cqlcheck.Statement // has a marker for the write timestamp
 	Stored      string              // the text for a journal entry; see Restore
 
-	schema  *schema
-	source  source
-	markers []cqlclient.Column
-	checked []cqlcheck.Assignment // the values that checkCell must see
-	used    atomic.Bool           // a call has had the right number of values
+	schema   *schema
+	source   source
+	markers  []cqlclient.Column
+	checked  []cqlcheck.Assignment // the values that checkCell must see
+	assigned []int                 // the markers that checkNullElements must see
+	used     atomic.Bool           // a call has had the right number of values
 
 	sizing // set with Config.Replayed
 
@@ -55,6 +56,7 @@ func (s *schema) newStatement(ctx context.Context, src source) (*Statement, erro
 		return nil, err
 	}
 	st.analyze()
+	st.assigned = st.assignedMarkers()
 	if !s.cache.cfg.Replayed {
 		return st, nil
 	}
