@@ -38,6 +38,7 @@ type Config struct {
 	Partition func(topic string, partition int32) []any
 	// Key selects the keyed layout. It returns the partition key of Table that a record writes to, or nil to ignore the
 	// record. Records with the same key must be in the same Kafka partition. It needs the table of [CreateOffsetTable].
+	// The sink keeps the result, so Key must not reuse a buffer.
 	//
 	// With a journal, Key only divides the state of [RunStateful]: Load is called for each key when it is needed. Values
 	// that are equal in the columns to which Load binds them, such as a UUID in upper and lower case, share one state.

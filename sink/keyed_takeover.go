@@ -7,21 +7,28 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/cqlvalue"
 	"github.com/tenure-go/tenure/internal/usercode"
 )
 
 // batchKey is a partition key that occurs in a batch. Once the batch's keys are taken over, it has an applier or an error.
 type batchKey struct {
-	encoded string
-	values  [][]any // as Config.Key returned them
-	applier *applier
-	err     error
-	invalid bool // the record caused err
+	encoded  string
+	values   [][]any // as Config.Key returned them
+	identity string  // of values[0], at that time
+	applier  *applier
+	err      error
+	invalid  bool // the record caused err
 }
 
 // takeOverKeys returns the key of each record, or none if Config.Key ignores the record.
 func (w *keyedWriter) takeOverKeys(ctx context.Context, records []*kgo.Record) (map[*kgo.Record]*batchKey, error) {
 	keyOf, missing := w.lookUpKeys(records)
+	for _, key := range keyOf {
+		if key.identity != "" && cqlvalue.Identity(key.values[0]) != key.identity {
+			return nil, errKeyReused
+		}
+	}
 	if err := forEachKey(missing, func(key *batchKey) error { return w.takeOverKey(ctx, key) }); err != nil {
 		return nil, err
 	}
@@ -57,7 +64,7 @@ func (w *keyedWriter) lookUpKeys(records []*kgo.Record) (keyOf map[*kgo.Record]*
 		}
 		key := byEncoding[encoded]
 		if key == nil || encoded == "" {
-			key = &batchKey{encoded: encoded, applier: w.cache[encoded]}
+			key = &batchKey{encoded: encoded, identity: cqlvalue.Identity(values), applier: w.cache[encoded]}
 			byEncoding[encoded] = key
 			if key.applier == nil {
 				missing = append(missing, key)

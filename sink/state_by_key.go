@@ -37,8 +37,13 @@ type keyedState struct {
 type keyState struct {
 	singleState
 	cqlvalue.Comparable
-	invalidKey error // why Cassandra cannot store the key
+	identity   string // of the key, to detect a change
+	invalidKey error  // why Cassandra cannot store the key
 }
+
+// errKeyReused blocks the sink. States keep their keys, so a key that changes would make one state read and write another's rows.
+var errKeyReused = ownership.Invalid("an earlier result of Config.Key", "changed", "must stay as it was returned",
+	"return new slices and pointers from each call, and do not modify State.Key")
 
 func newKeyedState(s *runner, to store, t *ownership.Tenure) *keyedState {
 	return &keyedState{s: s, store: to, tenure: t, byValue: map[string]*keyState{}, valid: map[string]*keyState{}}
@@ -48,6 +53,10 @@ func (c *keyedState) load(ctx context.Context, records []*kgo.Record) (Apply, in
 	c.evict()
 	c.touched = nil
 	values, missing, keyErr := c.lookUp(records)
+	if c.keyHasChanged(values) {
+		c.clear()
+		return nil, 0, errKeyReused
+	}
 	if err := forEachKey(slices.Collect(maps.Values(missing)), func(key *keyState) error { return key.loadKey(ctx) }); err != nil {
 		return nil, 0, err
 	}
@@ -99,7 +108,7 @@ func (c *keyedState) lookUp(records []*kgo.Record) (values []string, missing map
 			values = append(values, value)
 			if missing[value] == nil && !c.isValid(c.byValue[value]) {
 				state := State{Key: key, Tenure: c.tenure, store: c.store, keyTypes: &keyTypes{byPart: make([][]gocql.TypeInfo, len(key))}}
-				missing[value] = &keyState{singleState: singleState{s: c.s, state: state}}
+				missing[value] = &keyState{singleState: singleState{s: c.s, state: state}, identity: value}
 				c.byValue[value] = missing[value]
 			}
 		}
@@ -108,8 +117,19 @@ func (c *keyedState) lookUp(records []*kgo.Record) (values []string, missing map
 	return values, missing, err
 }
 
+// keyHasChanged reports whether a later call of Config.Key has overwritten the key of one of these states.
+func (c *keyedState) keyHasChanged(values []string) bool {
+	for _, value := range slices.Compact(slices.Sorted(slices.Values(values))) {
+		if key := c.byValue[value]; key != nil && cqlvalue.Identity(key.state.Key) != key.identity {
+			return true
+		}
+	}
+	return false
+}
+
 func (k *keyState) loadKey(ctx context.Context) error {
 	_, _, err := k.load(ctx, nil)
+	k.identity = cqlvalue.Identity(k.state.Key) // A marshaler may have cached its result within the key.
 	if isInvalidKey(err) {
 		k.invalidKey = err
 		return nil

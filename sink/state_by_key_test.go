@@ -138,3 +138,29 @@ func TestMalformedKeyIsRejected(t *testing.T) {
 func skipRejected(cfg *sink.Config) {
 	cfg.Reject = func(*kgo.Record, error) ([]cassandra.Statement, error) { return nil, nil }
 }
+
+// With a shared buffer, every state would read and write the rows of the batch's last key.
+func TestKeyThatReusesItsBufferBlocks(t *testing.T) {
+	keyedLayouts(t, func(w *world) {
+		w.createTotals("text")
+		w.send(&kgo.Record{Topic: topic, Key: []byte("a")}, &kgo.Record{Topic: topic, Key: []byte("b")})
+		buffer := make([]byte, 1)
+		x := w.countByKey(stateQuery, w.neverReject, func(cfg *sink.Config) {
+			cfg.Key = func(r *kgo.Record) []any {
+				copy(buffer, r.Key)
+				return []any{buffer}
+			}
+		})
+		w.until("the sink reports the reuse", func() bool {
+			x.mu.Lock()
+			defer x.mu.Unlock()
+			return strings.Contains(fmt.Sprint(x.trouble), "return new slices and pointers")
+		})
+		for _, key := range []string{"a", "b"} {
+			var n int
+			if err := w.db.Query("SELECT n FROM app.total WHERE id = ? AND c = 0", key).Scan(&n); n > 1 {
+				w.t.Errorf("%s has the total %d, %v", key, n, err)
+			}
+		}
+	})
+}

@@ -19,6 +19,7 @@ var sinkMutants = []mutant{
 	{"a recreated topic is not detected", "internal/sinkpos/change.go", []string{"case p.TopicID != log.source.TopicID:", "case false:"}, "TestChanges/recreated", ""},
 	{"records that expired before a start are skipped", "internal/sinkpos/change.go", []string{"p.Next < log.start || ", ""}, "TestChanges/expired", ""},
 	{"records that expire under a running sink are skipped", "internal/sinkpos/reader.go", []string{"\tbatch, err := r.p.Poll(ctx)\n", "\tbatch, err := r.p.Poll(ctx)\n\tif log, _ := r.p.Log(ctx); log.Start > r.at.Next {\n\t\tr.at.seek(log.Start)\n\t\t_ = r.save(ctx, r.at)\n\t}\n"}, "TestRecordsGoWhileItRuns", ""},
+	{"a journal sink keeps a key that Config.Key overwrites", "sink/state_by_key.go", []string{"if c.keyHasChanged(values) {", "if false {"}, "TestKeyThatReusesItsBuffer", "sink"},
 	{"a truncated log is not detected", "internal/sinkpos/change.go", []string{"case p.Block.Diverged != nil:", "case false:"}, "TestChanges/truncated", ""},
 	{"a leader epoch that the brokers do not know counts as a truncation", "kafka/worker_verify.go", []string{"if end.Offset >= 0 && end.Offset < at.Offset {", "if end.Offset < at.Offset {"}, "TestUnknownLeaderEpochDoesNotBlock", ""},
 	{"a new partition count is not detected", "internal/sinkpos/change.go", []string{"case p.Partitions != p.Block.Partitions:", "case false:"}, "TestChanges/repartitioned", ""},
