@@ -99,7 +99,7 @@ func (f *Fence) operationRow(t *fencedTable, id string) (*operationRow, error) {
 		b, err := cqlvalue.Encode(t.Types[columns[i]], v)
 		switch {
 		case err != nil:
-			return nil, refuse(fmt.Sprintf("%v", values), fmt.Sprintf("%s must be %s: %v", columns[i], t.Types[columns[i]].Type(), err))
+			return nil, refuse(fmt.Sprintf("%v", values), fmt.Sprintf("must have the type %s for %s: %v", t.Types[columns[i]].Type(), columns[i], err))
 		case b == nil:
 			return nil, refuse(fmt.Sprintf("%v", values), columns[i]+" must not be null")
 		}

@@ -369,7 +369,7 @@ func TestOperationConfig(t *testing.T) {
 		wantFaults(t, err, "OperationKey is nil: it must be set")
 		execute(t, s, AddOperationColumns("app", "good"))
 		wantFaults(t, open("good", time.Hour, key(1)), "must have 2 values: day, at")
-		wantFaults(t, open("good", time.Hour, key("x", "y")), "day must be int")
+		wantFaults(t, open("good", time.Hour, key("x", "y")), "must have the type int for day")
 		wantFaults(t, open("good", time.Hour, key(1, nil)), "at must not be null")
 		wantFaults(t, open("good", time.Hour, key(1, "x")), "must be deterministic and return a different key for each id")
 		wantFaults(t, open("good", time.Hour, func(string) []any { panic("no") }), "panicked: no")

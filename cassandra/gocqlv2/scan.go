@@ -45,6 +45,11 @@ func Into(dest ...any) []any {
 // destination is a scan destination for gocql that driver v2 decodes.
 type destination struct{ pointer any }
 
+// MarshalUDT keeps a destination that is bound by mistake from being stored as a value without fields.
+func (destination) MarshalUDT(string, v2.TypeInfo) ([]byte, error) {
+	return nil, errors.New("a result of gocqlv2.Into is bound as a value; use gocqlv2.Value")
+}
+
 // UnmarshalCQL implements gocql.Unmarshaler.
 func (d destination) UnmarshalCQL(info gocql.TypeInfo, data []byte) (err error) {
 	defer func() {

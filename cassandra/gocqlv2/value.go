@@ -90,6 +90,11 @@ func (v value) MarshalCQL(info gocql.TypeInfo) (encoded []byte, err error) {
 	return nil, err
 }
 
+// MarshalUDT is called only by a session of driver v2, which would otherwise store this struct as a value without fields.
+func (value) MarshalUDT(string, v2.TypeInfo) ([]byte, error) {
+	return nil, errors.New("a result of gocqlv2.Value is bound on a session of driver v2; bind the plain value, or use gocqlv2.Unwrap")
+}
+
 // programError is a fault of the program or the schema. A sink blocks on it, and does not reject the record.
 type programError struct{ error }
 

@@ -47,7 +47,7 @@ func checkType(t gocql.TypeInfo, v reflect.Value) error {
 // Blame decides whether the program or the data caused an error of gocql.Marshal.
 func Blame(err error) error {
 	if isWrongType(err.Error()) {
-		return ProgramError(fmt.Errorf("%w; bind a Go type that gocql can encode for this column", err))
+		return ProgramError(fmt.Errorf("%w; bind a Go type that the driver can encode for this column", err))
 	}
 	return DataError(err)
 }

@@ -55,8 +55,14 @@ func explainConnect(err error) error {
 		return fmt.Errorf("no address was given: %w; pass some to gocql.NewCluster", err)
 	case strings.Contains(text, "provided username") || strings.Contains(text, "credential") || strings.Contains(text, "authentication"):
 		return fmt.Errorf("the login failed: %w; check the user and password of the cluster's Authenticator", err)
+	case strings.Contains(text, "authenticator"):
+		return fmt.Errorf("the login failed: %w; check that the cluster's Authenticator suits the server's", err)
+	case strings.Contains(text, "tls: ") || strings.Contains(text, "x509: "):
+		return fmt.Errorf("the TLS handshake failed: %w; check the CA, the server's name and the client's certificate", err)
+	case strings.Contains(text, "host was filtered"):
+		return fmt.Errorf("no contact point passes the HostFilter: %w; give addresses that it accepts", err)
 	case errors.Is(err, gocql.ErrNoConnectionsStarted): // the control connection succeeded
-		return fmt.Errorf("no node accepted the session: %w; check that the keyspace exists, if ClusterConfig.Keyspace names one", err)
+		return fmt.Errorf("no node accepted the session: %w; check that the keyspace exists, if ClusterConfig.Keyspace names one, and any HostFilter", err)
 	case strings.Contains(text, "failed to resolve any of the provided hostnames"):
 		return fmt.Errorf("no address can be resolved: %w; check the host names and DNS", err)
 	case strings.Contains(text, "unable to dial") || strings.Contains(text, "connection refused") ||
