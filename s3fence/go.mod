@@ -9,7 +9,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager v0.6.9
 	github.com/aws/aws-sdk-go-v2/service/s3 v1.119.2
 	github.com/aws/smithy-go v1.31.2
-	github.com/tenure-go/tenure v0.0.0-20261226080313-ce9d521388a9
+	github.com/tenure-go/tenure v0.0.0-20261226122935-45c943e68945
 )
 
 require (
@@ -21,5 +21,5 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/internal/checksum v1.11.20 // indirect
 	github.com/aws/aws-sdk-go-v2/service/internal/presigned-url v1.14.19 // indirect
 	github.com/aws/aws-sdk-go-v2/service/internal/s3shared v1.21.1 // indirect
-	golang.org/x/sys v0.51.0 // indirect
+	golang.org/x/sys v0.1.0 // indirect
 )

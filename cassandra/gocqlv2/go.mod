@@ -7,7 +7,7 @@ replace github.com/tenure-go/tenure => ../..
 require (
 	github.com/apache/cassandra-gocql-driver/v2 v2.0.0
 	github.com/gocql/gocql v1.7.0
-	github.com/tenure-go/tenure v0.0.0-20261226080313-ce9d521388a9
+	github.com/tenure-go/tenure v0.0.0-20261226122935-45c943e68945
 )
 
 require (
@@ -16,6 +16,6 @@ require (
 	github.com/rogpeppe/go-internal v1.16.0 // indirect
 	github.com/scylladb/go-reflectx v1.0.1 // indirect
 	github.com/scylladb/gocqlx/v2 v2.8.0 // indirect
-	golang.org/x/sys v0.51.0 // indirect
+	golang.org/x/sys v0.26.0 // indirect
 	gopkg.in/inf.v0 v0.9.1 // indirect
 )
