@@ -98,8 +98,9 @@ func (c *Client) Session() *gocql.Session { return c.session }
 // ChangeSchema executes DDL statements in order, and then waits up to 10 s for all nodes to agree on the schema. Unlike with a
 // plain query, every process may execute the same CREATE TABLE IF NOT EXISTS at its start. Name each table with its keyspace.
 //
-// A statement that changes something needs all nodes to be up. Otherwise it is applied, but fails after 30 s. If a statement's
-// outcome is unknown, the error matches [ownership.ErrUnknown].
+// A statement that changes something needs all nodes to be up. Otherwise it is applied, but fails after 30 s, unless a
+// shorter ClusterConfig.MaxWaitSchemaAgreement gives up that wait. If its outcome is unknown, the error matches
+// [ownership.ErrUnknown].
 func (c *Client) ChangeSchema(ctx context.Context, statements ...string) error {
 	if ctx == nil {
 		return fmt.Errorf("changing the schema: %w", ctxutil.ErrNil)

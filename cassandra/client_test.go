@@ -119,8 +119,7 @@ func TestOpenDoesNotRestartTokens(t *testing.T) {
 	for _, table := range []string{OwnershipTable, ShardTable} {
 		onEmptyCluster(t, 1, func(t *testing.T, cluster *gocql.ClusterConfig) {
 			execute(t, openClient(t, cluster, developmentConfig()).Session(), "DROP TABLE app."+table)
-			c, err := Open(t.Context(), cluster, developmentConfig())
-			defer c.Close(t.Context())
+			_, err := Open(t.Context(), cluster, developmentConfig())
 			if err == nil || !strings.Contains(err.Error(), "TokenFloor") {
 				t.Errorf("without %s: %v", table, err)
 			}
@@ -133,8 +132,7 @@ func TestOpenRefusesOtherSettings(t *testing.T) {
 		cfg := developmentConfig()
 		openClient(t, cluster, cfg)
 		cfg.Buckets = 4
-		c, err := Open(t.Context(), cluster, cfg)
-		defer c.Close(t.Context())
+		_, err := Open(t.Context(), cluster, cfg)
 		if err == nil || !strings.Contains(err.Error(), "Buckets") {
 			t.Error(err)
 		}

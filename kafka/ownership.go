@@ -87,7 +87,7 @@ type Ownership struct {
 
 var _ ownership.Ownership = (*Ownership)(nil)
 
-// New runs [Inspect], reads the claims log and joins the group. It fails on findings of severity Error,
+// New checks the topics and brokers, reads the claims log and joins the group. It fails as [Check] does,
 // and reports warnings and unchecked settings to OnTrouble. The topics must exist; see [CreateClaimsTopic]
 // and [CreateSlotsTopic].
 //
