@@ -161,3 +161,38 @@ func TestExclusiveSlots(t *testing.T) {
 		t.Errorf("a may take %v during a rebalance", got)
 	}
 }
+
+// Under another client's leader, a slot that is revoked after a missed generation may have its next owner already.
+func TestRevokedSlotCannotCommitAfterAMissedGeneration(t *testing.T) {
+	for _, c := range []struct{ missed, marked, canCommit bool }{
+		{missed: true, marked: false, canCommit: false},
+		{missed: true, marked: true, canCommit: true},
+		{missed: false, marked: false, canCommit: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 2)
+			a := w.start("a")
+			tenures := []*ownership.Tenure{a.acquire("work/0"), a.acquire("work/1")}
+			if !c.marked {
+				w.convert()()
+			}
+			member := a.Member()
+			joins := newGate(w, func(r kmsg.Request) bool { return r.(*kmsg.JoinGroupRequest).MemberID == member }, kmsg.JoinGroup)
+			joins.close()
+			w.start("b")
+			w.until("a rejoins", func() bool { return joins.waiting() > 0 })
+			if c.missed {
+				a.Ownership.mu.Lock()
+				a.session.joinedGeneration--
+				a.Ownership.mu.Unlock()
+			}
+			joins.open()
+			isRevoked := func(tenure *ownership.Tenure) bool { return tenure.State() != ownership.Held }
+			w.until("a slot is revoked", func() bool { return slices.ContainsFunc(tenures, isRevoked) })
+			i := slices.IndexFunc(tenures, isRevoked)
+			if err := tenures[i].CanCommit(); (err == nil) != c.canCommit || isRevoked(tenures[1-i]) {
+				t.Errorf("%+v: the revoked tenure can commit: %v; the other is %v", c, err, tenures[1-i].State())
+			}
+		})
+	}
+}

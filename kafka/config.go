@@ -17,9 +17,9 @@ import (
 // Config names a group of processes and what they own. Zero values select defaults. With neither Topics nor Slots, the
 // group is in the queue mode: any process can lock any name, and waiters take turns.
 type Config struct {
-	// Group names the processes that exclude each other, in at most 255 bytes. They must all use this package, with the
-	// same Topics, Slots, ClaimsTopic and timings. With Topics or Slots it is their consumer group. In the queue mode,
-	// each process has a group of its own, whose name starts with Group + "-session-".
+	// Group names the processes that exclude each other, in at most 255 bytes. They must all use this package, except while
+	// Workers replace other consumers, and have the same Topics, Slots, ClaimsTopic and timings. With Topics or Slots it is
+	// their consumer group. In the queue mode, each process has a group of its own, whose name starts with Group + "-session-".
 	Group string
 	// Topics are the topics whose partitions are owned. Each partition is a slot, and its resource name is
 	// "topic/partition".

@@ -72,6 +72,7 @@ func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, ge
 	s.rejoin = false
 	b.o.rebalanceBegan.Clear()
 	s.sentLeaving = s.leaving != nil
+	s.observeGeneration(generation)
 	b.o.checkLapse()
 	if s.client != nil {
 		if member, _ := s.client.GroupMetadata(); member != s.meta.Member || s.lapsed {

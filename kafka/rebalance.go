@@ -14,6 +14,7 @@ import (
 // generation is stable and no other member can get a revoked slot while its work drains.
 func (o *Ownership) rebalanced(cl *kgo.Client) {
 	member, generation := cl.GroupMetadata()
+	moved := o.loseMovedSlots(generation)
 	o.mu.Lock()
 	// Revoked slots get the new generation too, so that their work can commit while it drains.
 	// The cooperative assignor leaves them unassigned in this generation.
@@ -46,6 +47,7 @@ func (o *Ownership) rebalanced(cl *kgo.Client) {
 	} else {
 		o.evicted(grants) // Another member may own these slots already.
 	}
+	o.awaitWork(moved)
 	o.assign(cl, txnclient.GroupMeta{Member: member, Generation: generation}, plan)
 	o.membersChanged.Notify()
 	if revoking || yielding {
@@ -54,6 +56,38 @@ func (o *Ownership) rebalanced(cl *kgo.Client) {
 	if revoking && o.cfg.shardSet {
 		o.goroutines.Go(func() { o.announceRebalance(o.closing, generation) })
 	}
+}
+
+// loseMovedSlots ends the tenures of revoked slots that another member may own already, and returns their grants.
+//
+// A member that has missed a JoinGroup response lists its slots under an old generation. A Java leader before 3.4 ignores such
+// a list, and assigns those slots to others in the same round. Their work must not commit under the new generation, which the
+// coordinator would accept.
+func (o *Ownership) loseMovedSlots(generation int32) (grants []*grant) {
+	o.mu.Lock()
+	o.session.observeGeneration(generation)
+	if o.session.missedGeneration && !o.session.marked {
+		for _, s := range o.slots {
+			if s.listed && !o.session.plan[s.name] {
+				s.assignment = 0
+				grants = s.appendGrants(grants)
+			}
+		}
+	}
+	o.session.missedGeneration = false
+	o.mu.Unlock()
+	for _, g := range grants {
+		o.lose(g, fmt.Errorf("%w: this process missed a rebalance, so another client's leader may have moved the slot", ownership.ErrRefused))
+	}
+	return grants
+}
+
+// observeGeneration records the generation of a JoinGroup response. The caller holds mu.
+func (s *session) observeGeneration(generation int32) {
+	if generation > s.joinedGeneration+1 {
+		s.missedGeneration = true
+	}
+	s.joinedGeneration = generation
 }
 
 // unassignExcept marks every slot outside keep as unassigned and returns the grants of those slots.

@@ -28,6 +28,10 @@ type session struct {
 	proofErr    error           // Why the last proof failed.
 	joinFailure joinFailure
 
+	// For loseMovedSlots.
+	joinedGeneration int32 // Of the last JoinGroup response.
+	missedGeneration bool  // A generation has passed without a response since the last assignment.
+
 	// For shard sets; see shards_rebalance.go.
 	generation  int32         // Of the last assignment, even before it is applied.
 	announced   string        // The generation in the last hint.

@@ -7,6 +7,7 @@ var kafkaMutants = []mutant{
 	{"an unmarked assignment is trusted", "kafka/assignment.go", []string{"if o.session.marked {", "if true {"}, "TestConvertedGroupGivesNoNewSlots", ""},
 	{"a slot that another member lists is taken", "kafka/assignment.go", []string{"if id == member {", "if id != \"\" {"}, "TestExclusiveSlots", ""},
 	{"a readmitted member keeps its slots", "kafka/assignment.go", []string{" && !o.session.lapsed", ""}, "TestSessionThatMayHaveExpired", ""},
+	{"a slot that moved in one round can still commit", "kafka/rebalance.go", []string{"o.session.missedGeneration && !o.session.marked", "false"}, "TestRevokedSlotCannotCommit", ""},
 	{"a readmitted member keeps its tokens", "kafka/rebalance.go", []string{"if o.session.lapsed {", "if false {"}, "TestSessionThatMayHaveExpired", ""},
 	{"a readmitted member's proof counts", "kafka/heartbeat.go", []string{"&& o.session.lapsed", "&& false"}, "TestSessionThatMayHaveExpired", ""},
 	{"a readmitted member lists its slots as current", "kafka/group_join.go", []string{" || s.lapsed", ""}, "TestSessionThatMayHaveExpired", ""},
