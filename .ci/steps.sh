@@ -5,11 +5,13 @@ readonly skipped=77 # exit status of a step that did not run
 skip() { echo "left out: $1"; exit $skipped; }
 retry() { "$@" || { sleep 5; "$@"; } || { sleep 30; "$@"; }; }
 
-in_modules() {
-  local module rc=0
-  for module in $(git ls-files '*go.mod'); do (cd "$(dirname "$module")" && "$@") || rc=1; done
-  return $rc
-}
+# in_workspace COMMAND...: runs a command on all modules together. They then share one version of each dependency, which is
+# compiled and analysed once.
+in_workspace() (
+  export GOWORK=$logs/go.work
+  [ -e "$GOWORK" ] || go work init $(git ls-files '*go.mod' | xargs dirname) || exit
+  "$@"
+)
 
 # install_packages PACKAGE...: installs missing Debian packages, one lane at a time.
 install_packages() (
@@ -69,11 +71,16 @@ main() {
   elif [ "$TENURE_SIZE" = full ]; then
     run_steps "${all[@]}"
   else
+    (
+      trap 'exit 130' INT
+      renice -n 19 $BASHPID >/dev/null
+      run_steps "${background[@]}"
+    ) &
+    pids+=($!)
     run_steps "${first[@]}"
     for lane in "${lanes[@]}"; do
       (
         trap 'exit 130' INT
-        [ "$lane" != "${lanes[-1]}" ] || renice -n 19 $BASHPID >/dev/null # the last lane has no deadlines to meet
         run_steps $lane
       ) &
       pids+=($!)

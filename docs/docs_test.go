@@ -75,14 +75,14 @@ func TestCodeCompiles(t *testing.T) {
 		}
 		module := ".."
 		if strings.Contains(code, "s3fence.") {
-			if os.Getenv("TENURE_SIZE") != "full" { // It would download and compile the AWS SDK.
-				continue
-			}
 			module = "../s3fence"
 		}
 		if strings.Contains(code, "gocqlv2.") {
 			module = "../cassandra/gocqlv2"
 			header += "import v2 \"github.com/apache/cassandra-gocql-driver/v2\"\n"
+		}
+		if module != ".." && os.Getenv("TENURE_SIZE") != "full" { // It would download and compile another driver.
+			continue
 		}
 		for pkg := range strings.FieldsSeq(imports) {
 			if pkg[0] == '/' {

@@ -36,7 +36,7 @@ func countRecords(ctx context.Context, s *sink.State) (sink.Apply, error) {
 // One account is spelled in three ways, which must share a state. One record has a bad value, and only it is rejected.
 func TestSink(t *testing.T) {
 	f := newFixture(t)
-	brokers := cluster.Kafka{}.ForTest(t).Addresses()
+	brokers := cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t).Addresses() // those of the other suites
 	seeds := kgo.SeedBrokers(brokers...)
 	name := cluster.RunName("gocqlv2")
 	group := kafka.Config{Group: name, Topics: []string{name}, Owner: "test", Replicas: len(brokers), AllowSingleReplica: len(brokers) == 1}

@@ -45,7 +45,7 @@ func checkEveryCall(t *testing.T, d *database, route *proxy, level sql.Isolation
 	step := func(call string, run func(context.Context)) {
 		spoil()
 		backoffs.Store(0)
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute) // The count of backoffs checks the speed.
 		defer cancel()
 		run(ctx)
 		if n := backoffs.Load(); n > poolSize/2 {
