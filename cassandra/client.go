@@ -9,7 +9,6 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
-	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
@@ -47,7 +46,7 @@ func open(ctx context.Context, cluster *gocql.ClusterConfig, cfg Config) (*Clien
 			return nil, err
 		}
 	}
-	session, err := connect(ctx, cluster, cfg)
+	session, err := Connect(ctx, cluster, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -59,20 +58,12 @@ func open(ctx context.Context, cluster *gocql.ClusterConfig, cfg Config) (*Clien
 	return &Client{Ownership: own, session: session, cfg: cfg}, nil
 }
 
-func connect(ctx context.Context, cluster *gocql.ClusterConfig, cfg Config) (*gocql.Session, error) {
-	own, err := configuredCopy(ctx, cluster, cfg)
-	if err != nil {
-		return nil, err
-	}
-	return cqlclient.Open(ctx, own)
-}
-
 // createOnOwnSession creates the missing schema on a temporary session, because gocql cannot connect while
 // ClusterConfig.Keyspace does not exist.
 func createOnOwnSession(ctx context.Context, cluster gocql.ClusterConfig, cfg Config) error {
 	cluster.Keyspace = ""
 	cluster.PoolConfig.HostSelectionPolicy = nil // A policy serves only one session.
-	session, err := connect(ctx, &cluster, cfg)
+	session, err := Connect(ctx, &cluster, cfg)
 	if err != nil {
 		return err
 	}

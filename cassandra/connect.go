@@ -70,16 +70,11 @@ func configure(cluster *gocql.ClusterConfig, cfg Config) error {
 // A majority of the nodes is enough. A frozen node can still cost ConnectTimeout (11 s by default) if gocql tries
 // it first.
 func Connect(ctx context.Context, cluster *gocql.ClusterConfig, cfg Config) (*gocql.Session, error) {
-	own, err := configuredCopy(ctx, cluster, cfg)
-	if err != nil {
-		return nil, fmt.Errorf("cassandra.Connect: %w", err)
-	}
-	return cqlclient.Open(ctx, own)
-}
-
-func configuredCopy(ctx context.Context, cluster *gocql.ClusterConfig, cfg Config) (*gocql.ClusterConfig, error) {
 	if cluster != nil {
 		cluster = new(*cluster)
 	}
-	return cluster, joinContextError(ctx, configure(cluster, cfg))
+	if err := joinContextError(ctx, configure(cluster, cfg)); err != nil {
+		return nil, fmt.Errorf("cassandra.Connect: %w", err)
+	}
+	return cqlclient.Open(ctx, cluster)
 }

@@ -123,8 +123,8 @@ func (a *admin) createOptional(ctx context.Context, s clusterInfo) error {
 	return nil
 }
 
-// createMissing is create, but writes nothing that is already there. So it needs no permission beyond an owner's, unless
-// the ownership tables are missing.
+// createMissing creates what is missing. Unlike create, it does not rewrite an existing meta row, so a role with only an
+// owner's grants can call it once the ownership tables exist.
 func (a *admin) createMissing(ctx context.Context) error {
 	s, err := a.readCluster(ctx, allTables...)
 	if err != nil {
@@ -185,19 +185,11 @@ func (a *admin) missingTables(s clusterInfo, tables []string) (ddl []string) {
 // checkTokensNotLost fails if a meta row exists but its grant table does not. It reads the table's schema
 // again, because another process may have just created both.
 func (a *admin) checkTokensNotLost(ctx context.Context, s clusterInfo, table, id string) error {
-	_, meta := s.tables[MetaTable]
-	_, owned := s.tables[table]
-	if !meta || owned || a.cfg.TokenFloor > 0 {
+	if s.hasTables(table) || a.cfg.TokenFloor > 0 {
 		return nil
 	}
-	err := retryNewTable(ctx, func(ctx context.Context) error {
-		_, err := a.readMeta(ctx, id)
-		return err
-	})
-	switch {
-	case errors.Is(err, errMetaEmpty):
-		return nil // no CreateSchema has finished yet
-	case err != nil:
+	created, err := a.isCreated(ctx, s, []string{MetaTable}, id)
+	if !created { // No CreateSchema has finished yet, or the row could not be read.
 		return err
 	}
 	if _, found, err := a.ReadTable(ctx, a.cfg.Keyspace, table, s.oldest()); err != nil || found {

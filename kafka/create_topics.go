@@ -121,14 +121,19 @@ func checkTopicsExist(ctx context.Context, admin *kadm.Client, topics []string) 
 	return nil
 }
 
-// createMissingTopics creates those of the group's own topics that do not exist.
+// ensureSlotsTopic describes the slots topic, and creates it if it is missing.
+func ensureSlotsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (kadm.TopicDetail, error) {
+	detail, _, err := kclient.DescribeTopic(ctx, admin, cfg.slotsTopic())
+	if needsCreation(detail, err) {
+		return createSlotsTopic(ctx, admin, cfg)
+	}
+	return detail, err
+}
+
+// createMissingTopics creates the claims topic and, with Slots, the slots topic, unless they exist.
 func createMissingTopics(ctx context.Context, admin *kadm.Client, cfg Config) error {
 	if cfg.Slots > 0 {
-		detail, _, err := kclient.DescribeTopic(ctx, admin, cfg.slotsTopic())
-		if needsCreation(detail, err) {
-			_, err = createSlotsTopic(ctx, admin, cfg)
-		}
-		if err != nil {
+		if _, err := ensureSlotsTopic(ctx, admin, cfg); err != nil {
 			return err
 		}
 	}
