@@ -22,9 +22,9 @@ type Client struct {
 	closeCalled atomic.Bool
 }
 
-// Open does the work of [CreateClaimsTopic], [CreateSlotsTopic] if cfg.Slots is set, [New] and [NewFence], and returns
-// a Client that the caller must close. It needs the ACL Create only while a topic is missing. Many processes may call it
-// at once.
+// Open creates the claims topic if it is missing, and also the slots topic if cfg.Slots is set. It then calls [New] and
+// [NewFence], and returns a Client that the caller must close. It needs the ACL Create only while a topic is missing. Many
+// processes may call it at once.
 func Open(ctx context.Context, cfg Config, opts ...kgo.Opt) (*Client, error) {
 	own, err := createAndOpen(ctx, cfg.withDefaults(), opts)
 	if err != nil {

@@ -33,7 +33,7 @@ func countRecords(ctx context.Context, s *sink.State) (sink.Apply, error) {
 	}, nil
 }
 
-// One account is spelled in three ways, which must share a state. One record has a bad value, and only it is rejected.
+// Three Go values of one account's key must share one state. The sink must reject only the record with an invalid value.
 func TestSink(t *testing.T) {
 	f := newFixture(t)
 	brokers := cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t).Addresses() // those of the other suites

@@ -231,8 +231,8 @@ func (p *proc) acquire(resource string) *ownership.Tenure {
 	return t
 }
 
-// take wants the resource at once. Where the backend chooses the owner, that one may
-// hear of it a moment after the backend has settled, and waits for that.
+// take acquires a resource that should be free. If the backend assigns the owner, take waits until this process has
+// learned of the assignment.
 func (p *proc) take(resource string) *ownership.Tenure {
 	p.e.Helper()
 	if !p.e.can(Contends) {
