@@ -116,12 +116,7 @@ func (c *Client) Journal(ctx context.Context, tables ...string) (*Journal, error
 	if err := c.createJournalTable(ctx); err != nil {
 		return nil, fmt.Errorf("creating the journal's table: %w", err)
 	}
-	var journal *Journal
-	err := retryNewTable(ctx, func(ctx context.Context) (err error) {
-		journal, err = NewJournal(ctx, c.session, c.cfg.JournalConfig(tables...))
-		return err
-	})
-	return journal, err
+	return NewJournal(ctx, c.session, c.cfg.JournalConfig(tables...))
 }
 
 func (c *Client) createJournalTable(ctx context.Context) error {
@@ -136,10 +131,13 @@ func (c *Client) createJournalTable(ctx context.Context) error {
 	if !s.hasTables(JournalTable) {
 		return c.ChangeSchema(ctx, CreateJournalTable(c.cfg.Keyspace))
 	}
-	if binder.MayBeNew(s.tables[JournalTable].ID) {
-		return a.awaitAgreementBriefly(ctx)
+	if !binder.MayBeNew(s.tables[JournalTable].ID) {
+		return nil
 	}
-	return nil
+	if err := a.awaitOpen(ctx, s, JournalTable); err != nil {
+		return err
+	}
+	return a.awaitAgreementBriefly(ctx)
 }
 
 // Close closes the ownership, which waits for its work to end, and then the session.

@@ -99,7 +99,9 @@ func (s *lwtPartition) installToken(ctx context.Context, token ownership.Token, 
 	if first {
 		t = s.table.Load().stmts.initToken
 	}
-	return s.cas(ctx, t.Bind(s.withKey(cqlclient.Values{FenceColumn: int64(token), "above": int64(token)})))
+	route := s.route
+	route.ColumnsExist = true
+	return s.cas(ctx, route, t.Bind(s.withKey(cqlclient.Values{FenceColumn: int64(token), "above": int64(token)})))
 }
 
 func (s *lwtPartition) advance(ctx context.Context, token ownership.Token, last *int64, next int64, batch cqlclient.UUID, calls []*call) casResult {
@@ -119,13 +121,13 @@ func (s *lwtPartition) advance(ctx context.Context, token ownership.Token, last 
 		}
 		stmts = append(stmts, c.Value.stmts...)
 	}
-	return s.cas(ctx, stmts...)
+	return s.cas(ctx, s.route, stmts...)
 }
 
-func (s *lwtPartition) cas(ctx context.Context, stmts ...cqlclient.Statement) casResult {
+func (s *lwtPartition) cas(ctx context.Context, route cqlclient.Route, stmts ...cqlclient.Statement) casResult {
 	try, cancel := context.WithTimeout(ctx, cqlclient.BatchTimeout(s.f.cfg.RequestTimeout, stmts))
 	defer cancel()
-	a, err := cqlclient.CAS(try, s.f.client, s.route, s.destinations, stmts...)
+	a, err := cqlclient.CAS(try, s.f.client, route, s.destinations, stmts...)
 	r := casResult{outcome: ownership.NotApplied, err: s.diagnose(ctx, s.f.explain(ctx, err))}
 	switch {
 	case err != nil:

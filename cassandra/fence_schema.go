@@ -64,13 +64,25 @@ func (f *Fence) loadSchema(ctx context.Context) error {
 		f.cfg.MaxWriteBytes = a.MaxWriteBytes(ctx)
 	}
 	f.statements = binder.NewCache(binder.Config{Reader: a.Reader, Routed: f.policy != nil, Resolve: f.resolve, Check: f.checkStatement})
+	if err := retryWhile(ctx, isSchemaLag, f.loadDefinition); err != nil {
+		return err
+	}
+	return f.checkOperationKey()
+}
+
+// loadDefinition stores the table's definition as the coordinator's statements know it. That can be older than the
+// definition in system_schema.
+func (f *Fence) loadDefinition(ctx context.Context) error {
 	route := cqlclient.Route{Keyspace: f.cfg.Keyspace} // the keyspace starts the replica lookup
 	definition, err := f.statements.Binder(route, retryBriefly).Table(ctx, f.tableName())
 	if err != nil {
 		return err
 	}
+	if f.checkTable(definition.Table) != nil {
+		return binder.Explain(fmt.Errorf("%w: the fence columns of table %s", cqlclient.ErrUnknownName, f.name()))
+	}
 	f.table.Store(newFencedTable(definition))
-	return f.checkOperationKey()
+	return nil
 }
 
 // fencedTable is what a fence derives from its table's primary key.

@@ -29,8 +29,11 @@ var errDryRunAccepted = &cqlclient.InvalidError{Err: errors.New("the server acce
 // calibrateDryRun learns how the server refuses the sentinel.
 func (j *Journal) calibrateDryRun(ctx context.Context) error {
 	j.dryRun.sentinel = cqlclient.Statement{CQL: j.texts.invalid, Args: []any{-1<<30 - rand.N(1<<30)}}
-	err := cqlclient.Retry(ctx, j.log.cfg.RequestTimeout, func(ctx context.Context) error {
+	send := func(ctx context.Context) error {
 		return j.log.client.Write(ctx, cqlclient.Route{}, j.dryRun.sentinel, j.dryRun.sentinel)
+	}
+	err := retryWhile(ctx, isSchemaLag, func(ctx context.Context) error {
+		return cqlclient.Retry(ctx, j.log.cfg.RequestTimeout, send)
 	})
 	switch {
 	case err == nil:

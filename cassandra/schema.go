@@ -79,8 +79,8 @@ func (a *admin) create(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var ddl []string
-	if !s.keyspace.Found {
+	keyspaceExists := s.keyspace.Found
+	if !keyspaceExists {
 		if len(a.cfg.Replication) == 0 && a.cfg.AllowSingleReplica {
 			a.cfg.Replication = developmentReplication(s.nodes)
 		}
@@ -91,7 +91,6 @@ func (a *admin) create(ctx context.Context) error {
 			return err
 		}
 		s.keyspace = a.cfg.plannedKeyspace()
-		ddl = append(ddl, createKeyspace(a.cfg.Keyspace, a.cfg.Replication))
 	}
 	var r Report
 	if a.checkKeyspace(&r, s); r.Err() != nil {
@@ -100,7 +99,12 @@ func (a *admin) create(ctx context.Context) error {
 	if err := errors.Join(a.checkTokensNotLost(ctx, s, OwnershipTable, metaID), a.checkTokensNotLost(ctx, s, ShardTable, shardsMetaID)); err != nil {
 		return err
 	}
-	if err := a.applySchema(ctx, append(ddl, a.missingTables(s, ownershipTables)...), metaID); err != nil {
+	if !keyspaceExists {
+		if err := a.ChangeSchema(ctx, createKeyspace(a.cfg.Keyspace, a.cfg.Replication)); err != nil {
+			return err
+		}
+	}
+	if err := a.ensureTables(ctx, s, ownershipTables, metaID); err != nil {
 		return err
 	}
 	if err := retryNewTable(ctx, func(ctx context.Context) error { return a.verify(ctx) }); err != nil {
@@ -111,7 +115,7 @@ func (a *admin) create(ctx context.Context) error {
 
 // createOptional creates the missing tables of shard sets and scheduled jobs, if the role may.
 func (a *admin) createOptional(ctx context.Context, s clusterInfo) error {
-	err := a.applySchema(ctx, a.missingTables(s, slices.Concat(shardTables, []string{JobTable})), shardsMetaID)
+	err := a.ensureTables(ctx, s, slices.Concat(shardTables, []string{JobTable}), shardsMetaID)
 	if cqlclient.CauseOf(err) != cqlclient.CauseDenied {
 		return err
 	}

@@ -104,12 +104,11 @@ func TestJournalLeavesIsolatedCoordinator(t *testing.T) {
 
 // A real node in that state would acknowledge the write and discard it.
 func TestJournalWaitsForNodesToOpenNewTable(t *testing.T) {
-	opening := &cqlfake.Error{Code: gocql.ErrCodeServer, Message: "java.lang.IllegalArgumentException: Unknown CF 1"}
 	for name, c := range map[string]struct {
 		fault cqlfake.Fault
 		wait  time.Duration
 	}{
-		"opening": {cqlfake.Fault{Err: opening}, 30 * time.Second},
+		"opening": {cqlfake.Fault{Err: tableNotOpen}, 30 * time.Second},
 		"frozen":  {cqlfake.Fault{Answer: cqlfake.NoAnswer}, 2 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 
 type cassandraBackend struct {
 	app     *app
+	cluster *gocql.ClusterConfig
 	session *gocql.Session
 	cfg     cassandra.Config
 }
@@ -61,8 +62,20 @@ func (b *cassandraBackend) open(ctx context.Context, c connection) error {
 	session, err := cassandra.Connect(ctx, cluster, b.cfg)
 	if err == nil {
 		b.session, b.app.cleanup = session, append(b.app.cleanup, session.Close)
+		b.cluster = cluster
 	}
 	return err
+}
+
+// createJournalTable uses the coordinator that all other processes use. A plain query could create the table on two nodes
+// at once.
+func (b *cassandraBackend) createJournalTable(ctx context.Context) error {
+	client, err := cassandra.Open(ctx, b.cluster, b.readConfig())
+	if err != nil {
+		return err
+	}
+	defer client.Close(ctx)
+	return client.ChangeSchema(ctx, cassandra.CreateJournalTable(b.cfg.Keyspace))
 }
 
 // adoptStored switches to the settings that are stored in the keyspace.

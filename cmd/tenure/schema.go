@@ -158,7 +158,7 @@ func (o *schemaOptions) createTables(ctx context.Context, bucketsGiven bool) err
 		return cmp.Or(err, incomplete)
 	}
 	if o.journal {
-		if err := b.session.Query(cassandra.CreateJournalTable(o.keyspace)).WithContext(ctx).Exec(); err != nil {
+		if err := b.createJournalTable(ctx); err != nil {
 			return fmt.Errorf("creating the journal table: %w", err)
 		}
 	}

@@ -6,6 +6,8 @@ var clientMutants = []mutant{
 	{"Open creates an unreplicated keyspace unasked", "cassandra/schema.go", []string{"len(a.cfg.Replication) == 0 && a.cfg.AllowSingleReplica {", "len(a.cfg.Replication) == 0 {\na.cfg.AllowSingleReplica = true"}, "TestRefusedOpenCreatesNothing", ""},
 	{"Open recreates a dropped shard table", "cassandra/schema.go", []string{"errors.Join(a.verify(ctx), a.checkTokensNotLost(ctx, s, ShardTable, shardsMetaID))", "a.verify(ctx)"}, "TestOpenDoesNotRestartTokens", ""},
 	{"tables that another process created are used before the nodes agree", "cassandra/schema_change.go", []string{" || !a.hasMeta(ctx, id)", ""}, "TestNewTablesAreNotUsedBefore", ""},
+	{"agreement on the old schema counts for new tables", "cassandra/schema_change.go", []string{"if !listed {", "if listed || !listed {"}, "TestOpenWaitsForTables", ""},
+	{"a schema error moves DDL to another node", "cassandra/internal/cqlclient/host_health.go", []string{" && (s.unavailable || !r.changesSchema)", ""}, "TestSchemaChangesAvoidOnly", clientTests},
 	{"Open ignores the stored settings", "cassandra/client.go", []string{"a.verify(ctx)", "error(nil)"}, "TestOpenRefusesOtherSettings", ""},
 	{"a second Close closes the session under the work", "cassandra/client.go", []string{" && !c.closeCalled.Swap(true)", ""}, "TestWorkCommitsWhileTheClientCloses", ""},
 	{"a second Close closes the fence under the work", "kafka/client.go", []string{" && !c.closeCalled.Swap(true)", ""}, "TestWorkCommitsWhileTheClientCloses", ""},

@@ -17,7 +17,7 @@ type Config struct {
 	Reader sysschema.Reader
 	// Routed is set if the session's host policy can send a request to a chosen node.
 	Routed bool
-	// Hosts returns the ids of the connected nodes. It is needed if Routed and Replayed are set.
+	// Hosts returns the ids of the connected nodes. AwaitOpen needs it if Routed is set.
 	Hosts func() []string
 	// Replayed is set for a journal. Its statements must be idempotent, and they are committed before any index sees them.
 	Replayed bool
@@ -32,7 +32,7 @@ type Cache struct {
 	cfg         Config
 	seenColumns sync.Map // has the columnName of every column that has existed in any version
 	seenFields  sync.Map // has the fieldName of every field of their user-defined types
-	openBy      sync.Map // table id to the time at which awaitOpen stops waiting; zero once the table is open
+	openBy      sync.Map // table id to the time at which AwaitOpen stops waiting; zero once the table is open
 
 	mu      sync.Mutex
 	schemas map[string]*schema // by host id

@@ -26,19 +26,19 @@ func MayBeNew(id cqlclient.UUID) bool {
 	return !timeBased || time.Since(id.Time()) <= maxNewTableAge
 }
 
-// awaitOpen waits until the connected nodes have opened a table.
-func (c *Cache) awaitOpen(ctx context.Context, t *Table) error {
-	if !MayBeNew(t.ID) {
+// AwaitOpen waits until the connected nodes have opened the table with this id. It fails only if ctx ends.
+func (c *Cache) AwaitOpen(ctx context.Context, name TableName, id cqlclient.UUID) error {
+	if !MayBeNew(id) {
 		return nil
 	}
 	for backoff := cqlclient.NewBackoff(); ; {
-		deadline, _ := c.openBy.LoadOrStore(t.ID, time.Now().Add(maxOpenWait))
+		deadline, _ := c.openBy.LoadOrStore(id, time.Now().Add(maxOpenWait))
 		if time.Now().After(deadline.(time.Time)) {
 			return nil
 		}
-		open := c.isOpen(ctx, t)
+		open := c.isOpen(ctx, name, id)
 		if open && ctx.Err() == nil {
-			c.openBy.Store(t.ID, time.Time{})
+			c.openBy.Store(id, time.Time{})
 			return nil
 		}
 		if backoff.Wait(ctx) != nil {
@@ -49,7 +49,7 @@ func (c *Cache) awaitOpen(ctx context.Context, t *Table) error {
 
 // isOpen reports whether the connected nodes have opened a table. It tolerates one unresponsive node: with three replicas, a
 // quorum write still reaches a node that stores it.
-func (c *Cache) isOpen(ctx context.Context, t *Table) bool {
+func (c *Cache) isOpen(ctx context.Context, name TableName, id cqlclient.UUID) bool {
 	if !c.cfg.Routed {
 		_ = c.AwaitAgreement(ctx) // A node that is down never agrees.
 		return true
@@ -58,7 +58,7 @@ func (c *Cache) isOpen(ctx context.Context, t *Table) bool {
 	errs := make([]error, len(hosts))
 	var probes sync.WaitGroup
 	for i, host := range hosts {
-		probes.Go(func() { errs[i] = c.probe(ctx, cqlclient.Route{Host: host, Local: true}, t) })
+		probes.Go(func() { errs[i] = c.probe(ctx, cqlclient.Route{Host: host, Local: true}, name, id) })
 	}
 	probes.Wait()
 	silent := 0
@@ -75,16 +75,16 @@ func (c *Cache) isOpen(ctx context.Context, t *Table) bool {
 }
 
 // probe returns nil if a node has opened a table. The node needs the storage to prepare a SELECT, and checks no permission.
-func (c *Cache) probe(ctx context.Context, node cqlclient.Route, t *Table) error {
+func (c *Cache) probe(ctx context.Context, node cqlclient.Route, name TableName, id cqlclient.UUID) error {
 	return c.request(ctx, func(ctx context.Context) error {
-		id, err := c.cfg.Reader.TableID(ctx, node, t.Keyspace, t.Name)
+		known, err := c.cfg.Reader.TableID(ctx, node, name.Keyspace, name.Name)
 		if err != nil {
 			return err
 		}
-		if id != t.ID {
+		if known != id {
 			return cqlclient.ErrUnknownName
 		}
-		_, err = c.cfg.Reader.Prepare(ctx, node, fmt.Sprintf("SELECT * FROM %s /* table %v */", t.Quoted(), t.ID))
+		_, err = c.cfg.Reader.Prepare(ctx, node, fmt.Sprintf("SELECT * FROM %s /* table %v */", name.Quoted(), id))
 		return err
 	})
 }

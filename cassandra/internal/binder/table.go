@@ -79,7 +79,7 @@ func (s *schema) table(ctx context.Context, name TableName) (*Table, error) {
 	}
 	t, err := s.readTable(ctx, name)
 	if err == nil && s.cache.cfg.Replayed {
-		err = s.cache.awaitOpen(ctx, t)
+		err = s.cache.AwaitOpen(ctx, name, t.ID)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reading the schema of %v: %w", name, err)

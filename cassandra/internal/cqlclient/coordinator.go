@@ -53,7 +53,7 @@ func (p *Policy) Pick(q gocql.ExecutableQuery) gocql.NextHost {
 	if p.NoHostLookup && !t.route.identifying {
 		p.identifyHosts(q.Context(), t.route)
 	}
-	hosts := p.healthyFirst(p.candidates(t.route, p.replicas(q, t.route)))
+	hosts := p.healthyFirst(p.candidates(t.route, p.replicas(q, t.route)), t.route)
 	return func() gocql.SelectedHost {
 		if len(hosts) == 0 {
 			return nil

@@ -245,3 +245,27 @@ func TestPolicyLeavesOthersAlone(t *testing.T) {
 		t.Error("ready without a connection")
 	}
 }
+
+// A process that sent DDL to another node than the other processes could create a table twice.
+func TestSchemaChangesAvoidOnlyUnavailableHosts(t *testing.T) {
+	ddl := Route{changesSchema: true}
+	for err, avoided := range map[error]bool{
+		serverError{gocql.ErrCodeInvalid, "table t does not exist"}:                          false,
+		serverError{gocql.ErrCodeServer, "java.lang.IllegalArgumentException: Unknown CF 1"}: false,
+		serverError{gocql.ErrCodeReadFailure, "UNKNOWN"}:                                     false,
+		errBehind: false,
+		serverError{gocql.ErrCodeOverloaded, "overloaded"}: true,
+		gocql.ErrTimeoutNoResponse:                         true,
+	} {
+		p, _ := testPolicy(3)
+		first := pick(p, ddl, 1)[0]
+		p.report(first, err)
+		p.report(first, err)
+		if pick(p, Route{}, 1)[0] == first {
+			t.Errorf("after %v, other requests still use the host", err)
+		}
+		if moved := pick(p, ddl, 1)[0] != first; moved != avoided {
+			t.Errorf("after %v, DDL avoids the host: %t, want %t", err, moved, avoided)
+		}
+	}
+}

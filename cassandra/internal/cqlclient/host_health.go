@@ -17,6 +17,8 @@ type hostPenalty struct {
 	backoff time.Duration // 0 until the host is first avoided
 	failed  time.Time     // time of the last failure
 	until   time.Time     // end of the avoidance
+	// unavailable is set if the last failure means that the host takes no requests at all.
+	unavailable bool
 }
 
 const (
@@ -26,12 +28,12 @@ const (
 
 // healthyFirst moves avoided hosts to the end, the most recent failure last. Requests then rotate even if all hosts
 // are avoided.
-func (p *Policy) healthyFirst(hosts []*gocql.HostInfo) []*gocql.HostInfo {
+func (p *Policy) healthyFirst(hosts []*gocql.HostInfo, r Route) []*gocql.HostInfo {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.now()
 	failed := func(h *gocql.HostInfo) time.Time {
-		if s := p.penalties[h.HostID()]; s != nil && now.Before(s.until) {
+		if s := p.penalties[h.HostID()]; s != nil && now.Before(s.until) && (s.unavailable || !r.changesSchema) {
 			return s.failed
 		}
 		return time.Time{}
@@ -82,7 +84,17 @@ func (p *Policy) report(host string, err error) {
 	s.strikes = 0
 	s.backoff = min(max(2*s.backoff, firstAvoidance), maxAvoidance)
 	s.failed = p.now()
+	s.unavailable = isUnavailable(err)
 	s.until = s.failed.Add(s.backoff)
+}
+
+// isUnavailable reports whether a failed host did not respond, or refuses all requests.
+func isUnavailable(err error) bool {
+	request, responded := errors.AsType[gocql.RequestError](err)
+	if !responded {
+		return !errors.Is(err, errBehind)
+	}
+	return request.Code() == gocql.ErrCodeOverloaded || request.Code() == gocql.ErrCodeBootstrapping
 }
 
 // hostHealth is what an error implies about the coordinator.
@@ -112,7 +124,7 @@ func healthAfter(err error) hostHealth {
 		return hostOK
 	case errors.Is(err, errShortTimeout):
 		return hostDegraded
-	case CauseOf(err) == CauseMissingTable:
+	case CauseOf(err) == CauseMissingTable, errors.Is(err, errBehind):
 		return hostFailed // this node may have missed a schema change
 	case errors.As(err, &request):
 		switch request.Code() {
@@ -131,7 +143,10 @@ func healthAfter(err error) hostHealth {
 // RequestTimeout may be configured below this value.
 const minResponseTime = 250 * time.Millisecond
 
-var errShortTimeout = errors.New("no response within a short timeout")
+var (
+	errShortTimeout = errors.New("no response within a short timeout")
+	errBehind       = errors.New("the node lacks a column that exists")
+)
 
 // report passes the request's result to the policy.
 func (t *requestState) report(err error) {
@@ -149,6 +164,9 @@ func (t *requestState) report(err error) {
 	}
 	if errors.Is(err, context.DeadlineExceeded) && p.now().Sub(chosen) < minResponseTime {
 		err = errShortTimeout
+	}
+	if t.route.ColumnsExist && CauseOf(err) == CauseUnknownName {
+		err = errBehind
 	}
 	p.report(host, err)
 }

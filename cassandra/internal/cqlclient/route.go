@@ -15,6 +15,12 @@ type Route struct {
 	Host        string // id of the required coordinator; empty for any
 	Local       bool   // the node answers alone, so a success does not show that it can reach other nodes
 	identifying bool   // the request reads the identity of that host
+	// ColumnsExist is set if the statement names only columns that are known to exist. A node that lacks one has missed
+	// a schema change, and is avoided.
+	ColumnsExist bool
+	// changesSchema is set for DDL, which avoids only unavailable hosts. Other errors differ between processes, and are
+	// common while a node creates a table.
+	changesSchema bool
 }
 
 // requestState travels in a request's context. The policy records its choice of host there.

@@ -20,7 +20,7 @@ var ErrNoAgreement = errors.New("the nodes do not agree on the schema")
 func (c *Client) ChangeSchema(ctx context.Context, cql string) error {
 	ctx, cancel := context.WithTimeout(ctx, SchemaTimeout+time.Second) // It ends after gocql has reported its result.
 	defer cancel()
-	agreed, err := send(ctx, Route{}, func(ctx context.Context) (bool, error) {
+	agreed, err := send(ctx, Route{changesSchema: true}, func(ctx context.Context) (bool, error) {
 		ctx, cancel := context.WithTimeout(ctx, SchemaTimeout)
 		defer cancel()
 		// After a change gocql waits for all nodes to agree, and reports success also if ctx ends first.

@@ -92,8 +92,8 @@ func (a Reader) ReadTable(ctx context.Context, keyspace, name string, oldest Ver
 	}
 	cols, err := Read(ctx, a, a.Node, cqlclient.One, (*columnRow).destinations,
 		cqlclient.Build(qb.Select("system_schema.columns").Columns("column_name", "kind", "type", "position").Where(key...)).Bind(v))
-	if err != nil {
-		return t, false, err
+	if err != nil || len(cols.Rows) == 0 { // A node can list a new table before its columns.
+		return Table{}, false, err
 	}
 	keys := map[string][]string{"partition_key": make([]string, len(cols.Rows)), "clustering": make([]string, len(cols.Rows))}
 	for _, c := range cols.Rows {
