@@ -7,6 +7,7 @@ import (
 	"io"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -33,6 +34,9 @@ type Cassandra struct {
 	// ClockAhead is by how much the wall clock of each node goes ahead of this machine's, in whole milliseconds; negative
 	// is behind. It needs libfaketime (Debian, Ubuntu: apt-get install libfaketime). Only new servers have it.
 	ClockAhead [3]time.Duration
+	// SchemaDelay pauses each node before each of the three steps with which it applies a schema change. It needs version
+	// 4.1 or later, and always starts new JVM processes.
+	SchemaDelay [3]time.Duration
 	// HeapMiB is the heap of each node in MiB, 256 to 8192; default 512.
 	HeapMiB int
 	// Log gets one line a step while the servers start (download, nodes, times); nil: nothing. It is not kept.
@@ -82,11 +86,16 @@ func (cfg Cassandra) resolve() (Cassandra, error) {
 			fault(fmt.Sprintf("ClockAhead[%d]", i), d, "a whole number of milliseconds, at most 24h, and 0 for a node that is not there")
 		}
 	}
+	if cfg.delaysSchema() && strings.HasPrefix(cfg.Version, "4.0.") {
+		fault("Version", strconv.Quote(cfg.Version), "4.1 or later if SchemaDelay is set")
+	}
 	if cfg.HeapMiB < 256 || cfg.HeapMiB > 8192 {
 		fault("HeapMiB", cfg.HeapMiB, "256 to 8192")
 	}
 	return cfg, errors.Join(faults...)
 }
+
+func (cfg Cassandra) delaysSchema() bool { return cfg.SchemaDelay != [3]time.Duration{} }
 
 // The first token of each third of the ring: with one node a third, three replicas are on three nodes and every node
 // coordinates alike.
@@ -109,7 +118,7 @@ func (cfg Cassandra) Start(ctx context.Context) (*Cluster, error) {
 		return nil, err
 	}
 	say := sayTo(cfg.Log)
-	if given == nil || cfg.TLS {
+	if given == nil || cfg.TLS || cfg.delaysSchema() {
 		return cfg.launch(ctx, say)
 	}
 	return given.connect(ctx, cfg.Auth, access{user: given.user, password: given.password}.healthy, say)

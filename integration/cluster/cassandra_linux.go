@@ -41,7 +41,16 @@ func (cfg Cassandra) processes(ctx context.Context, say func(string, ...any)) (*
 			folder := machine.nodeFolder(i)
 			files := map[string]string{"cassandra.yaml": cfg.yaml(machine.network, i, folder), "logback.xml": logback}
 			files["rackdc.properties"] = "rack=rack1\ndc=" + cmp.Or(cfg.DataCenters[i], "datacenter1")
-			s, err := machine.server(i, files, cfg.arguments(folder, machine.lib, jamm))
+			arguments := cfg.arguments(folder, machine.lib, jamm)
+			if pause := cfg.SchemaDelay[i]; pause > 0 {
+				agent, err := schemaDelayAgent(ctx, folder, say)
+				if err != nil {
+					return nil, err
+				}
+				files[schemaDelayFile] = schemaDelayRules(pause)
+				arguments = append([]string{agent}, arguments...)
+			}
+			s, err := machine.server(i, files, arguments)
 			if err != nil {
 				return nil, err
 			}
@@ -60,8 +69,8 @@ func (cfg Cassandra) containers(ctx context.Context, say func(string, ...any)) (
 	if cfg.ClockAhead != [3]time.Duration{} {
 		return nil, fmt.Errorf("%w: Cassandra.ClockAhead needs JVM processes: containers have the clock of their machine", ErrNoServer)
 	}
-	if cfg.DataCenters != [3]string{} {
-		return nil, fmt.Errorf("%w: Cassandra.DataCenters needs JVM processes", ErrNoServer)
+	if cfg.DataCenters != [3]string{} || cfg.delaysSchema() {
+		return nil, fmt.Errorf("%w: Cassandra.DataCenters and SchemaDelay need JVM processes", ErrNoServer)
 	}
 	machine, err := newContainers(ctx, "cassandra:"+cfg.Version, cfg.Nodes, 9042, say)
 	if err != nil {

@@ -42,7 +42,8 @@
 //
 // Containers, by testcontainers-go, need a Docker engine on this machine, and run cassandra:VERSION or apache/kafka:VERSION,
 // pulled where they are missing. They get the same settings, and a network whose addresses this machine reaches. They have
-// this machine's clock: a test that wants ClockAhead gets JVM processes, or none. CONTRIBUTING.md compares the ways.
+// this machine's clock: a test that wants ClockAhead gets JVM processes, or none. The same holds for SchemaDelay, for which
+// Maven also fetches the Java agent Byteman. CONTRIBUTING.md compares the ways.
 //
 // # What is left behind
 //

@@ -1,2 +1,2 @@
-// Package schema tests fences and journals on a real node while the schema changes.
+// Package schema tests fences and journals on real nodes while the schema changes.
 package schema
