@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/lockqueue"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
@@ -77,17 +78,37 @@ func observe(ctx context.Context, cfg Config, opts []kgo.Opt) (*Observer, error)
 		return nil, err
 	}
 	o.sessions = lockqueue.NewGroups(o.cl, cfg.Group)
-	// A cluster's first group has no coordinator for a moment.
-	backoff, deadline := txnclient.Backoff(), time.Now().Add(cfg.Timing.TTL)
-	for _, err = o.refresh(ctx); kerr.IsRetriable(err) && time.Now().Before(deadline) && backoff.Wait(ctx) == nil; {
-		_, err = o.refresh(ctx)
-	}
+	err = o.refreshFirst(ctx)
 	o.reportConversion()
 	go o.refreshLoop()
 	if err != nil {
 		return nil, errors.Join(err, o.Close(context.Background()))
 	}
 	return o, nil
+}
+
+// refreshFirst retries for up to one TTL. A cluster's first group has no coordinator for a moment, and a frozen coordinator is
+// replaced within that time.
+func (o *Observer) refreshFirst(ctx context.Context) error {
+	deadline := time.Now().Add(o.cfg.Timing.TTL)
+	for backoff := txnclient.Backoff(); ; {
+		expired := time.Now().After(deadline) // The last attempt starts after the deadline.
+		_, err := o.refresh(ctx)
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		// kgo has no error types for a coordinator that is being replaced.
+		outage := txnclient.Unanswered(err) && !errors.Is(err, ownership.ErrInvalid) && !errors.Is(err, claimlog.ErrLogInvalid)
+		if !outage && !kerr.IsRetriable(err) {
+			return err
+		}
+		if outage && expired { // The error is not wrapped, because a request's timeout is not the caller's.
+			return fmt.Errorf("%v, for %v; check that the brokers are up", err, o.cfg.Timing.TTL)
+		}
+		if expired || backoff.Wait(ctx) != nil {
+			return err
+		}
+	}
 }
 
 // naming returns the configuration that maps resources to slots. A group can move to the queue mode while it is observed.

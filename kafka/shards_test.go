@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/shardset/shardtest"
 	"github.com/tenure-go/tenure/ownership"
@@ -126,4 +128,24 @@ func TestShardRunsOnceAtATime(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		w.until("the third run", func() bool { return runs.Load() == 3 })
 	})
+}
+
+func TestJoinWaitsForAFrozenCoordinator(t *testing.T) {
+	for frozen, wantJoin := range map[time.Duration]bool{14 * time.Second: true, time.Hour: false} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 1)
+			began := time.Now()
+			w.cluster.ControlKey(int16(kmsg.DescribeGroups), func(kmsg.Request) (kmsg.Response, error, bool) {
+				w.cluster.KeepControl()
+				return nil, nil, time.Since(began) < frozen // A handled request without a response gets no answer.
+			})
+			m, err := shard.Join(t.Context(), w.shards("a", nil), shard.Config{Name: "set", Size: 1}, shardtest.NewLedger(t).Work)
+			if err == nil {
+				defer m.Close(context.Background())
+			}
+			if (err == nil) != wantJoin || errors.Is(err, context.DeadlineExceeded) || time.Since(began) > 30*time.Second {
+				t.Errorf("frozen for %v: Join returned %v after %v", frozen, err, time.Since(began))
+			}
+		})
+	}
 }
