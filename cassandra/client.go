@@ -8,7 +8,6 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
@@ -19,6 +18,7 @@ type Client struct {
 	*lease.Ownership
 	session     *gocql.Session
 	cfg         Config
+	keyspace    string // the session's default; may be empty
 	closeCalled atomic.Bool
 }
 
@@ -55,7 +55,7 @@ func open(ctx context.Context, cluster *gocql.ClusterConfig, cfg Config) (*Clien
 		session.Close()
 		return nil, err
 	}
-	return &Client{Ownership: own, session: session, cfg: cfg}, nil
+	return &Client{Ownership: own, session: session, cfg: cfg, keyspace: cluster.Keyspace}, nil
 }
 
 // createOnOwnSession creates the missing schema on a temporary session, because gocql cannot connect while
@@ -89,16 +89,18 @@ func (c *Client) Session() *gocql.Session { return c.session }
 // ChangeSchema executes DDL statements in order, and then waits up to 10 s for all nodes to agree on the schema. Unlike with a
 // plain query, every process may execute the same CREATE TABLE IF NOT EXISTS at its start. Name each table with its keyspace.
 //
-// A statement that changes something needs all nodes to be up. Otherwise it is applied, but fails after 30 s, unless a
-// shorter ClusterConfig.MaxWaitSchemaAgreement gives up that wait. If its outcome is unknown, the error matches
-// [ownership.ErrUnknown].
+// CREATE TABLE is not sent while a node is down. It also fails if the table is less than an hour old and the nodes do not
+// agree on the schema, because a paused node could still replace the table with an empty one. Do not use the table then.
+//
+// While a node is down, any other change is applied, but fails after 30 s, unless a shorter
+// ClusterConfig.MaxWaitSchemaAgreement gives up that wait. If an outcome is unknown, the error matches [ownership.ErrUnknown].
 func (c *Client) ChangeSchema(ctx context.Context, statements ...string) error {
 	if ctx == nil {
 		return fmt.Errorf("changing the schema: %w", ctxutil.ErrNil)
 	}
 	a := newAdmin(c.session, c.cfg)
 	for _, cql := range statements {
-		if err := a.ChangeSchema(ctx, cql); err != nil {
+		if err := a.changeSchema(ctx, cql, c.keyspace); err != nil {
 			return err
 		}
 	}
@@ -123,21 +125,7 @@ func (c *Client) createJournalTable(ctx context.Context) error {
 	if ctx == nil {
 		return ctxutil.ErrNil
 	}
-	a := newAdmin(c.session, c.cfg)
-	s, err := a.readCluster(ctx, JournalTable)
-	if err != nil {
-		return err
-	}
-	if !s.hasTables(JournalTable) {
-		return c.ChangeSchema(ctx, CreateJournalTable(c.cfg.Keyspace))
-	}
-	if !binder.MayBeNew(s.tables[JournalTable].ID) {
-		return nil
-	}
-	if err := a.awaitOpen(ctx, s, JournalTable); err != nil {
-		return err
-	}
-	return a.awaitAgreementBriefly(ctx)
+	return newAdmin(c.session, c.cfg).changeSchema(ctx, CreateJournalTable(c.cfg.Keyspace), "")
 }
 
 // Close closes the ownership, which waits for its work to end, and then the session.

@@ -257,24 +257,3 @@ func TestSchemaChangeWithoutAResponseIsUnknown(t *testing.T) {
 		}
 	})
 }
-
-// Tables without a meta row may still be replaced by those that another node is creating.
-func TestNewTablesAreNotUsedBeforeTheNodesAgree(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) })
-		fake := cqlfake.Start(t, cqlfake.Options{Nodes: 3})
-		c := openClient(t, fake.ClusterConfig(), testConfig())
-		execute(t, c.Session(), "TRUNCATE app."+MetaTable)
-		fake.Inject(cqlfake.Fault{Statement: regexp.MustCompile(`^SELECT schema_version FROM system.local WHERE key='local'`), Times: -1, Err: &cqlfake.Error{Code: cqlfake.CodeOverloaded}})
-		_, err := Open(t.Context(), fake.ClusterConfig(), testConfig())
-		if err == nil || !strings.Contains(err.Error(), "try again when all nodes are up") || newAdmin(c.session, c.cfg).hasMeta(t.Context(), metaID) {
-			t.Errorf("Open returned %v; want an error and no meta row", err)
-		}
-		if err := c.ChangeSchema(t.Context(), shelfTable); err == nil || !strings.Contains(err.Error(), "the statement was applied") {
-			t.Errorf("a new table: %v", err)
-		}
-		if err := c.ChangeSchema(t.Context(), "CREATE TABLE IF NOT EXISTS app.shelf (id text PRIMARY KEY)"); err != nil {
-			t.Errorf("an existing table: %v", err)
-		}
-	})
-}

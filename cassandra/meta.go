@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/gocql/gocql"
 	"github.com/scylladb/gocqlx/v2/qb"
@@ -75,13 +76,19 @@ func (a *admin) metaRoute(id string) cqlclient.Route {
 
 var errMetaEmpty = errors.New("the meta table is empty: CreateSchema has not finished; call it again")
 
+// minMetaTimeout lets a read succeed while one replica is frozen. On a table that it has not read yet, a coordinator waits for half of
+// read_request_timeout, by default 2.5 s, before it asks another replica.
+const minMetaTimeout = 4 * time.Second
+
 // readMeta reads the stored settings. If LOCAL_QUORUM finds none, it tries QUORUM, because the row may not have
 // replicated yet.
 func (a *admin) readMeta(ctx context.Context, id string) (sharedSettings, error) {
 	s := cqlclient.Build(qb.Select(a.metaTable()).Columns("format", "buckets", "serial", "datacenter").Where(qb.Eq("id"))).Bind(cqlclient.Values{"id": id})
-	res, err := sysschema.Read(ctx, a.Reader, a.metaRoute(id), a.Quorum, (*metaRow).destinations, s)
+	reader := a.Reader
+	reader.Timeout = max(reader.Timeout, minMetaTimeout)
+	res, err := sysschema.Read(ctx, reader, a.metaRoute(id), a.Quorum, (*metaRow).destinations, s)
 	if err == nil && len(res.Rows) == 0 && a.Quorum != a.Global().Quorum {
-		res, err = sysschema.Read(ctx, a.Reader, a.metaRoute(id), a.Global().Quorum, (*metaRow).destinations, s)
+		res, err = sysschema.Read(ctx, reader, a.metaRoute(id), a.Global().Quorum, (*metaRow).destinations, s)
 	}
 	switch {
 	case err != nil:

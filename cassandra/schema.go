@@ -37,10 +37,10 @@ const gcGrace = time.Hour
 // It does not recreate a dropped grant table unless cfg.TokenFloor is set, because tokens would restart
 // from 1. TokenFloor is not stored, so every process needs it from then on.
 //
-// If only the tables for [Shards] or for scheduled jobs are missing and the role may not create them, it calls OnTrouble and succeeds.
+// If only the tables for [Shards] or for scheduled jobs are missing, and the role may not create them or a node is down, it calls
+// OnTrouble and succeeds.
 //
-// CreateSchema is idempotent. Processes that use [Connect] may call it concurrently. If a table is missing, all nodes must
-// be up, or it fails after at most a minute.
+// CreateSchema is idempotent. Processes that use [Connect] may call it concurrently. Creating a table needs all nodes to be up.
 func CreateSchema(ctx context.Context, session *gocql.Session, cfg Config) error {
 	cfg = cfg.withDefaults()
 	if err := joinContextError(ctx, cfg.validateStore(session)); err != nil {
@@ -113,10 +113,16 @@ func (a *admin) create(ctx context.Context) error {
 	return a.createOptional(ctx, s)
 }
 
-// createOptional creates the missing tables of shard sets and scheduled jobs, if the role may.
+// createOptional creates the missing tables of shard sets and scheduled jobs. Ownership works without them, so neither a missing
+// permission nor, in a keyspace that is in use, an outage is an error.
 func (a *admin) createOptional(ctx context.Context, s clusterInfo) error {
 	err := a.ensureTables(ctx, s, slices.Concat(shardTables, []string{JobTable}), shardsMetaID)
-	if cqlclient.CauseOf(err) != cqlclient.CauseDenied {
+	cause := cqlclient.CauseOf(err)
+	if cause == cqlclient.CauseOutage && s.hasTables(ownershipTables...) && ctx.Err() == nil {
+		a.reportTrouble(fmt.Errorf("shard sets and scheduled jobs may be unavailable: %w", err))
+		return nil
+	}
+	if cause != cqlclient.CauseDenied {
 		return err
 	}
 	unavailable := "shard sets, shared polling and scheduled jobs"
@@ -148,12 +154,7 @@ func (a *admin) createMissing(ctx context.Context) error {
 	if err := errors.Join(a.verify(ctx), a.checkTokensNotLost(ctx, s, ShardTable, shardsMetaID)); err != nil {
 		return err
 	}
-	err = a.createOptional(ctx, s)
-	if errors.Is(err, cqlclient.ErrNoAgreement) && ctx.Err() == nil { // Ownership works without these tables.
-		a.reportTrouble(fmt.Errorf("shard sets and scheduled jobs may be unavailable: %w", err))
-		return nil
-	}
-	return err
+	return a.createOptional(ctx, s)
 }
 
 func (a *admin) reportTrouble(err error) {

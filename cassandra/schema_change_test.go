@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -100,6 +103,94 @@ func TestOpenWaitsForTablesThatAnotherProcessCreates(t *testing.T) {
 		began = time.Now()
 		if _, err := c.Journal(s.Context(), "a"); err != nil || time.Since(began) < schemaLag {
 			s.Errorf("Journal returned %v after %v; want success after %v", err, time.Since(began), schemaLag)
+		}
+	})
+}
+
+// disagreement makes every wait for schema agreement fail.
+var disagreement = cqlfake.Fault{
+	Statement: regexp.MustCompile(`^SELECT schema_version FROM system.local WHERE key='local'`),
+	Times:     -1,
+	Err:       &cqlfake.Error{Code: cqlfake.CodeOverloaded},
+}
+
+func (s *fixture) wantRetryLater(what string, err error) {
+	s.Helper()
+	if err == nil || !strings.Contains(err.Error(), "try again when all nodes are up") || errors.Is(err, ownership.ErrUnknown) {
+		s.Errorf("%s: %v; want an error that asks for all nodes", what, err)
+	}
+}
+
+// A new table may still be replaced by one that another node is creating.
+func TestNewTablesAreNotUsedBeforeTheNodesAgree(t *testing.T) {
+	withJournal(t, func(s journalFixture) {
+		ctx := s.Context()
+		cluster := s.c.ClusterConfig()
+		cluster.Keyspace = "app"
+		c := openClient(s.T, cluster, testConfig())
+		execute(s.T, s.session, "DELETE FROM app.tenure_meta WHERE id = 'shards' IF EXISTS")
+		s.c.Inject(disagreement)
+		_, err := Shards(ctx, s.session, testConfig())
+		s.wantRetryLater("Shards", err)
+
+		// The fake's table ids do not contain a time.
+		a := newAdmin(s.session, testConfig())
+		name := binder.TableName{Keyspace: "app", Name: "a"}
+		id := gocql.TimeUUID()
+		s.wantRetryLater("a new table", a.awaitNewTable(ctx, name, id))
+		time.Sleep(time.Hour)
+		s.succeed(a.awaitNewTable(ctx, name, id))
+		s.succeed(c.ChangeSchema(ctx, "CREATE TABLE IF NOT EXISTS a (k text PRIMARY KEY)"))
+		_, err = c.Journal(ctx, "a")
+		s.succeed(err)
+
+		execute(s.T, s.session, "TRUNCATE app."+MetaTable)
+		_, err = Open(ctx, s.c.ClusterConfig(), testConfig())
+		s.wantRetryLater("Open", err)
+		if a.hasMeta(ctx, metaID) {
+			s.Error("Open wrote the meta row")
+		}
+	})
+}
+
+func TestNoTableIsCreatedUnlessAllNodesAreUpAndAgree(t *testing.T) {
+	down := cqlfake.Fault{
+		If:    func(r cqlfake.Request) bool { return r.Consistency == gocql.All },
+		Times: -1,
+		Err:   &cqlfake.Error{Code: cqlfake.CodeUnavailable, Consistency: gocql.All},
+	}
+	for name, fault := range map[string]cqlfake.Fault{"down": down, "different": disagreement} {
+		t.Run(name, func(t *testing.T) {
+			withSchema(t, func(s *fixture) {
+				ctx := s.Context()
+				c := openClient(s.T, s.c.ClusterConfig(), testConfig())
+				execute(s.T, s.session, "DROP TABLE app."+JobTable)
+				s.c.Inject(fault)
+				creates := s.c.Inject(cqlfake.Fault{Statement: regexp.MustCompile("^CREATE"), Times: -1})
+				s.wantRetryLater("ChangeSchema", c.ChangeSchema(ctx, "CREATE TABLE IF NOT EXISTS app.other (k text PRIMARY KEY)"))
+				_, err := c.Journal(ctx, "shelf")
+				s.wantRetryLater("Journal", err)
+
+				// The services of an earlier release still start.
+				openClient(s.T, s.c.ClusterConfig(), testConfig())
+				s.succeed(CreateSchema(ctx, s.session, testConfig()))
+				if creates.Hits() > 0 {
+					s.Errorf("%d tables were created", creates.Hits())
+				}
+			})
+		})
+	}
+}
+
+// A coordinator waits 2.5 s for a frozen replica of a table that it has not read yet.
+func TestOpenWaitsForTheServersSpeculativeRetry(t *testing.T) {
+	withSchema(t, func(s *fixture) {
+		s.c.Inject(cqlfake.Fault{Table: MetaTable, Times: -1, Delay: 2600 * time.Millisecond})
+		openClient(s.T, s.c.ClusterConfig(), testConfig())
+		s.c.Inject(cqlfake.Fault{Table: "system_schema.tables", Times: -1, Answer: cqlfake.NoAnswer})
+		_, err := Open(s.Context(), s.c.ClusterConfig(), testConfig())
+		if !errors.Is(err, cqlclient.ErrNoAnswer) || errors.Is(err, context.DeadlineExceeded) {
+			s.Errorf("%v; want a timeout that differs from the caller's", err)
 		}
 	})
 }

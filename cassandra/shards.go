@@ -21,10 +21,22 @@ func Shards(ctx context.Context, session *gocql.Session, cfg Config) (shard.Back
 	cfg = cfg.withDefaults()
 	backend, err := leased.New(leasestore.NewForShards(cqlclient.New(session, cfg.Serial), cfg.Keyspace), cfg.leaseConfig(session))
 	if err = joinContextError(ctx, errors.Join(cfg.validateStore(session), errors.Unwrap(err))); err == nil {
-		err = newAdmin(session, cfg).verify(ctx, shardTables...)
+		err = newAdmin(session, cfg).verifyShardTables(ctx)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cassandra.Shards: %w", err)
 	}
 	return backend, nil
+}
+
+// verifyShardTables also fails for a grant table that could still be replaced, which would restart its tokens. The meta row shows
+// that the nodes have agreed on the table.
+func (a *admin) verifyShardTables(ctx context.Context) error {
+	if err := a.verify(ctx, shardTables...); err != nil || a.hasMeta(ctx, shardsMetaID) {
+		return err
+	}
+	if err := a.awaitAgreement(ctx); err != nil {
+		return fmt.Errorf("the creation of table %s has not finished: %w", ShardTable, err)
+	}
+	return nil
 }

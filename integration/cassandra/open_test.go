@@ -86,16 +86,75 @@ func TestOpenWhileANodeIsDown(t *testing.T) {
 		t.Fatal(err)
 	}
 	contains(t, start(missing), "the statement was applied", "try again when all nodes are up")
-	if err := start(existing); err != nil { // The node has now missed a change.
+	contains(t, start(existing), "less than an hour old", "try again when all nodes are up") // The node has now missed a change.
+	db, err := cassandra.Open(t.Context(), nodes, existing)
+	if err != nil {
 		t.Fatal(err)
 	}
+	defer db.Close(t.Context())
 	nodes.MaxWaitSchemaAgreement = time.Second // gocql now gives up on each statement, and reports success.
 	for range 2 {
 		contains(t, start(missing), "try again when all nodes are up")
 	}
 	nodes.MaxWaitSchemaAgreement = time.Minute
-	if err := errors.Join(servers.Heal(t.Context()), start(missing)); err != nil {
+	if err := errors.Join(servers.Heal(t.Context()), start(missing), start(existing)); err != nil {
 		t.Error(err)
+	}
+}
+
+func onlyNodes(addresses []string) *gocql.ClusterConfig {
+	nodes := gocql.NewCluster(addresses...)
+	nodes.HostFilter = gocql.WhiteListHostFilter(addresses...)
+	return nodes
+}
+
+func openSession(t *testing.T, nodes *gocql.ClusterConfig) *gocql.Session {
+	session, err := new(*nodes).CreateSession()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(session.Close)
+	return session
+}
+
+// A frozen node executes a CREATE TABLE when it resumes. If another node has created that table meanwhile, its rows are lost.
+func TestNoStartIsLostToAFrozenNode(t *testing.T) {
+	cluster.FullOnly(t)
+	servers := server().ForTest(t)
+	if !servers.CanFault() || len(servers.Nodes()) < 3 {
+		t.Skip("not applicable: this test freezes one of three nodes")
+	}
+	cfg := blank(t)
+	nodes := plain(servers)
+	if err := startService(t.Context(), nodes, cfg, createStarts(cfg)); err != nil {
+		t.Fatal(err)
+	}
+	frozen := openSession(t, onlyNodes(servers.Addresses()[2:]))
+	if err := frozen.Query("DROP TABLE " + cfg.Keyspace + ".starts").Exec(); err != nil {
+		t.Fatal(err)
+	}
+	others := onlyNodes(servers.Addresses()[:2])
+	others.MaxWaitSchemaAgreement = time.Second
+	db := openSession(t, others)
+	if err := servers.Node(2).Freeze(); err != nil {
+		t.Fatal(err)
+	}
+	_ = frozen.Query(createStarts(cfg)).Exec() // The statement times out, and waits in the node's socket.
+	contains(t, startService(t.Context(), others, cfg, createStarts(cfg)), "the statement was not sent", "try again when all nodes are up")
+
+	// This is the state after another process passed the check just before the node froze.
+	if err := db.Query(createStarts(cfg)).Exec(); err != nil {
+		t.Fatal(err)
+	}
+	contains(t, startService(t.Context(), others, cfg, createStarts(cfg)), "another node could still replace it")
+
+	if err := errors.Join(servers.Heal(t.Context()), startService(t.Context(), nodes, cfg, createStarts(cfg))); err != nil {
+		t.Fatal(err)
+	}
+	var rows int
+	err := db.Query("SELECT COUNT(*) FROM " + cfg.Keyspace + ".starts").Consistency(gocql.All).Scan(&rows)
+	if err != nil || rows != 1 {
+		t.Errorf("%d rows, %v; want 1", rows, err)
 	}
 }
 

@@ -26,6 +26,10 @@ func MayBeNew(id cqlclient.UUID) bool {
 	return !timeBased || time.Since(id.Time()) <= maxNewTableAge
 }
 
+// MayBeReplaced reports whether another node could still be creating the table with this id under another one. An id that is
+// not based on the time is the same on all nodes.
+func MayBeReplaced(id cqlclient.UUID) bool { return id.Version() == 1 && MayBeNew(id) }
+
 // AwaitOpen waits until the connected nodes have opened the table with this id. It fails only if ctx ends.
 func (c *Cache) AwaitOpen(ctx context.Context, name TableName, id cqlclient.UUID) error {
 	if !MayBeNew(id) {

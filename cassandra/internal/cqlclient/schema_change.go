@@ -35,9 +35,14 @@ func (c *Client) ChangeSchema(ctx context.Context, cql string) error {
 	default:
 		return nil
 	}
-	verb, _, _ := strings.Cut(cql, "(")
-	verb, _, _ = strings.Cut(verb, " WITH ")
-	return fmt.Errorf("%.120s: %w", strings.TrimSpace(verb), err)
+	return fmt.Errorf("%s: %w", Subject(cql), err)
+}
+
+// Subject returns the start of a DDL statement, for an error.
+func Subject(cql string) string {
+	start, _, _ := strings.Cut(cql, "(")
+	start, _, _ = strings.Cut(start, " WITH ")
+	return fmt.Sprintf("%.120s", strings.TrimSpace(start))
 }
 
 func explainSchemaChange(err error) error {
@@ -51,6 +56,15 @@ func explainSchemaChange(err error) error {
 		return fmt.Errorf("%w: %w; the statement may have been applied, so check the nodes and the schema", ownership.ErrUnknown, Explain(err))
 	}
 	return Explain(err)
+}
+
+// ReadFromAllNodes makes one attempt to read a small table from all its replicas. It leaves the coordinator to the user's
+// host policy, so that a failure does not count against that node.
+func (c *Client) ReadFromAllNodes(ctx context.Context, table string) error {
+	_, err := interruptible(ctx, func(ctx context.Context) (struct{}, error) {
+		return struct{}{}, c.session.Query("SELECT * FROM " + table).WithContext(ctx).RetryPolicy(nil).Consistency(gocql.All).Exec()
+	})
+	return err
 }
 
 // AwaitSchema waits until all nodes report the same schema version.

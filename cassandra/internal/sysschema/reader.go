@@ -3,6 +3,8 @@ package sysschema
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
@@ -21,6 +23,9 @@ func Read[R any](ctx context.Context, a Reader, r cqlclient.Route, level cqlclie
 		res, err = cqlclient.Read(ctx, a.Client, r, level, to, s)
 		return err
 	})
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil { // This is not the caller's deadline.
+		return res, fmt.Errorf("%w within %v; check that Cassandra is up and not overloaded", cqlclient.ErrNoAnswer, a.Timeout)
+	}
 	return res, cqlclient.Explain(err)
 }
 
