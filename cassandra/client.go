@@ -89,8 +89,8 @@ func (c *Client) Session() *gocql.Session { return c.session }
 // ChangeSchema executes DDL statements in order, and then waits up to 10 s for all nodes to agree on the schema. Unlike with a
 // plain query, every process may execute the same CREATE TABLE IF NOT EXISTS at its start. Name each table with its keyspace.
 //
-// CREATE TABLE is not sent while a node is down. It also fails if the table is less than an hour old and the nodes do not
-// agree on the schema, because a paused node could still replace the table with an empty one. Do not use the table then.
+// CREATE TABLE is not sent while a node is down. If the table exists, the statement waits or fails as [NewFence] does for a
+// new table. Do not use the table after an error.
 //
 // While a node is down, any other change is applied, but fails after 30 s, unless a shorter
 // ClusterConfig.MaxWaitSchemaAgreement gives up that wait. If an outcome is unknown, the error matches [ownership.ErrUnknown].

@@ -71,6 +71,9 @@ type Fence struct {
 // NewFence validates cfg and the table's schema, and returns the table's fence. An unsafe keyspace is not an error
 // here: NewFence reports it to the OnTrouble hooks, and [Fence.Check] returns it.
 //
+// If the table is less than an hour old, NewFence waits up to 30 s for all nodes to have it, and fails otherwise. A paused node
+// could still replace the table with an empty one.
+//
 // The fence follows later schema changes. After the table is recreated, take its partitions over again.
 func NewFence(ctx context.Context, session *gocql.Session, cfg FenceConfig) (*Fence, error) {
 	if ctx == nil {

@@ -67,7 +67,10 @@ func (f *Fence) loadSchema(ctx context.Context) error {
 	if err := retryWhile(ctx, isSchemaLag, f.loadDefinition); err != nil {
 		return err
 	}
-	return f.checkOperationKey()
+	if err := f.checkOperationKey(); err != nil {
+		return err
+	}
+	return a.awaitTableAgreement(ctx, f.tableName(), t.ID)
 }
 
 // loadDefinition stores the table's definition as the coordinator's statements know it. That can be older than the

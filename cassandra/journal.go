@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -64,7 +65,7 @@ type Journal struct {
 }
 
 // NewJournal inspects the tables and returns their journal. It reports all invalid settings and tables together, and
-// passes the findings of [Journal.Check] to the OnTrouble hooks.
+// passes the findings of [Journal.Check] to the OnTrouble hooks. It treats new tables as [NewFence] does.
 func NewJournal(ctx context.Context, session *gocql.Session, cfg JournalConfig) (*Journal, error) {
 	j := &Journal{cfg: cfg, texts: newJournalTexts(cfg.Keyspace), inFlight: make(chan struct{}, maxJournalRequests)}
 	if err := j.open(ctx, session); err != nil {
@@ -107,12 +108,19 @@ func (j *Journal) open(ctx context.Context, session *gocql.Session) error {
 	if c.MaxWriteBytes = cmp.Or(c.MaxWriteBytes, min(1<<20, serverLimit)); c.MaxWriteBytes < 0 || c.MaxWriteBytes > serverLimit {
 		errs = append(errs, ownership.Invalid("MaxWriteBytes", c.MaxWriteBytes, fmt.Sprintf("must be from 1 to the server's limit of %d", serverLimit), "leave it 0 for 1 MiB"))
 	}
-	for _, t := range j.tables {
-		_, err := j.readTable(ctx, t)
+	ids := map[binder.TableName]cqlclient.UUID{}
+	for _, name := range j.tables {
+		table, err := j.readTable(ctx, name)
+		ids[name] = table.ID
 		errs = append(errs, err)
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
+	}
+	for name, id := range ids {
+		if err := j.log.admin().awaitTableAgreement(ctx, name, id); err != nil {
+			return err
+		}
 	}
 	j.statements = binder.NewCache(binder.Config{
 		Reader:   j.log.admin().Reader,

@@ -109,7 +109,7 @@ func TestOpenWaitsForTablesThatAnotherProcessCreates(t *testing.T) {
 
 // disagreement makes every wait for schema agreement fail.
 var disagreement = cqlfake.Fault{
-	Statement: regexp.MustCompile(`^SELECT schema_version FROM system.local WHERE key='local'`),
+	Statement: regexp.MustCompile(`^SELECT schema_version, tokens`),
 	Times:     -1,
 	Err:       &cqlfake.Error{Code: cqlfake.CodeOverloaded},
 }
@@ -137,9 +137,9 @@ func TestNewTablesAreNotUsedBeforeTheNodesAgree(t *testing.T) {
 		a := newAdmin(s.session, testConfig())
 		name := binder.TableName{Keyspace: "app", Name: "a"}
 		id := gocql.TimeUUID()
-		s.wantRetryLater("a new table", a.awaitNewTable(ctx, name, id))
+		s.wantRetryLater("a new table", a.awaitTableAgreement(ctx, name, id))
 		time.Sleep(time.Hour)
-		s.succeed(a.awaitNewTable(ctx, name, id))
+		s.succeed(a.awaitTableAgreement(ctx, name, id))
 		s.succeed(c.ChangeSchema(ctx, "CREATE TABLE IF NOT EXISTS a (k text PRIMARY KEY)"))
 		_, err = c.Journal(ctx, "a")
 		s.succeed(err)
@@ -193,4 +193,27 @@ func TestOpenWaitsForTheServersSpeculativeRetry(t *testing.T) {
 			s.Errorf("%v; want a timeout that differs from the caller's", err)
 		}
 	})
+}
+
+func TestAgreementOnATableIsEnough(t *testing.T) {
+	withFixture(t, nil, func(s *fixture) {
+		a := newAdmin(s.session, testConfig())
+		id := s.f.table.Load().ID
+		if !a.AllNodesHave(s.Context(), "app", "shelf", id) || a.AllNodesHave(s.Context(), "app", "shop", id) {
+			s.Error("the nodes must have this id for shelf only")
+		}
+		s.c.Inject(cqlfake.Fault{Node: s.c.Node(1), Times: -1, Answer: cqlfake.NoAnswer})
+		if a.AllNodesHave(s.Context(), "app", "shelf", id) {
+			s.Error("a frozen node counts as having the table")
+		}
+	})
+}
+
+func TestTheWaitForAgreementLeavesAFrozenNode(t *testing.T) {
+	for node := range 3 {
+		withFixture(t, nil, func(s *fixture) {
+			s.c.Inject(cqlfake.Fault{Node: s.c.Node(node), Times: -1, Answer: cqlfake.NoAnswer})
+			s.succeed(newAdmin(s.session, testConfig().withDefaults()).awaitAgreement(s.timeout(3 * time.Second)))
+		})
+	}
 }

@@ -130,9 +130,19 @@ func TestNoStartIsLostToAFrozenNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	frozen := openSession(t, onlyNodes(servers.Addresses()[2:]))
-	if err := frozen.Query("DROP TABLE " + cfg.Keyspace + ".starts").Exec(); err != nil {
+	execute := func(session *gocql.Session, statements ...string) {
+		for _, cql := range statements {
+			if err := session.Query(cql).Exec(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	fixedID, err := gocql.RandomUUID()
+	if err != nil {
 		t.Fatal(err)
 	}
+	execute(frozen, "DROP TABLE "+cfg.Keyspace+".starts", "DROP TABLE "+cfg.Keyspace+"."+cassandra.JournalTable)
+	execute(frozen, cassandra.CreateJournalTable(cfg.Keyspace)+" WITH ID = "+fixedID.String())
 	others := onlyNodes(servers.Addresses()[:2])
 	others.MaxWaitSchemaAgreement = time.Second
 	db := openSession(t, others)
@@ -143,16 +153,20 @@ func TestNoStartIsLostToAFrozenNode(t *testing.T) {
 	contains(t, startService(t.Context(), others, cfg, createStarts(cfg)), "the statement was not sent", "try again when all nodes are up")
 
 	// This is the state after another process passed the check just before the node froze.
-	if err := db.Query(createStarts(cfg)).Exec(); err != nil {
-		t.Fatal(err)
-	}
-	contains(t, startService(t.Context(), others, cfg, createStarts(cfg)), "another node could still replace it")
+	execute(db, createStarts(cfg), "CREATE TABLE "+cfg.Keyspace+".ledger (p int, c int, PRIMARY KEY (p, c))", cassandra.AddColumns(cfg.Keyspace, "ledger"))
+	const refusal = "another node could still replace it"
+	contains(t, startService(t.Context(), others, cfg, createStarts(cfg)), refusal)
+	// A worker that creates no table is refused too. This journal's own table has a fixed id, so only the new table is in question.
+	_, err = cassandra.NewJournal(t.Context(), db, cassandra.JournalConfig{Keyspace: cfg.Keyspace, Tables: []string{"starts"}})
+	contains(t, err, ".starts is less than an hour old", refusal)
+	_, err = cassandra.NewFence(t.Context(), db, cfg.FenceConfig("ledger"))
+	contains(t, err, ".ledger is less than an hour old", refusal)
 
 	if err := errors.Join(servers.Heal(t.Context()), startService(t.Context(), nodes, cfg, createStarts(cfg))); err != nil {
 		t.Fatal(err)
 	}
 	var rows int
-	err := db.Query("SELECT COUNT(*) FROM " + cfg.Keyspace + ".starts").Consistency(gocql.All).Scan(&rows)
+	err = db.Query("SELECT COUNT(*) FROM " + cfg.Keyspace + ".starts").Consistency(gocql.All).Scan(&rows)
 	if err != nil || rows != 1 {
 		t.Errorf("%d rows, %v; want 1", rows, err)
 	}
