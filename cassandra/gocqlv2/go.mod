@@ -7,7 +7,7 @@ replace github.com/tenure-go/tenure => ../..
 require (
 	github.com/apache/cassandra-gocql-driver/v2 v2.0.0
 	github.com/gocql/gocql v1.7.0
-	github.com/tenure-go/tenure v0.0.0-20261226124753-f15b24787302
+	github.com/tenure-go/tenure v0.0.0-20261226164007-dc576372246c
 )
 
 require (

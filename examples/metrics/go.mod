@@ -6,7 +6,7 @@ replace github.com/tenure-go/tenure => ../..
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/tenure-go/tenure v0.0.0-20261226124753-f15b24787302
+	github.com/tenure-go/tenure v0.0.0-20261226164007-dc576372246c
 	go.opentelemetry.io/otel/exporters/prometheus v0.70.0
 	go.opentelemetry.io/otel/sdk/metric v1.48.0
 )
