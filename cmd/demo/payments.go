@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -24,6 +25,8 @@ type books struct {
 	paid map[string]booked // by payment
 	ends map[int32]int64   // of the partitions
 	err  error
+
+	paused atomic.Bool // no payments are made
 }
 
 type booked struct {
@@ -47,7 +50,7 @@ func (b *books) pay(ctx context.Context, enough <-chan struct{}, a access, seed 
 	defer tick.Stop()
 	var turn []int
 	for more := true; more; {
-		for range perBeat {
+		for i := 0; i < perBeat && !b.paused.Load(); i++ {
 			if len(turn) == 0 {
 				turn = rng.Perm(accounts)
 			}

@@ -95,11 +95,18 @@ func (r *round) perform(ctx context.Context, a act) error {
 	if err := r.takenOver(ctx, name, owned); err != nil {
 		return err
 	}
+	// Without a fence, the new owner must be idle when the late write arrives. A batch that it has read but not yet written
+	// would overwrite that write, and hide the loss.
+	r.books.paused.Store(r.access.Unfenced && a.what != killing)
+	defer r.books.paused.Store(false)
 	if err := sleep(ctx, toSee); err != nil {
 		return err
 	}
 	if a.what == killing {
 		return r.hire(ctx)
+	}
+	if err := r.caughtUp(ctx, owned); err != nil {
+		return err
 	}
 	before := 0
 	r.board.look(func(s *state) { before = len(s.Late) })
