@@ -89,6 +89,27 @@ func (c cli) want(status int, text string, args ...string) string {
 	return out.String()
 }
 
+// wantTimeout is want for a command that waits until its --timeout. On a busy machine the time can end while the command is still
+// connecting, so the timeout doubles until the command gets far enough. The first argument is the subcommand.
+func (c cli) wantTimeout(status int, text string, args ...string) {
+	c.Helper()
+	with := func(timeout time.Duration) []string {
+		return slices.Insert(slices.Clone(args), 1, "--timeout="+timeout.String())
+	}
+	timeout := time.Second
+	for ; timeout < 16*time.Second; timeout *= 2 {
+		var out transcript
+		got := execute(c.Context(), slices.Concat(c.flags, with(timeout)), strings.NewReader(""), &out, &out)
+		if got == status && strings.Contains(out.String(), text) {
+			return
+		}
+		if got == 0 {
+			c.Fatalf("%q succeeded:\n%s", args, &out)
+		}
+	}
+	c.want(status, text, with(timeout)...)
+}
+
 func onCassandra(t *testing.T, schema ...string) (cli, *cqlfake.Cluster, *gocql.Session) {
 	fake := cqlfake.Start(t, cqlfake.Options{Listen: "127.0.0.1:0"})
 	c := cli{t, []string{"--cassandra", fake.Addresses()[0], "--keyspace=app", "--allow-single-replica"}}

@@ -117,7 +117,7 @@ func testRequestTimesOut(t *testing.T) {
 	c.awaitBalance(2)
 	owner := lastRow[shardRow](c.cli, "holder", "orders/0").Owner
 	for _, args := range [][]string{{"move", "orders/0"}, {"drain", "orders", owner}} {
-		c.want(1, `the request is stored and can still take effect, but "`+owner+`" still owns`, append(args, "--yes", "--timeout=1s")...)
+		c.wantTimeout(1, `the request is stored and can still take effect, but "`+owner+`" still owns`, append(args, "--yes")...)
 	}
 }
 
@@ -136,7 +136,7 @@ func testRequestFails(t *testing.T) {
 	}
 	fake.Heal()
 	fake.Inject(cqlfake.Fault{If: isRequest, Times: -1, Err: &cqlfake.Error{Code: gocql.ErrCodeServer}})
-	c.want(1, "it is unknown whether the request is stored", "move", "--yes", "--timeout=1s", "orders/1")
+	c.wantTimeout(1, "it is unknown whether the request is stored", "move", "--yes", "orders/1")
 }
 
 func TestUnknownRequestThatTakesEffect(t *testing.T) {

@@ -258,7 +258,7 @@ func testListHasShardsOnCassandra(t *testing.T) {
 		fake.Heal()
 	}
 	fake.Inject(cqlfake.Fault{Table: "tenure_shards", Times: -1, Err: &cqlfake.Error{Code: gocql.ErrCodeOverloaded, Message: "overloaded"}})
-	c.want(1, "locker#", "list", "--timeout=2s")
+	c.wantTimeout(1, "locker#", "list")
 	fake.Heal()
 	for _, cql := range []string{"DROP TABLE app.tenure_shards", "DROP TABLE app.tenure_hints", "DELETE FROM app.tenure_meta WHERE id = 'shards' IF EXISTS"} {
 		must(t, db.Query(cql).Exec())
