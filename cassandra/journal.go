@@ -65,7 +65,8 @@ type Journal struct {
 }
 
 // NewJournal inspects the tables and returns their journal. It reports all invalid settings and tables together, and
-// passes the findings of [Journal.Check] to the OnTrouble hooks. It treats new tables as [NewFence] does.
+// passes the findings of [Journal.Check] to the OnTrouble hooks. Like [NewFence], it fails unless all nodes have
+// each table that is less than an hour old.
 func NewJournal(ctx context.Context, session *gocql.Session, cfg JournalConfig) (*Journal, error) {
 	j := &Journal{cfg: cfg, texts: newJournalTexts(cfg.Keyspace), inFlight: make(chan struct{}, maxJournalRequests)}
 	if err := j.open(ctx, session); err != nil {

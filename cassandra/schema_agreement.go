@@ -45,7 +45,7 @@ func (a *admin) awaitAgreementBriefly(ctx context.Context) error {
 	wait, cancel := context.WithTimeout(ctx, briefWait)
 	defer cancel()
 	if a.awaitAgreement(wait) != nil && ctx.Err() != nil {
-		return fmt.Errorf("waiting for the nodes to agree on the schema: %w", cqlclient.ContextError(ctx))
+		return agreementInterrupted(ctx)
 	}
 	return nil
 }
@@ -58,9 +58,13 @@ func retryAgreement(ctx context.Context, check func(context.Context) error) erro
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
-		return fmt.Errorf("waiting for the nodes to agree on the schema: %w", cqlclient.ContextError(ctx))
+		return agreementInterrupted(ctx)
 	case temporary(err):
 		return fmt.Errorf("%w; try again when all nodes are up", cqlclient.ErrNoAgreement)
 	}
 	return cqlclient.Explain(err)
+}
+
+func agreementInterrupted(ctx context.Context) error {
+	return fmt.Errorf("waiting for the nodes to agree on the schema: %w", cqlclient.ContextError(ctx))
 }

@@ -90,12 +90,12 @@ func (a *admin) createTable(ctx context.Context, cql string) error {
 	return a.ChangeSchema(ctx, cql)
 }
 
-// awaitAllNodes fails if the cluster reports a node of the keyspace as down. A timeout proves nothing, because the request is slow on a
-// large cluster. The retries outlast the time that the cluster needs to notice a frozen node.
+// awaitAllNodes fails if the cluster reports a node of the keyspace as down. It does not fail on a timeout, because the read is
+// slow on a large cluster. It retries timeouts for 30 s, so that the failure detector can mark a frozen node as down.
 func (a *admin) awaitAllNodes(ctx context.Context) error {
 	began := time.Now()
 	temporary := func(err error) bool {
-		if isUnavailable(err) {
+		if isReplicaDown(err) {
 			return time.Since(began) < briefWait
 		}
 		return cqlclient.CauseOf(err) == cqlclient.CauseOutage
@@ -108,13 +108,13 @@ func (a *admin) awaitAllNodes(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return cqlclient.ContextError(ctx)
 	}
-	if isUnavailable(err) {
+	if isReplicaDown(err) {
 		return fmt.Errorf("%w; try again when all nodes are up", cqlclient.Explain(err))
 	}
 	return nil
 }
 
-func isUnavailable(err error) bool {
+func isReplicaDown(err error) bool {
 	_, ok := errors.AsType[*gocql.RequestErrUnavailable](err)
 	return ok
 }

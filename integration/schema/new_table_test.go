@@ -167,7 +167,7 @@ func startReplica(ctx context.Context, nodes *gocql.ClusterConfig, cfg cassandra
 	return errors.Join(errs...)
 }
 
-// untilCalled runs a loop until it calls its argument, and returns the error of a loop that ends earlier.
+// untilCalled runs a blocking function such as shard.Run, and cancels it once its work has run. It fails if the function returns earlier.
 func untilCalled(ctx context.Context, loop func(ctx context.Context, called func()) error) error {
 	errCalled := errors.New("called")
 	ctx, cancel := context.WithCancelCause(ctx)
