@@ -37,6 +37,8 @@ type Cassandra struct {
 	// SchemaDelay pauses each node before each of the three steps with which it applies a schema change. It needs version
 	// 4.1 or later, and always starts new JVM processes.
 	SchemaDelay [3]time.Duration
+	// Settings are further lines of cassandra.yaml. They always start new servers.
+	Settings string
 	// HeapMiB is the heap of each node in MiB, 256 to 8192; default 512.
 	HeapMiB int
 	// Log gets one line a step while the servers start (download, nodes, times); nil: nothing. It is not kept.
@@ -118,7 +120,7 @@ func (cfg Cassandra) Start(ctx context.Context) (*Cluster, error) {
 		return nil, err
 	}
 	say := sayTo(cfg.Log)
-	if given == nil || cfg.TLS || cfg.delaysSchema() {
+	if given == nil || cfg.TLS || cfg.delaysSchema() || cfg.Settings != "" {
 		return cfg.launch(ctx, say)
 	}
 	return given.connect(ctx, cfg.Auth, access{user: given.user, password: given.password}.healthy, say)

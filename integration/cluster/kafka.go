@@ -30,6 +30,10 @@ type Kafka struct {
 	// BrokerSession is broker.session.timeout.ms, after which a silent broker is taken out: whole milliseconds from 1 s
 	// on; 0 leaves the server's default, 9 s. Heartbeats are sent six times in that.
 	BrokerSession time.Duration
+	// Settings are further lines of server.properties, which override the others. They always start new servers.
+	Settings string
+	// ClassPath is a folder of classes that Settings name, such as a topic policy. It needs JVM processes.
+	ClassPath string
 	// HeapMiB is the heap of each broker in MiB, 256 to 8192; default 384.
 	HeapMiB int
 	// Log gets one line a step while the brokers start (download, nodes, times); nil: nothing. It is not kept.
@@ -89,7 +93,7 @@ func (cfg Kafka) Start(ctx context.Context) (*Cluster, error) {
 		return nil, err
 	}
 	say := sayTo(cfg.Log)
-	if given == nil || cfg.TLS {
+	if given == nil || cfg.TLS || cfg.Settings != "" {
 		return cfg.launch(ctx, say)
 	}
 	return given.connect(ctx, cfg.Auth, brokers{user: given.user, password: given.password}.healthy, say)

@@ -79,6 +79,9 @@ func (cfg Kafka) containers(ctx context.Context, say func(string, ...any)) (*Clu
 	if cfg.usesZooKeeper() {
 		return nil, fmt.Errorf("%w: apache/kafka has no image of %s", ErrNoServer, cfg.Version)
 	}
+	if cfg.ClassPath != "" {
+		return nil, fmt.Errorf("%w: Kafka.ClassPath needs JVM processes", ErrNoServer)
+	}
 	machine, err := newContainers(ctx, "apache/kafka:"+cfg.Version, cfg.Brokers, kafkaPort, say)
 	if err != nil {
 		return nil, err
@@ -170,11 +173,15 @@ func (m *jvms) tool(i int, arguments []string) (*process, error) {
 
 // arguments returns what java is started with.
 func (cfg Kafka) arguments(lib, class string, of ...string) []string {
+	classPath := filepath.Join(lib, "*")
+	if cfg.ClassPath != "" {
+		classPath += ":" + cfg.ClassPath
+	}
 	return append(append(cfg.heap(),
 		// A short-lived server on a shared machine: the quick compiler and the collector without threads of its own.
 		"-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xss512k", "-Xshare:auto", "-XX:+ExitOnOutOfMemoryError",
 		"-Dorg.slf4j.simpleLogger.showDateTime=true", "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS",
-		"-cp", filepath.Join(lib, "*"), class,
+		"-cp", classPath, class,
 	), of...)
 }
 
@@ -258,5 +265,6 @@ func (cfg Kafka) properties(addresses []string, i int, folder string) string {
 	line("log.cleaner.backoff.ms=500")
 	line("log.cleaner.dedupe.buffer.size=2097152")
 	line("log.cleaner.io.buffer.size=262144")
+	line("%s", cfg.Settings)
 	return y.String()
 }
