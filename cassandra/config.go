@@ -10,6 +10,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/internal/leasestore"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -42,7 +43,7 @@ type Config struct {
 	Owner string
 	// Timing sets the lease durations; see [ownership.Timing]. TTL must be whole seconds. Granularity is at least 1 s.
 	Timing ownership.Timing
-	// Hooks receive events for logging and metrics.
+	// Hooks receive events for logging and metrics. Default: warnings go to slog.Default().
 	Hooks ownership.Hooks
 	// PollEvery is the base polling interval of a waiting Acquire; see [lease.Config].
 	PollEvery time.Duration
@@ -104,6 +105,7 @@ func (b Buckets) String() string {
 }
 
 func (c Config) withDefaults() Config {
+	c.Hooks = hookutil.Resolve(c.Hooks)
 	if c.Serial == 0 {
 		c.Serial = gocql.Serial
 	}

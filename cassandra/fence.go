@@ -14,6 +14,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -85,6 +86,7 @@ func NewFence(ctx context.Context, session *gocql.Session, cfg FenceConfig) (*Fe
 	if cfg.RequestTimeout == 0 {
 		cfg.RequestTimeout = 2 * time.Second
 	}
+	cfg.Hooks = hookutil.Resolve(cfg.Hooks)
 	if err := cfg.validate(session); err != nil {
 		return nil, fmt.Errorf("cassandra.NewFence: %w", err)
 	}

@@ -14,7 +14,7 @@ import (
 // CheckFence is [NewFence] followed by [Fence.Check], for callers that have only a configuration, such as users of
 // package sink. It calls no hooks.
 func CheckFence(ctx context.Context, session *gocql.Session, cfg FenceConfig) (Report, error) {
-	cfg.Hooks = nil
+	cfg.Hooks = ownership.Hooks{}
 	f, err := NewFence(ctx, session, cfg)
 	if err != nil {
 		return Report{}, err

@@ -13,6 +13,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -68,6 +69,7 @@ type Journal struct {
 // passes the findings of [Journal.Check] to the OnTrouble hooks. Like [NewFence], it fails unless all nodes have
 // each table that is less than an hour old.
 func NewJournal(ctx context.Context, session *gocql.Session, cfg JournalConfig) (*Journal, error) {
+	cfg.Hooks = hookutil.Resolve(cfg.Hooks)
 	j := &Journal{cfg: cfg, texts: newJournalTexts(cfg.Keyspace), inFlight: make(chan struct{}, maxJournalRequests)}
 	if err := j.open(ctx, session); err != nil {
 		return nil, fmt.Errorf("cassandra.NewJournal: %w", err)
@@ -89,7 +91,7 @@ func (j *Journal) openLog(ctx context.Context, session *gocql.Session) (err erro
 	c := j.cfg
 	j.log, err = NewFence(ctx, session, FenceConfig{
 		Keyspace: c.Keyspace, Table: JournalTable, Serial: c.Serial, DataCenter: c.DataCenter,
-		RequestTimeout: c.RequestTimeout, Retention: c.Retention, AllowSingleReplica: c.AllowSingleReplica,
+		RequestTimeout: c.RequestTimeout, Retention: c.Retention, AllowSingleReplica: c.AllowSingleReplica, Hooks: ownership.Hooks{},
 	})
 	if invalid, ok := errors.AsType[*ownership.InvalidError](err); ok && invalid.Field == "table "+c.Keyspace+"."+JournalTable {
 		return ownership.Invalid(invalid.Field, "missing or different", "must have the journal's schema", "run the statement of cassandra.CreateJournalTable")

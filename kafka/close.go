@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/membership"
@@ -65,7 +66,9 @@ func (o *Ownership) close(caller context.Context) error {
 	for _, g := range grants {
 		o.drain(g, ownership.ErrClosed)
 	}
+	stopReport := hookutil.ReportSlowClose(o.hooks, o.timing.Drain, func() []*ownership.Tenure { return workingTenures(grants) })
 	working, unpublished := drainGrants(ctx, grants) // Heartbeats continue, so the slots stay here.
+	stopReport()
 	err := drainError(working, unpublished)
 	if err == nil {
 		ctx = caller // Work that used up Timing.Drain must not keep the member from leaving.
@@ -126,6 +129,15 @@ func drainGrants(ctx context.Context, grants []*grant) (working, unpublished []*
 		}
 	}
 	return working, unpublished
+}
+
+func workingTenures(grants []*grant) (tenures []*ownership.Tenure) {
+	for _, g := range grants {
+		if !wake.IsClosed(g.workEnded) && !wake.IsClosed(g.driver.Freed()) {
+			tenures = append(tenures, g.driver.Tenure())
+		}
+	}
+	return tenures
 }
 
 func drainError(working, unpublished []*grant) error {

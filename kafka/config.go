@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/clock"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/shardset/health"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
@@ -54,7 +55,7 @@ type Config struct {
 	// frozen broker can then end every tenure in the group.
 	AllowShortSession bool
 
-	// Hooks receive events, including those of Fences and Workers.
+	// Hooks receive events, including those of Fences and Workers. Default: warnings go to slog.Default().
 	Hooks ownership.Hooks
 	// TokenFloor makes every new token exceed it. Set it after restoring the cluster from a snapshot. At most
 	// [MaxTokenFloor].
@@ -75,6 +76,7 @@ func (c Config) slotsTopic() string { return c.Group + "-slots" }
 func (c Config) queueMode() bool { return len(c.Topics) == 0 && c.Slots == 0 }
 
 func (c Config) withDefaults() Config {
+	c.Hooks = hookutil.Resolve(c.Hooks)
 	if c.ClaimsTopic == "" && c.Group != "" {
 		c.ClaimsTopic = c.Group + "-claims"
 	}

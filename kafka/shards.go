@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -26,6 +27,7 @@ import (
 // The group balances equally and moves all surplus shards at once, so Weight, MaxShards and MaxMoves are
 // refused. A set has at most 10,000 shards.
 func Shards(cfg Config, opts ...kgo.Opt) (shard.Backend, error) {
+	cfg.Hooks = hookutil.Resolve(cfg.Hooks)
 	b := shardBackend{cfg, slices.Clone(opts)}
 	sample := b.configOf("name", 1)
 	sample.Owner = cmp.Or(cfg.Owner, "router")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -63,6 +64,7 @@ const (
 )
 
 func (c WorkerConfig) withDefaults() WorkerConfig {
+	c.Hooks = hookutil.Resolve(c.Hooks)
 	if c.MaxBuffered == 0 {
 		c.MaxBuffered = 10_000
 	}

@@ -79,7 +79,7 @@
 // # Monitoring
 //
 // [Hooks] receive transitions, claims, renewals, retried errors and unknown outcomes. [NewLogHook] writes them to
-// log/slog. [ExitOnLoss] exits the process, for work that cannot be cancelled. An [Observer] lists owners from
+// log/slog, and without hooks the warnings go to slog.Default(). [ExitOnLoss] exits the process, for work that cannot be cancelled. An [Observer] lists owners from
 // another process.
 //
 // # Limits

@@ -9,7 +9,11 @@ import "time"
 // goroutine, and Release from a new goroutine or with a cancelled context.
 type Hook any
 
-// Hooks is a list of hooks. Each event goes to every hook that implements its interface.
+// Hooks is a list of hooks. Each event goes to every hook that implements its interface. A constructor logs a warning about
+// a value that implements none, such as a plain func.
+//
+// In the configuration of a backend or fence, nil logs the warnings of [NewLogHook] to slog.Default(). Any other list
+// replaces that default, and an empty one, Hooks{}, logs nothing.
 type Hooks []Hook
 
 // HookTransition is called for every change of a tenure's state, after the work's context was cancelled.
@@ -43,7 +47,7 @@ type ClaimEvent struct {
 
 // HookTrouble is called for errors that Tenure retries and does not return, such as an unreachable backend, a
 // failed group join, or failed work of a Worker, sink or shard. It also receives warnings about the cluster's
-// configuration. Without this hook these are not logged.
+// configuration.
 type HookTrouble interface {
 	OnTrouble(TroubleEvent)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -47,6 +48,7 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
+	c.Hooks = hookutil.Resolve(c.Hooks)
 	c.Prefix = cmp.Or(c.Prefix, "tenure/")
 	c.Grace = cmp.Or(c.Grace, time.Hour)
 	c.Timeout = cmp.Or(c.Timeout, 10*time.Second)

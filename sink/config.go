@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -86,6 +87,7 @@ func (c Config) withDefaults() Config {
 	}
 	c.Table.Hooks = c.withTroubleHooks(c.Table.Hooks)
 	c.Journal.Hooks = c.withTroubleHooks(c.Journal.Hooks)
+	c.Kafka.Hooks = hookutil.Resolve(c.Kafka.Hooks)
 	return c
 }
 
@@ -111,12 +113,15 @@ func (c Config) requestTimeout() time.Duration {
 
 // withTroubleHooks adds the OnTrouble methods of Kafka.Hooks to hooks that have none.
 func (c Config) withTroubleHooks(hooks ownership.Hooks) ownership.Hooks {
+	if hooks == nil && c.Kafka.Hooks == nil {
+		return hookutil.Resolve(nil)
+	}
 	for _, h := range hooks {
 		if _, ok := h.(ownership.HookTrouble); ok {
 			return hooks
 		}
 	}
-	var added ownership.Hooks
+	added := ownership.Hooks{}
 	ownership.Each(c.Kafka.Hooks, func(h ownership.HookTrouble) { added = append(added, struct{ ownership.HookTrouble }{h}) })
 	return append(added, hooks...)
 }

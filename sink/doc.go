@@ -13,7 +13,7 @@
 //
 // The one-time setup is [kafka.CreateClaimsTopic] and [cassandra.CreateJournalTable].
 // [RunStateful] is for writes that depend on stored state, such as
-// balances. Set Config.Kafka.Hooks, for example to [ownership.NewLogHook]: only hooks report a blocked partition.
+// balances. A blocked partition is reported to Config.Kafka.Hooks, or without them to slog.Default().
 //
 // # Guarantee
 //

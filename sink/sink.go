@@ -77,7 +77,8 @@ func RunStateful(ctx context.Context, cfg Config, load Load) error {
 // [Run] from starting. The report lists Cassandra settings that weaken the guarantee, such as a single replica,
 // durable_writes = false, or SimpleStrategy under LOCAL_SERIAL.
 func Check(ctx context.Context, cfg Config) (cassandra.Report, error) {
-	cfg.Kafka.Hooks, cfg.Table.Hooks, cfg.Journal.Hooks = nil, nil, nil
+	silent := ownership.Hooks{}
+	cfg.Kafka.Hooks, cfg.Table.Hooks, cfg.Journal.Hooks = silent, silent, silent
 	s, err := open(ctx, cfg)
 	if err != nil {
 		return cassandra.Report{}, prefixed("sink.Check", err)
@@ -120,6 +121,7 @@ func open(ctx context.Context, cfg Config) (s *runner, err error) {
 		return nil, ctxutil.ErrNil
 	}
 	s = &runner{cfg: cfg.withDefaults()}
+	cfg.Kafka = s.cfg.Kafka
 	s.sink = &sinkrun.Sink{
 		Kafka:                    cfg.Kafka,
 		Client:                   cfg.Client,

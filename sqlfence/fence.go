@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -52,6 +53,7 @@ type Fence struct {
 
 // New checks cfg and the tables of [CreateSchema], and writes nothing. db must reach the primary.
 func New(ctx context.Context, db *sql.DB, cfg Config) (*Fence, error) {
+	cfg.Hooks = hookutil.Resolve(cfg.Hooks)
 	cfg.Timeout = cmp.Or(cfg.Timeout, 5*time.Second)
 	err := errors.Join(checkArguments(ctx, db), cfg.validate())
 	if err == nil {

@@ -57,6 +57,7 @@ func (a access) group() kafka.Config {
 	return kafka.Config{
 		Group: a.Group, Topics: []string{a.topic()}, Timing: a.Timing, TokenFloor: a.Floor,
 		AllowSingleReplica: true, AllowShortSession: true, // fine for a demonstration
+		Hooks: ownership.Hooks{}, // a log would disturb the board
 	}
 }
 

@@ -26,6 +26,7 @@ func (a *app) cassandraConfig() (cassandra.Config, error) {
 	cfg := cassandra.Config{
 		Keyspace: a.keyspace, DataCenter: a.dataCenter, AllowSingleReplica: a.allowSingleReplica,
 		Timing: ownership.Timing{TTL: a.ttl}, TokenFloor: ownership.Token(a.tokenFloor), LockDelay: a.lockDelay,
+		Hooks: ownership.Hooks{}, // Each command prints its own messages.
 	}
 	if cfg.DataCenter != "" {
 		cfg.Serial = gocql.LocalSerial

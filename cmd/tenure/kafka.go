@@ -32,6 +32,7 @@ func (a *app) kafkaConfig(group string) kafka.Config {
 	cfg := kafka.Config{
 		Group: group, Replicas: 3, AllowSingleReplica: a.allowSingleReplica,
 		Timing: ownership.Timing{TTL: a.ttl}, TokenFloor: ownership.Token(a.tokenFloor),
+		Hooks: ownership.Hooks{}, // Each command prints its own messages.
 	}
 	if group == a.group {
 		cfg.ClaimsTopic = a.claimsTopic

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/ownership"
@@ -24,6 +25,8 @@ type (
 		Lag          int64
 	}
 )
+
+func init() { hookutil.Register[HookLag]() }
 
 // watchLag reports the lag until stop is called. Without a hook it sends no request.
 func (c *consumer) watchLag(ctx context.Context) (stop func()) {

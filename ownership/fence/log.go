@@ -36,6 +36,9 @@ func (h logHook) OnVerdict(e VerdictEvent) {
 	case NotApplied:
 		level = slog.LevelInfo
 	}
+	if !h.log.Enabled(context.Background(), level) {
+		return
+	}
 	attrs := []slog.Attr{
 		slog.String(ownership.KeyResource, e.Stamp.Resource),
 		slog.String(ownership.KeyOwner, e.Stamp.Owner),

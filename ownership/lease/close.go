@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/hookutil"
+	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -53,7 +55,9 @@ func (o *Ownership) close(ctx context.Context) error {
 	o.endTenures()
 	settled := o.awaitIdle(ctx)
 	grants := o.endTenures() // a claim that was in flight may have been applied
+	stopReport := hookutil.ReportSlowClose(o.hooks, o.timing.Drain, func() []*ownership.Tenure { return workingTenures(grants) })
 	working, releasing := drain(ctx, grants)
+	stopReport()
 	err := unreleasedError(working, releasing, settled)
 	if s := o.sessions.current(); s != nil {
 		close(s.stop)
@@ -140,6 +144,15 @@ func drain(ctx context.Context, grants []*grant) (working, releasing []*grant) {
 		}
 	}
 	return working, releasing
+}
+
+func workingTenures(grants []*grant) (tenures []*ownership.Tenure) {
+	for _, g := range grants {
+		if !g.releasing.Load() && !wake.IsClosed(g.driver.Freed()) {
+			tenures = append(tenures, g.driver.Tenure())
+		}
+	}
+	return tenures
 }
 
 // unreleasedError describes the grants that remain. The session must not be deleted while there are any.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/clock"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -45,6 +46,7 @@ const MaxTokenFloor ownership.Token = 1 << 62
 
 // withDefaults fills in what is zero.
 func (c Config) withDefaults() Config {
+	c.Hooks = hookutil.Resolve(c.Hooks)
 	if v := reflect.ValueOf(c.Store); v.Kind() == reflect.Pointer && v.IsNil() {
 		c.Store = nil // validate reports it
 	}

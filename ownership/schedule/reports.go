@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/jobs"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -58,6 +59,8 @@ func (e *RunError) Unwrap() error { return e.Err }
 type HookDue interface {
 	OnDue(DueEvent)
 }
+
+func init() { hookutil.Register[HookDue]() }
 
 // DueEvent is one replica's view of a job.
 type DueEvent struct {

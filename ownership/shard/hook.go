@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/ownership"
@@ -13,6 +14,8 @@ import (
 type HookBalance interface {
 	OnBalance(BalanceEvent)
 }
+
+func init() { hookutil.Register[HookBalance]() }
 
 // BalanceEvent is one member's cached view of its set.
 type BalanceEvent struct {

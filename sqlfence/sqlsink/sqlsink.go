@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/sinkrun"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
@@ -75,6 +76,7 @@ type LagEvent = struct {
 
 // Run consumes until ctx ends, and then lets the batches in progress commit.
 func Run(ctx context.Context, cfg Config, apply Apply) error {
+	cfg.Kafka.Hooks = hookutil.Resolve(cfg.Kafka.Hooks)
 	sink := &sinkrun.Sink{
 		Kafka:                    cfg.Kafka,
 		Client:                   cfg.Client,

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/hint"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -34,6 +35,7 @@ type backend struct {
 
 // New returns a backend, or an error if cfg is invalid. It ignores cfg.Store. Only Join needs cfg.Owner.
 func New(store Store, cfg lease.Config) (shardset.Backend, error) {
+	cfg.Hooks = hookutil.Resolve(cfg.Hooks)
 	check := cfg
 	check.Store, check.Owner = store, cmp.Or(cfg.Owner, "router")
 	if _, err := lease.New(check); err != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -43,7 +44,9 @@ func (m *Member) close(ctx context.Context) error {
 	for _, r := range m.grantedRequests() {
 		r.driver.Drain(ownership.ErrClosed, m.timing.Drain)
 	}
+	stopReport := hookutil.ReportSlowClose(m.cfg.Hooks, m.timing.Drain, m.workingTenures)
 	m.awaitRequests(ctx) // Renewals continue, so the names stay here.
+	stopReport()
 	working := m.grantedRequests()
 	var err error
 	if len(working) > 0 {
@@ -79,6 +82,13 @@ func (m *Member) grantedRequests() []*Request {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Collect(maps.Values(m.granted))
+}
+
+func (m *Member) workingTenures() (tenures []*ownership.Tenure) {
+	for _, r := range m.grantedRequests() {
+		tenures = append(tenures, r.driver.Tenure())
+	}
+	return tenures
 }
 
 // awaitRequests waits until every request is withdrawn, or until ctx ends.
