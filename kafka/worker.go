@@ -214,7 +214,7 @@ func (w *Worker) work(ctx context.Context, t *ownership.Tenure) error {
 				backoff.Reset()
 			}
 			if !errors.Is(err, sinkctl.ErrRestart) && w.decide(Failure{Partition: p, Err: err, Try: try}) == Release {
-				return err
+				return nil // ownership.Run would retry a recoverable error.
 			}
 		} else if ctx.Err() == nil {
 			p.report(try, err)

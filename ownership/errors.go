@@ -31,7 +31,7 @@ var (
 	// ErrHeld means that the resource already has an owner. The error is a [*HeldError].
 	ErrHeld = errors.New("the resource is held")
 	// ErrQueueFull means that a limit on waiters or on names in use was reached. The error also matches [ErrInvalid],
-	// and names the limit. The same call can succeed later.
+	// and names the limit. The same call can succeed later, so [Run] retries it.
 	ErrQueueFull = errors.New("the queue is full")
 	// ErrClosed means that the Ownership is closed or closing.
 	ErrClosed = errors.New("the ownership is closed")
@@ -43,10 +43,28 @@ var (
 	ErrUnknown = errors.New("the outcome is unknown")
 	// ErrThrottled is reported to OnTrouble when a server delays writes to enforce a quota. The writes continue.
 	ErrThrottled = errors.New("a quota is exceeded")
+	// ErrRecoverable means that the same work can succeed later, after a new takeover or an operator's repair on the server.
+	// Examples are a revoked permission, a dropped table and an erased fence. [Run] retries work that returns such an error.
+	// An error that a call's own statements or data cause never matches.
+	ErrRecoverable = errors.New("recoverable")
 	// ErrInvalid reports invalid input. The error contains an [*InvalidError], unless a server or driver refused the
 	// input.
 	ErrInvalid = errors.New("invalid")
 )
+
+// Recoverable returns an error that has the text of err, and matches both err and [ErrRecoverable]. It returns nil for nil.
+func Recoverable(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &recoverableError{err}
+}
+
+type recoverableError struct{ error }
+
+func (e *recoverableError) Unwrap() error { return e.error }
+
+func (e *recoverableError) Is(target error) bool { return target == ErrRecoverable }
 
 // InvalidError describes one invalid argument or field.
 type InvalidError struct {

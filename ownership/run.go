@@ -7,8 +7,6 @@ import (
 	"reflect"
 	"sync"
 	"time"
-
-	"github.com/tenure-go/tenure/internal/retry"
 )
 
 // Run acquires resource and runs body while it is held, until body finishes. Use it for leader election.
@@ -17,7 +15,9 @@ import (
 //     *[NotHeldError] as the cause, and Run then ignores what body returns.
 //   - If a Suspect tenure is confirmed, Run restarts body with the same token. After a loss it acquires the
 //     resource again, with backoff, and restarts body with a higher token.
-//   - If body returns while its context is alive, Run releases the tenure and returns body's result without a
+//   - If body returns an error that matches [ErrRecoverable], Run keeps the tenure, reports the error to OnTrouble, and
+//     restarts body with backoff.
+//   - If body returns anything else while its context is alive, Run releases the tenure and returns body's result without a
 //     retry. Another process can then acquire the resource, so use package schedule for a periodic job.
 //   - If [Tenure.Release] is called while the tenure is Held, Run returns body's result. In other states Release
 //     ends only that tenure, and Run acquires again.
@@ -36,14 +36,14 @@ func Run(ctx context.Context, own Ownership, resource string, body func(ctx cont
 		return err
 	}
 	defer leave()
-	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: maxBackoff}
+	backoff := newRunBackoff()
 	for {
 		began := time.Now()
 		t, err := own.Acquire(ctx, resource)
 		if err != nil && ctx.Err() != nil {
 			return endedBy(ctx, err)
 		}
-		final := errors.Is(err, ErrInvalid)
+		final := errors.Is(err, ErrInvalid) && !canRecover(err)
 		if err == nil {
 			began = time.Now()
 			final, err = serve(ctx, t, body)
@@ -54,8 +54,8 @@ func Run(ctx context.Context, own Ownership, resource string, body func(ctx cont
 		if time.Since(began) >= maxBackoff { // a tenure that is lost at once counts as a failure
 			backoff.Reset()
 		}
-		if err := backoff.Wait(ctx); err != nil {
-			return err
+		if cause := backoff.Wait(ctx); cause != nil {
+			return withRetried(cause, err)
 		}
 	}
 }
@@ -95,12 +95,13 @@ func serve(ctx context.Context, t *Tenure, body func(context.Context, *Tenure) e
 		defer cancel()
 		_ = t.Release(release)
 	}()
-	return servePeriods(ctx, t, body)
+	return serveWithRetries(ctx, t, body)
 }
 
 // Run runs body under this tenure, as the package's [Run] does: it cancels body when the tenure is not Held, and restarts
 // it when the tenure is Held again. It is for tenures that were acquired in bulk. It returns body's result if body
-// finishes, a *[NotHeldError] if the tenure ends, or the cause of ctx. The caller must then call [Tenure.Release].
+// finishes, even with [ErrRecoverable], a *[NotHeldError] if the tenure ends, or the cause of ctx. The caller must then call
+// [Tenure.Release].
 func (t *Tenure) Run(ctx context.Context, body func(ctx context.Context, t *Tenure) error) error {
 	if ctx == nil {
 		return errNilContext
@@ -210,5 +211,3 @@ type turnKey struct {
 }
 
 var turns sync.Map // turnKey → chan struct{}, closed when the turn ends
-
-const maxBackoff = 5 * time.Second

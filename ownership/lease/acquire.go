@@ -30,6 +30,10 @@ func (o *Ownership) Acquire(ctx context.Context, resource string) (*ownership.Te
 	}
 	defer leaveLine()
 	t, err := o.acquire(ctx, p)
+	if errors.Is(err, ownership.ErrQueueFull) { // ownership.Run retries it, and has no hooks of its own.
+		e := ownership.TroubleEvent{Resource: resource, Owner: o.owner, Attempt: 1, Err: err}
+		ownership.Each(o.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+	}
 	if err != nil {
 		return fail(err)
 	}
