@@ -41,7 +41,7 @@ func askEachNode[T any](r *Report, what string, read func(cqlclient.Route) (T, s
 		var wg sync.WaitGroup
 		for _, n := range missing {
 			wg.Go(func() {
-				answer, id, err := read(cqlclient.Route{Host: n.ID})
+				answer, id, err := read(cqlclient.Route{Host: n.ID, Direct: true})
 				mu.Lock()
 				defer mu.Unlock()
 				if errs[n.ID] = err; err == nil {

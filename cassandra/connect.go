@@ -20,6 +20,8 @@ const reconnectEvery = 5 * time.Second
 //
 //   - PoolConfig.HostSelectionPolicy, so that this package's requests go to one replica of their partition until it
 //     stops responding, and stay in DataCenter. Other queries use the policy that was set before.
+//   - HostDialer and HostFilter, so that a session that reaches the cluster only through a port-forward or load balancer
+//     reconnects through it. They call the dialers and the filter that were set before, and obey SslOpts.
 //   - DisableSkipMetadata. Otherwise a prepared SELECT * reads values into the wrong columns after [AddColumns].
 //   - ProtoVersion to 4.
 //   - Timeout to at least Timing.RequestTimeout, and WriteTimeout to that value if it is 0.
@@ -51,7 +53,7 @@ func configure(cluster *gocql.ClusterConfig, cfg Config) error {
 	cluster.DisableSkipMetadata = true
 	policy := cqlclient.NewPolicy(cfg.DataCenter, cluster.PoolConfig.HostSelectionPolicy)
 	policy.NoHostLookup = cluster.DisableInitialHostLookup
-	cluster.PoolConfig.HostSelectionPolicy = policy
+	policy.Install(cluster)
 	if cluster.Timeout > 0 { // 0 disables the timeout
 		cluster.Timeout = max(cluster.Timeout, cfg.Timing.RequestTimeout)
 	}

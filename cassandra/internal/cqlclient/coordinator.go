@@ -19,6 +19,7 @@ type Policy struct {
 	NoHostLookup bool   // the session has DisableInitialHostLookup
 	now          func() time.Time
 	session      *gocql.Session
+	dialer       *proxyDialer // set by Install
 	userInit     sync.Once
 	userPanic    any  // what the Init of the user's policy panicked with
 	refused      bool // AddHosts has passed that panic on
@@ -94,6 +95,9 @@ func (p *Policy) eligible(h *gocql.HostInfo, r Route) bool {
 	id, dc := h.HostID(), h.DataCenter()
 	if known := p.identities[id]; known != nil && known.dc != "" {
 		id, dc = known.id, known.dc
+	}
+	if r.Direct && p.dialer.isRedirected(h.HostID()) {
+		return false
 	}
 	if r.Host != "" {
 		return r.Host == id || r.Host == h.HostID()

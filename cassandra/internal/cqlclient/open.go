@@ -51,6 +51,8 @@ func explainConnect(err error) error {
 		return fmt.Errorf("no node has answered in time: %w; check that Cassandra is up and the addresses are right", err)
 	case strings.Contains(text, "sharing token aware"):
 		return ownership.Invalid("PoolConfig.HostSelectionPolicy", "a policy that has served a session", "must be new", "make a new policy, or a new configuration, for each call")
+	case strings.Contains(err.Error(), badTLSFiles):
+		return fmt.Errorf("%w; check CaPath, CertPath and KeyPath, which must name PEM files", err)
 	case errors.Is(err, gocql.ErrNoHosts):
 		return fmt.Errorf("no address was given: %w; pass some to gocql.NewCluster", err)
 	case strings.Contains(text, "provided username") || strings.Contains(text, "credential") || strings.Contains(text, "authentication"):

@@ -14,6 +14,7 @@ type Route struct {
 	Key         []byte // see RoutingKey; nil for any partition
 	Host        string // id of the required coordinator; empty for any
 	Local       bool   // the node answers alone, so a success does not show that it can reach other nodes
+	Direct      bool   // the result is attributed to Host, so no other node may answer through a proxy
 	identifying bool   // the request reads the identity of that host
 	// ColumnsExist is set if the statement names only columns that are known to exist. A node that lacks one has missed
 	// a schema change, and is avoided.

@@ -10,7 +10,12 @@ import (
 )
 
 // Init implements [gocql.HostSelectionPolicy]. The other event methods also notify the user's policy.
-func (p *Policy) Init(s *gocql.Session) { p.session = s }
+func (p *Policy) Init(s *gocql.Session) {
+	p.session = s
+	if p.dialer != nil {
+		p.dialer.base.adopt(s)
+	}
+}
 
 // user returns the user's policy, and initializes it at the first event. A token-aware policy panics at its second Init, so
 // a session that reaches no node must leave it untouched for the caller's next attempt.

@@ -49,7 +49,7 @@ func (a Reader) AllNodesHave(ctx context.Context, keyspace, table string, id cql
 	}
 	for _, node := range nodes {
 		attempt, cancel := context.WithTimeout(ctx, a.Timeout)
-		known, err := a.TableID(attempt, cqlclient.Route{Host: node.ID, Local: true}, keyspace, table)
+		known, err := a.TableID(attempt, cqlclient.Route{Host: node.ID, Local: true, Direct: true}, keyspace, table)
 		cancel()
 		if err != nil || known != id {
 			return false
