@@ -23,8 +23,7 @@ func Check(ctx context.Context, session *gocql.Session, cfg Config) (Report, err
 	cfg = cfg.withDefaults()
 	whole := cfg
 	whole.Owner = "check" // Owner is optional here
-	_, err := whole.build(session)
-	if err := joinContextError(ctx, err); err != nil {
+	if err := joinContextError(ctx, whole.validate(session)); err != nil {
 		return Report{}, fmt.Errorf("cassandra.Check: %w", err)
 	}
 	a := newAdmin(session, cfg)
@@ -34,6 +33,7 @@ func Check(ctx context.Context, session *gocql.Session, cfg Config) (Report, err
 	}
 	if r.Err() == nil {
 		a.checkHintTable(ctx, &r)
+		a.checkRepaired(ctx, &r)
 	}
 	a.checkNodes(ctx, &r)
 	r.sort()

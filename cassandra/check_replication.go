@@ -1,6 +1,7 @@
 package cassandra
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -10,9 +11,13 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
+	"github.com/tenure-go/tenure/cassandra/internal/leasestore"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
 	"github.com/tenure-go/tenure/ownership"
 )
+
+// repairAdvice follows any advice to add replicas. New replicas are empty, and two of three form a quorum.
+const repairAdvice = "with nodetool repair --full on every node after each step"
 
 func (a *admin) checkKeyspace(r *Report, s clusterInfo) {
 	subject := "keyspace " + a.cfg.Keyspace
@@ -36,16 +41,16 @@ func (a *admin) checkKeyspace(r *Report, s clusterInfo) {
 		deciding += byDC[dc]
 		if n := byDC[dc]; n > 0 && nodes[dc] < n/2+1 {
 			r.add(Error, subject, fmt.Sprintf("it needs %s%s but has %s", binder.Plural(n, "replica"), inDataCenter(dc), binder.Plural(nodes[dc], "node")),
-				"a quorum is impossible", "lower the replication or add nodes")
+				"a quorum is impossible", "add nodes, or lower the replication one replica at a time, with a full repair before each step")
 		}
 	}
 	_, simple := byDC[""]
 	switch {
 	case a.cfg.Serial == gocql.LocalSerial && simple:
-		r.add(Error, subject, "its replication is SimpleStrategy", "LOCAL_SERIAL needs replicas placed by data centre", "use NetworkTopologyStrategy")
+		r.add(Error, subject, "its replication is SimpleStrategy", "LOCAL_SERIAL needs replicas placed by data centre", "switch to NetworkTopologyStrategy while all nodes are in one rack, so that no replica moves, and run a full repair")
 		return
 	case a.cfg.Serial == gocql.LocalSerial && byDC[a.cfg.DataCenter] == 0:
-		r.add(Error, subject, fmt.Sprintf("it has no replica in DataCenter %q", a.cfg.DataCenter), "a local quorum is impossible", "replicate the keyspace there, or choose one of "+strings.Join(slices.Sorted(maps.Keys(byDC)), ", "))
+		r.add(Error, subject, fmt.Sprintf("it has no replica in DataCenter %q", a.cfg.DataCenter), "a local quorum is impossible", "replicate the keyspace there and run nodetool rebuild before any process starts, or choose one of "+strings.Join(slices.Sorted(maps.Keys(byDC)), ", "))
 		return
 	case a.cfg.Serial == gocql.Serial && len(byDC) > 1:
 		r.add(Warning, subject, fmt.Sprintf("%d replicas in %d data centres form one quorum", deciding, len(byDC)),
@@ -53,9 +58,21 @@ func (a *admin) checkKeyspace(r *Report, s clusterInfo) {
 	}
 	switch {
 	case deciding == 1 && !a.cfg.AllowSingleReplica:
-		r.add(Error, subject, "it has one replica", "losing one disk loses the tokens", "use 3, or, for development, set "+a.fieldPrefix+"AllowSingleReplica in every process")
+		r.add(Error, subject, "it has one replica", "losing one disk loses the tokens", "raise it to 2 and then to 3, "+repairAdvice+"; or, for development, set "+a.fieldPrefix+"AllowSingleReplica in every process")
 	case deciding == 2:
-		r.add(Warning, subject, "it has two replicas", "a quorum needs both, so one failed node stops all writes", "use 3")
+		r.add(Warning, subject, "it has two replicas", "a quorum needs both, so one failed node stops all writes", "run a full repair, raise it to 3, and repair again")
+	}
+}
+
+// checkRepaired warns if claims wait for a repair.
+func (a *admin) checkRepaired(ctx context.Context, r *Report) {
+	before, now, err := leasestore.NewGuard(a.guardConfig(), OwnershipTable).Unrepaired(ctx)
+	switch {
+	case err != nil:
+		r.Unchecked = append(r.Unchecked, "changes of the replication: "+err.Error())
+	case before != nil:
+		r.add(Warning, "keyspace "+a.cfg.Keyspace, fmt.Sprintf("its replication has changed from %v to %v", before, now),
+			"the next claim first repairs Tenure's tables, and waits while a replica is down", "run a full repair for your own tables, and start a process while all nodes are up")
 	}
 }
 

@@ -37,8 +37,7 @@ func Open(ctx context.Context, cluster *gocql.ClusterConfig, cfg Config) (*Clien
 }
 
 func open(ctx context.Context, cluster *gocql.ClusterConfig, cfg Config) (*Client, error) {
-	_, invalid := lease.New(cfg.leaseConfig(nil))
-	if err := joinContextError(ctx, errors.Join(cfg.validateLayout(), errors.Unwrap(invalid))); err != nil {
+	if err := joinContextError(ctx, errors.Join(cfg.validateLayout(), cfg.validateLease())); err != nil {
 		return nil, err
 	}
 	if cluster != nil && cluster.Keyspace == cfg.Keyspace && cfg.createsKeyspace() {
@@ -76,10 +75,7 @@ func createAndVerify(ctx context.Context, session *gocql.Session, cfg Config) (*
 	if err := a.createMissing(ctx); err != nil {
 		return nil, err
 	}
-	if err := a.verify(ctx); err != nil {
-		return nil, err
-	}
-	return cfg.build(session)
+	return a.verifyAndBuild(ctx)
 }
 
 // Session returns the session, for the application's own queries and for the functions of this package that take one.

@@ -80,8 +80,8 @@ var errMetaEmpty = errors.New("the meta table is empty: CreateSchema has not fin
 // read_request_timeout, by default 2.5 s, before it asks another replica.
 const minMetaTimeout = 4 * time.Second
 
-// readMeta reads the stored settings. If LOCAL_QUORUM finds none, it tries QUORUM, because the row may not have
-// replicated yet.
+// readMeta reads the stored settings. If a quorum has none, it tries a wider one, because the row may not have reached this data
+// centre yet, and then all replicas, because the replication may have been raised.
 func (a *admin) readMeta(ctx context.Context, id string) (sharedSettings, error) {
 	s := cqlclient.Build(qb.Select(a.metaTable()).Columns("format", "buckets", "serial", "datacenter").Where(qb.Eq("id"))).Bind(cqlclient.Values{"id": id})
 	reader := a.Reader
@@ -89,6 +89,13 @@ func (a *admin) readMeta(ctx context.Context, id string) (sharedSettings, error)
 	res, err := sysschema.Read(ctx, reader, a.metaRoute(id), a.Quorum, (*metaRow).destinations, s)
 	if err == nil && len(res.Rows) == 0 && a.Quorum != a.Global().Quorum {
 		res, err = sysschema.Read(ctx, reader, a.metaRoute(id), a.Global().Quorum, (*metaRow).destinations, s)
+	}
+	if err == nil && len(res.Rows) == 0 {
+		attempt, cancel := context.WithTimeout(ctx, a.Timeout)
+		defer cancel()
+		if a.repairMeta(attempt) == nil {
+			res, err = sysschema.Read(ctx, reader, a.metaRoute(id), a.Quorum, (*metaRow).destinations, s)
+		}
 	}
 	switch {
 	case err != nil:
@@ -98,6 +105,12 @@ func (a *admin) readMeta(ctx context.Context, id string) (sharedSettings, error)
 	}
 	r := res.Rows[0]
 	return sharedSettings{format: cqlclient.OrZero(r.format), buckets: cqlclient.OrZero(r.buckets), serial: cqlclient.OrZero(r.serial), dataCenter: cqlclient.OrZero(r.datacenter)}, nil
+}
+
+// repairMeta reads the meta table from all its replicas, which copies the rows to those that lack them.
+func (a *admin) repairMeta(ctx context.Context) error {
+	_, err := a.ReadFromAllReplicas(ctx, cqlclient.Statement{CQL: "SELECT * FROM " + a.metaTable()}, nil)
+	return err
 }
 
 // storeMeta writes the settings unless they exist. It always uses SERIAL, so that two processes that disagree on

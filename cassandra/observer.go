@@ -44,10 +44,8 @@ func NewObserver(ctx context.Context, session *gocql.Session, cfg Config) (*Obse
 		return nil, fmt.Errorf("cassandra.NewObserver: %w", err)
 	}
 	cfg.Buckets, cfg.Owner = stored.Buckets, "observer"
-	o := &Observer{store: cfg.store(session), timeout: cfg.Timing.RequestTimeout, skew: cfg.Timing.Skew}
-	reader := cfg.leaseConfig(session)
-	reader.Store = quorumStore{o.store}
-	o.reader, err = lease.New(reader)
+	o := &Observer{store: newAdmin(session, cfg).store(), timeout: cfg.Timing.RequestTimeout, skew: cfg.Timing.Skew}
+	o.reader, err = lease.New(cfg.leaseConfig(quorumStore{o.store}))
 	if err := errors.Join(errors.Unwrap(err), stored.sharedSettings().compare(cfg)); err != nil {
 		return nil, fmt.Errorf("cassandra.NewObserver: %w", err)
 	}

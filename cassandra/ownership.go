@@ -9,6 +9,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/leasestore"
+	"github.com/tenure-go/tenure/cassandra/internal/replication"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
 
@@ -21,14 +22,38 @@ import (
 // Holder on the result is linearizable: it reads at the configured serial consistency.
 func New(ctx context.Context, session *gocql.Session, cfg Config) (*lease.Ownership, error) {
 	cfg = cfg.withDefaults()
-	own, err := cfg.build(session)
-	if err := joinContextError(ctx, err); err != nil {
+	if err := joinContextError(ctx, cfg.validate(session)); err != nil {
 		return nil, fmt.Errorf("cassandra.New: %w", err)
 	}
-	if err := newAdmin(session, cfg).verify(ctx); err != nil {
+	own, err := newAdmin(session, cfg).verifyAndBuild(ctx)
+	if err != nil {
 		return nil, fmt.Errorf("cassandra.New: %w", err)
 	}
 	return own, nil
+}
+
+// verifyAndBuild checks the cluster and constructs the ownership.
+func (a *admin) verifyAndBuild(ctx context.Context) (*lease.Ownership, error) {
+	if err := a.verify(ctx); err != nil {
+		return nil, err
+	}
+	store := a.store()
+	if err := a.prepare(ctx, store); err != nil {
+		return nil, err
+	}
+	return lease.New(a.cfg.leaseConfig(store))
+}
+
+// prepare repairs a store's tables if the replication has changed. It fails only if ctx ends, because claims retry the repair.
+func (a *admin) prepare(ctx context.Context, store *leasestore.Store) error {
+	err := store.Prepare(ctx)
+	if err == nil || ctx.Err() != nil {
+		return withCause(context.Cause(ctx), err)
+	}
+	if cqlclient.CauseOf(err) != cqlclient.CauseDenied { // A router needs no permission to claim.
+		a.reportTrouble(err)
+	}
+	return nil
 }
 
 // NewStore returns the [lease.Store] for building a custom [lease.Ownership]. It validates cfg but, unlike [New],
@@ -38,22 +63,30 @@ func NewStore(session *gocql.Session, cfg Config) (lease.Store, error) {
 	if err := cfg.validateStore(session); err != nil {
 		return nil, fmt.Errorf("cassandra.NewStore: %w", err)
 	}
-	return cfg.store(session), nil
+	return newAdmin(session, cfg).store(), nil
 }
 
-// build validates c and constructs the ownership. It sends no request and starts no goroutine.
-func (c Config) build(session *gocql.Session) (*lease.Ownership, error) {
-	own, err := lease.New(c.leaseConfig(session))
-	return own, errors.Join(c.validateStore(session), errors.Unwrap(err))
+// validate reports all invalid fields together. It sends no request.
+func (c Config) validate(session *gocql.Session) error {
+	return errors.Join(c.validateStore(session), c.validateLease())
 }
 
-func (c Config) leaseConfig(session *gocql.Session) lease.Config {
+func (c Config) validateLease() error {
+	_, err := lease.New(c.leaseConfig(newAdmin(nil, c).store()))
+	return errors.Unwrap(err)
+}
+
+func (c Config) leaseConfig(store lease.Store) lease.Config {
 	return lease.Config{
-		Store: c.store(session), Owner: c.Owner, Timing: c.Timing, Hooks: c.Hooks,
+		Store: store, Owner: c.Owner, Timing: c.Timing, Hooks: c.Hooks,
 		PollEvery: c.PollEvery, AuditEvery: c.AuditEvery, TokenFloor: c.TokenFloor, LockDelay: c.LockDelay,
 	}
 }
 
-func (c Config) store(session *gocql.Session) *leasestore.Store {
-	return leasestore.New(cqlclient.New(session, c.Serial), c.Keyspace, leasestore.Buckets(c.Buckets))
+func (a *admin) store() *leasestore.Store {
+	return leasestore.New(a.guardConfig(), leasestore.Buckets(a.cfg.Buckets))
+}
+
+func (a *admin) guardConfig() replication.Config {
+	return replication.Config{Reader: a.Reader, Keyspace: a.cfg.Keyspace, DataCenter: a.cfg.DataCenter, Warn: a.reportTrouble}
 }

@@ -103,7 +103,7 @@ func (a *admin) awaitAllNodes(ctx context.Context) error {
 	err := retryWhile(ctx, temporary, func(ctx context.Context) error {
 		attempt, cancel := context.WithTimeout(ctx, briefWait)
 		defer cancel()
-		return a.ReadFromAllNodes(attempt, a.metaTable())
+		return a.repairMeta(attempt)
 	})
 	if ctx.Err() != nil {
 		return cqlclient.ContextError(ctx)

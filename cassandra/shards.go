@@ -7,7 +7,6 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/leasestore"
 	"github.com/tenure-go/tenure/internal/shardset/leased"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -19,9 +18,14 @@ import (
 // Keep the session open until every member and router is closed. A process that only routes needs no cfg.Owner.
 func Shards(ctx context.Context, session *gocql.Session, cfg Config) (shard.Backend, error) {
 	cfg = cfg.withDefaults()
-	backend, err := leased.New(leasestore.NewForShards(cqlclient.New(session, cfg.Serial), cfg.Keyspace), cfg.leaseConfig(session))
+	a := newAdmin(session, cfg)
+	store := leasestore.NewForShards(a.guardConfig())
+	backend, err := leased.New(store, cfg.leaseConfig(store))
 	if err = joinContextError(ctx, errors.Join(cfg.validateStore(session), errors.Unwrap(err))); err == nil {
-		err = newAdmin(session, cfg).verifyShardTables(ctx)
+		err = a.verifyShardTables(ctx)
+	}
+	if err == nil && cfg.Owner != "" {
+		err = a.prepare(ctx, store)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cassandra.Shards: %w", err)

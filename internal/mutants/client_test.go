@@ -12,7 +12,7 @@ var clientMutants = []mutant{
 	{"a table is created while a node is down", "cassandra/schema_change.go", []string{"err := a.awaitAllNodes(ctx)", "var err error"}, "TestNoTableIsCreated", ""},
 	{"a table is created while the nodes disagree", "cassandra/schema_change.go", []string{"		err = a.awaitAgreement(ctx)\n", ""}, "TestNoTableIsCreated", ""},
 	{"a schema error moves DDL to another node", "cassandra/internal/cqlclient/host_health.go", []string{" && (s.unavailable || !r.changesSchema)", ""}, "TestSchemaChangesAvoidOnly", clientTests},
-	{"Open ignores the stored settings", "cassandra/client.go", []string{"a.verify(ctx)", "error(nil)"}, "TestOpenRefusesOtherSettings", ""},
+	{"Open ignores the stored settings", "cassandra/ownership.go", []string{"a.verify(ctx)", "error(nil)"}, "TestOpenRefusesOtherSettings", ""},
 	{"a second Close closes the session under the work", "cassandra/client.go", []string{" && !c.closeCalled.Swap(true)", ""}, "TestWorkCommitsWhileTheClientCloses", ""},
 	{"a second Close closes the fence under the work", "kafka/client.go", []string{" && !c.closeCalled.Swap(true)", ""}, "TestWorkCommitsWhileTheClientCloses", ""},
 	{"Open creates an unreplicated topic unasked", "kafka/config.go", []string{"c.fitReplicas = c.AllowSingleReplica", "c.fitReplicas = true"}, "TestRefusedOpenCreatesNothing", ""},

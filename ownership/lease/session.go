@@ -132,6 +132,9 @@ func (s *session) start() {
 	s.emit(ownership.SessionEvent{Open: true})
 	s.o.goroutines.Go(s.renew)
 	s.o.goroutines.Go(s.audit)
+	if store, ok := s.o.store.(maintainer); ok {
+		s.o.goroutines.Go(func() { s.maintain(store) })
+	}
 	s.notifier.start(s)
 }
 

@@ -5,6 +5,8 @@ import (
 	"context"
 	"iter"
 	"time"
+
+	"github.com/gocql/gocql"
 )
 
 const scanPageSize = 1000
@@ -40,4 +42,17 @@ func Scan[R any](ctx context.Context, c *Client, timeout time.Duration, to Desti
 			}
 		}
 	}
+}
+
+// repairPageSize is small because the server repairs a page's rows one partition at a time.
+const repairPageSize = 200
+
+// ReadFromAllReplicas makes one attempt to read a page at consistency ALL, and discards its rows. The paging state is empty for the
+// first page and after the last. It leaves the coordinator to the user's host policy, so that a failure does not count against that node.
+func (c *Client) ReadFromAllReplicas(ctx context.Context, s Statement, state []byte) (next []byte, _ error) {
+	return interruptible(ctx, func(ctx context.Context) ([]byte, error) {
+		rows := c.session.Query(s.CQL, s.Args...).WithContext(ctx).Consistency(gocql.All).RetryPolicy(nil).
+			PageSize(repairPageSize).PageState(state).Iter()
+		return rows.PageState(), rows.Close()
+	})
 }

@@ -58,15 +58,6 @@ func explainSchemaChange(err error) error {
 	return Explain(err)
 }
 
-// ReadFromAllNodes makes one attempt to read a small table from all its replicas. It leaves the coordinator to the user's
-// host policy, so that a failure does not count against that node.
-func (c *Client) ReadFromAllNodes(ctx context.Context, table string) error {
-	_, err := interruptible(ctx, func(ctx context.Context) (struct{}, error) {
-		return struct{}{}, c.session.Query("SELECT * FROM " + table).WithContext(ctx).RetryPolicy(nil).Consistency(gocql.All).Exec()
-	})
-	return err
-}
-
 // AwaitSchema waits until all nodes report the same schema version.
 func (c *Client) AwaitSchema(ctx context.Context) error {
 	_, err := interruptible(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, c.session.AwaitSchemaAgreement(ctx) })

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -17,11 +18,20 @@ func (s *Store) bucketRoute(bucket string) cqlclient.Route {
 // Claim implements [lease.Store].
 func (s *Store) Claim(ctx context.Context, c lease.Claim) lease.Result[lease.Bucket] {
 	stmts, err := s.claimStatements(c)
+	if err == nil {
+		err = s.admitClaim(ctx, c)
+	}
 	if err != nil {
 		return lease.NotSent[lease.Bucket](err)
 	}
 	a, err := cqlclient.CAS(ctx, s.client, s.bucketRoute(c.Bucket), (*grantRow).destinations, stmts...)
 	return result(a.Applied, err, func() lease.Bucket { return bucketOf(c.Bucket, a) })
+}
+
+// admitClaim applies the guard. A released resource with its own bucket has no row, but its counter shows that the replicas have data.
+func (s *Store) admitClaim(ctx context.Context, c lease.Claim) error {
+	rowMissing := c.Fence == 0 || s.keepsRows && slices.ContainsFunc(c.Rows, func(r lease.ClaimRow) bool { return !r.Found })
+	return markClosed(s.grantGuard.Admit(ctx, s.bucketRoute(c.Bucket), rowMissing))
 }
 
 // claimStatements builds the batch. The counter update comes first, because gocql routes a batch by its first

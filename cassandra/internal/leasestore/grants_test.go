@@ -9,6 +9,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/cassandra/internal/replication"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
@@ -57,7 +58,7 @@ func TestRefusal(t *testing.T) {
 }
 
 func TestClaimStatements(t *testing.T) {
-	s := New(nil, "ks", 0)
+	s := New(replication.Config{Keyspace: "ks"}, 0)
 	over := lease.NewID()
 	c := lease.Claim{Bucket: "b", Next: 1, Session: lease.NewID(), Attempt: lease.NewID(), Owner: "o", Rows: []lease.ClaimRow{
 		{Resource: "new"}, {Resource: "dead", Found: true, Over: over}, {Resource: "free", Found: true}, {Resource: "odd", Found: true, Over: noAttempt},

@@ -59,6 +59,9 @@ func (s *Store) SaveJob(ctx context.Context, name string, next jobstore.Entry) (
 	if next.Revision > 1 {
 		values["expected"] = next.Revision - 1
 	}
+	if err := s.jobGuard.Admit(ctx, s.bucketRoute(name), next.Revision == 1); err != nil {
+		return jobstore.Entry{}, markClosed(err)
+	}
 	res, err := cqlclient.CAS(ctx, s.client, s.bucketRoute(name), (*jobRow).destinations, s.jobs.save.Bind(values))
 	switch {
 	case err != nil:

@@ -83,6 +83,8 @@ func (s *Store) Kill(ctx context.Context, id lease.ID, expect *int64, wait time.
 	v := cqlclient.Values{"id": cqlclient.UUID(id), "expected": nil, "ttl": secondsUp(wait), cqlclient.TTLParam: certificateTTL}
 	if expect != nil {
 		v["expected"] = *expect
+	} else if err := s.grantGuard.Admit(ctx, s.sessionRoute(id), true); err != nil {
+		return lease.NotSent[lease.Session](markClosed(err))
 	}
 	return s.casSession(ctx, id, s.stmts.kill.Bind(v))
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/cassandra/internal/replication"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
@@ -18,6 +19,8 @@ type Store struct {
 	stmts      statements
 	hints      hintStatements
 	jobs       jobStatements
+	grantGuard *replication.Guard
+	jobGuard   *replication.Guard
 	// keepsRows makes a release leave a free marker. smallBuckets makes a read fetch the whole bucket.
 	keepsRows, smallBuckets bool
 }
@@ -37,18 +40,21 @@ const (
 	certificateTTL    = 400 * oldCertificateTTL
 )
 
-// New returns a store on the tables of keyspace. It sends no request.
-func New(c *cqlclient.Client, keyspace string, buckets Buckets) *Store {
+// New returns a store on the tables of a keyspace. It sends no request.
+func New(cfg replication.Config, buckets Buckets) *Store {
+	keyspace := cfg.Keyspace
 	return &Store{
-		client: c, keyspace: keyspace, buckets: buckets, stmts: newStatements(keyspace, OwnershipTable), hints: newHintStatements(keyspace),
+		grantGuard: NewGuard(cfg, OwnershipTable), jobGuard: NewGuard(cfg, JobTable),
+		client: cfg.Reader.Client, keyspace: keyspace, buckets: buckets, stmts: newStatements(keyspace, OwnershipTable), hints: newHintStatements(keyspace),
 		keepsRows: !buckets.perResource(), smallBuckets: buckets.perResource(), grantTable: OwnershipTable, jobs: newJobStatements(keyspace),
 	}
 }
 
 // NewForShards returns a store whose grants are in ShardTable. Each set applies its own bucket rule.
-func NewForShards(c *cqlclient.Client, keyspace string) *Store {
-	s := New(c, keyspace, 0)
-	s.stmts, s.keepsRows = newStatements(keyspace, ShardTable), true
+func NewForShards(cfg replication.Config) *Store {
+	s := New(cfg, 0)
+	s.stmts, s.keepsRows = newStatements(cfg.Keyspace, ShardTable), true
+	s.grantGuard = NewGuard(cfg, ShardTable)
 	s.grantTable = ShardTable
 	return s
 }
@@ -74,10 +80,12 @@ func result[T any](applied bool, err error, current func() T) lease.Result[T] {
 	return lease.Refused(current())
 }
 
-// storeError marks a closed session as [ownership.ErrInvalid], because package lease retries every other error.
-func storeError(err error) error {
+func storeError(err error) error { return markClosed(cqlclient.Explain(err)) }
+
+// markClosed marks a closed session as [ownership.ErrInvalid], because package lease retries every other error.
+func markClosed(err error) error {
 	if cqlclient.CauseOf(err) == cqlclient.CauseClosed {
-		return &cqlclient.InvalidError{Err: cqlclient.Explain(err)}
+		return &cqlclient.InvalidError{Err: err}
 	}
-	return cqlclient.Explain(err)
+	return err
 }

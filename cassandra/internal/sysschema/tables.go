@@ -49,6 +49,12 @@ func (a Reader) ReadKeyspace(ctx context.Context, name string) (Keyspace, error)
 	return Keyspace{Found: true, Durable: cqlclient.OrZero(res.Rows[0].durable), Replication: res.Rows[0].replication}, nil
 }
 
+// DescribeKeyspace returns the CREATE statement of a keyspace. Unlike system_schema, it shows only changes that the node has applied.
+func (a Reader) DescribeKeyspace(ctx context.Context, name string) (string, error) {
+	res, err := Read(ctx, a, a.Node, cqlclient.One, column[string]("create_statement"), cqlclient.Statement{CQL: "DESCRIBE ONLY KEYSPACE " + cqlclient.Quote(name)})
+	return strings.Join(res.Rows, ""), err
+}
+
 type tableRow struct {
 	id                  cqlclient.UUID
 	ttl, gcGrace        *int

@@ -102,6 +102,14 @@ type setStore struct {
 
 func (s setStore) Bucket(resource string) string { return s.set.bucket(s.set.shard(resource)) }
 
+// Maintain passes the periodic call of package lease on, if the store has that method.
+func (s setStore) Maintain(ctx context.Context) error {
+	if store, ok := s.Store.(interface{ Maintain(context.Context) error }); ok {
+		return store.Maintain(ctx)
+	}
+	return nil
+}
+
 func (s setStore) Peek(ctx context.Context, bucket string, resources []string) (lease.Bucket, error) {
 	if state, ok := ctx.Value(polledKey{}).(lease.Bucket); ok {
 		return state, nil

@@ -1,0 +1,35 @@
+package leasestore
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/cassandra/internal/replication"
+)
+
+// recordIDs are the ids of the replication records in the session table. They are part of the stored format. No session has
+// such an id, because those are random.
+var recordIDs = map[string]cqlclient.UUID{OwnershipTable: {15: 1}, ShardTable: {15: 2}, JobTable: {15: 3}}
+
+// NewGuard returns the guard of one of the store's tables. cfg needs no table and no record id.
+func NewGuard(cfg replication.Config, table string) *replication.Guard {
+	cfg.Table = table
+	cfg.SessionTable = SessionTable
+	cfg.RecordID = recordIDs[table]
+	return replication.NewGuard(cfg)
+}
+
+// Maintain repairs the tables that this store writes, if the replication has changed. Package lease calls it periodically.
+func (s *Store) Maintain(ctx context.Context) error {
+	err := s.grantGuard.Maintain(ctx)
+	if s.jobGuard.Used() { // Other processes may lack the table, or the permission.
+		err = errors.Join(err, s.jobGuard.Maintain(ctx))
+	}
+	return err
+}
+
+// Prepare does the work that the first claim would otherwise do within its request timeout.
+func (s *Store) Prepare(ctx context.Context) error {
+	return s.grantGuard.Admit(ctx, cqlclient.Route{}, true)
+}
