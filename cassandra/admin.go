@@ -39,6 +39,11 @@ func (s clusterInfo) hasTables(names ...string) bool {
 	return true
 }
 
+// missing returns those of the tables that do not exist, in the order of their creation. The meta table is used first.
+func (s clusterInfo) missing(tables []string) []string {
+	return slices.DeleteFunc(slices.Sorted(slices.Values(tables)), func(name string) bool { return s.hasTables(name) })
+}
+
 // oldest returns the lowest version of any node.
 func (s clusterInfo) oldest() sysschema.Version {
 	var v sysschema.Version

@@ -34,6 +34,7 @@ func Check(ctx context.Context, session *gocql.Session, cfg Config) (Report, err
 	if r.Err() == nil {
 		a.checkHintTable(ctx, &r)
 		a.checkRepaired(ctx, &r)
+		a.checkSecondKeyspace(ctx, &r)
 	}
 	a.checkNodes(ctx, &r)
 	r.sort()
@@ -49,6 +50,11 @@ func (a *admin) checkHintTable(ctx context.Context, r *Report) {
 	}
 	if _, found := s.tables[HintTable]; !found {
 		r.add(Warning, fmt.Sprintf("table %s.%s", a.cfg.Keyspace, HintTable), "it does not exist", "waiters are served in no particular order", "run CreateSchema")
+		return
+	}
+	if grace := s.tables[HintTable].GCGrace; grace > 0 {
+		r.add(Warning, fmt.Sprintf("table %s.%s", a.cfg.Keyspace, HintTable), fmt.Sprintf("gc_grace_seconds is %d", grace),
+			"the records of former waiters and members slow its reads down for that long", "ALTER TABLE … WITH gc_grace_seconds = 0")
 	}
 }
 
@@ -97,7 +103,12 @@ func (a *admin) checkCluster(ctx context.Context, r *Report, s clusterInfo) {
 	a.checkPolicy(r, a.Policy(ctx))
 	checkVersion(r, s.oldest())
 	if !s.keyspace.Found {
-		r.add(Error, "keyspace "+a.cfg.Keyspace, "it does not exist", "ownership cannot be stored", "run CreateSchema with Replication set, or create it")
+		remedy := "run CreateSchema with Replication set, or create it"
+		names, _ := a.ReadKeyspaceNames(ctx) // They only improve the remedy.
+		if stored := otherCase(names, a.cfg.Keyspace); stored != "" {
+			remedy = fmt.Sprintf("use %q, as the server stores the name", stored)
+		}
+		r.add(Error, "keyspace "+a.cfg.Keyspace, "it does not exist", "ownership cannot be stored", remedy)
 		return
 	}
 	a.checkKeyspace(r, s)

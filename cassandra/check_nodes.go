@@ -73,6 +73,9 @@ func (a *admin) checkNode(r *Report, n Node) {
 	if n.Settings["commitlog_sync"] == "periodic" {
 		r.add(Warning, subject, "commitlog_sync is periodic", "a simultaneous power failure of a quorum loses the most recent tokens", "set it to batch or group, or raise TokenFloor after such a failure")
 	}
+	if n.Settings["user_timestamps_enabled"] == "false" {
+		r.add(Warning, subject, "user_timestamps_enabled is false", "journals, and sinks that use one, cannot start", "set it to true, or use a Fence")
+	}
 	timing := a.cfg.Timing
 	if d, ok := sysschema.ParseDuration(n.Settings["cas_contention_timeout"]); ok && d >= timing.RequestTimeout {
 		r.add(Warning, subject, fmt.Sprintf("cas_contention_timeout is %v, not below Timing.RequestTimeout = %v", d, timing.RequestTimeout),
@@ -112,4 +115,4 @@ func (a *admin) checkPaxosVariants(r *Report) {
 }
 
 // checkedSettings are the server settings that affect ownership.
-var checkedSettings = []string{"paxos_variant", "commitlog_sync", "cas_contention_timeout", "native_transport_timeout"}
+var checkedSettings = []string{"paxos_variant", "commitlog_sync", "cas_contention_timeout", "native_transport_timeout", "user_timestamps_enabled"}

@@ -209,10 +209,14 @@ func TestVersions(t *testing.T) {
 		t.Errorf("oldest %v", got)
 	}
 	for v, want := range map[sysschema.Version]string{{Major: 4, Minor: 1}: "LeveledCompactionStrategy", {Major: 5, Minor: 0}: "UnifiedCompactionStrategy"} {
-		for table, cql := range createTables("ks", v) {
-			for _, part := range []string{want, `"ks".` + table, "default_time_to_live = 0", "'rows_per_partition': 'NONE'", "99p", "BLOCKING"} {
-				if !strings.Contains(cql, part) {
-					t.Errorf("%v: %q is not in %s", v, part, cql)
+		for table, definition := range tableDefinitions(v) {
+			cql := definition.statements("ks", table)[0]
+			if !strings.Contains(cql, want) || !strings.Contains(cql, `"ks".`+table) {
+				t.Errorf("%v: %q or the name is not in %s", v, want, cql)
+			}
+			for _, atDefault := range []string{"default_time_to_live", "caching", "speculative_retry", "read_repair"} {
+				if strings.Contains(cql, atDefault) {
+					t.Errorf("%v: %s is spelled out in %s", v, atDefault, cql)
 				}
 			}
 		}

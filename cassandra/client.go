@@ -1,14 +1,17 @@
 package cassandra
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
 
@@ -82,7 +85,7 @@ func createAndVerify(ctx context.Context, session *gocql.Session, cfg Config) (*
 // Close closes it.
 func (c *Client) Session() *gocql.Session { return c.session }
 
-// ChangeSchema executes DDL statements in order, and then waits up to 10 s for all nodes to agree on the schema. Unlike with a
+// ChangeSchema executes DDL statements in order, and after each waits up to 10 s for all nodes to agree on the schema. Unlike with a
 // plain query, every process may execute the same CREATE TABLE IF NOT EXISTS at its start. Name each table with its keyspace.
 //
 // CREATE TABLE is not sent while a node is down. If the table exists, the statement waits or fails as [NewFence] does for a
@@ -100,28 +103,67 @@ func (c *Client) ChangeSchema(ctx context.Context, statements ...string) error {
 			return err
 		}
 	}
-	return a.awaitAgreementBriefly(ctx)
+	return nil
 }
 
 // Fence calls [NewFence] with the settings of [Config.FenceConfig]. It does not add the columns of [AddColumns], because
 // they can break the table's readers.
 func (c *Client) Fence(ctx context.Context, table string) (*Fence, error) {
-	return NewFence(ctx, c.session, c.cfg.FenceConfig(table))
+	return c.FenceWith(ctx, FenceConfig{Table: table})
+}
+
+// FenceWith is [Client.Fence] with further settings, such as Retention for operation ids. The fields that [Config.FenceConfig]
+// sets have its values unless cfg sets them.
+func (c *Client) FenceWith(ctx context.Context, cfg FenceConfig) (*Fence, error) {
+	base := c.cfg.FenceConfig(cfg.Table)
+	if cfg.Keyspace == "" {
+		cfg.Keyspace, cfg.Table = base.Keyspace, base.Table
+	}
+	c.cfg.inherit(&cfg.Serial, &cfg.DataCenter, &cfg.RequestTimeout, &cfg.Hooks, &cfg.AllowSingleReplica)
+	return NewFence(ctx, c.session, cfg)
 }
 
 // Journal creates [JournalTable] if it is missing, and calls [NewJournal] with the settings of [Config.JournalConfig].
 func (c *Client) Journal(ctx context.Context, tables ...string) (*Journal, error) {
-	if err := c.createJournalTable(ctx); err != nil {
-		return nil, fmt.Errorf("creating the journal's table: %w", err)
-	}
-	return NewJournal(ctx, c.session, c.cfg.JournalConfig(tables...))
+	return c.JournalWith(ctx, JournalConfig{Tables: tables})
 }
 
-func (c *Client) createJournalTable(ctx context.Context) error {
+// JournalWith is [Client.Journal] with further settings, such as Retention for operation ids. The fields that
+// [Config.JournalConfig] sets have its values unless cfg sets them.
+func (c *Client) JournalWith(ctx context.Context, cfg JournalConfig) (*Journal, error) {
+	cfg.Keyspace = cmp.Or(cfg.Keyspace, c.cfg.Keyspace)
+	c.cfg.inherit(&cfg.Serial, &cfg.DataCenter, &cfg.RequestTimeout, &cfg.Hooks, &cfg.AllowSingleReplica)
+	if err := c.createJournalTable(ctx, cfg.Keyspace); err != nil {
+		return nil, fmt.Errorf("creating the journal's table: %w", err)
+	}
+	return NewJournal(ctx, c.session, cfg)
+}
+
+// inherit fills those of the fields that fences and journals share with c that are unset.
+func (c Config) inherit(serial *gocql.SerialConsistency, dataCenter *string, timeout *time.Duration, hooks *ownership.Hooks, singleReplica *bool) {
+	if *serial == 0 || *serial == c.Serial {
+		*serial = c.Serial
+		*dataCenter = cmp.Or(*dataCenter, c.DataCenter)
+	}
+	if *hooks == nil {
+		*hooks = c.Hooks
+	}
+	*timeout = cmp.Or(*timeout, c.Timing.RequestTimeout)
+	*singleReplica = *singleReplica || c.AllowSingleReplica
+}
+
+// createJournalTable leaves an existing table, or a missing keyspace, to NewJournal.
+func (c *Client) createJournalTable(ctx context.Context, keyspace string) error {
 	if ctx == nil {
 		return ctxutil.ErrNil
 	}
-	return newAdmin(c.session, c.cfg).changeSchema(ctx, CreateJournalTable(c.cfg.Keyspace), "")
+	a := newAdmin(c.session, c.cfg)
+	a.cfg.Keyspace = keyspace
+	s, err := a.readCluster(ctx, JournalTable)
+	if err != nil || !s.keyspace.Found || s.hasTables(JournalTable) {
+		return err
+	}
+	return a.changeSchema(ctx, CreateJournalTable(keyspace), "")
 }
 
 // Close closes the ownership, which waits for its work to end, and then the session.

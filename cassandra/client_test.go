@@ -234,13 +234,52 @@ func TestErrorsAboutTheSchemaNameARemedy(t *testing.T) {
 		_, journal := c.Journal(ctx, "myTable")
 		_, fence := c.Fence(ctx, "myTable")
 		for want, err := range map[string]error{
-			"Tables; a name that was created without quotes is in lower case": journal,
-			"names; a name that was created without quotes is in lower case":  fence,
+			`NewJournal: the name of the table is "myTable": it must be written as the server stores it; use "mytable"`: journal,
+			`NewFence: the name of the table is "myTable": it must be written as the server stores it; use "mytable"`:   fence,
 			"add IF NOT EXISTS": c.ChangeSchema(ctx, create),
 			"check the name":    c.ChangeSchema(ctx, "CREATE TABLE other.t (k int PRIMARY KEY)"),
 		} {
 			if err == nil || !strings.Contains(err.Error(), want) || errors.Is(err, ownership.ErrUnknown) {
 				t.Errorf("got %v, want %q", err, want)
+			}
+		}
+	})
+}
+
+func TestClientPassesItsSettingsToFencesWithOperationIDs(t *testing.T) {
+	onEmptyCluster(t, 1, func(t *testing.T, cluster *gocql.ClusterConfig) {
+		ctx := t.Context()
+		cfg := developmentConfig()
+		cfg.Serial, cfg.DataCenter, cfg.Hooks = gocql.LocalSerial, "datacenter1", ownership.Hooks{&warnings{}}
+		c := openClient(t, cluster, cfg)
+		err := c.ChangeSchema(ctx, "CREATE TABLE app.t (id text, k text, PRIMARY KEY (id, k))", AddColumns("app", "t"), AddOperationColumns("app", "t"),
+			"CREATE TABLE app.plain (k text PRIMARY KEY)")
+		if err != nil {
+			t.Fatal(err)
+		}
+		f, fenceErr := c.FenceWith(ctx, FenceConfig{Table: "app.t", Retention: time.Hour})
+		j, journalErr := c.JournalWith(ctx, JournalConfig{Tables: []string{"plain"}, Retention: time.Hour})
+		if err := errors.Join(fenceErr, journalErr); err != nil {
+			t.Fatal(err)
+		}
+		for _, got := range []FenceConfig{f.cfg, j.log.cfg} {
+			want := c.cfg.FenceConfig(got.Table)
+			want.Retention, want.MaxWriteBytes, got.OperationKey = time.Hour, got.MaxWriteBytes, nil
+			if !reflect.DeepEqual(got, want) {
+				t.Errorf("got %+v, want %+v", got, want)
+			}
+		}
+		stamp := fence.Stamp{Resource: "r", Token: 1}
+		fenced, fenceErr := f.TakeOverAs(ctx, stamp, "a")
+		journaled, journalErr := j.TakeOverAs(ctx, stamp, "a")
+		if err := errors.Join(fenceErr, journalErr); err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range []fence.Verdict{fence.Accepted, fence.Duplicate} {
+			first, fenceErr := fenced.Do(ctx, Operation{ID: "1", Statements: []Statement{CQL("INSERT INTO t (id, k) VALUES ('a', 'b')")}})
+			second, journalErr := journaled.Do(ctx, Operation{ID: "1", Statements: []Statement{CQL("INSERT INTO plain (k) VALUES ('b')")}})
+			if first != want || second != want {
+				t.Errorf("got %v (%v) and %v (%v), want %v", first, fenceErr, second, journalErr, want)
 			}
 		}
 	})

@@ -90,10 +90,18 @@ func withCause(reason, last error) error {
 	return fmt.Errorf("%w: %w", reason, last)
 }
 
-// lowerCaseHint extends the remedy for a missing name, which is matched exactly.
-func lowerCaseHint(name string) string {
-	if name == strings.ToLower(name) {
-		return ""
+// markRecoverable marks the errors of takeovers and writes that an operator's repair or a new takeover can end.
+func markRecoverable(err error) error {
+	if errors.Is(err, ErrStatement) {
+		return err
 	}
-	return "; a name that was created without quotes is in lower case"
+	switch cqlclient.CauseOf(err) {
+	case cqlclient.CauseDenied, cqlclient.CauseMissingTable, cqlclient.CauseUnknownName, cqlclient.CauseTombstones,
+		cqlclient.CauseServerFailure, cqlclient.CauseReplicaSchema:
+		return ownership.Recoverable(err)
+	}
+	if _, blocked := errors.AsType[*BlockedError](err); blocked || errors.Is(err, ErrFenceGone) {
+		return ownership.Recoverable(err)
+	}
+	return err
 }

@@ -41,18 +41,12 @@ var operationColumns = map[string]sysschema.Column{OpTokenColumn: {Kind: "regula
 // loadSchema reads and validates the table's schema.
 func (f *Fence) loadSchema(ctx context.Context) error {
 	a := f.admin()
-	name := "table " + f.name()
 	t, found, err := a.ReadTable(ctx, f.cfg.Keyspace, f.cfg.Table, sysschema.Version{})
 	if err != nil {
 		return err
 	}
 	if !found {
-		if k, err := a.ReadKeyspace(ctx, f.cfg.Keyspace); err != nil {
-			return err
-		} else if !k.Found {
-			return ownership.Invalid("keyspace "+f.cfg.Keyspace, "missing", "must exist", "create it, or correct FenceConfig.Keyspace"+lowerCaseHint(f.cfg.Keyspace))
-		}
-		return ownership.Invalid(name, "missing", "must exist", "create it, with the columns that AddColumns names"+lowerCaseHint(f.cfg.Table))
+		return a.explainMissingTable(ctx, f.cfg.Keyspace, f.cfg.Table, "create it, with the columns that AddColumns names")
 	}
 	var r Report
 	f.policy = a.Policy(ctx)
@@ -63,14 +57,14 @@ func (f *Fence) loadSchema(ctx context.Context) error {
 	if f.cfg.MaxWriteBytes == 0 {
 		f.cfg.MaxWriteBytes = a.MaxWriteBytes(ctx)
 	}
-	f.statements = binder.NewCache(binder.Config{Reader: a.Reader, Routed: f.policy != nil, Resolve: f.resolve, Check: f.checkStatement})
+	f.statements = binder.NewCache(binder.Config{Reader: a.Reader, Policy: f.policy, Resolve: f.resolve, Check: f.checkStatement})
 	if err := retryWhile(ctx, isSchemaLag, f.loadDefinition); err != nil {
 		return err
 	}
 	if err := f.checkOperationKey(); err != nil {
 		return err
 	}
-	return a.awaitTableAgreement(ctx, f.tableName(), t.ID)
+	return a.awaitUsable(ctx, f.tableName(), foundTable)
 }
 
 // loadDefinition stores the table's definition as the coordinator's statements know it. That can be older than the
@@ -105,7 +99,7 @@ func (f *Fence) followTable(t *binder.Table) (*fencedTable, error) {
 		return known, nil
 	}
 	if err := f.checkTable(t.Table); err != nil {
-		return nil, err
+		return nil, ownership.Recoverable(err) // The table was usable before, so it may be in the middle of a migration.
 	}
 	changed := newFencedTable(t)
 	f.table.Store(changed)

@@ -52,7 +52,7 @@ func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Te
 		f.reportObserved(stamp, fence.Stale, fmt.Errorf("taking over %s: %w", w.location, w.staleError(w.batchToken, ownership.Unknown)))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("taking over %s: %w", w.location, err)
+		return nil, fmt.Errorf("taking over %s: %w", w.location, markRecoverable(err))
 	}
 	return w, nil
 }

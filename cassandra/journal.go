@@ -12,7 +12,6 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
-	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -111,24 +110,21 @@ func (j *Journal) open(ctx context.Context, session *gocql.Session) error {
 	if c.MaxWriteBytes = cmp.Or(c.MaxWriteBytes, min(1<<20, serverLimit)); c.MaxWriteBytes < 0 || c.MaxWriteBytes > serverLimit {
 		errs = append(errs, ownership.Invalid("MaxWriteBytes", c.MaxWriteBytes, fmt.Sprintf("must be from 1 to the server's limit of %d", serverLimit), "leave it 0 for 1 MiB"))
 	}
-	ids := map[binder.TableName]cqlclient.UUID{}
 	for _, name := range j.tables {
-		table, err := j.readTable(ctx, name)
-		ids[name] = table.ID
+		_, err := j.readTable(ctx, name)
 		errs = append(errs, err)
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	for name, id := range ids {
-		if err := j.log.admin().awaitTableAgreement(ctx, name, id); err != nil {
+	for _, name := range j.tables {
+		if err := j.log.admin().awaitUsable(ctx, name, foundTable); err != nil {
 			return err
 		}
 	}
 	j.statements = binder.NewCache(binder.Config{
 		Reader:   j.log.admin().Reader,
-		Routed:   j.log.policy != nil,
-		Hosts:    j.log.policy.Connected,
+		Policy:   j.log.policy,
 		Replayed: true,
 		Resolve:  j.targetOf,
 		Check:    func(_ *cqlcheck.Statement, t *binder.Table) error { return checkIdempotent(t.TableName, t.Table) },

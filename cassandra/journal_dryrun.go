@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // dryRun has the server validate mutations without executing them. A committed mutation that the server refuses would
@@ -26,7 +27,11 @@ type dryRun struct {
 
 var errDryRunAccepted = &cqlclient.InvalidError{Err: errors.New("the server accepts a negative TTL, so the journal cannot validate writes on it; use Fence")}
 
-// calibrateDryRun learns how the server refuses the sentinel.
+var errNoUserTimestamps = ownership.Invalid("the server's user_timestamps_enabled", false, "must be true, because a journal orders its writes by timestamp",
+	"set it on every node, or use a Fence")
+
+// calibrateDryRun learns how the server refuses the sentinel. The sentinel has a timestamp, so that a guardrail against those
+// is found here and not by the first write.
 func (j *Journal) calibrateDryRun(ctx context.Context) error {
 	j.dryRun.sentinel = cqlclient.Statement{CQL: j.texts.invalid, Args: []any{-1<<30 - rand.N(1<<30)}}
 	send := func(ctx context.Context) error {
@@ -38,6 +43,8 @@ func (j *Journal) calibrateDryRun(ctx context.Context) error {
 	switch {
 	case err == nil:
 		return errDryRunAccepted
+	case strings.Contains(err.Error(), "user_timestamps"):
+		return fmt.Errorf("%w: %w", errNoUserTimestamps, err)
 	case cqlclient.CauseOf(err) != cqlclient.CauseStatement || !strings.Contains(err.Error(), "TTL"):
 		return j.log.explain(ctx, err)
 	}

@@ -54,7 +54,7 @@ func newJournalTexts(keyspace string) journalTexts {
 		readNames:     "SELECT DISTINCT journal FROM " + table,
 		readAll:       "SELECT item, entry_id, checkpoint, entry" + rows,
 		readHead:      "SELECT item, entry_id, checkpoint" + rows,
-		invalid:       "UPDATE " + table + " USING TTL ? SET entry_id = null WHERE journal = 'dry run' AND item = 'dry run'",
+		invalid:       "UPDATE " + table + " USING TTL ? AND TIMESTAMP 1 SET entry_id = null WHERE journal = 'dry run' AND item = 'dry run'",
 	}
 }
 

@@ -40,7 +40,7 @@ func (j *Journal) readTable(ctx context.Context, name binder.TableName) (syssche
 		return table, fmt.Errorf("reading the schema of %.100v: %w", name, err)
 	}
 	if !found {
-		return table, ownership.Invalid(fmt.Sprintf("table %.100v", name), "missing", "must exist", "create it, or correct JournalConfig.Tables"+lowerCaseHint(name.Keyspace+name.Name))
+		return table, j.log.admin().explainMissingTable(ctx, name.Keyspace, name.Name, "create it, or correct JournalConfig.Tables")
 	}
 	return table, checkIdempotent(name, table)
 }

@@ -40,7 +40,7 @@ func (j *Journal) newWriter(ctx context.Context, log *Writer, name string) (*Jou
 	log.queue, log.onCommitted = groupcommit.New(w.queueConfig()), w.onCommitted
 	if err := w.load(ctx); err != nil {
 		// The token is installed, so a failure is not "not applied".
-		return nil, fmt.Errorf("taking over %s: %w", log.location, unknownError(nil, err))
+		return nil, fmt.Errorf("taking over %s: %w", log.location, unknownError(nil, markRecoverable(err)))
 	}
 	return w, nil
 }

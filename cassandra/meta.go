@@ -107,6 +107,15 @@ func (a *admin) readMeta(ctx context.Context, id string) (sharedSettings, error)
 	return sharedSettings{format: cqlclient.OrZero(r.format), buckets: cqlclient.OrZero(r.buckets), serial: cqlclient.OrZero(r.serial), dataCenter: cqlclient.OrZero(r.datacenter)}, nil
 }
 
+// readSettings is readMeta for a caller that has not looked the keyspace up.
+func (a *admin) readSettings(ctx context.Context) (sharedSettings, error) {
+	stored, err := a.readMeta(ctx, metaID)
+	if cqlclient.CauseOf(err) == cqlclient.CauseMissingTable {
+		err = cmp.Or(a.checkKeyspaceCase(ctx, a.cfg.Keyspace), err)
+	}
+	return stored, err
+}
+
 // repairMeta reads the meta table from all its replicas, which copies the rows to those that lack them.
 func (a *admin) repairMeta(ctx context.Context) error {
 	_, err := a.ReadFromAllReplicas(ctx, cqlclient.Statement{CQL: "SELECT * FROM " + a.metaTable()}, nil)
@@ -133,10 +142,11 @@ func (a *admin) storeMeta(ctx context.Context, id string) error {
 // StoredConfig returns cfg with the Buckets, Serial and DataCenter that are stored in cfg.Keyspace, for tools that work
 // on any keyspace. If DataCenter changes, open a new session with the result.
 func StoredConfig(ctx context.Context, session *gocql.Session, cfg Config) (Config, error) {
-	if err := joinContextError(ctx, cfg.withDefaults().validateStore(session)); err != nil {
+	a := newAdmin(session, cfg.withDefaults())
+	if err := joinContextError(ctx, a.cfg.validateStore(session)); err != nil {
 		return cfg, fmt.Errorf("cassandra.StoredConfig: %w", err)
 	}
-	stored, err := newAdmin(session, cfg.withDefaults()).readMeta(ctx, metaID)
+	stored, err := a.readSettings(ctx)
 	if err = cmp.Or(err, stored.checkFormat()); err != nil {
 		return cfg, fmt.Errorf("reading the settings of keyspace %s: %w", cfg.Keyspace, err)
 	}
@@ -152,7 +162,7 @@ func Migrate(ctx context.Context, session *gocql.Session, cfg Config) error {
 	if err := joinContextError(ctx, cfg.validateStore(session)); err != nil {
 		return fmt.Errorf("cassandra.Migrate: %w", err)
 	}
-	stored, err := newAdmin(session, cfg).readMeta(ctx, metaID)
+	stored, err := newAdmin(session, cfg).readSettings(ctx)
 	if err = cmp.Or(err, stored.checkFormat()); err != nil {
 		return fmt.Errorf("cassandra.Migrate: %w", err)
 	}

@@ -37,6 +37,11 @@ func (a *admin) verifyAndBuild(ctx context.Context) (*lease.Ownership, error) {
 	if err := a.verify(ctx); err != nil {
 		return nil, err
 	}
+	var r Report
+	a.checkSecondKeyspace(ctx, &r)
+	for _, warning := range r.Findings {
+		a.reportTrouble(warning)
+	}
 	store := a.store()
 	if err := a.prepare(ctx, store); err != nil {
 		return nil, err

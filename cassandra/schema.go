@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/gocql/gocql"
 
@@ -26,10 +25,6 @@ const (
 	HintTable      = leasestore.HintTable      // queues of waiters, members of shard sets, and recent releases
 	JobTable       = leasestore.JobTable       // the last runs of scheduled jobs
 )
-
-// gcGrace is the session table's gc_grace_seconds. It exceeds ordinary TTLs, so a tombstone outlives the row it
-// deletes.
-const gcGrace = time.Hour
 
 // CreateSchema creates the missing ownership tables, and the keyspace if cfg.Replication or cfg.AllowSingleReplica is
 // set. It stores Serial, DataCenter, Buckets and the format version, and fails if different values are already stored.
@@ -66,7 +61,10 @@ func Schema(cfg Config) ([]string, error) {
 		cql = append(cql, createKeyspace(cfg.Keyspace, cfg.Replication))
 	}
 	a, s := admin{cfg: cfg}, cfg.sharedSettings()
-	cql = append(cql, a.missingTables(clusterInfo{}, allTables)...)
+	definitions := tableDefinitions(sysschema.Version{})
+	for _, table := range (clusterInfo{}).missing(allTables) {
+		cql = append(cql, definitions[table].statements(cfg.Keyspace, table)[0])
+	}
 	for _, id := range []string{metaID, shardsMetaID} {
 		cql = append(cql, fmt.Sprintf("INSERT INTO %s (id, format, buckets, serial, datacenter) VALUES (%s, %d, %d, %s, %s) IF NOT EXISTS",
 			a.metaTable(), literal(id), s.format, s.buckets, literal(s.serial), literal(s.dataCenter)))
@@ -81,11 +79,14 @@ func (a *admin) create(ctx context.Context) error {
 	}
 	keyspaceExists := s.keyspace.Found
 	if !keyspaceExists {
+		if err := a.checkKeyspaceCase(ctx, a.cfg.Keyspace); err != nil {
+			return err
+		}
 		if len(a.cfg.Replication) == 0 && a.cfg.AllowSingleReplica {
 			a.cfg.Replication = developmentReplication(s.nodes)
 		}
 		if len(a.cfg.Replication) == 0 {
-			return ownership.Invalid("keyspace "+a.cfg.Keyspace, "missing", "must exist unless Replication is set", "create it, or set Replication, or, for development, AllowSingleReplica"+lowerCaseHint(a.cfg.Keyspace))
+			return ownership.Invalid("keyspace "+a.cfg.Keyspace, "missing", "must exist unless Replication is set", "create it, or set Replication, or, for development, AllowSingleReplica")
 		}
 		if err := a.checkReplication(s.nodes); err != nil {
 			return err
@@ -100,8 +101,16 @@ func (a *admin) create(ctx context.Context) error {
 		return err
 	}
 	if !keyspaceExists {
-		if err := a.ChangeSchema(ctx, createKeyspace(a.cfg.Keyspace, a.cfg.Replication)); err != nil {
+		if err := a.execute(ctx, createKeyspace(a.cfg.Keyspace, a.cfg.Replication)); err != nil {
 			return err
+		}
+		if err := a.checkKeyspaceCase(ctx, a.cfg.Keyspace); err != nil {
+			return fmt.Errorf("another process created the keyspace at the same time, so drop one of the two: %w", err)
+		}
+	}
+	if !s.hasTables(MetaTable) {
+		if other := a.secondKeyspace(ctx); other != "" {
+			return caseError("Keyspace", a.cfg.Keyspace, other)
 		}
 	}
 	if err := a.ensureTables(ctx, s, ownershipTables, metaID); err != nil {
@@ -126,7 +135,7 @@ func (a *admin) createOptional(ctx context.Context, s clusterInfo) error {
 		return err
 	}
 	unavailable := "shard sets, shared polling and scheduled jobs"
-	if len(a.missingTables(s, shardTables)) == 0 {
+	if s.hasTables(shardTables...) {
 		unavailable = "scheduled jobs"
 	}
 	a.reportTrouble(fmt.Errorf("%s are unavailable: %w", unavailable, err))
@@ -175,16 +184,6 @@ func (a *admin) isCreated(ctx context.Context, s clusterInfo, tables []string, i
 		return false, nil
 	}
 	return err == nil, err
-}
-
-// missingTables returns the statements that create those of the tables that do not exist.
-func (a *admin) missingTables(s clusterInfo, tables []string) (ddl []string) {
-	for _, name := range slices.Sorted(slices.Values(tables)) { // the meta table is used first, so it is created first
-		if _, ok := s.tables[name]; !ok {
-			ddl = append(ddl, createTables(a.cfg.Keyspace, s.oldest())[name])
-		}
-	}
-	return ddl
 }
 
 // checkTokensNotLost fails if a meta row exists but its grant table does not. It reads the table's schema
@@ -246,44 +245,3 @@ func (c Config) plannedKeyspace() sysschema.Keyspace {
 
 // literal quotes a CQL string.
 func literal(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
-
-// createTables returns the CREATE TABLE statements by table name, for a cluster
-// whose oldest node has the given version.
-func createTables(keyspace string, oldest sysschema.Version) map[string]string {
-	compaction := "{'class': 'LeveledCompactionStrategy'}"
-	if oldest.AtLeast(5, 0) {
-		compaction = "{'class': 'UnifiedCompactionStrategy'}"
-	}
-	// Defaults are spelled out in case the server's change.
-	options := strings.Join([]string{
-		"default_time_to_live = 0",
-		"caching = {'keys': 'ALL', 'rows_per_partition': 'NONE'}",
-		"speculative_retry = '99p'",
-		"read_repair = 'BLOCKING'",
-		"compaction = " + compaction,
-	}, " AND ")
-	create := func(table, columns, more string) string {
-		return fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s.%s (%s) WITH %s%s", cqlclient.Quote(keyspace), table, columns, options, more)
-	}
-	// Keep the default gc_grace_seconds: purging a tombstone before a repair would revive a released row.
-	grants := func(table string) string {
-		return create(table,
-			"bucket text, resource text, fence bigint STATIC, held bigint, session uuid, attempt uuid, owner text, PRIMARY KEY (bucket, resource)",
-			" AND comment = 'Tenure: who owns what. Never TRUNCATE it or delete a partition: tokens would start again'")
-	}
-	return map[string]string{
-		SessionTable: create(SessionTable,
-			"id uuid PRIMARY KEY, owner text, seq bigint, ttl int, dead boolean, revoked uuid",
-			fmt.Sprintf(" AND gc_grace_seconds = %d AND comment = 'Tenure: live processes, under a TTL'", int(gcGrace/time.Second))),
-		OwnershipTable: grants(OwnershipTable),
-		ShardTable:     grants(ShardTable),
-		// Every hint has a TTL and none is deleted, so expired cells need no grace period and never count as tombstones.
-		// The periodic flush lets compaction drop them from a table that is too small to fill a memtable.
-		HintTable: create(HintTable, "scope text, name text, value text, PRIMARY KEY (scope, name)",
-			" AND gc_grace_seconds = 0 AND memtable_flush_period_in_ms = 3600000 AND comment = 'Tenure: advisory records, under a TTL'"),
-		JobTable: create(JobTable, "name text PRIMARY KEY, revision bigint, state text", " AND comment = 'Tenure: the last runs of scheduled jobs'"),
-		MetaTable: create(MetaTable,
-			"id text PRIMARY KEY, format int, buckets int, serial text, datacenter text",
-			" AND comment = 'Tenure: what all processes agree on'"),
-	}
-}

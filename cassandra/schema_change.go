@@ -20,28 +20,22 @@ import (
 //
 //  1. All processes send DDL to the same node. A host filter or an unavailable node can still make them differ.
 //  2. CREATE TABLE is sent only while the nodes are up and agree on the schema.
-//  3. A new table is used only after all nodes have it. From then on, no node creates it again.
-
-// briefWait bounds the waits that must not delay a start for long while a node is down.
-const briefWait = 10 * time.Second
+//  3. A new table is used only after all nodes have it (see awaitUsable). From then on, no node creates it again.
 
 // ensureTables creates those of Tenure's tables that s lacks, waits for all nodes, and then writes a meta row. Processes that find
 // the row need not wait.
 func (a *admin) ensureTables(ctx context.Context, s clusterInfo, tables []string, id string) error {
-	ddl := a.missingTables(s, tables)
-	for _, cql := range ddl {
-		if err := a.createTable(ctx, cql); err != nil {
+	missing := s.missing(tables)
+	for _, table := range missing {
+		if err := a.createOwnTable(ctx, table, s.oldest()); err != nil {
 			return err
 		}
 	}
-	if len(ddl) > 0 || !a.hasMeta(ctx, id) {
-		for name, table := range s.tables {
-			if err := a.awaitOpen(ctx, binder.TableName{Keyspace: a.cfg.Keyspace, Name: name}, table.ID); err != nil {
+	if len(missing) > 0 || !a.hasMeta(ctx, id) {
+		for _, table := range tables {
+			if err := a.awaitUsable(ctx, binder.TableName{Keyspace: a.cfg.Keyspace, Name: table}, createdTable); err != nil {
 				return err
 			}
-		}
-		if err := a.awaitAgreement(ctx); err != nil {
-			return err
 		}
 	}
 	return retryNewTable(ctx, func(ctx context.Context) error { return a.storeMeta(ctx, id) })
@@ -57,25 +51,19 @@ func (a *admin) changeSchema(ctx context.Context, cql, defaultKeyspace string) e
 	create, ok := cqlcheck.ParseCreateTable(cql)
 	name := binder.TableName{Keyspace: cmp.Or(create.Keyspace, defaultKeyspace), Name: create.Table}
 	if !ok || name.Keyspace == "" {
-		return a.ChangeSchema(ctx, cql)
+		return a.executeAndSettle(ctx, cql)
 	}
-	table, exists, err := a.ReadTable(ctx, name.Keyspace, name.Name, sysschema.Version{})
+	_, exists, err := a.ReadTable(ctx, name.Keyspace, name.Name, sysschema.Version{})
 	if err != nil {
 		return fmt.Errorf("reading the schema of %.100v: %w", name, err)
 	}
 	if exists && create.IfNotExists {
-		if err := a.awaitOpen(ctx, name, table.ID); err != nil {
-			return err
-		}
-		return a.awaitTableAgreement(ctx, name, table.ID)
+		return a.awaitUsable(ctx, name, foundTable)
 	}
 	if err := a.createTable(ctx, cql); err != nil {
 		return err
 	}
-	if err := a.awaitAgreement(ctx); err != nil {
-		return fmt.Errorf("table %.100v was created, but must not be used yet: %w", name, err)
-	}
-	return nil
+	return a.awaitUsable(ctx, name, createdTable)
 }
 
 // createTable executes a CREATE TABLE statement, unless a node is down or has another schema.
@@ -87,7 +75,33 @@ func (a *admin) createTable(ctx context.Context, cql string) error {
 	if err != nil {
 		return fmt.Errorf("%s: the statement was not sent: %w", cqlclient.Subject(cql), err)
 	}
-	return a.ChangeSchema(ctx, cql)
+	return a.execute(ctx, cql)
+}
+
+// execute sends a DDL statement. If the nodes do not agree afterwards, the error says why.
+func (a *admin) execute(ctx context.Context, cql string) error {
+	err := a.ChangeSchema(ctx, cql)
+	if !errors.Is(err, cqlclient.ErrNoAgreement) {
+		return err
+	}
+	if err := a.CheckAgreement(ctx); err != nil {
+		return fmt.Errorf("%s: the statement was applied, but %w", cqlclient.Subject(cql), err)
+	}
+	return nil
+}
+
+// executeAndSettle is execute for a change that another process may have just made, and that cannot lose data. gocql then
+// does not wait for the nodes. This wait is brief and may fail, because a node that is down must not keep a service from starting.
+func (a *admin) executeAndSettle(ctx context.Context, cql string) error {
+	if err := a.execute(ctx, cql); err != nil {
+		return err
+	}
+	wait, cancel := context.WithTimeout(ctx, briefWait)
+	defer cancel()
+	if err := a.awaitAgreement(wait); err != nil && ctx.Err() != nil {
+		return err
+	}
+	return nil
 }
 
 // awaitAllNodes fails if the cluster reports a node of the keyspace as down. It does not fail on a timeout, because the read is
@@ -98,7 +112,7 @@ func (a *admin) awaitAllNodes(ctx context.Context) error {
 		if isReplicaDown(err) {
 			return time.Since(began) < briefWait
 		}
-		return cqlclient.CauseOf(err) == cqlclient.CauseOutage
+		return isOutage(err)
 	}
 	err := retryWhile(ctx, temporary, func(ctx context.Context) error {
 		attempt, cancel := context.WithTimeout(ctx, briefWait)

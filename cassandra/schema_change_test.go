@@ -114,10 +114,12 @@ var disagreement = cqlfake.Fault{
 	Err:       &cqlfake.Error{Code: cqlfake.CodeOverloaded},
 }
 
-func (s *fixture) wantRetryLater(what string, err error) {
+const unreadableVersions = "the nodes' schema versions cannot be read: the node is overloaded"
+
+func (s *fixture) wantRetryLater(what string, err error, cause string) {
 	s.Helper()
-	if err == nil || !strings.Contains(err.Error(), "try again when all nodes are up") || errors.Is(err, ownership.ErrUnknown) {
-		s.Errorf("%s: %v; want an error that asks for all nodes", what, err)
+	if err == nil || !strings.Contains(err.Error(), cause) || errors.Is(err, ownership.ErrUnknown) {
+		s.Errorf("%s: %v; want an error with %q", what, err, cause)
 	}
 }
 
@@ -131,22 +133,22 @@ func TestNewTablesAreNotUsedBeforeTheNodesAgree(t *testing.T) {
 		execute(s.T, s.session, "DELETE FROM app.tenure_meta WHERE id = 'shards' IF EXISTS")
 		s.c.Inject(disagreement)
 		_, err := Shards(ctx, s.session, testConfig())
-		s.wantRetryLater("Shards", err)
+		s.wantRetryLater("Shards", err, unreadableVersions)
 
 		// The fake's table ids do not contain a time.
 		a := newAdmin(s.session, testConfig())
 		name := binder.TableName{Keyspace: "app", Name: "a"}
 		id := gocql.TimeUUID()
-		s.wantRetryLater("a new table", a.awaitTableAgreement(ctx, name, id))
+		s.wantRetryLater("a new table", a.awaitIrreplaceable(ctx, name, id), unreadableVersions)
 		time.Sleep(time.Hour)
-		s.succeed(a.awaitTableAgreement(ctx, name, id))
+		s.succeed(a.awaitIrreplaceable(ctx, name, id))
 		s.succeed(c.ChangeSchema(ctx, "CREATE TABLE IF NOT EXISTS a (k text PRIMARY KEY)"))
 		_, err = c.Journal(ctx, "a")
 		s.succeed(err)
 
 		execute(s.T, s.session, "TRUNCATE app."+MetaTable)
 		_, err = Open(ctx, s.c.ClusterConfig(), testConfig())
-		s.wantRetryLater("Open", err)
+		s.wantRetryLater("Open", err, unreadableVersions)
 		if a.hasMeta(ctx, metaID) {
 			s.Error("Open wrote the meta row")
 		}
@@ -154,22 +156,17 @@ func TestNewTablesAreNotUsedBeforeTheNodesAgree(t *testing.T) {
 }
 
 func TestNoTableIsCreatedUnlessAllNodesAreUpAndAgree(t *testing.T) {
-	down := cqlfake.Fault{
-		If:    func(r cqlfake.Request) bool { return r.Consistency == gocql.All },
-		Times: -1,
-		Err:   &cqlfake.Error{Code: cqlfake.CodeUnavailable, Consistency: gocql.All},
-	}
-	for name, fault := range map[string]cqlfake.Fault{"down": down, "different": disagreement} {
-		t.Run(name, func(t *testing.T) {
+	for cause, fault := range map[string]cqlfake.Fault{"try again when all nodes are up": replicaDown, unreadableVersions: disagreement} {
+		t.Run(cause, func(t *testing.T) {
 			withSchema(t, func(s *fixture) {
 				ctx := s.Context()
 				c := openClient(s.T, s.c.ClusterConfig(), testConfig())
 				execute(s.T, s.session, "DROP TABLE app."+JobTable)
 				s.c.Inject(fault)
 				creates := s.c.Inject(cqlfake.Fault{Statement: regexp.MustCompile("^CREATE"), Times: -1})
-				s.wantRetryLater("ChangeSchema", c.ChangeSchema(ctx, "CREATE TABLE IF NOT EXISTS app.other (k text PRIMARY KEY)"))
+				s.wantRetryLater("ChangeSchema", c.ChangeSchema(ctx, "CREATE TABLE IF NOT EXISTS app.other (k text PRIMARY KEY)"), cause)
 				_, err := c.Journal(ctx, "shelf")
-				s.wantRetryLater("Journal", err)
+				s.wantRetryLater("Journal", err, cause)
 
 				// The services of an earlier release still start.
 				openClient(s.T, s.c.ClusterConfig(), testConfig())

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/leasestore"
 	"github.com/tenure-go/tenure/internal/shardset/leased"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -39,8 +40,5 @@ func (a *admin) verifyShardTables(ctx context.Context) error {
 	if err := a.verify(ctx, shardTables...); err != nil || a.hasMeta(ctx, shardsMetaID) {
 		return err
 	}
-	if err := a.awaitAgreement(ctx); err != nil {
-		return fmt.Errorf("the creation of table %s has not finished: %w", ShardTable, err)
-	}
-	return nil
+	return a.awaitUsable(ctx, binder.TableName{Keyspace: a.cfg.Keyspace, Name: ShardTable}, createdTable)
 }

@@ -120,7 +120,7 @@ func (w *Writer) report(v fence.Verdict, err error) (fence.Verdict, error) {
 
 func (w *Writer) reportTimed(v fence.Verdict, err error, latency time.Duration) (fence.Verdict, error) {
 	if err != nil {
-		err = fmt.Errorf("writing to %s: %w", w.location, err)
+		err = fmt.Errorf("writing to %s: %w", w.location, markRecoverable(err))
 	}
 	w.f.reportVerdict(w.stamp, v, err, latency)
 	return v, err

@@ -83,7 +83,7 @@ func (w *Writer) submit(ctx context.Context, req request, invalid error) (verdic
 	}
 	start := time.Now()
 	if verdict, err = w.write(ctx, req); err != nil {
-		err = fmt.Errorf("writing through %s: %w", w.location(), err)
+		err = fmt.Errorf("writing through %s: %w", w.location(), markRecoverable(err))
 	}
 	w.reportVerdict(verdict, err, time.Since(start))
 	return verdict, err

@@ -6,7 +6,7 @@ var clientMutants = []mutant{
 	{"Open creates an unreplicated keyspace unasked", "cassandra/schema.go", []string{"len(a.cfg.Replication) == 0 && a.cfg.AllowSingleReplica {", "len(a.cfg.Replication) == 0 {\na.cfg.AllowSingleReplica = true"}, "TestRefusedOpenCreatesNothing", ""},
 	{"Open recreates a dropped shard table", "cassandra/schema.go", []string{"errors.Join(a.verify(ctx), a.checkTokensNotLost(ctx, s, ShardTable, shardsMetaID))", "a.verify(ctx)"}, "TestOpenDoesNotRestartTokens", ""},
 	{"tables that another process created are used before the nodes agree", "cassandra/schema_change.go", []string{" || !a.hasMeta(ctx, id)", ""}, "TestNewTablesAreNotUsedBefore", ""},
-	{"agreement on the old schema counts for new tables", "cassandra/schema_agreement.go", []string{"return nodes.AwaitOpen(ctx, name, id)", "_ = nodes\n	return nil"}, "TestOpenWaitsForTables", ""},
+	{"agreement on the old schema counts for new tables", "cassandra/schema_agreement.go", []string{"!found || binder.MayBeNew(id) &&", "!found &&"}, "TestOpenWaitsForTables", ""},
 	{"an application uses a table that can still be replaced", "cassandra/schema_agreement.go", []string{"if !binder.MayBeReplaced(id) {", "if true {"}, "TestNewTablesAreNotUsedBefore", ""},
 	{"a shard set uses a table that can still be replaced", "cassandra/shards.go", []string{"a.hasMeta(ctx, shardsMetaID)", "true"}, "TestNewTablesAreNotUsedBefore", ""},
 	{"a table is created while a node is down", "cassandra/schema_change.go", []string{"err := a.awaitAllNodes(ctx)", "var err error"}, "TestNoTableIsCreated", ""},

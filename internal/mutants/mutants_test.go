@@ -37,6 +37,7 @@ var groups = []struct {
 	{"Transactions under a tenure, and the worker", "kafka", kafkaFenceMutants},
 	{"Kafka into Cassandra, exactly once", "sink", sinkMutants},
 	{"Open and its clients", "", clientMutants},
+	{"Cassandra clusters that others maintain", "cassandra", hostedMutants},
 	{"Observers, revocation and the command", "", operationsMutants},
 	{"Shard sets", "ownership/shard", shardMutants},
 	{"HTTP requests for shards", "", shardHTTPMutants},

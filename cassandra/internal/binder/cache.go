@@ -15,10 +15,8 @@ import (
 // Config says which statements a Cache accepts.
 type Config struct {
 	Reader sysschema.Reader
-	// Routed is set if the session's host policy can send a request to a chosen node.
-	Routed bool
-	// Hosts returns the ids of the connected nodes. AwaitOpen needs it if Routed is set.
-	Hosts func() []string
+	// Policy can send a request to a chosen node. It is nil for a session with another host policy.
+	Policy *cqlclient.Policy
 	// Replayed is set for a journal. Its statements must be idempotent, and they are committed before any index sees them.
 	Replayed bool
 	// Resolve returns the table that a statement writes, or refuses the statement.
@@ -65,7 +63,7 @@ func (c *Cache) current(ctx context.Context, route cqlclient.Route) (*schema, er
 	if err != nil {
 		return nil, fmt.Errorf("reading the schema version: %w", cqlclient.Explain(err))
 	}
-	if !c.cfg.Routed {
+	if c.cfg.Policy == nil {
 		host = ""
 	}
 	c.mu.Lock()
@@ -74,7 +72,7 @@ func (c *Cache) current(ctx context.Context, route cqlclient.Route) (*schema, er
 	if known != nil && known.version == version {
 		return known, nil
 	}
-	if known != nil && !c.cfg.Routed {
+	if known != nil && c.cfg.Policy == nil {
 		// Any node may prepare the statements. A node that is down never agrees, so the wait may fail.
 		_ = c.AwaitAgreement(ctx)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
 )
 
 // A node learns of a new table before it has opened the table's storage. In between, it acknowledges the plain writes of other
@@ -40,7 +41,7 @@ func (c *Cache) AwaitOpen(ctx context.Context, name TableName, id cqlclient.UUID
 		if time.Now().After(deadline.(time.Time)) {
 			return nil
 		}
-		open := c.isOpen(ctx, name, id)
+		open := IsOpen(ctx, c.cfg.Reader, c.cfg.Policy, name, id)
 		if open && ctx.Err() == nil {
 			c.openBy.Store(id, time.Time{})
 			return nil
@@ -51,18 +52,20 @@ func (c *Cache) AwaitOpen(ctx context.Context, name TableName, id cqlclient.UUID
 	}
 }
 
-// isOpen reports whether the connected nodes have opened a table. It tolerates one unresponsive node: with three replicas, a
+// IsOpen reports whether the connected nodes have opened a table. It tolerates one unresponsive node: with three replicas, a
 // quorum write still reaches a node that stores it.
-func (c *Cache) isOpen(ctx context.Context, name TableName, id cqlclient.UUID) bool {
-	if !c.cfg.Routed {
-		_ = c.AwaitAgreement(ctx) // A node that is down never agrees.
+func IsOpen(ctx context.Context, reader sysschema.Reader, policy *cqlclient.Policy, name TableName, id cqlclient.UUID) bool {
+	ctx, cancel := context.WithTimeout(ctx, reader.Timeout)
+	defer cancel()
+	if policy == nil {
+		_ = reader.AwaitSchema(ctx) // A node that is down never agrees.
 		return true
 	}
-	hosts := c.cfg.Hosts()
+	hosts := policy.Connected()
 	errs := make([]error, len(hosts))
 	var probes sync.WaitGroup
 	for i, host := range hosts {
-		probes.Go(func() { errs[i] = c.probe(ctx, cqlclient.Route{Host: host, Local: true}, name, id) })
+		probes.Go(func() { errs[i] = probe(ctx, reader, cqlclient.Route{Host: host, Local: true}, name, id) })
 	}
 	probes.Wait()
 	silent := 0
@@ -79,16 +82,14 @@ func (c *Cache) isOpen(ctx context.Context, name TableName, id cqlclient.UUID) b
 }
 
 // probe returns nil if a node has opened a table. The node needs the storage to prepare a SELECT, and checks no permission.
-func (c *Cache) probe(ctx context.Context, node cqlclient.Route, name TableName, id cqlclient.UUID) error {
-	return c.request(ctx, func(ctx context.Context) error {
-		known, err := c.cfg.Reader.TableID(ctx, node, name.Keyspace, name.Name)
-		if err != nil {
-			return err
-		}
-		if known != id {
-			return cqlclient.ErrUnknownName
-		}
-		_, err = c.cfg.Reader.Prepare(ctx, node, fmt.Sprintf("SELECT * FROM %s /* table %v */", name.Quoted(), id))
+func probe(ctx context.Context, reader sysschema.Reader, node cqlclient.Route, name TableName, id cqlclient.UUID) error {
+	known, err := reader.TableID(ctx, node, name.Keyspace, name.Name)
+	if err != nil {
 		return err
-	})
+	}
+	if known != id {
+		return cqlclient.ErrUnknownName
+	}
+	_, err = reader.Prepare(ctx, node, fmt.Sprintf("SELECT * FROM %s /* table %v */", name.Quoted(), id))
+	return err
 }

@@ -79,6 +79,9 @@ func Read[R any](ctx context.Context, c *Client, r Route, level gocql.Consistenc
 			RetryPolicy(nil). // a retry policy could downgrade the consistency
 			PageSize(0).      // pages of a SERIAL read are not one snapshot
 			NoSkipMetadata()
+		if s.Timestamp != 0 {
+			q.WithTimestamp(s.Timestamp)
+		}
 		a, err := scanRows(q.Iter(), to, false)
 		if r.Host != "" && requestOf(ctx).policy != nil {
 			a.Host = r.Host // gocql invents host ids under DisableInitialHostLookup

@@ -31,11 +31,18 @@ func (c *Client) ChangeSchema(ctx context.Context, cql string) error {
 	case err != nil:
 		err = explainSchemaChange(err)
 	case !agreed:
-		err = fmt.Errorf("the statement was applied, but %w; try again when all nodes are up", ErrNoAgreement)
+		err = fmt.Errorf("the statement was applied, but %w", ErrNoAgreement)
 	default:
 		return nil
 	}
 	return fmt.Errorf("%s: %w", Subject(cql), err)
+}
+
+// RefusesTableOptions reports whether a guardrail refused the options of a CREATE TABLE. If table_properties_ignored names one,
+// the server fails while it removes that option.
+func RefusesTableOptions(err error) bool {
+	request, ok := errors.AsType[gocql.RequestError](err)
+	return ok && (strings.Contains(request.Message(), "table_properties") || strings.Contains(request.Message(), "ConcurrentModificationException"))
 }
 
 // Subject returns the start of a DDL statement, for an error.

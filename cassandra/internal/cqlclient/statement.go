@@ -17,6 +17,9 @@ type Statement struct {
 	ReturnsRows bool
 	// PageSize overrides the page size of Scan.
 	PageSize int
+	// Timestamp is the write timestamp of a statement for Read, or 0 for the session's. It goes in the request, as with every
+	// driver, because the guardrail user_timestamps_enabled can forbid USING TIMESTAMP.
+	Timestamp int64
 }
 
 // Template is CQL with named parameters.

@@ -18,7 +18,7 @@ type hintStatements struct{ put, list cqlclient.Template }
 func newHintStatements(keyspace string) hintStatements {
 	table := cqlclient.Quote(keyspace) + "." + HintTable
 	return hintStatements{
-		put:  cqlclient.Build(qb.Update(table).TTLNamed(cqlclient.TTLParam).TimestampNamed("version").Set("value").Where(qb.Eq("scope"), qb.Eq("name"))),
+		put:  cqlclient.Build(qb.Update(table).TTLNamed(cqlclient.TTLParam).Set("value").Where(qb.Eq("scope"), qb.Eq("name"))),
 		list: cqlclient.Build(qb.Select(table).Columns("name", "value").Where(qb.Eq("scope"))),
 	}
 }
@@ -32,11 +32,12 @@ func (r *hintRow) destinations() map[string]any {
 // PutHint implements [hint.Store].
 func (s *Store) PutHint(ctx context.Context, h hint.Hint) error {
 	ttl, err := wholeSeconds(h.TTL)
-	if err == nil {
-		_, err = s.sendHint(ctx, h.Scope, s.hints.put.Bind(cqlclient.Values{
-			"scope": h.Scope, "name": h.Key, "value": h.Value, "version": h.Version, cqlclient.TTLParam: ttl,
-		}))
+	if err != nil {
+		return err
 	}
+	put := s.hints.put.Bind(cqlclient.Values{"scope": h.Scope, "name": h.Key, "value": h.Value, cqlclient.TTLParam: ttl})
+	put.Timestamp = h.Version
+	_, err = s.sendHint(ctx, h.Scope, put)
 	return err
 }
 

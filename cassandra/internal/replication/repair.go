@@ -14,7 +14,7 @@ import (
 const (
 	// pageTimeout exceeds the server's default range_request_timeout.
 	pageTimeout = 12 * time.Second
-	// maxAgreementWait bounds the wait for the nodes to apply a change. Nodes of different major versions never agree.
+	// maxAgreementWait bounds the wait for the nodes to apply a change. A node that is down never does.
 	maxAgreementWait = 10 * time.Second
 )
 
@@ -77,7 +77,7 @@ func (g *Guard) checkReadRepair(ctx context.Context, name string) error {
 // has applied the change, which DESCRIBE shows.
 func (g *Guard) awaitChange(ctx context.Context, r *repair) error {
 	for backoff := cqlclient.NewBackoff(); time.Now().Before(r.waitUntil); {
-		if g.isApplied(ctx, r.target) && g.cfg.Reader.CheckAgreement(ctx) == nil {
+		if g.isApplied(ctx, r.target) && g.nodesAgree(ctx) {
 			break
 		}
 		if backoff.Wait(ctx) != nil {
@@ -86,6 +86,12 @@ func (g *Guard) awaitChange(ctx context.Context, r *repair) error {
 	}
 	r.waitUntil = time.Time{}
 	return nil
+}
+
+// nodesAgree is also true of nodes with different major versions, which never agree.
+func (g *Guard) nodesAgree(ctx context.Context) bool {
+	err := g.cfg.Reader.CheckAgreement(ctx)
+	return err == nil || errors.Is(err, sysschema.ErrMixedVersions)
 }
 
 func (g *Guard) isApplied(ctx context.Context, target Replicas) bool {

@@ -24,9 +24,13 @@ func Read[R any](ctx context.Context, a Reader, r cqlclient.Route, level cqlclie
 		return err
 	})
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil { // This is not the caller's deadline.
-		return res, fmt.Errorf("%w within %v; check that Cassandra is up and not overloaded", cqlclient.ErrNoAnswer, a.Timeout)
+		return res, a.noAnswer()
 	}
 	return res, cqlclient.Explain(err)
+}
+
+func (a Reader) noAnswer() error {
+	return fmt.Errorf("%w within %v; check that Cassandra is up and not overloaded", cqlclient.ErrNoAnswer, a.Timeout)
 }
 
 // column reads rows that consist of one column.

@@ -49,6 +49,21 @@ func (a Reader) ReadKeyspace(ctx context.Context, name string) (Keyspace, error)
 	return Keyspace{Found: true, Durable: cqlclient.OrZero(res.Rows[0].durable), Replication: res.Rows[0].replication}, nil
 }
 
+// ReadKeyspaceNames lists all keyspaces.
+func (a Reader) ReadKeyspaceNames(ctx context.Context) ([]string, error) {
+	res, err := Read(ctx, a, a.Node, cqlclient.One, column[string]("keyspace_name"), cqlclient.Statement{CQL: "SELECT keyspace_name FROM system_schema.keyspaces"})
+	return res.Rows, err
+}
+
+// ReadTableNames lists the tables of a keyspace.
+func (a Reader) ReadTableNames(ctx context.Context, keyspace string) ([]string, error) {
+	res, err := Read(ctx, a, a.Node, cqlclient.One, column[string]("table_name"), cqlclient.Statement{
+		CQL:  "SELECT table_name FROM system_schema.tables WHERE keyspace_name = ?",
+		Args: []any{keyspace},
+	})
+	return res.Rows, err
+}
+
 // DescribeKeyspace returns the CREATE statement of a keyspace. Unlike system_schema, it shows only changes that the node has applied.
 func (a Reader) DescribeKeyspace(ctx context.Context, name string) (string, error) {
 	res, err := Read(ctx, a, a.Node, cqlclient.One, column[string]("create_statement"), cqlclient.Statement{CQL: "DESCRIBE ONLY KEYSPACE " + cqlclient.Quote(name)})
