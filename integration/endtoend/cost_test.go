@@ -64,6 +64,18 @@ func TestCostOnTheWire(t *testing.T) {
 		t.Errorf("acquire of a resource that is not known: %v, %d reads; want one LWT and one read", lwt, reads)
 	}
 	const turns = 20
+	// The replication is read for each new resource, and otherwise at most once a second.
+	checkReplicationReads := func(newResources int64) (done func()) {
+		before, began := p.wire.replicationReads.Load(), time.Now()
+		return func() {
+			t.Helper()
+			n := p.wire.replicationReads.Load() - before
+			if most := newResources + 2 + int64(time.Since(began).Seconds()); n < newResources || n > most {
+				t.Errorf("%d reads of the replication; want %d to %d", n, newResources, most)
+			}
+		}
+	}
+	checked := checkReplicationReads(0)
 	if n := hintReads(func() {
 		for range turns {
 			release(acquire(t, p, "first"))
@@ -71,6 +83,7 @@ func TestCostOnTheWire(t *testing.T) {
 	}); n > 2*turns {
 		t.Errorf("%d reads of hints in %d turns; want at most one for each Acquire and Release", n, turns)
 	}
+	checked()
 
 	one := renewals(t, p)
 	const many = 1000
@@ -82,6 +95,7 @@ func TestCostOnTheWire(t *testing.T) {
 	before := heap()
 	goroutines := runtime.NumGoroutine()
 	start := time.Now()
+	checked = checkReplicationReads(many)
 	var held []*ownership.Tenure
 	var err error
 	if n := hintReads(func() { held, err = p.TryAcquireMany(ctx, names) }); n > 1 {
@@ -91,6 +105,7 @@ func TestCostOnTheWire(t *testing.T) {
 		t.Fatal(err)
 	}
 	took := time.Since(start)
+	checked()
 	lwt, reads = p.wire.take()
 	if !only(lwt, map[string]int{"claim": many}) || reads != many {
 		t.Errorf("%d resources, a bucket each: %v, %d reads; want one LWT and one read each", many, lwt, reads)

@@ -138,6 +138,8 @@ func (p *process) crash() { p.session.Close() }
 // wire counts statements and remembers who coordinated the last renewal.
 type wire struct {
 	hintReads atomic.Int64 // They run in the background, so they are counted apart from other reads.
+	// replicationReads are answered by the coordinator alone.
+	replicationReads atomic.Int64
 
 	mu      sync.Mutex
 	lwt     map[string]int // by the kind of statement
@@ -148,6 +150,10 @@ type wire struct {
 func (w *wire) ObserveQuery(_ context.Context, q gocql.ObservedQuery) {
 	if strings.HasPrefix(q.Statement, "SELECT") && strings.Contains(q.Statement, cassandra.HintTable) {
 		w.hintReads.Add(1)
+		return
+	}
+	if strings.HasPrefix(q.Statement, "SELECT durable_writes,replication FROM") {
+		w.replicationReads.Add(1)
 		return
 	}
 	w.note(q.Statement, q.Host, q.Err)
