@@ -4,8 +4,8 @@ package upgrade_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -21,18 +21,82 @@ import (
 	"github.com/tenure-go/tenure/ownership/schedule"
 )
 
+// TestVersionsShareJobRecords lets each version continue from the records that the other has written.
+func TestVersionsShareJobRecords(t *testing.T) {
+	onBothBackends(t, func(t *testing.T, _ string, b backend) {
+		inBothOrders(t, b.released, b.current, func(t *testing.T, first, second command) {
+			d := &deployment{T: t}
+			d.checkRetriedTick(b, first, second)
+			d.checkMissedTicks(b, first, second)
+		})
+	})
+}
+
+// runOnce runs a script as a job, and returns its output and exit status.
+func (d *deployment) runOnce(version command, job, schedule, script string) (string, int) {
+	cmd := d.tenure(version.with("run", "--queue", "--once-per", schedule, job, "--", "sh", "-c", script))
+	out, _ := cmd.Output() // The status is -1 if the command did not start.
+	return string(out), cmd.ProcessState.ExitCode()
+}
+
+func (d *deployment) checkRetriedTick(b backend, first, second command) {
+	job := uniqueName()
+	yearly := fmt.Sprintf("0 0 1 %d *", time.Now().AddDate(0, 6, 0).Month()) // No tick comes during the test.
+	tick, status := d.runOnce(first, job, yearly, `echo "$TENURE_TICK"; exit 7`)
+	if status != 7 {
+		d.Fatalf("the failing run exited with %d", status)
+	}
+	failed := row{"state": "failed", "tick": strings.TrimSpace(tick), "attempts": 1, "error": "exit status 7"}
+	d.awaitShown(b.commands, having(failed), "status", "jobs", job)
+
+	if again, status := d.runOnce(second, job, yearly, `echo "$TENURE_TICK"`); again != tick || status != 0 {
+		d.Fatalf("the other version ran tick %q with status %d, want the failed tick %q", again, status, tick)
+	}
+	d.awaitShown(b.commands, having(row{"state": "completed", "tick": failed["tick"], "attempts": 2}), "status", "jobs", job)
+
+	if out, status := d.runOnce(first, job, yearly, "echo repeated"); out != "" || status != 0 {
+		d.Errorf("a completed tick printed %q with status %d", out, status)
+	}
+}
+
+// checkMissedTicks checks that each version adds to the other's total.
+func (d *deployment) checkMissedTicks(b backend, first, second command) {
+	job := uniqueName()
+	run := func(version command) (tick time.Time, missed int64) {
+		out, status := d.runOnce(version, job, "1s", `printf %s "$TENURE_TICK"`)
+		tick, err := time.Parse(time.RFC3339, out)
+		if err != nil || status != 0 {
+			d.Fatalf("the run printed %q with status %d", out, status)
+		}
+		shown := d.awaitShown(b.commands, having(row{"state": "completed", "tick": out}), "status", "jobs", job)
+		missed, err = shown["missed"].(json.Number).Int64()
+		d.must(err)
+		return tick, missed
+	}
+	previous, total := run(first)
+	for _, version := range []command{second, first} {
+		time.Sleep(time.Until(previous.Add(2 * time.Second))) // The tick after the previous one is then missed.
+		tick, missed := run(version)
+		total += int64(tick.Sub(previous)/time.Second) - 1
+		if missed != total {
+			d.Fatalf("the record counts %d missed ticks, want %d", missed, total)
+		}
+		previous = tick
+	}
+}
+
 // TestJobRecords shares a group's only slot between a released process and current ones that run a scheduled job. The
 // released process reads the job's records and their tombstones, both at its start and while it runs.
 func TestJobRecords(t *testing.T) {
 	cluster.FullOnly(t)
-	forEachRelease(t, testJobRecords)
+	forEachRelease(t, firstRelease, testJobRecords)
 }
 
 func testJobRecords(t *testing.T, commit string) {
 	released, _ := build(t, commit, "elector")
-	brokers := cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t).Addresses()
+	brokers := kafkaBrokers(t)
 	t.Parallel()
-	d := &deployment{T: t, name: fmt.Sprint("jobs-", commit[:7], "-", time.Now().Unix())}
+	d := &deployment{T: t, name: fmt.Sprint("jobs-", commit, "-", time.Now().Unix())}
 	seeds := kgo.SeedBrokers(brokers...)
 	cfg := kafka.Config{Group: d.name, Slots: 1, Owner: "scheduler", Timing: ownership.Timing{TTL: 6 * time.Second}} // as in the elector
 	d.await(func() error { return kafka.CreateClaimsTopic(t.Context(), cfg, seeds) })
@@ -41,9 +105,7 @@ func testJobRecords(t *testing.T, commit string) {
 
 	stop := job.start(cfg, seeds)
 	job.awaitRuns(3) // A job's third write is the first with a tombstone.
-	cmd := exec.Command(released, d.name, "1", strings.Join(brokers, ","))
-	cmd.Stderr = d.Output()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd := d.program(released, d.name, "1", strings.Join(brokers, ","))
 	elector := d.follow(cmd)
 	d.awaitEvent(elector, "started")
 	job.awaitRuns(3)

@@ -4,7 +4,6 @@ package upgrade_test
 
 import (
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
@@ -21,23 +20,20 @@ import (
 // released process stops cleanly, one is frozen during the move, and one tries to start afterwards.
 func TestMoveToQueue(t *testing.T) {
 	cluster.FullOnly(t)
-	forEachRelease(t, testMoveToQueue)
+	forEachRelease(t, firstRelease, testMoveToQueue)
 }
 
 func testMoveToQueue(t *testing.T, commit string) {
 	const ttl = 6 * time.Second // as in the elector
 	released, current := build(t, commit, "elector")
-	brokers := cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t).Addresses()
+	brokers := kafkaBrokers(t)
 	t.Parallel()
-	d := &deployment{T: t, name: fmt.Sprint("move-", commit[:7], "-", time.Now().Unix())}
+	d := &deployment{T: t, name: fmt.Sprint("move-", commit, "-", time.Now().Unix())}
 	cfg := kafka.Config{Group: d.name, Slots: 1}
 	d.must(kafka.CreateClaimsTopic(t.Context(), cfg, kgo.SeedBrokers(brokers...)))
 	d.must(kafka.CreateSlotsTopic(t.Context(), cfg, kgo.SeedBrokers(brokers...)))
 	start := func(binary, slots string) *process {
-		cmd := exec.Command(binary, d.name, slots, strings.Join(brokers, ","))
-		cmd.Stderr = d.Output()
-		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-		return d.follow(cmd)
+		return d.follow(d.program(binary, d.name, slots, strings.Join(brokers, ",")))
 	}
 
 	leader := start(released, "1")

@@ -34,13 +34,22 @@ func (d *deployment) checkReplay(binaries ...string) {
 	}
 }
 
-// checkBlock lets the current version store a block on partition 0. The log then grows past the stored offset, so only the
-// block can stop the released version.
-func (d *deployment) checkBlock(released, current string) {
+// checkBlockStopsRelease is for a release that cannot read a stored block.
+func (d *deployment) checkBlockStopsRelease(released, current string) {
+	blockedAt := d.storeBlock(current)
+	old := d.launch(released)
+	d.awaitLogged(old, "blocked=truncated", "must have format 1")
+	old.signal(syscall.SIGTERM)
+	d.checkOffsets(blockedAt)
+}
+
+// storeBlock lets a binary store a block on partition 0, and returns the stored offset. The log then grows past that
+// offset, so only the block can stop the next process.
+func (d *deployment) storeBlock(binary string) int64 {
 	beyond := d.logEnd() + 20
 	d.moveOffsets(beyond)
-	next := d.launch(current)
-	d.awaitLogged(next, "set Config.Accept", "set Config.Accept")
+	p := d.launch(binary)
+	d.awaitLogged(p, "set Config.Accept", "set Config.Accept")
 	d.await(func() error {
 		if d.logEnd() > beyond+20 {
 			return nil
@@ -48,13 +57,14 @@ func (d *deployment) checkBlock(released, current string) {
 		d.send()
 		return fmt.Errorf("the log has not grown past offset %d", beyond)
 	})
-	next.signal(syscall.SIGTERM)
-	old := d.launch(released)
-	d.awaitLogged(old, "blocked=truncated", "must have format 1")
-	old.signal(syscall.SIGTERM)
+	p.signal(syscall.SIGTERM)
+	return beyond
+}
+
+func (d *deployment) checkOffsets(want int64) {
 	for sink, offset := range d.offsets() {
-		if offset != beyond {
-			d.Errorf("the %s sink has moved from offset %d to %d", sink, beyond, offset)
+		if offset != want {
+			d.Errorf("the %s sink has moved from offset %d to %d", sink, want, offset)
 		}
 	}
 }

@@ -10,9 +10,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -28,27 +26,12 @@ import (
 	"github.com/tenure-go/tenure/integration/cluster"
 )
 
-func TestMain(m *testing.M) { os.Exit(cluster.Run(m)) }
-
 // TestUpgrade upgrades a running service and rolls it back. Both versions share tables, topics and groups.
-func TestUpgrade(t *testing.T) { forEachRelease(t, testUpgrade) }
-
-func forEachRelease(t *testing.T, test func(t *testing.T, commit string)) {
-	releases, err := os.ReadFile("../../.ci/released")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for commit := range strings.FieldsSeq(string(releases)) {
-		t.Run(commit[:7], func(t *testing.T) { test(t, commit) })
-	}
-}
-
-// firstRelease has no shard sets, journals or SQL fences.
-const firstRelease = "ccf0474"
+func TestUpgrade(t *testing.T) { forEachRelease(t, firstRelease, testUpgrade) }
 
 func testUpgrade(t *testing.T, commit string) {
 	released, current := build(t, commit, "service")
-	d := newDeployment(t, commit[:7])
+	d := newDeployment(t, commit)
 	d.setup(released)
 	t.Parallel()
 
@@ -59,13 +42,24 @@ func testUpgrade(t *testing.T, commit string) {
 	d.setup(current)
 	d.stop(old, syscall.SIGKILL)
 	d.awaitOwns(next, "elected")
+	if d.repairs != nil {
+		d.checkSkip(d.repairs.released)
+	}
 	old = d.start(released) // on the current schema
 	d.stop(next, syscall.SIGTERM)
 	d.awaitOwns(old, "elected")
+	if d.repairs != nil {
+		d.checkSkip(d.repairs.current)
+	}
 	d.awaitTotals()
 	old.signal(syscall.SIGTERM)
 	d.must(d.compareTotals())
-	d.checkBlock(released, current)
+	if d.repairs != nil {
+		d.checkAccept(current, d.repairs.current, released)
+		d.checkAccept(released, d.repairs.released, current)
+	} else {
+		d.checkBlockStopsRelease(released, current)
+	}
 	if d.sql != nil {
 		d.checkReplay(released, current, released)
 	}
@@ -79,21 +73,6 @@ func testUpgrade(t *testing.T, commit string) {
 		last[e.name] = e.number
 	}
 	t.Logf("FIGURE %s: %d records, %d tokens and counter values checked", t.Name(), d.sent, len(d.events))
-}
-
-// build compiles the program in a directory against a release and against the current library.
-func build(t *testing.T, commit, program string) (released, current string) {
-	dir := t.TempDir()
-	released, current = filepath.Join(dir, "released"), filepath.Join(dir, "current")
-	script := `set -euo pipefail
-		go build -tags "${2:0:7}" -o "$1/current" "./$3"
-		git -C ../.. archive "$2" | tar -x -C "$1"
-		cp -r "$3" "$1/integration"
-		go build -C "$1/integration" -tags "${2:0:7}" -o "$1/released" "./$3"`
-	if out, err := exec.CommandContext(t.Context(), "bash", "-c", script, "build", dir, commit, program).CombinedOutput(); err != nil {
-		t.Fatalf("building both versions (this needs a clone with its history): %v\n%s", err, out)
-	}
-	return released, current
 }
 
 // event is one line of a service's output.
@@ -136,7 +115,8 @@ type deployment struct {
 	name     string
 	args     []string
 	db       *gocql.Session
-	sql      *sql.DB // nil for the first release
+	sql      *sql.DB   // nil before sqlRelease
+	repairs  *commands // nil before queueRelease
 	producer *kgo.Client
 	sent     int64
 	want     map[string]int64
@@ -145,12 +125,15 @@ type deployment struct {
 	events []event
 }
 
-func newDeployment(t *testing.T, release string) *deployment {
-	nodes, brokers := cluster.Cassandra{}.ForTest(t).Addresses(), cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t).Addresses()
-	d := &deployment{T: t, name: fmt.Sprint("upgrade_", release, "_", time.Now().Unix()), want: map[string]int64{}}
+func newDeployment(t *testing.T, commit string) *deployment {
+	nodes, brokers := cluster.Cassandra{}.ForTest(t).Addresses(), kafkaBrokers(t)
+	d := &deployment{T: t, name: fmt.Sprint("upgrade_", commit, "_", time.Now().Unix()), want: map[string]int64{}}
 	var postgres string
-	if release != firstRelease {
+	if includes(t, commit, sqlRelease) {
 		postgres = d.createDatabase()
+	}
+	if includes(t, commit, queueRelease) {
+		d.repairs = buildCommands(t, commit, "--kafka", strings.Join(brokers, ","))
 	}
 	d.args = []string{d.name, strings.Join(nodes, ","), strings.Join(brokers, ","), postgres}
 	var err error
@@ -163,6 +146,10 @@ func newDeployment(t *testing.T, release string) *deployment {
 	created, err := kadm.NewClient(d.producer).CreateTopics(t.Context(), 4, 3, nil, d.name+"-in", d.name+"-out")
 	d.must(cmp.Or(err, created.Error()))
 	return d
+}
+
+func kafkaBrokers(t *testing.T) []string {
+	return cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t).Addresses()
 }
 
 func (d *deployment) createDatabase() (url string) {
@@ -196,10 +183,16 @@ func (d *deployment) await(f func() error) {
 	d.must(err)
 }
 
-func (d *deployment) command(binary, verb string) *exec.Cmd {
-	cmd := exec.Command(binary, append([]string{verb}, d.args...)...)
-	cmd.Stderr, cmd.SysProcAttr = d.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+// program returns a command that ends with the test process, and whose errors go to the test's output.
+func (d *deployment) program(binary string, args ...string) *exec.Cmd {
+	cmd := exec.Command(binary, args...)
+	cmd.Stderr = d.Output()
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return cmd
+}
+
+func (d *deployment) command(binary, verb string) *exec.Cmd {
+	return d.program(binary, append([]string{verb}, d.args...)...)
 }
 
 // setup retries, because the released version fails if it asks a broker that has not learned of a new topic yet.

@@ -75,12 +75,23 @@ func main() {
 	jobs := verbs[os.Args[1]]
 	done := make(chan error)
 	for _, job := range jobs {
-		go func() { done <- job(s, ctx) }()
+		go func() { done <- s.outlastTimeouts(ctx, job) }()
 	}
 	for range jobs {
 		if err := <-done; err != nil && ctx.Err() == nil {
 			log.Fatal(err)
 		}
+	}
+}
+
+// outlastTimeouts starts a job again if the servers were too busy for its start.
+func (s service) outlastTimeouts(ctx context.Context, job job) error {
+	for {
+		err := job(s, ctx)
+		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+			return err
+		}
+		log.Print(err)
 	}
 }
 

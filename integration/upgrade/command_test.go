@@ -1,0 +1,145 @@
+//go:build linux
+
+package upgrade_test
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/tenure-go/tenure/integration/cluster"
+)
+
+// command is one version of the tenure command, with its global flags.
+type command []string
+
+func (c command) with(args ...string) command { return slices.Concat(c, args) }
+
+// commands is both versions of the command.
+type commands struct{ released, current command }
+
+func buildCommands(t *testing.T, commit string, flags ...string) *commands {
+	released, current := buildPackage(t, commit, ".", "cmd/tenure")
+	flags = append(flags, "--timeout=2m")
+	return &commands{released: command{released}.with(flags...), current: command{current}.with(flags...)}
+}
+
+func (d *deployment) tenure(c command) *exec.Cmd { return d.program(c[0], c[1:]...) }
+
+// row is one object of the command's JSON output.
+type row map[string]any
+
+// has reports whether r has all fields of want, with values that print alike.
+func (r row) has(want row) bool {
+	for name, value := range want {
+		if fmt.Sprint(r[name]) != fmt.Sprint(value) {
+			return false
+		}
+	}
+	return true
+}
+
+func (d *deployment) rows(c command) (rows []row, _ error) {
+	out, err := d.tenure(c.with("--json")).Output()
+	if err != nil {
+		return nil, fmt.Errorf("%v: %w", c, err)
+	}
+	decoder := json.NewDecoder(bytes.NewReader(out))
+	decoder.UseNumber()
+	for decoder.More() {
+		var r row
+		if err := decoder.Decode(&r); err != nil {
+			return nil, err
+		}
+		delete(r, "overdue_seconds") // It depends on the time of the call.
+		rows = append(rows, r)
+	}
+	return rows, nil
+}
+
+// awaitShown waits until both versions show a row that matches, with the same value in each field of the released version.
+func (d *deployment) awaitShown(both *commands, matches func(row) bool, args ...string) (shown row) {
+	d.Helper()
+	find := func(c command) (row, error) {
+		rows, err := d.rows(c.with(args...))
+		if err != nil {
+			return nil, err
+		}
+		i := slices.IndexFunc(rows, matches)
+		if i < 0 {
+			return nil, fmt.Errorf("%s %v lacks the expected row: %v", c[0], args, rows)
+		}
+		return rows[i], nil
+	}
+	d.await(func() error {
+		released, err := find(both.released)
+		if err != nil {
+			return err
+		}
+		if shown, err = find(both.current); err != nil {
+			return err
+		}
+		if !shown.has(released) {
+			return fmt.Errorf("%v shows %v in the release, and now %v", args, released, shown)
+		}
+		return nil
+	})
+	return shown
+}
+
+func having(want row) func(row) bool { return func(r row) bool { return r.has(want) } }
+
+// backend is a keyspace or a Kafka group that a release has set up.
+type backend struct {
+	*commands
+	kind  string // cassandra or kafka
+	hosts string
+	name  string
+}
+
+// schemaChanges keeps parallel tests from creating tables at once.
+var schemaChanges sync.Mutex
+
+func newCassandra(t *testing.T, commit string) backend {
+	schemaChanges.Lock()
+	defer schemaChanges.Unlock()
+	b := backend{kind: "cassandra", name: cluster.RunName("upgrade_" + commit)}
+	b.hosts = strings.Join(cluster.Cassandra{}.ForTest(t).Addresses(), ",")
+	b.commands = buildCommands(t, commit, "--cassandra", b.hosts, "--keyspace", b.name)
+	b.applySchema(t, "--replication", "datacenter1=3")
+	return b
+}
+
+func newKafka(t *testing.T, commit string) backend {
+	b := backend{kind: "kafka", name: uniqueName()}
+	b.hosts = strings.Join(kafkaBrokers(t), ",")
+	b.commands = buildCommands(t, commit, "--kafka", b.hosts, "--group", b.name)
+	b.applySchema(t)
+	return b
+}
+
+func (b backend) applySchema(t *testing.T, flags ...string) {
+	d := &deployment{T: t}
+	d.await(func() error { return d.tenure(b.released.with("schema", "apply").with(flags...)).Run() })
+}
+
+// onBothBackends runs a test for each release with queues and each backend, in parallel with other such tests.
+func onBothBackends(t *testing.T, test func(t *testing.T, commit string, b backend)) {
+	t.Parallel()
+	forEachRelease(t, queueRelease, func(t *testing.T, commit string) {
+		for kind, setUp := range map[string]func(*testing.T, string) backend{"cassandra": newCassandra, "kafka": newKafka} {
+			t.Run(kind, func(t *testing.T) {
+				t.Parallel()
+				test(t, commit, setUp(t, commit))
+			})
+		}
+	})
+}
+
+func uniqueName() string { return "upgrade-" + rand.Text()[:8] }

@@ -1,0 +1,54 @@
+//go:build linux
+
+package upgrade_test
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func (d *deployment) sinkGroups() []string {
+	return []string{d.name + "-keyed", d.name + "-journal", d.name + "-sql"}
+}
+
+// checkSkip blocks the running sinks with a bad record, which the command of the other version skips.
+func (d *deployment) checkSkip(operator command) {
+	d.must(d.producer.ProduceSync(d.Context(), kgo.KeyStringRecord("key-0", "not a number")).FirstErr())
+	for _, group := range d.sinkGroups() {
+		blocked := d.awaitShown(d.repairs, func(r row) bool { return r["record"] != nil }, "status", "sink", group)
+		d.repair(operator, "skip", group, fmt.Sprint(blocked["partition"]), fmt.Sprint(blocked["record"]))
+	}
+	d.awaitTotals()
+}
+
+// checkAccept lets one version store a block. The other must keep it, and then apply a request of the first version's command.
+func (d *deployment) checkAccept(first string, operator command, second string) {
+	blockedAt := d.storeBlock(first)
+	partition := d.name + "-out/0"
+	p := d.launch(second)
+	d.awaitLogged(p, "set Config.Accept", "set Config.Accept")
+	d.checkOffsets(blockedAt)
+	for _, group := range d.sinkGroups() {
+		block := row{"partition": partition, "state": "blocked", "change": "truncated", "offset": blockedAt}
+		d.awaitShown(d.repairs, having(block), "status", "sink", group)
+		d.repair(operator, "accept", group, partition)
+	}
+	for _, group := range d.sinkGroups() {
+		d.awaitShown(d.repairs, having(row{"partition": partition, "state": "ok"}), "status", "sink", group)
+	}
+	p.signal(syscall.SIGTERM)
+}
+
+// repair sends a request, and checks that both versions find its result in the history.
+func (d *deployment) repair(operator command, action, group, partition string, args ...string) {
+	name := uniqueName()
+	d.must(d.tenure(operator.with("--owner", name, "sink", action, "--yes", group, partition).with(args...)).Run())
+	isResult := func(r row) bool {
+		detail := fmt.Sprint(r["detail"])
+		return r["event"] == action && strings.HasPrefix(detail, "applied") && strings.HasSuffix(detail, name)
+	}
+	d.awaitShown(d.repairs, isResult, "history", "--group", group, partition)
+}
