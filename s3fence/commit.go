@@ -11,8 +11,8 @@ import (
 
 // A commit replaces the Writer's last head, its base. After a failure, the stored head shows what happened:
 //
-//  1. If it is the commit, or a takeover has replaced the commit, the commit was applied. That can be so after a 412 too,
-//     which answers a repeated request.
+//  1. If it is the commit, or a takeover has replaced the commit, the commit was applied. That can be so after a 412 or
+//     429 too, which answers a request that a proxy has repeated.
 //  2. If it is still the base, a request of the commit can yet arrive. So the Writer sends the commit again. Once the call
 //     has returned, it cancels the commit instead, with a copy of the base that has a new id.
 //  3. If it is that copy, or a takeover has replaced the base or the copy, the commit can never be applied.
@@ -101,14 +101,16 @@ func (c *commit) drive(ctx context.Context, next head) error {
 			return nil
 		}
 		c.noteFailure(res)
-		if !isRefused(res.err) {
+		if !isRefused(res.err) && !isThrottled(res.err) {
 			if err := r.wait(res.err); err != nil {
 				return c.readLast(ctx, err)
 			}
 			continue
 		}
+		r.note(res.err)
 		current, err := r.readHead(w.f.store, w.folder)
 		if err != nil {
+			c.noteCause(res.err) // Rule 1 may apply.
 			return err
 		}
 		if c.judge(current); c.settled {
@@ -136,14 +138,18 @@ func (c *commit) readLast(ctx context.Context, failure error) error {
 	return nil
 }
 
-// noteFailure also counts a refusal as an unknown outcome until the head has been read, because a proxy may have repeated the request.
 func (c *commit) noteFailure(res putResult) {
-	if c.cause == nil && (res.unknown || isRefused(res.err)) {
-		c.cause = res.err
-	}
 	if res.unknown && !c.inDoubt {
+		c.noteCause(res.err)
 		c.inDoubt = true
 		c.w.reportUnknown(fence.OpWrite, res.err, ownership.Unknown)
+	}
+}
+
+// noteCause makes the verdict Unknown until the commit is settled.
+func (c *commit) noteCause(err error) {
+	if c.cause == nil {
+		c.cause = err
 	}
 }
 

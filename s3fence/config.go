@@ -43,6 +43,10 @@ type Config struct {
 	// Timeout bounds each request. A transfer of an object's data fails instead when it makes no progress for three
 	// times as long. Default 10 s.
 	Timeout time.Duration
+	// AllowMinIO accepts a server that calls itself MinIO. Its releases through 2025-10-15 skip the condition of a put
+	// while they lack a read quorum, which can lose accepted writes, and it does not tell its version. Set this for a
+	// build from 2025-10-24 or later, or for development.
+	AllowMinIO bool
 	// Hooks receive verdicts, unknown outcomes and retried errors.
 	Hooks ownership.Hooks
 }

@@ -3,8 +3,6 @@ package s3fence
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io/fs"
 	"net"
 	"net/http"
 
@@ -38,10 +36,15 @@ func isRefused(err error) bool {
 	return statusOf(err) == http.StatusPreconditionFailed || isMissing(err)
 }
 
+// isThrottled reports a 429. Cloudflare R2 gives that answer to the second write of a key within a second.
+func isThrottled(err error) bool { return statusOf(err) == http.StatusTooManyRequests }
+
 // isTransient reports whether the same request can succeed later. A 409 means that S3 is handling another write of the key.
 func isTransient(err error) bool {
 	switch codeOf(err) {
 	case "RequestTimeout", "RequestTimeTooSkewed", "InternalError", "SlowDown": // The SDK corrects its clock from the response.
+		return true
+	case "ThrottlingException", "KMS.ThrottlingException": // The quota of KMS, with status 400.
 		return true
 	}
 	switch status := statusOf(err); status {
@@ -53,7 +56,9 @@ func isTransient(err error) bool {
 		return true
 	case 0:
 		_, unanswered := errors.AsType[*smithyhttp.RequestSendError](err)
-		return unanswered || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errIncompleteBody)
+		// The SDK shares one CreateSession of a directory bucket between calls, so another call can cancel it.
+		ended := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+		return unanswered || ended || errors.Is(err, errIncompleteBody)
 	default:
 		return status >= http.StatusInternalServerError
 	}
@@ -68,18 +73,11 @@ func mayHaveApplied(err error) bool {
 	return status < http.StatusBadRequest || status == http.StatusRequestTimeout || status >= http.StatusInternalServerError
 }
 
-// withPermission names the permissions that a denied request needs. The result then matches fs.ErrPermission.
-func withPermission(err error, actions string) error {
-	if codeOf(err) != "AccessDenied" {
-		return err
-	}
-	return fmt.Errorf("%w: %w; allow %s", fs.ErrPermission, err, actions)
-}
-
 // sendRecorder notes whether a call got as far as its HTTP request. It can fail earlier, for example without credentials.
 type sendRecorder struct {
-	next s3.HTTPClient
-	sent bool
+	next   s3.HTTPClient
+	sent   bool
+	server string // The Server header of the response.
 }
 
 func (r *sendRecorder) install(o *s3.Options) {
@@ -89,5 +87,9 @@ func (r *sendRecorder) install(o *s3.Options) {
 
 func (r *sendRecorder) Do(request *http.Request) (*http.Response, error) {
 	r.sent = true
-	return r.next.Do(request)
+	response, err := r.next.Do(request)
+	if err == nil {
+		r.server = response.Header.Get("Server")
+	}
+	return response, err
 }

@@ -16,7 +16,8 @@ type Fence struct {
 }
 
 // New checks that the store obeys If-None-Match and If-Match, and returns [ownership.ErrInvalid] if it does not. For that
-// it writes and deletes one small object under cfg.Prefix. A process that only reads needs no Fence; see [Read].
+// it writes and deletes a small object under cfg.Prefix, which takes about 5 s if the store allows one write per key and
+// second. A process that only reads needs no Fence; see [Read].
 func New(ctx context.Context, client *s3.Client, cfg Config) (*Fence, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(ctx, client); err != nil {

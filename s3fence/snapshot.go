@@ -94,12 +94,12 @@ func (s *Snapshot) open(ctx context.Context, name string) (io.ReadCloser, error)
 	if !found {
 		return nil, fs.ErrNotExist
 	}
-	out, err := s.store.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &s.store.cfg.Bucket, Key: &o.Key}, s.store.failOnStall)
+	out, err := s.store.transferClient().GetObject(ctx, &s3.GetObjectInput{Bucket: &s.store.cfg.Bucket, Key: &o.Key})
 	if isMissing(err) {
-		return nil, ErrDeleted
+		return nil, fmt.Errorf("%w: %w", ErrDeleted, err)
 	}
 	if err != nil {
-		return nil, withPermission(err, "s3:GetObject and s3:ListBucket")
+		return nil, s.store.explain(ctx, err, toRead)
 	}
 	if out.ContentLength != nil && *out.ContentLength != o.Size {
 		out.Body.Close()

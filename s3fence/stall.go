@@ -15,6 +15,12 @@ import (
 // the socket's buffer is sent without any sign of progress.
 const stallTimeouts = 3
 
+// transferClient returns a client for the data of objects.
+func (s store) transferClient(options ...func(*s3.Options)) *s3.Client {
+	guarded := s3.New(s.client.Options(), s.failOnStall) // This one sends CreateSession.
+	return s3.New(guarded.Options(), append(options, keepSessionErrors)...)
+}
+
 // failOnStall ends a request that makes no progress. The SDK has no such timeout, so a dead connection would keep an
 // owner's work waiting for ever while its lease is renewed.
 func (s store) failOnStall(o *s3.Options) {

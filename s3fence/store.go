@@ -27,9 +27,10 @@ type store struct {
 	cfg    Config
 }
 
-func withoutRetries(o *s3.Options) {
+func singleAttempt(o *s3.Options) {
 	o.Retryer = aws.NopRetryer{}
 	o.RetryMaxAttempts = 0
+	keepSessionErrors(o)
 }
 
 func (s store) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -64,12 +65,12 @@ type version struct {
 func (s store) get(ctx context.Context, key string) ([]byte, version, error) {
 	ctx, cancel := s.bounded(ctx)
 	defer cancel()
-	out, err := s.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &s.cfg.Bucket, Key: &key}, withoutRetries)
+	out, err := s.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &s.cfg.Bucket, Key: &key}, singleAttempt)
 	if isMissing(err) {
 		return nil, version{}, nil
 	}
 	if err != nil {
-		return nil, version{}, withPermission(err, "s3:GetObject and s3:ListBucket")
+		return nil, version{}, s.explain(ctx, err, toRead)
 	}
 	defer out.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(out.Body, maxHead))
@@ -107,36 +108,50 @@ type putResult struct {
 	err error
 	// unknown is set if the put failed, but may have been applied or may yet be.
 	unknown bool
+	server  string // The Server header of the response.
 }
 
 // put replaces the object that has the ETag, or creates the object if the ETag is empty.
 func (s store) put(ctx context.Context, key, etag string, body []byte) putResult {
-	if ctx.Err() != nil {
-		return putResult{err: context.Cause(ctx)}
+	in := s.putInput(key, body)
+	if etag == "" {
+		in.IfNoneMatch = aws.String("*")
+	} else {
+		in.IfMatch = &etag
 	}
-	ctx, cancel := s.bounded(ctx)
-	defer cancel()
-	in := &s3.PutObjectInput{
+	return s.send(ctx, in)
+}
+
+func (s store) putInput(key string, body []byte) *s3.PutObjectInput {
+	return &s3.PutObjectInput{
 		Bucket:       &s.cfg.Bucket,
 		Key:          &key,
 		Body:         bytes.NewReader(body),
 		ContentType:  aws.String("application/json"),
 		CacheControl: aws.String("no-store"),
 	}
-	if etag == "" {
-		in.IfNoneMatch = aws.String("*")
-	} else {
-		in.IfMatch = &etag
+}
+
+func (s store) send(ctx context.Context, in *s3.PutObjectInput) putResult {
+	if ctx.Err() != nil {
+		return putResult{err: context.Cause(ctx)}
 	}
+	ctx, cancel := s.bounded(ctx)
+	defer cancel()
 	var sender sendRecorder
-	out, err := s.client.PutObject(ctx, in, withoutRetries, sender.install)
-	if err != nil {
-		return putResult{err: withPermission(err, "s3:PutObject and s3:GetObject"), unknown: sender.sent && mayHaveApplied(err)}
+	out, err := s.client.PutObject(ctx, in, singleAttempt, sender.install)
+	res := putResult{server: sender.server}
+	switch {
+	case err != nil:
+		res.err = s.explain(ctx, err, toReplace)
+		res.unknown = sender.sent && mayHaveApplied(err)
+	case aws.ToString(out.ETag) == "":
+		res.err = errNoETag
+		res.unknown = true
+	default:
+		res.version = version{*out.ETag, clockOf(out.ResultMetadata)}
 	}
-	if aws.ToString(out.ETag) == "" {
-		return putResult{err: errNoETag, unknown: true}
-	}
-	return putResult{version: version{*out.ETag, clockOf(out.ResultMetadata)}}
+	return res
 }
 
 // listed is an object of a listing.
@@ -145,7 +160,7 @@ type listed struct {
 	age time.Duration // At least, by the store's clock.
 }
 
-// list yields the objects directly under a prefix, in pages. It retries each request with retry.
+// list yields the objects directly under a prefix, in no order. It retries each request with retry.
 func (s store) list(ctx context.Context, prefix string, retry func(func() error) error) iter.Seq2[listed, error] {
 	return func(yield func(listed, error) bool) {
 		pages := s3.NewListObjectsV2Paginator(s.client, &s3.ListObjectsV2Input{Bucket: &s.cfg.Bucket, Prefix: &prefix, Delimiter: aws.String("/")})
@@ -154,8 +169,8 @@ func (s store) list(ctx context.Context, prefix string, retry func(func() error)
 			err := retry(func() (err error) {
 				ctx, cancel := s.bounded(ctx)
 				defer cancel()
-				page, err = pages.NextPage(ctx, withoutRetries)
-				return withPermission(err, "s3:ListBucket")
+				page, err = pages.NextPage(ctx, singleAttempt)
+				return s.explain(ctx, err, toList)
 			})
 			if err != nil {
 				yield(listed{}, err)
@@ -187,9 +202,9 @@ func (s store) deleteAll(ctx context.Context, prefix string, ids []string) (left
 		objects[i].Key = aws.String(prefix + id)
 	}
 	in := &s3.DeleteObjectsInput{Bucket: &s.cfg.Bucket, Delete: &types.Delete{Objects: objects, Quiet: aws.Bool(true)}}
-	out, err := s.client.DeleteObjects(ctx, in, withoutRetries)
+	out, err := s.client.DeleteObjects(ctx, in, singleAttempt)
 	if err != nil {
-		return len(ids), withPermission(err, "s3:DeleteObject")
+		return len(ids), s.explain(ctx, err, toDelete)
 	}
 	for _, e := range out.Errors { // The request succeeds even if every key fails.
 		if code := aws.ToString(e.Code); code != codeNoSuchKey {
@@ -197,7 +212,7 @@ func (s store) deleteAll(ctx context.Context, prefix string, ids []string) (left
 			err = fmt.Errorf("deleting %s: %w", aws.ToString(e.Key), &smithy.GenericAPIError{Code: code, Message: aws.ToString(e.Message)})
 		}
 	}
-	return left, withPermission(err, "s3:DeleteObject")
+	return left, s.explain(ctx, err, toDelete)
 }
 
 var errIncompleteBody = errors.New("the response ended early")

@@ -64,7 +64,9 @@ func (w *Writer) install(ctx context.Context) (err error) {
 	}()
 	var base, next head
 	var refusal error
-	for r := w.newRetrier(ctx); ; {
+	r := w.newRetrier(ctx)
+	r.throttleWait = takeoverInterval
+	for {
 		current, err := r.readHeadOrCheckEmpty(w.f.store, w.folder)
 		if err != nil {
 			return err

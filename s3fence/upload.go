@@ -13,7 +13,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/ownership"
@@ -26,7 +25,7 @@ const (
 )
 
 func (s store) newUploader() *transfermanager.Client {
-	client := s3.New(s.client.Options(), s.failOnStall, retryTransfers)
+	client := s.transferClient(retryTransfers)
 	return transfermanager.New(client, func(o *transfermanager.Options) {
 		o.PartSizeBytes = partSize
 		o.MultipartUploadThreshold = partSize
@@ -42,6 +41,9 @@ func retryTransfers(o *s3.Options) {
 	o.Retryer = awsretry.NewStandard(func(o *awsretry.StandardOptions) {
 		o.MaxAttempts = 12
 		o.RateLimiter = ratelimit.None
+		o.Retryables = append(o.Retryables, awsretry.IsErrorRetryableFunc(func(err error) aws.Ternary {
+			return aws.BoolTernary(isTransient(err)) // The SDK's own list lacks 409 and 429.
+		}))
 		o.Backoff = awsretry.BackoffDelayerFunc(func(attempt int, _ error) (time.Duration, error) {
 			return retry.Jitter(min(100*time.Millisecond<<attempt, 4*time.Second)), nil
 		})
@@ -70,7 +72,7 @@ func (w *Writer) Upload(ctx context.Context, data io.Reader) (Object, error) {
 	_, err := w.f.uploader.UploadObject(ctx, &transfermanager.UploadObjectInput{Bucket: aws.String(w.f.cfg.Bucket), Key: &key, Body: body})
 	if err != nil {
 		w.uploads.forget([]string{id})
-		err = withPermission(ctxutil.WithCause(ctx, err), "s3:PutObject")
+		err = w.f.explain(ctx, err, toUpload)
 		return Object{}, fmt.Errorf("uploading to s3://%s/%s: %w", w.f.cfg.Bucket, key, err)
 	}
 	w.uploads.finish(id, body.size)

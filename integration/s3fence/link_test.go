@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -22,6 +23,7 @@ func (h handler) RoundTrip(r *http.Request) (*http.Response, error) { return h(r
 
 // link is the network between a client and the server.
 type link struct {
+	next     http.RoundTripper // An emulated store, or nil.
 	requests atomic.Int64
 
 	mu    sync.Mutex
@@ -69,7 +71,21 @@ func (l *link) pick(request *http.Request) http.RoundTripper {
 			return r.handle
 		}
 	}
+	if l.next != nil {
+		return l.next
+	}
 	return direct
+}
+
+// loseAnswer passes a request to the emulated store, and then resets the connection.
+func (l *link) loseAnswer(r *http.Request) (*http.Response, error) {
+	response, err := l.next.RoundTrip(r)
+	if err != nil || response.StatusCode != http.StatusOK {
+		l.once(func(later *http.Request) bool { return isPut(later) && later.URL.Path == r.URL.Path }, l.loseAnswer)
+		return response, err
+	}
+	response.Body.Close()
+	return nil, net.ErrClosed
 }
 
 func anyRequest(*http.Request) bool { return true }
@@ -112,7 +128,11 @@ func detach(r *http.Request) func() (*http.Response, error) {
 
 // refuse answers with an error of S3, without sending the request.
 func refuse(status int, code string) handler {
-	return answer(status, fmt.Sprintf("<Error><Code>%s</Code></Error>", code))
+	return refuseWith(status, code, "")
+}
+
+func refuseWith(status int, code, message string) handler {
+	return answer(status, fmt.Sprintf("<Error><Code>%s</Code><Message>%s</Message></Error>", code, message))
 }
 
 func answer(status int, body string) handler {

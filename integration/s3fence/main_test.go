@@ -240,6 +240,8 @@ func (s *site) keys(path string) []string {
 
 // events records what the hooks receive.
 type events struct {
+	onTrouble func() // It may be nil.
+
 	mu   sync.Mutex
 	list []string
 }
@@ -251,8 +253,14 @@ func (e *events) add(event string) {
 }
 
 func (e *events) OnVerdict(v fence.VerdictEvent)     { e.add(v.Verdict.String()) }
-func (e *events) OnTrouble(ownership.TroubleEvent)   { e.add("trouble") }
 func (e *events) OnUnknown(u ownership.UnknownEvent) { e.add("outcome " + u.Resolved.String()) }
+
+func (e *events) OnTrouble(ownership.TroubleEvent) {
+	e.add("trouble")
+	if e.onTrouble != nil {
+		e.onTrouble()
+	}
+}
 
 // take returns the events since the last call.
 func (e *events) take() string {
