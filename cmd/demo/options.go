@@ -70,7 +70,7 @@ func parse(args []string, getenv func(string) string, out io.Writer) (options, e
 			if err == nil {
 				break
 			}
-			faults = append(faults, err) // and on with the rest: all faults at once
+			faults = append(faults, explainFlagError(err)) // and on with the rest: all faults at once
 			args = fs.Args()
 		}
 		if fs.NArg() == 0 {
@@ -88,10 +88,12 @@ func parse(args []string, getenv func(string) string, out io.Writer) (options, e
 			continue
 		}
 		env := strings.ToUpper(name)
-		*c.into = cluster{strings.Split(*c.list, ","), getenv(env + "_USER"), getenv(env + "_PASSWORD")}
+		user := strings.TrimSpace(getenv(env + "_USER"))
+		password := strings.TrimRight(getenv(env+"_PASSWORD"), "\r\n") // Spaces can be part of it.
+		*c.into = cluster{strings.Split(*c.list, ","), user, password}
 		for _, h := range c.into.Hosts {
 			if err := checkHost(h); err != nil {
-				faults = append(faults, fmt.Errorf("--%s: %w", name, err))
+				faults = append(faults, fmt.Errorf("--%s: %w, as in --%[1]s=host1,host2:%[3]s", name, err, defaultPorts[name]))
 			}
 		}
 		if c.into.Password != "" && c.into.User == "" {
@@ -102,33 +104,47 @@ func parse(args []string, getenv func(string) string, out io.Writer) (options, e
 		faults = append(faults, errors.New("--keyspace needs --cassandra"))
 	}
 	if !keyspaceName.MatchString(o.keyspace) {
-		faults = append(faults, fmt.Errorf("--keyspace is %q: it must be a letter and up to 47 letters, digits and underscores", o.keyspace))
+		faults = append(faults, fmt.Errorf("--keyspace is %q: it must be a letter and up to 47 letters, digits and underscores, as in --keyspace=tenure_demo", o.keyspace))
 	}
 	if _, _, err := net.SplitHostPort(o.page); o.page != "" && err != nil {
-		faults = append(faults, fmt.Errorf("--page is %q: it must be host:port, such as 127.0.0.1:8080", o.page))
+		faults = append(faults, fmt.Errorf("--page is %q: it must be host:port, as in --page=127.0.0.1:8080", o.page))
 	}
 	if o.stay && o.page == "" {
 		faults = append(faults, errors.New("--stay needs the web page; give --page an address"))
 	}
 	if info, err := os.Stat(filepath.Dir(o.report)); o.report != "" && (err != nil || !info.IsDir()) {
-		faults = append(faults, fmt.Errorf("--report is %q: its directory must exist", o.report))
+		faults = append(faults, fmt.Errorf("--report is %q: its directory must exist, as in --report=report.html", o.report))
 	}
 	if o.workers != "" && (!set["kafka"] || !set["cassandra"]) {
 		faults = append(faults, errors.New("--workers needs --kafka and --cassandra: the fake servers listen only on loopback"))
 	}
 	for option, address := range map[string]string{"workers": o.workers, "join": o.join} {
 		if _, _, err := net.SplitHostPort(address); address != "" && err != nil {
-			faults = append(faults, fmt.Errorf("--%s is %q: it must be host:port", option, address))
+			faults = append(faults, fmt.Errorf("--%s is %q: it must be host:port, as in --%[1]s=127.0.0.1:7000", option, address))
 		}
 	}
 	if o.join != "" && !workerNames.MatchString(o.name) || o.join == "" && o.name != "" {
-		faults = append(faults, fmt.Errorf("--name is %q: it must be a letter from A to Z, and be used together with --join", o.name))
+		faults = append(faults, fmt.Errorf("--name is %q: it must be a letter from A to Z, and be used together with --join, as in --name=A", o.name))
 	}
 	if !set["seed"] {
 		o.seed = rand.Uint64N(1 << 32) // short enough to type
 	}
 	return o, errors.Join(faults...)
 }
+
+// explainFlagError replaces the "parse error" of package flag, which has no error types.
+func explainFlagError(err error) error {
+	var value, name string
+	if _, other := fmt.Sscanf(err.Error(), "invalid boolean value %q for -%s", &value, &name); other == nil {
+		return fmt.Errorf("--%s is %q: it must be true or false, as in --%[1]s=true", strings.TrimSuffix(name, ":"), value)
+	}
+	if _, other := fmt.Sscanf(err.Error(), "invalid value %q for flag -seed", &value); other == nil {
+		return fmt.Errorf("--seed is %q: it must be a whole number from 0 to 2^64-1, as in --seed=42", value)
+	}
+	return err
+}
+
+var defaultPorts = map[string]string{"cassandra": "9042", "kafka": "9092"}
 
 var workerNames = regexp.MustCompile(`^[A-Z]$`)
 

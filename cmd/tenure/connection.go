@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"strings"
 	"time"
 )
 
@@ -45,11 +46,18 @@ func (e *endpoint) connect(ctx context.Context, open func(context.Context, conne
 	for range addresses {
 		cause := <-results
 		if cause == nil { // The transport works, so the driver's error is the better one.
-			return err
+			return withPasswordNote(err, password)
 		}
 		causes = append(causes, cause)
 	}
 	return errors.Join(causes...)
+}
+
+func withPasswordNote(err error, password string) error {
+	if password == strings.TrimSpace(password) {
+		return err
+	}
+	return fmt.Errorf("%w; the password starts or ends with white space, which is sent as part of it", err)
 }
 
 // diagnose returns the network or TLS problem of one address, if it has one. It sends no password.

@@ -5,11 +5,14 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -22,11 +25,12 @@ type endpoint struct {
 	hosts, user, passwordFile string
 	tls                       bool
 	ca, cert, key, serverName string
+	sources                   sources
 }
 
-func (e *endpoint) register(f *pflag.FlagSet, name, defaultPort string) {
-	e.name, e.defaultPort = name, defaultPort
-	f.StringVar(&e.hosts, name, "", "`hosts`, separated by commas or spaces (default port "+defaultPort+")")
+func (e *endpoint) register(f *pflag.FlagSet) {
+	name := e.name
+	f.StringVar(&e.hosts, name, "", "`hosts`, separated by commas or spaces (default port "+e.defaultPort+")")
 	f.StringVar(&e.user, name+"-user", "", "user `name`")
 	f.StringVar(&e.passwordFile, name+"-password-file", "", "`file` with the password, instead of "+e.passwordVariable())
 	f.BoolVar(&e.tls, name+"-tls", false, "use TLS (implied by the other TLS flags)")
@@ -40,32 +44,50 @@ func (e *endpoint) given() bool { return e.hosts != "" }
 
 func (e *endpoint) passwordVariable() string { return variableOf(e.name + "-password") }
 
+// source returns the flag or variable that has set one of the endpoint's flags, such as "ca".
+func (e *endpoint) source(flag string) string { return e.sources.nameOf(e.name + "-" + flag) }
+
 // addresses returns each host with a port.
 func (e *endpoint) addresses() (list []string, _ error) {
+	source := e.sources.nameOf(e.name)
+	example := "host1,host2:" + e.defaultPort
 	if isUTF16(e.hosts) {
-		return nil, usageError("--%s is UTF-16 text: it must be UTF-8; convert the file that it came from", e.name)
+		return nil, usageError("%s is UTF-16 text: it must be UTF-8; convert the file that it came from", source)
 	}
-	if strings.ContainsAny(e.hosts, "@/") { // The value may contain a password, so it is not shown.
-		return nil, usageError("--%s must list HOST or HOST:PORT, without a scheme or credentials", e.name)
+	if strings.ContainsAny(e.hosts, "@?=") { // The value may contain a password, so it is not shown.
+		return nil, usageError("%s must list HOST or HOST:PORT, without a scheme or credentials, as in %[1]s=%s", source, example)
 	}
 	for entry := range strings.FieldsSeq(strings.NewReplacer(",", " ", bom, " ").Replace(e.hosts)) {
-		host, port := strings.Trim(entry, "[]"), e.defaultPort
-		if _, err := netip.ParseAddr(host); err != nil && strings.Contains(entry, ":") {
-			host, port, _ = net.SplitHostPort(entry)
+		address, problem := e.address(entry)
+		if problem != "" {
+			return nil, usageError("%s contains %.60q: it must be HOST or HOST:PORT, %s, as in %[1]s=%[4]s", source, entry, problem, example)
 		}
-		if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || host == "" {
-			return nil, usageError("--%s contains %.60q: it must be HOST or HOST:PORT, with a port from 1 to 65535", e.name, entry)
-		}
-		list = append(list, net.JoinHostPort(host, port))
+		list = append(list, address)
 	}
 	if len(list) == 0 {
-		return nil, usageError("this command needs hosts in --%s or %s", e.name, variableOf(e.name))
+		return nil, usageError("this command needs hosts in --%s or %s, as in --%[1]s=%[3]s", e.name, variableOf(e.name), example)
 	}
 	return list, nil
 }
 
+// address returns one host with a port, or the rule that the entry breaks.
+func (e *endpoint) address(entry string) (address, rule string) {
+	if strings.ContainsAny(entry, `/;"'`) {
+		return "", "without a scheme, path, semicolon or quotes"
+	}
+	host, port := strings.Trim(entry, "[]"), e.defaultPort
+	if _, err := netip.ParseAddr(host); err != nil && strings.Contains(entry, ":") {
+		host, port, _ = net.SplitHostPort(entry)
+	}
+	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || host == "" {
+		return "", "with a port from 1 to 65535"
+	}
+	return net.JoinHostPort(host, port), ""
+}
+
+// password treats the variable and the file alike. It removes line endings but no spaces, which can be part of a password.
 func (e *endpoint) password() (string, error) {
-	password := getenv(e.passwordVariable())
+	password := strings.TrimPrefix(os.Getenv(e.passwordVariable()), bom)
 	if e.passwordFile != "" {
 		text, err := e.readFile("password-file", e.passwordFile)
 		if err != nil {
@@ -80,7 +102,7 @@ func (e *endpoint) password() (string, error) {
 	case e.user == "" && password != "":
 		return "", usageError("a password is set, but --%s-user is not", e.name)
 	case e.user != "" && password == "":
-		return "", usageError("--%s-user needs a password in %s or --%[1]s-password-file", e.name, e.passwordVariable())
+		return "", usageError("%s needs a password in %s or --%s-password-file", e.source("user"), e.passwordVariable(), e.name)
 	}
 	return password, nil
 }
@@ -95,13 +117,13 @@ func (e *endpoint) readFile(flag, path string) (text []byte, err error) {
 		text, err = io.ReadAll(io.LimitReader(f, maxFileSize+1))
 	}
 	if failure, ok := err.(*os.PathError); ok {
-		return nil, fmt.Errorf("reading --%s-%s: %w", e.name, flag, failure.Err)
+		return nil, fmt.Errorf("reading %s: %w", e.source(flag), failure.Err)
 	}
 	if len(text) > maxFileSize {
-		return nil, fmt.Errorf("--%s-%s must be at most 1 MiB", e.name, flag)
+		return nil, fmt.Errorf("%s must be at most 1 MiB", e.source(flag))
 	}
 	if isUTF16(string(text)) {
-		return nil, fmt.Errorf("--%s-%s is UTF-16 text: it must be UTF-8; convert it with 'iconv -f UTF-16 -t UTF-8'", e.name, flag)
+		return nil, fmt.Errorf("%s is UTF-16 text: it must be UTF-8; convert it with 'iconv -f UTF-16 -t UTF-8'", e.source(flag))
 	}
 	text = bytes.ReplaceAll(text, []byte(bom+"-----BEGIN"), []byte("-----BEGIN")) // A bundle can be several files joined.
 	return bytes.TrimPrefix(text, []byte(bom)), err
@@ -112,31 +134,88 @@ func (e *endpoint) tlsConfig() (*tls.Config, error) {
 	if !e.tls && cmp.Or(e.ca, e.cert, e.key, e.serverName) == "" {
 		return nil, nil
 	}
-	cfg := &tls.Config{ServerName: e.serverName}
-	if e.ca != "" {
-		pem, err := e.readFile("ca", e.ca)
-		if err != nil {
-			return nil, err
-		}
-		if cfg.RootCAs = x509.NewCertPool(); !cfg.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("--%s-ca contains no PEM certificate", e.name)
-		}
+	if e.key != "" && e.cert == "" {
+		return nil, usageError("%s needs --%s-cert", e.source("key"), e.name)
 	}
-	if e.cert == "" {
-		if e.key != "" {
-			return nil, usageError("--%s-key needs --%[1]s-cert", e.name)
-		}
-		return cfg, nil
-	}
-	cert, certErr := e.readFile("cert", e.cert)
-	key, keyErr := e.readFile("key", cmp.Or(e.key, e.cert))
-	if err := cmp.Or(certErr, keyErr); err != nil {
+	roots, rootsErr := e.rootCAs()
+	certificates, certificatesErr := e.clientCertificates()
+	if err := errors.Join(rootsErr, certificatesErr); err != nil {
 		return nil, err
 	}
-	pair, err := tls.X509KeyPair(cert, key)
-	if err != nil {
-		return nil, fmt.Errorf("--%s-cert and --%[1]s-key must be a PEM certificate and its unencrypted key: %w", e.name, err)
+	return &tls.Config{ServerName: e.serverName, RootCAs: roots, Certificates: certificates}, nil
+}
+
+func (e *endpoint) readTLSFile(flag, path string) (tlsFile, error) {
+	data, err := e.readFile(flag, path)
+	return tlsFile{source: e.source(flag), path: path, data: data}, err
+}
+
+// rootCAs returns nil for those of the system.
+func (e *endpoint) rootCAs() (*x509.CertPool, error) {
+	if e.ca == "" {
+		return nil, nil
 	}
-	cfg.Certificates = []tls.Certificate{pair}
-	return cfg, nil
+	ca, err := e.readTLSFile("ca", e.ca)
+	if err != nil {
+		return nil, err
+	}
+	pool := x509.NewCertPool()
+	if pool.AppendCertsFromPEM(ca.data) {
+		return pool, nil
+	}
+	if err := ca.needsConversion(caFormats, e.name+"-ca", ca.source); err != nil {
+		return nil, err
+	}
+	return nil, fmt.Errorf("%s contains no PEM certificate, which starts with -----BEGIN CERTIFICATE-----", ca.source)
+}
+
+func (e *endpoint) clientCertificates() ([]tls.Certificate, error) {
+	if e.cert == "" {
+		return nil, nil
+	}
+	cert, err := e.readTLSFile("cert", e.cert)
+	key := cert
+	if err == nil && e.key != "" {
+		key, err = e.readTLSFile("key", e.key)
+	}
+	if err != nil {
+		return nil, err
+	}
+	pair, err := keyPair(cert.data, key.data)
+	if err == nil {
+		return []tls.Certificate{pair}, nil
+	}
+	if err := e.conversionsOf(cert, key); err != nil {
+		return nil, err
+	}
+	return nil, fmt.Errorf("%s and %s must be a PEM certificate and its unencrypted key: %w", cert.source, e.source("key"), err)
+}
+
+// keyPair is tls.X509KeyPair, but the key's certificate need not be the first. The export of a Java keystore can have its CA
+// entries before the key's chain.
+func keyPair(certificates, key []byte) (tls.Certificate, error) {
+	pair, err := tls.X509KeyPair(certificates, key)
+	if err == nil {
+		return pair, nil
+	}
+	for block, rest := pem.Decode(certificates); block != nil; block, rest = pem.Decode(rest) {
+		if pair, err := tls.X509KeyPair(rest, key); err == nil {
+			return pair, nil
+		}
+	}
+	return tls.Certificate{}, err
+}
+
+// conversionsOf returns the commands that a certificate and its key need, if any.
+func (e *endpoint) conversionsOf(cert, key tlsFile) error {
+	if cert.path == key.path {
+		uses := slices.Compact([]string{cert.source, key.source})
+		if err := cert.needsConversion(keystoreFormats, e.name+"-client", uses...); err != nil {
+			return err
+		}
+	}
+	return errors.Join(
+		cert.needsConversion(slices.Concat(keystoreFormats, certificateFormats), e.name+"-cert", cert.source),
+		key.needsConversion(slices.Concat(keystoreFormats, privateKeyFormats), e.name+"-key", e.source("key")),
+	)
 }

@@ -63,8 +63,7 @@ type app struct {
 	result         supervisor.Result // of run, which can end this process by a signal after the clean-up
 }
 
-func (a *app) execute(ctx context.Context, args []string) int {
-	status := exitUsage // until the arguments are accepted
+func (a *app) rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use: "tenure", Version: version(), SilenceUsage: true, SilenceErrors: true,
 		Short: "Inspect and operate locks, shard sets and sinks on Cassandra or Kafka",
@@ -72,14 +71,21 @@ func (a *app) execute(ctx context.Context, args []string) int {
 			"Each global flag has a variable, such as TENURE_KAFKA_USER for --kafka-user. Passwords come from\n" +
 			"TENURE_CASSANDRA_PASSWORD, TENURE_KAFKA_PASSWORD or a file.",
 		Example: "  tenure --cassandra db1,db2 --keyspace app list\n  tenure --kafka broker1 run nightly-report -- ./report.sh",
-		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
-			status = exitFailed
-			return a.load(cmd.Root().PersistentFlags())
-		},
 	}
 	a.register(root.PersistentFlags())
 	root.AddCommand(a.listCommand(), a.holderCommand(), a.watchCommand(), a.membersCommand(), a.historyCommand(), a.statusCommand(),
 		a.runCommand(), a.revokeCommand(), a.moveCommand(), a.drainCommand(), a.sinkCommand(), a.discardCommand(), a.schemaCommand(), a.doctorCommand())
+	root.SetFlagErrorFunc(explainFlagError)
+	return root
+}
+
+func (a *app) execute(ctx context.Context, args []string) int {
+	status := exitUsage // until the arguments are accepted
+	root := a.rootCommand()
+	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
+		status = exitFailed
+		return a.load(cmd)
+	}
 	root.SetArgs(args)
 	root.SetOut(a.stdout)
 	root.SetErr(a.stderr)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
 
@@ -19,11 +20,15 @@ type settings struct {
 	timeout, ttl, lockDelay  time.Duration
 	tokenFloor               int64
 	json, allowSingleReplica bool
+	sources                  sources
 }
 
 func (s *settings) register(f *pflag.FlagSet) {
-	s.cassandra.register(f, "cassandra", "9042")
-	s.kafka.register(f, "kafka", "9092")
+	s.sources = sources{}
+	s.cassandra = endpoint{name: "cassandra", defaultPort: "9042", sources: s.sources}
+	s.kafka = endpoint{name: "kafka", defaultPort: "9092", sources: s.sources}
+	s.cassandra.register(f)
+	s.kafka.register(f)
 	f.StringVar(&s.backend, "backend", "", "cassandra or kafka, if both have addresses")
 	f.StringVar(&s.keyspace, "keyspace", "", "Cassandra keyspace of Tenure's tables")
 	f.StringVar(&s.dataCenter, "datacenter", "", "Cassandra data centre for LOCAL_SERIAL (default: as stored in the keyspace)")
@@ -50,26 +55,38 @@ func isUTF16(text string) bool {
 	return strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff")
 }
 
-func getenv(name string) string { return strings.TrimPrefix(os.Getenv(name), bom) }
+// getenv ignores surrounding white space, such as the line ending of a file that the value came from.
+func getenv(name string) string { return strings.TrimSpace(strings.TrimPrefix(os.Getenv(name), bom)) }
 
-// load fills in the flags that were not given from the environment.
-func (s *settings) load(flags *pflag.FlagSet) (err error) {
-	s.backend = cmp.Or(s.backend, s.onlyBackend()) // An address flag takes precedence over every variable.
-	chosen := s.backend
+// load fills in the global flags that were not given from the environment, and checks all flags of the command.
+func (s *settings) load(cmd *cobra.Command) error {
+	chosen := cmp.Or(s.backend, s.onlyBackend()) // An address flag takes precedence over every variable.
+	if err := s.loadVariables(cmd.Root().PersistentFlags()); err != nil {
+		return err
+	}
+	s.backend = cmp.Or(chosen, s.backend, s.onlyBackend())
+	if err := s.checkFlags(cmd); err != nil {
+		return err
+	}
+	if s.claimsTopic != "" && s.group == "" {
+		return usageError("%s needs --group", s.sources.nameOf("claims-topic"))
+	}
+	return nil
+}
+
+func (s *settings) loadVariables(flags *pflag.FlagSet) error {
+	var errs []error
 	flags.VisitAll(func(f *pflag.Flag) {
-		if value := getenv(variableOf(f.Name)); value != "" && !f.Changed && f.Value.Set(value) != nil {
-			err = usageError("%s is %.60q: it must be a valid %s", variableOf(f.Name), value, f.Value.Type())
+		value := getenv(variableOf(f.Name))
+		if value == "" || f.Changed {
+			return
+		}
+		s.sources[f.Name] = true
+		if f.Value.Set(value) != nil {
+			errs = append(errs, badSyntax(variableOf(f.Name), f, value))
 		}
 	})
-	switch s.backend = cmp.Or(chosen, s.backend, s.onlyBackend()); {
-	case s.backend != "" && s.backend != s.cassandra.name && s.backend != s.kafka.name:
-		return usageError("--backend is %.60q: it must be cassandra or kafka", s.backend)
-	case s.timeout < 0:
-		return usageError("--timeout is %v: it must not be negative", s.timeout)
-	case s.claimsTopic != "" && s.group == "":
-		return usageError("--claims-topic needs --group")
-	}
-	return err
+	return joinUsageErrors(errs)
 }
 
 // onlyBackend names the backend if exactly one has addresses.

@@ -1,0 +1,134 @@
+package main
+
+import (
+	"crypto/x509"
+	"encoding/pem"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// shell runs a script in which keytool and openssl read their passwords from standard input.
+func shell(t *testing.T, script string) {
+	t.Helper()
+	const answers = `set -e
+		keytool() { yes secret | command keytool -J-XX:TieredStopAtLevel=1 "$@"; }
+		openssl() { yes secret | command openssl "$@"; }
+		`
+	cmd := exec.CommandContext(t.Context(), "bash", "-c", answers+script)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // They would ask on the terminal.
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", script, err, out)
+	}
+}
+
+func need(t *testing.T, program string) {
+	if _, err := exec.LookPath(program); err != nil {
+		t.Skipf("left out: this test needs %s", program)
+	}
+}
+
+// makeCertificates makes ca.pem, cert.pem, key.pem and client.p12 in a new working directory.
+func makeCertificates(t *testing.T) {
+	need(t, "openssl")
+	t.Chdir(t.TempDir())
+	shell(t, `new="-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+		openssl req -x509 $new -subj /CN=ca -keyout ca.key -out ca.pem
+		openssl req $new -subj /CN=client -keyout key.pem -out request
+		openssl x509 -req -in request -CA ca.pem -CAkey ca.key -CAcreateserial -out cert.pem
+		openssl pkcs12 -export -in cert.pem -inkey key.pem -certfile ca.pem -passout pass:secret -out client.p12`)
+}
+
+var conversion = regexp.MustCompile(`is (.*): it must be unencrypted PEM; set (.*) to (\S+) after this command:\ntenure: (.*)\n`)
+
+// followAdvice runs the commands that the error for some files has, and checks that their results load.
+func followAdvice(t *testing.T, e endpoint, format string) {
+	t.Helper()
+	e.name = "kafka"
+	flags := map[string]*string{"--kafka-ca": &e.ca, "--kafka-cert": &e.cert, "--kafka-key": &e.key}
+	c := cli{t, []string{"list", "--kafka=127.0.0.1:1"}} // The files are read first.
+	out := c.want(exitFailed, format, "--kafka-ca="+e.ca, "--kafka-cert="+e.cert, "--kafka-key="+e.key)
+	for _, advice := range conversion.FindAllStringSubmatch(out, -1) {
+		shell(t, advice[4])
+		for flag := range strings.SplitSeq(advice[2], " and ") {
+			*flags[flag] = advice[3]
+		}
+	}
+	cfg, err := e.tlsConfig()
+	if err != nil {
+		t.Fatalf("%v, after:\n%s", err, out)
+	}
+	if e.cert != "" && cfg.Certificates[0].Leaf.Subject.CommonName != "client" {
+		t.Errorf("the certificate is of %s", cfg.Certificates[0].Leaf.Subject)
+	}
+	if e.ca != "" {
+		_, err := readCertificate(t, "cert.pem").Verify(x509.VerifyOptions{Roots: cfg.RootCAs})
+		must(t, err)
+	}
+}
+
+func readCertificate(t *testing.T, path string) *x509.Certificate {
+	text, err := os.ReadFile(path)
+	must(t, err)
+	block, _ := pem.Decode(text)
+	cert, err := x509.ParseCertificate(block.Bytes)
+	must(t, err)
+	return cert
+}
+
+func TestThePrintedCommandConvertsTheFile(t *testing.T) {
+	makeCertificates(t)
+	const (
+		trust    = "keytool -importcert -noprompt -file ca.pem -alias ca -storepass secret -keystore in -storetype "
+		identity = "keytool -importkeystore -srckeystore client.p12 -srcstorepass secret -deststorepass secret -destkeystore in -deststoretype "
+		legacy   = "openssl pkcs12 -export -legacy -in cert.pem -inkey key.pem -certfile ca.pem -passout pass:secret -out in"
+		encrypt  = "openssl pkcs8 -topk8 -in key.pem -passout pass:secret"
+	)
+	asCA, asCert, asKey := endpoint{ca: "in"}, endpoint{cert: "in"}, endpoint{cert: "cert.pem", key: "in"}
+	for name, c := range map[string]struct {
+		create string
+		files  endpoint
+		format string
+	}{
+		"JKS truststore":      {trust + "JKS", asCA, "JKS"},
+		"JCEKS truststore":    {trust + "JCEKS", asCA, "JCEKS"},
+		"PKCS12 truststore":   {trust + "PKCS12", asCA, "PKCS#12"},
+		"JKS with a CA entry": {identity + "JKS; " + trust + "JKS", asCert, "JKS"},
+		"JCEKS in both flags": {identity + "JCEKS", endpoint{cert: "in", key: "in"}, "JCEKS"},
+		"PKCS12 in all flags": {"cp client.p12 in", endpoint{ca: "in", cert: "in", key: "in"}, "PKCS#12"},
+		"PKCS12 as the key":   {"cp client.p12 in", asKey, "PKCS#12"},
+		"PKCS12 with RC2":     {legacy, endpoint{ca: "in", cert: "in"}, "-legacy"},
+		"DER CA":              {"openssl x509 -in ca.pem -outform DER -out in", asCA, "DER certificate"},
+		"DER pair":            {"openssl x509 -in cert.pem -outform DER -out in; openssl pkey -in key.pem -outform DER -out key", endpoint{cert: "in", key: "key"}, "DER key"},
+		"DER PKCS8 key":       {"openssl pkcs8 -topk8 -nocrypt -in key.pem -outform DER -out in", asKey, "DER key"},
+		"PKCS7":               {"openssl crl2pkcs7 -nocrl -certfile ca.pem -out in", asCA, "PKCS#7"},
+		"DER PKCS7":           {"openssl crl2pkcs7 -nocrl -certfile ca.pem -outform DER -out in", asCA, "PKCS#7"},
+		"encrypted key":       {encrypt + " -out in", asKey, "encrypted key"},
+		"encrypted DER key":   {encrypt + " -outform DER -out in", asKey, "encrypted key"},
+		"encrypted EC key":    {"openssl ec -aes128 -in key.pem -passout pass:secret -out in", asKey, "encrypted key"},
+		"encrypted in bundle": {encrypt + " | cat cert.pem - > in", asCert, "encrypted key"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if strings.Contains(c.create, "keytool") {
+				need(t, "keytool")
+			}
+			shell(t, "rm -f in; "+c.create) // The results of other cases stay, and must not be overwritten or used.
+			followAdvice(t, c.files, c.format)
+		})
+	}
+}
+
+func TestFileNamesStayTextInThePrintedCommand(t *testing.T) {
+	makeCertificates(t)
+	der := readCertificate(t, "ca.pem").Raw
+	for _, name := range []string{"kafka-ca.pem", "my ca", "it's", "$(echo x)`echo y`;*", "-out", "-", "OUT", "a\nb\x1b", "TokenFloor.der", "é\xff", `a\n`} {
+		must(t, os.WriteFile(name, der, 0o600))
+		followAdvice(t, endpoint{ca: name}, "DER certificate")
+		if kept, err := os.ReadFile(name); err != nil || string(kept) != string(der) {
+			t.Errorf("the command has changed %q: %v", name, err)
+		}
+	}
+}
