@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -160,19 +159,14 @@ func TestLastingThrottlingIsReportedWithTheStoresMessage(t *testing.T) {
 	}
 }
 
-// A proxy repeats a put that was applied, and the caller leaves before the Writer can read the head.
+// A proxy repeats a put that was applied, and the next request is denied.
 func TestAThrottledRepeatIsNotReportedAsNotApplied(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, func(c *s3fence.Config) { c.Timeout = time.Minute })
 	w := s.takeOver(1)
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
 	s.link.once(isHeadPut, appliedThen(tooManyWrites))
-	s.link.once(anyRequest, func(*http.Request) (*http.Response, error) {
-		cancel()
-		return nil, &net.OpError{Op: "dial", Err: context.Canceled}
-	})
-	verdict, unknown := w.Write(ctx, appendState("a"))
+	s.link.once(anyRequest, refuse(http.StatusForbidden, "AccessDenied"))
+	verdict, unknown := w.Write(t.Context(), appendState("a"))
 	if verdict != fence.Unknown || !strings.Contains(unknown.Error(), throttledMessage) {
 		t.Fatalf("got %v, %v", verdict, unknown)
 	}
