@@ -16,6 +16,8 @@
 //	f, err := lost.Next(ctx)
 //	seen, err := f.Wait(ctx) // seen.Response.Applied: the server did it, the client does not know
 //
+// A [Balancer] is a plain load balancer or port-forward, which a test can take down.
+//
 // # What is confirmed
 //
 // A fault that cannot be told from one that did not happen proves nothing. So each
