@@ -103,6 +103,9 @@ func (cfg Cassandra) delaysSchema() bool { return cfg.SchemaDelay != [3]time.Dur
 // coordinates alike.
 var tokens = []string{"-9223372036854775808", "-3074457345618258603", "3074457345618258602"}
 
+// addedToken is the token of the node that AddNode starts.
+const addedToken = "0"
+
 // Start returns a cluster that is whole: every node answers, logs clients in and sees all others up. Addresses in the
 // environment (TENURE_TEST_CASSANDRA) come first; else it starts servers, and downloads them the first time (see the package). The
 // caller must Close the cluster.

@@ -20,12 +20,16 @@ func (cfg Cassandra) launch(ctx context.Context, say func(string, ...any)) (*Clu
 	}, say)
 }
 
+func (cfg Cassandra) artifact() artifact {
+	return artifact{group: "org.apache.cassandra", name: "cassandra-all", version: cfg.Version}
+}
+
 func (cfg Cassandra) processes(ctx context.Context, say func(string, ...any)) (*Cluster, error) {
-	machine, err := newJVMs(ctx, artifact{group: "org.apache.cassandra", name: "cassandra-all", version: cfg.Version}, cfg.Nodes, []int{9042, 7000}, cassandraVariables, say)
+	machine, err := newJVMs(ctx, cfg.artifact(), cfg.Nodes, []int{9042, 7000}, cassandraVariables, say)
 	if err != nil {
 		return nil, err
 	}
-	return cfg.bring(ctx, "JVM processes", machine.network, machine.release, func(context.Context) ([]server, error) {
+	c, err := cfg.bring(ctx, "JVM processes", machine.network, machine.release, func(context.Context) ([]server, error) {
 		jamm, err := machine.jar("jamm")
 		if err != nil {
 			return nil, err
@@ -62,6 +66,10 @@ func (cfg Cassandra) processes(ctx context.Context, say func(string, ...any)) (*
 		}
 		return servers, nil
 	}, say)
+	if err == nil && cfg.canMaintain() {
+		c.installer = newJVMInstaller(machine, cfg.Version, commonCassandra.Version, cfg.install)
+	}
+	return c, err
 }
 
 // containers starts the image as it is, with our settings in the place of its own.
@@ -100,7 +108,12 @@ func (cfg Cassandra) bring(ctx context.Context, way string, n *network, release 
 	}
 	c := &Cluster{
 		chosen: fmt.Sprintf("%s, Cassandra %s, %s", way, cfg.Version, n),
-		user:   a.user, password: a.password, healthy: a.healthy, release: release,
+		user:   a.user, password: a.password, release: release,
+	}
+	c.healthy = func(ctx context.Context, address string) error {
+		current := a
+		current.nodes = len(c.nodes)
+		return current.healthy(ctx, address)
 	}
 	finish := func(context.Context) error { return nil }
 	if cfg.Auth && cfg.Nodes > 1 {
@@ -126,14 +139,18 @@ func (cfg Cassandra) yaml(n *network, i int, folder string) string {
 	line := func(format string, args ...any) { fmt.Fprintf(&y, format+"\n", args...) }
 	line("cluster_name: %s", n.name())
 	line("num_tokens: 1")
-	line("initial_token: %q", tokens[i])
+	if i < len(tokens) {
+		line("initial_token: %q", tokens[i])
+	} else {
+		line("initial_token: %q", addedToken)
+	}
 	line("auto_bootstrap: false") // nothing to stream: all nodes are new, or have their data
 	line("listen_address: %s", addresses[i])
 	line("rpc_address: %s", addresses[i])
 	line("native_transport_port: 9042")
 	line("storage_port: 7000")
 	// Every node is a seed: all start at once, and each can be restarted whichever others are down.
-	line("seed_provider: [{class_name: org.apache.cassandra.locator.SimpleSeedProvider, parameters: [{seeds: %q}]}]", strings.Join(addresses, ","))
+	line("%s", seedProvider(addresses))
 	if cfg.DataCenters == [3]string{} {
 		line("endpoint_snitch: SimpleSnitch")
 	} else {
@@ -191,6 +208,11 @@ func (cfg Cassandra) yaml(n *network, i int, folder string) string {
 		return settingsFor40(y.String())
 	}
 	return y.String()
+}
+
+// seedProvider returns the setting that names the seeds.
+func seedProvider(addresses []string) string {
+	return fmt.Sprintf("seed_provider: [{class_name: org.apache.cassandra.locator.SimpleSeedProvider, parameters: [{seeds: %q}]}]", strings.Join(addresses, ","))
 }
 
 // settingsFor40 translates settings for Cassandra 4.0, which has the units in their names and only one Paxos variant.

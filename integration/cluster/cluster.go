@@ -54,6 +54,7 @@ type Cluster struct {
 	nodes          []*Node
 	healthy        func(ctx context.Context, address string) error // nil when the cluster is whole as that node sees it
 	release        func() error                                    // what Close does, once
+	installer      installer                                       // nil where CanMaintain fails
 
 	close struct {
 		once sync.Once
@@ -253,3 +254,5 @@ func sleep(ctx context.Context, d time.Duration) error {
 		return context.Cause(ctx)
 	}
 }
+
+func nodeName(i int, address string) string { return fmt.Sprintf("node %d (%s)", i, address) }

@@ -71,11 +71,11 @@ func (b bound) DialContext(ctx context.Context, network, address string) (net.Co
 }
 
 // healthy returns nil when the node at address lets a client log in and, seen through it, the cluster is whole: every
-// other node is known, all have the same schema, and all take part in a read.
+// other node is known, those of its release have its schema, and all take part in a read.
 func (a access) healthy(ctx context.Context, address string) error {
 	return a.with(ctx, address, func(ctx context.Context, s *gocql.Session) error {
-		var name, schema string
-		if err := s.Query(`SELECT cluster_name, schema_version FROM system.local`).WithContext(ctx).Scan(&name, &schema); err != nil {
+		var name, schema, release string
+		if err := s.Query(`SELECT cluster_name, schema_version, release_version FROM system.local`).WithContext(ctx).Scan(&name, &schema, &release); err != nil {
 			return err
 		}
 		if a.name != "" && name != a.name {
@@ -85,10 +85,12 @@ func (a access) healthy(ctx context.Context, address string) error {
 			return nil
 		}
 		peers := 0
-		var peer, other string
-		iter := s.Query(`SELECT peer, schema_version FROM system.peers`).WithContext(ctx).Iter()
-		for iter.Scan(&peer, &other) {
-			if peers++; other != schema {
+		var peer, other, otherRelease string
+		iter := s.Query(`SELECT peer, schema_version, release_version FROM system.peers`).WithContext(ctx).Iter()
+		for iter.Scan(&peer, &other, &otherRelease) {
+			// Two major releases never agree on the schema version.
+			mixed := otherRelease != "" && otherRelease != release
+			if peers++; other != schema && !mixed {
 				return errors.Join(fmt.Errorf("the schema of %s is not yet that of %s", peer, address), iter.Close())
 			}
 		}

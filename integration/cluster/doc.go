@@ -20,6 +20,9 @@
 // it. So tests keep their data apart by keyspace, or by topic and group, and none runs in parallel to one that faults
 // nodes. Start gives a cluster of one's own, to be closed by the caller. [Share] shares clusters between test processes.
 //
+// A cluster of one's own can also be maintained: [Node.Stop] shuts a node down, [Node.Start] brings it back on a new
+// address, in a newer version or with an empty disk, and [Cluster.AddNode] adds a fourth.
+//
 // With goleak: what this package runs is one goroutine from the first cluster to the last Close, however many nodes there
 // are. A check in one test begins with goleak.IgnoreCurrent() after ForTest; a check of the whole process comes after Run.
 //

@@ -76,7 +76,7 @@ func (m *jvms) jar(name string) (string, error) {
 // nodeFolder is that of node i.
 func (m *jvms) nodeFolder(i int) string { return filepath.Join(m.folder, "node-"+strconv.Itoa(i)) }
 
-// server prepares node i, dead, with its files and the arguments of its java.
+// server prepares node i, dead, with its files and the arguments of its java. It replaces an earlier node i.
 func (m *jvms) server(i int, files map[string]string, arguments []string) (*jvm, error) {
 	s := &jvm{java: m.java, folder: m.nodeFolder(i), address: m.address(i), ports: m.ports}
 	temporary := filepath.Join(s.folder, "tmp")
@@ -94,7 +94,12 @@ func (m *jvms) server(i int, files map[string]string, arguments []string) (*jvm,
 			return nil, err
 		}
 	}
-	m.servers = append(m.servers, s)
+	if i < len(m.servers) {
+		m.servers[i].close()
+		m.servers[i] = s
+	} else {
+		m.servers = append(m.servers, s)
+	}
 	return s, nil
 }
 
@@ -151,6 +156,22 @@ func (s *jvm) kill() error {
 	defer s.mu.Unlock()
 	s.end()
 	return nil
+}
+
+// stop sends SIGTERM, and returns when the process has ended.
+func (s *jvm) stop(ctx context.Context) error {
+	if s.state() == Dead {
+		return nil
+	}
+	if err := s.process().cmd.Process.Signal(syscall.SIGTERM); err != nil {
+		return err
+	}
+	for s.state() != Dead {
+		if cause := sleep(ctx, pause); cause != nil {
+			return fmt.Errorf("wait for it to end: %w; the end of its log:\n%s", cause, s.log(logLines))
+		}
+	}
+	return s.kill()
 }
 
 // end kills and reaps; s.mu is held.

@@ -44,9 +44,14 @@ func (cfg Kafka) processes(ctx context.Context, say func(string, ...any)) (*Clus
 		return cfg.withZooKeeper(ctx, machine, say)
 	}
 	id := newClusterID()
-	return cfg.bring(ctx, "JVM processes", id, machine.network, machine.release, func(ctx context.Context) ([]server, error) {
+	c, err := cfg.bring(ctx, "JVM processes", id, machine.network, machine.release, func(ctx context.Context) ([]server, error) {
 		return cfg.format(ctx, machine, id)
 	}, say)
+	if err == nil && cfg.canMaintain() {
+		brokers := kafkaInstaller{cfg: cfg, clusterID: id, controllers: machine.addresses()}
+		c.installer = newJVMInstaller(machine, cfg.Version, commonKafka.Version, brokers.install)
+	}
+	return c, err
 }
 
 // withZooKeeper starts one broker, and a ZooKeeper from the same jars on the controller's port.
@@ -111,7 +116,12 @@ func (cfg Kafka) bring(ctx context.Context, way, id string, n *network, release 
 	}
 	c := &Cluster{
 		chosen: fmt.Sprintf("%s, Kafka %s, %s", way, cfg.Version, n),
-		user:   b.user, password: b.password, healthy: b.healthy, release: release,
+		user:   b.user, password: b.password, release: release,
+	}
+	c.healthy = func(ctx context.Context, address string) error {
+		current := b
+		current.nodes = len(c.nodes)
+		return current.healthy(ctx, address)
 	}
 	finish := func(ctx context.Context) error { return b.coordinators(ctx, c.nodes[0].address) }
 	return c.bring(ctx, "Kafka "+cfg.Version, n, prepare, finish, say)
@@ -193,10 +203,6 @@ func (cfg Kafka) heap() []string {
 func (cfg Kafka) properties(addresses []string, i int, folder string) string {
 	var y strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&y, format+"\n", args...) }
-	var voters []string
-	for n, a := range addresses {
-		voters = append(voters, fmt.Sprintf("%d@%s:%d", n, a, controllerPort))
-	}
 	clients, listeners := "PLAINTEXT", ""
 	if cfg.Auth {
 		clients, listeners = "SASL_PLAINTEXT", fmt.Sprintf(",REPLICATION://%s:%d", addresses[i], replicaPort)
@@ -223,7 +229,7 @@ func (cfg Kafka) properties(addresses []string, i int, folder string) string {
 		line("controller.listener.names=CONTROLLER")
 		line("process.roles=broker,controller")
 		line("node.id=%d", i)
-		line("controller.quorum.voters=%s", strings.Join(voters, ","))
+		line("%s", quorumVoters(addresses))
 		line("listeners=%s://%s:%d%s,CONTROLLER://%s:%d", clients, addresses[i], kafkaPort, listeners, addresses[i], controllerPort)
 	}
 	line("advertised.listeners=%s://%s:%d%s", clients, addresses[i], kafkaPort, listeners)
@@ -267,4 +273,13 @@ func (cfg Kafka) properties(addresses []string, i int, folder string) string {
 	line("log.cleaner.io.buffer.size=262144")
 	line("%s", cfg.Settings)
 	return y.String()
+}
+
+// quorumVoters returns the setting that names the controllers.
+func quorumVoters(addresses []string) string {
+	var voters []string
+	for id, address := range addresses {
+		voters = append(voters, fmt.Sprintf("%d@%s:%d", id, address, controllerPort))
+	}
+	return "controller.quorum.voters=" + strings.Join(voters, ",")
 }

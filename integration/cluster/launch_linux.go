@@ -64,5 +64,3 @@ func (c *Cluster) bring(ctx context.Context, what string, n *network, prepare fu
 	say("ready")
 	return c, nil
 }
-
-func nodeName(i int, address string) string { return fmt.Sprintf("node %d (%s)", i, address) }

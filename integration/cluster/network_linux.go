@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -21,10 +22,26 @@ type network struct {
 	nodes  int
 	folder string
 	lock   *os.File
+	moved  map[int]int // the last byte of the address of each node that has moved
+	moves  int
 }
 
+// firstMovedAddress is the last byte of the address that the first move assigns.
+const firstMovedAddress = 11
+
 // address is that of node i, counted from 0.
-func (n *network) address(i int) string { return n.prefix + "." + strconv.Itoa(i+1) }
+func (n *network) address(i int) string {
+	return n.prefix + "." + strconv.Itoa(cmp.Or(n.moved[i], i+1))
+}
+
+// move gives node i an address that no node has had.
+func (n *network) move(i int) {
+	if n.moved == nil {
+		n.moved = map[int]int{}
+	}
+	n.moved[i] = firstMovedAddress + n.moves
+	n.moves++
+}
 
 func (n *network) addresses() []string {
 	list := make([]string, n.nodes)
