@@ -86,8 +86,12 @@ func (a access) healthy(ctx context.Context, address string) error {
 		}
 		peers := 0
 		var peer, other, otherRelease string
-		iter := s.Query(`SELECT peer, schema_version, release_version FROM system.peers`).WithContext(ctx).Iter()
-		for iter.Scan(&peer, &other, &otherRelease) {
+		var owned []string
+		iter := s.Query(`SELECT peer, schema_version, release_version, tokens FROM system.peers`).WithContext(ctx).Iter()
+		for iter.Scan(&peer, &other, &otherRelease, &owned) {
+			if len(owned) == 0 { // The former address of a node can keep a row.
+				continue
+			}
 			// Two major releases never agree on the schema version.
 			mixed := otherRelease != "" && otherRelease != release
 			if peers++; other != schema && !mixed {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // A Change says how a node differs when [Node.Start] brings it back. The zero value changes nothing.
@@ -26,6 +27,9 @@ type installer interface {
 	// install prepares node i, dead. The index after the last one adds a node.
 	install(ctx context.Context, i int, change Change) (s server, address string, err error)
 }
+
+// joinLimit exceeds startLimit, because a node that joins shares the processors with the test's traffic.
+const joinLimit = 10 * time.Minute
 
 // mostNodes is the size of a cluster after AddNode.
 const mostNodes = 4
@@ -50,7 +54,8 @@ func (n *Node) Stop(ctx context.Context) error {
 	return n.fault("stop", func(server) error { return n.cluster.installer.stop(ctx, n.index()) })
 }
 
-// Start starts a dead node with a change, and then waits as [Cluster.Heal] does.
+// Start starts a dead node with a change, and returns when every node sees all others up. The limit is the end of ctx, or
+// ten minutes.
 func (n *Node) Start(ctx context.Context, change Change) error {
 	if err := n.cluster.CanMaintain(); err != nil {
 		return err
@@ -66,10 +71,10 @@ func (n *Node) Start(ctx context.Context, change Change) error {
 	n.server = s
 	n.address = address
 	n.name = nodeName(i, address)
-	return n.cluster.Heal(ctx)
+	return n.join(ctx)
 }
 
-// AddNode starts a fourth node in the version of the first, and then waits as [Cluster.Heal] does. A Cassandra node
+// AddNode starts a fourth node in the version of the first, and then waits as [Node.Start] does. A Cassandra node
 // bootstraps, and so takes replicas from the others. A broker has no partitions, and is no controller.
 func (c *Cluster) AddNode(ctx context.Context) error {
 	if err := c.CanMaintain(); err != nil {
@@ -83,8 +88,24 @@ func (c *Cluster) AddNode(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("cluster: add a node: %w", err)
 	}
-	c.nodes = append(c.nodes, &Node{cluster: c, name: nodeName(i, address), address: address, server: s})
-	return c.Heal(ctx)
+	added := &Node{cluster: c, name: nodeName(i, address), address: address, server: s}
+	c.nodes = append(c.nodes, added)
+	return added.join(ctx)
+}
+
+// join starts the node's server, and waits until the cluster is whole.
+func (n *Node) join(ctx context.Context) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, joinLimit, fmt.Errorf("not ready after %s", joinLimit))
+	defer cancel()
+	return n.fault("start", func(s server) error {
+		if err := s.start(); err != nil {
+			return err
+		}
+		if err := n.settle(ctx); err != nil {
+			return err
+		}
+		return n.cluster.settle(ctx)
+	})
 }
 
 func (n *Node) index() int { return slices.Index(n.cluster.nodes, n) }
