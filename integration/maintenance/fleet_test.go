@@ -100,9 +100,8 @@ func (f *fleet) stop(t *testing.T, name string) {
 	delete(f.processes, name)
 }
 
-// awaitProgress waits until every workload of every process has worked since this call, and returns how long that took.
-func (f *fleet) awaitProgress(t *testing.T, limit time.Duration, when string) time.Duration {
-	t.Helper()
+// allWorkloads returns the least progress that shows every workload of every process at work.
+func (f *fleet) allWorkloads() map[achievement]int {
 	minimum := map[achievement]int{leaderWrote: 3}
 	for name := range f.processes {
 		minimum[wroteUnderLock(name)] = 2 // The first may have begun earlier.
@@ -111,13 +110,19 @@ func (f *fleet) awaitProgress(t *testing.T, limit time.Duration, when string) ti
 	for shard := range shardCount {
 		minimum[shardKept(shard)] = 1
 	}
-	return f.await(t, limit, when, minimum)
+	return minimum
 }
 
-func (f *fleet) await(t *testing.T, limit time.Duration, when string, minimum map[achievement]int) time.Duration {
+// awaitProgress waits until all workloads have worked since this call.
+func (f *fleet) awaitProgress(t *testing.T, limit time.Duration, when string) {
 	t.Helper()
-	began := time.Now()
 	f.progress.reset()
+	f.await(t, limit, when, f.allWorkloads())
+}
+
+// await waits until the progress since its last reset has reached a minimum.
+func (f *fleet) await(t *testing.T, limit time.Duration, when string, minimum map[achievement]int) {
+	t.Helper()
 	err := poll(limit, func() error {
 		if f.alive.Err() != nil {
 			t.Fatalf("%s, %v", when, context.Cause(f.alive))
@@ -127,9 +132,6 @@ func (f *fleet) await(t *testing.T, limit time.Duration, when string, minimum ma
 	if err != nil {
 		t.Fatalf("%s, the processes did not work within %v; %v", when, limit, err)
 	}
-	took := time.Since(began)
-	t.Logf("%s, the processes worked within %.1f s", when, took.Seconds())
-	return took
 }
 
 // passLeadership stops one leader after the other, which shows that every standby can still take over.
@@ -138,6 +140,7 @@ func (f *fleet) passLeadership(t *testing.T) {
 	for len(f.processes) > 1 {
 		leader := f.judge.lastHolder(f.service.leader())
 		f.stop(t, leader)
+		f.progress.reset()
 		f.await(t, patience, "after the leader "+leader+" stopped", map[achievement]int{leaderWrote: 1})
 	}
 }

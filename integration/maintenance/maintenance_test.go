@@ -14,16 +14,17 @@ func TestOwnersOutlastTopologyChanges(t *testing.T) {
 		t.Parallel()
 		o := newOperator(t, cassandraBackend{}, cluster.Cassandra{}.Start)
 		o.perform(t, "new addresses", o.restartOntoNewAddresses)
-		o.perform(t, "replacement", o.replaceNode)
-		o.perform(t, "bootstrap", o.addNode)
+		o.perform(t, "replacement", fullOnly(o.replaceNode))
+		o.perform(t, "bootstrap", fullOnly(o.addNode))
 		o.passLeadership(t)
 	})
 	t.Run("kafka", func(t *testing.T) {
 		t.Parallel()
 		o := newOperator(t, kafkaBackend{}, cluster.Kafka{}.Start)
 		o.perform(t, "new addresses", o.restartOntoNewAddresses)
-		o.perform(t, "replacement", o.replaceNode)
+		o.perform(t, "replacement", fullOnly(o.replaceNode))
 		o.perform(t, "reassignment", func(t *testing.T) {
+			cluster.FullOnly(t)
 			o.addNode(t)
 			reassignPartitions(t, o.servers.Addresses())
 			o.checkService(t, "after the reassignment")
@@ -50,4 +51,11 @@ func TestOwnersOutlastRollingUpgrade(t *testing.T) {
 		})
 		o.passLeadership(t)
 	})
+}
+
+func fullOnly(procedure func(*testing.T)) func(*testing.T) {
+	return func(t *testing.T) {
+		cluster.FullOnly(t)
+		procedure(t)
+	}
 }

@@ -80,7 +80,9 @@ func (o *operator) checkService(t *testing.T, when string) {
 	name := fmt.Sprint("new-", o.started)
 	o.start(t, name, route{contactPoints: o.servers.Addresses()})
 	o.awaitProgress(t, patience, when)
-	o.slowest = max(o.slowest, time.Since(began))
+	took := time.Since(began)
+	t.Logf("%s, a new process and all others worked within %.1f s", when, took.Seconds())
+	o.slowest = max(o.slowest, took)
 	o.stop(t, name)
 }
 

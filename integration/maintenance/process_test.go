@@ -90,7 +90,7 @@ func (p *process) write(ctx context.Context, w writer, accepted achievement) err
 	if err != nil {
 		return err
 	}
-	p.fleet.progress.add(accepted)
+	p.report(accepted)
 	return pause(ctx)
 }
 
@@ -109,9 +109,15 @@ func (p *process) watchRenewals(ctx context.Context, shard int, t *ownership.Ten
 		}
 		if next := t.Deadline(); next.Sub(deadline) > jitter {
 			deadline = next
-			p.fleet.progress.add(keptAShard(p.name))
-			p.fleet.progress.add(shardKept(shard))
+			p.report(keptAShard(p.name), shardKept(shard))
 		}
+	}
+}
+
+// report counts what a request to the servers has achieved.
+func (p *process) report(achieved ...achievement) {
+	for _, a := range append(achieved, reachedServers(p.name)) {
+		p.fleet.progress.add(a)
 	}
 }
 

@@ -18,8 +18,9 @@ const leaderWrote achievement = "a write by the leader"
 func wroteUnderLock(owner string) achievement {
 	return achievement("a write under the lock by " + owner)
 }
-func keptAShard(owner string) achievement { return achievement("a shard renewed by " + owner) }
-func shardKept(shard int) achievement     { return achievement(fmt.Sprint("a renewal of shard ", shard)) }
+func reachedServers(owner string) achievement { return achievement("any write or renewal by " + owner) }
+func keptAShard(owner string) achievement     { return achievement("a shard renewed by " + owner) }
+func shardKept(shard int) achievement         { return achievement(fmt.Sprint("a renewal of shard ", shard)) }
 
 // progress counts the achievements since its last reset.
 type progress struct {

@@ -17,8 +17,12 @@ import (
 )
 
 const (
-	outageLength  = time.Second
+	outageLength = time.Second
+	// recoveryLimit bounds the time until each process has made a write or a renewal.
 	recoveryLimit = 10 * time.Second
+	// workloadLimit bounds the time until all workloads have had their turns, which on a busy machine takes over 10 s even
+	// without an outage.
+	workloadLimit = 45 * time.Second
 	// observation is how long the processes must keep working after an outage. gocql first reconnects to the proxy, and
 	// replaces that address only after it has waited 11 s for each silent node.
 	observation = 40 * time.Second
@@ -81,18 +85,15 @@ func testKafkaProxyOutage(t *testing.T) {
 // checkRecovery causes two outages, because a driver's state after a reconnection differs from that at its start.
 func checkRecovery(t *testing.T, f *fleet, proxies ...*faultproxy.Balancer) {
 	f.awaitProgress(t, patience, "at the start")
-	interrupt(t, f, proxies)
-	first := f.awaitProgress(t, recoveryLimit, "after the first outage")
+	checkOutage(t, f, proxies, "after the first outage")
 	for end := time.Now().Add(observation); time.Now().Before(end); {
-		f.awaitProgress(t, recoveryLimit, "between the outages")
+		f.awaitProgress(t, workloadLimit, "between the outages")
 	}
-	interrupt(t, f, proxies)
-	second := f.awaitProgress(t, recoveryLimit, "after the second outage")
-	figure(t, "after the outages, all workloads worked within %.1f s and %.1f s", first.Seconds(), second.Seconds())
+	checkOutage(t, f, proxies, "after the second outage")
 	f.passLeadership(t)
 }
 
-func interrupt(t *testing.T, f *fleet, proxies []*faultproxy.Balancer) {
+func checkOutage(t *testing.T, f *fleet, proxies []*faultproxy.Balancer, when string) {
 	f.log.Warn("taking the proxies down")
 	for _, proxy := range proxies {
 		proxy.Down()
@@ -101,6 +102,16 @@ func interrupt(t *testing.T, f *fleet, proxies []*faultproxy.Balancer) {
 	for _, proxy := range proxies {
 		must(t, proxy.Up())
 	}
+	began := time.Now()
+	f.progress.reset()
+	each := map[achievement]int{}
+	for name := range f.processes {
+		each[reachedServers(name)] = 1
+	}
+	f.await(t, recoveryLimit, when, each)
+	recovered := time.Since(began)
+	f.await(t, workloadLimit, when, f.allWorkloads())
+	figure(t, "%s, each process worked within %.1f s, and all workloads within %.1f s", when, recovered.Seconds(), time.Since(began).Seconds())
 }
 
 // dialOnly connects each key of reachable to its value, and leaves other addresses to unreachable.
