@@ -137,12 +137,19 @@ func (f *fleet) await(t *testing.T, limit time.Duration, when string, minimum ma
 // passLeadership stops one leader after the other, which shows that every standby can still take over.
 func (f *fleet) passLeadership(t *testing.T) {
 	t.Helper()
+	leader := f.awaitLeader(t, "at the end")
 	for len(f.processes) > 1 {
-		leader := f.judge.lastHolder(f.service.leader())
 		f.stop(t, leader)
-		f.progress.reset()
-		f.await(t, patience, "after the leader "+leader+" stopped", map[achievement]int{leaderWrote: 1})
+		leader = f.awaitLeader(t, "after the leader "+leader+" stopped")
 	}
+}
+
+// awaitLeader waits for a write by the leader, and returns that process's name.
+func (f *fleet) awaitLeader(t *testing.T, when string) string {
+	t.Helper()
+	f.progress.reset()
+	f.await(t, patience, when, map[achievement]int{leaderWrote: 1})
+	return f.judge.lastHolder(f.service.leader())
 }
 
 // checkRecord requires that all processes have stopped.
