@@ -3,6 +3,8 @@
 package maintenance
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -17,6 +19,18 @@ func TestMain(m *testing.M) {
 	os.Unsetenv("TENURE_TEST_KAFKA")
 	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: dns.dial}
 	os.Exit(cluster.Run(m))
+}
+
+// startServers returns a cluster that only this test uses.
+func startServers(t *testing.T, start func(context.Context) (*cluster.Cluster, error)) *cluster.Cluster {
+	servers, err := start(t.Context())
+	if errors.Is(err, cluster.ErrNoServer) && os.Getenv("CI") == "" {
+		t.Skip(err)
+	}
+	must(t, err)
+	t.Cleanup(func() { must(t, servers.Close()) })
+	t.Log(servers.Chosen())
+	return servers
 }
 
 // patience bounds every wait for which Tenure promises no time.

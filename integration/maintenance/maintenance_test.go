@@ -8,11 +8,14 @@ import (
 	"github.com/tenure-go/tenure/integration/cluster"
 )
 
-// The same processes run through all procedures, so each procedure meets what the earlier ones left in the drivers' caches.
-func TestOwnersOutlastTopologyChanges(t *testing.T) {
+// The proxy outage shares the servers, because starting them takes most of the time. After it, the same processes run through
+// all procedures, so each procedure meets what the earlier ones left in the drivers' caches.
+func TestOwnersOutlastOutagesAndMaintenance(t *testing.T) {
 	t.Run("cassandra", func(t *testing.T) {
 		t.Parallel()
-		o := newOperator(t, cassandraBackend{}, cluster.Cassandra{}.Start)
+		servers := startServers(t, cluster.Cassandra{}.Start)
+		t.Run("proxy outage", func(t *testing.T) { testCassandraProxyOutage(t, servers) })
+		o := newOperator(t, cassandraBackend{}, servers)
 		o.perform(t, "new addresses", o.restartOntoNewAddresses)
 		o.perform(t, "replacement", fullOnly(o.replaceNode))
 		o.perform(t, "bootstrap", fullOnly(o.addNode))
@@ -20,7 +23,9 @@ func TestOwnersOutlastTopologyChanges(t *testing.T) {
 	})
 	t.Run("kafka", func(t *testing.T) {
 		t.Parallel()
-		o := newOperator(t, kafkaBackend{}, cluster.Kafka{}.Start)
+		servers := startServers(t, cluster.Kafka{}.Start)
+		t.Run("proxy outage", func(t *testing.T) { testKafkaProxyOutage(t, servers) })
+		o := newOperator(t, kafkaBackend{}, servers)
 		o.perform(t, "new addresses", o.restartOntoNewAddresses)
 		o.perform(t, "replacement", fullOnly(o.replaceNode))
 		o.perform(t, "reassignment", func(t *testing.T) {
@@ -37,13 +42,15 @@ func TestOwnersOutlastRollingUpgrade(t *testing.T) {
 	cluster.FullOnly(t)
 	t.Run("cassandra", func(t *testing.T) {
 		t.Parallel()
-		o := newOperator(t, cassandraBackend{}, cluster.Cassandra{Version: "4.1.10"}.Start)
+		servers := startServers(t, cluster.Cassandra{Version: "4.1.10"}.Start)
+		o := newOperator(t, cassandraBackend{}, servers)
 		o.perform(t, "nodes", o.upgrade)
 		o.passLeadership(t)
 	})
 	t.Run("kafka", func(t *testing.T) {
 		t.Parallel()
-		o := newOperator(t, kafkaBackend{}, cluster.Kafka{Version: "3.9.1"}.Start)
+		servers := startServers(t, cluster.Kafka{Version: "3.9.1"}.Start)
+		o := newOperator(t, kafkaBackend{}, servers)
 		o.perform(t, "brokers", o.upgrade)
 		o.perform(t, "feature levels", func(t *testing.T) {
 			finalizeUpgrade(t, o.servers.Addresses())

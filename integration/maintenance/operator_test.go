@@ -3,11 +3,8 @@
 package maintenance
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"net"
-	"os"
 	"testing"
 	"time"
 
@@ -23,14 +20,8 @@ type operator struct {
 	slowest  time.Duration // of the current procedure's waits for progress
 }
 
-// newOperator starts servers, and one process for each kind of contact point.
-func newOperator(t *testing.T, b backend, start func(context.Context) (*cluster.Cluster, error)) *operator {
-	servers, err := start(t.Context())
-	if errors.Is(err, cluster.ErrNoServer) && os.Getenv("CI") == "" {
-		t.Skip(err)
-	}
-	must(t, err)
-	t.Cleanup(func() { must(t, servers.Close()) })
+// newOperator starts one process for each kind of contact point.
+func newOperator(t *testing.T, b backend, servers *cluster.Cluster) *operator {
 	if err := servers.CanMaintain(); err != nil {
 		t.Skip("not applicable: ", err)
 	}

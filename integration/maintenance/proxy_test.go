@@ -28,14 +28,8 @@ const (
 	observation = 40 * time.Second
 )
 
-func TestOwnersRecoverFromProxyOutage(t *testing.T) {
-	t.Run("cassandra", testCassandraProxyOutage)
-	t.Run("kafka", testKafkaProxyOutage)
-}
-
-func testCassandraProxyOutage(t *testing.T) {
-	t.Parallel()
-	servers := cluster.Cassandra{}.ForTest(t)
+// testCassandraProxyOutage runs processes that reach the nodes only through a proxy.
+func testCassandraProxyOutage(t *testing.T, servers *cluster.Cluster) {
 	nodes := withPort(servers.Addresses(), cassandraBackend{}.port())
 	for _, c := range []struct {
 		name         string
@@ -63,10 +57,8 @@ func testCassandraProxyOutage(t *testing.T) {
 	}
 }
 
-// Kafka's clients need a proxy for each broker.
-func testKafkaProxyOutage(t *testing.T) {
-	t.Parallel()
-	servers := cluster.Kafka{}.ForTest(t)
+// testKafkaProxyOutage has a proxy for each broker, because Kafka's clients must reach them all.
+func testKafkaProxyOutage(t *testing.T, servers *cluster.Cluster) {
 	brokers := withPort(servers.Addresses(), kafkaBackend{}.port())
 	var proxies []*faultproxy.Balancer
 	reachable := map[string]string{}
