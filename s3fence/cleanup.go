@@ -43,7 +43,7 @@ func (w *Writer) CleanUp(ctx context.Context) (deleted int, err error) {
 	c := cleaner{w: w, r: w.newRetrier(ctx), listed: map[string]bool{}}
 	err = c.run()
 	if err = errors.Join(err, c.refused); err != nil {
-		return c.deleted, fmt.Errorf("cleaning up s3://%s/%s: %w", w.f.cfg.Bucket, w.folder, err)
+		return c.deleted, fmt.Errorf("cleaning up s3://%s/%s: %w", w.f.cfg.Bucket, w.folder, markRecoverable(err))
 	}
 	return c.deleted, nil
 }

@@ -5,10 +5,13 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
+
+	"github.com/tenure-go/tenure/ownership"
 )
 
 const codeNoSuchKey = "NoSuchKey"
@@ -71,6 +74,20 @@ func mayHaveApplied(err error) bool {
 	}
 	status := statusOf(err)
 	return status < http.StatusBadRequest || status == http.StatusRequestTimeout || status >= http.StatusInternalServerError
+}
+
+// markRecoverable marks the errors that an operator's repair or a new takeover can end. They include an outage that has outlasted
+// the retries of an upload.
+func markRecoverable(err error) error {
+	status, code := statusOf(err), codeOf(err)
+	switch {
+	case errors.Is(err, ErrSuperseded), errors.Is(err, ErrHeadMissing),
+		status == http.StatusUnauthorized, status == http.StatusForbidden, // Permissions, credentials and quotas.
+		code == "NoSuchBucket", code == "ExpiredToken", strings.HasPrefix(code, "KMS."),
+		isTransient(err) && !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded):
+		return ownership.Recoverable(err)
+	}
+	return err
 }
 
 // sendRecorder notes whether a call got as far as its HTTP request. It can fail earlier, for example without credentials.

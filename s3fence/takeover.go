@@ -44,7 +44,7 @@ func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Te
 		w.reportVerdict(fence.Stale, err, 0)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("taking over %s: %w", w.location(), err)
+		return nil, fmt.Errorf("taking over %s: %w", w.location(), markRecoverable(err))
 	}
 	return w, nil
 }

@@ -73,7 +73,7 @@ func (w *Writer) Upload(ctx context.Context, data io.Reader) (Object, error) {
 	if err != nil {
 		w.uploads.forget([]string{id})
 		err = w.f.explain(ctx, err, toUpload)
-		return Object{}, fmt.Errorf("uploading to s3://%s/%s: %w", w.f.cfg.Bucket, key, err)
+		return Object{}, fmt.Errorf("uploading to s3://%s/%s: %w", w.f.cfg.Bucket, key, markRecoverable(err))
 	}
 	w.uploads.finish(id, body.size)
 	return Object{Key: key, Size: body.size}, nil

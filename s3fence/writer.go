@@ -63,7 +63,7 @@ func (w *Writer) submit(ctx context.Context, fn Func, operation string, invalid 
 	start := time.Now()
 	verdict, err := w.write(ctx, fn, operation)
 	if err != nil {
-		err = fmt.Errorf("writing through %s: %w", w.location(), err)
+		err = fmt.Errorf("writing through %s: %w", w.location(), markRecoverable(err))
 	}
 	w.reportVerdict(verdict, err, time.Since(start))
 	return verdict, err

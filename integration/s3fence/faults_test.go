@@ -80,7 +80,9 @@ func TestADeniedRetryDoesNotHideAnAppliedWrite(t *testing.T) {
 	denied := refuse(http.StatusForbidden, "AccessDenied")
 	failed := refuse(http.StatusInternalServerError, "InternalError")
 	s.link.once(isHeadPut, denied)
-	wantError(t, s.write(w, fence.NotApplied, appendState("a")), fs.ErrPermission, "s3:PutObject")
+	writeErr := s.write(w, fence.NotApplied, appendState("a"))
+	wantError(t, writeErr, fs.ErrPermission, "s3:PutObject")
+	wantError(t, writeErr, ownership.ErrRecoverable, "")
 
 	s.link.once(isHeadPut, appliedThen(failed))
 	s.link.once(isHeadPut, denied)
@@ -156,6 +158,7 @@ func TestADeletedHeadIsNotReplacedByAnEmptyOne(t *testing.T) {
 	wantError(t, s.write(w, fence.NotApplied, appendState("x")), s3fence.ErrSuperseded, "deleted")
 	_, err := s.TakeOverAs(t.Context(), fence.Stamp{Token: 1}, name)
 	wantError(t, err, s3fence.ErrHeadMissing, "restore it")
+	wantError(t, err, ownership.ErrRecoverable, "")
 	_, err = s3fence.Read(t.Context(), s.plain, s.cfg, name)
 	wantError(t, err, s3fence.ErrHeadMissing, "restore it")
 	s.putKey("head", backup)
