@@ -7,11 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
-	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
 const ruleClassicProtocol = "must be classic, or Tenure's members take no new slots"
@@ -23,13 +21,7 @@ func (r *Report) inspectGroup(ctx context.Context, cfg Config, opts []kgo.Opt) e
 		return err
 	}
 	defer cl.Close()
-	bounded, cancel := context.WithTimeout(ctx, 3*cfg.Timing.RequestTimeout)
-	defer cancel()
-	group, err := describeGroup(bounded, cl, &cfg)
-	// A cluster's first group has no coordinator for a moment.
-	for backoff := txnclient.Backoff(); kerr.IsRetriable(err) && backoff.Wait(bounded) == nil; {
-		group, err = describeGroup(bounded, cl, &cfg)
-	}
+	group, err := describeGroup(ctx, cl, &cfg)
 	if err != nil {
 		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the group's members: %v", err))
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
 // groupDescription is a group as its coordinator shows it. The zero value is a group that does not exist.
@@ -36,10 +37,23 @@ type groupMember struct {
 	owned        []kmsg.ConsumerMemberMetadataOwnedPartition // As listed in its last JoinGroup.
 }
 
-// describeGroup describes a group of either protocol.
+// describeGroup describes a group of either protocol. It retries while the group has no coordinator, as on a new
+// cluster, or while the client is finding the new one.
 func describeGroup(ctx context.Context, cl *kgo.Client, cfg *Config) (groupDescription, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*cfg.Timing.RequestTimeout)
 	defer cancel()
+	group, err := describeGroupOnce(ctx, cl, cfg)
+	for backoff := txnclient.Backoff(); txnclient.Classify(err) == txnclient.Transient && backoff.Wait(ctx) == nil; {
+		var again error
+		group, again = describeGroupOnce(ctx, cl, cfg)
+		if again == nil || ctx.Err() == nil { // The timeout must not hide the cause.
+			err = again
+		}
+	}
+	return group, err
+}
+
+func describeGroupOnce(ctx context.Context, cl *kgo.Client, cfg *Config) (groupDescription, error) {
 	// Each request answers GROUP_ID_NOT_FOUND for a group of the other protocol. Before Kafka 4.0, a missing
 	// group is not an error, so those brokers get only the first.
 	group, err := describeClassicGroup(ctx, cl, cfg.Group)

@@ -56,6 +56,7 @@ func NewObserver(ctx context.Context, cfg Config, opts ...kgo.Opt) (*Observer, e
 }
 
 func observe(ctx context.Context, cfg Config, opts []kgo.Opt) (*Observer, error) {
+	opts = kclient.ShareBrokers(opts)
 	invalid := errors.Join(cfg.validateGroup(), cfg.validateClaims(), cfg.validateSlots(), cfg.Timing.Validate())
 	err := withAdmin(ctx, cfg, invalid, opts, func(admin *kadm.Client) error {
 		if _, err := claimsTopicID(ctx, admin, cfg.ClaimsTopic); err != nil || len(cfg.Topics) > 0 {

@@ -107,6 +107,7 @@ func New(ctx context.Context, cfg Config, opts ...kgo.Opt) (*Ownership, error) {
 // open is New with grant callbacks.
 func open(ctx context.Context, cfg Config, callbacks grantCallbacks, opts ...kgo.Opt) (*Ownership, error) {
 	cfg = cfg.withDefaults()
+	opts = kclient.ShareBrokers(opts)
 	report, err := inspect(ctx, cfg, opts)
 	if err := errors.Join(report.Err(), err); err != nil {
 		return nil, err

@@ -28,7 +28,7 @@ import (
 // refused. A set has at most 10,000 shards.
 func Shards(cfg Config, opts ...kgo.Opt) (shard.Backend, error) {
 	cfg.Hooks = hookutil.Resolve(cfg.Hooks)
-	b := shardBackend{cfg, slices.Clone(opts)}
+	b := shardBackend{cfg, kclient.ShareBrokers(slices.Clone(opts))}
 	sample := b.configOf("name", 1)
 	sample.Owner = cmp.Or(cfg.Owner, "router")
 	err := errors.Join(sample.validate(), kclient.CheckOptions(opts))

@@ -16,6 +16,7 @@ import (
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -70,6 +71,7 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 	if err := check(ctx, cfg.Config.withDefaults(), opts); err != nil {
 		return fail(err)
 	}
+	opts = kclient.ShareBrokers(opts)
 	w := &Worker{cfg: cfg, partitions: map[string]*Partition{}, pending: map[string]*Partition{}}
 	err := w.connect(ctx, opts)
 	if err != nil {

@@ -105,7 +105,7 @@ func newFetcher(client *txnclient.Client, cfg WorkerConfig, opts []kgo.Opt) (*fe
 	f.budget.total = cfg.MaxBufferedBytes
 	f.meter = newFetchMeter(f.budget.forFetches(), client.Kgo)
 	f.opts = slices.Concat(defaults, opts, overrides)
-	metered := []kgo.Opt{kgo.WithHooks(f.meter), kgo.WithDecompressor(f.meter)}
+	metered := []kgo.Opt{kgo.WithHooks(f.meter), kgo.WithDecompressor(f.meter), kclient.Recovery(client.Timeout, opts)}
 	var err error
 	if f.cl, err = kgo.NewClient(slices.Concat(f.opts, metered)...); err != nil {
 		return nil, ownership.Invalid("opts", "refused by kgo", "must be valid kgo options", err.Error())

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -192,7 +193,8 @@ func (l leaderLog) firstRecordEpoch(ctx context.Context, from, to int64) (int32,
 		return -1, nil
 	}
 	start := map[string]map[int32]kgo.Offset{l.p.Topic(): {l.p.ID(): kgo.NewOffset().At(from)}}
-	cl, err := kgo.NewClient(append(slices.Clip(l.p.w.fetcher.opts), kgo.ConsumePartitions(start))...)
+	opts := l.p.w.fetcher.opts
+	cl, err := kgo.NewClient(append(slices.Clip(opts), kgo.ConsumePartitions(start), kclient.Recovery(l.p.w.client.Timeout, opts))...)
 	if err != nil {
 		return -1, err
 	}

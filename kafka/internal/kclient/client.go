@@ -2,9 +2,6 @@
 package kclient
 
 import (
-	"context"
-	"errors"
-	"os"
 	"slices"
 	"time"
 
@@ -19,22 +16,10 @@ import (
 func New(timeout time.Duration, users []kgo.Opt, ours ...kgo.Opt) (*kgo.Client, error) {
 	timeout = max(timeout, 100*time.Millisecond) // kgo's minimum.
 	// Hooks are added to the user's; other options replace theirs.
-	ours = append([]kgo.Opt{kgo.RequestTimeoutOverhead(timeout), kgo.WithHooks(&refreshOnTimeout{})}, ours...)
+	ours = append([]kgo.Opt{kgo.RequestTimeoutOverhead(timeout), Recovery(timeout, users)}, ours...)
 	cl, err := kgo.NewClient(slices.Concat([]kgo.Opt{kgo.DialTimeout(timeout)}, withoutAutoCreation(users), ours)...)
 	if err != nil {
 		return nil, ownership.Invalid("opts", "refused by kgo", "must be valid kgo options", err.Error())
 	}
 	return cl, nil
-}
-
-// refreshOnTimeout refreshes metadata after a read timeout. Without it, kgo 1.22.3 keeps using a frozen
-// coordinator long after the cluster has chosen another. kgo coalesces the refreshes.
-type refreshOnTimeout struct{ cl *kgo.Client }
-
-func (l *refreshOnTimeout) OnNewClient(cl *kgo.Client) { l.cl = cl }
-
-func (l *refreshOnTimeout) OnBrokerRead(_ kgo.BrokerMetadata, _ int16, _ int, _, _ time.Duration, err error) {
-	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
-		l.cl.ForceMetadataRefresh() // It does not block.
-	}
 }
