@@ -34,7 +34,7 @@ type topicDescription struct {
 	id                   string
 	partitions, replicas int
 	settings             map[string]string
-	denied               error // Why there are no settings, if an ACL is missing.
+	denied               error // Why there are no settings, if the brokers withhold them.
 }
 
 func settingsOf(configs []kadm.Config) map[string]string {
@@ -45,6 +45,21 @@ func settingsOf(configs []kadm.Config) map[string]string {
 		}
 	}
 	return m
+}
+
+func describeSettings(ctx context.Context, admin *kadm.Client, topic string) (map[string]string, error) {
+	configs, err := admin.DescribeTopicConfigs(ctx, topic)
+	if err != nil {
+		return nil, firstShardError(err)
+	}
+	c, err := configs.On(topic, nil)
+	return settingsOf(c.Configs), cmp.Or(err, kclient.WithMessage(c.Err, c.ErrMessage))
+}
+
+// isWithheld reports whether an ACL or a vendor's rule forbids DescribeConfigs.
+func isWithheld(err error) bool {
+	return errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed) ||
+		errors.Is(err, kerr.PolicyViolation) || errors.Is(err, kerr.InvalidRequest) || errors.Is(err, kerr.UnsupportedVersion)
 }
 
 func (r *Report) inspectClaimsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (id string, err error) {
@@ -62,16 +77,11 @@ func (r *Report) inspectClaimsTopic(ctx context.Context, admin *kadm.Client, cfg
 // inspectClaimsConfig checks an existing claims topic. It gives a lagging broker five seconds to learn of it.
 func (r *Report) inspectClaimsConfig(ctx context.Context, admin *kadm.Client, cfg Config, detail kadm.TopicDetail) error {
 	for tries := 100; ; tries-- {
-		configs, err := admin.DescribeTopicConfigs(ctx, cfg.ClaimsTopic)
-		var c kadm.ResourceConfig
-		if err == nil {
-			c, err = configs.On(cfg.ClaimsTopic, nil)
-		}
-		switch err = cmp.Or(err, c.Err); {
-		case err == nil, errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
+		switch settings, err := describeSettings(ctx, admin, cfg.ClaimsTopic); {
+		case err == nil, isWithheld(err):
 			r.checkClaimsTopic(cfg, topicDescription{
 				id: hex.EncodeToString(detail.ID[:]), partitions: len(detail.Partitions), replicas: len(detail.Partitions[0].Replicas),
-				settings: settingsOf(c.Configs), denied: kclient.WithACL(err, "DescribeConfigs on topic "+cfg.ClaimsTopic),
+				settings: settings, denied: kclient.WithACL(err, "DescribeConfigs on topic "+cfg.ClaimsTopic),
 			})
 			return nil
 		case tries == 0, !errors.Is(err, kerr.UnknownTopicOrPartition), retry.Sleep(ctx, 50*time.Millisecond) != nil:
@@ -93,7 +103,8 @@ func (r *Report) checkClaimsTopic(cfg Config, t topicDescription) {
 	}
 	const alter, development = "alter the topic's configuration", ", or set AllowSingleReplica for development"
 	if t.id == noTopicID {
-		fail("id", "none", "must have one", "upgrade the brokers and their metadata version to Kafka 2.8 or later")
+		fail("id", "none", "must have one, because only the id reveals a recreated topic",
+			"upgrade the brokers and their metadata version to Kafka 2.8 or later, or to a release of your vendor that has topic ids")
 	}
 	if t.partitions != 1 {
 		fail("partitions", t.partitions, "must be 1, because tokens are positions in one log", "choose another ClaimsTopic")

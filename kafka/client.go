@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -56,16 +55,17 @@ func createAndOpen(ctx context.Context, cfg Config, opts []kgo.Opt) (own *Owners
 }
 
 // CreateTopic creates a topic for the application's records unless it exists, and waits until its partitions have leaders.
-// The topic gets Config.Replicas, a majority of them as min.insync.replicas, and otherwise the brokers' defaults. An
-// existing topic is not changed.
+// The topic gets Config.Replicas, a majority of them as min.insync.replicas unless the brokers' policy refuses that, and
+// otherwise the brokers' defaults. An existing topic is not changed.
 func (c *Client) CreateTopic(ctx context.Context, topic string, partitions int) error {
 	invalid := kclient.CheckTopicName("topic", topic)
 	if partitions < 1 || partitions > maxSlots {
 		invalid = errors.Join(invalid, ownership.Invalid("partitions", partitions, fmt.Sprintf("must be from 1 to %d", maxSlots), "use 1 for a single ordered log"))
 	}
 	return withAdmin(ctx, c.cfg, invalid, c.opts, func(admin *kadm.Client) error {
-		replicas := replicationFactor(ctx, admin, c.cfg, topic)
-		_, err := createTopic(ctx, admin, topic, partitions, replicas, map[string]string{minInSync: strconv.Itoa(minInSyncFor(replicas))})
+		spec := newTopicSpec(ctx, admin, c.cfg, topic, partitions)
+		spec.optional = []optionalSetting{majorityInSync(spec.replicas)}
+		_, err := createTopic(ctx, admin, spec)
 		return err
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"os"
 	"strconv"
@@ -28,6 +27,7 @@ import (
 //
 // The topic has one compacted partition, a majority as min.insync.replicas, and no unclean leader
 // election. Without Slots and Topics it also gets small segments, so that released names are compacted away soon.
+// A setting that the brokers' policy refuses is left out, except for the compaction.
 func CreateClaimsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 	cfg = cfg.withDefaults()
 	err := withAdmin(ctx, cfg, cfg.validateClaims(), opts, func(admin *kadm.Client) error {
@@ -49,19 +49,36 @@ const queueSegmentBytes = 16 << 20
 
 // queueSettings keep the log of the queue mode short, because every process reads all of it when it starts. By default
 // the brokers compact nothing until a segment has 1 GiB or is a week old, and then keep tombstones for a day.
-var queueSettings = map[string]string{
-	segmentBytes:          strconv.Itoa(queueSegmentBytes),
-	"segment.ms":          strconv.FormatInt(time.Hour.Milliseconds(), 10),
-	"delete.retention.ms": strconv.FormatInt((10 * time.Minute).Milliseconds(), 10),
+var queueSettings = []optionalSetting{
+	optional(segmentBytes, strconv.Itoa(queueSegmentBytes), strconv.Itoa(4*queueSegmentBytes)), // Confluent Cloud requires 50 MiB.
+	optional("segment.ms", strconv.FormatInt(time.Hour.Milliseconds(), 10)),
+	optional("delete.retention.ms", strconv.FormatInt((10*time.Minute).Milliseconds(), 10)),
 }
 
 func createClaimsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (kadm.TopicDetail, error) {
-	replicas := replicationFactor(ctx, admin, cfg, cfg.ClaimsTopic)
-	settings := map[string]string{cleanupPolicy: "compact", uncleanEnabled: "false", minInSync: strconv.Itoa(minInSyncFor(replicas))}
+	spec := newTopicSpec(ctx, admin, cfg, cfg.ClaimsTopic, 1)
+	spec.required = map[string]*string{cleanupPolicy: new("compact")}
+	spec.optional = []optionalSetting{optional(uncleanEnabled, "false"), majorityInSync(spec.replicas)}
 	if cfg.queueMode() {
-		maps.Copy(settings, queueSettings)
+		spec.optional = append(spec.optional, queueSettings...)
 	}
-	return createTopic(ctx, admin, cfg.ClaimsTopic, 1, replicas, settings)
+	created, err := createTopic(ctx, admin, spec)
+	if err != nil || created.refusal == nil {
+		return created.TopicDetail, err
+	}
+	var r Report // Later checks cannot say why a setting is missing.
+	if r.inspectClaimsConfig(ctx, admin, cfg, created.TopicDetail) == nil && r.Err() != nil {
+		err = fmt.Errorf("%w\nthe topic was created without the settings that the brokers refused: %w", r.Err(), created.refusal)
+	}
+	return created.TopicDetail, err
+}
+
+func newTopicSpec(ctx context.Context, admin *kadm.Client, cfg Config, topic string, partitions int) topicSpec {
+	return topicSpec{name: topic, partitions: partitions, replicas: replicationFactor(ctx, admin, cfg, topic)}
+}
+
+func majorityInSync(replicas int) optionalSetting {
+	return optional(minInSync, strconv.Itoa(minInSyncFor(replicas)))
 }
 
 // replicationFactor returns the number of replicas for a new topic. It asks the controller, because a list of the brokers
@@ -103,8 +120,8 @@ func CreateSlotsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 }
 
 func createSlotsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (kadm.TopicDetail, error) {
-	replicas := replicationFactor(ctx, admin, cfg, cfg.slotsTopic())
-	return createTopic(ctx, admin, cfg.slotsTopic(), cfg.Slots, replicas, nil)
+	created, err := createTopic(ctx, admin, newTopicSpec(ctx, admin, cfg, cfg.slotsTopic(), cfg.Slots))
+	return created.TopicDetail, err
 }
 
 // checkTopicsExist refuses a missing topic of the application.
@@ -196,33 +213,36 @@ func minInSyncFor(replicas int) int { return min(replicas/2+1, max(1, replicas-1
 // most 10,000 records for a request, and the topic itself is one.
 const maxCreatePartitions = 9_999
 
+type createdTopic struct {
+	kadm.TopicDetail
+	refusal error // Why the topic lacks an optional setting.
+}
+
 // createTopic creates a topic unless it exists, and waits until a broker reports a leader for each
 // partition.
-func createTopic(ctx context.Context, admin *kadm.Client, topic string, partitions, replicas int, configs map[string]string) (detail kadm.TopicDetail, err error) {
-	settings := map[string]*string{}
-	for k, v := range configs {
-		settings[k] = &v
-	}
-	response, err := admin.CreateTopic(ctx, int32(min(partitions, maxCreatePartitions)), int16(replicas), settings, topic)
-	if err == nil && partitions > maxCreatePartitions {
-		grown, err := admin.UpdatePartitions(ctx, partitions, topic)
-		if err = cmp.Or(err, grown.Error()); err != nil {
-			return detail, fmt.Errorf("growing the new topic %s to %d partitions, which needs the ACL Alter: %w", topic, partitions, err)
+func createTopic(ctx context.Context, admin *kadm.Client, spec topicSpec) (created createdTopic, err error) {
+	created.refusal, err = requestCreation(ctx, admin, spec)
+	if err == nil && spec.partitions > maxCreatePartitions {
+		grown, err := admin.UpdatePartitions(ctx, spec.partitions, spec.name)
+		if err = cmp.Or(err, kclient.WithMessage(grown.Error(), grown[spec.name].ErrMessage)); err != nil {
+			return created, fmt.Errorf("growing the new topic %s to %d partitions, which needs the ACL Alter: %w", spec.name, spec.partitions, err)
 		}
 	}
 	switch {
 	case err == nil || errors.Is(err, kerr.TopicAlreadyExists):
 	case errors.Is(err, kerr.InvalidReplicationFactor):
-		return detail, ownership.Invalid("Replicas", replicas,
-			"must be at most the number of brokers", "add brokers, or, for development, leave Replicas 0 and set AllowSingleReplica in the Config of every process")
+		return created, ownership.Invalid("Replicas", spec.replicas, "must be at most the number of brokers",
+			fmt.Sprintf("add brokers, or, for development, leave Replicas 0 and set AllowSingleReplica in the Config of every process; the brokers say: %v", err))
 	case errors.Is(err, kerr.InvalidTopicException):
-		return detail, ownership.Invalid("topic", topic, "must be a name that the brokers accept", fmt.Sprintf("choose another; they say: %.200q", response.ErrMessage))
-	default:
-		// The topic may have been created although the response was lost.
-		if _, _, describeErr := kclient.DescribeTopic(ctx, admin, topic); describeErr != nil {
-			return detail, fmt.Errorf("creating the topic %s: %w", topic, kclient.WithACL(err, "Create on topic "+topic))
-		}
+		return created, ownership.Invalid("topic", spec.name, "must be a name that the brokers accept", fmt.Sprintf("choose another; they say: %v", err))
+	case !topicExists(ctx, admin, spec.name): // The topic may have been created although the response was lost.
+		return created, fmt.Errorf("creating the topic %s: %w", spec.name, kclient.WithACL(err, "Create on topic "+spec.name))
 	}
+	created.TopicDetail, err = awaitLeaders(ctx, admin, spec.name, spec.partitions)
+	return created, err
+}
+
+func awaitLeaders(ctx context.Context, admin *kadm.Client, topic string, partitions int) (detail kadm.TopicDetail, err error) {
 	for growingUntil := time.Now().Add(10 * time.Second); ; {
 		detail, _, err = kclient.DescribeTopic(ctx, admin, topic)
 		hasLeaders := err == nil

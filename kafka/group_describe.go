@@ -71,7 +71,7 @@ func describeGroupOnce(ctx context.Context, cl *kgo.Client, cfg *Config) (groupD
 
 func describeClassicGroup(ctx context.Context, cl *kgo.Client, name string) (groupDescription, error) {
 	groups, err := kadm.NewClient(cl).DescribeGroups(ctx, name)
-	if err := cmp.Or(firstShardError(err), groups[name].Err); err != nil {
+	if err := cmp.Or(firstShardError(err), kclient.WithMessage(groups[name].Err, groups[name].ErrMessage)); err != nil {
 		return groupDescription{}, err
 	}
 	group := groupDescription{members: map[string]groupMember{}, stable: groups[name].State == "Stable"}

@@ -56,6 +56,9 @@ func (b *kafkaBackend) protocolType(ctx context.Context, group string) (string, 
 		if errors.Is(err, kerr.GroupIDNotFound) {
 			return "", nil
 		}
+		if message := described[group].ErrMessage; err != nil && message != "" {
+			err = fmt.Errorf("%w (%.500s)", err, message)
+		}
 		if !kerr.IsRetriable(err) || backoff.Wait(ctx) != nil {
 			return described[group].ProtocolType, err
 		}

@@ -51,7 +51,7 @@ func (c *Coordinators) Find(ctx context.Context, key string) (int32, error) {
 	req.CoordinatorKey = key
 	resp, err := req.RequestWith(ctx, c.cl)
 	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
+		err = CodeError(resp.ErrorCode, resp.ErrorMessage)
 	}
 	if err != nil {
 		return 0, err

@@ -1,11 +1,25 @@
 package kclient
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 )
+
+// WithMessage adds the text that a server sent with an error code. Only that text says which rule was broken.
+func WithMessage(err error, message string) error {
+	if err == nil || message == "" {
+		return err
+	}
+	return fmt.Errorf("%w (%.500s)", err, message)
+}
+
+// CodeError returns the error for a code and its optional message, or nil.
+func CodeError(code int16, message *string) error {
+	return WithMessage(kerr.ErrorForCode(code), *cmp.Or(message, new(string)))
+}
 
 // WithACL is WithRemedy for a request that needs one ACL, such as "Read on topic orders".
 func WithACL(err error, acl string) error {
@@ -34,6 +48,8 @@ func WithRemedy(err error) error {
 			"(partition.assignment.strategy in Java), or stop them", err)
 	case errors.Is(err, kerr.CoordinatorNotAvailable):
 		return fmt.Errorf("%w; %s", err, RemedyNoCoordinator)
+	case errors.Is(err, kerr.GroupMaxSizeReached):
+		return fmt.Errorf("%w; raise the brokers' group.max.size, or run fewer members", err)
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		return fmt.Errorf("%w; check user and password", err)
 	case errors.Is(err, kerr.UnsupportedVersion):

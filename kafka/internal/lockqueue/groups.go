@@ -89,7 +89,7 @@ func (g *Groups) Describe(ctx context.Context, sessions []string) (map[string]Li
 
 func (g *Groups) collect(resp *kmsg.DescribeGroupsResponse, result map[string]Liveness) (failure error) {
 	for _, group := range resp.Groups {
-		err := kerr.ErrorForCode(group.ErrorCode)
+		err := kclient.CodeError(group.ErrorCode, group.ErrorMessage)
 		if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 			failure = err
 			continue

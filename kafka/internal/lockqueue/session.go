@@ -152,6 +152,10 @@ func (m *Member) join(ctx context.Context, s *session) error {
 	if err == nil {
 		err = kerr.ErrorForCode(joined.ErrorCode)
 	}
+	if mayBeGroupLimit(err) {
+		return fmt.Errorf("%w; each process needs a group of its own, so if the cluster limits their number, delete unused groups "+
+			"and grant the ACL %s, or set Config.Slots, which needs one group", err, m.groups.acl("Delete"))
+	}
 	if err != nil {
 		return err
 	}
@@ -175,6 +179,12 @@ func (m *Member) join(ctx context.Context, s *session) error {
 		return err
 	}
 	return kerr.ErrorForCode(synced.ErrorCode)
+}
+
+// mayBeGroupLimit is a guess, because the protocol has no error code for a limit on groups.
+func mayBeGroupLimit(err error) bool {
+	return errors.Is(err, kerr.PolicyViolation) || errors.Is(err, kerr.GroupMaxSizeReached) || errors.Is(err, kerr.ThrottlingQuotaExceeded) ||
+		errors.Is(err, kerr.InvalidRequest) || errors.Is(err, kerr.UnknownServerError)
 }
 
 // record makes the first renewal of a session that no other goroutine knows yet, and appends its record.

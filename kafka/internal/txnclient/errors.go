@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -52,7 +53,8 @@ func WrapError(op string, err error) error {
 	}
 	var k *kerr.Error
 	if errors.As(err, &k) {
-		return &ResponseError{op: op, kerr: k}
+		message := strings.TrimPrefix(err.Error(), k.Error()) // kgo has the broker's text only in its own.
+		return &ResponseError{op: op, kerr: k, message: strings.TrimPrefix(message, ": ")}
 	}
 	return fmt.Errorf("%s: %w", op, err)
 }
