@@ -19,7 +19,7 @@ import (
 type Severity uint8
 
 const (
-	// Warning marks a risk to availability. [New] starts and reports it to OnTrouble.
+	// Warning marks a risk to availability, or one that only the cluster's operators can remove. [New] starts and reports it to OnTrouble.
 	Warning Severity = iota + 1
 	// Error marks a setup that is unsafe or cannot work. [New] refuses it.
 	Error
@@ -83,14 +83,14 @@ func (r *Report) add(s Severity, field string, value any, rule, remedy string) {
 	r.Findings = append(r.Findings, Finding{s, &ownership.InvalidError{Field: field, Value: fmt.Sprint(value), Rule: rule, Remedy: remedy}})
 }
 
-// Inspect compares cfg with the claims topic, the owned topics and the brokers' timeouts, and warns of group
-// members that do not use Tenure. It changes nothing.
+// Inspect compares cfg with the claims topic, the owned topics and the brokers' timeouts. It warns of internal topics
+// that can lose records, and of group members that do not use Tenure. It changes nothing.
 //
 // Settings that the brokers withhold, for example for lack of a DescribeConfigs ACL, are
 // listed as unchecked. An error means that cfg or opts are invalid or that the cluster did not answer.
 func Inspect(ctx context.Context, cfg Config, opts ...kgo.Opt) (Report, error) {
 	cfg = cfg.withDefaults()
-	r, err := inspect(ctx, cfg, opts)
+	r, err := inspect(ctx, cfg, opts, everything)
 	if err == nil {
 		err = r.inspectGroup(ctx, cfg, opts)
 	}
@@ -109,23 +109,32 @@ func Check(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 }
 
 func check(ctx context.Context, cfg Config, opts []kgo.Opt) error {
-	r, err := inspect(ctx, cfg, opts)
+	r, err := inspect(ctx, cfg, opts, onlyErrors)
 	return errors.Join(r.Err(), err)
 }
 
-func inspect(ctx context.Context, cfg Config, opts []kgo.Opt) (r Report, err error) {
+// checkDepth says which results the caller of inspect needs.
+type checkDepth uint8
+
+const (
+	onlyErrors      checkDepth = iota // For Check.
+	startupWarnings                   // For New.
+	everything                        // For Inspect.
+)
+
+func inspect(ctx context.Context, cfg Config, opts []kgo.Opt, depth checkDepth) (r Report, err error) {
 	err = withAdmin(ctx, cfg, cfg.validate(), opts, func(admin *kadm.Client) error {
 		if _, err := r.inspectClaimsTopic(ctx, admin, cfg); err != nil {
 			return err
 		}
 		if cfg.queueMode() {
-			return r.inspectBrokers(ctx, admin, cfg)
+			return r.inspectBrokers(ctx, admin, cfg, depth)
 		}
 		topics, err := admin.ListTopicsWithInternal(ctx, cfg.Topics...)
 		if err != nil {
 			return fmt.Errorf("describing the topics: %w", kclient.WithACL(err, cfg.ownedTopicsACL()))
 		}
-		return errors.Join(r.checkOwnedTopics(cfg, topics), r.inspectBrokers(ctx, admin, cfg))
+		return errors.Join(r.checkOwnedTopics(cfg, topics), r.inspectBrokers(ctx, admin, cfg, depth))
 	})
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	return r, err

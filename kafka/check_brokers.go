@@ -13,9 +13,9 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 )
 
-// inspectBrokers checks Timing.TTL against each broker that reveals its configuration. A process must
+// inspectBrokers checks Timing.TTL against each broker that reveals its configuration, and the internal topics. A process must
 // be able to start while a broker is down, and on a cluster that hides its configuration.
-func (r *Report) inspectBrokers(ctx context.Context, admin *kadm.Client, cfg Config) error {
+func (r *Report) inspectBrokers(ctx context.Context, admin *kadm.Client, cfg Config, depth checkDepth) error {
 	brokers, err := admin.ListBrokers(ctx)
 	if err != nil {
 		return fmt.Errorf("listing the brokers: %w", kclient.WithRemedy(err))
@@ -23,15 +23,22 @@ func (r *Report) inspectBrokers(ctx context.Context, admin *kadm.Client, cfg Con
 	rctx, cancel := context.WithTimeout(ctx, cfg.Timing.RequestTimeout)
 	defer cancel()
 	configs, err := admin.DescribeBrokerConfigs(rctx, brokers.NodeIDs()...)
+	var defaults map[string]string
 	for _, c := range configs {
 		settings := settingsOf(c.Configs)
 		if c.Err != nil || len(settings) == 0 {
-			err = fmt.Errorf("broker %s: %w", c.Name, cmp.Or(c.Err, errNotReported))
+			err = fmt.Errorf("broker %s: %w", c.Name, cmp.Or(kclient.WithMessage(c.Err, c.ErrMessage), errNotReported))
+		}
+		if len(settings) > 0 {
+			defaults = settings
 		}
 		r.checkBroker(cfg, c.Name, settings)
 	}
 	if err != nil {
 		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the brokers' session timeouts: %v", kclient.WithACL(err, "DescribeConfigs on the cluster")))
+	}
+	if depth > onlyErrors {
+		r.inspectInternalTopics(ctx, admin, cfg, defaults, depth)
 	}
 	return context.Cause(ctx)
 }

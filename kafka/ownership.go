@@ -108,7 +108,7 @@ func New(ctx context.Context, cfg Config, opts ...kgo.Opt) (*Ownership, error) {
 func open(ctx context.Context, cfg Config, callbacks grantCallbacks, opts ...kgo.Opt) (*Ownership, error) {
 	cfg = cfg.withDefaults()
 	opts = kclient.ShareBrokers(opts)
-	report, err := inspect(ctx, cfg, opts)
+	report, err := inspect(ctx, cfg, opts, startupWarnings)
 	if err := errors.Join(report.Err(), err); err != nil {
 		return nil, err
 	}

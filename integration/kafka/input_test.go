@@ -161,7 +161,7 @@ func TestNoPermission(t *testing.T) {
 		observer, err := kafka.NewObserver(minute(t), kafka.Config{Group: cfg.Group}, as...)
 		return err == nil && observer.Close(minute(t)) == nil
 	})
-	if report, err := kafka.Inspect(minute(t), cfg, as...); err != nil || report.Err() != nil || len(report.Unchecked) != 4 {
+	if report, err := kafka.Inspect(minute(t), cfg, as...); err != nil || report.Err() != nil || len(report.Unchecked) != 5 {
 		t.Errorf("without DescribeConfigs: %v, %v", report, err)
 	}
 	// Brokers refuse a producer that may write nowhere before it names a topic.
