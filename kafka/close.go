@@ -83,6 +83,7 @@ func (o *Ownership) close(caller context.Context) error {
 	o.cl.Close()
 	member, generation := o.cl.GroupMetadata()
 	if len(working) == 0 && member != "" {
+		o.expireOffset(ctx, membership.Member{Group: o.cfg.Group, ID: member, Generation: generation})
 		err = errors.Join(err, o.leaveGroup(ctx, member))
 	}
 	if err == nil && member != "" && o.cfg.shardSet {
@@ -90,6 +91,9 @@ func (o *Ownership) close(caller context.Context) error {
 	}
 	if err == nil {
 		o.probation.End(ctx)
+	}
+	if err == nil && member != "" {
+		o.removeOffset(ctx)
 	}
 	o.mu.Lock()
 	session := o.session.member
@@ -167,4 +171,27 @@ func (o *Ownership) leaveGroup(ctx context.Context, member string) error {
 		return fmt.Errorf("leaving the group (member %s expires with its session): %w: %w", member, ownership.ErrUnknown, kclient.WithRemedy(err))
 	}
 	return nil
+}
+
+// expireOffset is for a group that keeps other consumers, where only a member can commit. It delays the handover, so its
+// timeout is short.
+func (o *Ownership) expireOffset(ctx context.Context, self membership.Member) {
+	log, err := o.currentLog()
+	if err != nil || o.cfg.Slots > 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, o.timing.RequestTimeout/4)
+	defer cancel()
+	_ = membership.ExpireOffset(ctx, log.Coordinator(self.Group), self, o.claimsOffset())
+}
+
+// removeOffset removes the offset of the proofs, after the last append.
+func (o *Ownership) removeOffset(ctx context.Context) {
+	log, err := o.currentLog()
+	if err != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, o.timing.RequestTimeout)
+	defer cancel()
+	membership.RemoveOffset(ctx, log.Coordinator(o.cfg.Group), o.cfg.Group, o.claimsOffset())
 }

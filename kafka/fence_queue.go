@@ -22,6 +22,7 @@ func (g queueGrant) meta() (txnclient.GroupMeta, bool) { return g.r.GroupMeta(),
 func (g queueGrant) revalidate(cause error)            { g.r.Revalidate(cause) }
 func (g queueGrant) tenure() *ownership.Tenure         { return g.r.Tenure() }
 func (g queueGrant) assignmentID() uint64              { return 0 }
+func (g queueGrant) claimsPosition() int64             { return g.r.LogPosition() }
 func (g queueGrant) evictionError() error              { return g.r.EvictionError() }
 
 // takeOverName is takeOver in the queue mode, where each name has its own transactional id. The Fence remembers nothing

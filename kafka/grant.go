@@ -93,6 +93,8 @@ func (g *grant) tenure() *ownership.Tenure { return g.driver.Tenure() }
 
 func (g *grant) assignmentID() uint64 { return g.assignment }
 
+func (g *grant) claimsPosition() int64 { return g.log.Position() }
+
 // newGrant creates the tenure of a claim that was read back, in state Acquiring. The caller holds mu.
 func (o *Ownership) newGrant(t claimTask, c claimlog.Claim, log *claimlog.Log, began, read time.Time) *grant {
 	g := &grant{

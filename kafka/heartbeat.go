@@ -32,17 +32,17 @@ func (o *Ownership) heartbeatLoop(ctx context.Context) {
 // renew sends one proof and returns the delay until the next.
 func (o *Ownership) renew(ctx context.Context) time.Duration {
 	o.mu.Lock()
-	member, id, log := o.session.member, o.topicID, o.log
+	member, log := o.session.member, o.log
 	o.mu.Unlock()
 	if member == "" {
 		return o.timing.RenewEvery // Not a member yet.
 	}
-	offset, reap := int64(0), func() {}
+	reap := func() {}
 	if log != nil {
-		offset, reap = log.Position(), o.findDeadHolders(log)
+		reap = o.findDeadHolders(log)
 	}
 	began := o.clock.Now()
-	p, err := o.sendProof(ctx, member, id, offset)
+	p, err := o.sendProof(ctx, member)
 	if ctx.Err() != nil {
 		return o.timing.RenewEvery
 	}
@@ -52,7 +52,7 @@ func (o *Ownership) renew(ctx context.Context) time.Duration {
 // sendProof sends a Heartbeat and an OffsetCommit with the session's member id and the live generation, so
 // that retained tenures survive a rebalance. That is safe because the group moves a slot only after this
 // process has revoked it or been evicted.
-func (o *Ownership) sendProof(ctx context.Context, member string, id [16]byte, offset int64) (membership.Proof, error) {
+func (o *Ownership) sendProof(ctx context.Context, member string) (membership.Proof, error) {
 	ctx, cancel := context.WithTimeout(ctx, o.timing.RequestTimeout)
 	defer cancel()
 	p := membership.Proof{HeartbeatBroker: -1, CommitBroker: -1}
@@ -62,7 +62,18 @@ func (o *Ownership) sendProof(ctx context.Context, member string, id [16]byte, o
 		return p, errors.New("the coordinator no longer knows the member id")
 	}
 	self := membership.Member{Group: o.cfg.Group, ID: member, Generation: generation}
-	return membership.Prove(ctx, o.cl, o.clock, self, membership.Offset{Topic: o.cfg.ClaimsTopic, TopicID: id, Offset: offset})
+	return membership.Prove(ctx, o.cl, o.clock, self, o.claimsOffset())
+}
+
+// claimsOffset returns the offset that proofs commit. It is the reader's position, so that the group shows no lag.
+func (o *Ownership) claimsOffset() membership.Offset {
+	o.mu.Lock()
+	at, log := membership.Offset{Topic: o.cfg.ClaimsTopic, TopicID: o.topicID}, o.log
+	o.mu.Unlock()
+	if log != nil {
+		at.Offset = log.Position()
+	}
+	return at
 }
 
 // applyProof passes the result of a proof to tenures and hooks, and returns the delay until the next.

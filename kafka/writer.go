@@ -156,5 +156,6 @@ type grantView interface {
 	revalidate(cause error)
 	tenure() *ownership.Tenure
 	assignmentID() uint64
+	claimsPosition() int64
 	evictionError() error
 }

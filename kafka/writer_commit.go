@@ -28,6 +28,7 @@ type txn struct {
 	batches     []*txnclient.Batch
 	meta        txnclient.GroupMeta
 	offset      txnclient.Commit
+	position    int64 // In the claims log. It is the offset if no call has one.
 	producer    txnclient.ProducerID
 	unanswered  atomic.Bool                // A request went unanswered.
 	unavailable []txnclient.TopicPartition // The partitions that did not accept their batch.
@@ -115,6 +116,7 @@ func (w *Writer) transact(ctx context.Context, tx *txn) (ownership.Outcome, erro
 	if err := w.seal(tx); err != nil { // A caller that withdrew may be changing its records.
 		return ownership.NotApplied, err
 	}
+	tx.position = w.g.claimsPosition()
 	w.encode(tx)
 	p.open = true
 	err := w.produceWithOffset(ctx, tx)

@@ -59,6 +59,8 @@ func (s *fakeGrant) tenure() *ownership.Tenure { return s.driver.Tenure() }
 
 func (s *fakeGrant) assignmentID() uint64 { return 1 }
 
+func (s *fakeGrant) claimsPosition() int64 { return 0 }
+
 func (s *fakeGrant) evictionError() error {
 	if err := s.tenure().Err(); errors.Is(err, ownership.ErrRefused) {
 		return err

@@ -15,7 +15,8 @@ import (
 
 // encode groups the records of the calls into batches under the producer's current epoch.
 func (w *Writer) encode(tx *txn) {
-	tx.producer, tx.offset = w.producer.ProducerID, txnclient.Commit{TopicPartition: w.f.defaultCommit, Epoch: -1}
+	tx.producer = w.producer.ProducerID
+	tx.offset = txnclient.Commit{TopicPartition: w.f.defaultCommit, Offset: tx.position, Epoch: -1}
 	type openBatch struct {
 		*txnclient.Batch
 		bytes int

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -121,6 +122,7 @@ func (d *doctor) checkKafka(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	d.checkEndedSessions(ctx, b)
 	groups := []string{d.group}
 	if d.group == "" || len(d.topics) == 0 {
 		groups, err = b.groups(ctx)
@@ -133,6 +135,16 @@ func (d *doctor) checkKafka(ctx context.Context) error {
 		err = d.checkGroup(ctx, b, groups[i])
 	}
 	return err
+}
+
+func (d *doctor) checkEndedSessions(ctx context.Context, b *kafkaBackend) {
+	counts := b.endedSessions(ctx)
+	for _, group := range slices.Sorted(maps.Keys(counts)) {
+		if d.group == "" || d.group == group {
+			d.add(&d.kafka, stateWarning, fmt.Sprintf("group %s: ended sessions have left %d groups, which show lag until the brokers expire them; "+
+				"unless their processes crashed, grant every queue owner the ACL Delete on groups with the prefix %[1]s-session-", group, counts[group]))
+		}
+	}
 }
 
 func (d *doctor) checkGroup(ctx context.Context, b *kafkaBackend, group string) error {

@@ -81,7 +81,9 @@ func (b *kafkaBackend) groups(ctx context.Context) (names []string, _ error) {
 	for _, topic := range topics.Sorted() {
 		name, isClaims := strings.CutSuffix(topic.Topic, claimsSuffix)
 		related := given == "" || strings.HasPrefix(name, b.app.jobPrefix()) || strings.HasPrefix(name, given+shardsInfix)
-		if isActive, exists := active[name]; isClaims && related && exists && len(topic.Partitions) == 1 {
+		isActive, exists := active[name]
+		exists = exists || topics.Has(name+slotsSuffix) // The brokers remove a group soon after its last member has closed.
+		if isClaims && related && exists && len(topic.Partitions) == 1 {
 			found = true
 			if isActive {
 				names = append(names, name)
@@ -111,6 +113,33 @@ func activeGroups(listed kadm.ListedGroups) map[string]bool {
 		active[name] = active[name] || group.State != "Empty"
 	}
 	return active
+}
+
+// endedSessions counts the empty groups of sessions, by the group that they belong to.
+func (b *kafkaBackend) endedSessions(ctx context.Context) map[string]int {
+	first := b.emptySessionGroups(ctx)
+	if len(first) == 0 || retry.Sleep(ctx, time.Second) != nil { // A group is also empty just before its deletion.
+		return nil
+	}
+	counts := map[string]int{}
+	for name, group := range b.emptySessionGroups(ctx) {
+		if first[name] != "" {
+			counts[group]++
+		}
+	}
+	return counts
+}
+
+// emptySessionGroups maps the empty groups of sessions to the group that they belong to.
+func (b *kafkaBackend) emptySessionGroups(ctx context.Context) map[string]string {
+	listed, _ := b.admin.ListGroups(ctx) // groups reports the error.
+	empty := map[string]string{}
+	for name, group := range listed {
+		if match := sessionGroup.FindStringSubmatch(name); match != nil && group.State == "Empty" {
+			empty[name] = match[1]
+		}
+	}
+	return empty
 }
 
 var errNoGroups = errors.New("no group with a claims topic is visible; if one exists, pass --group, and check the ACLs Describe on the group and Read on its claims topic")

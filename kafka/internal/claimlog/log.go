@@ -13,7 +13,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -56,6 +58,11 @@ func (l *Log) Close() {
 	l.stop(ownership.ErrClosed)
 	<-l.Done
 	l.cl.Close()
+}
+
+// Coordinator returns the way to a group's coordinator through the log's client.
+func (l *Log) Coordinator(group string) kmsg.Requestor {
+	return kclient.NewCoordinators(l.cl, kclient.GroupCoordinator).Of(group)
 }
 
 // Position returns the offset after the last record read.

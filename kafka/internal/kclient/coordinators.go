@@ -112,6 +112,8 @@ func errorCodes(response kmsg.Response) (codes []int16) {
 		codes = append(codes, resp.ErrorCode)
 	case *kmsg.EndTxnResponse:
 		codes = append(codes, resp.ErrorCode)
+	case *kmsg.OffsetDeleteResponse:
+		codes = append(codes, resp.ErrorCode)
 	case *kmsg.AddPartitionsToTxnResponse:
 		for _, topic := range resp.Topics {
 			for _, partition := range topic.Partitions {

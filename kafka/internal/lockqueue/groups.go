@@ -11,8 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/membership"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // Each session is the only member of a group of its own, and never rejoins it. In a shared group, one crashed member
@@ -111,12 +113,28 @@ func (g *Groups) proveEnded(ctx context.Context, session string, at membership.O
 	return membership.ProveEmpty(ctx, g.coordinators.Of(name), name, at)
 }
 
-// delete deletes the group of an ended session. It ignores errors, such as a missing Delete ACL, because the brokers
-// also delete an empty group after offsets.retention.minutes.
-func (g *Groups) delete(ctx context.Context, session string) {
+// delete deletes the group of an ended session, or else lets it expire. It returns the error of the deletion.
+func (g *Groups) delete(ctx context.Context, session string, at membership.Offset) error {
 	name := g.Name(session)
+	defer g.coordinators.Forget(name)
 	req := kmsg.NewPtrDeleteGroupsRequest()
 	req.Groups = []string{name}
-	_, _ = req.RequestWith(ctx, g.coordinators.Of(name))
-	g.coordinators.Forget(name)
+	resp, err := req.RequestWith(ctx, g.coordinators.Of(name))
+	if err == nil && len(resp.Groups) == 1 {
+		err = kerr.ErrorForCode(resp.Groups[0].ErrorCode)
+	}
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		_ = membership.ExpireOffset(ctx, g.coordinators.Of(name), membership.Outsider(name), at)
+	}
+	return err
+}
+
+// deleteGroup removes the group of an ended session. It reports a missing ACL once, and not as an authorization error,
+// because locks work without it.
+func (m *Member) deleteGroup(ctx context.Context, session string, log *claimlog.Log) {
+	err := m.groups.delete(ctx, session, m.offsetIn(log))
+	if errors.Is(err, kerr.GroupAuthorizationFailed) && !m.deleteDenied.Swap(true) {
+		m.reportTrouble(ownership.TroubleEvent{Resource: m.cfg.Group, Attempt: 1, Err: fmt.Errorf(
+			"group %s could not be deleted, so it shows lag until the brokers expire it; grant the ACL %s", m.groups.Name(session), m.groups.acl("Delete"))})
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -72,6 +73,8 @@ type Member struct {
 	renewNow wake.Signal
 	appends  chan struct{} // Semaphore for maxAppends.
 	removals removals
+
+	deleteDenied atomic.Bool // A missing ACL Delete was reported.
 
 	// confirmMu keeps an older renewal from confirming a tenure that is just being made Suspect. Take it before mu.
 	confirmMu sync.Mutex

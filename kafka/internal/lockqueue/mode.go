@@ -49,7 +49,11 @@ func (m *Member) switchMode(ctx context.Context, log *claimlog.Log) error {
 	if err := m.proveGroupEmpty(ctx, log); err != nil {
 		return err
 	}
-	return log.StartQueue(ctx)
+	if err := log.StartQueue(ctx); err != nil {
+		return err
+	}
+	membership.RemoveOffset(ctx, log.Coordinator(m.cfg.Group), m.cfg.Group, m.offsetIn(log)) // Nobody commits in that group again.
+	return nil
 }
 
 func (m *Member) proveGroupEmpty(ctx context.Context, log *claimlog.Log) error {

@@ -94,7 +94,7 @@ func (m *Member) removeEnded(ctx context.Context, log *claimlog.Log, sessions []
 		return false, err
 	}
 	for _, session := range ended {
-		m.groups.delete(ctx, session)
+		m.deleteGroup(ctx, session, log)
 	}
 	return true, failure
 }

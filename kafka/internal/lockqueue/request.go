@@ -98,6 +98,9 @@ func (r *Request) Tenure() *ownership.Tenure { return r.driver.Tenure() }
 // Attempt returns the request's id.
 func (r *Request) Attempt() string { return r.attempt }
 
+// LogPosition returns how far the process has read the request's log.
+func (r *Request) LogPosition() int64 { return r.session.log.Position() }
+
 // GroupMeta returns the membership that transactions commit with. The coordinator refuses it once the session has
 // ended, which is before any other process can remove the request.
 func (r *Request) GroupMeta() txnclient.GroupMeta {

@@ -243,7 +243,7 @@ func (m *Member) leave(ctx context.Context, s *session) error {
 	if err := membership.Leave(ctx, m.cl, s.member.Group, s.member.ID); err != nil {
 		return fmt.Errorf("leaving group %s, whose session then expires: %w: %w", s.member.Group, ownership.ErrUnknown, kclient.WithRemedy(err))
 	}
-	m.groups.delete(ctx, s.id)
+	m.deleteGroup(ctx, s.id, s.log)
 	return nil
 }
 

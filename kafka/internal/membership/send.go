@@ -63,7 +63,7 @@ func Prove(ctx context.Context, cl *kgo.Client, now clock.Clock, m Member, at Of
 // member id, which only an empty group accepts. The commit must be replicated, so a deposed coordinator cannot accept
 // it, whereas it does answer DescribeGroups from memory.
 func ProveEmpty(ctx context.Context, coordinator kmsg.Requestor, group string, at Offset) (bool, error) {
-	code, err := commitCode(coordinator.Request(ctx, commitRequest(Member{Group: group, Generation: -1}, at)))
+	code, err := commitCode(coordinator.Request(ctx, commitRequest(Outsider(group), at)))
 	if err == nil {
 		err = kerr.ErrorForCode(code)
 	}
