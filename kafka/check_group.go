@@ -1,15 +1,20 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 const ruleClassicProtocol = "must be classic, or Tenure's members take no new slots"
@@ -42,13 +47,43 @@ func (r *Report) inspectGroup(ctx context.Context, cfg Config, opts []kgo.Opt) e
 	return context.Cause(ctx)
 }
 
+// checkNoConsumers refuses a group that has members although Tenure has never used it. A group that Tenure has used only
+// gets a warning, so that a stray consumer cannot keep its processes from starting. So does one that cannot be read.
+func checkNoConsumers(ctx context.Context, admin *kadm.Client, cfg Config, opts []kgo.Opt) error {
+	if cfg.queueMode() || !isUnused(ctx, admin, cfg.ClaimsTopic) { // The queue mode never joins the group.
+		return nil
+	}
+	cl, err := kclient.New(cfg.Timing.RequestTimeout, opts)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	group, _ := describeGroup(ctx, cl, &cfg)
+	consumers := group.memberNames(func(m groupMember) bool { return m.Owner == "" })
+	// Another process may be starting. It writes to the claims topic before it joins.
+	if len(consumers) == 0 || len(consumers) < len(group.members) || !isUnused(ctx, admin, cfg.ClaimsTopic) {
+		return nil
+	}
+	return ownership.Invalid("Group", fmt.Sprintf("%.60q", cfg.Group),
+		fmt.Sprintf("must not have other consumers, such as %s, because Open would take their partitions and read none", consumers[0]),
+		"give Tenure a Group of its own; to replace the consumers, use NewWorker, or New if the program reads the partitions itself")
+}
+
+// isUnused reports whether a claims topic is missing or empty.
+func isUnused(ctx context.Context, admin *kadm.Client, topic string) bool {
+	ends, err := admin.ListEndOffsets(ctx, topic)
+	end, _ := ends.Lookup(topic, 0)
+	err = cmp.Or(err, ends.Error())
+	return errors.Is(err, kerr.UnknownTopicOrPartition) || err == nil && end.Offset == 0
+}
+
 // foreignMemberRemedy says what to do about a member that does not use Tenure. In another group, a consumer that is
 // being replaced would process every record a second time.
 func foreignMemberRemedy(cfg *Config) string {
 	if cfg.Slots > 0 {
 		return "stop it or give it another group"
 	}
-	return "this is expected while Workers replace the group's consumers; otherwise stop it"
+	return "this is expected while Workers replace the group's consumers; otherwise it misses the partitions that Tenure's members have, so give them a Group of their own, or stop it"
 }
 
 // foreignMembers names the members of a stable classic group that have no known owner.

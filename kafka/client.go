@@ -24,6 +24,9 @@ type Client struct {
 // Open creates the claims topic if it is missing, and also the slots topic if cfg.Slots is set. It then calls [New] and
 // [NewFence], and returns a Client that the caller must close. It needs the ACL Create only while a topic is missing. Many
 // processes may call it at once.
+//
+// With Topics or Slots, Open refuses to be the first user of Tenure in a group that has consumers, because it would take their
+// partitions. To replace consumers, use [NewWorker], or New.
 func Open(ctx context.Context, cfg Config, opts ...kgo.Opt) (*Client, error) {
 	own, err := createAndOpen(ctx, cfg.withDefaults(), opts)
 	if err != nil {
@@ -42,6 +45,9 @@ func createAndOpen(ctx context.Context, cfg Config, opts []kgo.Opt) (own *Owners
 			if err := checkTopicsExist(ctx, admin, cfg.Topics); err != nil {
 				return err
 			}
+		}
+		if err := checkNoConsumers(ctx, admin, cfg, opts); err != nil {
+			return err
 		}
 		own, err = retryNewTopics(ctx, cfg, func() (*Ownership, error) {
 			if err := createMissingTopics(ctx, admin, cfg); err != nil {

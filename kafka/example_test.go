@@ -50,6 +50,25 @@ func ExampleOpen() {
 	// <nil>
 }
 
+// A program that has a consumer starts Tenure with the same brokers and credentials, in a group of its own.
+func ExampleConnectionOptions() {
+	seeds, stop := brokers(kfake.SeedTopics(6, "orders"))
+	defer stop()
+	ctx := context.Background()
+	consumer, err := kgo.NewClient(seeds, kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.BlockRebalanceOnPoll())
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer consumer.CloseAllowingRebalance()
+
+	cfg := kafka.Config{Group: "billing-locks", Owner: "web-1"}
+	client, err := kafka.Open(ctx, cfg, kafka.ConnectionOptions(consumer.Opts())...)
+	defer client.Close(ctx)
+	fmt.Println(err)
+	// Output: <nil>
+}
+
 // Any process of the group can lock any name.
 func ExampleNew() {
 	seeds, stop := brokers()

@@ -68,6 +68,9 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 		return fail(errors.Join(err, cfg.Config.withDefaults().validate()))
 	}
 	// Validate the user's options before any client is built from them.
+	if err := kclient.CheckWorkerOptions(opts); err != nil {
+		return fail(errors.Join(cfg.Config.withDefaults().validate(), err))
+	}
 	if err := check(ctx, cfg.Config.withDefaults(), opts); err != nil {
 		return fail(err)
 	}

@@ -22,7 +22,7 @@ var refusedOptions = []struct {
 	rule   string
 	remedy string
 }{
-	{"ConsumerGroup", isSet, "must not be set: Tenure manages it", "set Config.Group"},
+	{"ConsumerGroup", isSet, "must not be set: Tenure manages it", "set Config.Group, to that group only if the Worker replaces its consumers"},
 	{"ShareGroup", isSet, "must not be used: a share group assigns no partitions", "remove it"},
 	{"ConsumeTopics", isSet, "must not be set: Tenure manages it", "set Config.Topics"},
 	{"ConsumePartitions", isSet, "must not be used: the group assigns the partitions", "set Config.Topics"},
@@ -53,6 +53,12 @@ var refusedOptions = []struct {
 	{"WithContext", isSet, "must not be used: a context that ends would stop the client without ending tenures first", "call Close"},
 }
 
+// consumerRemedy replaces the remedies of the options that select a group or topics, except for a Worker. Following those
+// would make this process a member of the consumer's group, which then assigns it partitions that nobody reads.
+const consumerRemedy = "remove it, for example with kafka.ConnectionOptions, and do not copy it into the Config: Tenure needs a Group of its own"
+
+var selectsWork = []string{"ConsumerGroup", "ConsumeTopics", "ConsumePartitions", "ConsumeRegex"}
+
 // isSet reports whether an option has a non-zero value.
 func isSet(value []any) bool {
 	if len(value) == 2 { // kgo reports a pointer as (value, isSet).
@@ -81,7 +87,12 @@ func foreignBalancers(value []any) bool {
 
 // CheckOptions reports every refused option, and the first that kgo itself rejects. It reads them from a
 // short-lived client that never connects; the user's hooks see that client.
-func CheckOptions(opts []kgo.Opt) error {
+func CheckOptions(opts []kgo.Opt) error { return checkOptions(opts, false) }
+
+// CheckWorkerOptions is CheckOptions for a process that reads the partitions that it is assigned.
+func CheckWorkerOptions(opts []kgo.Opt) error { return checkOptions(opts, true) }
+
+func checkOptions(opts []kgo.Opt, worker bool) error {
 	for i, o := range opts {
 		if o == nil {
 			return ownership.Invalid(fmt.Sprintf("opts[%d]", i), "nil", "must not be nil", "remove it")
@@ -92,7 +103,7 @@ func CheckOptions(opts []kgo.Opt) error {
 	})}
 	// kgo rejects group options without a group, so try with one too.
 	for _, extra := range [][]kgo.Opt{nil, {kgo.ConsumerGroup("probe")}} {
-		reader := &optionReader{grouped: extra != nil}
+		reader := &optionReader{grouped: extra != nil, worker: worker}
 		cl, err := kgo.NewClient(slices.Concat(opts, offline, extra, []kgo.Opt{kgo.WithHooks(reader)})...)
 		if err != nil {
 			continue
@@ -113,6 +124,7 @@ func validateOptions(opts, extra []kgo.Opt) error {
 // optionReader reads the options in OnNewClient, before kgo fills in its default callbacks.
 type optionReader struct {
 	grouped bool // CheckOptions added the ConsumerGroup option.
+	worker  bool
 	errs    error
 }
 
@@ -122,6 +134,9 @@ func (r *optionReader) OnNewClient(cl *kgo.Client) {
 		// The value is empty if this version of kgo has no such option.
 		value := cl.OptValues(o.option)
 		if len(value) > 0 && o.set(value) && !(r.grouped && o.option == "ConsumerGroup") {
+			if !r.worker && slices.Contains(selectsWork, o.option) {
+				o.remedy = consumerRemedy
+			}
 			errs = append(errs, ownership.Invalid("option kgo."+o.option, "set", o.rule, o.remedy))
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-var errSlotsRunning = errors.New("the group still has consumers or members with Slots or Topics; the queue mode starts when they have stopped")
+var errSlotsRunning = errors.New("the group still has consumers or members with Slots or Topics; the queue mode starts when they have stopped, so if they must stay, give the locks a Group of their own")
 
 // startQueueMode switches the log to the queue mode unless it is in it. Members with slots, of any release, must never
 // hold a name beside a request:
@@ -75,7 +75,7 @@ func (m *Member) checkNoOffsets(ctx context.Context) error {
 		if topic != m.cfg.ClaimsTopic {
 			return ownership.Invalid("Group", fmt.Sprintf("%.60q", m.cfg.Group),
 				fmt.Sprintf("must have no committed offsets in the queue mode, but has some for topic %.60q", topic),
-				"set Topics to own that topic's partitions, or give the locks a Group of their own")
+				"give the locks a Group of their own; set Topics only if this program replaces that topic's consumers")
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package kclient
 
 import (
+	"context"
 	"reflect"
 	"runtime"
 	"slices"
@@ -14,6 +15,19 @@ func withoutAutoCreation(opts []kgo.Opt) []kgo.Opt {
 	autoCreation := sourceOf(kgo.AllowAutoTopicCreation())
 	return slices.DeleteFunc(slices.Clone(opts), func(opt kgo.Opt) bool {
 		return autoCreation != source{} && sourceOf(opt) == autoCreation
+	})
+}
+
+// ConnectionOptions returns opts without those that belong to one client. Hooks do, because some register metrics when
+// their client starts and remove them when it closes.
+func ConnectionOptions(opts []kgo.Opt) []kgo.Opt {
+	private := []source{sourceOf(kgo.WithContext(context.Background())), sourceOf(kgo.WithHooks())}
+	return slices.DeleteFunc(slices.Clone(opts), func(opt kgo.Opt) bool {
+		switch opt.(type) {
+		case kgo.ConsumerOpt, kgo.GroupOpt, kgo.ProducerOpt:
+			return true
+		}
+		return sourceOf(opt) != source{} && slices.Contains(private, sourceOf(opt))
 	})
 }
 
