@@ -71,7 +71,8 @@ func (c *Client) CreateTopic(ctx context.Context, topic string, partitions int) 
 	return withAdmin(ctx, c.cfg, invalid, c.opts, func(admin *kadm.Client) error {
 		spec := newTopicSpec(ctx, admin, c.cfg, topic, partitions)
 		spec.optional = []optionalSetting{majorityInSync(spec.replicas)}
-		_, err := createTopic(ctx, admin, spec)
+		created, err := createTopic(ctx, admin, spec)
+		c.history.Saw(topic, len(created.Partitions))
 		return err
 	})
 }

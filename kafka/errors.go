@@ -23,7 +23,8 @@ var ErrGroupConverted = errors.New("the group uses the KIP-848 protocol, so Tenu
 
 // ErrFenced means that the slot's transactional id has a newer producer epoch. That does not prove a newer
 // owner: a transaction timeout or a former owner's late takeover has the same effect. The tenure is
-// Suspect until the group confirms it. Then call [Fence.TakeOver] again and reread any state.
+// Suspect until the group confirms it. Then call [Fence.TakeOver] again and reread any state. A write's error
+// also matches [ownership.ErrRecoverable], unless this process has replaced the Writer.
 var ErrFenced = errors.New("the transactional id of the slot was taken over")
 
 var errReplaced = fmt.Errorf("%w, by this process; use the newer Writer", ErrFenced)

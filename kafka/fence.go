@@ -101,6 +101,7 @@ func NewFence(ctx context.Context, own *Ownership, cfg FenceConfig) (*Fence, err
 		return nil, fmt.Errorf("kafka.NewFence: %w", err)
 	}
 	f.own, f.producers = own, &own.producers
+	f.client.History = &own.history
 	if own.queue != nil {
 		f.client.Coordinators = kclient.NewCoordinators(f.client.Kgo, kclient.TransactionCoordinator)
 	}

@@ -73,7 +73,7 @@ func (f *Fence) installWriter(ctx context.Context, w *Writer, users *producerUse
 	defer context.AfterFunc(f.running, func() { cancel(ownership.ErrClosed) })()
 
 	verdict, err := w.install(ctx, users)
-	reportVerdict(f.hooks, w.stamp, verdict, err, 0)
+	reportVerdict(ctx, f.hooks, w.tenure, verdict, err, 0)
 	if err != nil {
 		w.queue.Break(err)
 		return nil, fmt.Errorf("taking over %s: %w", w.label, err)
@@ -118,7 +118,8 @@ func (w *Writer) install(ctx context.Context, users *producerUsers) (fence.Verdi
 // fenceOthers sends an unconditional InitProducerID, which also ends any open transaction.
 func (w *Writer) fenceOthers(ctx context.Context) (fence.Verdict, error) {
 	backoff := txnclient.Backoff()
-	var unknown error // The first attempt that may have been applied.
+	var unknown error // An attempt that may have been applied.
+	report := unknownReport{op: fence.OpTakeOver}
 	fail := func(err error) (fence.Verdict, error) {
 		if unknown != nil {
 			return fence.Unknown, fmt.Errorf("%w: %w", ownership.ErrUnknown, err)
@@ -128,14 +129,14 @@ func (w *Writer) fenceOthers(ctx context.Context) (fence.Verdict, error) {
 	for !finished(w.tenure) {
 		err := w.initProducer(ctx, txnclient.ProducerID{TxnID: w.txnID, ID: -1, Epoch: -1}, w.f.cfg.TransactionTimeout)
 		if err == nil {
-			if unknown != nil {
-				w.reportUnknown(fence.OpTakeOver, unknown, ownership.Applied)
-			}
+			report.resolved(w, ownership.Applied)
 			return fence.Accepted, nil
 		}
-		if unknown == nil && (txnclient.Classify(err) == txnclient.Transient || txnclient.Unexpected(err)) {
+		if txnclient.Classify(err) == txnclient.Transient || txnclient.Unexpected(err) {
 			unknown = err
-			w.reportUnknown(fence.OpTakeOver, err, ownership.Unknown)
+			if !interrupted(ctx, w.tenure) {
+				report.failed(w, err)
+			}
 		}
 		if txnclient.Classify(err) != txnclient.Transient {
 			return fail(err)

@@ -105,7 +105,7 @@ func (o *Ownership) newGrant(t claimTask, c claimlog.Claim, log *claimlog.Log, b
 	g.metadata.Store(&meta)
 	g.ctx, g.cancel = context.WithCancel(o.closing)
 	g.driver = ownership.NewDriver(ownership.DriverConfig{
-		Resource: g.resource, Owner: o.owner, Token: c.Token, Stall: o.timing.Stall, Hooks: o.hooks, Clock: o.cfg.clock,
+		Resource: g.resource, Owner: o.owner, Token: c.Token, Stall: o.timing.Stall, Hooks: o.tenureHooks, Clock: o.cfg.clock,
 		Free: func(done func(error)) { o.free(g, done) },
 	})
 	if o.callbacks.prepare != nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
-	"github.com/tenure-go/tenure/ownership"
 )
 
 // groupOptions configure the group member. They override the user's options.
@@ -114,9 +113,8 @@ func (b balancer) ParseSyncAssignment(encoded []byte) (_ map[string][]int32, err
 
 // joinFailure tracks consecutive failures to join the group, which kgo would retry silently.
 type joinFailure struct {
-	err   error // Nil while joining succeeds.
-	tries int
-	since time.Time
+	err error // Nil while joining succeeds.
+	kclient.Failures
 }
 
 // groupErrorHook reports evictions and failed joins to OnTrouble.
@@ -131,14 +129,12 @@ func (r groupErrorHook) OnGroupManageError(err error) {
 			"raise it to their timeout (max.poll.interval.ms in Java)", err, o.cfg.RebalanceTimeout)
 	}
 	failure := &o.session.joinFailure
-	if failure.err == nil {
-		failure.since = o.clock.Now()
-	}
 	failure.err = err
-	failure.tries++
-	e := ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: failure.tries, Waited: o.clock.Now().Sub(failure.since), Err: err}
+	e, report := failure.Note(o.cfg.Group, err, o.clock.Now())
 	o.mu.Unlock()
-	o.reportTrouble(e)
+	if report {
+		o.reportTrouble(e)
+	}
 }
 
 // notAssignedError returns ErrNotAssigned with the last join error or ErrGroupConverted, if any.

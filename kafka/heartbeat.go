@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/membership"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -94,14 +95,17 @@ func (o *Ownership) applyProof(member string, p membership.Proof, err error, beg
 	}
 	// A member id's first proof may follow an eviction, so it counts as a recovery too.
 	recovering := o.session.proofErr != nil || o.session.lastProven.IsZero()
+	var failingFor time.Duration
 	if v == membership.Proven {
 		o.session.lastProven = p.HeartbeatSent
 		o.session.proofErr, err = nil, nil
+		o.session.failedProofs = kclient.Failures{}
 	} else {
 		if err == nil {
 			err = errors.New("the heartbeat failed, or the coordinator changed before the commit")
 		}
 		o.session.proofErr = err
+		failingFor = o.session.failedProofs.Since(o.clock.Now())
 	}
 	safe, end := o.deadlines()
 	left := o.clock.Until(safe)
@@ -132,7 +136,9 @@ func (o *Ownership) applyProof(member string, p membership.Proof, err error, beg
 		outcome = ownership.Unknown
 	}
 	e := ownership.RenewalEvent{Session: member, Owner: o.owner, Outcome: outcome, Latency: o.clock.Now().Sub(began), Remaining: left, Tenures: tenures, Err: err}
-	ownership.Each(o.hooks, func(h ownership.HookRenewal) { h.OnRenewal(e) })
+	if !kclient.IsRoutineRenewal(e, failingFor, o.timing) {
+		ownership.Each(o.hooks, func(h ownership.HookRenewal) { h.OnRenewal(e) })
+	}
 	o.reconcileNow.Notify()
 	if v != membership.Proven || recovering {
 		o.wakeWatchers()

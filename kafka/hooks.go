@@ -1,10 +1,13 @@
 package kafka
 
 import (
+	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/usercode"
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -32,14 +35,70 @@ func (f *Fence) reportTrouble(err error) {
 	})
 }
 
-func (w *Writer) reportUnknown(op string, err error, resolved ownership.Outcome) {
-	e := ownership.UnknownEvent{Op: op, Resource: w.stamp.Resource, Err: err, Resolved: resolved}
-	ownership.Each(w.f.hooks, func(h ownership.HookUnknown) { h.OnUnknown(e) })
+// tenureHooks returns hooks that do not hear of a claim that a rebalance or Close withdraws before it is Held. They would
+// take it for a lost tenure. OnClaim reports it as not applied.
+func tenureHooks(hooks ownership.Hooks) (filtered ownership.Hooks) {
+	ownership.Each(hooks, func(h ownership.HookTransition) { filtered = append(filtered, heldTransitions{h}) })
+	ownership.Each(hooks, func(h ownership.HookTrouble) { filtered = append(filtered, struct{ ownership.HookTrouble }{h}) })
+	return filtered
 }
 
-func reportVerdict(hooks ownership.Hooks, s fence.Stamp, v fence.Verdict, err error, latency time.Duration) {
+type heldTransitions struct{ next ownership.HookTransition }
+
+func (h heldTransitions) OnTransition(e ownership.Transition) {
+	if e.From != ownership.Acquiring || !endedInOrder(e.Cause) {
+		h.next.OnTransition(e)
+	}
+}
+
+func endedInOrder(cause error) bool {
+	return errors.Is(cause, ErrReassigned) || errors.Is(cause, ownership.ErrClosed) || errors.Is(cause, ownership.ErrReleased)
+}
+
+// interrupted reports whether the caller, Close or a rebalance has cancelled a call under a tenure that had no trouble.
+// Every shutdown can do that, so the unknown outcome goes to the caller but not to the hooks.
+func interrupted(ctx context.Context, t *ownership.Tenure) bool {
+	state := t.State()
+	healthy := state != ownership.Suspect && (state != ownership.Lost || endedInOrder(t.Err()))
+	return ctx != nil && errors.Is(ctx.Err(), context.Canceled) && healthy
+}
+
+// unknownReport passes the unknown outcome of one operation to OnUnknown, once, and then its resolution.
+type unknownReport struct {
+	op       string
+	failures kclient.Failures
+	cause    error // Set once it is reported.
+}
+
+func (u *unknownReport) failed(w *Writer, err error) {
+	if u.cause == nil && !kclient.IsRoutine(err, u.failures.Since(time.Now())) {
+		u.cause = err
+		u.resolved(w, ownership.Unknown)
+	}
+}
+
+func (u *unknownReport) resolved(w *Writer, outcome ownership.Outcome) {
+	if u.cause != nil {
+		e := ownership.UnknownEvent{Op: u.op, Resource: w.stamp.Resource, Err: u.cause, Resolved: outcome}
+		ownership.Each(w.f.hooks, func(h ownership.HookUnknown) { h.OnUnknown(e) })
+	}
+}
+
+// reportUnknown reports a failed attempt to end tx. The sender's ctx is cancelled whenever no caller waits, so only the
+// callers' own contexts tell an interruption from a timeout.
+func (tx *txn) reportUnknown(ctx context.Context, err error) {
+	timedOut := slices.ContainsFunc(tx.calls, func(c *writeCall) bool { return !interrupted(c.Value.caller, tx.writer.tenure) })
+	if timedOut || ctx.Err() == nil {
+		tx.report.failed(tx.writer, err)
+	}
+}
+
+func reportVerdict(ctx context.Context, hooks ownership.Hooks, t *ownership.Tenure, v fence.Verdict, err error, latency time.Duration) {
+	if v == fence.Unknown && interrupted(ctx, t) {
+		return
+	}
 	ownership.Each(hooks, func(h fence.HookVerdict) {
-		h.OnVerdict(fence.VerdictEvent{Stamp: s, Verdict: v, Err: err, Latency: latency})
+		h.OnVerdict(fence.VerdictEvent{Stamp: fence.StampOf(t), Verdict: v, Err: err, Latency: latency})
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -53,12 +54,12 @@ func (v *groupView) alive(h claimlog.Holding) bool {
 // refreshLoop lists the members every RenewEvery, and closes the clients when the Observer closes.
 func (o *Observer) refreshLoop() {
 	defer close(o.done)
-	for failures := 0; retry.Sleep(o.closing, o.cfg.Timing.RenewEvery) == nil; {
+	var failures kclient.Failures
+	for retry.Sleep(o.closing, o.cfg.Timing.RenewEvery) == nil {
 		if _, err := o.refresh(o.closing); err == nil || o.closing.Err() != nil {
-			failures = 0
-		} else {
-			failures++
-			o.reportTrouble(failures, err)
+			failures = kclient.Failures{}
+		} else if e, report := failures.Note(o.cfg.Group, err, time.Now()); report {
+			o.reportTrouble(e)
 		}
 		o.reportConversion()
 	}
@@ -73,13 +74,12 @@ func (o *Observer) refreshLoop() {
 func (o *Observer) reportConversion() {
 	v := o.view.Load()
 	if v.converted && !o.wasConverted {
-		o.reportTrouble(1, v.conversionError())
+		o.reportTrouble(ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: 1, Err: v.conversionError()})
 	}
 	o.wasConverted = v.converted
 }
 
-func (o *Observer) reportTrouble(attempt int, err error) {
-	e := ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: attempt, Err: err}
+func (o *Observer) reportTrouble(e ownership.TroubleEvent) {
 	ownership.Each(o.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/lockqueue"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -26,16 +27,17 @@ import (
 // the consumer group decides which process has each slot. Releasing a tenure then leaves the slot with this process;
 // only Close or a rebalance moves it to another.
 type Ownership struct {
-	cfg       Config
-	timing    ownership.Timing
-	clock     clock.Clock
-	hooks     ownership.Hooks
-	owner     ownership.Owner
-	callbacks grantCallbacks
-	opts      []kgo.Opt // The user's options.
-	jobStarts chan struct{}
+	cfg         Config
+	timing      ownership.Timing
+	clock       clock.Clock
+	hooks       ownership.Hooks
+	tenureHooks ownership.Hooks // For the drivers of slots.
+	owner       ownership.Owner
+	callbacks   grantCallbacks
+	opts        []kgo.Opt // The user's options.
+	jobStarts   chan struct{}
 
-	// queue is set in the queue mode. Of the fields below, only closing and producers are used then.
+	// queue is set in the queue mode. Of the fields below, only closing, producers and history are used then.
 	queue *lockqueue.Member
 
 	cl            *kgo.Client // The group member.
@@ -60,6 +62,7 @@ type Ownership struct {
 	prepareLimit               chan struct{} // Semaphore for prepare callbacks.
 	statusQueue                statusQueue
 	producers                  producerRegistry
+	history                    txnclient.History
 	onProbation                atomic.Bool
 	probationDone              chan struct{}
 
@@ -118,6 +121,7 @@ func open(ctx context.Context, cfg Config, callbacks grantCallbacks, opts ...kgo
 		heartbeatNow: wake.NewSignal(), reconcileNow: wake.NewSignal(), prepareLimit: make(chan struct{}, maxConcurrentPrepares),
 		membersChanged: wake.NewSignal(), rebalanceBegan: wake.NewSignal(), slots: map[string]*slot{}, watchers: map[string]*wake.Broadcast{}, yielding: map[string]yieldState{},
 	}
+	o.tenureHooks = tenureHooks(o.hooks)
 	o.jobStarts = jobstore.NewStarts()
 	if !o.clock.Valid() {
 		o.clock = clock.System()

@@ -329,6 +329,9 @@ func TestQueueWaiterLimit(t *testing.T) {
 		if !errors.Is(err, ownership.ErrQueueFull) || !errors.Is(err, ownership.ErrInvalid) || !strings.Contains(err.Error(), "must be at most 10000") {
 			t.Errorf("past the limit: %v", err)
 		}
+		if a.heard("trouble with x: "+ownership.ErrQueueFull.Error()) != 1 {
+			t.Error("OnTrouble did not hear of the full queue")
+		}
 		w.release(a.acquire("y"))
 		cancel()
 		calls.Wait()

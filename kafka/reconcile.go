@@ -125,14 +125,14 @@ func (o *Ownership) claim(log *claimlog.Log, meta txnclient.GroupMeta, batch map
 
 // claimFailed reports failed claims to waiters and hooks, and allows a retry after a delay.
 func (o *Ownership) claimFailed(batch map[string]claimTask, began time.Time, err error) {
+	if o.closing.Err() != nil { // Close has interrupted the claims, and an orphaned claim is harmless.
+		return
+	}
 	outcome := ownership.NotApplied
 	if errors.Is(err, ownership.ErrUnknown) {
 		outcome = ownership.Unknown
 	}
 	o.reportClaim(ownership.ClaimEvent{Resources: slices.Sorted(maps.Keys(batch)), Outcome: outcome, Err: err}, began)
-	if o.closing.Err() != nil {
-		return
-	}
 	for name, t := range batch {
 		o.mu.Lock()
 		t.resource.failures++

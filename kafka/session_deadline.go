@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/membership"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -12,21 +13,22 @@ import (
 
 // session is this process's group membership, on which all its tenures depend. Ownership.mu guards it.
 type session struct {
-	member      string // The member id of every current tenure, or "".
-	meta        txnclient.GroupMeta
-	client      *kgo.Client // Nil before the first assignment.
-	tracker     membership.Tracker
-	joinSent    time.Time       // Just before the last JoinGroup was sent.
-	syncing     bool            // No assignment has arrived since then.
-	plan        map[string]bool // The slots in the last SyncGroup response.
-	marked      bool            // That response has assignmentMark.
-	refused     bool            // acceptedPlan refused some of its slots.
-	refusals    int             // How many assignments had refused slots.
-	lapsed      bool            // The session may have expired during a join whose assignment is not applied yet.
-	conversion  error           // Set while the group uses the KIP-848 protocol.
-	lastProven  time.Time       // Send time of the last successful proof.
-	proofErr    error           // Why the last proof failed.
-	joinFailure joinFailure
+	member       string // The member id of every current tenure, or "".
+	meta         txnclient.GroupMeta
+	client       *kgo.Client // Nil before the first assignment.
+	tracker      membership.Tracker
+	joinSent     time.Time       // Just before the last JoinGroup was sent.
+	syncing      bool            // No assignment has arrived since then.
+	plan         map[string]bool // The slots in the last SyncGroup response.
+	marked       bool            // That response has assignmentMark.
+	refused      bool            // acceptedPlan refused some of its slots.
+	refusals     int             // How many assignments had refused slots.
+	lapsed       bool            // The session may have expired during a join whose assignment is not applied yet.
+	conversion   error           // Set while the group uses the KIP-848 protocol.
+	lastProven   time.Time       // Send time of the last successful proof.
+	proofErr     error           // Why the last proof failed.
+	failedProofs kclient.Failures
+	joinFailure  joinFailure
 
 	// For loseMovedSlots.
 	joinedGeneration int32 // Of the last JoinGroup response.
@@ -49,6 +51,7 @@ func (o *Ownership) setMember(member string) (fresh bool) {
 		return false
 	}
 	s.member, s.lastProven, s.proofErr = member, time.Time{}, nil
+	s.failedProofs = kclient.Failures{}
 	s.tracker = membership.Tracker{SessionTimeout: o.timing.TTL, RebalanceTimeout: o.cfg.RebalanceTimeout}
 	return true
 }

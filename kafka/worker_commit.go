@@ -25,9 +25,10 @@ import (
 func (p *Partition) Commit(ctx context.Context, through *kgo.Record) (fence.Verdict, error) {
 	at, err := p.offsetAfter(through)
 	if err != nil {
-		return p.reportCommit(fence.NotApplied, err)
+		return p.reportCommit(ctx, fence.NotApplied, err)
 	}
-	return p.reportCommit(p.commitPlain(ctx, at))
+	v, err := p.commitPlain(ctx, at)
+	return p.reportCommit(ctx, v, err)
 }
 
 // CommitOffset is [Partition.Commit] for work that stores its own offset and keeps the group's offset current for lag
@@ -35,9 +36,10 @@ func (p *Partition) Commit(ctx context.Context, through *kgo.Record) (fence.Verd
 func (p *Partition) CommitOffset(ctx context.Context, next int64) (fence.Verdict, error) {
 	at, err := p.offsetAt(next)
 	if err != nil {
-		return p.reportCommit(fence.NotApplied, err)
+		return p.reportCommit(ctx, fence.NotApplied, err)
 	}
-	return p.reportCommit(p.commitPlain(ctx, at))
+	v, err := p.commitPlain(ctx, at)
+	return p.reportCommit(ctx, v, err)
 }
 
 // CommitWith produces records and commits the position after through in one transaction, so read_committed consumers see
@@ -58,7 +60,7 @@ func (p *Partition) CommitWith(ctx context.Context, through *kgo.Record, records
 	if v == fence.Accepted {
 		p.setCommitted(at)
 	}
-	return w.reportTimed(v, err, time.Since(began))
+	return w.report(ctx, v, err, time.Since(began))
 }
 
 // offsetAfter validates through and returns the offset to commit for it.
@@ -186,11 +188,11 @@ func (p *Partition) commitPlain(ctx context.Context, at txnclient.Commit) (fence
 	}
 }
 
-func (p *Partition) reportCommit(v fence.Verdict, err error) (fence.Verdict, error) {
+func (p *Partition) reportCommit(ctx context.Context, v fence.Verdict, err error) (fence.Verdict, error) {
 	if err != nil {
 		err = fmt.Errorf("committing an offset of %s: %w", p.g.slot.name, err)
 	}
-	reportVerdict(p.w.cfg.Hooks, fence.StampOf(p.Tenure()), v, err, 0)
+	reportVerdict(ctx, p.w.cfg.Hooks, p.Tenure(), v, err, 0)
 	return v, err
 }
 

@@ -55,7 +55,8 @@ type write struct {
 	records    []*kgo.Record
 	partitions []txnclient.TopicPartition // One for each record.
 	offset     *txnclient.Commit          // Optional.
-	period     context.Context            // The tenure's CommitContext when the call began.
+	caller     context.Context
+	period     context.Context // The tenure's CommitContext when the call began.
 
 	// Guarded by the queue's lock.
 	left         bool  // The caller stopped waiting.
@@ -87,7 +88,8 @@ func (w *Writer) Stamp() fence.Stamp { return w.stamp }
 //
 //   - Stale, with a *[fence.StaleError]: the brokers refused the write and the tenure is over.
 //   - NotApplied: the records will never be visible. The error is [ownership.ErrInvalid], an
-//     [ownership.NotHeldError], [ErrFenced], the context's error or a permanent broker error.
+//     [ownership.NotHeldError], [ErrFenced], the context's error or a broker's refusal. It also matches
+//     [ownership.ErrRecoverable] if a new takeover or an operator's repair can let the same write succeed.
 //   - Unknown, with [ownership.ErrUnknown]: ctx ended first. [Writer.Settle] finds the outcome, and no
 //     later write is sent until it is known.
 //
@@ -99,7 +101,7 @@ func (w *Writer) Stamp() fence.Stamp { return w.stamp }
 func (w *Writer) Write(ctx context.Context, records ...*kgo.Record) (fence.Verdict, error) {
 	began := time.Now()
 	v, err := w.write(ctx, records, nil)
-	return w.reportTimed(v, err, time.Since(began))
+	return w.report(ctx, v, err, time.Since(began))
 }
 
 // write commits records, an offset, or both.
@@ -125,19 +127,16 @@ func (w *Writer) Settle(ctx context.Context, err error) (fence.Verdict, error) {
 	if ctx == nil {
 		return fence.Unknown, fmt.Errorf("%w: %w", ownership.ErrUnknown, ctxutil.ErrNil)
 	}
-	return w.report(w.queue.Settle(ctx, err))
+	v, err := w.queue.Settle(ctx, err)
+	return w.report(ctx, v, err, 0)
 }
 
 // report adds context to an error and passes the verdict to the hooks.
-func (w *Writer) report(v fence.Verdict, err error) (fence.Verdict, error) {
-	return w.reportTimed(v, err, 0)
-}
-
-func (w *Writer) reportTimed(v fence.Verdict, err error, latency time.Duration) (fence.Verdict, error) {
+func (w *Writer) report(ctx context.Context, v fence.Verdict, err error, latency time.Duration) (fence.Verdict, error) {
 	if err != nil {
 		err = fmt.Errorf("writing as %s: %w", w.label, err)
 	}
-	reportVerdict(w.f.hooks, w.stamp, v, err, latency)
+	reportVerdict(ctx, w.f.hooks, w.tenure, v, err, latency)
 	return v, err
 }
 

@@ -36,12 +36,13 @@ type txn struct {
 	outcome    ownership.Outcome
 	err        error // Why the outcome is not Applied.
 	abortCause error // Why an unresolved commit must now be aborted.
+	report     unknownReport
 }
 
 // commit runs calls as one transaction and gives them their verdicts.
 func (w *Writer) commit(ctx context.Context, calls []*writeCall) {
 	calls = w.fitWindow(calls)
-	tx := &txn{writer: w, calls: calls, outcome: ownership.NotApplied}
+	tx := &txn{writer: w, calls: calls, outcome: ownership.NotApplied, report: unknownReport{op: fence.OpWrite}}
 	if err := w.canSend(); err != nil {
 		w.queue.Finish(calls, groupcommit.Unsent(err), err)
 		return
@@ -136,7 +137,7 @@ func (w *Writer) transact(ctx context.Context, tx *txn) (ownership.Outcome, erro
 		return ownership.NotApplied, w.abort(tx, err)
 	}
 	w.queue.SetLastError(err)
-	w.reportUnknown(fence.OpWrite, err, ownership.Unknown)
+	tx.reportUnknown(ctx, err)
 	return ownership.Unknown, err
 }
 

@@ -99,8 +99,12 @@ func (w *Writer) partition(call *write, leaders map[string][]int32) error {
 			at = p.Partition(r, n)
 		}
 		if at < 0 || at >= n {
-			errs = append(errs, ownership.Invalid(fmt.Sprintf("records[%d].Partition", i), at,
-				fmt.Sprintf("must be from 0 to %d in topic %.60s", n-1, r.Topic), "change the partition or FenceConfig.Partitioner"))
+			err := ownership.Invalid(fmt.Sprintf("records[%d].Partition", i), at,
+				fmt.Sprintf("must be from 0 to %d in topic %.60s", n-1, r.Topic), "change the partition or FenceConfig.Partitioner")
+			if w.f.client.History.Existed(r.Topic, at) { // The topic was recreated with fewer partitions.
+				err = ownership.Recoverable(err)
+			}
+			errs = append(errs, err)
 			if len(errs) >= maxErrors {
 				break
 			}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
-	"github.com/tenure-go/tenure/ownership/fence"
 )
 
 // settle resolves w's pending transaction and delivers its verdicts, unless ctx ends first.
@@ -29,17 +28,18 @@ func (w *Writer) resolve(ctx context.Context) error {
 	p := w.producer
 	backoff := txnclient.Backoff()
 	for p.unresolved != nil {
-		tx, cause := p.unresolved, p.unresolved.err
+		tx := p.unresolved
 		var final bool
 		if tx.outcome, final, tx.err = w.resolveOnce(ctx, tx); final {
 			p.unresolved, p.needsEpoch = nil, true // Rule 3.
 			w.queue.SetLastError(nil)
 			if tx.outcome != ownership.Unknown {
-				tx.writer.reportUnknown(fence.OpWrite, cause, tx.outcome)
+				tx.report.resolved(tx.writer, tx.outcome)
 			}
 			break
 		}
 		w.queue.SetLastError(tx.err)
+		tx.reportUnknown(ctx, tx.err)
 		if err := backoff.Wait(ctx); err != nil {
 			return err
 		}

@@ -30,6 +30,7 @@ func (w *Writer) submitWithRetry(ctx context.Context, records []*kgo.Record, at 
 		verdict := fence.NotApplied
 		c, err := w.newCall(ctx, records, at, maxAge)
 		if err == nil {
+			c.Value.caller = ctx
 			c.Value.period = period
 			verdict, err = w.queue.Submit(ctx, c, nil)
 		}
@@ -40,10 +41,16 @@ func (w *Writer) submitWithRetry(ctx context.Context, records []*kgo.Record, at 
 			return verdict, err
 		}
 		if errors.Is(err, errTxnTimeout) && w.f.tooLargeToRetry(c.Size, try) {
-			return verdict, fmt.Errorf("%w; split this write of %d bytes, or raise the timeout", err, c.Bytes)
+			err = fmt.Errorf("%w; split this write of %d bytes, or raise the timeout", err, c.Bytes)
+			if w.f.pacer.recentlyThrottled() { // An operator can raise the quota.
+				err = ownership.Recoverable(err)
+			}
+			return verdict, err
 		}
-		e := ownership.TroubleEvent{Resource: w.stamp.Resource, Owner: w.tenure.Owner(), Attempt: try, Waited: time.Since(began), Err: err}
-		ownership.Each(w.f.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+		if !interrupted(ctx, w.tenure) {
+			e := ownership.TroubleEvent{Resource: w.stamp.Resource, Owner: w.tenure.Owner(), Attempt: try, Waited: time.Since(began), Err: err}
+			ownership.Each(w.f.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+		}
 		select {
 		case <-time.After(backoff.Next()):
 		case <-ctx.Done():

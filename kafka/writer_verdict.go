@@ -72,15 +72,15 @@ func (w *Writer) deliverAborted(ctx context.Context, tx *txn, cause error) {
 			w.queue.Finish(tx.calls, fence.NotApplied, errors.Join(w.tenure.CanCommit(), cause))
 		}
 	case class == txnclient.Rejected:
-		w.deliverRejected(tx, response)
+		w.deliverRejected(tx, response.At, cause)
 	default:
 		w.queue.Finish(tx.calls, fence.NotApplied, outageError{cause})
 	}
 }
 
 // deliverRejected fails the call that a broker rejected. If several may be the cause, it bisects.
-func (w *Writer) deliverRejected(tx *txn, err *txnclient.ResponseError) {
-	switch suspects := tx.callsIn(err.At); len(suspects) {
+func (w *Writer) deliverRejected(tx *txn, at txnclient.TopicPartition, err error) {
+	switch suspects := tx.callsIn(at); len(suspects) {
 	case 0: // The error is not about a partition.
 		w.queue.Finish(tx.calls, fence.NotApplied, err)
 	case 1:

@@ -27,11 +27,12 @@ func (m *Member) Acquire(ctx context.Context, resource string) (*ownership.Tenur
 				return t, nil
 			}
 		}
-		if ctx.Err() != nil || errors.Is(err, ownership.ErrQueueFull) {
+		if ctx.Err() != nil {
 			return nil, ctxutil.WithCause(ctx, err)
 		}
+		// A full queue is reported too, because ownership.Run retries it and has no hooks of its own.
 		m.reportTrouble(ownership.TroubleEvent{Resource: resource, Attempt: failures, Waited: m.clock.Now().Sub(began), Err: err})
-		if backoff.Wait(ctx) != nil {
+		if errors.Is(err, ownership.ErrQueueFull) || backoff.Wait(ctx) != nil {
 			return nil, ctxutil.WithCause(ctx, err)
 		}
 	}
@@ -121,11 +122,16 @@ func (m *Member) send(ctx context.Context, resource string) (*Request, error) {
 	// The key is never sent again, because a copy behind later requests would survive compaction in place of the first.
 	record := claimlog.Record{Kind: claimlog.KindRequest, Attempt: r.attempt, Resource: resource, Owner: m.owner, Session: r.session.id}
 	appended := r.session.log.Send(record, m.timing.RequestTimeout)
-	if err := m.awaitReadBack(ctx, r, appended); err != nil {
+	switch err := m.awaitReadBack(ctx, r, appended); {
+	case err == nil:
+		return r, nil
+	case errors.Is(ctx.Err(), context.Canceled): // The caller no longer wants the request, so its outcome is no trouble.
+		m.withdraw(r, nil)
+		return nil, err
+	default:
 		m.abandon(r, err, nil)
 		return nil, err
 	}
-	return r, nil
 }
 
 func (m *Member) awaitReadBack(ctx context.Context, r *Request, appended <-chan error) error {

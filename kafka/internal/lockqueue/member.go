@@ -198,24 +198,20 @@ func (m *Member) reportTrouble(e ownership.TroubleEvent) {
 type trouble struct {
 	m        *Member
 	every    time.Duration // The least time between two reports.
-	attempts int
-	began    time.Time
+	failures kclient.Failures
 	reported time.Time
 }
 
 // note records the result of an attempt.
 func (t *trouble) note(err error) {
 	if err == nil || t.m.closing.Err() != nil {
-		t.attempts = 0
+		t.failures = kclient.Failures{}
 		return
 	}
 	now := t.m.clock.Now()
-	t.attempts++
-	if t.attempts == 1 {
-		t.began = now
-	} else if now.Sub(t.reported) < t.every {
-		return
+	e, report := t.failures.Note(t.m.cfg.Group, err, now)
+	if report && (e.Attempt == 1 || now.Sub(t.reported) >= t.every) {
+		t.reported = now
+		t.m.reportTrouble(e)
 	}
-	t.reported = now
-	t.m.reportTrouble(ownership.TroubleEvent{Resource: t.m.cfg.Group, Attempt: t.attempts, Waited: now.Sub(t.began), Err: err})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/membership"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -97,6 +98,10 @@ func (m *Member) applyRenewal(s *session, r renewal) (next time.Duration, ended 
 	m.confirmMu.Lock()
 	m.mu.Lock()
 	verdict, err := s.apply(r)
+	failingFor := s.failures.Since(r.sent)
+	if err == nil {
+		s.failures = kclient.Failures{}
+	}
 	ended = m.noteStuck(s, verdict, cmp.Or(r.logErr, blocking))
 	safe, end := m.deadlines(s)
 	tenures := 0
@@ -132,7 +137,9 @@ func (m *Member) applyRenewal(s *session, r renewal) (next time.Duration, ended 
 		e.Outcome = ownership.Applied
 		next = m.clock.Until(r.sent.Add(m.timing.RenewEvery))
 	}
-	ownership.Each(m.cfg.Hooks, func(h ownership.HookRenewal) { h.OnRenewal(e) })
+	if !kclient.IsRoutineRenewal(e, failingFor, m.timing) {
+		ownership.Each(m.cfg.Hooks, func(h ownership.HookRenewal) { h.OnRenewal(e) })
+	}
 	return next, ended
 }
 

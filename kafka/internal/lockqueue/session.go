@@ -26,10 +26,11 @@ type session struct {
 
 	// Guarded by Member.mu.
 	tracker    membership.Tracker
-	proven     time.Time // Send time of the last successful proof.
-	logChecked time.Time // Send time of the last successful check of the log.
-	renewErr   error     // Why the last renewal failed.
-	stuckSince time.Time // Since when proofs succeed while the session blocks others; see noteStuck.
+	proven     time.Time        // Send time of the last successful proof.
+	logChecked time.Time        // Send time of the last successful check of the log.
+	renewErr   error            // Why the last renewal failed.
+	failures   kclient.Failures // Of the renewals since the last successful one.
+	stuckSince time.Time        // Since when proofs succeed while the session blocks others; see noteStuck.
 	ended      error
 }
 

@@ -28,6 +28,9 @@ type Client struct {
 	V2      bool     // The cluster uses transaction version 2 (KIP-890).
 	topics  sync.Map // Topic name to topicMetadata.
 
+	// History is the process's, if several Clients share it.
+	History *History
+
 	// OnThrottle, if set, is called for each Produce response that has a throttle time.
 	OnThrottle     func(broker int32, delay time.Duration)
 	throttledUntil sync.Map // Broker id to time.Time.
@@ -43,7 +46,7 @@ func Open(ctx context.Context, group string, timeout time.Duration, opts []kgo.O
 		return nil, err
 	}
 	defer probe.Close()
-	c := &Client{Kgo: probe, Group: group, Timeout: timeout}
+	c := &Client{Kgo: probe, Group: group, Timeout: timeout, History: new(History)}
 	resp, err := c.apiVersions(ctx)
 	if err != nil {
 		return nil, err

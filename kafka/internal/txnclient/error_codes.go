@@ -97,7 +97,7 @@ var codes = map[*kerr.Error]codeInfo{
 	kerr.OffsetMetadataTooLarge:             {Rejected, "raise the brokers' offset.metadata.max.bytes"},
 	kerr.InvalidCommitOffsetSize:            {Rejected, "raise the brokers' offset.metadata.max.bytes"},
 	kerr.InvalidTransactionTimeout:          {Rejected, "lower FenceConfig.TransactionTimeout, or raise the brokers' transaction.max.timeout.ms"},
-	kerr.TopicAuthorizationFailed:           {Rejected, "grant the ACLs Write, Describe and Read on the topic"},
+	kerr.TopicAuthorizationFailed:           {Rejected, "grant the ACLs Write, Describe and Read on the topic, or correct its name"},
 	kerr.GroupAuthorizationFailed:           {Rejected, "grant the ACL Read on the group"},
 	kerr.ClusterAuthorizationFailed:         {Rejected, "grant the ACL IdempotentWrite on the cluster"},
 	kerr.TransactionalIDAuthorizationFailed: {Rejected, "grant the ACLs Write and Describe on transactional ids with the prefix <group>/"},

@@ -33,14 +33,19 @@ func (e *ResponseError) Error() string {
 // Unwrap returns the kerr error.
 func (e *ResponseError) Unwrap() error { return e.kerr }
 
-// Is matches ownership.ErrInvalid if the records or the configuration caused the error.
+// Is matches ownership.ErrInvalid if the records or the configuration caused the error. It matches
+// ownership.ErrRecoverable for every refusal that the records did not cause.
 func (e *ResponseError) Is(target error) bool {
 	switch e.kerr {
 	case kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.InvalidTimestamp,
-		kerr.InvalidTopicException, kerr.UnsupportedCompressionType, kerr.InvalidTransactionTimeout:
+		kerr.InvalidTopicException, kerr.UnsupportedCompressionType:
 		return target == ownership.ErrInvalid
+	case kerr.InvalidTransactionTimeout: // An operator can raise the brokers' limit.
+		return target == ownership.ErrInvalid || target == ownership.ErrRecoverable
+	case kerr.PolicyViolation: // A vendor's rule about records.
+		return false
 	}
-	return false
+	return target == ownership.ErrRecoverable && lookup(e.kerr).class != Transient
 }
 
 var errIncomplete = errors.New("the response omits the topic or partition")

@@ -38,7 +38,11 @@ func (c *Client) Leaders(ctx context.Context, topic string, maxAge time.Duration
 	}
 	t := resp.Topics[0]
 	if t.ErrorCode == kerr.UnknownTopicOrPartition.Code {
-		return nil, ownership.Invalid("topic", fmt.Sprintf("%.60q", topic), "must exist", "create it")
+		err := ownership.Invalid("topic", fmt.Sprintf("%.60q", topic), "must exist", "create it")
+		if c.History.Existed(topic, 0) {
+			return nil, ownership.Recoverable(err)
+		}
+		return nil, err
 	}
 	if t.ErrorCode != 0 || len(t.Partitions) == 0 {
 		return nil, CodeError(op, cmp.Or(t.ErrorCode, kerr.LeaderNotAvailable.Code))
@@ -49,6 +53,7 @@ func (c *Client) Leaders(ctx context.Context, topic string, maxAge time.Duration
 			leaders[p.Partition] = p.Leader
 		}
 	}
+	c.History.Saw(topic, len(leaders))
 	c.topics.Store(topic, topicMetadata{leaders, now})
 	return leaders, nil
 }

@@ -3,11 +3,15 @@ package txnclient
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // maxRequestBytes keeps a Produce request well below the brokers' default socket.request.max.bytes.
@@ -81,9 +85,21 @@ func (c *Client) produce(ctx context.Context, leader int32, txnID string, batche
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if b := sent[TopicPartition{t.Topic, p.Partition}]; b != nil {
-				b.Offset, results[b] = p.BaseOffset, partitionError("Produce", b.TopicPartition, p.ErrorCode, p.ErrorMessage)
+				b.Offset, results[b] = p.BaseOffset, c.batchError(b, p)
 			}
 		}
 	}
 	return results
+}
+
+// batchError returns the error in a batch's response, and adds the response to the history.
+func (c *Client) batchError(b *Batch, p kmsg.ProduceResponseTopicPartition) error {
+	err := partitionError("Produce", b.TopicPartition, p.ErrorCode, p.ErrorMessage)
+	tooLarge := errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.RecordListTooLarge)
+	if err == nil {
+		c.History.accept(b.Topic, len(b.raw))
+	} else if tooLarge && c.History.refuse(b.Topic, len(b.raw)) {
+		return ownership.Recoverable(err)
+	}
+	return err
 }

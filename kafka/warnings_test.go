@@ -1,0 +1,179 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+	"github.com/tenure-go/tenure/ownership/shard"
+)
+
+// warningLog is the text of a log at level Warn.
+type warningLog struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *warningLog) Write(line []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(line)
+}
+
+func (l *warningLog) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
+}
+
+func (l *warningLog) logger() *slog.Logger {
+	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelWarn}))
+}
+
+// logWarnings collects the warnings of the processes that start from now on.
+func (w *world) logWarnings() *warningLog {
+	log := &warningLog{}
+	w.cfg.Hooks = ownership.Hooks{ownership.NewLogHook(log.logger()), fence.NewLogHook(log.logger())}
+	return log
+}
+
+func TestRoutineAnswersAreReportedOnlyIfTheyPersist(t *testing.T) {
+	for _, c := range []struct {
+		request kmsg.Key
+		code    *kerr.Error
+	}{
+		{kmsg.InitProducerID, kerr.ConcurrentTransactions},
+		{kmsg.InitProducerID, kerr.NotCoordinator},
+		{kmsg.EndTxn, kerr.ConcurrentTransactions},
+		{kmsg.OffsetCommit, kerr.RebalanceInProgress},
+	} {
+		for lasting, reported := range map[time.Duration]bool{4 * time.Second: false, 12 * time.Second: true} {
+			t.Run(c.request.Name()+"/"+c.code.Message+"/"+lasting.String(), func(t *testing.T) {
+				eachMode(t, func(t *testing.T, w *world) {
+					warnings := w.logWarnings()
+					a := w.start("a")
+					held := a.acquire("work/0")
+					defer w.release(held)
+					fault := w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{c.request}, Err: c.code, Count: -1})
+					time.AfterFunc(lasting, fault.Remove)
+					wantAccepted(t, w.writerOf(w.fence(a), held), &kgo.Record{Topic: "work"})
+					time.Sleep(time.Minute)
+					if text := warnings.String(); strings.Contains(text, c.code.Message) != reported || !reported && text != "" {
+						t.Errorf("warnings: %q", text)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestWithdrawnClaimIsNoLostTenure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		warnings := w.logWarnings()
+		a := w.start("a", func(_ *Config, with *grantCallbacks) {
+			with.claimAll = true
+			with.prepare = func(ctx context.Context, _ *grant) error {
+				<-ctx.Done()
+				return nil
+			}
+		})
+		time.Sleep(5 * time.Second)
+		if err := a.Close(w.ctx()); err != nil || warnings.String() != "" || a.heard("claim not applied") != 1 {
+			t.Errorf("Close: %v; warnings: %q", err, warnings)
+		}
+	})
+}
+
+func TestOnlyAWriteThatTimesOutIsAWarning(t *testing.T) {
+	for _, cancelled := range []bool{true, false} {
+		inQueueWorld(t, func(t *testing.T, w *world) {
+			warnings := w.logWarnings()
+			a := w.start("a")
+			held := a.acquire("leader")
+			defer w.release(held)
+			writer := w.writerOf(w.fence(a), held)
+			gate := newGate(w, nil, kmsg.EndTxn)
+			gate.close()
+			defer gate.open()
+			ctx, cancel := context.WithTimeout(w.ctx(), time.Second)
+			defer cancel()
+			if cancelled {
+				time.AfterFunc(time.Second/2, cancel)
+			}
+			if v, err := writer.Write(ctx, &kgo.Record{Topic: "work"}); v != fence.Unknown || !errors.Is(err, ownership.ErrUnknown) {
+				t.Errorf("got %v, %v", v, err)
+			}
+			settle()
+			if lines := strings.Count(warnings.String(), "\n"); cancelled && lines != 0 || !cancelled && lines != 2 {
+				t.Errorf("cancelled: %v; warnings: %q", cancelled, warnings)
+			}
+		})
+	}
+}
+
+func TestSlowCloseNamesItsTenure(t *testing.T) {
+	eachMode(t, func(t *testing.T, w *world) {
+		a := w.start("a")
+		held := a.acquire("work/0")
+		time.AfterFunc(2*time.Second, func() { _ = held.Release(context.Background()) })
+		if err := a.Close(w.ctx()); err != nil || a.heard("waiting in Close for work/0 (token ") != 1 {
+			t.Errorf("Close: %v", err)
+		}
+	})
+}
+
+func TestPlainFuncAmongTheHooksIsWarnedAboutOnce(t *testing.T) {
+	type closer interface{ Close(context.Context) error }
+	for name, start := range map[string]func(*world) (closer, error){
+		"Open": func(w *world) (closer, error) { return Open(w.ctx(), w.cfg, w.opts(w.dial)...) },
+		"NewWorker": func(w *world) (closer, error) {
+			work := func(context.Context, *Partition) error { return nil }
+			return NewWorker(w.ctx(), WorkerConfig{Config: w.cfg, Transactions: &FenceConfig{}, Work: work}, w.opts(w.dial)...)
+		},
+		"Shards": func(w *world) (closer, error) {
+			w.cfg.Topics = nil
+			backend, err := Shards(w.cfg, w.opts(w.dial)...)
+			if err != nil {
+				return nil, err
+			}
+			return shard.Join(w.ctx(), backend, shard.Config{Name: "set", Size: 1}, func(ctx context.Context, _ int, _ *ownership.Tenure) error {
+				<-ctx.Done()
+				return nil
+			})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var warnings warningLog
+			defer slog.SetDefault(slog.Default())
+			slog.SetDefault(warnings.logger())
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, 1)
+				w.cfg.Hooks = ownership.Hooks{func(ownership.TroubleEvent) {}}
+				started, err := start(w)
+				if err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(10 * time.Second)
+				if err := started.Close(w.ctx()); err != nil {
+					t.Error(err)
+				}
+			})
+			if n := strings.Count(warnings.String(), "a hook is ignored"); n != 1 {
+				t.Errorf("%d warnings: %s", n, warnings.String())
+			}
+		})
+	}
+}
