@@ -44,7 +44,14 @@ func actInQueue(ctx context.Context, t *testing.T, root, f *fixture, role string
 		context.AfterFunc(held.Context(), func() { held.Release(ctx) })
 		return tenure("revoke --yes held")
 	case "Queue owner":
-		return tenure("run --queue job -- true")
+		run := f.commands["kafka"].start(t, "--group="+cfg.Group, "run", "--queue", "job", "--", "true")
+		if err := run.result(); err != nil {
+			return err
+		}
+		remedy := "ACL Delete on groups with the prefix " + cfg.Group + "-session-" // The role works without it.
+		run.want(0, remedy)
+		root.commands["kafka"].start(t, "--group="+cfg.Group, "--backend=kafka", "doctor").want(0, remedy)
+		return nil
 	}
 	output, err := kafka.NewFence(ctx, own, kafka.FenceConfig{})
 	if err != nil {

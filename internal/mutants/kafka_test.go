@@ -70,8 +70,8 @@ var kafkaMutants = []mutant{
 	{"an evicted member lists its slots under its old generation", "kafka/group_join.go", []string{
 		"generation = 0\n", "generation = min(generation, s.meta.Generation)\n",
 	}, "TestJoinAfterGroupDeletion", ""},
-	{"a frozen coordinator is never replaced", "kafka/internal/kclient/client.go", []string{
-		"l.cl.ForceMetadataRefresh()", "_ = l",
+	{"a frozen coordinator is never replaced", "kafka/internal/kclient/recovery.go", []string{
+		"r.cl.ForceMetadataRefresh()", "_ = r", "r.cl.ForceMetadataRefresh()", "_ = r",
 	}, "TestSilentCoordinator", ""},
 	{"a tenure has no deadline", "kafka/grant.go", []string{
 		"if g.driver.Confirm(safe, end) !=", "if g.driver.Confirm(safe.Add(time.Hour), end.Add(time.Hour)) !=",
@@ -133,4 +133,22 @@ var kafkaMutants = []mutant{
 	}, "TestObserver$", ""},
 	{"a shard's work runs twice in one member", "kafka/reconcile.go", []string{" && o.canStart(s) {", " {"}, "TestShardRunsOnceAtATime", ""},
 	{"an older Java leader reads a wrong generation from the subscription", "kafka/group_identity.go", []string{"slices.Concat(generation, ", "slices.Concat(meta.UserData, generation, "}, "TestUserDataBeginsWithTheGeneration", ""},
+	{"an unreachable coordinator stays cached", "kafka/internal/kclient/recovery.go", []string{
+		"\t\tr.dropCoordinators(broker.NodeID)\n", "",
+	}, "TestObserverLeavesAnUnreachableCoordinator", ""},
+	{"new clients know only the original seeds", "kafka/internal/kclient/recovery.go", []string{
+		"\t\tr.replaceSeeds(addressOf(broker))\n", "",
+	}, "TestProcessOutlivesItsSeeds", ""},
+	{"a policy can remove the compaction of the claims topic", "kafka/create_topics.go", []string{
+		"spec.required = map[string]*string{cleanupPolicy: new(\"compact\")}\n\tspec.optional = []optionalSetting{", "spec.optional = []optionalSetting{optional(cleanupPolicy, \"compact\"), ",
+	}, "TestClaimsTopicIsNeverCreatedWithoutCompaction", ""},
+	{"unclean elections of the internal topics go unnoticed", "kafka/check_internal.go", []string{
+		"settings[uncleanEnabled] == \"true\"", "false",
+	}, "TestInternalTopicsAreChecked", ""},
+	{"Open takes partitions from the application's consumer", "kafka/check_group.go", []string{
+		"if len(consumers) == 0 ||", "if true ||",
+	}, "TestOpenRefusesTheGroupOfAConsumer", ""},
+	{"a routine answer is never reported", "kafka/internal/kclient/routine.go", []string{
+		"failingFor < patience && ", "",
+	}, "TestRoutineAnswersAreReportedOnlyIfTheyPersist", ""},
 }

@@ -63,7 +63,7 @@ var queueMutants = []mutant{
 		"\tif err := m.proveGroupEmpty(ctx, log); err != nil {\n\t\treturn err\n\t}\n\tif err := log.StopSlots", "\tif err := log.StopSlots",
 	}, "TestQueueWaitsForMembersWithSlots", ""},
 	{"the group is not checked after the log was marked", "kafka/internal/lockqueue/mode.go", []string{
-		"\tif err := m.proveGroupEmpty(ctx, log); err != nil {\n\t\treturn err\n\t}\n\treturn log.StartQueue", "\treturn log.StartQueue",
+		"\tif err := m.proveGroupEmpty(ctx, log); err != nil {\n\t\treturn err\n\t}\n\tif err := log.StartQueue", "\tif err := log.StartQueue",
 	}, "TestQueueChecksTheGroupAgain", ""},
 	{"a request is sent before the queue mode has started", "kafka/internal/lockqueue/acquire.go", []string{
 		"s != nil && s.log.Queued() {", "s != nil {",

@@ -93,4 +93,13 @@ var kafkaFenceMutants = []mutant{
 	{"throttling does not shrink transactions", "kafka/fence_quota.go", []string{"p.window /= 2", "p.window *= 2"}, "TestBatchesFollowTheQuota", ""},
 	{"transactions stay small after a quota is lifted", "kafka/fence_quota.go", []string{"p.window+f.bytes/4", "p.window"}, "TestBatchesFollowTheQuota", ""},
 	{"throttling overrides the user's transaction timeout", "kafka/fence_quota.go", []string{"f.defaultTimeout && ", ""}, "TestLargeThrottledWrite", ""},
+	{"a refusal that an operator can repair ends Run", "kafka/internal/txnclient/errors.go", []string{
+		"return target == ownership.ErrRecoverable && lookup(e.kerr).class != Transient", "return false",
+	}, "TestLeaderLoopOutlastsRefusals", ""},
+	{"Run waits for a topic that never existed", "kafka/internal/txnclient/metadata.go", []string{
+		"if c.History.Existed(topic, 0) {", "if true {",
+	}, "TestOnlyAKnownTopicIsWaitedFor", ""},
+	{"Run repeats a record that was always too large", "kafka/internal/txnclient/history.go", []string{
+		"if size <= t.accepted {", "if true {",
+	}, "TestOnlyALoweredSizeLimitIsWaitedFor", ""},
 }

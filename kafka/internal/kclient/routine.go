@@ -3,9 +3,11 @@ package kclient
 import (
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -24,7 +26,14 @@ const patience = 5 * time.Second
 
 // IsRoutine reports whether err needs no report, after the request has been failing for some time.
 func IsRoutine(err error, failingFor time.Duration) bool {
-	return failingFor < patience && slices.ContainsFunc(routineAnswers, func(answer error) bool { return errors.Is(err, answer) })
+	routine := sharedConnectionEnded(err) || slices.ContainsFunc(routineAnswers, func(answer error) bool { return errors.Is(err, answer) })
+	return failingFor < patience && routine
+}
+
+// sharedConnectionEnded reports whether another request has ended the connection. That request was cancelled, or has an
+// error of its own. kgo does not export this error.
+func sharedConnectionEnded(err error) bool {
+	return kgo.IsRetryableBrokerErr(err) && strings.Contains(err.Error(), "the broker connection has died")
 }
 
 // IsRoutineRenewal is IsRoutine for a renewal. A failure is also reported in time before it makes a tenure Suspect.

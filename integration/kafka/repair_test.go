@@ -1,0 +1,146 @@
+//go:build linux
+
+package kafka_test
+
+import (
+	"context"
+	"net"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// breakage is an operator's mistake on the server.
+type breakage struct {
+	name    string
+	kinds   []string // The services that it affects. CI runs only the first.
+	warning string   // What the service logs, if anything.
+	apply   func(s *service, network *resettable) (repair func())
+}
+
+var (
+	writingKinds = []string{"queue", "slots", "worker"}
+	breakages    = []breakage{
+		{"OutputDenied", writingKinds, "AUTHORIZATION", func(s *service, _ *resettable) func() {
+			return s.deny(kadm.NewACLs().Topics(s.output))
+		}},
+		{"TransactionsDenied", []string{"slots", "queue", "worker"}, "AUTHORIZATION", func(s *service, _ *resettable) func() {
+			return s.deny(kadm.NewACLs().TransactionalIDs(s.cfg.Group))
+		}},
+		{"GroupDenied", serviceKinds, "AUTHORIZATION", func(s *service, _ *resettable) func() {
+			return s.deny(kadm.NewACLs().Groups(s.cfg.Group))
+		}},
+		{"TopicsDenied", []string{"shards", "queue", "slots", "worker", "sink"}, "AUTHORIZATION", func(s *service, _ *resettable) func() {
+			return s.deny(kadm.NewACLs().Topics(s.cfg.Group))
+		}},
+		{"PasswordChanged", []string{"worker", "queue", "slots", "shards", "sink"}, "SASL", func(s *service, network *resettable) func() {
+			s.setPassword(s.t, s.cfg.Group, "changed")
+			until(s.t, time.Minute, "the old password is refused", func() bool {
+				cl, err := kgo.NewClient(kgo.SeedBrokers(s.cluster.Addresses()...), login(s.cfg.Group, s.cfg.Group))
+				must(s.t, err)
+				defer cl.Close()
+				return cl.Ping(minute(s.t)) != nil
+			})
+			network.reset()
+			return func() { s.setPassword(s.t, s.cfg.Group, s.cfg.Group) }
+		}},
+		{"OutputDeleted", writingKinds, "must exist", func(s *service, _ *resettable) func() {
+			s.deleteTopic(s.output)
+			return func() { s.createTopic(s.t, s.output, 1, 1, nil) }
+		}},
+		{"ClaimsDeleted", serviceKinds, "claims", func(s *service, _ *resettable) func() {
+			s.deleteTopic(s.group + "-claims")
+			return func() {
+				must(s.t, kafka.CreateClaimsTopic(minute(s.t), kafka.Config{Group: s.group, AllowSingleReplica: true}, s.opts...))
+			}
+		}},
+		{"SlotsDeleted", []string{"shards", "slots"}, "", func(s *service, _ *resettable) func() {
+			s.deleteTopic(s.group + "-slots")
+			return func() { s.createTopic(s.t, s.group+"-slots", servicePartitions, 1, nil) }
+		}},
+		{"MessageLimitLowered", writingKinds, "MESSAGE_TOO_LARGE", func(s *service, _ *resettable) func() {
+			s.alterTopic(s.t, s.output, "max.message.bytes", "1000")
+			return func() { s.alterTopic(s.t, s.output, "max.message.bytes", "1000000") }
+		}},
+	}
+)
+
+func testServicesRecoverAfterRepairs(t *testing.T, c *cluster.Cluster) {
+	for _, b := range breakages {
+		for _, kind := range b.kinds[:sized(1, len(b.kinds))] {
+			t.Run(b.name+"/"+kind, func(t *testing.T) {
+				t.Parallel()
+				s := newService(t, c, kind, unique("repaired")+"-app")
+				s.cfg.Timing = short
+				var network resettable
+				opts := append(s.newUser(t, s.cfg.Group, kadm.OpAll), kgo.Dialer(network.dial))
+				s.start("owner", opts)
+				s.awaitProgress()
+				observer, err := kafka.NewObserver(minute(t), kafka.Config{Group: s.group, Hooks: ownership.Hooks{}}, opts...)
+				must(t, err)
+				defer observer.Close(t.Context())
+
+				repair := b.apply(s, &network)
+				until(t, time.Minute, "the service reports the cause", func() bool { return b.warning == "" || len(s.warnings.with(b.warning)) > 0 || t.Failed() })
+				time.Sleep(time.Duration(sized(1, 12)) * time.Second) // At full size, the session expires meanwhile.
+				repair()
+				repaired := time.Now()
+				s.awaitProgress()
+				figure(t, "works again after %v", time.Since(repaired).Round(100*time.Millisecond))
+				until(t, time.Minute, "the observer shows a holder", func() bool {
+					for _, err := range observer.List(t.Context(), "") {
+						return err == nil
+					}
+					return false
+				})
+			})
+		}
+	}
+}
+
+// deny overrides the ACLs of the service's user on the resources with a prefix.
+func (s *service) deny(acl *kadm.ACLBuilder) (allow func()) {
+	acl.Deny("User:" + s.cfg.Group).DenyHosts("*").Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternPrefixed)
+	s.createACL(s.t, acl)
+	return func() {
+		_, err := s.admin.DeleteACLs(minute(s.t), acl)
+		must(s.t, err)
+	}
+}
+
+func (s *service) deleteTopic(topic string) {
+	_, err := s.admin.DeleteTopic(minute(s.t), topic)
+	must(s.t, err)
+}
+
+// resettable is a network whose connections a test can close.
+type resettable struct {
+	mu    sync.Mutex
+	conns []net.Conn
+}
+
+func (n *resettable) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.conns = append(n.conns, conn)
+	return conn, nil
+}
+
+func (n *resettable) reset() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, conn := range n.conns {
+		_ = conn.Close()
+	}
+}
