@@ -5,6 +5,7 @@ package kafka_test
 import (
 	"context"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -27,6 +28,7 @@ type breakage struct {
 
 var (
 	writingKinds = []string{"queue", "slots", "worker"}
+	allKinds     = append(slices.Clip(serviceKinds), "jobs")
 	breakages    = []breakage{
 		{"OutputDenied", writingKinds, "AUTHORIZATION", func(s *service, _ *resettable) func() {
 			return s.deny(kadm.NewACLs().Topics(s.output))
@@ -34,13 +36,13 @@ var (
 		{"TransactionsDenied", []string{"slots", "queue", "worker"}, "AUTHORIZATION", func(s *service, _ *resettable) func() {
 			return s.deny(kadm.NewACLs().TransactionalIDs(s.cfg.Group))
 		}},
-		{"GroupDenied", serviceKinds, "AUTHORIZATION", func(s *service, _ *resettable) func() {
+		{"GroupDenied", allKinds, "AUTHORIZATION", func(s *service, _ *resettable) func() {
 			return s.deny(kadm.NewACLs().Groups(s.cfg.Group))
 		}},
-		{"TopicsDenied", []string{"shards", "queue", "slots", "worker", "sink"}, "AUTHORIZATION", func(s *service, _ *resettable) func() {
+		{"TopicsDenied", []string{"shards", "queue", "slots", "worker", "sink", "jobs"}, "AUTHORIZATION", func(s *service, _ *resettable) func() {
 			return s.deny(kadm.NewACLs().Topics(s.cfg.Group))
 		}},
-		{"PasswordChanged", []string{"worker", "queue", "slots", "shards", "sink"}, "SASL", func(s *service, network *resettable) func() {
+		{"PasswordChanged", []string{"worker", "queue", "slots", "shards", "sink", "jobs"}, "SASL", func(s *service, network *resettable) func() {
 			s.setPassword(s.t, s.cfg.Group, "changed")
 			until(s.t, time.Minute, "the old password is refused", func() bool {
 				cl, err := kgo.NewClient(kgo.SeedBrokers(s.cluster.Addresses()...), login(s.cfg.Group, s.cfg.Group))
@@ -55,7 +57,7 @@ var (
 			s.deleteTopic(s.output)
 			return func() { s.createTopic(s.t, s.output, 1, 1, nil) }
 		}},
-		{"ClaimsDeleted", serviceKinds, "claims", func(s *service, _ *resettable) func() {
+		{"ClaimsDeleted", allKinds, "claims", func(s *service, _ *resettable) func() {
 			s.deleteTopic(s.group + "-claims")
 			return func() {
 				must(s.t, kafka.CreateClaimsTopic(minute(s.t), kafka.Config{Group: s.group, AllowSingleReplica: true}, s.opts...))
@@ -98,7 +100,7 @@ func testServicesRecoverAfterRepairs(t *testing.T, c *cluster.Cluster) {
 					for _, err := range observer.List(t.Context(), "") {
 						return err == nil
 					}
-					return false
+					return kind == "jobs" // A job holds its lock only during a run.
 				})
 			})
 		}

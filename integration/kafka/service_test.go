@@ -23,6 +23,7 @@ import (
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
+	"github.com/tenure-go/tenure/ownership/schedule"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
 
@@ -88,7 +89,7 @@ func (s *service) start(owner string, opts []kgo.Opt) (stop func()) {
 	cfg := s.cfg
 	cfg.Owner = owner
 	run := map[string]func(context.Context, kafka.Config, []kgo.Opt) error{
-		"queue": s.lead, "slots": s.lead, "shards": s.serveShards, "worker": s.copyRecords, "sink": s.storeRecords,
+		"queue": s.lead, "slots": s.lead, "shards": s.serveShards, "worker": s.copyRecords, "sink": s.storeRecords, "jobs": s.runJob,
 	}[s.kind]
 	ctx, cancel := context.WithCancel(context.Background())
 	var replica sync.WaitGroup
@@ -149,6 +150,18 @@ func (s *service) lead(ctx context.Context, cfg kafka.Config, opts []kgo.Opt) er
 	}
 	loops.Wait()
 	return context.Cause(ctx)
+}
+
+func (s *service) runJob(ctx context.Context, cfg kafka.Config, opts []kgo.Opt) error {
+	client, err := kafka.Open(ctx, cfg, opts...)
+	if err != nil {
+		return err
+	}
+	defer client.Close(context.WithoutCancel(ctx))
+	return schedule.Run(ctx, client, schedule.Job{Name: "job", Schedule: schedule.Every(time.Second), Run: func(context.Context, *ownership.Tenure, time.Time) error {
+		s.progress.Add(servicePartitions)
+		return nil
+	}})
 }
 
 func (s *service) serveShards(ctx context.Context, cfg kafka.Config, opts []kgo.Opt) error {
