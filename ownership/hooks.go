@@ -16,7 +16,8 @@ type Hook any
 // replaces that default, and an empty one, Hooks{}, logs nothing.
 type Hooks []Hook
 
-// HookTransition is called for every change of a tenure's state, after the work's context was cancelled.
+// HookTransition is called for every change of a tenure's state, after the work's context was cancelled. On Kafka it
+// is not called for a claim that a rebalance or Close withdraws before it is Held.
 type HookTransition interface {
 	OnTransition(Transition)
 }
@@ -61,7 +62,8 @@ type TroubleEvent struct {
 	Err      error
 }
 
-// HookRenewal is called for every renewal request of a session.
+// HookRenewal is called for every renewal request of a session. On Kafka it is not called for the brief refusals of a
+// healthy cluster, such as those during a rebalance.
 type HookRenewal interface {
 	OnRenewal(RenewalEvent)
 }

@@ -149,7 +149,7 @@ func (o *schemaOptions) createTables(ctx context.Context, bucketsGiven bool) err
 	if len(o.replication) > 0 {
 		query := b.session.Query("SELECT keyspace_name FROM system_schema.keyspaces WHERE keyspace_name = ?", o.keyspace)
 		if query.WithContext(ctx).Consistency(gocql.One).Scan(new(string)) == nil {
-			o.notice("--replication is ignored, because keyspace %s exists; ALTER KEYSPACE changes its replication", o.keyspace)
+			o.notice("--replication is ignored, because keyspace %s exists; change it with ALTER KEYSPACE, one replica at a time, and run a full repair before and after each step", o.keyspace)
 		}
 	}
 	var incomplete error
