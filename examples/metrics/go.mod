@@ -6,7 +6,7 @@ replace github.com/tenure-go/tenure => ../..
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/tenure-go/tenure v0.0.0-20261226164007-dc576372246c
+	github.com/tenure-go/tenure v0.0.0-20261227005111-e6aa95b3a877
 	go.opentelemetry.io/otel/exporters/prometheus v0.70.0
 	go.opentelemetry.io/otel/sdk/metric v1.48.0
 )
