@@ -64,8 +64,11 @@ func ExampleConnectionOptions() {
 
 	cfg := kafka.Config{Group: "billing-locks", Owner: "web-1"}
 	client, err := kafka.Open(ctx, cfg, kafka.ConnectionOptions(consumer.Opts())...)
-	defer client.Close(ctx)
-	fmt.Println(err)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(client.Close(ctx))
 	// Output: <nil>
 }
 

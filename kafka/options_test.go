@@ -54,7 +54,9 @@ func TestOpenRefusesTheGroupOfAConsumer(t *testing.T) {
 			w.client(kgo.ConsumerGroup("g"), kgo.ConsumeTopics("work"))
 			settle()
 			client, err := Open(w.ctx(), w.cfg, w.opts(w.dial)...)
-			defer client.Close(w.ctx())
+			if err == nil {
+				defer client.Close(w.ctx())
+			}
 			if used && err != nil || !used && !errors.Is(err, ownership.ErrInvalid) {
 				t.Errorf("Tenure has used the group: %v; Open: %v", used, err)
 			}

@@ -25,7 +25,9 @@ func TestOpenTakesNoPartitionsFromAConsumer(t *testing.T) {
 	})
 
 	client, err := kafka.Open(minute(t), b.cfg, b.opts...)
-	defer client.Close(minute(t))
+	if err == nil {
+		defer client.Close(minute(t))
+	}
 	tells(t, err, "must not have other consumers", "of its own")
 
 	client, err = kafka.Open(minute(t), kafka.Config{Group: unique("locks"), Owner: "owner"}, kafka.ConnectionOptions(consumer.Opts())...)

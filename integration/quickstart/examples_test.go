@@ -15,7 +15,7 @@ import (
 
 func lead(ctx context.Context, cluster *gocql.ClusterConfig, hostname string, singleNode bool) error {
 	cfg := cassandra.Config{Keyspace: "app", Owner: hostname, AllowSingleReplica: singleNode}
-	cfg.Hooks = ownership.Hooks{ownership.NewLogHook(nil)}
+	cfg.Hooks = ownership.Hooks{ownership.NewLogHook(nil)} // The default logs only warnings.
 	db, err := cassandra.Open(ctx, cluster, cfg)
 	if err != nil {
 		return err
@@ -55,21 +55,19 @@ func deposit(ctx context.Context, ledger *cassandra.Fence, t *ownership.Tenure, 
 	var balance int64
 	err = w.Query(ctx, `SELECT balance FROM app.ledger WHERE shard = ? AND account = ?`, shard, account).Scan(&balance)
 	if err != nil && !errors.Is(err, gocql.ErrNotFound) {
-		return err
+		return ownership.Recoverable(err) // This error is gocql's own. The mark makes Run retry it.
 	}
 	_, err = w.Write(ctx, cassandra.CQL(`UPDATE app.ledger SET balance = ? WHERE shard = ? AND account = ?`, balance+amount, shard, account))
 	return err
 }
 
-func ledgerWithOperationIDs(ctx context.Context, session *gocql.Session, cfg cassandra.Config) (*cassandra.Fence, error) {
-	settings := cfg.FenceConfig("ledger")
-	settings.Retention = 24 * time.Hour
-	return cassandra.NewFence(ctx, session, settings)
+func ledgerWithOperationIDs(ctx context.Context, db *cassandra.Client) (*cassandra.Fence, error) {
+	return db.FenceWith(ctx, cassandra.FenceConfig{Table: "ledger", Retention: 24 * time.Hour})
 }
 
 func publish(ctx context.Context, seeds kgo.Opt, hostname string, singleBroker bool) error {
 	cfg := kafka.Config{Group: "reporter", Owner: hostname, AllowSingleReplica: singleBroker}
-	cfg.Hooks = ownership.Hooks{ownership.NewLogHook(nil)} // Without this hook, retried errors are not logged.
+	cfg.Hooks = ownership.Hooks{ownership.NewLogHook(nil)} // The default logs only warnings.
 	client, err := kafka.Open(ctx, cfg, seeds)
 	if err != nil {
 		return err

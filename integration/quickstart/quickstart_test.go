@@ -123,7 +123,7 @@ func testLedger(t *testing.T, db *cassandra.Client, cfg cassandra.Config) {
 		t.Errorf("the balance is %d, want 100", balance)
 	}
 	must(t, db.ChangeSchema(ctx, cassandra.AddOperationColumns("app", "ledger")))
-	_, err := ledgerWithOperationIDs(ctx, db.Session(), cfg)
+	_, err := ledgerWithOperationIDs(ctx, db)
 	must(t, err)
 }
 
