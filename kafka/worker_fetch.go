@@ -107,7 +107,7 @@ func newFetcher(client *txnclient.Client, cfg WorkerConfig, opts []kgo.Opt) (*fe
 	f.opts = slices.Concat(defaults, opts, overrides)
 	metered := []kgo.Opt{kgo.WithHooks(f.meter), kgo.WithDecompressor(f.meter), kclient.Recovery(client.Timeout, opts)}
 	var err error
-	if f.cl, err = kgo.NewClient(slices.Concat(f.opts, metered)...); err != nil {
+	if f.cl, err = kclient.NewSharing(slices.Concat(f.opts, metered)...); err != nil {
 		return nil, ownership.Invalid("opts", "refused by kgo", "must be valid kgo options", err.Error())
 	}
 	ctx, stop := context.WithCancel(context.Background())

@@ -19,9 +19,13 @@ func withoutAutoCreation(opts []kgo.Opt) []kgo.Opt {
 }
 
 // ConnectionOptions returns opts without those that belong to one client. Hooks do, because some register metrics when
-// their client starts and remove them when it closes.
+// their client starts and remove them when it closes. Size limits do, because kgo compares them with that client's
+// fetch and batch sizes.
 func ConnectionOptions(opts []kgo.Opt) []kgo.Opt {
-	private := []source{sourceOf(kgo.WithContext(context.Background())), sourceOf(kgo.WithHooks())}
+	private := []source{
+		sourceOf(kgo.WithContext(context.Background())), sourceOf(kgo.WithHooks()), sourceOf(kgo.WithPools()),
+		sourceOf(kgo.BrokerMaxReadBytes(0)), sourceOf(kgo.BrokerMaxWriteBytes(0)), sourceOf(kgo.MaxDecompressBatchBytes(0)),
+	}
 	return slices.DeleteFunc(slices.Clone(opts), func(opt kgo.Opt) bool {
 		switch opt.(type) {
 		case kgo.ConsumerOpt, kgo.GroupOpt, kgo.ProducerOpt:

@@ -104,7 +104,7 @@ func checkOptions(opts []kgo.Opt, worker bool) error {
 	// kgo rejects group options without a group, so try with one too.
 	for _, extra := range [][]kgo.Opt{nil, {kgo.ConsumerGroup("probe")}} {
 		reader := &optionReader{grouped: extra != nil, worker: worker}
-		cl, err := kgo.NewClient(slices.Concat(opts, offline, extra, []kgo.Opt{kgo.WithHooks(reader)})...)
+		cl, err := NewSharing(slices.Concat(opts, offline, extra, []kgo.Opt{kgo.WithHooks(reader)})...)
 		if err != nil {
 			continue
 		}
