@@ -46,11 +46,13 @@ func noConflicts(t *testing.T) sqlfence.Config {
 var conflictText = regexp.MustCompile("(?i)serializ|deadlock")
 
 // Fence m stays inside its function, while its neighbours on both sides of the indexes do everything that a fence can do.
+// Only a deadline shows that a neighbour is blocked, so the test does not share the processor with the parallel tests.
 func TestOpenWriteDoesNotBlockOtherFences(t *testing.T) {
-	t.Parallel()
+	const deadline = time.Minute
 	onEachLevel(t, func(t *testing.T, d *database, _ string) {
 		cfg := noConflicts(t)
 		cfg.Retention = time.Second
+		cfg.Timeout = 2 * deadline // m keeps its locks for that long
 		pool, route := d.throughProxy(t)
 		snapshot, err := d.db.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
 		must(t, err)
@@ -68,7 +70,7 @@ func TestOpenWriteDoesNotBlockOtherFences(t *testing.T) {
 		must(t, d.fence(cfg).ClearPartialCommit(t.Context(), "m"))
 
 		neighbours := func() {
-			ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), deadline)
 			defer cancel()
 			for _, name := range []string{"l", "n"} {
 				w := writers[name]

@@ -127,20 +127,30 @@ func testDeadlocks(t *testing.T, d *database, sinks int) {
 	}
 	p.send(records)
 	began := sync.OnceValue(time.Now)
+	var failures atomic.Int32
 	for range sinks {
 		p.runSink(sqlsink.Config{}, func(ctx context.Context, tx *sql.Tx, batch []*kgo.Record) error {
 			began()
 			for _, r := range batch {
 				row := rand.New(rand.NewPCG(uint64(r.Partition), uint64(r.Offset))).IntN(rows)
 				if _, err := tx.ExecContext(ctx, fmt.Sprint("UPDATE counters SET n = n + 1 WHERE id = ", row)); err != nil {
+					failures.Add(1)
 					return err
 				}
 			}
 			return nil
 		})
 	}
-	p.awaitNumber("SELECT sum(n) FROM counters", records)
-	t.Logf("FIGURE %s: %d records in %v", t.Name(), records, time.Since(began()).Round(100*time.Millisecond))
+	// The time depends on the machine's load, so the test limits the deadlocks instead. Each costs PostgreSQL a second.
+	const applied, step, maxDeadlocks = "SELECT sum(n) FROM counters", 1000, 40
+	for least := int64(step); least <= records; least += step {
+		awaitTrue(t, fmt.Sprint(least, " records"), func() bool { return p.number(applied) >= least })
+		if n := failures.Load(); n > maxDeadlocks && d.Dialect == sqlfence.PostgreSQL {
+			t.Fatalf("%d batches failed before record %d, want at most %d", n, least, maxDeadlocks)
+		}
+	}
+	p.awaitNumber(applied, records)
+	t.Logf("FIGURE %s: %d records in %v, after %d failed batches", t.Name(), records, time.Since(began()).Round(100*time.Millisecond), failures.Load())
 }
 
 // sliceError cannot be compared, like the errors of common validation packages.
