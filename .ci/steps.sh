@@ -25,11 +25,12 @@ install_packages() (
   retry apt-get update -qq && DEBIAN_FRONTEND=noninteractive retry apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
 ) 9>"$logs/apt.lock"
 
-# tests DIR ARGUMENT...: runs go test, keeps its events for the total, and prints failures and figures.
+# tests DIR ARGUMENT...: runs go test, keeps its events for the total, and prints failures and figures. The tests run with the
+# garbage collector's defaults.
 tests() {
   local dir=$1
   shift
-  (cd "$dir" && ${wrapper:-} go test -json -timeout "$(sized 20m 4h)" "$@") | tee -a "$logs/$step.json" | "$logs/report" "$step"
+  (cd "$dir" && ${wrapper:-} go test -json -exec "env -u GOGC -u GOMEMLIMIT" -timeout "$(sized 20m 4h)" "$@") | tee -a "$logs/$step.json" | "$logs/report" "$step"
 }
 
 # suites ARGUMENT...: runs integration packages one at a time, on shared clusters.
@@ -45,14 +46,15 @@ count() {
   printf '{"Action":"%s","Package":"ci","Test":"%s","Output":"%s"}\n' output "$1" "left out: " "$2" "$1" "" >>"$logs/$1.json"
 }
 
+run_step() { ("step_$step") >"$logs/$step.log" 2>&1 </dev/null; }
+
 run_steps() {
-  local step start result
+  local step result TIMEFORMAT='%0Rs; CPU %0Us user, %0Ss system'
   for step; do
-    start=$SECONDS
-    ("step_$step") >"$logs/$step.log" 2>&1 </dev/null
+    { time run_step; } 2>"$logs/$step.time"
     case $? in 0) result=pass ;; "$skipped") result=skip ;; *) result=fail ;; esac
     count "$step" $result
-    printf '\n=== %s: %s (%ds)\n%s\n' "$step" $result $((SECONDS - start)) "$(cat "$logs/$step.log")"
+    printf '\n=== %s: %s (%s)\n%s\n' "$step" $result "$(cat "$logs/$step.time")" "$(cat "$logs/$step.log")"
   done
 }
 
