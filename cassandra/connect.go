@@ -21,9 +21,10 @@ const reconnectEvery = 5 * time.Second
 //   - PoolConfig.HostSelectionPolicy, so that this package's requests go to one replica of their partition until it
 //     stops responding, and stay in DataCenter. Other queries use the policy that was set before.
 //   - HostDialer and HostFilter, so that a session that reaches the cluster only through a port-forward or load balancer
-//     reconnects through it. They call the dialers and the filter that were set before, and obey SslOpts.
+//     reconnects through it, also if a connection goes silent. They call the dialers and the filter that were set before,
+//     and obey SslOpts.
 //   - DisableSkipMetadata. Otherwise a prepared SELECT * reads values into the wrong columns after [AddColumns].
-//   - ProtoVersion to 4.
+//   - ProtoVersion to 4. It refuses any other version.
 //   - Timeout to at least Timing.RequestTimeout, and WriteTimeout to that value if it is 0.
 //   - ReconnectInterval to at most 5 s.
 //

@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -30,7 +31,21 @@ type proxiedNetwork struct {
 	mu        sync.Mutex
 	away      bool
 	reachable map[string]bool // own addresses that work
-	proxied   []net.Conn
+	proxied   []*droppingConn
+	dialed    map[string]bool
+}
+
+// droppingConn is a connection that a proxy can forget without closing it.
+type droppingConn struct {
+	net.Conn
+	forgotten atomic.Bool
+}
+
+func (c *droppingConn) Write(p []byte) (int, error) {
+	if c.forgotten.Load() {
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
 }
 
 func (n *proxiedNetwork) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
@@ -52,6 +67,7 @@ func (n *proxiedNetwork) DialContext(ctx context.Context, network, address strin
 func (n *proxiedNetwork) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.dialed[address] = true
 	if n.reachable[address] {
 		return n.fake.DialContext(ctx, network, address)
 	}
@@ -59,8 +75,12 @@ func (n *proxiedNetwork) dial(ctx context.Context, network, address string) (net
 		return nil, nil
 	}
 	conn, err := n.fake.DialContext(ctx, network, n.targets[len(n.proxied)%len(n.targets)].Address())
-	n.proxied = append(n.proxied, conn)
-	return conn, err
+	if err != nil {
+		return nil, err
+	}
+	proxied := &droppingConn{Conn: conn}
+	n.proxied = append(n.proxied, proxied)
+	return proxied, nil
 }
 
 func (n *proxiedNetwork) change(f func()) {
@@ -91,14 +111,14 @@ func behindProxy(t *testing.T, options cqlfake.Options, test func(*testing.T, *p
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // gocql's goroutines outlive a session.
 		fake := cqlfake.Start(t, options)
-		test(t, &proxiedNetwork{fake: fake, targets: fake.Nodes()[:1], reachable: map[string]bool{}})
+		test(t, &proxiedNetwork{fake: fake, targets: fake.Nodes()[:1], reachable: map[string]bool{}, dialed: map[string]bool{}})
 	})
 }
 
 func TestSessionReconnectsThroughAProxy(t *testing.T) {
 	for name, c := range map[string]struct {
-		nodes                      int
-		silent, balanced, noLookup bool
+		nodes                                int
+		silent, balanced, noLookup, filtered bool
 	}{
 		"one node":                   {nodes: 1},
 		"one node, firewall":         {nodes: 1, silent: true},
@@ -107,6 +127,9 @@ func TestSessionReconnectsThroughAProxy(t *testing.T) {
 		"load balancer":              {nodes: 3, balanced: true},
 		"load balancer, firewall":    {nodes: 3, balanced: true, silent: true},
 		"load balancer, all of them": {nodes: 3, balanced: true, silent: true, noLookup: true},
+		"filter":                     {nodes: 3, filtered: true},
+		"filter, no lookup":          {nodes: 1, filtered: true, noLookup: true},
+		"filter, load balancer":      {nodes: 3, filtered: true, balanced: true, noLookup: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			behindProxy(t, cqlfake.Options{Nodes: c.nodes}, func(t *testing.T, network *proxiedNetwork) {
@@ -116,6 +139,9 @@ func TestSessionReconnectsThroughAProxy(t *testing.T) {
 				}
 				cluster := network.clusterConfig()
 				cluster.DisableInitialHostLookup = c.noLookup
+				if c.filtered {
+					cluster.HostFilter = gocql.WhiteListHostFilter(proxyAddress)
+				}
 				db := openClient(t, cluster, developmentConfig())
 				for outage := range 3 {
 					network.outage(time.Second)
@@ -127,9 +153,44 @@ func TestSessionReconnectsThroughAProxy(t *testing.T) {
 						time.Sleep(time.Second)
 					}
 				}
+				network.change(func() {
+					if c.filtered && len(network.dialed) > 1 {
+						t.Errorf("the filter allows only the proxy, but the session has dialed %v", network.dialed)
+					}
+				})
 			})
 		})
 	}
+}
+
+func TestConnectionsThatAProxyHasForgottenAreReplaced(t *testing.T) {
+	behindProxy(t, cqlfake.Options{Nodes: 3}, func(t *testing.T, network *proxiedNetwork) {
+		network.targets = network.fake.Nodes()
+		db := openClient(t, network.clusterConfig(), developmentConfig())
+		for range 2 {
+			time.Sleep(time.Minute)
+			var connections int
+			network.change(func() { connections = len(network.proxied) })
+			time.Sleep(time.Minute)
+			network.change(func() {
+				if opened := len(network.proxied) - connections; opened > 0 {
+					t.Errorf("%d healthy connections were replaced", opened)
+				}
+				for _, conn := range network.proxied {
+					conn.forgotten.Store(true)
+				}
+			})
+			time.Sleep(14 * time.Second) // An idle connection writes only its heartbeat.
+			for range 20 {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				_, err := db.Holder(ctx, "leader")
+				cancel()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+	})
 }
 
 func TestProxyDoesNotStandInForAnotherDataCenter(t *testing.T) {

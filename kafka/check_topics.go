@@ -104,7 +104,7 @@ func (r *Report) checkClaimsTopic(cfg Config, t topicDescription) {
 	const alter, development = "alter the topic's configuration", ", or set AllowSingleReplica for development"
 	if t.id == noTopicID {
 		fail("id", "none", "must have one, because only the id reveals a recreated topic",
-			"upgrade the brokers and their metadata version to Kafka 2.8 or later, or to a release of your vendor that has topic ids")
+			"upgrade the brokers and their metadata version to Kafka 2.8 or later, or to a release of your vendor that has topic ids; kgo.MaxVersions must allow 2.8 too")
 	}
 	if t.partitions != 1 {
 		fail("partitions", t.partitions, "must be 1, because tokens are positions in one log", "choose another ClaimsTopic")

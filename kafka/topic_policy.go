@@ -75,7 +75,7 @@ func requestCreation(ctx context.Context, admin *kadm.Client, spec topicSpec) (r
 	if err.Error() != refusal.Error() {
 		err = fmt.Errorf("%w, and without optional settings: %w", refusal, err)
 	}
-	return nil, fmt.Errorf("%w; change Config.Replicas if the policy requires that, or ask the cluster's operators for the topic", err)
+	return nil, fmt.Errorf("%w; change the number of replicas if the policy requires that, or ask the cluster's operators for the topic", err)
 }
 
 // mayRefuseSettings includes UNKNOWN_SERVER_ERROR, which is the answer when a policy class throws its own exception.

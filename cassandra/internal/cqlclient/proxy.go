@@ -2,6 +2,7 @@ package cqlclient
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"slices"
 	"sync"
@@ -39,6 +40,9 @@ type proxyDialer struct {
 	dataCenters map[string]bool
 	direct      bool                  // a node has been reached at its own address
 	redirected  map[string][]net.Conn // by host id
+
+	passedAtProxy    string // the id of the last node that the filter has accepted at another address than its own
+	filterListsProxy bool   // the filter has then rejected that node
 }
 
 type contact struct {
@@ -65,14 +69,6 @@ func (p *Policy) Install(cluster *gocql.ClusterConfig) {
 	cluster.PoolConfig.HostSelectionPolicy = p
 	cluster.HostDialer = d
 	cluster.HostFilter = d
-}
-
-// Accept implements [gocql.HostFilter].
-func (d *proxyDialer) Accept(host *gocql.HostInfo) bool {
-	if !isContactPoint(host) {
-		d.noteNode(host)
-	}
-	return d.filter == nil || d.filter.Accept(host)
 }
 
 // isContactPoint reports whether gocql knows only the address of a host.
@@ -153,6 +149,12 @@ type dialResult struct {
 
 // DialHost implements [gocql.HostDialer].
 func (d *proxyDialer) DialHost(ctx context.Context, host *gocql.HostInfo) (*gocql.DialedHost, error) {
+	if d.isProxyOnly(host) {
+		if dialed := d.redirect(ctx, host); dialed != nil {
+			return dialed, nil
+		}
+		return nil, fmt.Errorf("no contact point accepts a connection for node %s", host.ConnectAddress())
+	}
 	if len(d.substitutes(host)) == 0 {
 		return d.dial(ctx, host)
 	}
@@ -189,10 +191,21 @@ func (d *proxyDialer) DialHost(ctx context.Context, host *gocql.HostInfo) (*gocq
 
 func (d *proxyDialer) dial(ctx context.Context, host *gocql.HostInfo) (*gocql.DialedHost, error) {
 	dialed, err := d.base.DialHost(ctx, host)
-	if err == nil {
-		d.noteReached(host)
+	if err != nil {
+		return nil, err
 	}
-	return dialed, err
+	d.noteReached(host)
+	if d.isProxied() {
+		dialed.Conn = watch(dialed.Conn, d.base.config().ConnectTimeout, d.isProxied)
+	}
+	return dialed, nil
+}
+
+// isProxied reports whether no node has been reached at its own address.
+func (d *proxyDialer) isProxied() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return !d.direct
 }
 
 // redirect connects to a contact point in place of a node. It returns nil if it cannot.

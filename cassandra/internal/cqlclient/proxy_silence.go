@@ -1,0 +1,76 @@
+package cqlclient
+
+import (
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// maxSilentSeconds is how long a connection through a proxy may receive nothing after a write. A healthy connection stays
+// below it during a slow query too, because gocql sends a heartbeat every 5 s.
+const maxSilentSeconds = 7
+
+// watchedConn is a connection that closes itself when it has gone silent, as after the failover of a load balancer. gocql
+// would use it for another 96 s, and the session has no other way to the cluster.
+type watchedConn struct {
+	net.Conn
+	proxied func() bool // false once the session has reached a node directly
+	// silent is 0 if the last write was followed by a read. Otherwise it is 1 plus the checks since that write. A pause of
+	// this process counts as one check.
+	silent atomic.Int32
+
+	mu    sync.Mutex
+	timer *time.Timer // nil after Close
+}
+
+// watch starts checking after connectTimeout, because a connection has no heartbeat until its login has ended.
+func watch(conn net.Conn, connectTimeout time.Duration, proxied func() bool) net.Conn {
+	c := &watchedConn{Conn: conn, proxied: proxied}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.timer = time.AfterFunc(connectTimeout, c.check)
+	return c
+}
+
+func (c *watchedConn) Write(p []byte) (int, error) {
+	c.silent.CompareAndSwap(0, 1)
+	return c.Conn.Write(p)
+}
+
+func (c *watchedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n > 0 {
+		c.silent.Store(0)
+	}
+	return n, err
+}
+
+func (c *watchedConn) Close() error {
+	c.mu.Lock()
+	if c.timer != nil {
+		c.timer.Stop()
+		c.timer = nil
+	}
+	c.mu.Unlock()
+	return c.Conn.Close()
+}
+
+func (c *watchedConn) check() {
+	if !c.proxied() {
+		return
+	}
+	silent := c.silent.Load()
+	if silent > maxSilentSeconds {
+		_ = c.Close() // gocql dials again.
+		return
+	}
+	if silent > 0 {
+		c.silent.CompareAndSwap(silent, silent+1)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.timer != nil {
+		c.timer.Reset(time.Second)
+	}
+}
