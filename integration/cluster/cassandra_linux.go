@@ -236,7 +236,8 @@ func (cfg Cassandra) quick() []string {
 		// By default this follows the ring delay, and a node that is silent for half of it while it joins is forgotten. Its
 		// schema is never asked for again: a change that one node misses, since it was slow, then never reaches it.
 		"-Dcassandra.gossip_quarantine_delay_ms=60000",
-		"-Dcassandra.migration_delay_ms=1000", // after which a missed change is asked for; a minute otherwise
+		"-Dcassandra.migration_delay_ms=1000",          // after which a missed change is asked for; a minute otherwise
+		"-Dcassandra.approximate_time_precision_ms=20", // The default of 2 ms costs an eighth of a node's CPU time in tests.
 		"-Dcassandra.memtable.row_overhead_size=180",
 		"-Dcassandra.skip_wait_for_gossip_to_settle=0",
 	}
