@@ -93,6 +93,6 @@ main() {
   for step in "${all[@]}"; do
     [ -e "$logs/$step.json" ] || { left_out+=("$step"); count "$step" skip; }
   done
-  printf '\n=== done after %ds; steps left out: %s\n' "$SECONDS" "${left_out[*]:-none}"
+  printf '\n=== done after %ds; share: %s; steps left out: %s\n' "$SECONDS" "$share" "${left_out[*]:-none}"
   "$logs/report" total "$logs"/*.json && return $rc
 }
