@@ -464,6 +464,9 @@ func goroutinesOf(packages []string) (stacks []string) {
 		if strings.Contains(stack, "testing.(*T).Run") || strings.Contains(stack, "testing.tRunner") {
 			continue
 		}
+		if strings.Contains(stack, "cqlclient.(*watchedConn).Read") { // the driver's reader, on a session that the test owns
+			continue
+		}
 		for _, p := range packages {
 			if strings.Contains(stack, "\n"+p) || strings.Contains(stack, "created by "+p) {
 				stacks = append(stacks, stack)

@@ -201,11 +201,11 @@ func (d *proxyDialer) dial(ctx context.Context, host *gocql.HostInfo) (*gocql.Di
 	return dialed, nil
 }
 
-// isProxied reports whether no node has been reached at its own address.
+// isProxied reports whether the session knows a node, and has reached none at its own address.
 func (d *proxyDialer) isProxied() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return !d.direct
+	return len(d.dataCenters) > 0 && !d.direct
 }
 
 // redirect connects to a contact point in place of a node. It returns nil if it cannot.
