@@ -31,7 +31,8 @@ func TestMain(m *testing.M) {
 	if code == 0 {
 		heartbeat := goleak.IgnoreAnyFunction("github.com/gocql/gocql.(*controlConn).heartBeat")
 		err := goleak.Find(heartbeat)
-		for end := time.Now().Add(30 * time.Second); err != nil && time.Now().Before(end); {
+		// After a keyspace's creation, gocql waits up to a minute for schema agreement, even on a closed session.
+		for end := time.Now().Add(90 * time.Second); err != nil && time.Now().Before(end); {
 			err = goleak.Find(heartbeat)
 		}
 		if err != nil {

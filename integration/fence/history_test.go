@@ -251,16 +251,21 @@ func TestHistoriesInVirtualTime(t *testing.T) {
 	var y tally
 	began := time.Now()
 	for round := range rounds {
+		var ends map[*play]map[string]int
 		synctest.Test(t, func(t *testing.T) {
 			t.Cleanup(func() { time.Sleep(time.Minute) }) // what gocql leaves behind
-			virtual(t, &y, n+uint64(round)<<32)
+			ends = virtual(t, n+uint64(round)<<32)
 		})
+		for p, end := range ends { // In virtual time, the checker's timeout would never come.
+			y.judge(t, p, end)
+		}
 	}
 	y.print(t, n, time.Since(began))
 }
 
 // virtual plays a few histories on one cluster.
-func virtual(t *testing.T, y *tally, seed uint64) {
+func virtual(t *testing.T, seed uint64) map[*play]map[string]int {
+	ends := map[*play]map[string]int{}
 	c := cqlfake.Start(t, cqlfake.Options{Nodes: 3})
 	open := func() *gocql.Session {
 		cfg := c.ClusterConfig()
@@ -310,8 +315,9 @@ func virtual(t *testing.T, y *tally, seed uint64) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		y.judge(t, p, end)
+		ends[p] = end
 	}
+	return ends
 }
 
 // The same on real servers, behind proxies that hold, lose and cut.
