@@ -35,7 +35,7 @@ type proxiedNetwork struct {
 	dialed    map[string]bool
 }
 
-// droppingConn is a connection that a proxy can forget without closing it.
+// droppingConn simulates a half-open connection: once forgotten is set, it discards all writes.
 type droppingConn struct {
 	net.Conn
 	forgotten atomic.Bool

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 )
 
-// closingMechanism is a login that its owner closes, like a Kerberos client.
+// closingMechanism is a sasl.ClosingMechanism that counts the calls of Close.
 type closingMechanism struct {
 	sasl.Mechanism
 	closes atomic.Int32

@@ -2,9 +2,11 @@ package cqlclient
 
 import "github.com/gocql/gocql"
 
-// A filter that lists only the proxy accepts a node while gocql knows it by the proxy's address, and rejects it once gocql
-// has read the ring. The session would be left without a host. So after a filter has done that, the nodes that it rejects
-// stay in the session, and are dialed only at a contact point.
+// A user's HostFilter may allow only the proxy's address. gocql first knows a node by that address, so the filter accepts it.
+// A ring refresh then gives the node its own address, the filter rejects it, and the session has no host left.
+//
+// Accept detects such a filter: it has accepted a node at the proxy's address, and later rejected the same node. From then
+// on, Accept keeps the rejected nodes, and DialHost connects to them only through a contact point.
 
 // Accept implements [gocql.HostFilter].
 func (d *proxyDialer) Accept(host *gocql.HostInfo) bool {

@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// maxSilentSeconds is how long a connection through a proxy may receive nothing after a write. A healthy connection stays
-// below it during a slow query too, because gocql sends a heartbeat every 5 s.
+// maxSilentSeconds is how long a connection through a proxy may receive nothing after a write. A slow query does not reach
+// this limit, because the server also answers the heartbeat that gocql sends every 5 s.
 const maxSilentSeconds = 7
 
-// watchedConn is a connection that closes itself when it has gone silent, as after the failover of a load balancer. gocql
-// would use it for another 96 s, and the session has no other way to the cluster.
+// watchedConn closes a half-open connection, such as one that a load balancer has dropped without a reset. gocql closes it
+// only after six failed heartbeats, which take 96 s by default. Behind a proxy, all connections can fail at once.
 type watchedConn struct {
 	net.Conn
 	proxied func() bool // false once the session has reached a node directly
@@ -24,7 +24,8 @@ type watchedConn struct {
 	timer *time.Timer // nil after Close
 }
 
-// watch starts checking after connectTimeout, because a connection has no heartbeat until its login has ended.
+// watch wraps conn. The checks start after connectTimeout, because gocql sends no heartbeat during the handshake and
+// authentication.
 func watch(conn net.Conn, connectTimeout time.Duration, proxied func() bool) net.Conn {
 	c := &watchedConn{Conn: conn, proxied: proxied}
 	c.mu.Lock()

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 )
 
-// NewSharing is kgo.NewClient for a client that shares the user's options with other clients. kgo closes a
-// sasl.ClosingMechanism, such as a Kerberos login, with the first client that closes. This client leaves it open.
+// NewSharing creates a kgo client whose Close does not close the user's SASL mechanisms. kgo normally closes each
+// sasl.ClosingMechanism, such as Kerberos, which would break the other clients that were built from the same options.
 func NewSharing(opts ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append(slices.Clip(opts), kgo.WithHooks(keepMechanismsOpen{}))...)
 }
