@@ -16,7 +16,7 @@ x-worker: &worker
 
 services:
   enough-memory: # with too little memory, the servers hang instead of failing
-    image: apache/kafka:4.1.1
+    image: apache/kafka:4.4.0
     environment:
       MEMORY_NEEDED: ${MEMORY_NEEDED:-1300} # MB
     network_mode: none
@@ -31,7 +31,7 @@ services:
         exit 1
 
   cassandra:
-    image: cassandra:5.0.6
+    image: cassandra:5.0.9
     depends_on: &memory
       enough-memory: {condition: service_completed_successfully}
     attach: false # docker compose logs cassandra
@@ -56,7 +56,7 @@ services:
       retries: 150
 
   kafka:
-    image: apache/kafka:4.1.1
+    image: apache/kafka:4.4.0
     depends_on: *memory
     attach: false
     environment:

@@ -33,7 +33,7 @@ func StartCassandra(ctx context.Context, cfg cassandra.Config, options ...testco
 	if err := cassandra.Configure(gocql.NewCluster(), cfg); err != nil { // before anything starts
 		return nil, fmt.Errorf("containertest.StartCassandra: %w", err)
 	}
-	s, err := start(ctx, "cassandra:5.0.6", "9042/tcp", append([]testcontainers.ContainerCustomizer{
+	s, err := start(ctx, "cassandra:5.0.9", "9042/tcp", append([]testcontainers.ContainerCustomizer{
 		testcontainers.WithEnv(map[string]string{
 			"CASSANDRA_DC": dc, "CASSANDRA_ENDPOINT_SNITCH": "GossipingPropertyFileSnitch",
 			// A client that asks the node for its address gets one that it can reach.

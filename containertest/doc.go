@@ -9,8 +9,8 @@
 //	defer server.Close()
 //	db, err := cassandra.Connect(ctx, server.Cluster(), server.Config)
 //
-// It needs an engine that testcontainers-go supports, such as Docker or Podman. It runs the images cassandra:5.0.6
-// and apache/kafka:4.1.1 with shorter start-up delays. A start takes seconds, so start one server in TestMain and
+// It needs an engine that testcontainers-go supports, such as Docker or Podman. It runs the images cassandra:5.0.9
+// and apache/kafka:4.4.0 with shorter start-up delays. A start takes seconds, so start one server in TestMain and
 // give each test its own resource names.
 //
 // To test how a service handles doubt, loss and takeover, use package ownership/memory. To test without a container,

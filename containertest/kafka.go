@@ -40,7 +40,7 @@ func StartKafka(ctx context.Context, cfg kafka.Config, options ...testcontainers
 	if err := kafka.CreateClaimsTopic(ended, cfg); errors.Is(err, ownership.ErrInvalid) {
 		return nil, fmt.Errorf("containertest.StartKafka: %w", err)
 	}
-	s, err := start(ctx, "apache/kafka:4.1.1", "9092/tcp", append([]testcontainers.ContainerCustomizer{
+	s, err := start(ctx, "apache/kafka:4.4.0", "9092/tcp", append([]testcontainers.ContainerCustomizer{
 		testcontainers.WithEntrypoint("bash", "-c", `until [ -s `+addressFile+` ]; do sleep 0.1; done
 export KAFKA_ADVERTISED_LISTENERS="PLAINTEXT://$(cat `+addressFile+`),INTERNAL://localhost:9094"
 exec /etc/kafka/docker/run`),

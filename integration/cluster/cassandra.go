@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// Cassandra describes the Cassandra servers that a test wants. The zero value is a three-node cluster of version 5.0.6
+// Cassandra describes the Cassandra servers that a test wants. The zero value is a three-node cluster of version 5.0.9
 // with Paxos v2 and no login. A cluster from the environment is taken as it is: only Auth is compared with it.
 type Cassandra struct {
-	// Version is a release 4.0.x, 4.1.x or 5.0.x; default 5.0.6.
+	// Version is a release 4.0.x, 4.1.x or 5.0.x; default 5.0.9.
 	Version string
 	// Nodes is 1 or 3; default 3. One node takes about 830 MB.
 	Nodes int
@@ -50,7 +50,7 @@ var release = regexp.MustCompile(`^(4\.[01]|5\.0)\.[0-9]+$`)
 // resolve returns cfg with its defaults filled in, or all its faults.
 func (cfg Cassandra) resolve() (Cassandra, error) {
 	if cfg.Version == "" {
-		cfg.Version = "5.0.6"
+		cfg.Version = "5.0.9"
 	}
 	if cfg.Nodes == 0 {
 		cfg.Nodes = 3
@@ -69,7 +69,7 @@ func (cfg Cassandra) resolve() (Cassandra, error) {
 		faults = append(faults, fmt.Errorf("cluster: Cassandra.%s is %v: it must be %s", field, value, rule))
 	}
 	if !release.MatchString(cfg.Version) {
-		fault("Version", strconv.Quote(cfg.Version), "a release 4.0.x, 4.1.x or 5.0.x, as 5.0.6")
+		fault("Version", strconv.Quote(cfg.Version), "a release 4.0.x, 4.1.x or 5.0.x, as 5.0.9")
 	}
 	if cfg.Nodes != 1 && cfg.Nodes != 3 {
 		fault("Nodes", cfg.Nodes, "1 or 3")

@@ -162,7 +162,7 @@ func TestCassandra41(t *testing.T) {
 func TestCassandraLogin(t *testing.T) {
 	FullOnly(t)
 	for name, cfg := range map[string]Cassandra{
-		"5.0.6":  {Nodes: 1, Auth: true},
+		"5.0.9":  {Nodes: 1, Auth: true},
 		"4.1.10": {Version: "4.1.10", Nodes: 1, Auth: true},
 	} {
 		t.Run(name, func(t *testing.T) {

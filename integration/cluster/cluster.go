@@ -90,7 +90,7 @@ func (c *Cluster) Nodes() []*Node { return slices.Clone(c.nodes) }
 // are empty when the servers ask for none.
 func (c *Cluster) Credentials() (user, password string) { return c.user, c.password }
 
-// Chosen says where the servers come from, for logs: "JVM processes, Cassandra 5.0.6, 3 nodes on 127.0.40.1-3" or
+// Chosen says where the servers come from, for logs: "JVM processes, Cassandra 5.0.9, 3 nodes on 127.0.40.1-3" or
 // "addresses from the environment: 10.0.0.1, 10.0.0.2".
 func (c *Cluster) Chosen() string { return c.chosen }
 

@@ -17,7 +17,7 @@ func TestContainersOfACrashAreRemoved(t *testing.T) {
 		t.Skip("not applicable: looks at containers; set " + serversVariable + "=" + byDocker)
 	}
 	start := func() *containers {
-		m, err := newContainers(t.Context(), "apache/kafka:4.1.1", 1, kafkaPort, t.Logf)
+		m, err := newContainers(t.Context(), "apache/kafka:4.4.0", 1, kafkaPort, t.Logf)
 		if errors.Is(err, ErrNoServer) && !underCI() {
 			t.Skip(err)
 		}

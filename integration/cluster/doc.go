@@ -5,7 +5,7 @@
 //	func TestMain(m *testing.M) { os.Exit(cluster.Run(m)) }
 //
 //	func TestTakeover(t *testing.T) {
-//		c := cluster.Cassandra{}.ForTest(t) // three nodes of 5.0.6, Paxos v2
+//		c := cluster.Cassandra{}.ForTest(t) // three nodes of 5.0.9, Paxos v2
 //		config := gocql.NewCluster(c.Addresses()...)
 //		...
 //		if c.CanFault() {
@@ -40,7 +40,7 @@
 // [Cluster.Chosen] says which it was, and why those before it were passed over; ForTest logs it.
 //
 // JVM processes need Java 17 (JAVA_HOME, PATH or /usr/lib/jvm) and, the first time, Maven, which fetches the server's jars
-// into the user's cache folder (tenure-servers/cassandra-all-5.0.6, or kafka_2.13-4.1.1). Each cluster takes a free loopback
+// into the user's cache folder (tenure-servers/cassandra-all-5.0.9, or kafka_2.13-4.4.0). Each cluster takes a free loopback
 // network from 127.0.40 to 127.0.99, node i on address i+1 and the servers' usual ports.
 //
 // Containers, by testcontainers-go, need a Docker engine on this machine, and run cassandra:VERSION or apache/kafka:VERSION,

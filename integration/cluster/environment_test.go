@@ -14,7 +14,7 @@ import (
 func TestResolve(t *testing.T) {
 	cfg, err := Cassandra{}.resolve()
 	must(t, err)
-	if want := (Cassandra{Version: "5.0.6", Nodes: 3, Paxos: "v2", CommitLogSync: "periodic", HeapMiB: 512}); cfg != want {
+	if want := (Cassandra{Version: "5.0.9", Nodes: 3, Paxos: "v2", CommitLogSync: "periodic", HeapMiB: 512}); cfg != want {
 		t.Errorf("the zero value means %+v, want %+v", cfg, want)
 	}
 	wrong := Cassandra{Version: "3.11.4", Nodes: 2, Paxos: "v3", CASTimeout: time.Microsecond, CommitLogSync: "never", HeapMiB: 10}

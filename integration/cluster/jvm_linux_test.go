@@ -42,13 +42,13 @@ func fakes(t *testing.T, java, mvn string) (cache string) {
 	t.Setenv("JAVA_HOME", filepath.Join(top, "jdk"))
 	t.Setenv("PATH", filepath.Join(top, "bin"))
 	t.Setenv("XDG_CACHE_HOME", filepath.Join(top, "cache"))
-	return filepath.Join(top, "cache", "tenure-servers", "cassandra-all-5.0.6")
+	return filepath.Join(top, "cache", "tenure-servers", "cassandra-all-5.0.9")
 }
 
 // mavenWorks puts two jars where it is told, and a line into $CALLS.
 const mavenWorks = `echo called >> "$CALLS"
 for a; do case $a in -DoutputDirectory=*) out=${a#*=};; esac; done
-mkdir -p "$out" && touch "$out/jamm-0.4.0.jar" "$out/cassandra-all-5.0.6.jar"
+mkdir -p "$out" && touch "$out/jamm-0.4.0.jar" "$out/cassandra-all-5.0.9.jar"
 `
 
 func wantError(t *testing.T, err error, parts ...string) {
@@ -105,7 +105,7 @@ func TestNoMaven(t *testing.T) {
 func TestMavenFails(t *testing.T) {
 	cache := fakes(t, javaIs17, "echo no such artifact; exit 7")
 	_, err := Cassandra{}.Start(t.Context())
-	wantError(t, err, "download cassandra-all 5.0.6 with Maven", "exit status 7", "no such artifact")
+	wantError(t, err, "download cassandra-all 5.0.9 with Maven", "exit status 7", "no such artifact")
 	if errors.Is(err, ErrNoServer) {
 		t.Error("a failed download must not be skipped as ErrNoServer")
 	}
@@ -125,7 +125,7 @@ func TestMavenIsCancelled(t *testing.T) {
 	part := filepath.Join(cache, "lib.part")
 	eventually(t, "Maven began", func() bool { _, err := os.Stat(part); return err == nil })
 	cancel(errors.New("enough"))
-	wantError(t, <-done, "download cassandra-all 5.0.6 with Maven", "enough")
+	wantError(t, <-done, "download cassandra-all 5.0.9 with Maven", "enough")
 	if _, err := os.Stat(part); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("%s is still there (%v)", part, err)
 	}
@@ -138,7 +138,7 @@ func TestJarsAreDownloadedOnce(t *testing.T) {
 	// A run that was interrupted left half a jar.
 	must(t, os.MkdirAll(filepath.Join(cache, "lib"), 0o755))
 	must(t, os.WriteFile(filepath.Join(cache, "lib", "half.jar"), nil, 0o644))
-	a := artifact{group: "org.apache.cassandra", name: "cassandra-all", version: "5.0.6"}
+	a := artifact{group: "org.apache.cassandra", name: "cassandra-all", version: "5.0.9"}
 	var group sync.WaitGroup
 	for range 8 {
 		group.Go(func() {
@@ -197,7 +197,7 @@ func noFolders(t *testing.T) {
 func TestServerEndsWhileStarting(t *testing.T) {
 	withServer(t, "echo first; echo out of luck >&2; exit 3")
 	_, err := Cassandra{}.Start(t.Context())
-	wantError(t, err, "start Cassandra 5.0.6: node 0 (127.0.", "ended while starting; the end of its log:", "first\nout of luck")
+	wantError(t, err, "start Cassandra 5.0.9: node 0 (127.0.", "ended while starting; the end of its log:", "first\nout of luck")
 	noFolders(t)
 }
 

@@ -17,7 +17,7 @@ import (
 func TestResolveKafka(t *testing.T) {
 	cfg, err := Kafka{}.resolve()
 	must(t, err)
-	if want := (Kafka{Version: "4.1.1", Brokers: 3, HeapMiB: 384}); cfg != want {
+	if want := (Kafka{Version: "4.4.0", Brokers: 3, HeapMiB: 384}); cfg != want {
 		t.Errorf("the zero value means %+v, want %+v", cfg, want)
 	}
 	_, err = Kafka{Version: "3.9", Brokers: 2, BrokerSession: time.Microsecond, HeapMiB: 10}.Start(t.Context())
@@ -129,7 +129,7 @@ func TestKafkaSurvivesFaults(t *testing.T) {
 	c := startKafka(t, Kafka{BrokerSession: 3 * time.Second})
 	c.StartedOnly(t, "freezes and kills servers")
 	t.Logf("started in %.1fs", time.Since(began).Seconds())
-	if want := ", Kafka 4.1.1, 3 nodes on "; !strings.Contains(c.Chosen(), want) {
+	if want := ", Kafka 4.4.0, 3 nodes on "; !strings.Contains(c.Chosen(), want) {
 		t.Errorf("chosen: %s, want ...%s...", c.Chosen(), want)
 	}
 	admin := client(t, c, "", "")

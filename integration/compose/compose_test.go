@@ -143,7 +143,7 @@ func (d demo) needed() {
 	if _, err := d.run(d.t.Context(), "compose", "version"); err != nil {
 		missing("install Docker's compose plugin, or run .ci/images/compose-plugin", err)
 	}
-	for _, image := range []string{"golang:1.26", "cassandra:5.0.6", "apache/kafka:4.1.1"} {
+	for _, image := range []string{"golang:1.26", "cassandra:5.0.9", "apache/kafka:4.4.0"} {
 		if _, err := d.run(d.t.Context(), "image", "inspect", image); err != nil {
 			missing("run docker pull "+image+", or .ci/images/build as root", err)
 		}

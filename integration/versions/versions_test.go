@@ -30,6 +30,7 @@ func TestVersions(t *testing.T) {
 		{"4.0.17", "v1", "2.8.2"},
 		{"4.1.10", "v1", "3.9.1"},
 		{"5.0.6", "v2", "4.1.1"},
+		{"5.0.9", "v2", "4.4.0"},
 	} {
 		t.Run("cassandra-"+v.cassandra+",kafka-"+v.kafka, func(t *testing.T) {
 			nodes := start(t, cluster.Cassandra{Version: v.cassandra, Paxos: v.paxos, Nodes: 1}.Start)
