@@ -21,6 +21,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -452,14 +453,8 @@ func share(t *testing.T, variable string, usual int) (int, *rand.Rand) {
 	if n, err := strconv.Atoi(os.Getenv(variable)); err == nil {
 		usual = n
 	}
-	seed := uint64(1)
-	if os.Getenv("TENURE_SIZE") == "full" {
-		seed = rand.Uint64()
-	}
-	if s, err := strconv.ParseUint(os.Getenv("TENURE_SEED"), 10, 64); err == nil {
-		seed = s
-	}
-	t.Logf("one case of %d (%s), seed %d (TENURE_SEED)", usual, variable, seed)
+	seed := testutil.Seed(t, testutil.Sized(1, rand.Uint64()))
+	t.Logf("one case of %d (%s)", usual, variable)
 	return max(1, usual), rand.New(rand.NewPCG(seed, 1))
 }
 

@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func pages(t *testing.T) map[string]string {
@@ -81,7 +83,7 @@ func TestCodeCompiles(t *testing.T) {
 			module = "../cassandra/gocqlv2"
 			header += "import v2 \"github.com/apache/cassandra-gocql-driver/v2\"\n"
 		}
-		if module != ".." && os.Getenv("TENURE_SIZE") != "full" { // It would download and compile another driver.
+		if module != ".." && !testutil.Long(t) { // It would download and compile another driver.
 			continue
 		}
 		for pkg := range strings.FieldsSeq(imports) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"net"
-	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -30,8 +29,6 @@ func newQueueWorld(t testing.TB, opts ...kfake.Opt) *world {
 func inQueueWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	synctest.Test(t, func(t *testing.T) { test(t, newQueueWorld(t)) })
 }
-
-func fullSize() bool { return os.Getenv("TENURE_SIZE") == "full" }
 
 // client returns a client of no process.
 func (w *world) client(opts ...kgo.Opt) *kgo.Client {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -17,7 +18,7 @@ import (
 // a name overlap, tokens rise, and every process gets both names once the faults have stopped.
 func TestQueueUnderRandomFaults(t *testing.T) {
 	seeds := uint64(2)
-	if fullSize() {
+	if testutil.Full() {
 		seeds = 200
 	}
 	for seed := range seeds {

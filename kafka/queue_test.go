@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -306,9 +307,7 @@ func TestQueueKeepsTenuresWhileAppendsFail(t *testing.T) {
 }
 
 func TestQueueWaiterLimit(t *testing.T) {
-	if !fullSize() {
-		t.Skip("left out: set TENURE_SIZE=full to run this long test")
-	}
+	testutil.FullOnly(t)
 	inQueueWorld(t, func(t *testing.T, w *world) {
 		a := w.start("a")
 		held := a.acquire("x")
@@ -341,9 +340,7 @@ func TestQueueWaiterLimit(t *testing.T) {
 }
 
 func TestQueueNameLimit(t *testing.T) {
-	if !fullSize() {
-		t.Skip("left out: set TENURE_SIZE=full to run this long test")
-	}
+	testutil.FullOnly(t)
 	inQueueWorld(t, func(t *testing.T, w *world) {
 		a := w.start("a")
 		first := a.acquire("x")

@@ -4,16 +4,16 @@ import (
 	"context"
 	"io"
 	"net"
-	"os"
 	"slices"
 	"testing"
 	"testing/synctest"
 
 	"github.com/tenure-go/tenure/internal/shardset/shardtest"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func TestShardProgress(t *testing.T) {
-	quick := raceDetector && os.Getenv("TENURE_SIZE") != "full"
+	quick := raceDetector && !testutil.Long(t)
 	for _, scenario := range append(shardtest.Scenarios(), shardtest.Mixes(t, 1, 60)...) {
 		t.Run(scenario.Name, func(t *testing.T) {
 			if quick && !slices.Contains([]string{"CrashLoop", "MemberFails", "MemberDeadlocks", "LoneRelease", "BrokenShard"}, scenario.Name) {

@@ -22,6 +22,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -350,13 +351,7 @@ func (w *world) poisoned(effects sink.Apply) sink.Load {
 // until waits for a condition.
 func (w *world) until(what string, cond func() bool) {
 	w.t.Helper()
-	for range 15_000 {
-		if cond() {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	w.t.Fatalf("waited in vain until %s", what)
+	testutil.Until(w.t, 150*time.Second, what, cond)
 }
 
 // offset is the stored one of a Kafka partition.

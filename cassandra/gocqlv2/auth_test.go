@@ -8,6 +8,7 @@ import (
 	v2 "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func TestAuthentication(t *testing.T) {
@@ -34,7 +35,7 @@ func TestAuthentication(t *testing.T) {
 			cluster.AuthProvider = c.provider
 			_, err := tryConnect(t, cluster)
 			if c.failure == "" {
-				must(t, err)
+				testutil.Must(t, err)
 			} else if err == nil || !strings.Contains(err.Error(), c.failure) || strings.Contains(err.Error(), "secret") {
 				t.Errorf("got %v, want %q", err, c.failure)
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -151,7 +152,7 @@ func TestListenersAreRefused(t *testing.T) {
 		CacheMode    int
 		HostListener struct{ Listener any }
 	}
-	must(t, refuseFields("", reflect.ValueOf(struct{ Metadata metadata }{metadata{CacheMode: 2}})))
+	testutil.Must(t, refuseFields("", reflect.ValueOf(struct{ Metadata metadata }{metadata{CacheMode: 2}})))
 	withListener := metadata{HostListener: struct{ Listener any }{&callbacks{}}}
 	wantError(t, refuseFields("", reflect.ValueOf(struct{ Metadata metadata }{withListener})), ownership.ErrInvalid, "Metadata.HostListener", noListeners)
 }
@@ -200,7 +201,7 @@ func TestObserversAndLogger(t *testing.T) {
 	cluster.ConnectObserver = r
 	cluster.FrameHeaderObserver = r
 	cluster.StreamObserver = r
-	must(t, connect(t, cluster).Query("SELECT key FROM system.local").Exec())
+	testutil.Must(t, connect(t, cluster).Query("SELECT key FROM system.local").Exec())
 	convert(t, cluster).Logger.Printf("node %d is down\n", 1)
 	for _, event := range []string{"connect " + fake.Node(0).Address(), "frame RESULT datacenter1", "started", "finished", "log node 1 is down"} {
 		if _, ok := r.events.Load(event); !ok {

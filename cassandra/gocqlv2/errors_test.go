@@ -13,6 +13,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -45,7 +46,7 @@ func TestScanErrors(t *testing.T) {
 	wantError(t, Scan(nil), ownership.ErrInvalid, "query is nil")
 
 	// A sink looks for gocql's types.
-	must(t, f.write(t, f.set("note", "a")))
+	testutil.Must(t, f.write(t, f.set("note", "a")))
 	if err := f.get(t, "note", new(float64)); !hasType[v2.UnmarshalError](err) || !hasType[gocql.UnmarshalError](err) {
 		t.Errorf("wrong destination: %v", err)
 	}
@@ -74,7 +75,7 @@ func TestRequestErrorsEqualThoseOfDriverV2(t *testing.T) {
 	cluster := configFor(f.fake)
 	cluster.ProtoVersion = protocolVersion
 	plain, err := cluster.CreateSession()
-	must(t, err)
+	testutil.Must(t, err)
 	defer plain.Close()
 	const query = "SELECT id FROM app.plain"
 	for _, code := range []cqlfake.Code{
@@ -109,7 +110,7 @@ func TestRequestErrorsEqualThoseOfDriverV2(t *testing.T) {
 
 func TestSettleTakesAConvertedError(t *testing.T) {
 	f := newFixture(t)
-	must(t, f.write(t, f.set("amount", 1)))
+	testutil.Must(t, f.write(t, f.set("amount", 1)))
 	f.fake.Inject(cqlfake.Fault{Table: "ledger", Times: -1, Answer: cqlfake.Timeout, Apply: true})
 	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 	defer cancel()
@@ -130,9 +131,9 @@ func TestTenuresErrorsSurvive(t *testing.T) {
 	wantError(t, Error(f.write(t, f.set("amount", 1.5))), cassandra.ErrStatementText)
 
 	journal, err := cassandra.NewJournal(t.Context(), f.session, cassandra.JournalConfig{Keyspace: "app", Tables: []string{"plain"}})
-	must(t, err)
+	testutil.Must(t, err)
 	w, err := journal.TakeOverAs(t.Context(), stamp(1), "ledger")
-	must(t, err)
+	testutil.Must(t, err)
 	insert := CQL("INSERT INTO plain (id, note) VALUES (?, ?)", f.account, sealed("a"))
 	f.fake.Inject(cqlfake.Fault{Table: "plain", Times: -1, Err: &cqlfake.Error{Code: cqlfake.CodeUnauthorized}, If: func(r cqlfake.Request) bool {
 		return len(r.Statements) == 1 // not the dry run
@@ -144,9 +145,9 @@ func TestTenuresErrorsSurvive(t *testing.T) {
 
 	f.fake.Heal()
 	next, err := journal.TakeOverAs(t.Context(), stamp(2), "ledger")
-	must(t, err)
+	testutil.Must(t, err)
 	var replayed string
-	must(t, Scan(next.Query(t.Context(), "SELECT note FROM plain WHERE id = ?", Value(f.account)), &replayed))
+	testutil.Must(t, Scan(next.Query(t.Context(), "SELECT note FROM plain WHERE id = ?", Value(f.account)), &replayed))
 	if replayed != "sealed:a" {
 		t.Errorf("replayed %q", replayed)
 	}

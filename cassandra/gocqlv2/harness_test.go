@@ -10,16 +10,10 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // wantError fails the test unless err matches target and mentions all parts.
 func wantError(t *testing.T, err, target error, parts ...string) {
@@ -46,7 +40,7 @@ func configFor(fake *cqlfake.Cluster) *v2.ClusterConfig {
 func convert(t *testing.T, cluster *v2.ClusterConfig) *gocql.ClusterConfig {
 	t.Helper()
 	converted, err := ClusterConfig(cluster)
-	must(t, err)
+	testutil.Must(t, err)
 	return converted
 }
 
@@ -62,7 +56,7 @@ func tryConnect(t *testing.T, cluster *v2.ClusterConfig) (*gocql.Session, error)
 func connect(t *testing.T, cluster *v2.ClusterConfig) *gocql.Session {
 	t.Helper()
 	session, err := tryConnect(t, cluster)
-	must(t, err)
+	testutil.Must(t, err)
 	return session
 }
 
@@ -90,13 +84,13 @@ func newFixture(t *testing.T) *fixture {
 		cassandra.AddColumns("app", "ledger"),
 		cassandra.CreateJournalTable("app"),
 	} {
-		must(t, f.session.Query(text).Exec())
+		testutil.Must(t, f.session.Query(text).Exec())
 	}
 	var err error
 	f.fence, err = cassandra.NewFence(t.Context(), f.session, cassandra.FenceConfig{Keyspace: "app", Table: "ledger", MaxWriteBytes: 200_000})
-	must(t, err)
+	testutil.Must(t, err)
 	f.writer, err = f.fence.TakeOverAs(t.Context(), stamp(1), Value(f.account))
-	must(t, err)
+	testutil.Must(t, err)
 	return f
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -84,7 +85,7 @@ func TestQueriesStayInTheDataCenter(t *testing.T) {
 				}
 			})
 			for range 20 {
-				must(t, session.Query(query).Exec())
+				testutil.Must(t, session.Query(query).Exec())
 			}
 			_, east := coordinators.Load("east")
 			_, west := coordinators.Load("west")

@@ -18,6 +18,7 @@ import (
 	v2 "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -31,19 +32,19 @@ type identity struct {
 func newIdentity(t *testing.T, template x509.Certificate) identity {
 	template.NotAfter = time.Now().Add(time.Hour)
 	public, private, err := ed25519.GenerateKey(nil)
-	must(t, err)
+	testutil.Must(t, err)
 	cert, err := x509.CreateCertificate(rand.Reader, &template, &template, public, private)
-	must(t, err)
+	testutil.Must(t, err)
 	key, err := x509.MarshalPKCS8PrivateKey(private)
-	must(t, err)
+	testutil.Must(t, err)
 	save := func(kind string, der []byte) string {
 		path := filepath.Join(t.TempDir(), "file.pem")
-		must(t, os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
+		testutil.Must(t, os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
 		return path
 	}
 	id := identity{certPath: save("CERTIFICATE", cert), keyPath: save("PRIVATE KEY", key), pool: x509.NewCertPool()}
 	id.certificate, err = tls.LoadX509KeyPair(id.certPath, id.keyPath)
-	must(t, err)
+	testutil.Must(t, err)
 	id.pool.AddCert(id.certificate.Leaf)
 	return id
 }
@@ -54,7 +55,7 @@ func serveTLS(t *testing.T, config *tls.Config) v2.Dialer {
 	t.Cleanup(running.Wait)
 	fake := cqlfake.Start(t, cqlfake.Options{})
 	listener, err := tls.Listen("tcp", "127.0.0.1:0", config)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() { listener.Close() })
 	running.Go(func() {
 		for {

@@ -11,6 +11,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -55,9 +56,9 @@ func TestValuesAreEncodedByDriverV2(t *testing.T) {
 		{sealedForGocql("c"), "gocql:c"},
 		{"", ""},
 	} {
-		must(t, f.write(t, f.set("note", c.value), f.set("amount", 1)))
+		testutil.Must(t, f.write(t, f.set("note", c.value), f.set("amount", 1)))
 		var stored *string
-		must(t, f.get(t, "note", &stored))
+		testutil.Must(t, f.get(t, "note", &stored))
 		if stored == nil {
 			stored = new("<null>")
 		}
@@ -105,7 +106,7 @@ func TestBlame(t *testing.T) {
 
 func TestKeysAreComparedByTheirBytes(t *testing.T) {
 	f := newFixture(t)
-	must(t, f.write(t, CQL("INSERT INTO ledger (account, entry) VALUES (?, 'a')", strings.ToUpper(f.account.String()))))
+	testutil.Must(t, f.write(t, CQL("INSERT INTO ledger (account, entry) VALUES (?, 'a')", strings.ToUpper(f.account.String()))))
 	err := f.write(t,
 		CQL("INSERT INTO ledger (account, entry) VALUES (?, ?)", f.account, sealed("b")),
 		CQL("DELETE FROM ledger WHERE account = ? AND entry = ?", f.account, "sealed:b"))
@@ -117,12 +118,12 @@ func TestMergeKeepsTheWriteBeforeAnUnsetValue(t *testing.T) {
 	writes := [][]cassandra.Statement{{f.set("note", "kept")}, {f.set("note", v2.UnsetValue)}}
 	for len(writes) > 0 {
 		merged, n, err := f.writer.Merge(t.Context(), writes...)
-		must(t, err)
-		must(t, f.write(t, merged...))
+		testutil.Must(t, err)
+		testutil.Must(t, f.write(t, merged...))
 		writes = writes[n:]
 	}
 	var note string
-	must(t, f.get(t, "note", &note))
+	testutil.Must(t, f.get(t, "note", &note))
 	if note != "kept" {
 		t.Errorf("got %q", note)
 	}
@@ -130,20 +131,20 @@ func TestMergeKeepsTheWriteBeforeAnUnsetValue(t *testing.T) {
 
 func TestOperationKey(t *testing.T) {
 	f := newFixture(t)
-	must(t, f.session.Query(cassandra.AddOperationColumns("app", "ledger")).Exec())
+	testutil.Must(t, f.session.Query(cassandra.AddOperationColumns("app", "ledger")).Exec())
 	table, err := cassandra.NewFence(t.Context(), f.session, cassandra.FenceConfig{
 		Keyspace: "app", Table: "ledger", Retention: time.Hour,
 		OperationKey: func(id string) []any { return Values(sealed(id)) },
 	})
-	must(t, err)
+	testutil.Must(t, err)
 	w, err := table.TakeOverAs(t.Context(), stamp(2), Value(f.account))
-	must(t, err)
+	testutil.Must(t, err)
 	for _, want := range []fence.Verdict{fence.Accepted, fence.Duplicate} {
 		if got, err := w.Do(t.Context(), cassandra.Operation{ID: "x", Statements: []cassandra.Statement{f.set("amount", 1)}}); got != want {
 			t.Errorf("got %v, %v; want %v", got, err, want)
 		}
 	}
-	must(t, Scan(w.Query(t.Context(), "SELECT entry FROM ledger WHERE account = ? AND entry = 'sealed:x'", Value(f.account)), nil))
+	testutil.Must(t, Scan(w.Query(t.Context(), "SELECT entry FROM ledger WHERE account = ? AND entry = 'sealed:x'", Value(f.account)), nil))
 }
 
 func TestUnwrap(t *testing.T) {

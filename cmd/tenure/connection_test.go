@@ -14,11 +14,12 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func file(t *testing.T, text string) string {
 	path := filepath.Join(t.TempDir(), "file")
-	must(t, os.WriteFile(path, []byte(text), 0o600))
+	testutil.Must(t, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 
@@ -58,7 +59,7 @@ func TestByteOrderMarks(t *testing.T) {
 	server := httptest.NewTLSServer(nil)
 	server.Close()
 	der, err := x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey)
-	must(t, err)
+	testutil.Must(t, err)
 	cert := bom + string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
 	key := bom + string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 	for name, e := range map[string]endpoint{
@@ -102,7 +103,7 @@ func TestConnectionErrors(t *testing.T) {
 		c.want(1, "requires a client certificate", flag+"-ca", ca)
 		c.want(1, "no PEM certificate", flag+"-ca", file(t, "text"))
 		silent, err := net.Listen("tcp", "127.0.0.1:0")
-		must(t, err)
+		testutil.Must(t, err)
 		c.want(1, silent.Addr().String(), flag, silent.Addr().String(), "--timeout=300ms")
 		silent.Close()
 		c.want(1, "refused", flag, silent.Addr().String())

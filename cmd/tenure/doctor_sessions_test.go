@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -16,11 +17,11 @@ func TestDoctorReportsGroupsThatWereNotDeleted(t *testing.T) {
 	c, fake := onKafka(t)
 	c.want(0, "ready", "schema", "apply", "--group=app")
 	cfg := kafka.Config{Group: "app", Hooks: ownership.Hooks{}}
-	must(t, member(t, fake, cfg).Close(t.Context()))
+	testutil.Must(t, member(t, fake, cfg).Close(t.Context()))
 	c.want(0, "passed", "doctor", "--group=app")
 
 	fake.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DeleteGroups}, Err: kerr.GroupAuthorizationFailed, Count: -1})
-	must(t, member(t, fake, cfg).Close(t.Context()))
+	testutil.Must(t, member(t, fake, cfg).Close(t.Context()))
 	const remedy = "ACL Delete on groups with the prefix app-session-"
 	c.want(0, remedy, "doctor", "--group=app")
 	c.want(exitUnchecked, remedy, "doctor")

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // shell runs a script in which keytool and openssl read their passwords from standard input.
@@ -66,16 +68,16 @@ func followAdvice(t *testing.T, e endpoint, format string) {
 	}
 	if e.ca != "" {
 		_, err := readCertificate(t, "cert.pem").Verify(x509.VerifyOptions{Roots: cfg.RootCAs})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 }
 
 func readCertificate(t *testing.T, path string) *x509.Certificate {
 	text, err := os.ReadFile(path)
-	must(t, err)
+	testutil.Must(t, err)
 	block, _ := pem.Decode(text)
 	cert, err := x509.ParseCertificate(block.Bytes)
-	must(t, err)
+	testutil.Must(t, err)
 	return cert
 }
 
@@ -125,7 +127,7 @@ func TestFileNamesStayTextInThePrintedCommand(t *testing.T) {
 	makeCertificates(t)
 	der := readCertificate(t, "ca.pem").Raw
 	for _, name := range []string{"kafka-ca.pem", "my ca", "it's", "$(echo x)`echo y`;*", "-out", "-", "OUT", "a\nb\x1b", "TokenFloor.der", "é\xff", `a\n`} {
-		must(t, os.WriteFile(name, der, 0o600))
+		testutil.Must(t, os.WriteFile(name, der, 0o600))
 		followAdvice(t, endpoint{ca: name}, "DER certificate")
 		if kept, err := os.ReadFile(name); err != nil || string(kept) != string(der) {
 			t.Errorf("the command has changed %q: %v", name, err)

@@ -18,6 +18,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/supervisor"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func TestMain(m *testing.M) {
@@ -36,13 +37,6 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 type transcript struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -58,15 +52,6 @@ func (o *transcript) String() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.text.String()
-}
-
-func until(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	for end := time.Now().Add(40 * time.Second); !condition(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("timed out waiting until", what)
-		}
-	}
 }
 
 func execute(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
@@ -116,14 +101,14 @@ func onCassandra(t *testing.T, schema ...string) (cli, *cqlfake.Cluster, *gocql.
 	c.want(1, "tenure schema apply", "list")
 	c.want(0, "ready", append([]string{"schema", "apply", "--replication=datacenter1=1"}, schema...)...)
 	db, err := cassandra.Connect(t.Context(), fake.ClusterConfig(), cassandra.Config{Keyspace: "app"})
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(db.Close)
 	return c, fake, db
 }
 
 func onKafka(t *testing.T) (cli, *kfake.Cluster) {
 	fake, err := kfake.NewCluster(kfake.NumBrokers(1))
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(fake.Close)
 	return cli{t, []string{"--kafka", fake.ListenAddrs()[0], "--allow-single-replica"}}, fake
 }
@@ -147,3 +132,6 @@ func TestWithoutACluster(t *testing.T) {
 	c.want(exitUsage, "TENURE_TTL", "list")
 	c.want(0, "CREATE", "schema", "print", "--keyspace=app", "--ttl=5s")
 }
+
+// patience limits a wait for a condition.
+const patience = 40 * time.Second

@@ -18,6 +18,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -27,21 +28,21 @@ func member(t *testing.T, fake *kfake.Cluster, cfg kafka.Config) *kafka.Ownershi
 	cfg.Owner = "worker"
 	cfg.AllowSingleReplica = true
 	own, err := kafka.New(t.Context(), cfg, kgo.SeedBrokers(fake.ListenAddrs()...))
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() { own.Close(context.Background()) })
 	return own
 }
 
 func adminOf(t *testing.T, fake *kfake.Cluster) *kadm.Client {
 	client, err := kgo.NewClient(kgo.SeedBrokers(fake.ListenAddrs()...))
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(client.Close)
 	return kadm.NewClient(client)
 }
 
 func (c cli) queue(args ...string) (row queueRow) {
 	c.Helper()
-	must(c.T, json.Unmarshal([]byte(c.want(0, "", append([]string{"holder", "--json"}, args...)...)), &row))
+	testutil.Must(c.T, json.Unmarshal([]byte(c.want(0, "", append([]string{"holder", "--json"}, args...)...)), &row))
 	return row
 }
 
@@ -66,7 +67,7 @@ func testWaiters(c cli, open func() ownership.Ownership) {
 		own := open()
 		enqueue(c.T, own)
 		owners = append(owners, own.(interface{ Owner() ownership.Owner }).Owner().String())
-		until(c.T, "the waiter is shown", func() bool { return len(c.queue("job").Waiters) == i+1 })
+		testutil.Until(c.T, patience, "the waiter is shown", func() bool { return len(c.queue("job").Waiters) == i+1 })
 	}
 	pattern := "^" + regexp.QuoteMeta(text) + `\nPOSITION +WAITER +SINCE\n`
 	for i, w := range c.queue("job").Waiters {
@@ -86,7 +87,7 @@ func TestWaitersOnCassandra(t *testing.T) {
 	c, fake, db := onCassandra(t)
 	testWaiters(c, func() ownership.Ownership {
 		own, err := cassandra.New(t.Context(), db, cassandra.Config{Keyspace: "app", Owner: "worker", AllowSingleReplica: true})
-		must(t, err)
+		testutil.Must(t, err)
 		t.Cleanup(func() { own.Close(context.Background()) })
 		return own
 	})
@@ -109,7 +110,7 @@ func TestWaitersOnKafka(t *testing.T) {
 	for range maxWaitersShown {
 		enqueue(t, own)
 	}
-	until(t, "JSON has all waiters", func() bool { return len(c.queue("job").Waiters) == maxWaitersShown+3 })
+	testutil.Until(t, patience, "JSON has all waiters", func() bool { return len(c.queue("job").Waiters) == maxWaitersShown+3 })
 	if out := c.want(0, "\nand 3 more", "holder", "job"); strings.Count(out, "worker#") != 1+maxWaitersShown {
 		t.Error(out)
 	}
@@ -118,7 +119,7 @@ func TestWaitersOnKafka(t *testing.T) {
 func TestWaitersAreEscaped(t *testing.T) {
 	var out transcript
 	a := &app{stdout: &out}
-	must(t, a.printWaiters([]waiterRow{{Position: 1, Owner: "a\x1b[2J\n"}}))
+	testutil.Must(t, a.printWaiters([]waiterRow{{Position: 1, Owner: "a\x1b[2J\n"}}))
 	if !strings.Contains(out.String(), `a\x1b[2J\n`) {
 		t.Errorf("%q", &out)
 	}
@@ -180,16 +181,16 @@ func TestDoctorTellsTheModesApart(t *testing.T) {
 	c.want(0, "ready", "schema", "apply", "--group=app", "--slots=1")
 	large := "1073741824"
 	_, err := adminOf(t, fake).AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "segment.bytes", Value: &large}}, "app-claims")
-	must(t, err)
+	testutil.Must(t, err)
 	slots := member(t, fake, kafka.Config{Group: "app", Slots: 1})
 	hold(t, slots, "job")
 	c.want(0, "passed", "doctor", "--group=app")
-	must(t, slots.Close(t.Context()))
+	testutil.Must(t, slots.Close(t.Context()))
 	c.want(0, "passed", "doctor", "--group=app")
 
 	queue := member(t, fake, kafka.Config{Group: "app"})
 	c.want(0, "segment.bytes", "doctor")
-	must(t, queue.Close(t.Context()))
+	testutil.Must(t, queue.Close(t.Context()))
 	c.want(0, "segment.bytes", "doctor", "--group=app")
 	c.want(1, "cannot own topics", "doctor", "--group=app", "--topics=orders")
 }

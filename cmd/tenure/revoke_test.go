@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -26,7 +27,7 @@ func (c cli) background(args ...string) (await func(text string)) {
 	c.Cleanup(func() { <-done })
 	return func(text string) {
 		c.Helper()
-		until(c.T, args[0]+" shows "+text, func() bool { return strings.Contains(out.String(), text) })
+		testutil.Until(c.T, patience, args[0]+" shows "+text, func() bool { return strings.Contains(out.String(), text) })
 	}
 }
 
@@ -34,10 +35,10 @@ func TestForcedRevocationIsShown(t *testing.T) {
 	t.Parallel()
 	c, _, db := onCassandra(t)
 	own, err := cassandra.New(t.Context(), db, cassandra.Config{Keyspace: "app", Owner: "worker", AllowSingleReplica: true, Timing: ownership.Timing{TTL: 7 * time.Second}})
-	must(t, err)
+	testutil.Must(t, err)
 	defer own.Close(context.Background())
 	tenures, err := own.TryAcquireMany(t.Context(), []string{"job", "other"})
-	must(t, err)
+	testutil.Must(t, err)
 	watch := c.background("watch", "job")
 	watch("worker#")
 	for _, args := range []string{"revoke --force --yes job", "holder job", "list other", "revoke --force --yes job"} {
@@ -45,20 +46,20 @@ func TestForcedRevocationIsShown(t *testing.T) {
 	}
 	c.want(0, "revoked", "history", "job")
 	var row holderRow
-	must(t, json.Unmarshal([]byte(c.want(0, `"revoked":true,"revoked_until":"`, "holder", "job", "--json")), &row))
+	testutil.Must(t, json.Unmarshal([]byte(c.want(0, `"revoked":true,"revoked_until":"`, "holder", "job", "--json")), &row))
 	if row.Token != tenures[0].Token() || row.Until.Before(tenures[0].Deadline()) || time.Until(row.Until) > 10*time.Second {
 		t.Errorf("%+v; the safe deadline is %v", row, tenures[0].Deadline())
 	}
 	watch("revoked")
 	watch("(vacant)")
-	until(t, "nothing is listed", func() bool { return c.want(0, "", "list", "--json") == "" })
+	testutil.Until(t, patience, "nothing is listed", func() bool { return c.want(0, "", "list", "--json") == "" })
 }
 
 func TestRevocationOnKafkaIsShown(t *testing.T) {
 	t.Parallel()
 	c, fake := onKafka(t)
 	backend, err := kafka.Shards(kafka.Config{Owner: "worker", Replicas: 1, AllowSingleReplica: true, Timing: ownership.Timing{TTL: time.Minute}}, kgo.SeedBrokers(fake.ListenAddrs()...))
-	must(t, err)
+	testutil.Must(t, err)
 	work, finish := context.WithCancel(t.Context())
 	member, err := shard.Join(t.Context(), backend, shard.Config{Name: "set", Size: 1}, func(ctx context.Context, _ int, _ *ownership.Tenure) error {
 		<-work.Done()
@@ -67,7 +68,7 @@ func TestRevocationOnKafkaIsShown(t *testing.T) {
 	})
 	t.Cleanup(func() { member.Close(context.Background()) })
 	defer finish()
-	must(t, err)
+	testutil.Must(t, err)
 	const slot = "tenure-shards-set-slots/0"
 	watch := c.background("watch", slot)
 	watch("worker#")
@@ -79,7 +80,7 @@ func TestRevocationOnKafkaIsShown(t *testing.T) {
 	}
 	finish()
 	revoke("RESOURCE")
-	until(t, "the next tenure is not shown as revoked", func() bool {
+	testutil.Until(t, patience, "the next tenure is not shown as revoked", func() bool {
 		out := c.want(0, "", "holder", slot)
 		return strings.Contains(out, "worker#") && !strings.Contains(out, "revoked")
 	})

@@ -16,6 +16,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // A scenario runs on a terminal of its own, once with flock(1) and once with tenure run. $L is either of them, up to
@@ -217,7 +219,7 @@ func (s scenario) play(t *testing.T, tool string) string {
 		step(c)
 	}
 	awaitShell(c)
-	until(t, "the terminal is closed", func() bool {
+	testutil.Until(t, patience, "the terminal is closed", func() bool {
 		select {
 		case <-closed:
 			return true
@@ -240,14 +242,14 @@ func (c *console) path(name string) string { return filepath.Join(c.directory, n
 func (c *console) createFiles() {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
-	must(c.T, os.Mkdir(c.path("bin"), 0o700))
-	must(c.T, os.Mkdir(c.path("tools"), 0o700))
+	testutil.Must(c.T, os.Mkdir(c.path("bin"), 0o700))
+	testutil.Must(c.T, os.Mkdir(c.path("tools"), 0o700))
 	for name, text := range scenarioFiles {
-		must(c.T, os.WriteFile(c.path(name), []byte(text), 0o700))
+		testutil.Must(c.T, os.WriteFile(c.path(name), []byte(text), 0o700))
 	}
 	self, err := os.Executable()
-	must(c.T, err)
-	must(c.T, os.Symlink(self, c.path("tools/tenure")))
+	testutil.Must(c.T, err)
+	testutil.Must(c.T, os.Symlink(self, c.path("tools/tenure")))
 }
 
 func (c *console) start(s scenario) {
@@ -269,7 +271,7 @@ func (c *console) start(s scenario) {
 	c.shell.Env = []string{"L=" + wrapper, "PATH=" + c.directory + "/tools:" + os.Getenv("PATH"), "PS1=" + prompt, "HISTFILE=", "GORACE=" + os.Getenv("GORACE")}
 	c.shell.Stdin, c.shell.Stdout, c.shell.Stderr = screen, screen, screen
 	c.shell.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
-	must(c.T, c.shell.Start())
+	testutil.Must(c.T, c.shell.Start())
 	c.Cleanup(func() {
 		if c.Failed() {
 			c.Logf("the terminal shows:\n%s", &c.screen)
@@ -284,20 +286,20 @@ func (c *console) start(s scenario) {
 func (c *console) openTerminal() *os.File {
 	var err error
 	c.keyboard, err = os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
-	must(c.T, err)
+	testutil.Must(c.T, err)
 	c.Cleanup(func() { c.keyboard.Close() })
-	must(c.T, unix.IoctlSetPointerInt(int(c.keyboard.Fd()), unix.TIOCSPTLCK, 0))
+	testutil.Must(c.T, unix.IoctlSetPointerInt(int(c.keyboard.Fd()), unix.TIOCSPTLCK, 0))
 	number, err := unix.IoctlGetUint32(int(c.keyboard.Fd()), unix.TIOCGPTN)
-	must(c.T, err)
+	testutil.Must(c.T, err)
 	screen, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|syscall.O_NOCTTY, 0)
-	must(c.T, err)
+	testutil.Must(c.T, err)
 	return screen
 }
 
 // session returns the processes in the shell's session.
 func (c *console) session() (pids []int) {
 	entries, err := os.ReadDir("/proc")
-	must(c.T, err)
+	testutil.Must(c.T, err)
 	for _, entry := range entries {
 		pid, err := strconv.Atoi(entry.Name())
 		if err != nil {
@@ -321,7 +323,7 @@ type action func(*console)
 // see waits for text that earlier steps have not seen.
 func see(text string) action {
 	return func(c *console) {
-		until(c.T, "the terminal shows "+text, func() bool { return strings.Contains(c.screen.String()[c.seen:], text) })
+		testutil.Until(c.T, patience, "the terminal shows "+text, func() bool { return strings.Contains(c.screen.String()[c.seen:], text) })
 		c.seen += strings.Index(c.screen.String()[c.seen:], text) + len(text)
 	}
 }
@@ -329,7 +331,7 @@ func see(text string) action {
 func press(keys string) action {
 	return func(c *console) {
 		_, err := c.keyboard.WriteString(keys)
-		must(c.T, err)
+		testutil.Must(c.T, err)
 	}
 }
 
@@ -352,21 +354,21 @@ func only(tool string, s action) action {
 }
 
 func signalShellGroup(s syscall.Signal) action {
-	return func(c *console) { must(c.T, syscall.Kill(-c.shell.Process.Pid, s)) }
+	return func(c *console) { testutil.Must(c.T, syscall.Kill(-c.shell.Process.Pid, s)) }
 }
 
-func openGate(c *console) { must(c.T, os.WriteFile(c.path("gate"), nil, 0o600)) }
+func openGate(c *console) { testutil.Must(c.T, os.WriteFile(c.path("gate"), nil, 0o600)) }
 
 func resize(c *console) {
-	must(c.T, unix.IoctlSetWinsize(int(c.keyboard.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 10, Col: 40}))
+	testutil.Must(c.T, unix.IoctlSetWinsize(int(c.keyboard.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 10, Col: 40}))
 }
 
 func awaitShell(c *console) {
-	until(c.T, "the shell has ended", func() bool { return !running(c.shell.Process.Pid) })
+	testutil.Until(c.T, patience, "the shell has ended", func() bool { return !running(c.shell.Process.Pid) })
 }
 
 func awaitRelease(c *console) {
-	until(c.T, "the lock is free", func() bool {
+	testutil.Until(c.T, patience, "the lock is free", func() bool {
 		if c.tool == "flock" {
 			return exec.Command("flock", "-n", c.path("job"), "true").Run() == nil
 		}
@@ -375,7 +377,7 @@ func awaitRelease(c *console) {
 }
 
 func awaitWaiter(c *console) {
-	until(c.T, "a process waits for the lock", func() bool {
+	testutil.Until(c.T, patience, "a process waits for the lock", func() bool {
 		if c.tool == "tenure" {
 			return len(c.tenure.queue("job").Waiters) == 1
 		}

@@ -6,10 +6,12 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func (j job) awaitCommandExit(t *testing.T) {
-	until(t, "the command has exited", func() bool { return syscall.Kill(j.command, 0) != nil })
+	testutil.Until(t, patience, "the command has exited", func() bool { return syscall.Kill(j.command, 0) != nil })
 }
 
 // shellStatus returns what a shell shows in $?.
@@ -22,7 +24,7 @@ func shellStatus(state *os.ProcessState) int {
 
 func (j job) wantStatus(t *testing.T, status int) {
 	t.Helper()
-	until(t, "tenure has exited", func() bool { return !running(j.Process.Pid) })
+	testutil.Until(t, patience, "tenure has exited", func() bool { return !running(j.Process.Pid) })
 	j.Wait()
 	if shellStatus(j.ProcessState) != status || j.running() {
 		t.Errorf("%v, want %d; the background process runs: %v", j.ProcessState, status, j.running())
@@ -51,7 +53,7 @@ func TestRunKeepsTheLockForBackgroundProcesses(t *testing.T) {
 		j := c.startScript(fmt.Sprintf(`trap "" INT; (while [ -e %s ]; do sleep 0.05; done; : >%[1]s) & %s; %s`, gate, printIDs, test.end), "--kill-after=0")
 		j.awaitCommandExit(t)
 		c.want(exitNotAcquired, "is held by", "run", "--no-wait", "job", "--", "true")
-		must(t, os.Remove(gate))
+		testutil.Must(t, os.Remove(gate))
 		j.wantStatus(t, test.status)
 		if _, err := os.Stat(gate); err != nil {
 			t.Errorf("%s: the background process did not finish", test.end)
@@ -65,11 +67,11 @@ func TestRunSignalsBackgroundProcesses(t *testing.T) {
 	for _, s := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGUSR1} {
 		j := c.startScript(stubborn, "--kill-after=100ms")
 		j.awaitCommandExit(t)
-		must(t, j.Process.Signal(s))
+		testutil.Must(t, j.Process.Signal(s))
 		j.wantStatus(t, 128+int(s))
 	}
 	j := c.startScript("ulimit -c 0; "+stubborn+"; exec sleep 60", "--kill-after=100ms")
-	must(t, syscall.Kill(j.command, syscall.SIGQUIT)) // as from a terminal, which bypasses tenure
+	testutil.Must(t, syscall.Kill(j.command, syscall.SIGQUIT)) // as from a terminal, which bypasses tenure
 	j.wantStatus(t, 128+int(syscall.SIGQUIT))
 }
 
@@ -80,7 +82,7 @@ func TestRunLosesTheLockAfterTheCommand(t *testing.T) {
 		j := c.startScript("sleep 60 & " + printIDs)
 		j.awaitCommandExit(t)
 		if frozen {
-			must(t, syscall.Kill(j.supervisor, syscall.SIGSTOP))
+			testutil.Must(t, syscall.Kill(j.supervisor, syscall.SIGSTOP))
 		}
 		c.want(0, "", "revoke", "--yes", fmt.Sprint("--force=", frozen), "job")
 		j.wantStatus(t, exitLost)
@@ -92,6 +94,6 @@ func TestRunDoesNotWaitForZombies(t *testing.T) {
 	// The short sleep stays in the group. Its parent leaves the group and never collects it.
 	j := c.startScript("(sleep 0.3 & exec setsid sleep 60) >/dev/null & " + printIDs)
 	defer syscall.Kill(j.grandchild, syscall.SIGKILL)
-	until(t, "tenure has exited", func() bool { return !running(j.Process.Pid) })
-	must(t, j.Wait())
+	testutil.Until(t, patience, "tenure has exited", func() bool { return !running(j.Process.Pid) })
+	testutil.Must(t, j.Wait())
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // job is a run in a process of its own, whose command has started a grandchild.
@@ -30,9 +31,9 @@ func (c cli) startScript(script string, flags ...string) job {
 	out, j := new(transcript), job{Cmd: exec.CommandContext(c.Context(), "/proc/self/exe")}
 	j.Args = slices.Concat([]string{"tenure"}, c.flags, []string{"--ttl=7s", "run"}, flags, []string{"job", "--", "sh", "-c", script})
 	j.Stdout, j.WaitDelay = out, time.Second
-	must(c.T, j.Start())
+	testutil.Must(c.T, j.Start())
 	c.Cleanup(func() { j.Wait() })
-	until(c.T, "the command runs", func() bool {
+	testutil.Until(c.T, patience, "the command runs", func() bool {
 		n, _ := fmt.Sscan(out.String(), &j.supervisor, &j.command, &j.grandchild)
 		return n == 3
 	})
@@ -59,7 +60,7 @@ func TestRun(t *testing.T) {
 		c.want(exitNotAcquired, "is held by", "run", "--no-wait", "job", "--", "true")
 		c.want(exitNotAcquired, "held by", "run", "--timeout=4s", "job", "--", "true")
 		c.want(7, "late", "run", "--no-wait", "other", "--", "sh", "-c", "(sleep 0.2; echo late) & exit 7")
-		must(t, j.Process.Signal(syscall.SIGTERM))
+		testutil.Must(t, j.Process.Signal(syscall.SIGTERM))
 		if j.Wait(); j.ProcessState.ExitCode() != 9 || j.running() {
 			t.Errorf("after SIGTERM: %v, running: %v", j.ProcessState, j.running())
 		}
@@ -83,17 +84,17 @@ func TestRunStopsTheGroupBeforeTheLockEnds(t *testing.T) {
 			time.Sleep(200 * time.Millisecond) // It reports the group just after the command starts.
 		}
 		if strings.Contains(fault, "killed") {
-			must(t, syscall.Kill(pid, syscall.SIGKILL))
+			testutil.Must(t, syscall.Kill(pid, syscall.SIGKILL))
 		}
 		if strings.Contains(fault, "frozen") {
-			must(t, syscall.Kill(pid, syscall.SIGSTOP))
+			testutil.Must(t, syscall.Kill(pid, syscall.SIGSTOP))
 		}
 		if strings.Contains(fault, "cut off") {
 			fake.Inject(cqlfake.Fault{Times: -1, Answer: cqlfake.NoAnswer, If: cqlfake.Request.Conditional})
 		}
 		pending[fault] = scenario{c, j}
 	}
-	until(t, "every lock has ended", func() bool {
+	testutil.Until(t, patience, "every lock has ended", func() bool {
 		time.Sleep(200 * time.Millisecond)
 		for fault, s := range pending {
 			if strings.Contains(s.want(0, "", "holder", "job"), "(vacant)") {

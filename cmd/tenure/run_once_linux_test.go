@@ -19,6 +19,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/internal/jobs"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // daily returns a schedule whose ticks are half a day away, and its last tick.
@@ -43,7 +44,7 @@ func onEachBackend(t *testing.T, test func(cli)) {
 
 func (c cli) jobStatus(name string) (row jobRow) {
 	c.Helper()
-	must(c.T, json.Unmarshal([]byte(c.want(0, "", "--json", "status", "jobs", name)), &row))
+	testutil.Must(c.T, json.Unmarshal([]byte(c.want(0, "", "--json", "status", "jobs", name)), &row))
 	return row
 }
 
@@ -99,8 +100,8 @@ func TestOncePerAfterACrash(t *testing.T) {
 			flags := append([]string{flag}, extra...)
 			j := c.startScript("sleep 60 & "+printIDs+"; wait", flags...)
 			c.want(0, "running", "status", "jobs")
-			must(t, j.Process.Signal(syscall.SIGKILL))
-			until(t, "the crash is shown", func() bool {
+			testutil.Must(t, j.Process.Signal(syscall.SIGKILL))
+			testutil.Until(t, patience, "the crash is shown", func() bool {
 				time.Sleep(200 * time.Millisecond)
 				return c.jobStatus("job").State == "unknown"
 			})
@@ -118,8 +119,8 @@ func TestOncePerAfterASignal(t *testing.T) {
 	c, _, _ := onCassandra(t)
 	flag, _ := daily()
 	j := c.startScript(`trap "exit 0" TERM; sleep 60 & `+printIDs+"; wait", flag)
-	must(t, j.Process.Signal(syscall.SIGTERM))
-	must(t, j.Wait())
+	testutil.Must(t, j.Process.Signal(syscall.SIGTERM))
+	testutil.Must(t, j.Wait())
 	c.want(0, "interrupted", "status", "jobs")
 	c.want(0, "ran", "run", flag, "job", "--", "echo", "ran")
 }
@@ -127,17 +128,17 @@ func TestOncePerAfterASignal(t *testing.T) {
 func TestOncePerWaitsForTheBackend(t *testing.T) {
 	t.Parallel()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testutil.Must(t, err)
 	port := listener.Addr().(*net.TCPAddr).Port
 	flag, _ := daily()
 	args := []string{"--kafka", listener.Addr().String(), "--allow-single-replica", "run", flag, "job", "--", "echo", "ran"}
-	must(t, listener.Close())
+	testutil.Must(t, listener.Close())
 	var out transcript
 	status := make(chan int)
 	go func() { status <- execute(t.Context(), args, strings.NewReader(""), &out, &out) }()
-	until(t, "the outage is reported", func() bool { return strings.Contains(out.String(), "retrying for up to 10m0s") })
+	testutil.Until(t, patience, "the outage is reported", func() bool { return strings.Contains(out.String(), "retrying for up to 10m0s") })
 	fake, err := kfake.NewCluster(kfake.Ports(port))
-	must(t, err)
+	testutil.Must(t, err)
 	defer fake.Close()
 	if got := <-status; got != 0 || !strings.HasSuffix(out.String(), "ran\n") {
 		t.Fatalf("status %d:\n%s", got, &out)
@@ -147,7 +148,7 @@ func TestOncePerWaitsForTheBackend(t *testing.T) {
 func TestOncePerWaitsUntilTheNextTick(t *testing.T) {
 	a := &app{}
 	once, err := a.newOncePer("job", "1h", false)
-	must(t, err)
+	testutil.Must(t, err)
 	o := runOptions{app: a, once: once}
 	deadline, _ := o.limitWait(t.Context()).Deadline()
 	if late := deadline.Sub(once.tick.Add(time.Hour)); late < -time.Second || late > time.Minute {
@@ -168,7 +169,7 @@ func TestOncePerWithoutItsTable(t *testing.T) {
 	t.Parallel()
 	c, _, db := onCassandra(t)
 	flag, _ := daily()
-	must(t, db.Query("DROP TABLE app."+cassandra.JobTable).Exec())
+	testutil.Must(t, db.Query("DROP TABLE app."+cassandra.JobTable).Exec())
 	c.want(0, "JOB", "status", "jobs")
 	c.want(exitRunFailed, "tenure schema apply", "run", flag, "job", "--", "true")
 	c.want(0, "ready", "schema", "apply")

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 )
 
@@ -26,7 +27,7 @@ func TestRunInTheQueue(t *testing.T) {
 	order := file(t, "")
 	for i, name := range []string{"a", "b", "c"} {
 		c.background("run", "--queue", "job", "--", "sh", "-c", "printf "+name+" >>"+order)
-		until(t, "the run waits", func() bool { return len(c.queue("job").Waiters) == i+1 })
+		testutil.Until(t, patience, "the run waits", func() bool { return len(c.queue("job").Waiters) == i+1 })
 	}
 	c.want(0, "", "revoke", "--yes", "job")
 	c.want(0, "abc", "run", "--queue", "job", "--", "cat", order)
@@ -47,7 +48,7 @@ func TestRunMovesToTheQueue(t *testing.T) {
 	c.want(0, "", "run", "--queue", "other", "--", "true")
 	c.want(exitNotAcquired, "a run without --queue", "run", "--queue", "job", "--", "true")
 	c.want(0, `"group":"app-run-job-`, "holder", "job", "--json")
-	must(t, j.Process.Signal(syscall.SIGTERM))
+	testutil.Must(t, j.Process.Signal(syscall.SIGTERM))
 	j.Wait()
 
 	// The job's topics remain, and must not hide the queue.
@@ -67,11 +68,11 @@ func TestRunLeavesAStoppedServiceItsGroup(t *testing.T) {
 	c.want(0, "ready", "schema", "apply", "--group=slots", "--slots=1")
 	c.want(0, "ready", "schema", "apply", "--group=topics")
 	_, err := adminOf(t, fake).CreateTopic(t.Context(), 1, 1, nil, "orders")
-	must(t, err)
+	testutil.Must(t, err)
 	for _, cfg := range []kafka.Config{{Group: "slots", Slots: 1}, {Group: "topics", Topics: []string{"orders"}}} {
 		service := member(t, fake, cfg)
 		hold(t, service, "orders/0")
-		must(t, service.Close(t.Context()))
+		testutil.Must(t, service.Close(t.Context()))
 		c.want(exitRunFailed, "Slots or Topics", "run", "--queue", "--group", cfg.Group, "job", "--", "true")
 
 		member(t, fake, kafka.Config{Group: cfg.Group})

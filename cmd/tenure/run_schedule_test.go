@@ -6,11 +6,12 @@ import (
 	_ "time/tzdata"
 
 	"github.com/tenure-go/tenure/internal/jobs"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func TestTickOfACommand(t *testing.T) {
 	berlin, err := time.LoadLocation("Europe/Berlin")
-	must(t, err)
+	testutil.Must(t, err)
 	// In 2026, Berlin skips 02:00 to 03:00 on 29 March and repeats that hour on 25 October.
 	for _, c := range []struct{ schedule, started, want string }{
 		{"24h", "2026-01-10T03:00:01+01:00", "2026-01-10T00:00:00Z"},
@@ -39,9 +40,9 @@ func TestTickOfACommand(t *testing.T) {
 		{"@hourly", "2026-10-25T02:00:01+01:00", "2026-10-25T01:00:00Z"},
 	} {
 		ticks, err := parseSchedule(c.schedule, berlin)
-		must(t, err)
+		testutil.Must(t, err)
 		started, err := time.Parse(time.RFC3339, c.started)
-		must(t, err)
+		testutil.Must(t, err)
 		tick, err := jobs.Job{Next: ticks.Next}.TickOf(started)
 		if err != nil || jobs.Format(tick) != c.want {
 			t.Errorf("%q, started at %s: tick %s (%v), want %s", c.schedule, c.started, jobs.Format(tick), err, c.want)

@@ -10,6 +10,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
@@ -142,7 +143,7 @@ func testRequestFails(t *testing.T) {
 func TestUnknownRequestThatTakesEffect(t *testing.T) {
 	var out transcript
 	a := &app{stderr: &out}
-	must(t, a.carryOut(t.Context(), request{
+	testutil.Must(t, a.carryOut(t.Context(), request{
 		send:    func(context.Context) error { return ownership.ErrUnknown },
 		pending: func() string { return "" },
 	}))

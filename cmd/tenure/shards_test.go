@@ -16,6 +16,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -74,9 +75,9 @@ func idle(ctx context.Context, _ int, _ *ownership.Tenure) error {
 
 func (c shardCLI) join(owner string, cfg shard.Config, work shard.Work) *shard.Member {
 	backend, err := c.backend(owner)
-	must(c.T, err)
+	testutil.Must(c.T, err)
 	m, err := shard.Join(c.Context(), backend, cfg, work)
-	must(c.T, err)
+	testutil.Must(c.T, err)
 	c.Cleanup(func() { m.Close(context.Background()) })
 	return m
 }
@@ -84,7 +85,7 @@ func (c shardCLI) join(owner string, cfg shard.Config, work shard.Work) *shard.M
 // await repeats a command until its output matches a pattern.
 func (c cli) await(pattern string, args ...string) {
 	c.Helper()
-	until(c.T, fmt.Sprint(args, " shows ", pattern), func() bool {
+	testutil.Until(c.T, patience, fmt.Sprint(args, " shows ", pattern), func() bool {
 		time.Sleep(100 * time.Millisecond)
 		return regexp.MustCompile(pattern).MatchString(c.want(0, "", args...))
 	})
@@ -94,7 +95,7 @@ func (c cli) await(pattern string, args ...string) {
 func lastRow[R row](c cli, args ...string) (r R) {
 	c.Helper()
 	lines := strings.Split(strings.TrimSpace(c.want(0, "", append(args, "--json")...)), "\n")
-	must(c.T, json.Unmarshal([]byte(lines[len(lines)-1]), &r))
+	testutil.Must(c.T, json.Unmarshal([]byte(lines[len(lines)-1]), &r))
 	return r
 }
 
@@ -124,7 +125,7 @@ func testShardNames(t *testing.T) {
 				c.Error(out)
 			}
 		}
-		must(c.T, m.Close(c.Context()))
+		testutil.Must(c.T, m.Close(c.Context()))
 		c.await(`"set":"orders","size":2,"members":0,.*"unowned":2`, "status", "shards", "--json")
 		c.want(0, `"state":"unowned"`, "holder", "orders/1", "--json")
 		c.want(0, "nothing to revoke", "revoke", "orders/1")
@@ -150,7 +151,7 @@ func testShardSetsUnderEveryPrefix(t *testing.T) {
 			t.Errorf("with %s: %+v, want %+v", group, got, want)
 		}
 	}
-	must(t, stopped.Close(t.Context()))
+	testutil.Must(t, stopped.Close(t.Context()))
 	c.want(0, "unowned", "status", "shards", "users")
 }
 
@@ -158,7 +159,7 @@ func testShardStatesAreShownAsText(t *testing.T) {
 	onBothBackends(t, func(c shardCLI) {
 		const text, escaped = "disk\x1b[2J\r\u202e full", `disk\x1b[2J\r\u202e full`
 		backend, err := c.backend("worker")
-		must(c.T, err)
+		testutil.Must(c.T, err)
 		m, err := shard.JoinStateful(c.Context(), backend, shard.Config{Name: "orders", Size: 3}, shard.Lifecycle[int]{
 			Load: func(ctx context.Context, number int, _ *ownership.Tenure) (int, error) {
 				switch number {
@@ -170,7 +171,7 @@ func testShardStatesAreShownAsText(t *testing.T) {
 				return 0, ctx.Err()
 			},
 		})
-		must(c.T, err)
+		testutil.Must(c.T, err)
 		defer m.Close(context.Background())
 		c.await(`"running":1,"starting":1,"failing":1,"stalled":0,"unowned":0`, "status", "shards", "--json")
 		c.await(`refusing +1 .*disk`, "status", "shards", "orders")
@@ -203,12 +204,12 @@ func testProbation(t *testing.T) {
 	c.join("healthy", orders, idle)
 	cfg := cassandra.Config{Keyspace: "app", Owner: "crashing", AllowSingleReplica: true}
 	db, err := cassandra.Connect(t.Context(), fake.ClusterConfig(), cfg)
-	must(t, err)
+	testutil.Must(t, err)
 	defer db.Close()
 	backend, err := cassandra.Shards(t.Context(), db, cfg)
-	must(t, err)
+	testutil.Must(t, err)
 	crashed, err := shard.Join(t.Context(), backend, orders, idle)
-	must(t, err)
+	testutil.Must(t, err)
 	c.awaitBalance(2)
 	db.Close()
 	ended, cancel := context.WithCancel(t.Context())
@@ -235,7 +236,7 @@ func TestMemberStates(t *testing.T) {
 func testListHasShardsOnCassandra(t *testing.T) {
 	c, fake, db := shardsOnCassandra(t)
 	own, err := cassandra.New(t.Context(), db, cassandra.Config{Keyspace: "app", Owner: "locker", AllowSingleReplica: true})
-	must(t, err)
+	testutil.Must(t, err)
 	hold(t, own, "job")
 	m := c.join("worker", shard.Config{Name: "orders", Size: 3, MaxShards: 2}, func(ctx context.Context, number int, t *ownership.Tenure) error {
 		if number == 1 {
@@ -249,7 +250,7 @@ func testListHasShardsOnCassandra(t *testing.T) {
 			t.Errorf("want %d rows with the prefix %s:\n%s", rows, prefix, out)
 		}
 	}
-	must(t, m.Close(t.Context()))
+	testutil.Must(t, m.Close(t.Context()))
 
 	for _, table := range []string{"tenure_shards", "tenure_hints"} {
 		fake.Inject(cqlfake.Fault{Table: table, Times: -1, Err: &cqlfake.Error{Code: cqlfake.CodeUnauthorized, Message: "no SELECT permission"}})
@@ -261,7 +262,7 @@ func testListHasShardsOnCassandra(t *testing.T) {
 	c.wantTimeout(1, "locker#", "list")
 	fake.Heal()
 	for _, cql := range []string{"DROP TABLE app.tenure_shards", "DROP TABLE app.tenure_hints", "DELETE FROM app.tenure_meta WHERE id = 'shards' IF EXISTS"} {
-		must(t, db.Query(cql).Exec())
+		testutil.Must(t, db.Query(cql).Exec())
 	}
 	c.await(`^RESOURCE.*\njob .*\n$`, "list")
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/sink"
 )
@@ -31,14 +32,14 @@ type numberSink struct {
 func startNumberSink(t *testing.T) numberSink {
 	c, fake := onKafka(t)
 	_, _, db := onCassandra(t, "--journal")
-	must(t, db.Query("CREATE TABLE app.numbers (id uuid PRIMARY KEY, n int)").Exec())
+	testutil.Must(t, db.Query("CREATE TABLE app.numbers (id uuid PRIMARY KEY, n int)").Exec())
 	c.want(0, "ready", "schema", "apply", "--group=app")
 	seeds := kgo.SeedBrokers(fake.ListenAddrs()...)
 	client, err := kgo.NewClient(seeds, kgo.DefaultProduceTopic("orders"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(client.Close)
 	_, err = kadm.NewClient(client).CreateTopic(t.Context(), 2, 1, nil, "orders")
-	must(t, err)
+	testutil.Must(t, err)
 	cfg := sink.Config{
 		Kafka:   kafka.Config{Group: "app", Topics: []string{"orders"}, Owner: "worker", AllowSingleReplica: true},
 		Client:  []kgo.Opt{seeds, kgo.FetchMaxWait(50 * time.Millisecond)},
@@ -64,7 +65,7 @@ func (s numberSink) send(partition int32, values ...string) {
 	for _, value := range values {
 		second, _ := strconv.Atoi(value)
 		record := &kgo.Record{Partition: partition, Value: []byte(value), Timestamp: recordTime(second)}
-		must(s.T, s.client.ProduceSync(s.Context(), record).FirstErr())
+		testutil.Must(s.T, s.client.ProduceSync(s.Context(), record).FirstErr())
 	}
 }
 
@@ -74,7 +75,7 @@ func recordTime(second int) time.Time { return testStart.Add(time.Duration(secon
 
 func (s numberSink) awaitStored(want ...int) {
 	s.Helper()
-	until(s.T, fmt.Sprint("the table has ", want), func() bool {
+	testutil.Until(s.T, patience, fmt.Sprint("the table has ", want), func() bool {
 		var got []int
 		var n int
 		for rows := s.db.Query("SELECT n FROM app.numbers").Iter(); rows.Scan(&n); {
@@ -88,7 +89,7 @@ func (s numberSink) awaitStored(want ...int) {
 func (s numberSink) awaitStatus(text string, args ...string) string {
 	s.Helper()
 	var out *transcript
-	until(s.T, "the status has "+text, func() bool {
+	testutil.Until(s.T, patience, "the status has "+text, func() bool {
 		out = new(transcript)
 		execute(s.Context(), slices.Concat(s.flags, []string{"status", "sink"}, args), nil, out, out)
 		return strings.Contains(out.String(), text)
@@ -102,7 +103,7 @@ func (s numberSink) ask(ctx context.Context, args ...string) (answer func(string
 	var out transcript
 	status := make(chan int, 1)
 	go func() { status <- execute(ctx, slices.Concat(s.flags, args), stdin, &out, &out) }()
-	until(s.T, "the command asks", func() bool { return strings.Contains(out.String(), "Continue?") })
+	testutil.Until(s.T, patience, "the command asks", func() bool { return strings.Contains(out.String(), "Continue?") })
 	return func(text string) (int, string) {
 		defer answers.Close()
 		if text != "" {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -156,7 +157,7 @@ func TestClocksThatDisagree(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	t.Logf("FIGURE clocks: bound %v; a rival whose node is %v ahead: %d of %d times two Held at once; %v ahead: %d of %d",
+	testutil.Figure(t, "clocks: bound %v; a rival whose node is %v ahead: %d of %d times two Held at once; %v ahead: %d of %d",
 		bound, cfg.ClockAhead[1], overlaps[1], rounds, cfg.ClockAhead[2], overlaps[2], rounds)
 	if overlaps[1] > 0 || overlaps[2] == 0 {
 		t.Errorf("within the bound %d, beyond it %d overlaps", overlaps[1], overlaps[2])

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
 
@@ -112,7 +113,7 @@ var variants = []variant{
 func share(t testing.TB, n int) []variant {
 	t.Helper()
 	switch {
-	case os.Getenv("TENURE_SIZE") == "full":
+	case testutil.Long(t):
 		return variants
 	case len(server().ForTest(t).Addresses()) == 1:
 		return variants[len(variants)-1:]

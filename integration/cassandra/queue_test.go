@@ -14,6 +14,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
@@ -110,7 +111,7 @@ func TestIdleStandby(t *testing.T) {
 				}
 				longest = max(longest, time.Since(began))
 			}
-			t.Logf("FIGURE %s: %.1f requests a second, longest handover %v", t.Name(), rate, longest)
+			testutil.Figure(t, "%.1f requests a second, longest handover %v", rate, longest)
 			if rate >= 30 || longest > 5*time.Second {
 				t.Error("want under 30 requests a second, and handovers within 5 s")
 			}

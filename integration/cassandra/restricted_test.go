@@ -11,6 +11,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
@@ -56,15 +57,6 @@ func (s *restricted) operate(statements ...string) {
 	}
 }
 
-func (s *restricted) await(what string, done func() bool) {
-	s.Helper()
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			s.Fatalf("timed out waiting until %s", what)
-		}
-	}
-}
-
 const createLedger = "CREATE TABLE app.ledger (shard text, n int, PRIMARY KEY (shard, n))"
 
 func TestRestrictedCluster(t *testing.T) {
@@ -100,7 +92,7 @@ func (s *restricted) testShardSet() {
 		s.Fatal(err)
 	}
 	defer member.Close(s.Context())
-	s.await("all shards run", func() bool { return running.Load() >= 4 })
+	testutil.Until(s, time.Minute, "all shards run", func() bool { return running.Load() >= 4 })
 }
 
 // testLeaderOutlastsRepairs runs the guide's loop, while an operator breaks and repairs its table.
@@ -135,7 +127,7 @@ func (s *restricted) testLeaderOutlastsRepairs() {
 	}()
 	awaitMore := func(what string, counter *atomic.Int64) {
 		before := counter.Load()
-		s.await(what, func() bool { return counter.Load() > before || s.Failed() })
+		testutil.Until(s, time.Minute, what, func() bool { return counter.Load() > before || s.Failed() })
 	}
 	awaitMore("the leader writes", &writes)
 	s.operate("GRANT MODIFY ON app.tenure_session TO service", "GRANT MODIFY ON app.tenure_ownership TO service")

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func testConvertedGroup(t *testing.T, f *fixture) {
@@ -14,13 +16,13 @@ func testConvertedGroup(t *testing.T, f *fixture) {
 	group, topic := f.name+"-mixed", f.name+"-orders"
 	tenure := f.commands["kafka"].with("--group", group)
 	f.createTopics(t, topic)
-	must(t, tenure.start(t, "schema", "apply").result())
+	testutil.Must(t, tenure.start(t, "schema", "apply").result())
 	stranger, err := kgo.NewClient(slices.Concat(f.opts, []kgo.Opt{
 		kgo.ClientID("stranger"), kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), kgo.ServerSideBalancer(),
 	})...)
-	must(t, err)
+	testutil.Must(t, err)
 	defer stranger.Close()
-	until(t, "the consumer has joined", func() bool {
+	testutil.Until(t, patience, "the consumer has joined", func() bool {
 		groups, _ := f.admin.DescribeConsumerGroups(t.Context(), group)
 		members := groups[group].Members
 		return len(members) == 1 && len(members[0].Assignment) > 0

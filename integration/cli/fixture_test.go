@@ -21,6 +21,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -59,8 +60,8 @@ func newFixture(t testing.TB, c cluster.Cassandra, k cluster.Kafka) *fixture {
 		f = f.as(t, "", "")
 	}
 	replication := fmt.Sprint("--replication=datacenter1=", len(f.hosts["cassandra"]))
-	must(t, f.commands["cassandra"].start(t, "schema", "apply", "--journal", "--buckets=64", replication).result())
-	must(t, f.commands["kafka"].start(t, "schema", "apply", "--slots=4").result())
+	testutil.Must(t, f.commands["cassandra"].start(t, "schema", "apply", "--journal", "--buckets=64", replication).result())
+	testutil.Must(t, f.commands["kafka"].start(t, "schema", "apply", "--slots=4").result())
 	return f
 }
 
@@ -90,13 +91,13 @@ func (f fixture) as(t testing.TB, cassandraUser, kafkaUser string) *fixture {
 	}
 	var err error
 	f.db, err = cassandra.Connect(t.Context(), config, f.cassandra("", nil))
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(f.db.Close)
 	if len(f.hosts["kafka"]) == 0 {
 		return &f
 	}
 	f.client, err = kgo.NewClient(f.opts...)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(f.client.Close)
 	f.admin = kadm.NewClient(f.client)
 	return &f
@@ -104,7 +105,7 @@ func (f fixture) as(t testing.TB, cassandraUser, kafkaUser string) *fixture {
 
 func file(t testing.TB, text string) string {
 	path := filepath.Join(t.TempDir(), "file")
-	must(t, os.WriteFile(path, []byte(text), 0o600))
+	testutil.Must(t, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 
@@ -136,12 +137,12 @@ func (f *fixture) shards(ctx context.Context, backend, owner string, hook owners
 
 func (f *fixture) exec(t testing.TB, format string, args ...any) {
 	t.Helper()
-	must(t, f.db.Query(fmt.Sprintf(format, args...)).Exec())
+	testutil.Must(t, f.db.Query(fmt.Sprintf(format, args...)).Exec())
 }
 
 func (f *fixture) createTopics(t testing.TB, topics ...string) {
 	created, err := f.admin.CreateTopics(t.Context(), 1, -1, nil, topics...)
-	must(t, cmp.Or(err, created.Error()))
+	testutil.Must(t, cmp.Or(err, created.Error()))
 }
 
 func (f *fixture) createLedger(t testing.TB) {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -50,7 +51,7 @@ func TestInspectDisturbsNobody(t *testing.T) {
 	topic, group := f.name+"-orders", f.kafka("worker", seen)
 	group.Group, group.Topics = f.name+"-sink", []string{topic}
 	f.createTopics(t, topic)
-	must(t, kafka.CreateClaimsTopic(t.Context(), group, f.opts...))
+	testutil.Must(t, kafka.CreateClaimsTopic(t.Context(), group, f.opts...))
 	f.createLedger(t)
 	var produced atomic.Int64
 	background(t, func(ctx context.Context) (err error) {
@@ -62,7 +63,7 @@ func TestInspectDisturbsNobody(t *testing.T) {
 	background(t, func(ctx context.Context) error { return f.runSink(ctx, group, journaled) })
 	for _, backend := range backends {
 		own, err := f.open(t.Context(), backend, "worker", seen)
-		must(t, err)
+		testutil.Must(t, err)
 		t.Cleanup(func() { own.Close(context.Background()) })
 		for i := range 4 {
 			background(t, func(ctx context.Context) error { return ownership.Run(ctx, own, fmt.Sprint("job-", i), hold) })
@@ -71,12 +72,12 @@ func TestInspectDisturbsNobody(t *testing.T) {
 		if backend == "cassandra" {
 			sets, err = cassandra.Shards(t.Context(), f.db, f.cassandra("worker", seen))
 		}
-		must(t, err)
+		testutil.Must(t, err)
 		member, err := shard.Join(t.Context(), sets, shard.Config{Name: "set", Size: 4}, holdShard)
-		must(t, err)
+		testutil.Must(t, err)
 		t.Cleanup(func() { member.Close(context.Background()) })
 	}
-	until(t, "all 17 tenures are held", func() bool { return seen.held.Load()-seen.ended.Load() == 17 && f.stored(0) })
+	testutil.Until(t, patience, "all 17 tenures are held", func() bool { return seen.held.Load()-seen.ended.Load() == 17 && f.stored(0) })
 	joins, ended := seen.joins.Load(), seen.ended.Load()
 
 	for _, backend := range backends {
@@ -90,14 +91,14 @@ func TestInspectDisturbsNobody(t *testing.T) {
 			t.Error(err)
 		}
 		watch.await("worker#")
-		must(t, watch.Process.Signal(os.Interrupt))
+		testutil.Must(t, watch.Process.Signal(os.Interrupt))
 		watch.want(0, "")
 	}
 	f.commands["kafka"].with(f.commands["cassandra"]...).start(t, "status", "sink", group.Group).want(0, topic+"/0  worker#")
 	f.commands["cassandra"].start(t, "status", "journal").want(0, group.Group+"/"+topic+"/0")
 
 	later := produced.Load() + 70 // Members learn of a rebalance within 3 s.
-	until(t, "the sink has continued", func() bool { return f.stored(later) })
+	testutil.Until(t, patience, "the sink has continued", func() bool { return f.stored(later) })
 	if joins, ended := seen.joins.Load()-joins, seen.ended.Load()-ended; joins != 0 || ended != 0 {
 		t.Errorf("the workers rejoined %d times, and %d tenures left Held", joins, ended)
 	}
@@ -133,17 +134,17 @@ func TestListStreams(t *testing.T) {
 		cfg := f.cassandra("worker", nil)
 		cfg.Timing, cfg.AuditEvery = patient, time.Hour
 		own, err := cassandra.New(t.Context(), f.db, cfg)
-		must(t, err)
+		testutil.Must(t, err)
 		defer own.Close(t.Context())
 		_, err = own.TryAcquireMany(t.Context(), names)
-		must(t, err)
+		testutil.Must(t, err)
 		list(t, "cassandra")
 	})
 	t.Run("kafka", func(t *testing.T) {
 		cfg := f.kafka("worker", nil)
 		cfg.Timing, cfg.Slots = patient, 4
 		own, err := kafka.New(t.Context(), cfg, f.opts...)
-		must(t, err)
+		testutil.Must(t, err)
 		defer own.Close(t.Context())
 		const callers = 20_000
 		results := make(chan error, resources)
@@ -156,7 +157,7 @@ func TestListStreams(t *testing.T) {
 			}()
 		}
 		for range resources {
-			must(t, <-results)
+			testutil.Must(t, <-results)
 		}
 		list(t, "kafka")
 	})

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 var binaries string
@@ -46,22 +47,6 @@ func build(pkg string) (string, error) {
 
 var tenureBinary = sync.OnceValues(func() (string, error) { return build("./cmd/tenure") })
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func until(t testing.TB, what string, condition func() bool) {
-	t.Helper()
-	for end := time.Now().Add(90 * time.Second); !condition(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("timed out waiting until", what)
-		}
-	}
-}
-
 // background runs f until the test ends.
 func background(t testing.TB, f func(context.Context) error) {
 	var running sync.WaitGroup
@@ -86,7 +71,7 @@ func start(t testing.TB, program string, args ...string) *process {
 	p := &process{Cmd: exec.CommandContext(t.Context(), program, args...), t: t}
 	p.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "TENURE_") })
 	p.Stdout, p.Stderr, p.WaitDelay, p.SysProcAttr = p, p, 20*time.Second, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(t, p.Start())
+	testutil.Must(t, p.Start())
 	t.Cleanup(func() {
 		if p.ProcessState == nil && p.Wait() != nil && t.Failed() {
 			t.Logf("%v:\n%.2000s", args, p.output())
@@ -109,7 +94,7 @@ func (p *process) output() string {
 
 func (p *process) await(text string) {
 	p.t.Helper()
-	until(p.t, "the output has "+text, func() bool { return strings.Contains(p.output(), text) })
+	testutil.Until(p.t, patience, "the output has "+text, func() bool { return strings.Contains(p.output(), text) })
 }
 
 func (p *process) result() error {
@@ -140,6 +125,9 @@ func (c command) with(args ...string) command { return slices.Concat(c, args) }
 func (c command) start(t testing.TB, args ...string) *process {
 	t.Helper()
 	path, err := tenureBinary()
-	must(t, err)
+	testutil.Must(t, err)
 	return start(t, path, c.with(args...)...)
 }
+
+// patience limits a wait for a condition.
+const patience = 90 * time.Second

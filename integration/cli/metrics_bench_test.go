@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/metrics"
@@ -27,17 +28,17 @@ func BenchmarkMetricsHook(b *testing.B) {
 	f.createLedger(b)
 	f.exec(b, "%s", cassandra.AddColumns(f.name, "ledger"))
 	hook, err := metrics.New(metric.NewMeterProvider(metric.WithReader(metric.NewManualReader())))
-	must(b, err)
+	testutil.Must(b, err)
 	var fences [2]*cassandra.Fence
 	for i, hooks := range []ownership.Hooks{nil, {hook}} {
 		fences[i], err = cassandra.NewFence(b.Context(), f.db, cassandra.FenceConfig{Keyspace: f.name, Table: "ledger", Hooks: hooks})
-		must(b, err)
+		testutil.Must(b, err)
 	}
 	var stamp fence.Stamp
 	burst := func(table *cassandra.Fence) float64 {
 		stamp.Token++
 		w, err := table.TakeOverAs(b.Context(), stamp, 0)
-		must(b, err)
+		testutil.Must(b, err)
 		began := time.Now()
 		var running sync.WaitGroup
 		for entry := range int64(writers) {

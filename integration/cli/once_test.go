@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // dailySchedule has its ticks half a day from now.
@@ -38,7 +40,7 @@ func testOncePer(t *testing.T, f *fixture) {
 				host.want(0, "")
 			}
 			runs, err := os.ReadFile(log)
-			must(t, err)
+			testutil.Must(t, err)
 			if strings.Count(string(runs), "\n") != 1 {
 				t.Fatalf("the runs were %q, want one", runs)
 			}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // onBrokers returns the command for the shared brokers, and a new group name.
@@ -45,7 +46,7 @@ func newRunQueue(t *testing.T, tenure command, group string, runs int) *runQueue
 			continue
 		}
 		place := regexp.MustCompile(fmt.Sprintf(`\n%d +%s#`, i, owner))
-		until(t, owner+" waits", func() bool {
+		testutil.Until(t, patience, owner+" waits", func() bool {
 			holder := q.tenure.start(t, "holder", q.name)
 			return holder.result() == nil && place.MatchString(holder.output())
 		})
@@ -68,7 +69,7 @@ func (q *runQueue) awaitTurn(run int) {
 
 // finish ends a run and its background process.
 func (q *runQueue) finish(run int) {
-	must(q.t, q.runs[run].Process.Signal(syscall.SIGUSR1))
+	testutil.Must(q.t, q.runs[run].Process.Signal(syscall.SIGUSR1))
 	q.runs[run].want(128+int(syscall.SIGUSR1), "")
 }
 
@@ -89,19 +90,19 @@ func TestQueuePassesKilledRuns(t *testing.T) {
 	tenure, group := onBrokers(t)
 	q := newRunQueue(t, tenure, group, 4)
 	q.tenure.start(t, "run", "--queue", "--timeout=3s", q.name, "--", "true").want(75, "is held by run-0#")
-	must(t, q.runs[1].Process.Kill())
-	must(t, q.runs[0].Process.Kill())
+	testutil.Must(t, q.runs[1].Process.Kill())
+	testutil.Must(t, q.runs[0].Process.Kill())
 	q.awaitTurn(2)
 	q.finish(2)
 	q.awaitTurn(3)
 
 	// No process is left to remove this run's request.
-	must(t, q.runs[3].Process.Kill())
-	until(t, "the lock is free", func() bool {
+	testutil.Must(t, q.runs[3].Process.Kill())
+	testutil.Until(t, patience, "the lock is free", func() bool {
 		next := q.tenure.start(t, "run", "--queue", "--no-wait", q.name, "--", "flock", "-n", q.lock, "true")
 		err := next.result()
 		if next.ProcessState.ExitCode() != 75 {
-			must(t, err)
+			testutil.Must(t, err)
 		}
 		return err == nil
 	})
@@ -110,7 +111,7 @@ func TestQueuePassesKilledRuns(t *testing.T) {
 func TestRunExcludesAReleasedRun(t *testing.T) {
 	cluster.FullOnly(t)
 	releases, err := os.ReadFile("../../.ci/released")
-	must(t, err)
+	testutil.Must(t, err)
 	for _, commit := range strings.Fields(string(releases))[1:] { // The first release has no command.
 		t.Run(commit[:7], func(t *testing.T) { testBesideRelease(t, buildRelease(t, commit)) })
 	}
@@ -127,7 +128,7 @@ func buildRelease(t *testing.T, commit string) string {
 
 func testBesideRelease(t *testing.T, released string) {
 	current, err := tenureBinary()
-	must(t, err)
+	testutil.Must(t, err)
 	tenure, group := onBrokers(t)
 	tenure = tenure.with("--group", group)
 	q := &runQueue{t: t, lock: file(t, "")}

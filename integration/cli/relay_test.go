@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // relay lets a test cut one process off. It listens on another port of each server's loopback address, and replaces
@@ -38,7 +39,7 @@ func newRelay(t *testing.T, backend string, hosts []string) *relay {
 			t.Skip("left out: the relay needs servers on loopback addresses")
 		}
 		l, err := net.Listen("tcp", netip.AddrPortFrom(address, relayPort).String())
-		must(t, err)
+		testutil.Must(t, err)
 		t.Cleanup(func() { l.Close() })
 		relayPort = l.Addr().(*net.TCPAddr).AddrPort().Port()
 		listeners, prefixes, r.hosts = append(listeners, l), append(prefixes, host), r.hosts+" "+l.Addr().String()

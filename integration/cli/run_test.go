@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // stubborn ignores SIGTERM and starts a grandchild. Both hold a file lock, so the next job detects any survivor.
@@ -31,13 +33,13 @@ func testForcedRevocation(t *testing.T, f *fixture) {
 	tenure := f.commands["cassandra"]
 	job := tenure.start(t, "run", "forced", "--", "sh", "-c", "sleep 300 & echo started")
 	job.await("started")
-	must(t, job.Process.Signal(syscall.SIGSTOP)) // The job keeps running, because tenure cannot learn of the revocation.
+	testutil.Must(t, job.Process.Signal(syscall.SIGSTOP)) // The job keeps running, because tenure cannot learn of the revocation.
 	const revoked = "(revoked; may run until 2"
 	tenure.start(t, "revoke", "--force", "--yes", "forced").want(0, revoked)
 	tenure.start(t, "holder", "forced").want(0, revoked)
 	tenure.start(t, "list").want(0, revoked)
 	tenure.start(t, "run", "--no-wait", "forced", "--", "true").want(75, revoked)
-	must(t, job.Process.Signal(syscall.SIGCONT))
+	testutil.Must(t, job.Process.Signal(syscall.SIGCONT))
 	job.want(124, "the lock was lost")
 }
 
@@ -68,20 +70,20 @@ func testRounds(t *testing.T, f *fixture, faults []string) {
 			case "cut":
 				link.cut.Store(true)
 			case "kill":
-				must(t, holder.Process.Kill())
+				testutil.Must(t, holder.Process.Kill())
 			case "freeze":
-				must(t, holder.Process.Signal(syscall.SIGSTOP))
+				testutil.Must(t, holder.Process.Signal(syscall.SIGSTOP))
 			case "revoke":
 				tenure.start(t, "revoke", "--yes", "job").want(0, "no other resource")
 			}
 			started(next)
 			if fault != "kill" {
-				must(t, holder.Process.Signal(syscall.SIGCONT))
+				testutil.Must(t, holder.Process.Signal(syscall.SIGCONT))
 				defer holder.want(124, "the lock was lost")
 			}
 			holder, link = next, nextLink
 		}
-		must(t, holder.Process.Signal(syscall.SIGUSR1))
+		testutil.Must(t, holder.Process.Signal(syscall.SIGUSR1))
 		holder.want(128+int(syscall.SIGUSR1), "")
 		if err := exec.Command("flock", "-n", lock, "true").Run(); err != nil {
 			t.Error("a process outlived the last run:", err)

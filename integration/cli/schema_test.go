@@ -5,13 +5,15 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func TestPrintedSchemaWorks(t *testing.T) {
 	f := fullFixture(t)
 	tenure := f.commands["cassandra"].with("--keyspace", f.name+"_printed")
 	schema := tenure.start(t, "schema", "print", "--journal", "--replication=datacenter1=1")
-	must(t, schema.result())
+	testutil.Must(t, schema.result())
 	for statement := range strings.Lines(schema.output()) {
 		f.exec(t, "%s", statement)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -18,7 +19,7 @@ import (
 func actInQueue(ctx context.Context, t *testing.T, root, f *fixture, role string, hook ownership.Hook) error {
 	cfg := f.kafka("worker", hook)
 	cfg.Group += "-locks"
-	must(t, kafka.CreateClaimsTopic(ctx, cfg, root.opts...))
+	testutil.Must(t, kafka.CreateClaimsTopic(ctx, cfg, root.opts...))
 	tenure := func(args string) error {
 		return f.commands["kafka"].start(t, strings.Fields("--group="+cfg.Group+" "+args)...).result()
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -33,7 +34,7 @@ func securedFixture(t *testing.T) *fixture {
 
 func (f *fixture) createKafkaUser(t *testing.T, name string, mechanism kadm.ScramMechanism) {
 	created, err := f.admin.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{User: name, Password: name, Mechanism: mechanism, Iterations: 4096}})
-	must(t, cmp.Or(err, created.Error()))
+	testutil.Must(t, cmp.Or(err, created.Error()))
 }
 
 func TestSecuredConnections(t *testing.T) {
@@ -72,7 +73,7 @@ type role struct {
 // documentedRoles reads the table of docs/security.md whose header starts with the given operation.
 func documentedRoles(t *testing.T, firstOperation string) (roles []role) {
 	page, err := os.ReadFile("../../docs/security.md")
-	must(t, err)
+	testutil.Must(t, err)
 	rows := strings.Split(regexp.MustCompile(`\| Role \| `+firstOperation+`.*(\n\|.*)+`).FindString(string(page)), "\n")
 	for _, row := range rows[2:] {
 		cells := strings.Split(row, "|")
@@ -98,7 +99,7 @@ func (f *fixture) permit(t *testing.T, backend string, p permission, allow bool)
 	kind, name, _ := strings.Cut(strings.Replace(p.resource, "app", f.name, 1), " ")
 	name, prefixed := strings.CutSuffix(name, "*")
 	operation, err := kmsg.ParseACLOperation(p.operation)
-	must(t, err)
+	testutil.Must(t, err)
 	acl := kadm.NewACLs().Allow("User:" + user).AllowHosts("*").Operations(operation).ResourcePatternType(kadm.ACLPatternLiteral)
 	if prefixed {
 		acl.ResourcePatternType(kadm.ACLPatternPrefixed)
@@ -109,8 +110,8 @@ func (f *fixture) permit(t *testing.T, backend string, p permission, allow bool)
 	} else {
 		_, err = f.admin.DeleteACLs(t.Context(), acl)
 	}
-	must(t, err)
-	until(t, "the broker has the ACL change", func() bool {
+	testutil.Must(t, err)
+	testutil.Until(t, patience, "the broker has the ACL change", func() bool {
 		found, err := f.admin.DescribeACLs(t.Context(), acl)
 		return err == nil && len(found[0].Described) > 0 == allow
 	})
@@ -127,8 +128,8 @@ func TestDocumentedPermissions(t *testing.T) {
 	root.exec(t, "%s", sink.AddColumns(root.name, "ledger"))
 	root.exec(t, "%s", sink.CreateOffsetTable(root.name))
 	root.createTopics(t, "orders", "receipts")
-	must(t, act(t, root, root, "kafka", "Shard member")) // creates the topics of the set
-	must(t, root.commands["kafka"].start(t, "--group=", "schema", "apply", "--job=job").result())
+	testutil.Must(t, act(t, root, root, "kafka", "Shard member")) // creates the topics of the set
+	testutil.Must(t, root.commands["kafka"].start(t, "--group=", "schema", "apply", "--job=job").result())
 	restricted := map[string]*fixture{"cassandra": root.as(t, user, "admin"), "kafka": root.as(t, "cassandra", user)}
 	for i, backend := range backends {
 		for _, r := range documentedRoles(t, []string{"SELECT", "Describe"}[i]) {
@@ -137,7 +138,7 @@ func TestDocumentedPermissions(t *testing.T) {
 					root.permit(t, backend, p, true)
 					defer root.permit(t, backend, p, false)
 				}
-				must(t, act(t, root, restricted[backend], backend, r.name))
+				testutil.Must(t, act(t, root, restricted[backend], backend, r.name))
 				for _, p := range r.permissions {
 					pattern := root.permit(t, backend, p, false)
 					if err := act(t, root, restricted[backend], backend, r.name); !regexp.MustCompile(pattern).MatchString(fmt.Sprint(err)) {
@@ -176,17 +177,17 @@ func act(t *testing.T, root, f *fixture, backend, role string) (err error) {
 	tenure := func(args string) error { return f.commands[backend].start(t, strings.Fields(args)...).result() }
 	group, record := f.kafka("worker", hook), &kgo.Record{Topic: "orders"}
 	group.Topics = []string{"orders"}
-	must(t, root.client.ProduceSync(ctx, record).FirstErr())
+	testutil.Must(t, root.client.ProduceSync(ctx, record).FirstErr())
 
 	switch role {
 	case "Queue owner", "Queue owner with a Fence", "Queue observer", "Queue operator":
 		return actInQueue(ctx, t, root, f, role, hook)
 	case "Observer", "Operator":
 		own, err := root.open(ctx, backend, "worker", nil)
-		must(t, err)
+		testutil.Must(t, err)
 		defer own.Close(t.Context())
 		held, err := own.Acquire(ctx, "held")
-		must(t, err)
+		testutil.Must(t, err)
 		context.AfterFunc(held.Context(), func() { held.Release(ctx) })
 		if role == "Operator" {
 			return tenure("revoke --yes held")
@@ -252,7 +253,7 @@ func act(t *testing.T, root, f *fixture, backend, role string) (err error) {
 			stop(cmp.Or(tenure("status sink"), errSucceeded))
 			return hold(ctx, nil)
 		}}, root.opts...)
-		must(t, err)
+		testutil.Must(t, err)
 		<-ctx.Done()
 		return worker.Close(t.Context())
 	case "Sink operator":

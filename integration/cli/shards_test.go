@@ -10,22 +10,23 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
 
 func (f *fixture) join(t *testing.T, backend, owner string, work shard.Work) *shard.Member {
 	sets, err := f.shards(t.Context(), backend, owner, nil)
-	must(t, err)
+	testutil.Must(t, err)
 	m, err := shard.Join(t.Context(), sets, shard.Config{Name: "set", Size: 4}, work)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() { m.Close(context.Background()) })
 	return m
 }
 
 // awaitBalance waits until m sees two members with two shards each.
 func awaitBalance(t *testing.T, m *shard.Member) {
-	until(t, "the set is balanced", func() bool {
+	testutil.Until(t, patience, "the set is balanced", func() bool {
 		members := m.Members()
 		return len(members) == 2 && !slices.ContainsFunc(members, func(m shard.MemberInfo) bool { return m.Shards != 2 || m.Refused > 0 })
 	})
@@ -34,9 +35,9 @@ func awaitBalance(t *testing.T, m *shard.Member) {
 // await repeats a command until its output matches a pattern.
 func (c command) await(t *testing.T, pattern, args string) {
 	t.Helper()
-	until(t, args+" shows "+pattern, func() bool {
+	testutil.Until(t, patience, args+" shows "+pattern, func() bool {
 		p := c.start(t, strings.Fields(args)...)
-		must(t, p.result())
+		testutil.Must(t, p.result())
 		matched := regexp.MustCompile(pattern).MatchString(p.output())
 		if matched {
 			t.Logf("tenure %s\n%s", args, p.output())

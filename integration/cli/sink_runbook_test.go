@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"database/sql"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/sink"
 	"github.com/tenure-go/tenure/sqlfence"
 )
@@ -35,14 +35,14 @@ func TestSinkRunbook(t *testing.T) {
 	f.exec(t, "%s", sink.CreateOffsetTable(f.name))
 	source := "postgres://root@" + cluster.PostgreSQL.ForTest(t).Addresses()[0] + ":5432/postgres?sslmode=disable"
 	db, err := sql.Open("pgx", source)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() { db.Close() })
-	until(t, "PostgreSQL answers", func() bool { return db.Ping() == nil })
+	testutil.Until(t, patience, "PostgreSQL answers", func() bool { return db.Ping() == nil })
 	_, err = db.Exec("CREATE TABLE IF NOT EXISTS numbers (sink text, n int)")
-	must(t, cmp.Or(err, sqlfence.CreateSchema(t.Context(), db, sqlfence.PostgreSQL)))
+	testutil.Must(t, cmp.Or(err, sqlfence.CreateSchema(t.Context(), db, sqlfence.PostgreSQL)))
 
 	points := []killPoint{beforeResult}
-	if os.Getenv("TENURE_SIZE") == "full" {
+	if testutil.Long(t) {
 		points = append(points, beforeDecision, afterResult)
 	}
 	for i, point := range points {
@@ -78,7 +78,7 @@ func (r *runbook) follow() {
 	t, name := r.t, r.spec.Name
 	partition := name + "/0"
 	r.f.createTopics(t, name)
-	must(t, r.tenure.start(t, "schema", "apply", "--group", name).result())
+	testutil.Must(t, r.tenure.start(t, "schema", "apply", "--group", name).result())
 	r.send("1", "2", "oops", "4", "5")
 	r.startOwner(r.spec.KillAt)
 	status := r.awaitStatus(`"offset":2,"end":5,"lag":3,"state":"blocked"`)
@@ -93,8 +93,8 @@ func (r *runbook) follow() {
 	// The new topic has as many records as the old one, so the offsets alone look healthy.
 	r.restartOwner()
 	deleted, err := r.f.admin.DeleteTopic(t.Context(), name)
-	must(t, cmp.Or(err, deleted.Err))
-	until(t, "the topic is created again", func() bool {
+	testutil.Must(t, cmp.Or(err, deleted.Err))
+	testutil.Until(t, patience, "the topic is created again", func() bool {
 		_, err := r.f.admin.CreateTopic(t.Context(), 1, -1, nil, name)
 		return err == nil
 	})
@@ -111,7 +111,7 @@ func (r *runbook) follow() {
 	r.awaitStatus(`"offset":5,"end":5,"lag":0,"state":"ok"`)
 	r.owner.Leave()
 	r.send("16", "17")
-	must(t, r.f.admin.CommitAllOffsets(t.Context(), name, kadm.Offsets{name: {0: {Topic: name, At: 6, LeaderEpoch: -1}}}))
+	testutil.Must(t, r.f.admin.CommitAllOffsets(t.Context(), name, kadm.Offsets{name: {0: {Topic: name, At: 6, LeaderEpoch: -1}}}))
 	r.awaitStatus("tenure sink seek --offset 6 " + name + " " + partition)
 	r.tenure.start(t, "sink", "seek", "--start", name, partition, "--yes", "--timeout=10s").want(1, "unknown") // a mistake
 	r.tenure.start(t, "sink", "seek", "--offset", "5", name, partition, "--yes").want(1, "tenure sink cancel")
@@ -132,7 +132,7 @@ func (r *runbook) follow() {
 func (r *runbook) repair(args ...string) {
 	r.t.Helper()
 	command := r.tenure.with("sink").with(args...).start(r.t, "--yes")
-	until(r.t, "the owner is killed during "+args[0], r.killed.Load)
+	testutil.Until(r.t, patience, "the owner is killed during "+args[0], r.killed.Load)
 	r.startOwner("")
 	command.want(0, "applied")
 }
@@ -161,7 +161,7 @@ func (r *runbook) awaitStatus(text string) (output string) {
 			r.t.Log(output)
 		}
 	}()
-	until(r.t, "the status has "+text, func() bool {
+	testutil.Until(r.t, patience, "the status has "+text, func() bool {
 		status := r.tenure.start(r.t, "status", "sink", r.spec.Name, "--json")
 		_ = status.Wait() // It fails until the group exists.
 		if output = status.output(); strings.Contains(output, text) {
@@ -176,19 +176,19 @@ func (r *runbook) awaitStatus(text string) (output string) {
 // send gives the records two keys in turn.
 func (r *runbook) send(values ...string) {
 	client, err := kgo.NewClient(append(r.f.opts[:1:1], kgo.DefaultProduceTopic(r.spec.Name), kgo.UnknownTopicRetries(-1))...)
-	must(r.t, err)
+	testutil.Must(r.t, err)
 	defer client.Close()
 	var records []*kgo.Record
 	for i, value := range values {
 		records = append(records, kgo.KeyStringRecord([]string{"a", "b"}[i%2], value))
 	}
-	must(r.t, client.ProduceSync(r.t.Context(), records...).FirstErr())
+	testutil.Must(r.t, client.ProduceSync(r.t.Context(), records...).FirstErr())
 }
 
 // awaitStored compares the rows once the sink has reached the end of the log.
 func (r *runbook) awaitStored(want ...int) {
 	r.t.Helper()
-	until(r.t, fmt.Sprint("there are ", len(want), " rows"), func() bool { return len(r.stored()) >= len(want) })
+	testutil.Until(r.t, patience, fmt.Sprint("there are ", len(want), " rows"), func() bool { return len(r.stored()) >= len(want) })
 	r.awaitStatus(`"lag":0,"state":"ok"`)
 	if got := r.stored(); !slices.Equal(got, want) {
 		r.t.Fatalf("stored %v, want %v", got, want)
@@ -199,12 +199,12 @@ func (r *runbook) stored() (numbers []int) {
 	var n *int
 	if r.spec.Layout == "PostgreSQL" {
 		rows, err := r.db.Query("SELECT n FROM numbers WHERE sink = $1 ORDER BY n", r.spec.Name)
-		must(r.t, err)
+		testutil.Must(r.t, err)
 		for rows.Next() {
-			must(r.t, rows.Scan(&n))
+			testutil.Must(r.t, rows.Scan(&n))
 			numbers = append(numbers, *n)
 		}
-		must(r.t, rows.Err())
+		testutil.Must(r.t, rows.Err())
 		return numbers
 	}
 	rows := r.f.db.Query("SELECT n FROM "+r.spec.table()+" WHERE place IN (?, ?)", r.spec.Name+" a", r.spec.Name+" b").Iter()
@@ -213,7 +213,7 @@ func (r *runbook) stored() (numbers []int) {
 			numbers = append(numbers, *n)
 		}
 	}
-	must(r.t, rows.Close())
+	testutil.Must(r.t, rows.Close())
 	slices.Sort(numbers)
 	return numbers
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // start starts a cluster of the test's own, ended with the test, and skips or fails as ForTest does.
@@ -91,14 +93,14 @@ func TestCassandraSurvivesFaults(t *testing.T) {
 	run(t, c, 0, `CREATE TABLE faults.t (k text PRIMARY KEY, v text)`)
 	run(t, c, 0, `INSERT INTO faults.t (k, v) VALUES ('k', 'before') IF NOT EXISTS`)
 
-	must(t, c.Node(0).Freeze())
-	must(t, c.Node(0).Freeze()) // again: nothing happens
+	testutil.Must(t, c.Node(0).Freeze())
+	testutil.Must(t, c.Node(0).Freeze()) // again: nothing happens
 	wantStates(t, c, Frozen, Running, Running)
 	if v := value(t, c, 1, `SELECT v FROM faults.t WHERE k = 'k'`); v != "before" {
 		t.Errorf("one node frozen: read %q", v)
 	}
-	must(t, c.Node(2).Kill())
-	must(t, c.Node(2).Kill()) // again: nothing happens
+	testutil.Must(t, c.Node(2).Kill())
+	testutil.Must(t, c.Node(2).Kill()) // again: nothing happens
 	wantStates(t, c, Frozen, Running, Dead)
 	if err := c.Node(2).Freeze(); err == nil {
 		t.Error("a dead node was frozen")
@@ -116,18 +118,18 @@ func TestCassandraSurvivesFaults(t *testing.T) {
 	run(t, c, 2, `UPDATE faults.t SET v = 'after' WHERE k = 'k' IF v = 'before'`)
 
 	// No node left, the first one frozen when it is restarted; each can come up with no other there.
-	must(t, c.Node(1).Kill())
-	must(t, c.Node(2).Kill())
-	must(t, c.Node(0).Freeze())
+	testutil.Must(t, c.Node(1).Kill())
+	testutil.Must(t, c.Node(2).Kill())
+	testutil.Must(t, c.Node(0).Freeze())
 	began, pid := time.Now(), c.Node(0).PID()
-	must(t, c.Node(0).Restart(t.Context()))
+	testutil.Must(t, c.Node(0).Restart(t.Context()))
 	t.Logf("restart of one node: %.1fs", time.Since(began).Seconds())
 	wantStates(t, c, Running, Dead, Dead)
 	if c.Node(0).PID() == pid {
 		t.Error("the restarted node is the old process")
 	}
-	must(t, c.Node(0).Kill())
-	must(t, c.Node(1).Restart(t.Context()))
+	testutil.Must(t, c.Node(0).Kill())
+	testutil.Must(t, c.Node(1).Restart(t.Context()))
 	healed(t, c)
 	for i := range c.Nodes() {
 		if v := value(t, c, i, `SELECT v FROM faults.t WHERE k = 'k'`); v != "after" {
@@ -219,11 +221,11 @@ func TestCassandraLoginWithItsNodeDead(t *testing.T) {
 	// The first replica is the node with the least token that is not below it; the ring closes at node 0.
 	owner := slices.IndexFunc(tokens, func(text string) bool {
 		first, err := strconv.ParseInt(text, 10, 64)
-		must(t, err)
+		testutil.Must(t, err)
 		return first >= token
 	})
 	owner = max(owner, 0)
-	must(t, c.Node(owner).Kill())
+	testutil.Must(t, c.Node(owner).Kill())
 	run(t, c, (owner+1)%3, `SELECT role FROM system_auth.roles`)
 	run(t, c, (owner+2)%3, `SELECT role FROM system_auth.roles`)
 }
@@ -233,7 +235,7 @@ func TestCassandraSharedFirst(t *testing.T) {
 	c := Cassandra{Nodes: 1}.ForTest(t)
 	run(t, c, 0, `CREATE KEYSPACE `+RunName("shared")+` WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}`)
 	if c.CanFault() {
-		must(t, c.Node(0).Kill())
+		testutil.Must(t, c.Node(0).Kill())
 	}
 }
 
@@ -246,16 +248,9 @@ func TestCassandraSharedSecond(t *testing.T) {
 func healed(t *testing.T, c *Cluster) {
 	t.Helper()
 	began := time.Now()
-	must(t, c.Heal(t.Context()))
+	testutil.Must(t, c.Heal(t.Context()))
 	t.Logf("healed in %.1fs", time.Since(began).Seconds())
 	wantStates(t, c, Running, Running, Running)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func wantStates(t *testing.T, c *Cluster, want ...State) {

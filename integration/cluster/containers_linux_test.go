@@ -9,6 +9,8 @@ import (
 
 	moby "github.com/moby/moby/client"
 	"github.com/testcontainers/testcontainers-go"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // What a killed run leaves in Docker, frozen or not, is removed by the next one, and what a living one has is not.
@@ -21,22 +23,22 @@ func TestContainersOfACrashAreRemoved(t *testing.T) {
 		if errors.Is(err, ErrNoServer) && !underCI() {
 			t.Skip(err)
 		}
-		must(t, err)
+		testutil.Must(t, err)
 		_, err = m.create(t.Context(), func(int) testcontainers.ContainerRequest {
 			return testcontainers.ContainerRequest{Entrypoint: []string{"sleep", "1000"}}
 		})
-		must(t, errors.Join(err, m.all[0].start()))
+		testutil.Must(t, errors.Join(err, m.all[0].start()))
 		return m
 	}
 	killed := start()
-	must(t, killed.all[0].freeze())
+	testutil.Must(t, killed.all[0].freeze())
 	alive := start()
-	must(t, killed.lock.Close()) // as the kernel does for a killed process
+	testutil.Must(t, killed.lock.Close()) // as the kernel does for a killed process
 
 	next := start()
 	for _, m := range []*containers{killed, alive, next} {
 		list, err := m.engine.ContainerList(t.Context(), moby.ContainerListOptions{All: true, Filters: make(moby.Filters).Add("label", folderLabel+"="+m.folder)})
-		must(t, errors.Join(err, m.engine.Close()))
+		testutil.Must(t, errors.Join(err, m.engine.Close()))
 		want := 1
 		if m == killed {
 			want = 0
@@ -46,8 +48,8 @@ func TestContainersOfACrashAreRemoved(t *testing.T) {
 		}
 	}
 	keep.drop(killed.folder)
-	must(t, alive.release())
-	must(t, next.release())
+	testutil.Must(t, alive.release())
+	testutil.Must(t, next.release())
 	if _, err := next.engine.NetworkInspect(context.Background(), next.bridge, moby.NetworkInspectOptions{}); err == nil {
 		t.Error("the network of a closed cluster is still there")
 	}

@@ -9,11 +9,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func TestResolve(t *testing.T) {
 	cfg, err := Cassandra{}.resolve()
-	must(t, err)
+	testutil.Must(t, err)
 	if want := (Cassandra{Version: "5.0.9", Nodes: 3, Paxos: "v2", CommitLogSync: "periodic", HeapMiB: 512}); cfg != want {
 		t.Errorf("the zero value means %+v, want %+v", cfg, want)
 	}
@@ -48,7 +50,7 @@ func TestGivenCassandra(t *testing.T) {
 	}
 	set("10.0.0.1, db:9043", "", "")
 	g, err := cassandraVariables.given()
-	must(t, err)
+	testutil.Must(t, err)
 	if got := strings.Join(g.addresses, "|"); got != "10.0.0.1|db:9043" {
 		t.Errorf("addresses %s", got)
 	}
@@ -67,7 +69,7 @@ func TestGivenCassandra(t *testing.T) {
 // A server that accepts and says nothing, as a frozen one: the wait ends with ctx all the same.
 func TestGivenCassandraIsSilent(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testutil.Must(t, err)
 	defer l.Close()
 	t.Setenv(cassandraVariables.addresses, l.Addr().String())
 	t.Setenv(cassandraVariables.user, "")
@@ -102,7 +104,7 @@ func TestGivenNodesHaveNoFaults(t *testing.T) {
 	if n.State() != Running || n.PID() != 0 || n.Log(9) != "" || c.Node(0).Address() != "a" {
 		t.Error("a given node has something of a process")
 	}
-	must(t, c.Close())
+	testutil.Must(t, c.Close())
 }
 
 func TestUnderCI(t *testing.T) {

@@ -4,9 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"sync"
 	"testing"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // shared holds the clusters of this test process, one a description.
@@ -130,12 +131,10 @@ func share(key any, start func() (*Cluster, error)) (*Cluster, error) {
 	return s.cluster, s.err
 }
 
-// FullOnly skips a long test unless TENURE_SIZE is full. .ci/run counts the test as skipped.
+// FullOnly skips a long test unless TENURE_SIZE is full or TENURE_SHARE names its share.
 func FullOnly(t testing.TB) {
 	t.Helper()
-	if os.Getenv("TENURE_SIZE") != "full" {
-		t.Skip("left out: set TENURE_SIZE=full to run this long test")
-	}
+	testutil.FullOnly(t)
 }
 
 // StartedOnly skips a test if the cluster is an existing one from the environment. The reason says what the test does,

@@ -11,13 +11,16 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // script writes an executable shell script.
 func script(t *testing.T, path, text string) {
 	t.Helper()
-	must(t, os.MkdirAll(filepath.Dir(path), 0o755))
-	must(t, os.WriteFile(path, []byte("#!/bin/sh\n"+text), 0o755))
+	testutil.Must(t, os.MkdirAll(filepath.Dir(path), 0o755))
+	testutil.Must(t, os.WriteFile(path, []byte("#!/bin/sh\n"+text), 0o755))
 }
 
 const javaIs17 = `if [ "$1" = -version ]; then echo 'openjdk version "17.0.15" 2025-04-15' >&2; exit; fi
@@ -32,10 +35,10 @@ func fakes(t *testing.T, java, mvn string) (cache string) {
 		script(t, filepath.Join(top, "bin/mvn"), mvn)
 	}
 	sh, err := exec.LookPath("sleep")
-	must(t, err)
-	must(t, os.MkdirAll(filepath.Join(top, "bin"), 0o755))
+	testutil.Must(t, err)
+	testutil.Must(t, os.MkdirAll(filepath.Join(top, "bin"), 0o755))
 	for _, tool := range []string{"sleep", "mkdir", "touch", "sh"} {
-		must(t, os.Symlink(filepath.Join(filepath.Dir(sh), tool), filepath.Join(top, "bin", tool)))
+		testutil.Must(t, os.Symlink(filepath.Join(filepath.Dir(sh), tool), filepath.Join(top, "bin", tool)))
 	}
 	t.Setenv(cassandraVariables.addresses, "")
 	t.Setenv(serversVariable, byJVM)
@@ -123,7 +126,7 @@ func TestMavenIsCancelled(t *testing.T) {
 		done <- err
 	}()
 	part := filepath.Join(cache, "lib.part")
-	eventually(t, "Maven began", func() bool { _, err := os.Stat(part); return err == nil })
+	testutil.Until(t, 10*time.Second, "Maven began", func() bool { _, err := os.Stat(part); return err == nil })
 	cancel(errors.New("enough"))
 	wantError(t, <-done, "download cassandra-all 5.0.9 with Maven", "enough")
 	if _, err := os.Stat(part); !errors.Is(err, os.ErrNotExist) {
@@ -136,8 +139,8 @@ func TestJarsAreDownloadedOnce(t *testing.T) {
 	calls := filepath.Join(t.TempDir(), "calls")
 	t.Setenv("CALLS", calls)
 	// A run that was interrupted left half a jar.
-	must(t, os.MkdirAll(filepath.Join(cache, "lib"), 0o755))
-	must(t, os.WriteFile(filepath.Join(cache, "lib", "half.jar"), nil, 0o644))
+	testutil.Must(t, os.MkdirAll(filepath.Join(cache, "lib"), 0o755))
+	testutil.Must(t, os.WriteFile(filepath.Join(cache, "lib", "half.jar"), nil, 0o644))
 	a := artifact{group: "org.apache.cassandra", name: "cassandra-all", version: "5.0.9"}
 	var group sync.WaitGroup
 	for range 8 {
@@ -153,7 +156,7 @@ func TestJarsAreDownloadedOnce(t *testing.T) {
 	}
 	group.Wait()
 	text, err := os.ReadFile(calls)
-	must(t, err)
+	testutil.Must(t, err)
 	if n := strings.Count(string(text), "called"); n != 1 {
 		t.Errorf("Maven ran %d times", n)
 	}
@@ -162,13 +165,13 @@ func TestJarsAreDownloadedOnce(t *testing.T) {
 	}
 	t.Setenv("PATH", "/nowhere") // what is complete needs no Maven
 	_, err = a.jars(t.Context(), t.Logf)
-	must(t, err)
+	testutil.Must(t, err)
 }
 
 func TestJarsAreIncomplete(t *testing.T) {
 	cache := fakes(t, javaIs17, "")
-	must(t, os.MkdirAll(cache, 0o755))
-	must(t, os.WriteFile(filepath.Join(cache, "complete"), nil, 0o644))
+	testutil.Must(t, os.MkdirAll(cache, 0o755))
+	testutil.Must(t, os.WriteFile(filepath.Join(cache, "complete"), nil, 0o644))
 	_, err := Cassandra{}.Start(t.Context())
 	wantError(t, err, "holds no jamm-*.jar although it is marked complete", "remove "+cache)
 }
@@ -177,9 +180,9 @@ func TestJarsAreIncomplete(t *testing.T) {
 func withServer(t *testing.T, server string) {
 	t.Helper()
 	cache := fakes(t, javaIs17+server, "")
-	must(t, os.MkdirAll(filepath.Join(cache, "lib"), 0o755))
-	must(t, os.WriteFile(filepath.Join(cache, "complete"), nil, 0o644))
-	must(t, os.WriteFile(filepath.Join(cache, "lib", "jamm-0.4.0.jar"), nil, 0o644))
+	testutil.Must(t, os.MkdirAll(filepath.Join(cache, "lib"), 0o755))
+	testutil.Must(t, os.WriteFile(filepath.Join(cache, "complete"), nil, 0o644))
+	testutil.Must(t, os.WriteFile(filepath.Join(cache, "lib", "jamm-0.4.0.jar"), nil, 0o644))
 	// Apart from real servers: looking whether a port is free takes it for a moment.
 	t.Setenv("TMPDIR", t.TempDir())
 	was := [...]int{firstNetwork, lastNetwork}
@@ -214,7 +217,7 @@ func TestStartIsCancelled(t *testing.T) {
 			done <- err
 		}()
 		var pid []byte
-		eventually(t, "the server runs", func() bool {
+		testutil.Until(t, 10*time.Second, "the server runs", func() bool {
 			files, _ := filepath.Glob(filepath.Join(networksFolder(), "*/node-0/pid"))
 			for _, f := range files {
 				pid, _ = os.ReadFile(f)
@@ -232,21 +235,21 @@ func TestStartIsCancelled(t *testing.T) {
 
 func TestPortIsTaken(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.240.2:0")
-	must(t, err)
+	testutil.Must(t, err)
 	defer l.Close()
 	_, text, _ := net.SplitHostPort(l.Addr().String())
 	port, err := strconv.Atoi(text)
-	must(t, err)
+	testutil.Must(t, err)
 	root := filepath.Join(t.TempDir(), "networks")
 
 	_, err = takeNetwork(root, 240, 240, 3, []int{port})
 	wantError(t, err, "no loopback network from 127.0.240 to 127.0.240 is free", "port "+text+" of 127.0.240.2 cannot be used", "address already in use")
 	n, err := takeNetwork(root, 240, 241, 3, []int{port})
-	must(t, err)
+	testutil.Must(t, err)
 	if n.prefix != "127.0.241" {
 		t.Errorf("took %s, whose port is in use", n.prefix)
 	}
-	must(t, n.release())
+	testutil.Must(t, n.release())
 
 	s := &jvm{address: "127.0.240.2", ports: []int{port}}
 	wantError(t, s.start(), "port "+text+" of 127.0.240.2 cannot be used")
@@ -275,7 +278,7 @@ func TestNetworksAreTakenOnce(t *testing.T) {
 			t.Errorf("%s was taken twice", n.prefix)
 		}
 		seen[n.prefix] = true
-		t.Cleanup(func() { must(t, n.release()) })
+		t.Cleanup(func() { testutil.Must(t, n.release()) })
 	}
 	_, err := takeNetwork(root, 240, 247, 3, nil)
 	if len(seen) == takers {
@@ -289,7 +292,7 @@ func TestTail(t *testing.T) {
 		t.Errorf("of no file: %q", got)
 	}
 	for text, want := range map[string]string{"": "", "a": "a", "a\nb\n": "a\nb", "a\nb\nc\n": "b\nc", strings.Repeat("x", 70<<10) + "\ny\n": strings.Repeat("x", 64<<10-3) + "\ny"} {
-		must(t, os.WriteFile(file, []byte(text), 0o644))
+		testutil.Must(t, os.WriteFile(file, []byte(text), 0o644))
 		if got := tail(file, 2); got != want {
 			t.Errorf("of %d bytes: %d bytes, want %d", len(text), len(got), len(want))
 		}

@@ -12,11 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func TestResolveKafka(t *testing.T) {
 	cfg, err := Kafka{}.resolve()
-	must(t, err)
+	testutil.Must(t, err)
 	if want := (Kafka{Version: "4.4.0", Brokers: 3, HeapMiB: 384}); cfg != want {
 		t.Errorf("the zero value means %+v, want %+v", cfg, want)
 	}
@@ -70,7 +72,7 @@ func client(t *testing.T, c *Cluster, user, password string, seeds ...string) *k
 		opts = append(opts, kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha256Mechanism()))
 	}
 	cl, err := kgo.NewClient(opts...)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(cl.Close)
 	return kadm.NewClient(cl)
 }
@@ -85,7 +87,7 @@ func minute(t *testing.T) context.Context {
 func produce(t *testing.T, c *Cluster, topic, value string) error {
 	t.Helper()
 	cl, err := kgo.NewClient(kgo.SeedBrokers(c.Addresses()...), kgo.MetadataMinAge(100*time.Millisecond), kgo.RequestTimeoutOverhead(time.Second), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	must(t, err)
+	testutil.Must(t, err)
 	defer cl.Close()
 	return cl.ProduceSync(minute(t), &kgo.Record{Topic: topic, Value: []byte(value)}).FirstErr()
 }
@@ -94,15 +96,15 @@ func produce(t *testing.T, c *Cluster, topic, value string) error {
 func records(t *testing.T, c *Cluster, topic string) (values []string) {
 	t.Helper()
 	ends, err := client(t, c, c.user, c.password).ListEndOffsets(minute(t), topic)
-	must(t, errors.Join(err, ends.Error()))
+	testutil.Must(t, errors.Join(err, ends.Error()))
 	end, _ := ends.Lookup(topic, 0)
 	cl, err := kgo.NewClient(kgo.SeedBrokers(c.Addresses()...), kgo.MetadataMinAge(100*time.Millisecond), kgo.RequestTimeoutOverhead(time.Second),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
-	must(t, err)
+	testutil.Must(t, err)
 	defer cl.Close()
 	for next := int64(0); next < end.Offset; {
 		fetches := cl.PollFetches(minute(t))
-		must(t, fetches.Err())
+		testutil.Must(t, fetches.Err())
 		fetches.EachRecord(func(r *kgo.Record) { values, next = append(values, string(r.Value)), r.Offset+1 })
 	}
 	return values
@@ -111,7 +113,7 @@ func records(t *testing.T, c *Cluster, topic string) (values []string) {
 // leader returns who leads partition 0, as one broker sees it; -1: nobody.
 func leader(t *testing.T, address, topic string) (id int) {
 	t.Helper()
-	must(t, brokers{}.with(minute(t), address, func(ctx context.Context, br *kgo.Broker) error {
+	testutil.Must(t, brokers{}.with(minute(t), address, func(ctx context.Context, br *kgo.Broker) error {
 		req := kmsg.NewPtrMetadataRequest()
 		req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
 		resp, err := req.RequestWith(ctx, br)
@@ -134,52 +136,52 @@ func TestKafkaSurvivesFaults(t *testing.T) {
 	}
 	admin := client(t, c, "", "")
 	brokers, err := admin.ListBrokers(minute(t))
-	must(t, err)
+	testutil.Must(t, err)
 	for i, b := range brokers {
 		if int(b.NodeID) != i || b.Host != c.Node(i).Address() {
 			t.Errorf("broker %d has node id %d and is at %s", i, b.NodeID, b.Host)
 		}
 	}
 	configs, err := admin.DescribeBrokerConfigs(minute(t), 1)
-	must(t, err)
+	testutil.Must(t, err)
 	for _, s := range configs[0].Configs {
 		if s.Key == "broker.session.timeout.ms" && *s.Value != "3000" {
 			t.Errorf("%s is %s", s.Key, *s.Value)
 		}
 	}
 	_, err = admin.CreateTopic(minute(t), 1, 3, nil, "faults")
-	must(t, err)
-	must(t, produce(t, c, "faults", "before"))
+	testutil.Must(t, err)
+	testutil.Must(t, produce(t, c, "faults", "before"))
 
 	was := leader(t, c.Node(0).Address(), "faults")
-	must(t, c.Node(was).Freeze())
-	must(t, c.Node(was).Freeze()) // again: nothing happens
+	testutil.Must(t, c.Node(was).Freeze())
+	testutil.Must(t, c.Node(was).Freeze()) // again: nothing happens
 	other := c.Node((was + 1) % 3).Address()
 	for began := time.Now(); leader(t, other, "faults") == was; {
 		if time.Since(began) > time.Minute {
 			t.Fatal("the frozen broker leads on")
 		}
-		must(t, sleep(t.Context(), pause))
+		testutil.Must(t, sleep(t.Context(), pause))
 	}
-	must(t, produce(t, c, "faults", "one frozen"))
+	testutil.Must(t, produce(t, c, "faults", "one frozen"))
 	healed(t, c)
 
 	// No broker left, the first one frozen when it is restarted.
-	must(t, c.Node(1).Kill())
-	must(t, c.Node(1).Kill()) // again: nothing happens
-	must(t, c.Node(2).Kill())
-	must(t, c.Node(0).Freeze())
+	testutil.Must(t, c.Node(1).Kill())
+	testutil.Must(t, c.Node(1).Kill()) // again: nothing happens
+	testutil.Must(t, c.Node(2).Kill())
+	testutil.Must(t, c.Node(0).Freeze())
 	wantStates(t, c, Frozen, Dead, Dead)
 	if err := c.Node(1).Freeze(); err == nil {
 		t.Error("a dead broker was frozen")
 	}
 	pid := c.Node(0).PID()
-	must(t, c.Node(0).Kill())
+	testutil.Must(t, c.Node(0).Kill())
 	healed(t, c)
 	if c.Node(0).PID() == pid {
 		t.Error("the restarted broker is the old process")
 	}
-	must(t, c.Node(1).Restart(t.Context()))
+	testutil.Must(t, c.Node(1).Restart(t.Context()))
 	healed(t, c)
 	if got := strings.Join(records(t, c, "faults"), ", "); got != "before, one frozen" {
 		t.Errorf("read %q", got)
@@ -197,9 +199,9 @@ func TestKafkaLogin(t *testing.T) {
 	user, password := c.Credentials()
 	admin := client(t, c, user, password)
 	_, err := admin.CreateTopic(minute(t), 1, 1, nil, "logins")
-	must(t, err)
+	testutil.Must(t, err)
 	done, err := admin.AlterUserSCRAMs(minute(t), nil, []kadm.UpsertSCRAM{{User: "reader", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "reader"}})
-	must(t, errors.Join(err, done.Error()))
+	testutil.Must(t, errors.Join(err, done.Error()))
 
 	ask := func(user, password string) error {
 		cl := client(t, c, user, password)
@@ -215,7 +217,7 @@ func TestKafkaLogin(t *testing.T) {
 			if last = ask("reader", "reader"); ok(last) {
 				return
 			}
-			must(t, sleep(t.Context(), pause))
+			testutil.Must(t, sleep(t.Context(), pause))
 		}
 		t.Errorf("%s: %v", what, last)
 	}
@@ -231,9 +233,9 @@ func TestKafkaLogin(t *testing.T) {
 	eventually("without an ACL", func(err error) bool { return errors.Is(err, kerr.TopicAuthorizationFailed) })
 	acls := kadm.NewACLs().Topics("logins").Allow("User:reader").AllowHosts().Operations(kadm.OpDescribe).ResourcePatternType(kadm.ACLPatternLiteral)
 	created, err := admin.CreateACLs(minute(t), acls)
-	must(t, err)
+	testutil.Must(t, err)
 	for _, r := range created {
-		must(t, r.Err)
+		testutil.Must(t, r.Err)
 	}
 	eventually("with an ACL", func(err error) bool { return err == nil })
 }
@@ -242,15 +244,15 @@ func TestKafkaLogin(t *testing.T) {
 func TestKafkaSharedFirst(t *testing.T) {
 	c := Kafka{Brokers: 1, BrokerSession: time.Second}.ForTest(t)
 	_, err := client(t, c, "", "").CreateTopic(minute(t), 1, 1, nil, RunName("shared"))
-	must(t, err)
+	testutil.Must(t, err)
 	if c.CanFault() {
-		must(t, c.Node(0).Kill())
+		testutil.Must(t, c.Node(0).Kill())
 	}
 }
 
 func TestKafkaSharedSecond(t *testing.T) {
 	c := Kafka{Brokers: 1, BrokerSession: time.Second}.ForTest(t)
 	_, err := client(t, c, "", "").DeleteTopic(minute(t), RunName("shared"))
-	must(t, err)
+	testutil.Must(t, err)
 	wantStates(t, c, Running)
 }

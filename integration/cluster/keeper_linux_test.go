@@ -19,6 +19,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	moby "github.com/moby/moby/client"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // nothingLeft checks that of a closed cluster no process and no file is left.
@@ -78,8 +80,8 @@ func TestNothingOutlivesAProcess(t *testing.T) {
 			cmd := exec.Command(os.Args[0])
 			cmd.Env = append(os.Environ(), jobVariable+"="+root)
 			out, err := cmd.StdoutPipe()
-			must(t, err)
-			must(t, cmd.Start())
+			testutil.Must(t, err)
+			testutil.Must(t, cmd.Start())
 			line, err := bufio.NewReader(out).ReadString('\n')
 			if err != nil {
 				t.Fatal(line, err)
@@ -92,15 +94,15 @@ func TestNothingOutlivesAProcess(t *testing.T) {
 			if _, err := os.Stat(folder); err != nil {
 				t.Error(err)
 			}
-			must(t, cmd.Process.Signal(s))
+			testutil.Must(t, cmd.Process.Signal(s))
 			_, _ = io.Copy(io.Discard, out)
 			_ = cmd.Wait()
 			if s != syscall.SIGQUIT && cmd.ProcessState.Sys().(syscall.WaitStatus).Signal() != s {
 				t.Errorf("ended with %v, not by the signal", cmd.ProcessState)
 			}
-			eventually(t, "the server is dead", func() bool { return stateOf(fmt.Sprintf("/proc/%d/stat", pid)) == Dead })
+			testutil.Until(t, 10*time.Second, "the server is dead", func() bool { return stateOf(fmt.Sprintf("/proc/%d/stat", pid)) == Dead })
 			if s == syscall.SIGKILL || s == syscall.SIGQUIT {
-				must(t, sweep(root, killStrays)) // nobody could remove it at once
+				testutil.Must(t, sweep(root, killStrays)) // nobody could remove it at once
 			}
 			if _, err := os.Stat(folder); !errors.Is(err, os.ErrNotExist) {
 				t.Errorf("%s is still there (%v)", folder, err)
@@ -134,7 +136,7 @@ func TestChildrenOutliveTheirCallersThread(t *testing.T) {
 			continue // the first thread: Go keeps it
 		}
 		thread := fmt.Sprintf("/proc/self/task/%d", id)
-		eventually(t, "the caller's thread ended", func() bool {
+		testutil.Until(t, 10*time.Second, "the caller's thread ended", func() bool {
 			_, err := os.Stat(thread)
 			return errors.Is(err, os.ErrNotExist)
 		})
@@ -152,14 +154,14 @@ func TestProcess(t *testing.T) {
 	keep.hold("", nil)
 	defer keep.drop("")
 	p, err := keep.start(exec.Command("sleep", "1000"))
-	must(t, err)
+	testutil.Must(t, err)
 	defer keep.forget(p)
 	defer p.kill()
 	for _, step := range []struct {
 		do   func() error
 		want State
 	}{{p.freeze, Frozen}, {p.freeze, Frozen}, {p.thaw, Running}, {p.thaw, Running}, {p.freeze, Frozen}} {
-		must(t, step.do())
+		testutil.Must(t, step.do())
 		if s := p.state(); s != step.want {
 			t.Errorf("the process is %s, want %s", s, step.want)
 		}
@@ -174,31 +176,31 @@ func TestProcess(t *testing.T) {
 	}
 
 	ended, err := keep.start(exec.Command("true"))
-	must(t, err)
+	testutil.Must(t, err)
 	defer keep.forget(ended)
-	eventually(t, "a process that ended by itself is dead", func() bool { return ended.state() == Dead })
+	testutil.Until(t, 10*time.Second, "a process that ended by itself is dead", func() bool { return ended.state() == Dead })
 	if ended.freeze() == nil { // a zombie takes signals
 		t.Error("a zombie was frozen")
 	}
-	must(t, ended.wait(t.Context()))
+	testutil.Must(t, ended.wait(t.Context()))
 }
 
 func TestStraysOfAnEarlierRunAreKilled(t *testing.T) {
 	root := filepath.Join(t.TempDir(), "networks")
 	folder := filepath.Join(root, "127.0.240")
-	must(t, os.MkdirAll(folder, 0o755))
+	testutil.Must(t, os.MkdirAll(folder, 0o755))
 	other := filepath.Join(root, "127.0.24") // a prefix of the first, and another's
 	keep.hold("", nil)
 	defer keep.drop("")
 	var processes []*process
 	for _, f := range []string{folder, other} {
 		p, err := keep.start(exec.Command("sh", "-c", "sleep 1000; true", "sh", ownerMark+f+"/node-0"))
-		must(t, err)
+		testutil.Must(t, err)
 		defer keep.forget(p)
 		defer p.kill()
 		processes = append(processes, p)
 	}
-	eventually(t, "both run sh", func() bool {
+	testutil.Until(t, 10*time.Second, "both run sh", func() bool {
 		for _, p := range processes {
 			line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.pid()))
 			if !strings.Contains(string(line), ownerMark) {
@@ -207,7 +209,7 @@ func TestStraysOfAnEarlierRunAreKilled(t *testing.T) {
 		}
 		return true
 	})
-	must(t, sweep(root, killStrays))
+	testutil.Must(t, sweep(root, killStrays))
 	if s := processes[0].state(); s != Dead {
 		t.Errorf("the stray server is %s", s)
 	}
@@ -216,14 +218,5 @@ func TestStraysOfAnEarlierRunAreKilled(t *testing.T) {
 	}
 	if _, err := os.Stat(root); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("%s is still there (%v)", root, err)
-	}
-}
-
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for limit := time.Now().Add(10 * time.Second); !holds(); runtime.Gosched() {
-		if time.Now().After(limit) {
-			t.Fatalf("not within 10 s: %s", what)
-		}
 	}
 }

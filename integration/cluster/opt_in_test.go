@@ -9,13 +9,15 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // exportUserServers sets the variables of the tenure command and of SQL and S3 clients to a listener, and fails the
 // test if that listener gets a connection. It returns the names of the variables.
 func exportUserServers(t *testing.T) (names []string) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testutil.Must(t, err)
 	var accepting sync.WaitGroup
 	accepting.Go(func() {
 		conn, err := listener.Accept()
@@ -86,6 +88,7 @@ func TestSuitesIgnoreTheServersOfTheCommand(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			exportUserServers(t)
 			t.Setenv("TENURE_SIZE", "")
+			t.Setenv("TENURE_SHARE", "")
 			cmd := exec.CommandContext(t.Context(), "go", strings.Fields("test "+args+" -count=1")...)
 			out, err := cmd.CombinedOutput()
 			if err != nil || strings.Contains(string(out), "no tests to run") {

@@ -15,11 +15,11 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 const project = "tenure-test"
-
-var full = os.Getenv("TENURE_SIZE") == "full"
 
 // state is what the demo's page says, as far as this test cares.
 type state struct {
@@ -221,7 +221,7 @@ func up(t *testing.T, files ...string) demo {
 		if left, err := d.left(ctx, volumes); left != "" || err != nil {
 			t.Errorf("down -v leaves %s (%v)", left, err)
 		}
-		t.Logf("FIGURE until nothing is left: %.1f s", time.Since(began).Seconds())
+		testutil.Figure(t, "until nothing is left: %.1f s", time.Since(began).Seconds())
 	})
 	t.Cleanup(func() { // before that
 		if !t.Failed() {
@@ -232,7 +232,7 @@ func up(t *testing.T, files ...string) demo {
 	began := time.Now()
 	d.compose("up", "-d")
 	d.await("a page", func(state) bool { return true })
-	t.Logf("FIGURE from no containers to a serving page: %.1f s", time.Since(began).Seconds())
+	testutil.Figure(t, "from no containers to a serving page: %.1f s", time.Since(began).Seconds())
 	if volumes = d.volumes(); len(volumes) == 0 {
 		t.Error("the servers have no volumes, so nothing can be said about what is left of them")
 	}
@@ -268,7 +268,7 @@ func (d demo) refuse() {
 			d.t.Fatalf("the audit after a pause of %s: %+v\n%+v", victim.Name, *s.Audit, s.Log)
 		}
 		if s.Audit.Refused > 0 && s.Late[0].Refused {
-			d.t.Logf("FIGURE pauses until a late write was refused: %d; the audit: %+v", pauses, *s.Audit)
+			testutil.Figure(d.t, "pauses until a late write was refused: %d; the audit: %+v", pauses, *s.Audit)
 			return
 		}
 		if pauses == 10 { // one in some comes between two writes
@@ -282,14 +282,14 @@ func (d demo) refuse() {
 // TENURE_SIZE=full does so five times, and once on three nodes and three brokers.
 func TestCompose(t *testing.T) {
 	cycles := 1
-	if full {
+	if testutil.Full() {
 		cycles = 5
 	}
 	for n := range cycles {
 		t.Run(fmt.Sprintf("cycle=%d", n+1), cycle)
 	}
 	t.Run("too little memory", tooLittleMemory)
-	if full {
+	if testutil.Full() {
 		t.Run("three", three)
 	}
 }
@@ -313,7 +313,7 @@ func cycle(t *testing.T) {
 	began := time.Now()
 	d.compose("stop", leaver.Place)
 	s = d.await("others that own what "+leaver.Name+" had", func(s state) bool { return len(s.owned(leaver.Name)) == 0 })
-	t.Logf("FIGURE from SIGTERM until all that a worker owned has another owner: %.1f s", time.Since(began).Seconds())
+	testutil.Figure(t, "from SIGTERM until all that a worker owned has another owner: %.1f s", time.Since(began).Seconds())
 	for _, e := range s.Log[min(told, len(s.Log)):] {
 		if strings.Contains(e.Text, "over from "+leaver.Name+",") {
 			t.Errorf("%s was stopped, and released nothing: %s", leaver.Name, e.Text)

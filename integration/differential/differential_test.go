@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 var (
@@ -38,7 +39,7 @@ func masterSeed(t *testing.T) uint64 {
 	}
 	switch {
 	case seed != 0:
-	case full():
+	case testutil.Full():
 		seed = rand.Uint64() >> 16
 	default: // so that a change is what makes a small run fail, and not a new seed
 		seed = 1
@@ -46,15 +47,13 @@ func masterSeed(t *testing.T) uint64 {
 	return seed
 }
 
-func full() bool { return os.Getenv("TENURE_SIZE") == "full" }
-
 const workers = 8
 
 // sizes are how many statements there are, and how many in one script, less what
 // comes with them. Few scripts mean few tables: a server does not bear many.
 func sizes() (statements, script int) {
 	statements, script = 3000, 120
-	if full() {
+	if testutil.Full() {
 		statements, script = 100_000, 400
 	}
 	if *countFlag > 0 {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -124,7 +125,7 @@ func TestCostOnTheWire(t *testing.T) {
 	if now := runtime.NumGoroutine(); now > goroutines+5 {
 		t.Errorf("%d goroutines with %d tenures, %d before", now, many, goroutines)
 	}
-	figure(t, "%d tenures claimed one by one in %v (%d buckets at a time); %d bytes each; %d goroutines more; renewals in 4 intervals: %d with 2 tenures, %d with %d",
+	testutil.Figure(t, "%d tenures claimed one by one in %v (%d buckets at a time); %d bytes each; %d goroutines more; renewals in 4 intervals: %d with 2 tenures, %d with %d",
 		many, took.Round(time.Millisecond), 16, each, runtime.NumGoroutine()-goroutines, one, thousand, many+2)
 
 	quiet()
@@ -145,7 +146,7 @@ func TestCostOnTheWire(t *testing.T) {
 	}
 	work.Wait()
 	lwt, _ = p.wire.take()
-	figure(t, "Close: %d tenures cancelled, drained and released in %v: %v", many+1, time.Since(start).Round(time.Millisecond), lwt)
+	testutil.Figure(t, "Close: %d tenures cancelled, drained and released in %v: %v", many+1, time.Since(start).Round(time.Millisecond), lwt)
 	if !only(lwt, map[string]int{"release": many + 1, "end": 1}) {
 		t.Errorf("closing sent %v; want %d releases, one in each bucket, and one end of the session", lwt, many+1)
 	}
@@ -155,10 +156,10 @@ func TestCostOnTheWire(t *testing.T) {
 func renewals(t *testing.T, p *process) int {
 	t.Helper()
 	start := p.events.renewed()
-	until(t, time.Minute, "a renewal", func() bool { return p.events.renewed() > start })
+	testutil.Until(t, time.Minute, "a renewal", func() bool { return p.events.renewed() > start })
 	p.wire.take()
 	start = p.events.renewed()
-	until(t, time.Minute, "four renewals", func() bool { return p.events.renewed() >= start+4 })
+	testutil.Until(t, time.Minute, "four renewals", func() bool { return p.events.renewed() >= start+4 })
 	lwt, _ := p.wire.take()
 	if len(lwt) != 1 {
 		t.Errorf("something other than renewals was sent: %v", lwt)
@@ -179,7 +180,7 @@ func TestRenewalCarriesEverything(t *testing.T) {
 	p := b.process(t, "owner", nil)
 	tn := acquire(t, p, "shard")
 	first := tn.Deadline()
-	until(t, 30*time.Second, "two renewals", func() bool { return p.events.renewed() >= 2 })
+	testutil.Until(t, 30*time.Second, "two renewals", func() bool { return p.events.renewed() >= 2 })
 	if !tn.Deadline().After(first) || tn.State() != ownership.Held {
 		t.Errorf("after two renewals the deadline moved from %v to %v, state %s", first, tn.Deadline(), tn.State())
 	}

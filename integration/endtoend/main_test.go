@@ -28,15 +28,6 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// full is set for the long runs; without it suites take the size that fits CI.
-var full = os.Getenv("TENURE_SIZE") == "full"
-
-// figure logs a measured value so that the gate's report shows it.
-func figure(t testing.TB, format string, args ...any) {
-	t.Helper()
-	t.Logf("FIGURE %s: %s", t.Name(), fmt.Sprintf(format, args...))
-}
-
 // bed is one keyspace with the tables, on a cluster.
 type bed struct {
 	cluster *cluster.Cluster
@@ -255,22 +246,6 @@ func (e *events) renewed() int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.renewals[ownership.Applied]
-}
-
-// until waits for a condition.
-func until(t testing.TB, limit time.Duration, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(limit)
-	defer deadline.Stop()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			t.Fatalf("after %v still not: %s", limit, what)
-		}
-	}
 }
 
 // acquire gets a resource or ends the test.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -31,7 +32,7 @@ func TestOneNodeFrozenThenOneKilled(t *testing.T) {
 		processes = append(processes, p)
 	}
 	for _, p := range processes {
-		until(t, time.Minute, "every session was renewed once", func() bool { return p.wire.lastRenewer() != "" })
+		testutil.Until(t, time.Minute, "every session was renewed once", func() bool { return p.wire.lastRenewer() != "" })
 	}
 	faults := []struct {
 		name string
@@ -61,7 +62,7 @@ func TestOneNodeFrozenThenOneKilled(t *testing.T) {
 			suspects += p.events.count(ownership.Suspect)
 			lost += p.events.count(ownership.Lost)
 		}
-		figure(t, "%s for %v: coordinator of %d of 3 sessions; %d renewals of the first one went on; so far %d Suspect, %d Lost",
+		testutil.Figure(t, "%s for %v: coordinator of %d of 3 sessions; %d renewals of the first one went on; so far %d Suspect, %d Lost",
 			f.name, outage, shared, renewed, suspects, lost)
 	}
 	for _, tn := range held {
@@ -161,12 +162,12 @@ func TestTwoOfThreeNodesDead(t *testing.T) {
 	})
 
 	suspectBy := timing.TTL + time.Second // the last renewal was sent before the kill
-	until(t, suspectBy, "all tenures left Held", func() bool { return p.events.count(ownership.Suspect) >= len(held) })
+	testutil.Until(t, suspectBy, "all tenures left Held", func() bool { return p.events.count(ownership.Suspect) >= len(held) })
 	suspect := time.Since(killed)
 	if err := held[0].Ensure(0); !errors.Is(err, ownership.ErrSuspect) && !errors.Is(err, ownership.ErrLost) {
 		t.Errorf("Ensure in the outage: %v; want Suspect", err)
 	}
-	until(t, time.Until(killed.Add(timing.TTL+timing.Grace+2*time.Second)), "all tenures are Lost", func() bool {
+	testutil.Until(t, time.Until(killed.Add(timing.TTL+timing.Grace+2*time.Second)), "all tenures are Lost", func() bool {
 		return p.events.count(ownership.Lost) >= len(held)
 	})
 	lost := time.Since(killed)
@@ -192,6 +193,6 @@ func TestTwoOfThreeNodesDead(t *testing.T) {
 			t.Errorf("%s: token %d after %d", tn.Resource(), tn.Token(), held[i].Token())
 		}
 	}
-	figure(t, "TTL %v, grace %v: all Suspect %v after the kill, all Lost after %v; no call outlived its context by more than %v; owned again %v after healing began",
+	testutil.Figure(t, "TTL %v, grace %v: all Suspect %v after the kill, all Lost after %v; no call outlived its context by more than %v; owned again %v after healing began",
 		timing.TTL, timing.Grace, suspect.Round(time.Millisecond), lost.Round(time.Millisecond), slowest.Round(time.Millisecond), time.Since(healing).Round(time.Millisecond))
 }

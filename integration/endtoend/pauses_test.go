@@ -7,6 +7,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -52,12 +53,12 @@ func TestPausesOfServers(t *testing.T) {
 	settle := func() {
 		t.Helper()
 		before := renewed()
-		until(t, 2*time.Minute, "every session was renewed", func() bool { return renewedSince(before) })
+		testutil.Until(t, 2*time.Minute, "every session was renewed", func() bool { return renewedSince(before) })
 	}
 	settle()
 	repeats := 1
 	one, all := []time.Duration{4 * time.Second}, []time.Duration{8 * time.Second}
-	if full {
+	if testutil.Full() {
 		repeats = 10
 		one = append(one, 500*time.Millisecond, 2*time.Second)
 		all = append(all, 2*time.Second, 4*time.Second)
@@ -82,7 +83,7 @@ func TestPausesOfServers(t *testing.T) {
 		for range repeats {
 			suspects += pause([]*cluster.Node{nodeAt(t, b.cluster, processes[0].wire.lastRenewer())}, d)
 		}
-		figure(t, "the coordinator pauses for %v, %d times: %d of %d tenures Suspect", d, repeats, suspects, repeats*tenures)
+		testutil.Figure(t, "the coordinator pauses for %v, %d times: %d of %d tenures Suspect", d, repeats, suspects, repeats*tenures)
 		if suspects > 0 {
 			t.Errorf("a pause of one node for %v made %d tenures Suspect", d, suspects)
 		}
@@ -92,7 +93,7 @@ func TestPausesOfServers(t *testing.T) {
 		for range repeats {
 			suspects += pause(b.cluster.Nodes(), d)
 		}
-		figure(t, "all nodes pause for %v, %d times: %d of %d tenures Suspect (a lease is good for %v after the send of its last renewal, one of which is sent every %v)",
+		testutil.Figure(t, "all nodes pause for %v, %d times: %d of %d tenures Suspect (a lease is good for %v after the send of its last renewal, one of which is sent every %v)",
 			d, repeats, suspects, repeats*tenures, timing.TTL-timing.Granularity-timing.Skew-timing.Margin, timing.RenewEvery)
 		if net := timing.TTL - timing.Granularity - timing.Skew - timing.Margin; d < net-timing.RenewEvery-2*timing.RequestTimeout && suspects > 0 {
 			t.Errorf("a pause of all nodes for %v made %d tenures Suspect", d, suspects)
@@ -109,12 +110,12 @@ func TestPausesOfServers(t *testing.T) {
 	}
 	began := time.Now()
 	var first time.Duration
-	until(t, time.Minute, "every tenure was Suspect", func() bool {
+	testutil.Until(t, time.Minute, "every tenure was Suspect", func() bool {
 		n := count(ownership.Suspect) - before
 		if n > 0 && first == 0 {
 			first = time.Since(began)
 		}
 		return n == tenures
 	})
-	figure(t, "all nodes pause for good: the first tenure Suspect after %v, all after %v", first.Round(100*time.Millisecond), time.Since(began).Round(100*time.Millisecond))
+	testutil.Figure(t, "all nodes pause for good: the first tenure Suspect after %v, all after %v", first.Round(100*time.Millisecond), time.Since(began).Round(100*time.Millisecond))
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -46,7 +47,7 @@ func TestTokensStrictlyIncrease(t *testing.T) {
 	start := time.Now()
 	tn = acquire(t, p, resource)
 	rises("a crash, whose session expired", tn)
-	figure(t, "taken over %v after the crash, TTL %v", time.Since(start).Round(time.Millisecond), b.cfg.Timing.TTL)
+	testutil.Figure(t, "taken over %v after the crash, TTL %v", time.Since(start).Round(time.Millisecond), b.cfg.Timing.TTL)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	if err := p.RevokeForce(ctx, resource); err != nil {
@@ -75,7 +76,7 @@ func TestTokensStrictlyIncrease(t *testing.T) {
 	}
 
 	cycles := 50
-	if full {
+	if testutil.Full() {
 		cycles = 1000
 	}
 	start = time.Now()
@@ -84,7 +85,7 @@ func TestTokensStrictlyIncrease(t *testing.T) {
 		rises(fmt.Sprintf("%d cycles", i), tn)
 		release(tn)
 	}
-	figure(t, "%d cycles of acquire and release in %v, last token %d", cycles, time.Since(start).Round(time.Millisecond), last)
+	testutil.Figure(t, "%d cycles of acquire and release in %v, last token %d", cycles, time.Since(start).Round(time.Millisecond), last)
 }
 
 // DESIGN 5: an abandoned claim is brought to release or to impossibility; it
@@ -105,7 +106,7 @@ func TestAbandonedClaims(t *testing.T) {
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	n := 200
-	if full {
+	if testutil.Full() {
 		n = 2000
 	}
 	outcomes := map[string]int{}
@@ -131,12 +132,12 @@ func TestAbandonedClaims(t *testing.T) {
 	}
 	for i := range 20 {
 		resource := fmt.Sprintf("r-%d", i)
-		until(t, 20*time.Second, resource+" is vacant", func() bool {
+		testutil.Until(t, 20*time.Second, resource+" is vacant", func() bool {
 			h, err := p.Holder(t.Context(), resource)
 			return err == nil && h.Vacant()
 		})
 	}
-	figure(t, "%d claims, contexts ended at random: %v; every resource vacant afterwards", n, outcomes)
+	testutil.Figure(t, "%d claims, contexts ended at random: %v; every resource vacant afterwards", n, outcomes)
 	if outcomes["unknown"] < n/20 {
 		t.Errorf("only %d unknown outcomes of %d: the contexts hit too little", outcomes["unknown"], n)
 	}

@@ -97,17 +97,6 @@ func (b *bed) stored(t testing.TB, p int) string {
 	return v
 }
 
-func (b *bed) eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	limit := time.Now().Add(20 * time.Second)
-	for !ok() {
-		if time.Now().After(limit) {
-			t.Fatalf("still not: %s", what)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-}
-
 // wait bounds a wait in a test.
 func wait(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)

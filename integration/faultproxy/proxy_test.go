@@ -14,6 +14,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // Every fate with every reply: what the client is told, what the table says, and
@@ -52,7 +53,7 @@ func TestFates(t *testing.T) {
 	} {
 		p := int(c.fate)*100 + int(c.reply)
 		t.Run(fmt.Sprintf("%d %d", c.fate, c.reply), func(t *testing.T) {
-			b.eventually(t, "connected", func() bool { // again, after a connection was cut
+			testutil.Until(t, 20*time.Second, "connected", func() bool { // again, after a connection was cut
 				_, err := b.insert(wait(t), 1000+p, "warm")
 				return err == nil
 			})

@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -22,6 +20,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -31,19 +30,6 @@ const (
 	writers        = 64 // over all processes
 	writesOfWriter = 4
 )
-
-// seed of a run: a new one, or that of TENURE_SEED. It decides who does what, every
-// pause and every fault; the machine decides the rest.
-func seed(t testing.TB) uint64 {
-	n := rand.Uint64() >> 1
-	if s := os.Getenv("TENURE_SEED"); s != "" {
-		var err error
-		if n, err = strconv.ParseUint(s, 10, 64); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return n
-}
 
 // play is one history: of one partition.
 type play struct {
@@ -231,7 +217,7 @@ func (y *tally) print(t testing.TB, seed uint64, took time.Duration) {
 	for _, k := range slices.Sorted(maps.Keys(y.counts)) {
 		line += fmt.Sprintf("; %s %d", k, y.counts[k])
 	}
-	figure(t, "seed %d: %d histories of %d writers under %d tokens in %v, checked in %v%s", seed, y.histories, writers, processes,
+	testutil.Figure(t, "seed %d: %d histories of %d writers under %d tokens in %v, checked in %v%s", seed, y.histories, writers, processes,
 		took.Round(time.Second), y.checking.Round(time.Millisecond), line)
 	for _, k := range []string{"write accepted", "write stale", "write duplicate", "write unknown", "read"} {
 		if y.counts[k] == 0 {
@@ -244,8 +230,8 @@ func (y *tally) print(t testing.TB, seed uint64, took time.Duration) {
 // network's and of the server's: what they are told is linearizable (DESIGN 8.2,
 // 8.4). In virtual time, against cqlfake.
 func TestHistoriesInVirtualTime(t *testing.T) {
-	n, rounds := seed(t), 15
-	if full {
+	n, rounds := testutil.Seed(t, rand.Uint64()>>1), 15
+	if testutil.Full() {
 		rounds = 3000
 	}
 	var y tally
@@ -324,7 +310,7 @@ func virtual(t *testing.T, seed uint64) map[*play]map[string]int {
 func TestHistories(t *testing.T) {
 	cluster.FullOnly(t)
 	const size = 15 * time.Minute
-	n := seed(t)
+	n := testutil.Seed(t, rand.Uint64()>>1)
 	b := newYard(t)
 	var y tally
 	var work sync.WaitGroup

@@ -31,19 +31,12 @@ func TestMain(m *testing.M) {
 }
 
 var (
-	full = os.Getenv("TENURE_SIZE") == "full"
 	fake = os.Getenv("TENURE_SERVER") == "fake"
 )
 
 // requestTimeout is that of fences behind proxies. On a busy machine newYard raises
 // it; what is slower even then is unknown, and is settled like the rest.
 var requestTimeout = 700 * time.Millisecond
-
-// figure logs a measured value so that the gate's report shows it.
-func figure(t testing.TB, format string, args ...any) {
-	t.Helper()
-	t.Logf("FIGURE %s: %s", t.Name(), fmt.Sprintf(format, args...))
-}
 
 // yard is a cluster with a fenced table, whose partitions are the places of tests.
 type yard struct {

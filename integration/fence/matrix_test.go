@@ -13,6 +13,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -105,12 +106,12 @@ func TestGroupMatrix(t *testing.T) {
 }
 
 func show(t *testing.T, cells []*cell, took time.Duration) {
-	figure(t, "faults confirmed, and of how many the server had applied the batch; what callers were told, each of which the table confirms")
+	testutil.Figure(t, "faults confirmed, and of how many the server had applied the batch; what callers were told, each of which the table confirms")
 	head := fmt.Sprintf("%-16s | %5s", "", "group")
 	for _, when := range takeovers {
 		head += fmt.Sprintf(" | %-34s", when)
 	}
-	figure(t, "%s", head)
+	testutil.Figure(t, "%s", head)
 	confirmed, told, wrong := 0, 0, 0
 	for row := range slices.Chunk(cells, len(takeovers)) {
 		line := fmt.Sprintf("%-16s | %5d", row[0].kind.name, row[0].size)
@@ -124,9 +125,9 @@ func show(t *testing.T, cells []*cell, took time.Duration) {
 			confirmed += c.confirmed
 			wrong += len(c.faults)
 		}
-		figure(t, "%s", line)
+		testutil.Figure(t, "%s", line)
 	}
-	figure(t, "%d faults confirmed in %d cells in %v, %d verdicts; %d findings", confirmed, len(cells), took.Round(time.Second), told, wrong)
+	testutil.Figure(t, "%d faults confirmed in %d cells in %v, %d verdicts; %d findings", confirmed, len(cells), took.Round(time.Second), told, wrong)
 }
 
 // trial is one group under one fault.

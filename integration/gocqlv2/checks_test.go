@@ -11,15 +11,16 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/gocqlv2"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
 func TestStaleWriteIsRefused(t *testing.T) {
 	for _, old := range newFixture(t).targets(t, "fenced", "plain") {
 		_, err := old.set(t, "v_text", sealed("in time"))
-		must(t, err)
+		testutil.Must(t, err)
 		_, err = old.takeOver(2)
-		must(t, err)
+		testutil.Must(t, err)
 		verdict, err := old.set(t, "v_text", sealed("late"))
 		if _, stale := errors.AsType[*fence.StaleError](gocqlv2.Error(err)); !stale || verdict != fence.Stale {
 			t.Errorf("%s: got %v, %v", old.kind, verdict, err)
@@ -82,7 +83,7 @@ func TestIndexesLimitWrappedValues(t *testing.T) {
 		wantRefusal(t, to, "ids", []*v2.UUID{&id, nil}, "null element")
 		wantRefusal(t, to, "note", sealed(strings.Repeat("x", math.MaxUint16-2)), "index")
 		_, err := to.set(t, "embedding", []float32{1, 0})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 }
 
@@ -105,7 +106,7 @@ func TestWrappedValuesFollowSchemaChanges(t *testing.T) {
 	write := func(column string, value any) {
 		for _, to := range targets {
 			_, err := to.set(t, column, value)
-			must(t, err)
+			testutil.Must(t, err)
 		}
 	}
 

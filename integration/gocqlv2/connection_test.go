@@ -15,6 +15,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/gocqlv2"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // counted counts the frames that it decompresses.
@@ -35,10 +36,10 @@ func TestCompression(t *testing.T) {
 		cfg := configFor(c)
 		cfg.Compressor = compressor
 		session, err := connect(t, cfg)
-		must(t, err)
+		testutil.Must(t, err)
 		sent := strings.Repeat("tenure", 10_000)
 		var received string
-		must(t, gocqlv2.Scan(session.Query("SELECT blobAsText(textAsBlob(?)) FROM system.local", sent), &received))
+		testutil.Must(t, gocqlv2.Scan(session.Query("SELECT blobAsText(textAsBlob(?)) FROM system.local", sent), &received))
 		if received != sent || compressor.frames.Load() == 0 {
 			t.Errorf("%s: %d bytes came back, and %d frames were compressed", algorithm.Name(), len(received), compressor.frames.Load())
 		}
@@ -47,7 +48,7 @@ func TestCompression(t *testing.T) {
 
 func save(t *testing.T, pem string) string {
 	path := filepath.Join(t.TempDir(), "file.pem")
-	must(t, os.WriteFile(path, []byte(pem), 0o600))
+	testutil.Must(t, os.WriteFile(path, []byte(pem), 0o600))
 	return path
 }
 

@@ -16,18 +16,12 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/gocqlv2"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
 func TestMain(m *testing.M) { os.Exit(cluster.Run(m)) }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // patience is the timeout of a request on a busy machine.
 const patience = 30 * time.Second
@@ -48,7 +42,7 @@ func configFor(c *cluster.Cluster) *v2.ClusterConfig {
 func connect(t *testing.T, cfg *v2.ClusterConfig) (*gocql.Session, error) {
 	t.Helper()
 	converted, err := gocqlv2.ClusterConfig(cfg)
-	must(t, err)
+	testutil.Must(t, err)
 	session, err := cassandra.Connect(t.Context(), converted, cassandra.Config{Keyspace: keyspace})
 	if err == nil {
 		t.Cleanup(session.Close)
@@ -76,17 +70,17 @@ func newFixture(t *testing.T) *fixture {
 	c := cluster.Cassandra{}.ForTest(t)
 	cfg := configFor(c)
 	plain, err := cfg.CreateSession()
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(plain.Close)
 	var version string
-	must(t, plain.Query("SELECT release_version FROM system.local").Scan(&version))
+	testutil.Must(t, plain.Query("SELECT release_version FROM system.local").Scan(&version))
 	if strings.HasPrefix(version, "4.") {
 		t.Skip("not applicable: the tables have vectors, which need Cassandra 5")
 	}
 	session, err := connect(t, cfg) // the service's session already uses the configuration
-	must(t, err)
+	testutil.Must(t, err)
 	schema.once.Do(func() { schema.err = createSchema(session, len(c.Addresses())) })
-	must(t, schema.err)
+	testutil.Must(t, schema.err)
 	return &fixture{plain: plain, session: session, single: len(c.Addresses()) == 1}
 }
 
@@ -113,7 +107,7 @@ func qualify(text string) string { return strings.ReplaceAll(text, " ks.", " "+k
 func (f *fixture) exec(t *testing.T, texts ...string) {
 	t.Helper()
 	for _, text := range texts {
-		must(t, f.session.Query(qualify(text)).Exec())
+		testutil.Must(t, f.session.Query(qualify(text)).Exec())
 	}
 }
 
@@ -136,9 +130,9 @@ type target struct {
 func (f *fixture) targets(t *testing.T, fencedTable, plainTable string) []*target {
 	t.Helper()
 	fenced, err := cassandra.NewFence(t.Context(), f.session, cassandra.FenceConfig{Keyspace: keyspace, Table: fencedTable, RequestTimeout: patience})
-	must(t, err)
+	testutil.Must(t, err)
 	journal, err := cassandra.NewJournal(t.Context(), f.session, cassandra.JournalConfig{Keyspace: keyspace, Tables: []string{plainTable}, RequestTimeout: patience})
-	must(t, err)
+	testutil.Must(t, err)
 	partition := v2.MustRandomUUID()
 	targets := []*target{
 		{kind: "fence", table: fencedTable, takeOver: func(token ownership.Token) (writer, error) {
@@ -151,7 +145,7 @@ func (f *fixture) targets(t *testing.T, fencedTable, plainTable string) []*targe
 	for _, to := range targets {
 		to.partition = partition
 		to.writer, err = to.takeOver(1)
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	return targets
 }
@@ -164,5 +158,5 @@ func (to *target) set(t *testing.T, column string, value any) (fence.Verdict, er
 // get reads one column of row 0.
 func (to *target) get(t *testing.T, column string, dest any) {
 	t.Helper()
-	must(t, gocqlv2.Scan(to.Query(t.Context(), "SELECT "+column+" FROM "+to.table+" WHERE p = ? AND c = 0", gocqlv2.Value(to.partition)), dest))
+	testutil.Must(t, gocqlv2.Scan(to.Query(t.Context(), "SELECT "+column+" FROM "+to.table+" WHERE p = ? AND c = 0", gocqlv2.Value(to.partition)), dest))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/gocqlv2"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/sink"
 )
@@ -43,11 +44,11 @@ func TestSink(t *testing.T) {
 	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer stop()
 	client, err := kgo.NewClient(seeds, kgo.DefaultProduceTopic(name), kgo.UnknownTopicRetries(-1))
-	must(t, err)
+	testutil.Must(t, err)
 	defer client.Close()
 	_, err = kadm.NewClient(client).CreateTopic(ctx, 1, -1, nil, name)
-	must(t, err)
-	must(t, kafka.CreateClaimsTopic(ctx, group, seeds))
+	testutil.Must(t, err)
+	testutil.Must(t, kafka.CreateClaimsTopic(ctx, group, seeds))
 
 	const valid = 30
 	account := v2.MustRandomUUID()
@@ -56,7 +57,7 @@ func TestSink(t *testing.T) {
 	for range valid {
 		records = append(records, kgo.StringRecord("ok"))
 	}
-	must(t, client.ProduceSync(ctx, records...).FirstErr())
+	testutil.Must(t, client.ProduceSync(ctx, records...).FirstErr())
 
 	var rejected atomic.Int64 // a bit for each offset
 	done := make(chan error, 1)
@@ -81,7 +82,7 @@ func TestSink(t *testing.T) {
 		err = f.plain.Query(qualify("SELECT v_int, v_ascii FROM ks.plain WHERE p = ? AND c = 0"), account).Scan(&count, &last)
 	}
 	stop()
-	must(t, errors.Join(<-done, err))
+	testutil.Must(t, errors.Join(<-done, err))
 	if count != valid || last != "sealed:ok" || rejected.Load() != 1 {
 		t.Errorf("count %d, value %q, rejected offsets %b", count, last, rejected.Load())
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/gocqlv2"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // cell is one value in a row of its own.
@@ -103,7 +104,7 @@ func TestEveryTypeMatchesPlainDriver(t *testing.T) {
 			text, args := c.update("plain", reference, valueOf(c))
 			batch.Query(text, args...)
 		}
-		must(t, batch.Exec())
+		testutil.Must(t, batch.Exec())
 		for _, to := range targets {
 			var stmts []cassandra.Statement
 			for _, c := range all {
@@ -113,7 +114,7 @@ func TestEveryTypeMatchesPlainDriver(t *testing.T) {
 				}
 			}
 			_, err := to.Write(t.Context(), stmts...)
-			must(t, err)
+			testutil.Must(t, err)
 		}
 	}
 
@@ -126,7 +127,7 @@ func TestEveryTypeMatchesPlainDriver(t *testing.T) {
 			}
 		})
 	}
-	t.Logf("FIGURE %s: %d values in %d column types", t.Name(), len(all), len(columns))
+	testutil.Figure(t, "%d values in %d column types", len(all), len(columns))
 }
 
 // stored returns the bytes of a column's cells. A tuple has two values for each cell.
@@ -142,7 +143,7 @@ func (f *fixture) stored(t *testing.T, c column, table string, partition v2.UUID
 			values = append(values, *value.(*raw))
 		}
 	}
-	must(t, rows.Close())
+	testutil.Must(t, rows.Close())
 	return values
 }
 

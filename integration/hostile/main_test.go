@@ -31,15 +31,6 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(cluster.Run(m)) }
 
-// full is set for the long runs; without it the tests take the size that fits CI.
-var full = os.Getenv("TENURE_SIZE") == "full"
-
-// figure logs a measured value so that the gate's report shows it.
-func figure(t testing.TB, format string, args ...any) {
-	t.Helper()
-	t.Logf("FIGURE %s: %s", t.Name(), fmt.Sprintf(format, args...))
-}
-
 // bed is a cluster with the tables of a test, seen directly.
 type bed struct {
 	addresses []string // host:port

@@ -14,6 +14,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -146,8 +147,8 @@ func (m *matrix) print(t *testing.T, cells []*cell, took time.Duration) {
 	for _, k := range kinds() {
 		line += fmt.Sprintf(" | %18s", k.name)
 	}
-	figure(t, "faults confirmed, and of how many the server had applied the request; each ended in one result, which the table confirms")
-	figure(t, "%s", line)
+	testutil.Figure(t, "faults confirmed, and of how many the server had applied the request; each ended in one result, which the table confirms")
+	testutil.Figure(t, "%s", line)
 	for _, op := range operations() {
 		line := fmt.Sprintf("%-12s", op.name)
 		results := map[string]int{}
@@ -166,9 +167,9 @@ func (m *matrix) print(t *testing.T, cells []*cell, took time.Duration) {
 		for _, r := range slices.Sorted(maps.Keys(results)) {
 			parts = append(parts, fmt.Sprintf("%s %d", r, results[r]))
 		}
-		figure(t, "%s | %s", line, strings.Join(parts, ", "))
+		testutil.Figure(t, "%s | %s", line, strings.Join(parts, ", "))
 	}
-	figure(t, "%d faults confirmed in %d cells in %v; %d findings", total, len(cells), took.Round(time.Second), wrong)
+	testutil.Figure(t, "%d faults confirmed in %d cells in %v; %d findings", total, len(cells), took.Round(time.Second), wrong)
 }
 
 // run makes trials until enough faults are confirmed.

@@ -12,6 +12,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
@@ -22,7 +23,7 @@ import (
 // may disagree about it; in the other it lives, and the certificate names its seq.
 func TestRenewalAgainstCertificate(t *testing.T) {
 	races, batch := 100, 25
-	if full {
+	if testutil.Full() {
 		races, batch = 1000, 50
 	}
 	b := newBed(t)
@@ -72,7 +73,7 @@ func TestRenewalAgainstCertificate(t *testing.T) {
 		}
 		work.Wait()
 	}
-	figure(t, "seed %d; %d races over two or three coordinators in %v: of a session that expires: %v; of one that lives: %v; a dead session renewed: %d times",
+	testutil.Figure(t, "seed %d; %d races over two or three coordinators in %v: of a session that expires: %v; of one that lives: %v; a dead session renewed: %d times",
 		seed, races, time.Since(began).Round(time.Second), counts["expiring"], counts["living"], counts["expiring"]["wrong"]+counts["living"]["wrong"])
 }
 

@@ -12,8 +12,8 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
-	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -38,7 +38,7 @@ func soakTimingOf(ttl time.Duration) ownership.Timing {
 // lost, resources changing hands all the time. Tenures are lost, and each loss is
 // traced to what was seen of it: on the wire, and by the process.
 func TestSoak(t *testing.T) {
-	cluster.FullOnly(t)
+	testutil.Soak(t)
 	const (
 		churned   = 40 // resources that change hands
 		perSecond = 10

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -301,11 +302,11 @@ func (s *soak) print(took time.Duration, seed uint64) {
 	for _, tr := range trails[:min(len(trails), 3)] {
 		t.Logf("a loss: %s", tr)
 	}
-	figure(t, "seed %d; %v at TTL %v (RequestTimeout %v, RenewEvery %v): %d renewals applied; %d answers dropped, %d of them of a change that was applied; %d unknown outcomes",
+	testutil.Figure(t, "seed %d; %v at TTL %v (RequestTimeout %v, RenewEvery %v): %d renewals applied; %d answers dropped, %d of them of a change that was applied; %d unknown outcomes",
 		seed, took.Round(time.Second), timing.TTL, timing.RequestTimeout.Round(time.Millisecond), timing.RenewEvery.Round(time.Millisecond), renewals, dropped, requests, unknowns)
-	figure(t, "of %d tenures kept: %d times Suspect, %d times Lost: %v. %d losses of a session: %d by dropped answers alone, %d by dropped and slow ones, %d by slow ones alone, %d not explained; most answers dropped in a row: %d",
+	testutil.Figure(t, "of %d tenures kept: %d times Suspect, %d times Lost: %v. %d losses of a session: %d by dropped answers alone, %d by dropped and slow ones, %d by slow ones alone, %d not explained; most answers dropped in a row: %d",
 		soakProcesses*soakTenures, states[ownership.Suspect], states[ownership.Lost], lost, len(trails), byDrops, mixed, slow, unexplained, longest)
-	figure(t, "what led to them: %d renewals whose answer was dropped, %d that servers were slow to answer, %d answered by an error, %d pauses and delays of which nothing was on the wire",
+	testutil.Figure(t, "what led to them: %d renewals whose answer was dropped, %d that servers were slow to answer, %d answered by an error, %d pauses and delays of which nothing was on the wire",
 		all.dropped, all.slow, all.failed, all.unseen)
-	figure(t, "changing hands: %+v; %d findings", s.counts, s.findings)
+	testutil.Figure(t, "changing hands: %+v; %d findings", s.counts, s.findings)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // warningDialer counts the servers' warnings about batches, which they also send to the client. gocql drops them for a batch.
@@ -44,7 +45,7 @@ func TestBatchesCauseNoWarning(t *testing.T) {
 	f := newFixture(t, "CREATE TABLE ks.t (k int, n bigint, s set<int>, m map<int, text>, "+strings.Join(definitions, ", ")+", PRIMARY KEY (k, n))")
 	var dialer warningDialer
 	db, err := connect(f.cluster.Addresses(), f.keyspace, &dialer)
-	f.must(err)
+	testutil.Must(f, err)
 	defer db.Close()
 	w := f.takeOver(f.journal(db, "t"), 1)
 
@@ -79,7 +80,7 @@ func TestBatchesCauseNoWarning(t *testing.T) {
 			stmts = append(stmts, cassandra.CQL(c.text, args...))
 		}
 		_, err := w.Write(t.Context(), stmts...)
-		f.must(err)
+		testutil.Must(f, err)
 		if n := dialer.warnings.Swap(0); n > 0 {
 			t.Errorf("%s: %d warnings", name, n)
 		}
@@ -89,7 +90,7 @@ func TestBatchesCauseNoWarning(t *testing.T) {
 	for k := range 2 {
 		control.Query("UPDATE "+f.keyspace+".t SET c0 = ? WHERE k = ? AND n = 1", strings.Repeat("x", 3000), k)
 	}
-	if f.must(db.ExecuteBatch(control)); dialer.warnings.Load() == 0 {
+	if testutil.Must(f, db.ExecuteBatch(control)); dialer.warnings.Load() == 0 {
 		t.Error("the test does not see warnings")
 	}
 }

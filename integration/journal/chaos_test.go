@@ -14,6 +14,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/integration/child"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -42,7 +43,7 @@ func TestChaos(t *testing.T) {
 				ahead := time.Now().Add(time.Minute).UnixMicro()
 				c.exec("UPDATE ks.tenure_journal USING TIMESTAMP ? SET entry_id = ? WHERE journal = 'r' AND item = 'applied'", ahead, ahead)
 			case point == beforeCommit && c.cluster.CanFault():
-				c.must(c.cluster.Node(1).Kill())
+				testutil.Must(c, c.cluster.Node(1).Kill())
 			}
 		}
 	}
@@ -113,7 +114,7 @@ func (c *chaos) interrupt(o owner, kill bool) {
 
 func (c *chaos) bank() *bank {
 	b, err := readBank(func(cql string) *gocql.Query { return c.db.Query(fmt.Sprintf(cql, c.keyspace)).Idempotent(true) })
-	c.must(err)
+	testutil.Must(c, err)
 	return b
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -24,10 +25,10 @@ func TestStagedEntryIsReplayed(t *testing.T) {
 		for _, size := range sizes {
 			round++
 			_, err := write(w, round, size)
-			f.must(err)
+			testutil.Must(f, err)
 		}
 		var entryTime, idTime int64
-		f.must(f.query("SELECT writetime(entry), writetime(entry_id) FROM ks.tenure_journal WHERE journal = 'r' AND item = 'entry'").Scan(&entryTime, &idTime))
+		testutil.Must(f, f.query("SELECT writetime(entry), writetime(entry_id) FROM ks.tenure_journal WHERE journal = 'r' AND item = 'entry'").Scan(&entryTime, &idTime))
 		if staged := entryTime < idTime; staged != (sizes[len(sizes)-1] == large) {
 			t.Errorf("sizes %v: the last entry was staged: %v", sizes, staged)
 		}
@@ -36,7 +37,7 @@ func TestStagedEntryIsReplayed(t *testing.T) {
 		token++
 		round++
 		_, err := write(f.takeOver(j, token), round, sizes[0])
-		f.must(err)
+		testutil.Must(f, err)
 		if verdict, err := write(old, -1, large); verdict != fence.Stale {
 			t.Fatalf("the former owner got %v, %v", verdict, err)
 		}
@@ -45,7 +46,7 @@ func TestStagedEntryIsReplayed(t *testing.T) {
 		token++
 		w = f.takeOver(j, token)
 		var replayed int
-		if f.must(f.query("SELECT round FROM ks.t WHERE k = 0").Scan(&replayed)); replayed != round {
+		if testutil.Must(f, f.query("SELECT round FROM ks.t WHERE k = 0").Scan(&replayed)); replayed != round {
 			t.Errorf("sizes %v: round %d was replayed, want %d", sizes, replayed, round)
 		}
 	}

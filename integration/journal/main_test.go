@@ -16,6 +16,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -40,7 +41,7 @@ func newFixture(t testing.TB, schema ...string) *fixture {
 	f := &fixture{TB: t, cluster: cluster.Cassandra{}.ForTest(t), keyspace: fmt.Sprint("journal_", time.Now().UnixMilli())}
 	var err error
 	f.db, err = connect(f.cluster.Addresses(), f.keyspace, nil)
-	f.must(err)
+	testutil.Must(f, err)
 	t.Cleanup(f.db.Close)
 	f.exec(fmt.Sprintf("CREATE KEYSPACE %s WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': %d}", f.keyspace, min(3, len(f.cluster.Addresses()))))
 	for _, cql := range append(schema, cassandra.CreateJournalTable(f.keyspace)) {
@@ -54,13 +55,6 @@ func connect(nodes []string, keyspace string, dialer gocql.Dialer) (*gocql.Sessi
 	c.Timeout, c.NumConns, c.Dialer, c.Logger = time.Minute, 1, dialer, log.New(io.Discard, "", 0)
 	c.RetryPolicy = &gocql.SimpleRetryPolicy{NumRetries: 5}
 	return cassandra.Connect(context.Background(), c, cassandra.Config{Keyspace: keyspace})
-}
-
-func (f *fixture) must(err error) {
-	f.Helper()
-	if err != nil {
-		f.Fatal(err)
-	}
 }
 
 // query replaces "ks." with the keyspace.
@@ -78,7 +72,7 @@ func (f *fixture) exec(cql string, args ...any) {
 func (f *fixture) journal(db *gocql.Session, tables ...string) *cassandra.Journal {
 	f.Helper()
 	j, err := cassandra.NewJournal(f.Context(), db, cassandra.JournalConfig{Keyspace: f.keyspace, Tables: tables, RequestTimeout: 10 * time.Second})
-	f.must(err)
+	testutil.Must(f, err)
 	return j
 }
 
@@ -89,13 +83,13 @@ func stamp(token int) fence.Stamp {
 func (f *fixture) takeOver(j *cassandra.Journal, token int) *cassandra.JournalWriter {
 	f.Helper()
 	w, err := j.TakeOverAs(f.Context(), stamp(token), "r")
-	f.must(err)
+	testutil.Must(f, err)
 	return w
 }
 
 // unmark makes the next takeover replay the last entry, as if its owner had crashed before marking it.
 func (f *fixture) unmark() {
 	var id int64
-	f.must(f.query("SELECT entry_id FROM ks.tenure_journal WHERE journal = 'r' AND item = 'entry'").Scan(&id))
+	testutil.Must(f, f.query("SELECT entry_id FROM ks.tenure_journal WHERE journal = 'r' AND item = 'entry'").Scan(&id))
 	f.exec("DELETE FROM ks.tenure_journal USING TIMESTAMP ? WHERE journal = 'r' AND item = 'applied'", id)
 }

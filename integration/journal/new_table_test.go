@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // A node that is still opening a table acknowledges writes and discards them. The owners retry without a pause, so that
@@ -28,7 +29,7 @@ func TestWritesToNewTableAreStored(t *testing.T) {
 		var running sync.WaitGroup
 		for owner := range owners {
 			w, err := j.TakeOverAs(ctx, stamp(round+1), fmt.Sprint(owner))
-			f.must(err)
+			testutil.Must(f, err)
 			running.Go(func() {
 				for row := 0; row < rows && ctx.Err() == nil; {
 					_, err := w.Write(ctx, cassandra.CQL("INSERT INTO t (k) VALUES (?)", fmt.Sprint(owner, "/", row)))
@@ -40,10 +41,10 @@ func TestWritesToNewTableAreStored(t *testing.T) {
 		}
 		f.exec(create)
 		running.Wait()
-		f.must(ctx.Err())
+		testutil.Must(f, ctx.Err())
 		cancel()
 		var stored int
-		f.must(f.query("SELECT count(*) FROM ks.t").Scan(&stored))
+		testutil.Must(f, f.query("SELECT count(*) FROM ks.t").Scan(&stored))
 		if stored != owners*rows {
 			t.Errorf("round %d: %d of %d accepted rows are stored", round, stored, owners*rows)
 		}

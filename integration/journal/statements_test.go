@@ -9,7 +9,6 @@ import (
 	"math/big"
 	"math/rand/v2"
 	"net"
-	"os"
 	"reflect"
 	"strings"
 	"testing"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -76,11 +76,8 @@ func randomStatement(rng *rand.Rand) (cql string, args []any) {
 func TestReplayEqualsPlainStatements(t *testing.T) {
 	cluster.FullOnly(t)
 	f := newFixture(t, pointType, "CREATE TABLE ks.plain"+columns, "CREATE TABLE ks.fenced"+columns)
-	seed, rounds := uint64(1), 40
-	_, _ = fmt.Sscan(os.Getenv("TENURE_SEED"), &seed)
-	if os.Getenv("TENURE_SIZE") == "full" {
-		rounds = 500
-	}
+	seed := testutil.Seed(t, 1)
+	rounds := testutil.Sized(40, 500)
 	rng, j := rand.New(rand.NewPCG(seed, 0)), f.journal(f.db, "fenced")
 	w := f.takeOver(j, 1)
 	for round := range rounds {
@@ -91,7 +88,7 @@ func TestReplayEqualsPlainStatements(t *testing.T) {
 			stmts = append(stmts, cassandra.CQL(fmt.Sprintf(cql, "fenced"), args...))
 		}
 		_, err := w.Write(t.Context(), stmts...)
-		f.must(err)
+		testutil.Must(f, err)
 		want, applied := f.dump("plain"), f.dump("fenced")
 		f.unmark()
 		w = f.takeOver(j, round+2)
@@ -115,12 +112,12 @@ func TestLargeEntryIsAppliedAndReplayed(t *testing.T) {
 	}
 	check := func(when string) {
 		var rows, sum int
-		if f.must(f.query("SELECT count(*), sum(v) FROM ks.t").Scan(&rows, &sum)); rows != keys/2 || sum != keys/2 {
+		if testutil.Must(f, f.query("SELECT count(*), sum(v) FROM ks.t").Scan(&rows, &sum)); rows != keys/2 || sum != keys/2 {
 			t.Errorf("after the %s: %d rows with sum %d, want %d of each", when, rows, sum, keys/2)
 		}
 	}
 	_, err := f.takeOver(j, 1).Write(t.Context(), stmts...)
-	f.must(err)
+	testutil.Must(f, err)
 	check("write")
 	f.exec("TRUNCATE ks.t")
 	f.unmark()
@@ -130,7 +127,7 @@ func TestLargeEntryIsAppliedAndReplayed(t *testing.T) {
 
 func (f *fixture) dump(table string) []map[string]any {
 	rows, err := f.query("SELECT JSON * FROM ks." + table).Iter().SliceMap()
-	f.must(err)
+	testutil.Must(f, err)
 	return rows
 }
 
@@ -194,7 +191,7 @@ func TestInvalidWritesDoNotBlock(t *testing.T) {
 		}
 	}
 	_, err := w.Write(ctx, valid, set("m = ?", map[string]int{long[:40_000]: 1, long[:40_001]: 2}))
-	f.must(err)
+	testutil.Must(f, err)
 
 	// A table that is dropped after the commit does block the journal, until an operator discards the entry.
 	f.unmark()
@@ -204,11 +201,11 @@ func TestInvalidWritesDoNotBlock(t *testing.T) {
 		t.Errorf("after DROP TABLE: %v", err)
 	}
 	admin, err := cassandra.NewJournalAdmin(ctx, f.db, cassandra.JournalConfig{Keyspace: f.keyspace})
-	f.must(err)
+	testutil.Must(f, err)
 	names, err := admin.Names(ctx)
 	if err != nil || len(names) != 1 {
 		t.Fatal(names, err)
 	}
 	status, err := admin.Status(ctx, names[0])
-	f.must(errors.Join(err, admin.Discard(ctx, names[0], status.Entry)))
+	testutil.Must(f, errors.Join(err, admin.Discard(ctx, names[0], status.Entry)))
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // BenchmarkTakeover compares the takeover time and heap of journals that have written 20,000 and 200,000 keys. The takeovers
@@ -20,7 +21,7 @@ func BenchmarkTakeover(b *testing.B) {
 	takeOver := func(keys int) *cassandra.JournalWriter {
 		token++
 		w, err := j.TakeOverAs(b.Context(), stamp(token), fmt.Sprint(keys))
-		f.must(err)
+		testutil.Must(f, err)
 		return w
 	}
 	heap, times := map[int]uint64{}, map[int][]time.Duration{}
@@ -32,7 +33,7 @@ func BenchmarkTakeover(b *testing.B) {
 				stmts[i] = cassandra.CQL("INSERT INTO t (k, v) VALUES (?, ?)", key, make([]byte, 100))
 			}
 			_, err := w.Write(b.Context(), stmts...)
-			f.must(err)
+			testutil.Must(f, err)
 		}
 		var mem runtime.MemStats
 		runtime.GC()

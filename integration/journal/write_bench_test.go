@@ -10,6 +10,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // BenchmarkWrite compares the median latency of one Write of three rows, in three partitions, with that of an unfenced
@@ -24,7 +25,7 @@ func BenchmarkWrite(b *testing.B) {
 	journaled := func() {
 		key += 3
 		_, err := w.Write(b.Context(), cassandra.CQL(insert, key, value), cassandra.CQL(insert, key+1, value), cassandra.CQL(insert, key+2, value))
-		f.must(err)
+		testutil.Must(f, err)
 	}
 	baseline := func() {
 		key += 3
@@ -33,7 +34,7 @@ func BenchmarkWrite(b *testing.B) {
 		for i := range 3 {
 			batch.Query(insert, key+i, value)
 		}
-		f.must(f.db.ExecuteBatch(batch))
+		testutil.Must(f, f.db.ExecuteBatch(batch))
 	}
 	for range 500 { // the servers compile their code
 		journaled()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 )
 
@@ -21,12 +22,12 @@ func TestConvertedGroupWithObserverACLs(t *testing.T) {
 	g := newMixedGroup(t, cluster.Kafka{Brokers: 1, Auth: true}, "Topics")
 	const user = "observer"
 	users, err := g.admin.AlterUserSCRAMs(minute(t), nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: user}})
-	must(t, errors.Join(err, users.Error()))
+	testutil.Must(t, errors.Join(err, users.Error()))
 	for _, acl := range []*kadm.ACLBuilder{
 		kadm.NewACLs().Groups(g.name).Operations(kadm.OpDescribe), kadm.NewACLs().Topics(g.claimsTopic()).Operations(kadm.OpRead),
 	} {
 		_, err := g.admin.CreateACLs(minute(t), acl.Allow("User:"+user).AllowHosts("*").ResourcePatternType(kadm.ACLPatternLiteral))
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	network := g.network()
 	g.followForeignLeader(kgo.Dialer(network.DialContext))
@@ -34,12 +35,12 @@ func TestConvertedGroupWithObserverACLs(t *testing.T) {
 	g.awaitHeld(mixedSlots / 3)
 
 	o, err := kafka.NewObserver(minute(t), kafka.Config{Group: g.name}, kgo.SeedBrokers(g.cluster.Addresses()...), login(user, user))
-	must(t, err)
+	testutil.Must(t, err)
 	defer o.Close(t.Context())
-	until(t, time.Minute, "the observer shows the holders", func() bool { return len(g.listed(o)) == mixedSlots/3 })
+	testutil.Until(t, time.Minute, "the observer shows the holders", func() bool { return len(g.listed(o)) == mixedSlots/3 })
 	for _, err = range o.Members(t.Context()) {
 	}
 	tells(t, err, "grant the ACL Describe on every topic")
 	network.Add(faultproxy.Rule{Ops: "*", Times: -1, Fate: faultproxy.Withhold, Reply: faultproxy.Cut})
-	until(t, time.Minute, "the observer shows the eviction", func() bool { return len(g.listed(o)) == 0 })
+	testutil.Until(t, time.Minute, "the observer shows the eviction", func() bool { return len(g.listed(o)) == 0 })
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -44,7 +45,7 @@ func newMixedGroup(t *testing.T, brokers cluster.Kafka, kind string) *mixedGroup
 		g.topic = g.name + "-slots"
 		b.cfg.Topics = nil
 		b.cfg.Slots = mixedSlots
-		must(t, kafka.CreateSlotsTopic(minute(t), b.cfg, b.opts...))
+		testutil.Must(t, kafka.CreateSlotsTopic(minute(t), b.cfg, b.opts...))
 		b.known(t, g.topic)
 	case "Shards":
 		g.name += "-shards-set"
@@ -66,16 +67,16 @@ func (g *mixedGroup) join(owner string, opts ...kgo.Opt) {
 			<-ctx.Done()
 			return ctx.Err()
 		}}, opts...)
-		must(t, err)
+		testutil.Must(t, err)
 		t.Cleanup(func() { _ = worker.Close(context.Background()) })
 	case "Shards":
 		backend, err := kafka.Shards(cfg, opts...)
-		must(t, err)
+		testutil.Must(t, err)
 		member, err := shard.Join(minute(t), backend, shard.Config{Name: "set", Size: mixedSlots}, func(ctx context.Context, _ int, _ *ownership.Tenure) error {
 			<-ctx.Done()
 			return nil
 		})
-		must(t, err)
+		testutil.Must(t, err)
 		t.Cleanup(func() { _ = member.Close(context.Background()) })
 	default:
 		g.process(t, owner, g.judge, func(c *kafka.Config) { *c = cfg }, opts...).serve()
@@ -87,7 +88,7 @@ func (g *mixedGroup) consumer(opts ...kgo.Opt) *kgo.Client {
 	cl, err := kgo.NewClient(slices.Concat(g.opts, opts, []kgo.Opt{
 		kgo.ClientID("stranger"), kgo.ConsumerGroup(g.name), kgo.ConsumeTopics(g.topic), kgo.HeartbeatInterval(time.Second),
 	})...)
-	must(g.t, err)
+	testutil.Must(g.t, err)
 	g.t.Cleanup(cl.Close)
 	return cl
 }
@@ -95,7 +96,7 @@ func (g *mixedGroup) consumer(opts ...kgo.Opt) *kgo.Client {
 // convert starts a KIP-848 consumer and waits until it is a member.
 func (g *mixedGroup) convert() *kgo.Client {
 	cl := g.consumer(kgo.ServerSideBalancer())
-	until(g.t, time.Minute, "the group is converted", func() bool { return g.convertedMembers() > 0 })
+	testutil.Until(g.t, time.Minute, "the group is converted", func() bool { return g.convertedMembers() > 0 })
 	return cl
 }
 
@@ -115,13 +116,13 @@ func (g *mixedGroup) followForeignLeader(opts ...kgo.Opt) *kgo.Client {
 
 func (g *mixedGroup) network() *faultproxy.Network {
 	brokers, err := g.admin.ListBrokers(minute(g.t))
-	must(g.t, err)
+	testutil.Must(g.t, err)
 	var addresses []string
 	for _, b := range brokers {
 		addresses = append(addresses, net.JoinHostPort(b.Host, fmt.Sprint(b.Port)))
 	}
 	network, err := faultproxy.New(faultproxy.NewKafka(), addresses...)
-	must(g.t, err)
+	testutil.Must(g.t, err)
 	g.t.Cleanup(network.Close)
 	return network
 }
@@ -129,33 +130,33 @@ func (g *mixedGroup) network() *faultproxy.Network {
 func (g *mixedGroup) listed(o *kafka.Observer) map[string]ownership.Token {
 	tokens := map[string]ownership.Token{}
 	for h, err := range o.List(g.t.Context(), "") {
-		must(g.t, err)
+		testutil.Must(g.t, err)
 		tokens[h.Resource] = h.Token
 	}
 	return tokens
 }
 
 func (g *mixedGroup) awaitHeld(n int) {
-	until(g.t, time.Minute, fmt.Sprint(n, " slots are held"), func() bool { return len(g.judge.tokens()) == n })
+	testutil.Until(g.t, time.Minute, fmt.Sprint(n, " slots are held"), func() bool { return len(g.judge.tokens()) == n })
 }
 
 func (g *mixedGroup) awaitState(state string) {
-	until(g.t, time.Minute, "the group is "+state, func() bool {
+	testutil.Until(g.t, time.Minute, "the group is "+state, func() bool {
 		groups, _ := g.admin.DescribeGroups(g.t.Context(), g.name)
 		return groups[g.name].State == state
 	})
 }
 
 func (g *mixedGroup) awaitTrouble(text string) {
-	until(g.t, 30*time.Second, "OnTrouble reports "+text, func() bool { return strings.Contains(fmt.Sprint(g.troubles.all()), text) })
+	testutil.Until(g.t, 30*time.Second, "OnTrouble reports "+text, func() bool { return strings.Contains(fmt.Sprint(g.troubles.all()), text) })
 }
 
 // awaitObserver waits until an observer shows exactly the tenures that are Held.
 func (g *mixedGroup) awaitObserver() {
 	o, err := kafka.NewObserver(minute(g.t), kafka.Config{Group: g.name}, g.opts...)
-	must(g.t, err)
+	testutil.Must(g.t, err)
 	defer o.Close(g.t.Context())
-	until(g.t, 30*time.Second, "the observer shows the holders", func() bool {
+	testutil.Until(g.t, 30*time.Second, "the observer shows the holders", func() bool {
 		shown := g.listed(o)
 		return len(shown) > 0 && maps.Equal(shown, g.judge.tokens())
 	})
@@ -194,7 +195,7 @@ func convertWhileOwnerIsCutOff(g *mixedGroup) {
 		return cut.Load()
 	}})
 	g.join("second")
-	until(g.t, time.Minute, "the owner is cut off", cut.Load)
+	testutil.Until(g.t, time.Minute, "the owner is cut off", cut.Load)
 	healed := time.After(9 * time.Second)
 	g.join("third")
 	g.awaitState("PreparingRebalance")
@@ -253,13 +254,13 @@ func rejoinAfterEviction(g *mixedGroup) {
 	joins := network.Add(faultproxy.Rule{Ops: "JoinGroup", Times: -1, Fate: faultproxy.Withhold, Reply: faultproxy.Cut})
 	stranger := g.convert()
 	_, err := joins.Next(minute(g.t))
-	must(g.t, err)
+	testutil.Must(g.t, err)
 	proofs := network.Add(faultproxy.Rule{Ops: "Heartbeat", Times: -1, Fate: faultproxy.Withhold, Reply: faultproxy.Cut})
-	until(g.t, time.Minute, "the owner is evicted", func() bool { return g.convertedMembers() == 2 })
+	testutil.Until(g.t, time.Minute, "the owner is evicted", func() bool { return g.convertedMembers() == 2 })
 	// Without the other consumers' subscriptions, the group gives the owner its former slots at once.
 	stranger.PurgeTopicsFromClient(g.topic)
 	leader.Close()
-	until(g.t, time.Minute, "the slots are free", func() bool {
+	testutil.Until(g.t, time.Minute, "the slots are free", func() bool {
 		groups, _ := g.admin.DescribeConsumerGroups(g.t.Context(), g.name)
 		members := groups[g.name].Members
 		return len(members) == 1 && len(members[0].Assignment) == 0 && groups[g.name].State == "Stable"
@@ -267,7 +268,7 @@ func rejoinAfterEviction(g *mixedGroup) {
 	// The group is classic again before the owner gets an assignment, so nothing shows that it was converted.
 	syncs := network.Add(faultproxy.Rule{Ops: "SyncGroup", Times: -1, Fate: faultproxy.Withhold, Reply: faultproxy.Cut})
 	joins.Remove()
-	until(g.t, time.Minute, "the owner is readmitted", func() bool { return g.convertedMembers() == 2 })
+	testutil.Until(g.t, time.Minute, "the owner is readmitted", func() bool { return g.convertedMembers() == 2 })
 	proofs.Remove()
 	stranger.Close()
 	syncs.Remove()

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -18,18 +19,18 @@ func TestObserverFindsTheNewCoordinator(t *testing.T) {
 	s.start("owner", s.opts)
 	s.awaitProgress()
 	observer, err := kafka.NewObserver(minute(t), kafka.Config{Group: s.group, Hooks: ownership.Hooks{}}, s.opts...)
-	must(t, err)
+	testutil.Must(t, err)
 	defer observer.Close(t.Context())
 
 	coordinator := s.admin.FindGroupCoordinators(minute(t), s.group)[s.group]
-	must(t, coordinator.Err)
-	must(t, c.Node(int(coordinator.NodeID)).Kill())
+	testutil.Must(t, coordinator.Err)
+	testutil.Must(t, c.Node(int(coordinator.NodeID)).Kill())
 	killed := time.Now()
-	until(t, time.Minute, "the observer shows the holder", func() bool {
+	testutil.Until(t, time.Minute, "the observer shows the holder", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		h, err := observer.Holder(ctx, s.group+"-slots/0")
 		return err == nil && !h.Vacant()
 	})
-	figure(t, "Holder answers %v after the coordinator was killed", time.Since(killed).Round(100*time.Millisecond))
+	testutil.Figure(t, "Holder answers %v after the coordinator was killed", time.Since(killed).Round(100*time.Millisecond))
 }

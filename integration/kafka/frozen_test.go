@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -34,7 +35,7 @@ var pausePoints = []struct{ name, events string }{
 // Lost after one round trip (DESIGN 8.5).
 func TestFrozenWorker(t *testing.T) {
 	shared := newBed(t, 2)
-	rounds := sized(1, 20)
+	rounds := testutil.Sized(1, 20)
 	var (
 		mu       sync.Mutex
 		lost     []time.Duration
@@ -61,10 +62,10 @@ func TestFrozenWorker(t *testing.T) {
 	}
 	slices.Sort(lost)
 	slices.Sort(handover)
-	figure(t, "%d freezes at %d points: no overlap; first look after waking never Held; another owner Held %v after the freeze at the median, %v at most",
+	testutil.Figure(t, "%d freezes at %d points: no overlap; first look after waking never Held; another owner Held %v after the freeze at the median, %v at most",
 		len(handover), len(pausePoints), handover[len(handover)/2].Round(time.Millisecond), handover[len(handover)-1].Round(time.Millisecond))
 	if len(lost) > 0 {
-		figure(t, "%d old tenures were over %v after waking at the median, %v at most", len(lost), lost[len(lost)/2].Round(100*time.Microsecond), lost[len(lost)-1].Round(time.Millisecond))
+		testutil.Figure(t, "%d old tenures were over %v after waking at the median, %v at most", len(lost), lost[len(lost)/2].Round(100*time.Microsecond), lost[len(lost)-1].Round(time.Millisecond))
 	}
 }
 
@@ -84,7 +85,7 @@ func freezeAt(t *testing.T, shared *bed, pause []string) (lost []time.Duration, 
 		c.Hooks = append(c.Hooks, ownership.NewLogHook(slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelInfo}))))
 	})
 	rival.serve()
-	until(t, time.Minute, "the rival holds both slots", func() bool { return j.holders()[rival.Owner().String()] == 2 })
+	testutil.Until(t, time.Minute, "the rival holds both slots", func() bool { return j.holders()[rival.Owner().String()] == 2 })
 	handover = boot() - froze
 
 	held := victim.holds()
@@ -123,7 +124,7 @@ func (k *kin) ownsAgain(thawed time.Duration) time.Duration {
 func (k *kin) woke(t testing.TB, thawed time.Duration, held map[string]ownership.Token) (lost []time.Duration) {
 	t.Helper()
 	over := map[string]bool{}
-	until(t, time.Minute, "all tenures from before the freeze are Lost", func() bool {
+	testutil.Until(t, time.Minute, "all tenures from before the freeze are Lost", func() bool {
 		for _, l := range k.told("transition") {
 			if l.To == ownership.Lost && l.At >= thawed && held[l.Slot] == l.Token && !over[l.Slot] {
 				over[l.Slot] = true

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -57,15 +58,15 @@ func startHosted(t *testing.T) *cluster.Cluster {
 	if errors.Is(err, cluster.ErrNoServer) {
 		t.Skip("left out: ", err)
 	}
-	must(t, err)
-	t.Cleanup(func() { must(t, c.Close()) })
+	testutil.Must(t, err)
+	t.Cleanup(func() { testutil.Must(t, c.Close()) })
 	return c
 }
 
 // jarsIn expands the wildcard of a class path, which only the launcher does.
 func jarsIn(t *testing.T, wildcard string) string {
 	jars, err := filepath.Glob(wildcard + ".jar")
-	must(t, err)
+	testutil.Must(t, err)
 	return strings.Join(jars, ":")
 }
 
@@ -79,8 +80,8 @@ func adminBed(t *testing.T, c *cluster.Cluster) *bed {
 func testFirstStartsLogNoWarning(t *testing.T, c *cluster.Cluster) {
 	b := adminBed(t, c)
 	_, err := b.admin.DeleteTopic(minute(t), offsetsTopic)
-	must(t, err)
-	until(t, time.Minute, "the cluster has no topics", func() bool {
+	testutil.Must(t, err)
+	testutil.Until(t, time.Minute, "the cluster has no topics", func() bool {
 		topics, err := b.admin.ListTopicsWithInternal(minute(t))
 		return err == nil && len(topics) == 0
 	})
@@ -89,8 +90,8 @@ func testFirstStartsLogNoWarning(t *testing.T, c *cluster.Cluster) {
 
 func (b *bed) settingsOf(t *testing.T, topic string) map[string]string {
 	configs, err := b.admin.DescribeTopicConfigs(minute(t), topic)
-	must(t, err)
-	must(t, configs[0].Err)
+	testutil.Must(t, err)
+	testutil.Must(t, configs[0].Err)
 	settings := map[string]string{}
 	for _, c := range configs[0].Configs {
 		if c.Source == kmsg.ConfigSourceDynamicTopicConfig {
@@ -107,9 +108,9 @@ func testTopicsGetTheAcceptedSettings(t *testing.T, c *cluster.Cluster) {
 		t.Run(policy, func(t *testing.T) {
 			cfg := kafka.Config{Group: policy + "-queue", Owner: "owner", AllowSingleReplica: true, Hooks: ownership.Hooks{}}
 			client, err := kafka.Open(minute(t), cfg, b.opts...)
-			must(t, err)
+			testutil.Must(t, err)
 			defer client.Close(minute(t))
-			must(t, client.CreateTopic(minute(t), policy+"-output", 1))
+			testutil.Must(t, client.CreateTopic(minute(t), policy+"-output", 1))
 			settings := b.settingsOf(t, cfg.Group+"-claims")
 			for _, name := range all {
 				if _, set := settings[name]; set == slices.Contains(refused, name) {
@@ -119,16 +120,16 @@ func testTopicsGetTheAcceptedSettings(t *testing.T, c *cluster.Cluster) {
 
 			cfg.Group = policy
 			backend, err := kafka.Shards(cfg, b.opts...)
-			must(t, err)
+			testutil.Must(t, err)
 			member, err := shard.Join(minute(t), backend, shard.Config{Name: "set", Size: 2}, func(ctx context.Context, _ int, _ *ownership.Tenure) error {
 				<-ctx.Done()
 				return nil
 			})
-			must(t, err)
-			must(t, member.Close(minute(t)))
+			testutil.Must(t, err)
+			testutil.Must(t, member.Close(minute(t)))
 			cfg.Slots = 2
-			must(t, kafka.CreateSlotsTopic(minute(t), cfg, b.opts...))
-			must(t, kafka.CreateClaimsTopic(minute(t), cfg, b.opts...))
+			testutil.Must(t, kafka.CreateSlotsTopic(minute(t), cfg, b.opts...))
+			testutil.Must(t, kafka.CreateClaimsTopic(minute(t), cfg, b.opts...))
 		})
 	}
 	err := kafka.CreateClaimsTopic(minute(t), kafka.Config{Group: "uncompacted", AllowSingleReplica: true}, b.opts...)
@@ -138,19 +139,19 @@ func testTopicsGetTheAcceptedSettings(t *testing.T, c *cluster.Cluster) {
 // setUncleanDefault changes the default of all topics.
 func (b *bed) setUncleanDefault(t *testing.T, value string) {
 	_, err := b.admin.AlterBrokerConfigs(context.Background(), []kadm.AlterConfig{{Name: unclean, Value: &value}})
-	must(t, err)
+	testutil.Must(t, err)
 	b.awaitSetting(t, offsetsTopic, unclean, value)
 }
 
 func (b *bed) alterTopic(t *testing.T, topic, name, value string) {
 	altered, err := b.admin.AlterTopicConfigs(context.Background(), []kadm.AlterConfig{{Name: name, Value: &value}}, topic)
-	must(t, err)
-	must(t, altered[0].Err)
+	testutil.Must(t, err)
+	testutil.Must(t, altered[0].Err)
 	b.awaitSetting(t, topic, name, value)
 }
 
 func (b *bed) awaitSetting(t *testing.T, topic, name, value string) {
-	until(t, time.Minute, name+" has changed", func() bool {
+	testutil.Until(t, time.Minute, name+" has changed", func() bool {
 		configs, err := b.admin.DescribeTopicConfigs(context.Background(), topic)
 		return err == nil && slices.ContainsFunc(configs[0].Configs, func(c kadm.Config) bool { return c.Key == name && c.MaybeValue() == value })
 	})
@@ -165,13 +166,13 @@ func testUncleanElectionsAreFound(t *testing.T, c *cluster.Cluster) {
 		var troubles troubleList
 		cfg.Hooks = ownership.Hooks{&troubles}
 		client, err := kafka.Open(minute(t), cfg, opts...)
-		must(t, err)
-		must(t, client.Close(minute(t)))
+		testutil.Must(t, err)
+		testutil.Must(t, client.Close(minute(t)))
 		return errors.Join(troubles.all()...)
 	}
 	tells(t, startupWarnings(b.opts), "topic "+offsetsTopic+": "+unclean, "kafka-configs.sh")
 	report, err := kafka.Inspect(minute(t), cfg, b.opts...)
-	must(t, errors.Join(err, report.Err()))
+	testutil.Must(t, errors.Join(err, report.Err()))
 	if len(report.Findings) != 1 || len(report.Unchecked) > 0 {
 		t.Errorf("Inspect: %v", report)
 	}
@@ -180,9 +181,9 @@ func testUncleanElectionsAreFound(t *testing.T, c *cluster.Cluster) {
 	tells(t, kafka.CreateClaimsTopic(minute(t), refusing, b.opts...), unclean+` is "true"`, "leave elections to the operators")
 
 	b.alterTopic(t, offsetsTopic, unclean, "false")
-	must(t, startupWarnings(b.opts))
+	testutil.Must(t, startupWarnings(b.opts))
 	user := b.newUser(t, cfg.Group, kadm.OpAll)
-	must(t, startupWarnings(user))
+	testutil.Must(t, startupWarnings(user))
 	report, err = kafka.Inspect(minute(t), cfg, user...)
 	if err != nil || !strings.Contains(report.String(), "DescribeConfigs on the topics "+offsetsTopic) {
 		t.Errorf("Inspect without the ACL: %v, %v", report, err)
@@ -205,13 +206,13 @@ func (b *bed) newUser(t *testing.T, name string, onGroups kadm.ACLOperation) []k
 
 func (b *bed) setPassword(t *testing.T, user, password string) {
 	done, err := b.admin.AlterUserSCRAMs(minute(t), nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password}})
-	must(t, errors.Join(err, done.Error()))
+	testutil.Must(t, errors.Join(err, done.Error()))
 }
 
 func (b *bed) createACL(t *testing.T, acl *kadm.ACLBuilder) {
 	_, err := b.admin.CreateACLs(minute(t), acl)
-	must(t, err)
-	until(t, time.Minute, "the broker has the ACL", func() bool {
+	testutil.Must(t, err)
+	testutil.Until(t, time.Minute, "the broker has the ACL", func() bool {
 		found, err := b.admin.DescribeACLs(minute(t), acl)
 		return err == nil && len(found[0].Described) > 0
 	})
@@ -234,8 +235,8 @@ func testGroupsExpireWithoutTheDeleteACL(t *testing.T, c *cluster.Cluster) {
 			if kind == "queue" && (len(warnings) != 1 || !strings.Contains(warnings[0], "grant the ACL Delete")) || kind != "queue" && len(warnings) > 0 {
 				t.Errorf("warnings: %q", warnings)
 			}
-			until(t, 20*time.Second, "no group has an offset on the claims topic", func() bool { return len(s.claimsOffsets()) == 0 })
-			until(t, 20*time.Second, "the groups are gone", func() bool { return kind == "worker" || len(s.groups()) == 0 })
+			testutil.Until(t, 20*time.Second, "no group has an offset on the claims topic", func() bool { return len(s.claimsOffsets()) == 0 })
+			testutil.Until(t, 20*time.Second, "the groups are gone", func() bool { return kind == "worker" || len(s.groups()) == 0 })
 		})
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -86,9 +87,9 @@ func TestBadInput(t *testing.T) {
 	})
 	t.Run("brokers that cannot be reached", func(t *testing.T) {
 		l, err := net.Listen("tcp", "127.0.0.1:0") // a port that is nobody's
-		must(t, err)
+		testutil.Must(t, err)
 		address := l.Addr().String()
-		must(t, l.Close())
+		testutil.Must(t, l.Close())
 		short, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
 		began := time.Now()
@@ -103,18 +104,18 @@ func TestBadInput(t *testing.T) {
 		f.cfg.Group = unique("foreign")
 		f.createClaims(t)
 		cl, err := kgo.NewClient(append(append([]kgo.Opt{}, f.opts...), kgo.MetadataMinAge(100*time.Millisecond))...)
-		must(t, err)
+		testutil.Must(t, err)
 		defer cl.Close()
-		must(t, cl.ProduceSync(ctx, &kgo.Record{Topic: f.claimsTopic(), Key: []byte("foreign"), Value: []byte{0xff, 0, 1}}).FirstErr())
+		testutil.Must(t, cl.ProduceSync(ctx, &kgo.Record{Topic: f.claimsTopic(), Key: []byte("foreign"), Value: []byte{0xff, 0, 1}}).FirstErr())
 		own, err := kafka.New(ctx, f.cfg, f.opts...)
 		if err == nil {
 			defer func() { _ = own.Close(ctx) }()
 			_, err = own.Acquire(ctx, f.slot(0))
 		}
-		figure(t, "a foreign record in the claims log: %v", err)
+		testutil.Figure(t, "a foreign record in the claims log: %v", err)
 	})
 	groups, err := b.admin.ListGroups(ctx)
-	must(t, err)
+	testutil.Must(t, err)
 	if g, there := groups[b.cfg.Group]; there {
 		t.Errorf("bad input has joined the group: %+v", g)
 	}
@@ -126,7 +127,7 @@ func TestNoPermission(t *testing.T) {
 	b := newBedOn(t, c, 2)
 	const user = "worker"
 	done, err := b.admin.AlterUserSCRAMs(minute(t), nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: user}})
-	must(t, errors.Join(err, done.Error()))
+	testutil.Must(t, errors.Join(err, done.Error()))
 	as := []kgo.Opt{kgo.SeedBrokers(c.Addresses()...), login(user, user), kgo.DisableClientMetrics()}
 	cfg := b.cfg
 	cfg.AllowShortSession, cfg.Timing = true, short
@@ -135,9 +136,9 @@ func TestNoPermission(t *testing.T) {
 	allow := func(build *kadm.ACLBuilder, ops ...kadm.ACLOperation) {
 		t.Helper()
 		created, err := b.admin.CreateACLs(minute(t), build.Allow("User:"+user).AllowHosts("*").Operations(ops...).ResourcePatternType(kadm.ACLPatternLiteral))
-		must(t, err)
+		testutil.Must(t, err)
 		for _, r := range created {
-			must(t, r.Err)
+			testutil.Must(t, r.Err)
 		}
 	}
 	eventually := func(want error, says string) { // ACLs take a moment to arrive
@@ -157,7 +158,7 @@ func TestNoPermission(t *testing.T) {
 	eventually(kerr.TopicAuthorizationFailed, "Read on topic "+b.claimsTopic())
 	allow(kadm.NewACLs().Topics(b.claimsTopic(), b.topic()), kadm.OpRead)
 	allow(kadm.NewACLs().Groups(cfg.Group), kadm.OpDescribe)
-	until(t, time.Minute, "an observer starts with read permissions", func() bool {
+	testutil.Until(t, time.Minute, "an observer starts with read permissions", func() bool {
 		observer, err := kafka.NewObserver(minute(t), kafka.Config{Group: cfg.Group}, as...)
 		return err == nil && observer.Close(minute(t)) == nil
 	})
@@ -173,7 +174,7 @@ func TestNoPermission(t *testing.T) {
 		t.Logf("without the group: %v", err)
 	}
 	allow(kadm.NewACLs().Groups(cfg.Group), kadm.OpRead, kadm.OpDescribe)
-	until(t, time.Minute, "it owns without DescribeConfigs", func() bool { return useOnce(t, cfg, b.slot(0), as) == nil })
+	testutil.Until(t, time.Minute, "it owns without DescribeConfigs", func() bool { return useOnce(t, cfg, b.slot(0), as) == nil })
 }
 
 // useOnce acquires a slot, as an application that has just started.

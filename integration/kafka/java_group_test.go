@@ -19,11 +19,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-var javaPartitions = sized(4, 12)
+var javaPartitions = testutil.Sized(4, 12)
 
 const (
 	produceInterval = 50 * time.Millisecond
@@ -79,14 +80,14 @@ func newRunningJavaGroup(t *testing.T, clientVersion string) *javaGroup {
 	for p := range int32(javaPartitions) {
 		offsets.AddOffset(g.topic(), p, 0, -1)
 	}
-	must(t, g.admin.CommitAllOffsets(minute(t), g.cfg.Group, offsets))
+	testutil.Must(t, g.admin.CommitAllOffsets(minute(t), g.cfg.Group, offsets))
 	g.startProducing()
 	return g
 }
 
 func (g *javaGroup) newJVM() {
 	brokers, err := g.admin.ListBrokers(minute(g.t))
-	must(g.t, err)
+	testutil.Must(g.t, err)
 	var addresses []string // Java has no default port.
 	for _, b := range brokers {
 		addresses = append(addresses, net.JoinHostPort(b.Host, fmt.Sprint(b.Port)))
@@ -97,7 +98,7 @@ func (g *javaGroup) newJVM() {
 // startProducing writes a record to every partition at once, and then after each produceInterval.
 func (g *javaGroup) startProducing() {
 	cl, err := kgo.NewClient(append(reach(g.cluster), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
-	must(g.t, err)
+	testutil.Must(g.t, err)
 	produce := func() error {
 		var records []*kgo.Record
 		for p := range int32(javaPartitions) {
@@ -116,7 +117,7 @@ func (g *javaGroup) startProducing() {
 		cl.Close()
 	})
 	g.t.Cleanup(g.stopProducing)
-	must(g.t, produce())
+	testutil.Must(g.t, produce())
 	producing.Go(func() {
 		for tick := time.Tick(produceInterval); ; {
 			select {
@@ -151,7 +152,7 @@ func (g *javaGroup) checkFailures() {
 
 func (g *javaGroup) await(member string, kind deliveryKind) (e deliveryEvent) {
 	g.t.Helper()
-	until(g.t, 2*time.Minute, member+" has "+string(kind), func() (ok bool) {
+	testutil.Until(g.t, 2*time.Minute, member+" has "+string(kind), func() (ok bool) {
 		e, ok = g.log.lastOfMember(member, kind)
 		return ok
 	})
@@ -164,9 +165,9 @@ func (g *javaGroup) startWorker(name string, opts ...kgo.Opt) {
 	cfg.Hooks = ownership.Hooks{&g.troubles}
 	cfg.Work = func(ctx context.Context, p *kafka.Partition) error { return g.work(ctx, name, p) }
 	worker, err := kafka.NewWorker(minute(g.t), cfg, slices.Concat(g.opts, opts, []kgo.Opt{kgo.ClientID(name)})...)
-	must(g.t, err)
+	testutil.Must(g.t, err)
 	g.t.Cleanup(func() { _ = worker.Close(context.Background()) })
-	g.members[name] = func() { must(g.t, worker.Close(minute(g.t))) }
+	g.members[name] = func() { testutil.Must(g.t, worker.Close(minute(g.t))) }
 }
 
 // work logs a record before it commits, so a failed commit shows as a repeat.
@@ -244,7 +245,7 @@ func (g *javaGroup) settle() (group kadm.DescribedGroup) {
 	began := monotonic()
 	produced := g.produced.Load()
 	names := strings.Join(slices.Sorted(maps.Keys(g.members)), ", ")
-	until(g.t, 3*time.Minute, "all partitions are consumed by "+names, func() (complete bool) {
+	testutil.Until(g.t, 3*time.Minute, "all partitions are consumed by "+names, func() (complete bool) {
 		g.checkFailures()
 		group, complete = g.describe()
 		assignment := owners(group, g.topic())
@@ -264,7 +265,7 @@ func (g *javaGroup) finish() deliveryReport {
 	g.stopProducing()
 	end := g.produced.Load()
 	for p := range int32(javaPartitions) {
-		until(g.t, 2*time.Minute, "the last record is processed", func() bool {
+		testutil.Until(g.t, 2*time.Minute, "the last record is processed", func() bool {
 			last, _ := g.log.lastProcessed(g.topic(), p)
 			return last.offset == end-1
 		})
@@ -281,7 +282,7 @@ func (g *javaGroup) finish() deliveryReport {
 	for _, fault := range report.faults[:min(10, len(report.faults))] {
 		g.t.Error(fault)
 	}
-	figure(g.t, "%d records, %d skipped, %d repeated; the longest pause of a partition was %.1f s",
+	testutil.Figure(g.t, "%d records, %d skipped, %d repeated; the longest pause of a partition was %.1f s",
 		report.records, report.skipped, report.repeated, report.pause.Seconds())
 	return report
 }
@@ -302,7 +303,7 @@ func (g *javaGroup) finishExactlyOnce() {
 func (g *javaGroup) offsets() map[int32]kadm.OffsetResponse {
 	g.t.Helper()
 	offsets, err := g.admin.FetchOffsetsForTopics(minute(g.t), g.cfg.Group, g.topic())
-	must(g.t, err)
+	testutil.Must(g.t, err)
 	return offsets[g.topic()]
 }
 

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // javaProcess is a JVM that runs testdata/Consumers.java, and adds its events to a log.
@@ -28,10 +30,10 @@ func startJavaProcess(t *testing.T, java, brokers []string, group string, log *d
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	cmd.Stderr = t.Output()
 	stdin, err := cmd.StdinPipe()
-	must(t, err)
+	testutil.Must(t, err)
 	stdout, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	testutil.Must(t, err)
+	testutil.Must(t, cmd.Start())
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		for lines := bufio.NewScanner(stdout); lines.Scan(); {
@@ -55,5 +57,5 @@ func startJavaProcess(t *testing.T, java, brokers []string, group string, log *d
 func (p *javaProcess) send(words ...string) {
 	p.t.Helper()
 	_, err := fmt.Fprintln(p.stdin, strings.Join(words, " "))
-	must(p.t, err)
+	testutil.Must(p.t, err)
 }

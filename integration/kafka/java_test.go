@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -35,7 +36,7 @@ func (g *javaGroup) rollOutAndBack(replicas int) {
 	if g.startsAfterJava.Load() == 0 {
 		t.Error("no Worker read the leader epoch of a Java consumer's offset")
 	}
-	until(t, time.Minute, "every offset has a Worker's metadata and a leader epoch", func() bool {
+	testutil.Until(t, time.Minute, "every offset has a Worker's metadata and a leader epoch", func() bool {
 		for _, o := range g.offsets() {
 			if !strings.HasPrefix(o.Metadata, "tenure/1") || o.LeaderEpoch < 0 {
 				return false
@@ -55,7 +56,7 @@ func (g *javaGroup) rollOutAndBack(replicas int) {
 
 func TestJavaRollOutAndBack(t *testing.T) {
 	g := newRunningJavaGroup(t, currentClient)
-	g.rollOutAndBack(sized(1, 3))
+	g.rollOutAndBack(testutil.Sized(1, 3))
 	g.finishExactlyOnce()
 }
 
@@ -152,7 +153,7 @@ func (g *javaGroup) killDuringRollOut() {
 	g.startJava("java-survivor")
 	g.startWorker("worker-0")
 	g.settle()
-	until(t, time.Minute, "the Worker reports the Java consumers", func() bool { return g.heard("expected while Workers replace") })
+	testutil.Until(t, time.Minute, "the Worker reports the Java consumers", func() bool { return g.heard("expected while Workers replace") })
 
 	victim.kill()
 	g.log.add(deliveryEvent{kind: killed, member: "java-victim", at: monotonic()})
@@ -167,7 +168,7 @@ func (g *javaGroup) killDuringRollOut() {
 	if report := g.finish(); report.skipped > 0 || report.repeated > maxRepeated {
 		t.Errorf("want no skipped records, and at most %d repeated ones", maxRepeated)
 	}
-	figure(t, "the Worker was idle for at most %.1f s", g.log.longestIdle("worker-0").Seconds())
+	testutil.Figure(t, "the Worker was idle for at most %.1f s", g.log.longestIdle("worker-0").Seconds())
 }
 
 // Without a committed offset, Java starts at the end of the log and a Worker at its start.
@@ -201,7 +202,7 @@ func TestJavaWithoutCommittedOffsets(t *testing.T) {
 			g := newJavaGroup(t, currentClient)
 			g.startWorker("worker", c.worker...)
 			for p := range int32(javaPartitions) {
-				until(t, time.Minute, "Work has started", func() bool {
+				testutil.Until(t, time.Minute, "Work has started", func() bool {
 					_, ok := g.log.last(func(e deliveryEvent) bool { return e.partition == p })
 					return ok
 				})
@@ -224,7 +225,7 @@ func TestJavaWithOnlyTheRangeAssignor(t *testing.T) {
 	g.startJava("java", rangeOnly)
 	g.settle()
 	g.startWorker("worker")
-	until(t, time.Minute, "the Worker names the remedy", func() bool { return g.heard("partition.assignment.strategy") })
+	testutil.Until(t, time.Minute, "the Worker names the remedy", func() bool { return g.heard("partition.assignment.strategy") })
 	if _, ok := g.log.lastOfMember("worker", assigned); ok {
 		t.Error("the Worker got a partition")
 	}

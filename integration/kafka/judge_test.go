@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -179,7 +180,7 @@ func (j *judge) report(t testing.TB, what string) {
 	t.Helper()
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	figure(t, "%s: %d tenures became Held, %d times Suspect", what, j.claims, j.suspects)
+	testutil.Figure(t, "%s: %d tenures became Held, %d times Suspect", what, j.claims, j.suspects)
 	if j.claims == 0 {
 		t.Error("nothing was ever Held")
 	}

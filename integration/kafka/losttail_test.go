@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -24,7 +25,7 @@ func TestLostTail(t *testing.T) {
 	b.cfg.Group, b.cfg.Replicas, b.cfg.AllowSingleReplica = unique("tail"), 2, true
 	b.createClaims(t)
 	log := func() (p kadm.PartitionDetail) {
-		until(t, time.Minute, "the brokers tell of the claims log", func() bool {
+		testutil.Until(t, time.Minute, "the brokers tell of the claims log", func() bool {
 			topics, err := b.admin.ListTopics(minute(t), b.claimsTopic())
 			if err != nil || len(topics[b.claimsTopic()].Partitions) != 1 {
 				return false
@@ -35,7 +36,7 @@ func TestLostTail(t *testing.T) {
 		return p
 	}
 	end := func() (offset int64) {
-		until(t, time.Minute, "the claims log has an end", func() bool {
+		testutil.Until(t, time.Minute, "the claims log has an end", func() bool {
 			ends, err := b.admin.ListEndOffsets(minute(t), b.claimsTopic())
 			o, ok := ends.Lookup(b.claimsTopic(), 0)
 			offset = o.Offset
@@ -56,7 +57,7 @@ func TestLostTail(t *testing.T) {
 				}
 				var err error
 				held[i], err = p.Acquire(minute(t), b.slot(i))
-				must(t, err)
+				testutil.Must(t, err)
 			}
 		}
 	}
@@ -66,17 +67,17 @@ func TestLostTail(t *testing.T) {
 	if follower == leader {
 		follower = int(at.Replicas[1])
 	}
-	must(t, b.cluster.Node(follower).Freeze())
-	until(t, time.Minute, "the leader is alone", func() bool { return slices.Equal(log().ISR, []int32{int32(leader)}) })
+	testutil.Must(t, b.cluster.Node(follower).Freeze())
+	testutil.Until(t, time.Minute, "the leader is alone", func() bool { return slices.Equal(log().ISR, []int32{int32(leader)}) })
 	kept := end()
 	claim(5)
 	lost := end() - kept
 
-	must(t, b.cluster.Node(leader).Kill())
-	must(t, b.cluster.Node(follower).Thaw())
+	testutil.Must(t, b.cluster.Node(leader).Kill())
+	testutil.Must(t, b.cluster.Node(follower).Thaw())
 	var set kadm.TopicsSet
 	set.Add(b.claimsTopic(), 0)
-	until(t, time.Minute, "the one that lacks the tail leads", func() bool {
+	testutil.Until(t, time.Minute, "the one that lacks the tail leads", func() bool {
 		_, err := b.admin.ElectLeaders(minute(t), kadm.ElectLiveReplica, set)
 		return err == nil && log().Leader == int32(follower)
 	})
@@ -90,12 +91,12 @@ func TestLostTail(t *testing.T) {
 	}
 	over := time.Since(began)
 	claim(2) // the judge sees that tokens rise
-	must(t, b.cluster.Heal(t.Context()))
+	testutil.Must(t, b.cluster.Heal(t.Context()))
 	claim(2)
 	for _, tn := range held {
 		_ = tn.Release(minute(t))
 	}
-	figure(t, "%d records of the claims log were lost; what was claimed in them was over after %v", lost, over.Round(10*time.Millisecond))
+	testutil.Figure(t, "%d records of the claims log were lost; what was claimed in them was over after %v", lost, over.Round(10*time.Millisecond))
 	if lost < slots {
 		t.Error("no claim was lost")
 	}

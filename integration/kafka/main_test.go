@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -36,23 +37,6 @@ func TestMain(m *testing.M) {
 		_ = f.Value.Set("6")
 	}
 	os.Exit(cluster.Run(m))
-}
-
-// full is set for the long runs; without it suites take the size that fits CI.
-var full = os.Getenv("TENURE_SIZE") == "full"
-
-// sized returns the first number for CI, the second with full.
-func sized(ci, long int) int {
-	if full {
-		return long
-	}
-	return ci
-}
-
-// figure logs a measured value so that the gate's report shows it.
-func figure(t testing.TB, format string, args ...any) {
-	t.Helper()
-	t.Logf("FIGURE %s: %s", t.Name(), fmt.Sprintf(format, args...))
 }
 
 // three is the cluster of nearly all tests. Its brokers notice soon that one of them
@@ -118,7 +102,7 @@ func (b *bed) createClaims(t testing.TB) {
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
-	must(t, err)
+	testutil.Must(t, err)
 	b.known(t, b.claimsTopic())
 }
 
@@ -126,9 +110,9 @@ func (b *bed) createClaims(t testing.TB) {
 func (b *bed) known(t testing.TB, topic string) {
 	t.Helper()
 	cl, err := kgo.NewClient(b.opts...)
-	must(t, err)
+	testutil.Must(t, err)
 	defer cl.Close()
-	until(t, time.Minute, "all brokers know "+topic, func() bool {
+	testutil.Until(t, time.Minute, "all brokers know "+topic, func() bool {
 		if cl.ForceMetadataRefresh(); cl.Ping(minute(t)) != nil {
 			return false
 		}
@@ -174,7 +158,7 @@ func login(user, password string) kgo.Opt {
 func (b *bed) connect(t testing.TB, opts ...kgo.Opt) *kadm.Client {
 	t.Helper()
 	cl, err := kgo.NewClient(append(append([]kgo.Opt{kgo.MetadataMinAge(100 * time.Millisecond)}, b.opts...), opts...)...)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(cl.Close)
 	return kadm.NewClient(cl)
 }
@@ -182,7 +166,7 @@ func (b *bed) connect(t testing.TB, opts ...kgo.Opt) *kadm.Client {
 func (b *bed) createTopic(t testing.TB, topic string, partitions, replicas int, settings map[string]*string) {
 	t.Helper()
 	_, err := b.admin.CreateTopic(minute(t), int32(partitions), int16(replicas), settings, topic)
-	must(t, err)
+	testutil.Must(t, err)
 	b.known(t, topic)
 }
 
@@ -227,29 +211,6 @@ func (p *process) serve() {
 			}()
 		}
 	}()
-}
-
-// until waits for a condition.
-func until(t testing.TB, limit time.Duration, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(limit)
-	defer deadline.Stop()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			t.Fatalf("after %v still not: %s", limit, what)
-		}
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func minute(t testing.TB) context.Context {

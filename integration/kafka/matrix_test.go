@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -104,12 +105,12 @@ func TestUnknownClaims(t *testing.T) {
 				t.Parallel()
 				x := newBehind(t, *shared).start(t)
 				var last ownership.Token
-				for range sized(2, 10) {
+				for range testutil.Sized(2, 10) {
 					fault := x.hit(i, "Produce", x.claimsTopic())
 					tn, err := x.own.Acquire(minute(t), x.slot(0))
-					must(t, err)
-					letGo(t, fault)                                                 // a late one has landed behind the tenure's own
-					until(t, time.Minute, "the log names the tenure", func() bool { // Acquire does not wait long for that
+					testutil.Must(t, err)
+					letGo(t, fault)                                                          // a late one has landed behind the tenure's own
+					testutil.Until(t, time.Minute, "the log names the tenure", func() bool { // Acquire does not wait long for that
 						h, err := x.own.Holder(minute(t), x.slot(0))
 						return err == nil && h.Token == tn.Token() && h.Owner == x.own.Owner()
 					})
@@ -120,12 +121,12 @@ func TestUnknownClaims(t *testing.T) {
 						t.Error(err)
 					}
 					last = tn.Token()
-					must(t, tn.Release(minute(t)))
+					testutil.Must(t, tn.Release(minute(t)))
 				}
 			})
 		}
 	})
-	figure(t, "Produce of claims: %d faults, %d times each: one tenure each time, under a higher token, which the log names", len(unknowns), sized(2, 10))
+	testutil.Figure(t, "Produce of claims: %d faults, %d times each: one tenure each time, under a higher token, which the log names", len(unknowns), testutil.Sized(2, 10))
 }
 
 // A proof of which nobody knows whether it was accepted: the deadline stays where the
@@ -139,24 +140,24 @@ func TestUnknownProofs(t *testing.T) {
 				t.Parallel()
 				x := newBehind(t, *shared).start(t)
 				tn, err := x.own.Acquire(minute(t), x.slot(0))
-				must(t, err)
-				for range sized(1, 5) {
+				testutil.Must(t, err)
+				for range testutil.Sized(1, 5) {
 					for _, op := range []string{"OffsetCommit", "Heartbeat"} {
 						fault := x.hit(i, op, "")
 						_, err := fault.Next(minute(t))
-						must(t, err)
+						testutil.Must(t, err)
 						before := tn.Deadline()
-						until(t, time.Minute, "a proof after it", func() bool { return tn.Deadline().After(before) })
+						testutil.Until(t, time.Minute, "a proof after it", func() bool { return tn.Deadline().After(before) })
 						letGo(t, fault)
 						before = tn.Deadline()
-						until(t, time.Minute, "a proof after it came late", func() bool { return tn.Deadline().After(before) })
+						testutil.Until(t, time.Minute, "a proof after it came late", func() bool { return tn.Deadline().After(before) })
 					}
 				}
 				if went := x.own.went(tn); len(went) > 1 { // more than the one fault
 					doubted.Add(1)
 					t.Logf("it went through %v; %v", went, x.trouble.last())
 				}
-				until(t, time.Minute, "it is held, under the same token", func() bool {
+				testutil.Until(t, time.Minute, "it is held, under the same token", func() bool {
 					if tn.State().Terminal() {
 						t.Fatal(tn.Err())
 					}
@@ -165,7 +166,7 @@ func TestUnknownProofs(t *testing.T) {
 			})
 		}
 	})
-	figure(t, "OffsetCommit and Heartbeat of proofs: %d faults: held in the end, under one token; %d were in doubt meanwhile", len(unknowns), doubted.Load())
+	testutil.Figure(t, "OffsetCommit and Heartbeat of proofs: %d faults: held in the end, under one token; %d were in doubt meanwhile", len(unknowns), doubted.Load())
 }
 
 // went returns the states that a tenure has entered.
@@ -181,11 +182,11 @@ func TestDeadlineCountsFromTheSend(t *testing.T) {
 	x.cfg.Timing.TTL, x.cfg.AllowShortSession = 6*time.Second, true
 	x.start(t)
 	tn, err := x.own.Acquire(minute(t), x.slot(0))
-	must(t, err)
+	testutil.Must(t, err)
 	timing := x.cfg.Timing.WithDefaults()
 	slow := x.net.Add(faultproxy.Rule{Ops: "Heartbeat,OffsetCommit", Reply: faultproxy.Hold, Times: -1, After: timing.RequestTimeout / 4})
 	// A proof that was on its way before is no slow one, nor is one half of which was.
-	until(t, time.Minute, "two proofs were slow", func() bool {
+	testutil.Until(t, time.Minute, "two proofs were slow", func() bool {
 		n := 0
 		for _, f := range slow.Firings() {
 			if f.Request.Op == "OffsetCommit" && f.Seen().Delivered {
@@ -196,7 +197,7 @@ func TestDeadlineCountsFromTheSend(t *testing.T) {
 	})
 	for range 3 {
 		before := tn.Deadline()
-		until(t, time.Minute, "a slow proof", func() bool { return tn.Deadline().After(before) })
+		testutil.Until(t, time.Minute, "a slow proof", func() bool { return tn.Deadline().After(before) })
 		after := tn.Deadline()
 		// The last heartbeat that was answered is of this proof, or of a later one.
 		latest := time.Time{}
@@ -213,16 +214,16 @@ func TestDeadlineCountsFromTheSend(t *testing.T) {
 	// No commit comes through any more, though heartbeats do: at its deadline the tenure
 	// is in doubt, and proven again under the same token when they do.
 	lost := x.net.Add(faultproxy.Rule{Ops: "OffsetCommit", Reply: faultproxy.Drop, Times: -1})
-	until(t, time.Minute, "it is in doubt", func() bool { return tn.State() == ownership.Suspect })
+	testutil.Until(t, time.Minute, "it is in doubt", func() bool { return tn.State() == ownership.Suspect })
 	lost.Remove()
-	until(t, time.Minute, "it is proven again", func() bool { return tn.State() == ownership.Held })
+	testutil.Until(t, time.Minute, "it is proven again", func() bool { return tn.State() == ownership.Held })
 }
 
 // The commit of an offset of which nobody knows whether it was done: it has one verdict,
 // which agrees with what the group says.
 func TestUnknownCommits(t *testing.T) {
 	shared, _ := newCopies(t, 1)
-	rounds := sized(2, copied/copyBatch)
+	rounds := testutil.Sized(2, copied/copyBatch)
 	t.Run("faults", func(t *testing.T) {
 		for i, u := range unknowns {
 			t.Run(u.name, func(t *testing.T) {
@@ -252,13 +253,13 @@ func TestUnknownCommits(t *testing.T) {
 					return nil
 				}
 				w, err := kafka.NewWorker(minute(t), kafka.WorkerConfig{Config: x.cfg, MaxBatch: copyBatch, Work: work}, append([]kgo.Opt{kgo.Dialer(x.net.DialContext)}, x.opts...)...)
-				must(t, err)
-				defer func() { must(t, w.Close(minute(t))) }()
-				until(t, time.Minute, "all is committed", func() bool { return times.Load() == int32(rounds) })
+				testutil.Must(t, err)
+				defer func() { testutil.Must(t, w.Close(minute(t))) }()
+				testutil.Until(t, time.Minute, "all is committed", func() bool { return times.Load() == int32(rounds) })
 			})
 		}
 	})
-	figure(t, "OffsetCommit of work: %d faults, %d times each: accepted, and the group says so", len(unknowns), rounds)
+	testutil.Figure(t, "OffsetCommit of work: %d faults, %d times each: accepted, and the group says so", len(unknowns), rounds)
 }
 
 // protocols of transactions: since version 2 (KIP-890) brokers add partitions to a
@@ -296,7 +297,7 @@ func TestUnknownWrites(t *testing.T) {
 				t.Run(u.name+", "+protocol.name, func(t *testing.T) {
 					t.Parallel()
 					x := newWriting(t, *shared, out, int32(i*len(protocols)+p), protocol.opts...)
-					for range sized(1, 5) {
+					for range testutil.Sized(1, 5) {
 						for _, op := range protocol.ops {
 							cell := x.cell(t, i, op)
 							mu.Lock()
@@ -320,7 +321,7 @@ func TestUnknownWrites(t *testing.T) {
 			for i, results := range table[protocol.name+", "+op] {
 				row = append(row, unknowns[i].name+": "+strings.TrimPrefix(fmt.Sprint(results), "map"))
 			}
-			figure(t, "%s, %s: %s", protocol.name, op, strings.Join(row, "; "))
+			testutil.Figure(t, "%s, %s: %s", protocol.name, op, strings.Join(row, "; "))
 		}
 	}
 }
@@ -340,10 +341,10 @@ func newWriting(t testing.TB, shared bed, out string, partition int32, opts ...k
 	x := &writing{behind: newBehind(t, shared).start(t, opts...), out: out, partition: partition, verdicts: map[string]fence.Verdict{}}
 	var err error
 	x.fence, err = kafka.NewFence(minute(t), x.own.Ownership, kafka.FenceConfig{TransactionTimeout: time.Minute, Partitioner: kgo.ManualPartitioner()})
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(x.fence.Close)
 	x.tenure, err = x.own.Acquire(minute(t), x.slot(0))
-	must(t, err)
+	testutil.Must(t, err)
 	return x
 }
 
@@ -440,18 +441,18 @@ func (x *writing) cell(t testing.TB, i int, op string) string {
 func (x *writing) takeOver(t testing.TB) *kafka.Writer {
 	t.Helper()
 	for {
-		until(t, time.Minute, "the tenure is held, or over", func() bool { s := x.tenure.State(); return s == ownership.Held || s.Terminal() })
+		testutil.Until(t, time.Minute, "the tenure is held, or over", func() bool { s := x.tenure.State(); return s == ownership.Held || s.Terminal() })
 		if x.tenure.State().Terminal() { // where the machine is very busy
-			must(t, x.tenure.Release(minute(t)))
+			testutil.Must(t, x.tenure.Release(minute(t)))
 			var err error
 			x.tenure, err = x.own.Acquire(minute(t), x.slot(0))
-			must(t, err)
+			testutil.Must(t, err)
 		}
 		w, err := x.fence.TakeOver(minute(t), x.tenure)
 		if errors.Is(err, ownership.ErrNotHeld) {
 			continue
 		}
-		must(t, err)
+		testutil.Must(t, err)
 		return w
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -80,7 +81,7 @@ func (b *bed) fill(t *testing.T, shape recordShape, partitions, memory int) int 
 	t.Helper()
 	cl, err := kgo.NewClient(append(reach(b.cluster), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(shape.codec), kgo.MaxBufferedRecords(200_000), kgo.MaxBufferedBytes(32<<20))...)
-	must(t, err)
+	testutil.Must(t, err)
 	defer cl.Close()
 	sample := shape.record(1)
 	n := memory / partitions / (160 + len(sample.Value) + 48*len(sample.Headers))
@@ -97,7 +98,7 @@ func (b *bed) fill(t *testing.T, shape recordShape, partitions, memory int) int 
 			})
 		}
 	}
-	must(t, cl.Flush(minute(t)))
+	testutil.Must(t, cl.Flush(minute(t)))
 	return n
 }
 
@@ -171,7 +172,7 @@ func (b *bed) startReader(t *testing.T, s *stalledReader, budget int64, fetches 
 	b.createClaims(t)
 	w, err := kafka.NewWorker(minute(t), kafka.WorkerConfig{Config: b.cfg, MaxBufferedBytes: budget, Work: s.work(t)},
 		append(reach(b.cluster), kgo.WithHooks(fetches))...)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() { _ = w.Close(context.Background()) })
 	return w
 }
@@ -200,16 +201,16 @@ func testWorkerMemory(t *testing.T, shape recordShape, partitions int, budget in
 	before := liveHeap()
 	b.startReader(t, s, budget, &fetches)
 	var peak, settled int64
-	until(t, 2*time.Minute, "one partition is read while the others stall", func() bool {
+	testutil.Until(t, 2*time.Minute, "one partition is read while the others stall", func() bool {
 		settled = liveHeap() - before
 		peak = max(peak, settled)
 		idle := time.Since(time.Unix(0, fetches.last.Load())) > time.Second
 		return idle && s.healthy.Load() == n && s.stalled.Load() == int64(partitions-1)
 	})
 	close(s.resume)
-	until(t, 2*time.Minute, "all records are read", func() bool { return s.read.Load() == n*int64(partitions) })
+	testutil.Until(t, 2*time.Minute, "all records are read", func() bool { return s.read.Load() == n*int64(partitions) })
 	ratio := func(bytes int64) float64 { return float64(bytes) / float64(budget) }
-	figure(t, "heap/budget %.2f when stalled, %.2f at most; %v", ratio(settled), ratio(peak), &fetches)
+	testutil.Figure(t, "heap/budget %.2f when stalled, %.2f at most; %v", ratio(settled), ratio(peak), &fetches)
 	// Each stalled partition holds at least one record, in place of its share of half the budget.
 	oneRecordEach := int64(partitions * len(shape.record(0).Value))
 	if limit := max(budget*3/2, oneRecordEach+budget); settled > limit {
@@ -233,8 +234,8 @@ func TestWorkerFetchVolume(t *testing.T) {
 				s := &stalledReader{stallAt: n, delay: c.delay}
 				var fetches fetchCounter
 				b.startReader(t, s, 0, &fetches)
-				until(t, 2*time.Minute, "all records are read", func() bool { return s.read.Load() == n*int64(partitions) })
-				figure(t, "%v", &fetches)
+				testutil.Until(t, 2*time.Minute, "all records are read", func() bool { return s.read.Load() == n*int64(partitions) })
+				testutil.Figure(t, "%v", &fetches)
 			})
 		}
 	}

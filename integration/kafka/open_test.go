@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 )
 
@@ -15,19 +16,19 @@ func TestOpenWhileABrokerIsDown(t *testing.T) {
 	cluster.FullOnly(t)
 	b := newBed(t, 1)
 	b.cluster.StartedOnly(t, "kills a broker")
-	must(t, b.cluster.Node(2).Kill())
-	until(t, time.Minute, "the broker is no longer listed", func() bool {
+	testutil.Must(t, b.cluster.Node(2).Kill())
+	testutil.Until(t, time.Minute, "the broker is no longer listed", func() bool {
 		brokers, err := b.connect(t).ListBrokers(minute(t))
 		return err == nil && len(brokers) == 2
 	})
 	cfg := kafka.Config{Group: unique("degraded"), Owner: "owner", AllowSingleReplica: true}
 	client, err := kafka.Open(minute(t), cfg, b.opts...)
-	must(t, err)
+	testutil.Must(t, err)
 	defer client.Close(minute(t))
 	output := unique("output")
-	must(t, client.CreateTopic(minute(t), output, 1))
+	testutil.Must(t, client.CreateTopic(minute(t), output, 1))
 	for _, topic := range []string{cfg.Group + "-claims", output} {
-		until(t, time.Minute, topic+" has three replicas", func() bool {
+		testutil.Until(t, time.Minute, topic+" has three replicas", func() bool {
 			topics, err := b.connect(t).ListTopics(minute(t), topic)
 			return err == nil && len(topics[topic].Partitions[0].Replicas) == 3
 		})

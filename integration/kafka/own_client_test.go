@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 )
 
@@ -17,9 +18,9 @@ func TestOpenTakesNoPartitionsFromAConsumer(t *testing.T) {
 	b := newBed(t, partitions)
 	consumer, err := kgo.NewClient(append(reach(b.cluster), kgo.ConsumerGroup(b.cfg.Group), kgo.ConsumeTopics(b.topic()),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.HeartbeatInterval(200*time.Millisecond))...)
-	must(t, err)
+	testutil.Must(t, err)
 	defer consumer.Close()
-	until(t, time.Minute, "the consumer has joined", func() bool {
+	testutil.Until(t, time.Minute, "the consumer has joined", func() bool {
 		member, _ := consumer.GroupMetadata()
 		return member != ""
 	})
@@ -31,10 +32,10 @@ func TestOpenTakesNoPartitionsFromAConsumer(t *testing.T) {
 	tells(t, err, "must not have other consumers", "of its own")
 
 	client, err = kafka.Open(minute(t), kafka.Config{Group: unique("locks"), Owner: "owner"}, kafka.ConnectionOptions(consumer.Opts())...)
-	must(t, err)
+	testutil.Must(t, err)
 	defer client.Close(minute(t))
 	for p := range int32(partitions) {
-		must(t, consumer.ProduceSync(minute(t), &kgo.Record{Topic: b.topic(), Partition: p}).FirstErr())
+		testutil.Must(t, consumer.ProduceSync(minute(t), &kgo.Record{Topic: b.topic(), Partition: p}).FirstErr())
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()

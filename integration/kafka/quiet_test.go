@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func TestHealthyServicesLogNoWarningAndLeaveNoLag(t *testing.T) {
 	c := three.ForTest(t)
-	for range sized(1, 10) {
+	for range testutil.Sized(1, 10) {
 		t.Run("round", func(t *testing.T) { rollOutEachKind(t, c) })
 	}
 }
@@ -38,7 +39,7 @@ func rollOutEachKind(t *testing.T, c *cluster.Cluster) {
 			stopThird()
 
 			warnings := s.warnings.with("")
-			figure(t, "%d warnings in 3 starts", len(warnings))
+			testutil.Figure(t, "%d warnings in 3 starts", len(warnings))
 			for _, warning := range warnings {
 				if isSlowness(warning) {
 					t.Log(warning)
@@ -62,7 +63,7 @@ func isSlowness(warning string) bool {
 // awaitMembers waits until the service's stable groups have n members together.
 func (s *service) awaitMembers(n int) {
 	s.t.Helper()
-	until(s.t, time.Minute, "all replicas are members", func() bool {
+	testutil.Until(s.t, time.Minute, "all replicas are members", func() bool {
 		groups, _ := s.admin.DescribeGroups(s.t.Context(), append(s.groups(), s.group)...)
 		members := 0
 		for _, group := range groups {
@@ -77,7 +78,7 @@ func (s *service) awaitMembers(n int) {
 // groups returns the service's group and those of its sessions.
 func (s *service) groups() (names []string) {
 	listed, err := s.admin.ListGroups(s.t.Context())
-	must(s.t, err)
+	testutil.Must(s.t, err)
 	for name := range listed {
 		if name == s.group || strings.HasPrefix(name, s.group+"-session-") {
 			names = append(names, name)

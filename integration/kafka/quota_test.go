@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -51,8 +52,8 @@ func (b *quotaBed) setQuota(t *testing.T, rate int) {
 		Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: &b.clientID}},
 		Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: float64(rate), Remove: rate == 0}},
 	}})
-	must(t, err)
-	must(t, results[0].Err)
+	testutil.Must(t, err)
+	testutil.Must(t, results[0].Err)
 }
 
 func (b *quotaBed) record(key string, size int) *kgo.Record {
@@ -65,14 +66,14 @@ func (b *quotaBed) record(key string, size int) *kgo.Record {
 func (b *quotaBed) readOutput(t *testing.T, level kgo.IsolationLevel) (records, keys int) {
 	t.Helper()
 	ends, err := b.admin.ListEndOffsets(minute(t), b.out)
-	must(t, err)
+	testutil.Must(t, err)
 	cl, err := kgo.NewClient(append(reach(b.cluster), kgo.ConsumeTopics(b.out), kgo.FetchIsolationLevel(level), kgo.KeepControlRecords())...)
-	must(t, err)
+	testutil.Must(t, err)
 	defer cl.Close()
 	seen := map[string]bool{}
 	for ctx, next := minute(t), int64(0); next < ends[b.out][0].Offset; {
 		fetches := cl.PollFetches(ctx)
-		must(t, fetches.Err())
+		testutil.Must(t, fetches.Err())
 		for _, r := range fetches.Records() {
 			next = r.Offset + 1
 			if !r.Attrs.IsControl() {
@@ -92,7 +93,7 @@ func (b *quotaBed) finish(t *testing.T, done *atomic.Int64, total int) {
 		time.Sleep(100 * time.Millisecond)
 	}
 	written, _ := b.readOutput(t, kgo.ReadUncommitted())
-	figure(t, "%d records written to commit %d of %d in %.0f s; %d reports", written, done.Load(), total, time.Since(began).Seconds(), b.reports.Load())
+	testutil.Figure(t, "%d records written to commit %d of %d in %.0f s; %d reports", written, done.Load(), total, time.Since(began).Seconds(), b.reports.Load())
 	if committed, keys := b.readOutput(t, kgo.ReadCommitted()); committed != total || keys != total {
 		t.Errorf("%d records with %d keys are committed, want %d", committed, keys, total)
 	}
@@ -123,7 +124,7 @@ func (b *quotaBed) copyInput(t *testing.T, size int, committed func(records int)
 		}
 	}
 	w, err := kafka.NewWorker(minute(t), kafka.WorkerConfig{Config: b.cfg, Transactions: &kafka.FenceConfig{}, Work: work}, b.opts...)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() { _ = w.Close(context.Background()) })
 }
 
@@ -163,9 +164,9 @@ func TestQuotaSetAndLifted(t *testing.T) {
 			set.Do(func() { b.setQuota(t, 500_000) })
 		}
 	})
-	until(t, 2*time.Minute, "batches shrink", func() bool { return b.reports.Load() > 0 && lastBatch.Load() < 100 })
+	testutil.Until(t, 2*time.Minute, "batches shrink", func() bool { return b.reports.Load() > 0 && lastBatch.Load() < 100 })
 	b.setQuota(t, 0)
-	until(t, time.Minute, "batches are full again", func() bool { return lastBatch.Load() == 500 })
+	testutil.Until(t, time.Minute, "batches are full again", func() bool { return lastBatch.Load() == 500 })
 	b.finish(t, &done, total)
 }
 
@@ -179,7 +180,7 @@ func TestWriterUnderQuota(t *testing.T) {
 			b := newQuotaBed(t, 1)
 			b.setQuota(t, c.rate)
 			own, err := kafka.New(minute(t), b.cfg, b.opts...)
-			must(t, err)
+			testutil.Must(t, err)
 			t.Cleanup(func() { _ = own.Close(context.Background()) })
 			_, w := takeOver(t, own, b.slot(0))
 			var done atomic.Int64

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -44,9 +45,9 @@ var (
 		}},
 		{"PasswordChanged", []string{"worker", "queue", "slots", "shards", "sink", "jobs"}, "SASL", func(s *service, network *resettable) func() {
 			s.setPassword(s.t, s.cfg.Group, "changed")
-			until(s.t, time.Minute, "the old password is refused", func() bool {
+			testutil.Until(s.t, time.Minute, "the old password is refused", func() bool {
 				cl, err := kgo.NewClient(kgo.SeedBrokers(s.cluster.Addresses()...), login(s.cfg.Group, s.cfg.Group))
-				must(s.t, err)
+				testutil.Must(s.t, err)
 				defer cl.Close()
 				return cl.Ping(minute(s.t)) != nil
 			})
@@ -60,7 +61,7 @@ var (
 		{"ClaimsDeleted", allKinds, "claims", func(s *service, _ *resettable) func() {
 			s.deleteTopic(s.group + "-claims")
 			return func() {
-				must(s.t, kafka.CreateClaimsTopic(minute(s.t), kafka.Config{Group: s.group, AllowSingleReplica: true}, s.opts...))
+				testutil.Must(s.t, kafka.CreateClaimsTopic(minute(s.t), kafka.Config{Group: s.group, AllowSingleReplica: true}, s.opts...))
 			}
 		}},
 		{"SlotsDeleted", []string{"shards", "slots"}, "", func(s *service, _ *resettable) func() {
@@ -76,7 +77,11 @@ var (
 
 func testServicesRecoverAfterRepairs(t *testing.T, c *cluster.Cluster) {
 	for _, b := range breakages {
-		for _, kind := range b.kinds[:sized(1, len(b.kinds))] {
+		kinds := b.kinds[:1]
+		if testutil.Long(t) {
+			kinds = b.kinds
+		}
+		for _, kind := range kinds {
 			t.Run(b.name+"/"+kind, func(t *testing.T) {
 				t.Parallel()
 				s := newService(t, c, kind, unique("repaired")+"-app")
@@ -86,17 +91,17 @@ func testServicesRecoverAfterRepairs(t *testing.T, c *cluster.Cluster) {
 				s.start("owner", opts)
 				s.awaitProgress()
 				observer, err := kafka.NewObserver(minute(t), kafka.Config{Group: s.group, Hooks: ownership.Hooks{}}, opts...)
-				must(t, err)
+				testutil.Must(t, err)
 				defer observer.Close(t.Context())
 
 				repair := b.apply(s, &network)
-				until(t, time.Minute, "the service reports the cause", func() bool { return b.warning == "" || len(s.warnings.with(b.warning)) > 0 || t.Failed() })
-				time.Sleep(time.Duration(sized(1, 12)) * time.Second) // At full size, the session expires meanwhile.
+				testutil.Until(t, time.Minute, "the service reports the cause", func() bool { return b.warning == "" || len(s.warnings.with(b.warning)) > 0 || t.Failed() })
+				time.Sleep(time.Duration(testutil.Sized(1, 12)) * time.Second) // At full size, the session expires meanwhile.
 				repair()
 				repaired := time.Now()
 				s.awaitProgress()
-				figure(t, "works again after %v", time.Since(repaired).Round(100*time.Millisecond))
-				until(t, time.Minute, "the observer shows a holder", func() bool {
+				testutil.Figure(t, "works again after %v", time.Since(repaired).Round(100*time.Millisecond))
+				testutil.Until(t, time.Minute, "the observer shows a holder", func() bool {
 					for _, err := range observer.List(t.Context(), "") {
 						return err == nil
 					}
@@ -113,13 +118,13 @@ func (s *service) deny(acl *kadm.ACLBuilder) (allow func()) {
 	s.createACL(s.t, acl)
 	return func() {
 		_, err := s.admin.DeleteACLs(minute(s.t), acl)
-		must(s.t, err)
+		testutil.Must(s.t, err)
 	}
 }
 
 func (s *service) deleteTopic(topic string) {
 	_, err := s.admin.DeleteTopic(minute(s.t), topic)
-	must(s.t, err)
+	testutil.Must(s.t, err)
 }
 
 // resettable is a network whose connections a test can close.

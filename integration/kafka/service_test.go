@@ -20,6 +20,7 @@ import (
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/internal/sinkrun"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -71,7 +72,7 @@ func newService(t *testing.T, c *cluster.Cluster, kind, name string) *service {
 
 func (s *service) feed() {
 	producer, err := kgo.NewClient(append(slices.Clip(s.opts), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))...)
-	must(s.t, err)
+	testutil.Must(s.t, err)
 	var feeder sync.WaitGroup
 	feeder.Go(func() {
 		for retry.Sleep(s.t.Context(), servicePause) == nil {
@@ -115,7 +116,7 @@ func (s *service) awaitProgress() {
 			s.t.Logf("the last warnings:\n%s", strings.Join(s.warnings.last(5), ""))
 		}
 	}()
-	until(s.t, time.Minute, "the service works", func() bool { return s.progress.Load() >= want || s.t.Failed() })
+	testutil.Until(s.t, time.Minute, "the service works", func() bool { return s.progress.Load() >= want || s.t.Failed() })
 	if s.t.Failed() {
 		s.t.FailNow()
 	}

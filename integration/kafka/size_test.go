@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -85,7 +86,7 @@ func TestThousandPartitions(t *testing.T) {
 	const slots = 1000
 	b := newBed(t, slots)
 	var after []time.Duration
-	runs := sized(3, 10)
+	runs := testutil.Sized(3, 10)
 	for run := range runs {
 		cfg := b.cfg
 		cfg.Timing = ownership.Timing{} // as users have it
@@ -95,7 +96,7 @@ func TestThousandPartitions(t *testing.T) {
 		heap := heapMiB()
 		began := time.Now()
 		own, err := kafka.New(minute(t), cfg, append(append([]kgo.Opt{}, b.opts...), kgo.Dialer(w.dial))...)
-		must(t, err)
+		testutil.Must(t, err)
 		ctx, stop := context.WithCancel(t.Context())
 		var work sync.WaitGroup
 		work.Go(func() {
@@ -127,10 +128,10 @@ func TestThousandPartitions(t *testing.T) {
 			const intervals = 4
 			every := cfg.Timing.WithDefaults().RenewEvery
 			<-time.After(intervals * every)
-			figure(t, "steady state, requests by api key in %d intervals of %v: %v", intervals, every, w.take())
+			testutil.Figure(t, "steady state, requests by api key in %d intervals of %v: %v", intervals, every, w.take())
 		}
-		figure(t, "%s", line)
-		must(t, own.Close(minute(t)))
+		testutil.Figure(t, "%s", line)
+		testutil.Must(t, own.Close(minute(t)))
 		stop()
 		work.Wait()
 	}

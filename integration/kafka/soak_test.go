@@ -8,9 +8,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -19,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -35,19 +33,13 @@ const (
 //
 //	TENURE_SIZE=full go test -timeout 30m -run TestSoak ./kafka
 func TestSoak(t *testing.T) {
-	cluster.FullOnly(t)
+	testutil.Soak(t)
 	c := three.ForTest(t) // brokers of somebody else's are left alone
 	const length = 15 * time.Minute
-	seed := rand.Uint64() >> 1
-	if s := os.Getenv("TENURE_SEED"); s != "" {
-		var err error
-		seed, err = strconv.ParseUint(s, 10, 64)
-		must(t, err)
-	}
-	t.Logf("TENURE_SEED=%d", seed)
+	seed := testutil.Seed(t, rand.Uint64()>>1)
 	random := rand.New(rand.NewPCG(seed, 0))
 
-	groups := make([]*soakGroup, sized(2, 3))
+	groups := make([]*soakGroup, testutil.Sized(2, 3))
 	for i := range groups {
 		groups[i] = newSoakGroup(t)
 	}
@@ -62,7 +54,7 @@ func TestSoak(t *testing.T) {
 		if hit := []func() error{node.Freeze, node.Kill, nil}[rounds%3]; hit != nil && c.CanFault() {
 			brokers++
 			faults.Go(func() {
-				must(t, hit())
+				testutil.Must(t, hit())
 				time.Sleep(silent)
 			})
 		}
@@ -77,7 +69,7 @@ func TestSoak(t *testing.T) {
 			}
 		}
 		faults.Wait()
-		must(t, c.Heal(t.Context()))
+		testutil.Must(t, c.Heal(t.Context()))
 		healed := boot()
 		for _, g := range groups {
 			g.j.shared(t, soakSlots, soakMembers)
@@ -109,12 +101,12 @@ func TestSoak(t *testing.T) {
 	}
 	slices.Sort(again)
 	slices.Sort(takeovers)
-	figure(t, "seed %d, %v: %d rounds of faults in %d groups, %d of brokers; %d rebalances, %d claims, %d of them ghosts, %d proofs of unknown outcome; compaction has left %d of %d records",
+	testutil.Figure(t, "seed %d, %v: %d rounds of faults in %d groups, %d of brokers; %d rebalances, %d claims, %d of them ghosts, %d proofs of unknown outcome; compaction has left %d of %d records",
 		seed, time.Since(began).Round(time.Second), rounds, len(groups), brokers, sum.rebalances, sum.claims, sum.claims-sum.held, sum.unknown, sum.left, written)
 	if len(takeovers) < rounds*len(groups) || sum.rebalances < rounds*len(groups) {
 		t.Fatalf("%d takeovers in %d rebalances are too few to show anything", len(takeovers), sum.rebalances)
 	}
-	figure(t, "%d slots of frozen and dead workers were taken over %v after they had last been held at p50, %v at p99; all slots of a group were owned again %v after healing at p50, %v at most; session %v",
+	testutil.Figure(t, "%d slots of frozen and dead workers were taken over %v after they had last been held at p50, %v at p99; all slots of a group were owned again %v after healing at p50, %v at most; session %v",
 		len(takeovers), quantile(takeovers, 0.5), quantile(takeovers, 0.99), quantile(again, 0.5), quantile(again, 1), short.TTL)
 	// A small machine that does other things too can be late without any fault of ours.
 	if limit := short.TTL + 5*time.Second; quantile(again, 1) > limit {
@@ -149,7 +141,7 @@ func newSoakGroup(t *testing.T) *soakGroup {
 	// Processes that start read a log that is being compacted.
 	segment, dirty := "2000", "0.01"
 	_, err := g.admin.AlterTopicConfigs(minute(t), []kadm.AlterConfig{{Name: "segment.ms", Value: &segment}, {Name: "min.cleanable.dirty.ratio", Value: &dirty}}, g.claimsTopic())
-	must(t, err)
+	testutil.Must(t, err)
 	go g.follow(t.Context(), math.MaxInt64, g.count)
 	var starting sync.WaitGroup
 	for i := range g.members {
@@ -167,7 +159,7 @@ func (g *soakGroup) start(i int) {
 		k := g.child(g.t, fmt.Sprint("worker-", len(g.all)), g.j, nil, nil)
 		g.members[i], g.all = k, append(g.all, k)
 		g.mu.Unlock()
-		until(g.t, 2*time.Minute, k.name+" has begun", func() bool { return len(k.told("ready"))+len(k.told("failed")) > 0 })
+		testutil.Until(g.t, 2*time.Minute, k.name+" has begun", func() bool { return len(k.told("ready"))+len(k.told("failed")) > 0 })
 		failed := k.told("failed")
 		if len(failed) == 0 {
 			return
@@ -208,7 +200,7 @@ func (g *soakGroup) freezeAndCrash(i int, long time.Duration) {
 // ctx ends or there is no more before the offset.
 func (g *soakGroup) follow(ctx context.Context, before int64, each func(*kgo.Record)) {
 	cl, err := kgo.NewClient(append(append([]kgo.Opt{}, g.opts...), kgo.ConsumeTopics(g.claimsTopic()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
-	must(g.t, err)
+	testutil.Must(g.t, err)
 	defer cl.Close()
 	for next := int64(0); next < before && ctx.Err() == nil; {
 		for _, r := range cl.PollFetches(ctx).Records() {
@@ -235,9 +227,9 @@ func (g *soakGroup) count(r *kgo.Record) {
 func (g *soakGroup) settle() (written int64, left int) {
 	g.t.Helper()
 	ends, err := g.admin.ListEndOffsets(minute(g.t), g.claimsTopic())
-	must(g.t, err)
+	testutil.Must(g.t, err)
 	end, _ := ends.Lookup(g.claimsTopic(), 0)
-	until(g.t, time.Minute, "the claims are counted", func() bool {
+	testutil.Until(g.t, time.Minute, "the claims are counted", func() bool {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		return g.read >= end.Offset

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 )
 
@@ -36,8 +37,8 @@ func TestTokensThroughRebalances(t *testing.T) {
 	}
 	// None, unless the machine is too busy for a proof in time: package kafka's own tests,
 	// in virtual time, insist.
-	figure(t, "%d of %d tenures were in doubt needlessly through a join", j.doubts(), slots)
-	must(t, other.Close(minute(t)))
+	testutil.Figure(t, "%d of %d tenures were in doubt needlessly through a join", j.doubts(), slots)
+	testutil.Must(t, other.Close(minute(t)))
 	j.shared(t, slots, 1)
 
 	c := b.child(t, "crashes", j, nil, nil)
@@ -45,20 +46,20 @@ func TestTokensThroughRebalances(t *testing.T) {
 	began := time.Now()
 	c.kill()
 	j.shared(t, slots, 1)
-	figure(t, "slots of a killed process are held again after %v, session %v", time.Since(began).Round(10*time.Millisecond), b.cfg.Timing.TTL)
+	testutil.Figure(t, "slots of a killed process are held again after %v, session %v", time.Since(began).Round(10*time.Millisecond), b.cfg.Timing.TTL)
 
 	d := b.child(t, "never answers", j, nil, nil)
 	j.shared(t, slots, 2)
 	d.Freeze()
-	until(t, time.Minute, "the other has the slots of the frozen one", func() bool { return j.holders()[a.Owner().String()] == slots })
+	testutil.Until(t, time.Minute, "the other has the slots of the frozen one", func() bool { return j.holders()[a.Owner().String()] == slots })
 	d.thaw()
 	j.shared(t, slots, 2)
 	d.Leave()
 	j.shared(t, slots, 1)
 
 	// All members gone, the group deleted: its generations begin anew, tokens do not.
-	must(t, a.Close(minute(t)))
-	until(t, time.Minute, "the group is deleted", func() bool {
+	testutil.Must(t, a.Close(minute(t)))
+	testutil.Until(t, time.Minute, "the group is deleted", func() bool {
 		r, err := b.admin.DeleteGroups(minute(t), b.cfg.Group)
 		return err == nil && r[b.cfg.Group].Err == nil
 	})
@@ -70,9 +71,9 @@ func TestTokensThroughRebalances(t *testing.T) {
 	// again it claims anew, above what it remembers.
 	before := j.tokens()
 	_, err := b.admin.DeleteTopic(minute(t), b.claimsTopic())
-	must(t, err)
-	until(t, time.Minute, "nothing is held without a claims log", func() bool { return len(j.tokens()) == 0 })
-	until(t, time.Minute, "the topic is there again", func() bool { return kafka.CreateClaimsTopic(minute(t), b.cfg, b.opts...) == nil })
+	testutil.Must(t, err)
+	testutil.Until(t, time.Minute, "nothing is held without a claims log", func() bool { return len(j.tokens()) == 0 })
+	testutil.Until(t, time.Minute, "the topic is there again", func() bool { return kafka.CreateClaimsTopic(minute(t), b.cfg, b.opts...) == nil })
 	j.shared(t, slots, 1)
 	for slot, token := range j.tokens() {
 		if token <= before[slot] {
@@ -99,9 +100,9 @@ func TestTenJoinAtOnce(t *testing.T) {
 		return
 	}
 	j.shared(t, slots, members)
-	figure(t, "%d members joined at once and share %d slots after %v", members, slots, time.Since(began).Round(10*time.Millisecond))
+	testutil.Figure(t, "%d members joined at once and share %d slots after %v", members, slots, time.Since(began).Round(10*time.Millisecond))
 	for _, p := range all[:members/2] {
-		starting.Go(func() { must(t, p.Close(minute(t))) })
+		starting.Go(func() { testutil.Must(t, p.Close(minute(t))) })
 	}
 	starting.Wait()
 	j.shared(t, slots, members-members/2)
@@ -145,21 +146,21 @@ func TestTokensWhenBrokersDie(t *testing.T) {
 		defer j.mu.Unlock()
 		return j.claims
 	}
-	for round := range sized(1, 5) {
+	for round := range testutil.Sized(1, 5) {
 		for _, of := range []string{"coordinator", "leader"} {
 			ctx, stop := context.WithCancel(t.Context())
 			churning := p.churn(ctx, list)
 			before := claims()
-			until(t, time.Minute, "claims are made", func() bool { return claims() > before+20 })
+			testutil.Until(t, time.Minute, "claims are made", func() bool { return claims() > before+20 })
 			node := b.broker(t, of)
-			must(t, b.cluster.Node(node).Kill())
+			testutil.Must(t, b.cluster.Node(node).Kill())
 			after := claims()
 			began := time.Now()
-			until(t, time.Minute, "claims are made without the "+of, func() bool { return claims() > after+20 })
-			figure(t, "round %d: claims go on %v after the %s of the group was killed", round, time.Since(began).Round(10*time.Millisecond), of)
-			must(t, b.cluster.Heal(t.Context()))
+			testutil.Until(t, time.Minute, "claims are made without the "+of, func() bool { return claims() > after+20 })
+			testutil.Figure(t, "round %d: claims go on %v after the %s of the group was killed", round, time.Since(began).Round(10*time.Millisecond), of)
+			testutil.Must(t, b.cluster.Heal(t.Context()))
 			after = claims()
-			until(t, time.Minute, "claims are made when it is back", func() bool { return claims() > after+20 })
+			testutil.Until(t, time.Minute, "claims are made when it is back", func() bool { return claims() > after+20 })
 			stop()
 			churning.Wait()
 		}
@@ -170,7 +171,7 @@ func TestTokensWhenBrokersDie(t *testing.T) {
 // broker returns which broker coordinates the group, or leads its claims log.
 func (b *bed) broker(t testing.TB, of string) (node int) {
 	t.Helper()
-	until(t, time.Minute, "the group has a "+of, func() bool {
+	testutil.Until(t, time.Minute, "the group has a "+of, func() bool {
 		node = -1
 		if of == "leader" {
 			topics, err := b.admin.ListTopics(minute(t), b.claimsTopic())

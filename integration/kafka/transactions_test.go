@@ -20,6 +20,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -92,7 +93,7 @@ func (b *bed) proxies(t testing.TB) *faultproxy.Network {
 		addresses = append(addresses, a)
 	}
 	network, err := faultproxy.New(faultproxy.NewKafka(), addresses...)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(network.Close)
 	return network
 }
@@ -120,7 +121,7 @@ func (r *relay) takeOver(t testing.TB, look func()) {
 	told := func(*kafka.Partition, error, copyVerdict) {} // finish reads what became of it
 	var err error
 	r.rival, err = r.to.worker(minute(t), cfg, passed, told, r.opts...)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 		defer cancel()
@@ -151,7 +152,7 @@ func (r *relay) finish(t testing.TB) {
 		}
 	}()
 	// On a busy machine sessions of 3 s end, too, and what was under way begins anew.
-	until(t, 3*time.Minute, "all is copied", func() bool {
+	testutil.Until(t, 3*time.Minute, "all is copied", func() bool {
 		offsets, err := r.admin.FetchOffsets(minute(t), r.cfg.Group)
 		if err != nil {
 			return false
@@ -160,7 +161,7 @@ func (r *relay) finish(t testing.TB) {
 		return ok && at.At == copied
 	})
 	r.victim.Leave()
-	must(t, r.rival.Close(minute(t)))
+	testutil.Must(t, r.rival.Close(minute(t)))
 	there := r.decided(t, r.to.Topic, r.to.Partition)
 	times := map[string]int{}
 	for copy, n := range there {
@@ -189,7 +190,7 @@ func (r *relay) finish(t testing.TB) {
 // brokers tell readers a little later than whoever told them.
 func (b *bed) decided(t testing.TB, topic string, partition int32) map[string]int {
 	t.Helper()
-	until(t, time.Minute, "all transactions have ended", func() bool {
+	testutil.Until(t, time.Minute, "all transactions have ended", func() bool {
 		stable, err := b.admin.ListCommittedOffsets(minute(t), topic)
 		if err != nil {
 			return false
@@ -209,16 +210,16 @@ func (b *bed) decided(t testing.TB, topic string, partition int32) map[string]in
 func (b *bed) visible(t testing.TB, topic string, partition int32) map[string]int {
 	t.Helper()
 	ends, err := b.admin.ListCommittedOffsets(minute(t), topic)
-	must(t, errors.Join(err, ends.Error()))
+	testutil.Must(t, errors.Join(err, ends.Error()))
 	end, _ := ends.Lookup(topic, partition)
 	cl, err := kgo.NewClient(append(append([]kgo.Opt{}, b.opts...), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {partition: kgo.NewOffset().AtStart()}}))...)
-	must(t, err)
+	testutil.Must(t, err)
 	defer cl.Close()
 	values := map[string]int{}
 	for next := int64(0); next < end.Offset; {
 		fetches := cl.PollFetches(minute(t))
-		must(t, fetches.Err())
+		testutil.Must(t, fetches.Err())
 		fetches.EachRecord(func(r *kgo.Record) {
 			next = r.Offset + 1
 			if !r.Attrs.IsControl() {
@@ -239,13 +240,13 @@ func newCopies(t testing.TB, relays int) (b *bed, out string) {
 		t.Skip("not applicable: the processes of this test do not log in")
 	}
 	cl, err := kgo.NewClient(append(append([]kgo.Opt{}, b.opts...), kgo.DefaultProduceTopic(b.topic()))...)
-	must(t, err)
+	testutil.Must(t, err)
 	defer cl.Close()
 	var records []*kgo.Record
 	for i := range copied {
 		records = append(records, &kgo.Record{Value: fmt.Append(nil, i)})
 	}
-	must(t, cl.ProduceSync(minute(t), records...).FirstErr())
+	testutil.Must(t, cl.ProduceSync(minute(t), records...).FirstErr())
 	out = unique("copies")
 	b.createTopic(t, out, relays, 3, nil)
 	return b, out
@@ -255,7 +256,7 @@ func newCopies(t testing.TB, relays int) (b *bed, out string) {
 // past its session, and runs on while its successor works. Whatever it still sends, no
 // broker takes; and the output has every record once.
 func TestFrozenTransaction(t *testing.T) {
-	rounds := sized(1, 20)
+	rounds := testutil.Sized(1, 20)
 	shared, out := newCopies(t, len(transactionPoints)*rounds)
 	var (
 		mu       sync.Mutex
@@ -296,7 +297,7 @@ func TestFrozenTransaction(t *testing.T) {
 					lost = append(lost, l...)
 					for _, f := range r.sent.Firings()[before:] {
 						seen, err := f.Wait(minute(t))
-						must(t, err)
+						testutil.Must(t, err)
 						switch {
 						case seen.Response == nil, boot()-time.Since(f.At) > again:
 						case seen.Response.Applied:
@@ -326,21 +327,21 @@ func TestFrozenTransaction(t *testing.T) {
 	}
 	slices.Sort(lost)
 	slices.Sort(handover)
-	figure(t, "%d freezes at %d points of a transaction: no overlap, every record copied once; another owner at work %v after the freeze at the median, %v at most",
+	testutil.Figure(t, "%d freezes at %d points of a transaction: no overlap, every record copied once; another owner at work %v after the freeze at the median, %v at most",
 		len(handover), len(transactionPoints), handover[len(handover)/2].Round(time.Millisecond), handover[len(handover)-1].Round(time.Millisecond))
-	figure(t, "late requests of old owners: %v", refused)
+	testutil.Figure(t, "late requests of old owners: %v", refused)
 	var list []string
 	for _, p := range transactionPoints {
 		if len(verdicts[p.name]) > 0 {
 			list = append(list, p.name+": "+strings.TrimPrefix(fmt.Sprint(verdicts[p.name]), "map"))
 		}
 	}
-	figure(t, "what old owners were told of the write they slept in: %s", strings.Join(list, "; "))
+	testutil.Figure(t, "what old owners were told of the write they slept in: %s", strings.Join(list, "; "))
 	if stale == 0 || len(refused) == 0 {
 		t.Error("nothing late was refused: this run has shown nothing")
 	}
 	if len(lost) > 0 {
-		figure(t, "%d old tenures were over %v after waking at the median, %v at most", len(lost), lost[len(lost)/2].Round(100*time.Microsecond), lost[len(lost)-1].Round(time.Millisecond))
+		testutil.Figure(t, "%d old tenures were over %v after waking at the median, %v at most", len(lost), lost[len(lost)/2].Round(100*time.Microsecond), lost[len(lost)-1].Round(time.Millisecond))
 	}
 }
 
@@ -350,46 +351,46 @@ func TestFrozenTransaction(t *testing.T) {
 func TestLateEndWithoutTakeover(t *testing.T) {
 	b, out := newCopies(t, 1)
 	network := b.proxies(t)
-	rounds := sized(3, 20)
+	rounds := testutil.Sized(3, 20)
 	for round := range rounds {
 		producer := func(opts ...kgo.Opt) *kgo.Client {
 			cl, err := kgo.NewClient(append(append(opts, b.opts...), kgo.TransactionalID(fmt.Sprint(b.cfg.Group, round)), kgo.DefaultProduceTopic(out))...)
-			must(t, err)
+			testutil.Must(t, err)
 			t.Cleanup(cl.Close)
 			return cl
 		}
 		old, newer := producer(kgo.Dialer(network.DialContext)), producer()
-		must(t, old.BeginTransaction())
-		must(t, old.ProduceSync(minute(t), kgo.StringRecord("old")).FirstErr())
+		testutil.Must(t, old.BeginTransaction())
+		testutil.Must(t, old.ProduceSync(minute(t), kgo.StringRecord("old")).FirstErr())
 		held := network.Add(faultproxy.Rule{Ops: "EndTxn", Fate: faultproxy.Late, Reply: faultproxy.Drop, Times: -1})
 		ctx, sleep := context.WithCancel(t.Context())
 		var ending sync.WaitGroup
 		ending.Go(func() { _ = old.EndTransaction(ctx, kgo.TryCommit) })
 		late, err := held.Next(minute(t))
-		must(t, err)
+		testutil.Must(t, err)
 
 		read := b.visible(t, out, 0)
 		late.Release()
 		seen, err := late.Wait(minute(t))
-		must(t, err)
+		testutil.Must(t, err)
 		if seen.Response == nil || !seen.Response.Applied {
 			t.Fatalf("the late end was refused: %+v", seen.Response)
 		}
-		until(t, time.Minute, "what the new owner has read is wrong", func() bool { return b.visible(t, out, 0)["old"] == read["old"]+1 })
-		must(t, newer.BeginTransaction())
-		must(t, newer.ProduceSync(minute(t), kgo.StringRecord("new")).FirstErr())
-		must(t, newer.EndTransaction(minute(t), kgo.TryCommit)) // and it does not notice
+		testutil.Until(t, time.Minute, "what the new owner has read is wrong", func() bool { return b.visible(t, out, 0)["old"] == read["old"]+1 })
+		testutil.Must(t, newer.BeginTransaction())
+		testutil.Must(t, newer.ProduceSync(minute(t), kgo.StringRecord("new")).FirstErr())
+		testutil.Must(t, newer.EndTransaction(minute(t), kgo.TryCommit)) // and it does not notice
 		sleep()
 		ending.Wait()
 		held.Remove()
 	}
-	figure(t, "transactions opened by the first write: %d of %d late ends were taken after the new owner had read", rounds, rounds)
+	testutil.Figure(t, "transactions opened by the first write: %d of %d late ends were taken after the new owner had read", rounds, rounds)
 }
 
 // The same with a worker: its process is stopped when it has told its transaction to
 // end. No late end changes what the new owner has read.
 func TestLateEndOfTransaction(t *testing.T) {
-	rounds := sized(3, 20)
+	rounds := testutil.Sized(3, 20)
 	shared, out := newCopies(t, rounds)
 	t.Run("rounds", func(t *testing.T) {
 		for round := range rounds {
@@ -399,7 +400,7 @@ func TestLateEndOfTransaction(t *testing.T) {
 				held := r.net.Add(faultproxy.Rule{Ops: "EndTxn", Fate: faultproxy.Late, Reply: faultproxy.Drop, Nth: 2, Times: -1})
 				r.start(t, nil)
 				_, err := held.Next(minute(t))
-				must(t, err)
+				testutil.Must(t, err)
 				r.victim.Freeze()
 				var read map[string]int
 				r.takeOver(t, func() { read = r.visible(t, out, int32(round)) })
@@ -422,7 +423,7 @@ func TestLateEndOfTransaction(t *testing.T) {
 			})
 		}
 	})
-	figure(t, "transactions opened before anything is read: %d late ends were refused, every record copied once", rounds)
+	testutil.Figure(t, "transactions opened before anything is read: %d late ends were refused, every record copied once", rounds)
 }
 
 // Brokers refuse a record, with transactions of either version: 1 is that of all before 4.0. The
@@ -431,15 +432,15 @@ func TestRefusedRecord(t *testing.T) {
 	t.Parallel()
 	b := newBedOn(t, cluster.Kafka{Brokers: 1, BrokerSession: three.BrokerSession}.ForTest(t), 1)
 	cl, err := kgo.NewClient(b.opts...)
-	must(t, err)
+	testutil.Must(t, err)
 	defer cl.Close()
 	most := "1000"
 	b.createTopic(t, "small", 1, 1, map[string]*string{"max.message.bytes": &most})
 	own, err := kafka.New(minute(t), b.cfg, b.opts...)
-	must(t, err)
+	testutil.Must(t, err)
 	defer own.Close(minute(t))
 	tenure, err := own.Acquire(minute(t), b.topic()+"/0")
-	must(t, err)
+	testutil.Must(t, err)
 	defer tenure.Release(minute(t))
 	for _, version := range []int16{2, 1} {
 		req := kmsg.NewPtrUpdateFeaturesRequest()
@@ -448,20 +449,20 @@ func TestRefusedRecord(t *testing.T) {
 		req.FeatureUpdates = append(req.FeatureUpdates, feature)
 		if version < 2 { // what it begins with
 			resp, err := req.RequestWith(minute(t), cl)
-			must(t, err)
-			must(t, kerr.ErrorForCode(resp.ErrorCode))
+			testutil.Must(t, err)
+			testutil.Must(t, kerr.ErrorForCode(resp.ErrorCode))
 		}
-		until(t, time.Minute, "the brokers have that version", func() bool {
+		testutil.Until(t, time.Minute, "the brokers have that version", func() bool {
 			resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(minute(t), cl)
 			return err == nil && slices.ContainsFunc(resp.FinalizedFeatures, func(f kmsg.ApiVersionsResponseFinalizedFeature) bool {
 				return f.Name == "transaction.version" && f.MaxVersionLevel == version
 			})
 		})
 		f, err := kafka.NewFence(minute(t), own, kafka.FenceConfig{})
-		must(t, err)
+		testutil.Must(t, err)
 		defer f.Close()
 		w, err := f.TakeOver(minute(t), tenure)
-		must(t, err)
+		testutil.Must(t, err)
 		for range 3 {
 			v, err := w.Write(minute(t), &kgo.Record{Topic: "small", Value: make([]byte, 2000)})
 			if v != fence.NotApplied || !errors.Is(err, kerr.MessageTooLarge) {

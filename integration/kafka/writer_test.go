@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -21,13 +22,13 @@ import (
 func takeOver(t *testing.T, own *kafka.Ownership, resource string) (*ownership.Tenure, *kafka.Writer) {
 	t.Helper()
 	tenure, err := own.Acquire(minute(t), resource)
-	must(t, err)
+	testutil.Must(t, err)
 	f, err := kafka.NewFence(minute(t), own, kafka.FenceConfig{})
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(f.Close)
 	t.Cleanup(func() { _ = tenure.Release(context.Background()) })
 	w, err := f.TakeOver(minute(t), tenure)
-	must(t, err)
+	testutil.Must(t, err)
 	return tenure, w
 }
 
@@ -43,7 +44,7 @@ func (b *bed) withSlots(t *testing.T, n int) func(*kafka.Config) {
 	change := func(c *kafka.Config) { c.Topics, c.Slots, c.Timing = nil, n, ownership.Timing{} }
 	cfg := b.cfg
 	change(&cfg)
-	must(t, kafka.CreateSlotsTopic(minute(t), cfg, b.opts...))
+	testutil.Must(t, kafka.CreateSlotsTopic(minute(t), cfg, b.opts...))
 	b.known(t, cfg.Group+"-slots")
 	return change
 }
@@ -61,7 +62,7 @@ func TestNamesShareASlot(t *testing.T) {
 	for range 5 {
 		tenure, w := takeOver(t, p.Ownership, "changing")
 		b.write(t, w, "changing")
-		must(t, tenure.Release(minute(t)))
+		testutil.Must(t, tenure.Release(minute(t)))
 	}
 	writing.Wait()
 	takeOver(t, p.Ownership, "changing") // It waits until the last commit is visible.
@@ -77,7 +78,7 @@ func TestWriteDuringRevoke(t *testing.T) {
 	x, revoked := takeOver(t, p.Ownership, b.cfg.Group+"-slots/0")
 	y, other := takeOver(t, p.Ownership, b.cfg.Group+"-slots/1")
 	b.process(t, "b", j, slots)
-	until(t, time.Minute, "a slot is revoked", func() bool { return x.Err() != nil || y.Err() != nil })
+	testutil.Until(t, time.Minute, "a slot is revoked", func() bool { return x.Err() != nil || y.Err() != nil })
 	if x.Err() == nil {
 		revoked = other
 	}
@@ -110,6 +111,6 @@ func TestRefusedConnectionsKeepTheTenure(t *testing.T) {
 	mu.Unlock()
 	b.write(t, w, "during the outage")
 	deadline := tenure.Deadline()
-	until(t, time.Minute, "the next renewal", func() bool { return tenure.Err() != nil || tenure.Deadline().Sub(deadline) > time.Second })
-	must(t, tenure.Err())
+	testutil.Until(t, time.Minute, "the next renewal", func() bool { return tenure.Err() != nil || tenure.Deadline().Sub(deadline) > time.Second })
+	testutil.Must(t, tenure.Err())
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // delayAppend holds back the process's next append until deliver is called. The process never gets the answer.
@@ -20,7 +21,7 @@ func (p *process) delayAppend() *faultproxy.Fault {
 func (p *process) awaitFiring(fault *faultproxy.Fault) *faultproxy.Firing {
 	p.t.Helper()
 	firing, err := fault.Next(bounded(p.t))
-	must(p.t, err)
+	testutil.Must(p.t, err)
 	return firing
 }
 
@@ -30,7 +31,7 @@ func deliver(t *testing.T, late *faultproxy.Firing) (applied bool) {
 	t.Helper()
 	late.Release()
 	seen, err := late.Wait(bounded(t))
-	must(t, errors.Join(err, seen.Err))
+	testutil.Must(t, errors.Join(err, seen.Err))
 	return seen.Response.Applied
 }
 
@@ -105,7 +106,7 @@ func TestLateTombstone(t *testing.T) {
 	deliver(t, slow.awaitFiring(fault))
 	next.wantWaiting(time.Second)
 	other.wantHolder(second)
-	must(t, second.Ensure(0))
+	testutil.Must(t, second.Ensure(0))
 	slow.release(second)
 	next.granted()
 }
@@ -186,7 +187,7 @@ func TestDuplicateOfLiveRequest(t *testing.T) {
 	g.appendCopy(ofHolder)
 	g.appendCopy(ofFirst)
 	next.wantWaiting(time.Second)
-	must(t, held.Ensure(0))
+	testutil.Must(t, held.Ensure(0))
 	g.start("newcomer").wantHolder(held)
 	holder.release(held)
 	first.release(next.granted())

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -42,15 +43,15 @@ var backends = []struct {
 func cassandraBackend(t testing.TB) backend {
 	b := backend{Nodes: cluster.Cassandra{}.ForTest(t).Addresses()}
 	db, err := b.connect(t.Context(), gocql.NewCluster(b.Nodes...))
-	must(t, err)
+	testutil.Must(t, err)
 	defer db.Close()
-	must(t, cassandra.CreateSchema(t.Context(), db, cassandra.Config{Keyspace: keyspace, Replication: map[string]int{"datacenter1": 3}}))
+	testutil.Must(t, cassandra.CreateSchema(t.Context(), db, cassandra.Config{Keyspace: keyspace, Replication: map[string]int{"datacenter1": 3}}))
 	return b
 }
 
 func kafkaBackend(t testing.TB) backend {
 	b := backend{Brokers: threeBrokers.ForTest(t).Addresses(), Group: newName("locks")}
-	must(t, kafka.CreateClaimsTopic(bounded(t), kafka.Config{Group: b.Group}, kgo.SeedBrokers(b.Brokers...)))
+	testutil.Must(t, kafka.CreateClaimsTopic(bounded(t), kafka.Config{Group: b.Group}, kgo.SeedBrokers(b.Brokers...)))
 	return b
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // One broker is frozen or deposed for longer than a session lasts, while one lock stays held and another changes hands.
@@ -38,9 +39,9 @@ func TestFaultyBroker(t *testing.T) {
 			end := c.inject(g, c.broker(g, holder))
 			time.Sleep(2 * shortTTL) // every session that depends on the broker expires or moves
 			end()
-			must(t, g.cluster.Heal(t.Context()))
+			testutil.Must(t, g.cluster.Heal(t.Context()))
 			awaitTurns(all...)
-			figure(t, "after the fault the holder's tenure is %s", held.State())
+			testutil.Figure(t, "after the fault the holder's tenure is %s", held.State())
 
 			holder.release(held)
 			g.start("newcomer").wantHolder(next.granted())
@@ -63,12 +64,12 @@ func TestDeadHolderWithFrozenCoordinator(t *testing.T) {
 	defer cut.Remove()
 	began := time.Now()
 	next.granted()
-	figure(t, "the waiter got the lock after %v, with a TTL of %v", time.Since(began).Round(100*time.Millisecond), shortTTL)
+	testutil.Figure(t, "the waiter got the lock after %v, with a TTL of %v", time.Since(began).Round(100*time.Millisecond), shortTTL)
 }
 
 func coordinatorOf(g *group, p *process) (broker int32) {
 	session := p.events.sessionGroup()
-	await(g.t, func() error {
+	testutil.Await(g.t, patience, func() error {
 		found := g.admin.FindGroupCoordinators(bounded(g.t), session)[session]
 		if found.Err != nil {
 			return fmt.Errorf("finding the coordinator of %s: %w", session, found.Err)
@@ -83,8 +84,8 @@ func claimsLeader(g *group, _ *process) int32 { return g.claimsPartition().Leade
 
 func freeze(g *group, broker int32) (thaw func()) {
 	node := g.cluster.Node(int(broker))
-	must(g.t, node.Freeze())
-	return func() { must(g.t, node.Thaw()) }
+	testutil.Must(g.t, node.Freeze())
+	return func() { testutil.Must(g.t, node.Thaw()) }
 }
 
 // isolate cuts a broker off from the other brokers.
@@ -93,6 +94,6 @@ func isolate(g *group, broker int32) (reconnect func()) {
 		g.t.Skip(err)
 	}
 	reconnect, err := g.cluster.Node(int(broker)).Isolate(g.t.Context())
-	must(g.t, err)
+	testutil.Must(g.t, err)
 	return reconnect
 }

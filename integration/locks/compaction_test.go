@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // compactEagerly makes the brokers compact the claims log, and drop its tombstones, within seconds.
@@ -23,14 +24,14 @@ func (g *group) compactEagerly() {
 		settings = append(settings, kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &value})
 	}
 	altered, err := g.admin.AlterTopicConfigs(bounded(g.t), settings, g.cfg.ClaimsTopic)
-	must(g.t, err)
-	must(g.t, altered[0].Err)
+	testutil.Must(g.t, err)
+	testutil.Must(g.t, altered[0].Err)
 }
 
 // awaitCompacted waits until no record of the claims log matches. Only an append closes a segment, so p keeps locking.
 func (g *group) awaitCompacted(p *process, matches func(*kgo.Record) bool) {
 	g.t.Helper()
-	await(g.t, func() error {
+	testutil.Await(g.t, patience, func() error {
 		lockInTurn("filler", p)
 		time.Sleep(200 * time.Millisecond)
 		records := g.read(g.cfg.ClaimsTopic)
@@ -59,15 +60,15 @@ func TestCompaction(t *testing.T) {
 	for i := range 50 {
 		lockInTurn(fmt.Sprint("released-", i), passing, holder)
 	}
-	must(t, passing.Close(bounded(t)))
+	testutil.Must(t, passing.Close(bounded(t)))
 	to := g.end(g.cfg.ClaimsTopic)
 	g.awaitCompacted(holder, func(r *kgo.Record) bool {
 		named := bytes.Contains(slices.Concat(r.Key, r.Value), []byte("released-"))
 		return named || isRequest(r) && from <= r.Offset && r.Offset < to
 	})
-	figure(t, "%d of %d records remain", len(g.read(g.cfg.ClaimsTopic)), g.end(g.cfg.ClaimsTopic))
+	testutil.Figure(t, "%d of %d records remain", len(g.read(g.cfg.ClaimsTopic)), g.end(g.cfg.ClaimsTopic))
 
-	must(t, held.Ensure(0))
+	testutil.Must(t, held.Ensure(0))
 	newcomer := g.start("newcomer")
 	newcomer.wantHolder(held)
 	if waiters, err := newcomer.waiters("kept"); err != nil || !slices.Equal(waiters, []string{"first", "second"}) {
@@ -119,7 +120,7 @@ func TestCompactionOfDuplicate(t *testing.T) {
 	newcomer := g.start("newcomer")
 	last := newcomer.enqueue("lock")
 	next.wantWaiting(time.Second)
-	must(t, held.Ensure(0))
+	testutil.Must(t, held.Ensure(0))
 	holder.release(held)
 	waiter.release(next.granted())
 	last.granted()

@@ -11,6 +11,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // BenchmarkBesideEtcd compares a contended lock with etcd's mutex: 16 clients hold it for 20 ms and ask again at once.
@@ -31,7 +33,7 @@ func compareWithEtcd(b *testing.B, servers backend) {
 	var ours, theirs []locker
 	for i := range benchClients {
 		own, stop, err := servers.open(b.Context(), fmt.Sprint("client-", i))
-		must(b, err)
+		testutil.Must(b, err)
 		b.Cleanup(stop)
 		ours = append(ours, lockerOf(own))
 		theirs = append(theirs, etcdLocker(b))
@@ -62,10 +64,10 @@ func compareWithEtcd(b *testing.B, servers backend) {
 // etcdLocker returns a client with its own connections and session.
 func etcdLocker(b *testing.B) locker {
 	client, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(os.Getenv("TENURE_TEST_ETCD"), ",")})
-	must(b, err)
+	testutil.Must(b, err)
 	b.Cleanup(func() { _ = client.Close() })
 	session, err := concurrency.NewSession(client)
-	must(b, err)
+	testutil.Must(b, err)
 	b.Cleanup(func() { _ = session.Close() })
 	return func(ctx context.Context, name string) (func(context.Context) error, error) {
 		mutex := concurrency.NewMutex(session, name)

@@ -21,6 +21,7 @@ import (
 	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -110,7 +111,7 @@ func testFrozenWriter(g *group, freezeAt string) {
 	t := g.t
 	topic := newName("output")
 	_, err := g.admin.CreateTopic(bounded(t), 1, 3, nil, topic)
-	must(t, err)
+	testutil.Must(t, err)
 	reports := make(chan writerReport, 1)
 	spec := writerSpec{Brokers: g.cluster.Addresses(), Group: g.cfg.Group, Topic: topic, FreezeAt: freezeAt}
 	former := child.Start(t, "former holder", writerVariable, spec, func(line []byte) {
@@ -124,13 +125,13 @@ func testFrozenWriter(g *group, freezeAt string) {
 
 	successor := g.start("successor")
 	f, err := kafka.NewFence(bounded(t), successor.Ownership, kafka.FenceConfig{})
-	must(t, err)
+	testutil.Must(t, err)
 	defer f.Close()
 	held := successor.acquire("lock")
 	w, err := f.TakeOver(bounded(t), held)
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = w.Write(bounded(t), &kgo.Record{Topic: topic, Value: []byte("first")})
-	must(t, err)
+	testutil.Must(t, err)
 
 	former.Thaw()
 	select {
@@ -142,10 +143,10 @@ func testFrozenWriter(g *group, freezeAt string) {
 		t.Fatal("the former holder's write does not return")
 	}
 	// A late takeover fences the successor's producer, which then takes over again.
-	await(t, func() error {
+	testutil.Await(t, patience, func() error {
 		_, err := w.Write(bounded(t), &kgo.Record{Topic: topic, Value: []byte("second")})
 		if errors.Is(err, kafka.ErrFenced) {
-			await(t, func() (err error) {
+			testutil.Await(t, patience, func() (err error) {
 				w, err = f.TakeOver(bounded(t), held)
 				return err
 			})
@@ -168,10 +169,10 @@ func TestFenceWithManyNamesAtOnce(t *testing.T) {
 	g := newGroup(t, threeBrokers.ForTest(t), func(c *kafka.Config) { c.Timing = ownership.Timing{} })
 	topic := newName("output")
 	_, err := g.admin.CreateTopic(bounded(t), 1, 3, nil, topic)
-	must(t, err)
+	testutil.Must(t, err)
 	p := g.start("writer")
 	f, err := kafka.NewFence(bounded(t), p.Ownership, kafka.FenceConfig{})
-	must(t, err)
+	testutil.Must(t, err)
 	defer f.Close()
 	var tenures []*ownership.Tenure
 	for i := range 1000 {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -45,7 +46,7 @@ func newGroup(t *testing.T, c *cluster.Cluster, change ...func(*kafka.Config)) *
 	}
 	g.client = g.newClient(kgo.MetadataMinAge(100*time.Millisecond), kgo.RequestTimeoutOverhead(2*time.Second))
 	g.admin = kadm.NewClient(g.client)
-	must(t, kafka.CreateClaimsTopic(bounded(t), g.cfg, g.seeds))
+	testutil.Must(t, kafka.CreateClaimsTopic(bounded(t), g.cfg, g.seeds))
 	return g
 }
 
@@ -62,14 +63,14 @@ func faultableBrokers(t *testing.T) *cluster.Cluster {
 	t.Helper()
 	c := threeBrokers.ForTest(t)
 	c.StartedOnly(t, "faults servers")
-	t.Cleanup(func() { must(t, c.Heal(context.Background())) })
+	t.Cleanup(func() { testutil.Must(t, c.Heal(context.Background())) })
 	return c
 }
 
 func (g *group) newClient(opts ...kgo.Opt) *kgo.Client {
 	g.t.Helper()
 	client, err := kgo.NewClient(append(opts, g.seeds)...)
-	must(g.t, err)
+	testutil.Must(g.t, err)
 	g.t.Cleanup(client.Close)
 	return client
 }
@@ -93,7 +94,7 @@ var dropRequests = faultproxy.Rule{Ops: "*", Fate: faultproxy.Withhold, Times: -
 func (g *group) start(owner string, change ...func(*kafka.Config)) *process {
 	g.t.Helper()
 	p, err := g.tryStart(owner, change...)
-	must(g.t, err)
+	testutil.Must(g.t, err)
 	return p
 }
 
@@ -121,7 +122,7 @@ func (g *group) tryStart(owner string, change ...func(*kafka.Config)) (*process,
 // claimsPartition returns the leader and the replicas of the claims log.
 func (g *group) claimsPartition() (partition kadm.PartitionDetail) {
 	g.t.Helper()
-	await(g.t, func() error {
+	testutil.Await(g.t, patience, func() error {
 		topics, err := g.admin.ListTopics(bounded(g.t), g.cfg.ClaimsTopic)
 		var found bool
 		partition, found = topics[g.cfg.ClaimsTopic].Partitions[0]
@@ -136,7 +137,7 @@ func (g *group) claimsPartition() (partition kadm.PartitionDetail) {
 // end returns the high watermark of a topic with one partition.
 func (g *group) end(topic string) (offset int64) {
 	g.t.Helper()
-	await(g.t, func() error {
+	testutil.Await(g.t, patience, func() error {
 		ends, err := g.admin.ListEndOffsets(bounded(g.t), topic)
 		end, found := ends.Lookup(topic, 0)
 		if !found {
@@ -153,7 +154,7 @@ func (g *group) read(topic string) (records []*kgo.Record) {
 	g.t.Helper()
 	end := g.end(topic)
 	reader, err := kgo.NewClient(g.seeds, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
-	must(g.t, err)
+	testutil.Must(g.t, err)
 	defer reader.Close()
 	ctx := bounded(g.t)
 	for next := int64(0); next < end; {
@@ -161,7 +162,7 @@ func (g *group) read(topic string) (records []*kgo.Record) {
 			next = r.Offset + 1
 			records = append(records, r)
 		}
-		must(g.t, ctx.Err())
+		testutil.Must(g.t, ctx.Err())
 	}
 	return slices.DeleteFunc(records, func(r *kgo.Record) bool { return r.Attrs.IsControl() })
 }
@@ -184,5 +185,5 @@ func (g *group) lastRequest() *kgo.Record {
 func (g *group) appendCopy(r *kgo.Record) {
 	g.t.Helper()
 	again := &kgo.Record{Topic: r.Topic, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp}
-	must(g.t, g.client.ProduceSync(bounded(g.t), again).FirstErr())
+	testutil.Must(g.t, g.client.ProduceSync(bounded(g.t), again).FirstErr())
 }

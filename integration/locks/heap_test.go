@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -26,35 +27,35 @@ func TestHeapAfterManyNames(t *testing.T) {
 	g := newGroup(t, threeBrokers.ForTest(t))
 	open := func(owner string) *kafka.Ownership { // without hooks, which would remember the names
 		own, err := kafka.New(bounded(t), kafka.Config{Group: g.cfg.Group, Owner: owner}, g.seeds)
-		must(t, err)
+		testutil.Must(t, err)
 		t.Cleanup(func() { shutDown(own) })
 		return own
 	}
 	c := churn{own: open("locker"), topic: newName("output"), writing: make(chan struct{}, 8)}
 	bystander := open("bystander")
 	observer, err := kafka.NewObserver(bounded(t), g.cfg, g.seeds)
-	must(t, err)
+	testutil.Must(t, err)
 	defer observer.Close(t.Context())
 	c.fence, err = kafka.NewFence(bounded(t), c.own, kafka.FenceConfig{})
-	must(t, err)
+	testutil.Must(t, err)
 	defer c.fence.Close()
 	_, err = g.admin.CreateTopic(bounded(t), 1, 3, nil, c.topic)
-	must(t, err)
+	testutil.Must(t, err)
 
 	heapAfter := func(from, to int) int64 {
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 		defer cancel()
-		must(t, c.lockNames(ctx, from, to))
+		testutil.Must(t, c.lockNames(ctx, from, to))
 		// Holder reads the log to its end.
 		_, err := bystander.Holder(ctx, "any")
-		must(t, err)
+		testutil.Must(t, err)
 		_, err = observer.Holder(ctx, "any")
-		must(t, err)
+		testutil.Must(t, err)
 		return liveHeap()
 	}
 	few := heapAfter(0, 10_000)
 	many := heapAfter(10_000, 100_000)
-	figure(t, "the live heap is %d KiB after 10,000 names and %d KiB after 100,000", few>>10, many>>10)
+	testutil.Figure(t, "the live heap is %d KiB after 10,000 names and %d KiB after 100,000", few>>10, many>>10)
 	// That is 6 bytes for each further name, or 240 bytes for each further takeover.
 	const tolerance = 528 << 10
 	if many > few+tolerance {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 )
 
@@ -31,8 +32,8 @@ func TestLostTail(t *testing.T) {
 	partition := g.claimsPartition()
 	leader := partition.Leader
 	follower := slices.DeleteFunc(partition.Replicas, func(id int32) bool { return id == leader })[0]
-	must(t, g.cluster.Node(int(follower)).Freeze())
-	await(t, func() error {
+	testutil.Must(t, g.cluster.Node(int(follower)).Freeze())
+	testutil.Await(t, patience, func() error {
 		if isr := g.claimsPartition().ISR; len(isr) != 1 {
 			return fmt.Errorf("the replicas %v are in sync", isr)
 		}
@@ -46,12 +47,12 @@ func TestLostTail(t *testing.T) {
 	request := g.lastRequest()
 	next := waiter.enqueue("lock")
 
-	must(t, g.cluster.Node(int(leader)).Kill())
-	must(t, g.cluster.Node(int(follower)).Thaw())
+	testutil.Must(t, g.cluster.Node(int(leader)).Kill())
+	testutil.Must(t, g.cluster.Node(int(follower)).Thaw())
 	g.electUnclean(follower)
 	elected := time.Now()
 	second := next.granted()
-	figure(t, "the waiter got the lock %v after the election: %v", time.Since(elected).Round(100*time.Millisecond), held.Err())
+	testutil.Figure(t, "the waiter got the lock %v after the election: %v", time.Since(elected).Round(100*time.Millisecond), held.Err())
 	if !held.State().Terminal() {
 		t.Errorf("the tenure whose request was lost is %s", held.State())
 	}
@@ -61,7 +62,7 @@ func TestLostTail(t *testing.T) {
 		}
 	}
 
-	must(t, g.cluster.Heal(t.Context()))
+	testutil.Must(t, g.cluster.Heal(t.Context()))
 	waiter.release(second)
 	lockInTurn("lock", holder, g.start("newcomer"), waiter)
 }
@@ -71,7 +72,7 @@ func (g *group) electUnclean(replica int32) {
 	g.t.Helper()
 	var claims kadm.TopicsSet
 	claims.Add(g.cfg.ClaimsTopic, 0)
-	await(g.t, func() error {
+	testutil.Await(g.t, patience, func() error {
 		_, err := g.admin.ElectLeaders(bounded(g.t), kadm.ElectLiveReplica, claims)
 		if leader := g.claimsPartition().Leader; leader != replica {
 			return errors.Join(fmt.Errorf("the leader is %d, want %d", leader, replica), err)
@@ -94,8 +95,8 @@ func TestRecreatedTopic(t *testing.T) {
 	next := waiter.enqueue("lock")
 
 	_, err := g.admin.DeleteTopic(bounded(t), g.cfg.ClaimsTopic)
-	must(t, err)
-	await(t, func() error { return kafka.CreateClaimsTopic(bounded(t), g.cfg, g.seeds) })
+	testutil.Must(t, err)
+	testutil.Await(t, patience, func() error { return kafka.CreateClaimsTopic(bounded(t), g.cfg, g.seeds) })
 	waiter.release(next.granted())
 	lockInTurn("lock", holder, g.start("newcomer"))
 }

@@ -7,7 +7,6 @@ package locks_test
 import (
 	"context"
 	"crypto/rand"
-	"fmt"
 	"log"
 	"os"
 	"testing"
@@ -46,13 +45,6 @@ func now() time.Duration {
 
 func newName(prefix string) string { return prefix + "-" + rand.Text()[:8] }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // patience bounds every wait that has no stated limit.
 const patience = time.Minute
 
@@ -60,19 +52,4 @@ func bounded(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
 	return ctx
-}
-
-// await retries f until it returns nil.
-func await(t testing.TB, f func() error) {
-	t.Helper()
-	err := f()
-	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); err = f() {
-		time.Sleep(50 * time.Millisecond)
-	}
-	must(t, err)
-}
-
-func figure(t testing.TB, format string, args ...any) {
-	t.Helper()
-	t.Logf("FIGURE %s: %s", t.Name(), fmt.Sprintf(format, args...))
 }

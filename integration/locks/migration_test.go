@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -18,7 +19,7 @@ func (g *group) createSlot() {
 	g.t.Helper()
 	cfg := g.cfg
 	oneSlot(&cfg)
-	must(g.t, kafka.CreateSlotsTopic(bounded(g.t), cfg, g.seeds))
+	testutil.Must(g.t, kafka.CreateSlotsTopic(bounded(g.t), cfg, g.seeds))
 }
 
 // A queue process grants nothing until the last process with Slots has left. No such process starts afterwards.
@@ -32,7 +33,7 @@ func TestMoveFromOneSlot(t *testing.T) {
 	queued := g.start("queued")
 	troubles := queued.events.troubleCount()
 	next := queued.ask("leader")
-	await(t, func() error {
+	testutil.Await(t, patience, func() error {
 		if queued.events.troubleCount() == troubles {
 			return errors.New("the queue process does not report why it waits")
 		}
@@ -42,12 +43,12 @@ func TestMoveFromOneSlot(t *testing.T) {
 	next.wantWaiting(time.Second) // the name is free, but its slot still has a member
 	lockInTurn("leader", old)
 
-	must(t, old.Close(bounded(t)))
+	testutil.Must(t, old.Close(bounded(t)))
 	held = next.granted()
 	if _, err := g.tryStart("returning", oneSlot); !errors.Is(err, ownership.ErrInvalid) {
 		t.Errorf("starting a process with Slots after the move: %v, want ErrInvalid", err)
 	}
-	must(t, held.Ensure(0))
+	testutil.Must(t, held.Ensure(0))
 }
 
 // The last process with Slots is cut off while it leads, and returns after the move. It grants nothing more.
@@ -71,7 +72,7 @@ func TestSlotsProcessReturnsAfterMove(t *testing.T) {
 		}
 	case <-time.After(2 * shortTTL):
 	}
-	must(t, held.Ensure(0))
+	testutil.Must(t, held.Ensure(0))
 	queued.release(held)
 	lockInTurn("leader", g.start("newcomer"))
 }

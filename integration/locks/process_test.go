@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -74,7 +75,7 @@ func (p *process) ask(name string) *pending {
 func (p *process) enqueue(name string) *pending {
 	p.t.Helper()
 	a := p.ask(name)
-	await(p.t, func() error {
+	testutil.Await(p.t, patience, func() error {
 		waiters, err := p.waiters(name)
 		if !slices.Contains(waiters, p.name) {
 			return fmt.Errorf("%s is not among the waiters %v: %v", p.name, waiters, err)
@@ -100,7 +101,7 @@ func (a *pending) granted() *ownership.Tenure {
 	case <-time.After(patience):
 		a.p.t.Fatalf("%s still waits after %v", a.p.name, patience)
 	}
-	must(a.p.t, a.err)
+	testutil.Must(a.p.t, a.err)
 	return a.tenure
 }
 
@@ -121,7 +122,7 @@ func (p *process) acquire(name string) *ownership.Tenure {
 
 func (p *process) release(held *ownership.Tenure) {
 	p.t.Helper()
-	must(p.t, held.Release(bounded(p.t)))
+	testutil.Must(p.t, held.Release(bounded(p.t)))
 }
 
 // lockInTurn lets each process acquire and release the name.
@@ -177,7 +178,7 @@ func awaitTurns(processes ...*process) {
 	for _, p := range processes {
 		p.t.Helper()
 		want := p.turns.Load() + 2
-		await(p.t, func() error {
+		testutil.Await(p.t, patience, func() error {
 			if p.turns.Load() < want {
 				return fmt.Errorf("%s gets no turn", p.name)
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // BenchmarkRequestsPerGrant counts all requests to Cassandra, including renewals, while 16 and then 160 processes share
@@ -24,7 +25,7 @@ func BenchmarkRequestsPerGrant(b *testing.B) {
 	config.QueryObserver = requests
 	config.BatchObserver = requests
 	db, err := servers.connect(b.Context(), config)
-	must(b, err)
+	testutil.Must(b, err)
 	defer db.Close()
 
 	var few, many []float64
@@ -52,7 +53,7 @@ func countRequests(b *testing.B, db *gocql.Session, requests *requestCounter, pr
 	var clients []locker
 	for i := range processes {
 		own, err := cassandra.New(b.Context(), db, cassandra.Config{Keyspace: keyspace, Owner: fmt.Sprint("client-", i)})
-		must(b, err)
+		testutil.Must(b, err)
 		defer shutDown(own)
 		clients = append(clients, lockerOf(own))
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -113,7 +114,7 @@ func TestCrashingStandby(t *testing.T) {
 func testCrashingStandby(t *testing.T, servers backend) {
 	limit := ownership.Timing{}.WithDefaults().TTL + 3*time.Second
 	observer, stop, err := servers.open(t.Context(), "observer")
-	must(t, err)
+	testutil.Must(t, err)
 	defer stop()
 	e := &election{t: t, servers: servers, name: newName("election")}
 	leader := e.start("leader")
@@ -145,7 +146,7 @@ func testCrashingStandby(t *testing.T, servers backend) {
 		leader = successor
 		term = next
 	}
-	figure(t, "a healthy process led %v after each clean stop", gaps)
+	testutil.Figure(t, "a healthy process led %v after each clean stop", gaps)
 	if slices.Max(gaps) > limit {
 		t.Errorf("a healthy process led after %v, want at most %v", gaps, limit)
 	}
@@ -153,7 +154,7 @@ func testCrashingStandby(t *testing.T, servers backend) {
 
 func awaitWaiter(t *testing.T, observer ownership.Ownership, name, owner string) {
 	t.Helper()
-	await(t, func() error {
+	testutil.Await(t, patience, func() error {
 		waiters, err := observer.(ownership.WaiterLister).Waiters(bounded(t), name)
 		if !slices.ContainsFunc(waiters, func(w ownership.Waiter) bool { return w.Owner.Name == owner }) {
 			return fmt.Errorf("%s is not among the waiters %v: %v", owner, waiters, err)

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // joinWithKIP848 starts a consumer that joins a group with the KIP-848 protocol.
@@ -20,7 +21,7 @@ func (g *group) joinWithKIP848(name string) *kgo.Client {
 
 func (g *group) awaitKIP848Member(name string) {
 	g.t.Helper()
-	await(g.t, func() error {
+	testutil.Await(g.t, patience, func() error {
 		groups, err := g.admin.DescribeConsumerGroups(bounded(g.t), name)
 		if len(groups[name].Members) == 0 {
 			return fmt.Errorf("%s has no KIP-848 member: %v", name, err)
@@ -41,7 +42,7 @@ func TestKIP848ConsumerInGroup(t *testing.T) {
 	g.joinWithKIP848(g.cfg.Group)
 	g.awaitKIP848Member(g.cfg.Group)
 	next.wantWaiting(shortTTL + 2*time.Second)
-	must(t, held.Ensure(0))
+	testutil.Must(t, held.Ensure(0))
 	holder.release(held)
 	waiter.release(next.granted())
 	lockInTurn("lock", g.start("newcomer"), holder)
@@ -65,7 +66,7 @@ func TestKIP848ConsumerInLiveSession(t *testing.T) {
 	}
 	t.Log("the consumer was refused:", refusal)
 	next.wantWaiting(shortTTL + 2*time.Second)
-	must(t, held.Ensure(0))
+	testutil.Must(t, held.Ensure(0))
 	holder.release(held)
 	next.granted()
 }
@@ -80,7 +81,7 @@ func TestKIP848ConsumerInDeadSession(t *testing.T) {
 	releaseOnLoss(t, held)
 	session := holder.events.sessionGroup()
 	cut := holder.proxy.Add(dropRequests)
-	await(t, func() error {
+	testutil.Await(t, patience, func() error {
 		groups, err := g.admin.DescribeGroups(bounded(t), session)
 		if err != nil || len(groups[session].Members) > 0 {
 			return fmt.Errorf("the session has not expired: %v", err)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -57,12 +58,12 @@ func newFleet(t *testing.T, b backend, servers *cluster.Cluster) *fleet {
 func newLog(t *testing.T) *slog.Logger {
 	const shown = 60
 	file, err := os.Create(filepath.Join(t.ArtifactDir(), "processes.log"))
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() {
-		must(t, file.Close())
+		testutil.Must(t, file.Close())
 		if t.Failed() {
 			text, err := os.ReadFile(file.Name())
-			must(t, err)
+			testutil.Must(t, err)
 			lines := strings.SplitAfter(string(text), "\n")
 			t.Log("the end of the processes' log:\n" + strings.Join(lines[max(0, len(lines)-shown):], ""))
 		}
@@ -123,7 +124,7 @@ func (f *fleet) awaitProgress(t *testing.T, limit time.Duration, when string) {
 // await waits until the progress since its last reset has reached a minimum.
 func (f *fleet) await(t *testing.T, limit time.Duration, when string, minimum map[achievement]int) {
 	t.Helper()
-	err := poll(limit, func() error {
+	err := testutil.Poll(limit, func() error {
 		if f.alive.Err() != nil {
 			t.Fatalf("%s, %v", when, context.Cause(f.alive))
 		}
@@ -162,14 +163,14 @@ func (f *fleet) checkRecord(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	must(t, f.servers.Heal(ctx))
+	testutil.Must(t, f.servers.Heal(ctx))
 	stored, err := f.backend.readBack(ctx, f.servers.Addresses(), f.service)
-	must(t, err)
+	testutil.Must(t, err)
 	if err := f.ledger.check(stored); err != nil {
 		t.Error(err)
 	}
 	verdicts := f.ledger.counts()
-	figure(t, "%d processes; tenures became Held %d times, Suspect %d and Lost %d; writes: %d accepted, %d refused, %d unknown, %d read back",
+	testutil.Figure(t, "%d processes; tenures became Held %d times, Suspect %d and Lost %d; writes: %d accepted, %d refused, %d unknown, %d read back",
 		f.started, f.judge.count(ownership.Held), f.judge.count(ownership.Suspect), f.judge.count(ownership.Lost),
 		verdicts[fence.Accepted], verdicts[fence.Stale]+verdicts[fence.NotApplied], verdicts[fence.Unknown], len(stored))
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -117,7 +118,7 @@ func TestJudgeNoticesPlantedFaults(t *testing.T) {
 func expectError(t *testing.T, err error, want string) {
 	t.Helper()
 	if want == "" {
-		must(t, err)
+		testutil.Must(t, err)
 	} else if err == nil || !strings.Contains(err.Error(), want) {
 		t.Fatalf("got %v, want an error with %q", err, want)
 	}

@@ -12,11 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func newAdmin(t *testing.T, hosts []string) *kadm.Client {
 	admin, err := kadm.NewOptClient(kgo.SeedBrokers(hosts...))
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(admin.Close)
 	return admin
 }
@@ -26,9 +28,9 @@ func newAdmin(t *testing.T, hosts []string) *kadm.Client {
 func finalizeUpgrade(t *testing.T, hosts []string) {
 	admin := newAdmin(t, hosts)
 	versions, err := admin.ApiVersions(t.Context())
-	must(t, err)
+	testutil.Must(t, err)
 	broker := versions.Sorted()[0]
-	must(t, broker.Err)
+	testutil.Must(t, broker.Err)
 	supported := broker.Raw().SupportedFeatures
 	for _, name := range []string{"metadata.version", "transaction.version", "group.version", "eligible.leader.replicas.version"} {
 		i := slices.IndexFunc(supported, func(f kmsg.ApiVersionsResponseSupportedFeature) bool { return f.Name == name })
@@ -36,7 +38,7 @@ func finalizeUpgrade(t *testing.T, hosts []string) {
 			t.Fatalf("broker %d does not support the feature %s", broker.NodeID, name)
 		}
 		update := kadm.FeatureUpdate{Feature: name, MaxVersionLevel: supported[i].MaxVersion, UpgradeType: 1}
-		must(t, poll(patience, func() error {
+		testutil.Must(t, testutil.Poll(patience, func() error {
 			results, err := admin.UpdateFeatures(t.Context(), false, update)
 			return errors.Join(err, results.Error())
 		}))
@@ -48,7 +50,7 @@ func finalizeUpgrade(t *testing.T, hosts []string) {
 func reassignPartitions(t *testing.T, hosts []string) {
 	admin := newAdmin(t, hosts)
 	before, err := admin.Metadata(t.Context())
-	must(t, err)
+	testutil.Must(t, err)
 	for _, topic := range []string{"__consumer_offsets", "__transaction_state"} {
 		if !before.Topics.Has(topic) {
 			t.Fatalf("the brokers do not list %s", topic)
@@ -62,9 +64,9 @@ func reassignPartitions(t *testing.T, hosts []string) {
 		partitions++
 	})
 	results, err := admin.AlterPartitionAssignments(t.Context(), plan)
-	must(t, errors.Join(err, results.Error()))
-	must(t, poll(patience, func() error { return checkReassigned(t.Context(), admin, plan) }))
-	figure(t, "%d partitions changed their leader and one replica, in %v", partitions, before.Topics.Names())
+	testutil.Must(t, errors.Join(err, results.Error()))
+	testutil.Must(t, testutil.Poll(patience, func() error { return checkReassigned(t.Context(), admin, plan) }))
+	testutil.Figure(t, "%d partitions changed their leader and one replica, in %v", partitions, before.Topics.Names())
 }
 
 func checkReassigned(ctx context.Context, admin *kadm.Client, plan kadm.AlterPartitionAssignmentsReq) error {

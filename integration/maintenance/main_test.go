@@ -5,13 +5,13 @@ package maintenance
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"testing"
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func TestMain(m *testing.M) {
@@ -27,38 +27,14 @@ func startServers(t *testing.T, start func(context.Context) (*cluster.Cluster, e
 	if errors.Is(err, cluster.ErrNoServer) && os.Getenv("CI") == "" {
 		t.Skip(err)
 	}
-	must(t, err)
-	t.Cleanup(func() { must(t, servers.Close()) })
+	testutil.Must(t, err)
+	t.Cleanup(func() { testutil.Must(t, servers.Close()) })
 	t.Log(servers.Chosen())
 	return servers
 }
 
 // patience bounds every wait for which Tenure promises no time.
 const patience = 2 * time.Minute
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// poll calls f until it returns nil or the limit has passed, and returns its last result.
-func poll(limit time.Duration, f func() error) error {
-	end := time.Now().Add(limit)
-	for {
-		err := f()
-		if err == nil || time.Now().After(end) {
-			return err
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
-}
-
-func figure(t testing.TB, format string, args ...any) {
-	t.Helper()
-	t.Logf("FIGURE %s: %s", t.Name(), fmt.Sprintf(format, args...))
-}
 
 func withPort(hosts []string, port string) []string {
 	var addresses []string

@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // The proxy outage shares the servers, because starting them takes most of the time. After it, the same processes run through
 // all procedures, so each procedure meets what the earlier ones left in the drivers' caches.
 func TestOwnersOutlastOutagesAndMaintenance(t *testing.T) {
+	testutil.EverySecondShare(t, 0)
 	t.Run("cassandra", func(t *testing.T) {
 		t.Parallel()
 		servers := startServers(t, cluster.Cassandra{}.Start)

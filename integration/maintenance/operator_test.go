@@ -10,6 +10,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // An operator maintains the servers of a running fleet. It keeps a DNS name and a load balancer pointed at them.
@@ -38,7 +39,7 @@ func newOperator(t *testing.T, b backend, servers *cluster.Cluster) *operator {
 
 func newBalancer(t *testing.T, servers ...string) *faultproxy.Balancer {
 	b, err := faultproxy.NewBalancer(servers...)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(b.Down)
 	return b
 }
@@ -55,7 +56,7 @@ func (o *operator) perform(t *testing.T, name string, procedure func(*testing.T)
 		began := time.Now()
 		o.slowest = 0
 		procedure(t)
-		figure(t, "%.0f s; after each step, all workloads worked within %.1f s", time.Since(began).Seconds(), o.slowest.Seconds())
+		testutil.Figure(t, "%.0f s; after each step, all workloads worked within %.1f s", time.Since(began).Seconds(), o.slowest.Seconds())
 	})
 	if !passed {
 		t.FailNow()
@@ -81,7 +82,7 @@ func (o *operator) checkService(t *testing.T, when string) {
 func (o *operator) bringBack(t *testing.T, i int, change cluster.Change) {
 	t.Helper()
 	o.checkService(t, fmt.Sprintf("while node %d is down", i))
-	must(t, o.servers.Node(i).Start(t.Context(), change))
+	testutil.Must(t, o.servers.Node(i).Start(t.Context(), change))
 	o.publishAddresses()
 	o.checkService(t, fmt.Sprintf("after node %d came back", i))
 }
@@ -89,7 +90,7 @@ func (o *operator) bringBack(t *testing.T, i int, change cluster.Change) {
 func (o *operator) restartEach(t *testing.T, change cluster.Change) {
 	t.Helper()
 	for i, node := range o.servers.Nodes() {
-		must(t, node.Stop(t.Context()))
+		testutil.Must(t, node.Stop(t.Context()))
 		o.bringBack(t, i, change)
 	}
 }
@@ -103,12 +104,12 @@ func (o *operator) restartOntoNewAddresses(t *testing.T) {
 // replaceNode crashes a node, and starts one on a new address and an empty disk in its place.
 func (o *operator) replaceNode(t *testing.T) {
 	const replaced = 1
-	must(t, o.servers.Node(replaced).Kill())
+	testutil.Must(t, o.servers.Node(replaced).Kill())
 	o.bringBack(t, replaced, cluster.Change{NewAddress: true, EmptyDisk: true})
 }
 
 func (o *operator) addNode(t *testing.T) {
-	must(t, o.servers.AddNode(t.Context()))
+	testutil.Must(t, o.servers.AddNode(t.Context()))
 	o.publishAddresses()
 	o.checkService(t, "after a node was added")
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 const (
@@ -46,7 +47,7 @@ func testCassandraProxyOutage(t *testing.T, servers *cluster.Cluster) {
 			loadBalancer := newBalancer(t, nodes...)
 			f := newFleet(t, cassandraBackend{}, servers)
 			deployment := f.open(t, "deployment", route{contactPoints: nodes}) // creates the tables
-			must(t, deployment.Close(t.Context()))
+			testutil.Must(t, deployment.Close(t.Context()))
 			t.Parallel()
 			for name, proxy := range map[string]*faultproxy.Balancer{"by-port-forward": portForward, "by-load-balancer": loadBalancer} {
 				dial := dialOnly(map[string]string{proxy.Address(): proxy.Address()}, c.dialNode)
@@ -92,7 +93,7 @@ func checkOutage(t *testing.T, f *fleet, proxies []*faultproxy.Balancer, when st
 	}
 	time.Sleep(outageLength)
 	for _, proxy := range proxies {
-		must(t, proxy.Up())
+		testutil.Must(t, proxy.Up())
 	}
 	began := time.Now()
 	f.progress.reset()
@@ -103,7 +104,7 @@ func checkOutage(t *testing.T, f *fleet, proxies []*faultproxy.Balancer, when st
 	f.await(t, recoveryLimit, when, each)
 	recovered := time.Since(began)
 	f.await(t, workloadLimit, when, f.allWorkloads())
-	figure(t, "%s, each process worked within %.1f s, and all workloads within %.1f s", when, recovered.Seconds(), time.Since(began).Seconds())
+	testutil.Figure(t, "%s, each process worked within %.1f s, and all workloads within %.1f s", when, recovered.Seconds(), time.Since(began).Seconds())
 }
 
 // dialOnly connects each key of reachable to its value, and leaves other addresses to unreachable.

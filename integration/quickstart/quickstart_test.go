@@ -16,18 +16,12 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
 func TestMain(m *testing.M) { os.Exit(cluster.Run(m)) }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func TestTheManualShowsTheseExamples(t *testing.T) {
 	pages := map[string]string{
@@ -38,11 +32,11 @@ func TestTheManualShowsTheseExamples(t *testing.T) {
 		"publish":                "docs/kafka.md",
 	}
 	source, err := os.ReadFile("examples_test.go")
-	must(t, err)
+	testutil.Must(t, err)
 	for name, page := range pages {
 		function := regexp.MustCompile(`(?ms)^func ` + name + `\(.*?^}\n`).FindString(string(source))
 		text, err := os.ReadFile("../../" + page)
-		must(t, err)
+		testutil.Must(t, err)
 		if function == "" || !strings.Contains(string(text), function) {
 			t.Errorf("%s does not show %s:\n%s", page, name, function)
 		}
@@ -85,10 +79,10 @@ func TestCassandra(t *testing.T) {
 	ctx := t.Context()
 	cfg := cassandra.Config{Keyspace: "app", Owner: "reader", AllowSingleReplica: true}
 	db, err := cassandra.Open(ctx, gocql.NewCluster(node.Addresses()...), cfg)
-	must(t, err)
+	testutil.Must(t, err)
 	defer db.Close(ctx)
 	var author string
-	must(t, db.Session().Query(`SELECT author FROM app.reports WHERE name = 'daily'`).Scan(&author))
+	testutil.Must(t, db.Session().Query(`SELECT author FROM app.reports WHERE name = 'daily'`).Scan(&author))
 	if !slices.Contains(hostnames, author) {
 		t.Errorf("the author is %q", author)
 	}
@@ -99,32 +93,32 @@ func TestCassandra(t *testing.T) {
 		t.Errorf("a missing table: %v, %v", err, quick.Err())
 	}
 	journal, err := db.Journal(ctx, "reports")
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = journal.TakeOverAs(ctx, fence.Stamp{Resource: "leader", Token: 1}, "leader")
 	if _, stale := errors.AsType[*fence.StaleError](err); !stale {
 		t.Errorf("the first leader took over again: %v", err)
 	}
 	testLedger(t, db, cfg)
-	must(t, db.ChangeSchema(ctx, "DROP KEYSPACE app"))
+	testutil.Must(t, db.ChangeSchema(ctx, "DROP KEYSPACE app"))
 }
 
 func testLedger(t *testing.T, db *cassandra.Client, cfg cassandra.Config) {
 	ctx := t.Context()
 	for range 2 {
 		ledger, err := createLedger(ctx, db)
-		must(t, err)
-		must(t, ownership.Run(ctx, db, "shard-7", func(ctx context.Context, tenure *ownership.Tenure) error {
+		testutil.Must(t, err)
+		testutil.Must(t, ownership.Run(ctx, db, "shard-7", func(ctx context.Context, tenure *ownership.Tenure) error {
 			return deposit(ctx, ledger, tenure, "alice", 50)
 		}))
 	}
 	var balance int64
-	must(t, db.Session().Query(`SELECT balance FROM app.ledger WHERE shard = 'shard-7' AND account = 'alice'`).Scan(&balance))
+	testutil.Must(t, db.Session().Query(`SELECT balance FROM app.ledger WHERE shard = 'shard-7' AND account = 'alice'`).Scan(&balance))
 	if balance != 100 {
 		t.Errorf("the balance is %d, want 100", balance)
 	}
-	must(t, db.ChangeSchema(ctx, cassandra.AddOperationColumns("app", "ledger")))
+	testutil.Must(t, db.ChangeSchema(ctx, cassandra.AddOperationColumns("app", "ledger")))
 	_, err := ledgerWithOperationIDs(ctx, db)
-	must(t, err)
+	testutil.Must(t, err)
 }
 
 func TestKafka(t *testing.T) {
@@ -135,14 +129,14 @@ func TestKafka(t *testing.T) {
 		return publish(ctx, seeds, hostname, single)
 	})
 	consumer, err := kgo.NewClient(seeds, kgo.ConsumeTopics("reports"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	must(t, err)
+	testutil.Must(t, err)
 	defer consumer.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var authors []string
 	for len(authors) < len(hostnames) {
 		fetches := consumer.PollFetches(ctx)
-		must(t, fetches.Err())
+		testutil.Must(t, fetches.Err())
 		fetches.EachRecord(func(r *kgo.Record) { authors = append(authors, string(r.Value)) })
 	}
 	if slices.Sort(authors); !slices.Equal(authors, hostnames) {

@@ -19,6 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/s3fence"
 )
@@ -64,7 +65,7 @@ func BenchmarkCommit(b *testing.B) {
 				})
 			}, func() {
 				out, err := s.plain.PutObject(b.Context(), &s3.PutObjectInput{Bucket: aws.String(bucket), Key: s.key("bare"), IfMatch: etag, Body: strings.NewReader(rand.Text() + padding)})
-				must(b, err)
+				testutil.Must(b, err)
 				etag = out.ETag
 			})
 			b.ReportMetric(float64(s.link.requests.Load()-requests)/float64(b.N), "requests/commit")
@@ -85,11 +86,11 @@ func BenchmarkUpload(b *testing.B) {
 	manager := transfermanager.New(s.plain)
 	fenced, unfenced := alternate(b, func() {
 		o, err := w.Upload(b.Context(), randomData(size))
-		must(b, err)
+		testutil.Must(b, err)
 		s.write(w, fence.Accepted, put("large", o))
 	}, func() {
 		_, err := manager.UploadObject(b.Context(), &transfermanager.UploadObjectInput{Bucket: aws.String(bucket), Key: s.key(rand.Text()), Body: randomData(size)})
-		must(b, err)
+		testutil.Must(b, err)
 	})
 	b.ReportMetric(size/fenced.Seconds()/(1<<20), "MiB/s")
 	b.ReportMetric(float64(unfenced)/float64(fenced), "rate/unfenced")
@@ -102,7 +103,7 @@ func BenchmarkUploadHeap(b *testing.B) {
 		for _, size := range []int64{64, 640} {
 			peaks[size] = max(peaks[size], peakLiveHeap(func() {
 				_, err := w.Upload(b.Context(), randomData(size<<20))
-				must(b, err)
+				testutil.Must(b, err)
 			}))
 		}
 	}

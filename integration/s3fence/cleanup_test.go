@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/fence/fencetest"
@@ -23,9 +24,9 @@ import (
 // cleanUntil calls CleanUp until only so many uploads, and no lists, are left. It returns how many it deleted.
 func (s *site) cleanUntil(w *s3fence.Writer, uploads int) (deleted int) {
 	s.Helper()
-	await(s, func() error {
+	testutil.Await(s, patience, func() error {
 		n, err := w.CleanUp(s.Context())
-		must(s, err)
+		testutil.Must(s, err)
 		deleted += n
 		if data, lists := s.keys("data/"), s.keys("garbage/"); len(data) > uploads || len(lists) > 0 {
 			return fmt.Errorf("%d uploads and %d lists are left", len(data), len(lists))
@@ -51,10 +52,10 @@ func TestGraceCountsFromTheRemoval(t *testing.T) {
 	removed := time.Now()
 	s.write(w, fence.Accepted, put("a", replacement))
 	token := ownership.Token(1)
-	await(t, func() error {
+	testutil.Await(t, patience, func() error {
 		token++
 		_, err := s.takeOver(token).CleanUp(t.Context())
-		must(t, err)
+		testutil.Must(t, err)
 		if lists := s.keys("garbage/"); len(lists) > 1 {
 			t.Fatalf("one object is in the lists %q", lists)
 		}
@@ -140,7 +141,7 @@ func TestCleanUpSparesWhatARestoredHeadHas(t *testing.T) {
 	backup := s.getKey("head")
 	s.write(w, fence.Accepted, remove("a"))
 	_, err := w.CleanUp(t.Context())
-	must(t, err)
+	testutil.Must(t, err)
 	s.putKey("head", backup)
 	s.cleanUntil(s.takeOver(2), 1)
 	s.wantContent(s.read(), "a", "text")
@@ -171,7 +172,7 @@ func TestCleanUpOfManyObjects(t *testing.T) {
 	}})
 	w := s.takeOver(2)
 	_, err := w.CleanUp(t.Context())
-	must(t, err)
+	testutil.Must(t, err)
 	lists := s.keys("garbage/")
 	list, err := getObject(t.Context(), s.plain, lists[0])
 	if n := strings.Count(list, `"1-1-`); err != nil || n != workers*each {
@@ -195,7 +196,7 @@ func TestAKeyThatCannotBeDeletedDoesNotStopTheCleanUp(t *testing.T) {
 		return answer(http.StatusOK, "<DeleteResult><Error><Key>k</Key><Code>AccessDenied</Code></Error></DeleteResult>")(r)
 	}})
 	awaitRefusal := func(wantDeleted int) {
-		await(t, func() error {
+		testutil.Await(t, patience, func() error {
 			deleted, err := w.CleanUp(t.Context())
 			if err == nil || deleted != wantDeleted {
 				return fmt.Errorf("deleted %d objects: %v", deleted, err)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/fence/fencetest"
@@ -180,7 +181,7 @@ func TestAStalledTransferEnds(t *testing.T) {
 	s.link.once(isUpload, hang)
 	s.write(w, fence.Accepted, put("a", s.upload(w, "text")))
 	paused, err := w.Snapshot().Open(t.Context(), "a")
-	must(t, err)
+	testutil.Must(t, err)
 	defer paused.Close()
 
 	s.link.once(isDownload, hang)
@@ -249,24 +250,24 @@ func TestTheProbeRefusesAnUnsuitableStore(t *testing.T) {
 	flaky := new(link)
 	flaky.once(isPut, appliedThen(refuse(http.StatusInternalServerError, "InternalError")))
 	_, err := s3fence.New(t.Context(), newClient(s.endpoint, cluster.S3Writer, flaky), s.cfg)
-	must(t, err)
+	testutil.Must(t, err)
 }
 
 func TestWritesContinueAfterAServerRestart(t *testing.T) {
 	cluster.FullOnly(t)
 	t.Parallel()
 	c, err := cluster.S3{}.Start(t.Context())
-	must(t, err)
+	testutil.Must(t, err)
 	defer c.Close()
 	s := newSiteAt(t, createBucket(t, c))
 	former := s.takeOver(1)
 	w := s.takeOver(2)
 	s.write(w, fence.Accepted, appendState("a"))
-	must(t, c.Node(0).Kill())
+	testutil.Must(t, c.Node(0).Kill())
 	restarted := make(chan error, 1)
 	go func() { restarted <- c.Heal(t.Context()) }()
 	s.write(w, fence.Accepted, appendState("b"))
-	must(t, <-restarted)
+	testutil.Must(t, <-restarted)
 	s.write(former, fence.Stale, appendState("c"))
 	s.wantState("ab")
 }

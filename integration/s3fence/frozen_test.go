@@ -21,6 +21,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/s3fence"
@@ -72,7 +73,7 @@ func TestFrozenOwner(t *testing.T) {
 	for _, b := range backends {
 		var second ownership.Ownership
 		var disconnect func()
-		await(t, func() (err error) {
+		testutil.Await(t, patience, func() (err error) {
 			second, disconnect, err = b.open(t.Context(), "second")
 			return err
 		})
@@ -112,17 +113,17 @@ func testFrozenOwner(t *testing.T, second ownership.Ownership, spec compactorSpe
 	}
 
 	tenure, err := second.Acquire(ctx, spec.Resource)
-	must(t, err)
+	testutil.Must(t, err)
 	defer tenure.Release(ctx)
 	table, err := spec.open(ctx, tenure, direct)
-	must(t, err)
+	testutil.Must(t, err)
 	add := func() {
-		must(t, table.add(ctx, int(records.Load())))
+		testutil.Must(t, table.add(ctx, int(records.Load())))
 		records.Add(1)
 	}
 	add()
 	add()
-	must(t, table.compact(ctx))
+	testutil.Must(t, table.compact(ctx))
 	add()
 	first.Thaw()
 	var said string
@@ -134,11 +135,11 @@ func testFrozenOwner(t *testing.T, second ownership.Ownership, spec compactorSpe
 
 	if plain, ok := table.(plainTable); ok {
 		_, text, err := plain.read(ctx)
-		must(t, err)
+		testutil.Must(t, err)
 		if checkRecords(text, int(records.Load())) == nil {
 			t.Fatal("the control lost nothing, so the test shows nothing")
 		}
-		t.Logf("FIGURE %s: %d of %d records are left", t.Name(), len(strings.Fields(text)), records.Load())
+		testutil.Figure(t, "%d of %d records are left", len(strings.Fields(text)), records.Load())
 		return
 	}
 	if wantStale := spec.FreezeAt == "upload" || spec.FreezeAt == "commit"; wantStale != strings.Contains(said, "refused token") || !wantStale && !strings.Contains(said, "nil") {
@@ -147,8 +148,8 @@ func testFrozenOwner(t *testing.T, second ownership.Ownership, spec compactorSpe
 	s := &site{TB: t, plain: newClient(spec.Endpoint, cluster.S3Writer, direct), cfg: s3fence.Config{Bucket: bucket, Prefix: spec.Prefix}}
 	s.cleanUntil(table.(fencedTable).w, 2)
 	text, err := allContent(ctx, s.read())
-	must(t, errors.Join(err, checkRecords(text, int(records.Load()))))
-	t.Logf("FIGURE %s: %d reads found every record once", t.Name(), stopReading())
+	testutil.Must(t, errors.Join(err, checkRecords(text, int(records.Load()))))
+	testutil.Figure(t, "%d reads found every record once", stopReading())
 }
 
 // keepReading checks snapshots until the result is called, which returns their number.

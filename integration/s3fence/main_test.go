@@ -19,6 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/s3fence"
@@ -53,7 +54,7 @@ func newClient(endpoint, user string, transport http.RoundTripper) *s3.Client {
 func createBucket(t testing.TB, c *cluster.Cluster) (endpoint string) {
 	endpoint = cluster.S3Endpoint(c.Addresses()[0])
 	admin := newClient(endpoint, cluster.S3Admin, direct)
-	await(t, func() error {
+	testutil.Await(t, patience, func() error {
 		_, _ = admin.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: aws.String(bucket)}) // The put shows whether it exists.
 		_, err := admin.PutObject(t.Context(), &s3.PutObjectInput{Bucket: aws.String(bucket), Key: aws.String("ready"), Body: strings.NewReader("ready")})
 		return err
@@ -97,7 +98,7 @@ func newSiteAt(t testing.TB, endpoint string, change ...func(*s3fence.Config)) *
 	for _, f := range change {
 		f(&s.cfg)
 	}
-	await(t, func() (err error) { // The server can be too busy for a short Timeout.
+	testutil.Await(t, patience, func() (err error) { // The server can be too busy for a short Timeout.
 		s.Fence, err = s3fence.New(t.Context(), newClient(endpoint, cluster.S3Writer, s.link), s.cfg)
 		if errors.Is(err, ownership.ErrInvalid) {
 			t.Fatal(err)
@@ -114,21 +115,21 @@ const name = "table"
 func (s *site) takeOver(token ownership.Token) *s3fence.Writer {
 	s.Helper()
 	w, err := s.TakeOverAs(s.Context(), fence.Stamp{Token: token}, name)
-	must(s, err)
+	testutil.Must(s, err)
 	return w
 }
 
 func (s *site) read() *s3fence.Snapshot {
 	s.Helper()
 	snapshot, err := s3fence.Read(s.Context(), s.plain, s.cfg, name)
-	must(s, err)
+	testutil.Must(s, err)
 	return snapshot
 }
 
 func (s *site) upload(w *s3fence.Writer, text string) s3fence.Object {
 	s.Helper()
 	o, err := w.Upload(s.Context(), strings.NewReader(text))
-	must(s, err)
+	testutil.Must(s, err)
 	return o
 }
 
@@ -192,13 +193,13 @@ func (s *site) key(path string) *string { return aws.String(s.cfg.Prefix + name 
 func (s *site) putKey(path, text string) {
 	s.Helper()
 	_, err := s.plain.PutObject(s.Context(), &s3.PutObjectInput{Bucket: aws.String(bucket), Key: s.key(path), Body: strings.NewReader(text)})
-	must(s, err)
+	testutil.Must(s, err)
 }
 
 func (s *site) getKey(path string) string {
 	s.Helper()
 	text, err := getObject(s.Context(), s.plain, *s.key(path))
-	must(s, err)
+	testutil.Must(s, err)
 	return text
 }
 
@@ -215,7 +216,7 @@ func getObject(ctx context.Context, client *s3.Client, key string) (string, erro
 func (s *site) deleteKey(path string) {
 	s.Helper()
 	_, err := s.plain.DeleteObject(s.Context(), &s3.DeleteObjectInput{Bucket: aws.String(bucket), Key: s.key(path)})
-	must(s, err)
+	testutil.Must(s, err)
 }
 
 func listKeys(ctx context.Context, client *s3.Client, prefix string) (keys []string, _ error) {
@@ -234,7 +235,7 @@ func listKeys(ctx context.Context, client *s3.Client, prefix string) (keys []str
 func (s *site) keys(path string) []string {
 	s.Helper()
 	keys, err := listKeys(s.Context(), s.plain, *s.key(path))
-	must(s, err)
+	testutil.Must(s, err)
 	return keys
 }
 
@@ -271,26 +272,12 @@ func (e *events) take() string {
 	return text
 }
 
-// await retries f until it returns nil.
-func await(t testing.TB, f func() error) {
-	t.Helper()
-	err := f()
-	for end := time.Now().Add(2 * time.Minute); err != nil && time.Now().Before(end); err = f() {
-		time.Sleep(100 * time.Millisecond)
-	}
-	must(t, err)
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func wantError(t testing.TB, err, target error, text string) {
 	t.Helper()
 	if !errors.Is(err, target) || !strings.Contains(err.Error(), text) {
 		t.Fatalf("got %v, want %v with %q", err, target, text)
 	}
 }
+
+// patience limits a wait for a condition.
+const patience = 2 * time.Minute

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/s3fence"
@@ -36,7 +37,7 @@ func openBehind(t *testing.T, store http.RoundTripper, change ...func(*s3fence.C
 func newSiteBehind(t *testing.T, store http.RoundTripper, change ...func(*s3fence.Config)) *site {
 	t.Helper()
 	s, err := openBehind(t, store, change...)
-	must(t, err)
+	testutil.Must(t, err)
 	return s
 }
 
@@ -84,9 +85,9 @@ func (s *site) useEveryOperation() {
 	s.link.once(isHeadPut, s.link.loseAnswer)
 	s.write(w, fence.Accepted, appendState("once"))
 
-	await(s, func() error {
+	testutil.Await(s, patience, func() error {
 		deleted, err := w.CleanUp(s.Context())
-		must(s, err)
+		testutil.Must(s, err)
 		if deleted != 1 {
 			return fmt.Errorf("the clean-up has deleted %d objects, want 1", deleted)
 		}
@@ -130,7 +131,7 @@ func TestABusyOwnerDoesNotKeepATakeoverThrottled(t *testing.T) {
 			accepted++
 		}
 	})
-	await(t, func() error {
+	testutil.Await(t, patience, func() error {
 		if len(s.read().State()) == 0 {
 			return errors.New("the owner has not written yet")
 		}
@@ -138,7 +139,7 @@ func TestABusyOwnerDoesNotKeepATakeoverThrottled(t *testing.T) {
 	})
 	w, err := s.TakeOverAs(ctx, fence.Stamp{Token: 2}, name)
 	writing.Wait()
-	must(t, err)
+	testutil.Must(t, err)
 	if got := len(w.Snapshot().State()); got != accepted {
 		t.Errorf("the new owner sees %d writes of %d", got, accepted)
 	}

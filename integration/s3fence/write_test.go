@@ -21,6 +21,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/memory"
@@ -86,7 +87,7 @@ func TestMultipartUpload(t *testing.T) {
 		}
 	}
 	open, err := s.plain.ListMultipartUploads(t.Context(), &s3.ListMultipartUploadsInput{Bucket: aws.String(bucket), Prefix: s.key("")})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(open.Uploads) != 0 || len(s.keys("data/")) != 1 {
 		t.Errorf("%d uploads are open, and the keys are %q", len(open.Uploads), s.keys("data/"))
 	}
@@ -98,12 +99,12 @@ func TestFencesWithSimilarNamesAreApart(t *testing.T) {
 	names := []string{"a", "a/", "a/data", "a/head", "a-", "a%2F", "..", "../a", "_probe", "é \x01", strings.Repeat("x", s3fence.MaxName)}
 	for i, name := range names {
 		w, err := s.TakeOverAs(t.Context(), fence.Stamp{Token: ownership.Token(100 - i)}, name)
-		must(t, err)
+		testutil.Must(t, err)
 		s.write(w, fence.Accepted, put("name", s.upload(w, name)))
 	}
 	for _, name := range names {
 		snapshot, err := s3fence.Read(t.Context(), s.plain, s.cfg, name)
-		must(t, err)
+		testutil.Must(t, err)
 		s.wantContent(snapshot, "name", name)
 	}
 }
@@ -164,9 +165,9 @@ func TestOperationIDsExpireAndAreBounded(t *testing.T) {
 	s := newSite(t, func(c *s3fence.Config) { c.Retention = time.Second })
 	w := s.takeOver(1)
 	began := time.Now()
-	await(t, func() error {
+	testutil.Await(t, patience, func() error {
 		_, err := w.Do(t.Context(), "id", appendState("x"))
-		must(t, err)
+		testutil.Must(t, err)
 		if len(w.Snapshot().State()) < 2 {
 			return errors.New("the id has not expired")
 		}
@@ -192,14 +193,14 @@ func TestAnEndedTenureSendsNothing(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	own, control, err := memory.NewControlled("owner")
-	must(t, err)
+	testutil.Must(t, err)
 	defer own.Close(t.Context())
 	tenure, err := own.Acquire(t.Context(), name)
-	must(t, err)
+	testutil.Must(t, err)
 	defer tenure.Release(t.Context())
 	w, err := s.TakeOver(t.Context(), tenure, name)
-	must(t, err)
-	must(t, control.Lose(name))
+	testutil.Must(t, err)
+	testutil.Must(t, control.Lose(name))
 	requests := s.link.requests.Load()
 	writeErr := s.write(w, fence.NotApplied, appendState("x"))
 	_, uploadErr := w.Upload(t.Context(), strings.NewReader("x"))
@@ -220,7 +221,7 @@ func TestMissingPermissionsAreNamed(t *testing.T) {
 	s.write(w, fence.Accepted, put("a", s.upload(w, "text")))
 	reader := newClient(s.endpoint, cluster.S3Reader, direct)
 	snapshot, err := s3fence.Read(t.Context(), reader, s.cfg, name)
-	must(t, err)
+	testutil.Must(t, err)
 	s.wantContent(snapshot, "a", "text")
 	_, err = s3fence.New(t.Context(), reader, s.cfg)
 	wantError(t, err, fs.ErrPermission, "allow s3:PutObject")
@@ -276,9 +277,9 @@ func TestStoredFormat(t *testing.T) {
 	s.wantContent(s.read(), "a", "text")
 
 	_, err = s.TakeOverAs(t.Context(), fence.Stamp{Token: 1}, "orders/7")
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = getObject(t.Context(), s.plain, s.cfg.Prefix+"orders-7=d1ff3022d4f17f54698af5e32653d7fc/head")
-	must(t, err)
+	testutil.Must(t, err)
 
 	for text, want := range map[string]string{`{"v":2,"token":"x"}`: "upgrade this process", "": "restore it", `{"v":1}`: "restore it"} {
 		s.putKey("head", text)

@@ -13,6 +13,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -33,7 +34,7 @@ func newSites(t *testing.T, cfg cassandra.Config) (*cluster.Cluster, cassandra.C
 func clientIn(t *testing.T, c *cluster.Cluster, site string, cfg cassandra.Config) (_ store, cut func() (reconnect func())) {
 	addresses := withPort(c.Addresses(), "9042")
 	proxy, err := faultproxy.New(faultproxy.NewCQL(), addresses...)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(proxy.Close)
 	config := gocql.NewCluster(addresses[slices.Index(twoSites.DataCenters[:], site)])
 	config.Dialer, config.ReconnectInterval = proxy, time.Second
@@ -71,21 +72,21 @@ func TestDataCenterLinkCut(t *testing.T) {
 			standby := newContender(t, winner.db, cfg)
 
 			reconnectNodes, err := c.Node(0).Isolate(t.Context())
-			must(t, err)
+			testutil.Must(t, err)
 			reconnects, start := []func(){reconnectNodes, cutLoser(), cutWinner()}, time.Now()
 			second, _ := standby()
 			if first.Ensure(0) == nil || second.Token() <= first.Token() {
 				t.Fatalf("token %d was granted while token %d is %v", second.Token(), first.Token(), first.State())
 			}
 			current := winner.replace(t, second, 1, 2)
-			figure(t, "the %s wrote %.0f s after the cut", tc.winner, time.Since(start).Seconds())
+			testutil.Figure(t, "the %s wrote %.0f s after the cut", tc.winner, time.Since(start).Seconds())
 			old.wantVerdict(t, -1, ttl, fence.NotApplied, fence.Unknown) // long enough to try every node
 			current.wantVerdict(t, 3, patience, fence.Accepted)
 
 			for _, reconnect := range reconnects {
 				reconnect()
 			}
-			must(t, c.Heal(t.Context()))
+			testutil.Must(t, c.Heal(t.Context()))
 			old.wantVerdict(t, -2, patience, fence.Stale)
 			current.wantValue(t, 3)
 		})
@@ -101,18 +102,18 @@ func TestDataCenterLost(t *testing.T) {
 	// A read at ALL repairs the replicas. It replaces nodetool repair, because the test servers have no JMX port.
 	repair := func(db *gocql.Session) {
 		for _, table := range []string{cassandra.MetaTable, cassandra.OwnershipTable, cassandra.SessionTable, cassandra.JournalTable, string(fenced), string(journaled)} {
-			await(t, db.Query(`SELECT * FROM `+cfg.Keyspace+`.`+table).Consistency(gocql.All).Exec)
+			testutil.Await(t, patience, db.Query(`SELECT * FROM `+cfg.Keyspace+`.`+table).Consistency(gocql.All).Exec)
 		}
 	}
 	repair(east.db)
 
 	// The east grants a token and accepts a write that the west never receives.
 	reconnect, err := c.Node(0).Isolate(t.Context())
-	must(t, err)
+	testutil.Must(t, err)
 	stop()
 	unreplicated, stop := acquire(t, east.db, cfg)
 	east.replace(t, unreplicated, 1, 2)
-	must(t, c.Node(0).Kill())
+	testutil.Must(t, c.Node(0).Kill())
 	defer reconnect() // not earlier, or the kernel would deliver the dead node's buffered writes
 	stop()
 
@@ -124,11 +125,11 @@ func TestDataCenterLost(t *testing.T) {
 	if _, err := cassandra.New(t.Context(), db, cfg); err == nil || !strings.Contains(err.Error(), "DataCenter") {
 		t.Fatalf("changing only the configuration: %v, want an error about DataCenter", err)
 	}
-	must(t, db.Query(`ALTER KEYSPACE `+cfg.Keyspace+` WITH replication = {'class': 'NetworkTopologyStrategy', 'east': 0, 'west': 2}`).Exec())
+	testutil.Must(t, db.Query(`ALTER KEYSPACE `+cfg.Keyspace+` WITH replication = {'class': 'NetworkTopologyStrategy', 'east': 0, 'west': 2}`).Exec())
 	repair(db)
-	must(t, db.Query(`UPDATE `+cfg.Keyspace+`.tenure_meta SET datacenter = 'west' WHERE id = 'tenure'`).Consistency(gocql.All).Exec())
+	testutil.Must(t, db.Query(`UPDATE `+cfg.Keyspace+`.tenure_meta SET datacenter = 'west' WHERE id = 'tenure'`).Consistency(gocql.All).Exec())
 	var highest int64
-	must(t, db.Query(`SELECT max(fence) FROM `+cfg.Keyspace+`.tenure_ownership`).Scan(&highest))
+	testutil.Must(t, db.Query(`SELECT max(fence) FROM `+cfg.Keyspace+`.tenure_ownership`).Scan(&highest))
 	cfg.TokenFloor = ownership.Token(highest + 1e9)
 
 	next, _ := acquire(t, db, cfg)
@@ -136,5 +137,5 @@ func TestDataCenterLost(t *testing.T) {
 		t.Errorf("token %d does not exceed the lost data centre's %d", next.Token(), unreplicated.Token())
 	}
 	openStore(t, db, cfg).replace(t, next, 1, 3)
-	figure(t, "the east reached token %d; the west knew %d and continued at %d", unreplicated.Token(), highest, next.Token())
+	testutil.Figure(t, "the east reached token %d; the west knew %d and continued at %d", unreplicated.Token(), highest, next.Token())
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -55,22 +56,22 @@ func testDataLoss(t *testing.T, damaged, intact *cluster.Cluster, victims []*clu
 	time.Sleep(11 * time.Second) // longer than commitlog_sync_period
 	var restores []func() error
 	for _, n := range victims {
-		must(t, n.Freeze())
+		testutil.Must(t, n.Freeze())
 		restore, err := n.Snapshot(t.TempDir(), folders...)
-		must(t, errors.Join(err, n.Thaw()))
+		testutil.Must(t, errors.Join(err, n.Thaw()))
 		restores = append(restores, restore)
 	}
 	for _, n := range damaged.Nodes()[len(victims):] {
-		must(t, n.Kill())
+		testutil.Must(t, n.Kill())
 	}
 	const last = 5
 	for value := int64(2); value <= last; value++ {
 		own(value)
 	}
 	for _, restore := range restores {
-		must(t, restore())
+		testutil.Must(t, restore())
 	}
-	must(t, damaged.Heal(t.Context()))
+	testutil.Must(t, damaged.Heal(t.Context()))
 
 	lossy = open(damaged)
 	repeated, stop := acquire(t, lossy.db, cfg)
@@ -91,5 +92,5 @@ func testDataLoss(t *testing.T, damaged, intact *cluster.Cluster, victims []*clu
 	}
 	durable.replace(t, raised, last, last+1)
 	lossy.replace(t, raised, 1, last+1) // the later writes were lost with the tokens
-	figure(t, "token %d before the loss, %d after it, %d with TokenFloor", highest, repeated.Token(), raised.Token())
+	testutil.Figure(t, "token %d before the loss, %d after it, %d with TokenFloor", highest, repeated.Token(), raised.Token())
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/tenure-go/tenure/integration/child"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -89,7 +90,7 @@ func (f *fleet) recordTurn(t turn) {
 // awaitTurns waits until every worker, except those that are down, has held the lock.
 func (f *fleet) awaitTurns(since int64, down ...int) {
 	f.t.Helper()
-	await(f.t, func() error {
+	testutil.Await(f.t, patience, func() error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		for i, id := range f.ids {
@@ -106,7 +107,7 @@ func (f *fleet) awaitHolding(i int) {
 	f.t.Helper()
 	since := now()
 	f.workers[i].Tell(takeLongTurn)
-	await(f.t, func() error {
+	testutil.Await(f.t, patience, func() error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if !slices.ContainsFunc(f.turns.since(since, f.ids[i]), func(t turn) bool { return t.Long }) {
@@ -128,7 +129,7 @@ func (f *fleet) awaitProgressWithout(i int) {
 func (f *fleet) awaitProgress(n int) {
 	f.t.Helper()
 	since := now()
-	await(f.t, func() error {
+	testutil.Await(f.t, patience, func() error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		active := map[int]bool{}
@@ -158,7 +159,7 @@ func (f *fleet) awaitProgress(n int) {
 // check verifies the history. The workers must have exited.
 func (f *fleet) check() {
 	t, controlFailed := f.t, false
-	figure(t, "%s: %d tenures of the contended lock checked", f.backend, len(f.turns))
+	testutil.Figure(t, "%s: %d tenures of the contended lock checked", f.backend, len(f.turns))
 	if err := f.turns.check(); err != nil {
 		t.Errorf("%s: %v", f.backend, err)
 	}
@@ -186,7 +187,7 @@ func (f *fleet) check() {
 				}
 			}
 		}
-		figure(t, "%s, %s: %d operations checked, %d tenures, writes %v", f.backend, m, total, len(tenures), writes)
+		testutil.Figure(t, "%s, %s: %d operations checked, %d tenures, writes %v", f.backend, m, total, len(tenures), writes)
 		if writes[fence.Stale] == 0 {
 			t.Errorf("%s, %s: no stale write was refused", f.backend, m)
 		}

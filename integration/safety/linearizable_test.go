@@ -14,6 +14,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 var (
@@ -31,19 +32,19 @@ type fault[Target any] struct {
 
 var serverFaults = []fault[*cluster.Cluster]{
 	{"freeze server", func(t *testing.T, c *cluster.Cluster, i int) func() {
-		must(t, c.Node(i).Freeze())
-		return func() { must(t, c.Node(i).Thaw()) }
+		testutil.Must(t, c.Node(i).Freeze())
+		return func() { testutil.Must(t, c.Node(i).Thaw()) }
 	}},
 	{"kill server", func(t *testing.T, c *cluster.Cluster, i int) func() {
 		if state := c.Node(i).State(); state != cluster.Running {
 			t.Fatalf("the server to kill is already %v", state)
 		}
-		must(t, c.Node(i).Kill())
+		testutil.Must(t, c.Node(i).Kill())
 		return func() {} // Heal restarts it
 	}},
 	{"isolate server", func(t *testing.T, c *cluster.Cluster, i int) func() {
 		reconnect, err := c.Node(i).Isolate(t.Context())
-		must(t, err)
+		testutil.Must(t, err)
 		return reconnect
 	}},
 }
@@ -68,7 +69,7 @@ var workerFaults = []fault[*fleet]{
 		f.lostResponses.Store(0)
 		f.workers[i].Tell(loseResponses)
 		return func() {
-			await(t, func() error {
+			testutil.Await(t, patience, func() error {
 				if n := f.lostResponses.Load(); n < lostResponses {
 					return fmt.Errorf("%s: only %d of %d responses were lost", f.backend, n, lostResponses)
 				}
@@ -153,7 +154,7 @@ func (s *schedule) restartServers() {
 	for i := range s.clusters[0].Nodes() {
 		s.note("restart server", i)
 		for _, c := range s.clusters {
-			must(s.t, c.Node(i).Kill())
+			testutil.Must(s.t, c.Node(i).Kill())
 		}
 		s.heal()
 		s.awaitBalance()
@@ -167,7 +168,7 @@ func (s *schedule) heal() {
 		wg.Go(func() { errs[i] = c.Heal(s.t.Context()) })
 	}
 	wg.Wait()
-	must(s.t, errors.Join(errs...))
+	testutil.Must(s.t, errors.Join(errs...))
 }
 
 func (s *schedule) awaitBalance() {
@@ -179,7 +180,7 @@ func (s *schedule) awaitBalance() {
 }
 
 func (s *schedule) check() {
-	figure(s.t, "%d faults in %.0f s", s.faults, time.Since(s.start).Seconds())
+	testutil.Figure(s.t, "%d faults in %.0f s", s.faults, time.Since(s.start).Seconds())
 	for _, f := range s.fleets {
 		for _, w := range f.workers {
 			w.Kill()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func TestMain(m *testing.M) {
@@ -29,13 +30,13 @@ func createKeyspace(t *testing.T, c *cluster.Cluster, cfg cassandra.Config) {
 	t.Helper()
 	db := connect(t, gocql.NewCluster(c.Addresses()...), cfg)
 	defer db.Close()
-	must(t, cassandra.CreateSchema(t.Context(), db, cfg))
+	testutil.Must(t, cassandra.CreateSchema(t.Context(), db, cfg))
 	statements := []string{cassandra.CreateJournalTable(cfg.Keyspace)}
 	for _, m := range []method{fenced, journaled, unfenced} {
 		statements = append(statements, fmt.Sprintf(`CREATE TABLE IF NOT EXISTS %s.%s (name text, row int, value bigint, PRIMARY KEY (name, row))`, cfg.Keyspace, m))
 	}
 	for _, s := range append(statements, cassandra.AddColumns(cfg.Keyspace, string(fenced))) {
-		must(t, db.Query(s).Exec())
+		testutil.Must(t, db.Query(s).Exec())
 	}
 }
 
@@ -43,7 +44,7 @@ func connect(t *testing.T, config *gocql.ClusterConfig, cfg cassandra.Config) *g
 	t.Helper()
 	config.Timeout, config.Logger = time.Minute, log.New(io.Discard, "", 0)
 	db, err := cassandra.Connect(t.Context(), config, cfg)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(db.Close)
 	return db
 }
@@ -55,7 +56,7 @@ func needPartitions(t *testing.T, c *cluster.Cluster) {
 	if err != nil && os.Getenv("CI") == "" {
 		t.Skip(err)
 	}
-	must(t, err)
+	testutil.Must(t, err)
 }
 
 func withPort(hosts []string, port string) (addresses []string) {
@@ -69,26 +70,4 @@ var keyspace = cluster.RunName("safety")
 
 func newName(prefix string) string { return fmt.Sprint(prefix, "_", time.Now().UnixMicro()) }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 const patience = 2 * time.Minute
-
-// await retries f until it returns nil.
-func await(t *testing.T, f func() error) {
-	t.Helper()
-	err := f()
-	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); err = f() {
-		time.Sleep(100 * time.Millisecond)
-	}
-	must(t, err)
-}
-
-func figure(t *testing.T, format string, args ...any) {
-	t.Helper()
-	t.Logf("FIGURE %s: %s", t.Name(), fmt.Sprintf(format, args...))
-}

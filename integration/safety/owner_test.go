@@ -12,6 +12,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -27,7 +28,7 @@ func newContender(t *testing.T, db *gocql.Session, cfg cassandra.Config) func() 
 	t.Helper()
 	cfg.Owner, cfg.Timing.TTL = newName("owner"), ttl
 	own, err := cassandra.New(t.Context(), db, cfg)
-	must(t, err)
+	testutil.Must(t, err)
 	var held *ownership.Tenure
 	stop := sync.OnceFunc(func() { // ignores errors, because the servers may be gone
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
@@ -40,7 +41,7 @@ func newContender(t *testing.T, db *gocql.Session, cfg cassandra.Config) func() 
 	t.Cleanup(stop)
 	return func() (*ownership.Tenure, func()) {
 		held, err = own.Acquire(within(t, patience), "resource")
-		must(t, err)
+		testutil.Must(t, err)
 		return held, stop
 	}
 }
@@ -54,7 +55,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 func openStore(t *testing.T, db *gocql.Session, cfg cassandra.Config) store {
 	t.Helper()
 	s, err := newStore(t.Context(), db, cfg)
-	must(t, err)
+	testutil.Must(t, err)
 	return s
 }
 
@@ -66,7 +67,7 @@ func (s store) replace(t *testing.T, held *ownership.Tenure, old, next int64) (b
 	t.Helper()
 	for _, m := range []method{fenced, journaled} {
 		r, err := s.takeOver(within(t, patience), m, held)
-		must(t, err)
+		testutil.Must(t, err)
 		both = append(both, r)
 	}
 	both.wantValue(t, old)
@@ -78,7 +79,7 @@ func (rs registers) wantValue(t *testing.T, want int64) {
 	t.Helper()
 	for _, r := range rs {
 		var got int64
-		await(t, func() (err error) {
+		testutil.Await(t, patience, func() (err error) {
 			got, err = r.read(within(t, ttl))
 			return err
 		})

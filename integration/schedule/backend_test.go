@@ -17,6 +17,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -51,9 +52,9 @@ func onCassandra(t testing.TB) backend {
 		return b
 	}
 	db := b.session(t)
-	must(t, cassandra.CreateSchema(bounded(t), db, b.cassandraConfig()))
+	testutil.Must(t, cassandra.CreateSchema(bounded(t), db, b.cassandraConfig()))
 	for _, cql := range createEffectTables {
-		must(t, db.Query(cql).WithContext(bounded(t)).Exec())
+		testutil.Must(t, db.Query(cql).WithContext(bounded(t)).Exec())
 	}
 	sharedSchema.exists = true
 	return b
@@ -69,7 +70,7 @@ func onKafka(t testing.TB, slots int) backend {
 	}
 	b.createClaimsTopic(t)
 	if slots > 0 {
-		await(t, func() error { return kafka.CreateSlotsTopic(bounded(t), b.kafkaConfig(), b.seeds()) })
+		testutil.Await(t, patience, func() error { return kafka.CreateSlotsTopic(bounded(t), b.kafkaConfig(), b.seeds()) })
 	}
 	return b
 }
@@ -96,7 +97,7 @@ func (b backend) claimsTopic() string { return b.Group + "-claims" }
 
 func (b backend) createClaimsTopic(t testing.TB) {
 	t.Helper()
-	await(t, func() error { return kafka.CreateClaimsTopic(bounded(t), b.kafkaConfig(), b.seeds()) })
+	testutil.Await(t, patience, func() error { return kafka.CreateClaimsTopic(bounded(t), b.kafkaConfig(), b.seeds()) })
 }
 
 func (b backend) kafkaConfig() kafka.Config {
@@ -141,7 +142,7 @@ func (b backend) proxiedLink(t testing.TB) *link {
 		addresses = withPort(b.Brokers, "9092")
 	}
 	proxy, err := faultproxy.New(protocol, addresses...)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(proxy.Close)
 	return &link{proxy: proxy}
 }
@@ -170,7 +171,7 @@ func (b backend) connect(ctx context.Context, via *link) (*gocql.Session, error)
 func (b backend) session(t testing.TB) *gocql.Session {
 	t.Helper()
 	db, err := b.connect(bounded(t), new(link))
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(db.Close)
 	return db
 }

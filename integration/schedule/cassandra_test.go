@@ -13,6 +13,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/internal/jobstore"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/schedule"
 )
@@ -25,16 +26,16 @@ func TestJobTable(t *testing.T) {
 	b.Keyspace = unique("jobs")
 	db := b.session(t)
 	createSchema := func() {
-		must(t, cassandra.CreateSchema(bounded(t), db, b.cassandraConfig()))
+		testutil.Must(t, cassandra.CreateSchema(bounded(t), db, b.cassandraConfig()))
 	}
 	dropTable := func() {
-		must(t, db.Query("DROP TABLE IF EXISTS "+b.Keyspace+"."+cassandra.JobTable).WithContext(bounded(t)).Exec())
+		testutil.Must(t, db.Query("DROP TABLE IF EXISTS "+b.Keyspace+"."+cassandra.JobTable).WithContext(bounded(t)).Exec())
 	}
 	createSchema()
 	dropTable()
 	replicas := []*replica{b.replica(t), b.replica(t)}
 	held, err := replicas[0].own.Acquire(bounded(t), "lock")
-	must(t, err)
+	testutil.Must(t, err)
 	defer held.Release(t.Context())
 
 	const name = "job"
@@ -43,7 +44,7 @@ func TestJobTable(t *testing.T) {
 	start := time.Now()
 	err = schedule.Run(bounded(t), replicas[0].own, l.job(name, ticks))
 	took := time.Since(start)
-	figure(t, "without the table, Run returns after %v: %v", took.Round(100*time.Millisecond), err)
+	testutil.Figure(t, "without the table, Run returns after %v: %v", took.Round(100*time.Millisecond), err)
 	if !isMissingTable(err) || took > 30*time.Second {
 		t.Fatal("want a quick ErrInvalid that names the table and CreateSchema")
 	}
@@ -62,7 +63,7 @@ func TestJobTable(t *testing.T) {
 
 	dropTable()
 	for i, r := range replicas {
-		await(t, func() error {
+		testutil.Await(t, patience, func() error {
 			if reported := r.reported()[earlier[i]:]; !slices.ContainsFunc(reported, isMissingTable) {
 				return fmt.Errorf("a replica reports %v, want the missing table", reported)
 			}
@@ -76,7 +77,7 @@ func TestJobTable(t *testing.T) {
 	for _, r := range replicas {
 		r.wantNotMissed(ran)
 	}
-	await(t, func() error { return held.Ensure(0) })
+	testutil.Await(t, patience, func() error { return held.Ensure(0) })
 }
 
 func isMissingTable(err error) bool {
@@ -98,11 +99,11 @@ func TestFrozenNode(t *testing.T) {
 	}
 	l.awaitTicks(1, names...)
 
-	must(t, servers.Node(0).Freeze())
-	defer func() { must(t, servers.Heal(bounded(t))) }()
+	testutil.Must(t, servers.Node(0).Freeze())
+	defer func() { testutil.Must(t, servers.Heal(bounded(t))) }()
 	frozen := time.Now()
 	l.awaitTicks(1, names...)
-	figure(t, "every job has run a new tick %v after the freeze", time.Since(frozen).Round(100*time.Millisecond))
+	testutil.Figure(t, "every job has run a new tick %v after the freeze", time.Since(frozen).Round(100*time.Millisecond))
 	l.awaitTicks(5, names...)
 	l.wantNoRepeat(names...)
 }
@@ -117,7 +118,7 @@ func TestClockAhead(t *testing.T) {
 	ahead := r.client(name, ticks, yearAhead)
 	awaitErrClock := func(step func() error) {
 		t.Helper()
-		await(t, func() error { // A request can time out first.
+		testutil.Await(t, patience, func() error { // A request can time out first.
 			err := step()
 			if err == nil {
 				t.Fatal("the wrong clock was not refused")
@@ -133,9 +134,9 @@ func TestClockAhead(t *testing.T) {
 
 	r.create(time.Now(), ticks, name)
 	created, err := r.store.LoadJob(bounded(t), name)
-	must(t, err)
+	testutil.Must(t, err)
 	held, err := r.own.Acquire(bounded(t), name)
-	must(t, err)
+	testutil.Must(t, err)
 	awaitErrClock(func() error {
 		run, started, err := ahead.Begin(t.Context(), held, ahead.Plan)
 		if started {
@@ -143,7 +144,7 @@ func TestClockAhead(t *testing.T) {
 		}
 		return err
 	})
-	must(t, held.Release(bounded(t)))
+	testutil.Must(t, held.Release(bounded(t)))
 	r.wantEntry(name, created)
 
 	l := newLedger(t)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/child"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // timetable is a schedule with a slow phase and then a fast one.
@@ -172,7 +173,7 @@ func (f *fleet) find(matches func(observed) bool) (found []observed) {
 // awaitEvent returns the first event that matches.
 func (f *fleet) awaitEvent(what string, matches func(observed) bool) observed {
 	f.t.Helper()
-	await(f.t, func() error {
+	testutil.Await(f.t, patience, func() error {
 		if len(f.find(matches)) == 0 {
 			return errors.New("no worker reports " + what)
 		}
@@ -214,7 +215,7 @@ func (f *fleet) isIdle(p *process) bool {
 func (f *fleet) awaitIdle() *process {
 	f.t.Helper()
 	var index int
-	await(f.t, func() error {
+	testutil.Await(f.t, patience, func() error {
 		index = slices.IndexFunc(f.workers[:], f.isIdle)
 		if index < 0 {
 			return errors.New("no worker is idle")

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/internal/jobstore"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/schedule"
 )
@@ -24,7 +25,7 @@ import (
 func (b backend) admin(t testing.TB) *kadm.Client {
 	t.Helper()
 	client, err := kgo.NewClient(b.seeds())
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(client.Close)
 	return kadm.NewClient(client)
 }
@@ -33,11 +34,11 @@ func (b backend) admin(t testing.TB) *kadm.Client {
 func (b backend) jobRecords(t testing.TB, name string) (records []*kgo.Record) {
 	t.Helper()
 	reader, err := kgo.NewClient(b.seeds(), kgo.ConsumeTopics(b.claimsTopic()), kgo.KeepControlRecords())
-	must(t, err)
+	testutil.Must(t, err)
 	defer reader.Close()
 	ctx := bounded(t)
 	ends, err := kadm.NewClient(reader).ListEndOffsets(ctx, b.claimsTopic())
-	must(t, errors.Join(err, ends.Error()))
+	testutil.Must(t, errors.Join(err, ends.Error()))
 	for next := int64(0); next < ends[b.claimsTopic()][0].Offset; {
 		for _, r := range reader.PollFetches(ctx).Records() {
 			next = r.Offset + 1
@@ -45,7 +46,7 @@ func (b backend) jobRecords(t testing.TB, name string) (records []*kgo.Record) {
 				records = append(records, r)
 			}
 		}
-		must(t, ctx.Err())
+		testutil.Must(t, ctx.Err())
 	}
 	return records
 }
@@ -63,14 +64,14 @@ func (b backend) compactEagerly(t testing.TB) {
 		settings = append(settings, kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &value})
 	}
 	altered, err := b.admin(t).AlterTopicConfigs(bounded(t), settings, b.claimsTopic())
-	must(t, err)
-	must(t, altered[0].Err)
+	testutil.Must(t, err)
+	testutil.Must(t, altered[0].Err)
 }
 
 func (b backend) recreateClaimsTopic(t testing.TB) {
 	t.Helper()
 	deleted, err := b.admin(t).DeleteTopic(bounded(t), b.claimsTopic())
-	must(t, errors.Join(err, deleted.Err))
+	testutil.Must(t, errors.Join(err, deleted.Err))
 	b.createClaimsTopic(t)
 }
 
@@ -94,7 +95,7 @@ func TestCompaction(t *testing.T) {
 
 	// The busy job's records are the last ones, so once they are compacted, so are the late writes.
 	b.compactEagerly(t)
-	await(t, func() error {
+	testutil.Await(t, patience, func() error {
 		writer.save(unique("filler"), entry(1, "writer")) // Only an append closes a segment.
 		time.Sleep(200 * time.Millisecond)
 		if left := len(b.jobRecords(t, busy)); left > maxRecords {
@@ -102,7 +103,7 @@ func TestCompaction(t *testing.T) {
 		}
 		return nil
 	})
-	figure(t, "%d of a job's %d records remain after %d writes", len(b.jobRecords(t, busy)), written, revisions)
+	testutil.Figure(t, "%d of a job's %d records remain after %d writes", len(b.jobRecords(t, busy)), written, revisions)
 
 	fresh := b.replica(t)
 	fresh.wantEntry(tied, wantTied)
@@ -124,7 +125,7 @@ func TestSlots(t *testing.T) {
 	second := b.replica(t)
 	second.run(l, ticks, names...)
 	secondID := second.own.(jobstore.Source).JobBackend().Owner.String()
-	await(t, func() error {
+	testutil.Await(t, patience, func() error {
 		for _, name := range names {
 			if run, _ := second.lastRun(name); run.Owner == secondID {
 				return nil

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/schedule"
 )
@@ -46,7 +47,7 @@ func (l *ledger) awaitTicks(count int, names ...string) {
 	l.t.Helper()
 	now := time.Now()
 	for _, name := range names {
-		await(l.t, func() error {
+		testutil.Await(l.t, patience, func() error {
 			later := slices.DeleteFunc(l.ticks(name), func(tick time.Time) bool { return !tick.After(now) })
 			if len(later) < count {
 				return fmt.Errorf("%s has run %d ticks after %v, want %d", name, len(later), now, count)

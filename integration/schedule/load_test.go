@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // The limit is 30 requests a second for 1,000 jobs. Running that many once is too much load for CI, which has a tenth of
@@ -16,16 +17,16 @@ func TestIdleRequests(t *testing.T) {
 		limit     = 30.0
 		limitJobs = 1000
 	)
-	if !full { // The full size would slow the other tests down.
+	if !testutil.Full() { // The full size would slow the other tests down.
 		t.Parallel()
 	}
 	onBoth(t, func(t *testing.T, b backend) {
-		names := uniqueNames(sized(limitJobs/10, limitJobs))
-		window := sized(12*time.Second, 70*time.Second) // The long one includes an audit of the grants.
+		names := uniqueNames(testutil.Sized(limitJobs/10, limitJobs))
+		window := testutil.Sized(12*time.Second, 70*time.Second) // The long one includes an audit of the grants.
 		r := b.replica(t)
 		lock, err := r.own.Acquire(bounded(t), unique("lock")) // It opens the session.
-		must(t, err)
-		must(t, lock.Release(bounded(t)))
+		testutil.Must(t, err)
+		testutil.Must(t, lock.Release(bounded(t)))
 		base := r.link.rate(6 * time.Second)
 
 		l := newLedger(t)
@@ -36,7 +37,7 @@ func TestIdleRequests(t *testing.T) {
 		r.awaitCompleted(names...)
 		time.Sleep(3 * time.Second) // The last releases are not idle traffic.
 		rate := r.link.rate(window)
-		figure(t, "%.1f requests a second with %d idle jobs, and %.1f without jobs", rate, len(names), base)
+		testutil.Figure(t, "%.1f requests a second with %d idle jobs, and %.1f without jobs", rate, len(names), base)
 		if allowed := base + (limit-base)*float64(len(names))/limitJobs; rate >= allowed {
 			t.Errorf("want under %.1f requests a second", allowed)
 		}
@@ -88,7 +89,7 @@ func TestBurst(t *testing.T) {
 			r.wantNoLostSession()
 			troubles += len(r.reported())
 		}
-		figure(t, "%d runs in %v, %.1f requests a run over all replicas, %d reports to OnTrouble",
+		testutil.Figure(t, "%d runs in %v, %.1f requests a run over all replicas, %d reports to OnTrouble",
 			len(names), took.Round(100*time.Millisecond), float64(sent)/float64(len(names)), troubles)
 	})
 }

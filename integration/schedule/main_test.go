@@ -6,7 +6,6 @@ package schedule_test
 import (
 	"context"
 	"crypto/rand"
-	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -23,16 +22,6 @@ func TestMain(m *testing.M) {
 	os.Exit(cluster.Run(m))
 }
 
-var full = os.Getenv("TENURE_SIZE") == "full"
-
-// sized returns the first value in CI, and the second with TENURE_SIZE=full.
-func sized[T any](ci, long T) T {
-	if full {
-		return long
-	}
-	return ci
-}
-
 // patience bounds every wait.
 const patience = 3 * time.Minute
 
@@ -40,23 +29,6 @@ func bounded(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
 	return ctx
-}
-
-// await retries f until it returns nil.
-func await(t testing.TB, f func() error) {
-	t.Helper()
-	err := f()
-	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); err = f() {
-		time.Sleep(50 * time.Millisecond)
-	}
-	must(t, err)
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // unique returns a new name that suits a keyspace, a group and a job.
@@ -68,9 +40,4 @@ func uniqueNames(count int) []string {
 		names[i] = unique("job")
 	}
 	return names
-}
-
-func figure(t testing.TB, format string, args ...any) {
-	t.Helper()
-	t.Logf("FIGURE %s: %s", t.Name(), fmt.Sprintf(format, args...))
 }

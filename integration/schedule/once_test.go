@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -29,7 +30,7 @@ const (
 func TestEveryTickOnce(t *testing.T) {
 	t.Parallel()
 	onBoth(t, func(t *testing.T, b backend) {
-		rounds := sized(1, 5)
+		rounds := testutil.Sized(1, 5)
 		f := newFleet(t, b)
 		creator := f.spec.Backend.replica(t)
 		f.launchAll()
@@ -38,7 +39,7 @@ func TestEveryTickOnce(t *testing.T) {
 			First:      start.Add(time.Second).UTC().Truncate(time.Millisecond),
 			SlowTicks:  rounds * ticksPerRound,
 			SlowPeriod: restartPeriod,
-			FastPeriod: sized(750*time.Millisecond, 2*time.Second),
+			FastPeriod: testutil.Sized(750*time.Millisecond, 2*time.Second),
 		}
 		creator.create(start, f.timetable, f.spec.FencedJob, f.spec.AtMostOnceJob)
 		creator.close()
@@ -51,7 +52,7 @@ func TestEveryTickOnce(t *testing.T) {
 		}
 		f.wantNoCrashBefore(f.timetable.tick(f.timetable.SlowTicks - 1)) // That tick runs with the short TTL.
 
-		for range sized(1, 2) {
+		for range testutil.Sized(1, 2) {
 			f.faultRound()
 		}
 		end := f.timetable.tick(minTicks - 1)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // outcome is what became of one tick.
@@ -52,7 +54,7 @@ func (f *fleet) outcomes(job, table string, last time.Time) []outcome {
 func (f *fleet) readEffects(job, table string) map[int64]int {
 	db := f.spec.Effects.session(f.t)
 	effects := map[int64]int{}
-	await(f.t, func() error {
+	testutil.Await(f.t, patience, func() error {
 		clear(effects)
 		rows := db.Query("SELECT tick FROM "+sharedKeyspace+"."+table+" WHERE job = ?", job).Consistency(gocql.Quorum).Iter()
 		var tick *int64
@@ -89,7 +91,7 @@ func (f *fleet) checkFenced(last time.Time) {
 	if len(outcomes) < minTicks || retried == 0 || skipped == 0 {
 		f.t.Errorf("want at least %d ticks, with a retried one and a missed one", minTicks)
 	}
-	figure(f.t, "fenced job: %d ticks, %d with one effect (%d after several attempts), %d reported as missed; %d ticks with only orderly restarts",
+	testutil.Figure(f.t, "fenced job: %d ticks, %d with one effect (%d after several attempts), %d reported as missed; %d ticks with only orderly restarts",
 		len(outcomes), applied, retried, skipped, f.timetable.SlowTicks)
 }
 
@@ -112,7 +114,7 @@ func (f *fleet) checkAtMostOnce(last time.Time) {
 			f.t.Errorf("an at-most-once tick must either run or be reported as missed: %s", o)
 		}
 	}
-	figure(f.t, "at-most-once job: %d ticks, %d completed, %d given up, %d reported as missed", len(outcomes), applied, abandoned, skipped)
+	testutil.Figure(f.t, "at-most-once job: %d ticks, %d completed, %d given up, %d reported as missed", len(outcomes), applied, abandoned, skipped)
 }
 
 func (o outcome) String() string {

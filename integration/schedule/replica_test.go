@@ -13,6 +13,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/jobs"
 	"github.com/tenure-go/tenure/internal/jobstore"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/schedule"
 )
@@ -40,7 +41,7 @@ func (b backend) replica(t testing.TB) *replica {
 func (b backend) replicaVia(t testing.TB, via *link) *replica {
 	t.Helper()
 	r := &replica{t: t, link: via, due: map[string]time.Time{}}
-	await(t, func() (err error) { // A server may not know a new topic or table yet.
+	testutil.Await(t, patience, func() (err error) { // A server may not know a new topic or table yet.
 		r.own, r.close, err = b.open(bounded(t), r, via)
 		return err
 	})
@@ -108,7 +109,7 @@ func (r *replica) lastRun(name string) (jobs.Run, error) {
 // awaitSeen waits until the replica knows that the tick has run.
 func (r *replica) awaitSeen(name string, tick time.Time) {
 	r.t.Helper()
-	await(r.t, func() error {
+	testutil.Await(r.t, patience, func() error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if !r.due[name].After(tick) {
@@ -144,7 +145,7 @@ func (r *replica) create(since time.Time, ticks schedule.Schedule, names ...stri
 	for _, name := range names {
 		client := r.client(name, ticks, func() time.Time { return since })
 		client.Now = func() time.Time { return time.Now().UTC() }
-		await(r.t, func() error { return client.Register(r.t.Context()) })
+		testutil.Await(r.t, patience, func() error { return client.Register(r.t.Context()) })
 	}
 }
 
@@ -163,7 +164,7 @@ func (silent) Warn(error)                 {}
 func (r *replica) awaitCompleted(names ...string) {
 	r.t.Helper()
 	for _, name := range names {
-		await(r.t, func() error {
+		testutil.Await(r.t, patience, func() error {
 			run, err := r.lastRun(name)
 			if err == nil && run.Result != jobs.Completed {
 				return fmt.Errorf("%s has not completed a run: %+v; reported: %v", name, run, r.reported())

@@ -14,6 +14,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/faultproxy"
 	"github.com/tenure-go/tenure/internal/jobstore"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func entry(revision int64, writer string) jobstore.Entry {
@@ -37,7 +38,7 @@ func (r *replica) trySave(name string, next jobstore.Entry) (stored jobstore.Ent
 func (r *replica) wantSave(name string, next, want jobstore.Entry) {
 	r.t.Helper()
 	stored, err := r.trySave(name, next)
-	must(r.t, err)
+	testutil.Must(r.t, err)
 	if stored != want {
 		r.t.Fatalf("the write of %+v returned %+v, want %+v", next, stored, want)
 	}
@@ -53,7 +54,7 @@ func (r *replica) wantEntry(name string, want jobstore.Entry) {
 	r.t.Helper()
 	r.save(unique("barrier"), entry(1, "reader"))
 	var stored jobstore.Entry
-	await(r.t, func() (err error) {
+	testutil.Await(r.t, patience, func() (err error) {
 		stored, err = r.store.LoadJob(r.t.Context(), name)
 		return err
 	})
@@ -68,7 +69,7 @@ func TestOneWinnerPerRevision(t *testing.T) {
 		replicas := []*replica{b.replica(t), b.replica(t), b.replica(t)}
 		name := unique("job")
 		var winner jobstore.Entry
-		for revision := int64(1); revision <= sized[int64](5, 50); revision++ {
+		for revision := int64(1); revision <= testutil.Sized[int64](5, 50); revision++ {
 			writers := 2 * len(replicas)
 			sent := make([]jobstore.Entry, writers)
 			stored := make([]jobstore.Entry, writers)
@@ -79,7 +80,7 @@ func TestOneWinnerPerRevision(t *testing.T) {
 				writing.Go(func() { stored[i], errs[i] = replicas[i%len(replicas)].trySave(name, sent[i]) })
 			}
 			writing.Wait()
-			must(t, errors.Join(errs...))
+			testutil.Must(t, errors.Join(errs...))
 			winner = stored[0]
 			disagree := slices.ContainsFunc(stored, func(e jobstore.Entry) bool { return e != winner })
 			if disagree || !slices.Contains(sent, winner) {
@@ -119,7 +120,7 @@ func (r *replica) saveUnanswered(b backend, name string, next jobstore.Entry, fa
 		result <- err
 	}()
 	write, err := fault.Next(bounded(r.t))
-	must(r.t, err)
+	testutil.Must(r.t, err)
 	<-write.Known()
 	giveUp()
 	if <-result == nil {
@@ -133,7 +134,7 @@ func deliver(t *testing.T, write *faultproxy.Firing) *faultproxy.Response {
 	t.Helper()
 	write.Release()
 	seen, err := write.Wait(bounded(t))
-	must(t, errors.Join(err, seen.Err))
+	testutil.Must(t, errors.Join(err, seen.Err))
 	return seen.Response
 }
 

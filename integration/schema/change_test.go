@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 const insert = "INSERT INTO ks.t (p, c, v) VALUES (?, ?, ?)"
@@ -21,7 +22,7 @@ func TestAlteredTypeIsFollowed(t *testing.T) {
 		} {
 			f.exec(step.change)
 			for i, w := range writers {
-				f.must(f.write(w, insert, i+1, 0, map[int]map[string]any{1: {"city": "Bonn", "town": "Beuel", "zip": "53111"}}))
+				testutil.Must(f, f.write(w, insert, i+1, 0, map[int]map[string]any{1: {"city": "Bonn", "town": "Beuel", "zip": "53111"}}))
 			}
 			f.wantRows("v", step.want, step.want)
 		}
@@ -39,9 +40,9 @@ func TestColumnAddedAgainIsFollowed(t *testing.T) {
 	withBoth(t, func(t *testing.T, open opener) {
 		f := newFixture(t, table("p int, c int, v inet"))
 		w := f.own(open(f, f.db), 1)
-		f.must(f.write(w, insert, 1, 0, "::1"))
+		testutil.Must(f, f.write(w, insert, 1, 0, "::1"))
 		f.exec("ALTER TABLE ks.t DROP v", "ALTER TABLE ks.t ADD v blob")
-		f.must(f.write(w, insert, 1, 0, "::1"))
+		testutil.Must(f, f.write(w, insert, 1, 0, "::1"))
 		f.wantRows("v", `{"v": "0x3a3a31"}`)
 	})
 }
@@ -51,7 +52,7 @@ func TestRecreatedTableIsFollowed(t *testing.T) {
 		f := newFixture(t, table("p int, c int, v int"))
 		take := open(f, f.db)
 		w := f.own(take, 1)
-		f.must(f.write(w, insert, 1, 0, "7"))
+		testutil.Must(f, f.write(w, insert, 1, 0, "7"))
 		query := f.qualify("SELECT c FROM ks.t WHERE p = ?")
 		other := f.connect(f.cluster.Credentials())
 		for _, step := range []struct{ columns, value, want string }{
@@ -64,13 +65,13 @@ func TestRecreatedTableIsFollowed(t *testing.T) {
 				w = f.own(take, 1)
 				err = f.write(w, insert, 1, 0, step.value)
 			}
-			f.must(err)
+			testutil.Must(f, err)
 			f.wantRows("v", step.want)
-			f.must(other.Query(query, 1).Exec())
-			f.must(w.Query(t.Context(), query, 1).Scan(new(int)))
+			testutil.Must(f, other.Query(query, 1).Exec())
+			testutil.Must(f, w.Query(t.Context(), query, 1).Scan(new(int)))
 		}
 		f.exec("ALTER TABLE ks.t RENAME p TO q")
-		f.must(f.write(w, "INSERT INTO ks.t (q, c, v) VALUES (?, ?, ?)", 1, 0, 8))
+		testutil.Must(f, f.write(w, "INSERT INTO ks.t (q, c, v) VALUES (?, ?, ?)", 1, 0, 8))
 		f.wantRows("v", `{"v": 8}`)
 	})
 }
@@ -80,16 +81,16 @@ func TestQueryFollowsRecreatedTable(t *testing.T) {
 	f := newFixture(t, table("p int, c int, v int"))
 	take := openJournal(f, f.db)
 	query := f.qualify("SELECT v FROM ks.t WHERE p = 1 AND c = ?")
-	f.must(f.own(take, 1).Query(t.Context(), query, "7").Exec())
+	testutil.Must(f, f.own(take, 1).Query(t.Context(), query, "7").Exec())
 	f.exec("DROP TABLE ks.t", table("p int, c text, v int"), "INSERT INTO ks.t (p, c, v) VALUES (1, '7', 1)")
-	f.must(f.connect(f.cluster.Credentials()).Query(query, "7").Exec())
-	f.must(f.own(take, 1).Query(t.Context(), query, "7").Scan(new(int)))
+	testutil.Must(f, f.connect(f.cluster.Credentials()).Query(query, "7").Exec())
+	testutil.Must(f, f.own(take, 1).Query(t.Context(), query, "7").Scan(new(int)))
 }
 
 func TestReplayAfterSchemaChange(t *testing.T) {
 	f := newFixture(t, "CREATE TYPE ks.point (x int, y text)", table("p int, c int, v set<frozen<point>>"))
 	take := openJournal(f, f.db)
-	f.must(f.write(f.own(take, 1), insert, 1, -2, []map[string]any{{"x": -3}}))
+	testutil.Must(f, f.write(f.own(take, 1), insert, 1, -2, []map[string]any{{"x": -3}}))
 	f.unmark()
 
 	f.exec("DROP TABLE ks.t", table("p int, c float, v set<frozen<point>>"))

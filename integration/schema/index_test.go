@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // sizedStatements returns statements whose indexed value has n bytes.
@@ -112,7 +113,7 @@ func TestVectorChecksAgreeWithServer(t *testing.T) {
 	withBoth(t, func(t *testing.T, open opener) {
 		f := newFixture(t, table("p int, c text, v vector<float, 2>, e vector<float, 2>"))
 		w := f.own(open(f, f.db), 1)
-		f.must(f.write(w, "INSERT INTO ks.t (p, c, v) VALUES (1, ?, ?)", "before", vector{1, 1}))
+		testutil.Must(f, f.write(w, "INSERT INTO ks.t (p, c, v) VALUES (1, ?, ?)", "before", vector{1, 1}))
 		f.exec("CREATE INDEX ON ks.t (v) USING 'sai'", "CREATE INDEX ON ks.t (e) USING 'sai' WITH OPTIONS = {'similarity_function': 'EUCLIDEAN'}")
 		var statements []statement
 		for _, column := range []string{"v", "e"} {
@@ -138,7 +139,7 @@ func TestNullElementsAreRefusedWhereSorted(t *testing.T) {
 		w := f.own(open(f, f.db), 1)
 		good := []string{"a"}
 		bad := []*string{nil}
-		f.must(f.write(w, insert, 1, good, good))
+		testutil.Must(f, f.write(w, insert, 1, good, good))
 		if err := f.write(w, insert, 1, bad, good); !errors.Is(err, cassandra.ErrStatement) {
 			t.Fatalf("in a clustering key: %v", err)
 		}
@@ -146,6 +147,6 @@ func TestNullElementsAreRefusedWhereSorted(t *testing.T) {
 		if err := f.write(w, insert, 1, good, bad); !errors.Is(err, cassandra.ErrStatement) {
 			t.Fatalf("in an indexed column: %v", err)
 		}
-		f.must(f.write(w, insert, 1, good, good))
+		testutil.Must(f, f.write(w, insert, 1, good, good))
 	})
 }

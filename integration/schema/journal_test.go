@@ -10,6 +10,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 type statement struct {
@@ -36,14 +37,14 @@ func TestJournalClearsLists(t *testing.T) {
 		document(`"l": []`), document(`"l": null`), cql("INSERT INTO ks.t (p, c, l) VALUES (1, 'c', [])"),
 	} {
 		f.exec("INSERT INTO ks.t (p, c, l) VALUES (1, 'c', [1])")
-		f.must(f.write(w, s.text, s.args...))
+		testutil.Must(f, f.write(w, s.text, s.args...))
 		f.wantRows("l", `{"l": null}`)
 		f.exec(set("l = l + [2]").text)
 		f.unmark()
 		w = f.own(take, 1)
 		f.wantRows("l", `{"l": [2]}`) // the replay leaves a later write alone
 	}
-	f.must(f.write(w, set("l = ?").text, gocql.UnsetValue))
+	testutil.Must(f, f.write(w, set("l = ?").text, gocql.UnsetValue))
 	f.wantRows("l", `{"l": [2]}`)
 }
 
@@ -76,7 +77,7 @@ func TestCheckFindsFutureTimestamps(t *testing.T) {
 	f := newFixture(t, table("p int, c int, v int, s set<int>, st int STATIC"))
 	j := f.journal(f.db)
 	for c := range 200 {
-		f.must(f.db.Query(f.qualify(insert), c%20, c, 1).Exec())
+		testutil.Must(f, f.db.Query(f.qualify(insert), c%20, c, 1).Exec())
 	}
 	if report, err := j.Check(t.Context()); err != nil || report.Err() != nil || strings.Contains(report.String(), "timestamp") {
 		t.Fatal(report, err)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -45,16 +46,9 @@ func (f *fixture) connect(user, password string) *gocql.Session {
 	c.Logger = log.New(io.Discard, "", 0)
 	c.Authenticator = gocql.PasswordAuthenticator{Username: user, Password: password}
 	db, err := cassandra.Connect(f.Context(), c, cassandra.Config{Keyspace: f.keyspace})
-	f.must(err)
+	testutil.Must(f, err)
 	f.Cleanup(db.Close)
 	return db
-}
-
-func (f *fixture) must(err error) {
-	f.Helper()
-	if err != nil {
-		f.Fatal(err)
-	}
 }
 
 // qualify replaces "ks." with the keyspace.
@@ -82,7 +76,7 @@ func (f *fixture) wantRows(columns string, want ...string) {
 	for row := ""; rows.Scan(&row); {
 		got = append(got, row)
 	}
-	f.must(rows.Close())
+	testutil.Must(f, rows.Close())
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		f.Errorf("the table has %v, want %v", got, want)
 	}
@@ -108,7 +102,7 @@ func (f *fixture) stamp() fence.Stamp {
 
 func openFence(f *fixture, db *gocql.Session) takeOver {
 	fenced, err := cassandra.NewFence(f.Context(), db, cassandra.FenceConfig{Keyspace: f.keyspace, Table: "t", RequestTimeout: requestTimeout})
-	f.must(err)
+	testutil.Must(f, err)
 	return func(p int) (writer, error) { return fenced.TakeOverAs(f.Context(), f.stamp(), p) }
 }
 
@@ -116,7 +110,7 @@ func (f *fixture) journal(db *gocql.Session) *cassandra.Journal {
 	j, err := cassandra.NewJournal(f.Context(), db, cassandra.JournalConfig{
 		Keyspace: f.keyspace, Tables: []string{"t"}, RequestTimeout: requestTimeout, AllowSingleReplica: true,
 	})
-	f.must(err)
+	testutil.Must(f, err)
 	return j
 }
 
@@ -133,7 +127,7 @@ func withBoth(t *testing.T, test func(*testing.T, opener)) {
 func (f *fixture) own(take takeOver, partition int) writer {
 	f.Helper()
 	w, err := take(partition)
-	f.must(err)
+	testutil.Must(f, err)
 	return w
 }
 
@@ -147,6 +141,6 @@ func (f *fixture) write(w writer, cql string, args ...any) error {
 // unmark makes the next takeover of journal 1 replay its entry, as if the owner had crashed before applying it.
 func (f *fixture) unmark() {
 	var id int64
-	f.must(f.db.Query(f.qualify("SELECT entry_id FROM ks.tenure_journal WHERE journal = '1' AND item = 'entry'")).Scan(&id))
+	testutil.Must(f, f.db.Query(f.qualify("SELECT entry_id FROM ks.tenure_journal WHERE journal = '1' AND item = 'entry'")).Scan(&id))
 	f.exec(fmt.Sprintf("DELETE FROM ks.tenure_journal USING TIMESTAMP %d WHERE journal = '1' AND item = 'applied'", id))
 }

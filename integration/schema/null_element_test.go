@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // Cassandra accepts these values, and then cannot replay its commit log.
@@ -19,7 +20,7 @@ func TestNullElementsAreNotStored(t *testing.T) {
 			"u = (null, ?)": {[]string(nil), []*string{nil}},
 		} {
 			update := "UPDATE ks.t SET " + assignment + " WHERE p = 1 AND c = 1"
-			f.must(f.write(w, update, values[0]))
+			testutil.Must(f, f.write(w, update, values[0]))
 			if err := f.write(w, update, values[1]); !errors.Is(err, cassandra.ErrStatement) {
 				t.Errorf("%s: %v", assignment, err)
 			}

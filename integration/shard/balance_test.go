@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/child"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
@@ -29,7 +30,6 @@ const (
 // TestBalance runs real processes with default settings. Outside the full run it restarts only one member, and does not
 // assert the failover time, which needs an otherwise idle machine.
 func TestBalance(t *testing.T) {
-	full := os.Getenv("TENURE_SIZE") == "full"
 	onBoth(t, func(t *testing.T, s servers) {
 		f := &fleet{T: t, servers: s, set: newName(), live: map[string]*child.Process{}}
 		f.step("1 member", func() { f.start(1) })
@@ -39,11 +39,11 @@ func TestBalance(t *testing.T) {
 		sleeper := f.live["m2"]
 		frozen := f.step("freeze one", func() { sleeper.Freeze(); delete(f.live, "m2") })
 		f.step("thaw it", func() { sleeper.Thaw(); f.live["m2"] = sleeper })
-		if full && s.Nodes != nil && max(killed, frozen) > ttl+3*time.Second {
+		if testutil.Full() && s.Nodes != nil && max(killed, frozen) > ttl+3*time.Second {
 			t.Errorf("failover took %v and %v, want at most TTL + 3 s", killed, frozen)
 		}
 		for i, name := range slices.Sorted(maps.Keys(f.live)) {
-			if full || i == 0 {
+			if testutil.Long(t) || i == 0 {
 				f.step("stop "+name, func() { f.live[name].Leave(); delete(f.live, name) })
 				f.step("replace "+name, func() { f.start(1) })
 			}
@@ -128,7 +128,7 @@ func (f *fleet) start(n int) {
 		})
 		defer f.live[name].Tell("join")
 	}
-	await(f, func() error {
+	testutil.Await(f, patience, func() error {
 		if len(connected) < n {
 			return fmt.Errorf("%d of %d members have connected", len(connected), n)
 		}
@@ -185,7 +185,7 @@ func (f *fleet) step(name string, change func()) time.Duration {
 	start := time.Now()
 	change()
 	fair := size / len(f.live)
-	await(f, func() error {
+	testutil.Await(f, patience, func() error {
 		counts, _ := f.state()
 		total := 0
 		for member := range f.live {
@@ -204,7 +204,7 @@ func (f *fleet) step(name string, change func()) time.Duration {
 	}
 	minimum := size - kept - min(above, size%len(f.live))
 	_, total := f.state()
-	if figure(f, "%s: %.1f s, %d moves, minimum %d", name, took.Seconds(), total-grants, minimum); 10*(total-grants) > 12*minimum {
+	if testutil.Figure(f, "%s: %.1f s, %d moves, minimum %d", name, took.Seconds(), total-grants, minimum); 10*(total-grants) > 12*minimum {
 		f.Errorf("%s: want at most 1.2 times the minimum", name)
 	}
 	return took

@@ -23,6 +23,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 const (
@@ -67,9 +68,9 @@ func dropExampleCounters(t *testing.T, nodes []string) {
 	config := gocql.NewCluster(nodes...)
 	config.Timeout = time.Minute
 	db, err := config.CreateSession()
-	must(t, err)
+	testutil.Must(t, err)
 	defer db.Close()
-	must(t, db.Query("DROP TABLE IF EXISTS tenure_examples.counters").WithContext(t.Context()).Exec())
+	testutil.Must(t, db.Query("DROP TABLE IF EXISTS tenure_examples.counters").WithContext(t.Context()).Exec())
 }
 
 func testRollingDeploy(t *testing.T, command []string) {
@@ -104,7 +105,7 @@ func testRollingDeploy(t *testing.T, command []string) {
 		step := time.Duration(i+1) * deployRequests / deployReplicas * deployInterval
 		time.Sleep(time.Until(began.Add(step)))
 	}
-	await(t, func() error {
+	testutil.Await(t, patience, func() error {
 		if n := len(load.between(began, time.Now())); n < deployRequests {
 			return fmt.Errorf("only %d requests", n)
 		}
@@ -137,9 +138,9 @@ func startService(t *testing.T, command []string, name, listen string) *service 
 	cmd := exec.CommandContext(t.Context(), command[0], slices.Concat(command[1:], []string{"-replica", name, "-listen", listen})...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	output, err := cmd.StdoutPipe()
-	must(t, err)
+	testutil.Must(t, err)
 	cmd.Stderr = cmd.Stdout
-	must(t, cmd.Start())
+	testutil.Must(t, cmd.Start())
 	r := &service{name: name, cmd: cmd, exited: make(chan struct{})}
 	t.Cleanup(func() { <-r.exited })
 	listening := make(chan string, 1)
@@ -168,10 +169,10 @@ func startService(t *testing.T, command []string, name, listen string) *service 
 
 func (r *service) stop(t *testing.T) {
 	began := time.Now()
-	must(t, r.cmd.Process.Signal(syscall.SIGTERM))
+	testutil.Must(t, r.cmd.Process.Signal(syscall.SIGTERM))
 	select {
 	case <-r.exited:
-		must(t, r.err)
+		testutil.Must(t, r.err)
 	case <-time.After(time.Minute):
 		t.Fatalf("%s does not exit", r.name)
 	}
@@ -288,7 +289,7 @@ func (l *deployLoad) between(from, to time.Time) []increment {
 // awaitOwners waits until each replica has run a new request, so that every process takes part in the moves.
 func (l *deployLoad) awaitOwners(t *testing.T, replicas []*service) {
 	from := time.Now()
-	await(t, func() error {
+	testutil.Await(t, patience, func() error {
 		time.Sleep(200 * time.Millisecond)
 		recent := l.between(from, time.Now())
 		for _, r := range replicas {
@@ -310,7 +311,7 @@ func reportLatency(t *testing.T, phase string, results []increment) {
 	}
 	slices.Sort(latencies)
 	n := len(latencies)
-	figure(t, "%s: %d requests, p50 %v, p99 %v, longest %v", phase, n, latencies[n/2], latencies[n*99/100], latencies[n-1])
+	testutil.Figure(t, "%s: %d requests, p50 %v, p99 %v, longest %v", phase, n, latencies[n/2], latencies[n*99/100], latencies[n-1])
 }
 
 // checkIncrements requires that each key's values are exactly 1 to n, in real-time order. A request that ran twice leaves
@@ -350,5 +351,5 @@ func checkIncrements(t *testing.T, results []increment) {
 			}
 		}
 	}
-	figure(t, "%d failed, %d repeated and %d stale among %d requests", failed, repeated, stale, len(results))
+	testutil.Figure(t, "%d failed, %d repeated and %d stale among %d requests", failed, repeated, stale, len(results))
 }

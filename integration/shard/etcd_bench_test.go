@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
@@ -29,7 +30,7 @@ func BenchmarkBesideEtcd(b *testing.B) {
 	s := cassandraServers(b)
 	first, second := s.backend(b, "a", nil, new(counter)), s.backend(b, "b", nil, new(counter))
 	etcd, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(os.Getenv("TENURE_TEST_ETCD"), ",")})
-	must(b, err)
+	testutil.Must(b, err)
 	defer etcd.Close()
 
 	for range 2 { // warm up
@@ -74,7 +75,7 @@ func ownAll(b *testing.B, backend shard.Backend, size int) (took time.Duration, 
 		<-ctx.Done()
 		return nil
 	})
-	must(b, err)
+	testutil.Must(b, err)
 	defer m.Close(b.Context())
 	running.Wait()
 	return time.Since(start), (heapBytes() - before) / float64(size)
@@ -99,19 +100,19 @@ func moveGaps(b *testing.B, from, to shard.Backend) []time.Duration {
 	}
 	cfg := shard.Config{Name: newName(), Size: size}
 	giver, err := shard.Join(b.Context(), from, cfg, work)
-	must(b, err)
+	testutil.Must(b, err)
 	defer giver.Close(b.Context())
 	collect()
 	receiver, err := shard.Join(b.Context(), to, cfg, work)
-	must(b, err)
+	testutil.Must(b, err)
 	defer receiver.Close(b.Context())
-	must(b, giver.Drain(b.Context()))
+	testutil.Must(b, giver.Drain(b.Context()))
 	return collect()
 }
 
 func etcdSession(b *testing.B, etcd *clientv3.Client) *concurrency.Session {
 	session, err := concurrency.NewSession(etcd)
-	must(b, err)
+	testutil.Must(b, err)
 	return session
 }
 
@@ -139,14 +140,14 @@ func etcdHandovers(b *testing.B, etcd *clientv3.Client) (times []time.Duration) 
 	defer first.Close()
 	defer second.Close()
 	holder, waiter := concurrency.NewMutex(first, name), concurrency.NewMutex(second, name)
-	must(b, holder.Lock(b.Context()))
+	testutil.Must(b, holder.Lock(b.Context()))
 	for range 10 {
 		locked := make(chan error)
 		go func() { locked <- waiter.Lock(b.Context()) }()
 		time.Sleep(200 * time.Millisecond) // until the waiter's watch is in sync
 		start := time.Now()
-		must(b, holder.Unlock(b.Context()))
-		must(b, <-locked)
+		testutil.Must(b, holder.Unlock(b.Context()))
+		testutil.Must(b, <-locked)
 		times, holder, waiter = append(times, time.Since(start)), waiter, holder
 	}
 	return times

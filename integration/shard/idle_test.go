@@ -13,6 +13,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/internal/shardset/shardtest"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -32,11 +33,11 @@ func TestIdleRequests(t *testing.T) {
 				t.Parallel()
 				requests, ledger := new(counter), shardtest.NewLedger(t)
 				m, err := shard.Join(t.Context(), s.backend(t, "a", nil, requests), shard.Config{Name: newName(), Size: size}, ledger.Work)
-				must(t, err)
+				testutil.Must(t, err)
 				defer m.Close(context.Background())
 				time.Sleep(65 * time.Second)
 				rate := requests.rate(30 * time.Second)
-				if figure(t, "%.1f requests a second", rate); rate > 5 || ledger.Counts()["a"] != size {
+				if testutil.Figure(t, "%.1f requests a second", rate); rate > 5 || ledger.Counts()["a"] != size {
 					t.Errorf("want at most 5 with all shards running; running: %v", ledger.Counts())
 				}
 			})
@@ -52,14 +53,14 @@ func TestPlainStandby(t *testing.T) {
 	s, ctx := cassandraServers(t), t.Context()
 	open := func(requests *counter, hints bool) *lease.Ownership {
 		db, err := s.session(ctx, requests)
-		must(t, err)
+		testutil.Must(t, err)
 		store, err := cassandra.NewStore(db, cassandra.Config{Keyspace: keyspace})
-		must(t, err)
+		testutil.Must(t, err)
 		if !hints {
 			store = struct{ lease.Store }{store}
 		}
 		own, err := lease.New(lease.Config{Store: store, Owner: "test"})
-		must(t, err)
+		testutil.Must(t, err)
 		t.Cleanup(func() { _ = own.Close(ctx) })
 		return own
 	}
@@ -68,7 +69,7 @@ func TestPlainStandby(t *testing.T) {
 	acquired := make(chan error, 500)
 	contend := func(standby *lease.Ownership) *ownership.Tenure {
 		held, err := holder.Acquire(ctx, newName())
-		must(t, err)
+		testutil.Must(t, err)
 		go func() {
 			_, err := standby.Acquire(ctx, held.Resource())
 			acquired <- err
@@ -81,15 +82,15 @@ func TestPlainStandby(t *testing.T) {
 	}
 	time.Sleep(45 * time.Second) // until the sweep of the rows is at its full rate
 	rate := requests.rate(15 * time.Second)
-	if figure(t, "%.1f reads a second", rate); rate > 30 {
+	if testutil.Figure(t, "%.1f reads a second", rate); rate > 30 {
 		t.Error("want at most 30")
 	}
 
 	handOver := func(held *ownership.Tenure) time.Duration {
 		time.Sleep(rand.N(lease.DefaultPollEvery))
 		start := time.Now()
-		must(t, held.Release(ctx))
-		must(t, <-acquired)
+		testutil.Must(t, held.Release(ctx))
+		testutil.Must(t, <-acquired)
 		return time.Since(start)
 	}
 	var with, without []time.Duration
@@ -97,7 +98,7 @@ func TestPlainStandby(t *testing.T) {
 		other := contend(polling)
 		with, without = append(with, handOver(tenure)), append(without, handOver(other))
 	}
-	if figure(t, "median handover %v, and %v when polling the row", median(with), median(without)); slices.Max(with) > 5*time.Second {
+	if testutil.Figure(t, "median handover %v, and %v when polling the row", median(with), median(without)); slices.Max(with) > 5*time.Second {
 		t.Errorf("a handover took %v, so a release hint was missed", slices.Max(with))
 	}
 }

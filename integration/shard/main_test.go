@@ -6,7 +6,6 @@ package shard_test
 import (
 	"context"
 	"crypto/rand"
-	"fmt"
 	"os"
 	"path"
 	"slices"
@@ -20,6 +19,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/internal/shardset/shardtest"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -52,8 +52,8 @@ type servers struct {
 func cassandraServers(t testing.TB) servers {
 	s := servers{Nodes: cluster.Cassandra{}.ForTest(t).Addresses()}
 	db, err := s.session(t.Context(), new(counter))
-	must(t, err)
-	must(t, cassandra.CreateSchema(t.Context(), db, cassandra.Config{Keyspace: keyspace, Replication: map[string]int{"datacenter1": 3}}))
+	testutil.Must(t, err)
+	testutil.Must(t, cassandra.CreateSchema(t.Context(), db, cassandra.Config{Keyspace: keyspace, Replication: map[string]int{"datacenter1": 3}}))
 	return s
 }
 
@@ -114,7 +114,7 @@ func (s servers) backend(t testing.TB, owner string, hooks ownership.Hooks, requ
 	ctx, cancel := context.WithCancel(context.Background())
 	t.Cleanup(cancel) // after the cleanups that close members
 	backend, err := s.open(ctx, owner, hooks, requests)
-	must(t, err)
+	testutil.Must(t, err)
 	return backend
 }
 
@@ -134,24 +134,5 @@ func TestConformance(t *testing.T) {
 
 func newName() string { return "set-" + rand.Text()[:8] }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// await retries f until it returns nil.
-func await(t testing.TB, f func() error) {
-	t.Helper()
-	err := f()
-	for end := time.Now().Add(3 * time.Minute); err != nil && time.Now().Before(end); err = f() {
-		time.Sleep(20 * time.Millisecond)
-	}
-	must(t, err)
-}
-
-func figure(t testing.TB, format string, args ...any) {
-	t.Helper()
-	t.Logf("FIGURE %s: %s", t.Name(), fmt.Sprintf(format, args...))
-}
+// patience limits a wait for a condition.
+const patience = 3 * time.Minute

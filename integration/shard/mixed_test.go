@@ -16,6 +16,7 @@ import (
 	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/internal/shardset/shardtest"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 const (
@@ -52,11 +53,11 @@ func mixVersions(t *testing.T, f *shardtest.Fleet, first string) {
 	awaitEven := func() time.Duration {
 		return f.AwaitEven(members["released"], members["released2"], members["current"], members["current2"])
 	}
-	figure(t, "two members of each version have equal shares after %.1f s", awaitEven().Seconds())
+	testutil.Figure(t, "two members of each version have equal shares after %.1f s", awaitEven().Seconds())
 
 	members["current2"].Kill()
 	members["current2"] = f.Start("current2", shardtest.Healthy)
-	figure(t, "a killed and restarted member has its share after %.1f s", awaitEven().Seconds())
+	testutil.Figure(t, "a killed and restarted member has its share after %.1f s", awaitEven().Seconds())
 
 	// Released members do not know of refusals, so the failing member may keep its share. The others must come to rest.
 	const rest = 2 * ttl
@@ -67,7 +68,7 @@ func mixVersions(t *testing.T, f *shardtest.Fleet, first string) {
 	for _, p := range members {
 		working += p.Working()
 	}
-	figure(t, "beside a failing member, %d of %d shards work, and none moves after %.1f s", working, size, max(0, time.Since(start)-f.Unchanged()).Seconds())
+	testutil.Figure(t, "beside a failing member, %d of %d shards work, and none moves after %.1f s", working, size, max(0, time.Since(start)-f.Unchanged()).Seconds())
 	if share := size/5 + 1; working < size-share {
 		t.Errorf("want at most %d shards out", share)
 	}
@@ -75,7 +76,7 @@ func mixVersions(t *testing.T, f *shardtest.Fleet, first string) {
 	members["released"].Stop()
 	members["released2"].Stop()
 	healed := f.Await("all shards to work", func() bool { return members["current"].Working()+members["current2"].Working() == size })
-	figure(t, "all shards work %.1f s after the released members left", healed.Seconds())
+	testutil.Figure(t, "all shards work %.1f s after the released members left", healed.Seconds())
 	if healed > shardtest.FaultBound {
 		t.Errorf("want at most %v", shardtest.FaultBound)
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // The demo on real servers. It freezes a worker in the middle of a write, and looks at every
@@ -38,8 +39,8 @@ func TestDemo(t *testing.T) {
 	}
 	demo.Stderr = os.Stderr
 	stdout, err := demo.StdoutPipe()
-	must(t, err)
-	must(t, demo.Start())
+	testutil.Must(t, err)
+	testutil.Must(t, demo.Start())
 	var said strings.Builder
 	var page, last string
 	asked := false
@@ -47,7 +48,7 @@ func TestDemo(t *testing.T) {
 		last = lines.Text()
 		said.WriteString(last + "\n")
 		var l struct{ Kind, Page string }
-		must(t, json.Unmarshal(lines.Bytes(), &l))
+		testutil.Must(t, json.Unmarshal(lines.Bytes(), &l))
 		if l.Page != "" {
 			page = l.Page
 		}
@@ -55,15 +56,15 @@ func TestDemo(t *testing.T) {
 			asked = true
 			address, key, _ := strings.Cut(page, "#")
 			r, err := http.NewRequestWithContext(ctx, "POST", address+"do", strings.NewReader(`{"do":"audit"}`))
-			must(t, err)
+			testutil.Must(t, err)
 			r.Header.Set("Demo-Key", key)
 			resp, err := http.DefaultClient.Do(r)
-			must(t, err)
+			testutil.Must(t, err)
 			resp.Body.Close()
 		}
 	}
 	if err := demo.Wait(); err != nil {
 		t.Errorf("%v\n%s", err, &said)
 	}
-	figure(t, "%s", last)
+	testutil.Figure(t, "%s", last)
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 const (
@@ -36,7 +37,7 @@ type plan struct {
 
 // newPlan is the same for all layouts.
 func newPlan() plan {
-	return plan{seed: seed(), payments: sized(6_000, 100_000), length: sized(12*time.Second, 4*time.Minute), faults: sized(5, 40), servers: sized(0, 2)}
+	return plan{seed: seed(), payments: testutil.Sized(6_000, 100_000), length: testutil.Sized(12*time.Second, 4*time.Minute), faults: testutil.Sized(5, 40), servers: testutil.Sized(0, 2)}
 }
 
 // Payments flow while workers are frozen, killed and cut off, and servers are frozen and
@@ -152,7 +153,7 @@ func (b *bed) play(t *testing.T, p plan) []string {
 	defer s.logIfFailed()
 	ctx, cancel := context.WithTimeout(t.Context(), p.length+10*time.Minute)
 	defer cancel()
-	until(t, 2*time.Minute, "all workers are in the group", func() bool {
+	testutil.Until(t, 2*time.Minute, "all workers are in the group", func() bool {
 		groups, err := b.admin.DescribeGroups(ctx, b.spec.group())
 		return err == nil && groups[b.spec.group()].State == "Stable" && len(groups[b.spec.group()].Members) == workers
 	})
@@ -186,8 +187,8 @@ func (b *bed) play(t *testing.T, p plan) []string {
 		}
 	})
 	all.Wait()
-	must(t, b.kafka.Heal(ctx))
-	must(t, b.cassandra.Heal(ctx))
+	testutil.Must(t, b.kafka.Heal(ctx))
+	testutil.Must(t, b.cassandra.Heal(ctx))
 	flowed := time.Since(began)
 	want := b.sent(t, ctx)
 	b.untilDone(t, ctx, want)
@@ -199,7 +200,7 @@ func (b *bed) play(t *testing.T, p plan) []string {
 	damage := b.audit(t, ctx, want)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	figure(t, "%d payments in %v, done after %v; workers: %v; faults of each server: %d; told: %v; damage: %d (seed %d)",
+	testutil.Figure(t, "%d payments in %v, done after %v; workers: %v; faults of each server: %d; told: %v; damage: %d (seed %d)",
 		want.payments, flowed.Round(time.Second), took.Round(time.Second), counts, p.servers, maps.Clone(s.told), len(damage), p.seed)
 	return damage
 }

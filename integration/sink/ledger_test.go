@@ -12,6 +12,8 @@ import (
 	"github.com/gocql/gocql"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // pay sends payments at an even pace.
@@ -51,9 +53,9 @@ type statement struct {
 func (b *bed) sent(t testing.TB, ctx context.Context) statement {
 	t.Helper()
 	ends, err := b.admin.ListEndOffsets(ctx, b.spec.topic())
-	must(t, err)
+	testutil.Must(t, err)
 	cl, err := kgo.NewClient(append(b.spec.brokers(nil), kgo.ConsumeTopics(b.spec.topic()))...)
-	must(t, err)
+	testutil.Must(t, err)
 	defer cl.Close()
 	s := statement{ends: map[int32]int64{}, balances: map[string]int64{}}
 	var left int64
@@ -144,7 +146,7 @@ func (b *bed) audit(t testing.TB, ctx context.Context, want statement) (damage [
 			found[place+" "+*entry] = balance
 		}
 	}
-	must(t, rows.Close())
+	testutil.Must(t, rows.Close())
 	for e, w := range want.balances {
 		switch got, ok := found[e]; {
 		case !ok:

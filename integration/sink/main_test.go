@@ -17,6 +17,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/sink"
@@ -28,23 +29,6 @@ func TestMain(m *testing.M) {
 		return
 	}
 	os.Exit(cluster.Run(m))
-}
-
-// full is set for the long runs; without it suites take the size that fits CI.
-var full = os.Getenv("TENURE_SIZE") == "full"
-
-// sized returns the first value for CI, the second with full.
-func sized[T any](ci, long T) T {
-	if full {
-		return long
-	}
-	return ci
-}
-
-// figure logs a measured value so that the gate's report shows it.
-func figure(t testing.TB, format string, args ...any) {
-	t.Helper()
-	t.Logf("FIGURE %s: %s", t.Name(), fmt.Sprintf(format, args...))
 }
 
 // bed is a topic of payments, and a keyspace for what becomes of them.
@@ -78,7 +62,7 @@ func newBedOn(t testing.TB, brokers cluster.Kafka, layout layout) *bed {
 	defer cancel()
 	var err error
 	b.db, err = b.spec.connect(ctx, nil)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(b.db.Close)
 	ledger := b.spec.Keyspace + ".ledger"
 	texts := []string{
@@ -89,15 +73,15 @@ func newBedOn(t testing.TB, brokers cluster.Kafka, layout layout) *bed {
 		texts = append(texts, cassandra.AddColumns(b.spec.Keyspace, "ledger"), sink.AddColumns(b.spec.Keyspace, "ledger"), sink.CreateOffsetTable(b.spec.Keyspace), cassandra.CreateJournalTable(b.spec.Keyspace))
 	}
 	for _, text := range texts {
-		must(t, b.db.Query(text).WithContext(ctx).Exec())
+		testutil.Must(t, b.db.Query(text).WithContext(ctx).Exec())
 	}
 	cl, err := kgo.NewClient(b.spec.brokers(nil)...)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(cl.Close)
 	b.admin = kadm.NewClient(cl)
 	_, err = b.admin.CreateTopic(ctx, partitions, -1, nil, b.spec.topic())
-	must(t, err)
-	must(t, b.claims(ctx))
+	testutil.Must(t, err)
+	testutil.Must(t, b.claims(ctx))
 	return b
 }
 
@@ -119,21 +103,4 @@ func seed() uint64 {
 		return n
 	}
 	return uint64(time.Now().UnixNano())
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// until waits for a condition.
-func until(t testing.TB, limit time.Duration, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(limit); !ok(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("after %v still not: %s", limit, what)
-		}
-	}
 }

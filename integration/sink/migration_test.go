@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // A keyed sink moves to the journal while payments flow. Its last old process is frozen in the middle of a batch, and
@@ -30,7 +31,7 @@ func TestMigrationToJournal(t *testing.T) {
 
 	b.spec.Layout = migrating
 	s.start(1)
-	until(t, 2*time.Minute, "all partitions have a checkpoint", func() bool {
+	testutil.Until(t, 2*time.Minute, "all partitions have a checkpoint", func() bool {
 		var moved int
 		return b.db.Query("SELECT count(checkpoint) FROM "+b.spec.Keyspace+".tenure_journal").Scan(&moved) == nil && moved == partitions
 	})

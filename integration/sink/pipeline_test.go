@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -27,11 +28,11 @@ func TestTransactionalPipeline(t *testing.T) {
 	cluster.FullOnly(t)
 	out := newBed(t, together)
 	out.spec.Kafka.Timing = ownership.Timing{}
-	must(t, out.db.Query("ALTER TABLE "+out.spec.Keyspace+".ledger WITH default_time_to_live = 3600").Exec())
+	testutil.Must(t, out.db.Query("ALTER TABLE "+out.spec.Keyspace+".ledger WITH default_time_to_live = 3600").Exec())
 	in := *out
 	in.spec.CopyTo, in.spec.Kafka.Group, in.spec.Kafka.Topics = out.spec.topic(), "copy-"+out.spec.group(), []string{"raw-" + out.spec.topic()}
 	_, err := in.admin.CreateTopic(t.Context(), 4, -1, nil, in.spec.topic())
-	must(t, errors.Join(err, in.claims(t.Context())))
+	testutil.Must(t, errors.Join(err, in.claims(t.Context())))
 
 	producing, stop := context.WithCancel(t.Context())
 	var want map[int64]int
@@ -65,7 +66,7 @@ func TestTransactionalPipeline(t *testing.T) {
 		t.Errorf("the table has %d distinct records; want each of the %d committed ones once", len(got), len(want))
 	}
 	var ttl *int
-	must(t, out.db.Query("SELECT TTL(source_offset) FROM "+out.spec.Keyspace+".ledger LIMIT 1").Scan(&ttl))
+	testutil.Must(t, out.db.Query("SELECT TTL(source_offset) FROM "+out.spec.Keyspace+".ledger LIMIT 1").Scan(&ttl))
 	if ttl != nil {
 		t.Errorf("the stored offset expires in %d s", *ttl)
 	}
@@ -131,7 +132,7 @@ func (s workerSpec) copy(ctx context.Context) error {
 // awaitMembers waits until the group is stable with n members that all have partitions.
 func (s *staff) awaitMembers(n int) {
 	s.t.Helper()
-	until(s.t, 2*time.Minute, fmt.Sprint(n, " members own partitions"), func() bool {
+	testutil.Until(s.t, 2*time.Minute, fmt.Sprint(n, " members own partitions"), func() bool {
 		groups, _ := s.bed.admin.DescribeGroups(s.t.Context(), s.bed.spec.group())
 		g := groups[s.bed.spec.group()]
 		return g.State == "Stable" && len(g.Members) == n && !slices.ContainsFunc(g.Members, func(m kadm.DescribedGroupMember) bool {
@@ -152,7 +153,7 @@ func (s *staff) logIfFailed() {
 // awaitNoLag waits until a lag tool shows 0 for every topic that the group has offsets for.
 func (b *bed) awaitNoLag(t *testing.T) {
 	t.Helper()
-	until(t, time.Minute, "the lag of "+b.spec.group()+" is 0", func() bool {
+	testutil.Until(t, time.Minute, "the lag of "+b.spec.group()+" is 0", func() bool {
 		lags, err := b.admin.Lag(t.Context(), b.spec.group())
 		lag := lags[b.spec.group()].Lag
 		return err == nil && len(lag[b.spec.topic()]) > 0 && !slices.ContainsFunc(lag.Sorted(), func(l kadm.GroupMemberLag) bool { return l.Lag != 0 })
@@ -174,7 +175,7 @@ func (b *bed) amounts(t *testing.T) map[int64]int {
 			difference -= *amount
 		}
 	}
-	must(t, rows.Close())
+	testutil.Must(t, rows.Close())
 	if difference != 0 {
 		t.Errorf("the balances differ from the entries by %d", difference)
 	}

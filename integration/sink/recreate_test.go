@@ -15,6 +15,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/sink"
@@ -37,13 +38,13 @@ func (b *bed) testRecreatedTopic(t *testing.T) {
 	defer stop()
 	send := func(from, n int) {
 		cl, err := kgo.NewClient(append(b.spec.brokers(nil), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(100*time.Millisecond), kgo.UnknownTopicRetries(-1))...)
-		must(t, err)
+		testutil.Must(t, err)
 		defer cl.Close()
 		var records []*kgo.Record
 		for i := range n {
 			records = append(records, &kgo.Record{Topic: b.spec.topic(), Value: fmt.Append(nil, from+i)})
 		}
-		must(t, cl.ProduceSync(ctx, records...).FirstErr())
+		testutil.Must(t, cl.ProduceSync(ctx, records...).FirstErr())
 	}
 	send(0, 50)
 	inFlight, finish := context.WithCancel(ctx)
@@ -70,7 +71,7 @@ func (b *bed) testRecreatedTopic(t *testing.T) {
 	})
 	other := *b
 	other.spec.Kafka.Group += "-worker"
-	must(t, other.claims(ctx))
+	testutil.Must(t, other.claims(ctx))
 	w, err := kafka.NewWorker(ctx, kafka.WorkerConfig{Config: other.spec.Kafka, Work: func(ctx context.Context, p *kafka.Partition) error {
 		for {
 			batch, err := p.Next(ctx)
@@ -84,20 +85,20 @@ func (b *bed) testRecreatedTopic(t *testing.T) {
 			}
 		}
 	}}, b.spec.brokers(nil)...)
-	must(t, err)
+	testutil.Must(t, err)
 	defer w.Close(t.Context())
-	until(t, time.Minute, "both batches are in flight", func() bool { return applied.Load() > 0 && delivered.Load() == 50 })
+	testutil.Until(t, time.Minute, "both batches are in flight", func() bool { return applied.Load() > 0 && delivered.Load() == 50 })
 	deleted, err := b.admin.DeleteTopic(ctx, b.spec.topic())
-	must(t, errors.Join(err, deleted.Err))
-	until(t, time.Minute, "the topic is recreated", func() bool {
+	testutil.Must(t, errors.Join(err, deleted.Err))
+	testutil.Until(t, time.Minute, "the topic is recreated", func() bool {
 		_, err := b.admin.CreateTopic(ctx, partitions, -1, nil, b.spec.topic())
 		return err == nil
 	})
 	finish()
 	send(100, 80)
-	until(t, time.Minute, "all 130 records have arrived", func() bool {
+	testutil.Until(t, time.Minute, "all 130 records have arrived", func() bool {
 		var rows int
-		must(t, b.db.Query("SELECT count(amount) FROM "+b.spec.Keyspace+".ledger WHERE place = '0'").Scan(&rows))
+		testutil.Must(t, b.db.Query("SELECT count(amount) FROM "+b.spec.Keyspace+".ledger WHERE place = '0'").Scan(&rows))
 		return rows == 130 && delivered.Load() == 130
 	})
 }

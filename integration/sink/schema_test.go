@@ -20,6 +20,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/sink"
 )
@@ -74,7 +75,7 @@ func TestSchemaChangesBesidePlainConsumer(t *testing.T) {
 			m := &migrations{bed: newBed(t, unfenced), t: t, rng: rand.New(rand.NewPCG(seed, 0)), keyType: "int", nType: "int"}
 			var err error
 			m.producer, err = kgo.NewClient(append(m.spec.brokers(nil), kgo.DefaultProduceTopic(m.spec.topic()))...)
-			must(t, err)
+			testutil.Must(t, err)
 			defer m.producer.Close()
 			cfg := m.deploy(name == "journal")
 
@@ -89,14 +90,14 @@ func TestSchemaChangesBesidePlainConsumer(t *testing.T) {
 			m.produce(true)
 			m.compare()
 			steps := []func(){m.addField, m.changeColumns, m.changeIndex, m.recreate}
-			for range sized(1, 8) {
+			for range testutil.Sized(1, 8) {
 				for _, i := range m.rng.Perm(len(steps)) {
 					steps[i]()
 					m.produce(true)
 					m.compare()
 				}
 			}
-			figure(t, "%d schema changes, %d records, %d bad ones rejected, equal rows and lag 0", m.changes, m.sent, m.bad)
+			testutil.Figure(t, "%d schema changes, %d records, %d bad ones rejected, equal rows and lag 0", m.changes, m.sent, m.bad)
 		})
 	}
 }
@@ -179,7 +180,7 @@ func (m *migrations) exec(cql string) {
 	cql = strings.ReplaceAll(cql, "ks.", m.spec.Keyspace+".")
 	for _, text := range slices.Compact([]string{strings.ReplaceAll(cql, "{t}", "fenced"), strings.ReplaceAll(cql, "{t}", "plain")}) {
 		m.t.Log(text)
-		must(m.t, m.db.Query(text).Exec())
+		testutil.Must(m.t, m.db.Query(text).Exec())
 	}
 }
 
@@ -289,7 +290,7 @@ func (m *migrations) records(n int, large bool) (records []*kgo.Record) {
 		}
 		m.sent++
 		value, err := json.Marshal(r)
-		must(m.t, err)
+		testutil.Must(m.t, err)
 		records = append(records, &kgo.Record{Key: []byte(r.Cells["k"]), Value: value})
 	}
 	return records
@@ -297,7 +298,7 @@ func (m *migrations) records(n int, large bool) (records []*kgo.Record) {
 
 // compare waits for lag 0 and compares the tables.
 func (m *migrations) compare() {
-	until(m.t, 3*time.Minute, "both consumers have lag 0", func() bool {
+	testutil.Until(m.t, 3*time.Minute, "both consumers have lag 0", func() bool {
 		offsets, _ := m.admin.FetchOffsets(m.t.Context(), m.spec.Kafka.Group)
 		var committed int64
 		for _, o := range offsets[m.spec.topic()] {
@@ -308,7 +309,7 @@ func (m *migrations) compare() {
 	dump := func(table string) []map[string]any {
 		columns := strings.Join(append([]string{"k, c, n, note, address"}, m.columns...), ", ")
 		rows, err := m.db.Query("SELECT JSON " + columns + " FROM " + m.spec.Keyspace + "." + table + " WHERE c >= 0 ALLOW FILTERING").Iter().SliceMap()
-		must(m.t, err)
+		testutil.Must(m.t, err)
 		return rows
 	}
 	if got, want := dump("fenced"), dump("plain"); len(want) == 0 || !reflect.DeepEqual(got, want) {

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -30,7 +31,7 @@ const benchPartitions = 4
 // in memory, while the sink reads them from Kafka. An iteration runs all three.
 func BenchmarkJournalSink(b *testing.B) {
 	bed := newBed(b, together)
-	must(b, bed.db.Query("ALTER TABLE "+bed.spec.Keyspace+".ledger ADD value text").Exec())
+	testutil.Must(b, bed.db.Query("ALTER TABLE "+bed.spec.Keyspace+".ledger ADD value text").Exec())
 	for _, w := range []workload{
 		{name: "100B", size: 100, records: 24_000, batch: 10},
 		{name: "1kB", size: 1000, records: 12_000, batch: 10},
@@ -65,7 +66,7 @@ func BenchmarkJournalSink(b *testing.B) {
 // BenchmarkSink compares the other layouts with concurrent unfenced quorum writes of the same rows, in the same way.
 func BenchmarkSink(b *testing.B) {
 	bed := newBed(b, together)
-	must(b, bed.db.Query("ALTER TABLE "+bed.spec.Keyspace+".ledger ADD value text").Exec())
+	testutil.Must(b, bed.db.Query("ALTER TABLE "+bed.spec.Keyspace+".ledger ADD value text").Exec())
 	for _, w := range []workload{
 		{name: "colocated", layout: together, size: 100, records: 80_000, keys: benchPartitions, batch: 250, inFlight: 4},
 		{name: "keyed/distinct", layout: spread, size: 100, records: 2_000, keys: 2_000, batch: 1, inFlight: 128},
@@ -111,9 +112,9 @@ func (w *workload) prepare(on *bed) {
 func (w *workload) produce(b *testing.B) (records []*kgo.Record) {
 	w.spec.Kafka.Topics = []string{fmt.Sprint(w.spec.topic(), "-", names.Add(1))}
 	_, err := w.admin.CreateTopic(b.Context(), benchPartitions, -1, nil, w.spec.topic())
-	must(b, err)
+	testutil.Must(b, err)
 	cl, err := kgo.NewClient(append(w.spec.brokers(nil), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
-	must(b, err)
+	testutil.Must(b, err)
 	defer cl.Close()
 	random := rand.NewChaCha8([32]byte{})
 	for i := range w.records {
@@ -121,7 +122,7 @@ func (w *workload) produce(b *testing.B) (records []*kgo.Record) {
 		_, _ = random.Read(value)
 		records = append(records, &kgo.Record{Topic: w.spec.topic(), Partition: int32(key % benchPartitions), Key: fmt.Append(nil, key), Value: hex.AppendEncode(nil, value)})
 	}
-	must(b, cl.ProduceSync(b.Context(), records...).FirstErr())
+	testutil.Must(b, cl.ProduceSync(b.Context(), records...).FirstErr())
 	return records
 }
 
@@ -190,7 +191,7 @@ func (w *workload) runSink(b *testing.B) time.Duration {
 	run := fmt.Sprint(names.Add(1), "/")
 	w.spec.Kafka = kafka.Config{Group: fmt.Sprint(w.spec.topic(), "-", names.Add(1)), Topics: w.spec.Kafka.Topics, Owner: "bench",
 		Replicas: w.spec.Kafka.Replicas, AllowSingleReplica: true}
-	must(b, w.claims(b.Context()))
+	testutil.Must(b, w.claims(b.Context()))
 	var timer commitTimer
 	cfg := sink.Config{Kafka: w.spec.Kafka, Client: w.spec.brokers(nil), Session: w.db}
 	table := cassandra.FenceConfig{Keyspace: w.spec.Keyspace, Table: "ledger", Hooks: ownership.Hooks{&timer}}
@@ -198,7 +199,7 @@ func (w *workload) runSink(b *testing.B) time.Duration {
 	case journaled:
 		cfg.Journal = cassandra.JournalConfig{Keyspace: w.spec.Keyspace, Tables: []string{"ledger"}, Hooks: table.Hooks}
 	case spread:
-		must(b, w.db.Query("TRUNCATE "+w.spec.Keyspace+"."+sink.OffsetTable).Exec())
+		testutil.Must(b, w.db.Query("TRUNCATE "+w.spec.Keyspace+"."+sink.OffsetTable).Exec())
 		cfg.Table, cfg.Key = table, func(r *kgo.Record) []any { return []any{run + string(r.Key)} }
 	default:
 		cfg.Table, cfg.Partition = table, func(_ string, p int32) []any { return []any{fmt.Sprint(run, p)} }
@@ -217,7 +218,7 @@ func (w *workload) runSink(b *testing.B) time.Duration {
 			b.Error(err)
 		}
 	})
-	until(b, 5*time.Minute, "all records are written", func() bool {
+	testutil.Until(b, 5*time.Minute, "all records are written", func() bool {
 		time.Sleep(time.Second)
 		offsets, _ := w.admin.FetchOffsets(ctx, w.spec.group())
 		left := int64(w.records)

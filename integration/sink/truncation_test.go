@@ -23,6 +23,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/sink"
 	"github.com/tenure-go/tenure/sqlfence"
@@ -43,21 +44,21 @@ func testUncleanElection(t *testing.T, keepRunning bool) {
 	e.send(6)
 	stop := e.startSinks()
 	e.awaitStored(6)
-	must(t, follower.Freeze())
-	until(t, time.Minute, "the leader is alone in sync", func() bool { return slices.Equal(e.partition().ISR, replicas[:1]) })
+	testutil.Must(t, follower.Freeze())
+	testutil.Until(t, time.Minute, "the leader is alone in sync", func() bool { return slices.Equal(e.partition().ISR, replicas[:1]) })
 	e.send(3)
 	e.awaitStored(9)
 	if !keepRunning {
 		stop()
 	}
-	must(t, leader.Freeze())
-	must(t, follower.Thaw())
+	testutil.Must(t, leader.Freeze())
+	testutil.Must(t, follower.Thaw())
 	e.elect(kadm.ElectLiveReplica, replicas[1])
-	must(t, e.kafka.Heal(t.Context()))
+	testutil.Must(t, e.kafka.Heal(t.Context()))
 	e.send(6)
 	if !keepRunning {
 		for _, s := range e.sinks { // the epoch in the group's offset must not be needed
-			until(t, time.Minute, "the group is deleted", func() bool {
+			testutil.Until(t, time.Minute, "the group is deleted", func() bool {
 				deleted, err := e.admin.DeleteGroup(t.Context(), s.group.Group)
 				return cmp.Or(err, deleted.Err) == nil || errors.Is(deleted.Err, kerr.GroupIDNotFound)
 			})
@@ -101,7 +102,7 @@ func newElection(t *testing.T) *election {
 	e.kafka.StartedOnly(t, "freezes servers")
 	e.topic = e.spec.topic() + "-unclean"
 	_, err := e.admin.CreateTopic(t.Context(), 1, 2, map[string]*string{"min.insync.replicas": new("1")}, e.topic)
-	must(t, err)
+	testutil.Must(t, err)
 	table := cassandra.FenceConfig{Keyspace: e.spec.Keyspace, Table: "ledger"}
 	e.addCassandra("journal", sink.Config{Journal: cassandra.JournalConfig{Keyspace: e.spec.Keyspace, Tables: []string{"ledger"}}})
 	e.addCassandra("colocated", sink.Config{Table: table, Partition: func(string, int32) []any { return []any{"colocated"} }})
@@ -112,7 +113,7 @@ func newElection(t *testing.T) *election {
 
 func (e *election) add(name string) *electionSink {
 	s := &electionSink{group: kafka.Config{Group: e.topic + "-" + name, Topics: []string{e.topic}, Owner: name, Timing: e.spec.Kafka.Timing}}
-	must(e.t, kafka.CreateClaimsTopic(e.t.Context(), s.group, e.clientOpts()...))
+	testutil.Must(e.t, kafka.CreateClaimsTopic(e.t.Context(), s.group, e.clientOpts()...))
 	e.sinks = append(e.sinks, s)
 	return s
 }
@@ -144,15 +145,15 @@ func (e *election) addCassandra(name string, cfg sink.Config) {
 
 func (e *election) addSQL() {
 	db, err := sql.Open("sqlite", filepath.Join(e.t.TempDir(), "test.db")+"?_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)")
-	must(e.t, err)
+	testutil.Must(e.t, err)
 	e.t.Cleanup(func() { db.Close() })
 	_, err = db.Exec("CREATE TABLE ledger (amount int)")
-	must(e.t, cmp.Or(err, sqlfence.CreateSchema(e.t.Context(), db, sqlfence.SQLite)))
+	testutil.Must(e.t, cmp.Or(err, sqlfence.CreateSchema(e.t.Context(), db, sqlfence.SQLite)))
 	s := e.add("sql")
 	cfg := sqlsink.Config{Kafka: s.group, Client: e.clientOpts()}
 	cfg.Accept = func(c sqlsink.Change) bool { return e.decide(s, c.Kind == sqlsink.Truncated, c.Stored, c.Next) }
 	cfg.Fence, err = sqlfence.New(e.t.Context(), db, sqlfence.Config{Dialect: sqlfence.SQLite})
-	must(e.t, err)
+	testutil.Must(e.t, err)
 	s.run = func(ctx context.Context) error {
 		return sqlsink.Run(ctx, cfg, func(ctx context.Context, tx *sql.Tx, records []*kgo.Record) error {
 			for _, r := range records {
@@ -189,14 +190,14 @@ func (e *election) startSinks() (stop func()) {
 func (e *election) awaitAsked() {
 	e.t.Helper()
 	for _, s := range e.sinks {
-		until(e.t, time.Minute, s.group.Owner+" asks Accept", s.asked.Load)
+		testutil.Until(e.t, time.Minute, s.group.Owner+" asks Accept", s.asked.Load)
 	}
 }
 
 func (e *election) awaitStored(n int) {
 	e.t.Helper()
 	for _, s := range e.sinks {
-		until(e.t, 2*time.Minute, fmt.Sprintf("%s has records 1 to %d, once each", s.group.Owner, n), func() bool {
+		testutil.Until(e.t, 2*time.Minute, fmt.Sprintf("%s has records 1 to %d, once each", s.group.Owner, n), func() bool {
 			var count, sum int
 			return s.stored(&count, &sum) == nil && count == n && sum == n*(n+1)/2
 		})
@@ -210,7 +211,7 @@ func (e *election) clientOpts() []kgo.Opt {
 
 func (e *election) send(n int) {
 	cl, err := kgo.NewClient(append(e.clientOpts(), kgo.DefaultProduceTopic(e.topic), kgo.UnknownTopicRetries(-1))...)
-	must(e.t, err)
+	testutil.Must(e.t, err)
 	defer cl.Close()
 	var records []*kgo.Record
 	for range n {
@@ -219,13 +220,13 @@ func (e *election) send(n int) {
 	}
 	ctx, cancel := context.WithTimeout(e.t.Context(), time.Minute)
 	defer cancel()
-	must(e.t, cl.ProduceSync(ctx, records...).FirstErr())
+	testutil.Must(e.t, cl.ProduceSync(ctx, records...).FirstErr())
 }
 
 // askUntil repeats an administrative request. Each try has a new client, and so no cached metadata.
 func (e *election) askUntil(what string, ok func(context.Context, *kadm.Client) bool) {
 	e.t.Helper()
-	until(e.t, 2*time.Minute, what, func() bool {
+	testutil.Until(e.t, 2*time.Minute, what, func() bool {
 		var seeds []string
 		for _, node := range e.kafka.Nodes() {
 			if node.State() == cluster.Running {
@@ -233,7 +234,7 @@ func (e *election) askUntil(what string, ok func(context.Context, *kadm.Client) 
 			}
 		}
 		admin, err := kadm.NewOptClient(kgo.SeedBrokers(seeds...))
-		must(e.t, err)
+		testutil.Must(e.t, err)
 		defer admin.Close()
 		ctx, cancel := context.WithTimeout(e.t.Context(), 2*time.Second)
 		defer cancel()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/sqlfence"
 )
@@ -32,9 +33,9 @@ func TestAbandonedLockWaitEnds(t *testing.T) {
 		f := pool.fence(withOperations)
 		abandon := func(call, lock string, run func(context.Context)) {
 			rival, err := d.db.Begin()
-			must(t, err)
+			testutil.Must(t, err)
 			defer rival.Rollback()
-			must(t, d.exec(lock)(t.Context(), rival))
+			testutil.Must(t, d.exec(lock)(t.Context(), rival))
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			var running sync.WaitGroup

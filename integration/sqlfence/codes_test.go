@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/fence/fencetest"
@@ -67,7 +68,7 @@ func TestLockTimeoutAtCommit(t *testing.T) {
 	cluster.FullOnly(t)
 	d := newDatabase(t, sqlfence.MySQL)
 	backup, err := d.db.Conn(t.Context())
-	must(t, err)
+	testutil.Must(t, err)
 	defer backup.Close()
 	unlock := func(ownership.TroubleEvent) { _, _ = backup.ExecContext(context.Background(), "UNLOCK TABLES") }
 	defer unlock(ownership.TroubleEvent{})
@@ -99,11 +100,11 @@ func TestLockTimeoutAtCommit(t *testing.T) {
 func TestSQLiteErrorsKeepAnInMemoryDatabase(t *testing.T) {
 	t.Parallel()
 	db, err := sql.Open("sqlite", ":memory:?_pragma=foreign_keys(1)")
-	must(t, err)
+	testutil.Must(t, err)
 	defer db.Close()
 	db.SetMaxOpenConns(1)
 	d := &database{TB: t, location: location{Dialect: sqlfence.SQLite}, db: db}
-	must(t, sqlfence.CreateSchema(t.Context(), db, d.Dialect))
+	testutil.Must(t, sqlfence.CreateSchema(t.Context(), db, d.Dialect))
 	d.run("CREATE TABLE nodes (id int PRIMARY KEY, parent int REFERENCES nodes DEFERRABLE INITIALLY DEFERRED)")
 	w := d.takeOver(withOperations, "a", 1)
 	expect(t, fence.NotApplied, "FOREIGN KEY")(w.Do(t.Context(), "op", d.exec("INSERT INTO nodes VALUES (1, 2)")))
@@ -112,7 +113,7 @@ func TestSQLiteErrorsKeepAnInMemoryDatabase(t *testing.T) {
 	// A conflict with the function's own open Rows would recur in every attempt.
 	expect(t, fence.NotApplied, "table is locked")(w.Write(briefly(t), func(ctx context.Context, tx *sql.Tx) error {
 		rows, err := tx.QueryContext(ctx, "SELECT * FROM nodes")
-		must(t, err)
+		testutil.Must(t, err)
 		defer rows.Close()
 		rows.Next()
 		return d.exec("DROP TABLE nodes")(ctx, tx)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/fence/fencetest"
@@ -44,7 +45,7 @@ func newPlace(t testing.TB, at location, level sql.IsolationLevel) *fencetest.Pl
 	db := at.open()
 	t.Cleanup(func() { db.Close() })
 	f, err := sqlfence.New(t.Context(), db, sqlfence.Config{Dialect: at.Dialect, Isolation: level, Timeout: 2 * time.Second, Retention: time.Hour})
-	must(t, err)
+	testutil.Must(t, err)
 	place.TakeOver = func(ctx context.Context, s fence.Stamp) (fencetest.Writer, error) {
 		w, err := f.TakeOverAs(ctx, s, name)
 		return effectWriter{w, at, db, name}, err

@@ -22,6 +22,7 @@ import (
 	"modernc.org/sqlite"
 
 	"github.com/tenure-go/tenure/integration/child"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/sqlfence"
@@ -132,7 +133,7 @@ func (e ending) check(t *testing.T, d *database, f *sqlfence.Fence, exit string,
 	name := newName()
 	base := d.number(total)
 	w, err := f.TakeOverAs(ctx, fence.Stamp{Token: 1}, name)
-	must(t, err)
+	testutil.Must(t, err)
 	write := (*sqlfence.Writer).WriteCheckpoint
 	if useOperation {
 		write = (*sqlfence.Writer).Do
@@ -160,7 +161,7 @@ func (e ending) check(t *testing.T, d *database, f *sqlfence.Fence, exit string,
 		expect(t, fence.Unknown, partly)(w.Settle(ctx, failure))
 		expect(t, fence.NotApplied, partly)(write(w, ctx, "100", d.exec(writeBefore)))
 		expect(t, fence.Accepted, "")(w.Write(ctx, d.script())) // a repair
-		must(t, f.ClearPartialCommit(ctx, name))
+		testutil.Must(t, f.ClearPartialCommit(ctx, name))
 	}
 	d.wantNumber("SELECT length(checkpoint) FROM tenure_fence WHERE "+d.isNamed(name), 0)
 	expect(t, fence.Accepted, "")(write(w, ctx, "100", d.exec(writeBefore)))
@@ -248,7 +249,7 @@ func TestCrashAfterEarlyCommit(t *testing.T) {
 			} else {
 				expect(t, fence.NotApplied, partly)(w.WriteCheckpoint(t.Context(), "100", d.script()))
 				expect(t, fence.NotApplied, partly)(w.Do(t.Context(), "op", d.script()))
-				must(t, d.fence(withOperations).ClearPartialCommit(t.Context(), name))
+				testutil.Must(t, d.fence(withOperations).ClearPartialCommit(t.Context(), name))
 			}
 			expect(t, fence.Accepted, "")(w.Do(t.Context(), "op", d.script()))
 		}
@@ -257,7 +258,7 @@ func TestCrashAfterEarlyCommit(t *testing.T) {
 
 func awaitTrue(t testing.TB, what string, condition func() bool) {
 	t.Helper()
-	await(t, func() error {
+	testutil.Await(t, patience, func() error {
 		if !condition() {
 			return errors.New("still waiting for " + what)
 		}
@@ -270,12 +271,12 @@ func TestIgnoredDeadlock(t *testing.T) {
 	d := newDatabase(t, sqlfence.MySQL)
 	for _, e := range []ending{{[]string{writeAfter}, fence.NotApplied, 0}, {[]string{writeAfter, "TRUNCATE effects"}, fence.Unknown, 10}} {
 		rival, err := d.db.Begin()
-		must(t, err)
+		testutil.Must(t, err)
 		for range 20 { // InnoDB rolls back the smaller transaction
-			must(t, d.exec(writeAfter)(t.Context(), rival))
+			testutil.Must(t, d.exec(writeAfter)(t.Context(), rival))
 		}
 		expect(t, e.verdict, "return every")(d.takeOver(withOperations, "a", 1).Write(t.Context(), func(ctx context.Context, tx *sql.Tx) error {
-			must(t, d.exec(writeBefore)(ctx, tx))
+			testutil.Must(t, d.exec(writeBefore)(ctx, tx))
 			var running sync.WaitGroup
 			running.Go(func() { _ = d.script(writeBefore, "tx.Rollback")(ctx, rival) })
 			if d.exec(writeAfter)(ctx, tx) == nil {
@@ -355,7 +356,7 @@ func TestStatementsThatKeepTheTransaction(t *testing.T) {
 		expect(t, fence.Accepted, "")(w.Do(t.Context(), "op", d.script(append(steps, writeBefore)...)))
 		expect(t, fence.NotApplied, "boom")(w.Do(t.Context(), "next", func(ctx context.Context, tx *sql.Tx) error {
 			_, err := tx.QueryContext(ctx, "SELECT * FROM counters")
-			must(t, err)
+			testutil.Must(t, err)
 			panic("boom, with open rows")
 		}))
 		expect(t, fence.Duplicate, "")(w.Do(t.Context(), "op", d.exec(writeBefore)))

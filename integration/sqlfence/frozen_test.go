@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/child"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/fence/fencetest"
@@ -102,7 +103,7 @@ func TestFrozenOwner(t *testing.T) {
 				read := d.number(total)
 				expect(t, fence.Accepted, "")(w.Write(t.Context(), d.exec(increment, 0)))
 				took := time.Since(start)
-				t.Logf("FIGURE %s: the successor wrote after %.1f s", t.Name(), took.Seconds())
+				testutil.Figure(t, "the successor wrote after %.1f s", took.Seconds())
 				if took > 20*time.Second || c.waits && !reported.Load() {
 					t.Errorf("want at most TTL + 5 s, and a reported wait; reported: %v", reported.Load())
 				}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/sqlfence"
@@ -55,9 +56,9 @@ func TestOpenWriteDoesNotBlockOtherFences(t *testing.T) {
 		cfg.Timeout = 2 * deadline // m keeps its locks for that long
 		pool, route := d.throughProxy(t)
 		snapshot, err := d.db.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
-		must(t, err)
+		testutil.Must(t, err)
 		defer snapshot.Rollback()
-		must(t, d.exec(total)(t.Context(), snapshot)) // InnoDB keeps deleted index entries for this reader
+		testutil.Must(t, d.exec(total)(t.Context(), snapshot)) // InnoDB keeps deleted index entries for this reader
 
 		writers := map[string]*sqlfence.Writer{}
 		for _, name := range []string{"l", "m", "n"} {
@@ -67,7 +68,7 @@ func TestOpenWriteDoesNotBlockOtherFences(t *testing.T) {
 			}
 		}
 		expect(t, fence.Unknown, partly)(writers["m"].Write(t.Context(), d.script("COMMIT")))
-		must(t, d.fence(cfg).ClearPartialCommit(t.Context(), "m"))
+		testutil.Must(t, d.fence(cfg).ClearPartialCommit(t.Context(), "m"))
 
 		neighbours := func() {
 			ctx, cancel := context.WithTimeout(t.Context(), deadline)
@@ -76,16 +77,16 @@ func TestOpenWriteDoesNotBlockOtherFences(t *testing.T) {
 				w := writers[name]
 				for verdict := fence.Duplicate; verdict == fence.Duplicate; time.Sleep(50 * time.Millisecond) {
 					verdict, err = w.Do(ctx, "1", d.script())
-					must(t, err)
+					testutil.Must(t, err)
 				}
 				expect(t, fence.Accepted, "")(w.WriteCheckpoint(ctx, "1", d.script()))
 				expect(t, fence.NotApplied, "did not commit")(w.Settle(ctx, loseCommit(t, route, w)))
 				expect(t, fence.Unknown, partly)(w.Write(ctx, d.script("COMMIT")))
-				must(t, d.fence(cfg).ClearPartialCommit(ctx, name))
+				testutil.Must(t, d.fence(cfg).ClearPartialCommit(ctx, name))
 			}
 			for _, name := range []string{"l", "lz", "ma", "n"} {
 				w, err := d.fence(cfg).TakeOverAs(ctx, fence.Stamp{Token: 2}, name)
-				must(t, err)
+				testutil.Must(t, err)
 				expect(t, fence.Accepted, "")(w.Do(ctx, "new", d.script()))
 			}
 			wantStale(t, ownership.Applied)(writers["l"].Do(ctx, "new", d.script()))
@@ -97,7 +98,7 @@ func TestOpenWriteDoesNotBlockOtherFences(t *testing.T) {
 				neighbours()
 				return nil
 			})
-			must(t, err)
+			testutil.Must(t, err)
 			return calls > 0
 		})
 		if calls != 1 {

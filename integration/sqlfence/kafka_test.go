@@ -22,6 +22,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/sqlfence"
@@ -119,34 +120,34 @@ func newPipeline(d *database, partitions int32) *pipeline {
 	cfg := p.spec.config()
 	var err error
 	p.admin, err = kadm.NewOptClient(cfg.Client...)
-	must(d.TB, err)
+	testutil.Must(d.TB, err)
 	d.Cleanup(p.admin.Close)
 	p.createTopic(partitions)
-	must(d.TB, kafka.CreateClaimsTopic(d.Context(), cfg.Kafka, cfg.Client...))
+	testutil.Must(d.TB, kafka.CreateClaimsTopic(d.Context(), cfg.Kafka, cfg.Client...))
 	return p
 }
 
 func (p *pipeline) createTopic(partitions int32) {
 	_, err := p.admin.CreateTopic(p.Context(), partitions, 3, nil, p.spec.Topic)
-	must(p.TB, err)
+	testutil.Must(p.TB, err)
 }
 
 func (p *pipeline) send(n int) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(p.spec.Brokers...), kgo.DefaultProduceTopic(p.spec.Topic), kgo.UnknownTopicRetries(30))
-	must(p.TB, err)
+	testutil.Must(p.TB, err)
 	defer client.Close()
 	var records []*kgo.Record
 	for range n {
 		p.sent++
 		records = append(records, kgo.KeyStringRecord(fmt.Sprint(p.sent), fmt.Sprint(p.sent)))
 	}
-	must(p.TB, client.ProduceSync(p.Context(), records...).FirstErr())
+	testutil.Must(p.TB, client.ProduceSync(p.Context(), records...).FirstErr())
 }
 
 // awaitStored waits for n distinct records and returns the number of repeats.
 func (p *pipeline) awaitStored(n int64) (repeats int64) {
 	p.Helper()
-	await(p.TB, func() error {
+	testutil.Await(p.TB, patience, func() error {
 		var rows, distinct int64
 		err := p.db.QueryRow("SELECT count(*), count(DISTINCT effect) FROM effects").Scan(&rows, &distinct)
 		if repeats = rows - distinct; distinct != n {
@@ -162,7 +163,7 @@ func (p *pipeline) start(signal syscall.Signal) *child.Process {
 	p.spec.Signal = signal
 	var signalled atomic.Bool
 	process := child.Start(p.TB, "consumer", consumerVariable, p.spec, func([]byte) { signalled.Store(true) })
-	await(p.TB, func() error {
+	testutil.Await(p.TB, patience, func() error {
 		if signal != 0 && !signalled.Load() {
 			return fmt.Errorf("no %v", signal)
 		}
@@ -186,9 +187,9 @@ func TestKafkaExactlyOnce(t *testing.T) {
 		}
 		p.awaitStored(p.sent)
 		p.send(4000)
-		must(t, d.server.Node(0).Kill())
+		testutil.Must(t, d.server.Node(0).Kill())
 		p.send(4000)
-		await(t, func() error { return d.server.Heal(t.Context()) }) // PostgreSQL starts only after its old backends have exited
+		testutil.Await(t, patience, func() error { return d.server.Heal(t.Context()) }) // PostgreSQL starts only after its old backends have exited
 		p.awaitStored(20_000)
 		for _, process := range frozen {
 			process.Leave()
@@ -208,13 +209,13 @@ func TestKafkaUnfencedRepeatsRecords(t *testing.T) {
 	p.start(0)
 	p.awaitStored(3000)
 	frozen.Thaw()
-	await(t, func() error {
+	testutil.Await(t, patience, func() error {
 		if p.awaitStored(3000) == 0 {
 			return errors.New("the late transaction did no damage")
 		}
 		return nil
 	})
-	t.Logf("FIGURE %s: %d of 3000 records repeated", t.Name(), p.awaitStored(3000))
+	testutil.Figure(t, "%d of 3000 records repeated", p.awaitStored(3000))
 }
 
 func TestKafkaRecreatedTopicBlocksUntilAccepted(t *testing.T) {
@@ -238,9 +239,9 @@ func TestKafkaRecreatedTopicBlocksUntilAccepted(t *testing.T) {
 	t.Cleanup(running.Wait)
 	p.awaitStored(50)
 	_, err := p.admin.DeleteTopic(t.Context(), p.spec.Topic)
-	must(t, err)
+	testutil.Must(t, err)
 	p.createTopic(1)
-	await(t, func() error {
+	testutil.Await(t, patience, func() error {
 		if asked.Load() < 2 {
 			return errors.New("no change was reported")
 		}
@@ -259,7 +260,7 @@ func TestKafkaBlockOutlastsRegrowth(t *testing.T) {
 	p.send(6)
 	var offsets kadm.Offsets
 	offsets.AddOffset(p.spec.Topic, 0, 9, -1)
-	await(t, func() error { return p.admin.CommitAllOffsets(t.Context(), p.spec.Topic, offsets) })
+	testutil.Await(t, patience, func() error { return p.admin.CommitAllOffsets(t.Context(), p.spec.Topic, offsets) })
 	var accept atomic.Bool
 	startBlocked := func() (stop func()) {
 		var asked atomic.Bool
@@ -280,7 +281,7 @@ func TestKafkaBlockOutlastsRegrowth(t *testing.T) {
 			}
 		})
 		t.Cleanup(running.Wait)
-		await(t, func() error {
+		testutil.Await(t, patience, func() error {
 			if rows := p.number("SELECT count(*) FROM effects"); rows > 0 {
 				t.Fatalf("%d records were stored without Accept", rows)
 			}

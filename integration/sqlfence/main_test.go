@@ -21,6 +21,7 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/sqlfence"
@@ -123,13 +124,13 @@ func newDatabaseOn(t testing.TB, dialect sqlfence.Dialect, start func(cluster.SQ
 	if d.server != nil {
 		name, d.db = newName(), d.open()
 		defer d.db.Close()
-		await(t, d.db.Ping)
+		testutil.Await(t, patience, d.db.Ping)
 		d.run("CREATE DATABASE " + name)
 	}
 	d.location.Name = name
 	d.db = d.open()
 	t.Cleanup(func() { d.db.Close() })
-	must(t, sqlfence.CreateSchema(t.Context(), d.db, dialect))
+	testutil.Must(t, sqlfence.CreateSchema(t.Context(), d.db, dialect))
 	d.run("CREATE TABLE effects (place varchar(40), effect varchar(100))", "CREATE TABLE counters (id int PRIMARY KEY, n bigint)", "INSERT INTO counters VALUES (0, 0), (1, 0)")
 	return d
 }
@@ -165,13 +166,13 @@ func (d *database) run(statements ...string) {
 	d.Helper()
 	for _, s := range statements {
 		_, err := d.db.Exec(s)
-		must(d.TB, err)
+		testutil.Must(d.TB, err)
 	}
 }
 
 func (d *database) number(query string) (n int64) {
 	d.Helper()
-	must(d.TB, d.db.QueryRow(query).Scan(&n))
+	testutil.Must(d.TB, d.db.QueryRow(query).Scan(&n))
 	return n
 }
 
@@ -179,7 +180,7 @@ func (d *database) fence(cfg sqlfence.Config) *sqlfence.Fence {
 	d.Helper()
 	cfg.Dialect = d.Dialect
 	f, err := sqlfence.New(d.Context(), d.db, cfg)
-	must(d.TB, err)
+	testutil.Must(d.TB, err)
 	return f
 }
 
@@ -188,7 +189,7 @@ func (d *database) takeOver(cfg sqlfence.Config, name string, token ownership.To
 	ctx, cancel := context.WithTimeout(d.Context(), 2*time.Minute)
 	defer cancel()
 	w, err := d.fence(cfg).TakeOverAs(ctx, fence.Stamp{Token: token}, name)
-	must(d.TB, err)
+	testutil.Must(d.TB, err)
 	return w
 }
 
@@ -198,19 +199,5 @@ func (h troubleHook) OnTrouble(e ownership.TroubleEvent) { h(e) }
 
 func newName() string { return "t" + strings.ToLower(rand.Text()[:10]) }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// await retries f until it returns nil.
-func await(t testing.TB, f func() error) {
-	t.Helper()
-	err := f()
-	for end := time.Now().Add(2 * time.Minute); err != nil && time.Now().Before(end); err = f() {
-		time.Sleep(100 * time.Millisecond)
-	}
-	must(t, err)
-}
+// patience limits a wait for a condition.
+const patience = 2 * time.Minute

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/fence/fencetest"
 )
 
@@ -36,7 +37,7 @@ var endOfTransaction = regexp.MustCompile("(commit|rollback|COMMIT|ROLLBACK)\x00
 
 func newProxy(t testing.TB, server string) *proxy {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() { listener.Close() })
 	p := &proxy{Listener: listener}
 	p.server.Store(&server)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/sqlfence"
@@ -25,10 +26,10 @@ func (d *database) fillPool(statement string) {
 	d.db.SetConnMaxIdleTime(0)
 	for range poolSize {
 		conn, err := d.db.Conn(d.Context())
-		must(d.TB, err)
+		testutil.Must(d.TB, err)
 		defer conn.Close()
 		_, err = conn.ExecContext(d.Context(), statement)
-		must(d.TB, err)
+		testutil.Must(d.TB, err)
 	}
 }
 
@@ -153,16 +154,16 @@ func TestStaleLookupIgnoresADemotedPrimary(t *testing.T) {
 
 	d.db.SetConnMaxIdleTime(0)
 	spoiled, err := d.db.Conn(t.Context())
-	must(t, err)
+	testutil.Must(t, err)
 	for _, statement := range []string{"USE " + demoted.location.Name, d.readOnlySession()} {
 		_, err = spoiled.ExecContext(t.Context(), statement)
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	// The write gets the only other connection, and that one is closed afterwards.
 	rival, err := d.with(t, func(*location) {}).db.Begin()
-	must(t, err)
+	testutil.Must(t, err)
 	defer rival.Rollback()
-	must(t, d.exec("UPDATE tenure_fence SET token = token WHERE name = 'a'")(t.Context(), rival))
+	testutil.Must(t, d.exec("UPDATE tenure_fence SET token = token WHERE name = 'a'")(t.Context(), rival))
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -170,7 +171,7 @@ func TestStaleLookupIgnoresADemotedPrimary(t *testing.T) {
 	}()
 	awaitTrue(t, "the lock wait", func() bool { return demoted.waitingSessions(d.location.Name) == 1 })
 	d.db.SetMaxIdleConns(1)
-	must(t, spoiled.Close())
-	must(t, rival.Rollback())
+	testutil.Must(t, spoiled.Close())
+	testutil.Must(t, rival.Rollback())
 	<-done
 }

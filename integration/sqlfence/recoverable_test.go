@@ -6,6 +6,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/sqlfence"
@@ -16,7 +17,7 @@ func TestOnlyErrorsThatCanBeRepairedAreRecoverable(t *testing.T) {
 		f := d.fence(sqlfence.Config{})
 		stamp := fence.Stamp{Resource: "r", Token: 1}
 		w, err := f.TakeOverAs(t.Context(), stamp, "a")
-		must(t, err)
+		testutil.Must(t, err)
 		_, duplicateKey := w.Write(t.Context(), d.exec("INSERT INTO counters VALUES (0, 0)"))
 		_, syntax := w.Write(t.Context(), d.exec("INSERT INTO"))
 		for _, err := range []error{duplicateKey, syntax} {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/fence/fencetest"
@@ -45,7 +46,7 @@ func newPair(t *testing.T, dialect sqlfence.Dialect) *pair {
 		p.run(p.terms.Replace("SET GLOBAL rpl_semi_sync_master_timeout = 600000, GLOBAL rpl_semi_sync_master_enabled = 1"))
 		admin.run(p.terms.Replace("START slave"))
 	}
-	await(t, func() error { return p.replica.db.QueryRow(total).Scan(new(int)) })
+	testutil.Await(t, patience, func() error { return p.replica.db.QueryRow(total).Scan(new(int)) })
 	return p
 }
 
@@ -154,9 +155,9 @@ func testFailover(t *testing.T) {
 		expect(t, fence.NotApplied, "previous write")(c.w.WriteCheckpoint(briefly(t), "3", c.insert))
 	})
 
-	must(t, p.server.Node(0).Kill())
-	await(t, func() error { return p.server.Node(1).Restart(t.Context()) })
-	await(t, func() error { return p.replica.db.QueryRow("SELECT pg_promote()").Scan(new(bool)) })
+	testutil.Must(t, p.server.Node(0).Kill())
+	testutil.Await(t, patience, func() error { return p.server.Node(1).Restart(t.Context()) })
+	testutil.Await(t, patience, func() error { return p.replica.db.QueryRow("SELECT pg_promote()").Scan(new(bool)) })
 	route.server.Store(&p.replica.Address)
 	p.replica.wantNumber("SELECT count(*) FROM effects", int64(len(clients)))
 	each(clients, func(c *client) {
@@ -232,11 +233,11 @@ func (p *pair) disconnect() (resume func()) {
 		p.replica.run(p.terms.Replace("STOP slave"))
 		return func() { p.replica.run(p.terms.Replace("START slave")) }
 	}
-	must(p.TB, p.server.Node(1).Kill())
+	testutil.Must(p.TB, p.server.Node(1).Kill())
 	awaitTrue(p.TB, "the standby's exit", func() bool { return p.number("SELECT count(*) FROM pg_stat_replication") == 0 })
 	return func() {
-		await(p.TB, func() error { return p.server.Heal(p.Context()) })
-		await(p.TB, p.replica.db.Ping)
+		testutil.Await(p.TB, patience, func() error { return p.server.Heal(p.Context()) })
+		testutil.Await(p.TB, patience, p.replica.db.Ping)
 	}
 }
 
@@ -255,8 +256,8 @@ func testFrozenStandby(t *testing.T) {
 	}
 	freeze := func() func() {
 		receiver := int(p.replica.number("SELECT pid FROM pg_stat_wal_receiver"))
-		must(t, syscall.Kill(receiver, syscall.SIGSTOP))
-		return func() { must(t, syscall.Kill(receiver, syscall.SIGCONT)) }
+		testutil.Must(t, syscall.Kill(receiver, syscall.SIGSTOP))
+		return func() { testutil.Must(t, syscall.Kill(receiver, syscall.SIGCONT)) }
 	}
 	check(600*time.Millisecond, freeze)
 
@@ -299,9 +300,9 @@ func testWaitingSessions(t *testing.T) {
 	w := p.takeOver(impatient, "a", 1)
 	p.takeOver(impatient, "locked", 1)
 	rival, err := p.db.Begin()
-	must(t, err)
+	testutil.Must(t, err)
 	defer rival.Rollback()
-	must(t, p.exec("UPDATE tenure_fence SET token = 2 WHERE name = 'locked'")(t.Context(), rival))
+	testutil.Must(t, p.exec("UPDATE tenure_fence SET token = 2 WHERE name = 'locked'")(t.Context(), rival))
 	p.disconnect()
 	awaitTrue(t, "the replica's exit", func() bool { return p.semiSyncStatus("clients") == 0 })
 
@@ -322,6 +323,6 @@ func testWaitingSessions(t *testing.T) {
 }
 
 func (p *pair) semiSyncStatus(name string) (n int) {
-	must(p.TB, p.db.QueryRow(p.terms.Replace("SHOW GLOBAL STATUS LIKE 'rpl_semi_sync_master_"+name+"'")).Scan(new(string), &n))
+	testutil.Must(p.TB, p.db.QueryRow(p.terms.Replace("SHOW GLOBAL STATUS LIKE 'rpl_semi_sync_master_"+name+"'")).Scan(new(string), &n))
 	return n
 }

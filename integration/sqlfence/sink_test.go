@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/sqlfence"
 	"github.com/tenure-go/tenure/sqlfence/sqlsink"
@@ -72,18 +73,18 @@ func (p *pipeline) runSink(cfg sqlsink.Config, apply sqlsink.Apply) *runningSink
 
 func (p *pipeline) sendValues(values ...string) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(p.spec.Brokers...), kgo.DefaultProduceTopic(p.spec.Topic), kgo.UnknownTopicRetries(30))
-	must(p.TB, err)
+	testutil.Must(p.TB, err)
 	defer client.Close()
 	var records []*kgo.Record
 	for _, value := range values {
 		records = append(records, kgo.StringRecord(value))
 	}
-	must(p.TB, client.ProduceSync(p.Context(), records...).FirstErr())
+	testutil.Must(p.TB, client.ProduceSync(p.Context(), records...).FirstErr())
 }
 
 func (p *pipeline) awaitNumber(query string, want int64) {
 	p.Helper()
-	await(p.TB, func() error {
+	testutil.Await(p.TB, patience, func() error {
 		if got := p.number(query); got != want {
 			return fmt.Errorf("%s: %d, want %d", query, got, want)
 		}
@@ -93,7 +94,7 @@ func (p *pipeline) awaitNumber(query string, want int64) {
 
 func (p *pipeline) awaitReports(s *runningSink, text string, n int) {
 	p.Helper()
-	await(p.TB, func() error {
+	testutil.Await(p.TB, patience, func() error {
 		if got := s.count(text); got < n {
 			return fmt.Errorf("%d reports of %q, want %d", got, text, n)
 		}
@@ -150,7 +151,7 @@ func testDeadlocks(t *testing.T, d *database, sinks int) {
 		}
 	}
 	p.awaitNumber(applied, records)
-	t.Logf("FIGURE %s: %d records in %v, after %d failed batches", t.Name(), records, time.Since(began()).Round(100*time.Millisecond), failures.Load())
+	testutil.Figure(t, "%d records in %v, after %d failed batches", records, time.Since(began()).Round(100*time.Millisecond), failures.Load())
 }
 
 // sliceError cannot be compared, like the errors of common validation packages.
@@ -316,8 +317,8 @@ func testStartOffset(t *testing.T, first, second sqlsink.Config, wantOld int64) 
 	p.awaitNumber("SELECT count(*) FROM effects WHERE effect = '1'", 1)
 	s.stop()
 	_, err := p.admin.CreatePartitions(t.Context(), 1, p.spec.Topic)
-	must(t, err)
-	await(t, func() error {
+	testutil.Must(t, err)
+	testutil.Await(t, patience, func() error {
 		p.send(20)
 		ends, err := p.admin.ListEndOffsets(t.Context(), p.spec.Topic)
 		if added, _ := ends.Lookup(p.spec.Topic, 1); err == nil && added.Offset <= 0 {

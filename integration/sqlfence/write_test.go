@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/sqlfence"
@@ -51,7 +52,7 @@ func TestNamesAreComparedExactly(t *testing.T) {
 func TestOperationIDsExpire(t *testing.T) {
 	onEach(t, all, func(t *testing.T, d *database) {
 		w, start := d.takeOver(sqlfence.Config{Retention: time.Second}, "a", 1), time.Now()
-		await(t, func() error {
+		testutil.Await(t, patience, func() error {
 			if v, err := w.Do(t.Context(), "op", d.exec(increment, 0)); d.number(total) < 2 {
 				return fmt.Errorf("%v, %v", v, err)
 			}
@@ -167,7 +168,7 @@ func TestBadSchemaAndNames(t *testing.T) {
 		for range 4 {
 			go func() { results <- sqlfence.CreateSchema(t.Context(), d.db, d.Dialect) }()
 		}
-		must(t, errors.Join(<-results, <-results, <-results, <-results))
+		testutil.Must(t, errors.Join(<-results, <-results, <-results, <-results))
 	})
 }
 
@@ -256,12 +257,12 @@ func BenchmarkWrite(b *testing.B) {
 			b.Run(fmt.Sprintf("%s/statements=%d/rows=%d", dialect, size.statements, size.rows), func(b *testing.B) {
 				plain := func() {
 					tx, err := d.db.BeginTx(b.Context(), nil)
-					must(b, err)
-					must(b, errors.Join(insert(b.Context(), tx), tx.Commit()))
+					testutil.Must(b, err)
+					testutil.Must(b, errors.Join(insert(b.Context(), tx), tx.Commit()))
 				}
 				fenced := func() {
 					_, err := w.Write(b.Context(), insert)
-					must(b, err)
+					testutil.Must(b, err)
 				}
 				var took [2]time.Duration
 				for b.Loop() {

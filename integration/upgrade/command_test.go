@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // command is one version of the tenure command, with its global flags.
@@ -77,7 +78,7 @@ func (d *deployment) awaitShown(both *commands, matches func(row) bool, args ...
 		}
 		return rows[i], nil
 	}
-	d.await(func() error {
+	testutil.Await(d, patience, func() error {
 		released, err := find(both.released)
 		if err != nil {
 			return err
@@ -126,7 +127,7 @@ func newKafka(t *testing.T, commit string) backend {
 
 func (b backend) applySchema(t *testing.T, flags ...string) {
 	d := &deployment{T: t}
-	d.await(func() error { return d.tenure(b.released.with("schema", "apply").with(flags...)).Run() })
+	testutil.Await(d, patience, func() error { return d.tenure(b.released.with("schema", "apply").with(flags...)).Run() })
 }
 
 // onBothBackends runs a test for each release with queues and each backend, in parallel with other such tests.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func TestReleasedCommandsAndFlagsRemain(t *testing.T) {
@@ -42,7 +44,7 @@ func (d *deployment) compareHelp(both *commands, path ...string) {
 
 func (d *deployment) help(c command, path []string) string {
 	out, err := d.tenure(c.with(path...).with("--help")).Output()
-	d.must(err)
+	testutil.Must(d, err)
 	return string(out)
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/schedule"
@@ -70,7 +71,7 @@ func (d *deployment) checkMissedTicks(b backend, first, second command) {
 		}
 		shown := d.awaitShown(b.commands, having(row{"state": "completed", "tick": out}), "status", "jobs", job)
 		missed, err = shown["missed"].(json.Number).Int64()
-		d.must(err)
+		testutil.Must(d, err)
 		return tick, missed
 	}
 	previous, total := run(first)
@@ -99,8 +100,8 @@ func testJobRecords(t *testing.T, commit string) {
 	d := &deployment{T: t, name: fmt.Sprint("jobs-", commit, "-", time.Now().Unix())}
 	seeds := kgo.SeedBrokers(brokers...)
 	cfg := kafka.Config{Group: d.name, Slots: 1, Owner: "scheduler", Timing: ownership.Timing{TTL: 6 * time.Second}} // as in the elector
-	d.await(func() error { return kafka.CreateClaimsTopic(t.Context(), cfg, seeds) })
-	d.await(func() error { return kafka.CreateSlotsTopic(t.Context(), cfg, seeds) })
+	testutil.Await(d, patience, func() error { return kafka.CreateClaimsTopic(t.Context(), cfg, seeds) })
+	testutil.Await(d, patience, func() error { return kafka.CreateSlotsTopic(t.Context(), cfg, seeds) })
 	job := &tickLog{d: d}
 
 	stop := job.start(cfg, seeds)
@@ -148,7 +149,7 @@ type jobRun struct {
 // start runs the job in a new member of the group, until the test ends or stop is called.
 func (l *tickLog) start(cfg kafka.Config, seeds kgo.Opt) (stop func()) {
 	own, err := kafka.New(l.d.Context(), cfg, seeds)
-	l.d.must(err)
+	testutil.Must(l.d, err)
 	var running sync.WaitGroup
 	running.Go(func() {
 		_ = schedule.Run(context.Background(), own, schedule.Job{Name: "job", Schedule: schedule.Every(500 * time.Millisecond), Run: l.note})
@@ -178,7 +179,7 @@ func (l *tickLog) list() []jobRun {
 func (l *tickLog) awaitRuns(count int) {
 	l.d.Helper()
 	want := len(l.list()) + count
-	l.d.await(func() error {
+	testutil.Await(l.d, patience, func() error {
 		if got := len(l.list()); got < want {
 			return fmt.Errorf("the job has run %d times, want %d", got, want)
 		}

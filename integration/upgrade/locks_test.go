@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // TestVersionsShareALockQueue queues processes of alternating versions. The first holder releases the lock, the second is
@@ -23,7 +25,7 @@ func TestVersionsShareALockQueue(t *testing.T) {
 				q.join(version)
 			}
 			q.handOver(func(holder *locker) { holder.input.Close() })
-			q.handOver(func(*locker) { q.must(q.tenure(first.with("revoke", "--yes", q.resource)).Run()) })
+			q.handOver(func(*locker) { testutil.Must(q, q.tenure(first.with("revoke", "--yes", q.resource)).Run()) })
 			q.handOver(func(holder *locker) { holder.signal(syscall.SIGKILL) })
 		})
 	})
@@ -52,7 +54,7 @@ func (q *lockQueue) join(version command) {
 	cmd := q.tenure(version.with("--timeout=0", "--owner", l.owner, "run", "--queue", q.resource, "--", "sh", "-c", script))
 	var err error
 	l.input, err = cmd.StdinPipe()
-	q.must(err)
+	testutil.Must(q, err)
 	l.process = q.follow(cmd)
 	if q.holder == nil {
 		q.holder = l
@@ -78,7 +80,7 @@ func (q *lockQueue) handOver(end func(holder *locker)) {
 	ending := time.Now()
 	end(q.holder)
 	var position int
-	q.await(func() error {
+	testutil.Await(q, patience, func() error {
 		position = slices.IndexFunc(q.waiters, func(l *locker) bool { return len(q.eventsOf(l.process, "held")) > 0 })
 		if position < 0 {
 			return errors.New("no waiter has the lock")

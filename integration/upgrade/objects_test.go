@@ -17,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 const bucket = "upgrade"
@@ -72,7 +73,7 @@ func createBucket(t *testing.T) (endpoint string) {
 		}),
 	})
 	d := &deployment{T: t}
-	d.await(func() error {
+	testutil.Await(d, patience, func() error {
 		_, _ = admin.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: aws.String(bucket)}) // The put shows whether it exists.
 		_, err := admin.PutObject(t.Context(), &s3.PutObjectInput{Bucket: aws.String(bucket), Key: aws.String("ready"), Body: strings.NewReader("ready")})
 		return err
@@ -90,10 +91,10 @@ type fenceUser struct {
 func (d *deployment) openFence(binary, endpoint string) *fenceUser {
 	cmd := d.program(binary, endpoint, cluster.S3Writer, bucket, d.name+"/", "a name/that gets a hash")
 	requests, err := cmd.StdinPipe()
-	d.must(err)
+	testutil.Must(d, err)
 	answers, err := cmd.StdoutPipe()
-	d.must(err)
-	d.must(cmd.Start())
+	testutil.Must(d, err)
+	testutil.Must(d, cmd.Start())
 	d.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
@@ -104,7 +105,7 @@ func (d *deployment) openFence(binary, endpoint string) *fenceUser {
 func (u *fenceUser) want(request, answer string) {
 	u.Helper()
 	_, err := fmt.Fprintln(u.requests, request)
-	u.must(err)
+	testutil.Must(u, err)
 	u.answers.Scan()
 	if got := u.answers.Text(); got != answer {
 		u.Fatalf("%s: got %q, want %q", request, got, answer)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 )
 
@@ -30,8 +31,8 @@ func testMoveToQueue(t *testing.T, commit string) {
 	t.Parallel()
 	d := &deployment{T: t, name: fmt.Sprint("move-", commit, "-", time.Now().Unix())}
 	cfg := kafka.Config{Group: d.name, Slots: 1}
-	d.must(kafka.CreateClaimsTopic(t.Context(), cfg, kgo.SeedBrokers(brokers...)))
-	d.must(kafka.CreateSlotsTopic(t.Context(), cfg, kgo.SeedBrokers(brokers...)))
+	testutil.Must(d, kafka.CreateClaimsTopic(t.Context(), cfg, kgo.SeedBrokers(brokers...)))
+	testutil.Must(d, kafka.CreateSlotsTopic(t.Context(), cfg, kgo.SeedBrokers(brokers...)))
 	start := func(binary, slots string) *process {
 		return d.follow(d.program(binary, d.name, slots, strings.Join(brokers, ",")))
 	}
@@ -49,9 +50,9 @@ func testMoveToQueue(t *testing.T, commit string) {
 		t.Fatal("the queue process led beside released processes")
 	}
 
-	d.must(standby.cmd.Process.Signal(syscall.SIGSTOP))
+	testutil.Must(d, standby.cmd.Process.Signal(syscall.SIGSTOP))
 	first := d.awaitEvent(queued, "elected")
-	d.must(standby.cmd.Process.Signal(syscall.SIGCONT))
+	testutil.Must(d, standby.cmd.Process.Signal(syscall.SIGCONT))
 	late := start(released, "1")
 	select {
 	case <-late.done:
@@ -85,7 +86,7 @@ func (d *deployment) eventsOf(p *process, name string) []event {
 // awaitEvent returns the process's first event of a name.
 func (d *deployment) awaitEvent(p *process, name string) event {
 	d.Helper()
-	d.await(func() error {
+	testutil.Await(d, patience, func() error {
 		if len(d.eventsOf(p, name)) == 0 {
 			return fmt.Errorf("%s does not report %q", p.cmd.Path, name)
 		}

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // The releases that added stored formats.
@@ -63,8 +64,14 @@ func includes(t *testing.T, commit, release string) bool {
 }
 
 func forEachRelease(t *testing.T, first string, test func(t *testing.T, commit string)) {
-	for _, commit := range releasesSince(t, first) {
-		t.Run(commit, func(t *testing.T) { test(t, commit) })
+	commits := releasesSince(t, first)
+	for i, commit := range commits {
+		t.Run(commit, func(t *testing.T) {
+			if i < len(commits)-1 {
+				testutil.EverySecondShare(t, 1)
+			}
+			test(t, commit)
+		})
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func (d *deployment) sinkGroups() []string {
@@ -16,7 +18,7 @@ func (d *deployment) sinkGroups() []string {
 
 // checkSkip blocks the running sinks with a bad record, which the command of the other version skips.
 func (d *deployment) checkSkip(operator command) {
-	d.must(d.producer.ProduceSync(d.Context(), kgo.KeyStringRecord("key-0", "not a number")).FirstErr())
+	testutil.Must(d, d.producer.ProduceSync(d.Context(), kgo.KeyStringRecord("key-0", "not a number")).FirstErr())
 	for _, group := range d.sinkGroups() {
 		blocked := d.awaitShown(d.repairs, func(r row) bool { return r["record"] != nil }, "status", "sink", group)
 		d.repair(operator, "skip", group, fmt.Sprint(blocked["partition"]), fmt.Sprint(blocked["record"]))
@@ -45,7 +47,7 @@ func (d *deployment) checkAccept(first string, operator command, second string) 
 // repair sends a request, and checks that both versions find its result in the history.
 func (d *deployment) repair(operator command, action, group, partition string, args ...string) {
 	name := uniqueName()
-	d.must(d.tenure(operator.with("--owner", name, "sink", action, "--yes", group, partition).with(args...)).Run())
+	testutil.Must(d, d.tenure(operator.with("--owner", name, "sink", action, "--yes", group, partition).with(args...)).Run())
 	isResult := func(r row) bool {
 		detail := fmt.Sprint(r["detail"])
 		return r["event"] == action && strings.HasPrefix(detail, "applied") && strings.HasSuffix(detail, name)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // shardSet is a set of four shards. Its first member leads the group on Kafka, so that version plans the moves.
@@ -67,7 +69,7 @@ func TestVersionsObeyEachOthersRefusalsAndRequests(t *testing.T) {
 		failing.signal(syscall.SIGTERM)
 
 		s.awaitEvent(s.join(second, "drained"), "working")
-		s.must(s.tenure(first.operator.with("drain", "--yes", s.name, "drained")).Run())
+		testutil.Must(s, s.tenure(first.operator.with("drain", "--yes", s.name, "drained")).Run())
 		s.awaitMember("healthy", row{"shards": 4})
 	})
 }

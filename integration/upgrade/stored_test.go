@@ -9,13 +9,15 @@ import (
 	"syscall"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // checkReplay lets each binary replay the journal entry that the one before it committed and did not apply.
 func (d *deployment) checkReplay(binaries ...string) {
 	for i, binary := range binaries {
 		var entry int
-		d.await(func() error { // a commit that times out is applied, and the command fails
+		testutil.Await(d, patience, func() error { // a commit that times out is applied, and the command fails
 			out, err := d.command(binary, "crash").Output()
 			if err == nil {
 				_, err = fmt.Sscan(string(out), &entry)
@@ -23,7 +25,7 @@ func (d *deployment) checkReplay(binaries ...string) {
 			return err
 		})
 		rows, err := d.db.Query("SELECT total, tags FROM " + d.name + ".journal_totals WHERE name = 'crash'").Iter().SliceMap()
-		d.must(err)
+		testutil.Must(d, err)
 		want := "[]"
 		if entry > 1 {
 			want = fmt.Sprintf("[map[tags:map[entry:%d] total:%[1]d]]", entry-1)
@@ -50,7 +52,7 @@ func (d *deployment) storeBlock(binary string) int64 {
 	d.moveOffsets(beyond)
 	p := d.launch(binary)
 	d.awaitLogged(p, "set Config.Accept", "set Config.Accept")
-	d.await(func() error {
+	testutil.Await(d, patience, func() error {
 		if d.logEnd() > beyond+20 {
 			return nil
 		}
@@ -71,8 +73,8 @@ func (d *deployment) checkOffsets(want int64) {
 
 func (d *deployment) logEnd() int64 {
 	ends, err := kadm.NewClient(d.producer).ListEndOffsets(d.Context(), d.name+"-out")
-	d.must(err)
-	d.must(ends.Error())
+	testutil.Must(d, err)
+	testutil.Must(d, ends.Error())
 	return ends[d.name+"-out"][0].Offset
 }
 
@@ -86,31 +88,31 @@ const (
 func (d *deployment) named(text string) string { return strings.ReplaceAll(text, "NAME", d.name) }
 
 func (d *deployment) journalCheckpoint() (text string) {
-	d.must(d.db.Query(d.named("SELECT checkpoint FROM NAME.tenure_journal" + journalRow)).Scan(&text))
+	testutil.Must(d, d.db.Query(d.named("SELECT checkpoint FROM NAME.tenure_journal"+journalRow)).Scan(&text))
 	return text
 }
 
 func (d *deployment) offsets() map[string]int64 {
 	var keyed, journal, sql int64
-	d.must(d.db.Query(d.named("SELECT source_offset FROM NAME.tenure_offset" + keyedRow)).Scan(&keyed))
+	testutil.Must(d, d.db.Query(d.named("SELECT source_offset FROM NAME.tenure_offset"+keyedRow)).Scan(&keyed))
 	if d.sql == nil {
 		return map[string]int64{"keyed": keyed}
 	}
 	_, err := fmt.Sscanf(d.journalCheckpoint(), "sink/1 offset %d", &journal)
-	d.must(err)
-	d.must(d.sql.QueryRow(d.named("SELECT convert_from(checkpoint, 'UTF8')::json->>'next' FROM tenure_fence" + sqlRow)).Scan(&sql))
+	testutil.Must(d, err)
+	testutil.Must(d, d.sql.QueryRow(d.named("SELECT convert_from(checkpoint, 'UTF8')::json->>'next' FROM tenure_fence"+sqlRow)).Scan(&sql))
 	return map[string]int64{"keyed": keyed, "journal": journal, "sql": sql}
 }
 
 func (d *deployment) moveOffsets(to int64) {
-	d.must(d.db.Query(d.named("UPDATE NAME.tenure_offset SET source_offset = ?"+keyedRow+" IF source_offset >= 0"), to).Exec())
+	testutil.Must(d, d.db.Query(d.named("UPDATE NAME.tenure_offset SET source_offset = ?"+keyedRow+" IF source_offset >= 0"), to).Exec())
 	if d.sql == nil {
 		return
 	}
 	_, source, _ := strings.Cut(d.journalCheckpoint(), " of ")
-	d.must(d.db.Query(d.named("UPDATE NAME.tenure_journal SET checkpoint = ?"+journalRow+" IF EXISTS"), fmt.Sprint("sink/1 offset ", to, " of ", source)).Exec())
+	testutil.Must(d, d.db.Query(d.named("UPDATE NAME.tenure_journal SET checkpoint = ?"+journalRow+" IF EXISTS"), fmt.Sprint("sink/1 offset ", to, " of ", source)).Exec())
 	_, err := d.sql.Exec(d.named("UPDATE tenure_fence SET checkpoint = convert_to(jsonb_set(convert_from(checkpoint, 'UTF8')::jsonb, '{next}', $1)::text, 'UTF8')"+sqlRow), fmt.Sprint(to))
-	d.must(err)
+	testutil.Must(d, err)
 }
 
 // awaitLogged waits until each sink of a process has logged a text.
@@ -120,7 +122,7 @@ func (d *deployment) awaitLogged(p *process, byCassandra, bySQL string) {
 		if sink == "sql" {
 			text = bySQL
 		}
-		d.await(func() error {
+		testutil.Await(d, patience, func() error {
 			matches := func(line string) bool { return strings.Contains(line, "job="+sink) && strings.Contains(line, text) }
 			if !slices.ContainsFunc(p.log.lines(), matches) {
 				return fmt.Errorf("the %s sink of %s has not logged %q", sink, p.cmd.Path, text)

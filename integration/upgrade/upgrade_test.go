@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // TestUpgrade upgrades a running service and rolls it back. Both versions share tables, topics and groups.
@@ -53,7 +54,7 @@ func testUpgrade(t *testing.T, commit string) {
 	}
 	d.awaitTotals()
 	old.signal(syscall.SIGTERM)
-	d.must(d.compareTotals())
+	testutil.Must(d, d.compareTotals())
 	if d.repairs != nil {
 		d.checkAccept(current, d.repairs.current, released)
 		d.checkAccept(released, d.repairs.released, current)
@@ -72,7 +73,7 @@ func testUpgrade(t *testing.T, commit string) {
 		}
 		last[e.name] = e.number
 	}
-	t.Logf("FIGURE %s: %d records, %d tokens and counter values checked", t.Name(), d.sent, len(d.events))
+	testutil.Figure(t, "%d records, %d tokens and counter values checked", d.sent, len(d.events))
 }
 
 // event is one line of a service's output.
@@ -138,13 +139,13 @@ func newDeployment(t *testing.T, commit string) *deployment {
 	d.args = []string{d.name, strings.Join(nodes, ","), strings.Join(brokers, ","), postgres}
 	var err error
 	d.db, err = gocql.NewCluster(nodes...).CreateSession()
-	d.must(err)
+	testutil.Must(d, err)
 	t.Cleanup(d.db.Close)
 	d.producer, err = kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.DefaultProduceTopic(d.name+"-in"))
-	d.must(err)
+	testutil.Must(d, err)
 	t.Cleanup(d.producer.Close)
 	created, err := kadm.NewClient(d.producer).CreateTopics(t.Context(), 4, 3, nil, d.name+"-in", d.name+"-out")
-	d.must(cmp.Or(err, created.Error()))
+	testutil.Must(d, cmp.Or(err, created.Error()))
 	return d
 }
 
@@ -155,32 +156,15 @@ func kafkaBrokers(t *testing.T) []string {
 func (d *deployment) createDatabase() (url string) {
 	server := "postgres://root@" + cluster.PostgreSQL.ForTest(d.T).Addresses()[0] + "/"
 	admin, err := sql.Open("pgx", server+"postgres")
-	d.must(err)
+	testutil.Must(d, err)
 	defer admin.Close()
-	d.await(admin.Ping)
+	testutil.Await(d, patience, admin.Ping)
 	_, err = admin.Exec("CREATE DATABASE " + d.name)
-	d.must(err)
+	testutil.Must(d, err)
 	d.sql, err = sql.Open("pgx", server+d.name)
-	d.must(err)
+	testutil.Must(d, err)
 	d.Cleanup(func() { d.sql.Close() })
 	return server + d.name
-}
-
-func (d *deployment) must(err error) {
-	d.Helper()
-	if err != nil {
-		d.Fatal(err)
-	}
-}
-
-// await retries f until it returns nil.
-func (d *deployment) await(f func() error) {
-	d.Helper()
-	err := f()
-	for end := time.Now().Add(2 * time.Minute); err != nil && time.Now().Before(end); err = f() {
-		time.Sleep(100 * time.Millisecond)
-	}
-	d.must(err)
 }
 
 // program returns a command that ends with the test process, and whose errors go to the test's output.
@@ -197,7 +181,7 @@ func (d *deployment) command(binary, verb string) *exec.Cmd {
 
 // setup retries, because the released version fails if it asks a broker that has not learned of a new topic yet.
 func (d *deployment) setup(binary string) {
-	d.await(func() error { return d.command(binary, "setup").Run() })
+	testutil.Await(d, patience, func() error { return d.command(binary, "setup").Run() })
 }
 
 // start starts a service, and sends records until it owns a partition in each group and has written each kind of counter.
@@ -229,8 +213,8 @@ func (d *deployment) follow(cmd *exec.Cmd) *process {
 	p := &process{cmd: cmd, done: make(chan struct{})}
 	p.cmd.Stderr = io.MultiWriter(p.cmd.Stderr, &p.log)
 	out, err := p.cmd.StdoutPipe()
-	d.must(err)
-	d.must(p.cmd.Start())
+	testutil.Must(d, err)
+	testutil.Must(d, p.cmd.Start())
 	d.Cleanup(func() { p.signal(syscall.SIGKILL) })
 	go func() {
 		defer close(p.done)
@@ -250,7 +234,7 @@ func (d *deployment) follow(cmd *exec.Cmd) *process {
 
 func (d *deployment) awaitOwns(p *process, prefixes ...string) {
 	for _, prefix := range prefixes {
-		d.await(func() error {
+		testutil.Await(d, patience, func() error {
 			d.send()
 			d.mu.Lock()
 			defer d.mu.Unlock()
@@ -277,7 +261,7 @@ func (d *deployment) send() {
 		d.want[key] += d.sent
 		records = append(records, kgo.KeyStringRecord(key, fmt.Sprint(d.sent)))
 	}
-	d.must(d.producer.ProduceSync(d.Context(), records...).FirstErr())
+	testutil.Must(d, d.producer.ProduceSync(d.Context(), records...).FirstErr())
 }
 
 // rows is what the results of gocql and database/sql have in common.
@@ -293,7 +277,7 @@ func (d *deployment) compareTotals() error {
 	if d.sql != nil {
 		tables["journal"] = d.db.Query(d.named("SELECT name, total FROM NAME.journal_totals")).Iter().Scanner()
 		result, err := d.sql.Query("SELECT name, total FROM totals")
-		d.must(err)
+		testutil.Must(d, err)
 		defer result.Close()
 		tables["sql"] = result
 	}
@@ -302,7 +286,7 @@ func (d *deployment) compareTotals() error {
 		for table.Next() {
 			var name string
 			var total int64
-			d.must(table.Scan(&name, &total))
+			testutil.Must(d, table.Scan(&name, &total))
 			got[name] = total
 		}
 		delete(got, "counter")
@@ -315,5 +299,8 @@ func (d *deployment) compareTotals() error {
 
 func (d *deployment) awaitTotals() {
 	d.send()
-	d.await(d.compareTotals)
+	testutil.Await(d, patience, d.compareTotals)
 }
+
+// patience limits a wait for a condition.
+const patience = 2 * time.Minute

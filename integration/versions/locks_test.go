@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -26,22 +27,22 @@ func (s servers) testKafkaLocks(t *testing.T) {
 	queue := kafka.Config{Group: "locks", Owner: "locker", Replicas: 1, AllowSingleReplica: true, Timing: ownership.Timing{TTL: ttl}}
 	slots := queue
 	slots.Slots = 1
-	must(t, kafka.CreateClaimsTopic(ctx, slots, s.brokers))
-	must(t, kafka.CreateSlotsTopic(ctx, slots, s.brokers))
+	testutil.Must(t, kafka.CreateClaimsTopic(ctx, slots, s.brokers))
+	testutil.Must(t, kafka.CreateSlotsTopic(ctx, slots, s.brokers))
 	client, err := kgo.NewClient(s.brokers)
-	must(t, err)
+	testutil.Must(t, err)
 	defer client.Close()
 	_, err = kadm.NewClient(client).CreateTopic(ctx, 1, 1, nil, "locked")
-	must(t, err)
+	testutil.Must(t, err)
 	proxy, err := faultproxy.New(faultproxy.NewKafka(), net.JoinHostPort(s.broker, "9092"))
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(proxy.Close)
 
 	old := s.openLocks(t, slots)
 	first := s.openLocks(t, queue, kgo.Dialer(proxy.DialContext))
 	second := s.openLocks(t, queue)
 	held, err := old.Acquire(ctx, "lock")
-	must(t, err)
+	testutil.Must(t, err)
 
 	held = takeOver(ctx, t, first, held, time.Second, func() error { return errors.Join(held.Release(ctx), old.Close(ctx)) })
 	// A live holder is not removed, however long another process waits.
@@ -53,19 +54,19 @@ func (s servers) testKafkaLocks(t *testing.T) {
 	})
 
 	f, err := kafka.NewFence(ctx, second, kafka.FenceConfig{})
-	must(t, err)
+	testutil.Must(t, err)
 	defer f.Close()
 	w, err := f.TakeOver(ctx, held)
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = w.Write(ctx, &kgo.Record{Topic: "locked"})
-	must(t, err)
-	must(t, held.Release(ctx))
+	testutil.Must(t, err)
+	testutil.Must(t, held.Release(ctx))
 }
 
 func (s servers) openLocks(t *testing.T, cfg kafka.Config, opts ...kgo.Opt) *kafka.Ownership {
 	t.Helper()
 	own, err := kafka.New(t.Context(), cfg, append(opts, s.brokers)...)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		defer cancel()
@@ -80,10 +81,10 @@ func takeOver(ctx context.Context, t *testing.T, next *kafka.Ownership, held *ow
 	ended := make(chan error, 1)
 	time.AfterFunc(delay, func() { ended <- errors.Join(held.Ensure(0), end()) })
 	got, err := next.Acquire(ctx, held.Resource())
-	must(t, err)
+	testutil.Must(t, err)
 	if held.State() == ownership.Held || got.Token() <= held.Token() {
 		t.Errorf("token %d was granted while token %d is %s", got.Token(), held.Token(), held.State())
 	}
-	must(t, <-ended)
+	testutil.Must(t, <-ended)
 	return got
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/sink"
 )
@@ -26,10 +27,10 @@ import (
 // restarted halfway. Every delivery inserts its own row, so a duplicate would be visible.
 func (s servers) testPipeline(t *testing.T) {
 	client, err := kgo.NewClient(s.brokers)
-	must(t, err)
+	testutil.Must(t, err)
 	defer client.Close()
 	created, err := kadm.NewClient(client).CreateTopics(t.Context(), 2, 1, nil, "input", "output")
-	must(t, errors.Join(err, created.Error()))
+	testutil.Must(t, errors.Join(err, created.Error()))
 	copier, sinks := s.group(t, "copier", "input"), s.createSinks(t)
 
 	var want []int
@@ -37,10 +38,10 @@ func (s servers) testPipeline(t *testing.T) {
 		for range 50 {
 			n := len(want)
 			want = append(want, n)
-			must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "input", Key: fmt.Append(nil, n%7), Value: fmt.Append(nil, n)}).FirstErr())
+			testutil.Must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "input", Key: fmt.Append(nil, n%7), Value: fmt.Append(nil, n)}).FirstErr())
 		}
 		worker, err := kafka.NewWorker(t.Context(), kafka.WorkerConfig{Config: copier, Transactions: &kafka.FenceConfig{}, Work: copyRecords}, s.brokers)
-		must(t, err)
+		testutil.Must(t, err)
 		var running sync.WaitGroup
 		for table, cfg := range sinks {
 			running.Go(func() {
@@ -50,13 +51,13 @@ func (s servers) testPipeline(t *testing.T) {
 			})
 		}
 		running.Wait()
-		must(t, worker.Close(t.Context()))
+		testutil.Must(t, worker.Close(t.Context()))
 	}
 }
 
 func (s servers) group(t *testing.T, name, topic string) kafka.Config {
 	cfg := kafka.Config{Group: name, Topics: []string{topic}, Owner: name, Replicas: 1, AllowSingleReplica: true}
-	must(t, kafka.CreateClaimsTopic(t.Context(), cfg, s.brokers))
+	testutil.Must(t, kafka.CreateClaimsTopic(t.Context(), cfg, s.brokers))
 	return cfg
 }
 
@@ -80,7 +81,7 @@ func (s servers) createSinks(t *testing.T) map[string]sink.Config {
 		if strings.HasPrefix(s.version, "4.0.") { // as docs/cassandra.md says
 			statement = strings.Replace(statement, "ADD IF NOT EXISTS", "ADD", 1)
 		}
-		must(t, s.db.Query(statement).Exec())
+		testutil.Must(t, s.db.Query(statement).Exec())
 	}
 	return sinks
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/internal/shardset/shardtest"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -40,9 +41,9 @@ func TestVersions(t *testing.T) {
 			config.Timeout = time.Minute
 			var err error
 			s.db, err = cassandra.Connect(t.Context(), config, cassandraConfig("", nil))
-			must(t, err)
+			testutil.Must(t, err)
 			t.Cleanup(s.db.Close)
-			must(t, cassandra.CreateSchema(t.Context(), s.db, cassandraConfig("", nil)))
+			testutil.Must(t, cassandra.CreateSchema(t.Context(), s.db, cassandraConfig("", nil)))
 
 			// The suites mostly wait, so they run together whatever -parallel says.
 			var suites sync.WaitGroup
@@ -66,8 +67,8 @@ type servers struct {
 
 func start(t *testing.T, launch func(context.Context) (*cluster.Cluster, error)) []string {
 	c, err := launch(t.Context())
-	must(t, err)
-	t.Cleanup(func() { must(t, c.Close()) })
+	testutil.Must(t, err)
+	t.Cleanup(func() { testutil.Must(t, c.Close()) })
 	t.Log(c.Chosen())
 	return c.Addresses()
 }
@@ -79,7 +80,7 @@ func cassandraConfig(owner string, hooks ownership.Hooks) cassandra.Config {
 func (s servers) testStore(t *testing.T) {
 	storetest.Run(t, storetest.Harness{New: func(t *testing.T) lease.Store {
 		store, err := cassandra.NewStore(s.db, cassandraConfig("", nil))
-		must(t, err)
+		testutil.Must(t, err)
 		return store
 	}})
 }
@@ -100,15 +101,8 @@ func testShards(t *testing.T, open func(string, ownership.Hooks) (shard.Backend,
 	shardtest.Run(t, func(t *testing.T, test func(*testing.T, shardtest.Open)) {
 		test(t, func(owner string, hooks ownership.Hooks) shard.Backend {
 			backend, err := open(owner, hooks)
-			must(t, err)
+			testutil.Must(t, err)
 			return backend
 		})
 	})
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

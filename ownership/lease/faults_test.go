@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/memory"
@@ -343,7 +344,7 @@ var faultPairs = flag.Int("fault.pairs", 400, "TestTwoFaultsAnywhere runs one of
 // the same, unless TENURE_SIZE is full, so that a change is what makes a run fail.
 func sample(t *testing.T) (share int, seed uint64) {
 	share, seed = *faultPairs, 1
-	if os.Getenv("TENURE_SIZE") == "full" {
+	if testutil.Full() {
 		seed = rand.Uint64()
 	}
 	if n, err := strconv.Atoi(os.Getenv("TENURE_FAULT_PAIRS")); err == nil {

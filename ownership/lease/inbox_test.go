@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/memory"
@@ -61,7 +62,7 @@ func TestIdleStandbyIsCheapBehindAnyNumberOfHolders(t *testing.T) {
 					s.wantGot(0, 15*time.Second)
 					highest = max(highest, (requests(s.process)-before)/15)
 				}
-				t.Logf("FIGURE %d holders: at most %d requests a second", holders, highest)
+				testutil.Figure(t, "%d holders: at most %d requests a second", holders, highest)
 				if highest >= 25 {
 					t.Error("want under 25")
 				}

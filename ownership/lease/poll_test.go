@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/hint"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/memory"
@@ -94,7 +95,7 @@ func TestWaitersShareTheirPolling(t *testing.T) {
 		before := reads()
 		s.wantFreed(0, 600*time.Second)
 		rate := float64(reads()-before) / 600
-		if t.Logf("FIGURE %s: %.1f reads a second", t.Name(), rate); rate > 12 {
+		if testutil.Figure(t, "%.1f reads a second", rate); rate > 12 {
 			t.Error("want at most 12")
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/hint"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/memory"
 )
@@ -23,7 +24,7 @@ func TestContendedLockIsFairAndCheap(t *testing.T) {
 			grants := len(c.order())
 			rate := float64(grants) / run.Seconds()
 			perGrant[clients] = float64(requests(procs...)) / float64(grants)
-			t.Logf("FIGURE %d clients: %.1f grants a second, %.1f requests each", clients, rate, perGrant[clients])
+			testutil.Figure(t, "%d clients: %.1f grants a second, %.1f requests each", clients, rate, perGrant[clients])
 			turns := slices.Collect(maps.Values(c.turns()))
 			if len(turns) < clients || slices.Max(turns)-slices.Min(turns) > 1 {
 				t.Errorf("turns of %d clients: %v", clients, turns)

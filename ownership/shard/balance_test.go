@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/shardset/shardtest"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/memory"
@@ -21,20 +22,13 @@ import (
 
 const ttl = 15 * time.Second
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestConformance(t *testing.T) {
 	shardtest.Run(t, func(t *testing.T, test func(*testing.T, shardtest.Open)) {
 		synctest.Test(t, func(t *testing.T) {
 			store := memory.NewStore(memory.StoreOptions{})
 			test(t, func(owner string, hooks ownership.Hooks) shard.Backend {
 				backend, err := memory.Shards(store, owner, func(c *lease.Config) { c.Hooks = hooks })
-				must(t, err)
+				testutil.Must(t, err)
 				return backend
 			})
 		})
@@ -65,10 +59,10 @@ func withFleet(t *testing.T, size int, test func(*fleet)) {
 func (f *fleet) join(name string, cfg shard.Config, opts ...memory.Option) process {
 	p := process{store: f.store.Client(name)}
 	backend, err := memory.Shards(p.store, name, opts...)
-	must(f, err)
+	testutil.Must(f, err)
 	cfg.Name, cfg.Size = "set", f.size
 	p.Member, err = shard.Join(f.Context(), backend, cfg, f.work)
-	must(f, err)
+	testutil.Must(f, err)
 	f.Cleanup(func() {
 		p.store.Heal()
 		_ = p.Close(context.Background())
@@ -175,7 +169,7 @@ func TestMaxMoves(t *testing.T) {
 		f.join("b", shard.Config{})
 		f.join("c", shard.Config{})
 		f.want(20*time.Second, counts{"a": 10, "b": 10, "c": 10})
-		must(f, a.Drain(f.Context()))
+		testutil.Must(f, a.Drain(f.Context()))
 	})
 }
 
@@ -187,7 +181,7 @@ func TestFrozenReceiverGetsNothingAndDoesNotBlockDrain(t *testing.T) {
 		f.want(5*time.Second, counts{"a": 64})
 		ctx, cancel := context.WithTimeout(f.Context(), 7*time.Second)
 		defer cancel()
-		must(f, a.Drain(ctx))
+		testutil.Must(f, a.Drain(ctx))
 	})
 }
 
@@ -254,7 +248,7 @@ func TestIdleRequests(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 			rate := float64(requests()-before) / 60
-			if f.Logf("FIGURE %s: %d shards, %.1f requests a second", f.Name(), size, rate); rate > 5 {
+			if testutil.Figure(f, "%d shards, %.1f requests a second", size, rate); rate > 5 {
 				f.Error("want at most 5")
 			}
 		})
@@ -293,7 +287,7 @@ func TestRandomFaults(t *testing.T) {
 				if len(want) < 6 { // 60 is divisible by 1 to 6
 					want[p.Owner().Name] = 60 / min(6, len(live)+1)
 				} else {
-					must(f, p.Close(f.Context()))
+					testutil.Must(f, p.Close(f.Context()))
 				}
 			}
 			f.Log("seed", seed)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/internal/shardset/shardtest"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/memory"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -14,7 +15,7 @@ import (
 func TestInvalidConfigSendsNothing(t *testing.T) {
 	store := memory.NewStore(memory.StoreOptions{})
 	backend, err := memory.Shards(store, "a")
-	must(t, err)
+	testutil.Must(t, err)
 	for want, cfg := range map[string]shard.Config{
 		`Name is ""`:       {Size: 1},
 		`Name is "a/b"`:    {Size: 1, Name: "a/b"},

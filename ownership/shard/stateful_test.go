@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/memory"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -27,7 +28,7 @@ func withLoader(t *testing.T, work func(context.Context, int, int32) error, test
 	synctest.Test(t, func(t *testing.T) {
 		l := &loader{T: t, store: memory.NewStore(memory.StoreOptions{})}
 		backend, err := memory.Shards(l.store, "a")
-		must(t, err)
+		testutil.Must(t, err)
 		l.Stateful, err = shard.JoinStateful(t.Context(), backend, shard.Config{Name: "set", Size: 1}, shard.Lifecycle[int32]{
 			Load: func(context.Context, int, *ownership.Tenure) (int32, error) {
 				if l.loads.Load() != l.unloads.Load() {
@@ -41,9 +42,9 @@ func withLoader(t *testing.T, work func(context.Context, int, int32) error, test
 				return nil
 			},
 		})
-		must(t, err)
+		testutil.Must(t, err)
 		test(l)
-		must(t, l.Close(t.Context()))
+		testutil.Must(t, l.Close(t.Context()))
 		if l.loads.Load() != l.unloads.Load() {
 			t.Errorf("%d loads and %d unloads", l.loads.Load(), l.unloads.Load())
 		}
@@ -52,7 +53,7 @@ func withLoader(t *testing.T, work func(context.Context, int, int32) error, test
 
 func (l *loader) wantState(want int32) {
 	l.Helper()
-	must(l, l.Do(l.Context(), 0, func(_ context.Context, state int32) error {
+	testutil.Must(l, l.Do(l.Context(), 0, func(_ context.Context, state int32) error {
 		if state != want {
 			return fmt.Errorf("state %d, want %d", state, want)
 		}
@@ -98,7 +99,7 @@ func TestFailedWorkLoadsAgainAfterItsRequests(t *testing.T) {
 		return nil
 	}
 	withLoader(t, work, func(l *loader) {
-		must(l, l.Do(l.Context(), 0, func(context.Context, int32) error {
+		testutil.Must(l, l.Do(l.Context(), 0, func(context.Context, int32) error {
 			time.Sleep(5 * time.Second)
 			if l.unloads.Load() > 0 {
 				return errors.New("the state was unloaded during a request")
@@ -139,7 +140,7 @@ func TestStateIsLoadedAgainAfterDoubt(t *testing.T) {
 func TestCloseEndsWaits(t *testing.T) {
 	withLoader(t, nil, func(l *loader) {
 		l.wantState(1)
-		must(l, l.Drain(l.Context()))
+		testutil.Must(l, l.Drain(l.Context()))
 		waits := make(chan error)
 		go func() { waits <- l.Do(l.Context(), 0, func(context.Context, int32) error { return nil }) }()
 		go func() {
@@ -152,7 +153,7 @@ func TestCloseEndsWaits(t *testing.T) {
 		if rate := (l.store.Counts()[memory.OpPeekSession] - before) / 60; rate > 3 {
 			l.Errorf("a long wait costs %d reads a second", rate)
 		}
-		must(l, l.Close(l.Context()))
+		testutil.Must(l, l.Close(l.Context()))
 		for range 2 {
 			if err := <-waits; !errors.Is(err, shard.ErrUnavailable) || !errors.Is(err, ownership.ErrClosed) {
 				l.Errorf("got %v", err)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/internal/shardset/plan"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
 
@@ -64,7 +65,7 @@ func (s *simulation) converge() {
 }
 
 func (s *simulation) report(phase string) {
-	s.t.Logf("FIGURE %s: %s: %d rounds, %d moves (minimum %d), %d requests, %d rows read", s.t.Name(), phase, s.rounds, s.moves, s.minimum, s.requests, s.rows)
+	testutil.Figure(s.t, "%s: %d rounds, %d moves (minimum %d), %d requests, %d rows read", phase, s.rounds, s.moves, s.minimum, s.requests, s.rows)
 	if s.moves != s.minimum {
 		s.t.Error("want the minimum of moves")
 	}
@@ -103,5 +104,5 @@ func TestSimulateThousandMembers(t *testing.T) {
 	s.report("loss of a third")
 
 	b := backend{cfg: lease.Config{PollEvery: lease.DefaultPollEvery}}
-	t.Logf("FIGURE %s: idle: each member reads %d rows every %v", t.Name(), members, b.idlePoll(members))
+	testutil.Figure(t, "idle: each member reads %d rows every %v", members, b.idlePoll(members))
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
@@ -15,8 +16,8 @@ import (
 func (e *env) router() *shard.Router {
 	e.Helper()
 	router, err := shard.NewRouter(e.Context(), e.open("", nil), e.set)
-	e.must(err)
-	e.Cleanup(func() { e.must(router.Close(context.Background())) })
+	testutil.Must(e, err)
+	e.Cleanup(func() { testutil.Must(e, router.Close(context.Background())) })
 	return router
 }
 
@@ -59,7 +60,7 @@ func statuses(e *env) {
 	}
 	repair()
 	e.awaitStates(router, shard.Running)
-	e.must(a.Close(e.Context()))
+	testutil.Must(e, a.Close(e.Context()))
 	e.awaitStates(router, shard.Unowned)
 	if names, err := shard.Sets(e.Context(), e.open("", nil)); !slices.Contains(names, e.set) {
 		e.Errorf("Sets: %v, %v", names, err)
@@ -81,14 +82,14 @@ func operatorRequests(e *env) {
 		return route
 	}
 	first := awaitRoute(func(shard.Route) bool { return true })
-	e.must(router.RequestMove(e.Context(), moved, first))
+	testutil.Must(e, router.RequestMove(e.Context(), moved, first))
 	second := awaitRoute(func(r shard.Route) bool { return r.Owner != first.Owner })
 	e.awaitEven("a", "b")
 
 	// A request for an earlier tenure changes nothing. The request for shard 0 shows when it has been read.
-	e.must(router.RequestMove(e.Context(), moved, shard.Route{Owner: second.Owner, Token: first.Token}))
+	testutil.Must(e, router.RequestMove(e.Context(), moved, shard.Route{Owner: second.Owner, Token: first.Token}))
 	other := e.ledger.Running(0)
-	e.must(router.RequestMove(e.Context(), 0, shard.Route{Owner: other.Owner(), Token: other.Token()}))
+	testutil.Must(e, router.RequestMove(e.Context(), 0, shard.Route{Owner: other.Owner(), Token: other.Token()}))
 	e.await("the move of shard 0", func() bool {
 		t := e.ledger.Running(0)
 		return t != nil && t.Owner() != other.Owner()
@@ -97,7 +98,7 @@ func operatorRequests(e *env) {
 		e.Errorf("a request for token %d ended token %d", first.Token, second.Token)
 	}
 
-	e.must(router.RequestDrain(e.Context(), a.Owner()))
+	testutil.Must(e, router.RequestDrain(e.Context(), a.Owner()))
 	e.awaitEven("b")
 	if err := router.RequestDrain(e.Context(), ownership.Owner{Name: b.Owner().Name, Nonce: "0"}); !errors.Is(err, ownership.ErrInvalid) {
 		e.Errorf("RequestDrain of an unknown member: %v", err)

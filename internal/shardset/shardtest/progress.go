@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // The bounds of the progress check, for the default timing. They hold while at least one member is healthy, for every
@@ -52,7 +54,7 @@ func Mixes(t testing.TB, quick, full uint64) []Scenario {
 		return []Scenario{mixOf(seed)}
 	}
 	count := quick
-	if os.Getenv("TENURE_SIZE") == "full" {
+	if testutil.Full() {
 		count = full
 	}
 	var list []Scenario
@@ -99,7 +101,7 @@ func (m *mix) play() {
 	outages := m.outages(start)
 	parts := m.splitAtOnsets(outages)
 	m.wantWithin(mixBound, parts)
-	m.figure("longest outage %.1f s, or %.1f s without a new fault; then working %.1f %% of the time",
+	testutil.Figure(m.t, "longest outage %.1f s, or %.1f s without a new fault; then working %.1f %% of the time",
 		longest(outages).length().Seconds(), longest(parts).length().Seconds(), percent)
 }
 

@@ -280,11 +280,6 @@ func (f *Fleet) note(format string, args ...any) {
 	f.t.Logf("%6.1f s: %s", time.Since(f.origin).Seconds(), fmt.Sprintf(format, args...))
 }
 
-func (f *Fleet) figure(format string, args ...any) {
-	f.t.Helper()
-	f.t.Logf("FIGURE %s: %s", f.t.Name(), fmt.Sprintf(format, args...))
-}
-
 // outages returns the outages since a time, without those of shards that fail everywhere.
 func (f *Fleet) outages(since time.Time) []outage {
 	now := time.Now()

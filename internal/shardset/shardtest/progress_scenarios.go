@@ -3,6 +3,8 @@ package shardtest
 import (
 	"fmt"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // Scenarios returns the fixed cases of the progress check.
@@ -45,7 +47,7 @@ func crashLoopCostsOneShare(f *Fleet) {
 	time.Sleep(2 * time.Minute)
 
 	outages := f.outages(start)
-	f.figure("longest outage %.1f s, %d shards out at once, %.0f shard-seconds lost in 2 min",
+	testutil.Figure(f.t, "longest outage %.1f s, %d shards out at once, %.0f shard-seconds lost in 2 min",
 		longest(outages).length().Seconds(), peak(outages), total(outages).Seconds())
 	f.wantWithin(bound, outages)
 	if peak(outages) > share || total(outages) > share*bound {
@@ -67,7 +69,7 @@ func renamedCrashLoop(f *Fleet) {
 	percent := f.watchSteadyState()
 
 	outages := f.outages(start)
-	f.figure("longest outage %.1f s; then working %.1f %% of the time", longest(outages).length().Seconds(), percent)
+	testutil.Figure(f.t, "longest outage %.1f s; then working %.1f %% of the time", longest(outages).length().Seconds(), percent)
 	f.wantWithin(mixBound, outages)
 }
 
@@ -86,7 +88,7 @@ func cleanStopBesideLoop(f *Fleet) {
 	time.Sleep(45 * time.Second)
 	late := f.outages(start)
 
-	f.figure("longest outage %.1f s for a stop 6 s into the loop, and %.1f s for one a minute later",
+	testutil.Figure(f.t, "longest outage %.1f s for a stop 6 s into the loop, and %.1f s for one a minute later",
 		longest(early).length().Seconds(), longest(late).length().Seconds())
 	f.wantWithin(FaultBound, early)
 	f.wantWithin(moveBound, late)
@@ -101,7 +103,7 @@ func loneRestart(f *Fleet) {
 		p = f.startHealthy("a")[0]
 	}
 	outages := f.outages(start)
-	f.figure("longest outage %.1f s", longest(outages).length().Seconds())
+	testutil.Figure(f.t, "longest outage %.1f s", longest(outages).length().Seconds())
 	f.wantWithin(FaultBound, outages)
 }
 
@@ -110,7 +112,7 @@ func twins(f *Fleet) {
 	first := f.startHealthy("twin")[0]
 	second := f.Start("twin", Healthy)
 	took := f.AwaitEven(first, second)
-	f.figure("equal shares after %.1f s", took.Seconds())
+	testutil.Figure(f.t, "equal shares after %.1f s", took.Seconds())
 	if took >= ttl {
 		f.t.Errorf("want less than %v", ttl)
 	}
@@ -137,7 +139,7 @@ func wantHealing(f *Fleet, start time.Time) {
 	time.Sleep(FaultBound + moveBound)
 	percent := f.watchSteadyState()
 	outages := f.outages(start)
-	f.figure("longest outage %.1f s; then working %.1f %% of the time", longest(outages).length().Seconds(), percent)
+	testutil.Figure(f.t, "longest outage %.1f s; then working %.1f %% of the time", longest(outages).length().Seconds(), percent)
 	f.wantWithin(FaultBound, outages)
 }
 
@@ -156,7 +158,7 @@ func loneRelease(f *Fleet) {
 		_, grants := h.starts(shard, start)
 		most = max(most, grants)
 	}
-	f.figure("at most %d grants of a shard in the first minute", most)
+	testutil.Figure(f.t, "at most %d grants of a shard in the first minute", most)
 	if most > maxRetries {
 		f.t.Errorf("want at most %d", maxRetries)
 	}
@@ -178,7 +180,7 @@ func brokenShard(f *Fleet) {
 
 	calls, grants := f.history().starts(broken, start)
 	others := f.outages(start)
-	f.figure("%d calls and %d grants in %d min; %d outages of other shards", calls, grants, minutes, len(others))
+	testutil.Figure(f.t, "%d calls and %d grants in %d min; %d outages of other shards", calls, grants, minutes, len(others))
 	f.wantWithin(0, others)
 	if calls > minutes*maxRetries {
 		f.t.Errorf("want at most %d calls a minute", maxRetries)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
@@ -20,8 +21,8 @@ type counter struct {
 func (e *env) joinStateful(owner string, lifecycle shard.Lifecycle[*counter]) *shard.Stateful[*counter] {
 	e.Helper()
 	m, err := shard.JoinStateful(e.Context(), e.open(owner, nil), shard.Config{Name: e.set, Size: size, Address: owner + ":80"}, lifecycle)
-	e.must(err)
-	e.Cleanup(func() { e.must(m.Close(context.Background())) })
+	testutil.Must(e, err)
+	e.Cleanup(func() { testutil.Must(e, m.Close(context.Background())) })
 	return m
 }
 
@@ -70,7 +71,7 @@ func requestsWaitForState(e *env) {
 		})
 	}
 	e.awaitEven("a", "b")
-	e.must(e.drain(b.Member))
+	testutil.Must(e, e.drain(b.Member))
 	e.awaitEven("a")
 }
 
@@ -81,7 +82,7 @@ func drainOutlastsRoutes(e *env) {
 	e.awaitEven("a", "b")
 	router := e.router()
 	e.awaitStates(router, shard.Running)
-	e.must(e.drain(a))
+	testutil.Must(e, e.drain(a))
 	for n := range size {
 		for _, r := range []*shard.Router{router, &b.Router} {
 			if route, _ := r.Lookup(n); route.Owner == a.Owner() {
@@ -107,7 +108,7 @@ func drainErrors(e *env) {
 		}
 		return e.ledger.Work(ctx, n, t)
 	})
-	e.must(err)
+	testutil.Must(e, err)
 	defer a.Close(context.Background())
 	e.awaitEven("a")
 
@@ -145,5 +146,5 @@ func routerWaitsForItsSet(e *env) {
 		routed <- err
 	}()
 	e.join("a", e.ledger.Work)
-	e.must(<-routed)
+	testutil.Must(e, <-routed)
 }

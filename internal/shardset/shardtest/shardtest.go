@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
@@ -46,20 +47,13 @@ type env struct {
 	ledger *Ledger
 }
 
-func (e *env) must(err error) {
-	e.Helper()
-	if err != nil {
-		e.Fatal(err)
-	}
-}
-
 func (e *env) join(owner string, work shard.Work, hooks ...ownership.Hook) *shard.Member {
 	e.Helper()
 	ctx, cancel := context.WithTimeout(e.Context(), time.Minute)
 	defer cancel() // must not end the membership
 	m, err := shard.Join(ctx, e.open(owner, hooks), shard.Config{Name: e.set, Size: size, Address: owner + ":80"}, work)
-	e.must(err)
-	e.Cleanup(func() { e.must(m.Close(context.Background())) })
+	testutil.Must(e, err)
+	e.Cleanup(func() { testutil.Must(e, m.Close(context.Background())) })
 	return m
 }
 
@@ -71,11 +65,12 @@ func (e *env) drain(m *shard.Member) error {
 
 func (e *env) await(what string, ok func() bool) {
 	e.Helper()
-	for end := time.Now().Add(90 * time.Second); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			e.Fatalf("timed out waiting for %s; running: %v", what, e.ledger.Counts())
+	testutil.Await(e, 90*time.Second, func() error {
+		if !ok() {
+			return fmt.Errorf("waiting for %s; running: %v", what, e.ledger.Counts())
 		}
-	}
+		return nil
+	})
 }
 
 // awaitEven waits until exactly these owners run equal shares.
@@ -95,17 +90,17 @@ func balance(e *env) {
 	e.awaitEven("a", "b")
 	c := e.join("c", e.ledger.Work)
 	e.awaitEven("a", "b", "c")
-	e.must(e.drain(a))
+	testutil.Must(e, e.drain(a))
 	if n := e.ledger.Counts()["a"]; n != 0 {
 		e.Errorf("%d shards run after Drain", n)
 	}
 	e.awaitEven("b", "c")
-	e.must(b.Close(e.Context()))
+	testutil.Must(e, b.Close(e.Context()))
 	e.awaitEven("c")
 	if got, want := e.ledger.Grants(), 12+6+4+4+6; got != want {
 		e.Errorf("%d grants, want the minimum of %d", got, want)
 	}
-	e.must(e.drain(c)) // the last member has no receiver
+	testutil.Must(e, e.drain(c)) // the last member has no receiver
 	e.awaitEven()
 }
 
@@ -113,7 +108,7 @@ func routing(e *env) {
 	a, b := e.join("a", e.ledger.Work), e.join("b", e.ledger.Work)
 	e.awaitEven("a", "b")
 	router, err := shard.NewRouter(e.Context(), e.open("", nil), e.set)
-	e.must(err)
+	testutil.Must(e, err)
 	defer router.Close(e.Context())
 	awaitRoutes := func(routers ...*shard.Router) {
 		e.Helper()
@@ -146,10 +141,10 @@ func routing(e *env) {
 			e.Errorf("Do on b's shard %d: %v", s, err)
 		}
 	}
-	e.must(e.drain(a))
+	testutil.Must(e, e.drain(a))
 	e.awaitEven("b")
 	awaitRoutes(router, &a.Router)
-	e.must(b.Close(e.Context()))
+	testutil.Must(e, b.Close(e.Context()))
 	awaitRoutes(router)
 }
 
@@ -198,13 +193,13 @@ func commitDuringMove(e *env) {
 	a := e.join("a", work)
 	e.awaitEven("a")
 	drained := make(chan error, 1)
-	e.must(a.Do(e.Context(), 0, func(ctx context.Context, t *ownership.Tenure) error {
+	testutil.Must(e, a.Do(e.Context(), 0, func(ctx context.Context, t *ownership.Tenure) error {
 		go func() { drained <- e.drain(a) }()
 		e.awaitEven()
 		finish(t, 200*time.Millisecond)
 		return ctx.Err()
 	}))
-	e.must(<-drained)
+	testutil.Must(e, <-drained)
 	e.join("b", work)
 	e.awaitEven("b")
 	e.join("c", work)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func TestOwnerSeesTheClientsRequest(t *testing.T) {
@@ -78,10 +80,10 @@ func TestStreamedResponseAndTrailer(t *testing.T) {
 		w.pair()
 		began := time.Now()
 		response, err := w.client.Get("http://other/key")
-		w.must(err)
+		testutil.Must(w, err)
 		defer response.Body.Close()
 		_, err = io.ReadFull(response.Body, make([]byte, 1))
-		w.must(err)
+		testutil.Must(w, err)
 		first := time.Since(began)
 		rest, err := io.ReadAll(response.Body)
 		if first > time.Second || err != nil || string(rest) != "b" || response.Trailer.Get("Sum") != "2" {
@@ -141,7 +143,7 @@ func TestUpgrade(t *testing.T) {
 		r.Header.Set("Connection", "Upgrade")
 		r.Header.Set("Upgrade", "echo")
 		response, err := w.client.Transport.RoundTrip(r)
-		w.must(err)
+		testutil.Must(w, err)
 		defer response.Body.Close()
 		fmt.Fprint(response.Body.(io.Writer), "ping")
 		answer := make([]byte, 4)

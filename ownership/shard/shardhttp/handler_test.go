@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
 	"github.com/tenure-go/tenure/ownership/shard/shardhttp"
@@ -88,25 +89,25 @@ func TestPlainMember(t *testing.T) {
 			backend, _ := w.backend(name)
 			idle := func(context.Context, int, *ownership.Tenure) error { return nil }
 			member, err := shard.Join(w.Context(), backend, shard.Config{Name: "set", Size: 1, Address: name}, idle)
-			w.must(err)
+			testutil.Must(w, err)
 			defer member.Close(w.Context())
 			handler, err := shardhttp.NewHandler(member, w.cfg, func(rw http.ResponseWriter, r *http.Request, t *ownership.Tenure) error {
 				w.runs.Add(1)
 				return echo(rw, r, t.Owner().Name)
 			})
-			w.must(err)
+			testutil.Must(w, err)
 			w.listen(name, handler)
 			members = append(members, member)
 			w.expectBody(w.post(name), "owner")
 		}
-		w.must(members[0].Drain(w.Context()))
+		testutil.Must(w, members[0].Drain(w.Context()))
 		w.expectBody(w.post("owner"), "other")
 	})
 }
 
 func TestClosedMemberAnswersAtOnce(t *testing.T) {
 	simulate(t, func(w *world) {
-		w.must(w.join("owner").Close(w.Context()))
+		testutil.Must(w, w.join("owner").Close(w.Context()))
 		got := w.post("owner")
 		w.expect(got, http.StatusServiceUnavailable, 0)
 		w.expectTook(got, 0, 0)

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/memory"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -53,13 +54,6 @@ func echo(w http.ResponseWriter, r *http.Request, owner string) error {
 	body, err := io.ReadAll(r.Body)
 	fmt.Fprintf(w, "%s%s", owner, body)
 	return err
-}
-
-func (w *world) must(err error) {
-	w.Helper()
-	if err != nil {
-		w.Fatal(err)
-	}
 }
 
 func (w *world) transport() *http.Transport {
@@ -132,7 +126,7 @@ type node struct {
 func (w *world) backend(name string) (shard.Backend, *memory.Store) {
 	store := w.store.Client(name)
 	backend, err := memory.Shards(store, name)
-	w.must(err)
+	testutil.Must(w, err)
 	return backend, store
 }
 
@@ -144,13 +138,13 @@ func (w *world) joinAt(name, address string) *node {
 	member, err := shard.JoinStateful(w.Context(), backend, shard.Config{Name: "set", Size: w.size, Address: address}, shard.Lifecycle[string]{
 		Load: func(context.Context, int, *ownership.Tenure) (string, error) { return name, w.load() },
 	})
-	w.must(err)
+	testutil.Must(w, err)
 	w.Cleanup(func() { _ = member.Close(context.Background()) })
 	handler, err := shardhttp.NewHandler(member, w.cfg, func(rw http.ResponseWriter, r *http.Request, owner string) error {
 		w.runs.Add(1)
 		return w.serve(rw, r, owner)
 	})
-	w.must(err)
+	testutil.Must(w, err)
 	n := &node{Stateful: member, store: store, handler: handler, server: w.listen(name, handler)}
 	time.Sleep(5 * time.Second)
 	return n
@@ -162,10 +156,10 @@ func (w *world) pair() (owner, other *node) { return w.join("owner"), w.join("ot
 func (w *world) startProxy() *shard.Router {
 	backend, _ := w.backend("proxy")
 	router, err := shard.NewRouter(w.Context(), backend, "set")
-	w.must(err)
+	testutil.Must(w, err)
 	w.Cleanup(func() { _ = router.Close(context.Background()) })
 	handler, err := shardhttp.NewProxy(router, w.cfg)
-	w.must(err)
+	testutil.Must(w, err)
 	w.listen("proxy", handler)
 	return router
 }
@@ -180,7 +174,7 @@ type result struct {
 
 func (w *world) request(method, url string, body io.Reader) *http.Request {
 	r, err := http.NewRequest(method, url, body)
-	w.must(err)
+	testutil.Must(w, err)
 	return r
 }
 

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
 	"github.com/tenure-go/tenure/ownership/shard/shardhttp"
@@ -89,7 +90,7 @@ func TestFunctionErrorIsNotResent(t *testing.T) {
 func TestRefusedConnectionIsRetried(t *testing.T) {
 	simulate(t, func(w *world) {
 		owner, _ := w.pair()
-		w.must(owner.server.Close())
+		testutil.Must(w, owner.server.Close())
 		got := w.post("other")
 		w.expect(got, http.StatusServiceUnavailable, 0)
 		w.expectTook(got, shardhttp.DefaultMaxWait, shardhttp.DefaultMaxWait+time.Second)
@@ -131,7 +132,7 @@ func TestRequestOutlastsCrashAndRunsLocally(t *testing.T) {
 	bodies(t, func(w *world, body string, reader io.Reader) {
 		owner, _ := w.pair()
 		owner.store.Cut()
-		w.must(owner.server.Close())
+		testutil.Must(w, owner.server.Close())
 		w.expectBody(w.send(w.request("POST", "http://other/key", reader)), "other"+body)
 	})
 }
