@@ -2,7 +2,7 @@ package mutants
 
 // hostedMutants are of the rules for clusters that others configure and maintain.
 var hostedMutants = []mutant{
-	{"a keyspace is created in another letter case", "cassandra/schema_names.go", []string{`return caseError("Keyspace", keyspace, stored)`, "return nil"}, "TestNoKeyspaceIsCreatedInAnotherLetterCase", ""},
+	{"a keyspace is created in another letter case", "cassandra/schema_names.go", []string{`otherCase(names, keyspace); stored != ""`, `otherCase(names, keyspace); false`}, "TestNoKeyspaceIsCreatedInAnotherLetterCase", ""},
 	{"the ownership tables are created under a second spelling", "cassandra/schema.go", []string{`other != "" {`, `other != "" && false {`}, "TestOwnershipTablesAreNotCreatedUnder", ""},
 	{"a claim does not wait for a repair", "cassandra/internal/leasestore/grants.go", []string{"err = s.admitClaim(ctx, c)", "_ = s.admitClaim"}, "TestNothingIsWrittenBeforeARequiredRepair", ""},
 	{"a death certificate does not wait for a repair", "cassandra/internal/leasestore/sessions.go", []string{"s.sessionRoute(id), true); err != nil", "s.sessionRoute(id), true); false"}, "TestNothingIsWrittenBeforeARequiredRepair", ""},

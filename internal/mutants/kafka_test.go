@@ -71,7 +71,7 @@ var kafkaMutants = []mutant{
 		"generation = 0\n", "generation = min(generation, s.meta.Generation)\n",
 	}, "TestJoinAfterGroupDeletion", ""},
 	{"a frozen coordinator is never replaced", "kafka/internal/kclient/recovery.go", []string{
-		"r.cl.ForceMetadataRefresh()", "_ = r", "r.cl.ForceMetadataRefresh()", "_ = r",
+		"r.cl.ForceMetadataRefresh()\n", "_ = r\n", "r.cl.ForceMetadataRefresh()", "_ = r",
 	}, "TestSilentCoordinator", ""},
 	{"a tenure has no deadline", "kafka/grant.go", []string{
 		"if g.driver.Confirm(safe, end) !=", "if g.driver.Confirm(safe.Add(time.Hour), end.Add(time.Hour)) !=",

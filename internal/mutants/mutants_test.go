@@ -22,29 +22,30 @@ type mutant struct {
 
 // groups are all mutants, under the title that they have in the table.
 var groups = []struct {
+	name    string // as in .ci/run full mutants:NAME; that script reads the lines below
 	title   string
 	pkg     string // of the tests, where a mutant names none
 	mutants []mutant
 }{
-	{"The algorithm", "ownership/lease", leaseMutants},
-	{"Tenures and time", "", tenureMutants},
-	{"The Cassandra adapter", "cassandra", cassandraMutants},
-	{"The fence for Cassandra tables", "cassandra", fenceMutants},
-	{"The journal", "cassandra", journalMutants},
-	{"Statements and schema changes", "cassandra", binderMutants},
-	{"Ownership over a consumer group", "kafka", kafkaMutants},
-	{"The queue mode on Kafka", "kafka", queueMutants},
-	{"Transactions under a tenure, and the worker", "kafka", kafkaFenceMutants},
-	{"Kafka into Cassandra, exactly once", "sink", sinkMutants},
-	{"Open and its clients", "", clientMutants},
-	{"Cassandra clusters that others maintain", "cassandra", hostedMutants},
-	{"Observers, revocation and the command", "", operationsMutants},
-	{"Shard sets", "ownership/shard", shardMutants},
-	{"HTTP requests for shards", "", shardHTTPMutants},
-	{"The SQL fence", "integration/sqlfence", sqlMutants},
-	{"Scheduled jobs", "ownership/schedule", jobMutants},
-	{"The fence for object stores", "integration/s3fence", s3Mutants},
-	{"Services on driver v2", "cassandra/gocqlv2", driverV2Mutants},
+	{"lease", "The algorithm", "ownership/lease", leaseMutants},
+	{"tenure", "Tenures and time", "", tenureMutants},
+	{"cassandra", "The Cassandra adapter", "cassandra", cassandraMutants},
+	{"fence", "The fence for Cassandra tables", "cassandra", fenceMutants},
+	{"journal", "The journal", "cassandra", journalMutants},
+	{"binder", "Statements and schema changes", "cassandra", binderMutants},
+	{"kafka", "Ownership over a consumer group", "kafka", kafkaMutants},
+	{"queue", "The queue mode on Kafka", "kafka", queueMutants},
+	{"worker", "Transactions under a tenure, and the worker", "kafka", kafkaFenceMutants},
+	{"sink", "Kafka into Cassandra, exactly once", "sink", sinkMutants},
+	{"client", "Open and its clients", "", clientMutants},
+	{"hosted", "Cassandra clusters that others maintain", "cassandra", hostedMutants},
+	{"operations", "Observers, revocation and the command", "", operationsMutants},
+	{"shard", "Shard sets", "ownership/shard", shardMutants},
+	{"shardhttp", "HTTP requests for shards", "", shardHTTPMutants},
+	{"sql", "The SQL fence", "integration/sqlfence", sqlMutants},
+	{"jobs", "Scheduled jobs", "ownership/schedule", jobMutants},
+	{"s3", "The fence for object stores", "integration/s3fence", s3Mutants},
+	{"gocqlv2", "Services on driver v2", "cassandra/gocqlv2", driverV2Mutants},
 }
 
 const root = "../.."
@@ -60,15 +61,15 @@ func (m mutant) mutated() (path, text string, err error) {
 	}
 	text = string(source)
 	for i := 0; i < len(m.edits); i += 2 {
-		if strings.Count(text, m.edits[i]) == 0 {
-			return "", "", fmt.Errorf("%s has changed: there is no %q in it any more; adapt the mutant", m.file, m.edits[i])
+		if n := strings.Count(text, m.edits[i]); n != 1 {
+			return "", "", fmt.Errorf("%q matches %d places in %s; change the edit so that it matches exactly one", m.edits[i], n, m.file)
 		}
 		text = strings.Replace(text, m.edits[i], m.edits[i+1], 1)
 	}
 	return path, text, nil
 }
 
-// Every edit fits the code of today, without compiling anything.
+// Every edit matches exactly one place. The test compiles nothing.
 func TestEditsFit(t *testing.T) {
 	rules := map[string]bool{}
 	for _, g := range groups {
@@ -84,17 +85,18 @@ func TestEditsFit(t *testing.T) {
 	}
 }
 
-var update = flag.Bool("update", false, "write docs/mutants.md anew")
+var update = flag.Bool("update", false, "write README.md anew")
 
-// docs/mutants.md is the list of today.
+// README.md is the list of today.
 func TestTable(t *testing.T) {
 	var b bytes.Buffer
 	b.WriteString("# Mutation tests\n\n" +
 		"Each line is a variant of the library with one rule taken out, and the tests that must fail on it.\n" +
-		"`.ci/run mutants` runs a sample, and `.ci/run full mutants` runs all. A build error or a timeout does not count as caught.\n" +
+		"Each CI run has a share of every group. `.ci/run full mutants` runs all, and `.ci/run full mutants:lease` runs one group.\n" +
+		"A build error or a timeout does not count as caught.\n" +
 		"This page is generated: `go test ./internal/mutants -run TestTable -update`.\n")
 	for _, g := range groups {
-		fmt.Fprintf(&b, "\n## %s\n\n| the variant | in | caught by |\n|---|---|---|\n", g.title)
+		fmt.Fprintf(&b, "\n## %s (`%s`)\n\n| the variant | in | caught by |\n|---|---|---|\n", g.title, g.name)
 		for _, m := range g.mutants {
 			tests := strings.ReplaceAll(strings.ReplaceAll(m.tests, "$", ""), "|", "`, `")
 			where := m.file
@@ -104,13 +106,13 @@ func TestTable(t *testing.T) {
 			fmt.Fprintf(&b, "| %s | %s | `%s` |\n", m.rule, where, tests)
 		}
 	}
-	const page = root + "/docs/mutants.md"
+	const page = "README.md"
 	if *update {
 		if err := os.WriteFile(page, b.Bytes(), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if got, err := os.ReadFile(page); err != nil || !bytes.Equal(got, b.Bytes()) {
-		t.Errorf("docs/mutants.md is not the list of today (%v): go test ./internal/mutants -run TestTable -update", err)
+		t.Errorf("README.md is not the list of today (%v): go test ./internal/mutants -run TestTable -update", err)
 	}
 }

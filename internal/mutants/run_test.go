@@ -5,40 +5,48 @@ package mutants
 import (
 	"cmp"
 	"encoding/json"
-	"flag"
 	"os"
 	"os/exec"
 	"path"
 	"path/filepath"
 	"testing"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
-var every = flag.Int("every", 1, "run only every nth mutant of each group")
-
 // TestMutants builds each mutant and requires one of its tests to fail. A build error or a timeout does not count.
+// It runs the mutants of TENURE_SHARE, or all if the variable is not set.
 func TestMutants(t *testing.T) {
+	all := testutil.Full() || os.Getenv("TENURE_SHARE") == ""
+	share := testutil.CurrentShare(t)
 	for _, g := range groups {
 		for i, m := range g.mutants {
-			t.Run(m.rule, func(t *testing.T) {
-				if (i+1)%*every != 0 {
-					t.Skip("left out: not in the sample")
+			t.Run(g.name+"/"+m.rule, func(t *testing.T) {
+				if !all && !share.HasItem(i, len(g.mutants)) {
+					t.Skip("left out: the mutant is in another share")
 				}
 				t.Parallel()
-				pkg := cmp.Or(m.pkg, g.pkg, path.Dir(m.file))
-				// Up to 20 runs, because the goroutine schedule can hide a fault.
-				cmd := exec.CommandContext(t.Context(), m.build(t, pkg), "-test.run", m.tests, "-test.count=20", "-test.failfast", "-test.timeout=2m")
-				cmd.Dir = filepath.Join(root, pkg)
-				cmd.Env = append(os.Environ(), "TENURE_FAULT_PAIRS=1") // all fault pairs, not a sample
-				if cmp.Or(m.pkg, g.pkg) == "integration/sqlfence" {
-					cmd.Env = append(cmd.Env, "TENURE_SIZE=full") // some of its rules have only a long test
-				}
-				out, _ := cmd.CombinedOutput()
-				if err := caught(string(out)); err != nil {
-					t.Fatalf("%s: %v\n%.3000s", m.tests, err, out)
-				}
+				m.run(t, cmp.Or(m.pkg, g.pkg, path.Dir(m.file)))
 			})
 		}
 	}
+}
+
+// run requires a failure from the mutant's tests, which are in pkg.
+func (m mutant) run(t *testing.T, pkg string) {
+	binary := m.build(t, pkg)
+	// Up to 20 runs, because the goroutine schedule can hide a fault.
+	cmd := exec.CommandContext(t.Context(), binary, "-test.run", m.tests, "-test.count=20", "-test.failfast", "-test.timeout=5m")
+	cmd.Dir = filepath.Join(root, pkg)
+	// The tests have the same size in every run, and include the long cases and all fault pairs.
+	cmd.Env = append(os.Environ(), "TENURE_SIZE=", "TENURE_SHARE=all", "TENURE_FAULT_PAIRS=1")
+	start := time.Now()
+	out, _ := cmd.CombinedOutput()
+	if err := caught(string(out)); err != nil {
+		t.Fatalf("%s: %v\n%.20000s", m.tests, err, out)
+	}
+	t.Logf("caught after %.1f s:\n%.1000s", time.Since(start).Seconds(), out)
 }
 
 // build compiles the tests of pkg with the mutant's edits and returns the binary's path.
