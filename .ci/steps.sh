@@ -23,21 +23,24 @@ install_packages() (
   done
   [ ${#missing[@]} -gt 0 ] || exit 0
   retry apt-get update -qq && DEBIAN_FRONTEND=noninteractive retry apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
-) 9>"$logs/apt.lock"
+) 9>"$cache/apt.lock"
 
 # tests DIR ARGUMENT...: runs go test, keeps its events for the total, and prints failures and figures. The tests run with the
 # garbage collector's defaults.
 tests() {
   local dir=$1
   shift
-  (cd "$dir" && ${wrapper:-} go test -json -exec "env -u GOGC -u GOMEMLIMIT" -timeout "$(sized 20m 4h)" "$@") | tee -a "$logs/$step.json" | "$logs/report" "$step"
+  (cd "$dir" && ${wrapper:-} go test -json -exec "env -u GOGC -u GOMEMLIMIT" -timeout "$(sized 30m 55m)" "$@") | tee -a "$logs/$step.json" | "$logs/report" "$step"
+}
+
+install_java() {
+  ls /usr/lib/jvm/*17*/bin/java >/dev/null 2>&1 || install_packages openjdk-17-jre-headless || return
+  command -v mvn >/dev/null || install_packages maven
 }
 
 # suites ARGUMENT...: runs integration packages one at a time, on shared clusters.
 suites() {
-  ls /usr/lib/jvm/*17*/bin/java >/dev/null 2>&1 || install_packages openjdk-17-jre-headless || return
-  command -v mvn >/dev/null || install_packages maven || return
-  [ "$TENURE_SIZE" = ci ] || command -v npm >/dev/null || install_packages nodejs npm || return
+  install_java || return
   wrapper="go run -race ./cluster/share" tests integration -race -p 1 "$@"
 }
 
@@ -46,10 +49,25 @@ count() {
   printf '{"Action":"%s","Package":"ci","Test":"%s","Output":"%s"}\n' output "$1" "left out: " "$2" "$1" "" >>"$logs/$1.json"
 }
 
-run_step() { ("step_$step") >"$logs/$step.log" 2>&1 </dev/null; }
+# parts_of STEP|PART...: prints the parts of the steps. A step without pieces is one part.
+parts_of() {
+  local step piece
+  for step; do
+    [ -n "${pieces[$step]:-}" ] || echo "$step"
+    for piece in ${pieces[$step]:-}; do echo "$step:$piece"; done
+  done
+}
 
+# run_step: calls the function of $step with the piece that it names, or with all pieces.
+run_step() {
+  local arguments=${pieces[$step]:-}
+  [[ $step != *:* ]] || arguments=${step#*:}
+  ("step_${step%%:*}" $arguments) >"$logs/$step.log" 2>&1 </dev/null
+}
+
+# run_steps STEP|PART...: leaves the last one's result in $result.
 run_steps() {
-  local step result TIMEFORMAT='%0Rs; CPU %0Us user, %0Ss system'
+  local step TIMEFORMAT='%0Rs; CPU %0Us user, %0Ss system'
   for step; do
     { time run_step; } 2>"$logs/$step.time"
     case $? in 0) result=pass ;; "$skipped") result=skip ;; *) result=fail ;; esac
@@ -58,41 +76,74 @@ run_steps() {
   done
 }
 
-main() {
-  local step lane pids=() left_out=() rc=0
-  if [ "${1:-}" = list ]; then printf '%s\n' "${all[@]}"; return; fi
-  for step; do
-    declare -F "step_$step" >/dev/null || { echo "unknown step '$step'; the steps are: ${all[*]}" >&2; return 2; }
-  done
-  logs=$(mktemp -d)
-  trap 'rm -rf "$logs"' EXIT
-  go build -o "$logs/report" ./.ci/report || return
-
-  if [ $# -gt 0 ]; then
-    run_steps "$@"
-  elif [ "$TENURE_SIZE" = full ]; then
-    run_steps "${all[@]}"
-  else
+# run_lanes: runs the steps of a plain run.
+run_lanes() {
+  local lane pid pids=() rc=0
+  (
+    trap 'exit 130' INT
+    renice -n 19 $BASHPID >/dev/null
+    run_steps "${background[@]}"
+  ) &
+  pids+=($!)
+  run_steps "${first[@]}"
+  for lane in "${lanes[@]}"; do
     (
       trap 'exit 130' INT
-      renice -n 19 $BASHPID >/dev/null
-      run_steps "${background[@]}"
+      run_steps $lane
     ) &
     pids+=($!)
-    run_steps "${first[@]}"
-    for lane in "${lanes[@]}"; do
-      (
-        trap 'exit 130' INT
-        run_steps $lane
-      ) &
-      pids+=($!)
-    done
-    for lane in "${pids[@]}"; do wait "$lane" || rc=1; done
+  done
+  for pid in "${pids[@]}"; do wait "$pid" || rc=1; done
+  run_steps $(rotating_parts)
+  return $rc
+}
+
+# rotating_parts: prints the share's parts of the rotating steps.
+rotating_parts() {
+  local part index=0
+  for part in $(parts_of "${rotating[@]}"); do
+    if [ "$TENURE_SHARE" = all ] || [ "$TENURE_SHARE" = $((index % shares)) ]; then echo "$part"; fi
+    index=$((index + 1))
+  done
+}
+
+refuse() { echo "$1" >&2; exit 2; }
+is_one_of() { [ -n "$1" ] && grep -qxF -- "$1" < <(printf '%s\n' "${@:2}"); }
+
+check_input() {
+  local step
+  is_one_of "$TENURE_SHARE" all none $(seq 0 $((shares - 1))) ||
+    refuse "TENURE_SHARE is '$TENURE_SHARE'; it must be a number from 0 to $((shares - 1)), all or none"
+  [[ ${TENURE_MINUTES:-1} =~ ^[1-9][0-9]*$ ]] || refuse "TENURE_MINUTES is '$TENURE_MINUTES'; it must be a whole number above 0"
+  [ "$*" != list ] || return 0
+  for step; do
+    is_one_of "$step" "${all[@]}" $(parts_of "${all[@]}") ||
+      refuse "unknown step '$step'; '.ci/run full list' prints the parts, and the steps are: ${all[*]}"
+  done
+}
+
+main() {
+  local step left_out=() rc=0
+  check_input "$@"
+  logs=$(mktemp -d)
+  trap 'rm -rf "$logs"' EXIT
+  trap 'exit 130' INT
+  case "$TENURE_SIZE $*" in
+    "ci list") printf '%s\n' "${all[@]}"; return ;;
+    "full list") list_records; return ;;
+  esac
+  mkdir -p "$cache" || return
+  go build -o "$logs/report" ./.ci/report || return
+  if [ "$TENURE_SIZE" = full ]; then
+    run_full "$@"
+    return
   fi
 
+  echo "=== share $TENURE_SHARE; to repeat it: TENURE_SHARE=$TENURE_SHARE .ci/run $*"
+  if [ $# -gt 0 ]; then run_steps "$@"; else run_lanes || rc=1; fi
   for step in "${all[@]}"; do
-    [ -e "$logs/$step.json" ] || { left_out+=("$step"); count "$step" skip; }
+    compgen -G "$logs/$step[.:]*" >/dev/null || { left_out+=("$step"); count "$step" skip; }
   done
-  printf '\n=== done after %ds; share: %s; steps left out: %s\n' "$SECONDS" "$share" "${left_out[*]:-none}"
+  printf '\n=== done after %ds; share: %s; steps left out: %s\n' "$SECONDS" "$TENURE_SHARE" "${left_out[*]:-none}"
   "$logs/report" total "$logs"/*.json && return $rc
 }
