@@ -309,7 +309,7 @@ func virtual(t *testing.T, seed uint64) map[*play]map[string]int {
 // The same on real servers, behind proxies that hold, lose and cut.
 func TestHistories(t *testing.T) {
 	cluster.FullOnly(t)
-	const size = 15 * time.Minute
+	size := testutil.Sized(time.Minute, 15*time.Minute)
 	n := testutil.Seed(t, rand.Uint64()>>1)
 	b := newYard(t)
 	var y tally

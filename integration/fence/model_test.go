@@ -23,8 +23,9 @@ import (
 //
 // Three more conditions only spare the search dead ends, each implied by the model:
 // an effect comes after every read that does not show it and before every one that
-// does; a takeover comes after every write that an older token was good for; and
-// reads come in the order of what they show.
+// does; a takeover comes after every accepted takeover of an older token, and after
+// every write that an older token was good for; and reads come in the order of what
+// they show.
 
 // event is what somebody did, and was told.
 type event struct {
@@ -56,11 +57,16 @@ func (e *event) good() bool {
 	return e.kind == "write" && (e.verdict == fence.Accepted || e.verdict == fence.Duplicate)
 }
 
+// needsItsToken reports whether the event is impossible after a takeover by a higher token.
+func (e *event) needsItsToken() bool {
+	return e.good() || e.kind == "take" && e.verdict == fence.Accepted && !e.early
+}
+
 const maxTokens = 8
 
 type state struct {
 	token ownership.Token
-	good  [maxTokens]int16 // writes by token that it was good for
+	good  [maxTokens]int16 // by token, the events that needed it
 	reads int16
 	made  bits // effects
 	ops   bits
@@ -161,7 +167,7 @@ func check(history []*event, end map[string]int, timeout time.Duration) (porcupi
 	}
 	var total [maxTokens]int16
 	for _, e := range events {
-		if e.good() {
+		if e.needsItsToken() {
 			total[e.token]++
 		}
 	}
@@ -196,12 +202,12 @@ func check(history []*event, end map[string]int, timeout time.Duration) (porcupi
 				for token := range min(e.token, maxTokens) {
 					ok = ok && now.good[token] == total[token]
 				}
-			case e.good():
+			case e.kind == "write" && e.verdict == fence.Accepted:
+				n, seen := after[e.effect]
+				ok = seen && n == now.reads
+			}
+			if e.needsItsToken() {
 				now.good[e.token]++
-				if e.verdict == fence.Accepted {
-					n, seen := after[e.effect]
-					ok = seen && n == now.reads
-				}
 			}
 			return ok, now
 		},
@@ -292,5 +298,23 @@ func TestModel(t *testing.T) {
 		if got != c.want {
 			t.Errorf("%s: %v, %v; want %v", name, got, err, c.want)
 		}
+	}
+}
+
+// Token 1 takes over during token 2's takeover, and never writes. A search that tries token 2 first finds its mistake only
+// when token 1's call returns, and then tries every subset of the writes in between.
+func TestCheckerDecidesASlowTakeoverWithoutWrites(t *testing.T) {
+	history := []*event{
+		{kind: "take", token: 2, verdict: fence.Accepted, from: 1, to: 3},
+		{kind: "take", token: 1, verdict: fence.Accepted, from: 2, to: 1000},
+	}
+	end := map[string]int{}
+	for i := range int64(writers) {
+		effect := fmt.Sprint("e-", i)
+		end[effect] = 1
+		history = append(history, &event{kind: "write", token: 2, effect: effect, verdict: fence.Accepted, from: 100 + i, to: 200 + i})
+	}
+	if got, err := check(history, end, 10*time.Second); got != porcupine.Ok {
+		t.Errorf("the history is %v (%v), want Ok", got, err)
 	}
 }
