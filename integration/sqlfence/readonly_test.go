@@ -37,20 +37,27 @@ func (d *database) fillPool(statement string) {
 // the server through route.
 func checkEveryCall(t *testing.T, d *database, route *proxy, level sql.IsolationLevel, spoil func()) {
 	var backoffs atomic.Int32
+	// Too many backoffs end the call, which would otherwise retry until its timeout.
+	calls, abort := context.WithCancel(t.Context())
+	defer abort()
 	cfg := withOperations
 	cfg.Isolation = level
-	cfg.Hooks = ownership.Hooks{troubleHook(func(ownership.TroubleEvent) { backoffs.Add(1) })}
+	cfg.Hooks = ownership.Hooks{troubleHook(func(ownership.TroubleEvent) {
+		if backoffs.Add(1) > poolSize/2 {
+			abort()
+		}
+	})}
 	f := d.fence(cfg)
 	name := newName()
 	w := d.takeOver(cfg, name, 1)
 	step := func(call string, run func(context.Context)) {
 		spoil()
 		backoffs.Store(0)
-		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute) // The count of backoffs checks the speed.
+		ctx, cancel := context.WithTimeout(calls, 2*time.Minute) // The count of backoffs checks the speed.
 		defer cancel()
 		run(ctx)
 		if n := backoffs.Load(); n > poolSize/2 {
-			t.Errorf("%s backed off %d times for %d connections", call, n, poolSize)
+			t.Fatalf("%s backed off %d times for %d connections", call, n, poolSize)
 		}
 	}
 	unknown := loseCommit(t, route, w)
