@@ -7,17 +7,15 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // No goroutine is left. Those of gocql are given time: see package cqlfake.
 func TestMain(m *testing.M) {
 	code := m.Run()
 	if code == 0 {
-		deadline := time.Now().Add(30 * time.Second)
-		err := goleak.Find()
-		for err != nil && time.Now().Before(deadline) {
-			err = goleak.Find()
-		}
+		err := testutil.Poll(30*time.Second, func() error { return goleak.Find() })
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			code = 1

@@ -104,7 +104,7 @@ func TestAdapterStore(t *testing.T) {
 // are busy the runtime looks at sockets only every ten milliseconds.
 func TestAdapterStoreOverTCP(t *testing.T) {
 	if testing.Short() {
-		t.Skip("waits out leases; leave -short away")
+		t.Skip("left out: the test waits for leases to expire; run it without -short")
 	}
 	cfg := adapterConfig(adapterConfigs["hashed"])
 	var clusters sync.Map // by store

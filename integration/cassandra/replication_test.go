@@ -13,6 +13,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -90,11 +91,9 @@ func (s *singleReplica) tryHeldLocks(rival *cassandra.Client) (refused int) {
 // awaitAllRefused retries, because an attempt can time out during the repair.
 func (s *singleReplica) awaitAllRefused(rival *cassandra.Client) {
 	s.Helper()
-	for deadline := time.Now().Add(time.Minute); s.tryHeldLocks(rival) < heldLocks && !s.Failed(); {
-		if time.Now().After(deadline) {
-			s.Fatal("the rival does not see all locks as held")
-		}
-	}
+	testutil.Until(s, time.Minute, "the rival sees all locks as held", func() bool {
+		return s.tryHeldLocks(rival) == heldLocks || s.Failed()
+	})
 }
 
 func TestRaisedReplicationGrantsNoLockTwice(t *testing.T) {
@@ -148,12 +147,14 @@ func TestChangedReplicationNeedsAllNodesOnlyOnce(t *testing.T) {
 	s.raiseToThree()
 	const want = `{"format":1,"replicas":{"datacenter1":3}}`
 	query := "SELECT owner FROM " + s.cfg.Keyspace + ".tenure_session WHERE id = 00000000-0000-0000-0000-000000000001"
-	var record string
-	for deadline := time.Now().Add(time.Minute); record != want; time.Sleep(100 * time.Millisecond) {
-		if err := s.owner.Session().Query(query).Consistency(gocql.Quorum).Scan(&record); time.Now().After(deadline) {
-			t.Fatalf("the record is %q, %v", record, err)
+	testutil.Await(t, time.Minute, func() error {
+		var record string
+		err := s.owner.Session().Query(query).Consistency(gocql.Quorum).Scan(&record)
+		if err == nil && record != want {
+			return fmt.Errorf("the record is %q", record)
 		}
-	}
+		return err
+	})
 	if err := s.servers.Node(0).Kill(); err != nil {
 		t.Fatal(err)
 	}

@@ -117,13 +117,13 @@ func (d demo) look() (s state, err error) {
 func (d demo) await(what string, is func(state) bool) state {
 	d.t.Helper()
 	var s state
-	var err error
-	for end := time.Now().Add(6 * time.Minute); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
-		if s, err = d.look(); err == nil && is(s) {
-			return s
+	testutil.Await(d.t, 6*time.Minute, func() (err error) {
+		s, err = d.look()
+		if err != nil || !is(s) {
+			return fmt.Errorf("waiting for %s: %v\n%+v", what, err, s)
 		}
-	}
-	d.t.Fatalf("in vain for %s: %v\n%+v", what, err, s)
+		return nil
+	})
 	return s
 }
 

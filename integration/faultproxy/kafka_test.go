@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // kafkaBed is kfake behind proxies, a client that goes through them and one that does
@@ -78,17 +79,7 @@ func (b *kafkaBed) commit(ctx context.Context, group string, offset int64) error
 // connected waits until there is a connection again after one was cut.
 func (b *kafkaBed) connected(t testing.TB) {
 	t.Helper()
-	limit := time.Now().Add(20 * time.Second)
-	for {
-		err := b.commit(wait(t), "warm", 1)
-		if err == nil {
-			return
-		}
-		if time.Now().After(limit) {
-			t.Fatalf("does not connect: %v", err)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+	testutil.Await(t, 20*time.Second, func() error { return b.commit(wait(t), "warm", 1) })
 }
 
 // committed reads past the proxies.

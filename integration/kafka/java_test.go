@@ -63,7 +63,7 @@ func TestJavaRollOutAndBack(t *testing.T) {
 // Older leaders read a member's generation from other bytes of its subscription.
 func TestJavaRollOutWithOlderClients(t *testing.T) {
 	cluster.FullOnly(t)
-	for _, version := range []string{"3.0.2", "3.3.2", "3.4.1", "3.9.1"} {
+	for _, version := range []string{"3.0.2", "3.3.2", "3.4.1", "3.9.1", "4.1.1"} {
 		t.Run(version, func(t *testing.T) {
 			g := newRunningJavaGroup(t, version)
 			g.rollOutAndBack(3)

@@ -150,22 +150,18 @@ func (j *judge) tokens() map[string]ownership.Token {
 // same number.
 func (j *judge) shared(t testing.TB, slots, owners int) {
 	t.Helper()
-	var last map[string]int
-	limit := time.Now().Add(3 * time.Minute)
-	for {
-		last = j.holders()
+	testutil.Await(t, 3*time.Minute, func() error {
+		holders := j.holders()
 		total, least := 0, slots
-		for _, n := range last {
-			total, least = total+n, min(least, n)
+		for _, n := range holders {
+			total += n
+			least = min(least, n)
 		}
-		if total == slots && len(last) == owners && least >= slots/owners {
-			return
+		if total != slots || len(holders) != owners || least < slots/owners {
+			return fmt.Errorf("%d slots are not shared by %d owners: %v", slots, owners, holders)
 		}
-		if time.Now().After(limit) {
-			t.Fatalf("%d slots are not shared by %d, but: %v", slots, owners, last)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
+		return nil
+	})
 }
 
 // doubts returns how often a tenure became Suspect.

@@ -23,14 +23,12 @@ func entry(revision int64, writer string) jobstore.Entry {
 
 // trySave repeats a write until its outcome is known, as a job does.
 func (r *replica) trySave(name string, next jobstore.Entry) (stored jobstore.Entry, err error) {
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	err = testutil.Poll(patience, func() error {
 		ctx, cancel := context.WithTimeout(r.t.Context(), 5*time.Second)
+		defer cancel()
 		stored, err = r.store.SaveJob(ctx, name, next)
-		cancel()
-		if err == nil {
-			break
-		}
-	}
+		return err
+	})
 	return stored, err
 }
 

@@ -36,8 +36,8 @@ type plan struct {
 }
 
 // newPlan is the same for all layouts.
-func newPlan() plan {
-	return plan{seed: seed(), payments: testutil.Sized(6_000, 100_000), length: testutil.Sized(12*time.Second, 4*time.Minute), faults: testutil.Sized(5, 40), servers: testutil.Sized(0, 2)}
+func newPlan(t *testing.T) plan {
+	return plan{seed: testutil.Seed(t, rand.Uint64()), payments: testutil.Sized(6_000, 100_000), length: testutil.Sized(12*time.Second, 4*time.Minute), faults: testutil.Sized(5, 40), servers: testutil.Sized(0, 2)}
 }
 
 // Payments flow while workers are frozen, killed and cut off, and servers are frozen and
@@ -48,7 +48,7 @@ func TestEveryPaymentOnce(t *testing.T) {
 			if l != journaled {
 				cluster.FullOnly(t)
 			}
-			damage := newBed(t, l).play(t, newPlan())
+			damage := newBed(t, l).play(t, newPlan(t))
 			for _, d := range damage[:min(len(damage), 20)] {
 				t.Error(d)
 			}
@@ -59,7 +59,7 @@ func TestEveryPaymentOnce(t *testing.T) {
 // The same without a fence does damage: a run that shows none could not show any.
 func TestUnfencedDoesDamage(t *testing.T) {
 	cluster.FullOnly(t)
-	if len(newBed(t, unfenced).play(t, newPlan())) == 0 {
+	if len(newBed(t, unfenced).play(t, newPlan(t))) == 0 {
 		t.Error("a plain consumer did no damage")
 	}
 }

@@ -96,11 +96,3 @@ func (b *bed) claims(ctx context.Context) (err error) {
 	}
 	return err
 }
-
-// seed makes the same plan again: TENURE_SEED, or a new one.
-func seed() uint64 {
-	if n, err := strconv.ParseUint(os.Getenv("TENURE_SEED"), 10, 64); err == nil {
-		return n
-	}
-	return uint64(time.Now().UnixNano())
-}

@@ -70,8 +70,7 @@ func TestSchemaChangesBesidePlainConsumer(t *testing.T) {
 	cluster.FullOnly(t)
 	for _, name := range []string{"journal", "keyed"} {
 		t.Run(name, func(t *testing.T) {
-			seed := seed()
-			t.Log("TENURE_SEED =", seed)
+			seed := testutil.Seed(t, rand.Uint64())
 			m := &migrations{bed: newBed(t, unfenced), t: t, rng: rand.New(rand.NewPCG(seed, 0)), keyType: "int", nType: "int"}
 			var err error
 			m.producer, err = kgo.NewClient(append(m.spec.brokers(nil), kgo.DefaultProduceTopic(m.spec.topic()))...)

@@ -40,11 +40,11 @@ func TestAbandonedLockWaitEnds(t *testing.T) {
 			defer cancel()
 			var running sync.WaitGroup
 			running.Go(func() { run(ctx) })
-			awaitTrue(t, "the lock wait", func() bool { return d.waitingSessions(d.location.Name) > 0 })
+			testutil.Until(t, patience, "the lock wait", func() bool { return d.waitingSessions(d.location.Name) > 0 })
 			cancel()
 			running.Wait()
 			start := time.Now()
-			awaitTrue(t, "the end of the lock wait", func() bool {
+			testutil.Until(t, patience, "the end of the lock wait", func() bool {
 				return d.waitingSessions(d.location.Name) == 0 || time.Since(start) > 10*time.Second
 			})
 			if n := d.waitingSessions(d.location.Name); n != 0 {

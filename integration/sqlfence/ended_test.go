@@ -236,7 +236,7 @@ func TestCrashAfterEarlyCommit(t *testing.T) {
 	onEachDriver(t, func(t *testing.T, d *database) {
 		var committed atomic.Bool
 		owner := child.Start(t, "owner", crashVariable, d.location, func([]byte) { committed.Store(true) })
-		awaitTrue(t, "the commit", committed.Load)
+		testutil.Until(t, patience, "the commit", committed.Load)
 		owner.Kill()
 		for _, name := range []string{"a", "b"} {
 			d.takeOver(withOperations, name, 2)
@@ -253,16 +253,6 @@ func TestCrashAfterEarlyCommit(t *testing.T) {
 			}
 			expect(t, fence.Accepted, "")(w.Do(t.Context(), "op", d.script()))
 		}
-	})
-}
-
-func awaitTrue(t testing.TB, what string, condition func() bool) {
-	t.Helper()
-	testutil.Await(t, patience, func() error {
-		if !condition() {
-			return errors.New("still waiting for " + what)
-		}
-		return nil
 	})
 }
 
@@ -312,7 +302,7 @@ func TestInterruptedFunction(t *testing.T) {
 			verdict, err := w.Write(ctx, func(ctx context.Context, tx *sql.Tx) error {
 				_ = fn(ctx, tx)
 				cancel()
-				awaitTrue(t, "the rollback", func() bool { return d.exec("SELECT 1")(t.Context(), tx) != nil })
+				testutil.Until(t, patience, "the rollback", func() bool { return d.exec("SELECT 1")(t.Context(), tx) != nil })
 				return nil
 			})
 			if verdict == fence.Unknown {
@@ -389,7 +379,7 @@ func TestKafkaPartialCommitBlocksUntilCleared(t *testing.T) {
 		}
 	})
 	t.Cleanup(running.Wait)
-	awaitTrue(t, "three reports", func() bool { return reports.Load() >= 3 || calls.Load() > 1 })
+	testutil.Until(t, patience, "three reports", func() bool { return reports.Load() >= 3 || calls.Load() > 1 })
 	if calls.Load() != 1 {
 		t.Fatal("the batch was repeated")
 	}

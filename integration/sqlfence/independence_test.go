@@ -92,7 +92,7 @@ func TestOpenWriteDoesNotBlockOtherFences(t *testing.T) {
 			wantStale(t, ownership.Applied)(writers["l"].Do(ctx, "new", d.script()))
 		}
 		calls := 0
-		awaitTrue(t, "the expiry of the id", func() bool {
+		testutil.Until(t, patience, "the expiry of the id", func() bool {
 			_, err := writers["m"].Do(t.Context(), "1", func(context.Context, *sql.Tx) error {
 				calls++
 				neighbours()

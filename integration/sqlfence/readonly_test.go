@@ -176,7 +176,7 @@ func TestStaleLookupIgnoresADemotedPrimary(t *testing.T) {
 		defer close(done)
 		wantStale(t, ownership.Applied)(old.Do(t.Context(), "op", d.script()))
 	}()
-	awaitTrue(t, "the lock wait", func() bool { return demoted.waitingSessions(d.location.Name) == 1 })
+	testutil.Until(t, patience, "the lock wait", func() bool { return demoted.waitingSessions(d.location.Name) == 1 })
 	d.db.SetMaxIdleConns(1)
 	testutil.Must(t, spoiled.Close())
 	testutil.Must(t, rival.Rollback())

@@ -52,7 +52,7 @@ func newPair(t *testing.T, dialect sqlfence.Dialect) *pair {
 
 func (p *pair) setStandbys(names string) {
 	p.run("ALTER SYSTEM SET synchronous_standby_names = '"+names+"'", "SELECT pg_reload_conf()")
-	awaitTrue(p.TB, "the standby", func() bool {
+	testutil.Until(p.TB, patience, "the standby", func() bool {
 		return p.number("SELECT count(*) FROM pg_stat_replication WHERE sync_state <> 'async' AND current_setting('synchronous_standby_names') = '"+names+"'") == 1
 	})
 }
@@ -192,7 +192,7 @@ func testCancelledWait(t *testing.T) {
 				expect(t, fence.Accepted, "")(c.w.Settle(t.Context(), c.unknown))
 				expect(t, fence.Duplicate, "")(w.Do(t.Context(), "op", c.insert))
 			}
-			awaitTrue(t, "the rows", func() bool { return p.replica.number("SELECT count(*) FROM effects") == 2*int64(len(clients)) })
+			testutil.Until(t, patience, "the rows", func() bool { return p.replica.number("SELECT count(*) FROM effects") == 2*int64(len(clients)) })
 		})
 	}
 }
@@ -234,7 +234,7 @@ func (p *pair) disconnect() (resume func()) {
 		return func() { p.replica.run(p.terms.Replace("START slave")) }
 	}
 	testutil.Must(p.TB, p.server.Node(1).Kill())
-	awaitTrue(p.TB, "the standby's exit", func() bool { return p.number("SELECT count(*) FROM pg_stat_replication") == 0 })
+	testutil.Until(p.TB, patience, "the standby's exit", func() bool { return p.number("SELECT count(*) FROM pg_stat_replication") == 0 })
 	return func() {
 		testutil.Await(p.TB, patience, func() error { return p.server.Heal(p.Context()) })
 		testutil.Await(p.TB, patience, p.replica.db.Ping)
@@ -263,7 +263,7 @@ func testFrozenStandby(t *testing.T) {
 
 	p.run("SELECT pg_create_physical_replication_slot('standby')")
 	p.replica.run("ALTER SYSTEM SET primary_slot_name = 'standby'", "SELECT pg_reload_conf()")
-	awaitTrue(t, "the slot", func() bool { return p.number("SELECT count(restart_lsn) FROM pg_replication_slots") == 1 })
+	testutil.Until(t, patience, "the slot", func() bool { return p.number("SELECT count(restart_lsn) FROM pg_replication_slots") == 1 })
 	check(0, freeze)
 
 	check(0, func() func() { // one standby is not a quorum of two
@@ -304,7 +304,7 @@ func testWaitingSessions(t *testing.T) {
 	defer rival.Rollback()
 	testutil.Must(t, p.exec("UPDATE tenure_fence SET token = 2 WHERE name = 'locked'")(t.Context(), rival))
 	p.disconnect()
-	awaitTrue(t, "the replica's exit", func() bool { return p.semiSyncStatus("clients") == 0 })
+	testutil.Until(t, patience, "the replica's exit", func() bool { return p.semiSyncStatus("clients") == 0 })
 
 	var running sync.WaitGroup
 	running.Go(func() { expect(t, fence.Unknown, "")(w.Write(briefly(t), p.script())) })
@@ -314,7 +314,7 @@ func testWaitingSessions(t *testing.T) {
 		t.Errorf("%d commits are waiting, want 1", n)
 	}
 	start := time.Now()
-	awaitTrue(t, "the end of the lock waits", func() bool {
+	testutil.Until(t, patience, "the end of the lock waits", func() bool {
 		return p.number("SELECT count(*) FROM information_schema.processlist WHERE info LIKE 'INSERT INTO tenure_fence%'") == 0
 	})
 	if waited := time.Since(start); waited > 30*time.Second {

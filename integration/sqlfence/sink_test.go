@@ -145,7 +145,7 @@ func testDeadlocks(t *testing.T, d *database, sinks int) {
 	// The time depends on the machine's load, so the test limits the deadlocks instead. Each costs PostgreSQL a second.
 	const applied, step, maxDeadlocks = "SELECT sum(n) FROM counters", 1000, 40
 	for least := int64(step); least <= records; least += step {
-		awaitTrue(t, fmt.Sprint(least, " records"), func() bool { return p.number(applied) >= least })
+		testutil.Until(t, patience, fmt.Sprint(least, " records"), func() bool { return p.number(applied) >= least })
 		if n := failures.Load(); n > maxDeadlocks && d.Dialect == sqlfence.PostgreSQL {
 			t.Fatalf("%d batches failed before record %d, want at most %d", n, least, maxDeadlocks)
 		}
