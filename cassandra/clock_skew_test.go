@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -29,6 +30,7 @@ func through(node *cqlfake.Node) func(*gocql.ClusterConfig) {
 // instant. Beyond it they are, and the fence is what is left: it refuses (DESIGN 2,
 // time).
 func TestClocksThatDisagree(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const bound = time.Second
 	for _, c := range []struct {
 		ahead time.Duration // of the rival's node before the owner's

@@ -462,6 +462,7 @@ func share(t *testing.T, variable string, usual int) (int, *rand.Rand) {
 // network does to any one request of any operation, there is one result, it
 // agrees with the tables, and no grant is left that nobody holds.
 func TestTroubleAnywhere(t *testing.T) {
+	testutil.SkipIfShort(t)
 	one, rng := share(t, "TENURE_NET_FAULTS", 25)
 	for _, o := range operations {
 		t.Run(o.name, func(t *testing.T) {
@@ -483,6 +484,7 @@ func TestTroubleAnywhere(t *testing.T) {
 // So it is with any two troubles, the second of which may hit what the first has
 // brought about.
 func TestTwoTroublesAnywhere(t *testing.T) {
+	testutil.SkipIfShort(t)
 	one, rng := share(t, "TENURE_NET_PAIRS", 2500)
 	for _, o := range operations {
 		t.Run(o.name, func(t *testing.T) {

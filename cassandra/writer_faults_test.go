@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -31,6 +32,7 @@ var troubles = map[string]cqlfake.Fault{
 // any of their requests, with a newer owner who takes over before, meanwhile or
 // after, and writes: each caller's verdict is what a read shows (DESIGN 8.2, 8.4).
 func TestGroupsInTrouble(t *testing.T) {
+	testutil.SkipIfShort(t)
 	verdicts := map[fence.Verdict]int{}
 	for name, fault := range troubles {
 		for _, size := range []int{1, 2, 64} {

@@ -15,6 +15,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -284,6 +285,7 @@ func (w *partitionModel) check(told map[string]fence.Verdict, errs map[string]er
 // writers of a group are told is what happened, for ever (DESIGN 8.2, 8.4). Writes
 // are told by their names: see item.
 func TestSettle(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, c := range []struct {
 		name    string
 		groups  [][]string

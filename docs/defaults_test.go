@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -145,6 +146,7 @@ func TestDefaultValues(t *testing.T) {
 
 // TestDefaultFlags compares the flags with the help of "tenure run", which includes the global flags.
 func TestDefaultFlags(t *testing.T) {
+	testutil.SkipIfShort(t)
 	help, err := exec.CommandContext(t.Context(), "go", "run", "../cmd/tenure", "help", "run").CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, help)

@@ -64,6 +64,7 @@ const imports = `context errors fmt iter log os strconv strings time crypto/tls 
 
 // TestCodeCompiles compiles each page's Go blocks that consist of declarations.
 func TestCodeCompiles(t *testing.T) {
+	testutil.SkipIfShort(t)
 	declaration, compiled := regexp.MustCompile(`^(//.*\n)*(func|type) `), 0
 	for name, text := range pages(t) {
 		header, code := "package page\n", ""

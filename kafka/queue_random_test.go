@@ -17,6 +17,7 @@ import (
 // Processes contend for two names through cuts, impatient callers, copies of requests and compaction. No two tenures of
 // a name overlap, tokens rise, and every process gets both names once the faults have stopped.
 func TestQueueUnderRandomFaults(t *testing.T) {
+	testutil.SkipIfShort(t)
 	seeds := uint64(2)
 	if testutil.Full() {
 		seeds = 200

@@ -15,12 +15,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
 func TestLeaderLoopOutlastsRefusals(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, c := range []struct {
 		request kmsg.Key
 		code    *kerr.Error

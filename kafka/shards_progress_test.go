@@ -13,6 +13,7 @@ import (
 )
 
 func TestShardProgress(t *testing.T) {
+	testutil.SkipIfShort(t)
 	quick := raceDetector && !testutil.Long(t)
 	for _, scenario := range append(shardtest.Scenarios(), shardtest.Mixes(t, 1, 60)...) {
 		t.Run(scenario.Name, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/shardset/shardtest"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
@@ -81,6 +82,7 @@ func TestMembersThatStartTogetherMoveShardsOnce(t *testing.T) {
 }
 
 func TestIdleShardMemberCost(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, size := range []int{64, maxSlots} {
 		if raceDetector && size > 64 { // The race detector is slow.
 			size = 1000

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -35,6 +36,7 @@ var raceDetector bool
 // agrees with the log, comes with an error that says what to do, and is never Stale
 // while the tenure is held.
 func TestEveryCodeInEveryAnswer(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, v := range protocols {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -80,6 +81,7 @@ func adapter(t testing.TB, opts cqlfake.Options, cfg cassandra.Config) (*cqlfake
 }
 
 func TestAdapterStore(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	for name, change := range adapterConfigs {
 		t.Run(name, func(t *testing.T) {
@@ -103,9 +105,7 @@ func TestAdapterStore(t *testing.T) {
 // has a cluster of its own. Nothing else runs beside them, for while the processors
 // are busy the runtime looks at sockets only every ten milliseconds.
 func TestAdapterStoreOverTCP(t *testing.T) {
-	if testing.Short() {
-		t.Skip("left out: the test waits for leases to expire; run it without -short")
-	}
+	testutil.SkipIfShort(t)
 	cfg := adapterConfig(adapterConfigs["hashed"])
 	var clusters sync.Map // by store
 	storetest.Run(t, storetest.Harness{
@@ -128,6 +128,7 @@ func TestAdapterStoreOverTCP(t *testing.T) {
 var ownershipConfigs = []string{"per resource", "local serial"}
 
 func TestAdapterOwnership(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	for _, name := range ownershipConfigs {
 		t.Run(name, func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/fence/fencetest"
@@ -17,6 +18,7 @@ import (
 
 // The adapter's fence keeps the contract, in virtual time.
 func TestAdapterFenceContract(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	var mu sync.Mutex
 	yards := map[testing.TB]*yard{}

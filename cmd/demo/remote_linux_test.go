@@ -8,12 +8,15 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // Workers that run elsewhere come to the demo. Somebody else pauses one: others take over,
 // its late write is refused, and the audit is clean. One that is told to end releases what
 // it has, and comes back to no harm.
 func TestWorkersElsewhere(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	o := parsed(t)
 	o.workers = "127.0.0.1:0"

@@ -82,6 +82,7 @@ func readCertificate(t *testing.T, path string) *x509.Certificate {
 }
 
 func TestThePrintedCommandConvertsTheFile(t *testing.T) {
+	testutil.SkipIfShort(t)
 	makeCertificates(t)
 	const (
 		trust    = "keytool -importcert -noprompt -file ca.pem -alias ca -storepass secret -keystore in -storetype "

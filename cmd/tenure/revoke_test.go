@@ -32,6 +32,7 @@ func (c cli) background(args ...string) (await func(text string)) {
 }
 
 func TestForcedRevocationIsShown(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	c, _, db := onCassandra(t)
 	own, err := cassandra.New(t.Context(), db, cassandra.Config{Keyspace: "app", Owner: "worker", AllowSingleReplica: true, Timing: ownership.Timing{TTL: 7 * time.Second}})

@@ -172,6 +172,7 @@ var scenarios = []scenario{
 }
 
 func TestRunStandsInForFlock(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	if err := exec.Command("env", "--default-signal", "flock", "--version").Run(); err != nil {
 		t.Skip("left out: it needs flock(1) and env --default-signal:", err)

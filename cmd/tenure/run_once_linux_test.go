@@ -92,6 +92,7 @@ func TestOncePerAtMostOnce(t *testing.T) {
 }
 
 func TestOncePerAfterACrash(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, extra := range [][]string{nil, {"--at-most-once"}} {
 		t.Run(fmt.Sprint(extra), func(t *testing.T) {
 			t.Parallel()

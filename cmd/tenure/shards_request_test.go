@@ -21,6 +21,7 @@ func (c shardCLI) awaitBalance(members int) {
 }
 
 func TestShardRequests(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	concurrently(t, map[string]func(*testing.T){
 		"Move":                      testMove,

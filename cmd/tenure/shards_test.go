@@ -102,6 +102,7 @@ func lastRow[R row](c cli, args ...string) (r R) {
 var orders = shard.Config{Name: "orders", Size: 2}
 
 func TestShardInspection(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	concurrently(t, map[string]func(*testing.T){
 		"ShardNames":                testShardNames,

@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/memory"
 )
 
 // What is kept of resources that nobody uses any more is bounded.
 func TestMemoryOfManyNames(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, opts := range stores {
 		t.Run(name, func(t *testing.T) {
 			own, err := memory.New("p", func(c *lease.Config) { c.Store = heapless{memory.NewStore(opts)} })

@@ -313,6 +313,7 @@ var stores = map[string]memory.StoreOptions{
 // DESIGN 5, unknown outcome, and 8.4: whatever happens to any one request of any
 // operation, there is one result, and no grant is left that nobody holds.
 func TestOneFaultAnywhere(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, opts := range stores {
 		for _, dr := range drills {
 			t.Run(dr.name+"/"+name, func(t *testing.T) {
@@ -365,6 +366,7 @@ func (dr drill) requests(t *testing.T, opts memory.StoreOptions) int {
 // So it is with any two faults, the second at any request after the first, and be
 // it one that the first has brought about.
 func TestTwoFaultsAnywhere(t *testing.T) {
+	testutil.SkipIfShort(t)
 	share, seed := sample(t)
 	var ran atomic.Int64
 	t.Cleanup(func() { t.Logf("%d pairs of faults", ran.Load()) })
@@ -408,6 +410,7 @@ func TestTwoFaultsAnywhere(t *testing.T) {
 // returns. The cancellation comes before the request is sent, after it was applied,
 // or while it is under way to every fate.
 func TestCancelledAnywhere(t *testing.T) {
+	testutil.SkipIfShort(t)
 	type when struct {
 		name     string
 		begin    func(d *drilling, ctx context.Context, cancel context.CancelFunc)

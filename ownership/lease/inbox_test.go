@@ -49,6 +49,7 @@ func (s *spreadStandby) wantGot(n int, within time.Duration) {
 }
 
 func TestIdleStandbyIsCheapBehindAnyNumberOfHolders(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, holders := range []int{1, 2, 10, 250} {
 		t.Run(fmt.Sprint(holders), func(t *testing.T) {
 			if raceDetector && holders != 10 {

@@ -14,6 +14,7 @@ import (
 )
 
 func TestContendedLockIsFairAndCheap(t *testing.T) {
+	testutil.SkipIfShort(t)
 	perGrant := map[int]float64{}
 	for _, clients := range []int{16, 160} {
 		scenario(t, func(w *world) {

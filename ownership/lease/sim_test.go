@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/memory"
@@ -28,6 +29,7 @@ var (
 // has a grant that nobody holds (8.4), every resource can be acquired, and
 // nothing is left running.
 func TestRandomHistories(t *testing.T) {
+	testutil.SkipIfShort(t)
 	seeds := *simSeeds
 	if s, err := strconv.Atoi(os.Getenv("TENURE_SIM_SEEDS")); err == nil {
 		seeds = s

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/memory"
@@ -130,6 +131,7 @@ func TestTakeoverWritesOneCertificate(t *testing.T) {
 // consul#9469: N waiters spread out: a handover costs few claims, and the plain
 // reads that wait for it grow with the number of waiters, not with its square.
 func TestWaitersSpreadOut(t *testing.T) {
+	testutil.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		const waiters = 50
 		store := memory.NewStore(memory.StoreOptions{})

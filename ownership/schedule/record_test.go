@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/jobstore"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/memory"
 	"github.com/tenure-go/tenure/ownership/schedule"
 )
 
 // Each write of two ticks meets each fault.
 func TestFaultsOfTheRecordRepeatAndLoseNothing(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, mode := range []memory.Mode{memory.Lose, memory.LoseAnswer, memory.Late, memory.Reject, memory.Slow, memory.SlowAnswer, memory.Hang} {
 		for nth := 1; nth <= 4; nth++ {
 			for _, atMostOnce := range []bool{false, true} {

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/memory"
@@ -30,6 +31,7 @@ func TestEachTickRunsOnce(t *testing.T) {
 }
 
 func TestTicksAreOnTime(t *testing.T) {
+	testutil.SkipIfShort(t)
 	bubble(t, time.Hour, func(t *testing.T, f *fleet) {
 		f.start("a")
 		f.start("b")
@@ -151,6 +153,7 @@ func TestAJobWaitsForAnotherHolderOfItsName(t *testing.T) {
 }
 
 func TestALongRunIsOverdueOnlyAtTheNextTick(t *testing.T) {
+	testutil.SkipIfShort(t)
 	bubble(t, time.Hour, func(t *testing.T, f *fleet) {
 		f.work = func(ctx context.Context, _ attempt) error { return sleep(ctx, 24*time.Hour) }
 		a := f.start("a")

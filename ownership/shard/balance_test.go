@@ -229,6 +229,7 @@ func TestFinishedWorkKeepsItsShardUnderAWatchdog(t *testing.T) {
 }
 
 func TestIdleRequests(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, size := range []int{64, 10_000} {
 		withFleet(t, size, func(f *fleet) {
 			a := f.join("a", shard.Config{})
@@ -257,6 +258,7 @@ func TestIdleRequests(t *testing.T) {
 
 // After random joins, drains, outages and lost answers, the set balances again. The ledger checks exclusion throughout.
 func TestRandomFaults(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for seed := range uint64(12) {
 		withFleet(t, 60, func(f *fleet) {
 			r := rand.New(rand.NewPCG(seed, 0))

@@ -5,11 +5,13 @@ import (
 	"testing/synctest"
 
 	"github.com/tenure-go/tenure/internal/shardset/shardtest"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/memory"
 )
 
 func TestProgress(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, scenario := range append(shardtest.Scenarios(), shardtest.Mixes(t, 3, 500)...) {
 		t.Run(scenario.Name, func(t *testing.T) {
 			t.Parallel()

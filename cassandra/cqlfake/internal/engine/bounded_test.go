@@ -6,6 +6,8 @@ import (
 	"flag"
 	"testing"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 var garbage = flag.Int("garbage", 40_000, "how many statements TestMemoryIsBounded carries out; by a million the bounds must be the same")
@@ -13,6 +15,7 @@ var garbage = flag.Int("garbage", 40_000, "how many statements TestMemoryIsBound
 // Any number of statements on the same few keys, or on ever new ones that are
 // deleted or expire, leaves no more behind than some thousands.
 func TestMemoryIsBounded(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, next := range map[string]func(i int) (text string, values []any){
 		"same keys": func(i int) (string, []any) {
 			p, c := i/16%50, i/16/50%3
