@@ -9,6 +9,9 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -56,25 +59,59 @@ func (m mutant) build(t *testing.T, pkg string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	changed := filepath.Join(t.TempDir(), "changed.go")
-	if err := os.WriteFile(changed, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{path: changed}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(t.TempDir(), "overlay.json")
-	if err := os.WriteFile(file, overlay, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	sources := m.testSources(t, pkg)
+	sources[path] = text
+	file := writeOverlay(t, sources)
 	binary := filepath.Join(t.TempDir(), "mutant.test")
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", binary, "-vet=off",
-		"-ldflags=-s -w", "-gcflags=-N -l -dwarf=false", // the build takes longer than the test
+		"-ldflags=-s -w", "-gcflags=github.com/tenure-go/...=-N -l -dwarf=false", // the build takes longer than the test
 		"-overlay", file)
 	cmd.Dir = filepath.Join(root, pkg)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("the mutant does not compile: %v\n%s", err, out)
 	}
 	return binary
+}
+
+var (
+	testFunction = regexp.MustCompile(`(?m)^func Test\w+\(t `)
+	word         = regexp.MustCompile(`\w+`)
+)
+
+// testSources returns the test files of pkg by path. The tests that the mutant does not name become blank functions, for
+// which the compiler generates no code.
+func (m mutant) testSources(t *testing.T, pkg string) map[string]string {
+	dir, err := filepath.Abs(filepath.Join(root, pkg))
+	testutil.Must(t, err)
+	paths, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
+	testutil.Must(t, err)
+	named := regexp.MustCompile(strings.Join(word.FindAllString(m.tests, -1), "|"))
+	sources := map[string]string{}
+	for _, path := range paths {
+		source, err := os.ReadFile(path)
+		testutil.Must(t, err)
+		sources[path] = testFunction.ReplaceAllStringFunc(string(source), func(declaration string) string {
+			if named.MatchString(declaration) {
+				return declaration
+			}
+			return "func _(t "
+		})
+	}
+	return sources
+}
+
+// writeOverlay returns a file for the flag -overlay that replaces the sources at these paths.
+func writeOverlay(t *testing.T, sources map[string]string) string {
+	dir := t.TempDir()
+	replacements := map[string]string{}
+	for path, text := range sources {
+		replacement := filepath.Join(dir, strconv.Itoa(len(replacements)))
+		testutil.Must(t, os.WriteFile(replacement, []byte(text), 0o600))
+		replacements[path] = replacement
+	}
+	overlay, err := json.Marshal(struct{ Replace map[string]string }{replacements})
+	testutil.Must(t, err)
+	file := filepath.Join(dir, "overlay.json")
+	testutil.Must(t, os.WriteFile(file, overlay, 0o600))
+	return file
 }
