@@ -3,6 +3,7 @@ package retry
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,6 +24,18 @@ func TestBackoffDoublesUpToMax(t *testing.T) {
 func TestZeroBackoffDoesNotSpin(t *testing.T) {
 	if d := new(Backoff).Next(); d <= 0 {
 		t.Fatalf("delay %v, want a positive one", d)
+	}
+}
+
+func TestJitterSpreadsDelays(t *testing.T) {
+	var delays []time.Duration
+	for range 1000 {
+		delays = append(delays, Jitter(time.Second))
+	}
+	shortest := slices.Min(delays)
+	longest := slices.Max(delays)
+	if shortest < 500*time.Millisecond || longest > 1500*time.Millisecond || longest-shortest < 900*time.Millisecond {
+		t.Errorf("the delays range from %v to %v, want about 0.5 to 1.5 s", shortest, longest)
 	}
 }
 

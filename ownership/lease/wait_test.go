@@ -50,10 +50,11 @@ func TestWaitersSpreadOut(t *testing.T) {
 		q := w.process("q")
 		tenure := q.acquire("a")
 		var mu sync.Mutex
-		var looks []time.Duration
+		var looks, pauses []time.Duration
 		claims := 0
 		for range 20 {
 			p := w.process("p")
+			var previous time.Duration
 			p.view.Observe(func(r memory.Request) {
 				mu.Lock()
 				defer mu.Unlock()
@@ -61,6 +62,10 @@ func TestWaitersSpreadOut(t *testing.T) {
 				case r.Answered:
 				case r.Op == memory.OpPeek:
 					looks = append(looks, w.now())
+					if previous >= 2*poll {
+						pauses = append(pauses, w.now()-previous)
+					}
+					previous = w.now()
 				case r.Op == memory.OpClaim:
 					claims++
 				}
@@ -74,10 +79,15 @@ func TestWaitersSpreadOut(t *testing.T) {
 		w.pass(12 * poll)
 		mu.Lock()
 		late := slices.DeleteFunc(slices.Clone(looks), func(at time.Duration) bool { return at < 2*poll })
+		sorted := slices.Sorted(slices.Values(pauses))
 		mu.Unlock()
 		slices.Sort(late)
 		if n := len(slices.Compact(slices.Clone(late))); n < len(late)*9/10 {
 			t.Errorf("of %d looks only %d were at an instant of their own", len(late), n)
+		}
+		// Waiters whose pauses are equal stay together once an outage has aligned them.
+		if n := len(slices.Compact(sorted)); n <= len(sorted)*9/10 {
+			t.Errorf("%d pauses have only %d different lengths", len(sorted), n)
 		}
 		w.release(tenure)
 		w.pass(time.Minute)

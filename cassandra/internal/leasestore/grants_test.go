@@ -1,6 +1,7 @@
 package leasestore
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -101,7 +102,7 @@ func TestClaimStatements(t *testing.T) {
 		bad := c
 		bad.Rows = append([]lease.ClaimRow(nil), c.Rows...)
 		spoil(&bad)
-		if r := s.Claim(t.Context(), bad); r.Outcome != ownership.NotApplied || r.Err == nil {
+		if r := s.Claim(t.Context(), bad); r.Outcome != ownership.NotApplied || !errors.Is(r.Err, ownership.ErrInvalid) {
 			t.Errorf("%s: %v, %v; want it not sent", name, r.Outcome, r.Err)
 		}
 	}
