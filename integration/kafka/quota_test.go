@@ -172,7 +172,9 @@ func TestQuotaSetAndLifted(t *testing.T) {
 
 func TestWriterUnderQuota(t *testing.T) {
 	for _, c := range []struct{ rate, callers, writes, records int }{
-		{500_000, 1, 4, 5000},
+		// The first write exceeds the brokers' burst allowance of 10 to 11 s. If it did not, the second would start before the
+		// Writer knows of the quota, and would time out once.
+		{500_000, 1, 4, 6000},
 		{500_000, 40, 5, 100},
 		{50_000, 40, 5, 15},
 	} {
