@@ -4,8 +4,8 @@ package kafka_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net"
 	"slices"
@@ -64,11 +64,6 @@ func newJavaGroup(t *testing.T, clientVersion string) *javaGroup {
 	// A starved machine must not cost a tenure or a commit, which would repeat records.
 	g.cfg.Timing = ownership.Timing{TTL: 2 * time.Minute, RenewEvery: 3 * time.Second, RequestTimeout: 20 * time.Second, Drain: time.Minute}
 	g.cfg.RebalanceTimeout = 5 * time.Minute
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Log("the Workers' hooks got:", errors.Join(g.troubles.all()...))
-		}
-	})
 	g.newJVM()
 	return g
 }
@@ -162,7 +157,7 @@ func (g *javaGroup) await(member string, kind deliveryKind) (e deliveryEvent) {
 func (g *javaGroup) startWorker(name string, opts ...kgo.Opt) {
 	cfg := kafka.WorkerConfig{Config: g.cfg, Transactions: &kafka.FenceConfig{}}
 	cfg.Owner = name
-	cfg.Hooks = ownership.Hooks{&g.troubles}
+	cfg.Hooks = ownership.Hooks{&g.troubles, ownership.NewLogHook(slog.New(slog.NewTextHandler(g.t.Output(), nil)))}
 	cfg.Work = func(ctx context.Context, p *kafka.Partition) error { return g.work(ctx, name, p) }
 	worker, err := kafka.NewWorker(minute(g.t), cfg, slices.Concat(g.opts, opts, []kgo.Opt{kgo.ClientID(name)})...)
 	testutil.Must(g.t, err)
