@@ -105,7 +105,14 @@ func testFullMemberIsNoReceiver(t *testing.T) {
 	c.want(1, "nothing was changed", "move", "orders/0")
 }
 
+// Each request has its own set. Hung work delays a move only until its safe deadline, so an earlier request could take effect.
 func testRequestTimesOut(t *testing.T) {
+	for _, command := range []string{"move", "drain"} {
+		t.Run(command, func(t *testing.T) { testCommandTimesOut(t, command) })
+	}
+}
+
+func testCommandTimesOut(t *testing.T, command string) {
 	c, _, _ := shardsOnCassandra(t)
 	hung, finish := context.WithCancel(t.Context())
 	defer finish()
@@ -118,9 +125,11 @@ func testRequestTimesOut(t *testing.T) {
 	c.join("b", shard.Config{Name: "orders", Size: 1}, work)
 	c.awaitBalance(2)
 	owner := lastRow[shardRow](c.cli, "holder", "orders/0").Owner
-	for _, args := range [][]string{{"move", "orders/0"}, {"drain", "orders", owner}} {
-		c.wantTimeout(1, `the request is stored and can still take effect, but "`+owner+`" still owns`, append(args, "--yes")...)
+	args := []string{"move", "orders/0"}
+	if command == "drain" {
+		args = []string{"drain", "orders", owner}
 	}
+	c.wantTimeout(1, `the request is stored and can still take effect, but "`+owner+`" still owns`, append(args, "--yes")...)
 }
 
 func testRequestFails(t *testing.T) {

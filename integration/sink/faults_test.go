@@ -166,6 +166,7 @@ func (b *bed) play(t *testing.T, p plan) []string {
 		free <- i
 	}
 	counts := map[string]int{}
+	serverSeed := rng.Uint64()
 	all.Go(func() {
 		var under sync.WaitGroup
 		defer under.Wait()
@@ -183,7 +184,7 @@ func (b *bed) play(t *testing.T, p plan) []string {
 	})
 	all.Go(func() {
 		if p.servers > 0 {
-			b.troubleServers(t, ctx, rng.Uint64(), p)
+			b.troubleServers(t, ctx, serverSeed, p)
 		}
 	})
 	all.Wait()
