@@ -87,6 +87,7 @@ func TestQueryAfterAlterTable(t *testing.T) {
 	read(configured.Query(all, "a"))
 	execute(t, other, "ALTER TABLE app.ledger ADD note text")
 	read(other.Query(all, "a"))
+	read(other.Query(w.Query(t.Context(), all, "a").Statement(), "a")) // The Writer sends another text.
 	for _, q := range []*gocql.Query{w.Query(t.Context(), all, "a"), configured.Query(all, "a")} {
 		if row := read(q); row["total"] != "right" {
 			t.Errorf("read %v, want a total that is right", row)

@@ -73,3 +73,22 @@ func TestGoodRecordResetsRejectionLimit(t *testing.T) {
 		}
 	})
 }
+
+// A process that crashes between two rejections of one batch must not forget the first.
+func TestEachRejectionIsStoredBeforeTheNext(t *testing.T) {
+	inWorld(t, true, func(w *world) {
+		load := func(context.Context, *sink.State) (sink.Apply, error) {
+			return func(*kgo.Record) ([]cassandra.Statement, error) { return nil, errors.New("status 503") }, nil
+		}
+		w.send(&kgo.Record{Topic: topic, Key: []byte("a0")}, &kgo.Record{Topic: topic, Key: []byte("a1")})
+		x := w.run("a", load, limitRejections, func(cfg *sink.Config) {
+			cfg.Reject = func(r *kgo.Record, _ error) ([]cassandra.Statement, error) {
+				if stored := w.offset(0); stored != r.Offset {
+					w.t.Errorf("record %d is rejected while the stored offset is %d", r.Offset, stored)
+				}
+				return nil, nil
+			}
+		})
+		w.until("both are rejected", func() bool { return x.reported(sink.ErrRejected) == 2 })
+	})
+}

@@ -127,6 +127,16 @@ func TestTransactionEndsInsideFunction(t *testing.T) {
 	})
 }
 
+func TestSettingAfterAnEarlyCommitStaysOutOfThePool(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, sqlfence.MySQL)
+	d.db.SetMaxOpenConns(1)
+	d.db.SetConnMaxIdleTime(0)
+	w := d.takeOver(withOperations, "a", 1)
+	expect(t, fence.Unknown, partly)(w.Write(t.Context(), d.script(writeBefore, "COMMIT", "SET @leaked = 1")))
+	d.wantNumber("SELECT COALESCE(@leaked, 0)", 0)
+}
+
 func (e ending) check(t *testing.T, d *database, f *sqlfence.Fence, exit string, useOperation bool) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

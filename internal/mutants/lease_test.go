@@ -100,7 +100,7 @@ var leaseMutants = []mutant{
 		"TestRevocationThatLapses", ""},
 	{"an unknown revocation is called failed", "ownership/lease/revoke.go", []string{"if d.open {", "if false {"}, "TestRevokeUnknown", ""},
 	{"polls have no jitter", "internal/retry/retry.go", []string{"return d/2 + rand.N(max(d, 0)+1)", "return d"}, "TestJitterSpreadsDelays", "internal/retry"},
-	{"waiters come at once", "ownership/lease/pace.go", []string{"rand.N(d/4+1)", "0*rand.N(d/4+1)"}, "TestWaitersSpreadOut", ""},
+	{"waiters come at once", "ownership/lease/poll.go", []string{"retry.Jitter(interval)", "interval"}, "TestWaitersSpreadOut", ""},
 	{"a holder whose session is gone is the holder", "ownership/lease/holder.go", []string{"if s.Alive() {", "if true {"}, "TestHolder", ""},
 	{"cached state is never evicted", "ownership/lease/bucket.go", []string{"b.free == nil || len(b.free) >= maxCached", "b.free == nil"}, "TestMemoryOfManyNames", ""},
 

@@ -25,7 +25,7 @@ var sqlMutants = []mutant{
 	{"MySQL accepts writes after an implicit commit", "sqlfence/dialect.go", []string{"@@SESSION.%[1]s = 1", "@@SESSION.%[1]s = 0"}, "TestTakeoverAfterEarlyCommit/mysql", ""},
 	{"PostgreSQL accepts writes after an early commit", "sqlfence/attempt_sql.go", []string{"'on', false", "'off', false"}, "TestTakeoverAfterEarlyCommit/postgresql", ""},
 	{"SQLite lets the function commit", "sqlfence/attempt.go", []string{"tx.refuseCommits()", ""}, "TestTransactionEndsInsideFunction/sqlite", ""},
-	{"a session that the function changed returns to the pool", "sqlfence/attempt.go", []string{"tx.dirty = true", ""}, "TestTransactionEndsInsideFunction/pgx", ""},
+	{"a session that the function changed returns to the pool", "sqlfence/attempt.go", []string{"tx.dirty = true", ""}, "TestSettingAfterAnEarlyCommit", ""},
 	{"a takeover ignores a partial commit", "sqlfence/takeover.go", []string{"if isMarker(row.commitID) {", "if false {"}, "TestCrashAfterEarlyCommit/wrapped", ""},
 	{"a second takeover forgets a partial commit", "sqlfence/takeover.go", []string{"w.blocked, err =", "_, err ="}, "TestCrashAfterEarlyCommit/wrapped", ""},
 	{"a partly committed write can be repeated", "sqlfence/partial.go", []string{"w.blocked = found", "w.blocked = found && false"}, "TestTransactionEndsInsideFunction/wrapped", ""},

@@ -3,7 +3,7 @@ package mutants
 // kafkaFenceMutants are of transactions under a tenure, and of the worker.
 var kafkaFenceMutants = []mutant{
 	{"a transaction carries the live generation", "kafka/grant.go", []string{
-		"return *g.metadata.Load(), true", "member, generation := g.o.cl.GroupMetadata()\n\treturn txnclient.GroupMeta{member, generation}, true",
+		"return *g.metadata.Load(), true", "member, generation := g.o.cl.GroupMetadata()\n\treturn txnclient.GroupMeta{Member: member, Generation: generation}, true",
 	}, "TestCapturedInCallbacks", ""},
 	{"a retained slot cannot commit while another drains", "kafka/rebalance.go", []string{
 		"\to.captureGeneration(member, generation)\n", "",

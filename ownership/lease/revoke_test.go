@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/memory"
@@ -255,6 +256,22 @@ func TestWaiterWinsAfterRevocation(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The pause serves processes that only poll, because the queue already puts a waiter first.
+func TestRevokedOwnerPausesBeforeItClaimsAgain(t *testing.T) {
+	scenarioOn(t, memory.StoreOptions{}, func(w *world) {
+		p := w.process("p")
+		held := p.try("a")
+		testutil.Must(w, w.process("operator").Revoke(w.within(time.Minute), "a"))
+		<-held.Done()
+		lost := w.now()
+		_ = held.Release(w.within(time.Minute))
+		p.acquire("a")
+		if pause := w.now() - lost; pause < 4*poll {
+			w.Errorf("the revoked owner claimed again after %v, want at least %v", pause, 4*poll)
+		}
+	})
 }
 
 func TestForcedRevocationIsReported(t *testing.T) {
