@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -73,16 +73,9 @@ func TestLeaderlessPartition(t *testing.T) {
 		w.f.cfg.Partitioner = kgo.ManualPartitioner()
 		bad := &kgo.Record{Topic: "orders", Value: []byte("bad")}
 		good := &kgo.Record{Topic: "out", Value: []byte("good")}
-		led := func(r *kgo.Record) int32 {
-			leader, err := s.fence.client.Leader(testContext(t), txnclient.TopicPartition{Topic: r.Topic, Partition: r.Partition}, time.Hour)
-			if err != nil {
-				t.Fatal(err)
-			}
-			return leader
-		}
-		for led(good) == led(bad) {
-			good.Partition++
-		}
+		// The fault fails a whole request, so the two partitions need different leaders. kfake chooses them at random.
+		testutil.Must(t, s.c.MoveTopicPartition(bad.Topic, 0, 0))
+		testutil.Must(t, s.c.MoveTopicPartition(good.Topic, 0, 1))
 		s.c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.NotLeaderForPartition, Count: -1, When: func(r kmsg.Request) bool {
 			return r.(*kmsg.ProduceRequest).Topics[0].Topic == "orders"
 		}})
