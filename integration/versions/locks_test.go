@@ -21,8 +21,8 @@ import (
 // testKafkaLocks covers the requests of the queue mode that differ between brokers: the proof that a group is empty,
 // which the move from Slots and the removal of a dead holder need, and a fenced write under a session's group.
 func (s servers) testKafkaLocks(t *testing.T) {
-	const ttl = 10 * time.Second
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	const ttl = 15 * time.Second // New refuses a much shorter one on brokers with the default session timeout.
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	queue := kafka.Config{Group: "locks", Owner: "locker", Replicas: 1, AllowSingleReplica: true, Timing: ownership.Timing{TTL: ttl}}
 	slots := queue
