@@ -3,12 +3,14 @@ package sqlfence
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
-// maxLookupRetries bounds the delay of a Stale verdict, which is certain whatever the lookup finds.
+// maxLookupRetries bounds the delay of a Stale verdict, which is certain whatever the lookup finds. A lookup that
+// only times out is also retried until Config.Timeout has passed, because its first attempts are too short for a slow database.
 const maxLookupRetries = 2
 
 // findSuccessor reads the token without a lock, and returns nil unless it finds a higher one. A former owner's token check could
@@ -38,7 +40,9 @@ func (w *Writer) earlierDelivery(ctx context.Context, operation string) ownershi
 		if res.err == nil || errors.Is(res.err, errRollback) {
 			return outcome
 		}
-		if err := r.wait(ctx, res.err, isTransient(res.err) && r.failures < maxLookupRetries); err != nil {
+		retryable := isTransient(res.err) && r.failures < maxLookupRetries
+		slow := errors.Is(res.err, errTimeout) && time.Since(r.began) < w.f.cfg.Timeout
+		if err := r.wait(ctx, res.err, retryable || slow); err != nil {
 			return ownership.Unknown
 		}
 	}

@@ -206,6 +206,20 @@ func TestTakeoverAfterEarlyCommit(t *testing.T) {
 	})
 }
 
+// A trigger makes the lookup of the operation take longer than each of its first three attempts.
+func TestStaleLookupWaitsForASlowDatabase(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, sqlfence.MySQL)
+	patient := d.takeOver(sqlfence.Config{Retention: time.Hour, Timeout: patience}, "a", 1)
+	byDefault := d.takeOver(sqlfence.Config{Retention: time.Hour}, "b", 1)
+	for _, name := range []string{"a", "b"} {
+		expect(t, fence.Accepted, "")(d.takeOver(withOperations, name, 2).Do(t.Context(), "op", d.script()))
+	}
+	d.run("CREATE TRIGGER slow BEFORE INSERT ON tenure_operation FOR EACH ROW DO SLEEP(3.5)")
+	wantStale(t, ownership.Applied)(patient.Do(t.Context(), "op", d.script()))
+	wantStale(t, ownership.Unknown)(byDefault.Do(t.Context(), "op", d.script()))
+}
+
 func wantStale(t *testing.T, applied ownership.Outcome) func(fence.Verdict, error) {
 	return func(v fence.Verdict, err error) {
 		t.Helper()

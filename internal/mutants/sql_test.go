@@ -38,6 +38,7 @@ var sqlMutants = []mutant{
 	{"a read-only connection returns to the pool", "sqlfence/transaction.go", []string{"\t\ttx.dirty = true\n", ""}, "TestReadOnlySessionsAreDiscarded/pgx", ""},
 	{"each read-only connection costs a backoff", "sqlfence/retry.go", []string{"r.suspects > 0", "false"}, "TestReadOnlySessionsAreDiscarded/pgx", ""},
 	{"lib/pq writes to a demoted primary", "sqlfence/dialect.go", []string{"'transaction_read_only', 'on'", "'transaction_read_only', 'off'"}, "TestReadOnlySessionsAreDiscarded/postgres", ""},
+	{"a slow database leaves a stale operation unknown before the timeout", "sqlfence/stale.go", []string{"retryable || slow", "retryable || slow && false"}, "TestStaleLookupWaitsForASlowDatabase", ""},
 	{"a demoted primary answers for a stale operation", "sqlfence/rows.go", []string{"_, err = tx.exec(emptyWrite)", ""}, "TestStaleLookupIgnoresADemotedPrimary", ""},
 	{"a refused commit counts as unknown", "sqlfence/transaction.go", []string{" && !errors.Is(res.err, errCommitRefused)", ""}, "TestErrorAtCommit", ""},
 	{"an unknown completion counts as a rollback", "sqlfence/codes.go", []string{"\"40002\", //", "\"40\", //"}, "TestErrorAtCommit", ""},
