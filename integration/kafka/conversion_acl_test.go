@@ -29,7 +29,7 @@ func TestConvertedGroupWithObserverACLs(t *testing.T) {
 		_, err := g.admin.CreateACLs(minute(t), acl.Allow("User:"+user).AllowHosts("*").ResourcePatternType(kadm.ACLPatternLiteral))
 		testutil.Must(t, err)
 	}
-	network := g.network()
+	network := g.proxies(t)
 	g.followForeignLeader(kgo.Dialer(network.DialContext))
 	g.convert()
 	g.awaitHeld(mixedSlots / 3)

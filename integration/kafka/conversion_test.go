@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -114,19 +113,6 @@ func (g *mixedGroup) followForeignLeader(opts ...kgo.Opt) *kgo.Client {
 	return leader
 }
 
-func (g *mixedGroup) network() *faultproxy.Network {
-	brokers, err := g.admin.ListBrokers(minute(g.t))
-	testutil.Must(g.t, err)
-	var addresses []string
-	for _, b := range brokers {
-		addresses = append(addresses, net.JoinHostPort(b.Host, fmt.Sprint(b.Port)))
-	}
-	network, err := faultproxy.New(faultproxy.NewKafka(), addresses...)
-	testutil.Must(g.t, err)
-	g.t.Cleanup(network.Close)
-	return network
-}
-
 func (g *mixedGroup) listed(o *kafka.Observer) map[string]ownership.Token {
 	tokens := map[string]ownership.Token{}
 	for h, err := range o.List(g.t.Context(), "") {
@@ -182,7 +168,7 @@ func TestKIP848(t *testing.T) {
 }
 
 func convertWhileOwnerIsCutOff(g *mixedGroup) {
-	network := g.network()
+	network := g.proxies(g.t)
 	g.join("owner", kgo.Dialer(network.DialContext))
 	g.judge.shared(g.t, mixedSlots, 1)
 
@@ -248,7 +234,7 @@ func rejoinAfterEviction(g *mixedGroup) {
 	g.cfg.Timing.TTL = 8 * time.Second
 	g.cfg.Timing.Grace = time.Minute
 	g.cfg.AllowShortSession = true
-	network := g.network()
+	network := g.proxies(g.t)
 	leader := g.followForeignLeader(kgo.Dialer(network.DialContext))
 	before := g.judge.tokens()
 	joins := network.Add(faultproxy.Rule{Ops: "JoinGroup", Times: -1, Fate: faultproxy.Withhold, Reply: faultproxy.Cut})

@@ -4,10 +4,8 @@ package kafka_test
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"maps"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -55,16 +53,22 @@ type javaGroup struct {
 
 // newJavaGroup returns an empty group without offsets, and makes the test parallel.
 func newJavaGroup(t *testing.T, clientVersion string) *javaGroup {
+	g := prepareJavaGroup(t, clientVersion)
+	t.Parallel()
+	g.newJVM()
+	return g
+}
+
+// prepareJavaGroup returns an empty group without a JVM.
+func prepareJavaGroup(t *testing.T, clientVersion string) *javaGroup {
 	g := &javaGroup{bed: newBed(t, javaPartitions), t: t, java: cluster.JavaClient(t, clientVersion), members: map[string]func(){}}
 	if user, _ := g.cluster.Credentials(); user != "" {
 		t.Skip("not applicable: the Java consumers do not log in")
 	}
-	t.Parallel()
 	g.topics = g.cfg.Topics
 	// A starved machine must not cost a tenure or a commit, which would repeat records.
 	g.cfg.Timing = ownership.Timing{TTL: 2 * time.Minute, RenewEvery: 3 * time.Second, RequestTimeout: 20 * time.Second, Drain: time.Minute}
 	g.cfg.RebalanceTimeout = 5 * time.Minute
-	g.newJVM()
 	return g
 }
 
@@ -81,13 +85,7 @@ func newRunningJavaGroup(t *testing.T, clientVersion string) *javaGroup {
 }
 
 func (g *javaGroup) newJVM() {
-	brokers, err := g.admin.ListBrokers(minute(g.t))
-	testutil.Must(g.t, err)
-	var addresses []string // Java has no default port.
-	for _, b := range brokers {
-		addresses = append(addresses, net.JoinHostPort(b.Host, fmt.Sprint(b.Port)))
-	}
-	g.jvm = startJavaProcess(g.t, g.java, addresses, g.cfg.Group, &g.log)
+	g.jvm = startJavaProcess(g.t, g.java, g.brokerAddresses(g.t), g.cfg.Group, &g.log)
 }
 
 // startProducing writes a record to every partition at once, and then after each produceInterval.
@@ -254,8 +252,8 @@ func (g *javaGroup) settle() (group kadm.DescribedGroup) {
 	return group
 }
 
-// finish stops the producer, lets the members catch up, stops them, and checks order, exclusive ownership and offsets.
-func (g *javaGroup) finish() deliveryReport {
+// drain stops the producer, lets the members catch up, stops them, and checks the offsets.
+func (g *javaGroup) drain() deliveryReport {
 	g.t.Helper()
 	g.stopProducing()
 	end := g.produced.Load()
@@ -273,7 +271,13 @@ func (g *javaGroup) finish() deliveryReport {
 			g.t.Errorf("partition %d is committed at %d, want %d", o.Partition, o.At, end)
 		}
 	}
-	report := g.log.report(g.topic(), int32(javaPartitions))
+	return g.log.report(g.topic(), int32(javaPartitions))
+}
+
+// finish drains the group, and checks order and exclusive ownership.
+func (g *javaGroup) finish() deliveryReport {
+	g.t.Helper()
+	report := g.drain()
 	for _, fault := range report.faults[:min(10, len(report.faults))] {
 		g.t.Error(fault)
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"net"
 	"os"
 	"sync/atomic"
 	"testing"
@@ -132,6 +133,17 @@ func (b *bed) known(t testing.TB, topic string) {
 		}
 		return len(brokers) == len(b.cluster.Addresses())
 	})
+}
+
+// brokerAddresses returns the address of each broker, with its port.
+func (b *bed) brokerAddresses(t testing.TB) (addresses []string) {
+	t.Helper()
+	brokers, err := b.admin.ListBrokers(minute(t))
+	testutil.Must(t, err)
+	for _, broker := range brokers {
+		addresses = append(addresses, net.JoinHostPort(broker.Host, fmt.Sprint(broker.Port)))
+	}
+	return addresses
 }
 
 // claimsTopic is the group's, by its default name.

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"regexp"
 	"slices"
 	"strings"
@@ -85,14 +84,7 @@ func (r *relay) start(t testing.TB, pause []string) {
 // proxies puts one before each broker.
 func (b *bed) proxies(t testing.TB) *faultproxy.Network {
 	t.Helper()
-	var addresses []string
-	for _, a := range b.cluster.Addresses() {
-		if _, _, err := net.SplitHostPort(a); err != nil {
-			a = net.JoinHostPort(a, "9092")
-		}
-		addresses = append(addresses, a)
-	}
-	network, err := faultproxy.New(faultproxy.NewKafka(), addresses...)
+	network, err := faultproxy.New(faultproxy.NewKafka(), b.brokerAddresses(t)...)
 	testutil.Must(t, err)
 	t.Cleanup(network.Close)
 	return network
