@@ -50,12 +50,13 @@ record_part() {
 # run_full [STEP|PART...]: runs the named parts, or else those that have not passed on this code. Outdated parts come last,
 # so that a fix does not keep the run from reaching the others.
 run_full() {
-  local part code wanted pending unfinished=() results=()
+  local part code wanted pending unfinished=() left_out=() results=()
   mkdir -p "$records" || return
   code=$(fingerprint) || return
   if [ $# -gt 0 ]; then
     wanted=$(parts_of "$@")
     pending=$wanted
+    for part in $pending; do rm -f "$records/$part"; done # so that a part that is not started has no result
   else
     wanted=$(parts_of "${all[@]}")
     pending=$(parts_in new fail skip outdated)
@@ -69,11 +70,13 @@ run_full() {
   code=$(fingerprint) || return
   for part in $wanted; do
     case $(state_of "$part") in
-      new | outdated) unfinished+=("$part") ;;
-      *) results+=("$records/$part.json") ;;
+      new | outdated) unfinished+=("$part"); continue ;;
+      skip) left_out+=("$part") ;;
     esac
+    results+=("$records/$part.json")
   done
-  printf '\n=== done after %ds; records: %s; parts still to run: %s\n' "$SECONDS" "$records" "${unfinished[*]:-none}"
+  printf '\n=== done after %ds; records: %s; parts left out: %s; parts still to run: %s\n' \
+    "$SECONDS" "$records" "${left_out[*]:-none}" "${unfinished[*]:-none}"
   "$logs/report" total "${results[@]}" || return
   [ ${#unfinished[@]} = 0 ] || return 3
 }

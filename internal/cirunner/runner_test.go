@@ -1,0 +1,161 @@
+//go:build linux
+
+// Package cirunner_test tests the step runner of .ci/run, with steps that only log their names.
+package cirunner_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/tenure-go/tenure/internal/testutil"
+)
+
+// script replaces .ci/run. A part fails, skips, stops the runner or uses up a minute if a variable names the part.
+const script = `set -uo pipefail
+export TENURE_SIZE=$1; shift
+shares=2
+cache=$PWD/.git/cache
+first=(unit)
+lanes=(suite)
+background=()
+rotating=(old)
+all=(unit suite old)
+declare -A pieces=([suite]="a b" [old]="x y")
+work() {
+  echo "$1" >>.git/ran
+  [ "$1" != "${STOP:-}" ] || kill -TERM $$
+  [ "$1" != "${SKIP:-}" ] || skip "for the test"
+  [ "$1" != "${FAIL:-}" ]
+}
+step_unit() { work unit; }
+step_suite() { for piece; do work "suite:$piece" || return; done; }
+step_old() { for piece; do work "old:$piece" || return; done; }
+source .ci/steps.sh
+source .ci/full.sh
+eval "real_$(declare -f record_part)"
+record_part() {
+  real_record_part "$1" || return
+  [ "$1" != "${SLOW:-}" ] || SECONDS=$((SECONDS + 60))
+}
+main "$@"
+`
+
+// project is a repository with the runner and one commit.
+type project struct {
+	t   *testing.T
+	dir string
+}
+
+func newProject(t *testing.T) project {
+	testutil.SkipIfShort(t)
+	t.Parallel()
+	p := project{t, t.TempDir()}
+	testutil.Must(t, os.CopyFS(filepath.Join(p.dir, ".ci"), os.DirFS("../../.ci")))
+	p.write(".ci/run", script)
+	p.write("go.mod", "module project\n\ngo 1.26\n")
+	const commit = "git init -q && git add -A && git -c user.name=test -c user.email=test@example.com commit -qm start"
+	if output, err := p.command("bash", "-c", commit).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, output)
+	}
+	return p
+}
+
+func (p project) write(name, text string) {
+	testutil.Must(p.t, os.WriteFile(filepath.Join(p.dir, name), []byte(text), 0o644))
+}
+
+// command ignores the settings of a run that contains this test, so that it cannot change that run's records or repository.
+func (p project) command(name string, arguments ...string) *exec.Cmd {
+	cmd := exec.CommandContext(p.t.Context(), name, arguments...)
+	cmd.Dir = p.dir
+	for _, variable := range cmd.Environ() {
+		if !strings.HasPrefix(variable, "TENURE_") && !strings.HasPrefix(variable, "GIT_") && !strings.HasPrefix(variable, "GOWORK=") {
+			cmd.Env = append(cmd.Env, variable)
+		}
+	}
+	return cmd
+}
+
+// A call is one run of the script, and what it must do.
+type call struct {
+	variables, arguments string
+	ran                  string // the parts, in order
+	status               int
+	prints               string
+}
+
+func (p project) check(calls ...call) {
+	p.t.Helper()
+	for _, c := range calls {
+		p.write(".git/ran", "")
+		cmd := p.command("bash", strings.Fields(".ci/run "+c.arguments)...)
+		cmd.Env = append(cmd.Env, strings.Fields("TENURE_SHARE=all "+c.variables)...)
+		output, _ := cmd.CombinedOutput()
+		log, err := os.ReadFile(filepath.Join(p.dir, ".git/ran"))
+		testutil.Must(p.t, err)
+		ran := strings.Join(strings.Fields(string(log)), " ")
+		status := cmd.ProcessState.ExitCode()
+		if ran != c.ran || status != c.status || !strings.Contains(string(output), c.prints) {
+			p.t.Fatalf("the script ran %q and ended with %d; want %+v\n%s", ran, status, c, output)
+		}
+	}
+}
+
+const (
+	everyPart = "unit suite:a suite:b old:x old:y"
+	signalled = -1
+)
+
+func TestFullRunContinuesAfterItsTimeLimit(t *testing.T) {
+	newProject(t).check(
+		call{variables: "TENURE_MINUTES=1 SLOW=suite:a", arguments: "full", ran: "unit suite:a", status: 3, prints: "to run: suite:b old:x old:y"},
+		call{arguments: "full", ran: "suite:b old:x old:y", prints: "5 passed, 0 failed"},
+		call{arguments: "full", prints: "5 passed, 0 failed"},
+	)
+}
+
+func TestFullRunRepeatsAnInterruptedPart(t *testing.T) {
+	newProject(t).check(
+		call{variables: "STOP=suite:b", arguments: "full", ran: "unit suite:a suite:b", status: signalled},
+		call{arguments: "full", ran: "suite:b old:x old:y"},
+	)
+}
+
+func TestFullRunReportsAndRepeatsFailedAndSkippedParts(t *testing.T) {
+	newProject(t).check(
+		call{variables: "FAIL=suite:b SKIP=unit", arguments: "full", ran: everyPart, status: 1, prints: "parts left out: unit;"},
+		call{arguments: "full", ran: "suite:b unit", prints: "5 passed, 0 failed, 0 skipped"},
+	)
+}
+
+func TestPassCountsOnlyForTheSameCode(t *testing.T) {
+	p := newProject(t)
+	p.check(call{variables: "FAIL=old:x", arguments: "full", ran: everyPart, status: 1})
+	p.write("fix.txt", "an uncommitted change")
+	p.check(call{arguments: "full", ran: "old:x unit suite:a suite:b old:y"})
+}
+
+func TestNamedPartThatIsNotStartedHasNoResult(t *testing.T) {
+	newProject(t).check(
+		call{arguments: "full suite", ran: "suite:a suite:b"},
+		call{variables: "TENURE_MINUTES=1 SLOW=suite:a", arguments: "full suite", ran: "suite:a", status: 3, prints: "to run: suite:b"},
+	)
+}
+
+func TestEachRotatingPartIsInOneShare(t *testing.T) {
+	newProject(t).check(
+		call{variables: "TENURE_SHARE=0", arguments: "ci", ran: "unit suite:a suite:b old:x", prints: "TENURE_SHARE=0 .ci/run"},
+		call{variables: "TENURE_SHARE=1", arguments: "ci", ran: "unit suite:a suite:b old:y"},
+		call{variables: "TENURE_SHARE=2", arguments: "ci", status: 2, prints: "from 0 to 1"},
+	)
+}
+
+func TestFailedStepFailsTheRun(t *testing.T) {
+	newProject(t).check(
+		call{variables: "TENURE_SHARE=none FAIL=suite:b", arguments: "ci", ran: "unit suite:a suite:b", status: 1, prints: "1 failed"},
+		call{variables: "TENURE_SHARE=0 FAIL=old:x", arguments: "ci", ran: "unit suite:a suite:b old:x", status: 1, prints: "1 failed"},
+	)
+}
