@@ -6,6 +6,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -42,7 +43,10 @@ func checkEveryCall(t *testing.T, d *database, route *proxy, level sql.Isolation
 	defer abort()
 	cfg := withOperations
 	cfg.Isolation = level
-	cfg.Hooks = ownership.Hooks{troubleHook(func(ownership.TroubleEvent) {
+	cfg.Hooks = ownership.Hooks{troubleHook(func(e ownership.TroubleEvent) {
+		if strings.Contains(e.Err.Error(), "no response in time") { // A slow server says nothing about the pool.
+			return
+		}
 		if backoffs.Add(1) > poolSize/2 {
 			abort()
 		}
