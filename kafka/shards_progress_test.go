@@ -14,11 +14,10 @@ import (
 
 func TestShardProgress(t *testing.T) {
 	testutil.SkipIfShort(t)
-	quick := raceDetector && !testutil.Long(t)
 	for _, scenario := range append(shardtest.Scenarios(), shardtest.Mixes(t, 1, 60)...) {
 		t.Run(scenario.Name, func(t *testing.T) {
-			if quick && !slices.Contains([]string{"CrashLoop", "MemberFails", "MemberDeadlocks", "LoneRelease", "BrokenShard"}, scenario.Name) {
-				t.Skip("left out: set TENURE_SIZE=full to run this case under the race detector")
+			if raceDetector && !slices.Contains([]string{"CrashLoop", "MemberFails", "MemberDeadlocks", "LoneRelease", "BrokenShard"}, scenario.Name) {
+				testutil.FullOnly(t)
 			}
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {

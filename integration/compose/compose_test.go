@@ -279,7 +279,7 @@ func (d demo) refuse() {
 
 // DESIGN 8.2, with containers: up ends with a page; a worker that is paused loses what it owns, and its late write is
 // refused; one that is stopped gives it back; the audit finds every payment once; and down leaves nothing.
-// TENURE_SIZE=full does so five times, and once on three nodes and three brokers.
+// It also runs once on three nodes and three brokers. TENURE_SIZE=full repeats the single-node run five times.
 func TestCompose(t *testing.T) {
 	cycles := 1
 	if testutil.Full() {
@@ -289,9 +289,7 @@ func TestCompose(t *testing.T) {
 		t.Run(fmt.Sprintf("cycle=%d", n+1), cycle)
 	}
 	t.Run("too little memory", tooLittleMemory)
-	if testutil.Full() {
-		t.Run("three", three)
-	}
+	t.Run("three", three)
 }
 
 func tooLittleMemory(t *testing.T) {

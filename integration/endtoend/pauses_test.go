@@ -56,13 +56,9 @@ func TestPausesOfServers(t *testing.T) {
 		testutil.Until(t, 2*time.Minute, "every session was renewed", func() bool { return renewedSince(before) })
 	}
 	settle()
-	repeats := 1
-	one, all := []time.Duration{4 * time.Second}, []time.Duration{8 * time.Second}
-	if testutil.Full() {
-		repeats = 10
-		one = append(one, 500*time.Millisecond, 2*time.Second)
-		all = append(all, 2*time.Second, 4*time.Second)
-	}
+	repeats := testutil.Sized(1, 10)
+	one := []time.Duration{4 * time.Second, 500 * time.Millisecond, 2 * time.Second}
+	all := []time.Duration{8 * time.Second, 2 * time.Second, 4 * time.Second}
 	pause := func(nodes []*cluster.Node, d time.Duration) (suspects int) {
 		t.Helper()
 		before := count(ownership.Suspect)

@@ -48,11 +48,21 @@ func TestEveryPaymentOnce(t *testing.T) {
 			if l != journaled {
 				cluster.FullOnly(t)
 			}
-			damage := newBed(t, l).play(t, newPlan(t))
-			for _, d := range damage[:min(len(damage), 20)] {
-				t.Error(d)
-			}
+			checkNoDamage(t, l, newPlan(t))
 		})
+	}
+}
+
+// The full size of TestEveryPaymentOnce includes faults of the servers. This shorter run brings them into one of CI's shares.
+func TestEveryPaymentOnceWhileServersFail(t *testing.T) {
+	cluster.FullOnly(t)
+	checkNoDamage(t, journaled, plan{seed: testutil.Seed(t, rand.Uint64()), payments: 15_000, length: time.Minute, faults: 5, servers: 1})
+}
+
+func checkNoDamage(t *testing.T, l layout, p plan) {
+	damage := newBed(t, l).play(t, p)
+	for _, d := range damage[:min(len(damage), 20)] {
+		t.Error(d)
 	}
 }
 
