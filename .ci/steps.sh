@@ -41,7 +41,7 @@ install_java() {
 # suites ARGUMENT...: runs integration packages one at a time, on shared clusters.
 suites() {
   install_java || return
-  wrapper="go run -race ./cluster/share" tests integration -race -p 1 "$@"
+  wrapper="go run $race ./cluster/share" tests integration $race -p 1 "$@"
 }
 
 # count STEP pass|fail|skip: adds a step to the total, as an event of go test.
@@ -58,21 +58,34 @@ parts_of() {
   done
 }
 
-# run_step: calls the function of $step with the piece that it names, or with all pieces.
+# has_race_turn STEP: reports whether the share gives the step the race detector.
+has_race_turn() {
+  case $TENURE_SHARE in
+    all) return 0 ;;
+    none) return 1 ;;
+  esac
+  is_one_of "$1" ${race_turns[TENURE_SHARE % ${#race_turns[@]}]}
+}
+
+# run_step: calls the function of $step with the piece that it names, or with all pieces. $race is a flag for go, or empty.
 run_step() {
-  local arguments=${pieces[$step]:-}
+  local arguments=${pieces[$step]:-} race=
+  ! has_race_turn "${step%%:*}" || race=-race
   [[ $step != *:* ]] || arguments=${step#*:}
   ("step_${step%%:*}" $arguments) >"$logs/$step.log" 2>&1 </dev/null
 }
 
 # run_steps STEP|PART...: leaves the last one's result in $result.
 run_steps() {
-  local step TIMEFORMAT='%0Rs; CPU %0Us user, %0Ss system'
+  local step heading TIMEFORMAT='%0Rs; CPU %0Us user, %0Ss system'
   for step; do
     { time run_step; } 2>"$logs/$step.time"
     case $? in 0) result=pass ;; "$skipped") result=skip ;; *) result=fail ;; esac
     count "$step" $result
-    printf '\n=== %s: %s (%s)\n%s\n' "$step" $result "$(cat "$logs/$step.time")" "$(cat "$logs/$step.log")"
+    heading="$step: $result ($(cat "$logs/$step.time"))"
+    printf '\n=== %s\n%s\n' "$heading" "$(cat "$logs/$step.log")"
+    echo "$heading" >>"$logs/summary"
+    [ $result != fail ] || grep -A 15 '^FAIL ' "$logs/$step.log" | head -n 50 | cut -c -500 >>"$logs/summary"
   done
 }
 
@@ -144,6 +157,7 @@ main() {
   for step in "${all[@]}"; do
     compgen -G "$logs/$step[.:]*" >/dev/null || { left_out+=("$step"); count "$step" skip; }
   done
+  printf '\n=== summary\n%s\n' "$(cat "$logs/summary")"
   printf '\n=== done after %ds; share: %s; steps left out: %s\n' "$SECONDS" "$TENURE_SHARE" "${left_out[*]:-none}"
   "$logs/report" total "$logs"/*.json && return $rc
 }

@@ -11,7 +11,7 @@ import (
 func TestExample(t *testing.T) {
 	t.Parallel()
 	// With -race it shares the compiled SDK with this test.
-	cmd := exec.CommandContext(t.Context(), "go", "run", "-C", "../../examples/s3", "-race", ".", "-endpoint", sharedEndpoint(t))
+	cmd := exec.CommandContext(t.Context(), "go", "run", "-C", "../../examples/s3", ".", "-endpoint", sharedEndpoint(t))
 	out, err := cmd.CombinedOutput()
 	if want := `the records ["a" "b" "c"] in the objects ["base"]`; err != nil || !strings.Contains(string(out), want) {
 		t.Fatalf("got %v and:\n%s\nwant %s", err, out, want)

@@ -29,7 +29,7 @@ func TestVersionsShareAnObjectStoreFence(t *testing.T) {
 	t.Parallel()
 	endpoint := createBucket(t)
 	forEachRelease(t, queueRelease, func(t *testing.T, commit string) {
-		released, current := build(t, commit, "objects", "-race") // CI has already compiled the SDK with that flag.
+		released, current := build(t, commit, "objects")
 		inBothOrders(t, released, current, func(t *testing.T, first, second string) {
 			d := &deployment{T: t, name: uniqueName()}
 			shareFence(d.openFence(first, endpoint), d.openFence(second, endpoint))

@@ -76,23 +76,22 @@ func forEachRelease(t *testing.T, first string, test func(t *testing.T, commit s
 }
 
 // build compiles the program in a directory of this package against a release and against the current library.
-func build(t *testing.T, commit, program string, flags ...string) (released, current string) {
-	return buildPackage(t, commit, "integration", "upgrade/"+program, flags...)
+func build(t *testing.T, commit, program string) (released, current string) {
+	return buildPackage(t, commit, "integration", "upgrade/"+program)
 }
 
 // buildPackage compiles a package in a release and in the current tree. The release gets the current test programs.
-func buildPackage(t *testing.T, commit, module, path string, flags ...string) (released, current string) {
+func buildPackage(t *testing.T, commit, module, path string) (released, current string) {
 	const script = `set -euo pipefail
 		commit=$1 tree=$2 module=$3 package=$4 binary=$5
-		shift 5
 		if [ ! -d "$tree" ]; then
 			mkdir "$tree"
 			git -C ../.. archive "$commit" | tar -x -C "$tree"
 			rm -rf "$tree/integration/upgrade"
 			cp -r . "$tree/integration/upgrade"
 		fi
-		go build -C "../../$module" -tags "$commit" -o "$binary-current" "$@" "./$package"
-		go build -C "$tree/$module" -tags "$commit" -o "$binary-released" "$@" "./$package"`
+		go build -C "../../$module" -tags "$commit" -o "$binary-current" "./$package"
+		go build -C "$tree/$module" -tags "$commit" -o "$binary-released" "./$package"`
 	builds.Lock()
 	defer builds.Unlock()
 	tree := filepath.Join(builds.dir, commit)
@@ -102,7 +101,7 @@ func buildPackage(t *testing.T, commit, module, path string, flags ...string) (r
 	if _, err := os.Stat(released); err == nil {
 		return released, current
 	}
-	args := append([]string{"-c", script, "build", commit, tree, module, path, binary}, flags...)
+	args := []string{"-c", script, "build", commit, tree, module, path, binary}
 	if out, err := exec.CommandContext(t.Context(), "bash", args...).CombinedOutput(); err != nil {
 		t.Fatalf("building both versions (this needs a clone with its history): %v\n%s", err, out)
 	}

@@ -22,10 +22,12 @@ first=(unit)
 lanes=(suite)
 background=()
 rotating=(old)
+race_turns=(suite old)
 all=(unit suite old)
 declare -A pieces=([suite]="a b" [old]="x y")
 work() {
   echo "$1" >>.git/ran
+  echo "ran $1 with [$race]"
   [ "$1" != "${STOP:-}" ] || kill -TERM $$
   [ "$1" != "${SKIP:-}" ] || skip "for the test"
   [ "$1" != "${FAIL:-}" ]
@@ -150,6 +152,16 @@ func TestEachRotatingPartIsInOneShare(t *testing.T) {
 		call{variables: "TENURE_SHARE=0", arguments: "ci", ran: "unit suite:a suite:b old:x", prints: "TENURE_SHARE=0 .ci/run"},
 		call{variables: "TENURE_SHARE=1", arguments: "ci", ran: "unit suite:a suite:b old:y"},
 		call{variables: "TENURE_SHARE=2", arguments: "ci", status: 2, prints: "from 0 to 1"},
+	)
+}
+
+func TestStepsTakeTurnsWithTheRaceDetector(t *testing.T) {
+	const both = "suite:a suite:b"
+	newProject(t).check(
+		call{variables: "TENURE_SHARE=0", arguments: "ci suite", ran: both, prints: "suite:b with [-race]"},
+		call{variables: "TENURE_SHARE=1", arguments: "ci suite", ran: both, prints: "suite:b with []"},
+		call{variables: "TENURE_SHARE=1", arguments: "ci old:x", ran: "old:x", prints: "old:x with [-race]"},
+		call{arguments: "full unit", ran: "unit", prints: "unit with [-race]"},
 	)
 }
 
