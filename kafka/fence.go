@@ -84,7 +84,7 @@ type Fence struct {
 	running        context.Context
 	stop           context.CancelCauseFunc
 	senders        sync.WaitGroup
-	inFlight       chan struct{} // Semaphore for maxInFlight.
+	admission      admission
 
 	mu        sync.Mutex // Orders additions to senders before Close waits.
 	closeOnce sync.Once
@@ -118,13 +118,13 @@ func newFence(ctx context.Context, group Config, cfg FenceConfig, opts ...kgo.Op
 		cfg: cfg, defaultCommit: txnclient.TopicPartition{Topic: group.ClaimsTopic, Partition: 0}, hooks: group.Hooks, producers: &producerRegistry{},
 		defaultTimeout: defaultTimeout, group: group.Group, pacer: newPacer(group.Timing.RequestTimeout),
 	}
-	f.inFlight = make(chan struct{}, maxInFlight)
 	f.compressor, _ = kgo.DefaultCompressor(cfg.Compression...)
 	var err error
 	if f.client, err = txnclient.Open(ctx, group.Group, group.Timing.RequestTimeout, opts); err != nil {
 		return nil, err
 	}
 	f.client.OnThrottle = f.onThrottle
+	f.admission = newAdmission(f.client)
 	f.running, f.stop = context.WithCancelCause(context.Background())
 	return f, nil
 }
@@ -142,28 +142,6 @@ func (f *Fence) Close() {
 		f.senders.Wait()
 		f.client.Kgo.Close()
 	})
-}
-
-// maxInFlight limits the transactions and takeovers of a Fence that run at once. A broker serves a connection's requests
-// one at a time, and their timeouts include that wait. Without a limit, a burst makes them all time out, and their
-// retries keep it that way.
-const maxInFlight = 64
-
-// admit waits until a transaction or takeover may start. One that takes longer than a request's timeout stops counting,
-// so an unavailable partition does not block the writes to others.
-func (f *Fence) admit(ctx context.Context) (done func(), _ error) {
-	select {
-	case f.inFlight <- struct{}{}:
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-	release := func() { <-f.inFlight }
-	slow := time.AfterFunc(f.client.Timeout, release)
-	return func() {
-		if slow.Stop() {
-			release()
-		}
-	}, nil
 }
 
 // addSender registers work that Close must wait for. It returns false if the Fence is closed.

@@ -96,7 +96,7 @@ func (w *Writer) install(ctx context.Context, users *producerUsers) (fence.Verdi
 		return fence.NotApplied, err
 	}
 	defer w.producer.turn.unlock()
-	done, err := w.f.admit(ctx)
+	done, err := w.f.admission.admit(ctx)
 	if err != nil {
 		return fence.NotApplied, err
 	}

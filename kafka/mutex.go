@@ -2,7 +2,7 @@ package kafka
 
 import "context"
 
-// ctxMutex is a mutex whose lock honours a context. Make it with capacity 1.
+// ctxMutex is a mutex whose lock honours a context. Make it with capacity 1, or with more for a semaphore.
 type ctxMutex chan struct{}
 
 func (m ctxMutex) lock(ctx context.Context) error {

@@ -484,30 +484,3 @@ func TestQueueFence(t *testing.T) {
 		}
 	})
 }
-
-func TestFenceLimitsTransactionsInFlight(t *testing.T) {
-	inQueueWorld(t, func(t *testing.T, w *world) {
-		a := w.start("a")
-		f := w.fence(a)
-		var writers []*Writer
-		for i := range maxInFlight + 10 {
-			writers = append(writers, w.writerOf(f, a.acquire(fmt.Sprint(i))))
-		}
-		commits := newGate(w, nil, kmsg.EndTxn)
-		commits.close()
-		var writes sync.WaitGroup
-		for _, writer := range writers {
-			writes.Go(func() {
-				if v, err := writer.Write(w.ctx(), &kgo.Record{Topic: "work"}); err != nil {
-					t.Errorf("%v: %v", v, err)
-				}
-			})
-		}
-		settle()
-		if written := w.cluster.PartitionInfo("work", 0).HighWatermark; written > maxInFlight {
-			t.Errorf("%d transactions are open", written)
-		}
-		commits.open()
-		writes.Wait()
-	})
-}

@@ -83,7 +83,7 @@ func (w *Writer) send(ctx context.Context, tx *txn) {
 		return
 	}
 	defer func() { w.f.pacer.finish(flight, tx.outcome == ownership.Applied) }()
-	done, err := w.f.admit(ctx)
+	done, err := w.f.admission.admit(ctx)
 	if err != nil {
 		tx.err = err
 		return

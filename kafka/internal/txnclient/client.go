@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -34,6 +35,8 @@ type Client struct {
 	// OnThrottle, if set, is called for each Produce response that has a throttle time.
 	OnThrottle     func(broker int32, delay time.Duration)
 	throttledUntil sync.Map // Broker id to time.Time.
+
+	lastSlowResponse atomic.Pointer[time.Time]
 
 	// Coordinators, if set, routes the requests of transactional ids. Set it if their number has no bound.
 	Coordinators *kclient.Coordinators
@@ -122,9 +125,20 @@ func (c *Client) negotiate(resp *kmsg.ApiVersionsResponse, limit *kversion.Versi
 func request[R kmsg.Response](ctx context.Context, c *Client, to kmsg.Requestor, req kmsg.Request) (R, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
+	sent := time.Now()
 	resp, err := to.Request(ctx, req)
+	if err == nil && time.Since(sent) > c.Timeout/2 {
+		c.lastSlowResponse.Store(new(time.Now()))
+	}
 	typed, _ := resp.(R)
 	return typed, WrapError(kmsg.NameForKey(req.Key()), err)
+}
+
+// Congested reports whether a response has recently taken more than half of Timeout. A broker that does not respond at all,
+// or that refuses requests quickly, is not congested.
+func (c *Client) Congested() bool {
+	last := c.lastSlowResponse.Load()
+	return last != nil && time.Since(*last) < 2*c.Timeout
 }
 
 // Backoff returns the backoff between attempts at one request.
