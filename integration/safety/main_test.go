@@ -35,9 +35,13 @@ func createKeyspace(t *testing.T, c *cluster.Cluster, cfg cassandra.Config) {
 	for _, m := range []method{fenced, journaled, unfenced} {
 		statements = append(statements, fmt.Sprintf(`CREATE TABLE IF NOT EXISTS %s.%s (name text, row int, value bigint, PRIMARY KEY (name, row))`, cfg.Keyspace, m))
 	}
-	for _, s := range append(statements, cassandra.AddColumns(cfg.Keyspace, string(fenced))) {
-		testutil.Must(t, db.Query(s).Exec())
+	for _, create := range statements {
+		// With an explicit id, a process may use the new table while a node that has missed a schema change is down.
+		id, err := gocql.RandomUUID()
+		testutil.Must(t, err)
+		testutil.Must(t, db.Query(create+" WITH ID = "+id.String()).Exec())
 	}
+	testutil.Must(t, db.Query(cassandra.AddColumns(cfg.Keyspace, string(fenced))).Exec())
 }
 
 func connect(t *testing.T, config *gocql.ClusterConfig, cfg cassandra.Config) *gocql.Session {
