@@ -12,6 +12,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -131,13 +132,15 @@ func TestTombstonesAreDiagnosed(t *testing.T) {
 	}
 	name, fe := f.table("p int, c int, "+strings.Join(columns, " int, ")+" int", "p, c", cassandra.FenceConfig{})
 	w := f.takeOver(1, 1)
-	batch := f.session.NewBatch(gocql.UnloggedBatch)
-	batch.Cons = gocql.All
-	for c := range 1050 {
-		batch.Query("DELETE "+strings.Join(columns, ", ")+" FROM "+name+" WHERE p = 1 AND c = ?", c)
-	}
-	if err := f.session.ExecuteBatch(batch); err != nil {
-		t.Fatal(err)
+	// One batch of 105,000 cells can exceed the server's write timeout.
+	const rows, rowsPerBatch = 1050, 50
+	for first := 0; first < rows; first += rowsPerBatch {
+		batch := f.session.NewBatch(gocql.UnloggedBatch)
+		batch.Cons = gocql.All
+		for c := range rowsPerBatch {
+			batch.Query("DELETE "+strings.Join(columns, ", ")+" FROM "+name+" WHERE p = 1 AND c = ?", first+c)
+		}
+		testutil.Await(t, time.Minute, func() error { return f.session.ExecuteBatch(batch) })
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
