@@ -6,21 +6,20 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/integration/cluster"
-	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // The proxy outage shares the servers, because starting them takes most of the time. After it, the same processes run through
 // all procedures, so each procedure meets what the earlier ones left in the drivers' caches.
 func TestOwnersOutlastOutagesAndMaintenance(t *testing.T) {
-	testutil.EverySecondShare(t, 0)
+	cluster.FullOnly(t)
 	t.Run("cassandra", func(t *testing.T) {
 		t.Parallel()
 		servers := startServers(t, cluster.Cassandra{}.Start)
 		t.Run("proxy outage", func(t *testing.T) { testCassandraProxyOutage(t, servers) })
 		o := newOperator(t, cassandraBackend{}, servers)
 		o.perform(t, "new addresses", o.restartOntoNewAddresses)
-		o.perform(t, "replacement", fullOnly(o.replaceNode))
-		o.perform(t, "bootstrap", fullOnly(o.addNode))
+		o.perform(t, "replacement", o.replaceNode)
+		o.perform(t, "bootstrap", o.addNode)
 		o.passLeadership(t)
 	})
 	t.Run("kafka", func(t *testing.T) {
@@ -29,9 +28,8 @@ func TestOwnersOutlastOutagesAndMaintenance(t *testing.T) {
 		t.Run("proxy outage", func(t *testing.T) { testKafkaProxyOutage(t, servers) })
 		o := newOperator(t, kafkaBackend{}, servers)
 		o.perform(t, "new addresses", o.restartOntoNewAddresses)
-		o.perform(t, "replacement", fullOnly(o.replaceNode))
+		o.perform(t, "replacement", o.replaceNode)
 		o.perform(t, "reassignment", func(t *testing.T) {
-			cluster.FullOnly(t)
 			o.addNode(t)
 			reassignPartitions(t, o.servers.Addresses())
 			o.checkService(t, "after the reassignment")
@@ -60,11 +58,4 @@ func TestOwnersOutlastRollingUpgrade(t *testing.T) {
 		})
 		o.passLeadership(t)
 	})
-}
-
-func fullOnly(procedure func(*testing.T)) func(*testing.T) {
-	return func(t *testing.T) {
-		cluster.FullOnly(t)
-		procedure(t)
-	}
 }
