@@ -7,56 +7,69 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
+// The range of the admission limit.
 const (
-	maxInFlight              = 64
-	maxInFlightWhenCongested = 16
+	minInFlight = 2
+	maxInFlight = 64
 )
 
 // admission limits the transactions and takeovers of a Fence that run at once. A broker serves a connection's requests one
 // at a time, and their timeouts include that wait. Without a limit, a burst makes them all time out, and their retries keep
 // it that way.
 //
-//  1. An operation that takes longer than a request's timeout stops counting, so an unavailable partition does not block
+//  1. An operation that ends while the brokers are congested lowers the limit by one. Any other raises it by one.
+//  2. An operation that takes longer than a request's timeout counts as ended, so an unavailable partition does not block
 //     the writes to others.
-//  2. While the brokers are congested, the lower limit applies. Otherwise rule 1 would start operations faster than slow
-//     brokers finish them.
 type admission struct {
-	client           *txnclient.Client
-	usual, congested ctxMutex
+	client   *txnclient.Client
+	permits  ctxMutex
+	withheld chan struct{} // One element for each permit that stays locked to lower the limit.
 }
 
 func newAdmission(client *txnclient.Client) admission {
 	return admission{
-		client:    client,
-		usual:     make(ctxMutex, maxInFlight),
-		congested: make(ctxMutex, maxInFlightWhenCongested),
+		client:   client,
+		permits:  make(ctxMutex, maxInFlight),
+		withheld: make(chan struct{}, maxInFlight-minInFlight),
 	}
 }
 
 // admit waits until an operation may start. The caller calls done when the operation has ended.
 func (a admission) admit(ctx context.Context) (done func(), _ error) {
-	if err := a.usual.lock(ctx); err != nil {
+	if err := a.permits.lock(ctx); err != nil {
 		return nil, err
 	}
-	if !a.client.Congested() {
-		return a.releaseWhenStuck(a.usual.unlock), nil
-	}
-	if err := a.congested.lock(ctx); err != nil {
-		a.usual.unlock()
-		return nil, err
-	}
-	return a.releaseWhenStuck(func() {
-		a.congested.unlock()
-		a.usual.unlock()
-	}), nil
-}
-
-// releaseWhenStuck calls release once: when done is called, or after a request's timeout.
-func (a admission) releaseWhenStuck(release func()) (done func()) {
-	stuck := time.AfterFunc(a.client.Timeout, release)
+	stuck := time.AfterFunc(a.client.Timeout, a.release)
 	return func() {
 		if stuck.Stop() {
-			release()
+			a.release()
 		}
+	}, nil
+}
+
+func (a admission) release() {
+	if a.client.Congested() {
+		a.lowerLimit()
+	} else {
+		a.raiseLimit()
+	}
+}
+
+// lowerLimit withholds the caller's permit, unless the limit is at its minimum.
+func (a admission) lowerLimit() {
+	select {
+	case a.withheld <- struct{}{}:
+	default:
+		a.permits.unlock()
+	}
+}
+
+// raiseLimit returns the caller's permit, and a withheld one if there is any.
+func (a admission) raiseLimit() {
+	a.permits.unlock()
+	select {
+	case <-a.withheld:
+		a.permits.unlock()
+	default:
 	}
 }

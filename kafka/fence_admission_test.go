@@ -47,7 +47,7 @@ func TestFenceLimitsTransactionsInFlight(t *testing.T) {
 func TestBurstDoesNotOverloadSlowBrokers(t *testing.T) {
 	const (
 		names       = 200
-		requestTime = 60 * time.Millisecond
+		requestTime = 150 * time.Millisecond
 	)
 	keys := []kmsg.Key{kmsg.InitProducerID, kmsg.Produce, kmsg.TxnOffsetCommit, kmsg.EndTxn}
 	inQueueWorld(t, func(t *testing.T, w *world) {
@@ -84,6 +84,70 @@ func TestBurstDoesNotOverloadSlowBrokers(t *testing.T) {
 		writes.Wait()
 		if n := failures.Load(); n > 0 {
 			t.Errorf("%d of %d writes failed", n, names)
+		}
+	})
+}
+
+func TestLimitRecoversAfterCongestion(t *testing.T) {
+	inQueueWorld(t, func(t *testing.T, w *world) {
+		a := w.start("a")
+		f := w.fence(a)
+		writer := w.writerOf(f, a.acquire("name"))
+		writeMany := func() {
+			for range maxInFlight {
+				_, err := writer.Write(w.ctx(), &kgo.Record{Topic: "work"})
+				testutil.Must(t, err)
+			}
+		}
+		limit := func() int { return maxInFlight - len(f.admission.withheld) }
+		w.cluster.ControlKey(int16(kmsg.EndTxn), func(kmsg.Request) (kmsg.Response, error, bool) {
+			w.cluster.DropControl()
+			w.cluster.SleepControl(func() { time.Sleep(f.client.Timeout * 3 / 4) })
+			return nil, nil, false
+		})
+
+		writeMany()
+		if got := limit(); got != minInFlight {
+			t.Errorf("the limit is %d after a slow response, want %d", got, minInFlight)
+		}
+		time.Sleep(2 * f.client.Timeout)
+		writeMany()
+		if got := limit(); got != maxInFlight {
+			t.Errorf("the limit is %d after the congestion, want %d", got, maxInFlight)
+		}
+	})
+}
+
+func TestBurstOfTakeoversLooksUpFormerSlotsOnce(t *testing.T) {
+	inQueueWorld(t, func(t *testing.T, w *world) {
+		a := w.start("a")
+		f := w.fence(a)
+		var tenures []*ownership.Tenure
+		for i := range 20 {
+			tenures = append(tenures, a.acquire(fmt.Sprint(i)))
+		}
+		var lookups atomic.Int64
+		w.cluster.ControlKey(int16(kmsg.Metadata), func(r kmsg.Request) (kmsg.Response, error, bool) {
+			w.cluster.KeepControl()
+			topics := r.(*kmsg.MetadataRequest).Topics
+			if len(topics) == 1 && topics[0].Topic != nil && *topics[0].Topic == f.own.cfg.slotsTopic() {
+				lookups.Add(1)
+				w.cluster.SleepControl(func() { time.Sleep(time.Millisecond) })
+			}
+			return nil, nil, false
+		})
+
+		var takeovers sync.WaitGroup
+		for _, held := range tenures {
+			takeovers.Go(func() {
+				if _, err := f.TakeOver(w.ctx(), held); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		takeovers.Wait()
+		if n := lookups.Load(); n != 1 {
+			t.Errorf("the takeovers looked up the slots topic %d times", n)
 		}
 	})
 }

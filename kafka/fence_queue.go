@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -40,12 +39,17 @@ func (f *Fence) takeOverName(ctx context.Context, r *lockqueue.Request) (*Writer
 	return f.installWriter(ctx, w, f.producers.get(r.Attempt()))
 }
 
-// formerSlots records which slots of the group's time with Config.Slots a Fence has taken over.
+// formerSlots records which slots of the group's time with Config.Slots a Fence has taken over. Its locks are held during
+// requests, so that a burst of takeovers sends each request once.
 type formerSlots struct {
-	mu     sync.Mutex
-	known  bool
-	count  int
-	fenced map[int32]bool
+	mu    ctxMutex
+	known bool
+	slots []formerSlot
+}
+
+type formerSlot struct {
+	mu     ctxMutex
+	fenced bool
 }
 
 // fenceFormerSlot ends the open transaction of the slot that a name had before the queue mode. The slot's last owner
@@ -56,17 +60,18 @@ func (f *Fence) fenceFormerSlot(ctx context.Context, name string) error {
 		return err
 	}
 	defer leave()
-	slots := &f.formerSlots
 	topic := f.own.cfg.slotsTopic()
-	count, err := slots.load(ctx, f.client, topic)
-	if err != nil || count == 0 {
+	slots, err := f.formerSlots.load(ctx, f.client, topic)
+	if err != nil || len(slots) == 0 {
 		return err
 	}
-	partition := hashSlot(name, count)
-	slots.mu.Lock()
-	done := slots.fenced[partition]
-	slots.mu.Unlock()
-	if done {
+	partition := hashSlot(name, len(slots))
+	slot := &slots[partition]
+	if err := slot.mu.lock(ctx); err != nil {
+		return err
+	}
+	defer slot.mu.unlock()
+	if slot.fenced {
 		return nil
 	}
 	former := txnclient.ProducerID{TxnID: f.transactionalID(slotName(topic, partition)), ID: -1, Epoch: -1}
@@ -79,36 +84,30 @@ func (f *Fence) fenceFormerSlot(ctx context.Context, name string) error {
 			return errors.Join(context.Cause(ctx), err)
 		}
 	}
-	slots.mu.Lock()
-	defer slots.mu.Unlock()
-	slots.fenced[partition] = true
+	slot.fenced = true
 	return nil
 }
 
-// load returns the number of partitions of the slots topic, or 0 if this process can see no such topic.
-func (s *formerSlots) load(ctx context.Context, client *txnclient.Client, topic string) (int, error) {
-	s.mu.Lock()
-	known, count := s.known, s.count
-	s.mu.Unlock()
-	if known {
-		return count, nil
+// load returns a slot for each partition of the slots topic, or none if this process can see no such topic.
+func (s *formerSlots) load(ctx context.Context, client *txnclient.Client, topic string) ([]formerSlot, error) {
+	if err := s.mu.lock(ctx); err != nil {
+		return nil, err
+	}
+	defer s.mu.unlock()
+	if s.known {
+		return s.slots, nil
 	}
 	for backoff := txnclient.Backoff(); ; {
 		detail, _, err := kclient.DescribeTopic(ctx, kadm.NewClient(client.Kgo), topic)
 		if err == nil || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.TopicAuthorizationFailed) {
-			count = len(detail.Partitions)
-			break
+			for range detail.Partitions {
+				s.slots = append(s.slots, formerSlot{mu: make(ctxMutex, 1)})
+			}
+			s.known = true
+			return s.slots, nil
 		}
 		if backoff.Wait(ctx) != nil {
-			return 0, errors.Join(context.Cause(ctx), err)
+			return nil, errors.Join(context.Cause(ctx), err)
 		}
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.known {
-		s.known = true
-		s.count = count
-		s.fenced = map[int32]bool{}
-	}
-	return s.count, nil
 }

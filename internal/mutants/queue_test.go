@@ -81,6 +81,6 @@ var queueMutants = []mutant{
 		"queueGrant{r}, f.transactionalID(name))", "queueGrant{r}, f.transactionalID(\"\"))",
 	}, "TestQueueFence$", ""},
 	{"a takeover leaves the former slot's transaction open", "kafka/fence_queue.go", []string{
-		"if err != nil || count == 0 {", "if err != nil || count >= 0 {",
+		"if err != nil || len(slots) == 0 {", "if err != nil || len(slots) >= 0 {",
 	}, "TestQueueFenceEndsTheFormerSlotsTransaction", ""},
 }

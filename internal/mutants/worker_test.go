@@ -2,7 +2,8 @@ package mutants
 
 // kafkaFenceMutants are of transactions under a tenure, and of the worker.
 var kafkaFenceMutants = []mutant{
-	{"congested brokers get the usual number of transactions", "kafka/fence_admission.go", []string{"maxInFlightWhenCongested = 16", "maxInFlightWhenCongested = 64"}, "TestBurstDoesNotOverloadSlowBrokers", ""},
+	{"congested brokers get the usual number of transactions", "kafka/fence_admission.go", []string{"minInFlight = 2", "minInFlight = 64"}, "TestBurstDoesNotOverloadSlowBrokers", ""},
+	{"the limit stays low after congestion", "kafka/fence_admission.go", []string{"\t\ta.raiseLimit()", "\t\ta.permits.unlock()"}, "TestLimitRecoversAfterCongestion", ""},
 	{"transactions that wait for a partition block the others", "kafka/fence_admission.go", []string{"time.AfterFunc(a.client.Timeout,", "time.AfterFunc(time.Hour,"}, "TestUnavailablePartitionDoesNotBlockOtherWrites", ""},
 	{"a transaction carries the live generation", "kafka/grant.go", []string{
 		"return *g.metadata.Load(), true", "member, generation := g.o.cl.GroupMetadata()\n\treturn txnclient.GroupMeta{Member: member, Generation: generation}, true",
