@@ -488,6 +488,8 @@ func TestTwoTroublesAnywhere(t *testing.T) {
 	one, rng := share(t, "TENURE_NET_PAIRS", 2500)
 	for _, o := range operations {
 		t.Run(o.name, func(t *testing.T) {
+			rng := rand.New(rand.NewPCG(rng.Uint64(), 1))
+			t.Parallel()
 			requests := o.once(t, 0)
 			for i := 1; i <= requests; i++ {
 				for _, a := range troubles {
