@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 )
@@ -139,10 +140,44 @@ func difference(s *statement, fake, real *answer, run window) string {
 			if s.chosenTime(j) && run.has(f) && run.has(r) {
 				continue
 			}
+			if typ := real.columnType(j); isNaN(typ, f) && isNaN(typ, r) { // The processor chooses the sign of a computed NaN.
+				continue
+			}
 			return fmt.Sprintf("column %d of row %d", j, i)
 		}
 	}
 	return ""
+}
+
+// columnType returns the type of a result's column, or "" if the server has not described it.
+func (a *answer) columnType(index int) string {
+	columns := a.columns
+	if a.bare && a.prepared != nil {
+		columns = a.prepared.columns
+	}
+	if index >= len(columns) {
+		return ""
+	}
+	return columns[index].typ
+}
+
+func isNaN(typ string, value []byte) bool {
+	switch {
+	case typ == "float" && len(value) == 4:
+		return math.IsNaN(float64(math.Float32frombits(binary.BigEndian.Uint32(value))))
+	case typ == "double" && len(value) == 8:
+		return math.IsNaN(math.Float64frombits(binary.BigEndian.Uint64(value)))
+	}
+	return false
+}
+
+// crashedOnInvalid reports whether the server failed with an internal error on a statement that cqlfake refuses as invalid.
+// That is tolerated if the statement was meant to be invalid, and for a cast: 4.1 casts the literal {} to a set.
+func crashedOnInvalid(s *statement, fake, real *answer) bool {
+	if fake.kind != 0 || fake.code != 0x2200 || real.kind != 0 || real.code != 0 {
+		return false
+	}
+	return s.kind == "error" || strings.HasPrefix(real.message, "java.lang.ClassCastException")
 }
 
 // leftToChance: of several conditions on one column, the server evaluates them in any

@@ -254,7 +254,7 @@ func (w *worker) statement(st *statement, timed bool, began int64, t *tally) (st
 		if fake.kind == 0 && real.kind == 0 && fake.message != real.message {
 			t.word(fake.code, fake.message, real.message)
 		}
-		if leftToChance(st, &fake, &real) || st.kind == "error" && fake.kind == 0 && real.kind == 0 && real.code == 0 && fake.code == 0x2200 {
+		if leftToChance(st, &fake, &real) || crashedOnInvalid(st, &fake, &real) {
 			t.chance++
 			return "", fake, real, nil
 		}
