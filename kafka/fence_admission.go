@@ -55,7 +55,7 @@ func (a admission) release() {
 	}
 }
 
-// lowerLimit withholds the caller's permit, unless the limit is at its minimum.
+// lowerLimit keeps the ended operation's permit locked, so one operation fewer can run. At minInFlight it unlocks the permit.
 func (a admission) lowerLimit() {
 	select {
 	case a.withheld <- struct{}{}:
@@ -64,7 +64,7 @@ func (a admission) lowerLimit() {
 	}
 }
 
-// raiseLimit returns the caller's permit, and a withheld one if there is any.
+// raiseLimit unlocks the ended operation's permit, and one that lowerLimit has kept, so one more operation can run.
 func (a admission) raiseLimit() {
 	a.permits.unlock()
 	select {

@@ -39,8 +39,9 @@ func (f *Fence) takeOverName(ctx context.Context, r *lockqueue.Request) (*Writer
 	return f.installWriter(ctx, w, f.producers.get(r.Attempt()))
 }
 
-// formerSlots records which slots of the group's time with Config.Slots a Fence has taken over. Its locks are held during
-// requests, so that a burst of takeovers sends each request once.
+// formerSlots is for a group that used Config.Slots before it moved to the queue mode. It records the slots whose
+// transactional ids this Fence has fenced. A takeover holds the lock during its request, so concurrent takeovers wait for
+// that result and do not repeat the request.
 type formerSlots struct {
 	mu    ctxMutex
 	known bool
@@ -88,7 +89,7 @@ func (f *Fence) fenceFormerSlot(ctx context.Context, name string) error {
 	return nil
 }
 
-// load returns a slot for each partition of the slots topic, or none if this process can see no such topic.
+// load returns a slot for each partition of the slots topic, or none if the topic does not exist or an ACL hides it.
 func (s *formerSlots) load(ctx context.Context, client *txnclient.Client, topic string) ([]formerSlot, error) {
 	if err := s.mu.lock(ctx); err != nil {
 		return nil, err

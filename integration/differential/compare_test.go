@@ -172,7 +172,8 @@ func isNaN(typ string, value []byte) bool {
 }
 
 // crashedOnInvalid reports whether the server failed with an internal error on a statement that cqlfake refuses as invalid.
-// That is tolerated if the statement was meant to be invalid, and for a cast: 4.1 casts the literal {} to a set.
+// The comparison accepts that in two cases: the generator made the statement invalid on purpose, or the error is a
+// ClassCastException. Cassandra 4.1 throws one when an invalid statement compares a map column with the literal {}.
 func crashedOnInvalid(s *statement, fake, real *answer) bool {
 	if fake.kind != 0 || fake.code != 0x2200 || real.kind != 0 || real.code != 0 {
 		return false

@@ -178,7 +178,7 @@ func TestFenceWithManyNamesAtOnce(t *testing.T) {
 	for i := range 1000 {
 		tenures = append(tenures, p.acquire(fmt.Sprint("name-", i)))
 	}
-	// The group's coordinator serves the offset commits one at a time, and each takes over 100 ms on a busy machine.
+	// The group's coordinator serves the offset commits one at a time, which takes over a minute on a busy machine.
 	ctx, cancel := context.WithTimeout(t.Context(), 5*patience)
 	defer cancel()
 	var writes sync.WaitGroup
