@@ -125,7 +125,7 @@ func newFence(ctx context.Context, group Config, cfg FenceConfig, opts ...kgo.Op
 	}
 	f.client.OnThrottle = f.onThrottle
 	f.admission = newAdmission(f.client)
-	f.formerSlots.mu = make(ctxMutex, 1)
+	f.formerSlots.lookup = newSharedRequest()
 	f.running, f.stop = context.WithCancelCause(context.Background())
 	return f, nil
 }

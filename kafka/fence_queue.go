@@ -40,17 +40,10 @@ func (f *Fence) takeOverName(ctx context.Context, r *lockqueue.Request) (*Writer
 }
 
 // formerSlots is for a group that used Config.Slots before it moved to the queue mode. It records the slots whose
-// transactional ids this Fence has fenced. A takeover holds the lock during its request, so concurrent takeovers wait for
-// that result and do not repeat the request.
+// transactional ids this Fence has fenced.
 type formerSlots struct {
-	mu    ctxMutex
-	known bool
-	slots []formerSlot
-}
-
-type formerSlot struct {
-	mu     ctxMutex
-	fenced bool
+	lookup *sharedRequest
+	fences []*sharedRequest // by partition of the slots topic; set by lookup
 }
 
 // fenceFormerSlot ends the open transaction of the slot that a name had before the queue mode. The slot's last owner
@@ -67,48 +60,27 @@ func (f *Fence) fenceFormerSlot(ctx context.Context, name string) error {
 		return err
 	}
 	partition := hashSlot(name, len(slots))
-	slot := &slots[partition]
-	if err := slot.mu.lock(ctx); err != nil {
-		return err
-	}
-	defer slot.mu.unlock()
-	if slot.fenced {
-		return nil
-	}
 	former := txnclient.ProducerID{TxnID: f.transactionalID(slotName(topic, partition)), ID: -1, Epoch: -1}
-	for backoff := txnclient.Backoff(); ; {
-		_, err := f.client.InitProducer(ctx, former, f.cfg.TransactionTimeout)
-		if err == nil {
-			break
-		}
-		if txnclient.Classify(err) != txnclient.Transient || backoff.Wait(ctx) != nil {
-			return errors.Join(context.Cause(ctx), err)
-		}
-	}
-	slot.fenced = true
-	return nil
+	return slots[partition].do(ctx, func() (retry bool, err error) {
+		_, err = f.client.InitProducer(ctx, former, f.cfg.TransactionTimeout)
+		return err != nil && txnclient.Classify(err) == txnclient.Transient, err
+	})
 }
 
-// load returns a slot for each partition of the slots topic, or none if the topic does not exist or an ACL hides it.
-func (s *formerSlots) load(ctx context.Context, client *txnclient.Client, topic string) ([]formerSlot, error) {
-	if err := s.mu.lock(ctx); err != nil {
+// load returns a request for each partition of the slots topic, or none if the topic does not exist or an ACL hides it.
+func (s *formerSlots) load(ctx context.Context, client *txnclient.Client, topic string) ([]*sharedRequest, error) {
+	err := s.lookup.do(ctx, func() (retry bool, err error) {
+		detail, _, err := kclient.DescribeTopic(ctx, kadm.NewClient(client.Kgo), topic)
+		if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) && !errors.Is(err, kerr.TopicAuthorizationFailed) {
+			return true, err
+		}
+		for range detail.Partitions {
+			s.fences = append(s.fences, newSharedRequest())
+		}
+		return false, nil
+	})
+	if err != nil {
 		return nil, err
 	}
-	defer s.mu.unlock()
-	if s.known {
-		return s.slots, nil
-	}
-	for backoff := txnclient.Backoff(); ; {
-		detail, _, err := kclient.DescribeTopic(ctx, kadm.NewClient(client.Kgo), topic)
-		if err == nil || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.TopicAuthorizationFailed) {
-			for range detail.Partitions {
-				s.slots = append(s.slots, formerSlot{mu: make(ctxMutex, 1)})
-			}
-			s.known = true
-			return s.slots, nil
-		}
-		if backoff.Wait(ctx) != nil {
-			return nil, errors.Join(context.Cause(ctx), err)
-		}
-	}
+	return s.fences, nil
 }
