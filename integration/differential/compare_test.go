@@ -172,13 +172,16 @@ func isNaN(typ string, value []byte) bool {
 }
 
 // crashedOnInvalid reports whether the server failed with an internal error on a statement that cqlfake refuses as invalid.
-// The comparison accepts that in two cases: the generator made the statement invalid on purpose, or the error is a
-// ClassCastException. Cassandra 4.1 throws one when an invalid statement compares a map column with the literal {}.
-func crashedOnInvalid(s *statement, fake, real *answer) bool {
+// The comparison accepts that in two cases: the generator made the statement invalid on purpose, or Cassandra 4.1 threw a
+// ClassCastException. It does so when an invalid statement compares a map column with the literal {}.
+func crashedOnInvalid(version string, s *statement, fake, real *answer) bool {
 	if fake.kind != 0 || fake.code != 0x2200 || real.kind != 0 || real.code != 0 {
 		return false
 	}
-	return s.kind == "error" || strings.HasPrefix(real.message, "java.lang.ClassCastException")
+	if s.kind == "error" {
+		return true
+	}
+	return strings.HasPrefix(version, "4.1.") && strings.HasPrefix(real.message, "java.lang.ClassCastException")
 }
 
 // leftToChance: of several conditions on one column, the server evaluates them in any

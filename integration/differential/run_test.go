@@ -17,6 +17,7 @@ type worker struct {
 	clock      atomic.Int64 // of the fake, in nanoseconds
 	cluster    *cqlfake.Cluster
 	keyspace   string
+	version    string        // of Cassandra
 	tables     int           // how many it has made
 	lastWrite  int64         // when it ended, in microseconds
 	latency    time.Duration // of the real server, of late
@@ -25,7 +26,7 @@ type worker struct {
 }
 
 func newWorker(address, keyspace, version string) (*worker, error) {
-	w := &worker{keyspace: keyspace, spare: map[string]string{}}
+	w := &worker{keyspace: keyspace, version: version, spare: map[string]string{}}
 	var err error
 	if w.real, err = dial(address + ":9042"); err != nil {
 		return nil, err
@@ -254,7 +255,7 @@ func (w *worker) statement(st *statement, timed bool, began int64, t *tally) (st
 		if fake.kind == 0 && real.kind == 0 && fake.message != real.message {
 			t.word(fake.code, fake.message, real.message)
 		}
-		if leftToChance(st, &fake, &real) || crashedOnInvalid(st, &fake, &real) {
+		if leftToChance(st, &fake, &real) || crashedOnInvalid(w.version, st, &fake, &real) {
 			t.chance++
 			return "", fake, real, nil
 		}
