@@ -58,13 +58,16 @@ parts_of() {
   done
 }
 
-# has_race_turn STEP: reports whether the share gives the step the race detector.
+# has_race_turn STEP: reports whether the share gives the step the race detector. A turn is two successive shares, because
+# some tests run only in even or in odd shares.
 has_race_turn() {
+  local spare
   case $TENURE_SHARE in
     all) return 0 ;;
     none) return 1 ;;
   esac
-  is_one_of "$1" ${race_turns[TENURE_SHARE % ${#race_turns[@]}]}
+  spare=$((TENURE_SHARE - $(parts_of "${rotating[@]}" | wc -l)))
+  [ "$spare" -ge 0 ] && is_one_of "$1" ${race_turns[spare / 2 % ${#race_turns[@]}]}
 }
 
 # run_step: calls the function of $step with the piece that it names, or with all pieces. $race is a flag for go, or empty.
@@ -115,7 +118,7 @@ run_lanes() {
 rotating_parts() {
   local part index=0
   for part in $(parts_of "${rotating[@]}"); do
-    if [ "$TENURE_SHARE" = all ] || [ "$TENURE_SHARE" = $((index % shares)) ]; then echo "$part"; fi
+    if [ "$TENURE_SHARE" = all ] || [ "$TENURE_SHARE" = $index ]; then echo "$part"; fi
     index=$((index + 1))
   done
 }
@@ -124,7 +127,9 @@ refuse() { echo "$1" >&2; exit 2; }
 is_one_of() { [ -n "$1" ] && grep -qxF -- "$1" < <(printf '%s\n' "${@:2}"); }
 
 check_input() {
-  local step
+  local step needed
+  needed=$(($(parts_of "${rotating[@]}" | wc -l) + 2 * ${#race_turns[@]}))
+  [ "$shares" -ge "$needed" ] || refuse "there are $shares shares; the rotating parts and race turns need $needed; raise testutil.Shares"
   is_one_of "$TENURE_SHARE" all none $(seq 0 $((shares - 1))) ||
     refuse "TENURE_SHARE is '$TENURE_SHARE'; it must be a number from 0 to $((shares - 1)), all or none"
   [[ ${TENURE_MINUTES:-1} =~ ^[1-9][0-9]*$ ]] || refuse "TENURE_MINUTES is '$TENURE_MINUTES'; it must be a whole number above 0"

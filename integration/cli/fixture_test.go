@@ -51,7 +51,7 @@ func fullFixture(t testing.TB) *fixture {
 }
 
 func newFixture(t testing.TB, c cluster.Cassandra, k cluster.Kafka) *fixture {
-	testutil.EverySecondShare(t, 1)
+	testutil.EverySecondShare(t, testutil.Odd)
 	f := &fixture{name: fmt.Sprint("cli", time.Now().UnixMilli()), hosts: map[string][]string{
 		"cassandra": c.ForTest(t).Addresses(), "kafka": k.ForTest(t).Addresses(),
 	}}

@@ -68,6 +68,7 @@ var shared struct {
 }
 
 func sharedEndpoint(t testing.TB) string {
+	testutil.EverySecondShare(t, testutil.Even)
 	shared.Lock()
 	defer shared.Unlock()
 	if shared.endpoint == "" {

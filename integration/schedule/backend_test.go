@@ -85,8 +85,14 @@ func onBoth(t *testing.T, test func(*testing.T, backend)) {
 
 // onEach runs test on one backend after the other.
 func onEach(t *testing.T, test func(*testing.T, backend)) {
-	t.Run("kafka", func(t *testing.T) { test(t, onKafka(t, 0)) })
-	t.Run("cassandra", func(t *testing.T) { test(t, onCassandra(t)) })
+	t.Run("kafka", func(t *testing.T) {
+		testutil.EverySecondShare(t, testutil.Odd)
+		test(t, onKafka(t, 0))
+	})
+	t.Run("cassandra", func(t *testing.T) {
+		testutil.EverySecondShare(t, testutil.Even)
+		test(t, onCassandra(t))
+	})
 }
 
 func (b backend) isKafka() bool { return b.Brokers != nil }

@@ -134,12 +134,16 @@ func (b backend) applySchema(t *testing.T, flags ...string) {
 func onBothBackends(t *testing.T, test func(t *testing.T, commit string, b backend)) {
 	t.Parallel()
 	forEachRelease(t, queueRelease, func(t *testing.T, commit string) {
-		for kind, setUp := range map[string]func(*testing.T, string) backend{"cassandra": newCassandra, "kafka": newKafka} {
-			t.Run(kind, func(t *testing.T) {
-				t.Parallel()
-				test(t, commit, setUp(t, commit))
-			})
-		}
+		t.Run("cassandra", func(t *testing.T) {
+			testutil.EverySecondShare(t, testutil.Even)
+			t.Parallel()
+			test(t, commit, newCassandra(t, commit))
+		})
+		t.Run("kafka", func(t *testing.T) {
+			testutil.EverySecondShare(t, testutil.Odd)
+			t.Parallel()
+			test(t, commit, newKafka(t, commit))
+		})
 	})
 }
 

@@ -68,7 +68,7 @@ func forEachRelease(t *testing.T, first string, test func(t *testing.T, commit s
 	for i, commit := range commits {
 		t.Run(commit, func(t *testing.T) {
 			if i < len(commits)-1 {
-				testutil.EverySecondShare(t, testutil.Share(i%2))
+				testutil.FullOnly(t)
 			}
 			test(t, commit)
 		})

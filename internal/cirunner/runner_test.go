@@ -16,13 +16,13 @@ import (
 // script replaces .ci/run. A part fails, skips, stops the runner or uses up a minute if a variable names the part.
 const script = `set -uo pipefail
 export TENURE_SIZE=$1; shift
-shares=2
+shares=${SHARES:-6}
 cache=$PWD/.git/cache
 first=(unit)
 lanes=(suite)
 background=()
 rotating=(old)
-race_turns=(suite old)
+race_turns=(suite unit)
 all=(unit suite old)
 declare -A pieces=([suite]="a b" [old]="x y")
 work() {
@@ -151,16 +151,20 @@ func TestEachRotatingPartIsInOneShare(t *testing.T) {
 	newProject(t).check(
 		call{variables: "TENURE_SHARE=0", arguments: "ci", ran: "unit suite:a suite:b old:x", prints: "TENURE_SHARE=0 .ci/run"},
 		call{variables: "TENURE_SHARE=1", arguments: "ci", ran: "unit suite:a suite:b old:y"},
-		call{variables: "TENURE_SHARE=2", arguments: "ci", status: 2, prints: "from 0 to 1"},
+		call{variables: "TENURE_SHARE=2", arguments: "ci", ran: "unit suite:a suite:b"},
+		call{variables: "TENURE_SHARE=6", arguments: "ci", status: 2, prints: "from 0 to 5"},
+		call{variables: "SHARES=5", arguments: "ci", status: 2, prints: "race turns need 6"},
 	)
 }
 
 func TestStepsTakeTurnsWithTheRaceDetector(t *testing.T) {
 	const both = "suite:a suite:b"
 	newProject(t).check(
-		call{variables: "TENURE_SHARE=0", arguments: "ci suite", ran: both, prints: "suite:b with [-race]"},
 		call{variables: "TENURE_SHARE=1", arguments: "ci suite", ran: both, prints: "suite:b with []"},
-		call{variables: "TENURE_SHARE=1", arguments: "ci old:x", ran: "old:x", prints: "old:x with [-race]"},
+		call{variables: "TENURE_SHARE=2", arguments: "ci suite", ran: both, prints: "suite:b with [-race]"},
+		call{variables: "TENURE_SHARE=3", arguments: "ci suite", ran: both, prints: "suite:b with [-race]"},
+		call{variables: "TENURE_SHARE=4", arguments: "ci suite", ran: both, prints: "suite:b with []"},
+		call{variables: "TENURE_SHARE=4", arguments: "ci unit", ran: "unit", prints: "unit with [-race]"},
 		call{arguments: "full unit", ran: "unit", prints: "unit with [-race]"},
 	)
 }

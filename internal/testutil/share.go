@@ -9,7 +9,7 @@ import (
 )
 
 // Shares is the number of CI runs that together reach every long test and every mutant. .ci/run reads this line.
-const Shares = 16
+const Shares = 32
 
 // A Share selects the long tests and the mutants of one CI run. It is below [Shares].
 type Share int
@@ -54,12 +54,20 @@ func shareOf(name string) Share {
 	return Share(crc32.ChecksumIEEE([]byte(topLevel)) % Shares)
 }
 
+// A Parity selects half of the shares by their numbers.
+type Parity int
+
+const (
+	Even Parity = iota
+	Odd
+)
+
 // EverySecondShare skips a test in the shares whose number has another parity, except in the share with its long cases.
 // The test runs if no share is selected.
-func EverySecondShare(t testing.TB, parity Share) {
+func EverySecondShare(t testing.TB, parity Parity) {
 	t.Helper()
 	share := CurrentShare(t)
-	if share >= 0 && share%2 != parity && !Long(t) {
+	if share >= 0 && Parity(share%2) != parity && !Long(t) {
 		t.Skip("left out: the test runs in every second share")
 	}
 }

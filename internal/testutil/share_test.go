@@ -49,8 +49,8 @@ func sharesThatRun(t *testing.T, guards ...func(testing.TB)) (count int) {
 func TestExactlyOneShareReachesANestedLongTest(t *testing.T) {
 	for name, outer := range map[string]func(testing.TB){
 		"a long test": FullOnly,
-		"even shares": func(t testing.TB) { EverySecondShare(t, 0) },
-		"odd shares":  func(t testing.TB) { EverySecondShare(t, 1) },
+		"even shares": func(t testing.TB) { EverySecondShare(t, Even) },
+		"odd shares":  func(t testing.TB) { EverySecondShare(t, Odd) },
 	} {
 		if got := sharesThatRun(t, outer, FullOnly); got != 1 {
 			t.Errorf("within %s, %d shares run the test, want 1", name, got)
