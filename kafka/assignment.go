@@ -38,17 +38,6 @@ func (p markedPlan) IntoSyncAssignment() []kmsg.SyncGroupRequestGroupAssignment 
 	return members
 }
 
-// assignedSlots returns the names of the slots in an assignment.
-func assignedSlots(assignment *kmsg.ConsumerMemberAssignment) map[string]bool {
-	slots := map[string]bool{}
-	for _, topic := range assignment.Topics {
-		for _, p := range topic.Partitions {
-			slots[slotName(topic.Topic, p)] = true
-		}
-	}
-	return slots
-}
-
 // acceptedPlan returns the slots of the last assignment that this process may own. If it refuses any,
 // monitorGroup asks for a new assignment once the group is classic and stable.
 func (o *Ownership) acceptedPlan(cl *kgo.Client, member string) map[string]bool {
@@ -56,8 +45,8 @@ func (o *Ownership) acceptedPlan(cl *kgo.Client, member string) map[string]bool 
 	if len(unverified) == 0 {
 		return plan
 	}
-	group, _ := describeGroup(o.closing, cl, &o.cfg) // A failure verifies nothing. monitorGroup reports it.
-	verified := group.exclusiveSlots(member)
+	group, _ := o.cfg.groupInfo(cl).Describe(o.closing) // A failure verifies nothing. monitorGroup reports it.
+	verified := group.ExclusiveSlots(member)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, name := range unverified {
@@ -87,26 +76,6 @@ func (o *Ownership) unverifiedSlots(member string) (plan map[string]bool, unveri
 		}
 	}
 	return plan, unverified
-}
-
-// exclusiveSlots returns the slots that a stable classic group assigns to a member, except those that another
-// member listed as owned. A group that was converted back can be stable with the brokers' assignment.
-func (g groupDescription) exclusiveSlots(member string) map[string]bool {
-	if !g.stable {
-		return nil
-	}
-	slots := maps.Clone(g.members[member].assigned)
-	for id, other := range g.members {
-		if id == member {
-			continue
-		}
-		for _, topic := range other.owned {
-			for _, p := range topic.Partitions {
-				delete(slots, slotName(topic.Topic, p))
-			}
-		}
-	}
-	return slots
 }
 
 // checkLapse records that the session may have expired during the current join. The caller holds mu.

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -140,25 +139,6 @@ func TestSessionThatMayHaveExpiredDuringAJoin(t *testing.T) {
 				t.Errorf("converted: %v; the tenure is %s, and the slots are %v", converted, tenure.State(), a.assignedSlots())
 			}
 		})
-	}
-}
-
-func TestExclusiveSlots(t *testing.T) {
-	owned := func(p int32) []kmsg.ConsumerMemberMetadataOwnedPartition {
-		return []kmsg.ConsumerMemberMetadataOwnedPartition{{Topic: "work", Partitions: []int32{p}}}
-	}
-	group := groupDescription{stable: true, members: map[string]groupMember{
-		"a": {assigned: map[string]bool{"work/0": true, "work/1": true, "work/2": true}, owned: owned(0)},
-		"b": {owned: owned(1)},
-	}}
-	for member, want := range map[string][]string{"a": {"work/0", "work/2"}, "b": nil, "evicted": nil} {
-		if got := slices.Sorted(maps.Keys(group.exclusiveSlots(member))); !slices.Equal(got, want) {
-			t.Errorf("%s may take %v, want %v", member, got, want)
-		}
-	}
-	group.stable = false
-	if got := group.exclusiveSlots("a"); len(got) > 0 {
-		t.Errorf("a may take %v during a rebalance", got)
 	}
 }
 

@@ -5,14 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -26,23 +24,23 @@ func (r *Report) inspectGroup(ctx context.Context, cfg Config, opts []kgo.Opt) e
 		return err
 	}
 	defer cl.Close()
-	group, err := describeGroup(ctx, cl, &cfg)
+	group, err := cfg.groupInfo(cl).Describe(ctx)
 	if err != nil {
 		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the group's members: %v", err))
 	}
 	if cfg.queueMode() {
-		if len(group.members) > 0 || group.hidden {
+		if len(group.Members) > 0 || group.Hidden {
 			r.add(Warning, "group "+cfg.Group, "in use by consumers or by members with Slots or Topics", "must be empty before the queue mode can start",
 				"stop them, or give the locks a Group of their own")
 		}
 		return context.Cause(ctx)
 	}
-	if group.converted {
-		r.add(Warning, "the protocol of group "+cfg.Group, "KIP-848", ruleClassicProtocol, group.conversionRemedy())
+	if group.Converted {
+		r.add(Warning, "the protocol of group "+cfg.Group, "KIP-848", ruleClassicProtocol, group.ConversionRemedy())
 	}
-	for _, member := range group.foreignMembers(&cfg) {
+	for _, member := range group.ForeignMembers(cfg.Slots > 0) {
 		r.add(Warning, member, "in group "+cfg.Group, "must use Tenure, or its partitions get no tenure",
-			foreignMemberRemedy(&cfg)+", unless it runs Tenure's first release")
+			groupinfo.ForeignMemberRemedy(cfg.Slots > 0)+", unless it runs Tenure's first release")
 	}
 	return context.Cause(ctx)
 }
@@ -58,10 +56,10 @@ func checkNoConsumers(ctx context.Context, admin *kadm.Client, cfg Config, opts 
 		return err
 	}
 	defer cl.Close()
-	group, _ := describeGroup(ctx, cl, &cfg)
-	consumers := group.memberNames(func(m groupMember) bool { return m.Owner == "" })
+	group, _ := cfg.groupInfo(cl).Describe(ctx)
+	consumers := group.MemberNames(func(m groupinfo.Member) bool { return m.Owner == "" })
 	// Another process may be starting. It writes to the claims topic before it joins.
-	if len(consumers) == 0 || len(consumers) < len(group.members) || !isUnused(ctx, admin, cfg.ClaimsTopic) {
+	if len(consumers) == 0 || len(consumers) < len(group.Members) || !isUnused(ctx, admin, cfg.ClaimsTopic) {
 		return nil
 	}
 	return ownership.Invalid("Group", fmt.Sprintf("%.60q", cfg.Group),
@@ -75,52 +73,4 @@ func isUnused(ctx context.Context, admin *kadm.Client, topic string) bool {
 	end, _ := ends.Lookup(topic, 0)
 	err = cmp.Or(err, ends.Error())
 	return errors.Is(err, kerr.UnknownTopicOrPartition) || err == nil && end.Offset == 0
-}
-
-// foreignMemberRemedy says what to do about a member that does not use Tenure. In another group, a consumer that is
-// being replaced would process every record a second time.
-func foreignMemberRemedy(cfg *Config) string {
-	if cfg.Slots > 0 {
-		return "stop it or give it another group"
-	}
-	return "this is expected while Workers replace the group's consumers; otherwise it misses the partitions that Tenure's members have, so give them a Group of their own, or stop it"
-}
-
-// foreignMembers names the members of a stable classic group that have no known owner.
-func (g groupDescription) foreignMembers(cfg *Config) []string {
-	return g.memberNames(func(m groupMember) bool {
-		// An unassigned member of a slots group is most likely a standby of the first release.
-		return g.stable && m.Owner == "" && (len(m.assigned) > 0 || cfg.Slots == 0)
-	})
-}
-
-func (g groupDescription) memberNames(include func(groupMember) bool) (names []string) {
-	for _, id := range slices.Sorted(maps.Keys(g.members)) {
-		if m := g.members[id]; include(m) {
-			names = append(names, fmt.Sprintf("member %.100q (client %.60q at %.60q)", id, m.client, m.host))
-		}
-	}
-	return names
-}
-
-// conversionError returns ErrGroupConverted with its remedy, or nil for a classic group.
-func (g groupDescription) conversionError() error {
-	if !g.converted {
-		return nil
-	}
-	return fmt.Errorf("%w; %s", ErrGroupConverted, g.conversionRemedy())
-}
-
-func (g groupDescription) conversionRemedy() string {
-	const remedy, maxNamed = "stop the KIP-848 consumers or give them another group", 3
-	names := g.memberNames(func(m groupMember) bool { return m.kip848 })
-	switch {
-	case g.hidden:
-		return remedy + "; to see them, grant the ACL " + hiddenMembersACL
-	case len(names) == 0:
-		return "no KIP-848 consumer is left, but group.consumer.migration.policy forbids a downgrade, so stop all members and then start them"
-	case len(names) > maxNamed:
-		names = append(names[:maxNamed], fmt.Sprint("and ", len(names)-maxNamed, " more"))
-	}
-	return remedy + ": " + strings.Join(names, ", ")
 }

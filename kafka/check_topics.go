@@ -50,7 +50,7 @@ func settingsOf(configs []kadm.Config) map[string]string {
 func describeSettings(ctx context.Context, admin *kadm.Client, topic string) (map[string]string, error) {
 	configs, err := admin.DescribeTopicConfigs(ctx, topic)
 	if err != nil {
-		return nil, firstShardError(err)
+		return nil, kclient.FirstShardError(err)
 	}
 	c, err := configs.On(topic, nil)
 	return settingsOf(c.Configs), cmp.Or(err, kclient.WithMessage(c.Err, c.ErrMessage))

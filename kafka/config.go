@@ -7,11 +7,15 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/shardset/health"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/slotname"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -74,6 +78,12 @@ const maxSlots = 10_000
 func (c Config) slotsTopic() string { return c.Group + "-slots" }
 
 func (c Config) queueMode() bool { return len(c.Topics) == 0 && c.Slots == 0 }
+
+func (c Config) mapping() slotname.Mapping { return slotname.Mapping{Topics: c.Topics, Slots: c.Slots} }
+
+func (c Config) groupInfo(cl *kgo.Client) groupinfo.Client {
+	return groupinfo.Client{Kgo: cl, Group: c.Group, Timeout: c.Timing.RequestTimeout}
+}
 
 func (c Config) withDefaults() Config {
 	c.Hooks = hookutil.Resolve(c.Hooks)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -19,7 +20,7 @@ var ErrReassigned = errors.New("a rebalance revoked the slot")
 // ErrGroupConverted means that a consumer with group.protocol=consumer (KIP-848) has joined the group. Members keep
 // the slots that stay assigned to them, and take no others until the last such consumer has left. Members and
 // observers report it to OnTrouble, and the [Finding] of [Inspect] matches it.
-var ErrGroupConverted = errors.New("the group uses the KIP-848 protocol, so Tenure's members take no new slots")
+var ErrGroupConverted = groupinfo.ErrConverted
 
 // ErrFenced means that the slot's transactional id has a newer producer epoch. That does not prove a newer
 // owner: a transaction timeout or a former owner's late takeover has the same effect. The tenure is

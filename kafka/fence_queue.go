@@ -10,6 +10,7 @@ import (
 
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/lockqueue"
+	"github.com/tenure-go/tenure/kafka/internal/slotname"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -59,8 +60,8 @@ func (f *Fence) fenceFormerSlot(ctx context.Context, name string) error {
 	if err != nil || len(slots) == 0 {
 		return err
 	}
-	partition := hashSlot(name, len(slots))
-	former := txnclient.ProducerID{TxnID: f.transactionalID(slotName(topic, partition)), ID: -1, Epoch: -1}
+	partition := slotname.Hash(name, len(slots))
+	former := txnclient.ProducerID{TxnID: f.transactionalID(slotname.Join(topic, partition)), ID: -1, Epoch: -1}
 	return slots[partition].do(ctx, func() (retry bool, err error) {
 		_, err = f.client.InitProducer(ctx, former, f.cfg.TransactionTimeout)
 		return err != nil && txnclient.Classify(err) == txnclient.Transient, err

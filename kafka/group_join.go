@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 )
 
@@ -87,12 +88,12 @@ func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, ge
 	for _, partitions := range owned {
 		slices.Sort(partitions)
 	}
-	id := identity{Owner: b.o.owner.String(), Address: b.o.cfg.address, Yield: b.o.announceYields(), Refusals: s.refusals, Leaving: s.sentLeaving}
+	id := groupinfo.Identity{Owner: b.o.owner.String(), Address: b.o.cfg.address, Yield: b.o.announceYields(), Refusals: s.refusals, Leaving: s.sentLeaving}
 	if b.o.cfg.health != nil {
 		id.Health = b.o.cfg.health.Refusals()
 		s.sentSick = id.Health.Sick
 	}
-	return withIdentity(b.GroupBalancer.JoinGroupMetadata(interests, owned, generation), id)
+	return groupinfo.WithIdentity(b.GroupBalancer.JoinGroupMetadata(interests, owned, generation), id)
 }
 
 // ParseSyncAssignment stores the assignment for rebalanced.
@@ -106,7 +107,7 @@ func (b balancer) ParseSyncAssignment(encoded []byte) (_ map[string][]int32, err
 	b.o.checkLapse()
 	s := &b.o.session
 	s.syncing = false
-	s.plan = assignedSlots(&assignment)
+	s.plan = groupinfo.AssignedSlots(&assignment)
 	s.marked = bytes.Equal(assignment.UserData, assignmentMark)
 	return map[string][]int32{}, err
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tenure-go/tenure/kafka/internal/slotname"
 )
 
 // A process that the group does not let in says why, to its hooks and to whoever waits for
@@ -82,7 +84,7 @@ func TestJoinAfterEviction(t *testing.T) {
 			asked++
 			for _, o := range m.OwnedPartitions {
 				for _, p := range o.Partitions {
-					if slotName(o.Topic, p) == slot {
+					if slotname.Join(o.Topic, p) == slot {
 						under[m.Generation] = append(under[m.Generation], q.MemberID)
 					}
 				}

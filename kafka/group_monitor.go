@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -47,11 +48,11 @@ func (m *groupMonitor) check(ctx context.Context) (again bool) {
 		return true
 	}
 	position := log.Position()
-	group, err := describeOwners(ctx, o.cl, &o.cfg, log)
+	group, err := o.cfg.groupInfo(o.cl).DescribeOwners(ctx, log)
 	if ctx.Err() != nil {
 		return false
 	}
-	conversion := group.conversionError()
+	conversion := group.ConversionError()
 	o.mu.Lock()
 	refused := o.session.refused
 	if err == nil {
@@ -60,21 +61,21 @@ func (m *groupMonitor) check(ctx context.Context) (again bool) {
 	o.mu.Unlock()
 
 	switch {
-	case group.converted:
+	case group.Converted:
 		m.report(conversion)
-		o.endAbsentHolders(&groupView{log: log, groupDescription: group, readTo: position})
-	case refused && group.stable:
+		o.endAbsentHolders(log, group, position)
+	case refused && group.Stable:
 		o.cl.ForceRebalance()
-	case refused && len(group.members) == 0:
+	case refused && len(group.Members) == 0:
 		m.report(fmt.Errorf("new slots stay vacant until their assignment is verified: %w", cmp.Or(err, errGroupInvisible)))
 	case err == nil:
 		m.reports = 0
 	}
-	for _, member := range group.foreignMembers(&o.cfg) {
+	for _, member := range group.ForeignMembers(o.cfg.Slots > 0) {
 		o.reportTrouble(ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: 1, Err: fmt.Errorf(
-			"%s does not use Tenure, or is an idle older release, so its partitions are not fenced; %s", member, foreignMemberRemedy(&o.cfg))})
+			"%s does not use Tenure, or is an idle older release, so its partitions are not fenced; %s", member, groupinfo.ForeignMemberRemedy(o.cfg.Slots > 0))})
 	}
-	return refused || group.converted || txnclient.Classify(err) == txnclient.Transient
+	return refused || group.Converted || txnclient.Classify(err) == txnclient.Transient
 }
 
 // report passes a lasting problem to OnTrouble, once per TTL.

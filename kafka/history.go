@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/slotname"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -42,19 +43,19 @@ func (o *Ownership) History(ctx context.Context, resource string) ([]Event, erro
 		if err != nil {
 			return err
 		}
-		events, err = readHistory(ctx, log, &o.cfg, slot, resource)
+		events, err = readHistory(ctx, log, o.cfg.mapping(), slot, resource)
 		return err
 	})
 	return events, err
 }
 
-func readHistory(ctx context.Context, log *claimlog.Log, cfg *Config, slot, resource string) (events []Event, _ error) {
+func readHistory(ctx context.Context, log *claimlog.Log, mapping slotname.Mapping, slot, resource string) (events []Event, _ error) {
 	err := log.Replay(ctx, func(c claimlog.Change, written time.Time) {
 		if c.Kind == claimlog.KindRequest || c.Kind == claimlog.KindRevocation || c.Kind == claimlog.KindTombstone {
 			events = append(events, queueEvents(c, resource, written)...)
 			return
 		}
-		if in, _ := slotOf(cfg, c.Resource); c.IsSummary() || c.Resource != resource && c.Resource != slot && in != resource {
+		if in, _ := mapping.SlotOf(c.Resource); c.IsSummary() || c.Resource != resource && c.Resource != slot && in != resource {
 			return
 		}
 		e := Event{Kind: Ended, Slot: slot, Owner: ownership.ParseOwner(c.Owner), Token: max(c.Granted, c.Token), Time: written}

@@ -132,7 +132,7 @@ func (o *Ownership) slotChanged(slot string) <-chan struct{} {
 
 // wakeSlotWatchers wakes every Watch in a resource's slot. The caller holds mu.
 func (o *Ownership) wakeSlotWatchers(resource string) {
-	if slot, _ := o.slotOf(resource); o.watchers[slot] != nil {
+	if slot, _ := o.cfg.mapping().SlotOf(resource); o.watchers[slot] != nil {
 		o.watchers[slot].Notify()
 		delete(o.watchers, slot)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
 )
 
 // Status records in the claims log say which tenures are held and which have ended. Holder, Watch and
@@ -43,7 +44,7 @@ func (o *Ownership) publishEnded(g *grant, done func(error)) {
 // over, and reap records their end.
 func (o *Ownership) findDeadHolders(log *claimlog.Log) (reap func()) {
 	assignment := func(r claimlog.Record) uint64 {
-		if name, _ := o.slotOf(r.Resource); o.slots[name] != nil && o.grantFor(r.Resource) == nil {
+		if name, _ := o.cfg.mapping().SlotOf(r.Resource); o.slots[name] != nil && o.grantFor(r.Resource) == nil {
 			return o.slots[name].assignment
 		}
 		return 0
@@ -70,9 +71,9 @@ func (o *Ownership) findDeadHolders(log *claimlog.Log) (reap func()) {
 
 // endAbsentHolders records the end of the tenures whose members have left a converted group. Their slots get no
 // new owner that would do so.
-func (o *Ownership) endAbsentHolders(v *groupView) {
-	for _, r := range v.log.HeldByOthers(o.owner) {
-		if h := v.log.Holder(r.Resource, r.Resource); h.Token == r.Token && !v.alive(h) {
+func (o *Ownership) endAbsentHolders(log *claimlog.Log, group groupinfo.Description, readTo int64) {
+	for _, r := range log.HeldByOthers(o.owner) {
+		if h := log.Holder(r.Resource, r.Resource); h.Token == r.Token && !group.Includes(h, readTo) {
 			r.Held = false
 			o.statusQueue.put(r, nil)
 		}

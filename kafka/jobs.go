@@ -38,7 +38,7 @@ type logJobs struct{ o *Ownership }
 
 // LoadJob sends no request. The holder of a job's lock has read its own claim, and so its predecessor's writes.
 func (s logJobs) LoadJob(_ context.Context, name string) (jobstore.Entry, error) {
-	if _, err := slotOf(&s.o.cfg, name); err != nil {
+	if _, err := s.o.cfg.mapping().SlotOf(name); err != nil {
 		return jobstore.Entry{}, err
 	}
 	log, err := s.o.currentLog()

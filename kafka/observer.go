@@ -15,8 +15,10 @@ import (
 
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/lockqueue"
+	"github.com/tenure-go/tenure/kafka/internal/slotname"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -112,16 +114,16 @@ func (o *Observer) refreshFirst(ctx context.Context) error {
 	}
 }
 
-// naming returns the configuration that maps resources to slots. A group can move to the queue mode while it is observed.
-func (o *Observer) naming() *Config {
+// mapping maps resources to slots. A group can move to the queue mode while it is observed.
+func (o *Observer) mapping() slotname.Mapping {
 	if o.Queued() {
-		return &Config{}
+		return slotname.Mapping{}
 	}
-	return &o.cfg
+	return o.cfg.mapping()
 }
 
 func (o *Observer) withResource(ctx context.Context, op, resource string, do func(ctx context.Context, slot string) error) error {
-	return resourceCall(ctx, o.closing, o.naming(), op, resource, do)
+	return resourceCall(ctx, o.closing, o.mapping(), op, resource, do)
 }
 
 // Close implements [ownership.Observer]. It waits for no broker.
@@ -161,7 +163,7 @@ func (o *Observer) Watch(ctx context.Context, resource string) iter.Seq2[ownersh
 // History is as in [Ownership.History].
 func (o *Observer) History(ctx context.Context, resource string) (events []Event, err error) {
 	err = o.withResource(ctx, "reading the history of", resource, func(ctx context.Context, slot string) (err error) {
-		events, err = readHistory(ctx, o.view.Load().log, o.naming(), slot, resource)
+		events, err = readHistory(ctx, o.view.Load().log, o.mapping(), slot, resource)
 		return err
 	})
 	return events, err
@@ -188,18 +190,18 @@ func (o *Observer) List(ctx context.Context, prefix string) iter.Seq2[ownership.
 func (o *Observer) Members(ctx context.Context) iter.Seq2[ownership.Member, error] {
 	return func(yield func(ownership.Member, error) bool) {
 		v, err := o.current(ctx)
-		if err == nil && v.hidden {
-			err = kclient.WithACL(kerr.TopicAuthorizationFailed, hiddenMembersACL)
+		if err == nil && v.Hidden {
+			err = kclient.WithACL(kerr.TopicAuthorizationFailed, groupinfo.HiddenMembersACL)
 		}
 		if err != nil {
 			yield(ownership.Member{}, fmt.Errorf("listing members: %w", err))
 			return
 		}
-		for id, m := range v.members {
+		for id, m := range v.Members {
 			if v.queued {
 				id = o.sessions.Name(id)
 			}
-			if !yield(ownership.Member{Owner: ownership.ParseOwner(m.Owner), Session: id, Host: m.host}, nil) {
+			if !yield(ownership.Member{Owner: ownership.ParseOwner(m.Owner), Session: id, Host: m.Host}, nil) {
 				return
 			}
 		}

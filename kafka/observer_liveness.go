@@ -12,13 +12,14 @@ import (
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
 // groupView combines the live claims log with an immutable snapshot of the group's members.
 type groupView struct {
-	groupDescription
+	groupinfo.Description
 	log    *claimlog.Log
 	readTo int64 // The log's position before the members were listed.
 	err    error // Why the last refresh failed. The other fields are then older.
@@ -40,15 +41,7 @@ func (v *groupView) alive(h claimlog.Holding) bool {
 	if v.queued {
 		return !v.ended[h.Member]
 	}
-	if _, listed := v.members[h.Member]; listed || h.Offset >= v.readTo { // It may have joined after the snapshot.
-		return true
-	}
-	for _, m := range v.members {
-		if h.Member == "" && m.Owner == h.Owner.String() {
-			return true
-		}
-	}
-	return false
+	return v.Includes(h, v.readTo)
 }
 
 // refreshLoop lists the members every RenewEvery, and closes the clients when the Observer closes.
@@ -73,10 +66,10 @@ func (o *Observer) refreshLoop() {
 // reportConversion reports each conversion of the group once.
 func (o *Observer) reportConversion() {
 	v := o.view.Load()
-	if v.converted && !o.wasConverted {
-		o.reportTrouble(ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: 1, Err: v.conversionError()})
+	if v.Converted && !o.wasConverted {
+		o.reportTrouble(ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: 1, Err: v.ConversionError()})
 	}
-	o.wasConverted = v.converted
+	o.wasConverted = v.Converted
 }
 
 func (o *Observer) reportTrouble(e ownership.TroubleEvent) {
@@ -134,19 +127,19 @@ func (o *Observer) update(ctx context.Context, v *groupView) error {
 	if v.log.Queued() {
 		group, ended, err := o.describeSessions(ctx, v.log)
 		if err == nil {
-			*v = groupView{groupDescription: group, log: v.log, queued: true, ended: ended}
+			*v = groupView{Description: group, log: v.log, queued: true, ended: ended}
 		}
 		return err
 	}
-	group, err := describeOwners(ctx, o.cl, &o.cfg, v.log)
+	group, err := o.cfg.groupInfo(o.cl).DescribeOwners(ctx, v.log)
 	if err != nil {
 		return err
 	}
-	for id, m := range group.members { // Brokers omit identities during a rebalance and in a converted group.
-		m.Owner, m.Address = cmp.Or(m.Owner, v.members[id].Owner), cmp.Or(m.Address, v.members[id].Address)
-		group.members[id] = m
+	for id, m := range group.Members { // Brokers omit identities during a rebalance and in a converted group.
+		m.Owner, m.Address = cmp.Or(m.Owner, v.Members[id].Owner), cmp.Or(m.Address, v.Members[id].Address)
+		group.Members[id] = m
 	}
-	v.groupDescription = group
+	v.Description = group
 	v.readTo = position
 	v.queued = false
 	return nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -29,9 +30,9 @@ func (o *Observer) Waiters(ctx context.Context, resource string) (waiters []owne
 
 // describeSessions returns the processes of the queue mode as a group's members, by session id. It also returns the
 // sessions that have ended but still have records.
-func (o *Observer) describeSessions(ctx context.Context, log *claimlog.Log) (groupDescription, map[string]bool, error) {
+func (o *Observer) describeSessions(ctx context.Context, log *claimlog.Log) (groupinfo.Description, map[string]bool, error) {
 	if _, err := log.DropCompacted(ctx); err != nil {
-		return groupDescription{}, nil, err
+		return groupinfo.Description{}, nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*o.cfg.Timing.RequestTimeout)
 	defer cancel()
@@ -40,11 +41,11 @@ func (o *Observer) describeSessions(ctx context.Context, log *claimlog.Log) (gro
 	if err != nil { // A coordinator that has moved is looked up again.
 		liveness, err = o.sessions.Describe(ctx, slices.Collect(maps.Keys(owners)))
 	}
-	group := groupDescription{members: map[string]groupMember{}}
+	group := groupinfo.Description{Members: map[string]groupinfo.Member{}}
 	ended := map[string]bool{}
 	for session, l := range liveness {
 		if l.Alive {
-			group.members[session] = groupMember{identity: identity{Owner: owners[session]}, host: l.Host}
+			group.Members[session] = groupinfo.Member{Identity: groupinfo.Identity{Owner: owners[session]}, Host: l.Host}
 		} else {
 			ended[session] = true
 		}

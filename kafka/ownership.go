@@ -17,6 +17,7 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/lockqueue"
+	"github.com/tenure-go/tenure/kafka/internal/slotname"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -225,11 +226,11 @@ func (o *Ownership) withResource(ctx context.Context, op, resource string, do fu
 	if !o.isOpen() {
 		return fmt.Errorf("%s a resource: %w", op, errNotOpen)
 	}
-	return resourceCall(ctx, o.closing, &o.cfg, op, resource, do)
+	return resourceCall(ctx, o.closing, o.cfg.mapping(), op, resource, do)
 }
 
-func resourceCall(ctx, closing context.Context, cfg *Config, op, resource string, do func(ctx context.Context, slot string) error) error {
-	slot, err := slotOf(cfg, resource)
+func resourceCall(ctx, closing context.Context, mapping slotname.Mapping, op, resource string, do func(ctx context.Context, slot string) error) error {
+	slot, err := mapping.SlotOf(resource)
 	if err != nil {
 		return fmt.Errorf("%s a resource: %w", op, err)
 	}

@@ -49,12 +49,12 @@ func (o *Ownership) admit() {
 }
 
 func (o *Ownership) describeForProbation(ctx context.Context) (probation.Group, error) {
-	described, err := describeGroup(ctx, o.cl, &o.cfg)
+	described, err := o.cfg.groupInfo(o.cl).Describe(ctx)
 	group := probation.Group{Degraded: o.callbacks.degraded != nil && o.callbacks.degraded()}
-	for _, m := range described.members {
+	for _, m := range described.Members {
 		group.Members = append(group.Members, ownership.ParseOwner(m.Owner))
 	}
-	if described.hidden {
+	if described.Hidden {
 		group.Members = append(group.Members, ownership.Owner{})
 	}
 	return group, err

@@ -57,11 +57,11 @@ func appendOutcome(err error) error {
 
 // Slot returns the "topic/partition" that a resource belongs to. All resources of a slot move together. In the queue
 // mode, each resource moves alone and Slot returns its name.
-func (o *Observer) Slot(resource string) (string, error) { return slotOf(o.naming(), resource) }
+func (o *Observer) Slot(resource string) (string, error) { return o.mapping().SlotOf(resource) }
 
 // onRevocation ends the tenure that a revocation names, and starts to yield its slot. The caller holds mu.
 func (o *Ownership) onRevocation(r claimlog.Record) {
-	slot, _ := o.slotOf(r.Resource)
+	slot, _ := o.cfg.mapping().SlotOf(r.Resource)
 	for _, g := range []*grant{o.grantFor(r.Resource), o.grantFor(slot)} {
 		if g != nil && g.token == r.Token && g.superseded == nil {
 			g.superseded = ownership.ErrRevoked

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/shardset/plan"
+	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
 )
 
 // assignShards plans a shard set in which some member refuses a shard. It returns nil if the sticky assignor applies:
@@ -19,7 +20,7 @@ func assignShards(group *kgo.ConsumerBalancer, topic string, size int) *kgo.Bala
 	mixed := false
 	refusals := false
 	group.EachMember(func(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
-		report := identityOf(meta).Health
+		report := groupinfo.IdentityOf(meta).Health
 		mixed = mixed || !report.Known() || !slices.Contains(meta.Topics, topic)
 		refusals = refusals || !report.Normal()
 		for _, shard := range ownedPartitions(meta, topic, size) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/internal/shardset/plan"
+	"github.com/tenure-go/tenure/kafka/internal/slotname"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -21,7 +22,9 @@ func (r *shardRoutes) Close(ctx context.Context) error { return r.observer.Close
 
 func (r *shardRoutes) NextChange() <-chan struct{} { return r.observer.slotChanged("") }
 
-func (r *shardRoutes) slot(shard int) string { return slotName(r.observer.cfg.Topics[0], int32(shard)) }
+func (r *shardRoutes) slot(shard int) string {
+	return slotname.Join(r.observer.cfg.Topics[0], int32(shard))
+}
 
 func (r *shardRoutes) Route(shard int) shardset.Route {
 	slot := r.slot(shard)
@@ -32,7 +35,7 @@ func (r *shardRoutes) Route(shard int) shardset.Route {
 func (r *shardRoutes) Members() []shardset.MemberInfo {
 	v := r.observer.view.Load()
 	byOwner := map[ownership.Owner]shardset.MemberInfo{}
-	for _, m := range v.members {
+	for _, m := range v.Members {
 		if owner := ownership.ParseOwner(m.Owner); m.Owner != "" {
 			byOwner[owner] = shardset.MemberInfo{Owner: owner, Address: m.Address}
 		}
@@ -96,8 +99,8 @@ func setTargets(members []shardset.MemberInfo, owners []ownership.Owner) {
 
 func (r *shardRoutes) Request(ctx context.Context, request shardset.Request) error {
 	v := r.observer.view.Load()
-	for _, m := range v.members {
-		if v.stable && m.Owner == request.Member && !m.Health.Known() {
+	for _, m := range v.Members {
+		if v.Stable && m.Owner == request.Member && !m.Health.Known() {
 			return shardset.EarlierRelease(request.Member)
 		}
 	}

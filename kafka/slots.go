@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/kafka/internal/slotname"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -84,7 +85,7 @@ func (s *slot) wake() {
 func (o *Ownership) slotAt(name string) *slot {
 	s := o.slots[name]
 	if s == nil {
-		topic, partition, _ := splitSlot(name)
+		topic, partition, _ := slotname.Split(name)
 		s = &slot{resourceState: resourceState{name: name}, hashed: map[string]*resourceState{}, topic: topic, partition: partition}
 		o.slots[name] = s
 	}
@@ -114,7 +115,7 @@ func (o *Ownership) grantFor(resource string) *grant {
 	if s := o.slots[resource]; s != nil {
 		return s.grant
 	}
-	name, _ := o.slotOf(resource)
+	name, _ := o.cfg.mapping().SlotOf(resource)
 	if s := o.slots[name]; s != nil && s.hashed[resource] != nil {
 		return s.hashed[resource].grant
 	}

@@ -208,10 +208,10 @@ func TestSlots(t *testing.T) {
 		}
 		a := w.start("a")
 		names := []string{"shard-7", "the nightly job"}
-		one, _ := a.slotOf(names[0])
+		one, _ := a.cfg.mapping().SlotOf(names[0])
 		for i := 0; ; i++ { // a name that shares its slot, and one that does not
 			n := fmt.Sprint("x", i)
-			if s, _ := a.slotOf(n); s == one {
+			if s, _ := a.cfg.mapping().SlotOf(n); s == one {
 				names[1] = n
 				break
 			}
@@ -252,12 +252,4 @@ func TestSlots(t *testing.T) {
 		_, err = w.tryStart("b")
 		wantFaults(t, err, "Topics is [\"work\"]: it must be empty")
 	})
-}
-
-func TestHashSlotNeverChanges(t *testing.T) {
-	for name, want := range map[string]int32{"": 37, "shard-7": 615, "the nightly job": 370} {
-		if got := hashSlot(name, 1000); got != want {
-			t.Errorf("hashSlot(%q) = %d, want %d", name, got, want)
-		}
-	}
 }

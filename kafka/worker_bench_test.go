@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/kafka/internal/slotname"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -59,7 +60,7 @@ func BenchmarkFencedWrite(b *testing.B) {
 	defer f.Close()
 	g := newFakeGrant(1, txnclient.GroupMeta{Member: id, Generation: generation})
 	defer g.lose(ownership.ErrClosed)
-	w, err := f.takeOver(ctx, g, slotName(in, 0))
+	w, err := f.takeOver(ctx, g, slotname.Join(in, 0))
 	if err != nil {
 		b.Fatal(err)
 	}

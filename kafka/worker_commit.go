@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/kafka/internal/slotname"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -73,7 +74,7 @@ func (p *Partition) offsetAfter(through *kgo.Record) (txnclient.Commit, error) {
 	defer p.mu.Unlock()
 	switch {
 	case through.Topic != p.Topic() || through.Partition != p.ID() || through.Offset > p.buffer.delivered:
-		return txnclient.Commit{}, ownership.Invalid("through", fmt.Sprintf("offset %d of %s", through.Offset, slotName(through.Topic, through.Partition)),
+		return txnclient.Commit{}, ownership.Invalid("through", fmt.Sprintf("offset %d of %s", through.Offset, slotname.Join(through.Topic, through.Partition)),
 			fmt.Sprintf("must be a record that Next returned, from %s up to offset %d", p.g.slot.name, p.buffer.delivered), remedy)
 	case through.Offset == p.buffer.delivered:
 		return p.offsetLocked(p.buffer.position)

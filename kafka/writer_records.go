@@ -11,6 +11,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/groupcommit"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/slotname"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -111,7 +112,7 @@ func (w *Writer) partition(call *write, leaders map[string][]int32) error {
 			continue
 		}
 		if leaders[r.Topic][at] < 0 { // Wait outside the queue, so that other writes go on.
-			return outageError{fmt.Errorf("%s: %w", slotName(r.Topic, int32(at)), kerr.LeaderNotAvailable)}
+			return outageError{fmt.Errorf("%s: %w", slotname.Join(r.Topic, int32(at)), kerr.LeaderNotAvailable)}
 		}
 		call.partitions[i] = txnclient.TopicPartition{Topic: r.Topic, Partition: int32(at)}
 	}

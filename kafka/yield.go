@@ -6,6 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
+	"github.com/tenure-go/tenure/kafka/internal/slotname"
 )
 
 // After a revocation, a member yields the slot: it claims nothing there, and asks the group's leader to assign the
@@ -64,8 +67,8 @@ func (b balancer) Balance(group *kgo.ConsumerBalancer, topics map[string]int32) 
 	}
 	assigned := plan.AsMemberIDMap()
 	group.EachMember(func(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
-		for _, slot := range identityOf(meta).Yield {
-			topic, partition, _ := splitSlot(slot)
+		for _, slot := range groupinfo.IdentityOf(meta).Yield {
+			topic, partition, _ := slotname.Split(slot)
 			partitions := assigned[m.MemberID][topic]
 			i, receiver := slices.Index(partitions, partition), receiverOf(group, plan, topic, slot)
 			if i < 0 || receiver == nil {
@@ -90,7 +93,7 @@ func (b balancer) Balance(group *kgo.ConsumerBalancer, topics map[string]int32) 
 func receiverOf(group *kgo.ConsumerBalancer, plan *kgo.BalancePlan, topic, slot string) (receiver *kmsg.JoinGroupResponseMember) {
 	load := func(m *kmsg.JoinGroupResponseMember) int { return len(plan.AsMemberIDMap()[m.MemberID][topic]) }
 	group.EachMember(func(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
-		if slices.Contains(meta.Topics, topic) && !slices.Contains(identityOf(meta).Yield, slot) && (receiver == nil || load(m) < load(receiver)) {
+		if slices.Contains(meta.Topics, topic) && !slices.Contains(groupinfo.IdentityOf(meta).Yield, slot) && (receiver == nil || load(m) < load(receiver)) {
 			receiver = m
 		}
 	})

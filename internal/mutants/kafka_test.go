@@ -5,7 +5,7 @@ var kafkaMutants = []mutant{
 	// Conversion to KIP-848.
 	{"assignments have no mark", "kafka/yield.go", []string{"return markedPlan{plan}", "return plan"}, "TestMarkedAssignment", ""},
 	{"an unmarked assignment is trusted", "kafka/assignment.go", []string{"if o.session.marked {", "if true {"}, "TestConvertedGroupGivesNoNewSlots", ""},
-	{"a slot that another member lists is taken", "kafka/assignment.go", []string{"if id == member {", "if id != \"\" {"}, "TestExclusiveSlots", ""},
+	{"a slot that another member lists is taken", "kafka/internal/groupinfo/members.go", []string{"if id == member {", "if id != \"\" {"}, "TestExclusiveSlots", "kafka/internal/groupinfo"},
 	{"a readmitted member keeps its slots", "kafka/assignment.go", []string{" && !o.session.lapsed", ""}, "TestSessionThatMayHaveExpired", ""},
 	{"a slot that moved in one round can still commit", "kafka/rebalance.go", []string{"o.session.missedGeneration && !o.session.marked", "false"}, "TestRevokedSlotCannotCommit", ""},
 	{"a readmitted member keeps its tokens", "kafka/rebalance.go", []string{"if o.session.lapsed {", "if false {"}, "TestSessionThatMayHaveExpired", ""},
@@ -132,7 +132,7 @@ var kafkaMutants = []mutant{
 		"ReadOnly: true", "ReadOnly: false",
 	}, "TestObserver$", ""},
 	{"a shard's work runs twice in one member", "kafka/reconcile.go", []string{" && o.canStart(s) {", " {"}, "TestShardRunsOnceAtATime", ""},
-	{"an older Java leader reads a wrong generation from the subscription", "kafka/group_identity.go", []string{"slices.Concat(generation, ", "slices.Concat(meta.UserData, generation, "}, "TestUserDataBeginsWithTheGeneration", ""},
+	{"an older Java leader reads a wrong generation from the subscription", "kafka/internal/groupinfo/identity.go", []string{"slices.Concat(generation, ", "slices.Concat(meta.UserData, generation, "}, "TestUserDataBeginsWithTheGeneration", "kafka/internal/groupinfo"},
 	{"an unreachable coordinator stays cached", "kafka/internal/kclient/recovery.go", []string{
 		"\t\tr.dropCoordinators(broker.NodeID)\n", "",
 	}, "TestObserverLeavesAnUnreachableCoordinator", ""},

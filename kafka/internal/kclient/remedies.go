@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
@@ -55,6 +56,14 @@ func WithRemedy(err error) error {
 		return fmt.Errorf("%w; check user and password", err)
 	case errors.Is(err, kerr.UnsupportedVersion):
 		return fmt.Errorf("%w; the brokers are too old", err)
+	}
+	return err
+}
+
+// FirstShardError returns the first broker's error if err lists several, or else err.
+func FirstShardError(err error) error {
+	if shards, ok := errors.AsType[*kadm.ShardErrors](err); ok && len(shards.Errs) > 0 {
+		return shards.Errs[0].Err
 	}
 	return err
 }

@@ -1,4 +1,4 @@
-package kafka
+package groupinfo
 
 import (
 	"bytes"
@@ -11,9 +11,9 @@ import (
 	"github.com/tenure-go/tenure/internal/shardset/health"
 )
 
-// identity is appended, after identityMarker, to the user data of a member's subscription. Assignors ignore
+// Identity is appended, after identityMarker, to the user data of a member's subscription. Assignors ignore
 // the extra bytes, and the coordinator forgets them when the member leaves.
-type identity struct {
+type Identity struct {
 	Owner   string   `json:"owner"`
 	Address string   `json:"address,omitempty"`
 	Yield   []string `json:"yield,omitempty"` // Slots that the leader should assign to another member.
@@ -28,12 +28,12 @@ type identity struct {
 
 const identityMarker = "\x00tenure/1"
 
-// withIdentity replaces the user data of a subscription with the member's generation and its identity.
+// WithIdentity replaces the user data of a subscription with the member's generation and its identity.
 //
 // A Java leader before 3.4 reads the generation from the first four bytes of the user data, where kgo puts a count of
 // topics. It ignores the owned partitions of a member with an old generation, and reassigns them without waiting for
 // a revoke. Other leaders read the subscription's own fields, except that kgo needs a generation of at least 0 there.
-func withIdentity(subscription []byte, id identity) []byte {
+func WithIdentity(subscription []byte, id Identity) []byte {
 	meta := kmsg.NewConsumerMemberMetadata()
 	_ = meta.ReadFrom(subscription) // kgo has just encoded it.
 	text, _ := json.Marshal(id)
@@ -43,8 +43,8 @@ func withIdentity(subscription []byte, id identity) []byte {
 	return meta.AppendTo(nil)
 }
 
-// identityOf returns the zero identity for a member that sends none.
-func identityOf(subscription *kmsg.ConsumerMemberMetadata) (id identity) {
+// IdentityOf returns the zero identity for a member that sends none.
+func IdentityOf(subscription *kmsg.ConsumerMemberMetadata) (id Identity) {
 	_, text, _ := bytes.Cut(subscription.UserData, []byte(identityMarker))
 	_ = json.Unmarshal(text, &id)
 	return id
