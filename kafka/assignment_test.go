@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/ownership"
@@ -121,7 +120,7 @@ func TestSessionThatMayHaveExpiredDuringAJoin(t *testing.T) {
 			}
 			joins := newGate(w, nil, kmsg.JoinGroup)
 			joins.close()
-			a.cl.ForceRebalance()
+			a.probe().Client().ForceRebalance()
 			w.until("the JoinGroup is sent", func() bool { return joins.waiting() > 0 })
 			a.clock.Suspend(a.timing.TTL)
 			time.Sleep(2 * a.timing.RenewEvery)
@@ -129,7 +128,7 @@ func TestSessionThatMayHaveExpiredDuringAJoin(t *testing.T) {
 				t.Errorf("the tenure is %s before the assignment", tenure.State())
 			}
 			var next kmsg.ConsumerMemberMetadata
-			_ = next.ReadFrom(balancer{kgo.CooperativeStickyBalancer(), a.Ownership}.JoinGroupMetadata(nil, nil, 7))
+			_ = next.ReadFrom(a.probe().Balancer().JoinGroupMetadata(nil, nil, 7))
 			if next.Generation != 0 {
 				t.Errorf("another JoinGroup would list the slot under generation %d", next.Generation)
 			}
@@ -162,9 +161,7 @@ func TestRevokedSlotCannotCommitAfterAMissedGeneration(t *testing.T) {
 			w.start("b")
 			w.until("a rejoins", func() bool { return joins.waiting() > 0 })
 			if c.missed {
-				a.Ownership.mu.Lock()
-				a.session.joinedGeneration--
-				a.Ownership.mu.Unlock()
+				a.probe().MissGeneration()
 			}
 			joins.open()
 			isRevoked := func(tenure *ownership.Tenure) bool { return tenure.State() != ownership.Held }

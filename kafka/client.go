@@ -53,7 +53,7 @@ func createAndOpen(ctx context.Context, cfg Config, opts []kgo.Opt) (own *Owners
 			if err := createMissingTopics(ctx, admin, cfg); err != nil {
 				return nil, err
 			}
-			return open(ctx, cfg, grantCallbacks{}, opts...)
+			return open(ctx, cfg, opts)
 		})
 		return err
 	})

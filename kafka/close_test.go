@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -170,4 +171,24 @@ func TestCloseWithoutEnd(t *testing.T) {
 		}
 		close(stuck)
 	})
+}
+
+func TestCloseLeavesAfterALongDrain(t *testing.T) {
+	for name, topics := range map[string][]string{"slots": {"work"}, "queue": nil} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 1)
+			w.cfg.Topics = topics
+			a := w.start("a")
+			tenure := a.acquire("work/0")
+			leaves := newGate(w, nil, kmsg.LeaveGroup)
+			leaves.close()
+			const margin = 100 * time.Millisecond
+			time.AfterFunc(a.timing.Drain-margin, func() { _ = tenure.Release(ctxutil.Cancelled) })
+			time.AfterFunc(a.timing.Drain+margin, leaves.open)
+			if err := a.Close(w.ctx()); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+			time.Sleep(time.Second) // until the gate is open
+		})
+	}
 }

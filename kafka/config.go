@@ -11,7 +11,6 @@ import (
 
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/hookutil"
-	"github.com/tenure-go/tenure/internal/shardset/health"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
@@ -65,11 +64,8 @@ type Config struct {
 	// [MaxTokenFloor].
 	TokenFloor ownership.Token
 
-	fitReplicas bool            // Replicas is the default, which a small development cluster may lower.
-	shardSet    bool            // Set by Shards.
-	health      *health.Tracker // A shard member's. Its methods call nothing, so they may run under Ownership.mu.
-	address     string          // A shard member's advertised address.
-	clock       clock.Clock     // Set by tests.
+	fitReplicas bool        // Replicas is the default, which a small development cluster may lower.
+	clock       clock.Clock // Set by tests.
 }
 
 // maxSlots is a practical limit on the partitions of one topic.

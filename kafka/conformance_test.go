@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/ownershiptest"
 )
@@ -42,7 +43,7 @@ type testGroup struct {
 }
 
 func (g *testGroup) start(s ownershiptest.Spec) (*ownershiptest.Process, error) {
-	n, err := g.tryStart(s.Owner, func(c *Config, _ *grantCallbacks) { c.Timing, c.Hooks = s.Timing, s.Hooks })
+	n, err := g.tryStart(s.Owner, func(c *Config, _ *slotgroup.Role) { c.Timing, c.Hooks = s.Timing, s.Hooks })
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +67,7 @@ func (n *node) drop(ctx context.Context) error {
 	m := kmsg.NewLeaveGroupRequestMember()
 	m.MemberID = n.Member()
 	req.Members = append(req.Members, m)
-	_, err := req.RequestWith(ctx, n.cl)
+	_, err := req.RequestWith(ctx, n.probe().Client())
 	return err
 }
 
@@ -78,7 +79,7 @@ func (g *testGroup) assigned(ctx context.Context, n *node) (string, error) {
 		g.mu.Lock()
 		total, running, least := 0, 0, slots
 		for _, x := range g.nodes {
-			if x.closing.Err() == nil && !x.link.isDead() {
+			if x.base.Closing().Err() == nil && !x.link.isDead() {
 				slots := len(x.assignedSlots())
 				total, least, running = total+slots, min(least, slots), running+1
 			}

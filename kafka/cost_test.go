@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -51,13 +52,13 @@ func TestSteadyCost(t *testing.T) {
 			w.cfg.Timing = w.cfg.Timing.WithDefaults()
 			var count requestCount
 			n := &node{w: w, states: map[*ownership.Tenure][]ownership.State{}}
-			held := make(chan *grant, partitions)
+			held := make(chan *slotgroup.Grant, partitions)
 			var err error
-			n.Ownership, err = open(w.ctx(), w.cfg, grantCallbacks{claimAll: true, held: func(g *grant) { held <- g }}, append(w.opts(w.net.DialContext), kgo.WithHooks(&count))...)
+			n.Ownership, err = openWith(w.ctx(), w.cfg, slotgroup.Role{ClaimAll: true, Held: func(g *slotgroup.Grant) { held <- g }}, append(w.opts(w.net.DialContext), kgo.WithHooks(&count))...)
 			if err != nil {
 				t.Fatal(err)
 			}
-			var all []*grant
+			var all []*slotgroup.Grant
 			for range partitions {
 				all = append(all, <-held)
 			}
@@ -66,10 +67,10 @@ func TestSteadyCost(t *testing.T) {
 			time.Sleep(intervals * w.cfg.Timing.RenewEvery)
 			cost[partitions] = count.take()
 			for _, g := range all {
-				if g.tenure().State() != ownership.Held {
-					t.Fatal(g.tenure().Err())
+				if g.Tenure().State() != ownership.Held {
+					t.Fatal(g.Tenure().Err())
 				}
-				go g.tenure().Release(w.ctx()) //nolint:errcheck // Close waits
+				go g.Tenure().Release(w.ctx()) //nolint:errcheck // Close waits
 			}
 			if err := n.Close(w.ctx()); err != nil {
 				t.Fatal(err)
@@ -104,22 +105,22 @@ func BenchmarkClaimMany(b *testing.B) {
 		if err := CreateClaimsTopic(b.Context(), cfg, opts...); err != nil {
 			b.Fatal(err)
 		}
-		held := make(chan *grant, partitions)
+		held := make(chan *slotgroup.Grant, partitions)
 		var opened openedAt
 		cfg.Hooks = ownership.Hooks{&opened}
 		began := time.Now()
-		o, err := open(b.Context(), cfg, grantCallbacks{claimAll: true, held: func(g *grant) { held <- g }}, opts...)
+		o, err := openWith(b.Context(), cfg, slotgroup.Role{ClaimAll: true, Held: func(g *slotgroup.Grant) { held <- g }}, opts...)
 		if err != nil {
 			b.Fatal(err)
 		}
-		var all []*grant
+		var all []*slotgroup.Grant
 		for range partitions {
 			all = append(all, <-held)
 		}
 		took += time.Since(opened.at())
 		assigned += opened.at().Sub(began)
 		for _, g := range all {
-			go g.tenure().Release(b.Context()) //nolint:errcheck // Close waits
+			go g.Tenure().Release(b.Context()) //nolint:errcheck // Close waits
 		}
 		if err := o.Close(b.Context()); err != nil {
 			b.Fatal(err)

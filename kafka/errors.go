@@ -5,17 +5,18 @@ import (
 	"fmt"
 
 	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 )
 
 // ErrNotAssigned means that the group has not assigned the resource's slot to this process. Acquire waits
 // for the assignment; a process cannot take a slot from another member. For locks that any process can take, use the
 // queue mode.
-var ErrNotAssigned = errors.New("the group has not assigned the slot to this process (for locks that any process can take, set neither Slots nor Topics)")
+var ErrNotAssigned = slotgroup.ErrNotAssigned
 
 // ErrReassigned is the cause of a tenure that a rebalance ended. The next owner starts only after its work
 // has ended or its safe deadline has passed.
-var ErrReassigned = errors.New("a rebalance revoked the slot")
+var ErrReassigned = slotgroup.ErrReassigned
 
 // ErrGroupConverted means that a consumer with group.protocol=consumer (KIP-848) has joined the group. Members keep
 // the slots that stay assigned to them, and take no others until the last such consumer has left. Members and
@@ -30,12 +31,8 @@ var ErrFenced = errors.New("the transactional id of the slot was taken over")
 
 var errReplaced = fmt.Errorf("%w, by this process; use the newer Writer", ErrFenced)
 
-var errTokenObsolete = errors.New("the resource must be claimed again with a higher token")
-
 var errTryTimeout = errors.New("the brokers did not answer within three times Timing.RequestTimeout")
 
 var errNotOpen = ownership.Invalid("Ownership", "nil", "must come from New", "check the error that New returned")
 
 var errTopicRecreated = errors.New("the topic was deleted or recreated, so its earlier offsets are invalid")
-
-var errClosedUnknown = fmt.Errorf("%w before the request completed: %w", ownership.ErrClosed, ownership.ErrUnknown)

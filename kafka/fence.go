@@ -10,7 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -102,9 +101,7 @@ func NewFence(ctx context.Context, own *Ownership, cfg FenceConfig) (*Fence, err
 	}
 	f.own, f.producers = own, &own.producers
 	f.client.History = &own.history
-	if own.queue != nil {
-		f.client.Coordinators = kclient.NewCoordinators(f.client.Kgo, kclient.TransactionCoordinator)
-	}
+	own.member.configure(f.client)
 	return f, nil
 }
 

@@ -12,18 +12,7 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/lockqueue"
 	"github.com/tenure-go/tenure/kafka/internal/slotname"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
-	"github.com/tenure-go/tenure/ownership"
 )
-
-// queueGrant is the grantView of the queue mode.
-type queueGrant struct{ r *lockqueue.Request }
-
-func (g queueGrant) meta() (txnclient.GroupMeta, bool) { return g.r.GroupMeta(), !finished(g.tenure()) }
-func (g queueGrant) revalidate(cause error)            { g.r.Revalidate(cause) }
-func (g queueGrant) tenure() *ownership.Tenure         { return g.r.Tenure() }
-func (g queueGrant) assignmentID() uint64              { return 0 }
-func (g queueGrant) claimsPosition() int64             { return g.r.LogPosition() }
-func (g queueGrant) evictionError() error              { return g.r.EvictionError() }
 
 // takeOverName is takeOver in the queue mode, where each name has its own transactional id. The Fence remembers nothing
 // about the name once the tenure's work has ended.
@@ -32,7 +21,7 @@ func (f *Fence) takeOverName(ctx context.Context, r *lockqueue.Request) (*Writer
 	if err := f.fenceFormerSlot(ctx, name); err != nil {
 		return nil, fmt.Errorf("taking over the former slot of %s: %w", name, err)
 	}
-	w := newWriter(f, queueGrant{r}, f.transactionalID(name))
+	w := newWriter(f, r, f.transactionalID(name))
 	defer r.AfterFree(func() {
 		f.producers.forget(r.Attempt())
 		f.client.Coordinators.Forget(w.txnID)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -22,7 +23,7 @@ func (f *Fence) TakeOver(ctx context.Context, t *ownership.Tenure) (*Writer, err
 	if ctx == nil || t == nil {
 		return nil, ownership.Invalid("ctx or tenure", "nil", "must not be nil", "pass the tenure that Acquire returned")
 	}
-	takeOver := f.takeOverOf(t)
+	takeOver := f.own.member.takeOverOf(f, t)
 	if takeOver == nil {
 		if err := t.Err(); err != nil {
 			return nil, fmt.Errorf("taking over the transactional id of %s: %w", t.Resource(), err)
@@ -43,20 +44,8 @@ func (f *Fence) TakeOver(ctx context.Context, t *ownership.Tenure) (*Writer, err
 	return w, nil
 }
 
-// takeOverOf returns the takeover of a tenure that the Fence's Ownership has granted, or nil.
-func (f *Fence) takeOverOf(t *ownership.Tenure) func(context.Context) (*Writer, error) {
-	if queue := f.own.queue; queue != nil {
-		if r := queue.RequestOf(t); r != nil {
-			return func(ctx context.Context) (*Writer, error) { return f.takeOverName(ctx, r) }
-		}
-	} else if g := f.own.grantOf(t); g != nil {
-		return func(ctx context.Context) (*Writer, error) { return f.takeOver(ctx, g, g.slot.name) }
-	}
-	return nil
-}
-
 // takeOver is TakeOver for a slot's tenure, which may still be Acquiring.
-func (f *Fence) takeOver(ctx context.Context, g grantView, slot string) (*Writer, error) {
+func (f *Fence) takeOver(ctx context.Context, g mode.Grant, slot string) (*Writer, error) {
 	w := newWriter(f, g, f.transactionalID(slot))
 	return f.installWriter(ctx, w, f.producers.get(w.txnID))
 }
@@ -88,7 +77,7 @@ func (w *Writer) install(ctx context.Context, users *producerUsers) (fence.Verdi
 		return fence.NotApplied, err
 	}
 	defer users.takeover.unlock()
-	if finished(w.tenure) { // It must not replace the Writer of a newer tenure.
+	if mode.Finished(w.tenure) { // It must not replace the Writer of a newer tenure.
 		return fence.NotApplied, w.tenure.Err()
 	}
 	users.attach(w)
@@ -126,7 +115,7 @@ func (w *Writer) fenceOthers(ctx context.Context) (fence.Verdict, error) {
 		}
 		return fence.NotApplied, err
 	}
-	for !finished(w.tenure) {
+	for !mode.Finished(w.tenure) {
 		err := w.initProducer(ctx, txnclient.ProducerID{TxnID: w.txnID, ID: -1, Epoch: -1}, w.f.cfg.TransactionTimeout)
 		if err == nil {
 			report.resolved(w, ownership.Applied)

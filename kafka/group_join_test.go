@@ -54,7 +54,7 @@ func TestGroupRefusesMember(t *testing.T) {
 
 		plain.Close()
 		n.acquire("work/0")
-		if err := n.notAssignedError(); err != ErrNotAssigned {
+		if err := n.probe().NotAssignedError(); err != ErrNotAssigned {
 			t.Errorf("a member says %v", err)
 		}
 	})
@@ -153,7 +153,7 @@ func TestJoinAfterGroupDeletion(t *testing.T) {
 		time.Sleep(time.Second) // its client's next heartbeat is 2 s away
 		a.clock.Suspend(time.Minute)
 		old := a.Member()
-		if err := a.leaveGroup(w.ctx(), old); err != nil {
+		if err := a.drop(w.ctx()); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := w.admin().DeleteGroup(w.ctx(), w.cfg.Group); err != nil {
@@ -174,7 +174,7 @@ func TestJoinAfterGroupDeletion(t *testing.T) {
 		b := c.join("b", 0)
 		c.shared(1, b)
 		owner := b.Member()
-		a.heartbeatNow.Notify()
+		a.probe().Renew()
 		w.until("a is a member again", func() bool { return a.Member() != old && a.Member() != "" })
 		mu.Lock()
 		defer mu.Unlock()

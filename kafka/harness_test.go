@@ -17,6 +17,8 @@ import (
 
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -76,10 +78,11 @@ func (w *world) opts(dial dialer) []kgo.Opt {
 // node is one process: an Ownership, its clock, its network, and what its hooks heard.
 type node struct {
 	*Ownership
-	w     *world
-	name  string
-	clock clock.Manual
-	link  link
+	w      *world
+	name   string
+	clock  clock.Manual
+	link   link
+	timing ownership.Timing
 
 	mu     sync.Mutex
 	events []string
@@ -87,8 +90,33 @@ type node struct {
 	seen   []ownership.Transition
 }
 
+// openWith is New with a role for the slot mode.
+func openWith(ctx context.Context, cfg Config, role slotgroup.Role, opts ...kgo.Opt) (*Ownership, error) {
+	if cfg.queueMode() {
+		return open(ctx, cfg, opts)
+	}
+	o, err := newOwnership(ctx, cfg, opts)
+	if err == nil {
+		_, err = o.startSlots(ctx, role)
+	}
+	return o, err
+}
+
+func (o *Ownership) probe() slotgroup.Probe { return o.member.(slotMember).Probe() }
+
+func (o *Ownership) grantOf(t *ownership.Tenure) *slotgroup.Grant {
+	return o.member.(slotMember).GrantOf(t)
+}
+
+// log returns the open claims log.
+func (n *node) log() *claimlog.Log {
+	log, err := n.member.Log()
+	testutil.Must(n.w.t, err)
+	return log
+}
+
 // start starts a process; change may alter its configuration.
-func (w *world) start(name string, change ...func(*Config, *grantCallbacks)) *node {
+func (w *world) start(name string, change ...func(*Config, *slotgroup.Role)) *node {
 	w.t.Helper()
 	n, err := w.tryStart(name, change...)
 	if err != nil {
@@ -97,19 +125,20 @@ func (w *world) start(name string, change ...func(*Config, *grantCallbacks)) *no
 	return n
 }
 
-func (w *world) tryStart(name string, change ...func(*Config, *grantCallbacks)) (*node, error) {
+func (w *world) tryStart(name string, change ...func(*Config, *slotgroup.Role)) (*node, error) {
 	n := &node{w: w, name: name, states: map[*ownership.Tenure][]ownership.State{}}
-	cfg, with := w.cfg, grantCallbacks{}
+	cfg, with := w.cfg, slotgroup.Role{}
 	cfg.Owner, cfg.clock = name, n.clock.Clock()
 	for _, c := range change {
 		c(&cfg, &with)
 	}
 	cfg.Hooks = append(cfg.Hooks, n)
 	var err error
-	n.Ownership, err = open(w.ctx(), cfg, with, w.opts(n.link.dialer(w.dial))...)
+	n.Ownership, err = openWith(w.ctx(), cfg, with, w.opts(n.link.dialer(w.dial))...)
 	if err != nil {
 		return nil, err
 	}
+	n.timing = n.cfg.Timing
 	w.t.Cleanup(func() {
 		n.link.heal()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -182,11 +211,9 @@ func (n *node) entered(t *ownership.Tenure) []ownership.State {
 
 // assignedSlots returns what the group assigns to the process now.
 func (n *node) assignedSlots() (list []string) {
-	n.Ownership.mu.Lock()
-	defer n.Ownership.mu.Unlock()
-	for _, s := range n.slots {
-		if s.assignment != 0 {
-			list = append(list, s.name)
+	for name, s := range n.probe().Slots() {
+		if s.Assigned {
+			list = append(list, name)
 		}
 	}
 	return list

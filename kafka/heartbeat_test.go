@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -26,26 +27,24 @@ func TestProofFromBeforeTheClaim(t *testing.T) {
 		w.until("the membership is proven", func() bool { return len(a.assignedSlots()) == 1 && a.proven() })
 		commits := newGate(w, nil, kmsg.OffsetCommit)
 		commits.close()
-		a.heartbeatNow.Notify()
+		a.probe().Renew()
 		w.until("a proof is under way", func() bool { return commits.waiting() == 1 })
 		got := make(chan *ownership.Tenure, 1)
 		go func() { got <- a.acquire("work/0") }()
-		var g *grant
+		var g *slotgroup.Grant
 		w.until("the claim was read back", func() bool {
-			a.Ownership.mu.Lock()
-			defer a.Ownership.mu.Unlock()
-			g = a.slots["work/0"].grant
+			g = a.probe().Slots()["work/0"].Grant
 			return g != nil
 		})
 		fault := w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Heartbeat}, Err: kerr.UnknownServerError, Count: -1})
 		commits.open()
 		time.Sleep(200 * time.Millisecond) // before the client's own next heartbeat
-		if s := g.tenure().State(); s != ownership.Acquiring {
+		if s := g.Tenure().State(); s != ownership.Acquiring {
 			t.Errorf("%v by a proof that is older than the claim", s)
 		}
 		fault.Remove()
 		x := <-got
-		if x != g.tenure() {
+		if x != g.Tenure() {
 			t.Error("claimed twice")
 		}
 		_ = x.Release(w.ctx())
@@ -90,7 +89,7 @@ func TestExpelled(t *testing.T) {
 		c.u.mu.Unlock()
 		w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.OffsetCommit}, Err: kerr.UnknownMemberID, Count: 1})
 		began := time.Now()
-		a.heartbeatNow.Notify()
+		a.probe().Renew()
 		<-x.Done()
 		<-y.Done()
 		if took := time.Since(began); took > 10*time.Millisecond || !errors.Is(x.Err(), ownership.ErrRefused) || !strings.Contains(x.Err().Error(), "evicted this member") {
@@ -110,11 +109,11 @@ func TestEvictionAfterExpiry(t *testing.T) {
 		g := a.grantOf(x)
 		a.link.cut()
 		<-x.Done()
-		if err := g.evictionError(); !errors.Is(x.Err(), ownership.ErrExpired) || err != nil {
+		if err := g.EvictionError(); !errors.Is(x.Err(), ownership.ErrExpired) || err != nil {
 			t.Errorf("%v; the group cannot have said %v", x.Err(), err)
 		}
 		a.link.heal()
-		w.until("the group has said so", func() bool { return errors.Is(g.evictionError(), ownership.ErrRefused) })
+		w.until("the group has said so", func() bool { return errors.Is(g.EvictionError(), ownership.ErrRefused) })
 		_ = x.Release(w.ctx())
 	})
 }
@@ -174,7 +173,7 @@ func TestDeadlineFromTheSend(t *testing.T) {
 			slow := newGate(w, nil, key)
 			slow.close()
 			sent := time.Now()
-			a.heartbeatNow.Notify()
+			a.probe().Renew()
 			time.Sleep(time.Second) // within the request's time
 			slow.open()
 			w.until("the deadline has moved", func() bool { return x.Deadline().After(before) })

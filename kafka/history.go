@@ -39,7 +39,7 @@ const (
 func (o *Ownership) History(ctx context.Context, resource string) ([]Event, error) {
 	var events []Event
 	err := o.withResource(ctx, "reading the history of", resource, func(ctx context.Context, slot string) error {
-		log, err := o.currentLog()
+		log, err := o.member.Log()
 		if err != nil {
 			return err
 		}

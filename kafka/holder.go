@@ -7,7 +7,6 @@ import (
 	"iter"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -21,40 +20,23 @@ import (
 // With Config.Slots, a name without a tenure of its own reports the holder of its whole slot, if
 // there is one (see [Ownership.Tenures]).
 func (o *Ownership) Holder(ctx context.Context, resource string) (h ownership.Holder, err error) {
-	err = o.withResource(ctx, "reading the holder of", resource, func(ctx context.Context, slot string) (err error) {
-		if o.queue != nil {
-			h, err = o.queue.Holder(ctx, resource)
-			return err
-		}
-		h, err = o.holder(ctx, slot, resource)
+	err = o.withResource(ctx, "reading the holder of", resource, func(ctx context.Context, _ string) (err error) {
+		h, err = o.member.Holder(ctx, resource)
 		return err
 	})
 	return h, err
-}
-
-func (o *Ownership) holder(ctx context.Context, slot, resource string) (ownership.Holder, error) {
-	log, err := o.currentLog()
-	if err == nil {
-		err = log.Sync(ctx)
-	}
-	if err == nil {
-		return log.Holder(slot, resource).Holder, nil
-	}
-	if ctx.Err() != nil && !errors.Is(err, context.Cause(ctx)) {
-		err = errors.Join(context.Cause(ctx), err)
-	}
-	return ownership.Holder{}, err
 }
 
 // Watch implements [ownership.Ownership] by following the claims log, without polling. It yields one
 // error each time the process loses contact with the group.
 func (o *Ownership) Watch(ctx context.Context, resource string) iter.Seq2[ownership.Holder, error] {
 	return func(yield func(ownership.Holder, error) bool) {
-		err := o.withResource(ctx, "watching", resource, func(ctx context.Context, slot string) error {
-			if o.queue != nil {
-				return watch(ctx, queueHolders{o.queue, o.timing}, o.timing.RenewEvery, resource, resource, yield)
+		err := o.withResource(ctx, "watching", resource, func(ctx context.Context, _ string) error {
+			source := holderSource{
+				changed: func() <-chan struct{} { return o.member.Changed(resource) },
+				holder:  func(fresh bool) (ownership.Holder, error) { return o.member.WatchedHolder(ctx, resource, fresh) },
 			}
-			return watch(ctx, o, o.timing.RenewEvery, slot, resource, yield)
+			return watch(ctx, source, o.cfg.Timing.RenewEvery, resource, yield)
 		})
 		if errors.Is(err, ownership.ErrInvalid) || err != nil && ctx.Err() == nil {
 			yield(ownership.Holder{}, err)
@@ -62,18 +44,18 @@ func (o *Ownership) Watch(ctx context.Context, resource string) iter.Seq2[owners
 	}
 }
 
-// holderSource is an Ownership or an Observer.
-type holderSource interface {
-	slotChanged(slot string) <-chan struct{}
-	watchedHolder(ctx context.Context, slot, resource string, fresh bool) (ownership.Holder, error)
+// holderSource is what an Ownership or an Observer knows about one resource.
+type holderSource struct {
+	changed func() <-chan struct{}
+	holder  func(fresh bool) (ownership.Holder, error) // fresh reads the log to its end first.
 }
 
 // watch yields holders until ctx ends, or until yield returns false, in which case it returns nil.
-func watch(ctx context.Context, o holderSource, retryEvery time.Duration, slot, resource string, yield func(ownership.Holder, error) bool) error {
+func watch(ctx context.Context, source holderSource, retryEvery time.Duration, resource string, yield func(ownership.Holder, error) bool) error {
 	var last ownership.Holder
 	for first, failing := true, false; ; {
-		changed := o.slotChanged(slot)
-		h, err := o.watchedHolder(ctx, slot, resource, first)
+		changed := source.changed()
+		h, err := source.holder(first)
 		switch {
 		case ctx.Err() != nil:
 		case err != nil:
@@ -98,52 +80,4 @@ func watch(ctx context.Context, o holderSource, retryEvery time.Duration, slot, 
 			return context.Cause(ctx)
 		}
 	}
-}
-
-// watchedHolder returns the holder from the records read so far, or from the whole log if fresh is set.
-func (o *Ownership) watchedHolder(ctx context.Context, slot, resource string, fresh bool) (ownership.Holder, error) {
-	o.mu.Lock()
-	safe, _ := o.deadlines()
-	failed := o.session.proofErr
-	o.mu.Unlock()
-	log, err := o.currentLog()
-	switch {
-	case err != nil:
-		return ownership.Holder{}, err
-	case failed != nil && !safe.IsZero() && !o.clock.Now().Before(safe):
-		return ownership.Holder{}, fmt.Errorf("disconnected from the group, so the holder may be out of date: %w", failed)
-	case fresh:
-		ctx, cancel := context.WithTimeout(ctx, o.timing.RequestTimeout)
-		defer cancel()
-		return o.holder(ctx, slot, resource)
-	}
-	return log.Holder(slot, resource).Holder, nil
-}
-
-// slotChanged returns a channel that is closed at the next status or revocation of a resource in the slot.
-func (o *Ownership) slotChanged(slot string) <-chan struct{} {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.watchers[slot] == nil {
-		o.watchers[slot] = &wake.Broadcast{}
-	}
-	return o.watchers[slot].Next()
-}
-
-// wakeSlotWatchers wakes every Watch in a resource's slot. The caller holds mu.
-func (o *Ownership) wakeSlotWatchers(resource string) {
-	if slot, _ := o.cfg.mapping().SlotOf(resource); o.watchers[slot] != nil {
-		o.watchers[slot].Notify()
-		delete(o.watchers, slot)
-	}
-}
-
-// wakeWatchers wakes every Watch after a change in the health of the log or the session.
-func (o *Ownership) wakeWatchers() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for _, b := range o.watchers {
-		b.Notify()
-	}
-	clear(o.watchers)
 }

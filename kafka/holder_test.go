@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -21,12 +22,12 @@ func TestDelayedStatus(t *testing.T) {
 		a := w.start("a")
 		x := a.acquire("work/0")
 		late := claimlog.Record{Kind: claimlog.KindStatus, Resource: "work/0", Attempt: strings.Repeat("a", 32), Owner: "old#1", Token: x.Token() - 1}
-		if err := a.log.Publish(w.ctx(), late); err != nil {
+		if err := a.log().Publish(w.ctx(), late); err != nil {
 			t.Fatal(err)
 		}
 		w.until("the owner's note is the last", func() bool {
 			var last claimlog.Record
-			err := a.log.Replay(w.ctx(), func(c claimlog.Change, _ time.Time) {
+			err := a.log().Replay(w.ctx(), func(c claimlog.Change, _ time.Time) {
 				if c.Kind == claimlog.KindStatus {
 					last = c.Record
 				}
@@ -45,10 +46,10 @@ func TestDelayedStatus(t *testing.T) {
 func TestDelayedStatusBeforeHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
-		claimed := make(chan *grant, 1)
-		a := w.start("a", func(_ *Config, s *grantCallbacks) {
-			s.claimAll = true
-			s.prepare = func(ctx context.Context, g *grant) error {
+		claimed := make(chan *slotgroup.Grant, 1)
+		a := w.start("a", func(_ *Config, s *slotgroup.Role) {
+			s.ClaimAll = true
+			s.Prepare = func(ctx context.Context, g *slotgroup.Grant) error {
 				select {
 				case claimed <- g:
 				default:
@@ -58,13 +59,13 @@ func TestDelayedStatusBeforeHeld(t *testing.T) {
 			}
 		})
 		g := <-claimed
-		late := claimlog.Record{Kind: claimlog.KindStatus, Resource: "work/0", Attempt: strings.Repeat("a", 32), Owner: "old#1", Token: g.token - 1}
-		if err := a.log.Publish(w.ctx(), late); err != nil {
+		late := claimlog.Record{Kind: claimlog.KindStatus, Resource: "work/0", Attempt: strings.Repeat("a", 32), Owner: "old#1", Token: g.Tenure().Token() - 1}
+		if err := a.log().Publish(w.ctx(), late); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
 		if h, err := a.Holder(w.ctx(), "work/0"); err != nil || !h.Vacant() {
-			t.Errorf("%v, %v, while the tenure is %v", h, err, g.tenure().State())
+			t.Errorf("%v, %v, while the tenure is %v", h, err, g.Tenure().State())
 		}
 	})
 }
@@ -146,7 +147,7 @@ func TestLiveHolderIsNotReaped(t *testing.T) {
 		b := w.start("b")
 		y := b.acquire("work/0") // when a's session has ended
 		for range 20 {
-			a.reconcileNow.Notify()
+			a.probe().Reconcile()
 			time.Sleep(100 * time.Millisecond)
 			if len(a.assignedSlots()) != 1 {
 				t.Fatal("a has heard of it")

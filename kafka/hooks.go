@@ -8,24 +8,10 @@ import (
 
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
-
-func (o *Ownership) reportClaim(e ownership.ClaimEvent, began time.Time) {
-	e.Owner, e.Latency = o.owner, o.clock.Now().Sub(began)
-	ownership.Each(o.hooks, func(h ownership.HookClaim) { h.OnClaim(e) })
-}
-
-func (o *Ownership) reportSession(e ownership.SessionEvent) {
-	e.Owner = o.owner
-	ownership.Each(o.hooks, func(h ownership.HookSession) { h.OnSession(e) })
-}
-
-func (o *Ownership) reportTrouble(e ownership.TroubleEvent) {
-	e.Owner = o.owner
-	ownership.Each(o.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
-}
 
 func (f *Fence) reportTrouble(err error) {
 	e := ownership.TroubleEvent{Resource: f.group, Attempt: 1, Err: err}
@@ -35,31 +21,11 @@ func (f *Fence) reportTrouble(err error) {
 	})
 }
 
-// tenureHooks returns hooks that do not hear of a claim that a rebalance or Close withdraws before it is Held. They would
-// take it for a lost tenure. OnClaim reports it as not applied.
-func tenureHooks(hooks ownership.Hooks) (filtered ownership.Hooks) {
-	ownership.Each(hooks, func(h ownership.HookTransition) { filtered = append(filtered, heldTransitions{h}) })
-	ownership.Each(hooks, func(h ownership.HookTrouble) { filtered = append(filtered, struct{ ownership.HookTrouble }{h}) })
-	return filtered
-}
-
-type heldTransitions struct{ next ownership.HookTransition }
-
-func (h heldTransitions) OnTransition(e ownership.Transition) {
-	if e.From != ownership.Acquiring || !endedInOrder(e.Cause) {
-		h.next.OnTransition(e)
-	}
-}
-
-func endedInOrder(cause error) bool {
-	return errors.Is(cause, ErrReassigned) || errors.Is(cause, ownership.ErrClosed) || errors.Is(cause, ownership.ErrReleased)
-}
-
 // interrupted reports whether the caller, Close or a rebalance has cancelled a call under a tenure that had no trouble.
 // Every shutdown can do that, so the unknown outcome goes to the caller but not to the hooks.
 func interrupted(ctx context.Context, t *ownership.Tenure) bool {
 	state := t.State()
-	healthy := state != ownership.Suspect && (state != ownership.Lost || endedInOrder(t.Err()))
+	healthy := state != ownership.Suspect && (state != ownership.Lost || slotgroup.EndedInOrder(t.Err()))
 	return ctx != nil && errors.Is(ctx.Err(), context.Canceled) && healthy
 }
 
@@ -105,9 +71,9 @@ func reportVerdict(ctx context.Context, hooks ownership.Hooks, t *ownership.Tenu
 // reportStartup passes the startup check's warnings and unchecked items to OnTrouble.
 func (o *Ownership) reportStartup(r Report) {
 	for _, f := range r.Findings {
-		o.reportTrouble(ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: 1, Err: f})
+		o.base.ReportTrouble(ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: 1, Err: f})
 	}
 	for _, u := range r.Unchecked {
-		o.reportTrouble(ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: 1, Err: errors.New("not checked: " + u)})
+		o.base.ReportTrouble(ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: 1, Err: errors.New("not checked: " + u)})
 	}
 }

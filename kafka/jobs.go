@@ -15,10 +15,10 @@ func (o *Ownership) JobBackend() jobstore.Backend {
 	}
 	return jobstore.Backend{
 		Store:       logJobs{o},
-		Owner:       o.owner,
-		Timing:      o.timing,
-		Hooks:       o.hooks,
-		Closing:     o.closing,
+		Owner:       o.Owner(),
+		Timing:      o.cfg.Timing,
+		Hooks:       o.cfg.Hooks,
+		Closing:     o.base.Closing(),
 		Starts:      o.jobStarts,
 		NotAssigned: ErrNotAssigned,
 	}
@@ -41,7 +41,7 @@ func (s logJobs) LoadJob(_ context.Context, name string) (jobstore.Entry, error)
 	if _, err := s.o.cfg.mapping().SlotOf(name); err != nil {
 		return jobstore.Entry{}, err
 	}
-	log, err := s.o.currentLog()
+	log, err := s.o.member.Log()
 	if err != nil {
 		return jobstore.Entry{}, err
 	}
@@ -49,7 +49,7 @@ func (s logJobs) LoadJob(_ context.Context, name string) (jobstore.Entry, error)
 }
 
 func (s logJobs) SaveJob(ctx context.Context, name string, next jobstore.Entry) (jobstore.Entry, error) {
-	log, err := s.o.currentLog()
+	log, err := s.o.member.Log()
 	if err != nil {
 		return jobstore.Entry{}, err
 	}

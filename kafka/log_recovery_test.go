@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -26,7 +27,7 @@ func TestClaimsTopicRecreated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 2)
 		u := newOverlapChecker(t)
-		floor := w.start("floor", func(c *Config, _ *grantCallbacks) { c.TokenFloor = 4e15 }) // above what a clock gives
+		floor := w.start("floor", func(c *Config, _ *slotgroup.Role) { c.TokenFloor = 4e15 }) // above what a clock gives
 		if err := floor.Close(w.ctx()); err != nil {
 			t.Fatal(err)
 		}
@@ -52,7 +53,7 @@ func TestClaimsTopicRecreated(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-x.Done()
-		if s := x.State(); s != ownership.Lost || !errors.Is(x.Err(), errTokenObsolete) {
+		if s := x.State(); s != ownership.Lost || !errors.Is(x.Err(), slotgroup.ErrTokenObsolete) {
 			t.Errorf("%v: %v", s, x.Err())
 		}
 		_ = x.Release(w.ctx())
@@ -85,7 +86,7 @@ func TestRaise(t *testing.T) {
 		c.u.mu.Lock()
 		x := c.u.held["work/1"]
 		c.u.mu.Unlock()
-		b := c.join("b", 0, func(c *Config, _ *grantCallbacks) { c.TokenFloor = 4e15 })
+		b := c.join("b", 0, func(c *Config, _ *slotgroup.Role) { c.TokenFloor = 4e15 })
 		w.until("a tenure below the raise is over", func() bool { return x.State().Terminal() })
 		c.shared(4, a, b)
 		c.u.mu.Lock()
@@ -127,12 +128,7 @@ func (w *world) admin() *kadm.Client {
 }
 
 // proven reports whether the membership is proven now.
-func (n *node) proven() bool {
-	n.Ownership.mu.Lock()
-	defer n.Ownership.mu.Unlock()
-	safe, _ := n.deadlines()
-	return n.Ownership.clock.Now().Before(safe)
-}
+func (n *node) proven() bool { return n.probe().Proven() }
 
 func TestTokenFloor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -152,7 +148,7 @@ func TestProofDoesNotOverrideInvalidLog(t *testing.T) {
 		a := w.start("a")
 		x := a.acquire("work/0")
 		// Not by the log's own client: that is closed as soon as this is read.
-		if err := a.cl.ProduceSync(w.ctx(), &kgo.Record{Topic: a.cfg.ClaimsTopic, Key: []byte("base/x"), Value: []byte(`{"v":2}`)}).FirstErr(); err != nil {
+		if err := a.probe().Client().ProduceSync(w.ctx(), &kgo.Record{Topic: a.cfg.ClaimsTopic, Key: []byte("base/x"), Value: []byte(`{"v":2}`)}).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 		<-x.Context().Done()

@@ -152,7 +152,11 @@ func (o *Observer) Holder(ctx context.Context, resource string) (h ownership.Hol
 func (o *Observer) Watch(ctx context.Context, resource string) iter.Seq2[ownership.Holder, error] {
 	return func(yield func(ownership.Holder, error) bool) {
 		err := o.withResource(ctx, "watching", resource, func(ctx context.Context, slot string) error {
-			return watch(ctx, o, o.cfg.Timing.RenewEvery, slot, resource, yield)
+			source := holderSource{
+				changed: o.nextChange,
+				holder:  func(fresh bool) (ownership.Holder, error) { return o.watchedHolder(ctx, slot, resource, fresh) },
+			}
+			return watch(ctx, source, o.cfg.Timing.RenewEvery, resource, yield)
 		})
 		if errors.Is(err, ownership.ErrInvalid) || err != nil && ctx.Err() == nil {
 			yield(ownership.Holder{}, err)

@@ -159,7 +159,7 @@ func (o *Observer) notify() {
 	o.changed.Notify()
 }
 
-func (o *Observer) slotChanged(string) <-chan struct{} {
+func (o *Observer) nextChange() <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.changed.Next()

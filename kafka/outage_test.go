@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -92,7 +93,7 @@ func TestSilentCoordinator(t *testing.T) {
 		}
 		seeds := slices.DeleteFunc(slices.Clone(w.cluster.ListenAddrs()), func(a string) bool { return strings.HasSuffix(a, port) })
 		// With a long metadata age, only the refresh after a timeout can find the new coordinator.
-		a, err := open(w.ctx(), w.cfg, grantCallbacks{}, append(w.opts(dial), kgo.SeedBrokers(seeds...), kgo.MetadataMaxAge(time.Hour))...)
+		a, err := openWith(w.ctx(), w.cfg, slotgroup.Role{}, append(w.opts(dial), kgo.SeedBrokers(seeds...), kgo.MetadataMaxAge(time.Hour))...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -122,7 +123,7 @@ func TestFewRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
 		var l link
-		a, err := open(w.ctx(), w.cfg, grantCallbacks{}, append(w.opts(l.dialer(w.net.DialContext)), kgo.RequestRetries(0))...)
+		a, err := openWith(w.ctx(), w.cfg, slotgroup.Role{}, append(w.opts(l.dialer(w.net.DialContext)), kgo.RequestRetries(0))...)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -4,19 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
-	"sync/atomic"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/jobstore"
-	"github.com/tenure-go/tenure/internal/probation"
-	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
-	"github.com/tenure-go/tenure/kafka/internal/lockqueue"
+	"github.com/tenure-go/tenure/kafka/internal/mode"
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/kafka/internal/slotname"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -28,65 +26,15 @@ import (
 // the consumer group decides which process has each slot. Releasing a tenure then leaves the slot with this process;
 // only Close or a rebalance moves it to another.
 type Ownership struct {
-	cfg         Config
-	timing      ownership.Timing
-	clock       clock.Clock
-	hooks       ownership.Hooks
-	tenureHooks ownership.Hooks // For the drivers of slots.
-	owner       ownership.Owner
-	callbacks   grantCallbacks
-	opts        []kgo.Opt // The user's options.
-	jobStarts   chan struct{}
+	cfg       Config
+	opts      []kgo.Opt // The user's options.
+	base      *mode.Base
+	member    modeMember
+	jobStarts chan struct{}
 
-	// queue is set in the queue mode. Of the fields below, only closing, producers and history are used then.
-	queue *lockqueue.Member
-
-	cl            *kgo.Client // The group member.
-	stopClient    context.CancelCauseFunc
-	clientStopped chan struct{} // Closed once cl can no longer rejoin.
-
-	// closing ends when Close begins, and cancels the user's calls.
-	closing      context.Context
-	beginClosing context.CancelCauseFunc
-	// background ends after the drain, and stops the goroutines.
-	background     context.Context
-	endBackground  context.CancelFunc
-	stopHeartbeats context.CancelFunc
-	heartbeatsDone chan struct{}
-	goroutines     sync.WaitGroup
-	closed         chan struct{} // Closed after closeErr is set.
-	closeErr       error
-
-	heartbeatNow, reconcileNow wake.Signal
-	membersChanged             wake.Signal
-	rebalanceBegan             wake.Signal
-	prepareLimit               chan struct{} // Semaphore for prepare callbacks.
-	statusQueue                statusQueue
-	producers                  producerRegistry
-	history                    txnclient.History
-	onProbation                atomic.Bool
-	probationDone              chan struct{}
-
-	// confirmMu keeps an older proof from confirming a tenure that is just being made Suspect. Take it before
-	// mu. Hooks run under it.
-	confirmMu sync.Mutex
-
-	// mu guards the fields below. Never call a driver, hook or callback under it.
-	mu           sync.Mutex
-	closeCalled  bool
-	session      session
-	slots        map[string]*slot
-	yielding     map[string]yieldState // By slot name.
-	assignments  uint64
-	subscribers  int      // Running Tenures loops.
-	offered      []*grant // Available grants for those loops.
-	offerChanged wake.Broadcast
-	watchers     map[string]*wake.Broadcast // By slot name.
-	minToken     ownership.Token            // The log's raised base. Lower tokens are obsolete.
-	log          *claimlog.Log              // Nil while it is being reopened.
-	logErr       error                      // Why log is nil.
-	probation    *probation.Probation
-	topicID      [16]byte // The claims topic's id.
+	// All Fences of the Ownership share these.
+	producers producerRegistry
+	history   txnclient.History
 }
 
 var _ ownership.Ownership = (*Ownership)(nil)
@@ -101,97 +49,101 @@ var _ ownership.Ownership = (*Ownership)(nil)
 // opts configure the connection; the package documentation lists those that are refused. Call Close at shutdown, or
 // the other members wait for the session timeout.
 func New(ctx context.Context, cfg Config, opts ...kgo.Opt) (*Ownership, error) {
-	o, err := open(ctx, cfg, grantCallbacks{}, opts...)
+	o, err := open(ctx, cfg, opts)
 	if err != nil {
 		return nil, fmt.Errorf("kafka.New: %w", err)
 	}
 	return o, nil
 }
 
-// open is New with grant callbacks.
-func open(ctx context.Context, cfg Config, callbacks grantCallbacks, opts ...kgo.Opt) (*Ownership, error) {
+// open chooses the mode.
+func open(ctx context.Context, cfg Config, opts []kgo.Opt) (*Ownership, error) {
+	o, err := newOwnership(ctx, cfg, opts)
+	if err != nil {
+		return nil, err
+	}
+	if o.cfg.queueMode() {
+		err = o.startQueue(ctx)
+	} else {
+		_, err = o.startSlots(ctx, slotgroup.Role{})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return o, nil
+}
+
+// newOwnership runs the startup checks, and returns an Ownership that has no mode yet.
+func newOwnership(ctx context.Context, cfg Config, opts []kgo.Opt) (*Ownership, error) {
 	cfg = cfg.withDefaults()
 	opts = kclient.ShareBrokers(opts)
 	report, err := inspect(ctx, cfg, opts, startupWarnings)
 	if err := errors.Join(report.Err(), err); err != nil {
 		return nil, err
 	}
-	o := &Ownership{
-		cfg: cfg, timing: cfg.Timing, clock: cfg.clock, hooks: cfg.Hooks, owner: ownership.NewOwner(cfg.Owner), callbacks: callbacks, opts: opts,
-		clientStopped: make(chan struct{}), closed: make(chan struct{}), heartbeatsDone: make(chan struct{}),
-		heartbeatNow: wake.NewSignal(), reconcileNow: wake.NewSignal(), prepareLimit: make(chan struct{}, maxConcurrentPrepares),
-		membersChanged: wake.NewSignal(), rebalanceBegan: wake.NewSignal(), slots: map[string]*slot{}, watchers: map[string]*wake.Broadcast{}, yielding: map[string]yieldState{},
+	if !cfg.clock.Valid() {
+		cfg.clock = clock.System()
 	}
-	o.tenureHooks = tenureHooks(o.hooks)
-	o.jobStarts = jobstore.NewStarts()
-	if !o.clock.Valid() {
-		o.clock = clock.System()
-	}
+	o := &Ownership{cfg: cfg, opts: opts, jobStarts: jobstore.NewStarts()}
+	o.base = mode.NewBase(mode.Config{
+		Group:            cfg.Group,
+		ClaimsTopic:      cfg.ClaimsTopic,
+		Owner:            ownership.NewOwner(cfg.Owner),
+		Timing:           cfg.Timing,
+		RebalanceTimeout: cfg.RebalanceTimeout,
+		Hooks:            cfg.Hooks,
+		Clock:            cfg.clock,
+		Client:           opts,
+		OpenLog:          o.openLog,
+	})
 	o.reportStartup(report)
-	if cfg.queueMode() {
-		if err := o.openQueue(ctx, opts); err != nil {
-			return nil, err
-		}
-		return o, nil
-	}
-	o.statusQueue.added = wake.NewSignal()
-	resilient, err := kclient.OutageOptions(o.timing.RequestTimeout, opts)
-	if err != nil {
-		return nil, err
-	}
-	log, err := openLog(ctx, cfg, 0, o.onLogRecord, opts...)
-	if err != nil {
-		return nil, err
-	}
-	o.mu.Lock()
-	o.setLog(log)
-	o.mu.Unlock()
-	if err := o.beginProbation(ctx); err != nil {
-		log.Close()
-		return nil, err
-	}
-	o.closing, o.beginClosing = context.WithCancelCause(context.Background())
-	o.background, o.endBackground = context.WithCancel(context.Background())
-	if o.cl, err = kclient.New(o.timing.RequestTimeout, opts, append(resilient, o.groupOptions()...)...); err != nil {
-		o.endBackground()
-		log.Close()
-		return nil, err
-	}
-	proofs, stop := context.WithCancel(o.background)
-	o.stopHeartbeats = stop
-	go func() {
-		defer close(o.heartbeatsDone)
-		o.heartbeatLoop(proofs)
-	}()
-	o.probationDone = make(chan struct{})
-	go func() {
-		defer close(o.probationDone)
-		o.probation.Run(o.closing)
-	}()
-	o.goroutines.Go(func() { o.reconcileLoop(o.background) })
-	o.goroutines.Go(func() { o.recoverLogLoop(o.background) })
-	o.goroutines.Go(func() { o.monitorGroup(o.closing) })
-	o.goroutines.Go(func() { o.publishLoop(o.background) })
 	return o, nil
 }
 
+// openLog opens the claims log so that its tokens exceed both known and Config.TokenFloor.
+func (o *Ownership) openLog(ctx context.Context, known ownership.Token, onChange func(claimlog.Change)) (*claimlog.Log, error) {
+	cfg := o.cfg
+	return claimlog.Open(ctx, claimlog.Config{
+		Topic: cfg.ClaimsTopic, Group: cfg.Group, Timing: cfg.Timing, Client: o.opts, Floor: max(known, cfg.TokenFloor), OnChange: onChange,
+		Queue: cfg.queueMode(),
+		CheckTopic: func(ctx context.Context, admin *kadm.Client) (string, error) {
+			var r Report
+			id, err := r.inspectClaimsTopic(ctx, admin, cfg)
+			return id, errors.Join(err, r.Err())
+		},
+	})
+}
+
+// Close implements [ownership.Ownership]. Work can still commit while it drains. When all work has ended,
+// Close leaves the group, so other members take over at once. If work outlasts ctx or Timing.Drain, Close
+// does not leave: the resources then move when the session expires, which is after the work's safe deadline.
+func (o *Ownership) Close(ctx context.Context) error {
+	if !o.isOpen() {
+		return nil // New failed.
+	}
+	if ctx == nil {
+		return fmt.Errorf("closing: %w", ctxutil.ErrNil)
+	}
+	return o.member.Close(ctx)
+}
+
 // isOpen reports whether o came from New.
-func (o *Ownership) isOpen() bool { return o != nil && (o.cl != nil || o.queue != nil) }
+func (o *Ownership) isOpen() bool { return o != nil && o.member != nil }
 
 // Owner returns the identity of this process in its tenures.
-func (o *Ownership) Owner() ownership.Owner { return o.owner }
+func (o *Ownership) Owner() ownership.Owner {
+	if !o.isOpen() {
+		return ownership.Owner{}
+	}
+	return o.base.Config().Owner
+}
 
 // Member returns this process's current member id, or "" if it is not in the group.
 func (o *Ownership) Member() string {
 	if !o.isOpen() {
 		return ""
 	}
-	if o.queue != nil {
-		return o.queue.ID()
-	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.session.member
+	return o.member.ID()
 }
 
 // callContext validates a caller's context and derives one that Close cancels.
@@ -199,7 +151,7 @@ func (o *Ownership) callContext(ctx context.Context) (_ context.Context, leave f
 	if !o.isOpen() {
 		return nil, nil, errNotOpen
 	}
-	return untilClosed(ctx, o.closing)
+	return untilClosed(ctx, o.base.Closing())
 }
 
 func untilClosed(ctx, closing context.Context) (_ context.Context, leave func(), _ error) {
@@ -226,7 +178,7 @@ func (o *Ownership) withResource(ctx context.Context, op, resource string, do fu
 	if !o.isOpen() {
 		return fmt.Errorf("%s a resource: %w", op, errNotOpen)
 	}
-	return resourceCall(ctx, o.closing, o.cfg.mapping(), op, resource, do)
+	return resourceCall(ctx, o.base.Closing(), o.cfg.mapping(), op, resource, do)
 }
 
 func resourceCall(ctx, closing context.Context, mapping slotname.Mapping, op, resource string, do func(ctx context.Context, slot string) error) error {

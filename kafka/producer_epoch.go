@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
@@ -67,7 +68,7 @@ func (u *producerUsers) attach(w *Writer) {
 		if old.stamp.Resource == w.stamp.Resource {
 			old.queue.Break(errReplaced)
 		}
-		return old.queue.Err() != nil || finished(old.tenure) || old.g.assignmentID() != w.g.assignmentID()
+		return old.queue.Err() != nil || mode.Finished(old.tenure) || old.g.Assignment() != w.g.Assignment()
 	})
 	w.producer = &producer{turn: make(ctxMutex, 1)}
 	if len(u.writers) > 0 {

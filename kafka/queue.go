@@ -3,8 +3,6 @@ package kafka
 import (
 	"context"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/lockqueue"
 	"github.com/tenure-go/tenure/ownership"
@@ -18,32 +16,11 @@ const (
 
 var _ ownership.WaiterLister = (*Ownership)(nil)
 
-// openQueue makes o a member in the queue mode. Of o's other fields, only the configuration is used.
-func (o *Ownership) openQueue(ctx context.Context, opts []kgo.Opt) (err error) {
-	o.queue, err = lockqueue.Open(ctx, lockqueue.Config{
-		Group:            o.cfg.Group,
-		ClaimsTopic:      o.cfg.ClaimsTopic,
-		Owner:            o.owner,
-		Timing:           o.timing,
-		RebalanceTimeout: o.cfg.RebalanceTimeout,
-		Hooks:            o.hooks,
-		Clock:            o.clock,
-		Client:           opts,
-		OpenLog: func(ctx context.Context, known ownership.Token, onChange func(claimlog.Change)) (*claimlog.Log, error) {
-			return openLog(ctx, o.cfg, known, onChange, opts...)
-		},
-	})
-	if err == nil {
-		o.closing = o.queue.Closing()
-	}
-	return err
-}
-
 // Waiters implements [ownership.WaiterLister]. Each Acquire call has a place of its own. With Slots or Topics the
 // list is empty.
 func (o *Ownership) Waiters(ctx context.Context, resource string) (waiters []ownership.Waiter, err error) {
 	err = o.withResource(ctx, "listing the waiters for", resource, func(ctx context.Context, _ string) error {
-		log, err := o.currentLog()
+		log, err := o.member.Log()
 		if err == nil {
 			err = log.Sync(ctx)
 		}
@@ -63,21 +40,4 @@ func waitersIn(queue []claimlog.Request, alive func(claimlog.Request) bool) (wai
 		}
 	}
 	return waiters
-}
-
-// queueHolders is the holderSource of the queue mode.
-type queueHolders struct {
-	*lockqueue.Member
-	timing ownership.Timing
-}
-
-func (q queueHolders) slotChanged(resource string) <-chan struct{} { return q.Changed(resource) }
-
-func (q queueHolders) watchedHolder(ctx context.Context, _, resource string, fresh bool) (ownership.Holder, error) {
-	if !fresh {
-		return q.KnownHolder(resource)
-	}
-	ctx, cancel := context.WithTimeout(ctx, 2*q.timing.RequestTimeout)
-	defer cancel()
-	return q.Holder(ctx, resource)
 }

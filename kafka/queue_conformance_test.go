@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership/ownershiptest"
 )
 
@@ -23,7 +24,7 @@ func TestQueueOwnership(t *testing.T) {
 }
 
 func (w *world) startProcess(s ownershiptest.Spec) (*ownershiptest.Process, error) {
-	n, err := w.tryStart(s.Owner, func(c *Config, _ *grantCallbacks) {
+	n, err := w.tryStart(s.Owner, func(c *Config, _ *slotgroup.Role) {
 		c.Timing = s.Timing
 		c.Hooks = s.Hooks
 	})

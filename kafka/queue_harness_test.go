@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/kafka/internal/membership"
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -180,7 +181,7 @@ type requestFilter struct {
 }
 
 // startFiltered starts a process behind a filter.
-func (w *world) startFiltered(name string, filter *requestFilter, change ...func(*Config, *grantCallbacks)) *node {
+func (w *world) startFiltered(name string, filter *requestFilter, change ...func(*Config, *slotgroup.Role)) *node {
 	w.t.Helper()
 	dial := w.dial
 	defer func() { w.dial = dial }()

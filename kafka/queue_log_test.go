@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 )
 
 // compact runs compaction, which also removes tombstones.
@@ -82,7 +84,7 @@ func TestQueueTopicRecreated(t *testing.T) {
 		overlaps := newOverlapChecker(t)
 		// The holder's reader notices nothing, so only its checks of the log's end can stop it.
 		filter := &requestFilter{key: kmsg.Fetch}
-		holder := w.startFiltered("holder", filter, overlaps.watched, func(c *Config, _ *grantCallbacks) { c.TokenFloor = 4e15 })
+		holder := w.startFiltered("holder", filter, overlaps.watched, func(c *Config, _ *slotgroup.Role) { c.TokenFloor = 4e15 })
 		b := w.start("b", overlaps.watched)
 		for range 20 { // The new log stays shorter than this one.
 			w.release(holder.acquire("x"))
@@ -127,7 +129,7 @@ func TestQueueTokenFloor(t *testing.T) {
 		a, b := w.start("a"), w.start("b")
 		first := a.acquire("x")
 		next := b.wait("x")
-		w.start("c", func(c *Config, _ *grantCallbacks) { c.TokenFloor = floor })
+		w.start("c", func(c *Config, _ *slotgroup.Role) { c.TokenFloor = floor })
 		next.stillWaits(time.Second) // The first tenure's work has not ended.
 		if first.Err() == nil {
 			t.Error("a token below the floor is still valid")

@@ -10,10 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-func oneSlot(c *Config, _ *grantCallbacks) { c.Slots = 1 }
+func oneSlot(c *Config, _ *slotgroup.Role) { c.Slots = 1 }
 
 func (w *world) createOneSlot() {
 	w.t.Helper()
@@ -99,7 +100,7 @@ func TestQueueRefusesAGroupOfConsumers(t *testing.T) {
 		}
 		_, err := w.tryStart("forgot-topics")
 		wantFaults(t, err, `has some for topic "work"`)
-		w.start("worker", func(c *Config, _ *grantCallbacks) { c.Topics = []string{"work"} }).acquire("work/0")
+		w.start("worker", func(c *Config, _ *slotgroup.Role) { c.Topics = []string{"work"} }).acquire("work/0")
 	})
 }
 

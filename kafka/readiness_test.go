@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership/health"
 )
 
@@ -12,7 +13,7 @@ func TestStandbyIsReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, readiness := newSlotsWorld(t, 1), new(health.Readiness)
 		w.start("leader").acquire("job")
-		standby := w.start("standby", func(c *Config, _ *grantCallbacks) { c.Hooks = append(c.Hooks, readiness) })
+		standby := w.start("standby", func(c *Config, _ *slotgroup.Role) { c.Hooks = append(c.Hooks, readiness) })
 		ready := func() bool { return readiness.Check(t.Context()) == nil }
 		w.until("the standby is ready", ready)
 		for range 60 {

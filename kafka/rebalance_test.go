@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -70,7 +71,7 @@ func (u *overlapChecker) OnTransition(tr ownership.Transition) {
 }
 
 // watched makes a process report to the umpire.
-func (u *overlapChecker) watched(c *Config, _ *grantCallbacks) { c.Hooks = append(c.Hooks, u) }
+func (u *overlapChecker) watched(c *Config, _ *slotgroup.Role) { c.Hooks = append(c.Hooks, u) }
 
 // serveAll works under every tenure that the process is given: until it ends, and then
 // for drain. It returns when ctx has ended, or the process was closed.
@@ -107,8 +108,8 @@ func newMembers(w *world, u *overlapChecker) *members {
 	return c
 }
 
-func (c *members) join(name string, drain time.Duration, change ...func(*Config, *grantCallbacks)) *node {
-	n := c.w.start(name, append([]func(*Config, *grantCallbacks){c.u.watched}, change...)...)
+func (c *members) join(name string, drain time.Duration, change ...func(*Config, *slotgroup.Role)) *node {
+	n := c.w.start(name, append([]func(*Config, *slotgroup.Role){c.u.watched}, change...)...)
 	c.all.Go(func() { n.serveAll(c.ctx, drain) })
 	return n
 }
@@ -125,13 +126,11 @@ func (c *members) shared(partitions int, nodes ...*node) {
 		total := 0
 		for _, n := range nodes {
 			held := 0
-			n.Ownership.mu.Lock()
-			for _, s := range n.slots {
-				if s.grant != nil && s.grant.wasHeld() && s.grant.assignment == s.assignment {
+			for _, s := range n.probe().Slots() {
+				if s.WasHeld && s.Current {
 					held++
 				}
 			}
-			n.Ownership.mu.Unlock()
 			if held < partitions/len(nodes) {
 				return false
 			}
@@ -258,20 +257,19 @@ func TestCapturedInCallbacks(t *testing.T) {
 		defer c.end()
 		a := c.join("a", 2*time.Second)
 		c.shared(2, a)
-		a.Ownership.mu.Lock()
-		before, grants := a.session.meta, a.grants()
-		a.Ownership.mu.Unlock()
+		grants := []*slotgroup.Grant{a.probe().Slots()["work/0"].Grant, a.probe().Slots()["work/1"].Grant}
 		live := func() txnclient.GroupMeta {
-			member, generation := a.cl.GroupMetadata()
+			member, generation := a.probe().Client().GroupMetadata()
 			return txnclient.GroupMeta{Member: member, Generation: generation}
 		}
+		before := live()
 		syncs := newGate(w, nil, kmsg.SyncGroup)
 		syncs.close()
 		b := c.join("b", 0)
 		w.until("a knows the next generation", func() bool { return live().Generation > before.Generation })
 		for _, g := range grants {
-			if got, ok := g.meta(); !ok || got != before {
-				t.Errorf("%s: captured %v, %v; want %v, while nothing is assigned in %v", g.resource, got, ok, before, live())
+			if got, ok := g.GroupMeta(); !ok || got != before {
+				t.Errorf("%s: captured %v, %v; want %v, while nothing is assigned in %v", g.Slot(), got, ok, before, live())
 			}
 		}
 		syncs.open()
@@ -280,8 +278,8 @@ func TestCapturedInCallbacks(t *testing.T) {
 		stays := a.assignedSlots()[0]
 		for _, g := range grants {
 			want := live() // also for the revoked slot, whose work may commit while it drains
-			if got := *g.metadata.Load(); got != want || live().Generation <= before.Generation {
-				t.Errorf("%s: captured %v, want %v; %s stays, in %v", g.resource, got, want, stays, live())
+			if got := a.probe().Captured(g); got != want || live().Generation <= before.Generation {
+				t.Errorf("%s: captured %v, want %v; %s stays, in %v", g.Slot(), got, want, stays, live())
 			}
 		}
 		c.shared(2, a, b)
@@ -298,13 +296,9 @@ func TestCapturedForItsMember(t *testing.T) {
 		x := a.acquire("work/0")
 		synctest.Wait()
 		old := txnclient.GroupMeta{Member: "of before", Generation: 7}
-		a.Ownership.mu.Lock()
-		g := a.slots["work/0"].grant
-		g.metadata.Store(&old)
-		a.session.member = old.Member
-		a.Ownership.mu.Unlock()
-		a.rebalanced(a.cl)
-		if got := *g.metadata.Load(); got != old {
+		g := a.probe().Slots()["work/0"].Grant
+		a.probe().RebalanceFrom(old)
+		if got := a.probe().Captured(g); got != old {
 			t.Errorf("captured %v for a tenure of %v", got, old)
 		}
 		if x.State() != ownership.Lost {
@@ -381,7 +375,7 @@ func TestMemberReplaced(t *testing.T) {
 		if err := a.drop(w.ctx()); err != nil {
 			t.Fatal(err)
 		}
-		a.cl.ForceRebalance()
+		a.probe().Client().ForceRebalance()
 		w.until("there is a new member", func() bool { m := a.Member(); return m != "" && m != member })
 		w.until("the tenure of the old one is over", func() bool { return x.State().Terminal() })
 		if !errors.Is(x.Err(), ownership.ErrRefused) || x.State() != ownership.Lost || !strings.Contains(x.Err().Error(), "assigned again") {

@@ -57,25 +57,19 @@ func TestRevokedWhileClaiming(t *testing.T) {
 			})
 		}
 		w.until("claims of both are under way", func() bool {
-			a.Ownership.mu.Lock()
-			defer a.Ownership.mu.Unlock()
-			return a.slots["work/0"].claiming && a.slots["work/1"].claiming && appends.waiting() > 0
+			return a.probe().Slots()["work/0"].Claiming && a.probe().Slots()["work/1"].Claiming && appends.waiting() > 0
 		})
 		b := w.start("b", u.watched)
 		w.until("one slot has moved", func() bool { return len(b.assignedSlots()) == 1 && len(a.assignedSlots()) == 1 })
 		moved, stayed := b.assignedSlots()[0], a.assignedSlots()[0]
 		appends.open()
 		w.until("the other is held, and no claim is open", func() bool {
-			a.Ownership.mu.Lock()
-			defer a.Ownership.mu.Unlock()
-			g := a.slots[stayed].grant
-			return g != nil && g.wasHeld() && (a.slots[moved] == nil || !a.slots[moved].claiming)
+			slots := a.probe().Slots()
+			return slots[stayed].WasHeld && !slots[moved].Claiming
 		})
-		a.Ownership.mu.Lock()
-		if s := a.slots[moved]; s != nil && s.grant != nil { // seen now: b's claim would end it
-			t.Errorf("%s has a tenure that is %v", moved, s.grant.tenure().State())
+		if g := a.probe().Slots()[moved].Grant; g != nil { // seen now: b's claim would end it
+			t.Errorf("%s has a tenure that is %v", moved, g.Tenure().State())
 		}
-		a.Ownership.mu.Unlock()
 		y := b.acquire(moved)
 		cancel()
 		calls.Wait()
@@ -93,9 +87,7 @@ func TestUnwantedClaim(t *testing.T) {
 		commits := newGate(w, nil, kmsg.OffsetCommit)
 		commits.close() // so that the claim never becomes Held
 		claimed := func() bool {
-			a.Ownership.mu.Lock()
-			defer a.Ownership.mu.Unlock()
-			return a.slots["work/0"].grant != nil
+			return a.probe().Slots()["work/0"].Grant != nil
 		}
 		ctx, cancel := testCancel(w)
 		failed := make(chan error, 1)

@@ -59,18 +59,6 @@ func appendOutcome(err error) error {
 // mode, each resource moves alone and Slot returns its name.
 func (o *Observer) Slot(resource string) (string, error) { return o.mapping().SlotOf(resource) }
 
-// onRevocation ends the tenure that a revocation names, and starts to yield its slot. The caller holds mu.
-func (o *Ownership) onRevocation(r claimlog.Record) {
-	slot, _ := o.cfg.mapping().SlotOf(r.Resource)
-	for _, g := range []*grant{o.grantFor(r.Resource), o.grantFor(slot)} {
-		if g != nil && g.token == r.Token && g.superseded == nil {
-			g.superseded = ownership.ErrRevoked
-			o.yielding[slot] = yieldRequested
-			o.reconcileNow.Notify()
-		}
-	}
-}
-
 // revocationOf returns the record that revokes a tenure of the queue mode. It returns false if the tenure has ended.
 func revocationOf(log *claimlog.Log, holder ownership.Holder) (claimlog.Record, bool) {
 	head, _, ok := log.Head(holder.Resource)

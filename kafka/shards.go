@@ -48,7 +48,7 @@ type shardBackend struct {
 
 func (b shardBackend) configOf(set string, size int) Config {
 	cfg := b.cfg
-	cfg.Group, cfg.Topics, cfg.Slots, cfg.shardSet = cmp.Or(cfg.Group, "tenure")+"-shards-"+set, nil, size, true
+	cfg.Group, cfg.Topics, cfg.Slots = cmp.Or(cfg.Group, "tenure")+"-shards-"+set, nil, size
 	return cfg.withDefaults()
 }
 
@@ -90,13 +90,11 @@ func (b shardBackend) Sets(ctx context.Context) (names []string, _ error) {
 
 func (b shardBackend) Join(ctx context.Context, spec shardset.Spec, serve shardset.Serve) (shardset.Membership, error) {
 	cfg := b.configOf(spec.Name, spec.Size)
-	cfg.address = spec.Address
-	cfg.health = spec.Health
 	if err := b.create(ctx, cfg, cmp.Or(validateSpec(spec), cfg.validate())); err != nil {
 		return nil, err
 	}
 	return retryNewTopics(ctx, cfg, func() (shardset.Membership, error) {
-		return joinShards(ctx, cfg, b.opts, serve)
+		return joinShards(ctx, cfg, b.opts, spec, serve)
 	})
 }
 

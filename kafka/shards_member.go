@@ -13,6 +13,7 @@ import (
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/internal/shardset/health"
 	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -20,21 +21,22 @@ import (
 // Observer, so they stay current after Drain has left the group.
 type shardMember struct {
 	*shardRoutes
-	own    *Ownership
-	serve  shardset.Serve
-	health *health.Tracker
-	runs   sync.WaitGroup
+	member  *slotgroup.Member
+	address string
+	serve   shardset.Serve
+	health  *health.Tracker
+	runs    sync.WaitGroup
 
 	reportChanged, requested wake.Signal
-	background               sync.WaitGroup // Its goroutines end when own begins to close.
+	background               sync.WaitGroup // Its goroutines end when member begins to close.
 
 	leaveOnce   sync.Once
-	preparing   context.Context // Bounds prepareToLeave. Close ends it.
+	preparing   context.Context // Bounds PrepareToLeave. Close ends it.
 	hurry       context.CancelFunc
 	cancelLeave context.CancelFunc
 }
 
-func joinShards(ctx context.Context, cfg Config, opts []kgo.Opt, serve shardset.Serve) (shardset.Membership, error) {
+func joinShards(ctx context.Context, cfg Config, opts []kgo.Opt, spec shardset.Spec, serve shardset.Serve) (shardset.Membership, error) {
 	observer, err := observe(ctx, cfg, opts)
 	if err != nil {
 		return nil, err
@@ -42,37 +44,43 @@ func joinShards(ctx context.Context, cfg Config, opts []kgo.Opt, serve shardset.
 	m := &shardMember{
 		shardRoutes:   &shardRoutes{observer: observer},
 		serve:         serve,
-		health:        cfg.health,
+		health:        spec.Health,
+		address:       spec.Address,
 		reportChanged: wake.NewSignal(),
 		requested:     wake.NewSignal(),
 	}
-	callbacks := grantCallbacks{
-		claimAll:  true,
-		held:      m.start,
-		requested: m.requested,
-		degraded:  func() bool { return shardset.Degraded(m.shardRoutes) },
+	own, err := newOwnership(ctx, cfg, opts)
+	if err == nil {
+		m.member, err = own.startSlots(ctx, slotgroup.Role{
+			ClaimAll: true,
+			Held:     m.start,
+			Hint:     m.onHint,
+			Degraded: func() bool { return shardset.Degraded(m.shardRoutes) },
+			Health:   spec.Health,
+			Address:  spec.Address,
+		})
 	}
-	if m.own, err = open(ctx, cfg, callbacks, opts...); err != nil {
+	if err != nil {
 		return nil, errors.Join(err, observer.Close(ctx))
 	}
 	m.preparing, m.hurry = context.WithCancel(context.Background())
-	m.background.Go(m.followHealth)
+	m.background.Go(func() { m.member.FollowHealth(m.reportChanged.Notify) })
 	m.background.Go(m.publishReports)
 	m.background.Go(m.obeyRequests)
 	return m, nil
 }
 
-func (m *shardMember) start(g *grant) {
-	shard := int(g.slot.partition)
+func (m *shardMember) start(g *slotgroup.Grant) {
+	shard := int(g.Partition().Partition)
 	m.health.Claimed(shard)
 	m.runs.Go(func() {
 		defer m.health.Released(shard)
-		defer func() { _ = g.tenure().Release(ctxutil.Cancelled) }()
-		m.serve(context.Background(), shard, g.tenure())
+		defer func() { _ = g.Tenure().Release(ctxutil.Cancelled) }()
+		m.serve(context.Background(), shard, g.Tenure())
 	})
 }
 
-func (m *shardMember) Self() ownership.Owner { return m.own.owner }
+func (m *shardMember) Self() ownership.Owner { return m.member.Config().Owner }
 
 // Drain leaves the group in the background.
 func (m *shardMember) Drain() <-chan struct{} {
@@ -80,22 +88,22 @@ func (m *shardMember) Drain() <-chan struct{} {
 		var leaving context.Context
 		leaving, m.cancelLeave = context.WithCancel(context.Background())
 		m.background.Go(func() {
-			m.own.prepareToLeave(m.preparing)
-			_ = m.own.Close(leaving)
+			m.member.PrepareToLeave(m.preparing)
+			_ = m.member.Close(leaving)
 		})
 	})
-	return m.own.closed
+	return m.member.Closed()
 }
 
 func (m *shardMember) DrainError() error {
-	if errors.Is(m.own.closeErr, ownership.ErrUnknown) {
-		return m.own.closeErr
+	if errors.Is(m.member.CloseError(), ownership.ErrUnknown) {
+		return m.member.CloseError()
 	}
 	return nil
 }
 
 // RouteDelay covers one fetch of the claims log, which every router follows.
-func (m *shardMember) RouteDelay() time.Duration { return m.own.timing.RequestTimeout / 4 }
+func (m *shardMember) RouteDelay() time.Duration { return m.member.Config().Timing.RequestTimeout / 4 }
 
 func (m *shardMember) Close(ctx context.Context) error {
 	m.hurry()
@@ -105,7 +113,7 @@ func (m *shardMember) Close(ctx context.Context) error {
 	}
 	m.cancelLeave()
 	m.background.Wait()
-	err := errors.Join(m.own.closeErr, m.observer.Close(ctx))
+	err := errors.Join(m.member.CloseError(), m.observer.Close(ctx))
 	if n := m.health.Activity().Working; n > 0 {
 		return errors.Join(err, fmt.Errorf("%d shards are still running: %w", n, ownership.ErrDraining))
 	}

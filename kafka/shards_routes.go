@@ -20,7 +20,7 @@ func (r *shardRoutes) Size() int { return r.observer.cfg.Slots }
 
 func (r *shardRoutes) Close(ctx context.Context) error { return r.observer.Close(ctx) }
 
-func (r *shardRoutes) NextChange() <-chan struct{} { return r.observer.slotChanged("") }
+func (r *shardRoutes) NextChange() <-chan struct{} { return r.observer.nextChange() }
 
 func (r *shardRoutes) slot(shard int) string {
 	return slotname.Join(r.observer.cfg.Topics[0], int32(shard))

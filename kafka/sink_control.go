@@ -8,28 +8,28 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/sinkctl"
-	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
 // SinkControl is for Tenure's own sinks, which publish their status and receive requests through the claims log. Its result
 // has an internal type, whose methods can change.
 func (p *Partition) SinkControl() sinkctl.Partition {
-	return partitionControl{logHints{p.g.o.currentLog}, p}
+	return partitionControl{p.w.own.member.Log, p}
 }
 
 // SinkControl is for the tenure command. Its result has an internal type, whose methods can change.
 func (o *Observer) SinkControl() sinkctl.Log {
-	return logHints{func() (*claimlog.Log, error) { return o.view.Load().log, nil }}
+	return claimlog.CurrentHints(func() (*claimlog.Log, error) { return o.view.Load().log, nil })
 }
 
 type partitionControl struct {
-	logHints
+	claimlog.CurrentHints
 	p *Partition
 }
 
-func (c partitionControl) Requested() <-chan struct{} { return c.p.w.requests.next(c.p.g.slot.name) }
+func (c partitionControl) Requested() <-chan struct{} { return c.p.w.requests.next(c.p.g.Slot()) }
 
 func (c partitionControl) StartIsForeign() bool {
 	c.p.mu.Lock()
@@ -54,7 +54,7 @@ func (c partitionControl) StartedPartitions(ctx context.Context) (count int, _ e
 }
 
 func (c partitionControl) Resolve(ctx context.Context, start kgo.Offset) (int64, error) {
-	return retryTransient(ctx, "resolving the start offset of "+c.p.g.slot.name, func() (int64, error) {
+	return retryTransient(ctx, "resolving the start offset of "+c.p.g.Slot(), func() (int64, error) {
 		return c.p.resolve(ctx, parseStartOffset(start))
 	})
 }
@@ -62,25 +62,20 @@ func (c partitionControl) Resolve(ctx context.Context, start kgo.Offset) (int64,
 // requestSignals wakes the work of a partition when an operator's request for it is written.
 type requestSignals struct {
 	mu     sync.Mutex
-	bySlot map[string]*wake.Broadcast
+	bySlot mode.Watchers
 }
 
 func (s *requestSignals) next(slot string) <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.bySlot == nil {
-		s.bySlot = map[string]*wake.Broadcast{}
-	}
-	if s.bySlot[slot] == nil {
-		s.bySlot[slot] = new(wake.Broadcast)
-	}
-	return s.bySlot[slot].Next()
+	return s.bySlot.Next(slot)
 }
 
-func (s *requestSignals) notify(slot string) {
+func (s *requestSignals) onHint(scope, key string) {
+	if scope != sinkctl.RequestScope {
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if b := s.bySlot[slot]; b != nil {
-		b.Notify()
-	}
+	s.bySlot.Wake(sinkctl.PartitionOf(key))
 }

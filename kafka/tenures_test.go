@@ -37,10 +37,7 @@ func TestTenuresGetsGrantLeftByTryAcquire(t *testing.T) {
 		}()
 		joins.open()
 		w.until("the slot is held", func() bool {
-			a.Ownership.mu.Lock()
-			defer a.Ownership.mu.Unlock()
-			g := a.slots["work/0"].grant
-			return g != nil && g.wasHeld()
+			return a.probe().Slots()["work/0"].WasHeld
 		})
 		synctest.Wait() // the loop has looked
 		asks.open()

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -83,9 +84,9 @@ func TestWithdrawnClaimIsNoLostTenure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
 		warnings := w.logWarnings()
-		a := w.start("a", func(_ *Config, with *grantCallbacks) {
-			with.claimAll = true
-			with.prepare = func(ctx context.Context, _ *grant) error {
+		a := w.start("a", func(_ *Config, with *slotgroup.Role) {
+			with.ClaimAll = true
+			with.Prepare = func(ctx context.Context, _ *slotgroup.Grant) error {
 				<-ctx.Done()
 				return nil
 			}

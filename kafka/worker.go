@@ -17,6 +17,8 @@ import (
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/mode"
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -76,6 +78,7 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 	}
 	opts = kclient.ShareBrokers(opts)
 	w := &Worker{cfg: cfg, partitions: map[string]*Partition{}, pending: map[string]*Partition{}}
+	w.requests.bySlot = mode.Watchers{}
 	err := w.connect(ctx, opts)
 	if err != nil {
 		return fail(err)
@@ -84,9 +87,11 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 		w.disconnect()
 		return fail(err)
 	}
-	// Partitions can start before open returns, so they reach the Ownership through their grant.
-	callbacks := grantCallbacks{claimAll: true, prepare: w.prepare, held: w.held, proven: w.fetcher.setCoordinator, sinkRequested: w.requests.notify}
-	if w.own, err = open(ctx, cfg.Config, callbacks, opts...); err != nil {
+	if w.own, err = newOwnership(ctx, cfg.Config, opts); err == nil {
+		role := slotgroup.Role{ClaimAll: true, Prepare: w.prepare, Held: w.held, Proven: w.fetcher.setCoordinator, Hint: w.requests.onHint}
+		_, err = w.own.startSlots(ctx, role)
+	}
+	if err != nil {
 		w.fetcher.close()
 		w.disconnect()
 		return fail(err)
@@ -115,7 +120,7 @@ func (w *Worker) Close(ctx context.Context) error {
 		return nil
 	}
 	err := w.own.Close(ctx)
-	if !wake.IsClosed(w.own.closed) {
+	if !wake.IsClosed(w.own.base.Closed()) {
 		return err // ctx is nil, or ended while another Close is draining: the work still needs the clients
 	}
 	w.fetcher.close()
@@ -130,12 +135,12 @@ func (w *Worker) Close(ctx context.Context) error {
 }
 
 // prepare takes over the partition's transactional id. It runs before any offset or record is read.
-func (w *Worker) prepare(ctx context.Context, g *grant) error {
+func (w *Worker) prepare(ctx context.Context, g *slotgroup.Grant) error {
 	p := w.partition(g)
 	if w.cfg.Transactions == nil {
 		return nil
 	}
-	writer, err := w.fence.takeOver(ctx, g, g.slot.name)
+	writer, err := w.fence.takeOver(ctx, g, g.Slot())
 	if err != nil {
 		return err
 	}
@@ -146,31 +151,31 @@ func (w *Worker) prepare(ctx context.Context, g *grant) error {
 }
 
 // partition returns the Partition of a grant, replacing that of the slot's previous grant.
-func (w *Worker) partition(g *grant) *Partition {
+func (w *Worker) partition(g *slotgroup.Grant) *Partition {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	p := w.partitions[g.slot.name]
+	p := w.partitions[g.Slot()]
 	if p == nil || p.g != g {
 		p = &Partition{w: w, g: g, changed: make(chan struct{}, 1), taken: make(chan struct{}, 1)}
-		w.partitions[g.slot.name] = p
+		w.partitions[g.Slot()] = p
 	}
 	return p
 }
 
 // held starts the work on a partition.
-func (w *Worker) held(g *grant) {
+func (w *Worker) held(g *slotgroup.Grant) {
 	p := w.partition(g)
 	w.mu.Lock()
-	old := w.pending[g.slot.name]
-	w.pending[g.slot.name] = p
+	old := w.pending[g.Slot()]
+	w.pending[g.Slot()] = p
 	w.runs.Add(1)
 	w.mu.Unlock()
 	if old != nil { // it ended before its work could start
-		_ = old.g.tenure().Release(ctxutil.Cancelled)
+		_ = old.g.Tenure().Release(ctxutil.Cancelled)
 	}
 	go func() {
 		defer w.runs.Done()
-		_ = ownership.Run(context.Background(), assignedTenures{g.o, w}, g.slot.name, w.work)
+		_ = ownership.Run(context.Background(), assignedTenures{w.own, w}, g.Slot(), w.work)
 	}()
 }
 
@@ -188,7 +193,7 @@ func (a assignedTenures) Acquire(_ context.Context, slot string) (*ownership.Ten
 		return nil, ownership.ErrClosed // ends this Run; the next grant starts another
 	}
 	delete(a.w.pending, slot)
-	return p.g.tenure(), nil
+	return p.g.Tenure(), nil
 }
 
 // Watch yields nothing: a Run that waits for the previous one must survive Close to release its pending tenure.
@@ -201,13 +206,13 @@ func (w *Worker) work(ctx context.Context, t *ownership.Tenure) error {
 	w.mu.Lock()
 	p := w.partitions[t.Resource()]
 	w.mu.Unlock()
-	if p == nil || p.g.tenure() != t {
+	if p == nil || p.g.Tenure() != t {
 		return t.Err()
 	}
 	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 30 * time.Second}
 	defer w.fetcher.submit(fetchCommand{p: p, op: fetchStop})
 	for try := 1; ; try++ {
-		requested := w.requests.next(p.g.slot.name)
+		requested := w.requests.next(p.g.Slot())
 		err := p.begin(ctx)
 		if err == nil {
 			err = w.callWork(ctx, p)

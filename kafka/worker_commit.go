@@ -75,7 +75,7 @@ func (p *Partition) offsetAfter(through *kgo.Record) (txnclient.Commit, error) {
 	switch {
 	case through.Topic != p.Topic() || through.Partition != p.ID() || through.Offset > p.buffer.delivered:
 		return txnclient.Commit{}, ownership.Invalid("through", fmt.Sprintf("offset %d of %s", through.Offset, slotname.Join(through.Topic, through.Partition)),
-			fmt.Sprintf("must be a record that Next returned, from %s up to offset %d", p.g.slot.name, p.buffer.delivered), remedy)
+			fmt.Sprintf("must be a record that Next returned, from %s up to offset %d", p.g.Slot(), p.buffer.delivered), remedy)
 	case through.Offset == p.buffer.delivered:
 		return p.offsetLocked(p.buffer.position)
 	}
@@ -147,7 +147,7 @@ func (p *Partition) commitPlain(ctx context.Context, at txnclient.Commit) (fence
 	}
 	t := p.Tenure()
 	for backoff := txnclient.Backoff(); ; {
-		meta, ok := p.g.meta()
+		meta, ok := p.g.GroupMeta()
 		if err := t.CanCommit(); err != nil {
 			return fail(err)
 		} else if !ok {
@@ -169,12 +169,12 @@ func (p *Partition) commitPlain(ctx context.Context, at txnclient.Commit) (fence
 			}
 		case class == txnclient.Evicted, class == txnclient.StaleGeneration:
 			if class == txnclient.Evicted {
-				p.g.revalidate(err)
+				p.g.Revalidate(err)
 			}
 			if awaitNewGeneration(ctx, p.g, meta) {
 				continue
 			}
-			if stale := staleError("the group's offset of "+p.g.slot.name, t, class, err); stale != nil && unresolved == nil {
+			if stale := staleError("the group's offset of "+p.g.Slot(), t, class, err); stale != nil && unresolved == nil {
 				return fence.Stale, stale
 			}
 			return fail(errors.Join(t.CanCommit(), err))
@@ -191,7 +191,7 @@ func (p *Partition) commitPlain(ctx context.Context, at txnclient.Commit) (fence
 
 func (p *Partition) reportCommit(ctx context.Context, v fence.Verdict, err error) (fence.Verdict, error) {
 	if err != nil {
-		err = fmt.Errorf("committing an offset of %s: %w", p.g.slot.name, err)
+		err = fmt.Errorf("committing an offset of %s: %w", p.g.Slot(), err)
 	}
 	reportVerdict(ctx, p.w.cfg.Hooks, p.Tenure(), v, err, 0)
 	return v, err

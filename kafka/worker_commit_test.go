@@ -225,7 +225,7 @@ func TestNoCommitWhileSuspect(t *testing.T) {
 					t.Errorf("an undelivered offset: %v", err)
 				}
 				time.Sleep(time.Second) // no heartbeat is in flight
-				p.g.driver.Doubt(errors.New("a heartbeat is late"))
+				p.w.own.probe().Doubt(p.g, errors.New("a heartbeat is late"))
 				if v, err := p.CommitOffset(context.WithoutCancel(ctx), batch.Next); v != fence.NotApplied {
 					t.Error(v, err)
 				}

@@ -232,7 +232,7 @@ func (f *fetcher) dropTopic(topic string, cause error) {
 		if key.Topic == topic {
 			delete(f.active, key)
 			p.dropBuffered()
-			p.fail(fmt.Errorf("fetching %s: %w", p.g.slot.name, cause))
+			p.fail(fmt.Errorf("fetching %s: %w", p.g.Slot(), cause))
 		}
 	}
 	f.cl.PurgeTopicsFromClient(topic)

@@ -384,10 +384,8 @@ func TestAnswerToNobody(t *testing.T) {
 			c.Work = func(context.Context, *Partition) error { return nil } // it has come to its end
 		})
 		w.until("the partition is let go of", func() bool {
-			h.own.mu.Lock()
-			defer h.own.mu.Unlock()
-			s := h.own.slots["work/0"]
-			return s != nil && s.releasedIn != 0 && s.grant == nil
+			s := h.own.probe().Slots()["work/0"]
+			return s.Released && s.Grant == nil
 		})
 		h.mu.Lock()
 		p := h.partitions["work/0"]

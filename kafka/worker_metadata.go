@@ -35,7 +35,7 @@ type Log struct {
 // Log asks the brokers for the current state of the partition's log, so that work can validate an offset that it stored
 // itself. Transient errors are retried until ctx ends.
 func (p *Partition) Log(ctx context.Context) (Log, error) {
-	return retryTransient(ctx, "describing the log of "+p.g.slot.name, func() (Log, error) { return p.describeLog(ctx) })
+	return retryTransient(ctx, "describing the log of "+p.g.Slot(), func() (Log, error) { return p.describeLog(ctx) })
 }
 
 func retryTransient[T any](ctx context.Context, action string, try func() (T, error)) (none T, _ error) {

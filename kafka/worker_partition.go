@@ -12,6 +12,7 @@ import (
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -24,7 +25,7 @@ var ErrRecordsLost = errors.New("records were removed from the log")
 // methods are safe for concurrent use.
 type Partition struct {
 	w *Worker
-	g *grant
+	g *slotgroup.Grant
 
 	changed wake.Signal // wakes Next and Poll
 	taken   wake.Signal // wakes a fetcher that waits for buffer space
@@ -61,10 +62,10 @@ type Batch struct {
 }
 
 // Tenure returns the partition's tenure. Pass its token with every effect outside Kafka (package fence).
-func (p *Partition) Tenure() *ownership.Tenure { return p.g.tenure() }
+func (p *Partition) Tenure() *ownership.Tenure { return p.g.Tenure() }
 
 // Topic returns the topic's name.
-func (p *Partition) Topic() string { return p.g.slot.topic }
+func (p *Partition) Topic() string { return p.key().Topic }
 
 // TopicID returns the id of the topic that this call of Work reads. If the topic is recreated, Next and Poll fail before
 // they return a record of the new one.
@@ -75,7 +76,7 @@ func (p *Partition) TopicID() [16]byte {
 }
 
 // ID returns the partition's number.
-func (p *Partition) ID() int32 { return p.g.slot.partition }
+func (p *Partition) ID() int32 { return p.key().Partition }
 
 // Start returns the group's committed offset at the start of this call of Work, or -1 if there was none.
 func (p *Partition) Start() int64 {
@@ -100,9 +101,7 @@ func (p *Partition) Writer() *Writer {
 	return p.writer
 }
 
-func (p *Partition) key() txnclient.TopicPartition {
-	return txnclient.TopicPartition{Topic: p.Topic(), Partition: p.ID()}
-}
+func (p *Partition) key() txnclient.TopicPartition { return p.g.Partition() }
 
 // Next waits for records and returns at least one and at most WorkerConfig.MaxBatch, in order. The caller may keep them.
 // Calling Next counts as progress for the watchdog. While all delivered records are committed, Next also commits past
@@ -191,7 +190,7 @@ func (p *Partition) awaitChange(ctx context.Context, timeout <-chan time.Time) {
 }
 
 func (p *Partition) progressDue() <-chan time.Time {
-	if stall := p.g.o.timing.Stall; stall > 0 {
+	if stall := p.w.own.cfg.Timing.Stall; stall > 0 {
 		return time.After(stall / 4)
 	}
 	return nil
@@ -247,7 +246,7 @@ func (p *Partition) StartAtEpoch(ctx context.Context, at kgo.EpochOffset) error 
 // report calls OnTrouble. A hook that panics or exits must not end the fetcher or the retry loop.
 func (p *Partition) report(attempt int, err error) {
 	_ = usercode.Call(func() error {
-		p.g.o.reportTrouble(ownership.TroubleEvent{Resource: p.g.resource, Attempt: attempt, Err: err})
+		p.w.own.base.ReportTrouble(ownership.TroubleEvent{Resource: p.g.Slot(), Attempt: attempt, Err: err})
 		return nil
 	})
 }
@@ -294,7 +293,7 @@ func (p *Partition) put(fetch kgo.FetchPartition) (memory int) {
 	gap := isGap(expected, first, fetch.LogStartOffset)
 	if gap {
 		p.report(1, fmt.Errorf("%w: expected offset %d of %s, continuing at %d; check the topic's retention and unclean leader elections",
-			ErrRecordsLost, expected, p.g.slot.name, first))
+			ErrRecordsLost, expected, p.g.Slot(), first))
 	}
 	segments := p.w.fetcher.isolate(newSegment(fetch.Records, gap, p.w.fetcher.keepMarkers), afterSeek)
 	p.mu.Lock()

@@ -186,7 +186,7 @@ func (p *Partition) pin(topic topicInfo, offset committedOffset) {
 	}
 	p.mu.Unlock()
 	if recreated {
-		p.report(1, fmt.Errorf("starting %s: %w", p.g.slot.name, errTopicRecreated))
+		p.report(1, fmt.Errorf("starting %s: %w", p.g.Slot(), errTopicRecreated))
 	}
 }
 
@@ -195,7 +195,7 @@ func (p *Partition) pin(topic topicInfo, offset committedOffset) {
 func (p *Partition) startDelayed(err error) {
 	p.report(1, fmt.Errorf("reading the committed offset: %w", err))
 	if w := p.Writer(); errors.Is(err, kerr.UnstableOffsetCommit) && w != nil && w.leftOpen() {
-		p.g.revalidate(fmt.Errorf("a transaction of this tenure was left open: %w", err))
+		p.g.Revalidate(fmt.Errorf("a transaction of this tenure was left open: %w", err))
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -315,7 +316,7 @@ func TestTransactionLeftOpen(t *testing.T) {
 						return err
 					}
 					if first {
-						time.AfterFunc(time.Second, func() { p.g.driver.Doubt(errors.New("a proof is late")) })
+						time.AfterFunc(time.Second, func() { p.w.own.probe().Doubt(p.g, errors.New("a proof is late")) })
 					}
 					v, err := copyOut(ctx, p, batch)
 					if first {
@@ -349,8 +350,8 @@ func TestProofBeforeTakingOverAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
 		var prepared atomic.Int32
-		n := w.start("a", func(_ *Config, s *grantCallbacks) {
-			s.prepare = func(context.Context, *grant) error {
+		n := w.start("a", func(_ *Config, s *slotgroup.Role) {
+			s.Prepare = func(context.Context, *slotgroup.Grant) error {
 				prepared.Add(1)
 				return nil
 			}
@@ -358,7 +359,7 @@ func TestProofBeforeTakingOverAgain(t *testing.T) {
 		tn := n.acquire("work/0")
 		time.Sleep(time.Second) // no proof is of this very moment
 		n.link.cut()
-		n.grantOf(tn).revalidate(ErrFenced)
+		n.grantOf(tn).Revalidate(ErrFenced)
 		time.Sleep(5 * time.Second)
 		if got := prepared.Load(); got != 1 || tn.State() != ownership.Suspect {
 			t.Errorf("prepared %d times, and %v, without a proof", got, tn.State())
@@ -408,8 +409,8 @@ func TestDoubtWithinATransaction(t *testing.T) {
 			verdict <- v
 		}()
 		w.until("it is being filled", func() bool { return appends.waiting() > 0 })
-		a.grantOf(x).driver.Doubt(errors.New("a proof is late"))
-		a.heartbeatNow.Notify()
+		a.probe().Doubt(a.grantOf(x), errors.New("a proof is late"))
+		a.probe().Renew()
 		w.until("it is held again", func() bool { return x.State() == ownership.Held })
 		appends.open()
 		if v := <-verdict; v != fence.NotApplied {
@@ -426,20 +427,20 @@ func TestDoubtWithinATransaction(t *testing.T) {
 // keep the others from being prepared.
 func TestPreparedInTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, maxConcurrentPrepares+1)
+		w := newWorld(t, slotgroup.MaxConcurrentPrepares+1)
 		var tries, held atomic.Int32
-		w.start("a", func(_ *Config, s *grantCallbacks) {
-			s.claimAll = true
-			s.prepare = func(ctx context.Context, _ *grant) error {
-				if tries.Add(1) > maxConcurrentPrepares {
+		w.start("a", func(_ *Config, s *slotgroup.Role) {
+			s.ClaimAll = true
+			s.Prepare = func(ctx context.Context, _ *slotgroup.Grant) error {
+				if tries.Add(1) > slotgroup.MaxConcurrentPrepares {
 					return nil
 				}
 				<-ctx.Done() // no answer comes
 				return context.Cause(ctx)
 			}
-			s.held = func(*grant) { held.Add(1) }
+			s.Held = func(*slotgroup.Grant) { held.Add(1) }
 		})
-		w.until("all are held", func() bool { return held.Load() == maxConcurrentPrepares+1 })
+		w.until("all are held", func() bool { return held.Load() == slotgroup.MaxConcurrentPrepares+1 })
 	})
 }
 

@@ -31,7 +31,7 @@ func (p *Partition) Verify(ctx context.Context, read ...kgo.EpochOffset) (kgo.Ep
 		return kgo.EpochOffset{}, ownership.Invalid("read", fmt.Sprintf("%.100s", fmt.Sprint(read)), "must be one or more ascending offsets from 0", "pass the stored Batch.Epoch and Batch.Next")
 	}
 	next := read[len(read)-1].Offset
-	return retryTransient(ctx, "verifying the position in "+p.g.slot.name, func() (kgo.EpochOffset, error) {
+	return retryTransient(ctx, "verifying the position in "+p.g.Slot(), func() (kgo.EpochOffset, error) {
 		if next == 0 {
 			return kgo.EpochOffset{Epoch: -1}, nil
 		}

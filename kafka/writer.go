@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -21,7 +22,7 @@ import (
 // writes share a transaction, and a lone write is sent at once.
 type Writer struct {
 	f      *Fence
-	g      grantView
+	g      mode.Grant
 	stamp  fence.Stamp
 	tenure *ownership.Tenure
 	txnID  string
@@ -63,9 +64,9 @@ type write struct {
 	withdrawable error // If set, a caller that leaves gets NotApplied with this cause.
 }
 
-func newWriter(f *Fence, g grantView, txnID string) *Writer {
+func newWriter(f *Fence, g mode.Grant, txnID string) *Writer {
 	w := &Writer{
-		f: f, g: g, stamp: fence.StampOf(g.tenure()), tenure: g.tenure(), txnID: txnID, label: "transactional id " + txnID,
+		f: f, g: g, stamp: fence.StampOf(g.Tenure()), tenure: g.Tenure(), txnID: txnID, label: "transactional id " + txnID,
 		partitioners: map[string]kgo.TopicPartitioner{},
 	}
 	w.queue = groupcommit.New(groupcommit.Config[write]{
@@ -147,14 +148,4 @@ func (w *Writer) canSend() error { return cmp.Or(w.queue.Err(), w.tenure.CanComm
 func (w *Writer) leftOpen() (open bool) {
 	w.queue.Inspect(func(s groupcommit.Stats) { open = !s.Sending && (w.pending != nil || w.maybeOpen) })
 	return open
-}
-
-// grantView is the part of a grant that a Writer uses.
-type grantView interface {
-	meta() (m txnclient.GroupMeta, ok bool)
-	revalidate(cause error)
-	tenure() *ownership.Tenure
-	assignmentID() uint64
-	claimsPosition() int64
-	evictionError() error
 }

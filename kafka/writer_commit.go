@@ -105,7 +105,7 @@ func (w *Writer) transact(ctx context.Context, tx *txn) (ownership.Outcome, erro
 		return ownership.NotApplied, errCallerLeft
 	}
 	var ok bool
-	if tx.meta, ok = w.g.meta(); !ok {
+	if tx.meta, ok = w.g.GroupMeta(); !ok {
 		return ownership.NotApplied, errors.Join(w.tenure.CanCommit(), txnclient.ErrNoMember)
 	}
 	if p.needsEpoch || p.timeout != tx.timeout {
@@ -117,7 +117,7 @@ func (w *Writer) transact(ctx context.Context, tx *txn) (ownership.Outcome, erro
 	if err := w.seal(tx); err != nil { // A caller that withdrew may be changing its records.
 		return ownership.NotApplied, err
 	}
-	tx.position = w.g.claimsPosition()
+	tx.position = w.g.LogPosition()
 	w.encode(tx)
 	p.open = true
 	err := w.produceWithOffset(ctx, tx)

@@ -55,20 +55,20 @@ func (s *fakeGrant) hold() {
 	s.driver.Confirm(now.Add(time.Hour), now.Add(2*time.Hour))
 }
 
-func (s *fakeGrant) tenure() *ownership.Tenure { return s.driver.Tenure() }
+func (s *fakeGrant) Tenure() *ownership.Tenure { return s.driver.Tenure() }
 
-func (s *fakeGrant) assignmentID() uint64 { return 1 }
+func (s *fakeGrant) Assignment() uint64 { return 1 }
 
-func (s *fakeGrant) claimsPosition() int64 { return 0 }
+func (s *fakeGrant) LogPosition() int64 { return 0 }
 
-func (s *fakeGrant) evictionError() error {
-	if err := s.tenure().Err(); errors.Is(err, ownership.ErrRefused) {
+func (s *fakeGrant) EvictionError() error {
+	if err := s.Tenure().Err(); errors.Is(err, ownership.ErrRefused) {
 		return err
 	}
 	return nil
 }
 
-func (s *fakeGrant) meta() (txnclient.GroupMeta, bool) {
+func (s *fakeGrant) GroupMeta() (txnclient.GroupMeta, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.follow != nil {
@@ -91,7 +91,7 @@ func (s *fakeGrant) lose(cause error) {
 	s.driver.Lose(cause)
 }
 
-func (s *fakeGrant) revalidate(cause error) {
+func (s *fakeGrant) Revalidate(cause error) {
 	s.driver.Doubt(cause)
 	s.mu.Lock()
 	s.doubts = append(s.doubts, cause)

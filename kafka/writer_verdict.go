@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -104,7 +105,7 @@ func (tx *txn) callsIn(partitions ...txnclient.TopicPartition) (calls []*writeCa
 // abortedVerdict returns the verdict of a write that this process aborted: Stale if the member was
 // evicted.
 func (w *Writer) abortedVerdict(cause error) (fence.Verdict, error) {
-	if evicted := w.g.evictionError(); evicted != nil {
+	if evicted := w.g.EvictionError(); evicted != nil {
 		return fence.Stale, fmt.Errorf("%w: %w", &fence.StaleError{Resource: w.label, Token: w.tenure.Token(), Applied: ownership.NotApplied}, evicted)
 	}
 	return groupcommit.Unsent(cause), cause
@@ -113,13 +114,13 @@ func (w *Writer) abortedVerdict(cause error) (fence.Verdict, error) {
 // awaitNewGeneration waits until a rebalance has replaced the rejected generation and the tenure can
 // commit. It returns false if the tenure or ctx ends. After two seconds it allows the same generation
 // again, because a deposed coordinator may have rejected it.
-func awaitNewGeneration(ctx context.Context, g grantView, old txnclient.GroupMeta) bool {
+func awaitNewGeneration(ctx context.Context, g mode.Grant, old txnclient.GroupMeta) bool {
 	backoff := txnclient.Backoff()
 	for began := time.Now(); ; {
-		if now, ok := g.meta(); ok && (now != old || time.Since(began) >= 2*time.Second) && g.tenure().CanCommit() == nil {
+		if now, ok := g.GroupMeta(); ok && (now != old || time.Since(began) >= 2*time.Second) && g.Tenure().CanCommit() == nil {
 			return true
 		}
-		if finished(g.tenure()) || backoff.Wait(ctx) != nil {
+		if mode.Finished(g.Tenure()) || backoff.Wait(ctx) != nil {
 			return false
 		}
 	}
@@ -134,7 +135,7 @@ func (w *Writer) deliverFenced(ctx context.Context, tx *txn, cause error) {
 		return
 	}
 	w.queue.Break(err) // The epoch is obsolete in either case.
-	w.g.revalidate(err)
+	w.g.Revalidate(err)
 	backoff := txnclient.Backoff()
 	for {
 		if stale := staleError(w.label, w.tenure, txnclient.Classify(cause), cause); stale != nil {
@@ -155,7 +156,7 @@ func (w *Writer) deliverFenced(ctx context.Context, tx *txn, cause error) {
 func staleError(where string, t *ownership.Tenure, class txnclient.Class, cause error) error {
 	ended := t.Err()
 	byOthers := errors.Is(ended, ownership.ErrRefused) || errors.Is(ended, ownership.ErrExpired) || errors.Is(ended, ErrReassigned)
-	if !finished(t) || class == txnclient.Fenced && !byOthers {
+	if !mode.Finished(t) || class == txnclient.Fenced && !byOthers {
 		return nil
 	}
 	return fmt.Errorf("%w: %w: %w", &fence.StaleError{Resource: where, Token: t.Token(), Applied: ownership.NotApplied}, cause, ended)

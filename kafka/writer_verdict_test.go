@@ -173,7 +173,7 @@ func TestStaleByHowTheTenureEnded(t *testing.T) {
 			g.driver.Lose(c.end)
 		}
 		for m, want := range map[txnclient.Class]bool{txnclient.Fenced: c.fenced, txnclient.Evicted: c.group} {
-			if err := staleError("here", g.tenure(), m, ErrFenced); errors.Is(err, fence.ErrStale) != want {
+			if err := staleError("here", g.Tenure(), m, ErrFenced); errors.Is(err, fence.ErrStale) != want {
 				t.Errorf("ended by %v, meaning %d: %v", c.end, m, err)
 			}
 		}

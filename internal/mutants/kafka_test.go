@@ -3,15 +3,15 @@ package mutants
 // kafkaMutants are of ownership over a consumer group and its claims log: DESIGN 6.
 var kafkaMutants = []mutant{
 	// Conversion to KIP-848.
-	{"assignments have no mark", "kafka/yield.go", []string{"return markedPlan{plan}", "return plan"}, "TestMarkedAssignment", ""},
-	{"an unmarked assignment is trusted", "kafka/assignment.go", []string{"if o.session.marked {", "if true {"}, "TestConvertedGroupGivesNoNewSlots", ""},
+	{"assignments have no mark", "kafka/internal/slotgroup/yield.go", []string{"return markedPlan{plan}", "return plan"}, "TestMarkedAssignment", ""},
+	{"an unmarked assignment is trusted", "kafka/internal/slotgroup/assignment.go", []string{"if m.session.marked {", "if true {"}, "TestConvertedGroupGivesNoNewSlots", ""},
 	{"a slot that another member lists is taken", "kafka/internal/groupinfo/members.go", []string{"if id == member {", "if id != \"\" {"}, "TestExclusiveSlots", "kafka/internal/groupinfo"},
-	{"a readmitted member keeps its slots", "kafka/assignment.go", []string{" && !o.session.lapsed", ""}, "TestSessionThatMayHaveExpired", ""},
-	{"a slot that moved in one round can still commit", "kafka/rebalance.go", []string{"o.session.missedGeneration && !o.session.marked", "false"}, "TestRevokedSlotCannotCommit", ""},
-	{"a readmitted member keeps its tokens", "kafka/rebalance.go", []string{"if o.session.lapsed {", "if false {"}, "TestSessionThatMayHaveExpired", ""},
-	{"a readmitted member's proof counts", "kafka/heartbeat.go", []string{"&& o.session.lapsed", "&& false"}, "TestSessionThatMayHaveExpired", ""},
-	{"a readmitted member lists its slots as current", "kafka/group_join.go", []string{" || s.lapsed", ""}, "TestSessionThatMayHaveExpired", ""},
-	{"refused slots are not asked for again", "kafka/group_monitor.go", []string{"o.cl.ForceRebalance()", ""}, "TestConvertedGroupGivesNoNewSlots", ""},
+	{"a readmitted member keeps its slots", "kafka/internal/slotgroup/assignment.go", []string{" && !m.session.lapsed", ""}, "TestSessionThatMayHaveExpired", ""},
+	{"a slot that moved in one round can still commit", "kafka/internal/slotgroup/rebalance.go", []string{"m.session.missedGeneration && !m.session.marked", "false"}, "TestRevokedSlotCannotCommit", ""},
+	{"a readmitted member keeps its tokens", "kafka/internal/slotgroup/rebalance.go", []string{"if m.session.lapsed {", "if false {"}, "TestSessionThatMayHaveExpired", ""},
+	{"a readmitted member's proof counts", "kafka/internal/slotgroup/heartbeat.go", []string{"&& m.session.lapsed", "&& false"}, "TestSessionThatMayHaveExpired", ""},
+	{"a readmitted member lists its slots as current", "kafka/internal/slotgroup/join.go", []string{" || s.lapsed", ""}, "TestSessionThatMayHaveExpired", ""},
+	{"refused slots are not asked for again", "kafka/internal/slotgroup/monitor.go", []string{"m.cl.ForceRebalance()", ""}, "TestConvertedGroupGivesNoNewSlots", ""},
 
 	// Tokens.
 	{"a bare offset is the token", "kafka/internal/claimlog/token.go", []string{
@@ -30,13 +30,13 @@ var kafkaMutants = []mutant{
 	{"a base of another topic counts", "kafka/internal/claimlog/state.go", []string{
 		"case r.topic != l.topic:", "case false:",
 	}, "TestTokensRise", "kafka/internal/claimlog"},
-	{"a token below a raised base stays valid", "kafka/reconcile.go", []string{
-		"case g.log == log && g.token < o.minToken:", "case false:",
+	{"a token below a raised base stays valid", "kafka/internal/slotgroup/reconcile.go", []string{
+		"case g.log == log && g.token < m.minToken:", "case false:",
 	}, "TestRaise", ""},
-	{"tokens are forgotten with their topic", "kafka/log_recovery.go", []string{
-		"openLog(ctx, o.cfg, known,", "openLog(ctx, o.cfg, min(known, 0),",
+	{"tokens are forgotten with their topic", "kafka/internal/slotgroup/log_recovery.go", []string{
+		"m.ReopenLog(ctx, known,", "m.ReopenLog(ctx, min(known, 0),",
 	}, "TestClaimsTopicRecreated", ""},
-	{"Config.TokenFloor is ignored", "kafka/log_recovery.go", []string{
+	{"Config.TokenFloor is ignored", "kafka/ownership.go", []string{
 		"max(known, cfg.TokenFloor)", "known",
 	}, "TestTokenFloor", ""},
 
@@ -44,11 +44,11 @@ var kafkaMutants = []mutant{
 	{"a claim that was not read back was not appended", "kafka/internal/claimlog/append.go", []string{
 		"fmt.Errorf(\"%w: %d of %d claims were not read back: %w\", ownership.ErrUnknown,", "fmt.Errorf(\"%d of %d claims were not appended: %w\",",
 	}, "TestUnknownAppend", "kafka/internal/claimlog"},
-	{"a claim stays valid after its slot is revoked", "kafka/reconcile.go", []string{
+	{"a claim stays valid after its slot is revoked", "kafka/internal/slotgroup/reconcile.go", []string{
 		"t.slot.assignment == t.assignment && ", "",
 	}, "TestRevokedWhileClaiming", ""},
-	{"a claim needs no proof after it", "kafka/grant.go", []string{
-		"g.slot.assignment && !o.session.lastProven.Before(g.proveAfter)", "g.slot.assignment",
+	{"a claim needs no proof after it", "kafka/internal/slotgroup/grant.go", []string{
+		"g.slot.assignment && !m.session.lastProven.Before(g.proveAfter)", "g.slot.assignment",
 	}, "TestProofFromBeforeTheClaim", ""},
 
 	// Proofs and deadlines.
@@ -61,51 +61,52 @@ var kafkaMutants = []mutant{
 	{"a rebalance bounds no deadline", "kafka/internal/membership/proof.go", []string{
 		"if r := m.stable.Add(m.RebalanceTimeout); r.Before(d) {", "if r := m.stable.Add(m.RebalanceTimeout); false {",
 	}, "TestProofs", "kafka/internal/membership"},
-	{"a heartbeat before SyncGroup counts as stable", "kafka/heartbeat.go", []string{
-		"\tp.Syncing = o.session.syncing\n", "",
+	{"a heartbeat before SyncGroup counts as stable", "kafka/internal/slotgroup/heartbeat.go", []string{
+		"\tp.Syncing = m.session.syncing\n", "",
 	}, "TestDeadlineWithoutAssignment", ""},
-	{"an evicted member lists its slots under the newest generation", "kafka/group_join.go", []string{
+	{"an evicted member lists its slots under the newest generation", "kafka/internal/slotgroup/join.go", []string{
 		"\t\t\tgeneration = 0\n", "",
 	}, "TestJoinAfterEviction", ""},
-	{"an evicted member lists its slots under its old generation", "kafka/group_join.go", []string{
+	{"an evicted member lists its slots under its old generation", "kafka/internal/slotgroup/join.go", []string{
 		"generation = 0\n", "generation = min(generation, s.meta.Generation)\n",
 	}, "TestJoinAfterGroupDeletion", ""},
 	{"a frozen coordinator is never replaced", "kafka/internal/kclient/recovery.go", []string{
 		"r.cl.ForceMetadataRefresh()\n", "_ = r\n", "r.cl.ForceMetadataRefresh()", "_ = r",
 	}, "TestSilentCoordinator", ""},
-	{"a tenure has no deadline", "kafka/grant.go", []string{
+	{"a tenure has no deadline", "kafka/internal/slotgroup/grant.go", []string{
 		"if g.driver.Confirm(safe, end) !=", "if g.driver.Confirm(safe.Add(time.Hour), end.Add(time.Hour)) !=",
 	}, "TestCrash", ""},
 	{"the group's deadline counts from the response", "kafka/internal/membership/send.go", []string{
 		"\tp.HeartbeatBroker = shard", "\tp.HeartbeatSent = now.Now()\n\tp.HeartbeatBroker = shard",
 	}, "TestDeadlineFromTheSend", "kafka"},
-	{"proofs keep using the first generation", "kafka/heartbeat.go", []string{
+	{"proofs keep using the first generation", "kafka/internal/slotgroup/heartbeat.go", []string{
 		"ID: member, Generation: generation}", "ID: member, Generation: min(generation, 1)}",
 	}, "TestRevokeDrains", ""},
-	{"a proof confirms a tenure whose log is invalid", "kafka/grant.go", []string{
-		" && g.log == o.log", "",
+	{"a proof confirms a tenure whose log is invalid", "kafka/internal/slotgroup/grant.go", []string{
+		" && g.log == m.log", "",
 	}, "TestProofDoesNotOverrideInvalidLog", ""},
 
 	// The group.
-	{"tenures do not end inside the revoke callback", "kafka/rebalance.go", []string{
-		"\t\to.revoke(grants)\n", "",
+	{"tenures do not end inside the revoke callback", "kafka/internal/slotgroup/rebalance.go", []string{
+		"\t\tm.revoke(grants)\n", "",
 	}, "TestJoinAndLeave", ""},
-	{"the revoke callback does not wait for the work", "kafka/rebalance.go", []string{
-		"ErrReassigned)\n\t}\n\to.awaitWork(grants)", "ErrReassigned)\n\t}",
+	{"the revoke callback does not wait for the work", "kafka/internal/slotgroup/rebalance.go", []string{
+		"ErrReassigned)\n\t}\n\tm.awaitWork(grants)", "ErrReassigned)\n\t}",
 	}, "TestRevokeDrains", ""},
-	{"the lost callback does not wait for the work", "kafka/rebalance.go", []string{
-		"ErrRefused))\n\t}\n\to.awaitWork(grants)", "ErrRefused))\n\t}",
+	{"the lost callback does not wait for the work", "kafka/internal/slotgroup/rebalance.go", []string{
+		"ErrRefused))\n\t}\n\tm.awaitWork(grants)", "ErrRefused))\n\t}",
 	}, "TestNoHandoverBeforeDeadline", ""},
-	{"tenures survive a change of member id", "kafka/rebalance.go", []string{
+	{"tenures survive a change of member id", "kafka/internal/slotgroup/rebalance.go", []string{
 		"fresh || s.assignment == 0", "s.assignment == 0",
 	}, "TestMemberReplaced", ""},
-	{"a claim that nobody wants counts as released by its owner", "kafka/grant.go", []string{
+	{"a claim that nobody wants counts as released by its owner", "kafka/internal/slotgroup/grant.go", []string{
 		"g.slot.grant && g.state == grantDelivered", "g.slot.grant",
 	}, "TestUnwantedClaim", ""},
-	{"a process leaves the group while its work goes on", "kafka/close.go", []string{
-		`if len(working) == 0 && member != "" {`, `if member != "" {`, "o.leaveGroup(ctx, member)", "o.leaveGroup(context.Background(), member)"}, "TestCloseDoesNotLeaveWork", ""},
-	{"a closing client rejoins while work is running", "kafka/close.go", []string{
-		"\to.stopClient(ownership.ErrClosed)\n\tclose(o.clientStopped)\n", "\tclose(o.clientStopped)\n\ttime.Sleep(time.Second)\n\to.stopClient(ownership.ErrClosed)\n",
+	{"a process leaves the group while its work goes on", "kafka/internal/slotgroup/close.go", []string{
+		`if workEnded && member != "" {`, `if member != "" {`, "m.leaveGroup(ctx, member)", "m.leaveGroup(context.Background(), member)"}, "TestCloseDoesNotLeaveWork", ""},
+	{"work that uses up Timing.Drain keeps its process from leaving", "kafka/internal/mode/close.go", []string{"ctx = caller", "_ = caller"}, "TestCloseLeavesAfterALongDrain", ""},
+	{"a closing client rejoins while work is running", "kafka/internal/slotgroup/close.go", []string{
+		"\tm.stopClient(ownership.ErrClosed)\n\tclose(m.clientStopped)\n", "\tclose(m.clientStopped)\n\ttime.Sleep(time.Second)\n\tm.stopClient(ownership.ErrClosed)\n",
 	}, "TestCloseWhileASlotIsTakenAway", ""},
 	{"static membership is accepted", "kafka/internal/kclient/refused_options.go", []string{
 		"{\"InstanceID\", isSet,", "{\"InstanceID\", func([]any) bool { return false },",
@@ -119,7 +120,7 @@ var kafkaMutants = []mutant{
 	{"an unresolved commit completes under another name's tenure", "kafka/writer_resolve.go", []string{
 		"tx.writer.canSend()", "w.canSend()",
 	}, "TestUnresolvedCommitOfAnotherName", ""},
-	{"a revoke ends only one name in the slot", "kafka/slots.go", []string{
+	{"a revoke ends only one name in the slot", "kafka/internal/slotgroup/slots.go", []string{
 		"list = append(list, r.grant)", "list = append(list, r.grant)\nif s.assignment == 0 {\nbreak\n}",
 	}, "TestEveryNameRuns", ""},
 	{"a withdrawn write is committed", "kafka/writer_commit.go", []string{
@@ -131,7 +132,7 @@ var kafkaMutants = []mutant{
 	{"an observer writes to the claims log", "kafka/observer_liveness.go", []string{
 		"ReadOnly: true", "ReadOnly: false",
 	}, "TestObserver$", ""},
-	{"a shard's work runs twice in one member", "kafka/reconcile.go", []string{" && o.canStart(s) {", " {"}, "TestShardRunsOnceAtATime", ""},
+	{"a shard's work runs twice in one member", "kafka/internal/slotgroup/reconcile.go", []string{" && m.canStart(s) {", " {"}, "TestShardRunsOnceAtATime", ""},
 	{"an older Java leader reads a wrong generation from the subscription", "kafka/internal/groupinfo/identity.go", []string{"slices.Concat(generation, ", "slices.Concat(meta.UserData, generation, "}, "TestUserDataBeginsWithTheGeneration", "kafka/internal/groupinfo"},
 	{"an unreachable coordinator stays cached", "kafka/internal/kclient/recovery.go", []string{
 		"\t\tr.dropCoordinators(broker.NodeID)\n", "",

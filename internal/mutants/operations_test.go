@@ -5,8 +5,8 @@ var operationsMutants = []mutant{
 	{"the Cassandra observer lists a dead owner", "cassandra/observer.go", []string{"err != nil || !sessions[g.Session].Alive() && !h.Revoked", "err != nil"}, "TestObserver$", ""},
 	{"a revoked holder is shown as vacant", "ownership/lease/holder.go", []string{"if s.Wait > 0 {", "if false {"}, "TestForcedRevocationIsReported", ""},
 	{"a revoked owner claims again at once", "ownership/lease/release.go", []string{"o.pauseIfRevoked(p.grant)", ""}, "TestRevokedOwnerPausesBeforeItClaimsAgain", ""},
-	{"a revocation on Kafka ends a later tenure", "kafka/revoke.go", []string{" && g.token == r.Token", ""}, "TestRevokeMovesOnlyItsSlot", ""},
-	{"a yielded slot moves while its work runs", "kafka/yield.go", []string{"if !stillOwned {", "if !stillOwned || true {"}, "TestRevokeMovesOnlyItsSlot", ""},
+	{"a revocation on Kafka ends a later tenure", "kafka/internal/slotgroup/yield.go", []string{" && g.token == r.Token", ""}, "TestRevokeMovesOnlyItsSlot", "kafka"},
+	{"a yielded slot moves while its work runs", "kafka/internal/slotgroup/yield.go", []string{"if !stillOwned {", "if !stillOwned || true {"}, "TestRevokeMovesOnlyItsSlot", "kafka"},
 	{"the supervisor kills after the deadline", "cmd/tenure/internal/supervisor/group.go", []string{
 		"min(g.killAt, o.Deadline-killLead)", "g.killAt"}, "TestRunStopsTheGroup", "cmd/tenure"},
 	{"background processes are stopped when the command exits", "cmd/tenure/internal/supervisor/group.go", []string{

@@ -21,7 +21,7 @@ var queueMutants = []mutant{
 		"\t\tr.driver.Lose(cause)\n", "\t\tr.driver.Lose(cause)\n\t\tr.m.withdraw(r, nil)\n",
 	}, "TestQueueTokenFloor", ""},
 	{"a process ends its session while its work runs", "kafka/internal/lockqueue/close.go", []string{
-		"\t\tif len(working) == 0 {\n\t\t\terr = m.closeSession(ctx, s)", "\t\tif true {\n\t\t\t_ = m.closeSession(m.background, s)",
+		"\t\tif workEnded {\n\t\t\terr = m.closeSession(ctx, s)", "\t\tif true {\n\t\t\t_ = m.closeSession(m.Background(), s)",
 	}, "TestQueueCloseKeepsRunningWork", ""},
 	{"a tenure outlasts its request", "kafka/internal/lockqueue/follow.go", []string{
 		"\t\tm.end(m.requests[c.Removed.Attempt], errRemoved)\n", "",
@@ -78,7 +78,7 @@ var queueMutants = []mutant{
 		"if !ok || head.Token != holder.Token {", "if !ok {",
 	}, "TestQueueObserver", ""},
 	{"all names share a transactional id", "kafka/fence_queue.go", []string{
-		"queueGrant{r}, f.transactionalID(name))", "queueGrant{r}, f.transactionalID(\"\"))",
+		"r, f.transactionalID(name))", "r, f.transactionalID(\"\"))",
 	}, "TestQueueFence$", ""},
 	{"a takeover leaves the former slot's transaction open", "kafka/fence_queue.go", []string{
 		"if err != nil || len(slots) == 0 {", "if err != nil || len(slots) >= 0 {",

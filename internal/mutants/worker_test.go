@@ -5,20 +5,20 @@ var kafkaFenceMutants = []mutant{
 	{"congested brokers get the usual number of transactions", "kafka/fence_admission.go", []string{"minInFlight = 2", "minInFlight = 64"}, "TestBurstDoesNotOverloadSlowBrokers", ""},
 	{"the limit stays low after congestion", "kafka/fence_admission.go", []string{"\t\ta.raiseLimit()", "\t\ta.permits.unlock()"}, "TestLimitRecoversAfterCongestion", ""},
 	{"transactions that wait for a partition block the others", "kafka/fence_admission.go", []string{"time.AfterFunc(a.client.Timeout,", "time.AfterFunc(time.Hour,"}, "TestUnavailablePartitionDoesNotBlockOtherWrites", ""},
-	{"a transaction carries the live generation", "kafka/grant.go", []string{
-		"return *g.metadata.Load(), true", "member, generation := g.o.cl.GroupMetadata()\n\treturn txnclient.GroupMeta{Member: member, Generation: generation}, true",
+	{"a transaction carries the live generation", "kafka/internal/slotgroup/grant.go", []string{
+		"return *g.metadata.Load(), true", "member, generation := g.m.cl.GroupMetadata()\n\treturn txnclient.GroupMeta{Member: member, Generation: generation}, true",
 	}, "TestCapturedInCallbacks", ""},
-	{"a retained slot cannot commit while another drains", "kafka/rebalance.go", []string{
-		"\to.captureGeneration(member, generation)\n", "",
+	{"a retained slot cannot commit while another drains", "kafka/internal/slotgroup/rebalance.go", []string{
+		"\tm.captureGeneration(member, generation)\n", "",
 	}, "TestStaysWhileAnotherDrains|TestCapturedInCallbacks", ""},
-	{"draining work cannot commit", "kafka/grant.go", []string{
-		"g.driver.Drain(cause, o.timing.Drain)", "g.driver.End(cause)",
+	{"draining work cannot commit", "kafka/internal/slotgroup/grant.go", []string{
+		"g.driver.Drain(cause, m.timing.Drain)", "g.driver.End(cause)",
 	}, "TestWriteDuringDrain", ""},
-	{"a tenure commits in the name of a later member id", "kafka/rebalance.go", []string{
-		"if member != o.session.member {", "if false {",
+	{"a tenure commits in the name of a later member id", "kafka/internal/slotgroup/rebalance.go", []string{
+		"if member != m.session.member {", "if false {",
 	}, "TestCapturedForItsMember", ""},
 	{"a transaction carries the generation of its end", "kafka/writer_produce.go", []string{
-		"tx.meta, tx.offset)", "func() txnclient.GroupMeta { m, _ := w.g.meta(); return m }(), tx.offset)",
+		"tx.meta, tx.offset)", "func() txnclient.GroupMeta { m, _ := w.g.GroupMeta(); return m }(), tx.offset)",
 	}, "TestMetadataOfTheStart", ""},
 	{"a transaction commits no offset", "kafka/writer_produce.go", []string{
 		"offsetErr = w.retryRequest(ctx, tx, func() error {", "offsetErr = w.retryRequest(ctx, tx, func() error { if tx != nil { return nil };",
@@ -27,8 +27,8 @@ var kafkaFenceMutants = []mutant{
 		"m.Member == \"\" || m.Generation < 0", "false",
 	}, "TestNoMemberNoCommit", ""},
 	{"the slot's state is read before InitProducerID", "kafka/worker.go", []string{
-		"	if w.cfg.Transactions == nil {\n		return nil\n	}\n", "	if w.cfg.Transactions == nil || g.tenure().State() != ownership.Held {\n		return nil\n	}\n",
-		"		err := p.begin(ctx)\n		if err == nil {\n", "		err := p.begin(ctx)\n		if err == nil {\n			err = w.prepare(ctx, p.g)\n		}\n		if err == nil {\n"},
+		"\tif w.cfg.Transactions == nil {\n\t\treturn nil\n\t}\n", "\tif w.cfg.Transactions == nil || g.Tenure().State() != ownership.Held {\n\t\treturn nil\n\t}\n",
+		"\t\terr := p.begin(ctx)\n\t\tif err == nil {\n", "\t\terr := p.begin(ctx)\n\t\tif err == nil {\n\t\t\terr = w.prepare(ctx, p.g)\n\t\t}\n\t\tif err == nil {\n"},
 		"TestInitProducerBeforeReading", ""},
 	{"a transaction whose end is unknown has failed", "kafka/writer_commit.go", []string{
 		"\tcase txnclient.NotExecuted(err):", "\tcase err != nil:",
@@ -37,13 +37,13 @@ var kafkaFenceMutants = []mutant{
 		"= tx.unanswered.Load()", "= false",
 	}, "TestUnansweredRequestBumpsEpoch", ""},
 	{"a fenced producer is proof of a newer owner", "kafka/writer_verdict.go", []string{
-		"if !finished(t) || class == txnclient.Fenced && !byOthers {", "if _ = byOthers; ended == nil && class != txnclient.Fenced {",
+		"if !mode.Finished(t) || class == txnclient.Fenced && !byOthers {", "if _ = byOthers; ended == nil && class != txnclient.Fenced {",
 	}, "TestLateTakeOver", ""},
 	{"an evicted writer is not told that it is stale", "kafka/writer_verdict.go", []string{
 		"evicted != nil {", "false {",
 	}, "TestEvictionDuringWrite", ""},
-	{"a fenced producer takes over again without a proof", "kafka/grant_prepare.go", []string{
-		"g.readiness = needsProof", "o.startPrepare(g)",
+	{"a fenced producer takes over again without a proof", "kafka/internal/slotgroup/grant_prepare.go", []string{
+		"g.readiness = needsProof", "m.startPrepare(g)",
 	}, "TestProofBeforeTakingOverAgain", ""},
 	{"a transaction that its own tenure has left open is waited for", "kafka/worker_start_offset.go", []string{
 		"\t\t\t\tr.p.startDelayed(result.err)\n", "",
@@ -67,7 +67,7 @@ var kafkaFenceMutants = []mutant{
 	{"the worker commits past markers while records are uncommitted", "kafka/worker_commit.go", []string{"p.committed < p.buffer.skipFrom || ", ""}, "TestMarkersWaitForCommit", ""},
 	{"an old topic's offset applies to the recreated topic", "kafka/worker_start_offset.go", []string{"case topic.recreatedSince(offset.metadata):", "case false:"}, "TestTopicRecreatedDuringBatch", ""},
 	{"a stale broker's topic id counts as a recreation", "kafka/worker_metadata.go", []string{"coordinator != nil {", "false {"}, "TestStaleTopicIDIsIgnored", ""},
-	{"a fetch without a topic id is trusted", "kafka/worker_metadata.go", []string{"		fetched.TopicID = topic.id\n", ""}, "TestTopicRecreatedDuringBatch", ""},
+	{"a fetch without a topic id is trusted", "kafka/worker_metadata.go", []string{"\t\tfetched.TopicID = topic.id\n", ""}, "TestTopicRecreatedDuringBatch", ""},
 	{"an added partition starts at the end of its log", "kafka/worker_start_offset.go", []string{" || int(p.ID()) >= first.partitions", ""}, "TestWorkerConsumesAddedPartitions", ""},
 	{"expired records are skipped without a report", "kafka/worker_buffer.go", []string{" || first > expected && logStart > expected", ""}, "TestExpiredRecordsAreReported", ""},
 	{"the end of a leader epoch is ignored", "kafka/worker_verify.go", []string{"if end.Offset >= 0 && end.Offset < at.Offset {", "if false {"}, "TestVerify$", ""},
@@ -86,8 +86,8 @@ var kafkaFenceMutants = []mutant{
 		"len(tx.unavailable) > 0", "len(tx.unavailable) < 0",
 	}, "TestLeaderlessPartition", ""},
 	{"dropped records are not fetched again", "kafka/worker_budget.go", []string{"rewind[p.key()] = at", "_ = at"}, "TestStalledPartitionsKeepToTheBudget", ""},
-	{"the user's reset offset applies after an eviction", "kafka/worker_fetch.go", []string{"		overrides = append(overrides, kgo.ConsumeResetOffset(defaultReset))\n", ""}, "TestResetOffsetSkipsNoRetained", ""},
-	{"stalled partitions keep records above the budget", "kafka/worker_budget.go", []string{"			f.evict(aboveShare)\n", ""}, "TestStalledPartitionsKeepToTheBudget", ""},
+	{"the user's reset offset applies after an eviction", "kafka/worker_fetch.go", []string{"\t\toverrides = append(overrides, kgo.ConsumeResetOffset(defaultReset))\n", ""}, "TestResetOffsetSkipsNoRetained", ""},
+	{"stalled partitions keep records above the budget", "kafka/worker_budget.go", []string{"\t\t\tf.evict(aboveShare)\n", ""}, "TestStalledPartitionsKeepToTheBudget", ""},
 	{"a stalled batch keeps its whole fetch alive", "kafka/worker_budget.go", []string{"afterSeek || s.memory > share || s.memory > 4*s.bytes", "false"}, "TestStalledPartitionsKeepToTheBudget", ""},
 	{"an eviction drops the report of a gap", "kafka/worker_buffer.go", []string{"s.started || s.gap", "s.started"}, "TestTruncateKeepsWhatCannotBeFetchedAgain", ""},
 	{"a response is decompressed without a limit", "kafka/worker_fetch_meter.go", []string{"held < m.limit", "held >= 0"}, "TestMeterRefusesBatchesAboveItsLimit", ""},

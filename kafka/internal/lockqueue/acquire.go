@@ -31,7 +31,7 @@ func (m *Member) Acquire(ctx context.Context, resource string) (*ownership.Tenur
 			return nil, ctxutil.WithCause(ctx, err)
 		}
 		// A full queue is reported too, because ownership.Run retries it and has no hooks of its own.
-		m.reportTrouble(ownership.TroubleEvent{Resource: resource, Attempt: failures, Waited: m.clock.Now().Sub(began), Err: err})
+		m.ReportTrouble(ownership.TroubleEvent{Resource: resource, Attempt: failures, Waited: m.clock.Now().Sub(began), Err: err})
 		if errors.Is(err, ownership.ErrQueueFull) || backoff.Wait(ctx) != nil {
 			return nil, ctxutil.WithCause(ctx, err)
 		}
@@ -166,7 +166,7 @@ func (m *Member) awaitReadBack(ctx context.Context, r *Request, appended <-chan 
 func (m *Member) newRequest(ctx context.Context, resource string) (*Request, error) {
 	for {
 		m.mu.Lock()
-		if m.closing.Err() != nil {
+		if m.Closing().Err() != nil {
 			m.mu.Unlock()
 			return nil, ownership.ErrClosed
 		}
@@ -216,7 +216,7 @@ func (m *Member) awaitTurn(ctx context.Context, r *Request) (*ownership.Tenure, 
 // no new proof: nobody removes the request of a live session. It returns neither a tenure nor an error if r must wait.
 func (m *Member) tryGrant(r *Request) (*ownership.Tenure, error) {
 	m.mu.Lock()
-	if err := cmp.Or(context.Cause(m.closing), r.invalid); err != nil {
+	if err := cmp.Or(context.Cause(m.Closing()), r.invalid); err != nil {
 		m.mu.Unlock()
 		m.abandon(r, err, nil)
 		return nil, err
@@ -266,12 +266,11 @@ func (m *Member) abandon(r *Request, cause error, done func(error)) {
 // reportClaim reports a request that is withdrawn or granted. Its latency leaves out the time in the queue.
 func (m *Member) reportClaim(e ownership.ClaimEvent, r *Request) {
 	e.Resources = []string{r.resource}
-	e.Owner = m.cfg.Owner
 	e.Latency = r.latency
 	if r.token == 0 {
 		e.Latency = m.clock.Now().Sub(r.sent)
 	}
-	ownership.Each(m.cfg.Hooks, func(h ownership.HookClaim) { h.OnClaim(e) })
+	m.ReportClaim(e)
 }
 
 var errBrokersSlow = errors.New("the brokers have not answered")

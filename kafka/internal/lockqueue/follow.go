@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
@@ -29,14 +28,14 @@ func (m *Member) onChange(c claimlog.Change) {
 	case claimlog.KindRevocation:
 		if c.Owner == m.owner {
 			m.end(m.requests[c.Attempt], ownership.ErrRevoked)
-			m.removals.add(claimlog.RevocationKey(c.Attempt), nil)
+			m.removals.Add(claimlog.RevocationKey(c.Attempt), nil)
 		}
-		m.wakeWatchers(c.Resource)
+		m.watchers.Wake(c.Resource)
 	case claimlog.KindTombstone:
 		m.end(m.requests[c.Removed.Attempt], errRemoved)
-		m.wakeWatchers(c.Removed.Resource)
+		m.watchers.Wake(c.Removed.Resource)
 	case claimlog.KindStatus:
-		m.wakeWatchers(c.Resource) // The holder has slots, and the queue mode has not started.
+		m.watchers.Wake(c.Resource) // The holder has slots, and the queue mode has not started.
 	case claimlog.KindQueueReady:
 		m.notReady = nil
 		m.wakeAll()
@@ -48,17 +47,17 @@ func (m *Member) onChange(c claimlog.Change) {
 		base := ownership.Token(c.Base)
 		cause := fmt.Errorf("the token is below the log's new base, %d, so the resource must be acquired again", base)
 		lost := m.invalidate(cause, func(r *Request) bool { return r.token != 0 && r.token < base })
-		m.goroutines.Go(func() { lose(lost, cause) })
+		m.Go(func() { lose(lost, cause) })
 	}
 }
 
 // onRequest handles a request that was read. The caller holds mu.
 func (m *Member) onRequest(c claimlog.Change) {
-	m.wakeWatchers(c.NewHead.Resource)
+	m.watchers.Wake(c.NewHead.Resource)
 	r := m.requests[c.Attempt]
 	if r == nil {
 		if c.Owner == m.owner { // It arrived after its caller had given up, perhaps after its tombstone.
-			m.removals.add(claimlog.RequestKey(c.Attempt), nil)
+			m.removals.Add(claimlog.RequestKey(c.Attempt), nil)
 		}
 		return
 	}
@@ -90,7 +89,7 @@ func (m *Member) end(r *Request, cause error) {
 	}
 	r.invalidate(cause)
 	if r.driver != nil {
-		m.goroutines.Go(func() { r.driver.Lose(cause) })
+		m.Go(func() { r.driver.Lose(cause) })
 	}
 }
 
@@ -108,23 +107,16 @@ func (m *Member) reopenLog(ctx context.Context, old *claimlog.Log) *claimlog.Log
 	m.mu.Unlock()
 	old.Close()
 
-	failures := trouble{m: m}
-	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: min(time.Second, m.timing.RenewEvery)}
-	failures.note(cause)
-	for ctx.Err() == nil {
-		log, err := m.cfg.OpenLog(ctx, known, m.onChange)
-		if err == nil {
-			m.mu.Lock()
-			m.log = log
-			m.wakeAll()
-			m.mu.Unlock()
-			_ = retry.Sleep(ctx, m.clock.Until(resume)) // The caller handles cancellation.
-			return log
-		}
-		failures.note(errors.Join(err, cause))
-		_ = backoff.Wait(ctx)
+	log := m.ReopenLog(ctx, known, cause, m.onChange)
+	if log == nil {
+		return nil
 	}
-	return nil
+	m.mu.Lock()
+	m.log = log
+	m.wakeAll()
+	m.mu.Unlock()
+	_ = retry.Sleep(ctx, m.clock.Until(resume)) // The caller handles cancellation.
+	return log
 }
 
 // Log returns the claims log, or an error while it is being reopened.

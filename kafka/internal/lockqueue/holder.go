@@ -36,7 +36,7 @@ func (m *Member) liveHolder(ctx context.Context, log *claimlog.Log, resource str
 		case !ok || wanted:
 			return h, nil
 		case head.Owner == m.owner:
-			if err := m.removals.flush(ctx, claimlog.RequestKey(head.Attempt)); err != nil {
+			if err := m.removals.Flush(ctx, claimlog.RequestKey(head.Attempt)); err != nil {
 				return ownership.Holder{}, err
 			}
 		default:
@@ -51,8 +51,18 @@ func (m *Member) liveHolder(ctx context.Context, log *claimlog.Log, resource str
 	}
 }
 
-// KnownHolder returns the holder according to the records read so far, or an error if they may be out of date.
-func (m *Member) KnownHolder(resource string) (ownership.Holder, error) {
+// WatchedHolder is Holder if fresh is set, and otherwise sends no request.
+func (m *Member) WatchedHolder(ctx context.Context, resource string, fresh bool) (ownership.Holder, error) {
+	if !fresh {
+		return m.knownHolder(resource)
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*m.timing.RequestTimeout)
+	defer cancel()
+	return m.Holder(ctx, resource)
+}
+
+// knownHolder returns the holder according to the records read so far, or an error if they may be out of date.
+func (m *Member) knownHolder(resource string) (ownership.Holder, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s, failure := m.session, m.down
@@ -66,33 +76,18 @@ func (m *Member) KnownHolder(resource string) (ownership.Holder, error) {
 	return ownership.Holder{}, fmt.Errorf("disconnected from the brokers, so the holder may be out of date: %v", failure)
 }
 
-// Changed returns a channel that is closed when the result of KnownHolder may have changed.
+// Changed returns a channel that is closed when the result of WatchedHolder may have changed.
 func (m *Member) Changed(resource string) <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.watchers[resource] == nil {
-		m.watchers[resource] = &wake.Broadcast{}
-	}
-	return m.watchers[resource].Next()
+	return m.watchers.Next(resource)
 }
 
-// wakeWatchers wakes every Watch of a resource. The caller holds mu.
-func (m *Member) wakeWatchers(resource string) {
-	if b := m.watchers[resource]; b != nil {
-		b.Notify()
-		delete(m.watchers, resource)
-	}
-}
-
-// wakeAll wakes every call after a renewal, or a change of the session, log or mode. That also frees the entries of
-// watches that have ended. The caller holds mu.
+// wakeAll wakes every call after a renewal, or a change of the session, log or mode. The caller holds mu.
 func (m *Member) wakeAll() {
 	m.changed.Notify()
 	for r := range m.waiting {
 		r.changed.Notify()
 	}
-	for _, b := range m.watchers {
-		b.Notify()
-	}
-	clear(m.watchers)
+	m.watchers.WakeAll()
 }

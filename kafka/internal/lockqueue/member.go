@@ -15,7 +15,6 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -23,6 +22,7 @@ import (
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -35,44 +35,22 @@ const (
 // maxAppends limits the requests in flight, so that a burst of calls does not time out in the producer's buffer.
 const maxAppends = 1024
 
-// Config is a validated configuration.
-type Config struct {
-	Group            string
-	ClaimsTopic      string
-	Owner            ownership.Owner
-	Timing           ownership.Timing
-	RebalanceTimeout time.Duration
-	Hooks            ownership.Hooks
-	Clock            clock.Clock
-	Client           []kgo.Opt
-	// OpenLog opens the claims log so that its tokens exceed known.
-	OpenLog func(ctx context.Context, known ownership.Token, onChange func(claimlog.Change)) (*claimlog.Log, error)
-}
-
 // Member is one process. It is safe for concurrent use.
 type Member struct {
-	cfg    Config
+	*mode.Base
+	cfg    mode.Config
 	timing ownership.Timing
 	clock  clock.Clock
 	owner  string // As in the log.
 	cl     *kgo.Client
 	groups *Groups
 
-	// closing ends when Close begins, and cancels the user's calls.
-	closing      context.Context
-	beginClosing context.CancelCauseFunc
-	// background ends after the drain, and stops the goroutines.
-	background    context.Context
-	endBackground context.CancelFunc
-	goroutines    sync.WaitGroup
-	stopSessions  context.CancelFunc
-	sessionsDone  chan struct{}
-	closed        chan struct{} // Closed after closeErr is set.
-	closeErr      error
+	stopSessions context.CancelFunc
+	sessionsDone chan struct{}
 
 	renewNow wake.Signal
-	appends  chan struct{} // Semaphore for maxAppends.
-	removals removals
+	appends  chan struct{}                 // Semaphore for maxAppends.
+	removals *claimlog.AppendQueue[string] // The keys that need a tombstone.
 
 	deleteDenied atomic.Bool // A missing ACL Delete was reported.
 
@@ -89,43 +67,43 @@ type Member struct {
 	waiting  map[*Request]bool              // Those without a tenure.
 	granted  map[*ownership.Tenure]*Request // Those with one.
 	changed  wake.Broadcast                 // For a change of session, log or mode.
-	watchers map[string]*wake.Broadcast
+	watchers mode.Watchers                  // By resource.
 }
 
 // Open reads the log and opens a session. If the group still has members with slots, it succeeds, and the queue mode
 // starts when they have left.
-func Open(ctx context.Context, cfg Config) (*Member, error) {
+func Open(ctx context.Context, base *mode.Base) (*Member, error) {
+	cfg := base.Config()
 	m := &Member{
+		Base:         base,
 		cfg:          cfg,
 		timing:       cfg.Timing,
 		clock:        cfg.Clock,
 		owner:        cfg.Owner.String(),
 		sessionsDone: make(chan struct{}),
-		closed:       make(chan struct{}),
 		renewNow:     wake.NewSignal(),
 		appends:      make(chan struct{}, maxAppends),
-		removals:     removals{added: wake.NewSignal()},
+		removals:     claimlog.NewAppendQueue[string](),
 		requests:     map[string]*Request{},
 		waiting:      map[*Request]bool{},
 		granted:      map[*ownership.Tenure]*Request{},
-		watchers:     map[string]*wake.Broadcast{},
+		watchers:     mode.Watchers{},
 	}
-	m.closing, m.beginClosing = context.WithCancelCause(context.Background())
-	m.background, m.endBackground = context.WithCancel(context.Background())
 	first, err := m.connect(ctx)
 	if err != nil {
+		m.Cancel()
 		m.disconnect()
 		return nil, err
 	}
-	sessions, stop := context.WithCancel(m.background)
+	sessions, stop := context.WithCancel(m.Background())
 	m.stopSessions = stop
-	m.goroutines.Go(m.removeLoop)
+	m.Go(m.removeLoop)
 	m.startSession(first)
 	go func() {
 		defer close(m.sessionsDone)
 		m.sessionLoop(sessions, first)
 	}()
-	m.goroutines.Go(func() { m.monitorLoop(m.closing) })
+	m.Go(func() { m.monitorLoop(m.Closing()) })
 	return m, nil
 }
 
@@ -134,7 +112,7 @@ func (m *Member) connect(ctx context.Context) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.cl, err = kclient.New(m.timing.RequestTimeout, m.cfg.Client, append(opts, kgo.WithContext(m.background))...)
+	m.cl, err = kclient.New(m.timing.RequestTimeout, m.cfg.Client, append(opts, kgo.WithContext(m.Background()))...)
 	if err != nil {
 		return nil, err
 	}
@@ -163,22 +141,6 @@ func (m *Member) connect(ctx context.Context) (*session, error) {
 	return s, nil
 }
 
-// disconnect stops the goroutines and the clients. sessionLoop must not be running.
-func (m *Member) disconnect() {
-	m.beginClosing(ownership.ErrClosed)
-	m.endBackground()
-	if m.log != nil {
-		m.log.Close() // Its reader starts goroutines, so it stops first.
-	}
-	m.goroutines.Wait()
-	if m.cl != nil {
-		m.cl.Close()
-	}
-}
-
-// Closing returns a context that ends when Close begins.
-func (m *Member) Closing() context.Context { return m.closing }
-
 // ID returns the member id of the current session, or "".
 func (m *Member) ID() string {
 	m.mu.Lock()
@@ -187,31 +149,4 @@ func (m *Member) ID() string {
 		return ""
 	}
 	return m.session.member.ID
-}
-
-func (m *Member) reportTrouble(e ownership.TroubleEvent) {
-	e.Owner = m.cfg.Owner
-	ownership.Each(m.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
-}
-
-// trouble reports the consecutive failures of one background task.
-type trouble struct {
-	m        *Member
-	every    time.Duration // The least time between two reports.
-	failures kclient.Failures
-	reported time.Time
-}
-
-// note records the result of an attempt.
-func (t *trouble) note(err error) {
-	if err == nil || t.m.closing.Err() != nil {
-		t.failures = kclient.Failures{}
-		return
-	}
-	now := t.m.clock.Now()
-	e, report := t.failures.Note(t.m.cfg.Group, err, now)
-	if report && (e.Attempt == 1 || now.Sub(t.reported) >= t.every) {
-		t.reported = now
-		t.m.reportTrouble(e)
-	}
 }

@@ -16,10 +16,10 @@ const checksPerTTL = 16
 
 // monitorLoop starts the queue mode and removes what ended sessions have left behind.
 func (m *Member) monitorLoop(ctx context.Context) {
-	failures := trouble{m: m, every: m.timing.TTL}
+	failures := m.NewTrouble(m.cfg.Group, m.timing.TTL)
 	for {
 		began := time.Now()
-		failures.note(m.monitor(ctx))
+		failures.Note(m.monitor(ctx))
 		if retry.Sleep(ctx, m.timing.TTL/checksPerTTL-time.Since(began)) != nil || ctx.Err() != nil {
 			return
 		}
@@ -86,9 +86,9 @@ func (m *Member) removeEnded(ctx context.Context, log *claimlog.Log, sessions []
 		return false, failure
 	}
 	// While the log takes no tombstones, the same keys must not be queued at every check.
-	err := m.removals.flush(ctx)
+	err := m.removals.Flush(ctx)
 	if err == nil {
-		err = m.removals.flush(ctx, log.KeysOf(ended...)...)
+		err = m.removals.Flush(ctx, log.KeysOf(ended...)...)
 	}
 	if err != nil {
 		return false, err
@@ -106,7 +106,7 @@ func (m *Member) removeAllEnded(ctx context.Context) error {
 		return err
 	}
 	_, _ = m.removeEnded(ctx, log, slices.Collect(maps.Keys(log.Sessions()))) // It limits its own wait.
-	return m.removals.flush(ctx)
+	return m.removals.Flush(ctx)
 }
 
 // dropCompacted applies the tombstones that compaction removed before this process had read them.

@@ -94,7 +94,7 @@ func (s *session) apply(r renewal) (membership.Verdict, error) {
 
 // applyRenewal passes a renewal to tenures and hooks. It returns the delay until the next one, or why s is over.
 func (m *Member) applyRenewal(s *session, r renewal) (next time.Duration, ended error) {
-	blocking := m.removals.blocking(s.log)
+	blocking := m.removals.FailureOf(s.log.HasWaitersBehind)
 	m.confirmMu.Lock()
 	m.mu.Lock()
 	verdict, err := s.apply(r)
@@ -124,7 +124,7 @@ func (m *Member) applyRenewal(s *session, r renewal) (next time.Duration, ended 
 
 	left := m.clock.Until(safe)
 	e := ownership.RenewalEvent{
-		Session: s.member.Group, Owner: m.cfg.Owner, Latency: m.clock.Now().Sub(r.sent), Remaining: left, Tenures: tenures, Err: err,
+		Session: s.member.Group, Latency: m.clock.Now().Sub(r.sent), Remaining: left, Tenures: tenures, Err: err,
 	}
 	switch {
 	case verdict == membership.Evicted:
@@ -137,9 +137,7 @@ func (m *Member) applyRenewal(s *session, r renewal) (next time.Duration, ended 
 		e.Outcome = ownership.Applied
 		next = m.clock.Until(r.sent.Add(m.timing.RenewEvery))
 	}
-	if !kclient.IsRoutineRenewal(e, failingFor, m.timing) {
-		ownership.Each(m.cfg.Hooks, func(h ownership.HookRenewal) { h.OnRenewal(e) })
-	}
+	m.ReportRenewal(e, failingFor)
 	return next, ended
 }
 

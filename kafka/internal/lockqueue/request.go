@@ -7,6 +7,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -73,7 +74,7 @@ func (m *Member) withdraw(r *Request, done func(error)) {
 	inLog := r.token != 0
 	afterFree := r.afterFree
 	if inLog {
-		m.removals.add(claimlog.RequestKey(r.attempt), done) // Under mu, so that Close sees the request or its removal.
+		m.removals.Add(claimlog.RequestKey(r.attempt), done) // Under mu, so that Close sees the request or its removal.
 	}
 	m.changed.Notify()
 	m.mu.Unlock()
@@ -98,14 +99,17 @@ func (r *Request) Tenure() *ownership.Tenure { return r.driver.Tenure() }
 // Attempt returns the request's id.
 func (r *Request) Attempt() string { return r.attempt }
 
+// Assignment is constant, because each request has a producer of its own.
+func (r *Request) Assignment() uint64 { return 0 }
+
 // LogPosition returns how far the process has read the request's log.
 func (r *Request) LogPosition() int64 { return r.session.log.Position() }
 
 // GroupMeta returns the membership that transactions commit with. The coordinator refuses it once the session has
 // ended, which is before any other process can remove the request.
-func (r *Request) GroupMeta() txnclient.GroupMeta {
+func (r *Request) GroupMeta() (_ txnclient.GroupMeta, ok bool) {
 	member := r.session.member
-	return txnclient.GroupMeta{Group: member.Group, Member: member.ID, Generation: member.Generation}
+	return txnclient.GroupMeta{Group: member.Group, Member: member.ID, Generation: member.Generation}, !mode.Finished(r.Tenure())
 }
 
 // AfterFree calls f when the tenure's work has ended, or now if it has. It replaces an earlier f.

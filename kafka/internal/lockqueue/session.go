@@ -61,7 +61,7 @@ func (m *Member) sessionLoop(ctx context.Context, s *session) {
 
 // nextSession retries until it has started a session. It returns nil if ctx ends first.
 func (m *Member) nextSession(ctx context.Context, log *claimlog.Log) *session {
-	failures := trouble{m: m}
+	failures := m.NewTrouble(m.cfg.Group, 0)
 	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: m.timing.RenewEvery}
 	for {
 		if wake.IsClosed(log.Done) {
@@ -76,7 +76,7 @@ func (m *Member) nextSession(ctx context.Context, log *claimlog.Log) *session {
 			return s
 		}
 		m.setDown(err)
-		failures.note(err)
+		failures.Note(err)
 		_ = backoff.Wait(ctx) // The next iteration handles cancellation.
 	}
 }
@@ -206,7 +206,7 @@ func (m *Member) startSession(s *session) {
 	m.down = nil
 	m.wakeAll()
 	m.mu.Unlock()
-	m.reportSession(ownership.SessionEvent{Session: s.member.Group, Open: true})
+	m.ReportSession(ownership.SessionEvent{Session: s.member.Group, Open: true})
 }
 
 // endSession ends the tenures of s and makes its waiters queue again. It does not leave the group, because work may
@@ -224,13 +224,13 @@ func (m *Member) endSession(s *session, cause error) {
 	m.wakeAll()
 	m.mu.Unlock()
 	lose(lost, cause)
-	m.reportSession(ownership.SessionEvent{Session: s.member.Group, Cause: cause})
+	m.ReportSession(ownership.SessionEvent{Session: s.member.Group, Cause: cause})
 }
 
 // closeSession removes the record and the group of a session whose work has ended. Once the group is empty, other
 // processes remove whatever this one could not.
 func (m *Member) closeSession(ctx context.Context, s *session) error {
-	if !m.removals.pending() {
+	if !m.removals.Pending() {
 		remove, cancel := context.WithTimeout(ctx, m.timing.RequestTimeout)
 		defer cancel()
 		_ = s.log.Remove(remove, []string{claimlog.SessionKey(s.id)})
@@ -259,9 +259,4 @@ func (m *Member) setDown(cause error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.down = cause
-}
-
-func (m *Member) reportSession(e ownership.SessionEvent) {
-	e.Owner = m.cfg.Owner
-	ownership.Each(m.cfg.Hooks, func(h ownership.HookSession) { h.OnSession(e) })
 }

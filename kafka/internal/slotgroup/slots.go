@@ -1,4 +1,4 @@
-package kafka
+package slotgroup
 
 import (
 	"maps"
@@ -8,7 +8,7 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// slot is this process's view of one partition. Ownership.mu guards its mutable fields.
+// slot is this process's view of one partition. Member.mu guards its mutable fields.
 type slot struct {
 	resourceState                           // The slot as a resource, named "topic/partition".
 	hashed        map[string]*resourceState // Other resources that hash to the slot and are in use.
@@ -23,11 +23,11 @@ type slot struct {
 	summary    ownership.Token // Token of the last summary record, or 0 once that record has been ended.
 }
 
-// resourceState tracks the claim, the grant and the waiters of one resource. Ownership.mu guards it.
+// resourceState tracks the claim, the grant and the waiters of one resource. Member.mu guards it.
 type resourceState struct {
 	name     string
 	claiming bool   // A claim is in flight.
-	grant    *grant // Set until the tenure's work has ended.
+	grant    *Grant // Set until the tenure's work has ended.
 	waiters  int    // Acquire calls in progress.
 	failures int    // Consecutive failed claims.
 	changed  wake.Broadcast
@@ -55,7 +55,7 @@ func (s *slot) resource(name string) *resourceState {
 }
 
 // appendGrants appends the grants of all resources in s to list.
-func (s *slot) appendGrants(list []*grant) []*grant {
+func (s *slot) appendGrants(list []*Grant) []*Grant {
 	for r := range s.resources {
 		if r.grant != nil {
 			list = append(list, r.grant)
@@ -82,41 +82,41 @@ func (s *slot) wake() {
 }
 
 // slotAt returns the state of a slot, creating it if necessary. The caller holds mu.
-func (o *Ownership) slotAt(name string) *slot {
-	s := o.slots[name]
+func (m *Member) slotAt(name string) *slot {
+	s := m.slots[name]
 	if s == nil {
 		topic, partition, _ := slotname.Split(name)
 		s = &slot{resourceState: resourceState{name: name}, hashed: map[string]*resourceState{}, topic: topic, partition: partition}
-		o.slots[name] = s
+		m.slots[name] = s
 	}
 	return s
 }
 
 // prune deletes the state of a resource and of its slot if they are unused. The caller holds mu.
-func (o *Ownership) prune(s *slot, resource string) {
+func (m *Member) prune(s *slot, resource string) {
 	if r := s.hashed[resource]; r != nil && r.idle() {
 		delete(s.hashed, resource)
 	}
 	if !s.listed && s.idle() && len(s.hashed) == 0 {
-		delete(o.slots, s.name)
+		delete(m.slots, s.name)
 	}
 }
 
 // grants returns all current grants. The caller holds mu.
-func (o *Ownership) grants() (list []*grant) {
-	for _, s := range o.slots {
+func (m *Member) grants() (list []*Grant) {
+	for _, s := range m.slots {
 		list = s.appendGrants(list)
 	}
 	return list
 }
 
 // grantFor returns the current grant of a resource, or nil. The caller holds mu.
-func (o *Ownership) grantFor(resource string) *grant {
-	if s := o.slots[resource]; s != nil {
+func (m *Member) grantFor(resource string) *Grant {
+	if s := m.slots[resource]; s != nil {
 		return s.grant
 	}
-	name, _ := o.cfg.mapping().SlotOf(resource)
-	if s := o.slots[name]; s != nil && s.hashed[resource] != nil {
+	name := m.slotOf(resource)
+	if s := m.slots[name]; s != nil && s.hashed[resource] != nil {
 		return s.hashed[resource].grant
 	}
 	return nil

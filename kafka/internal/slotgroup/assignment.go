@@ -1,4 +1,4 @@
-package kafka
+package slotgroup
 
 import (
 	"maps"
@@ -40,38 +40,38 @@ func (p markedPlan) IntoSyncAssignment() []kmsg.SyncGroupRequestGroupAssignment 
 
 // acceptedPlan returns the slots of the last assignment that this process may own. If it refuses any,
 // monitorGroup asks for a new assignment once the group is classic and stable.
-func (o *Ownership) acceptedPlan(cl *kgo.Client, member string) map[string]bool {
-	plan, unverified := o.unverifiedSlots(member)
+func (m *Member) acceptedPlan(cl *kgo.Client, member string) map[string]bool {
+	plan, unverified := m.unverifiedSlots(member)
 	if len(unverified) == 0 {
 		return plan
 	}
-	group, _ := o.cfg.groupInfo(cl).Describe(o.closing) // A failure verifies nothing. monitorGroup reports it.
+	group, _ := m.groupInfo(cl).Describe(m.Closing()) // A failure verifies nothing. monitorGroup reports it.
 	verified := group.ExclusiveSlots(member)
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	for _, name := range unverified {
 		if !verified[name] {
 			delete(plan, name)
-			o.session.refused = true
+			m.session.refused = true
 		}
 	}
-	if o.session.refused {
-		o.session.refusals++
+	if m.session.refused {
+		m.session.refusals++
 	}
 	return plan
 }
 
 // unverifiedSlots returns a copy of the last assignment and, unless it is marked, its new slots.
-func (o *Ownership) unverifiedSlots(member string) (plan map[string]bool, unverified []string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	plan = maps.Clone(o.session.plan)
-	if o.session.marked {
+func (m *Member) unverifiedSlots(member string) (plan map[string]bool, unverified []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	plan = maps.Clone(m.session.plan)
+	if m.session.marked {
 		return plan, nil
 	}
-	continuous := member == o.session.member && !o.session.lapsed
+	continuous := member == m.session.member && !m.session.lapsed
 	for name := range plan {
-		if s := o.slots[name]; !continuous || s == nil || s.assignment == 0 {
+		if s := m.slots[name]; !continuous || s == nil || s.assignment == 0 {
 			unverified = append(unverified, name)
 		}
 	}
@@ -79,8 +79,8 @@ func (o *Ownership) unverifiedSlots(member string) (plan map[string]bool, unveri
 }
 
 // checkLapse records that the session may have expired during the current join. The caller holds mu.
-func (o *Ownership) checkLapse() {
-	if s := &o.session; s.syncing && s.tracker.Expired(o.clock.Now()) {
+func (m *Member) checkLapse() {
+	if s := &m.session; s.syncing && s.tracker.Expired(m.clock.Now()) {
 		s.lapsed = true
 	}
 }

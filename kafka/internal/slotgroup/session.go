@@ -1,4 +1,4 @@
-package kafka
+package slotgroup
 
 import (
 	"time"
@@ -11,7 +11,7 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// session is this process's group membership, on which all its tenures depend. Ownership.mu guards it.
+// session is this process's group membership, on which all its tenures depend. Member.mu guards it.
 type session struct {
 	member       string // The member id of every current tenure, or "".
 	meta         txnclient.GroupMeta
@@ -33,56 +33,48 @@ type session struct {
 	// For loseMovedSlots.
 	joinedGeneration int32 // Of the last JoinGroup response.
 	missedGeneration bool  // A generation has passed without a response since the last assignment.
-
-	// For shard sets; see shards_rebalance.go.
-	generation  int32         // Of the last assignment, even before it is applied.
-	announced   string        // The generation in the last hint.
-	rejoin      bool          // Another member has started a rebalance.
-	leaving     chan struct{} // Set by prepareToLeave. Closed when a JoinGroup that said so has led to an assignment.
-	sentSick    bool          // The last JoinGroup said that the member is sick.
-	sentLeaving bool          // The last JoinGroup said that the member is leaving.
 }
 
 // setMember starts a new session if the member id has changed, and reports whether it did. The caller
 // holds mu.
-func (o *Ownership) setMember(member string) (fresh bool) {
-	s := &o.session
+func (m *Member) setMember(member string) (fresh bool) {
+	s := &m.session
 	if s.member == member {
 		return false
 	}
 	s.member, s.lastProven, s.proofErr = member, time.Time{}, nil
 	s.failedProofs = kclient.Failures{}
-	s.tracker = membership.Tracker{SessionTimeout: o.timing.TTL, RebalanceTimeout: o.cfg.RebalanceTimeout}
+	s.tracker = membership.Tracker{SessionTimeout: m.timing.TTL, RebalanceTimeout: m.cfg.RebalanceTimeout}
 	return true
 }
 
 // deadlines returns the safe deadline of all tenures, and the time at which they are lost. The caller
 // holds mu.
-func (o *Ownership) deadlines() (safe, end time.Time) {
-	d := o.session.tracker.Deadline()
+func (m *Member) deadlines() (safe, end time.Time) {
+	d := m.session.tracker.Deadline()
 	if d.IsZero() {
 		return d, d
 	}
-	return d.Add(-o.timing.Granularity - o.timing.Skew - o.timing.Margin), d.Add(o.timing.Grace)
+	return d.Add(-m.timing.Granularity - m.timing.Skew - m.timing.Margin), d.Add(m.timing.Grace)
 }
 
 // endSession ends every tenure of an evicted member id. The client then rejoins under a new one.
-func (o *Ownership) endSession(member string, cause error) {
-	o.mu.Lock()
-	if o.session.member != member {
-		o.mu.Unlock()
+func (m *Member) endSession(member string, cause error) {
+	m.mu.Lock()
+	if m.session.member != member {
+		m.mu.Unlock()
 		return
 	}
-	o.session.member, o.session.proofErr = "", cause
-	for _, s := range o.slots {
+	m.session.member, m.session.proofErr = "", cause
+	for _, s := range m.slots {
 		s.assignment = 0
 		s.wake()
 	}
-	lost := o.grants()
-	o.mu.Unlock()
+	lost := m.grants()
+	m.mu.Unlock()
 	for _, g := range lost {
-		o.lose(g, cause)
+		m.lose(g, cause)
 	}
-	o.reportSession(ownership.SessionEvent{Session: member, Cause: cause})
-	o.cl.ForceRebalance() // kgo may not have noticed yet.
+	m.ReportSession(ownership.SessionEvent{Session: member, Cause: cause})
+	m.cl.ForceRebalance() // kgo may not have noticed yet.
 }

@@ -1,4 +1,4 @@
-package kafka
+package slotgroup
 
 import (
 	"maps"
@@ -7,8 +7,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
 	"github.com/tenure-go/tenure/kafka/internal/slotname"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // After a revocation, a member yields the slot: it claims nothing there, and asks the group's leader to assign the
@@ -22,23 +24,23 @@ const (
 )
 
 // announceYields returns the slots to yield in the next JoinGroup. The caller holds mu.
-func (o *Ownership) announceYields() []string {
-	for name := range o.yielding {
-		o.yielding[name] = yieldReleased
-		if s := o.slots[name]; s != nil && s.listed {
-			o.yielding[name] = yieldOwned
+func (m *Member) announceYields() []string {
+	for name := range m.yielding {
+		m.yielding[name] = yieldReleased
+		if s := m.slots[name]; s != nil && s.listed {
+			m.yielding[name] = yieldOwned
 		}
 	}
-	return slices.Sorted(maps.Keys(o.yielding))
+	return slices.Sorted(maps.Keys(m.yielding))
 }
 
 // finishYields forgets the requests that the leader has completed or declined, and reports whether any need another
 // rebalance. The caller holds mu.
-func (o *Ownership) finishYields(plan map[string]bool) (pending bool) {
-	maps.DeleteFunc(o.yielding, func(name string, state yieldState) bool {
+func (m *Member) finishYields(plan map[string]bool) (pending bool) {
+	maps.DeleteFunc(m.yielding, func(name string, state yieldState) bool {
 		return state == yieldReleased || state == yieldOwned && plan[name]
 	})
-	return len(o.yielding) > 0
+	return len(m.yielding) > 0
 }
 
 // MemberBalancer makes the group's leader call Balance.
@@ -49,8 +51,8 @@ func (b balancer) MemberBalancer(members []kmsg.JoinGroupResponseMember) (kgo.Gr
 
 // basePlan is the cooperative-sticky plan, unless a member of a shard set refuses a shard.
 func (b balancer) basePlan(group *kgo.ConsumerBalancer, topics map[string]int32) kgo.IntoSyncAssignment {
-	if b.o.cfg.shardSet {
-		topic := b.o.cfg.Topics[0]
+	if b.m.role.Health != nil {
+		topic := b.m.mapping.Topics[0]
 		if plan := assignShards(group, topic, int(topics[topic])); plan != nil {
 			return plan
 		}
@@ -66,17 +68,17 @@ func (b balancer) Balance(group *kgo.ConsumerBalancer, topics map[string]int32) 
 		return result
 	}
 	assigned := plan.AsMemberIDMap()
-	group.EachMember(func(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
+	group.EachMember(func(member *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
 		for _, slot := range groupinfo.IdentityOf(meta).Yield {
 			topic, partition, _ := slotname.Split(slot)
-			partitions := assigned[m.MemberID][topic]
+			partitions := assigned[member.MemberID][topic]
 			i, receiver := slices.Index(partitions, partition), receiverOf(group, plan, topic, slot)
 			if i < 0 || receiver == nil {
 				continue
 			}
-			assigned[m.MemberID][topic] = slices.Concat(partitions[:i], partitions[i+1:])
-			stillOwned := slices.ContainsFunc(meta.OwnedPartitions, func(o kmsg.ConsumerMemberMetadataOwnedPartition) bool {
-				return o.Topic == topic && slices.Contains(o.Partitions, partition)
+			assigned[member.MemberID][topic] = slices.Concat(partitions[:i], partitions[i+1:])
+			stillOwned := slices.ContainsFunc(meta.OwnedPartitions, func(owned kmsg.ConsumerMemberMetadataOwnedPartition) bool {
+				return owned.Topic == topic && slices.Contains(owned.Partitions, partition)
 			})
 			if !stillOwned { // Otherwise its work may be running, so the slot stays unassigned for this round.
 				if assigned[receiver.MemberID] == nil {
@@ -91,11 +93,25 @@ func (b balancer) Balance(group *kgo.ConsumerBalancer, topics map[string]int32) 
 
 // receiverOf returns the least loaded subscriber of topic that does not yield the slot, or nil.
 func receiverOf(group *kgo.ConsumerBalancer, plan *kgo.BalancePlan, topic, slot string) (receiver *kmsg.JoinGroupResponseMember) {
-	load := func(m *kmsg.JoinGroupResponseMember) int { return len(plan.AsMemberIDMap()[m.MemberID][topic]) }
-	group.EachMember(func(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
-		if slices.Contains(meta.Topics, topic) && !slices.Contains(groupinfo.IdentityOf(meta).Yield, slot) && (receiver == nil || load(m) < load(receiver)) {
-			receiver = m
+	load := func(member *kmsg.JoinGroupResponseMember) int {
+		return len(plan.AsMemberIDMap()[member.MemberID][topic])
+	}
+	group.EachMember(func(member *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
+		if slices.Contains(meta.Topics, topic) && !slices.Contains(groupinfo.IdentityOf(meta).Yield, slot) && (receiver == nil || load(member) < load(receiver)) {
+			receiver = member
 		}
 	})
 	return receiver
+}
+
+// onRevocation ends the tenure that a revocation names, and starts to yield its slot. The caller holds mu.
+func (m *Member) onRevocation(r claimlog.Record) {
+	slot := m.slotOf(r.Resource)
+	for _, g := range []*Grant{m.grantFor(r.Resource), m.grantFor(slot)} {
+		if g != nil && g.token == r.Token && g.superseded == nil {
+			g.superseded = ownership.ErrRevoked
+			m.yielding[slot] = yieldRequested
+			m.reconcileNow.Notify()
+		}
+	}
 }

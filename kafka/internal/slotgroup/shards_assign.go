@@ -1,4 +1,4 @@
-package kafka
+package slotgroup
 
 import (
 	"slices"
@@ -19,7 +19,7 @@ func assignShards(group *kgo.ConsumerBalancer, topic string, size int) *kgo.Bala
 	generations := make([]int32, size)
 	mixed := false
 	refusals := false
-	group.EachMember(func(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
+	group.EachMember(func(member *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
 		report := groupinfo.IdentityOf(meta).Health
 		mixed = mixed || !report.Known() || !slices.Contains(meta.Topics, topic)
 		refusals = refusals || !report.Normal()
@@ -29,7 +29,7 @@ func assignShards(group *kgo.ConsumerBalancer, topic string, size int) *kgo.Bala
 				generations[shard] = meta.Generation
 			}
 		}
-		members = append(members, m)
+		members = append(members, member)
 		candidates = append(candidates, report.Candidate(plan.Member{Weight: 1, Cap: size}, size))
 	})
 	if mixed || !refusals {

@@ -1,4 +1,4 @@
-package kafka
+package slotgroup
 
 import (
 	"context"
@@ -9,15 +9,16 @@ import (
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// grant is a claim that was read back from the claims log, together with its tenure.
+// Grant is a claim that was read back from the claims log, together with its tenure.
 //
 //	assigned → claim appended → read back → prepared → membership proven → Held
-type grant struct {
-	o          *Ownership
+type Grant struct {
+	m          *Member
 	slot       *slot
 	assignment uint64
 	resource   string
@@ -32,7 +33,7 @@ type grant struct {
 	ctx        context.Context // Ends with the tenure and bounds the prepare callback.
 	cancel     context.CancelFunc
 
-	// Guarded by Ownership.mu.
+	// Guarded by Member.mu.
 	state      grantState
 	readiness  readiness
 	proveAfter time.Time // Only a proof sent at or after this time confirms the grant.
@@ -65,7 +66,7 @@ const (
 )
 
 // take moves an available grant to the caller and reports whether it did. The caller holds mu.
-func (g *grant) take() bool {
+func (g *Grant) take() bool {
 	if g.state != grantAvailable {
 		return false
 	}
@@ -74,7 +75,7 @@ func (g *grant) take() bool {
 }
 
 // discard prevents delivery. If it returns true, the caller must release the tenure. The caller holds mu.
-func (g *grant) discard() bool {
+func (g *Grant) discard() bool {
 	switch g.state {
 	case grantUnconfirmed:
 		g.state = grantAbandoned
@@ -87,29 +88,40 @@ func (g *grant) discard() bool {
 }
 
 // wasHeld reports whether the tenure was ever published as held. The caller holds mu.
-func (g *grant) wasHeld() bool { return g.state != grantUnconfirmed && g.state != grantAbandoned }
+func (g *Grant) wasHeld() bool { return g.state != grantUnconfirmed && g.state != grantAbandoned }
 
-func (g *grant) tenure() *ownership.Tenure { return g.driver.Tenure() }
+// Slot returns the name of the grant's slot.
+func (g *Grant) Slot() string { return g.slot.name }
 
-func (g *grant) assignmentID() uint64 { return g.assignment }
+// Partition returns the partition of the grant's slot.
+func (g *Grant) Partition() txnclient.TopicPartition {
+	return txnclient.TopicPartition{Topic: g.slot.topic, Partition: g.slot.partition}
+}
 
-func (g *grant) claimsPosition() int64 { return g.log.Position() }
+// Tenure implements [mode.Grant].
+func (g *Grant) Tenure() *ownership.Tenure { return g.driver.Tenure() }
+
+// Assignment implements [mode.Grant].
+func (g *Grant) Assignment() uint64 { return g.assignment }
+
+// LogPosition implements [mode.Grant].
+func (g *Grant) LogPosition() int64 { return g.log.Position() }
 
 // newGrant creates the tenure of a claim that was read back, in state Acquiring. The caller holds mu.
-func (o *Ownership) newGrant(t claimTask, c claimlog.Claim, log *claimlog.Log, began, read time.Time) *grant {
-	g := &grant{
-		o: o, slot: t.slot, assignment: t.assignment, resource: t.resource.name, token: c.Token, attempt: c.Attempt,
+func (m *Member) newGrant(t claimTask, c claimlog.Claim, log *claimlog.Log, began, read time.Time) *Grant {
+	g := &Grant{
+		m: m, slot: t.slot, assignment: t.assignment, resource: t.resource.name, token: c.Token, attempt: c.Attempt,
 		log: log, claimSent: began, proveAfter: read, workEnded: make(chan struct{}), published: make(chan struct{}),
 	}
-	meta := o.session.meta
+	meta := m.session.meta
 	g.metadata.Store(&meta)
-	g.ctx, g.cancel = context.WithCancel(o.closing)
+	g.ctx, g.cancel = context.WithCancel(m.Closing())
 	g.driver = ownership.NewDriver(ownership.DriverConfig{
-		Resource: g.resource, Owner: o.owner, Token: c.Token, Stall: o.timing.Stall, Hooks: o.tenureHooks, Clock: o.cfg.clock,
-		Free: func(done func(error)) { o.free(g, done) },
+		Resource: g.resource, Owner: m.owner, Token: c.Token, Stall: m.timing.Stall, Hooks: m.tenureHooks, Clock: m.clock,
+		Free: func(done func(error)) { m.free(g, done) },
 	})
-	if o.callbacks.prepare != nil {
-		o.startPrepare(g)
+	if m.role.Prepare != nil {
+		m.startPrepare(g)
 	}
 	return g
 }
@@ -117,64 +129,64 @@ func (o *Ownership) newGrant(t claimTask, c claimlog.Claim, log *claimlog.Log, b
 // proofCovers reports whether the last successful proof confirms g. The proof must have been sent after
 // the claim was read back: otherwise a delayed claim, appended behind the next owner's, would become
 // Held with the higher token. The caller holds mu.
-func (o *Ownership) proofCovers(g *grant) bool {
-	return g.readiness == prepared && g.log == o.log && g.assignment == g.slot.assignment && !o.session.lastProven.Before(g.proveAfter)
+func (m *Member) proofCovers(g *Grant) bool {
+	return g.readiness == prepared && g.log == m.log && g.assignment == g.slot.assignment && !m.session.lastProven.Before(g.proveAfter)
 }
 
 // confirm extends a tenure's deadlines, and offers it to callers the first time. The caller holds confirmMu.
-func (o *Ownership) confirm(g *grant, safe, end time.Time) {
+func (m *Member) confirm(g *Grant, safe, end time.Time) {
 	if g.driver.Confirm(safe, end) != ownership.Held {
 		return
 	}
-	o.mu.Lock()
+	m.mu.Lock()
 	if g.state != grantUnconfirmed {
-		o.mu.Unlock()
+		m.mu.Unlock()
 		return
 	}
 	g.state = grantAvailable
-	o.publishHeld(g)
-	toCallback := o.callbacks.held != nil && g.take()
-	if o.subscribers > 0 && g == g.slot.grant {
-		o.offered = append(o.offered, g)
+	m.publishHeld(g)
+	toCallback := m.role.Held != nil && g.take()
+	if m.subscribers > 0 && g == g.slot.grant {
+		m.offered = append(m.offered, g)
 	}
 	g.slot.resource(g.resource).changed.Notify()
-	o.offerChanged.Notify()
-	o.mu.Unlock()
-	o.reportClaim(ownership.ClaimEvent{Resources: []string{g.resource}, Token: g.token, Outcome: ownership.Applied}, g.claimSent)
+	m.offerChanged.Notify()
+	m.mu.Unlock()
+	m.reportClaim(ownership.ClaimEvent{Resources: []string{g.resource}, Token: g.token, Outcome: ownership.Applied}, g.claimSent)
 	if toCallback {
-		o.callbacks.held(g)
+		m.role.Held(g)
 	}
 }
 
 // drain ends a tenure in an orderly way: its work is cancelled but may commit for Timing.Drain.
-func (o *Ownership) drain(g *grant, cause error) {
+func (m *Member) drain(g *Grant, cause error) {
 	g.cancel()
-	g.driver.Drain(cause, o.timing.Drain)
-	o.releaseUndelivered(g)
+	g.driver.Drain(cause, m.timing.Drain)
+	m.releaseUndelivered(g)
 }
 
 // lose ends a tenure at once.
-func (o *Ownership) lose(g *grant, cause error) {
+func (m *Member) lose(g *Grant, cause error) {
 	g.cancel()
 	g.driver.Lose(cause)
-	o.releaseUndelivered(g)
+	m.releaseUndelivered(g)
 }
 
 // releaseUndelivered releases a tenure unless a caller has it.
-func (o *Ownership) releaseUndelivered(g *grant) {
-	o.mu.Lock()
+func (m *Member) releaseUndelivered(g *Grant) {
+	m.mu.Lock()
 	discarded := g.discard()
-	o.mu.Unlock()
+	m.mu.Unlock()
 	if discarded {
-		_ = g.tenure().Release(ctxutil.Cancelled)
+		_ = g.Tenure().Release(ctxutil.Cancelled)
 	}
 }
 
 // free removes a grant whose tenure and work have ended. The resource can be claimed again at once.
-func (o *Ownership) free(g *grant, done func(error)) {
+func (m *Member) free(g *Grant, done func(error)) {
 	g.cancel()
-	cause := g.tenure().Err()
-	o.mu.Lock()
+	cause := g.Tenure().Err()
+	m.mu.Lock()
 	g.discard()
 	close(g.workEnded)
 	if g == g.slot.grant && g.state == grantDelivered && errors.Is(cause, ownership.ErrReleased) {
@@ -185,51 +197,56 @@ func (o *Ownership) free(g *grant, done func(error)) {
 	r.changed.Notify()
 	wasHeld := g.wasHeld()
 	if wasHeld {
-		o.publishEnded(g, claimlog.BoundRelease(o.timing.TTL, done))
+		m.publishEnded(g, claimlog.BoundRelease(m.timing.TTL, done))
 	}
-	o.prune(g.slot, g.resource)
-	o.mu.Unlock()
+	m.prune(g.slot, g.resource)
+	m.mu.Unlock()
 	if !wasHeld {
 		done(nil)
-		o.reportClaim(ownership.ClaimEvent{Resources: []string{g.resource}, Outcome: ownership.NotApplied, Err: cause}, g.claimSent)
+		m.reportClaim(ownership.ClaimEvent{Resources: []string{g.resource}, Outcome: ownership.NotApplied, Err: cause}, g.claimSent)
 	}
-	o.reconcileNow.Notify()
+	m.reconcileNow.Notify()
 }
 
-// meta returns the member id and generation for a commit that starts now; ok is false once the tenure
+// GroupMeta returns the member id and generation for a commit that starts now; ok is false once the tenure
 // can no longer commit. They are captured in rebalance callbacks. The client's live generation would
 // defeat the fence, because Kafka does not check that the member owns the partition.
-func (g *grant) meta() (_ txnclient.GroupMeta, ok bool) {
-	if finished(g.tenure()) {
+func (g *Grant) GroupMeta() (_ txnclient.GroupMeta, ok bool) {
+	if mode.Finished(g.Tenure()) {
 		return txnclient.GroupMeta{}, false
 	}
 	return *g.metadata.Load(), true
 }
 
-// grantOf returns the grant of a tenure that o handed out, or nil.
-func (o *Ownership) grantOf(t *ownership.Tenure) *grant {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if g := o.grantFor(t.Resource()); g != nil && g.tenure() == t {
+// GrantOf returns the grant of a tenure that m handed out, or nil.
+func (m *Member) GrantOf(t *ownership.Tenure) *Grant {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if g := m.grantFor(t.Resource()); g != nil && g.Tenure() == t {
 		return g
 	}
 	return nil
 }
 
-// evictionError returns an error if the group has ended the tenure. That includes a tenure that expired
+// Holds reports whether this process has the tenure of a resource with that token.
+func (m *Member) Holds(resource string, token ownership.Token) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	g := m.grantFor(resource)
+	return g != nil && g.token == token
+}
+
+// EvictionError returns an error if the group has ended the tenure. That includes a tenure that expired
 // locally before the process learned of its eviction.
-func (g *grant) evictionError() error {
-	err := g.tenure().Err()
+func (g *Grant) EvictionError() error {
+	err := g.Tenure().Err()
 	if errors.Is(err, ownership.ErrRefused) {
 		return err
 	}
-	g.o.mu.Lock()
-	defer g.o.mu.Unlock()
+	g.m.mu.Lock()
+	defer g.m.mu.Unlock()
 	if errors.Is(err, ownership.ErrExpired) && g.slot.assignment != g.assignment {
 		return fmt.Errorf("%w: the slot is not this member's any more: %w", ownership.ErrRefused, err)
 	}
 	return nil
 }
-
-// finished reports whether t has ended and is not draining, so that it can never commit again.
-func finished(t *ownership.Tenure) bool { return t.State().Terminal() && t.CanCommit() != nil }

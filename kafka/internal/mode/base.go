@@ -1,0 +1,94 @@
+// Package mode has what the two modes of package kafka have in common: their configuration, their reports, the reopening of
+// the claims log, and the sequence of Close. The modes are the packages lockqueue and slotgroup.
+package mode
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/clock"
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Config is a validated configuration.
+type Config struct {
+	Group            string
+	ClaimsTopic      string
+	Owner            ownership.Owner
+	Timing           ownership.Timing
+	RebalanceTimeout time.Duration
+	Hooks            ownership.Hooks
+	Clock            clock.Clock
+	Client           []kgo.Opt
+
+	// OpenLog opens the claims log so that its tokens exceed known.
+	OpenLog func(ctx context.Context, known ownership.Token, onChange func(claimlog.Change)) (*claimlog.Log, error)
+}
+
+// Base is the part of a process that does not depend on its mode. It is safe for concurrent use.
+type Base struct {
+	cfg Config
+
+	closing       context.Context
+	beginClosing  context.CancelCauseFunc
+	background    context.Context
+	endBackground context.CancelFunc
+	goroutines    sync.WaitGroup
+
+	closeCalled atomic.Bool
+	closed      chan struct{} // Closed after closeErr is set.
+	closeErr    error
+}
+
+// NewBase starts nothing.
+func NewBase(cfg Config) *Base {
+	b := &Base{cfg: cfg, closed: make(chan struct{})}
+	b.closing, b.beginClosing = context.WithCancelCause(context.Background())
+	b.background, b.endBackground = context.WithCancel(context.Background())
+	return b
+}
+
+// Config returns the configuration.
+func (b *Base) Config() Config { return b.cfg }
+
+// Closing returns a context that ends when Close begins. It cancels the user's calls. A mode must check it under the lock
+// under which it creates a tenure.
+func (b *Base) Closing() context.Context { return b.closing }
+
+// Background returns a context that ends after the work has drained. It stops the goroutines.
+func (b *Base) Background() context.Context { return b.background }
+
+// Go starts a goroutine that [Base.Wait] waits for.
+func (b *Base) Go(f func()) { b.goroutines.Go(f) }
+
+// Wait waits for the goroutines.
+func (b *Base) Wait() { b.goroutines.Wait() }
+
+// Cancel ends both contexts, after a mode has failed to start.
+func (b *Base) Cancel() {
+	b.beginClosing(ownership.ErrClosed)
+	b.endBackground()
+}
+
+// ReopenLog retries until it has opened a log in place of one that failed with cause. It returns nil if ctx ends first.
+func (b *Base) ReopenLog(ctx context.Context, known ownership.Token, cause error, onChange func(claimlog.Change)) *claimlog.Log {
+	failures := b.NewTrouble(b.cfg.ClaimsTopic, 0)
+	failures.Note(cause)
+	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: min(time.Second, b.cfg.Timing.RenewEvery)}
+	for ctx.Err() == nil {
+		log, err := b.cfg.OpenLog(ctx, known, onChange)
+		if err == nil {
+			return log
+		}
+		failures.Note(errors.Join(err, cause))
+		_ = backoff.Wait(ctx)
+	}
+	return nil
+}

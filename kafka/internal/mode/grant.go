@@ -1,0 +1,25 @@
+package mode
+
+import (
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// A Grant is what a fence needs to commit under a tenure.
+type Grant interface {
+	Tenure() *ownership.Tenure
+	// GroupMeta returns the membership for a commit that starts now. ok is false once the tenure is [Finished].
+	GroupMeta() (_ txnclient.GroupMeta, ok bool)
+	// Assignment is equal for tenures between which no other process can have used their transactional id.
+	Assignment() uint64
+	// LogPosition returns how far the process has read the claims log.
+	LogPosition() int64
+	// Revalidate makes the tenure Suspect until a new renewal succeeds.
+	Revalidate(cause error)
+	// EvictionError returns an error if the coordinator has ended the tenure. That includes a tenure that expired before
+	// the process learned of its eviction.
+	EvictionError() error
+}
+
+// Finished reports whether t has ended and is not draining, so that it can never commit again.
+func Finished(t *ownership.Tenure) bool { return t.State().Terminal() && t.CanCommit() != nil }

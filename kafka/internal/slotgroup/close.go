@@ -1,0 +1,136 @@
+package slotgroup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/membership"
+	"github.com/tenure-go/tenure/kafka/internal/mode"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Close drains the tenures and leaves the group. If work outlasts ctx or Timing.Drain, the slots stay with this member
+// until its session expires, which is after the work's safe deadline.
+func (m *Member) Close(ctx context.Context) error {
+	return m.CloseWith(ctx, mode.CloseSteps{Working: m.working, Drain: m.drainAll, EndSession: m.endLastSession, Disconnect: m.disconnect})
+}
+
+func (m *Member) working() (drivers []*ownership.Driver) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, g := range m.grants() {
+		drivers = append(drivers, g.driver)
+	}
+	return drivers
+}
+
+func (m *Member) drainAll(ctx context.Context) (working []*ownership.Driver, _ error) {
+	m.mu.Lock()
+	grants := m.grants()
+	m.mu.Unlock()
+	for _, g := range grants {
+		m.drain(g, ownership.ErrClosed)
+	}
+	var unpublished []*Grant
+	for _, g := range grants {
+		freed := g.driver.Freed()
+		select {
+		case <-freed:
+		case <-ctx.Done():
+		}
+		switch {
+		case wake.IsClosed(freed):
+		case wake.IsClosed(g.workEnded):
+			unpublished = append(unpublished, g)
+		default:
+			working = append(working, g.driver)
+		}
+	}
+	if len(unpublished) > 0 {
+		return working, fmt.Errorf("the end of %d tenures, including %s (token %d), may be missing from the claims log: %w",
+			len(unpublished), unpublished[0].resource, unpublished[0].token, ownership.ErrUnknown)
+	}
+	return working, nil
+}
+
+func (m *Member) endLastSession(ctx context.Context, workEnded bool, err error) error {
+	m.stopHeartbeats()
+	<-m.heartbeatsDone
+	<-m.probationDone
+
+	// Stop the client before unblocking its callbacks, or it would rejoin and give up slots that are in use.
+	m.stopClient(ownership.ErrClosed)
+	close(m.clientStopped)
+	m.cl.Close()
+	member, generation := m.cl.GroupMetadata()
+	if workEnded && member != "" {
+		m.expireOffset(ctx, membership.Member{Group: m.cfg.Group, ID: member, Generation: generation})
+		err = errors.Join(err, m.leaveGroup(ctx, member))
+	}
+	if err == nil && member != "" && m.role.Health != nil {
+		m.announceRebalance(ctx, generation)
+	}
+	if err == nil {
+		m.probation.End(ctx)
+	}
+	if err == nil && member != "" {
+		m.removeOffset(ctx)
+	}
+	m.mu.Lock()
+	session := m.session.member
+	m.session.member = ""
+	m.mu.Unlock()
+	if session != "" {
+		m.ReportSession(ownership.SessionEvent{Session: session, Cause: err})
+	}
+	return err
+}
+
+func (m *Member) disconnect() {
+	m.Wait()
+	if m.log != nil { // Every goroutine that sets it has ended.
+		m.log.Close()
+	}
+}
+
+// leaveGroup sends LeaveGroup on a new client. The group client would first wait for a rebalance in
+// progress, which lasts as long as the slowest member drains.
+func (m *Member) leaveGroup(ctx context.Context, member string) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*m.timing.RequestTimeout) // The first broker may not respond.
+	defer cancel()
+	cl, err := kclient.New(m.timing.RequestTimeout, m.cfg.Client)
+	if err == nil {
+		defer cl.Close()
+		err = membership.Leave(ctx, cl, m.cfg.Group, member)
+	}
+	if err != nil {
+		return fmt.Errorf("leaving the group (member %s expires with its session): %w: %w", member, ownership.ErrUnknown, kclient.WithRemedy(err))
+	}
+	return nil
+}
+
+// expireOffset is for a group that keeps other consumers, where only a member can commit. It delays the handover, so its
+// timeout is short.
+func (m *Member) expireOffset(ctx context.Context, self membership.Member) {
+	log, err := m.Log()
+	if err != nil || m.mapping.Slots > 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.timing.RequestTimeout/4)
+	defer cancel()
+	_ = membership.ExpireOffset(ctx, log.Coordinator(self.Group), self, m.claimsOffset())
+}
+
+// removeOffset removes the offset of the proofs, after the last append.
+func (m *Member) removeOffset(ctx context.Context) {
+	log, err := m.Log()
+	if err != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.timing.RequestTimeout)
+	defer cancel()
+	membership.RemoveOffset(ctx, log.Coordinator(m.cfg.Group), m.cfg.Group, m.claimsOffset())
+}

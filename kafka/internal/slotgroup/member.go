@@ -1,0 +1,186 @@
+// Package slotgroup implements the slot mode of package kafka: a consumer group assigns slots, and a member claims the
+// resources of its slots in the claims log.
+//
+// Four rules keep that exclusive (DESIGN 6):
+//
+//  1. A member works only until its session's safe deadline.
+//  2. A claim becomes a Held tenure only after a proof of membership that was sent after the claim was read back.
+//  3. A member rejoins without a slot only when the slot's work has ended or that deadline has passed.
+//  4. A commit carries the generation of the last assignment, and never the client's live generation.
+package slotgroup
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/clock"
+	"github.com/tenure-go/tenure/internal/probation"
+	"github.com/tenure-go/tenure/internal/shardset/health"
+	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/mode"
+	"github.com/tenure-go/tenure/kafka/internal/slotname"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// A Role lets a Worker or a shard set take part in the life of each grant. All fields are optional.
+type Role struct {
+	// ClaimAll claims every assigned slot, and claims it again after a loss, until the user releases it.
+	// Otherwise a resource is claimed only while a caller waits for it.
+	ClaimAll bool
+	// Prepare runs after a claim is read back and before its tenure can become Held.
+	// Errors go to OnTrouble and are retried for as long as the claim is valid.
+	Prepare func(ctx context.Context, g *Grant) error
+	// Held receives each grant when it first becomes Held, and must release it. It must not block.
+	Held func(g *Grant)
+	// Proven receives the coordinator of each successful proof, before the proof confirms a tenure. It must not block.
+	Proven func(coordinator int32)
+	// Hint receives the hints in the claims log. It must not block or call the Member.
+	Hint func(scope, key string)
+	// Degraded reports whether some of the group's work does not run. That can end a probation.
+	Degraded func() bool
+
+	// Health makes the process a member of a shard set. Its methods call nothing, so they may run under Member.mu.
+	Health *health.Tracker
+	// Address is a shard member's advertised address.
+	Address string
+}
+
+// Member is one process. It is safe for concurrent use.
+type Member struct {
+	*mode.Base
+	cfg         mode.Config
+	timing      ownership.Timing
+	clock       clock.Clock
+	owner       ownership.Owner
+	tenureHooks ownership.Hooks
+	mapping     slotname.Mapping
+	role        Role
+
+	cl             *kgo.Client // The group member.
+	stopClient     context.CancelCauseFunc
+	clientStopped  chan struct{} // Closed once cl can no longer rejoin.
+	stopHeartbeats context.CancelFunc
+	heartbeatsDone chan struct{}
+
+	heartbeatNow, reconcileNow wake.Signal
+	membersChanged             wake.Signal
+	rebalanceBegan             wake.Signal
+	prepareLimit               chan struct{} // Semaphore for Role.Prepare.
+	statusQueue                *claimlog.AppendQueue[claimlog.Record]
+	onProbation                atomic.Bool
+	probationDone              chan struct{}
+
+	// confirmMu keeps an older proof from confirming a tenure that is just being made Suspect. Take it before
+	// mu. Hooks run under it.
+	confirmMu sync.Mutex
+
+	// mu guards the fields below. Never call a driver, hook or callback under it.
+	mu           sync.Mutex
+	session      session
+	shards       shardState
+	slots        map[string]*slot
+	yielding     map[string]yieldState // By slot name.
+	assignments  uint64
+	subscribers  int      // Running Tenures loops.
+	offered      []*Grant // Available grants for those loops.
+	offerChanged wake.Broadcast
+	watchers     mode.Watchers   // By slot name.
+	minToken     ownership.Token // The log's raised base. Lower tokens are obsolete.
+	log          *claimlog.Log   // Nil while it is being reopened.
+	logErr       error           // Why log is nil.
+	probation    *probation.Probation
+	topicID      [16]byte // The claims topic's id.
+}
+
+// New returns a Member that needs a call of Start.
+func New(base *mode.Base, mapping slotname.Mapping, role Role) *Member {
+	cfg := base.Config()
+	return &Member{
+		Base:           base,
+		cfg:            cfg,
+		timing:         cfg.Timing,
+		clock:          cfg.Clock,
+		owner:          cfg.Owner,
+		tenureHooks:    tenureHooks(cfg.Hooks),
+		mapping:        mapping,
+		role:           role,
+		clientStopped:  make(chan struct{}),
+		heartbeatsDone: make(chan struct{}),
+		heartbeatNow:   wake.NewSignal(),
+		reconcileNow:   wake.NewSignal(),
+		membersChanged: wake.NewSignal(),
+		rebalanceBegan: wake.NewSignal(),
+		prepareLimit:   make(chan struct{}, MaxConcurrentPrepares),
+		statusQueue:    claimlog.NewAppendQueue[claimlog.Record](),
+		probationDone:  make(chan struct{}),
+		slots:          map[string]*slot{},
+		yielding:       map[string]yieldState{},
+		watchers:       mode.Watchers{},
+	}
+}
+
+// Start reads the claims log and begins to join the group. The Role's functions can run before it returns.
+func (m *Member) Start(ctx context.Context) error {
+	if err := m.connect(ctx); err != nil {
+		m.Cancel()
+		m.disconnect()
+		return err
+	}
+	proofs, stop := context.WithCancel(m.Background())
+	m.stopHeartbeats = stop
+	go func() {
+		defer close(m.heartbeatsDone)
+		m.heartbeatLoop(proofs)
+	}()
+	go func() {
+		defer close(m.probationDone)
+		m.probation.Run(m.Closing())
+	}()
+	m.Go(func() { m.reconcileLoop(m.Background()) })
+	m.Go(func() { m.recoverLogLoop(m.Background()) })
+	m.Go(func() { m.monitorGroup(m.Closing()) })
+	m.Go(m.publishLoop)
+	return nil
+}
+
+func (m *Member) connect(ctx context.Context) error {
+	resilient, err := kclient.OutageOptions(m.timing.RequestTimeout, m.cfg.Client)
+	if err != nil {
+		return err
+	}
+	log, err := m.cfg.OpenLog(ctx, 0, m.onLogRecord)
+	if err != nil {
+		return err
+	}
+	m.mu.Lock()
+	m.setLog(log)
+	m.mu.Unlock()
+	if err := m.beginProbation(ctx); err != nil {
+		return err
+	}
+	m.cl, err = kclient.New(m.timing.RequestTimeout, m.cfg.Client, append(resilient, m.groupOptions()...)...)
+	return err
+}
+
+// ID returns the member id of the current session, or "".
+func (m *Member) ID() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.session.member
+}
+
+// slotOf returns the slot of a resource, or "" if the name is invalid.
+func (m *Member) slotOf(resource string) string {
+	slot, _ := m.mapping.SlotOf(resource)
+	return slot
+}
+
+func (m *Member) groupInfo(cl *kgo.Client) groupinfo.Client {
+	return groupinfo.Client{Kgo: cl, Group: m.cfg.Group, Timeout: m.timing.RequestTimeout}
+}

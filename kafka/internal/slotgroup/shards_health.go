@@ -1,0 +1,33 @@
+package slotgroup
+
+import (
+	"reflect"
+
+	"github.com/tenure-go/tenure/internal/shardset/health"
+)
+
+// FollowHealth runs the health tracker until Close begins, and calls changed after each change. It starts a rebalance when
+// the member's refusals change. Being sick only keeps shards away, so it needs a rebalance only when it ends.
+func (m *Member) FollowHealth(changed func()) {
+	announced := health.NewTracker(m.timing).Refusals()
+	m.role.Health.Run(m.Closing(), func() {
+		m.reconcileNow.Notify()
+		changed()
+		refusals := m.role.Health.Refusals()
+		recovered := !refusals.Sick && m.forgetSick()
+		refusals.Sick = false
+		if recovered || !reflect.DeepEqual(refusals, announced) {
+			announced = refusals
+			m.cl.ForceRebalance()
+		}
+	})
+}
+
+// forgetSick reports, once, that the group's leader was last told that this member is sick.
+func (m *Member) forgetSick() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	sent := m.shards.sentSick
+	m.shards.sentSick = false
+	return sent
+}
