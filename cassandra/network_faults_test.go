@@ -497,6 +497,7 @@ func TestTwoTroublesAnywhere(t *testing.T) {
 						for _, b := range troubles {
 							if rng.IntN(one) == 0 {
 								t.Run(fmt.Sprintf("%s at request %d, %s at %d", a.name, i, b.name, i+after), func(t *testing.T) {
+									t.Parallel()
 									o.once(t, 0, a.at(i), b.at(i+after))
 								})
 							}
