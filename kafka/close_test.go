@@ -9,9 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -191,4 +193,22 @@ func TestCloseLeavesAfterALongDrain(t *testing.T) {
 			time.Sleep(time.Second) // until the gate is open
 		})
 	}
+}
+
+// The coordinator keeps a rebalance waiting for a member id that it has handed out.
+func TestCloseDuringTheFirstJoinLeaves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		joins := newGate(w, nil, kmsg.JoinGroup)
+		joins.close()
+		leaves := w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.LeaveGroup}, Observe: true, Count: -1})
+		a := w.start("a")
+		w.until("the first JoinGroup is sent", func() bool { return joins.waiting() > 0 })
+		time.AfterFunc(100*time.Millisecond, joins.open)
+		testutil.Must(t, a.Close(w.ctx()))
+		time.Sleep(time.Second) // until the gate is open
+		if n := leaves.Hits(); n != 1 {
+			t.Errorf("%d LeaveGroup requests, want 1", n)
+		}
+	})
 }

@@ -105,6 +105,7 @@ var kafkaMutants = []mutant{
 	{"a process leaves the group while its work goes on", "kafka/internal/slotgroup/close.go", []string{
 		`if workEnded && member != "" {`, `if member != "" {`, "m.leaveGroup(ctx, member)", "m.leaveGroup(context.Background(), member)"}, "TestCloseDoesNotLeaveWork", ""},
 	{"work that uses up Timing.Drain keeps its process from leaving", "kafka/internal/mode/close.go", []string{"ctx = caller", "_ = caller"}, "TestCloseLeavesAfterALongDrain", ""},
+	{"a process that closes during its first join stalls the group", "kafka/internal/slotgroup/close.go", []string{"\tm.stopJoining(ctx)\n", ""}, "TestCloseDuringTheFirstJoin", ""},
 	{"a closing client rejoins while work is running", "kafka/internal/slotgroup/close.go", []string{
 		"\tm.stopClient(ownership.ErrClosed)\n\tclose(m.clientStopped)\n", "\tclose(m.clientStopped)\n\ttime.Sleep(time.Second)\n\tm.stopClient(ownership.ErrClosed)\n",
 	}, "TestCloseWhileASlotIsTakenAway", ""},

@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/membership"
@@ -61,6 +64,8 @@ func (m *Member) endLastSession(ctx context.Context, workEnded bool, err error) 
 	<-m.heartbeatsDone
 	<-m.probationDone
 
+	m.stopJoining(ctx)
+
 	// Stop the client before unblocking its callbacks, or it would rejoin and give up slots that are in use.
 	m.stopClient(ownership.ErrClosed)
 	close(m.clientStopped)
@@ -89,6 +94,27 @@ func (m *Member) endLastSession(ctx context.Context, workEnded bool, err error) 
 	return err
 }
 
+// stopJoining prevents further JoinGroup requests, and waits briefly for the member id that a first one returns. Without that id
+// the member cannot leave, and the group's next rebalance would wait for it for a whole session timeout (KIP-394).
+func (m *Member) stopJoining(ctx context.Context) {
+	m.mu.Lock()
+	m.session.stopping = true
+	joining := m.session.syncing
+	left := m.clock.Until(m.session.joinSent.Add(m.timing.RequestTimeout))
+	m.mu.Unlock()
+	if !joining {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, left)
+	defer cancel()
+	for ctx.Err() == nil {
+		if member, _ := m.cl.GroupMetadata(); member != "" {
+			return
+		}
+		_ = retry.Sleep(ctx, 5*time.Millisecond) // kgo has no hook for that response.
+	}
+}
+
 func (m *Member) disconnect() {
 	m.Wait()
 	if m.log != nil { // Every goroutine that sets it has ended.
@@ -107,7 +133,7 @@ func (m *Member) leaveGroup(ctx context.Context, member string) error {
 		err = membership.Leave(ctx, cl, m.cfg.Group, member)
 	}
 	if err != nil {
-		return fmt.Errorf("leaving the group (member %s expires with its session): %w: %w", member, ownership.ErrUnknown, kclient.WithRemedy(err))
+		return fmt.Errorf("leaving the group (member %s expires with its session): %w: %w", member, ownership.ErrUnknown, kclient.WithRemedy(ctxutil.WithCause(ctx, err)))
 	}
 	return nil
 }

@@ -67,6 +67,11 @@ func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, ge
 	b.m.mu.Lock()
 	defer b.m.mu.Unlock()
 	s := &b.m.session
+	if s.stopping { // A stopped client sends nothing.
+		b.m.mu.Unlock()
+		<-b.m.clientStopped
+		b.m.mu.Lock()
+	}
 	s.joinSent, s.syncing = b.m.clock.Now(), true
 	s.refused = false
 	b.m.shards.rejoin = false

@@ -19,6 +19,7 @@ type session struct {
 	tracker      membership.Tracker
 	joinSent     time.Time       // Just before the last JoinGroup was sent.
 	syncing      bool            // No assignment has arrived since then.
+	stopping     bool            // Close allows no further JoinGroup.
 	plan         map[string]bool // The slots in the last SyncGroup response.
 	marked       bool            // That response has assignmentMark.
 	refused      bool            // acceptedPlan refused some of its slots.
