@@ -142,6 +142,7 @@ check_input() {
 
 main() {
   local step left_out=() rc=0
+  case ${1:-} in -h | --help) sed -n '2,/^set /s/^# \?//p' .ci/run; return ;; esac
   check_input "$@"
   logs=$(mktemp -d)
   trap 'rm -rf "$logs"' EXIT
