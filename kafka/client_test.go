@@ -198,3 +198,18 @@ func TestOpenExplainsTheBrokersRefusals(t *testing.T) {
 		})
 	}
 }
+
+func TestTimeoutOfOpenKeepsAnEarlierRefusal(t *testing.T) {
+	onEmptyCluster(t, 1, func(t *testing.T, brokers *kfake.Cluster, opts []kgo.Opt) {
+		began := time.Now()
+		brokers.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.FindCoordinator}, Err: kerr.CoordinatorNotAvailable, Count: -1})
+		brokers.ControlKey(kmsg.FindCoordinator.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+			brokers.KeepControl()
+			return nil, nil, time.Since(began) > 10*time.Second // The broker stops answering.
+		})
+		_, err := Open(t.Context(), Config{Group: "g", Owner: "a", AllowSingleReplica: true}, opts...)
+		if err == nil || !strings.Contains(err.Error(), "offsets.topic.replication.factor") {
+			t.Errorf("got %v, want the remedy for a missing coordinator", err)
+		}
+	})
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/membership"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -85,8 +86,14 @@ func (m *Member) nextSession(ctx context.Context, log *claimlog.Log) *session {
 // replacement of a dead broker.
 func (m *Member) retryStartup(ctx context.Context, step func() error) error {
 	backoff := retry.Backoff{Min: 20 * time.Millisecond, Max: time.Second}
+	var refusal error // The last error that came from a broker. A timeout must not hide it.
 	for deadline := time.Now().Add(m.timing.TTL); ; {
 		err := step()
+		if !txnclient.Unanswered(err) {
+			refusal = err
+		} else if refusal != nil && !failsAgain(err) {
+			err = fmt.Errorf("%w; an earlier attempt failed with: %v", err, refusal)
+		}
 		if err == nil || failsAgain(err) || time.Now().After(deadline) {
 			return err
 		}
