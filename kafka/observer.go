@@ -114,7 +114,7 @@ func (o *Observer) refreshFirst(ctx context.Context) error {
 	}
 }
 
-// mapping maps resources to slots. A group can move to the queue mode while it is observed.
+// mapping returns how resources map to slots now. That changes if the group switches to the queue mode, which has no slots.
 func (o *Observer) mapping() slotname.Mapping {
 	if o.Queued() {
 		return slotname.Mapping{}

@@ -54,7 +54,7 @@ func shareOf(name string) Share {
 	return Share(crc32.ChecksumIEEE([]byte(topLevel)) % Shares)
 }
 
-// A Parity selects half of the shares by their numbers.
+// A Parity selects the even-numbered or the odd-numbered shares.
 type Parity int
 
 const (

@@ -13,7 +13,7 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/slotname"
 )
 
-// ErrConverted is kafka.ErrConverted.
+// ErrConverted is exported and documented as kafka.ErrGroupConverted.
 var ErrConverted = errors.New("the group uses the KIP-848 protocol, so Tenure's members take no new slots")
 
 // ForeignMemberRemedy says what to do about a member that does not use Tenure. In another group, a consumer that is

@@ -10,7 +10,8 @@ type Grant interface {
 	Tenure() *ownership.Tenure
 	// GroupMeta returns the membership for a commit that starts now. ok is false once the tenure is [Finished].
 	GroupMeta() (_ txnclient.GroupMeta, ok bool)
-	// Assignment is equal for tenures between which no other process can have used their transactional id.
+	// Assignment identifies one unbroken period in which the group assigns the slot to this process. Two Writers may share a
+	// producer epoch only within one period, because another process may have used the transactional id in between.
 	Assignment() uint64
 	// LogPosition returns how far the process has read the claims log.
 	LogPosition() int64

@@ -16,7 +16,7 @@ import (
 )
 
 // Close drains the tenures and leaves the group. If work outlasts ctx or Timing.Drain, the slots stay with this member
-// until its session expires, which is after the work's safe deadline.
+// until its session expires. The work's safe deadline has passed by then, so the next owner does not overlap with it.
 func (m *Member) Close(ctx context.Context) error {
 	return m.CloseWith(ctx, mode.CloseSteps{Working: m.working, Drain: m.drainAll, EndSession: m.endLastSession, Disconnect: m.disconnect})
 }

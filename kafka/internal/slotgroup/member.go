@@ -168,7 +168,7 @@ func (m *Member) connect(ctx context.Context) error {
 	return err
 }
 
-// ID returns the member id of the current session, or "".
+// ID returns the member id that the coordinator has assigned, or "" while the process is not in the group.
 func (m *Member) ID() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
