@@ -261,6 +261,8 @@ func (cfg Kafka) properties(addresses []string, i int, folder string) string {
 	line("group.initial.rebalance.delay.ms=0")
 	line("group.min.session.timeout.ms=1000")
 	line("auto.create.topics.enable=false")
+	// Otherwise the controller moves leaders back up to five minutes after a test has faulted a broker, during another test.
+	line("auto.leader.rebalance.enable=false")
 	if d := cfg.BrokerSession; d > 0 {
 		line("broker.session.timeout.ms=%d", d.Milliseconds())
 		line("broker.heartbeat.interval.ms=%d", (d / 6).Milliseconds())
