@@ -53,9 +53,20 @@ func (u *unknownReport) resolved(w *Writer, outcome ownership.Outcome) {
 // reportUnknown reports a failed attempt to end tx. The sender's ctx is cancelled whenever no caller waits, so only the
 // callers' own contexts tell an interruption from a timeout.
 func (tx *txn) reportUnknown(ctx context.Context, err error) {
-	timedOut := slices.ContainsFunc(tx.calls, func(c *writeCall) bool { return !interrupted(c.Value.caller, tx.writer.tenure) })
-	if timedOut || ctx.Err() == nil {
-		tx.report.failed(tx.writer, err)
+	for _, p := range tx.parts {
+		timedOut := slices.ContainsFunc(p.calls, func(c *writeCall) bool { return !interrupted(c.Value.caller, p.writer.tenure) })
+		if timedOut || ctx.Err() == nil {
+			p.report.failed(p.writer, err)
+		}
+	}
+}
+
+func (tx *txn) reportResolved() {
+	if tx.outcome == ownership.Unknown {
+		return
+	}
+	for _, p := range tx.parts {
+		p.report.resolved(p.writer, tx.outcome)
 	}
 }
 

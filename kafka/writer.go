@@ -35,8 +35,8 @@ type Writer struct {
 	partitioners map[string]kgo.TopicPartitioner
 
 	// Owned by the queue's sender.
-	pending   *txn // A transaction whose verdicts wait for its outcome.
-	maybeOpen bool // The last abort may not have completed.
+	pending   *part // Calls whose verdicts wait for the outcome of their transaction.
+	maybeOpen bool  // The last abort may not have completed.
 }
 
 // Limits of a [Writer]'s queue, including the transaction in flight. Further calls wait in order until

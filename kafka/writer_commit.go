@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -22,13 +23,12 @@ import (
 
 // txn is one transaction.
 type txn struct {
-	writer      *Writer
-	calls       []*writeCall
+	parts       []*part
 	timeout     time.Duration
 	batches     []*txnclient.Batch
 	meta        txnclient.GroupMeta
-	offset      txnclient.Commit
-	position    int64 // In the claims log. It is the offset if no call has one.
+	offsets     []txnclient.Commit // One for each part.
+	position    int64              // In the claims log. It is the offset of a part in which no call has one.
 	producer    txnclient.ProducerID
 	unanswered  atomic.Bool                // A request went unanswered.
 	unavailable []txnclient.TopicPartition // The partitions that did not accept their batch.
@@ -36,25 +36,52 @@ type txn struct {
 	outcome    ownership.Outcome
 	err        error // Why the outcome is not Applied.
 	abortCause error // Why an unresolved commit must now be aborted.
-	report     unknownReport
+}
+
+// part is the calls of one Writer in a transaction.
+type part struct {
+	tx     *txn
+	writer *Writer
+	calls  []*writeCall
+	bytes  int
+	report unknownReport
+}
+
+func newPart(w *Writer, calls []*writeCall) *part {
+	p := &part{writer: w, calls: calls, report: unknownReport{op: fence.OpWrite}}
+	for _, c := range calls {
+		p.bytes += c.Bytes
+	}
+	return p
+}
+
+func newTxn(parts ...*part) *txn {
+	tx := &txn{parts: parts, outcome: ownership.NotApplied}
+	for _, p := range parts {
+		p.tx = tx
+	}
+	return tx
 }
 
 // commit runs calls as one transaction and gives them their verdicts.
 func (w *Writer) commit(ctx context.Context, calls []*writeCall) {
-	calls = w.fitWindow(calls)
-	tx := &txn{writer: w, calls: calls, outcome: ownership.NotApplied, report: unknownReport{op: fence.OpWrite}}
+	p := newPart(w, w.fitWindow(calls))
 	if err := w.canSend(); err != nil {
-		w.queue.Finish(calls, groupcommit.Unsent(err), err)
+		w.queue.Finish(p.calls, groupcommit.Unsent(err), err)
 		return
 	}
+	tx := newTxn(p)
 	if tx.err = w.lockProducer(ctx); tx.err == nil {
 		w.send(ctx, tx)
+		if tx.outcome == ownership.Unknown {
+			w.pending = p
+		}
 		w.unlockProducer(tx)
 	}
 	if w.pending != nil {
 		_ = w.settle(ctx) // If ctx ends, the queue calls it again for the next caller.
 	} else {
-		w.deliver(ctx, tx)
+		w.deliver(ctx, p)
 	}
 }
 
@@ -74,8 +101,8 @@ func (w *Writer) fitWindow(calls []*writeCall) []*writeCall {
 // send waits for admission and runs tx. The caller has the producer's turn.
 func (w *Writer) send(ctx context.Context, tx *txn) {
 	bytes := 0
-	for _, c := range tx.calls {
-		bytes += c.Bytes
+	for _, p := range tx.parts {
+		bytes += p.bytes
 	}
 	flight, err := w.f.pacer.start(ctx, bytes)
 	if err != nil {
@@ -90,18 +117,43 @@ func (w *Writer) send(ctx context.Context, tx *txn) {
 	}
 	defer done()
 	tx.timeout = w.f.timeoutFor(bytes)
-	w.rotatePartitioners()
-	tx.calls = w.queue.MarkSent(tx.calls)
+	tx.markSent()
 	tx.outcome, tx.err = w.transact(ctx, tx)
 	if tx.outcome == ownership.Unknown {
-		w.pending, w.producer.unresolved = tx, tx
+		w.producer.unresolved = tx
+	}
+}
+
+// markSent removes the calls whose callers have left, and the parts that have no others.
+func (tx *txn) markSent() {
+	for _, p := range tx.parts {
+		p.writer.rotatePartitioners()
+		p.calls = p.writer.queue.MarkSent(p.calls)
+	}
+	tx.parts = slices.DeleteFunc(tx.parts, func(p *part) bool { return len(p.calls) == 0 })
+}
+
+// canSend returns an error if any part's Writer cannot send.
+func (tx *txn) canSend() error {
+	for _, p := range tx.parts {
+		if err := p.writer.canSend(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// setLastError tells the callers that stop waiting why the outcome is unknown.
+func (tx *txn) setLastError(err error) {
+	for _, p := range tx.parts {
+		p.writer.queue.SetLastError(err)
 	}
 }
 
 // transact sends the requests of a transaction. The caller has the producer's turn.
 func (w *Writer) transact(ctx context.Context, tx *txn) (ownership.Outcome, error) {
 	p, began := w.producer, time.Now()
-	if len(tx.calls) == 0 {
+	if len(tx.parts) == 0 {
 		return ownership.NotApplied, errCallerLeft
 	}
 	var ok bool
@@ -114,7 +166,7 @@ func (w *Writer) transact(ctx context.Context, tx *txn) (ownership.Outcome, erro
 			return ownership.NotApplied, err
 		}
 	}
-	if err := w.seal(tx); err != nil { // A caller that withdrew may be changing its records.
+	if err := tx.seal(); err != nil { // A caller that withdrew may be changing its records.
 		return ownership.NotApplied, err
 	}
 	tx.position = w.g.LogPosition()
@@ -122,13 +174,15 @@ func (w *Writer) transact(ctx context.Context, tx *txn) (ownership.Outcome, erro
 	p.open = true
 	err := w.produceWithOffset(ctx, tx)
 	if err == nil {
-		err = w.seal(tx)
+		err = tx.seal()
 	}
 	if err != nil {
 		return ownership.NotApplied, w.abort(tx, err)
 	}
 	err = w.endTxn(ctx, true)
-	w.queue.RecordBatch(len(tx.calls), time.Since(began))
+	for _, part := range tx.parts {
+		part.writer.queue.RecordBatch(len(part.calls), time.Since(began))
+	}
 	switch {
 	case err == nil:
 		p.needsEpoch = tx.unanswered.Load() // Rule 3.
@@ -136,7 +190,7 @@ func (w *Writer) transact(ctx context.Context, tx *txn) (ownership.Outcome, erro
 	case txnclient.NotExecuted(err):
 		return ownership.NotApplied, w.abort(tx, err)
 	}
-	w.queue.SetLastError(err)
+	tx.setLastError(err)
 	tx.reportUnknown(ctx, err)
 	return ownership.Unknown, err
 }
@@ -144,14 +198,22 @@ func (w *Writer) transact(ctx context.Context, tx *txn) (ownership.Outcome, erro
 var errCallerLeft = errors.New("a caller left before the commit")
 
 // seal checks that the transaction may still commit, and disallows withdrawals.
-func (w *Writer) seal(tx *txn) error {
+func (tx *txn) seal() (err error) {
+	for _, p := range tx.parts {
+		err = cmp.Or(err, p.seal())
+	}
+	return err
+}
+
+func (p *part) seal() error {
+	w := p.writer
 	err := w.canSend()
-	for _, c := range tx.calls {
+	for _, c := range p.calls {
 		// Being Held again is not enough: the work has restarted from what was committed before.
 		err = cmp.Or(err, context.Cause(c.Value.period))
 	}
 	w.queue.Inspect(func(groupcommit.Stats) {
-		for _, c := range tx.calls {
+		for _, c := range p.calls {
 			// A caller that left with an offset may have restarted from the previous one already.
 			if v := &c.Value; v.left && (v.offset != nil || v.withdrawable != nil) {
 				err = cmp.Or(err, errCallerLeft)
@@ -167,7 +229,7 @@ func (w *Writer) seal(tx *txn) error {
 // transaction or the coordinator's timeout completes the abort.
 func (w *Writer) abort(tx *txn, cause error) error {
 	w.producer.needsEpoch = true // Rule 3.
-	w.allowWithdrawal(tx, cause)
+	tx.allowWithdrawal(cause)
 	if m := txnclient.Classify(cause); m == txnclient.Fenced || m == txnclient.Evicted {
 		return cause
 	}

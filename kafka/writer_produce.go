@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,32 +14,50 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// encode groups the records of the calls into batches under the producer's current epoch.
-func (w *Writer) encode(tx *txn) {
-	tx.producer = w.producer.ProducerID
-	tx.offset = txnclient.Commit{TopicPartition: w.f.defaultCommit, Offset: tx.position, Epoch: -1}
+// offset returns the highest offset of the calls, because concurrent calls arrive in any order. It is nil if they have none.
+func (p *part) offset() (highest *txnclient.Commit) {
+	for _, c := range p.calls {
+		if at := c.Value.offset; at != nil && (highest == nil || highest.Offset < at.Offset) {
+			highest = at
+		}
+	}
+	return highest
+}
+
+// groupRecords returns the records of all parts, in order, in batches of at most maxBytes.
+func (tx *txn) groupRecords(maxBytes int) (batches []*txnclient.Batch) {
 	type openBatch struct {
 		*txnclient.Batch
 		bytes int
 	}
 	last := map[txnclient.TopicPartition]*openBatch{}
-	for _, call := range tx.calls {
-		c := &call.Value
-		if c.offset != nil && (tx.offset.TopicPartition != c.offset.TopicPartition || tx.offset.Offset < c.offset.Offset) {
-			tx.offset = *c.offset // Concurrent calls arrive in any order; the highest wins.
-		}
-		for i, r := range c.records {
-			at := c.partitions[i]
-			size := txnclient.RecordSize(r)
-			f := last[at]
-			if f == nil || f.bytes+size > w.f.cfg.MaxBatchBytes {
-				f = &openBatch{&txnclient.Batch{TopicPartition: at}, txnclient.BatchHeaderSize}
-				last[at] = f
-				tx.batches = append(tx.batches, f.Batch)
+	for _, p := range tx.parts {
+		for _, c := range p.calls {
+			for i, r := range c.Value.records {
+				at := c.Value.partitions[i]
+				size := txnclient.RecordSize(r)
+				b := last[at]
+				if b == nil || b.bytes+size > maxBytes {
+					b = &openBatch{&txnclient.Batch{TopicPartition: at}, txnclient.BatchHeaderSize}
+					last[at] = b
+					batches = append(batches, b.Batch)
+				}
+				b.Records = append(b.Records, r)
+				b.bytes += size
 			}
-			f.Records, f.bytes = append(f.Records, r), f.bytes+size
 		}
 	}
+	return batches
+}
+
+// encode collects the offsets, and encodes the records under the producer's current epoch.
+func (w *Writer) encode(tx *txn) {
+	tx.producer = w.producer.ProducerID
+	inClaimsLog := &txnclient.Commit{TopicPartition: w.f.defaultCommit, Offset: tx.position, Epoch: -1}
+	for _, p := range tx.parts {
+		tx.offsets = append(tx.offsets, *cmp.Or(p.offset(), inClaimsLog))
+	}
+	tx.batches = tx.groupRecords(w.f.cfg.MaxBatchBytes)
 	for _, b := range tx.batches {
 		sequence := w.producer.sequences[b.TopicPartition]
 		w.producer.sequences[b.TopicPartition] = int32((int64(sequence) + int64(len(b.Records))) & (1<<31 - 1))
@@ -48,7 +67,7 @@ func (w *Writer) encode(tx *txn) {
 
 var errTxnTimeout = errors.New("the transaction exceeded three quarters of FenceConfig.TransactionTimeout")
 
-// produceWithOffset adds the batches and the offset to the transaction, in parallel.
+// produceWithOffset adds the batches and the offsets to the transaction, in parallel.
 func (w *Writer) produceWithOffset(ctx context.Context, tx *txn) error {
 	// Leave time for EndTxn: the coordinator fences a producer whose transaction times out.
 	ctx, cancel := context.WithTimeoutCause(ctx, tx.timeout*3/4, fmt.Errorf("%w = %v", errTxnTimeout, tx.timeout))
@@ -77,8 +96,8 @@ func (w *Writer) produceWithOffset(ctx context.Context, tx *txn) error {
 	var offsetErr error
 	both.Go(func() {
 		offsetErr = w.retryRequest(ctx, tx, func() error {
-			err := w.f.client.TxnCommitOffset(ctx, tx.producer, tx.meta, tx.offset)
-			if errors.Is(err, kerr.UnknownTopicOrPartition) && tx.offset.TopicPartition != w.f.defaultCommit {
+			err := w.f.client.TxnCommitOffsets(ctx, tx.producer, tx.meta, tx.offsets)
+			if errors.Is(err, kerr.UnknownTopicOrPartition) && tx.offsets[0].TopicPartition != w.f.defaultCommit {
 				return errTopicRecreated // A retry could reach a recreated topic.
 			}
 			return err

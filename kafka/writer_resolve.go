@@ -15,10 +15,10 @@ func (w *Writer) settle(ctx context.Context) error {
 	if err := w.lockProducer(ctx); err != nil {
 		return err
 	}
-	tx := w.pending
+	p := w.pending
 	w.pending = nil
-	w.unlockProducer(tx)
-	w.deliver(ctx, tx)
+	w.unlockProducer(p.tx)
+	w.deliver(ctx, p)
 	return nil
 }
 
@@ -33,12 +33,12 @@ func (w *Writer) resolve(ctx context.Context) error {
 		if tx.outcome, final, tx.err = w.resolveOnce(ctx, tx); final {
 			p.unresolved, p.needsEpoch = nil, true // Rule 3.
 			w.queue.SetLastError(nil)
-			if tx.outcome != ownership.Unknown {
-				tx.report.resolved(tx.writer, tx.outcome)
-			}
+			tx.setLastError(nil)
+			tx.reportResolved()
 			break
 		}
 		w.queue.SetLastError(tx.err)
+		tx.setLastError(tx.err)
 		tx.reportUnknown(ctx, tx.err)
 		if err := backoff.Wait(ctx); err != nil {
 			return err
@@ -47,11 +47,11 @@ func (w *Writer) resolve(ctx context.Context) error {
 	return nil
 }
 
-// resolveOnce sends EndTxn again under the same epoch: as a commit while the transaction's tenure is
+// resolveOnce sends EndTxn again under the same epoch: as a commit while the transaction's tenures are
 // held, and as an abort afterwards. The coordinator either repeats its first answer or ends the
 // transaction now. If it rejects the request, the log shows whether the transaction was aborted.
 func (w *Writer) resolveOnce(ctx context.Context, tx *txn) (_ ownership.Outcome, final bool, _ error) {
-	tx.abortCause = cmp.Or(tx.abortCause, tx.writer.canSend())
+	tx.abortCause = cmp.Or(tx.abortCause, tx.canSend())
 	err := w.endTxn(ctx, tx.abortCause == nil)
 	switch {
 	case err == nil && tx.abortCause == nil:

@@ -75,12 +75,14 @@ var errWithdrawn = errors.New("the write was withdrawn before its commit")
 
 // allowWithdrawal lets callers that stop waiting get NotApplied, with cause, instead of Unknown.
 // A withdrawal aborts the transaction, so it is allowed only after a request has failed.
-func (w *Writer) allowWithdrawal(tx *txn, cause error) {
-	w.queue.Inspect(func(groupcommit.Stats) {
-		for _, c := range tx.calls {
-			c.Value.withdrawable = cause
-		}
-	})
+func (tx *txn) allowWithdrawal(cause error) {
+	for _, p := range tx.parts {
+		p.writer.queue.Inspect(func(groupcommit.Stats) {
+			for _, c := range p.calls {
+				c.Value.withdrawable = cause
+			}
+		})
+	}
 }
 
 // withdraw returns the verdict for a caller that leaves while its transaction is in flight.
@@ -113,7 +115,7 @@ func (w *Writer) retryRequest(ctx context.Context, tx *txn, request func() error
 
 // waitRetry backs off, and returns an error if the request must not be retried.
 func (w *Writer) waitRetry(ctx context.Context, tx *txn, backoff *retry.Backoff, last error) error {
-	w.allowWithdrawal(tx, last)
+	tx.allowWithdrawal(last)
 	if backoff.Wait(ctx) != nil {
 		return fmt.Errorf("%w: %w: %w", errStopped, context.Cause(ctx), last)
 	}

@@ -17,85 +17,90 @@ import (
 )
 
 // deliver turns the final outcome of a transaction into verdicts.
-func (w *Writer) deliver(ctx context.Context, tx *txn) {
-	switch tx.outcome {
+func (w *Writer) deliver(ctx context.Context, p *part) {
+	switch tx := p.tx; tx.outcome {
 	case ownership.Applied:
-		for _, b := range tx.batches {
-			for i, r := range b.Records {
-				r.Partition, r.Offset, r.ProducerID, r.ProducerEpoch = b.Partition, -1, tx.producer.ID, tx.producer.Epoch
-				if b.Offset >= 0 {
-					r.Offset = b.Offset + int64(i)
-				}
+		tx.setRecordPositions()
+		w.queue.Finish(p.calls, fence.Accepted, nil)
+	case ownership.NotApplied:
+		w.deliverAborted(ctx, p, tx.err)
+	default:
+		w.queue.Finish(p.calls, fence.Unknown, fmt.Errorf("%w: %w", ownership.ErrUnknown, tx.err))
+	}
+}
+
+// setRecordPositions stores in each record where the brokers have appended it.
+func (tx *txn) setRecordPositions() {
+	for _, b := range tx.batches {
+		for i, r := range b.Records {
+			r.Partition, r.Offset, r.ProducerID, r.ProducerEpoch = b.Partition, -1, tx.producer.ID, tx.producer.Epoch
+			if b.Offset >= 0 {
+				r.Offset = b.Offset + int64(i)
 			}
 		}
-		w.queue.Finish(tx.calls, fence.Accepted, nil)
-	case ownership.NotApplied:
-		w.deliverAborted(ctx, tx, tx.err)
-	default:
-		w.queue.Finish(tx.calls, fence.Unknown, fmt.Errorf("%w: %w", ownership.ErrUnknown, tx.err))
 	}
 }
 
 // deliverAborted decides whether each call of an aborted transaction is stale, fails or is retried.
 // requeue skips calls that already have a verdict.
-func (w *Writer) deliverAborted(ctx context.Context, tx *txn, cause error) {
+func (w *Writer) deliverAborted(ctx context.Context, p *part, cause error) {
 	var response *txnclient.ResponseError
 	errors.As(cause, &response)
 	switch class := txnclient.Classify(cause); {
 	case errors.Is(cause, errCallerLeft):
-		w.queue.Requeue(tx.calls, 0)
+		w.queue.Requeue(p.calls, 0)
 	case errors.Is(cause, errTopicRecreated):
-		w.queue.Finish(slices.DeleteFunc(slices.Clone(tx.calls), func(c *writeCall) bool { return c.Value.offset == nil }), fence.NotApplied, cause)
-		w.queue.Requeue(tx.calls, 0)
+		w.queue.Finish(slices.DeleteFunc(slices.Clone(p.calls), func(c *writeCall) bool { return c.Value.offset == nil }), fence.NotApplied, cause)
+		w.queue.Requeue(p.calls, 0)
 	case errors.Is(cause, errTxnTimeout), errors.As(cause, &outageError{}):
 		// An unavailable partition fails only the calls that write to it. The rest get their own transaction.
-		blocked := tx.calls
-		if len(tx.unavailable) > 0 {
-			blocked = tx.callsIn(tx.unavailable...)
+		blocked := p.calls
+		if len(p.tx.unavailable) > 0 {
+			blocked = p.callsIn(p.tx.unavailable...)
 		}
 		if !errors.Is(cause, kerr.CorruptMessage) { // If that error persists, the records cause it.
 			cause = outageError{cause}
 		}
 		w.queue.Finish(blocked, fence.NotApplied, cause)
-		w.queue.Requeue(tx.calls, len(tx.calls)-len(blocked))
+		w.queue.Requeue(p.calls, len(p.calls)-len(blocked))
 	case response == nil, errors.Is(cause, errStopped): // The tenure, the context or the Writer ended.
 		v, err := w.abortedVerdict(cause)
-		w.queue.Finish(tx.calls, v, err)
+		w.queue.Finish(p.calls, v, err)
 	case class == txnclient.Fenced, class == txnclient.Evicted:
-		w.deliverFenced(ctx, tx, cause)
+		w.deliverFenced(ctx, p, cause)
 	case class == txnclient.StaleGeneration:
-		if awaitNewGeneration(ctx, w.g, tx.meta) {
-			w.queue.Requeue(tx.calls, 0)
+		if awaitNewGeneration(ctx, w.g, p.tx.meta) {
+			w.queue.Requeue(p.calls, 0)
 		} else if err := staleError(w.label, w.tenure, class, cause); err != nil {
 			w.queue.Break(err)
-			w.queue.Finish(tx.calls, fence.Stale, err)
+			w.queue.Finish(p.calls, fence.Stale, err)
 		} else {
-			w.queue.Finish(tx.calls, fence.NotApplied, errors.Join(w.tenure.CanCommit(), cause))
+			w.queue.Finish(p.calls, fence.NotApplied, errors.Join(w.tenure.CanCommit(), cause))
 		}
 	case class == txnclient.Rejected:
-		w.deliverRejected(tx, response.At, cause)
+		w.deliverRejected(p, response.At, cause)
 	default:
-		w.queue.Finish(tx.calls, fence.NotApplied, outageError{cause})
+		w.queue.Finish(p.calls, fence.NotApplied, outageError{cause})
 	}
 }
 
 // deliverRejected fails the call that a broker rejected. If several may be the cause, it bisects.
-func (w *Writer) deliverRejected(tx *txn, at txnclient.TopicPartition, err error) {
-	switch suspects := tx.callsIn(at); len(suspects) {
+func (w *Writer) deliverRejected(p *part, at txnclient.TopicPartition, err error) {
+	switch suspects := p.callsIn(at); len(suspects) {
 	case 0: // The error is not about a partition.
-		w.queue.Finish(tx.calls, fence.NotApplied, err)
+		w.queue.Finish(p.calls, fence.NotApplied, err)
 	case 1:
 		w.queue.Finish(suspects, fence.NotApplied, err)
-		w.queue.Requeue(tx.calls, 0)
+		w.queue.Requeue(p.calls, 0)
 	default:
-		w.queue.Requeue(tx.calls, (len(tx.calls)+1)/2)
+		w.queue.Requeue(p.calls, (len(p.calls)+1)/2)
 	}
 }
 
 // callsIn returns the calls that write to any of the partitions.
-func (tx *txn) callsIn(partitions ...txnclient.TopicPartition) (calls []*writeCall) {
-	for _, c := range tx.calls {
-		if slices.ContainsFunc(c.Value.partitions, func(p txnclient.TopicPartition) bool { return slices.Contains(partitions, p) }) {
+func (p *part) callsIn(partitions ...txnclient.TopicPartition) (calls []*writeCall) {
+	for _, c := range p.calls {
+		if slices.ContainsFunc(c.Value.partitions, func(at txnclient.TopicPartition) bool { return slices.Contains(partitions, at) }) {
 			calls = append(calls, c)
 		}
 	}
@@ -128,10 +133,10 @@ func awaitNewGeneration(ctx context.Context, g mode.Grant, old txnclient.GroupMe
 
 // deliverFenced handles an error that may or may not mean a newer owner. It makes the tenure Suspect, and
 // the next proof decides between Stale and NotApplied.
-func (w *Writer) deliverFenced(ctx context.Context, tx *txn, cause error) {
+func (w *Writer) deliverFenced(ctx context.Context, p *part, cause error) {
 	err := fmt.Errorf("%w: %w", ErrFenced, cause)
 	if old := w.queue.Err(); old != nil {
-		w.queue.Finish(tx.calls, groupcommit.Unsent(old), old)
+		w.queue.Finish(p.calls, groupcommit.Unsent(old), old)
 		return
 	}
 	w.queue.Break(err) // The epoch is obsolete in either case.
@@ -140,11 +145,11 @@ func (w *Writer) deliverFenced(ctx context.Context, tx *txn, cause error) {
 	for {
 		if stale := staleError(w.label, w.tenure, txnclient.Classify(cause), cause); stale != nil {
 			w.queue.Break(stale)
-			w.queue.Finish(tx.calls, fence.Stale, stale)
+			w.queue.Finish(p.calls, fence.Stale, stale)
 			return
 		}
 		if s := w.tenure.State(); s == ownership.Held || s.Terminal() || backoff.Wait(ctx) != nil {
-			w.queue.Finish(tx.calls, fence.NotApplied, err)
+			w.queue.Finish(p.calls, fence.NotApplied, err)
 			return
 		}
 	}

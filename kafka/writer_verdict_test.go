@@ -216,10 +216,10 @@ func TestNoPermissionToWrite(t *testing.T) {
 // with all of them.
 func TestOffsetOfATransaction(t *testing.T) {
 	w, at := &Writer{f: &Fence{}}, txnclient.TopicPartition{Topic: "work", Partition: 0}
-	tx := &txn{calls: []*writeCall{{}, {Value: write{offset: &txnclient.Commit{TopicPartition: at, Offset: 10, Epoch: 1, Metadata: ""}}}, {Value: write{offset: &txnclient.Commit{TopicPartition: at, Offset: 5, Epoch: 1, Metadata: ""}}}, {}}}
+	tx := newTxn(newPart(w, []*writeCall{{}, {Value: write{offset: &txnclient.Commit{TopicPartition: at, Offset: 10, Epoch: 1, Metadata: ""}}}, {Value: write{offset: &txnclient.Commit{TopicPartition: at, Offset: 5, Epoch: 1, Metadata: ""}}}, {}}))
 	w.producer = &producer{}
 	w.encode(tx)
-	if tx.offset != (txnclient.Commit{TopicPartition: at, Offset: 10, Epoch: 1, Metadata: ""}) {
-		t.Errorf("%+v", tx.offset)
+	if len(tx.offsets) != 1 || tx.offsets[0] != (txnclient.Commit{TopicPartition: at, Offset: 10, Epoch: 1, Metadata: ""}) {
+		t.Errorf("%+v", tx.offsets)
 	}
 }

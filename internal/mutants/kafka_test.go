@@ -119,7 +119,7 @@ var kafkaMutants = []mutant{
 		"len(u.writers) > 0", "false",
 	}, "TestNamesInOneSlotAreIndependent", ""},
 	{"an unresolved commit completes under another name's tenure", "kafka/writer_resolve.go", []string{
-		"tx.writer.canSend()", "w.canSend()",
+		"tx.canSend()", "w.canSend()",
 	}, "TestUnresolvedCommitOfAnotherName", ""},
 	{"a revoke ends only one name in the slot", "kafka/internal/slotgroup/slots.go", []string{
 		"list = append(list, r.grant)", "list = append(list, r.grant)\nif s.assignment == 0 {\nbreak\n}",

@@ -18,7 +18,7 @@ var kafkaFenceMutants = []mutant{
 		"if member != m.session.member {", "if false {",
 	}, "TestCapturedForItsMember", ""},
 	{"a transaction carries the generation of its end", "kafka/writer_produce.go", []string{
-		"tx.meta, tx.offset)", "func() txnclient.GroupMeta { m, _ := w.g.GroupMeta(); return m }(), tx.offset)",
+		"tx.meta, tx.offsets)", "func() txnclient.GroupMeta { m, _ := w.g.GroupMeta(); return m }(), tx.offsets)",
 	}, "TestMetadataOfTheStart", ""},
 	{"a transaction commits no offset", "kafka/writer_produce.go", []string{
 		"offsetErr = w.retryRequest(ctx, tx, func() error {", "offsetErr = w.retryRequest(ctx, tx, func() error { if tx != nil { return nil };",
@@ -83,7 +83,7 @@ var kafkaFenceMutants = []mutant{
 		"p.open = true", "p.open = false",
 	}, "TestEveryCodeInEveryAnswer", ""},
 	{"a leaderless partition blocks the other writes in its transaction", "kafka/writer_verdict.go", []string{
-		"len(tx.unavailable) > 0", "len(tx.unavailable) < 0",
+		"len(p.tx.unavailable) > 0", "len(p.tx.unavailable) < 0",
 	}, "TestLeaderlessPartition", ""},
 	{"dropped records are not fetched again", "kafka/worker_budget.go", []string{"rewind[p.key()] = at", "_ = at"}, "TestStalledPartitionsKeepToTheBudget", ""},
 	{"the user's reset offset applies after an eviction", "kafka/worker_fetch.go", []string{"\t\toverrides = append(overrides, kgo.ConsumeResetOffset(defaultReset))\n", ""}, "TestResetOffsetSkipsNoRetained", ""},

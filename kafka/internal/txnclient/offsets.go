@@ -28,22 +28,41 @@ type Commit struct {
 	Metadata string
 }
 
-// TxnCommitOffset adds an offset to the transaction. The group rejects it from an evicted member, so that
+// TxnCommitOffsets adds offsets to the transaction. The group rejects them from an evicted member, so that
 // member cannot commit even with the newest producer epoch, which any process can get.
-func (c *Client) TxnCommitOffset(ctx context.Context, p ProducerID, meta GroupMeta, at Commit) error {
+func (c *Client) TxnCommitOffsets(ctx context.Context, p ProducerID, meta GroupMeta, offsets []Commit) error {
 	if meta.anonymous() {
 		return ErrNoMember
 	}
-	resp, err := request[*kmsg.TxnOffsetCommitResponse](ctx, c, c.Kgo, &kmsg.TxnOffsetCommitRequest{
-		TransactionalID: p.TxnID, ProducerID: p.ID, ProducerEpoch: p.Epoch, Group: cmp.Or(meta.Group, c.Group), MemberID: meta.Member, Generation: meta.Generation,
-		Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: at.Topic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{
-			{Partition: at.Partition, Offset: at.Offset, LeaderEpoch: at.Epoch, Metadata: &at.Metadata},
-		}}},
-	})
-	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return cmp.Or(err, errIncomplete)
+	byTopic := map[string][]kmsg.TxnOffsetCommitRequestTopicPartition{}
+	for _, at := range offsets {
+		byTopic[at.Topic] = append(byTopic[at.Topic], kmsg.TxnOffsetCommitRequestTopicPartition{
+			Partition: at.Partition, Offset: at.Offset, LeaderEpoch: at.Epoch, Metadata: &at.Metadata,
+		})
 	}
-	return CodeError("TxnOffsetCommit", resp.Topics[0].Partitions[0].ErrorCode)
+	req := &kmsg.TxnOffsetCommitRequest{
+		TransactionalID: p.TxnID, ProducerID: p.ID, ProducerEpoch: p.Epoch, Group: cmp.Or(meta.Group, c.Group), MemberID: meta.Member, Generation: meta.Generation,
+	}
+	for topic, partitions := range byTopic {
+		req.Topics = append(req.Topics, kmsg.TxnOffsetCommitRequestTopic{Topic: topic, Partitions: partitions})
+	}
+	resp, err := request[*kmsg.TxnOffsetCommitResponse](ctx, c, c.Kgo, req)
+	if err != nil {
+		return err
+	}
+	accepted := 0
+	for _, t := range resp.Topics {
+		for _, result := range t.Partitions {
+			if result.ErrorCode != 0 {
+				return CodeError("TxnOffsetCommit", result.ErrorCode)
+			}
+			accepted++
+		}
+	}
+	if accepted != len(offsets) {
+		return errIncomplete
+	}
+	return nil
 }
 
 // CommitOffset commits an offset outside any transaction.
