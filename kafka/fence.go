@@ -84,6 +84,7 @@ type Fence struct {
 	stop           context.CancelCauseFunc
 	senders        sync.WaitGroup
 	admission      admission
+	shared         *sharedQueue // Nil unless the Writers share transactions.
 
 	mu        sync.Mutex // Orders additions to senders before Close waits.
 	closeOnce sync.Once

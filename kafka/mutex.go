@@ -14,4 +14,13 @@ func (m ctxMutex) lock(ctx context.Context) error {
 	}
 }
 
+func (m ctxMutex) tryLock() bool {
+	select {
+	case m <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
 func (m ctxMutex) unlock() { <-m }

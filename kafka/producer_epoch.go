@@ -21,6 +21,7 @@ type producer struct {
 	usable     bool                               // Initialized, and not known to be fenced.
 	open       bool                               // A transaction may still be open on the coordinator.
 	needsEpoch bool                               // The next transaction needs a new epoch.
+	lastUsed   time.Time                          // When the coordinator last confirmed the epoch.
 	unresolved *txn                               // A commit whose outcome is unknown.
 }
 
@@ -29,6 +30,7 @@ func (p *producer) set(next txnclient.ProducerID) {
 		p.ProducerID, p.sequences = next, map[txnclient.TopicPartition]int32{}
 	}
 	p.open = false
+	p.lastUsed = time.Now()
 }
 
 // producerRegistry tracks the Writers of each transactional id, across all Fences of an Ownership. In the queue
@@ -91,11 +93,14 @@ func (w *Writer) lockProducer(ctx context.Context) error {
 
 // unlockProducer gives up the turn after working on tx.
 func (w *Writer) unlockProducer(tx *txn) {
-	p := w.producer
-	if m := txnclient.Classify(tx.err); m == txnclient.Fenced || m == txnclient.Evicted {
+	w.maybeOpen = w.producer.needsEpoch
+	w.producer.unlock(tx)
+}
+
+func (p *producer) unlock(tx *txn) {
+	if txnclient.EndsEpoch(tx.err) {
 		p.usable = false
 	}
-	w.maybeOpen = p.needsEpoch
 	p.turn.unlock()
 }
 
@@ -118,10 +123,16 @@ func (w *Writer) endTxn(ctx context.Context, commit bool) error {
 	return err
 }
 
+// mayHaveExpired reports whether the brokers may have removed the transactional id (transactional.id.expiration.ms). That
+// happens to a busy partition too, if other ids carry its transactions. A new epoch creates the id again without an error.
+func (w *Writer) mayHaveExpired() bool {
+	return w.f.shared != nil && time.Since(w.producer.lastUsed) > w.f.cfg.TransactionTimeout
+}
+
 // bumpEpoch aborts any open transaction and moves to the next epoch, unless the producer was fenced.
 func (w *Writer) bumpEpoch(ctx context.Context, tx *txn) error {
 	p := w.producer
-	backoff := txnclient.Backoff()
+	backoff := newRequestBackoff()
 	for {
 		var err error
 		// With transaction version 1, InitProducerID inside a transaction fences the producer itself.

@@ -104,6 +104,9 @@ func (w *Worker) connect(ctx context.Context, opts []kgo.Opt) (err error) {
 	if w.cfg.Transactions != nil {
 		if w.fence, err = newFence(ctx, cfg, *w.cfg.Transactions, opts...); err == nil {
 			w.client, w.disconnect = w.fence.client, w.fence.Close
+			if !w.cfg.ExternalOffsets { // Such work may read its position from its output, which only a takeover makes final.
+				w.fence.shared = newSharedQueue(w.fence)
+			}
 		}
 	} else if w.client, err = txnclient.Open(ctx, cfg.Group, cfg.Timing.RequestTimeout, opts); err == nil {
 		w.disconnect = sync.OnceFunc(w.client.Kgo.Close)
@@ -146,6 +149,9 @@ func (w *Worker) prepare(ctx context.Context, g *slotgroup.Grant) error {
 	}
 	p.mu.Lock()
 	p.writer = writer
+	if w.fence.shared != nil {
+		p.markers = &markerWait{limit: w.own.cfg.Timing.TTL}
+	}
 	p.mu.Unlock()
 	return nil
 }

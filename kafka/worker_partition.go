@@ -31,7 +31,8 @@ type Partition struct {
 	taken   wake.Signal // wakes a fetcher that waits for buffer space
 
 	mu         sync.Mutex
-	writer     *Writer // nil without transactions
+	writer     *Writer     // nil without transactions
+	markers    *markerWait // of the last takeover; nil without shared transactions
 	buffer     recordBuffer
 	output     outputEstimate
 	paused     bool

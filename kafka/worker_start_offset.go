@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -27,10 +28,11 @@ const (
 
 // startRequest asks startLoop to start fetching a partition at its committed offset.
 type startRequest struct {
-	ctx    context.Context
-	p      *Partition
-	since  time.Time
-	result chan startResult // buffered
+	ctx     context.Context
+	p       *Partition
+	since   time.Time
+	result  chan startResult // buffered
+	markers *markerWait      // nil without shared transactions
 }
 
 // startResult has one of its fields set.
@@ -48,8 +50,11 @@ type committedOffset struct {
 
 // begin starts fetching at the committed offset. It waits for open transactions that include the offset.
 func (p *Partition) begin(ctx context.Context) error {
+	p.mu.Lock()
+	markers := p.markers
+	p.mu.Unlock()
 	for initialized := false; ; initialized = true {
-		req := startRequest{ctx, p, time.Now(), make(chan startResult, 1)}
+		req := startRequest{ctx, p, time.Now(), make(chan startResult, 1), markers}
 		p.w.fetcher.requestStart(req)
 		result, err := receive(ctx, p, req.result)
 		if err := cmp.Or(err, result.err); err != nil {
@@ -132,10 +137,14 @@ func (f *fetcher) tryStart(ctx context.Context, requests []startRequest) (failed
 	if f.externalOffsets || f.reset != nil {
 		op = fetchAwaitStart
 	}
+	listEnding := sync.OnceValues(func() ([]string, error) { return f.client.EndingTransactions(ctx, f.client.Group+"/") })
 	var starts []fetchCommand
 	for _, r := range requests {
 		topic, offset := topics[r.p.Topic()], offsets[r.p.key()]
 		result := startResult{err: cmp.Or(topic.err, fetchErr, offset.err)}
+		if result.err == nil && r.markers != nil {
+			result.err = r.markers.check(listEnding)
+		}
 		if txnclient.Classify(result.err) == txnclient.Transient {
 			if time.Since(r.since) >= slowStart {
 				r.since = time.Now()

@@ -301,6 +301,11 @@ func TestFencedWhileHeld(t *testing.T) {
 // The work begins anew with the committed offset, which that transaction holds back; so it
 // is ended at once, and not by its timeout.
 func TestTransactionLeftOpen(t *testing.T) {
+	t.Run("shared", func(t *testing.T) { testTransactionLeftOpen(t, false) })
+	t.Run("own", func(t *testing.T) { testTransactionLeftOpen(t, true) })
+}
+
+func testTransactionLeftOpen(t *testing.T, externalOffsets bool) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1, kfake.SeedTopics(4, "out"))
 		w.produce(1, 0, 10)
@@ -308,7 +313,11 @@ func TestTransactionLeftOpen(t *testing.T) {
 		var calls, copied atomic.Int32
 		w.startWorker("a", func(c *WorkerConfig) {
 			c.Transactions = &FenceConfig{TransactionTimeout: 10 * time.Minute}
+			c.ExternalOffsets = externalOffsets
 			c.Work = func(ctx context.Context, p *Partition) error {
+				if err := p.StartAt(ctx, max(0, p.Start())); err != nil {
+					return err
+				}
 				first := calls.Add(1) == 1
 				for {
 					batch, err := p.Next(ctx)

@@ -35,8 +35,10 @@ type Writer struct {
 	partitioners map[string]kgo.TopicPartitioner
 
 	// Owned by the queue's sender.
-	pending   *part // Calls whose verdicts wait for the outcome of their transaction.
-	maybeOpen bool  // The last abort may not have completed.
+	pending       *part // Calls whose verdicts wait for the outcome of their transaction.
+	pendingShared error // Set if that transaction is shared. The shared queue's Settle takes it.
+	isolation     isolation
+	maybeOpen     bool // The last abort may not have completed.
 }
 
 // Limits of a [Writer]'s queue, including the transaction in flight. Further calls wait in order until
@@ -146,6 +148,8 @@ func (w *Writer) canSend() error { return cmp.Or(w.queue.Err(), w.tenure.CanComm
 
 // leftOpen reports whether a transaction may be open while no sender is running to end it.
 func (w *Writer) leftOpen() (open bool) {
-	w.queue.Inspect(func(s groupcommit.Stats) { open = !s.Sending && (w.pending != nil || w.maybeOpen) })
+	w.queue.Inspect(func(s groupcommit.Stats) {
+		open = !s.Sending && (w.pending != nil && w.pendingShared == nil || w.maybeOpen)
+	})
 	return open
 }

@@ -4,14 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/groupcommit"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
-	"github.com/tenure-go/tenure/ownership/fence"
 )
 
 // Transactions follow four rules:
@@ -21,53 +18,14 @@ import (
 //  3. An unanswered request may be applied much later (KAFKA-17754), so the next transaction uses a new epoch.
 //  4. Every transaction commits an offset with the generation captured at the last rebalance.
 
-// txn is one transaction.
-type txn struct {
-	parts       []*part
-	timeout     time.Duration
-	batches     []*txnclient.Batch
-	meta        txnclient.GroupMeta
-	offsets     []txnclient.Commit // One for each part.
-	position    int64              // In the claims log. It is the offset of a part in which no call has one.
-	producer    txnclient.ProducerID
-	unanswered  atomic.Bool                // A request went unanswered.
-	unavailable []txnclient.TopicPartition // The partitions that did not accept their batch.
-
-	outcome    ownership.Outcome
-	err        error // Why the outcome is not Applied.
-	abortCause error // Why an unresolved commit must now be aborted.
-}
-
-// part is the calls of one Writer in a transaction.
-type part struct {
-	tx     *txn
-	writer *Writer
-	calls  []*writeCall
-	bytes  int
-	report unknownReport
-}
-
-func newPart(w *Writer, calls []*writeCall) *part {
-	p := &part{writer: w, calls: calls, report: unknownReport{op: fence.OpWrite}}
-	for _, c := range calls {
-		p.bytes += c.Bytes
-	}
-	return p
-}
-
-func newTxn(parts ...*part) *txn {
-	tx := &txn{parts: parts, outcome: ownership.NotApplied}
-	for _, p := range parts {
-		p.tx = tx
-	}
-	return tx
-}
-
 // commit runs calls as one transaction and gives them their verdicts.
 func (w *Writer) commit(ctx context.Context, calls []*writeCall) {
 	p := newPart(w, w.fitWindow(calls))
 	if err := w.canSend(); err != nil {
 		w.queue.Finish(p.calls, groupcommit.Unsent(err), err)
+		return
+	}
+	if w.commitShared(ctx, p) {
 		return
 	}
 	tx := newTxn(p)
@@ -81,7 +39,7 @@ func (w *Writer) commit(ctx context.Context, calls []*writeCall) {
 	if w.pending != nil {
 		_ = w.settle(ctx) // If ctx ends, the queue calls it again for the next caller.
 	} else {
-		w.deliver(ctx, p)
+		w.deliverOwn(ctx, p)
 	}
 }
 
@@ -100,10 +58,7 @@ func (w *Writer) fitWindow(calls []*writeCall) []*writeCall {
 
 // send waits for admission and runs tx. The caller has the producer's turn.
 func (w *Writer) send(ctx context.Context, tx *txn) {
-	bytes := 0
-	for _, p := range tx.parts {
-		bytes += p.bytes
-	}
+	bytes := tx.bytes()
 	flight, err := w.f.pacer.start(ctx, bytes)
 	if err != nil {
 		tx.err = err
@@ -124,43 +79,16 @@ func (w *Writer) send(ctx context.Context, tx *txn) {
 	}
 }
 
-// markSent removes the calls whose callers have left, and the parts that have no others.
-func (tx *txn) markSent() {
-	for _, p := range tx.parts {
-		p.writer.rotatePartitioners()
-		p.calls = p.writer.queue.MarkSent(p.calls)
-	}
-	tx.parts = slices.DeleteFunc(tx.parts, func(p *part) bool { return len(p.calls) == 0 })
-}
-
-// canSend returns an error if any part's Writer cannot send.
-func (tx *txn) canSend() error {
-	for _, p := range tx.parts {
-		if err := p.writer.canSend(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// setLastError tells the callers that stop waiting why the outcome is unknown.
-func (tx *txn) setLastError(err error) {
-	for _, p := range tx.parts {
-		p.writer.queue.SetLastError(err)
-	}
-}
-
 // transact sends the requests of a transaction. The caller has the producer's turn.
 func (w *Writer) transact(ctx context.Context, tx *txn) (ownership.Outcome, error) {
 	p, began := w.producer, time.Now()
 	if len(tx.parts) == 0 {
 		return ownership.NotApplied, errCallerLeft
 	}
-	var ok bool
-	if tx.meta, ok = w.g.GroupMeta(); !ok {
-		return ownership.NotApplied, errors.Join(w.tenure.CanCommit(), txnclient.ErrNoMember)
+	if err := w.captureMembership(tx); err != nil {
+		return ownership.NotApplied, err
 	}
-	if p.needsEpoch || p.timeout != tx.timeout {
+	if p.needsEpoch || p.timeout != tx.timeout || w.mayHaveExpired() {
 		p.needsEpoch = true
 		if err := w.bumpEpoch(ctx, tx); err != nil {
 			return ownership.NotApplied, err
@@ -195,33 +123,24 @@ func (w *Writer) transact(ctx context.Context, tx *txn) (ownership.Outcome, erro
 	return ownership.Unknown, err
 }
 
-var errCallerLeft = errors.New("a caller left before the commit")
+var errMixedGenerations = errors.New("the parts of the transaction have different generations")
 
-// seal checks that the transaction may still commit, and disallows withdrawals.
-func (tx *txn) seal() (err error) {
+// captureMembership sets the member id and generation of tx. Kafka does not check which partitions a member owns, so a part
+// must not commit under a generation that only another tenure has captured.
+func (w *Writer) captureMembership(tx *txn) error {
+	var ok bool
+	if tx.meta, ok = w.g.GroupMeta(); !ok {
+		return tx.unattributed(errors.Join(w.tenure.CanCommit(), txnclient.ErrNoMember))
+	}
 	for _, p := range tx.parts {
-		err = cmp.Or(err, p.seal())
-	}
-	return err
-}
-
-func (p *part) seal() error {
-	w := p.writer
-	err := w.canSend()
-	for _, c := range p.calls {
-		// Being Held again is not enough: the work has restarted from what was committed before.
-		err = cmp.Or(err, context.Cause(c.Value.period))
-	}
-	w.queue.Inspect(func(groupcommit.Stats) {
-		for _, c := range p.calls {
-			// A caller that left with an offset may have restarted from the previous one already.
-			if v := &c.Value; v.left && (v.offset != nil || v.withdrawable != nil) {
-				err = cmp.Or(err, errCallerLeft)
-			}
-			c.Value.withdrawable = nil
+		if p.writer == w {
+			continue
 		}
-	})
-	return err
+		if meta, _ := p.writer.g.GroupMeta(); meta != tx.meta {
+			return errMixedGenerations
+		}
+	}
+	return tx.unattributed(w.canSend())
 }
 
 // abort ends a transaction that cannot commit and returns the cause to report. It ignores the callers'
@@ -230,14 +149,21 @@ func (p *part) seal() error {
 func (w *Writer) abort(tx *txn, cause error) error {
 	w.producer.needsEpoch = true // Rule 3.
 	tx.allowWithdrawal(cause)
-	if m := txnclient.Classify(cause); m == txnclient.Fenced || m == txnclient.Evicted {
+	if txnclient.EndsEpoch(cause) {
 		return cause
 	}
 	ctx, cancel := context.WithTimeout(w.f.running, w.f.client.Timeout)
 	defer cancel()
+	return cmp.Or(w.sendAbort(ctx, tx.timeout), cause)
+}
+
+// sendAbort tries to abort the open transaction until ctx ends. It returns an error only if w cannot send and was fenced.
+func (w *Writer) sendAbort(ctx context.Context, txnTimeout time.Duration) error {
 	if w.canSend() == nil {
-		_ = w.bumpEpoch(ctx, tx)
-		return cause
+		err := w.bumpEpoch(ctx, &txn{timeout: txnTimeout})
+		if err == nil || w.canSend() == nil {
+			return nil
+		}
 	}
 	// A process that may have lost the slot must not take a new epoch.
 	backoff := txnclient.Backoff()
@@ -246,7 +172,7 @@ func (w *Writer) abort(tx *txn, cause error) error {
 		case txnclient.Classify(err) == txnclient.Fenced:
 			return err
 		case txnclient.Classify(err) != txnclient.Transient, backoff.Wait(ctx) != nil:
-			return cause
+			return nil
 		}
 	}
 }

@@ -96,8 +96,9 @@ func (w *Writer) produceWithOffset(ctx context.Context, tx *txn) error {
 	var offsetErr error
 	both.Go(func() {
 		offsetErr = w.retryRequest(ctx, tx, func() error {
-			err := w.f.client.TxnCommitOffsets(ctx, tx.producer, tx.meta, tx.offsets)
-			if errors.Is(err, kerr.UnknownTopicOrPartition) && tx.offsets[0].TopicPartition != w.f.defaultCommit {
+			deleted, err := w.f.client.TxnCommitOffsets(ctx, tx.producer, tx.meta, tx.offsets)
+			if len(deleted) > 0 && deleted[0] != w.f.defaultCommit {
+				tx.deleted = deleted
 				return errTopicRecreated // A retry could reach a recreated topic.
 			}
 			return err
@@ -120,7 +121,7 @@ func (w *Writer) produceWithOffset(ctx context.Context, tx *txn) error {
 
 // produceAll produces the batches, retrying transient errors.
 func (w *Writer) produceAll(ctx context.Context, tx *txn) error {
-	backoff := txnclient.Backoff()
+	backoff := newRequestBackoff()
 	maxAge := txnclient.MetadataMaxAge
 	for left := slices.Clone(tx.batches); len(left) > 0; {
 		results := w.f.client.ProduceNext(ctx, w.txnID, left, maxAge)

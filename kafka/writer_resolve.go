@@ -12,13 +12,16 @@ import (
 
 // settle resolves w's pending transaction and delivers its verdicts, unless ctx ends first.
 func (w *Writer) settle(ctx context.Context) error {
+	if w.pendingShared != nil {
+		return w.settleShared(ctx)
+	}
 	if err := w.lockProducer(ctx); err != nil {
 		return err
 	}
 	p := w.pending
 	w.pending = nil
 	w.unlockProducer(p.tx)
-	w.deliver(ctx, p)
+	w.deliverOwn(ctx, p)
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/groupcommit"
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -76,6 +77,7 @@ var errWithdrawn = errors.New("the write was withdrawn before its commit")
 // allowWithdrawal lets callers that stop waiting get NotApplied, with cause, instead of Unknown.
 // A withdrawal aborts the transaction, so it is allowed only after a request has failed.
 func (tx *txn) allowWithdrawal(cause error) {
+	cause = tx.unattributed(cause)
 	for _, p := range tx.parts {
 		p.writer.queue.Inspect(func(groupcommit.Stats) {
 			for _, c := range p.calls {
@@ -98,7 +100,7 @@ var errStopped = errors.New("stopped")
 
 // retryRequest repeats a request within a transaction while its error is transient.
 func (w *Writer) retryRequest(ctx context.Context, tx *txn, request func() error) error {
-	backoff := txnclient.Backoff()
+	backoff := newRequestBackoff()
 	for {
 		err := request()
 		if txnclient.Unanswered(err) && !errors.Is(err, txnclient.ErrNoMember) {
@@ -113,11 +115,23 @@ func (w *Writer) retryRequest(ctx context.Context, tx *txn, request func() error
 	}
 }
 
-// waitRetry backs off, and returns an error if the request must not be retried.
-func (w *Writer) waitRetry(ctx context.Context, tx *txn, backoff *retry.Backoff, last error) error {
+// requestBackoff is the state of one request's retries.
+type requestBackoff struct {
+	retry.Backoff
+	failures kclient.Failures
+}
+
+func newRequestBackoff() requestBackoff { return requestBackoff{Backoff: txnclient.Backoff()} }
+
+// waitRetry backs off, and returns an error if the request must not be retried. A shared transaction gives up early,
+// because the failure may concern only some of its parts.
+func (w *Writer) waitRetry(ctx context.Context, tx *txn, backoff *requestBackoff, last error) error {
 	tx.allowWithdrawal(last)
+	if tx.shared && backoff.failures.Since(time.Now()) >= w.f.client.Timeout/2 {
+		return last
+	}
 	if backoff.Wait(ctx) != nil {
 		return fmt.Errorf("%w: %w: %w", errStopped, context.Cause(ctx), last)
 	}
-	return w.canSend()
+	return cmp.Or(tx.canSend(), tx.unattributed(w.canSend()))
 }

@@ -16,11 +16,21 @@ import (
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
+// deliverOwn is deliver for a transaction that was not shared.
+func (w *Writer) deliverOwn(ctx context.Context, p *part) {
+	if p.tx.outcome == ownership.Applied {
+		p.tx.setRecordPositions()
+	} else {
+		w.isolation.begin(w.f.client.Timeout)
+	}
+	w.deliver(ctx, p)
+}
+
 // deliver turns the final outcome of a transaction into verdicts.
 func (w *Writer) deliver(ctx context.Context, p *part) {
 	switch tx := p.tx; tx.outcome {
 	case ownership.Applied:
-		tx.setRecordPositions()
+		w.isolation.committed()
 		w.queue.Finish(p.calls, fence.Accepted, nil)
 	case ownership.NotApplied:
 		w.deliverAborted(ctx, p, tx.err)
@@ -131,16 +141,24 @@ func awaitNewGeneration(ctx context.Context, g mode.Grant, old txnclient.GroupMe
 	}
 }
 
+// markFenced ends the Writer, whose epoch is obsolete, and makes the tenure Suspect.
+func (w *Writer) markFenced(cause error) {
+	if w.queue.Err() == nil {
+		err := fmt.Errorf("%w: %w", ErrFenced, cause)
+		w.queue.Break(err)
+		w.g.Revalidate(err)
+	}
+}
+
 // deliverFenced handles an error that may or may not mean a newer owner. It makes the tenure Suspect, and
 // the next proof decides between Stale and NotApplied.
 func (w *Writer) deliverFenced(ctx context.Context, p *part, cause error) {
-	err := fmt.Errorf("%w: %w", ErrFenced, cause)
-	if old := w.queue.Err(); old != nil {
-		w.queue.Finish(p.calls, groupcommit.Unsent(old), old)
+	w.markFenced(cause)
+	err := w.queue.Err()
+	if !errors.Is(err, cause) { // The Writer had ended for another reason.
+		w.queue.Finish(p.calls, groupcommit.Unsent(err), err)
 		return
 	}
-	w.queue.Break(err) // The epoch is obsolete in either case.
-	w.g.Revalidate(err)
 	backoff := txnclient.Backoff()
 	for {
 		if stale := staleError(w.label, w.tenure, txnclient.Classify(cause), cause); stale != nil {

@@ -124,7 +124,7 @@ var kafkaMutants = []mutant{
 	{"a revoke ends only one name in the slot", "kafka/internal/slotgroup/slots.go", []string{
 		"list = append(list, r.grant)", "list = append(list, r.grant)\nif s.assignment == 0 {\nbreak\n}",
 	}, "TestEveryNameRuns", ""},
-	{"a withdrawn write is committed", "kafka/writer_commit.go", []string{
+	{"a withdrawn write is committed", "kafka/transaction.go", []string{
 		"v.offset != nil || v.withdrawable != nil", "v.offset != nil",
 	}, "TestWithdrawnWrite", ""},
 	{"an observer shows a dead owner", "kafka/observer_liveness.go", []string{

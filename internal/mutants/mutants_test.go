@@ -36,6 +36,7 @@ var groups = []struct {
 	{"kafka", "Ownership over a consumer group", "kafka", kafkaMutants},
 	{"queue", "The queue mode on Kafka", "kafka", queueMutants},
 	{"worker", "Transactions under a tenure, and the worker", "kafka", kafkaFenceMutants},
+	{"sharing", "Transactions that a worker's partitions share", "kafka", sharingMutants},
 	{"sink", "Kafka into Cassandra, exactly once", "sink", sinkMutants},
 	{"client", "Open and its clients", "", clientMutants},
 	{"hosted", "Cassandra clusters that others maintain", "cassandra", hostedMutants},

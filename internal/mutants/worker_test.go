@@ -51,7 +51,7 @@ var kafkaFenceMutants = []mutant{
 	{"a generation that a deposed coordinator refuses is never tried again", "kafka/writer_verdict.go", []string{
 		">= 2*time.Second", ">= time.Hour",
 	}, "TestRejectedByDeposedCoordinator", ""},
-	{"the offset of a caller that left is committed", "kafka/writer_commit.go", []string{
+	{"the offset of a caller that left is committed", "kafka/transaction.go", []string{
 		"v.offset != nil || v.withdrawable", "v.withdrawable",
 	}, "TestCallerLeavesBeforeCommit", ""},
 	{"work begins at an offset of records that were lost", "kafka/worker_fetch.go", []string{

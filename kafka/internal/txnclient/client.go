@@ -29,6 +29,8 @@ type Client struct {
 	V2      bool     // The cluster uses transaction version 2 (KIP-890).
 	topics  sync.Map // Topic name to topicMetadata.
 
+	listsTransactions bool // The brokers have ListTransactions, since Kafka 3.0.
+
 	// History is the process's, if several Clients share it.
 	History *History
 
@@ -104,6 +106,7 @@ func (c *Client) negotiate(resp *kmsg.ApiVersionsResponse, limit *kversion.Versi
 		slices.ContainsFunc(resp.FinalizedFeatures, func(f kmsg.ApiVersionsResponseFinalizedFeature) bool {
 			return f.Name == "transaction.version" && f.MaxVersionLevel >= 2
 		})
+	c.listsTransactions = brokers.HasKey(kmsg.ListTransactions.Int16()) && limit.HasKey(kmsg.ListTransactions.Int16())
 	// Later versions identify topics by id, or imply version 2 even if the cluster has not enabled it.
 	caps := map[kmsg.Key]int16{
 		kmsg.Produce: 11, kmsg.TxnOffsetCommit: 4, kmsg.EndTxn: 4, kmsg.AddPartitionsToTxn: 3, kmsg.OffsetCommit: 9, kmsg.OffsetFetch: 9, kmsg.Fetch: 12,

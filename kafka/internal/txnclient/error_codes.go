@@ -137,6 +137,12 @@ func Classify(err error) Class {
 	return OK
 }
 
+// EndsEpoch reports whether err means that the producer can do nothing more without a new takeover.
+func EndsEpoch(err error) bool {
+	class := Classify(err)
+	return class == Fenced || class == Evicted
+}
+
 // Unanswered reports whether a request got no response, so that it may still be applied at any time.
 func Unanswered(err error) bool {
 	_, answered := errors.AsType[*kerr.Error](err)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -29,10 +30,11 @@ type Commit struct {
 }
 
 // TxnCommitOffsets adds offsets to the transaction. The group rejects them from an evicted member, so that
-// member cannot commit even with the newest producer epoch, which any process can get.
-func (c *Client) TxnCommitOffsets(ctx context.Context, p ProducerID, meta GroupMeta, offsets []Commit) error {
+// member cannot commit even with the newest producer epoch, which any process can get. unknown lists the partitions that
+// the coordinator does not know.
+func (c *Client) TxnCommitOffsets(ctx context.Context, p ProducerID, meta GroupMeta, offsets []Commit) (unknown []TopicPartition, _ error) {
 	if meta.anonymous() {
-		return ErrNoMember
+		return nil, ErrNoMember
 	}
 	byTopic := map[string][]kmsg.TxnOffsetCommitRequestTopicPartition{}
 	for _, at := range offsets {
@@ -48,21 +50,22 @@ func (c *Client) TxnCommitOffsets(ctx context.Context, p ProducerID, meta GroupM
 	}
 	resp, err := request[*kmsg.TxnOffsetCommitResponse](ctx, c, c.Kgo, req)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	accepted := 0
+	results := 0
 	for _, t := range resp.Topics {
 		for _, result := range t.Partitions {
-			if result.ErrorCode != 0 {
-				return CodeError("TxnOffsetCommit", result.ErrorCode)
+			results++
+			err = cmp.Or(err, CodeError("TxnOffsetCommit", result.ErrorCode))
+			if result.ErrorCode == kerr.UnknownTopicOrPartition.Code {
+				unknown = append(unknown, TopicPartition{t.Topic, result.Partition})
 			}
-			accepted++
 		}
 	}
-	if accepted != len(offsets) {
-		return errIncomplete
+	if results != len(offsets) {
+		return nil, errIncomplete
 	}
-	return nil
+	return unknown, err
 }
 
 // CommitOffset commits an offset outside any transaction.

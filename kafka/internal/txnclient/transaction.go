@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -84,4 +85,24 @@ func (c *Client) AddGroup(ctx context.Context, p ProducerID, meta GroupMeta) err
 		return err
 	}
 	return CodeError("AddOffsetsToTxn", resp.ErrorCode)
+}
+
+// EndingTransactions returns the transactional ids with a prefix whose transaction is decided, but still lacks a marker in
+// some partition. It returns none if the brokers cannot list transactions.
+func (c *Client) EndingTransactions(ctx context.Context, prefix string) (ids []string, _ error) {
+	if !c.listsTransactions {
+		return nil, nil
+	}
+	req := kmsg.NewPtrListTransactionsRequest()
+	req.StateFilters = []string{"PrepareCommit", "PrepareAbort"}
+	resp, err := request[*kmsg.ListTransactionsResponse](ctx, c, c.Kgo, req)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range resp.TransactionStates {
+		if strings.HasPrefix(t.TransactionalID, prefix) {
+			ids = append(ids, t.TransactionalID)
+		}
+	}
+	return ids, CodeError("ListTransactions", resp.ErrorCode)
 }

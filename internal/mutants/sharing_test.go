@@ -1,0 +1,76 @@
+package mutants
+
+var sharingMutants = []mutant{
+	{"a shared transaction commits only its first offset", "kafka/writer_produce.go", []string{
+		"tx.meta, tx.offsets)", "tx.meta, tx.offsets[:1])",
+	}, "TestSharedTransactionCommitsEveryOffset", ""},
+	{"a write without an offset uses another partition's id", "kafka/writer_sharing.go", []string{
+		"return c.Value.offset == nil", "return false",
+	}, "TestWriteWithoutOffsetIsNotShared", ""},
+	{"work with external offsets shares transactions", "kafka/worker.go", []string{
+		"if !w.cfg.ExternalOffsets {", "if true {",
+	}, "TestWorkerSharesUnlessOffsetsAreExternal", ""},
+	{"every partition becomes a carrier", "kafka/sharing.go", []string{
+		"if len(s.carriers) < maxCarriers {", "if true {",
+	}, "TestWorkerSharesUnlessOffsetsAreExternal", ""},
+	{"work starts at an offset that an open transaction includes", "kafka/worker_start_offset.go", []string{
+		"req.Groups = true,", "req.Groups = false,",
+	}, "TestWorkWaitsForAnotherCarriersTransaction", ""},
+	{"work starts before the previous owner's markers are written", "kafka/worker_markers.go", []string{
+		"if len(m.ending) > 0 {", "if false {",
+	}, "TestWorkWaitsForMarkers", ""},
+	{"another partition's markers block a start without a limit", "kafka/worker_markers.go", []string{
+		" || time.Since(m.began) >= m.limit", "",
+	}, "TestWorkWaitsForMarkers", ""},
+	{"a part commits under the carrier's generation", "kafka/writer_commit.go", []string{
+		"meta != tx.meta {", "meta.Member != tx.meta.Member {",
+	}, "TestPartDoesNotBorrowAGeneration", ""},
+	{"only the first part is checked before EndTxn", "kafka/transaction.go", []string{
+		"tx.parts {\n\t\terr = cmp.Or(err, p.seal())", "tx.parts[:1] {\n\t\terr = cmp.Or(err, p.seal())",
+	}, "TestEndedPartIsLeftOut", ""},
+	{"an unknown commit is repeated although a part's tenure has ended", "kafka/transaction.go", []string{
+		"tx.parts {\n\t\tif err := p.writer.canSend()", "tx.parts[:min(1, len(tx.parts))] {\n\t\tif err := p.writer.canSend()",
+	}, "TestEveryPartSettlesAnUnknownOutcome", ""},
+	{"a shared transaction with an unknown outcome is not resolved", "kafka/sharing.go", []string{
+		"_ = carrier.resolve(s.f.running)", "",
+	}, "TestEveryPartSettlesAnUnknownOutcome", ""},
+	{"a shared transaction stays open after a failed abort", "kafka/sharing.go", []string{
+		"carrier.producer.open && !fenced", "false",
+	}, "TestAbortOfSharedTransactionOutlastsAnOutage", ""},
+	{"a fenced carrier stays Held", "kafka/sharing.go", []string{
+		"carrier.markFenced(tx.err)", "",
+	}, "TestTakeoverOfTheCarrierFailsNoOtherPart", ""},
+	{"a fenced carrier fails every part", "kafka/writer_sharing.go", []string{
+		"ended != nil && class == txnclient.Fenced", "class == txnclient.Fenced",
+	}, "TestTakeoverOfTheCarrierFailsNoOtherPart", ""},
+	{"a part takes another's error for its own", "kafka/transaction.go", []string{
+		"failed: %v", "failed: %w",
+	}, "TestWithdrawnPartDoesNotGetAnothersError", ""},
+	{"a refused record joins the next shared transaction", "kafka/writer_sharing.go", []string{
+		"if p.mayHaveCausedAbort() {", "if false {",
+	}, "TestFailingOutputHoldsUpOnlyItsPart", ""},
+	{"a shared transaction waits for an unavailable partition", "kafka/writer_retry.go", []string{
+		"if tx.shared &&", "if false &&",
+	}, "TestFailingOutputHoldsUpOnlyItsPart", ""},
+	{"a Writer never shares again after a failure", "kafka/writer_sharing.go", []string{
+		"i.failures = 0", "",
+	}, "TestFailingOutputHoldsUpOnlyItsPart", ""},
+	{"a refusal that names no record is retried for ever", "kafka/writer_sharing.go", []string{
+		"w.isolation.failures++", "",
+	}, "TestRefusedOffsetFailsOnlyItsPart", ""},
+	{"the offset of a deleted topic is sent again", "kafka/writer_produce.go", []string{
+		"tx.deleted = deleted", "",
+	}, "TestRefusedOffsetFailsOnlyItsPart", ""},
+	{"stuck shared transactions block all partitions", "kafka/sharing.go", []string{
+		"time.AfterFunc(s.f.client.Timeout,", "time.AfterFunc(time.Hour,",
+	}, "TestStuckSharedTransactionsDoNotBlockOthers", ""},
+	{"an id that has expired fails its partition", "kafka/writer_commit.go", []string{
+		" || w.mayHaveExpired()", "",
+	}, "TestIdleTransactionalIDIsRenewed", ""},
+	{"a shared transaction exceeds the quota's window", "kafka/sharing.go", []string{
+		" || bytes+c.Bytes > limit", "",
+	}, "TestSharedTransactionFitsQuotaAndNetwork", ""},
+	{"shared transactions keep their size after a timeout", "kafka/sharing.go", []string{
+		"tx.unanswered.Load() || ", "",
+	}, "TestSharedTransactionFitsQuotaAndNetwork", ""},
+}

@@ -1,0 +1,138 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+// txn is one transaction.
+type txn struct {
+	parts       []*part
+	shared      bool // See sharedQueue.
+	timeout     time.Duration
+	batches     []*txnclient.Batch
+	meta        txnclient.GroupMeta
+	offsets     []txnclient.Commit // One for each part.
+	position    int64              // In the claims log. It is the offset of a part in which no call has one.
+	producer    txnclient.ProducerID
+	unanswered  atomic.Bool                // A request went unanswered.
+	unavailable []txnclient.TopicPartition // The partitions that did not accept their batch.
+	deleted     []txnclient.TopicPartition // The partitions of offsets that the group's coordinator does not know.
+
+	outcome    ownership.Outcome
+	err        error // Why the outcome is not Applied.
+	abortCause error // Why an unresolved commit must now be aborted.
+}
+
+// part is the calls of one Writer in a transaction.
+type part struct {
+	tx         *txn
+	writer     *Writer
+	calls      []*writeCall
+	bytes      int
+	report     unknownReport
+	callerLeft bool // A caller has left, so the transaction must abort.
+}
+
+func newPart(w *Writer, calls []*writeCall) *part {
+	p := &part{writer: w, calls: calls, report: unknownReport{op: fence.OpWrite}}
+	for _, c := range calls {
+		p.bytes += c.Bytes
+	}
+	return p
+}
+
+func newTxn(parts ...*part) *txn {
+	tx := &txn{parts: parts, outcome: ownership.NotApplied}
+	for _, p := range parts {
+		p.tx = tx
+	}
+	return tx
+}
+
+func (tx *txn) bytes() (n int) {
+	for _, p := range tx.parts {
+		n += p.bytes
+	}
+	return n
+}
+
+// markSent removes the calls whose callers have left, and the parts that have no others.
+func (tx *txn) markSent() {
+	for _, p := range tx.parts {
+		p.writer.rotatePartitioners()
+		p.calls = p.writer.queue.MarkSent(p.calls)
+	}
+	tx.parts = slices.DeleteFunc(tx.parts, func(p *part) bool { return len(p.calls) == 0 })
+}
+
+// canSend returns an error if any part's Writer cannot send.
+func (tx *txn) canSend() error {
+	for _, p := range tx.parts {
+		if err := p.writer.canSend(); err != nil {
+			return tx.unattributed(err)
+		}
+	}
+	return nil
+}
+
+// unattributed keeps only the text of an error in a shared transaction. Otherwise one part could take the error of another
+// part's tenure or records for its own.
+func (tx *txn) unattributed(err error) error {
+	if err == nil || !tx.shared {
+		return err
+	}
+	return fmt.Errorf("a shared transaction failed: %v", err)
+}
+
+// setLastError tells the callers that stop waiting why the outcome is unknown.
+func (tx *txn) setLastError(err error) {
+	for _, p := range tx.parts {
+		p.writer.queue.SetLastError(err)
+	}
+}
+
+var errCallerLeft = errors.New("a caller left before the commit")
+
+// seal checks that the transaction may still commit, and disallows withdrawals.
+func (tx *txn) seal() (err error) {
+	for _, p := range tx.parts {
+		err = cmp.Or(err, p.seal())
+	}
+	return tx.unattributed(err)
+}
+
+// canCommit returns an error unless the part's tenure has been able to commit ever since its calls began.
+func (p *part) canCommit() error {
+	err := p.writer.canSend()
+	for _, c := range p.calls {
+		// Being Held again is not enough: the work has restarted from what was committed before.
+		err = cmp.Or(err, context.Cause(c.Value.period))
+	}
+	return err
+}
+
+func (p *part) seal() error {
+	err := p.canCommit()
+	p.writer.queue.Inspect(func(groupcommit.Stats) {
+		for _, c := range p.calls {
+			// A caller that left with an offset may have restarted from the previous one already.
+			if v := &c.Value; v.left && (v.offset != nil || v.withdrawable != nil) {
+				p.callerLeft = true
+				err = cmp.Or(err, errCallerLeft)
+			}
+			c.Value.withdrawable = nil
+		}
+	})
+	return err
+}

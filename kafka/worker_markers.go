@@ -1,0 +1,45 @@
+package kafka
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+)
+
+// markerWait delays the first start after a takeover until the previous owner's output is readable, for Work that restores
+// state from it. The brokers write a transaction's markers in parallel, so the offset can be stable before the output is.
+// A takeover waits only for the partition's own transactional id, and any id of the group may have been the carrier.
+//
+// The wait has a limit, because it includes other partitions' transactions, whose output may be unavailable for long.
+// Only the fetcher's startLoop uses it.
+type markerWait struct {
+	limit  time.Duration
+	began  time.Time
+	listed bool
+	ending []string // The ids that every list so far has had.
+}
+
+// check returns a transient error while the start must wait. Call it only when the partition's offset is stable.
+func (m *markerWait) check(listEnding func() ([]string, error)) error {
+	if m.began.IsZero() {
+		m.began = time.Now()
+	}
+	if m.listed && len(m.ending) == 0 || time.Since(m.began) >= m.limit {
+		return nil
+	}
+	ending, err := listEnding()
+	if txnclient.Classify(err) == txnclient.Transient { // A cluster that refuses the request gives an empty list.
+		return err
+	}
+	if !m.listed {
+		m.listed = true
+		m.ending = slices.Clone(ending)
+	}
+	m.ending = slices.DeleteFunc(m.ending, func(id string) bool { return !slices.Contains(ending, id) })
+	if len(m.ending) > 0 {
+		return fmt.Errorf("waiting up to %v for the brokers to end the transaction of %q; check the leaders of the output topics", m.limit, m.ending[0])
+	}
+	return nil
+}

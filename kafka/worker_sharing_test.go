@@ -1,0 +1,132 @@
+package kafka
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+)
+
+func TestWorkerSharesUnlessOffsetsAreExternal(t *testing.T) {
+	const partitions = 12
+	for _, external := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, partitions, kfake.SeedTopics(4, "out"))
+			w.produce(partitions, 0, 10)
+			var mu sync.Mutex
+			ids := map[string]bool{}
+			w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.EndTxn}, Count: -1, When: func(r kmsg.Request) bool {
+				mu.Lock()
+				defer mu.Unlock()
+				ids[r.(*kmsg.EndTxnRequest).TransactionalID] = true
+				return false
+			}})
+			w.startWorker("a", func(c *WorkerConfig) {
+				c.Transactions = &FenceConfig{}
+				c.ExternalOffsets = external
+				c.MaxBatch = 1
+				c.Work = func(ctx context.Context, p *Partition) error {
+					if err := p.StartAt(ctx, 0); err != nil {
+						return err
+					}
+					return copying(ctx, p)
+				}
+			})
+			w.untilCommitted(partitions, 10)
+			mu.Lock()
+			defer mu.Unlock()
+			if external && len(ids) != partitions || !external && len(ids) > maxCarriers {
+				t.Errorf("with ExternalOffsets %v, the transactions used %d ids", external, len(ids))
+			}
+		})
+	}
+}
+
+// The previous owner's transaction has another partition's id, so this partition's takeover does not end it.
+func TestWorkWaitsForAnotherCarriersTransaction(t *testing.T) {
+	for _, external := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 1)
+			w.produce(1, 0, 10)
+			former := w.start("former")
+			tenure := former.acquire("work/0")
+			meta, _ := former.grantOf(tenure).GroupMeta()
+			client := former.fence().client
+			carrier, err := client.InitProducer(w.ctx(), txnclient.ProducerID{TxnID: "g/work/1", ID: -1, Epoch: -1}, 10*time.Minute)
+			testutil.Must(t, err)
+			_, err = client.TxnCommitOffsets(w.ctx(), carrier, meta, []txnclient.Commit{{TopicPartition: txnclient.TopicPartition{Topic: "work"}, Offset: 7, Epoch: -1}})
+			testutil.Must(t, err)
+			testutil.Must(t, tenure.Release(w.ctx()))
+			testutil.Must(t, former.Close(w.ctx()))
+
+			started := w.startIdleWorker(external)
+			time.Sleep(time.Minute)
+			_, err = client.EndTxn(w.ctx(), carrier, true)
+			testutil.Must(t, err)
+			if start := <-started; start != 7 {
+				t.Errorf("with ExternalOffsets %v, Work starts at %d, want 7", external, start)
+			}
+		})
+	}
+}
+
+// startIdleWorker returns the offset at which the first call of Work starts.
+func (w *world) startIdleWorker(external bool) <-chan int64 {
+	started := make(chan int64, 1)
+	w.startWorker("a", func(c *WorkerConfig) {
+		c.Transactions = &FenceConfig{}
+		c.ExternalOffsets = external
+		c.Work = func(_ context.Context, p *Partition) error {
+			started <- p.Start()
+			return nil
+		}
+	})
+	return started
+}
+
+// kfake writes markers at once, so the test makes up the list of transactions.
+func TestWorkWaitsForMarkers(t *testing.T) {
+	for name, c := range map[string]struct {
+		id          string
+		lasts, want time.Duration
+		code        int16
+	}{
+		"until they are written": {id: "g/work/1", lasts: 5 * time.Second, want: 5 * time.Second},
+		"at most a TTL":          {id: "g/work/1", lasts: time.Minute, want: 15 * time.Second},
+		"not of another group":   {id: "g2/work/1", lasts: time.Minute},
+		"loading coordinator":    {code: kerr.CoordinatorLoadInProgress.Code, lasts: 5 * time.Second, want: 5 * time.Second},
+		"refused request":        {code: kerr.ClusterAuthorizationFailed.Code, lasts: time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, 1)
+				began := time.Now()
+				w.cluster.ControlKey(kmsg.ListTransactions.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+					w.cluster.KeepControl()
+					resp := r.ResponseKind().(*kmsg.ListTransactionsResponse)
+					resp.TransactionStates = []kmsg.ListTransactionsResponseTransactionState{{TransactionalID: "g/work/a later one"}}
+					if time.Since(began) < c.lasts && slices.Contains(r.(*kmsg.ListTransactionsRequest).StateFilters, "PrepareCommit") {
+						resp.TransactionStates[0].TransactionalID = c.id
+						resp.ErrorCode = c.code
+					} else if c.code != 0 {
+						resp.TransactionStates = nil
+					}
+					return resp, nil, true
+				})
+				<-w.startIdleWorker(false)
+				if took := time.Since(began); took < c.want || took > c.want+3*time.Second {
+					t.Errorf("Work started after %v, want %v", took, c.want)
+				}
+			})
+		})
+	}
+}

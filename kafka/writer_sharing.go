@@ -1,0 +1,110 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+// maxSharedFailures is how many successive shared transactions may fail before a Writer uses its own.
+const maxSharedFailures = 2
+
+// isolation keeps a Writer out of shared transactions while its writes may make them fail. It ends with a commit, but not
+// before a minimum time, so that frequent bad records abort few shared transactions.
+type isolation struct {
+	failures int
+	until    time.Time
+}
+
+func (i *isolation) active() bool { return i.failures >= maxSharedFailures }
+
+func (i *isolation) begin(minimum time.Duration) {
+	i.failures = maxSharedFailures
+	i.until = time.Now().Add(minimum)
+}
+
+func (i *isolation) committed() {
+	if !time.Now().Before(i.until) {
+		i.failures = 0
+	}
+}
+
+// commitShared sends a part in a shared transaction. It returns false if the part needs a transaction of its own.
+func (w *Writer) commitShared(ctx context.Context, p *part) bool {
+	lacksOffset := slices.ContainsFunc(p.calls, func(c *writeCall) bool { return c.Value.offset == nil })
+	if w.f.shared == nil || lacksOffset || w.isolation.active() {
+		return false
+	}
+	switch verdict, err := w.f.shared.submit(ctx, p); verdict {
+	case fence.Accepted:
+		w.deliverShared(ctx, p)
+	case fence.Unknown:
+		w.pending = p
+		w.pendingShared = err
+	default:
+		return false
+	}
+	return true
+}
+
+// settleShared waits for the shared transaction that w's callers have left, and delivers their verdicts.
+func (w *Writer) settleShared(ctx context.Context) error {
+	if _, err := w.f.shared.queue.Settle(ctx, w.pendingShared); err != nil {
+		return err
+	}
+	p := w.pending
+	w.pending = nil
+	w.pendingShared = nil
+	if p.tx == nil { // No carrier was ready.
+		w.queue.Requeue(p.calls, 0)
+	} else {
+		w.deliverShared(ctx, p)
+	}
+	return nil
+}
+
+// deliverShared turns the outcome of a shared transaction into w's verdicts. After an abort, only w's own tenure or the
+// group's refusal decides a verdict. Otherwise the calls are sent again. If they may have caused the abort, they get a
+// transaction of their own, whose result is then about them alone.
+func (w *Writer) deliverShared(ctx context.Context, p *part) {
+	tx := p.tx
+	ended := p.canCommit()
+	switch class := txnclient.Classify(tx.err); {
+	case tx.outcome != ownership.NotApplied, class == txnclient.Evicted, class == txnclient.StaleGeneration:
+		w.deliver(ctx, p)
+	case ended != nil && class == txnclient.Fenced:
+		w.deliverFenced(ctx, p, tx.err)
+	case ended != nil:
+		verdict, err := w.abortedVerdict(ended)
+		w.queue.Finish(p.calls, verdict, err)
+	case len(p.calls) > 0 && slices.Contains(tx.deleted, p.offset().TopicPartition):
+		w.deliverAborted(ctx, p, errTopicRecreated)
+	default:
+		w.isolation.failures++
+		if p.mayHaveCausedAbort() {
+			w.isolation.begin(w.f.client.Timeout)
+		}
+		w.queue.Requeue(p.calls, 0)
+	}
+}
+
+func (p *part) mayHaveCausedAbort() bool {
+	cause := p.tx.err
+	class := txnclient.Classify(cause)
+	switch response, _ := errors.AsType[*txnclient.ResponseError](cause); {
+	case p.callerLeft:
+		return true
+	case response != nil && class == txnclient.Rejected:
+		return len(p.callsIn(response.At)) > 0
+	case class == txnclient.Transient && !errors.Is(cause, kerr.ConcurrentTransactions): // That error is about the carrier.
+		return len(p.callsIn(p.tx.unavailable...)) > 0
+	}
+	return false
+}
