@@ -42,6 +42,7 @@ func CreateClaimsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 	if err != nil {
 		return fmt.Errorf("kafka.CreateClaimsTopic: %w", err)
 	}
+	kclient.AwaitPropagation(ctx, cfg.Timing.RequestTimeout, opts, cfg.ClaimsTopic)
 	return nil
 }
 
@@ -116,6 +117,7 @@ func CreateSlotsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 	if err != nil {
 		return fmt.Errorf("kafka.CreateSlotsTopic: %w", err)
 	}
+	kclient.AwaitPropagation(ctx, cfg.Timing.RequestTimeout, opts, cfg.slotsTopic())
 	return nil
 }
 

@@ -1,16 +1,21 @@
 package kafka
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 )
 
@@ -66,6 +71,24 @@ func TestCreateWhereABrokerLags(t *testing.T) {
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeConfigs}, Err: kerr.UnknownTopicOrPartition, Count: 2})
 	if err := CreateClaimsTopic(testContext(t), validConfig(), opts...); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestEveryBrokerKnowsACreatedTopic(t *testing.T) {
+	cfg := Config{Group: "new", Slots: 2}
+	for topic, create := range map[string]func(context.Context, Config, ...kgo.Opt) error{"new-claims": CreateClaimsTopic, "new-slots": CreateSlotsTopic} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 1)
+			learned := time.Now().Add(3 * time.Second)
+			w.cluster.Fault(kfake.Fault{
+				Keys: []kmsg.Key{kmsg.Metadata}, Nodes: []int32{2}, Topic: topic, Err: kerr.UnknownTopicOrPartition, Count: -1,
+				When: func(kmsg.Request) bool { return time.Now().Before(learned) },
+			})
+			testutil.Must(t, create(w.ctx(), cfg, w.opts(w.dial)...))
+			if early := time.Until(learned); early > 0 {
+				t.Errorf("the creation of %s returned %v before a broker knew it", topic, early)
+			}
+		})
 	}
 }
 

@@ -5,10 +5,15 @@ import (
 	"encoding/hex"
 	"fmt"
 	"regexp"
+	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -27,6 +32,34 @@ func DescribeTopic(ctx context.Context, admin *kadm.Client, topic string) (detai
 		return detail, "", fmt.Errorf("describing topic %s: %w", topic, WithACL(err, "Describe or Read on topic "+topic))
 	}
 	return detail, hex.EncodeToString(detail.ID[:]), nil
+}
+
+// AwaitPropagation waits until no broker reports a new topic as missing, because the next client may ask any of them. It
+// skips a broker that does not answer within timeout, and gives up after three times as long.
+func AwaitPropagation(ctx context.Context, timeout time.Duration, opts []kgo.Opt, topic string) {
+	ctx, cancel := context.WithTimeout(ctx, 3*timeout)
+	defer cancel()
+	cl, err := New(timeout, opts)
+	if err != nil {
+		return
+	}
+	defer cl.Close()
+	brokers, _ := kadm.NewClient(cl).ListBrokers(ctx)
+	var all sync.WaitGroup
+	for _, broker := range brokers {
+		all.Go(func() {
+			for ctx.Err() == nil && reportsMissing(ctx, cl.Broker(int(broker.NodeID)), topic) {
+				_ = retry.Sleep(ctx, 50*time.Millisecond)
+			}
+		})
+	}
+	all.Wait()
+}
+
+func reportsMissing(ctx context.Context, broker *kgo.Broker, topic string) bool {
+	req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
+	resp, err := req.RequestWith(ctx, broker)
+	return err == nil && len(resp.Topics) == 1 && resp.Topics[0].ErrorCode == kerr.UnknownTopicOrPartition.Code
 }
 
 var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`)
