@@ -241,6 +241,23 @@ func TestIdleTransactionalIDIsRenewed(t *testing.T) {
 	})
 }
 
+// The brokers cannot end the id's last transaction, for example because another partition's output is unavailable.
+func TestWaitForAnEpochIsReported(t *testing.T) {
+	eachProtocol(t, func(t *testing.T, s *txnFixture) {
+		hook := &node{}
+		s.fence.hooks = ownership.Hooks{hook}
+		w, _ := s.writer(1)
+		w.producer.needsEpoch = true
+		outage := s.c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.ConcurrentTransactions, Count: -1})
+		time.AfterFunc(20*time.Second, outage.Remove)
+		_, err := w.Write(s.ctx(), text("delayed")...)
+		testutil.Must(t, err)
+		if n := hook.heard("in-sync replicas of the output"); n != 1 {
+			t.Errorf("%d reports, want 1", n)
+		}
+	})
+}
+
 func TestSharedTransactionFitsQuotaAndNetwork(t *testing.T) {
 	const partBytes = 256 << 10
 	f := &Fence{cfg: FenceConfig{}.withDefaults(0), client: &txnclient.Client{}, pacer: newPacer(time.Second)}

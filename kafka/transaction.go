@@ -86,13 +86,15 @@ func (tx *txn) canSend() error {
 	return nil
 }
 
+var errShared = errors.New("a shared transaction failed")
+
 // unattributed keeps only the text of an error in a shared transaction. Otherwise one part could take the error of another
 // part's tenure or records for its own.
 func (tx *txn) unattributed(err error) error {
-	if err == nil || !tx.shared {
+	if err == nil || !tx.shared || errors.Is(err, errShared) {
 		return err
 	}
-	return fmt.Errorf("a shared transaction failed: %v", err)
+	return fmt.Errorf("%w: %v", errShared, err)
 }
 
 // setLastError tells the callers that stop waiting why the outcome is unknown.

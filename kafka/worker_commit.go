@@ -46,6 +46,9 @@ func (p *Partition) CommitOffset(ctx context.Context, next int64) (fence.Verdict
 // CommitWith produces records and commits the position after through in one transaction, so read_committed consumers see
 // the output exactly once. The records are optional. It requires WorkerConfig.Transactions. The verdicts are those of
 // [Writer.Write]; resolve Unknown with the Settle method of [Partition.Writer].
+//
+// The calls of different partitions share transactions, unless WorkerConfig.ExternalOffsets is set. One call's refused
+// record does not fail another call.
 func (p *Partition) CommitWith(ctx context.Context, through *kgo.Record, records ...*kgo.Record) (fence.Verdict, error) {
 	w := p.Writer()
 	if w == nil {

@@ -89,8 +89,7 @@ func (w *Writer) transact(ctx context.Context, tx *txn) (ownership.Outcome, erro
 		return ownership.NotApplied, err
 	}
 	if p.needsEpoch || p.timeout != tx.timeout || w.mayHaveExpired() {
-		p.needsEpoch = true
-		if err := w.bumpEpoch(ctx, tx); err != nil {
+		if err := w.renewEpoch(ctx, tx); err != nil {
 			return ownership.NotApplied, err
 		}
 	}
@@ -121,6 +120,16 @@ func (w *Writer) transact(ctx context.Context, tx *txn) (ownership.Outcome, erro
 	tx.setLastError(err)
 	tx.reportUnknown(ctx, err)
 	return ownership.Unknown, err
+}
+
+var errNoEpoch = outageError{errors.New("the brokers have not renewed the producer epoch")}
+
+// renewEpoch gives tx a new epoch. It fails after the transaction's timeout, so that the callers report the delay and retry.
+func (w *Writer) renewEpoch(ctx context.Context, tx *txn) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, w.f.cfg.TransactionTimeout, errNoEpoch)
+	defer cancel()
+	w.producer.needsEpoch = true
+	return w.bumpEpoch(ctx, tx)
 }
 
 var errMixedGenerations = errors.New("the parts of the transaction have different generations")

@@ -44,7 +44,7 @@ var sharingMutants = []mutant{
 		"ended != nil && class == txnclient.Fenced", "class == txnclient.Fenced",
 	}, "TestTakeoverOfTheCarrierFailsNoOtherPart", ""},
 	{"a part takes another's error for its own", "kafka/transaction.go", []string{
-		"failed: %v", "failed: %w",
+		"%w: %v", "%w: %w",
 	}, "TestWithdrawnPartDoesNotGetAnothersError", ""},
 	{"a refused record joins the next shared transaction", "kafka/writer_sharing.go", []string{
 		"if p.mayHaveCausedAbort() {", "if false {",

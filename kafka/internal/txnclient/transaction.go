@@ -87,14 +87,14 @@ func (c *Client) AddGroup(ctx context.Context, p ProducerID, meta GroupMeta) err
 	return CodeError("AddOffsetsToTxn", resp.ErrorCode)
 }
 
-// EndingTransactions returns the transactional ids with a prefix whose transaction is decided, but still lacks a marker in
+// EndingTransactions returns the transactional ids with a prefix whose transaction is committed, but still lacks a marker in
 // some partition. It returns none if the brokers cannot list transactions.
 func (c *Client) EndingTransactions(ctx context.Context, prefix string) (ids []string, _ error) {
 	if !c.listsTransactions {
 		return nil, nil
 	}
 	req := kmsg.NewPtrListTransactionsRequest()
-	req.StateFilters = []string{"PrepareCommit", "PrepareAbort"}
+	req.StateFilters = []string{"PrepareCommit"}
 	resp, err := request[*kmsg.ListTransactionsResponse](ctx, c, c.Kgo, req)
 	if err != nil {
 		return nil, err
