@@ -151,5 +151,8 @@ func (w *Writer) bumpEpoch(ctx context.Context, tx *txn) error {
 		if err := w.waitRetry(ctx, tx, &backoff, err); err != nil {
 			return err
 		}
+		if err := w.canSend(); err != nil { // A new epoch could fence the id's next owner.
+			return tx.unattributed(err)
+		}
 	}
 }

@@ -43,15 +43,20 @@ const (
 	// maxSharedParts keeps the offsets within one record batch of __consumer_offsets.
 	maxSharedParts = 1000
 
+	// The usual range of targetBytes.
 	minSharedBytes = 1 << 20
 	maxSharedBytes = 16 << 20
+	// With many output partitions, the brokers' work depends on their number, so smaller transactions would add to the load.
+	// targetBytes then allows minBytesPerBatch for each, up to maxFanOutBytes.
+	minBytesPerBatch = 32 << 10
+	maxFanOutBytes   = 64 << 20
 )
 
 func newSharedQueue(f *Fence) *sharedQueue {
 	s := &sharedQueue{f: f, permits: make(ctxMutex, maxSharedInFlight), targetBytes: minSharedBytes}
 	s.queue = groupcommit.New(groupcommit.Config[*part]{
 		MaxQueued: groupcommit.Size{Rows: math.MaxInt, Bytes: math.MaxInt}, // Each Writer queues at most one part.
-		MaxBatch:  groupcommit.Size{Rows: maxSharedParts, Bytes: maxSharedBytes},
+		MaxBatch:  groupcommit.Size{Rows: maxSharedParts, Bytes: maxFanOutBytes},
 		Lifetime:  f.running,
 		Spawn:     f.spawn,
 		Commit:    s.start,
@@ -111,10 +116,11 @@ func (s *sharedQueue) resize(tx *txn) {
 	defer s.mu.Unlock()
 	bytes := min(tx.bytes(), maxSharedBytes)
 	if tx.unanswered.Load() || s.f.client.Congested() {
-		s.targetBytes = max(minSharedBytes, min(s.targetBytes, bytes/2))
+		s.targetBytes = min(s.targetBytes, bytes/2)
 	} else if tx.outcome == ownership.Applied {
 		s.targetBytes = max(s.targetBytes, bytes+bytes/2)
 	}
+	s.targetBytes = max(min(s.targetBytes, maxSharedBytes), minSharedBytes, len(tx.batches)*minBytesPerBatch)
 }
 
 // lockCarrier returns a Writer whose producer is ready for a transaction, with its turn taken, or nil. It rotates through
@@ -166,15 +172,12 @@ func (s *sharedQueue) run(carrier *Writer, calls []*sharedCall) {
 	defer carrier.producer.unlock(tx)
 
 	began := time.Now()
-	stuck := time.AfterFunc(s.f.client.Timeout, s.permits.unlock) // A slow transaction must not block the other partitions.
 	carrier.send(s.f.running, tx)
-	_ = carrier.resolve(s.f.running) // After Close, the outcome stays unknown.
 	s.resize(tx)
 	s.queue.RecordBatch(len(calls), time.Since(began))
-	if stuck.Stop() {
-		s.permits.unlock()
-	}
-
+	// Resolving an unknown outcome has no time limit, so it must not block the other partitions.
+	s.permits.unlock()
+	_ = carrier.resolve(s.f.running) // After Close, the outcome stays unknown.
 	if tx.outcome == ownership.Applied {
 		tx.setRecordPositions()
 	}
@@ -182,6 +185,8 @@ func (s *sharedQueue) run(carrier *Writer, calls []*sharedCall) {
 	if fenced {
 		carrier.markFenced(tx.err)
 	}
+	tx.parts = nil // A part whose caller has left keeps tx, but must not keep the others' records.
+	tx.batches = nil
 	s.queue.Finish(calls, fence.Accepted, nil)
 
 	if carrier.producer.open && !fenced { // Rule 3: the abort has timed out.

@@ -83,6 +83,42 @@ func TestEndedPartIsLeftOut(t *testing.T) {
 	}
 }
 
+// In a shutdown, an idle carrier is released before the other partitions have committed.
+func TestReleaseOfTheCarrierAbortsNothing(t *testing.T) {
+	withSharing(t, func(t *testing.T, s *sharingFixture) {
+		for range maxCarriers {
+			s.wantShared(0, 1, 2, 3)
+		}
+		busy := s.fail(kfake.Fault{TxnID: s.writers[0].txnID, Err: kerr.ConcurrentTransactions}, kmsg.TxnOffsetCommit)
+		ends := s.net.count(kmsg.EndTxn)
+		commits := s.start(1, 2)
+		testutil.Must(t, busy.Wait(s.ctx(), 1))
+		s.grants[0].lose(ownership.ErrClosed)
+		busy.Remove()
+		s.want(fence.Accepted, commits...)
+		if n := s.net.count(kmsg.EndTxn) - ends; n != 1 {
+			t.Errorf("%d transactions have ended, want 1", n)
+		}
+	})
+}
+
+func TestLostCarrierTakesNoNewEpoch(t *testing.T) {
+	withSharing(t, func(t *testing.T, s *sharingFixture) {
+		for range maxCarriers {
+			s.wantShared(0, 1, 2, 3)
+		}
+		time.Sleep(s.fence.cfg.TransactionTimeout + time.Second) // The carrier now needs a new epoch.
+		busy := s.fail(kfake.Fault{TxnID: s.writers[0].txnID, Err: kerr.CoordinatorLoadInProgress}, kmsg.InitProducerID)
+		commits := s.start(1, 2)
+		testutil.Must(t, busy.Wait(s.ctx(), 1))
+		s.grants[0].lose(ErrReassigned)
+		s.want(fence.Accepted, commits...)
+		if n := busy.Hits(); n != 1 {
+			t.Errorf("%d requests for an epoch, want only the one before the loss", n)
+		}
+	})
+}
+
 func TestCallerLeavesSharedTransaction(t *testing.T) {
 	withSharing(t, func(t *testing.T, s *sharingFixture) {
 		offsets := s.hold(kmsg.TxnOffsetCommit)
@@ -279,6 +315,9 @@ func TestSharedTransactionFitsQuotaAndNetwork(t *testing.T) {
 	tx.unanswered.Store(true)
 	s.resize(tx)
 	want("after a timeout", 10)
+	tx.batches = make([]*txnclient.Batch, 400)
+	s.resize(tx)
+	want("after a timeout with many output partitions", 50)
 	f.pacer.throttledUntil = time.Now()
 	want("after throttling", f.cfg.MaxBatchBytes/partBytes)
 }

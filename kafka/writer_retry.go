@@ -124,14 +124,15 @@ type requestBackoff struct {
 func newRequestBackoff() requestBackoff { return requestBackoff{Backoff: txnclient.Backoff()} }
 
 // waitRetry backs off, and returns an error if the request must not be retried. A shared transaction gives up early,
-// because the failure may concern only some of its parts.
+// because the failure may concern only some of its parts. On congested brokers it does not, because the parts' own
+// transactions would add to the load.
 func (w *Writer) waitRetry(ctx context.Context, tx *txn, backoff *requestBackoff, last error) error {
 	tx.allowWithdrawal(last)
-	if tx.shared && backoff.failures.Since(time.Now()) >= w.f.client.Timeout/2 {
+	if tx.shared && backoff.failures.Since(time.Now()) >= w.f.client.Timeout/2 && !w.f.client.Congested() {
 		return last
 	}
 	if backoff.Wait(ctx) != nil {
 		return fmt.Errorf("%w: %w: %w", errStopped, context.Cause(ctx), last)
 	}
-	return cmp.Or(tx.canSend(), tx.unattributed(w.canSend()))
+	return tx.canSend()
 }

@@ -37,6 +37,9 @@ var sharingMutants = []mutant{
 	{"a shared transaction stays open after a failed abort", "kafka/sharing.go", []string{
 		"carrier.producer.open && !fenced", "false",
 	}, "TestAbortOfSharedTransactionOutlastsAnOutage", ""},
+	{"a carrier takes a new epoch after its tenure has ended", "kafka/producer_epoch.go", []string{
+		"err := w.canSend(); err != nil", "err := w.canSend(); false",
+	}, "TestLostCarrierTakesNoNewEpoch", ""},
 	{"a fenced carrier stays Held", "kafka/sharing.go", []string{
 		"carrier.markFenced(tx.err)", "",
 	}, "TestTakeoverOfTheCarrierFailsNoOtherPart", ""},
@@ -62,7 +65,7 @@ var sharingMutants = []mutant{
 		"tx.deleted = deleted", "",
 	}, "TestRefusedOffsetFailsOnlyItsPart", ""},
 	{"stuck shared transactions block all partitions", "kafka/sharing.go", []string{
-		"time.AfterFunc(s.f.client.Timeout,", "time.AfterFunc(time.Hour,",
+		"s.permits.unlock()\n\t_ =", "defer s.permits.unlock()\n\t_ =",
 	}, "TestStuckSharedTransactionsDoNotBlockOthers", ""},
 	{"an id that has expired fails its partition", "kafka/writer_commit.go", []string{
 		" || w.mayHaveExpired()", "",

@@ -17,6 +17,9 @@ import (
 // maxRequestBytes keeps a Produce request well below the brokers' default socket.request.max.bytes.
 const maxRequestBytes = 16 << 20
 
+// maxRequestBatches keeps a request to many partitions within its timeout.
+const maxRequestBatches = 128
+
 // ProduceNext sends the first batch of each partition, to all leaders in parallel, and returns the
 // result for each batch that it tried.
 func (c *Client) ProduceNext(ctx context.Context, txnID string, batches []*Batch, maxAge time.Duration) map[*Batch]error {
@@ -25,7 +28,7 @@ func (c *Client) ProduceNext(ctx context.Context, txnID string, batches []*Batch
 	for _, b := range firstPerPartition(batches) {
 		if leader, err := c.Leader(ctx, b.TopicPartition, maxAge); err != nil {
 			results[b] = err
-		} else if size[leader] < maxRequestBytes {
+		} else if size[leader] < maxRequestBytes && len(byLeader[leader]) < maxRequestBatches {
 			byLeader[leader], size[leader] = append(byLeader[leader], b), size[leader]+len(b.raw)
 		}
 	}

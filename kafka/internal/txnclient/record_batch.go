@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"hash/crc32"
+	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kbin"
@@ -55,24 +56,25 @@ func (b *Batch) Encode(p ProducerID, sequence int32, compressor kgo.Compressor) 
 		size += RecordSize(r)
 		last = max(last, r.Timestamp.UnixMilli())
 	}
-	body := make([]byte, 0, size)
+	raw := make([]byte, BatchHeaderSize, BatchHeaderSize+size)
 	for i, r := range b.Records {
-		body = appendRecord(body, r, r.Timestamp.UnixMilli()-first, int32(i))
+		raw = appendRecord(raw, r, r.Timestamp.UnixMilli()-first, int32(i))
 	}
 	out := kmsg.RecordBatch{
 		PartitionLeaderEpoch: -1, Magic: 2, Attributes: transactional, LastOffsetDelta: int32(len(b.Records) - 1),
 		FirstTimestamp: first, MaxTimestamp: last, ProducerID: p.ID, ProducerEpoch: p.Epoch,
-		FirstSequence: sequence, NumRecords: int32(len(b.Records)), Records: body,
+		FirstSequence: sequence, NumRecords: int32(len(b.Records)),
 	}
 	if compressor != nil {
 		var buf bytes.Buffer
+		body := raw[BatchHeaderSize:]
 		if small, codec := compressor.Compress(&buf, body); small != nil && len(small) < len(body) {
-			out.Records = small
+			raw = slices.Concat(raw[:BatchHeaderSize], small)
 			out.Attributes |= int16(codec)
 		}
 	}
-	out.Length = int32(BatchHeaderSize - 12 + len(out.Records))
-	raw := out.AppendTo(make([]byte, 0, BatchHeaderSize+len(out.Records)))
+	out.Length = int32(len(raw) - 12)
+	copy(raw, out.AppendTo(nil)) // Without records, out is only the header.
 	binary.BigEndian.PutUint32(raw[17:], crc32.Checksum(raw[21:], castagnoli))
 	b.raw, b.Offset = raw, -1
 }
