@@ -1,0 +1,170 @@
+//go:build linux
+
+package throughput_test
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/kafka"
+)
+
+func TestMain(m *testing.M) { os.Exit(cluster.Run(m)) }
+
+// round is how long one side is measured before the other has its turn.
+const round = 10 * time.Second
+
+var uncompressed = kgo.ProducerBatchCompression(kgo.NoCompression())
+
+type brokers struct {
+	count int
+	seeds kgo.Opt
+	admin *kadm.Client
+}
+
+// startBrokers starts a cluster that frees the space of deleted records at once, because a round writes gigabytes.
+func startBrokers(b *testing.B, count int) brokers {
+	c, err := cluster.Kafka{Brokers: count, HeapMiB: 1024, Settings: "log.segment.delete.delay.ms=100\nlog.initial.task.delay.ms=100"}.Start(b.Context())
+	testutil.Must(b, err)
+	b.Cleanup(func() { testutil.Must(b, c.Close()) })
+	seeds := kgo.SeedBrokers(c.Addresses()...)
+	cl, err := kgo.NewClient(seeds, kgo.MetadataMinAge(100*time.Millisecond))
+	testutil.Must(b, err)
+	b.Cleanup(cl.Close)
+	return brokers{count: count, seeds: seeds, admin: kadm.NewClient(cl)}
+}
+
+// createTopic returns when every partition has replicated a record without a key.
+func (s brokers) createTopic(b *testing.B, partitions, replicas int) (topic string) {
+	topic = "topic-" + rand.Text()[:8]
+	_, err := s.admin.CreateTopic(b.Context(), int32(partitions), int16(replicas), nil, topic)
+	testutil.Must(b, err)
+	cl, err := kgo.NewClient(s.seeds, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1), kgo.MetadataMinAge(100*time.Millisecond))
+	testutil.Must(b, err)
+	defer cl.Close()
+	var records []*kgo.Record
+	for p := range int32(partitions) {
+		records = append(records, &kgo.Record{Topic: topic, Partition: p})
+	}
+	testutil.Must(b, cl.ProduceSync(b.Context(), records...).FirstErr())
+	return topic
+}
+
+func (s brokers) deleteTopic(b *testing.B, topic string) {
+	_, err := s.admin.DeleteTopic(b.Context(), topic)
+	if !errors.Is(err, kerr.UnknownTopicOrPartition) { // The client repeats a slow request.
+		testutil.Must(b, err)
+	}
+}
+
+// A job copies one topic to another, exactly once.
+type job struct {
+	brokers
+	in, out   string
+	newKeys   bool // Each input partition then writes to all output partitions.
+	committed func(records int)
+}
+
+func (j job) copyOf(r *kgo.Record) *kgo.Record {
+	out := &kgo.Record{Topic: j.out, Key: r.Key, Value: r.Value}
+	if j.newKeys {
+		out.Key = r.Value[:len(r.Key)]
+	}
+	return out
+}
+
+// A copier runs a job in a new group until ctx ends.
+type copier func(ctx context.Context, j job, group string) error
+
+func (c copier) start(b *testing.B, j job) (stop func()) {
+	ctx, cancel := context.WithCancel(b.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := c(ctx, j, "group-"+rand.Text()[:8]); err != nil {
+			b.Error(err)
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// worker is the loop of the guide.
+func worker(maxBatch int) copier {
+	return func(ctx context.Context, j job, group string) error {
+		cfg := kafka.Config{Group: group, Topics: []string{j.in}, Owner: "benchmark", AllowSingleReplica: true}
+		if err := kafka.CreateClaimsTopic(ctx, cfg, j.seeds); err != nil {
+			return err
+		}
+		w, err := kafka.NewWorker(ctx, kafka.WorkerConfig{Config: cfg, Transactions: &kafka.FenceConfig{}, MaxBatch: maxBatch, Work: j.work}, j.seeds)
+		if err != nil {
+			return err
+		}
+		<-ctx.Done()
+		return w.Close(context.WithoutCancel(ctx))
+	}
+}
+
+func (j job) work(ctx context.Context, p *kafka.Partition) error {
+	for {
+		batch, err := p.Next(ctx)
+		if err != nil {
+			return err
+		}
+		out := make([]*kgo.Record, len(batch))
+		for i, r := range batch {
+			out[i] = j.copyOf(r)
+		}
+		if _, err := p.CommitWith(context.WithoutCancel(ctx), batch[len(batch)-1], out...); err != nil {
+			return err
+		}
+		j.committed(len(batch))
+	}
+}
+
+// session is the baseline. It commits each poll as one transaction, and 0 allows polls of any size. Like the Worker, it
+// does not compress.
+func session(maxPoll int) copier {
+	return func(ctx context.Context, j job, group string) error { return j.transact(ctx, group, maxPoll) }
+}
+
+func (j job) transact(ctx context.Context, group string, maxPoll int) error {
+	s, err := kgo.NewGroupTransactSession(j.seeds, uncompressed, kgo.ConsumerGroup(group), kgo.ConsumeTopics(j.in), kgo.TransactionalID(group),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	finish := context.WithoutCancel(ctx)
+	for {
+		fetches := s.PollRecords(ctx, maxPoll)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err := errors.Join(fetches.Err(), s.Begin()); err != nil {
+			return err
+		}
+		produced := kgo.AbortingFirstErrPromise(s.Client())
+		fetches.EachRecord(func(r *kgo.Record) { s.Produce(finish, j.copyOf(r), produced.Promise()) })
+		if err := errors.Join(s.Client().Flush(finish), produced.Err()); err != nil { // Flush skips the linger.
+			return err
+		}
+		if committed, err := s.End(finish, kgo.TryCommit); !committed {
+			return fmt.Errorf("the baseline did not commit: %v", err)
+		}
+		j.committed(fetches.NumRecords())
+	}
+}

@@ -1,0 +1,136 @@
+//go:build linux
+
+package throughput_test
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/testutil"
+)
+
+var backlogMiB = flag.Int("backlog", 3500, "the input of BenchmarkRate in MiB; a round must not exhaust it")
+
+// BenchmarkRate copies a backlog of incompressible records on three brokers. Each iteration is one round of each side.
+func BenchmarkRate(b *testing.B) {
+	for _, c := range []struct{ partitions, size int }{{12, 1000}, {120, 1000}, {1200, 1000}, {120, 100}, {120, 10_000}} {
+		b.Run(fmt.Sprintf("partitions=%d,bytes=%d", c.partitions, c.size), func(b *testing.B) {
+			s := startBrokers(b, 3)
+			l := load{job: job{brokers: s, in: s.createTopic(b, c.partitions, 1)}, partitions: c.partitions, size: c.size, warmUp: warmUp}
+			l.fill(b)
+			l.rate(b, session(0)) // This round warms the brokers up.
+			b.Run("same-key", l.compare)
+			l.newKeys = true
+			if c.partitions > 1000 { // Each transaction then takes seconds, and a Worker needs about 20 to reach their full size.
+				l.warmUp = 50 * time.Second
+			}
+			b.Run("new-keys", l.compare)
+		})
+	}
+}
+
+type load struct {
+	job
+	partitions int
+	size       int // of a value
+	backlog    int // in records
+	warmUp     time.Duration
+}
+
+func (l *load) fill(b *testing.B) {
+	const keySize = 8
+	const overhead = 100 // Small records are copied at fewer bytes a second, so they need a smaller backlog.
+	cl, err := kgo.NewClient(l.seeds, uncompressed)
+	testutil.Must(b, err)
+	defer cl.Close()
+	random := rand.NewChaCha8([32]byte{})
+	produced := kgo.AbortingFirstErrPromise(cl)
+	l.backlog = *backlogMiB * (1 << 20 / (l.size + overhead))
+	for range l.backlog {
+		data := make([]byte, keySize+l.size)
+		_, _ = random.Read(data)
+		cl.Produce(b.Context(), &kgo.Record{Topic: l.in, Key: data[:keySize], Value: data[keySize:]}, produced.Promise())
+	}
+	testutil.Must(b, produced.Err())
+}
+
+// compare reports ratios of medians. The baseline has two sizes of polls, and the faster one counts.
+func (l *load) compare(b *testing.B) {
+	var wholePolls, limitedPolls, defaultBatch, largeBatch []float64
+	for b.Loop() {
+		wholePolls = append(wholePolls, l.rate(b, session(0)))
+		defaultBatch = append(defaultBatch, l.rate(b, worker(0)))
+		limitedPolls = append(limitedPolls, l.rate(b, session(20_000_000/l.size)))
+		largeBatch = append(largeBatch, l.rate(b, worker(2000)))
+	}
+	b.Logf("whole polls %.0f, polls of 20 MB %.0f, default batch %.0f, MaxBatch 2,000 %.0f", wholePolls, limitedPolls, defaultBatch, largeBatch)
+	baseline := max(quantile(wholePolls, 0.5), quantile(limitedPolls, 0.5))
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(baseline, "baseline-records/s")
+	b.ReportMetric(quantile(defaultBatch, 0.5)/baseline, "ratio-default")
+	b.ReportMetric(quantile(largeBatch, 0.5)/baseline, "ratio-2000")
+}
+
+// rate runs one round, and returns the committed records a second.
+func (l *load) rate(b *testing.B, c copier) float64 {
+	runtime.GC()
+	m := &meter{warmUp: l.warmUp, rate: make(chan float64, 1)}
+	j := l.job
+	j.committed = m.add
+	j.out = l.createTopic(b, l.partitions, l.count)
+	defer l.deleteTopic(b, j.out)
+	stop := c.start(b, j)
+	defer stop()
+	select {
+	case rate := <-m.rate:
+		return rate
+	case <-time.After(3 * time.Minute):
+		stop()
+		b.Fatalf("the round did not end; %d of %d records are copied; raise -backlog if those are all", m.total, l.backlog)
+		return 0
+	}
+}
+
+// warmUp is the time from the first commit to the start of a round.
+const warmUp = 3 * time.Second
+
+// meter measures from one commit to another, so that the size of the transactions does not bias the rate.
+type meter struct {
+	warmUp time.Duration
+	rate   chan float64
+
+	mu           sync.Mutex
+	first, began time.Time
+	total        int
+	before       int // total when the round began
+	ended        bool
+}
+
+func (m *meter) add(records int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.total += records
+	switch now := time.Now(); {
+	case m.first.IsZero():
+		m.first = now
+	case m.ended, now.Sub(m.first) < m.warmUp:
+	case m.began.IsZero():
+		m.began = now
+		m.before = m.total
+	case now.Sub(m.began) >= round:
+		m.ended = true
+		m.rate <- float64(m.total-m.before) / now.Sub(m.began).Seconds()
+	}
+}
+
+func quantile(values []float64, q float64) float64 {
+	return slices.Sorted(slices.Values(values))[int(q*float64(len(values)))]
+}
