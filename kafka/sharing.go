@@ -45,7 +45,7 @@ const (
 
 	// The usual range of targetBytes.
 	minSharedBytes = 1 << 20
-	maxSharedBytes = 16 << 20
+	maxSharedBytes = 32 << 20
 	// With many output partitions, the brokers' work depends on their number, so smaller transactions would add to the load.
 	// targetBytes then allows minBytesPerBatch for each, up to maxFanOutBytes.
 	minBytesPerBatch = 32 << 10
@@ -110,12 +110,13 @@ func (s *sharedQueue) fit(calls []*sharedCall) []*sharedCall {
 	return calls
 }
 
-// resize adapts the size of transactions to what the network and the brokers deliver within a request's timeout.
-func (s *sharedQueue) resize(tx *txn) {
+// resize adapts the size of transactions to what the network and the brokers deliver within a request's timeout. Only
+// responses since the transaction began count. Otherwise one slow response would halve the size many times.
+func (s *sharedQueue) resize(tx *txn, began time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	bytes := min(tx.bytes(), maxSharedBytes)
-	if tx.unanswered.Load() || s.f.client.Congested() {
+	if tx.unanswered.Load() || s.f.client.CongestedSince(began) {
 		s.targetBytes = min(s.targetBytes, bytes/2)
 	} else if tx.outcome == ownership.Applied {
 		s.targetBytes = max(s.targetBytes, bytes+bytes/2)
@@ -173,7 +174,7 @@ func (s *sharedQueue) run(carrier *Writer, calls []*sharedCall) {
 
 	began := time.Now()
 	carrier.send(s.f.running, tx)
-	s.resize(tx)
+	s.resize(tx, began)
 	s.queue.RecordBatch(len(calls), time.Since(began))
 	// Resolving an unknown outcome has no time limit, so it must not block the other partitions.
 	s.permits.unlock()

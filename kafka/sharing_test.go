@@ -310,16 +310,36 @@ func TestSharedTransactionFitsQuotaAndNetwork(t *testing.T) {
 	want("before the first commit", minSharedBytes/partBytes)
 	tx := newTxn(&part{bytes: 20 * partBytes})
 	tx.outcome = ownership.Applied
-	s.resize(tx)
+	s.resize(tx, time.Now())
 	want("after a commit", 30)
 	tx.unanswered.Store(true)
-	s.resize(tx)
+	s.resize(tx, time.Now())
 	want("after a timeout", 10)
 	tx.batches = make([]*txnclient.Batch, 400)
-	s.resize(tx)
+	s.resize(tx, time.Now())
 	want("after a timeout with many output partitions", 50)
 	f.pacer.throttledUntil = time.Now()
 	want("after throttling", f.cfg.MaxBatchBytes/partBytes)
+}
+
+func TestSlowResponseShrinksTransactionsOnce(t *testing.T) {
+	withSharing(t, func(t *testing.T, s *sharingFixture) {
+		queue := s.fence.shared
+		queue.targetBytes = maxSharedBytes
+		produce := s.hold(kmsg.Produce)
+		commits := s.startAll()
+		time.Sleep(s.fence.client.Timeout * 6 / 10)
+		produce.open()
+		s.want(fence.Accepted, commits...)
+		if queue.targetBytes != minSharedBytes {
+			t.Errorf("after a slow response, the size is %d, want %d", queue.targetBytes, minSharedBytes)
+		}
+		queue.targetBytes = maxSharedBytes
+		s.wantShared(0, 1, 2, 3)
+		if queue.targetBytes != maxSharedBytes {
+			t.Errorf("a quick transaction has lowered the size to %d", queue.targetBytes)
+		}
+	})
 }
 
 // Whatever a broker answers once, every part gets a definite verdict that agrees with the output.

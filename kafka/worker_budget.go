@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -29,6 +30,8 @@ type memoryBudget struct {
 const (
 	// maxEvictionDelay is how long the poll loop waits for Work to free memory before it drops records.
 	maxEvictionDelay = 250 * time.Millisecond
+	// maxCommitDelay is that time for partitions that wait for a shared transaction, which frees their memory all at once.
+	maxCommitDelay = time.Second
 	// maxCopiedSegment limits the memory that one copied record keeps alive.
 	maxCopiedSegment = 1 << 20
 )
@@ -85,17 +88,31 @@ func (f *fetcher) enforceBudget(ctx context.Context) {
 	if f.budget.plentiful() {
 		return
 	}
-	deadline := time.Now().Add(maxEvictionDelay)
+	began := time.Now()
 	for freeing, aboveShare := true, f.measure(); f.budget.exceeded() && len(aboveShare) > 0; {
-		if !freeing || time.Now().After(deadline) {
+		if time.Since(began) >= evictionDelay(aboveShare, freeing) {
 			f.evict(aboveShare)
 			return
 		}
 		before := f.budget.used
-		_ = retry.Sleep(ctx, maxPauseDelay)
+		if retry.Sleep(ctx, maxPauseDelay) != nil {
+			return
+		}
 		aboveShare = f.measure()
 		freeing = f.budget.used < before
 	}
+}
+
+// evictionDelay returns how long the poll loop may wait for the partitions to free memory.
+func evictionDelay(aboveShare []*Partition, freeing bool) time.Duration {
+	committing := slices.ContainsFunc(aboveShare, func(p *Partition) bool { return p.commits.Load() > 0 })
+	switch {
+	case committing:
+		return maxCommitDelay
+	case freeing:
+		return maxEvictionDelay
+	}
+	return 0
 }
 
 // evict drops the records above each partition's share, and rewinds its fetch to the first of them. The partition stays

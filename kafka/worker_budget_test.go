@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -99,6 +100,69 @@ func TestStalledPartitionsKeepToTheBudget(t *testing.T) {
 		}
 		close(resume)
 		w.until("all records are read", func() bool { return read.Load() == partitions*records })
+	})
+}
+
+// commitBatches commits each batch without output.
+func commitBatches(ctx context.Context, p *Partition) error {
+	for {
+		batch, err := p.Next(ctx)
+		if err != nil {
+			return err
+		}
+		if _, err := p.CommitWith(ctx, batch[len(batch)-1]); err != nil {
+			return err
+		}
+	}
+}
+
+func TestCommittingPartitionsKeepTheirRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const partitions, records = 32, 200
+		w := newWorld(t, partitions)
+		w.produceZeros(partitions, records, 8000, 400_000)
+		w.cluster.ControlKey(kmsg.EndTxn.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+			w.cluster.KeepControl()
+			w.cluster.SleepControl(func() { time.Sleep(53 * time.Millisecond) })
+			return nil, nil, false
+		})
+		var rewinds atomic.Int64 // The client validates the leader epoch of each position that it goes back to.
+		w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.OffsetForLeaderEpoch}, Count: -1, When: func(kmsg.Request) bool {
+			rewinds.Add(1)
+			return false
+		}})
+		w.startWorker("a", func(c *WorkerConfig) {
+			c.MaxBufferedBytes = 8 << 20
+			c.Transactions = &FenceConfig{}
+			c.Work = commitBatches
+		})
+		w.untilCommitted(partitions, records)
+		if n := rewinds.Load(); n > 0 {
+			t.Errorf("the worker dropped records and fetched them again %d times", n)
+		}
+	})
+}
+
+func TestBlockedCommitsDoNotStopFetching(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const partitions, records = 32, 200
+		w := newWorld(t, partitions)
+		w.produceZeros(partitions, records, 8000, 800_000)
+		outage := w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.TxnOffsetCommit}, Err: kerr.CoordinatorLoadInProgress, Count: -1})
+		defer outage.Remove()
+		var read atomic.Int64
+		readAll := readInOrder(t, &read, func(context.Context, *Partition) {})
+		w.startWorker("a", func(c *WorkerConfig) {
+			c.MaxBufferedBytes = 8 << 20
+			c.Transactions = &FenceConfig{}
+			c.Work = func(ctx context.Context, p *Partition) error {
+				if p.ID() == 0 {
+					return readAll(ctx, p)
+				}
+				return commitBatches(ctx, p)
+			}
+		})
+		w.until("the partition that does not commit is read", func() bool { return read.Load() == records })
 	})
 }
 

@@ -59,6 +59,8 @@ func (p *Partition) CommitWith(ctx context.Context, through *kgo.Record, records
 		return fence.NotApplied, err
 	}
 	p.measureOutput(records)
+	p.commits.Add(1)
+	defer p.commits.Add(-1)
 	began := time.Now()
 	v, err := w.write(ctx, records, &at)
 	if v == fence.Accepted {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -29,6 +30,8 @@ type Partition struct {
 
 	changed wake.Signal // wakes Next and Poll
 	taken   wake.Signal // wakes a fetcher that waits for buffer space
+
+	commits atomic.Int32 // the calls of CommitWith in progress
 
 	mu         sync.Mutex
 	writer     *Writer     // nil without transactions

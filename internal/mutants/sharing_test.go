@@ -76,4 +76,13 @@ var sharingMutants = []mutant{
 	{"shared transactions keep their size after a timeout", "kafka/sharing.go", []string{
 		"tx.unanswered.Load() || ", "",
 	}, "TestSharedTransactionFitsQuotaAndNetwork", ""},
+	{"one slow response shrinks many shared transactions", "kafka/sharing.go", []string{
+		"CongestedSince(began)", "Congested()",
+	}, "TestSlowResponseShrinksTransactionsOnce", ""},
+	{"partitions that wait for a commit drop their records", "kafka/worker_budget.go", []string{
+		"p.commits.Load() > 0", "false",
+	}, "TestCommittingPartitionsKeepTheirRecords", ""},
+	{"blocked commits stop the fetches of all partitions", "kafka/worker_budget.go", []string{
+		"return maxCommitDelay", "return time.Hour",
+	}, "TestBlockedCommitsDoNotStopFetching", ""},
 }

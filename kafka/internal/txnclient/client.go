@@ -140,8 +140,13 @@ func request[R kmsg.Response](ctx context.Context, c *Client, to kmsg.Requestor,
 // Congested reports whether a response has recently taken more than half of Timeout. A broker that does not respond at all,
 // or that refuses requests quickly, is not congested.
 func (c *Client) Congested() bool {
+	return c.CongestedSince(time.Now().Add(-2 * c.Timeout))
+}
+
+// CongestedSince reports whether such a slow response has arrived after t.
+func (c *Client) CongestedSince(t time.Time) bool {
 	last := c.lastSlowResponse.Load()
-	return last != nil && time.Since(*last) < 2*c.Timeout
+	return last != nil && last.After(t)
 }
 
 // Backoff returns the backoff between attempts at one request.
