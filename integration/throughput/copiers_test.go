@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -73,7 +74,8 @@ func (s brokers) deleteTopic(b *testing.B, topic string) {
 type job struct {
 	brokers
 	in, out   string
-	newKeys   bool // Each input partition then writes to all output partitions.
+	newKeys   bool          // Each input partition then writes to all output partitions.
+	working   *atomic.Int64 // The partitions whose Work has been called.
 	committed func(records int)
 }
 
@@ -119,6 +121,7 @@ func worker(maxBatch int) copier {
 }
 
 func (j job) work(ctx context.Context, p *kafka.Partition) error {
+	j.working.Add(1)
 	for {
 		batch, err := p.Next(ctx)
 		if err != nil {

@@ -57,6 +57,7 @@ func latencies(b *testing.B, j job, partitions int, c copier) (millis []float64)
 	defer j.deleteTopic(b, j.in)
 	j.out = j.createTopic(b, partitions, 1)
 	defer j.deleteTopic(b, j.out)
+	j.working = new(atomic.Int64)
 	var copied atomic.Int64
 	j.committed = func(records int) { copied.Add(int64(records)) }
 	defer c.start(b, j)()

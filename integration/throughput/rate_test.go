@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,14 +25,11 @@ func BenchmarkRate(b *testing.B) {
 	for _, c := range []struct{ partitions, size int }{{12, 1000}, {120, 1000}, {1200, 1000}, {120, 100}, {120, 10_000}} {
 		b.Run(fmt.Sprintf("partitions=%d,bytes=%d", c.partitions, c.size), func(b *testing.B) {
 			s := startBrokers(b, 3)
-			l := load{job: job{brokers: s, in: s.createTopic(b, c.partitions, 1)}, partitions: c.partitions, size: c.size, warmUp: warmUp}
+			l := load{job: job{brokers: s, in: s.createTopic(b, c.partitions, 1)}, partitions: c.partitions, size: c.size}
 			l.fill(b)
-			l.rate(b, session(0)) // This round warms the brokers up.
+			l.run(b, session(0)) // This round warms the brokers up.
 			b.Run("same-key", l.compare)
 			l.newKeys = true
-			if c.partitions > 1000 { // Each transaction then takes seconds, and a Worker needs about 20 to reach their full size.
-				l.warmUp = 50 * time.Second
-			}
 			b.Run("new-keys", l.compare)
 		})
 	}
@@ -42,7 +40,6 @@ type load struct {
 	partitions int
 	size       int // of a value
 	backlog    int // in records
-	warmUp     time.Duration
 }
 
 func (l *load) fill(b *testing.B) {
@@ -64,48 +61,62 @@ func (l *load) fill(b *testing.B) {
 
 // compare reports ratios of medians. The baseline has two sizes of polls, and the faster one counts.
 func (l *load) compare(b *testing.B) {
-	var wholePolls, limitedPolls, defaultBatch, largeBatch []float64
+	var wholePolls, limitedPolls, defaultBatch, largeBatch side
 	for b.Loop() {
-		wholePolls = append(wholePolls, l.rate(b, session(0)))
-		defaultBatch = append(defaultBatch, l.rate(b, worker(0)))
-		limitedPolls = append(limitedPolls, l.rate(b, session(20_000_000/l.size)))
-		largeBatch = append(largeBatch, l.rate(b, worker(2000)))
+		wholePolls.add(l.run(b, session(0)))
+		defaultBatch.add(l.run(b, worker(0)))
+		limitedPolls.add(l.run(b, session(20_000_000/l.size)))
+		largeBatch.add(l.run(b, worker(2000)))
 	}
-	b.Logf("whole polls %.0f, polls of 20 MB %.0f, default batch %.0f, MaxBatch 2,000 %.0f", wholePolls, limitedPolls, defaultBatch, largeBatch)
-	baseline := max(quantile(wholePolls, 0.5), quantile(limitedPolls, 0.5))
+	b.Logf("whole polls %.0f, polls of 20 MB %.0f, default batch %.0f, MaxBatch 2,000 %.0f", wholePolls.rates, limitedPolls.rates, defaultBatch.rates, largeBatch.rates)
+	baseline := max(quantile(wholePolls.rates, 0.5), quantile(limitedPolls.rates, 0.5))
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(baseline, "baseline-records/s")
-	b.ReportMetric(quantile(defaultBatch, 0.5)/baseline, "ratio-default")
-	b.ReportMetric(quantile(largeBatch, 0.5)/baseline, "ratio-2000")
+	b.ReportMetric(quantile(defaultBatch.rates, 0.5)/baseline, "ratio-default")
+	b.ReportMetric(quantile(largeBatch.rates, 0.5)/baseline, "ratio-2000")
+	b.ReportMetric(quantile(wholePolls.startUps, 0.5), "baseline-start-s")
+	b.ReportMetric(quantile(defaultBatch.startUps, 0.5), "start-s")
 }
 
-// rate runs one round, and returns the committed records a second.
-func (l *load) rate(b *testing.B, c copier) float64 {
+// side has the results of one copier's rounds.
+type side struct{ rates, startUps []float64 }
+
+func (s *side) add(rate float64, startUp time.Duration) {
+	s.rates = append(s.rates, rate)
+	s.startUps = append(s.startUps, startUp.Seconds())
+}
+
+// run runs one round. It returns the committed records a second, and the time until the first commit with all partitions started.
+func (l *load) run(b *testing.B, c copier) (rate float64, startUp time.Duration) {
 	runtime.GC()
-	m := &meter{warmUp: l.warmUp, rate: make(chan float64, 1)}
+	m := &meter{rate: make(chan float64, 1)}
 	j := l.job
-	j.committed = m.add
+	j.working = new(atomic.Int64)
+	j.committed = func(records int) {
+		working := int(j.working.Load()) // It stays 0 for the baseline, which starts all partitions at once.
+		m.add(records, working == 0 || working >= l.partitions)
+	}
 	j.out = l.createTopic(b, l.partitions, l.count)
 	defer l.deleteTopic(b, j.out)
+	began := time.Now()
 	stop := c.start(b, j)
 	defer stop()
 	select {
 	case rate := <-m.rate:
-		return rate
+		return rate, m.first.Sub(began)
 	case <-time.After(3 * time.Minute):
 		stop()
 		b.Fatalf("the round did not end; %d of %d records are copied; raise -backlog if those are all", m.total, l.backlog)
-		return 0
+		return 0, 0
 	}
 }
 
-// warmUp is the time from the first commit to the start of a round.
+// warmUp is the time from the end of the start-up to the start of a round.
 const warmUp = 3 * time.Second
 
 // meter measures from one commit to another, so that the size of the transactions does not bias the rate.
 type meter struct {
-	warmUp time.Duration
-	rate   chan float64
+	rate chan float64
 
 	mu           sync.Mutex
 	first, began time.Time
@@ -114,14 +125,15 @@ type meter struct {
 	ended        bool
 }
 
-func (m *meter) add(records int) {
+func (m *meter) add(records int, started bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.total += records
 	switch now := time.Now(); {
+	case !started:
 	case m.first.IsZero():
 		m.first = now
-	case m.ended, now.Sub(m.first) < m.warmUp:
+	case m.ended, now.Sub(m.first) < warmUp:
 	case m.began.IsZero():
 		m.began = now
 		m.before = m.total
