@@ -33,6 +33,8 @@ type copiers struct {
 	brokers           []string // with their ports
 	admin             *kadm.Client
 	stopInput         func()
+	releasedPIDs      []int
+	unverified        bool // The brokers accept a write outside an open transaction.
 }
 
 func newCopiers(t *testing.T, commit string, seeds []string) *copiers {
@@ -48,6 +50,10 @@ func newCopiers(t *testing.T, commit string, seeds []string) *copiers {
 	for _, b := range brokers {
 		c.brokers = append(c.brokers, net.JoinHostPort(b.Host, fmt.Sprint(b.Port)))
 	}
+	settings, err := c.admin.DescribeBrokerConfigs(t.Context(), brokers[0].NodeID)
+	testutil.Must(t, err)
+	testutil.Must(t, settings[0].Err)
+	c.unverified = !slices.ContainsFunc(settings[0].Configs, func(s kadm.Config) bool { return s.Key == "transaction.partition.verification.enable" })
 	_, err = c.admin.CreateTopic(t.Context(), 3, -1, nil, c.name+"-out")
 	testutil.Must(t, err)
 	_, err = c.admin.CreateTopic(t.Context(), copiedPartitions, 1, nil, c.name+"-in")
@@ -96,7 +102,11 @@ func (c *copiers) newNetwork() *faultproxy.Network {
 func (c *copiers) join(binary string, network *faultproxy.Network) *process {
 	proxies, err := json.Marshal(network.Proxies())
 	testutil.Must(c, err)
-	return c.follow(c.program(binary, c.name, c.ttl.String(), string(proxies)))
+	member := c.follow(c.program(binary, c.name, c.ttl.String(), string(proxies)))
+	if binary == c.released {
+		c.releasedPIDs = append(c.releasedPIDs, member.cmd.Process.Pid)
+	}
+	return member
 }
 
 // reported returns the numbers of an event since some time, from the given processes or else from all.
@@ -148,10 +158,20 @@ func (c *copiers) audit() {
 	})
 	next := make([]int64, copiedPartitions)
 	written := map[int64]bool{}
-	for _, r := range c.readOutput() {
+	output := c.readOutput()
+	for i, r := range output {
+		if r.Attrs.IsControl() {
+			continue
+		}
 		var partition, offset, write int64
-		_, err := fmt.Sscan(string(r.Value), &partition, &offset, &write)
+		var pid int
+		_, err := fmt.Sscan(string(r.Value), &partition, &offset, &write, &pid)
 		testutil.Must(c, err)
+		// The release has the fault that TestLateRequestsOnOldestKafka rules out for current members.
+		if c.unverified && slices.Contains(c.releasedPIDs, pid) && committedByLaterEpoch(r, output[i:]) {
+			testutil.Figure(c, "a released member's late request added offset %d of partition %d", offset, partition)
+			continue
+		}
 		if offset != next[partition] {
 			c.Errorf("partition %d: the output has offset %d where %d is due", partition, offset, next[partition])
 		}
@@ -171,7 +191,18 @@ func (c *copiers) audit() {
 	testutil.Figure(c, "%d records checked; %d writes were refused", c.sent*copiedPartitions, len(c.reported("refused", time.Time{})))
 }
 
-// readOutput reads to the high watermarks, so it also fails if a transaction stays open.
+// committedByLaterEpoch reports whether the marker that follows r has a higher epoch than r. With transaction version 1, r has
+// then arrived after the end of its own transaction.
+func committedByLaterEpoch(r *kgo.Record, following []*kgo.Record) bool {
+	for _, marker := range following {
+		if marker.Attrs.IsControl() && marker.Partition == r.Partition && marker.ProducerID == r.ProducerID {
+			return marker.ProducerEpoch > r.ProducerEpoch
+		}
+	}
+	return false
+}
+
+// readOutput returns the committed records and the markers. It reads to the high watermarks, so it also fails if a transaction stays open.
 func (c *copiers) readOutput() (records []*kgo.Record) {
 	ctx, cancel := context.WithTimeout(c.Context(), patience)
 	defer cancel()
@@ -187,9 +218,7 @@ func (c *copiers) readOutput() (records []*kgo.Record) {
 			testutil.Must(c, fetches.Err())
 			for _, r := range fetches.Records() {
 				next[r.Partition] = r.Offset + 1
-				if !r.Attrs.IsControl() {
-					records = append(records, r)
-				}
+				records = append(records, r)
 			}
 		}
 	}

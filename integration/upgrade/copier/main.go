@@ -3,8 +3,8 @@
 //
 //	copier GROUP TTL PROXIES
 //
-// PROXIES is a JSON object with the proxy of each broker. An output's value is the partition and offset of its input, and the
-// id of its write. The program prints "held" and "committed" with a partition, and "accepted" or "refused" with
+// PROXIES is a JSON object with the proxy of each broker. An output's value is the partition and offset of its input, the
+// id of its write and the process id. The program prints "held" and "committed" with a partition, and "accepted" or "refused" with
 // the id of a write. Each line ends with the time.
 package main
 
@@ -76,7 +76,8 @@ func work(ctx context.Context, p *kafka.Partition, topic string) error {
 		id := rand.Int64()
 		var out []*kgo.Record
 		for _, r := range batch {
-			out = append(out, &kgo.Record{Topic: topic, Key: fmt.Append(nil, r.Partition), Value: fmt.Append(nil, r.Partition, r.Offset, id)})
+			value := fmt.Appendln(nil, r.Partition, r.Offset, id, os.Getpid())
+			out = append(out, &kgo.Record{Topic: topic, Key: fmt.Append(nil, r.Partition), Value: value})
 		}
 		verdict, err := p.CommitWith(ctx, batch[len(batch)-1], out...)
 		if verdict == fence.Unknown {
