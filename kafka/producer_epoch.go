@@ -23,6 +23,7 @@ type producer struct {
 	needsEpoch bool                               // The next transaction needs a new epoch.
 	lastUsed   time.Time                          // When the coordinator last confirmed the epoch.
 	unresolved *txn                               // A commit whose outcome is unknown.
+	fencing    *fencingAbort                      // Set if EndTxn must not abort the open transaction.
 }
 
 func (p *producer) set(next txnclient.ProducerID) {
@@ -30,6 +31,7 @@ func (p *producer) set(next txnclient.ProducerID) {
 		p.ProducerID, p.sequences = next, map[txnclient.TopicPartition]int32{}
 	}
 	p.open = false
+	p.fencing = nil
 	p.lastUsed = time.Now()
 }
 
@@ -137,7 +139,7 @@ func (w *Writer) bumpEpoch(ctx context.Context, tx *txn) error {
 		var err error
 		// With transaction version 1, InitProducerID inside a transaction fences the producer itself.
 		if p.open && !w.f.client.V2 {
-			err = w.endTxn(ctx, false)
+			err = w.abortOnce(ctx)
 			if m := txnclient.Classify(err); m != txnclient.Transient && m != txnclient.Fenced {
 				p.open, err = false, nil
 			}

@@ -25,6 +25,7 @@ type txn struct {
 	offsets     []txnclient.Commit // One for each part.
 	position    int64              // In the claims log. It is the offset of a part in which no call has one.
 	producer    txnclient.ProducerID
+	writesSent  bool                       // A Produce or TxnOffsetCommit may have been sent.
 	unanswered  atomic.Bool                // A request went unanswered.
 	unavailable []txnclient.TopicPartition // The partitions that did not accept their batch.
 	deleted     []txnclient.TopicPartition // The partitions of offsets that the group's coordinator does not know.

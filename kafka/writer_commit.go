@@ -16,6 +16,7 @@ import (
 //  1. Until EndTxn(commit) is sent, nothing can commit the transaction, so any failure is NotApplied.
 //  2. After that, the outcome is unknown until a broker or the log shows it.
 //  3. An unanswered request may be applied much later (KAFKA-17754), so the next transaction uses a new epoch.
+//     An abort also gives its markers a new epoch (fencingAbort).
 //  4. Every transaction commits an offset with the generation captured at the last rebalance.
 
 // commit runs calls as one transaction and gives them their verdicts.
@@ -157,6 +158,9 @@ func (w *Writer) captureMembership(tx *txn) error {
 // transaction or the coordinator's timeout completes the abort.
 func (w *Writer) abort(tx *txn, cause error) error {
 	w.producer.needsEpoch = true // Rule 3.
+	if !w.f.client.V2 && tx.writesSent && tx.unanswered.Load() {
+		w.producer.fencing = &fencingAbort{meta: tx.meta}
+	}
 	tx.allowWithdrawal(cause)
 	if txnclient.EndsEpoch(cause) {
 		return cause
@@ -174,10 +178,10 @@ func (w *Writer) sendAbort(ctx context.Context, txnTimeout time.Duration) error 
 			return nil
 		}
 	}
-	// A process that may have lost the slot must not take a new epoch.
+	// A process that may have lost the slot only aborts. It must not take an epoch for another transaction.
 	backoff := txnclient.Backoff()
 	for {
-		switch err := w.endTxn(ctx, false); {
+		switch err := w.abortOnce(ctx); {
 		case txnclient.Classify(err) == txnclient.Fenced:
 			return err
 		case txnclient.Classify(err) != txnclient.Transient, backoff.Wait(ctx) != nil:

@@ -334,6 +334,13 @@ func (s *txnFixture) strictEpochs() {
 		}
 		resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
 		resp.ErrorCode = kerr.ProducerFenced.Code
+		if within { // The coordinator aborts the transaction under the next epoch, whoever asks.
+			unconditional := *req
+			unconditional.ProducerID = -1
+			unconditional.ProducerEpoch = -1
+			s.c.SleepControl(func() { _, _ = unconditional.RequestWith(s.t.Context(), cl) })
+			resp.ErrorCode = kerr.ConcurrentTransactions.Code
+		}
 		s.c.KeepControl()
 		return resp, nil, true
 	})

@@ -90,6 +90,7 @@ func (w *Writer) produceWithOffset(ctx context.Context, tx *txn) error {
 			return err
 		}
 	}
+	tx.writesSent = true
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var both sync.WaitGroup
@@ -100,6 +101,9 @@ func (w *Writer) produceWithOffset(ctx context.Context, tx *txn) error {
 			if len(deleted) > 0 && deleted[0] != w.f.defaultCommit {
 				tx.deleted = deleted
 				return errTopicRecreated // A retry could reach a recreated topic.
+			}
+			if !w.f.client.V2 && txnclient.Unanswered(err) && ctx.Err() == nil {
+				return outageError{err} // Offsets have no sequence number, so only a fencingAbort stops the late request.
 			}
 			return err
 		})
@@ -125,6 +129,11 @@ func (w *Writer) produceAll(ctx context.Context, tx *txn) error {
 	maxAge := txnclient.MetadataMaxAge
 	for left := slices.Clone(tx.batches); len(left) > 0; {
 		results := w.f.client.ProduceNext(ctx, w.txnID, left, maxAge)
+		for _, err := range results {
+			if txnclient.Unanswered(err) {
+				tx.unanswered.Store(true)
+			}
+		}
 		var failed error
 		tx.unavailable = nil
 		for b, err := range results {
@@ -136,8 +145,6 @@ func (w *Writer) produceAll(ctx context.Context, tx *txn) error {
 			case errors.Is(err, ownership.ErrInvalid): // The topic seems to be gone. The retry checks again.
 				tx.unavailable = []txnclient.TopicPartition{b.TopicPartition}
 				return outageError{err}
-			case txnclient.Unanswered(err):
-				tx.unanswered.Store(true)
 			}
 			failed, maxAge, tx.unavailable = err, txnclient.MetadataMinAge, append(tx.unavailable, b.TopicPartition)
 		}

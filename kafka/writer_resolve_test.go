@@ -134,13 +134,20 @@ func TestUnansweredRequestBumpsEpoch(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, s *txnFixture) {
 		for _, key := range []kmsg.Key{kmsg.Produce, kmsg.TxnOffsetCommit, kmsg.EndTxn} {
 			w, _ := s.writer(1)
-			if v, err := w.Write(testContext(t), text("a")...); v != fence.Accepted {
+			before := text("a")
+			if v, err := w.Write(testContext(t), before...); v != fence.Accepted {
 				t.Fatal(v, err)
 			}
 			s.net.next(key, loseAnswer)
 			first := text("b")
 			if v, err := w.Write(testContext(t), first...); v != fence.Accepted {
 				t.Fatal(v, err)
+			}
+			if key == kmsg.TxnOffsetCommit && !s.fence.client.V2 { // The write itself is repeated under a new epoch.
+				if first[0].ProducerEpoch == before[0].ProducerEpoch {
+					t.Errorf("the write committed under epoch %d, which has unanswered offsets", first[0].ProducerEpoch)
+				}
+				continue
 			}
 			second := text("c")
 			if v, err := w.Write(testContext(t), second...); v != fence.Accepted {

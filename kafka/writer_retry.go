@@ -103,7 +103,7 @@ func (w *Writer) retryRequest(ctx context.Context, tx *txn, request func() error
 	backoff := newRequestBackoff()
 	for {
 		err := request()
-		if txnclient.Unanswered(err) && !errors.Is(err, txnclient.ErrNoMember) {
+		if txnclient.Unanswered(err) {
 			tx.unanswered.Store(true)
 		}
 		if errors.Is(err, txnclient.ErrNoMember) || errors.Is(err, errTopicRecreated) || errors.As(err, &outageError{}) || txnclient.Classify(err) != txnclient.Transient {

@@ -296,7 +296,7 @@ func TestUnknownWrites(t *testing.T) {
 			for p, protocol := range protocols {
 				t.Run(u.name+", "+protocol.name, func(t *testing.T) {
 					t.Parallel()
-					x := newWriting(t, *shared, out, int32(i*len(protocols)+p), protocol.opts...)
+					x := newWriting(t, newBehind(t, *shared), out, int32(i*len(protocols)+p), protocol.opts...)
 					for range testutil.Sized(1, 5) {
 						for _, op := range protocol.ops {
 							cell := x.cell(t, i, op)
@@ -336,9 +336,9 @@ type writing struct {
 	verdicts  map[string]fence.Verdict // in the end, by value
 }
 
-func newWriting(t testing.TB, shared bed, out string, partition int32, opts ...kgo.Opt) *writing {
+func newWriting(t testing.TB, group *behind, out string, partition int32, opts ...kgo.Opt) *writing {
 	t.Helper()
-	x := &writing{behind: newBehind(t, shared).start(t, opts...), out: out, partition: partition, verdicts: map[string]fence.Verdict{}}
+	x := &writing{behind: group.start(t, opts...), out: out, partition: partition, verdicts: map[string]fence.Verdict{}}
 	var err error
 	x.fence, err = kafka.NewFence(minute(t), x.own.Ownership, kafka.FenceConfig{TransactionTimeout: time.Minute, Partitioner: kgo.ManualPartitioner()})
 	testutil.Must(t, err)

@@ -82,6 +82,16 @@ var kafkaFenceMutants = []mutant{
 	{"a producer asks for its next epoch within a transaction", "kafka/writer_commit.go", []string{
 		"p.open = true", "p.open = false",
 	}, "TestEveryCodeInEveryAnswer", ""},
+	{"the next transaction commits a late Produce request", "kafka/writer_commit.go", []string{
+		"= &fencingAbort{meta: tx.meta}", "= nil",
+	}, "TestLateRequestsOnOldestKafka", "integration/kafka"},
+	{"a transaction of version 1 commits with unanswered offsets", "kafka/writer_produce.go", []string{
+		"txnclient.Unanswered(err) && ctx.Err() == nil", "false",
+	}, "TestUnansweredRequestBumpsEpoch", ""},
+	{"a producer's own abort fences it", "kafka/producer_abort.go", []string{"next.Epoch++", ""}, "TestUnansweredRequestBumpsEpoch", ""},
+	{"a former owner aborts its successor's transaction", "kafka/producer_abort.go", []string{
+		"class == txnclient.Fenced || class", "class",
+	}, "TestFencingAbortKeepsTheSuccessorsTransaction", ""},
 	{"a leaderless partition blocks the other writes in its transaction", "kafka/writer_verdict.go", []string{
 		"len(p.tx.unavailable) > 0", "len(p.tx.unavailable) < 0",
 	}, "TestLeaderlessPartition", ""},

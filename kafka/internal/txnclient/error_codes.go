@@ -146,7 +146,7 @@ func EndsEpoch(err error) bool {
 // Unanswered reports whether a request got no response, so that it may still be applied at any time.
 func Unanswered(err error) bool {
 	_, answered := errors.AsType[*kerr.Error](err)
-	return err != nil && !answered
+	return err != nil && !answered && !errors.Is(err, ErrNoMember)
 }
 
 // NotExecuted reports whether err proves that this attempt at EndTxn had no effect.
