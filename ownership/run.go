@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"sync"
 	"time"
 )
 
@@ -157,57 +156,3 @@ func (c *bodyContext) Err() error {
 	}
 	return c.Context.Err()
 }
-
-// enter serializes the calls of Run for one resource of one Ownership.
-func enter(ctx context.Context, own Ownership, resource string) (leave func(), err error) {
-	if !reflect.ValueOf(own).Comparable() {
-		return func() {}, nil // own cannot be a map key; the backend still excludes the calls
-	}
-	key := turnKey{own, resource}
-	for {
-		mine := make(chan struct{})
-		other, taken := turns.LoadOrStore(key, mine)
-		if !taken {
-			return func() {
-				turns.Delete(key)
-				close(mine)
-			}, nil
-		}
-		if err := awaitTurn(ctx, own, resource, other.(chan struct{})); err != nil {
-			return nil, err
-		}
-	}
-}
-
-// awaitTurn waits until the other call has ended. That call's body may ignore its context and outlast Close, so
-// awaitTurn uses a Watch to detect Close.
-func awaitTurn(ctx context.Context, own Ownership, resource string, over <-chan struct{}) error {
-	watching, stop := context.WithCancel(ctx)
-	closed := make(chan error, 1)
-	var watch sync.WaitGroup
-	watch.Go(func() {
-		for _, err := range own.Watch(watching, resource) {
-			if errors.Is(err, ErrClosed) {
-				closed <- err
-				return
-			}
-		}
-	})
-	defer watch.Wait()
-	defer stop()
-	select {
-	case <-over:
-		return nil
-	case err := <-closed:
-		return fmt.Errorf("waiting for another Run of %s to end: %w", resource, err)
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-type turnKey struct {
-	own      Ownership
-	resource string
-}
-
-var turns sync.Map // turnKey → chan struct{}, closed when the turn ends
