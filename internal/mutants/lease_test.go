@@ -120,11 +120,17 @@ var leaseMutants = []mutant{
 	{"an overwritten ticket goes to the back", "ownership/lease/place.go", []string{
 		"p.losses++", "p.losses++\n\t\tp.mine.Number = q.lastNumber + 5"},
 		"TestOverwrittenTicketKeepsItsPlace", ""},
-	{"the calls of a process are served last in first out", "ownership/lease/line.go", []string{
-		"call := l.calls.PushBack(first)", "call := l.calls.PushBack(first)\n\tif l.calls.Len() > 1 {\n\t\tl.calls.MoveAfter(call, l.calls.Front())\n\t}"},
+	{"the calls of a process are served last in first out", "internal/waitline/waitline.go", []string{
+		"c.element = l.calls.PushBack(c)", "c.element = l.calls.PushBack(c)\n\tif l.calls.Len() > 1 {\n\t\tl.calls.MoveAfter(c.element, l.calls.Front())\n\t}"},
 		"TestCallsOfOneProcessAreServedInOrder", ""},
-	{"a cancelled waiter keeps its ticket", "ownership/lease/line.go", []string{
-		"\t\tl.place.leave(0)\n", ""},
+	{"an attempt ends with the call that started it", "internal/waitline/waitline.go", []string{"case next != nil:", "case false:"},
+		"TestOverloadedLockKeepsItsRate", ""},
+	{"a caller that retries at once loses its place", "internal/waitline/waitline.go", []string{"case wasOverloaded && ", "case false && wasOverloaded && "},
+		"TestOverloadedLockKeepsItsRate", ""},
+	{"a tenure that no call wants is kept", "internal/waitline/waitline.go", []string{"result{t, err}) && t != nil", "result{t, err}) && false"},
+		"TestUnwantedTenureIsReleased", "internal/waitline"},
+	{"a cancelled waiter keeps its ticket", "ownership/lease/acquire.go", []string{
+		"\t\tp.leave(0)\n", ""},
 		"TestCancelledWaitersHoldNobodyUp", ""},
 	{"Close abandons the end of a ticket", "ownership/lease/close.go", []string{
 		"\to.tickets.flush(ctx)\n", ""},

@@ -13,35 +13,45 @@ import (
 // Acquire implements [ownership.Ownership]. Processes are served in order of arrival if the store keeps queues, and so are
 // the calls of one process; see the package documentation. Past [MaxWaiters] it fails with [ownership.ErrQueueFull].
 func (o *Ownership) Acquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
-	fail := func(err error) (*ownership.Tenure, error) {
-		return nil, fmt.Errorf("acquiring %s: %w", resource, err)
-	}
 	if err := ownership.CheckResource(resource); err != nil {
 		return nil, fmt.Errorf("acquiring: %w", err)
 	}
 	ctx, leave, err := o.enter(ctx)
 	if err != nil {
-		return fail(err)
+		return nil, fmt.Errorf("acquiring %s: %w", resource, err)
 	}
 	defer leave()
-	p, leaveLine, err := o.lines.enter(ctx, o, resource)
+	t, err := o.lines.Acquire(ctx, resource)
 	if err != nil {
-		return fail(err)
+		return nil, fmt.Errorf("acquiring %s: %w", resource, err)
 	}
-	defer leaveLine()
+	return t, nil
+}
+
+// acquireForLine acquires a resource for the first call of its line. Only one such function runs for a resource, so a process
+// has one place in the resource's queue however many goroutines wait.
+func (o *Ownership) acquireForLine(ctx context.Context, resource string) (*ownership.Tenure, error) {
+	ctx, leave, err := o.enter(ctx) // It can outlast the call that started it, and Close must wait for its claim.
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	p := o.places.add(o, resource)
+	defer o.places.remove(p)
 	t, err := o.acquire(ctx, p)
 	if errors.Is(err, ownership.ErrQueueFull) { // ownership.Run retries it, and has no hooks of its own.
 		e := ownership.TroubleEvent{Resource: resource, Owner: o.owner, Attempt: 1, Err: err}
 		ownership.Each(o.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
 	}
 	if err != nil {
-		return fail(err)
+		p.leave(0)
+		return nil, err
 	}
 	p.leave(t.Token())
 	return t, nil
 }
 
-// acquire alternates between attempts and waiting, as the first call of its line.
+// acquire alternates between attempts and waiting.
 func (o *Ownership) acquire(ctx context.Context, p *place) (*ownership.Tenure, error) {
 	backoff := newBackoff(o.cfg.PollEvery)
 	failures := 0
@@ -53,6 +63,7 @@ func (o *Ownership) acquire(ctx context.Context, p *place) (*ownership.Tenure, e
 			return t, nil
 		}
 		next = nil
+		p.failure.Store(nil)
 		held, isHeld := errors.AsType[*heldError](err)
 		queued, isQueued := errors.AsType[*queuedError](err)
 		var row Grant
@@ -73,6 +84,7 @@ func (o *Ownership) acquire(ctx context.Context, p *place) (*ownership.Tenure, e
 		default:
 			// Retrying is safe: claim has resolved its request or passed it to the background.
 			failures++
+			p.failure.Store(&err)
 			e := ownership.TroubleEvent{Resource: p.resource, Owner: o.owner, Attempt: failures, Waited: o.clock.Now().Sub(began), Err: err}
 			ownership.Each(o.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
 			if backoff.Wait(ctx) != nil {
@@ -87,9 +99,7 @@ func (o *Ownership) acquire(ctx context.Context, p *place) (*ownership.Tenure, e
 		case ctx.Err() == nil && err == nil:
 		case ctx.Err() == nil:
 			return nil, err
-		case p.outage.last != nil:
-			return nil, fmt.Errorf("%w (out of date, because the store does not answer: %v)", p.gaveUp(ctx), p.outage.last)
-		case !p.vacant.IsZero():
+		case p.failure.Load() == nil && !p.vacant.IsZero():
 			return nil, fmt.Errorf("%w: the resource is vacant, but %d waiters are ahead in its queue", context.Cause(ctx), len(p.ahead))
 		default:
 			return nil, p.gaveUp(ctx)

@@ -88,7 +88,7 @@ func (c *claimer) knownRows(wanted []*reservation) (rows map[string]Grant, admit
 		return c.bucket.update(*a.seen, wanted), true
 	case a.contended:
 		return nil, true
-	case a.check == nil || a.emptyAtRelease && !c.o.lines.hasTicket(a.check.resource):
+	case a.check == nil || a.emptyAtRelease && !c.o.places.hasTicket(a.check.resource):
 		rows = c.bucket.cachedFree(wanted)
 		return rows, rows != nil
 	}
@@ -106,7 +106,7 @@ func (c *claimer) mustQueue(ctx context.Context) bool {
 	if check == nil || c.bucket.fence == 0 { // nobody waits for a resource that has never been granted
 		return false
 	}
-	return c.o.lines.hasTicket(check.resource) || c.o.othersWait(ctx, check)
+	return c.o.places.hasTicket(check.resource) || c.o.othersWait(ctx, check)
 }
 
 // startCheck starts a read of the queue, and calls finished after it.

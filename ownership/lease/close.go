@@ -85,6 +85,7 @@ func (o *Ownership) close(ctx context.Context) error {
 		g.driver.Abandon(open)
 	}
 	o.awaitIdle(context.Background()) // calls that ctx did not wait for have ended with o.closing
+	o.lines.Wait()
 	o.goroutines.Wait()
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/hint"
 	"github.com/tenure-go/tenure/internal/jobstore"
+	"github.com/tenure-go/tenure/internal/waitline"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/internal/kit"
 )
@@ -45,7 +46,8 @@ type Ownership struct {
 	releases     releaseQueue
 	pollers      pollers
 
-	lines         lines
+	lines         *waitline.Lines
+	places        places
 	tickets       *ticketStore
 	releaseChecks releaseChecks
 
@@ -74,11 +76,12 @@ func New(cfg Config) (*Ownership, error) {
 	o.hints = hint.Of(cfg.Store)
 	o.jobStarts = jobstore.NewStarts()
 	o.tickets = newTicketStore(o)
-	o.lines.byResource = map[string]*line{}
+	o.places.byResource = map[string]*place{}
 	o.pollers.bySession = map[ID]*poller{}
 	o.ownerText = o.owner.String()
 	o.closing, o.beginClosing = context.WithCancelCause(context.Background())
 	o.background, o.endBackground = context.WithCancel(context.Background())
+	o.lines = waitline.New(waitline.Config{Acquire: o.acquireForLine, Explain: o.gaveUp, Closing: o.closing})
 	return o, nil
 }
 

@@ -46,7 +46,7 @@ func longHold(o *Ownership) time.Duration { return 4 * o.cfg.PollEvery }
 
 // shortestPoll grows with the number of resources that the process waits for, which bounds its total rate.
 func shortestPoll(o *Ownership) time.Duration {
-	return minPoll * time.Duration(max(o.lines.tickets.Load(), 1))
+	return minPoll * time.Duration(max(o.places.tickets.Load(), 1))
 }
 
 // slow reports whether polling more often than PollEvery is not worth its cost.

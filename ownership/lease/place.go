@@ -21,15 +21,11 @@ type place struct {
 	o        *Ownership
 	resource string
 
-	// Other calls read these two.
-	joined atomic.Bool
-	holder atomic.Pointer[heldError] // the last one seen
+	// Other calls read these three.
+	joined  atomic.Bool
+	holder  atomic.Pointer[heldError] // the last one seen
+	failure atomic.Pointer[error]     // of the last request, if it failed
 
-	placeState
-}
-
-// placeState lasts from joining the queue to leaving it.
-type placeState struct {
 	mine      ticket // as last written
 	joinedAt  time.Time
 	confirmed bool      // a read has shown mine
@@ -105,7 +101,7 @@ func (p *place) keepTicket(ctx context.Context, q queue) error {
 		p.joinedAt = o.clock.Now()
 		p.pace.start(o)
 		p.joined.Store(true)
-		o.lines.tickets.Add(1)
+		o.places.tickets.Add(1)
 	case found && stored.State == ticketWaiting:
 		p.confirmed = true
 		if !p.refreshDue() {
@@ -138,7 +134,7 @@ const (
 func (p *place) ticketTTL() time.Duration {
 	o := p.o
 	waited := o.clock.Now().Sub(p.joinedAt).Truncate(time.Second)
-	forMany := time.Duration(o.lines.tickets.Load()) * ticketTTLStep
+	forMany := time.Duration(o.places.tickets.Load()) * ticketTTLStep
 	return max(o.timing.TTL, min(waited, time.Minute), min(forMany, maxTicketTTL))
 }
 
@@ -167,22 +163,23 @@ func (p *place) syncDue() bool { return !p.confirmed || !p.failing.IsZero() || p
 // leave ends the ticket in the background. granted is the token that the process has got, or 0.
 func (p *place) leave(granted ownership.Token) {
 	if p.joined.Swap(false) {
-		p.o.lines.tickets.Add(-1)
+		p.o.places.tickets.Add(-1)
 		left := p.mine.ended(ticketLeft)
 		left.Token = max(p.lastToken, granted)
 		p.o.tickets.end(p.resource, []ticket{left})
 	}
-	p.holder.Store(nil)
-	p.placeState = placeState{}
 }
 
 // gaveUp returns the error of a waiting call whose context has ended. It names the holder if one is known.
 func (p *place) gaveUp(ctx context.Context) error {
+	err := context.Cause(ctx)
 	if g := p.o.grantOf(p.resource); g != nil {
-		return notReleasedError(ctx, g)
+		err = notReleasedError(ctx, g)
+	} else if held := p.holder.Load(); held != nil {
+		err = ctxutil.WithCause(ctx, held)
 	}
-	if held := p.holder.Load(); held != nil {
-		return ctxutil.WithCause(ctx, held)
+	if failure := p.failure.Load(); failure != nil {
+		return fmt.Errorf("%w (out of date, because the store does not answer: %v)", err, *failure)
 	}
-	return context.Cause(ctx)
+	return err
 }

@@ -51,7 +51,7 @@ func (o *Ownership) giveWay(ctx context.Context, vacant Grant) *turn {
 	q, ok := o.tickets.read(ctx, resource)
 	for before := q.lastToken; ok && q.lastToken <= before; q, ok = o.tickets.read(ctx, resource) {
 		waiting := q.waiting
-		if !o.lines.hasTicket(resource) { // a ticket of this process is about to be ended
+		if !o.places.hasTicket(resource) { // a ticket of this process is about to be ended
 			waiting = q.without(o.ownerText)
 		}
 		row, err := o.peek(ctx, vacant)

@@ -56,6 +56,7 @@ func (p *place) await(ctx context.Context, row Grant) (*turn, error) {
 			return nil, nil
 		default:
 			p.outage = outage{}
+			p.failure.Store(nil)
 		}
 		if !w.claimable() {
 			p.vacant = time.Time{}
@@ -69,7 +70,6 @@ func (p *place) await(ctx context.Context, row Grant) (*turn, error) {
 
 // outage is a run of failed polls.
 type outage struct {
-	last     error
 	polls    int
 	began    time.Time
 	reported time.Time
@@ -79,7 +79,7 @@ type outage struct {
 func (w *wait) reportFailure(err error) {
 	o := w.o
 	now := o.clock.Now()
-	w.outage.last = err
+	w.failure.Store(&err)
 	w.outage.polls++
 	if w.outage.polls == 1 {
 		w.outage.began = now

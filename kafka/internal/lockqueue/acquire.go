@@ -14,9 +14,18 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Acquire waits for the resource. It queues again, at the back, after its request or its session failed. ctx must end
-// when Close begins.
+// Acquire waits for the resource. ctx must end when Close begins.
 func (m *Member) Acquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
+	return m.lines.Acquire(ctx, resource)
+}
+
+// gaveUp returns the error of an Acquire whose context has ended.
+func (m *Member) gaveUp(ctx context.Context, resource string) error {
+	return ctxutil.WithCause(ctx, m.whyWaiting(resource))
+}
+
+// acquire sends a request and waits for its turn. It queues again, at the back, after its request or its session failed.
+func (m *Member) acquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
 	began := m.clock.Now()
 	backoff := m.backoff()
 	for failures := 1; ; failures++ {

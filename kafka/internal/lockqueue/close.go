@@ -76,6 +76,7 @@ func (m *Member) disconnect() {
 	if m.log != nil {
 		m.log.Close() // Its reader starts goroutines, so it stops first.
 	}
+	m.lines.Wait()
 	m.Wait()
 	if m.cl != nil {
 		m.cl.Close()

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/clock"
+	"github.com/tenure-go/tenure/internal/waitline"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
@@ -44,6 +45,7 @@ type Member struct {
 	owner  string // As in the log.
 	cl     *kgo.Client
 	groups *Groups
+	lines  *waitline.Lines
 
 	stopSessions context.CancelFunc
 	sessionsDone chan struct{}
@@ -89,6 +91,7 @@ func Open(ctx context.Context, base *mode.Base) (*Member, error) {
 		granted:      map[*ownership.Tenure]*Request{},
 		watchers:     mode.Watchers{},
 	}
+	m.lines = waitline.New(waitline.Config{Acquire: m.acquire, Explain: m.gaveUp, Parallel: true, Closing: m.Closing()})
 	first, err := m.connect(ctx)
 	if err != nil {
 		m.Cancel()

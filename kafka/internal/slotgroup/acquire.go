@@ -13,7 +13,34 @@ import (
 // Acquire waits until the group assigns the resource's slot to this process, and claims the resource. ctx must end when
 // Close begins.
 func (m *Member) Acquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
+	return m.lines.Acquire(ctx, resource)
+}
+
+func (m *Member) acquireForLine(ctx context.Context, resource string) (*ownership.Tenure, error) {
 	return m.acquire(ctx, resource, true)
+}
+
+// gaveUp returns the error of an Acquire whose context has ended while other calls wait.
+func (m *Member) gaveUp(ctx context.Context, resource string) error {
+	m.mu.Lock()
+	s := m.slotAt(m.slotOf(resource))
+	blocked := m.blockedBy(s, s.resource(resource), 0)
+	assigned := s.assignment != 0
+	m.prune(s, resource)
+	m.mu.Unlock()
+	return m.waitError(context.Cause(ctx), blocked, assigned)
+}
+
+// blockedBy returns this process's own tenure of a resource, or the error of its last claim if the number of failed claims
+// is no longer oldFailures. It returns nil if there is neither. The caller holds mu.
+func (m *Member) blockedBy(s *slot, r *resourceState, oldFailures int) error {
+	switch g := r.grant; {
+	case g != nil && g.state == grantDelivered:
+		return &ownership.HeldError{Holder: ownership.Holder{Resource: r.name, Owner: m.owner, Token: g.token, Fence: g.token}}
+	case s.assignment != 0 && r.failures != oldFailures:
+		return r.claimErr
+	}
+	return nil
 }
 
 // TryAcquire waits for the brokers, but not for an assignment or a holder. ctx must have a deadline.
@@ -58,18 +85,13 @@ func (m *Member) awaitGrant(ctx context.Context, slot, resource string, wait boo
 	tick := time.NewTicker(m.timing.TTL / starvationSamples)
 	defer tick.Stop()
 	for {
-		var blocked error
 		m.mu.Lock()
 		g, assigned, changed := r.grant, s.assignment != 0, r.changed.Next()
-		switch {
-		case g != nil && g.take():
+		if g != nil && g.take() {
 			m.mu.Unlock()
 			return g, nil
-		case g != nil && g.state == grantDelivered:
-			blocked = &ownership.HeldError{Holder: ownership.Holder{Resource: resource, Owner: m.owner, Token: g.token, Fence: g.token}}
-		case assigned && r.failures != oldFailures:
-			blocked = r.claimErr
 		}
+		blocked := m.blockedBy(s, r, oldFailures)
 		m.mu.Unlock()
 		switch {
 		case wait:

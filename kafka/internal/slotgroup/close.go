@@ -117,6 +117,7 @@ func (m *Member) stopJoining(ctx context.Context) {
 }
 
 func (m *Member) disconnect() {
+	m.lines.Wait()
 	m.Wait()
 	if m.log != nil { // Every goroutine that sets it has ended.
 		m.log.Close()

@@ -21,6 +21,7 @@ import (
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/probation"
 	"github.com/tenure-go/tenure/internal/shardset/health"
+	"github.com/tenure-go/tenure/internal/waitline"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
@@ -77,6 +78,8 @@ type Member struct {
 	heartbeatsDone chan struct{}
 	stopQuarantine func(context.Context)
 
+	lines *waitline.Lines
+
 	heartbeatNow, reconcileNow wake.Signal
 	membersChanged             wake.Signal
 	rebalanceBegan             wake.Signal
@@ -110,7 +113,7 @@ type Member struct {
 // New returns a Member that needs a call of Start.
 func New(base *mode.Base, mapping slotname.Mapping, role Role) *Member {
 	cfg := base.Config()
-	return &Member{
+	m := &Member{
 		Base:           base,
 		cfg:            cfg,
 		timing:         cfg.Timing,
@@ -133,6 +136,8 @@ func New(base *mode.Base, mapping slotname.Mapping, role Role) *Member {
 		yielding:       map[string]yieldState{},
 		watchers:       mode.Watchers{},
 	}
+	m.lines = waitline.New(waitline.Config{Acquire: m.acquireForLine, Explain: m.gaveUp, Closing: m.Closing()})
+	return m
 }
 
 // Start reads the claims log and begins to join the group. The Role's functions can run before it returns.

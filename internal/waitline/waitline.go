@@ -1,0 +1,256 @@
+// Package waitline orders a process's Acquire calls for each resource, and keeps the resource in use while calls time out.
+//
+// When calls arrive faster than they are served, the oldest call is always about to time out. If its place in the backend's
+// queue ended with it, every handover would go to a call that has just left. So the backend's Acquire runs as an attempt,
+// which can outlast the call that started it:
+//
+//  1. The first call of a line passes its attempt to the next call when it gives up. So the front of the backend's queue
+//     belongs to calls that still wait.
+//  2. A line is overloaded for overloadFor after a call has given up. New calls then start no attempt until they are first.
+//     So the process has one place in the backend's queue, and other processes get their turns.
+//  3. If the only call of an overloaded line times out, its attempt waits for keepFor. So a caller that retries at once keeps
+//     its place.
+package waitline
+
+import (
+	"container/list"
+	"context"
+	"sync"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+const (
+	overloadFor = 5 * time.Second
+	keepFor     = 20 * time.Millisecond
+)
+
+// Config connects Lines to a backend.
+type Config struct {
+	// Acquire is one attempt. It must return when ctx ends.
+	Acquire func(ctx context.Context, resource string) (*ownership.Tenure, error)
+	// Explain returns the error of a call whose ctx has ended, and whose attempt continues or never started.
+	Explain func(ctx context.Context, resource string) error
+	// Parallel gives each call an attempt of its own, unless its line is overloaded. Otherwise the attempts for one resource
+	// never overlap.
+	Parallel bool
+	// Closing ends all attempts. It must also end the contexts of the calls.
+	Closing context.Context
+}
+
+// Lines has a line for each resource that calls wait for. It is safe for concurrent use.
+type Lines struct {
+	cfg      Config
+	attempts sync.WaitGroup
+
+	mu         sync.Mutex // guards all lines and calls, and the owners of the attempts
+	byResource map[string]*line
+}
+
+type line struct {
+	resource string
+	calls    list.List   // of *call, oldest first
+	kept     *attempt    // see rule 3; it stays here until a call takes it or it has returned
+	keptBy   *call       // the call that left kept
+	overload *time.Timer // set while the line is overloaded
+}
+
+type call struct {
+	ctx     context.Context
+	element *list.Element // nil once the call has left its line
+	attempt *attempt
+	result  chan result
+}
+
+type result struct {
+	tenure *ownership.Tenure
+	err    error
+}
+
+type attempt struct {
+	ctx   *attemptContext
+	owner *call // nil if no call wants the result
+}
+
+// New returns Lines without calls.
+func New(cfg Config) *Lines { return &Lines{cfg: cfg, byResource: map[string]*line{}} }
+
+// Acquire waits until an attempt has acquired the resource for this call, or has failed.
+func (ls *Lines) Acquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
+	c := &call{ctx: ctx, result: make(chan result, 1)}
+	l := ls.enter(c, resource)
+	select {
+	case r := <-c.result:
+		return r.tenure, r.err
+	case <-ctx.Done():
+	}
+	if ls.giveUp(l, c) {
+		return nil, ls.cfg.Explain(ctx, resource)
+	}
+	r := <-c.result
+	return r.tenure, r.err
+}
+
+func (ls *Lines) enter(c *call, resource string) *line {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	l := ls.byResource[resource]
+	if l == nil {
+		l = &line{resource: resource}
+		ls.byResource[resource] = l
+	}
+	previous := callAt(l.calls.Back())
+	c.element = l.calls.PushBack(c)
+	if ls.cfg.Parallel && l.overload == nil && previous != nil && previous.attempt != nil {
+		ls.start(l, c)
+	}
+	ls.advance(l)
+	return l
+}
+
+// advance gives the first call an attempt, and forgets a line that has no state left.
+func (ls *Lines) advance(l *line) {
+	first := callAt(l.calls.Front())
+	switch {
+	case first == nil:
+		if l.kept == nil && l.overload == nil && ls.byResource[l.resource] == l {
+			delete(ls.byResource, l.resource)
+		}
+	case first.attempt != nil:
+	case l.kept == nil:
+		ls.start(l, first)
+	case l.kept.ctx.Err() == nil:
+		first.take(l.kept)
+		l.kept = nil
+	}
+}
+
+func (ls *Lines) start(l *line, c *call) {
+	if ls.cfg.Closing.Err() != nil {
+		return
+	}
+	a := &attempt{ctx: newAttemptContext(c.ctx)}
+	c.take(a)
+	ls.attempts.Go(func() {
+		stop := context.AfterFunc(ls.cfg.Closing, func() { a.ctx.endLike(ls.cfg.Closing) })
+		defer stop()
+		t, err := ls.cfg.Acquire(a.ctx, l.resource)
+		a.ctx.endLike(ctxutil.Cancelled)
+		if !ls.deliver(l, a, result{t, err}) && t != nil {
+			_ = t.Release(ctxutil.Cancelled) // The release continues in the background.
+		}
+	})
+}
+
+// deliver reports whether a call has received the result.
+func (ls *Lines) deliver(l *line, a *attempt, r result) bool {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	defer ls.advance(l)
+	if l.kept == a {
+		l.kept = nil
+	}
+	c := a.owner
+	if c == nil {
+		return false
+	}
+	l.remove(c)
+	c.result <- r
+	return true
+}
+
+// giveUp handles a call whose context has ended. It returns false if the call must wait for its result, which the attempt
+// returns at once.
+func (ls *Lines) giveUp(l *line, c *call) (left bool) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if c.element == nil {
+		return false
+	}
+	wasOverloaded := l.overload != nil
+	ls.markOverloaded(l)
+	next := callAt(c.element.Next())
+	switch {
+	case c.attempt == nil:
+	case c.element != l.calls.Front():
+		c.disown().ctx.endLike(c.ctx)
+	case next != nil:
+		if next.attempt != nil {
+			next.disown().ctx.endLike(c.ctx)
+		}
+		next.take(c.disown())
+	case wasOverloaded && c.ctx.Err() == context.DeadlineExceeded:
+		ls.keep(l, c)
+	default:
+		c.attempt.ctx.endLike(c.ctx)
+		return false
+	}
+	l.remove(c)
+	return true
+}
+
+// keep ends the attempt of c after keepFor, unless another call has taken it.
+func (ls *Lines) keep(l *line, c *call) {
+	a := c.disown()
+	l.kept = a
+	l.keptBy = c
+	time.AfterFunc(keepFor, func() {
+		ls.mu.Lock()
+		defer ls.mu.Unlock()
+		if l.kept == a && l.keptBy == c {
+			a.ctx.endLike(c.ctx)
+		}
+	})
+}
+
+func (ls *Lines) markOverloaded(l *line) {
+	if l.overload != nil {
+		l.overload.Reset(overloadFor)
+		return
+	}
+	l.overload = time.AfterFunc(overloadFor, func() {
+		ls.mu.Lock()
+		defer ls.mu.Unlock()
+		l.overload = nil
+		ls.advance(l)
+	})
+}
+
+// Wait returns when all attempts have returned. Config.Closing must have ended.
+func (ls *Lines) Wait() {
+	ls.mu.Lock() // After this, start sees that Closing has ended.
+	for _, l := range ls.byResource {
+		if l.overload != nil {
+			l.overload.Stop()
+		}
+	}
+	ls.mu.Unlock()
+	ls.attempts.Wait()
+}
+
+func (l *line) remove(c *call) {
+	l.calls.Remove(c.element)
+	c.element = nil
+}
+
+func (c *call) take(a *attempt) {
+	c.attempt = a
+	a.owner = c
+}
+
+func (c *call) disown() *attempt {
+	a := c.attempt
+	c.attempt = nil
+	a.owner = nil
+	return a
+}
+
+// callAt returns nil for a nil element.
+func callAt(e *list.Element) *call {
+	if e == nil {
+		return nil
+	}
+	return e.Value.(*call)
+}
