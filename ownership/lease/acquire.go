@@ -124,7 +124,7 @@ func (o *Ownership) claimOne(ctx context.Context, s *reservation, t *turn) (*own
 		return nil, err
 	}
 	defer a.finish()
-	got, err := o.claim(ctx, o.store.Bucket(s.resource), []*reservation{s}, a)
+	got, err := o.claim(ctx, o.store.Bucket(s.resource), []*reservation{s}, &a)
 	if len(got) == 0 {
 		return nil, err
 	}

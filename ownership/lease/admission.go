@@ -14,13 +14,17 @@ import (
 //   - The queue is read in parallel with the claim's first request.
 //   - A claim of a row that is cached as free sends no read first. It relies on a read that ran in parallel with the
 //     release. If nobody waited then, and the fence has not moved since, nobody has had a reason to join.
+//   - After newNameStreak new names in a row, a claim expects another one, and reads neither its row nor its queue. Nobody
+//     waits for a name that was never granted, and the store refuses the claim for any other name.
 type admission struct {
-	// single is set for Acquire and TryAcquire. The release of their grants reads the queue.
+	// single is set for Acquire and TryAcquire. The release of their grants reads the queue, unless expectNew is set.
 	single bool
 	// check is the read that must find no waiter. It is nil if the claim need not ask.
 	check *queueCheck
 	// emptyAtRelease lets the claim of a row that is cached as free go ahead without check.
 	emptyAtRelease bool
+	// expectNew says that check has not been started, because the name is probably new.
+	expectNew bool
 	// contended says that the caller has seen other waiters.
 	contended bool
 	// seen is the bucket as the caller has just read it, or nil.
@@ -44,6 +48,10 @@ type queueCheck struct {
 	others   bool // other processes wait; set before done is closed
 }
 
+// newNameStreak is the number of consecutive new names after which a claim expects another one. A wrong guess costs one
+// refused claim.
+const newNameStreak = 3
+
 // checkValidity is how long the read at a release stands in for a new one.
 const checkValidity = 100 * time.Millisecond
 
@@ -63,6 +71,8 @@ func (o *Ownership) admit(ctx context.Context, resource string, t *turn) (admiss
 	switch {
 	case crowded && o.clock.Now().Sub(last.started) <= o.timing.RequestTimeout: // which covers a slow release
 		return a, &queuedError{row: Grant{Resource: resource}}
+	case last == nil && o.newNames.Load() >= newNameStreak:
+		a.expectNew = true
 	case !o.tickets.available():
 	case recent:
 		a.check = last
@@ -73,7 +83,7 @@ func (o *Ownership) admit(ctx context.Context, resource string, t *turn) (admiss
 }
 
 // finish stops a read that the claim did not need.
-func (a admission) finish() {
+func (a *admission) finish() {
 	if a.check != nil {
 		a.check.cancel()
 		<-a.check.done
@@ -84,6 +94,10 @@ func (a admission) finish() {
 func (c *claimer) knownRows(wanted []*reservation) (rows map[string]Grant, admitted bool) {
 	a := c.admission
 	switch {
+	case a.expectNew && c.bucket.highest == 0:
+		return map[string]Grant{wanted[0].resource: {Resource: wanted[0].resource}}, true
+	case a.expectNew:
+		c.expectOldName(wanted[0].resource)
 	case a.seen != nil:
 		return c.bucket.update(*a.seen, wanted), true
 	case a.contended:
@@ -93,6 +107,24 @@ func (c *claimer) knownRows(wanted []*reservation) (rows map[string]Grant, admit
 		return rows, rows != nil
 	}
 	return nil, false
+}
+
+// expectOldName starts the read of the queue that the claim has left out.
+func (c *claimer) expectOldName(resource string) {
+	if c.admission.expectNew && c.o.tickets.available() {
+		c.admission.check = c.o.startCheck(resource, false, func() {})
+	}
+	c.admission.expectNew = false
+}
+
+// countNewName updates the streak after the claim of a bucket that this process had not seen.
+func (c *claimer) countNewName() {
+	switch {
+	case c.firstGrant:
+		c.o.newNames.Add(1)
+	case c.bucket.highest > 0:
+		c.o.newNames.Store(0)
+	}
 }
 
 // mustQueue reports whether the claim has to leave a vacant resource to its waiters. A ticket of this process counts too:
@@ -162,7 +194,7 @@ const maxReleaseChecks = 4 * concurrency
 
 // start reads the queue of a grant that is about to be released.
 func (r *releaseChecks) start(o *Ownership, g *grant) {
-	if !g.single || o.closing.Err() != nil || o.hints == nil {
+	if !g.checkAtRelease || o.closing.Err() != nil || o.hints == nil {
 		return
 	}
 	r.mu.Lock()

@@ -12,7 +12,7 @@ import (
 
 // claim tries to acquire reserved resources of one bucket. Each reservation gets a grant, is cancelled, or stays
 // until the background has resolved its claim. The error covers every resource that was not granted.
-func (o *Ownership) claim(ctx context.Context, name string, reserved []*reservation, a admission) ([]*grant, error) {
+func (o *Ownership) claim(ctx context.Context, name string, reserved []*reservation, a *admission) ([]*grant, error) {
 	sess, err := o.sessions.get(ctx, o)
 	if err != nil {
 		o.unreserve(reserved...)
@@ -28,8 +28,12 @@ func (o *Ownership) claim(ctx context.Context, name string, reserved []*reservat
 		o: o, session: sess, bucket: b, admission: a, started: o.clock.Now(),
 		sessions: map[ID]sessionStatus{}, unknown: unknownReporter{o: o, op: "claim", on: name},
 	}
+	unseen := b.highest == 0
 	got, rest, err := c.run(ctx, reserved)
 	sess.claimEnds()
+	if !c.unlocked && unseen && a.single {
+		c.countNewName()
+	}
 	if !c.unlocked {
 		o.buckets.unlock(c.bucket)
 	}
@@ -88,15 +92,16 @@ var canceled = func() context.Context {
 
 // claimer runs one claim while it holds the bucket's lock.
 type claimer struct {
-	o         *Ownership
-	session   *session
-	bucket    *bucket
-	admission admission
-	started   time.Time
-	rows      map[string]Grant     // as last read
-	sessions  map[ID]sessionStatus // the holders' sessions, each read once
-	unknown   unknownReporter
-	unlocked  bool // the caller must not unlock the bucket; see checkSession and abandon
+	o          *Ownership
+	session    *session
+	bucket     *bucket
+	admission  *admission
+	started    time.Time
+	rows       map[string]Grant     // as last read
+	sessions   map[ID]sessionStatus // the holders' sessions, each read once
+	unknown    unknownReporter
+	unlocked   bool // the caller must not unlock the bucket; see checkSession and abandon
+	firstGrant bool // the claim was applied to a bucket without a fence
 }
 
 // sessionStatus is the result of checking a holder's session.
@@ -180,6 +185,7 @@ func (c *claimer) run(ctx context.Context, reserved []*reservation) (got []*gran
 			return fail(res.Err)
 		default:
 			clear(c.sessions)
+			c.expectOldName(wanted[0].resource)
 			if c.rows = c.bucket.update(res.Current, wanted); c.rows == nil {
 				next = linearizableRead
 			}
@@ -310,11 +316,12 @@ func (c *claimer) send(ctx context.Context, claim Claim) Result[Bucket] {
 func (c *claimer) granted(claim Claim, reserved []*reservation) []*grant {
 	o := c.o
 	c.bucket.known, c.bucket.fence, c.bucket.highest = true, claim.Next, claim.Next
+	c.firstGrant = claim.Fence == 0
 	got := make([]*grant, 0, len(reserved))
 	for _, s := range reserved {
 		c.bucket.setFree(s.resource, false, false)
 		g := &grant{resource: s.resource, bucket: c.bucket.name, token: claim.Next, attempt: claim.Attempt, session: c.session, reservation: s}
-		g.single = c.admission.single
+		g.checkAtRelease = c.admission.single && !c.admission.expectNew
 		g.contended = c.admission.contended
 		g.driver = ownership.NewDriver(ownership.DriverConfig{
 			Resource: s.resource, Owner: o.owner, Token: claim.Next, Stall: o.timing.Stall, Delay: o.cfg.LockDelay, Hooks: o.hooks, Clock: o.clock,

@@ -36,7 +36,7 @@ func (o *Ownership) TryAcquireMany(ctx context.Context, resources []string) ([]*
 		work.Go(func() {
 			defer func() { <-semaphore }()
 			for batch := range slices.Chunk(reserved, o.limits.MaxBatch) {
-				grants, err := o.claim(ctx, bucket, batch, admission{})
+				grants, err := o.claim(ctx, bucket, batch, &admission{})
 				mu.Lock()
 				for _, g := range grants {
 					got[g.resource] = g.driver.Tenure()

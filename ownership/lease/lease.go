@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/clock"
@@ -50,6 +51,7 @@ type Ownership struct {
 	places        places
 	tickets       *ticketStore
 	releaseChecks releaseChecks
+	newNames      atomic.Int64 // consecutive claims of names that had never been granted; see admission
 
 	mu        sync.Mutex
 	calls     int           // API calls in progress

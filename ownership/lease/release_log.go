@@ -17,9 +17,10 @@ const (
 	releaseLogKey    = "log"
 	releaseLogLength = 128
 	releaseLogTTL    = 4 * time.Minute
-	// releaseLogMinGrants is the number of grants at which a session starts its log. Below it, waiters poll the rows,
-	// and a release costs no extra write.
+	// A session starts its log when it has kept releaseLogMinGrants grants for releaseLogMinHold. Until then waiters poll the
+	// rows, and a release costs no extra write.
 	releaseLogMinGrants = 4
+	releaseLogMinHold   = time.Second
 )
 
 // releaseLog is a hint that lists a session's latest releases. A process that waits for many resources of one holder
@@ -69,14 +70,37 @@ type releaseLogWriter struct {
 	publisher *hint.Publisher // nil until start
 }
 
-// start publishes the log until the session ends. It does nothing if the store has no hints or the log has started.
+// startReleaseLog starts the session's log if enough grants last. It returns when the session has too few.
+func (s *session) startReleaseLog() {
+	for {
+		before := s.listGrants()
+		select {
+		case <-time.After(releaseLogMinHold):
+		case <-s.over:
+			return
+		case <-s.o.background.Done():
+			return
+		}
+		s.mu.Lock()
+		kept := slices.DeleteFunc(before, func(g *grant) bool { return g.releasing.Load() })
+		s.logDue = len(s.grants) >= releaseLogMinGrants
+		due := s.logDue
+		s.mu.Unlock()
+		if !due {
+			return
+		}
+		if len(kept) >= releaseLogMinGrants {
+			s.releaseLog.start(s)
+			return
+		}
+	}
+}
+
+// start publishes the log until the session ends.
 func (w *releaseLogWriter) start(s *session) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	o := s.o
-	if o.hints == nil || w.publisher != nil {
-		return
-	}
 	w.publisher = hint.NewPublisher(o.hints, hint.Hint{Scope: releaseLogScope(s.id), Key: releaseLogKey, TTL: releaseLogTTL}, o.timing.RequestTimeout, w.encode)
 	w.publisher.Changed()
 	w.working.Store(true)

@@ -25,16 +25,16 @@ func newReservation(resource string) *reservation {
 
 // grant is one resource acquired by a claim.
 type grant struct {
-	resource    string
-	bucket      string
-	token       ownership.Token
-	attempt     ID
-	session     *session
-	driver      *ownership.Driver
-	reservation *reservation
-	single      bool        // see admission
-	contended   bool        // see admission
-	releasing   atomic.Bool // its work has ended and its release is queued
+	resource       string
+	bucket         string
+	token          ownership.Token
+	attempt        ID
+	session        *session
+	driver         *ownership.Driver
+	reservation    *reservation
+	checkAtRelease bool        // see admission
+	contended      bool        // see admission
+	releasing      atomic.Bool // its work has ended and its release is queued
 }
 
 // row is the grant as its claim wrote it.

@@ -87,6 +87,7 @@ type session struct {
 	sent    time.Time // when the last successful renewal was first sent
 	cause   error     // why it is over; nil while it is not
 	grants  map[*grant]struct{}
+	logDue  bool          // startReleaseLog is running, or has started the log
 	claims  int           // claims in flight
 	revoked []ID          // revocations received while claims were in flight
 	renewed chan struct{} // closed and replaced at each renewal, and at the end
@@ -190,8 +191,9 @@ func (s *session) addGrants(grants []*grant) {
 	for _, g := range grants {
 		s.grants[g] = struct{}{}
 	}
-	if len(s.grants) >= releaseLogMinGrants {
-		s.releaseLog.start(s)
+	if len(s.grants) >= releaseLogMinGrants && s.o.hints != nil && !s.logDue {
+		s.logDue = true
+		s.o.goroutines.Go(s.startReleaseLog)
 	}
 	cause, revoked := s.cause, s.revoked
 	s.mu.Unlock()
