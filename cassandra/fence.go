@@ -64,6 +64,8 @@ type Fence struct {
 	statements *binder.Cache
 	table      atomic.Pointer[fencedTable] // the definition that was seen last
 
+	journal *journalTexts // set if the table is a journal's log
+
 	clock clock.Clock // keeps running during suspend, as the servers' TTLs do
 
 	newPartitions atomic.Int64 // consecutive takeovers that found no fence

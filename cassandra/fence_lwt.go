@@ -78,6 +78,7 @@ type casResult struct {
 	state   fenceState
 	found   operationStates
 	err     error
+	empty   bool // installToken was applied to a journal without a state
 }
 
 // lwtPartition implements partition with lightweight transactions.
@@ -95,13 +96,31 @@ func (s *lwtPartition) withKey(more cqlclient.Values) cqlclient.Values {
 }
 
 func (s *lwtPartition) installToken(ctx context.Context, token ownership.Token, first bool) casResult {
+	route := s.route
+	route.ColumnsExist = true
+	if first && s.f.journal != nil {
+		r := s.installInEmptyJournal(ctx, route, token)
+		hasState := r.outcome == ownership.NotApplied && r.err == nil && r.state.fence == nil
+		if !hasState {
+			return r
+		}
+	}
 	t := s.table.Load().stmts.raiseToken
 	if first {
 		t = s.table.Load().stmts.initToken
 	}
-	route := s.route
-	route.ColumnsExist = true
 	return s.cas(ctx, route, t.Bind(s.withKey(cqlclient.Values{FenceColumn: int64(token), "above": int64(token)})))
+}
+
+// installInEmptyJournal installs the first token only if the journal has no state, which then needs no read. A missing fence alone
+// does not prove that: a partition delete leaves the cells with later timestamps, and an operator can delete the fence alone.
+func (s *lwtPartition) installInEmptyJournal(ctx context.Context, route cqlclient.Route, token ownership.Token) casResult {
+	name := s.key[keyParam(0)]
+	r := s.cas(ctx, route,
+		cqlclient.Statement{CQL: s.f.journal.initToken, Args: []any{int64(token), name}},
+		cqlclient.Statement{CQL: s.f.journal.initSequence, Args: []any{name}})
+	r.empty = r.outcome == ownership.Applied
+	return r
 }
 
 func (s *lwtPartition) advance(ctx context.Context, token ownership.Token, last *int64, next int64, batch cqlclient.UUID, calls []*call) casResult {

@@ -93,6 +93,7 @@ func (w *Writer) takeOver(ctx context.Context) (verdict fence.Verdict, _ error) 
 		switch {
 		case r.outcome == ownership.Applied && first:
 			w.seq = 0
+			w.foundEmpty = r.empty
 			w.f.newPartitions.Add(1)
 			return fence.Accepted, nil
 		case r.outcome == ownership.Applied:

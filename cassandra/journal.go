@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gocql/gocql"
@@ -62,6 +63,7 @@ type Journal struct {
 	statements *binder.Cache
 	dryRun     dryRun
 	inFlight   chan struct{} // one element per plain write
+	lastClock  atomic.Pointer[serverClock]
 }
 
 // NewJournal inspects the tables and returns their journal. It reports all invalid settings and tables together, and
@@ -105,6 +107,7 @@ func (j *Journal) open(ctx context.Context, session *gocql.Session) error {
 	if err := j.openLog(ctx, session); err != nil {
 		return errors.Join(tablesErr, err)
 	}
+	j.log.journal = &j.texts
 	j.log.cfg.Hooks = c.Hooks // set after NewFence, which would report its findings a second time
 	errs, serverLimit := []error{tablesErr}, j.log.cfg.MaxWriteBytes
 	if c.MaxWriteBytes = cmp.Or(c.MaxWriteBytes, min(1<<20, serverLimit)); c.MaxWriteBytes < 0 || c.MaxWriteBytes > serverLimit {

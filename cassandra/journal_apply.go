@@ -62,12 +62,12 @@ type pendingEntry struct {
 	inPaxos    bool // the transaction stores the entry's bytes
 	lastErr    atomic.Pointer[error]
 
-	requests     []*applyRequest // not yet acknowledged
-	byPartition  map[targetPartition]*applyRequest
-	invalid      error          // why a statement has no request
-	schema       cqlclient.UUID // the version that the requests are encoded for
-	schemaReadAt time.Time
-	validUntil   time.Time // see applyWindow
+	requests    []*applyRequest // not yet acknowledged
+	byPartition map[targetPartition]*applyRequest
+	invalid     error          // why a statement has no request
+	schema      cqlclient.UUID // the version that the requests are encoded for
+	verified    verifiedSchema // zero for a replay, and after a failure
+	validUntil  time.Time      // see applyWindow
 }
 
 type targetPartition struct {
@@ -113,7 +113,7 @@ func (w *JournalWriter) apply(ctx context.Context, e *pendingEntry) error {
 		if err != nil && ctx.Err() == nil {
 			e.lastErr.Store(&err)
 			e.validUntil = time.Time{} // a new owner or an operator may complete the entry
-			e.schemaReadAt = time.Time{}
+			e.verified = verifiedSchema{}
 		}
 		return err
 	})
@@ -128,7 +128,7 @@ func (w *JournalWriter) applyOnce(ctx context.Context, e *pendingEntry) error {
 		}
 		e.validUntil = now.Add(applyWindow)
 	}
-	if w.j.log.clock.Now().Sub(e.schemaReadAt) > maxSchemaAge {
+	if !e.verified.isFresh(w.j.log.clock.Now()) {
 		if err := w.followSchema(ctx, e); err != nil {
 			return err
 		}

@@ -54,7 +54,7 @@ func (w *JournalWriter) commit(ctx context.Context, calls []*call) {
 	if calls = w.log.queue.MarkSent(calls); len(calls) > 0 {
 		w.proposed = w.buildEntry(ctx, calls)
 		w.proposed.schema = schema.Version()
-		w.proposed.schemaReadAt = schema.readAt
+		w.proposed.verified = schema
 		w.log.send(ctx, calls)
 	}
 }

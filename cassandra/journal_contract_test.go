@@ -66,7 +66,7 @@ func (w effectWriter) Read(ctx context.Context) (map[string]int, error) {
 
 // Whichever requests of a write are lost or late, the next owner sees all of the write or nothing, as its verdict says.
 func TestJournalFaultAtEveryRequest(t *testing.T) {
-	const requests = 6 // two reads of the schema version, the dry run, the commit, the batch for both tables and the mark
+	const requests = 5 // the read of the schema version, the dry run, the commit, the batch for both tables and the mark
 	withJournal(t, func(s journalFixture) {
 		token, seen := ownership.Token(0), map[string]bool{}
 		for _, f := range []cqlfake.Fault{{Answer: cqlfake.NoAnswer}, {Answer: cqlfake.NoAnswer, Apply: true}, {Delay: 20 * time.Second}, {Answer: cqlfake.Unavailable}} {

@@ -36,6 +36,7 @@ type journalTexts struct {
 	setEntry, setCheckpoint, setApplied, setRefused, invalid string
 	stageEntry, setEntryID, readLastBatch                    string
 	readAll, readHead, readRefused, readToken, readNames     string
+	initToken, initSequence                                  string // see installInEmptyJournal
 }
 
 func newJournalTexts(keyspace string) journalTexts {
@@ -54,6 +55,8 @@ func newJournalTexts(keyspace string) journalTexts {
 		readNames:     "SELECT DISTINCT journal FROM " + table,
 		readAll:       "SELECT item, entry_id, checkpoint, entry" + rows,
 		readHead:      "SELECT item, entry_id, checkpoint" + rows,
+		initToken:     "UPDATE " + table + " USING TTL 0 SET fence = ? WHERE journal = ? AND item = 'applied' IF fence = null AND entry_id = null",
+		initSequence:  "UPDATE " + table + " USING TTL 0 SET fence_seq = 0 WHERE journal = ? AND item = 'entry' IF entry_id = null AND checkpoint = null",
 		invalid:       "UPDATE " + table + " USING TTL ? AND TIMESTAMP 1 SET entry_id = null WHERE journal = 'dry run' AND item = 'dry run'",
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/journalentry"
 	"github.com/tenure-go/tenure/internal/groupcommit"
 	"github.com/tenure-go/tenure/ownership"
@@ -48,14 +49,17 @@ func (j *Journal) newWriter(ctx context.Context, log *Writer, name string) (*Jou
 // load reads the journal's state and replays its entry if necessary.
 func (w *JournalWriter) load(ctx context.Context) error {
 	var state journalState
-	f := w.j.log
 	err := w.log.retry(ctx, func() error {
-		offset, _, err := f.admin().ReadClock(ctx, w.log.route)
+		server, err := w.j.readClock(ctx, w.log.route)
 		if err != nil {
 			return err
 		}
-		w.serverTime, w.serverTimeAt = time.Now().Add(offset.Low), f.clock.Now()
-		state, err = w.j.readState(ctx, w.name, w.j.texts.readAll, f.client.Serial())
+		w.serverTime = server.time
+		w.serverTimeAt = server.readAt
+		if w.log.foundEmpty {
+			return nil
+		}
+		state, err = w.j.readState(ctx, w.name, w.j.texts.readAll, w.j.log.client.Serial())
 		return err
 	})
 	if err != nil {
@@ -71,6 +75,25 @@ func (w *JournalWriter) load(ctx context.Context) error {
 		return nil
 	}
 	return w.replay(ctx, state)
+}
+
+// serverClock is a server's time, and when it was read by the fence's clock.
+type serverClock struct{ time, readAt time.Time }
+
+// maxClockAge is how long later takeovers share a reading of a server's clock. A writer keeps its reading for ever.
+const maxClockAge = time.Second
+
+func (j *Journal) readClock(ctx context.Context, route cqlclient.Route) (*serverClock, error) {
+	if last := j.lastClock.Load(); last != nil && j.log.clock.Now().Sub(last.readAt) < maxClockAge {
+		return last, nil
+	}
+	offset, _, err := j.log.admin().ReadClock(ctx, route)
+	if err != nil {
+		return nil, err
+	}
+	server := &serverClock{time: time.Now().Add(offset.Low), readAt: j.log.clock.Now()}
+	j.lastClock.Store(server)
+	return server, nil
 }
 
 // replay applies a stored entry with its original timestamps.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/cqlvalue"
 )
@@ -21,6 +22,18 @@ func (f *Fence) PartitionKey(key ...any) ([]byte, error) {
 	return cqlclient.RoutingKey(parts), err
 }
 
+// currentTable reads the schema version. The table of a journal's log never changes, so that needs no request.
+func (f *Fence) currentTable(ctx context.Context, b *binder.Binder) (*fencedTable, error) {
+	if f.journal != nil {
+		return f.table.Load(), nil
+	}
+	definition, err := b.Table(ctx, f.tableName())
+	if err != nil {
+		return nil, err
+	}
+	return f.followTable(definition)
+}
+
 // locate encodes the writer's partition key under the current schema.
 func (w *Writer) locate(ctx context.Context, key []any) error {
 	if err := cmp.Or(cqlclient.ContextError(ctx), w.enforceHeld()); err != nil {
@@ -30,11 +43,7 @@ func (w *Writer) locate(ctx context.Context, key []any) error {
 	guess, _ := f.PartitionKey(key...) // it only selects the node to ask
 	w.route = cqlclient.Route{Keyspace: f.cfg.Keyspace, Key: guess}
 	w.binder = f.statements.Binder(w.route, w.retry)
-	definition, err := w.binder.Table(ctx, f.tableName())
-	if err != nil {
-		return err
-	}
-	table, err := f.followTable(definition)
+	table, err := f.currentTable(ctx, w.binder)
 	if err != nil {
 		return err
 	}

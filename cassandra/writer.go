@@ -45,6 +45,7 @@ type Writer struct {
 	retries        retrier
 	schemaVerified bool       // see writer_schema.go
 	pending        *sentBatch // the batch whose outcome is unknown
+	foundEmpty     bool       // the takeover has proved that the partition of a journal's log is empty
 }
 
 // Stamp returns the writer's resource, owner and token.
@@ -139,11 +140,15 @@ func (w *Writer) Query(ctx context.Context, cql string, args ...any) *gocql.Quer
 	if err = errors.Join(checkContext(ctx), err); err != nil {
 		return w.f.client.FailingQuery(cmp.Or(ctx, context.Background()), w.route, err)
 	}
+	cql, err = w.binder.QueryText(ctx, cql)
+	if err != nil {
+		return w.f.client.FailingQuery(ctx, w.route, err)
+	}
 	checked := make([]any, len(args))
 	for i, arg := range args {
 		checked[i] = cqlvalue.Deferred(arg, nil)
 	}
-	return w.f.client.Query(ctx, w.route, w.binder.QueryText(cql), checked)
+	return w.f.client.Query(ctx, w.route, cql, checked)
 }
 
 // checkHeld returns an error unless the tenure is held or draining.

@@ -4,6 +4,7 @@ package locks_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -18,11 +19,9 @@ import (
 // BenchmarkBesideEtcd compares a contended lock with etcd's mutex: 16 clients hold it for 20 ms and ask again at once.
 // Each iteration is one round on etcd and one on Tenure. It reports medians, and the worst spread of turns in a round.
 //
-//	TENURE_TEST_ETCD=host:2379,host:2379,host:2379 go test -tags etcd ./locks -run '^$' -bench BesideEtcd/kafka -benchtime 5x
+//	TENURE_TEST_ETCD=host:2379,host:2379,host:2379 go test -tags etcd ./locks -run '^$' -bench BenchmarkBesideEtcd/kafka -benchtime 5x
 func BenchmarkBesideEtcd(b *testing.B) {
-	if os.Getenv("TENURE_TEST_ETCD") == "" {
-		b.Skip("left out: set TENURE_TEST_ETCD to the endpoints of a three-member etcd cluster")
-	}
+	needEtcd(b)
 	for _, kind := range backends {
 		b.Run(kind.name, func(b *testing.B) { compareWithEtcd(b, kind.start(b)) })
 	}
@@ -61,14 +60,73 @@ func compareWithEtcd(b *testing.B, servers backend) {
 	b.ReportMetric(tenure.handoverMS/etcd.handoverMS, "handover/etcd")
 }
 
-// etcdLocker returns a client with its own connections and session.
-func etcdLocker(b *testing.B) locker {
+// BenchmarkNewNamesBesideEtcd locks new names, makes one fenced write under each and releases it, with 32 names in flight.
+// Each iteration is one round on etcd and one on Tenure. It reports medians.
+//
+//	TENURE_TEST_ETCD=host:2379,host:2379,host:2379 go test -tags etcd ./locks -run '^$' -bench NewNamesBesideEtcd -benchtime 5x
+func BenchmarkNewNamesBesideEtcd(b *testing.B) {
+	needEtcd(b)
+	b.Run("cassandra", func(b *testing.B) {
+		fenced, journaled := cassandraCycles(b, nil)
+		b.Run("fence", func(b *testing.B) { compareCycles(b, fenced) })
+		b.Run("journal", func(b *testing.B) { compareCycles(b, journaled) })
+	})
+	b.Run("kafka", func(b *testing.B) { compareCycles(b, kafkaCycle(b)) })
+}
+
+func compareCycles(b *testing.B, ours cycle) {
+	const cycles = 20 * inFlight
+	theirs := etcdCycle(b)
+	for range 2 { // warm up
+		runCycles(b, theirs, cycles, inFlight)
+		runCycles(b, ours, cycles, inFlight)
+	}
+	var ourRates, theirRates []float64
+	for b.Loop() {
+		theirRates = append(theirRates, runCycles(b, theirs, cycles, inFlight))
+		ourRates = append(ourRates, runCycles(b, ours, cycles, inFlight))
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(median(ourRates), "cycles/s")
+	b.ReportMetric(median(theirRates), "etcd-cycles/s")
+	b.ReportMetric(median(ourRates)/median(theirRates), "cycles/etcd")
+}
+
+// etcdCycle writes in a transaction that requires the mutex's key.
+func etcdCycle(b *testing.B) cycle {
+	session := etcdSession(b)
+	return func(ctx context.Context, name string) error {
+		mutex := concurrency.NewMutex(session, "locks/"+name)
+		if err := mutex.Lock(ctx); err != nil {
+			return err
+		}
+		res, err := session.Client().Txn(ctx).If(mutex.IsOwner()).Then(clientv3.OpPut("orders/"+name, "100")).Commit()
+		if err == nil && !res.Succeeded {
+			err = errors.New("etcd refused the write")
+		}
+		return errors.Join(err, mutex.Unlock(ctx))
+	}
+}
+
+func needEtcd(b *testing.B) {
+	if os.Getenv("TENURE_TEST_ETCD") == "" {
+		b.Skip("left out: set TENURE_TEST_ETCD to the endpoints of a three-member etcd cluster")
+	}
+}
+
+// etcdSession returns the session of a client with its own connections.
+func etcdSession(b *testing.B) *concurrency.Session {
 	client, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(os.Getenv("TENURE_TEST_ETCD"), ",")})
 	testutil.Must(b, err)
 	b.Cleanup(func() { _ = client.Close() })
 	session, err := concurrency.NewSession(client)
 	testutil.Must(b, err)
 	b.Cleanup(func() { _ = session.Close() })
+	return session
+}
+
+func etcdLocker(b *testing.B) locker {
+	session := etcdSession(b)
 	return func(ctx context.Context, name string) (func(context.Context) error, error) {
 		mutex := concurrency.NewMutex(session, name)
 		return mutex.Unlock, mutex.Lock(ctx)

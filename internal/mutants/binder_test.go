@@ -17,7 +17,7 @@ var binderMutants = []mutant{
 		" || !w.schemaVerified", ""}, "TestTableRecreatedDuringTakeOver", ""},
 	{"a fence does not notice ALTER TYPE", "cassandra/writer_schema.go", []string{"b.MayBeOutdated() || ", ""}, "TestAlteredTypeIsFollowed/fence", schemaTests},
 	{"a fence does not notice a column that was added again", "cassandra/internal/binder/bound.go", []string{" || b.fromString\n", "\n"}, "TestColumnAddedAgainIsFollowed/fence", schemaTests},
-	{"a query keeps the types of a dropped table", "cassandra/internal/binder/binder.go", []string{"if version == nil {", "if true {"}, "TestQueryFollowsRecreatedTable", schemaTests},
+	{"a query keeps the types of a dropped table", "cassandra/internal/binder/binder.go", []string{"if b.version.Load() == nil {", "if true {\n\t\treturn cql, nil\n\t}\n\tif b.version.Load() == nil {"}, "TestQueryFollowsRecreatedTable", schemaTests},
 	{"a journal commits 'now' within a collection", "cassandra/internal/binder/replay.go", []string{"if hasNow(t.Part(i), part) {", "if hasNow(t.Part(i), part) && false {"}, "TestNowIsRefusedAtAnyDepth", schemaTests},
 	{"a journal writes to a table that a node is still opening", "cassandra/internal/binder/table.go", []string{
 		"if err == nil && s.cache.cfg.Replayed {", "if false {"}, "TestJournalWaitsForNodesToOpenNewTable", ""},

@@ -10,6 +10,8 @@ var journalMutants = []mutant{
 	{"the statements of an entry share a timestamp", "cassandra/journal_commit.go", []string{"e.add(mutation{m}, stored.Last())", "e.add(mutation{m}, stored.Timestamp)"}, "TestJournalKeepsStatementOrder", ""},
 	{"timestamps go back with the clock", "cassandra/journal_commit.go", []string{"return max(w.lastTimestamp+1, now)", "return now"}, "TestJournalTimestamps", ""},
 	{"an entry is committed without a dry run", "cassandra/journal_dryrun.go", []string{"if len(stmts) == 0 {", "if len(stmts) >= 0 {"}, "TestJournalRefusesBeforeCommit", ""},
+	{"a journal without a fence loses its checkpoint", "cassandra/journal_log.go", []string{" AND checkpoint = null", ""}, "TestJournalWithoutFenceKeepsItsState", ""},
+	{"a journal without a fence ignores its mark", "cassandra/journal_log.go", []string{"IF fence = null AND entry_id = null", "IF fence = null AND checkpoint = null"}, "TestJournalWithoutFenceKeepsItsState", ""},
 	{"an owner applies its entry after a long pause", "cassandra/journal_apply.go", []string{"if !j.log.clock.Now().Before(deadline) {", "if false {"}, "TestJournalDoesNotApplyAfterLongPause", ""},
 	{"the writes of a failed batch count as applied", "cassandra/journal_replica_batch.go", []string{" && batchOf[r].err == nil", ""}, "TestJournalResendsFailedBatches", ""},
 	{"an entry is staged with the current time", "cassandra/journal_stage.go", []string{"last.writeTime, entry", "last.writeTime + 3600e6, entry"}, "TestJournalIgnoresLateStaging|TestJournalReplaysStagedEntry", ""},

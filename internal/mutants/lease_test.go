@@ -123,6 +123,8 @@ var leaseMutants = []mutant{
 	{"the calls of a process are served last in first out", "internal/waitline/waitline.go", []string{
 		"c.element = l.calls.PushBack(c)", "c.element = l.calls.PushBack(c)\n\tif l.calls.Len() > 1 {\n\t\tl.calls.MoveAfter(c.element, l.calls.Front())\n\t}"},
 		"TestCallsOfOneProcessAreServedInOrder", ""},
+	{"a wrong guess of a new name overtakes the queue", "ownership/lease/claim.go", []string{"\t\t\tc.expectOldName(wanted[0].resource)\n", ""},
+		"TestWrongGuessOfANewNameOvertakesNobody", ""},
 	{"an attempt ends with the call that started it", "internal/waitline/waitline.go", []string{"case next != nil:", "case false:"},
 		"TestOverloadedLockKeepsItsRate", ""},
 	{"a caller that retries at once loses its place", "internal/waitline/waitline.go", []string{"case wasOverloaded && ", "case false && wasOverloaded && "},

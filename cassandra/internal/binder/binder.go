@@ -46,7 +46,12 @@ const maxIdle = time.Second
 
 // Binder returns a binder for the coordinator of a route.
 func (c *Cache) Binder(route cqlclient.Route, retry Retry) *Binder {
-	return &Binder{cache: c, route: route, retry: retry}
+	b := &Binder{cache: c, route: route, retry: retry}
+	// A journal verifies every batch, so it can encode cached statements under any node's schema, of any age.
+	if latest := c.latest.Load(); latest != nil && c.cfg.Replayed {
+		b.last.Store(&reading{schema: latest})
+	}
+	return b
 }
 
 // Next returns the binder that replaces b for another cache or route. Its queries keep the version that b has read.
@@ -96,12 +101,14 @@ func (b *Binder) Table(ctx context.Context, name TableName) (table *Table, err e
 
 // QueryText returns the text for a caller's SELECT, with a comment that makes the driver prepare it again after a schema change.
 // The comment is needed even if this binder has seen no change, because the driver's cache can be older than the binder.
-func (b *Binder) QueryText(cql string) string {
-	version := b.version.Load()
-	if version == nil {
-		return cql
+// QueryText reads the schema version if the binder has never done so.
+func (b *Binder) QueryText(ctx context.Context, cql string) (string, error) {
+	if b.version.Load() == nil {
+		if err := b.withCurrent(ctx, func(*schema) error { return nil }); err != nil {
+			return "", err
+		}
 	}
-	return fmt.Sprintf("%s /* since schema %v */", strings.TrimRight(cql, "; \t\r\n"), *version)
+	return fmt.Sprintf("%s /* since schema %v */", strings.TrimRight(cql, "; \t\r\n"), *b.version.Load()), nil
 }
 
 // withCurrent reads the schema version and calls f, with retries.
@@ -136,6 +143,7 @@ func (b *Binder) Refresh(ctx context.Context) (Snapshot, error) {
 		b.last.Store(nil)
 		return Snapshot{}, err
 	}
+	b.cache.latest.Store(s)
 	b.last.Store(&reading{s, time.Now()})
 	b.version.Store(&s.version)
 	return Snapshot{s}, nil
@@ -143,6 +151,15 @@ func (b *Binder) Refresh(ctx context.Context) (Snapshot, error) {
 
 // Version identifies the schema. Nodes that agree have the same version.
 func (s Snapshot) Version() cqlclient.UUID { return s.schema.version }
+
+// Confirm records, for all writers, that the node still had this schema at some time after at.
+func (s Snapshot) Confirm(at time.Time) { s.schema.confirmed.Store(&at) }
+
+// ConfirmedSince reports whether the last call of Confirm had a time that is not before at.
+func (s Snapshot) ConfirmedSince(at time.Time) bool {
+	confirmed := s.schema.confirmed.Load()
+	return confirmed != nil && !confirmed.Before(at)
+}
 
 // Table returns the definition of a table.
 func (s Snapshot) Table(ctx context.Context, name TableName) (*Table, error) {

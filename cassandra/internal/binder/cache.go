@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
@@ -33,7 +34,8 @@ type Cache struct {
 	openBy      sync.Map // table id to the time at which AwaitOpen stops waiting; zero once the table is open
 
 	mu      sync.Mutex
-	schemas map[string]*schema // by host id
+	schemas map[string]*schema     // by host id
+	latest  atomic.Pointer[schema] // of any node
 }
 
 // NewCache returns an empty cache.
@@ -41,11 +43,12 @@ func NewCache(cfg Config) *Cache { return &Cache{cfg: cfg, schemas: map[string]*
 
 // schema is what one node has reported under one schema version.
 type schema struct {
-	cache   *Cache
-	node    cqlclient.Route
-	version cqlclient.UUID
-	digest  atomic.Pointer[string]
-	limits  atomic.Pointer[termLimits]
+	cache     *Cache
+	node      cqlclient.Route
+	version   cqlclient.UUID
+	digest    atomic.Pointer[string]
+	limits    atomic.Pointer[termLimits]
+	confirmed atomic.Pointer[time.Time] // see Snapshot.Confirm
 
 	mu         sync.Mutex
 	tables     map[TableName]*Table
