@@ -8,13 +8,14 @@
 //     belongs to calls that still wait.
 //  2. A line is overloaded for overloadFor after a call has given up. New calls then start no attempt until they are first.
 //     So the process has one place in the backend's queue, and other processes get their turns.
-//  3. If the only call of an overloaded line times out, its attempt waits for keepFor. So a caller that retries at once keeps
-//     its place.
+//  3. If the only call of an overloaded line times out, its attempt is kept for the next call. So a process that keeps asking
+//     keeps its place. The attempt ends if that call is late, or if its turn comes first; see [CheckWanted].
 package waitline
 
 import (
 	"container/list"
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -24,7 +25,9 @@ import (
 
 const (
 	overloadFor = 5 * time.Second
-	keepFor     = 20 * time.Millisecond
+	// An attempt is kept for minKeep and twice the line's last pause, unless that pause was longer than maxPause.
+	minKeep  = 20 * time.Millisecond
+	maxPause = time.Second
 )
 
 // Config connects Lines to a backend.
@@ -51,10 +54,12 @@ type Lines struct {
 
 type line struct {
 	resource string
-	calls    list.List   // of *call, oldest first
-	kept     *attempt    // see rule 3; it stays here until a call takes it or it has returned
-	keptBy   *call       // the call that left kept
-	overload *time.Timer // set while the line is overloaded
+	calls    list.List     // of *call, oldest first
+	kept     *attempt      // see rule 3; it stays here until a call takes it or it has returned
+	keptBy   *call         // the call that left kept
+	overload *time.Timer   // set while the line is overloaded
+	emptied  time.Time     // when a call last left
+	pause    time.Duration // for how long the line was empty, the last time
 }
 
 type call struct {
@@ -69,7 +74,10 @@ type result struct {
 	err    error
 }
 
+type attemptKey struct{}
+
 type attempt struct {
+	lines *Lines
 	ctx   *attemptContext
 	owner *call // nil if no call wants the result
 }
@@ -102,6 +110,9 @@ func (ls *Lines) enter(c *call, resource string) *line {
 		ls.byResource[resource] = l
 	}
 	previous := callAt(l.calls.Back())
+	if previous == nil && l.overload != nil {
+		l.pause = time.Since(l.emptied)
+	}
 	c.element = l.calls.PushBack(c)
 	if ls.cfg.Parallel && l.overload == nil && previous != nil && previous.attempt != nil {
 		ls.start(l, c)
@@ -131,7 +142,8 @@ func (ls *Lines) start(l *line, c *call) {
 	if ls.cfg.Closing.Err() != nil {
 		return
 	}
-	a := &attempt{ctx: newAttemptContext(c.ctx)}
+	a := &attempt{lines: ls}
+	a.ctx = newAttemptContext(context.WithValue(c.ctx, attemptKey{}, a))
 	c.take(a)
 	ls.attempts.Go(func() {
 		stop := context.AfterFunc(ls.cfg.Closing, func() { a.ctx.endLike(ls.cfg.Closing) })
@@ -142,6 +154,24 @@ func (ls *Lines) start(l *line, c *call) {
 			_ = t.Release(ctxutil.Cancelled) // The release continues in the background.
 		}
 	})
+}
+
+var errUnwanted = errors.New("no call waits for the resource")
+
+// CheckWanted is for an attempt whose turn has come. If no call waits for it, CheckWanted ends ctx and returns an error. The
+// attempt then leaves the queue, which is quicker than a grant and its release.
+func CheckWanted(ctx context.Context) error {
+	a, ok := ctx.Value(attemptKey{}).(*attempt)
+	if !ok {
+		return nil
+	}
+	a.lines.mu.Lock()
+	defer a.lines.mu.Unlock()
+	if a.owner != nil {
+		return nil
+	}
+	a.ctx.endLike(ctxutil.Cancelled)
+	return errUnwanted
 }
 
 // deliver reports whether a call has received the result.
@@ -181,7 +211,7 @@ func (ls *Lines) giveUp(l *line, c *call) (left bool) {
 			next.disown().ctx.endLike(c.ctx)
 		}
 		next.take(c.disown())
-	case wasOverloaded && c.ctx.Err() == context.DeadlineExceeded:
+	case wasOverloaded && l.pause <= maxPause && c.ctx.Err() == context.DeadlineExceeded:
 		ls.keep(l, c)
 	default:
 		c.attempt.ctx.endLike(c.ctx)
@@ -191,12 +221,12 @@ func (ls *Lines) giveUp(l *line, c *call) (left bool) {
 	return true
 }
 
-// keep ends the attempt of c after keepFor, unless another call has taken it.
+// keep ends the attempt of c after a while, unless another call has taken it.
 func (ls *Lines) keep(l *line, c *call) {
 	a := c.disown()
 	l.kept = a
 	l.keptBy = c
-	time.AfterFunc(keepFor, func() {
+	time.AfterFunc(minKeep+2*l.pause, func() {
 		ls.mu.Lock()
 		defer ls.mu.Unlock()
 		if l.kept == a && l.keptBy == c {
@@ -233,6 +263,7 @@ func (ls *Lines) Wait() {
 func (l *line) remove(c *call) {
 	l.calls.Remove(c.element)
 	c.element = nil
+	l.emptied = time.Now()
 }
 
 func (c *call) take(a *attempt) {

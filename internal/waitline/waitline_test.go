@@ -166,10 +166,40 @@ func TestImmediateRetryKeepsTheAttempt(t *testing.T) {
 	withBackend(t, false, func(b *backend) {
 		b.overload()
 		for range 10 {
-			<-b.call(keepFor / 3)
+			<-b.call(minKeep / 3)
 			b.wantRunning(1)
 		}
-		time.Sleep(keepFor)
+		time.Sleep(minKeep)
+		b.wantRunning()
+	})
+}
+
+func TestAttemptIsKeptForTwiceTheLastPause(t *testing.T) {
+	withBackend(t, false, func(b *backend) {
+		b.overload()
+		time.Sleep(maxPause / 2)
+		<-b.call(time.Second)
+		time.Sleep(maxPause)
+		b.wantRunning(1)
+		time.Sleep(minKeep)
+		b.wantRunning()
+
+		<-b.call(time.Second) // It came after more than maxPause.
+		b.wantRunning()
+	})
+}
+
+func TestKeptAttemptEndsAtItsTurn(t *testing.T) {
+	withBackend(t, false, func(b *backend) {
+		b.overload()
+		returned := b.call(time.Second)
+		if err := CheckWanted(b.attempt(1).ctx); err != nil {
+			t.Errorf("while the call waits: %v", err)
+		}
+		<-returned
+		if CheckWanted(b.attempt(1).ctx) == nil {
+			t.Error("the attempt is wanted after its call has returned")
+		}
 		b.wantRunning()
 	})
 }
@@ -189,7 +219,7 @@ func TestAttemptsDoNotOverlap(t *testing.T) {
 		b.overload()
 		<-b.call(time.Second)
 		b.makeSlow(1)
-		time.Sleep(2 * keepFor)
+		time.Sleep(2 * minKeep)
 		next := b.call(time.Hour)
 		b.wantRunning() // Attempt 1 has been ended, and has not returned.
 		b.grant(1)

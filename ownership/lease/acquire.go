@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/waitline"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -111,6 +112,10 @@ func (o *Ownership) acquire(ctx context.Context, p *place) (*ownership.Tenure, e
 func (o *Ownership) acquireOnce(ctx context.Context, resource string, t *turn) (*ownership.Tenure, error) {
 	s, err := o.reserve(ctx, resource, true)
 	if err != nil {
+		return nil, err
+	}
+	if err := waitline.CheckWanted(ctx); err != nil {
+		o.unreserve(s)
 		return nil, err
 	}
 	return o.claimOne(ctx, s, t)

@@ -5,6 +5,7 @@ package overload
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -20,8 +21,9 @@ const Hold = 20 * time.Millisecond
 type Load struct {
 	Name      string
 	Processes int
-	// Every is the time between two calls, over all processes. If it is 0, each process has one caller, which asks again at once.
+	// Every is the time between two calls, over all processes. If it is 0, each process has one caller, which asks again after Pause.
 	Every   time.Duration
+	Pause   time.Duration
 	Timeout time.Duration
 	// Cancel ends a call by cancellation, as a client does that disconnects. The call's context then has no deadline.
 	Cancel bool
@@ -37,6 +39,7 @@ var Loads = []Load{
 	{Name: "Run", Processes: 1, Every: 5 * time.Millisecond, Timeout: time.Second, Run: true},
 	{Name: "Run in 16 processes", Processes: 16, Every: 5 * time.Millisecond, Timeout: time.Second, Run: true},
 	{Name: "immediate retries", Processes: 16, Timeout: 50 * time.Millisecond},
+	{Name: "retries after a pause", Processes: 16, Timeout: 200 * time.Millisecond, Pause: 30 * time.Millisecond},
 }
 
 // Result counts the calls that ended within a run.
@@ -66,9 +69,10 @@ func (l Load) Play(t testing.TB, processes []ownership.Ownership, resource strin
 			calls.Go(func() { r.repeat(l, own, i) })
 		}
 	} else {
+		random := rand.New(rand.NewPCG(1, 2))
 		began := time.Now()
 		for n := 0; ctx.Err() == nil; n++ {
-			i := n % l.Processes
+			i := random.IntN(l.Processes)
 			calls.Go(func() { r.call(l, processes[i], i) })
 			time.Sleep(time.Until(began.Add(time.Duration(n+1) * l.Every)))
 		}
@@ -96,6 +100,7 @@ type run struct {
 func (r *run) repeat(l Load, own ownership.Ownership, process int) {
 	for r.ctx.Err() == nil && !r.t.Failed() {
 		r.call(l, own, process)
+		time.Sleep(l.Pause)
 	}
 }
 

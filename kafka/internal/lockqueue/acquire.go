@@ -9,6 +9,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/waitline"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/ownership"
@@ -207,6 +208,12 @@ func (m *Member) newRequest(ctx context.Context, resource string) (*Request, err
 // awaitTurn waits until r is granted. It withdraws r if it fails.
 func (m *Member) awaitTurn(ctx context.Context, r *Request) (*ownership.Tenure, error) {
 	for {
+		if head, _, _ := r.session.log.Head(r.resource); head.Attempt == r.attempt {
+			if err := waitline.CheckWanted(ctx); err != nil {
+				m.abandon(r, err, nil)
+				return nil, err
+			}
+		}
 		t, err := m.tryGrant(r)
 		if t != nil || err != nil {
 			return t, err
