@@ -208,11 +208,12 @@ func (b *kafkaBackend) jobOrQueue(ctx context.Context, job, resource string) (st
 	return group, nil
 }
 
-// use is what a group's claims log says about a resource.
+// use is what a group's claims log says about a resource. It leaves out the requests of runs without --queue.
 type use struct {
-	queued bool // The group is in the queue mode.
-	known  bool // The log has records of the resource.
-	held   bool
+	queued    bool // The group is in the queue mode.
+	known     bool // The log shows that a member has had the resource.
+	held      bool
+	scheduled bool // The log has the record of a job with that name.
 }
 
 func (b *kafkaBackend) useOf(ctx context.Context, group, resource string) (use, error) {
@@ -221,17 +222,28 @@ func (b *kafkaBackend) useOf(ctx context.Context, group, resource string) (use, 
 		return use{}, err
 	}
 	defer o.Close(ctx)
+	return readUse(ctx, o, resource)
+}
+
+func readUse(ctx context.Context, o *kafka.Observer, resource string) (use, error) {
 	h, err := o.Holder(ctx, resource)
 	if err != nil {
 		return use{}, err
 	}
-	u := use{queued: o.Queued(), known: h.Fence.Valid(), held: !h.Vacant()}
+	jobs, err := o.JobEntries(ctx)
+	if err != nil {
+		return use{}, err
+	}
+	u := use{queued: o.Queued(), known: h.Fence.Valid(), held: !h.Vacant() && !isRunOwner(h.Owner)}
+	_, u.scheduled = jobs[resource]
 	if u.queued && !u.held { // In the queue mode, even an unused name has a fence.
 		events, err := o.History(ctx, resource)
 		if err != nil {
 			return use{}, err
 		}
-		u.known = len(events) > 0
+		u.known = slices.ContainsFunc(events, func(e kafka.Event) bool {
+			return (e.Kind == kafka.Held || e.Kind == kafka.Ended) && !isRunOwner(e.Owner)
+		})
 	}
 	return u, nil
 }

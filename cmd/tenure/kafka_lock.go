@@ -23,15 +23,25 @@ func (b *kafkaBackend) lockGroup(r lockRequest) string {
 }
 
 func (b *kafkaBackend) lock(ctx context.Context, r lockRequest) (ownership.Ownership, error) {
+	switch {
+	case r.queue:
+		return b.joinQueue(ctx, b.lockConfig(r), r.resource)
+	case b.app.group != "":
+		return b.lockBesideService(ctx, r)
+	}
+	return b.joinJob(ctx, r)
+}
+
+func (b *kafkaBackend) lockConfig(r lockRequest) kafka.Config {
 	cfg := b.app.kafkaConfig(b.lockGroup(r))
 	cfg.Owner = r.owner
 	cfg.Hooks = r.hooks
-	if r.queue {
-		return b.joinQueue(ctx, cfg, r.resource)
-	}
-	if err := b.checkNotOfService(ctx, r.resource); err != nil {
-		return nil, err
-	}
+	return cfg
+}
+
+// joinJob joins the resource's own group.
+func (b *kafkaBackend) joinJob(ctx context.Context, r lockRequest) (jobLock, error) {
+	cfg := b.lockConfig(r)
 	cfg.Slots = 1
 	own, err := b.join(ctx, cfg)
 	return jobLock{own}, err
@@ -79,8 +89,7 @@ func (l jobLock) TryAcquire(ctx context.Context, resource string) (*ownership.Te
 	return l.Ownership.TryAcquire(ctx, resource)
 }
 
-// visible reports whether a topic exists. One that the ACLs hide counts as missing, because a run needs ACLs only for
-// the group of its lock.
+// visible reports whether a topic exists. One that the ACLs hide counts as missing.
 func (b *kafkaBackend) visible(ctx context.Context, topic string) (bool, error) {
 	n, err := b.partitions(ctx, topic)
 	if isDenied(err) {
@@ -89,26 +98,8 @@ func (b *kafkaBackend) visible(ctx context.Context, topic string) (bool, error) 
 	return n > 0, err
 }
 
-// checkNotOfService refuses to run under a name that the members of --group use, because they would not be excluded.
-func (b *kafkaBackend) checkNotOfService(ctx context.Context, resource string) error {
-	group := b.app.group
-	if group == "" {
-		return nil
-	}
-	if found, err := b.visible(ctx, cmp.Or(b.app.claimsTopic, group+claimsSuffix)); !found {
-		return err
-	}
-	switch u, err := b.useOf(ctx, group, resource); {
-	case err != nil || !u.known:
-		return err
-	case u.queued:
-		return fmt.Errorf("the members of group %s use %q, and a run without --queue would not exclude them; pass --queue, or choose another name", group, resource)
-	}
-	return fmt.Errorf("the members of group %s use %q, and on Kafka run excludes only other runs; choose another name", group, resource)
-}
-
-// checkNoJob refuses --queue while a run without it holds the name. Like checkNotOfService, it catches a mistake but
-// is no lock: two runs that start together can both pass.
+// checkNoJob refuses --queue while a run without it holds the name, because that run may not have the name in the queue:
+// it may be of an earlier release, or the queue mode may not have started. This check catches a mistake but is no lock.
 func (b *kafkaBackend) checkNoJob(ctx context.Context, resource string) error {
 	job := b.app.jobGroup(resource)
 	if found, err := b.visible(ctx, job+claimsSuffix); !found {

@@ -113,7 +113,11 @@ func TestRunExcludesAReleasedRun(t *testing.T) {
 	releases, err := os.ReadFile("../../.ci/released")
 	testutil.Must(t, err)
 	for _, commit := range strings.Fields(string(releases))[1:] { // The first release has no command.
-		t.Run(commit[:7], func(t *testing.T) { testBesideRelease(t, buildRelease(t, commit)) })
+		t.Run(commit[:7], func(t *testing.T) {
+			released := buildRelease(t, commit)
+			testBesideRelease(t, released)
+			testBesideReleaseAndService(t, released)
+		})
 	}
 }
 
@@ -142,4 +146,24 @@ func testBesideRelease(t *testing.T, released string) {
 	}
 	tenure.start(t, "run", "--queue", "job", "--", "true").want(75, "a run without --queue")
 	q.finish(2)
+}
+
+// testBesideReleaseAndService has a group in the queue mode, where the current run holds two locks.
+func testBesideReleaseAndService(t *testing.T, released string) {
+	tenure, group := onBrokers(t)
+	tenure = tenure.with("--group", group)
+	q := &runQueue{t: t, lock: file(t, "")}
+	job := []string{"run", "job", "--", "sh", "-c", stubborn, q.lock}
+	q.runs = append(q.runs, start(t, released, tenure.with(job...)...))
+	q.awaitTurn(0)
+	tenure.start(t, "run", "--queue", "other", "--", "true").want(0, "")
+	q.runs = append(q.runs, tenure.start(t, job...))
+	tenure.start(t, "run", "--timeout=6s", "job", "--", "true").want(75, "is held by")
+	q.finish(0)
+	q.awaitTurn(1)
+	late := start(t, released, tenure.with("run", "--timeout=6s", "job", "--", "echo", "OVERLAP")...)
+	if err := late.result(); err == nil || strings.Contains(late.output(), "OVERLAP") {
+		t.Errorf("the released run was not excluded: %v: %s", err, late.output())
+	}
+	q.finish(1)
 }

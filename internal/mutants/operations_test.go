@@ -15,4 +15,14 @@ var operationsMutants = []mutant{
 		"case !signalGroup(g.Group, 0):", "case true:"}, "TestRunKeepsTheLock", "cmd/tenure"},
 	{"an interrupted job reports success", "cmd/tenure/internal/supervisor/group.go", []string{
 		"if g.Exited {", "if false {"}, "TestRunSignalsBackground", "cmd/tenure"},
+	{"a run does not take its name in the queue of --group", "cmd/tenure/kafka_service_lock.go", []string{
+		"parts := []*ownership.Tenure{job}\n\tif l.queued {", "parts := []*ownership.Tenure{job}\n\tif false {"}, "TestRunExcludesAServiceInTheQueue", "cmd/tenure"},
+	{"a run overlooks a scheduled job that has never run", "cmd/tenure/kafka_service_lock.go", []string{
+		"u.known || u.scheduled", "u.known"}, "TestRunRefusesAScheduledJob", "cmd/tenure"},
+	{"a run continues when a service takes its name", "cmd/tenure/kafka_service_lock.go", []string{
+		"case u.known:", "case false:"}, "TestRunStopsWhenAServiceTakesItsName", "cmd/tenure"},
+	{"a run takes a hidden claims topic for a missing one", "cmd/tenure/kafka_service_log.go", []string{
+		"if err != nil {\n\t\treturn err", "if err != nil && !isDenied(err) {\n\t\treturn err"}, "TestRunRefusesAHiddenClaimsTopic", "cmd/tenure"},
+	{"a run outlives its tenure in the queue", "cmd/tenure/joint_tenure.go", []string{
+		"range j.current() {", "range j.current()[:1] {"}, "TestJointTenureEndsWithAnyPart", "cmd/tenure"},
 }

@@ -1,0 +1,216 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// serviceLock is the lock of a run with --group and without --queue. The job's own lock excludes the other such runs, of
+// every release. Four rules keep the run apart from a service in --group:
+//
+//  1. The run refuses a name that the service is known to use, and a claims log that it cannot read.
+//  2. In the queue mode it also takes the name there, always after the job's lock. So exclusion does not depend on what
+//     the log still shows.
+//  3. Otherwise it cannot take the name: a new member would get some of the service's slots, and a switch to the queue
+//     mode is permanent. It follows the log instead, and the command is stopped when the service uses the name.
+//  4. If the queue mode starts during the command, rule 3 applies until the run has the name there too.
+type serviceLock struct {
+	jobLock
+	request lockRequest
+	log     *serviceLog
+	queued  bool
+	queue   *kafka.Ownership // Nil until the run has a session in --group.
+
+	closing    context.Context
+	stop       context.CancelFunc
+	background sync.WaitGroup
+}
+
+// runOwnerPrefix marks the requests of rule 2, so that a later run does not take them for those of a service.
+const runOwnerPrefix = "tenure run: "
+
+func isRunOwner(o ownership.Owner) bool { return strings.HasPrefix(o.Name, runOwnerPrefix) }
+
+// watchEvery is how often rule 3 reads the log.
+const watchEvery = 500 * time.Millisecond
+
+func (b *kafkaBackend) lockBesideService(ctx context.Context, r lockRequest) (ownership.Ownership, error) {
+	l := &serviceLock{request: r, log: b.newServiceLog(r.resource)}
+	err := l.refuseUsedName(ctx)
+	if err == nil {
+		l.jobLock, err = b.joinJob(ctx, r)
+	}
+	if err != nil {
+		l.log.close()
+		return nil, err
+	}
+	l.closing, l.stop = context.WithCancel(context.Background())
+	return l, nil
+}
+
+// refuseUsedName applies rule 1. In the queue mode the run could wait instead, but it would have other tokens and another
+// record of ticks than the service.
+func (l *serviceLock) refuseUsedName(ctx context.Context) error {
+	if l.queued { // The mode is permanent, and rule 2 covers any later use.
+		return nil
+	}
+	group, resource := l.log.cfg.Group, l.request.resource
+	u, err := l.log.read(ctx)
+	switch used := u.known || u.scheduled; {
+	case err != nil:
+		return fmt.Errorf("checking that no service in group %s uses %q: %w", group, resource, err)
+	case used && u.queued:
+		return fmt.Errorf("the members of group %s use %q, and a run without --queue has other tokens and ticks; pass --queue, or choose another name", group, resource)
+	case used:
+		return fmt.Errorf("the members of group %s use %q, and a run cannot exclude members with Slots or Topics; choose another name", group, resource)
+	case u.queued:
+		l.queued = true
+		l.log.close()
+	}
+	return nil
+}
+
+type acquireFunc func(ownership.Ownership, context.Context, string) (*ownership.Tenure, error)
+
+func (l *serviceLock) Acquire(ctx context.Context, _ string) (*ownership.Tenure, error) {
+	return l.acquire(ctx, ownership.Ownership.Acquire)
+}
+
+func (l *serviceLock) TryAcquire(ctx context.Context, _ string) (*ownership.Tenure, error) {
+	return l.acquire(ctx, ownership.Ownership.TryAcquire)
+}
+
+func (l *serviceLock) acquire(ctx context.Context, acquire acquireFunc) (*ownership.Tenure, error) {
+	if l.queued { // The session opens while the job's group makes its first assignment.
+		if err := l.openQueue(ctx); err != nil {
+			return nil, err
+		}
+	}
+	for {
+		job, err := acquire(l.jobLock, ctx, l.request.resource)
+		if err != nil {
+			return nil, err
+		}
+		t, err := l.extend(ctx, job, acquire)
+		if err == nil {
+			return t, nil
+		}
+		lost := job.Ensure(0) != nil
+		_ = releaseAll([]*ownership.Tenure{job}) // Close ends the session if this fails.
+		if !lost || ctx.Err() != nil {
+			return nil, err
+		}
+	}
+}
+
+// extend adds rule 2 or 3 to the job's tenure. It fails if that tenure ends first.
+func (l *serviceLock) extend(ctx context.Context, job *ownership.Tenure, acquire acquireFunc) (*ownership.Tenure, error) {
+	ctx, cancel := ctxutil.CancelWith(ctx, job.Context())
+	defer cancel()
+	if err := l.refuseUsedName(ctx); err != nil { // The wait for the job's lock may have been long.
+		return nil, err
+	}
+	parts := []*ownership.Tenure{job}
+	if l.queued {
+		name, err := l.acquireInQueue(ctx, acquire)
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, name)
+	}
+	joint := newJointTenure(parts...)
+	l.background.Go(func() { joint.follow(l.closing) })
+	if !l.queued {
+		l.background.Go(func() { l.watch(joint) })
+	}
+	return joint.driver.Tenure(), nil
+}
+
+func (l *serviceLock) acquireInQueue(ctx context.Context, acquire acquireFunc) (*ownership.Tenure, error) {
+	if err := l.openQueue(ctx); err != nil {
+		return nil, err
+	}
+	return acquire(l.queue, ctx, l.request.resource)
+}
+
+// openQueue opens a session in --group, unless the run has one. Call it only if the group is in the queue mode.
+func (l *serviceLock) openQueue(ctx context.Context) error {
+	if l.queue != nil {
+		return nil
+	}
+	var opened atomic.Bool // Startup warnings would repeat with every run.
+	cfg := l.log.cfg
+	cfg.Owner = fmt.Sprintf("%s%.60s", runOwnerPrefix, l.request.owner) // 60 characters fit into ownership.MaxOwner.
+	cfg.Hooks = ownership.Hooks{onTrouble(func(e ownership.TroubleEvent) {
+		if opened.Load() || isDenied(e.Err) {
+			ownership.Each(l.request.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+		}
+	})}
+	queue, err := kafka.New(ctx, cfg, l.log.backend.opts...)
+	if err != nil {
+		return fmt.Errorf("opening a session to exclude the services in group %s: %w", cfg.Group, err)
+	}
+	opened.Store(true)
+	l.queue = queue
+	return nil
+}
+
+// watch applies rules 3 and 4. It returns when the run has the name in the queue, or the tenure has ended.
+func (l *serviceLock) watch(joint *jointTenure) {
+	ctx, cancel := context.WithCancel(l.closing)
+	defer cancel()
+	defer l.log.close()
+	group := l.log.cfg.Group
+	var acquiring, warned bool
+	var inQueue atomic.Bool
+	for retry.Sleep(ctx, watchEvery) == nil && joint.driver.Tenure().Err() == nil {
+		last := inQueue.Load() // One read must follow the acquisition, because the service may have held the name just before.
+		reading, cancel := context.WithTimeout(ctx, defaultTimeout)
+		u, err := l.log.read(reading)
+		cancel()
+		switch {
+		case isDenied(err):
+			joint.driver.Lose(fmt.Errorf("group %s can no longer be checked: %w", group, err))
+		case err != nil:
+			if !warned && ctx.Err() == nil {
+				l.log.backend.app.notice("group %s was not checked: %v", group, err)
+				warned = true
+			}
+		case u.known: // With ErrRefused, the command is killed at once.
+			joint.driver.Lose(fmt.Errorf("%w: a member of group %s has taken the name", ownership.ErrRefused, group))
+		case u.scheduled && !u.queued:
+			joint.driver.Lose(fmt.Errorf("a member of group %s has scheduled a job of this name", group))
+		case last:
+			return
+		case u.queued && !acquiring:
+			acquiring = true
+			l.background.Go(func() {
+				name, err := l.acquireInQueue(ctx, ownership.Ownership.Acquire)
+				if err == nil {
+					joint.add(name)
+					inQueue.Store(true)
+				} else if ctx.Err() == nil {
+					joint.driver.Lose(err)
+				}
+			})
+		}
+	}
+}
+
+// Close ends both sessions.
+func (l *serviceLock) Close(ctx context.Context) error {
+	l.stop()
+	l.background.Wait()
+	l.log.close()
+	return errors.Join(l.queue.Close(ctx), l.jobLock.Close(ctx))
+}

@@ -1,0 +1,97 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/tenure-go/tenure/kafka"
+)
+
+// serviceLog reads what the services in --group do with one name. It is not safe for concurrent use.
+type serviceLog struct {
+	backend  *kafkaBackend
+	resource string
+	cfg      kafka.Config    // It does not change after the claims topic was found.
+	found    bool            // The claims topic has existed.
+	searched time.Time       // The last call of committedTopic.
+	observer *kafka.Observer // Nil while the claims topic is missing.
+}
+
+// searchEvery limits how often a run lists the cluster's groups.
+const searchEvery = 5 * time.Second
+
+func (b *kafkaBackend) newServiceLog(resource string) *serviceLog {
+	cfg := b.app.kafkaConfig(b.app.group)
+	cfg.ClaimsTopic = cmp.Or(cfg.ClaimsTopic, cfg.Group+claimsSuffix)
+	cfg.TokenFloor = 0 // --token-floor is for the job's tokens.
+	return &serviceLog{backend: b, resource: resource, cfg: cfg}
+}
+
+// read returns the zero use if the group has no claims topic. A topic that the ACLs hide is an error, because it may exist.
+func (s *serviceLog) read(ctx context.Context) (use, error) {
+	if s.observer == nil {
+		if err := s.open(ctx); err != nil || s.observer == nil {
+			return use{}, err
+		}
+	}
+	u, err := readUse(ctx, s.observer, s.resource)
+	if err != nil {
+		s.close() // The topic may have been deleted.
+	}
+	return u, err
+}
+
+func (s *serviceLog) open(ctx context.Context) error {
+	n, err := s.backend.partitions(ctx, s.cfg.ClaimsTopic)
+	if err != nil {
+		return err
+	}
+	if n == 0 {
+		if s.found || time.Since(s.searched) < searchEvery {
+			return nil
+		}
+		topic := s.committedTopic(ctx)
+		s.searched = time.Now()
+		if topic == "" {
+			return nil
+		}
+		s.cfg.ClaimsTopic = topic
+	}
+	s.found = true
+	s.observer, err = kafka.NewObserver(ctx, s.cfg, s.backend.opts...)
+	return err
+}
+
+// committedTopic finds the claims topic of a running service that has another one than --claims-topic names. Renewals
+// commit an offset on that topic. The result is "" if no member is visible.
+func (s *serviceLog) committedTopic(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // One broker that is down must not stop the run.
+	defer cancel()
+	admin := s.backend.admin
+	slots := s.cfg.Group + slotsSuffix
+	listed, _ := admin.ListGroups(ctx)
+	for name, group := range listed {
+		match := sessionGroup.FindStringSubmatch(name)
+		renews := match != nil && match[1] == s.cfg.Group && group.ProtocolType == "tenure"
+		if name == s.cfg.Group { // Without a slots topic, its offsets can be those of any consumer.
+			renews, _ = s.backend.visible(ctx, slots)
+		}
+		if !renews {
+			continue
+		}
+		offsets, _ := admin.FetchOffsets(ctx, name)
+		for topic := range offsets {
+			if topic != slots {
+				return topic
+			}
+		}
+	}
+	return ""
+}
+
+// close frees the log's state. The next read opens it again.
+func (s *serviceLog) close() {
+	_ = s.observer.Close(context.Background()) // It cannot fail.
+	s.observer = nil
+}
