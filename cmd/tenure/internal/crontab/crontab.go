@@ -1,0 +1,111 @@
+// Package crontab reads the time fields of a crontab line as Debian's cron does, and finds their ticks.
+//
+// It has a parser of its own because that of github.com/robfig/cron refuses some of these fields, and reads others
+// differently. That parser still reads the fields that only it accepts, such as "?" and "5/15".
+package crontab
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/tenure-go/tenure/ownership/schedule"
+)
+
+// expression is a schedule without a time zone.
+type expression struct {
+	minutes, hours, days, months, weekdays set
+	// bothDays says that a date must match days and weekdays. Otherwise one of them is enough.
+	bothDays bool
+	// fixedTime says that neither the minute nor the hour starts with an asterisk.
+	fixedTime bool
+}
+
+var named = map[string]string{
+	"@yearly":   "0 0 1 1 *",
+	"@annually": "0 0 1 1 *",
+	"@monthly":  "0 0 1 * *",
+	"@weekly":   "0 0 * * 0",
+	"@daily":    "0 0 * * *",
+	"@midnight": "0 0 * * *",
+	"@hourly":   "0 * * * *",
+}
+
+// ErrNoTick is matched by the error for an expression that cron accepts and never runs.
+var ErrNoTick = errors.New("it has no tick")
+
+// Parse reads five fields or a name such as @daily. They are local times in zone, unless CRON_TZ=name or TZ=name precedes them.
+func Parse(text string, zone *time.Location) (schedule.Schedule, error) {
+	fields := strings.Fields(text)
+	if blankSeparated := strings.FieldsFunc(text, isBlank); len(fields) > 5 && len(blankSeparated) == 5 && !hasZone(text) {
+		fields = blankSeparated
+	}
+	if len(fields) > 0 && hasZone(fields[0]) {
+		_, name, _ := strings.Cut(fields[0], "=")
+		given, err := time.LoadLocation(name)
+		if err != nil {
+			return nil, fmt.Errorf("this host does not know the time zone %.30q", name)
+		}
+		if given != time.Local {
+			zone = given
+		}
+		fields = fields[1:]
+	}
+	e, err := parseFields(fields)
+	if err != nil {
+		return nil, err
+	}
+	// At a daylight-saving change, cron runs a job with a fixed time once, and any other job whenever the clock matches.
+	var ticks schedule.Schedule = byClock{e, zone}
+	if e.fixedTime {
+		ticks = schedule.WallClock(zone, e)
+	}
+	if ticks.Next(time.Now()).IsZero() {
+		return nil, fmt.Errorf("%w: %s", ErrNoTick, e.whyNoTick())
+	}
+	return ticks, nil
+}
+
+// isBlank reports the separators of cron. To cron, other white space is part of a field.
+func isBlank(r rune) bool { return r == ' ' || r == '\t' }
+
+func hasZone(text string) bool {
+	return strings.HasPrefix(text, "CRON_TZ=") || strings.HasPrefix(text, "TZ=")
+}
+
+func parseFields(texts []string) (expression, error) {
+	if len(texts) == 1 && texts[0][0] == '@' {
+		expanded, ok := named[texts[0]]
+		if !ok {
+			return expression{}, errors.New("the names with ticks are @hourly, @daily, @midnight, @weekly, @monthly, @yearly and @annually")
+		}
+		texts = strings.Fields(expanded)
+	}
+	if len(texts) != len(fields) {
+		return expression{}, fmt.Errorf("an expression has 5 fields, not %d", len(texts))
+	}
+	var sets [len(fields)]set
+	var stars [len(fields)]bool
+	for i, text := range texts {
+		var err error
+		if sets[i], stars[i], err = fields[i].parse(text); err != nil {
+			return expression{}, err
+		}
+	}
+	return expression{
+		minutes: sets[minute], hours: sets[hour], days: sets[day], months: sets[month], weekdays: sets[weekday],
+		bothDays:  stars[day] || stars[weekday],
+		fixedTime: texts[minute][0] != '*' && texts[hour][0] != '*',
+	}, nil
+}
+
+func (e expression) whyNoTick() string {
+	switch {
+	case e.minutes == 0 || e.hours == 0 || e.days == 0 || e.months == 0 || e.weekdays == 0:
+		return "a field has no values; split a range that ends before its start, such as 22-2 into 22-23,0-2"
+	case e.Next(time.Now().UTC()).IsZero():
+		return "it must name a date that exists"
+	}
+	return "daylight saving skips all its times"
+}
