@@ -34,8 +34,8 @@ func parseSchedule(text string, host *time.Location) (schedule.Schedule, error) 
 		return schedule.Every(period), nil
 	}
 	ticks, err := crontab.Parse(trimmed, host)
-	if errors.Is(err, crontab.ErrNoTick) {
-		return nil, usageError("--once-per is %.60q: %v", text, err)
+	if never, ok := errors.AsType[crontab.NoTickError](err); ok {
+		return nil, badValue("--once-per", text, never.Rule, "@daily")
 	}
 	if err != nil {
 		return nil, usageError("--once-per is %.60q: it must be a duration such as 24h, or a quoted cron expression such as '0 3 * * *' (%v)", text, err)

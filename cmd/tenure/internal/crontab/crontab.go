@@ -32,8 +32,12 @@ var named = map[string]string{
 	"@hourly":   "0 * * * *",
 }
 
-// ErrNoTick is matched by the error for an expression that cron accepts and never runs.
-var ErrNoTick = errors.New("it has no tick")
+// NoTickError is the error for an expression that cron accepts and never runs.
+type NoTickError struct {
+	Rule string // It follows "it must".
+}
+
+func (e NoTickError) Error() string { return "it must " + e.Rule }
 
 // Parse reads five fields or a name such as @daily. They are local times in zone, unless CRON_TZ=name or TZ=name precedes them.
 func Parse(text string, zone *time.Location) (schedule.Schedule, error) {
@@ -62,7 +66,7 @@ func Parse(text string, zone *time.Location) (schedule.Schedule, error) {
 		ticks = schedule.WallClock(zone, e)
 	}
 	if ticks.Next(time.Now()).IsZero() {
-		return nil, fmt.Errorf("%w: %s", ErrNoTick, e.whyNoTick())
+		return nil, NoTickError{e.brokenRule()}
 	}
 	return ticks, nil
 }
@@ -100,12 +104,13 @@ func parseFields(texts []string) (expression, error) {
 	}, nil
 }
 
-func (e expression) whyNoTick() string {
+// brokenRule explains an expression without ticks.
+func (e expression) brokenRule() string {
 	switch {
 	case e.minutes == 0 || e.hours == 0 || e.days == 0 || e.months == 0 || e.weekdays == 0:
-		return "a field has no values; split a range that ends before its start, such as 22-2 into 22-23,0-2"
+		return "have a value in each field (a range that ends before its start has none, so write 22-2 as 22-23,0-2)"
 	case e.Next(time.Now().UTC()).IsZero():
-		return "it must name a date that exists"
+		return "name a date that exists"
 	}
-	return "daylight saving skips all its times"
+	return "name a time that daylight saving does not skip"
 }

@@ -83,7 +83,7 @@ func TestSyntaxIsThatOfDebiansCrontab(t *testing.T) {
 		if valid != (refusal == nil) {
 			t.Errorf("%q: valid is %v, but crontab says: %s", line, valid, out)
 		}
-		if _, err := Parse(line, time.UTC); refusal == nil && err != nil && !errors.Is(err, ErrNoTick) {
+		if _, err := Parse(line, time.UTC); refusal == nil && err != nil && !errors.As(err, new(NoTickError)) {
 			t.Errorf("%q: crontab accepts it, but: %v", line, err)
 		}
 	}
