@@ -16,7 +16,7 @@ import (
 )
 
 // serviceLock is the lock of a run with --group and without --queue. The job's own lock excludes the other such runs, of
-// every release. Four rules keep the run apart from a service in --group:
+// every release. Five rules keep the run apart from a service in --group:
 //
 //  1. The run refuses a name that the service is known to use, and a claims log that it cannot read.
 //  2. In the queue mode it also takes the name there, always after the job's lock. So exclusion does not depend on what
@@ -24,11 +24,15 @@ import (
 //  3. Otherwise it cannot take the name: a new member would get some of the service's slots, and a switch to the queue
 //     mode is permanent. It follows the log instead, and the command is stopped when the service uses the name.
 //  4. If the queue mode starts during the command, rule 3 applies until the run has the name there too.
+//  5. A run needs ACLs only for the job's own group. It warns if the ACLs hide the claims topic, and then skips these rules. It
+//     also warns if they deny a session in the queue mode, and then applies rule 3.
 type serviceLock struct {
 	jobLock
 	request lockRequest
 	log     *serviceLog
-	queued  bool
+	queued  bool             // Rule 2 applies.
+	hidden  bool             // The ACLs hide the claims topic.
+	denied  bool             // The ACLs deny a session in the queue mode.
 	queue   *kafka.Ownership // Nil until the run has a session in --group.
 
 	closing    context.Context
@@ -61,19 +65,22 @@ func (b *kafkaBackend) lockBesideService(ctx context.Context, r lockRequest) (ow
 // refuseUsedName applies rule 1. In the queue mode the run could wait instead, but it would have other tokens and another
 // record of ticks than the service.
 func (l *serviceLock) refuseUsedName(ctx context.Context) error {
-	if l.queued { // The mode is permanent, and rule 2 covers any later use.
+	if l.queued || l.hidden { // The queue mode is permanent, and rule 2 covers any later use.
 		return nil
 	}
 	group, resource := l.log.cfg.Group, l.request.resource
 	u, err := l.log.read(ctx)
 	switch used := u.known || u.scheduled; {
+	case errors.Is(err, errHiddenTopic):
+		l.hidden = true
+		l.log.backend.app.notice("this run does not exclude the services of group %s: %v", group, err)
 	case err != nil:
 		return fmt.Errorf("checking that no service in group %s uses %q: %w", group, resource, err)
 	case used && u.queued:
 		return fmt.Errorf("the members of group %s use %q, and a run without --queue has other tokens and ticks; pass --queue, or choose another name", group, resource)
 	case used:
 		return fmt.Errorf("the members of group %s use %q, and a run cannot exclude members with Slots or Topics; choose another name", group, resource)
-	case u.queued:
+	case u.queued && !l.denied:
 		l.queued = true
 		l.log.close()
 	}
@@ -92,7 +99,7 @@ func (l *serviceLock) TryAcquire(ctx context.Context, _ string) (*ownership.Tenu
 
 func (l *serviceLock) acquire(ctx context.Context, acquire acquireFunc) (*ownership.Tenure, error) {
 	if l.queued { // The session opens while the job's group makes its first assignment.
-		if err := l.openQueue(ctx); err != nil {
+		if err := l.openQueue(ctx); err != nil && !l.denied {
 			return nil, err
 		}
 	}
@@ -120,13 +127,17 @@ func (l *serviceLock) extend(ctx context.Context, job *ownership.Tenure, acquire
 	if err := l.refuseUsedName(ctx); err != nil { // The wait for the job's lock may have been long.
 		return nil, err
 	}
+	if l.hidden {
+		return job, nil
+	}
 	parts := []*ownership.Tenure{job}
 	if l.queued {
 		name, err := l.acquireInQueue(ctx, acquire)
-		if err != nil {
+		if err == nil {
+			parts = append(parts, name)
+		} else if !l.denied {
 			return nil, err
 		}
-		parts = append(parts, name)
 	}
 	joint := newJointTenure(parts...)
 	l.background.Go(func() { joint.follow(l.closing) })
@@ -152,11 +163,16 @@ func (l *serviceLock) openQueue(ctx context.Context) error {
 	cfg := l.log.cfg
 	cfg.Owner = fmt.Sprintf("%s%.60s", runOwnerPrefix, l.request.owner) // 60 characters fit into ownership.MaxOwner.
 	cfg.Hooks = ownership.Hooks{onTrouble(func(e ownership.TroubleEvent) {
-		if opened.Load() || isDenied(e.Err) {
+		if opened.Load() {
 			ownership.Each(l.request.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
 		}
 	})}
 	queue, err := kafka.New(ctx, cfg, l.log.backend.opts...)
+	if isDenied(err) {
+		l.denied = true
+		l.queued = false
+		l.log.backend.app.notice("this run can overlap with a service of group %s that starts to use the name: %v", cfg.Group, err)
+	}
 	if err != nil {
 		return fmt.Errorf("opening a session to exclude the services in group %s: %w", cfg.Group, err)
 	}
@@ -171,7 +187,8 @@ func (l *serviceLock) watch(joint *jointTenure) {
 	defer cancel()
 	defer l.log.close()
 	group := l.log.cfg.Group
-	var acquiring, warned bool
+	acquiring := l.denied
+	var warned bool
 	var inQueue atomic.Bool
 	for retry.Sleep(ctx, watchEvery) == nil && joint.driver.Tenure().Err() == nil {
 		last := inQueue.Load() // One read must follow the acquisition, because the service may have held the name just before.
@@ -199,7 +216,7 @@ func (l *serviceLock) watch(joint *jointTenure) {
 				if err == nil {
 					joint.add(name)
 					inQueue.Store(true)
-				} else if ctx.Err() == nil {
+				} else if ctx.Err() == nil && !isDenied(err) {
 					joint.driver.Lose(err)
 				}
 			})

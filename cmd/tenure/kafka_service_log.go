@@ -3,6 +3,8 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/tenure-go/tenure/kafka"
@@ -28,7 +30,9 @@ func (b *kafkaBackend) newServiceLog(resource string) *serviceLog {
 	return &serviceLog{backend: b, resource: resource, cfg: cfg}
 }
 
-// read returns the zero use if the group has no claims topic. A topic that the ACLs hide is an error, because it may exist.
+var errHiddenTopic = errors.New("the ACLs hide its claims topic")
+
+// read returns the zero use if the group has no claims topic, and errHiddenTopic if it may have one.
 func (s *serviceLog) read(ctx context.Context) (use, error) {
 	if s.observer == nil {
 		if err := s.open(ctx); err != nil || s.observer == nil {
@@ -44,6 +48,9 @@ func (s *serviceLog) read(ctx context.Context) (use, error) {
 
 func (s *serviceLog) open(ctx context.Context) error {
 	n, err := s.backend.partitions(ctx, s.cfg.ClaimsTopic)
+	if isDenied(err) {
+		return fmt.Errorf("%w: %w", errHiddenTopic, err)
+	}
 	if err != nil {
 		return err
 	}

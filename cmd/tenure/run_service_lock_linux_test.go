@@ -79,9 +79,9 @@ func TestRunStopsWhenAServiceTakesItsName(t *testing.T) {
 	}
 }
 
-func TestRunRefusesAHiddenClaimsTopic(t *testing.T) {
+func TestRunWarnsOfAHiddenClaimsTopic(t *testing.T) {
 	c, fake := inGroupApp(t)
 	c.want(0, "ready", "schema", "apply")
 	fake.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: "app-claims", Err: kerr.TopicAuthorizationFailed, Count: -1})
-	c.want(exitRunFailed, "ACL Read on topic app-claims", "run", "job", "--", "true")
+	c.want(0, "ACL Read on topic app-claims", "run", "job", "--", "true")
 }

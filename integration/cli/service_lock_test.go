@@ -222,7 +222,7 @@ func TestRunMeetsANewService(t *testing.T) {
 	})
 }
 
-func TestRunNeedsTheACLsOfItsGroup(t *testing.T) {
+func TestRunWarnsWithoutTheACLsOfItsGroup(t *testing.T) {
 	root := securedFixture(t)
 	group := root.name + "-acl"
 	root.createKafkaUser(t, group, kadm.ScramSha256)
@@ -238,7 +238,7 @@ func TestRunNeedsTheACLsOfItsGroup(t *testing.T) {
 	tenure := root.as(t, "cassandra", group).commands["kafka"].with("--group", group)
 	run := func() *process { return tenure.start(t, "run", "job", "--", "true") }
 	allow(kadm.OpAll, kadm.NewACLs().Topics(group+"-run-").Groups(group+"-run-"))
-	run().want(125, "ACL Read on topic "+group+"-claims")
+	run().want(0, "ACL Read on topic "+group+"-claims")
 
 	allow(kadm.OpRead, kadm.NewACLs().Topics(group+"-claims"))
 	run().want(0, "") // The group has no service.
@@ -249,9 +249,13 @@ func TestRunNeedsTheACLsOfItsGroup(t *testing.T) {
 	service, err := kafka.Open(t.Context(), cfg, root.opts...)
 	testutil.Must(t, err)
 	defer service.Close(t.Context())
-	run().want(125, "ACL")
+	run().want(125, "ACL") // The run sees the log, and cannot tell who holds a name.
 	allow(kadm.OpRead, kadm.NewACLs().Groups(group))
-	run().want(125, "ACL")
+	run().want(0, "can overlap")
 	allow(kadm.OpWrite, kadm.NewACLs().Topics(group+"-claims"))
-	run().want(0, "")
+	last := run()
+	last.want(0, "")
+	if strings.Contains(last.output(), "can overlap") {
+		t.Errorf("a run with all ACLs printed %s", last.output())
+	}
 }

@@ -22,7 +22,7 @@ var operationsMutants = []mutant{
 	{"a run continues when a service takes its name", "cmd/tenure/kafka_service_lock.go", []string{
 		"case u.known:", "case false:"}, "TestRunStopsWhenAServiceTakesItsName", "cmd/tenure"},
 	{"a run takes a hidden claims topic for a missing one", "cmd/tenure/kafka_service_log.go", []string{
-		"if err != nil {\n\t\treturn err", "if err != nil && !isDenied(err) {\n\t\treturn err"}, "TestRunRefusesAHiddenClaimsTopic", "cmd/tenure"},
+		"return fmt.Errorf(\"%w: %w\", errHiddenTopic, err)", "_ = fmt.Sprint()\n\t\treturn nil"}, "TestRunWarnsOfAHiddenClaimsTopic", "cmd/tenure"},
 	{"a run outlives its tenure in the queue", "cmd/tenure/joint_tenure.go", []string{
 		"range j.current() {", "range j.current()[:1] {"}, "TestJointTenureEndsWithAnyPart", "cmd/tenure"},
 }
