@@ -52,6 +52,7 @@ func (s *settings) flagRules() []flagRule {
 		{flag: "offset", must: "not be negative", allows: isNotNegative},
 		{flag: "once-per", must: "be at least 1s", example: "24h", allows: isLongEnough},
 		{flag: "once-per", must: "name a date that exists", example: "@daily", allows: hasTicks},
+		{flag: "listen", must: listenRule, example: listenExample, allows: isListenAddress},
 		{flag: "owner", commands: run, must: fmt.Sprintf("be at most %d bytes of UTF-8", ownership.MaxOwner), example: "web-1", allows: isOwner},
 
 		{flag: "keyspace", backend: onCassandra, must: "be 1 to 48 letters, digits and underscores", example: "app", allows: isKeyspace},

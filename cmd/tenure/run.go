@@ -28,6 +28,8 @@ type runOptions struct {
 	noWait    bool
 	queue     bool
 	killAfter time.Duration
+	listen    string
+	monitor   monitor
 
 	schedule   string
 	atMostOnce bool
@@ -47,6 +49,9 @@ A supervisor process kills the command's process group by the lock's safe deadli
 killed or frozen. If the supervisor is frozen too, as in a paused container or VM, the command can
 overlap with the next holder's. Only checking TENURE_TOKEN where the command writes protects against that.
 
+With --listen, /readyz answers 200 while this process holds the lock or could take it over, /leader
+answers 200 only while it holds the lock, and /metrics has Prometheus metrics.
+
 With --once-per, several hosts can have the same crontab line, and the command runs on one of them.
 It also gets TENURE_TICK. The other hosts wait for it, at most until the next tick. If it fails or its
 host crashes, the next one runs it again for the same tick, unless --at-most-once is set. A host that
@@ -63,6 +68,9 @@ Exit status: 75 the lock was not acquired, 124 the lock was lost, 125 tenure fai
 			if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
 				return usageError("run needs a resource, then --, then a command")
 			}
+			if cmd.Flags().Changed("listen") && o.listen == "" { // as from an unset shell variable
+				return badValue("--listen", "", listenRule, listenExample)
+			}
 			if err := o.loadSchedule(cmd.Flags().Changed("once-per"), args[0]); err != nil {
 				return err
 			}
@@ -76,6 +84,7 @@ Exit status: 75 the lock was not acquired, 124 the lock was lost, 125 tenure fai
 	cmd.Flags().BoolVarP(&o.noWait, "no-wait", "n", false, "exit with status 75 if the lock is held")
 	cmd.Flags().BoolVar(&o.queue, "queue", false, "on Kafka, lock in the queue-mode group --group; does not exclude runs without this flag")
 	cmd.Flags().DurationVar(&o.killAfter, "kill-after", 5*time.Second, "time from SIGTERM to SIGKILL when the job is stopped, if the safe deadline allows")
+	cmd.Flags().StringVar(&o.listen, "listen", "", "serve /readyz, /leader and /metrics on this `address`, such as "+listenExample)
 	cmd.Flags().StringVar(&o.schedule, "once-per", "", "run once per tick of this `schedule` over all hosts: a duration, or a cron expression in this host's time zone")
 	cmd.Flags().BoolVar(&o.atMostOnce, "at-most-once", false, "with --once-per, do not repeat a tick that failed or was interrupted")
 	return cmd
@@ -107,12 +116,20 @@ func (o *runOptions) run(ctx context.Context, resource string, command []string)
 	if _, err := supervisor.LookPath(command[0]); err != nil {
 		return exitError{supervisor.StartStatus(err), err}
 	}
+	if o.listen != "" {
+		if err := o.startMonitor(ctx); err != nil {
+			return err
+		}
+	}
+	supervisor.ReapOrphans()
 	signals := supervisor.Signals()
 	o.cleanup = append(o.cleanup, func() { signal.Stop(signals) })
 	t, err := o.acquireUnlessSignalled(ctx, resource, signals)
 	if t != nil {
 		o.closeAtExit(releaser{t})
+		o.monitor.tenure.Store(t)
 	}
+	defer o.monitor.ready.Stop()
 	if err != nil {
 		return err
 	}
@@ -198,7 +215,7 @@ func (o *runOptions) acquire(ctx context.Context, abort context.CancelCauseFunc,
 			o.notice("%v", e.Err)
 		}
 	})
-	request.hooks = ownership.Hooks{trouble}
+	request.hooks = append(ownership.Hooks{trouble}, o.monitor.hooks...)
 	own, err := b.lock(connecting, request)
 	if err != nil && ctx.Err() != nil {
 		return nil, context.Cause(ctx)
@@ -208,6 +225,9 @@ func (o *runOptions) acquire(ctx context.Context, abort context.CancelCauseFunc,
 	}
 	started.Store(true)
 	o.closeAtExit(own)
+	if o.backend == o.cassandra.name { // There a standby may have no session.
+		o.monitor.ready.Probe(own)
+	}
 	if o.once != nil {
 		if err := o.once.check(o.bounded(ctx, defaultTimeout), own); err != nil {
 			return nil, err
@@ -217,7 +237,9 @@ func (o *runOptions) acquire(ctx context.Context, abort context.CancelCauseFunc,
 	if o.noWait {
 		acquire = own.TryAcquire
 	}
+	stopAnnouncing := o.announceHolders(waiting, own, resource)
 	t, err := acquire(waiting, resource)
+	stopAnnouncing()
 	if k, ok := b.(*kafkaBackend); ok && err != nil && !o.queue { // A member without the slot does not learn its holder.
 		reading, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()

@@ -90,6 +90,12 @@ var scenarios = []scenario{
 		steps:  []action{ready, press(ctrlBackslash), ready, press(ctrlBackslash)},
 		want:   "ready 131 ready 131 exit status 0",
 	},
+	{
+		name:   "Ctrl-C arrives once",
+		script: `trap : INT; $L sh -c 'trap "echo \<int\>" INT; (trap "" INT; ./gated; sleep 0.5) & until wait; do :; done'; $L true`,
+		steps:  []action{ready, press(ctrlC), see("<int>"), openGate},
+		want:   "ready int exit status 0",
+	},
 	{name: "SIGTERM to the group", script: `exec $L ./nap`, steps: []action{ready, signalShellGroup(syscall.SIGTERM)}, want: "ready signal: terminated"},
 
 	{name: "prompt in a script", script: `$L ./ask; ./ask`, steps: []action{ready, press("a\n"), ready, press("b\n")}, want: "ready a ready b exit status 0"},

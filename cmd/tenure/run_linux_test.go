@@ -31,6 +31,7 @@ func (c cli) startScript(script string, flags ...string) job {
 	out, j := new(transcript), job{Cmd: exec.CommandContext(c.Context(), "/proc/self/exe")}
 	j.Args = slices.Concat([]string{"tenure"}, c.flags, []string{"--ttl=7s", "run"}, flags, []string{"job", "--", "sh", "-c", script})
 	j.Stdout, j.WaitDelay = out, time.Second
+	j.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // The terminal of go test would change how signals are forwarded.
 	testutil.Must(c.T, j.Start())
 	c.Cleanup(func() { j.Wait() })
 	testutil.Until(c.T, patience, "the command runs", func() bool {

@@ -23,10 +23,12 @@ import (
 // Supported returns an error if this system cannot supervise a command.
 func Supported() error { return nil }
 
+var forwardedSignals = []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGALRM}
+
 // Signals catches the signals to forward. Those that are ignored, as under nohup, stay ignored.
 func Signals() chan os.Signal {
 	signals := make(chan os.Signal, 16)
-	for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGALRM} {
+	for _, s := range forwardedSignals {
 		if !signal.Ignored(s) {
 			signal.Notify(signals, s)
 		}
@@ -100,7 +102,7 @@ func startSupervisor(job Job, pipes ...*os.File) (*exec.Cmd, error) {
 		supervisor.ExtraFiles = append(supervisor.ExtraFiles, inherited)
 	}
 	supervisor.Args = append(supervisor.Args, job.Command...)
-	return supervisor, supervisor.Start()
+	return supervisor, startOwnChild(supervisor)
 }
 
 // caller is the state of the process that holds the lock.
@@ -154,6 +156,7 @@ func (c *caller) direct(held context.Context, t *ownership.Tenure, supervisor *o
 			last = r
 		case s := <-c.job.Signals:
 			o.Signal = s.(syscall.Signal)
+			o.AtOnce = c.terminal.mayHaveSent(o.Signal)
 			c.received[o.Signal] = true
 		case s := <-c.terminal.signals:
 			c.terminal.handle(s, last.Group)

@@ -18,6 +18,7 @@ type processGroup struct {
 	report
 	forwarded   map[syscall.Signal]bool
 	interrupted bool
+	exitedAt    time.Duration // The value of now at which the command was collected.
 	killAt      time.Duration // A value of now, or 0 until the group is being stopped.
 	nextScan    time.Duration
 }
@@ -32,9 +33,43 @@ func (g *processGroup) signal(s syscall.Signal) {
 	g.Suspended = 0
 }
 
+// deliver acts on the signals that the filter has decided, and reports whether there were any.
+func (g *processGroup) deliver(filter *signalFilter) (decided bool) {
+	for s, broadcast := filter.next(now()); s != 0; s, broadcast = filter.next(now()) {
+		if broadcast {
+			g.noteBroadcast(s)
+		} else {
+			g.forward(s)
+		}
+		decided = true
+	}
+	return decided
+}
+
 func (g *processGroup) forward(s syscall.Signal) {
+	wasRunning := !g.Exited
 	g.reap() // The signal's effect depends on whether the command has exited.
+	if wasRunning && g.ended() {
+		return // The job has finished without the signal.
+	}
 	g.signal(s)
+	g.noteSignal(s)
+}
+
+func (g *processGroup) noteBroadcast(s syscall.Signal) {
+	g.signal(syscall.SIGCONT)
+	handled := g.justExited() && g.Status == 0 // The broadcast reached the command before the caller.
+	if !handled {
+		g.noteSignal(s)
+	}
+	g.reap()
+}
+
+// justExited reports whether a broadcast that the supervisor does not know yet may have ended the command.
+func (g *processGroup) justExited() bool { return g.Exited && now() < g.exitedAt+broadcastWindow }
+
+// noteSignal records that the group has received s.
+func (g *processGroup) noteSignal(s syscall.Signal) {
 	g.forwarded[s] = true
 	if isInterrupt(s) {
 		g.interrupted = true
@@ -63,6 +98,7 @@ func (g *processGroup) reap() {
 
 func (g *processGroup) commandExited(s syscall.WaitStatus) {
 	g.Exited = true
+	g.exitedAt = now()
 	g.Status = s.ExitStatus()
 	g.Killed = s.Signaled()
 	if g.Killed {
@@ -92,7 +128,7 @@ func (g *processGroup) ended() bool {
 
 // stopIfDue sends SIGTERM once, and SIGKILL after KillAfter or just before the deadline.
 func (g *processGroup) stopIfDue(o order) {
-	if g.killAt == 0 && (g.Stopped || g.Exited && g.interrupted) {
+	if g.killAt == 0 && (g.Stopped || g.Exited && g.interrupted && !g.justExited()) {
 		g.killAt = now() + o.KillAfter
 		if g.Stopped || !g.forwarded[syscall.SIGTERM] { // Many programs skip their clean-up at a second SIGTERM.
 			g.signal(syscall.SIGTERM)

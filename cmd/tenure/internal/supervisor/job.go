@@ -22,7 +22,7 @@ type Job struct {
 	Command, Env   []string
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
-	Signals        <-chan os.Signal // forwarded to the process group
+	Signals        <-chan os.Signal // forwarded to the process group, unless the sender has signalled that too
 	Warning        time.Duration    // how long before an unrenewed deadline the group gets SIGTERM
 	KillAfter      time.Duration    // the longest time from SIGTERM to SIGKILL
 	OnWait         func()           // called on a terminal, a second after the command has exited, if its group still runs

@@ -25,6 +25,7 @@ type order struct {
 	Foreground                   bool          // Give the terminal to the command.
 	Stop                         bool
 	Signal                       syscall.Signal
+	AtOnce                       bool // Signal is no broadcast, so the supervisor need not hold it.
 }
 
 // report goes from the supervisor to the caller: after the start, and at each change.
@@ -46,7 +47,7 @@ func now() time.Duration {
 }
 
 // receive decodes messages, and closes the channel when the sender is gone.
-func receive[T order | report](pipe io.Reader) <-chan T {
+func receive[T order | report | syscall.Signal](pipe io.Reader) <-chan T {
 	messages := make(chan T)
 	go func() {
 		defer close(messages)

@@ -46,13 +46,16 @@ func supervise(command []string, orders <-chan order, reports *json.Encoder) rep
 	if first.stopDue() {
 		return report{Stopped: true}
 	}
+	w := startWitness()
+	defer w.close()
 	pid, err := startCommand(command, first.Foreground)
 	if err != nil {
 		signal.Ignore(syscall.SIGTTOU) // This process writes from the background.
 		fmt.Fprintf(os.Stderr, "tenure: %q\n", err)
 		return report{Status: StartStatus(err)}
 	}
-	return watchGroup(pid, first, orders, reports)
+	w.begin()
+	return watchGroup(pid, first, orders, reports, w)
 }
 
 // startCommand starts a new process group. Like execvp, it gives a file of an unknown format to sh.
@@ -79,11 +82,12 @@ func startCommand(command []string, foreground bool) (int, error) {
 func (o order) stopDue() bool { return o.Stop || now() >= o.Deadline-killLead-o.Warning }
 
 // watchGroup follows the caller's orders until the group has ended.
-func watchGroup(id int, o order, orders <-chan order, reports *json.Encoder) report {
+func watchGroup(id int, o order, orders <-chan order, reports *json.Encoder, w *witness) report {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	g := processGroup{report: report{Group: id}, forwarded: map[syscall.Signal]bool{}}
 	var sent report
+	var filter signalFilter
 	for {
 		if g.report != sent {
 			sent = g.report
@@ -97,13 +101,27 @@ func watchGroup(id int, o order, orders <-chan order, reports *json.Encoder) rep
 				o.Stop = true
 				orders = nil
 			}
-			if next.Signal != 0 {
+			switch {
+			case next.Signal == 0:
+			case next.AtOnce || next.Signal == syscall.SIGCONT || w.signals == nil:
 				g.forward(next.Signal)
+			default:
+				filter.held = append(filter.held, arrival{next.Signal, now()})
+			}
+		case s, open := <-w.signals:
+			if open {
+				filter.reported = append(filter.reported, arrival{s, now()})
+			} else {
+				w.signals = nil
 			}
 		case <-ticker.C:
 		}
-		g.reap()
-		ended := g.ended() // Before the clock is read, so that success means that the group ended under the lock.
+		decided := g.deliver(&filter)
+		var ended bool
+		if decided || len(filter.held) == 0 || g.Stopped { // The meaning of an exit depends on whether a held signal is a broadcast.
+			g.reap()
+			ended = g.ended() // Before the clock is read, so that success means that the group ended under the lock.
+		}
 		g.Stopped = g.Stopped || o.stopDue()
 		if ended {
 			return g.report

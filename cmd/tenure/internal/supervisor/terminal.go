@@ -59,6 +59,11 @@ func foregroundGroup(fd int) int {
 
 func (t *terminal) inForeground() bool { return foregroundGroup(t.fd) == syscall.Getpgrp() }
 
+// mayHaveSent reports whether Ctrl-C or Ctrl-\ can be the cause of the caller's signal.
+func (t *terminal) mayHaveSent(s syscall.Signal) bool {
+	return (s == syscall.SIGINT || s == syscall.SIGQUIT) && t.inForeground()
+}
+
 // inScript reports whether the parent shares the caller's group, as a shell without job control does.
 func inScript() bool {
 	group, _ := syscall.Getpgid(os.Getppid())

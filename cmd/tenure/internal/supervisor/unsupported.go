@@ -15,6 +15,9 @@ func Supported() error { return errors.New("run works only on Linux, macOS and F
 // Main does nothing on this system.
 func Main() {}
 
+// ReapOrphans does nothing on this system.
+func ReapOrphans() {}
+
 // Signals returns nil on this system.
 func Signals() chan os.Signal { return nil }
 

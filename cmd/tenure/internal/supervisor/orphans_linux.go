@@ -1,0 +1,66 @@
+package supervisor
+
+import (
+	"os"
+	"os/exec"
+	"os/signal"
+	"sync"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// ownChild is the supervisor, whose exit status belongs to Run.
+var ownChild struct {
+	sync.Mutex
+	pid int
+}
+
+// ReapOrphans makes process 1 collect its adopted children until it exits. Those of the command go to the supervisor, but
+// those of an exec probe or of docker exec come here. Afterwards only [Run] may start a process.
+func ReapOrphans() {
+	if os.Getpid() != 1 {
+		return
+	}
+	exits := make(chan os.Signal, 1)
+	signal.Notify(exits, syscall.SIGCHLD)
+	go func() {
+		for {
+			reapAdopted()
+			<-exits
+		}
+	}()
+}
+
+func reapAdopted() {
+	ownChild.Lock()
+	defer ownChild.Unlock()
+	// The ended supervisor can hide other children, but this process is then about to exit.
+	for pid := endedChild(); pid != 0 && pid != ownChild.pid; pid = endedChild() {
+		_, _ = syscall.Wait4(pid, nil, syscall.WNOHANG, nil)
+	}
+}
+
+// endedChild returns a child that has ended, or 0. It does not collect the child.
+func endedChild() int {
+	var info struct { // siginfo_t, whose si_pid is private in unix.Siginfo
+		_   [3]int32
+		_   [0]uintptr
+		pid int32
+		_   [unsafe.Sizeof(unix.Siginfo{})]byte
+	}
+	_ = unix.Waitid(unix.P_ALL, 0, (*unix.Siginfo)(unsafe.Pointer(&info)), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) // It fails without children.
+	return int(info.pid)
+}
+
+// startOwnChild starts a process that ReapOrphans leaves alone.
+func startOwnChild(child *exec.Cmd) error {
+	ownChild.Lock()
+	defer ownChild.Unlock()
+	if err := child.Start(); err != nil {
+		return err
+	}
+	ownChild.pid = child.Process.Pid
+	return nil
+}
