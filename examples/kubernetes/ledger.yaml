@@ -1,0 +1,78 @@
+# Two pods, of which one runs the program. docs/other-languages.md explains the steps.
+# Set the image, the ConfigMap and the program's arguments, and then: kubectl apply -f ledger.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: ledger
+data: # For Kafka, set TENURE_KAFKA instead. Put a user and a password into a Secret named ledger.
+  TENURE_CASSANDRA: cassandra
+  TENURE_KEYSPACE: app
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: ledger
+spec:
+  replicas: 2
+  selector:
+    matchLabels: {app.kubernetes.io/name: ledger}
+  strategy: # A standby is ready, so an old pod stops only when a new one can take over.
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: ledger}
+      annotations:
+        prometheus.io/scrape: "true"
+        prometheus.io/port: "9464"
+        prometheus.io/path: /metrics
+    spec:
+      # The program gets 15 s to stop. The rest is for tenure to stop background processes and to release the lock.
+      terminationGracePeriodSeconds: 35
+      automountServiceAccountToken: false
+      enableServiceLinks: false # A Service named tenure would add variables that start with TENURE_.
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65534
+        runAsGroup: 65534
+        seccompProfile: {type: RuntimeDefault}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app.kubernetes.io/name: ledger}
+      containers:
+        - name: ledger
+          image: registry.example.com/ledger:1 # See the Dockerfile in this folder.
+          command: [tenure, run, "--listen=:9464", ledger, --]
+          args: [python3, /opt/ledger/cql_fence.py, cassandra, app]
+          envFrom:
+            - configMapRef: {name: ledger}
+            - secretRef: {name: ledger, optional: true}
+          env:
+            - name: TENURE_OWNER
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+          ports:
+            - {name: tenure, containerPort: 9464}
+          # There is no liveness probe on /readyz, because an outage of the backend would restart every pod.
+          readinessProbe:
+            httpGet: {path: /readyz, port: tenure}
+            periodSeconds: 5
+            timeoutSeconds: 3
+          resources: # There is no CPU limit, because throttling delays renewals.
+            requests: {cpu: 100m, memory: 128Mi}
+            limits: {memory: 256Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: ledger
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow # An outage of the backend makes all pods unready, and must not block a node's drain.
+  selector:
+    matchLabels: {app.kubernetes.io/name: ledger}
