@@ -157,16 +157,30 @@ func TestRunDoesNotRepeatABroadcastAfterAWrapperEnds(t *testing.T) {
 	}
 }
 
+// In a pipeline, the signal can end the command's input before tenure forwards it.
+func TestRunIsInterruptedIfTheCommandEndsBeforeTheSignalIsForwarded(t *testing.T) {
+	t.Parallel()
+	c, _, _ := onCassandra(t)
+	testutil.Until(t, patience, "a command has finished in time, and its run is interrupted", func() bool {
+		unfinished := file(t, "")
+		j := c.startScript("true & " + printIDs + "; read -r _ _ _ tenure _ </proc/$PPID/stat; kill $tenure; sleep 0.05; rm " + unfinished)
+		j.Wait()
+		_, err := os.Stat(unfinished)
+		return err != nil && shellStatus(j.ProcessState) == 143
+	})
+}
+
 func TestRunEndsWhileSignalsKeepArriving(t *testing.T) {
 	t.Parallel()
 	c, _, _ := onCassandra(t)
-	j := c.startJob(`trap "exit 9" TERM`)
+	j := c.startJob(`trap "exit 0" TERM`)
 	witness := j.witness(t)
 	testutil.Until(t, patience, "tenure has exited", func() bool {
 		time.Sleep(20 * time.Millisecond)
 		signalEach(t, syscall.SIGTERM, j.Process.Pid)
 		return !running(j.Process.Pid)
 	})
+	j.Wait()
 	if syscall.Kill(witness, 0) == nil {
 		t.Error("the witness has outlived the run")
 	}

@@ -46,11 +46,12 @@ func (g *processGroup) deliver(filter *signalFilter) (decided bool) {
 	return decided
 }
 
+// forward also interrupts a job that ended while s was held, because the same signal may have cut its input short.
 func (g *processGroup) forward(s syscall.Signal) {
-	wasRunning := !g.Exited
+	repeated := !g.Exited && g.forwarded[s]
 	g.reap() // The signal's effect depends on whether the command has exited.
-	if wasRunning && g.ended() {
-		return // The job has finished without the signal.
+	if repeated && g.ended() {
+		return // The job has handled the earlier signal.
 	}
 	g.signal(s)
 	g.noteSignal(s)

@@ -57,7 +57,10 @@ func foregroundGroup(fd int) int {
 	return int(int32(group))
 }
 
-func (t *terminal) inForeground() bool { return foregroundGroup(t.fd) == syscall.Getpgrp() }
+// inForeground checks fd, because the number of a group outside the PID namespace is 0 too.
+func (t *terminal) inForeground() bool {
+	return t.fd >= 0 && foregroundGroup(t.fd) == syscall.Getpgrp()
+}
 
 // mayHaveSent reports whether Ctrl-C or Ctrl-\ can be the cause of the caller's signal.
 func (t *terminal) mayHaveSent(s syscall.Signal) bool {
