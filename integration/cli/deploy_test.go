@@ -3,7 +3,6 @@
 package cli
 
 import (
-	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -118,7 +117,10 @@ func testDeployment(t *testing.T, f *fixture, r recipe, d deployment) {
 	local := map[string]string{"ledger": resource, "python3": python, "/opt/ledger/" + r.program: pythonFiles + r.program, "cassandra": r.args[0], "app": f.name}
 	for _, arg := range d.args {
 		arg = regexp.MustCompile(`=[\d.]*:\d+$`).ReplaceAllString(arg, "=127.0.0.1:0")
-		line = append(line, cmp.Or(local[arg], arg))
+		if replacement, found := local[arg]; found {
+			arg = replacement
+		}
+		line = append(line, arg)
 	}
 	wantRole := func(p *process, leader, held string) {
 		t.Helper()

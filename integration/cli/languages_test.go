@@ -7,7 +7,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"regexp"
 	"slices"
@@ -87,6 +86,12 @@ func (r recipe) command() []string {
 	return append([]string{python, pythonFiles + r.program}, r.args...)
 }
 
+func TestPythonProgramsAreFenced(t *testing.T) {
+	f := sharedFixture(t)
+	t.Run("CQL", func(t *testing.T) { testCQLRecipe(t, f) })
+	t.Run("SQL", func(t *testing.T) { testSQLRecipe(t, f) })
+}
+
 func testCQLRecipe(t *testing.T, f *fixture) {
 	t.Parallel()
 	needPython(t, "cassandra")
@@ -94,7 +99,7 @@ func testCQLRecipe(t *testing.T, f *fixture) {
 	f.exec(t, "%s AND default_time_to_live = 3600", create)
 	goFence, err := cassandra.NewFence(t.Context(), f.db, cassandra.FenceConfig{Keyspace: f.name, Table: "ledger", AllowSingleReplica: true, Hooks: ownership.Hooks{}})
 	testutil.Must(t, err)
-	host, _, _ := net.SplitHostPort(f.hosts["cassandra"][0])
+	host := strings.TrimSuffix(f.hosts["cassandra"][0], ":9042")
 	r := recipe{program: "cql_fence.py", args: []string{host, f.name}}
 	r.writers = func(account string) (tokens []int64) {
 		rows := f.db.Query("SELECT writer FROM "+f.name+".ledger WHERE account = ? AND entry > 0 ORDER BY entry", account).Iter()

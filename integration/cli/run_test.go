@@ -21,8 +21,6 @@ func TestRunHandsOver(t *testing.T) {
 	testRounds(t, f, []string{"cut"})
 	t.Run("forced revocation", func(t *testing.T) { testForcedRevocation(t, f) })
 	t.Run("once per tick", func(t *testing.T) { testOncePer(t, f) })
-	t.Run("CQL recipe", func(t *testing.T) { testCQLRecipe(t, f) })
-	t.Run("SQL recipe", func(t *testing.T) { testSQLRecipe(t, f) })
 	t.Run("converted group", func(t *testing.T) { testConvertedGroup(t, f) })
 }
 
