@@ -51,7 +51,6 @@ func (s *settings) flagRules() []flagRule {
 		{flag: "kill-after", must: "not be negative", allows: isNotNegative},
 		{flag: "offset", must: "not be negative", allows: isNotNegative},
 		{flag: "once-per", must: "be at least 1s", example: "24h", allows: isLongEnough},
-		{flag: "once-per", must: "name a date that exists", example: "@daily", allows: hasTicks},
 		{flag: "listen", must: listenRule, example: listenExample, allows: isListenAddress},
 		{flag: "owner", commands: run, must: fmt.Sprintf("be at most %d bytes of UTF-8", ownership.MaxOwner), example: "web-1", allows: isOwner},
 
@@ -116,15 +115,10 @@ func each(allows func(string) bool) func(string) bool {
 
 func isNotNegative(value string) bool { return !strings.HasPrefix(value, "-") }
 
-// isLongEnough and hasTicks leave the syntax of a schedule to parseSchedule.
+// isLongEnough leaves the syntax of a schedule to parseSchedule.
 func isLongEnough(schedule string) bool {
 	period, err := time.ParseDuration(strings.TrimPrefix(strings.TrimSpace(schedule), "@every "))
 	return err != nil || period >= time.Second
-}
-
-func hasTicks(schedule string) bool {
-	ticks, err := parseSchedule(schedule, time.UTC)
-	return err != nil || !ticks.Next(time.Now()).IsZero()
 }
 
 func isOwner(name string) bool { return ownership.CheckOwner(name) == nil }

@@ -57,10 +57,10 @@ It also gets TENURE_TICK. The other hosts wait for it, at most until the next ti
 host crashes, the next one runs it again for the same tick, unless --at-most-once is set. A host that
 has nothing to run exits with 0.
 
-On Kafka, each resource has a group and two topics of its own, and a run excludes only other runs.
-With --queue it takes the name in the queue-mode group --group instead. It then waits in order of
-arrival and also excludes services that lock the name. Runs with and without --queue do not exclude
-each other. On Cassandra, every run behaves as with --queue.
+On Kafka, each resource has a group and two topics of its own. With --group, a run refuses a name that
+the group's services use. If the group is in the queue mode, it also holds the name there. Otherwise the
+command is killed when a service takes the name. With --queue it takes the name only in --group, waits
+in order of arrival, and shares the services' tokens and ticks. On Cassandra, every run behaves as with --queue.
 
 Exit status: 75 the lock was not acquired, 124 the lock was lost, 125 tenure failed,
 126 the command cannot be executed, 127 it was not found.`,
@@ -82,7 +82,7 @@ Exit status: 75 the lock was not acquired, 124 the lock was lost, 125 tenure fai
 		},
 	}
 	cmd.Flags().BoolVarP(&o.noWait, "no-wait", "n", false, "exit with status 75 if the lock is held")
-	cmd.Flags().BoolVar(&o.queue, "queue", false, "on Kafka, lock in the queue-mode group --group; does not exclude runs without this flag")
+	cmd.Flags().BoolVar(&o.queue, "queue", false, "on Kafka, lock only in the queue-mode group --group, with the tokens and ticks of its services")
 	cmd.Flags().DurationVar(&o.killAfter, "kill-after", 5*time.Second, "time from SIGTERM to SIGKILL when the job is stopped, if the safe deadline allows")
 	cmd.Flags().StringVar(&o.listen, "listen", "", "serve /readyz, /leader and /metrics on this `address`, such as "+listenExample)
 	cmd.Flags().StringVar(&o.schedule, "once-per", "", "run once per tick of this `schedule` over all hosts: a duration, or a cron expression in this host's time zone")

@@ -87,6 +87,7 @@ func (r recipe) command() []string {
 }
 
 func TestPythonProgramsAreFenced(t *testing.T) {
+	testutil.FullOnly(t)
 	f := sharedFixture(t)
 	t.Run("CQL", func(t *testing.T) { testCQLRecipe(t, f) })
 	t.Run("SQL", func(t *testing.T) { testSQLRecipe(t, f) })

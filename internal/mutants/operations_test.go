@@ -25,4 +25,12 @@ var operationsMutants = []mutant{
 		"return fmt.Errorf(\"%w: %w\", errHiddenTopic, err)", "_ = fmt.Sprint()\n\t\treturn nil"}, "TestRunWarnsOfAHiddenClaimsTopic", "cmd/tenure"},
 	{"a run outlives its tenure in the queue", "cmd/tenure/joint_tenure.go", []string{
 		"range j.current() {", "range j.current()[:1] {"}, "TestJointTenureEndsWithAnyPart", "cmd/tenure"},
+	{"a signal to every process is forwarded too", "cmd/tenure/internal/supervisor/group.go", []string{
+		"if broadcast {", "if broadcast && false {"}, "TestRunDoesNotRepeatABroadcast$", "cmd/tenure"},
+	{"a run whose signal was still held reports success", "cmd/tenure/internal/supervisor/group.go", []string{
+		"!g.Exited && g.forwarded[s]", "!g.Exited"}, "TestRunIsInterruptedIf", "cmd/tenure"},
+	{"a standby claims to lead", "cmd/tenure/run_listen.go", []string{
+		"t == nil || t.State()", "t != nil && t.State()"}, "TestStandbyIsReadyAndDoesNotLead/cassandra", "cmd/tenure"},
+	{"process 1 reaps its own supervisor", "cmd/tenure/internal/supervisor/orphans_linux.go", []string{
+		" && pid != ownChild.pid", ""}, "TestProcessOne", "cmd/tenure"},
 }
