@@ -85,6 +85,28 @@ func (o *Observer) JobEntries(ctx context.Context) (map[string]jobstore.Entry, e
 	return o.store.ScanJobs(ctx, o.timeout)
 }
 
+// JobBackend is for package schedule. Its result has an internal type, which can change.
+func (o *Observer) JobBackend() jobstore.Backend {
+	if o == nil {
+		return jobstore.Backend{}
+	}
+	return jobstore.Backend{Store: retriedJobs{o.store, o.timeout}, Timing: o.reader.JobBackend().Timing, Closing: o.closing, Hints: o.store}
+}
+
+// retriedJobs repeats a failed read, as the Observer's scans do.
+type retriedJobs struct {
+	*leasestore.Store
+	timeout time.Duration
+}
+
+func (s retriedJobs) LoadJob(ctx context.Context, name string) (entry jobstore.Entry, _ error) {
+	err := cqlclient.Retry(ctx, s.timeout, func(ctx context.Context) (err error) {
+		entry, err = s.Store.LoadJob(ctx, name)
+		return err
+	})
+	return entry, err
+}
+
 // Close implements [ownership.Observer].
 func (o *Observer) Close(ctx context.Context) error {
 	if o == nil {
@@ -97,7 +119,8 @@ func (o *Observer) Close(ctx context.Context) error {
 // livenessCacheTTL is how long List reuses the state of a session.
 const livenessCacheTTL = time.Second
 
-// List implements [ownership.Observer]. It scans the whole table, whatever the prefix.
+// List implements [ownership.Observer]. It scans the whole table, which has a row for each name that was ever locked,
+// whatever the prefix. Holder reads one row.
 func (o *Observer) List(ctx context.Context, prefix string) iter.Seq2[ownership.Holder, error] {
 	return scanSequence(ctx, o, "listing holders", func(ctx context.Context, emit func(ownership.Holder) error) error {
 		var sessions map[lease.ID]lease.Session

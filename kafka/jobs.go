@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/jobstore"
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 )
 
 // JobBackend is for package schedule. Its result has an internal type, which can change.
@@ -20,8 +21,19 @@ func (o *Ownership) JobBackend() jobstore.Backend {
 		Hooks:       o.cfg.Hooks,
 		Closing:     o.base.Closing(),
 		Starts:      o.jobStarts,
+		Hints:       claimlog.CurrentHints(o.member.Log),
+		Changes:     &o.jobChanges,
 		NotAssigned: ErrNotAssigned,
 	}
+}
+
+// JobBackend is for package schedule. Its result has an internal type, which can change.
+func (o *Observer) JobBackend() jobstore.Backend {
+	if o == nil {
+		return jobstore.Backend{}
+	}
+	log := func() (*claimlog.Log, error) { return o.view.Load().log, nil }
+	return jobstore.Backend{Store: observedJobs{o}, Timing: o.cfg.Timing, Closing: o.closing, Hints: claimlog.CurrentHints(log)}
 }
 
 // JobEntries is for the tenure command. Its result has an internal type, which can change.
@@ -58,3 +70,21 @@ func (s logJobs) SaveJob(ctx context.Context, name string, next jobstore.Entry) 
 
 // ServerTime returns zero, because Kafka has no request that reads a broker's clock.
 func (logJobs) ServerTime(context.Context, string) (time.Time, error) { return time.Time{}, nil }
+
+// observedJobs is the jobs of an Observer's claims log.
+type observedJobs struct{ o *Observer }
+
+// LoadJob first reads the log to its end, because an Observer holds no lock that would order the writes.
+func (s observedJobs) LoadJob(ctx context.Context, name string) (jobstore.Entry, error) {
+	log := s.o.view.Load().log
+	if err := log.Sync(ctx); err != nil {
+		return jobstore.Entry{}, err
+	}
+	return log.Job(name)
+}
+
+func (s observedJobs) SaveJob(ctx context.Context, name string, next jobstore.Entry) (jobstore.Entry, error) {
+	return s.o.view.Load().log.SaveJob(ctx, name, next)
+}
+
+func (observedJobs) ServerTime(context.Context, string) (time.Time, error) { return time.Time{}, nil }

@@ -32,6 +32,8 @@ type Ownership struct {
 	member    modeMember
 	jobStarts chan struct{}
 
+	jobChanges jobstore.Changes
+
 	// All Fences of the Ownership share these.
 	producers producerRegistry
 	history   txnclient.History

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/jobs"
 	"github.com/tenure-go/tenure/internal/jobstore"
+	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -30,6 +32,10 @@ type jobRow struct {
 	Overdue    int64           `json:"overdue_seconds"`
 	Missed     int64           `json:"missed"`
 	Error      string          `json:"error,omitempty"`
+	Paused     time.Time       `json:"paused_since,omitzero"`
+	Result     jobs.Result     `json:"result,omitempty"` // Of the last attempt, which the state "paused" hides.
+	Manual     bool            `json:"manual,omitempty"`
+	Requested  time.Time       `json:"requested,omitzero"`
 }
 
 var jobColumns = []string{"JOB", "STATE", "TICK", "ATTEMPTS", "TOOK", "OWNER", "NEXT", "OVERDUE", "MISSED", "ERROR", "GROUP"}
@@ -43,7 +49,24 @@ func (r jobRow) cells() []string {
 		overdue = (time.Duration(r.Overdue) * time.Second).String()
 	}
 	owner := ownership.ParseOwner(r.Owner).Name
-	return []string{r.Job, r.State, formatTime(r.Tick), nonZero(int64(r.Attempts)), took, owner, formatTime(r.Next), overdue, nonZero(r.Missed), r.Error, r.Group}
+	return []string{r.Job, r.stateCell(), formatTime(r.Tick), nonZero(int64(r.Attempts)), took, owner, formatTime(r.Next), overdue, nonZero(r.Missed), r.Error, r.Group}
+}
+
+const pausedState = "paused"
+
+// stateCell has no spaces, so that the other columns keep their positions.
+func (r jobRow) stateCell() string {
+	cell := r.State
+	if r.Manual && r.State != pausedState {
+		cell += ",manual"
+	}
+	if !r.Paused.IsZero() && r.State != pausedState {
+		cell += ",paused"
+	}
+	if !r.Requested.IsZero() {
+		cell += ",requested"
+	}
+	return cell
 }
 
 func newJobRow(name string, record jobs.Record, now time.Time) jobRow {
@@ -58,11 +81,21 @@ func newJobRow(name string, record jobs.Record, now time.Time) jobRow {
 		Token:      run.Token,
 		Started:    run.Started,
 		Ended:      run.Ended,
-		Next:       record.Next,
+		Next:       record.NextTick(now),
 		Missed:     record.Missed,
 		Error:      run.Error,
+		Paused:     record.Paused,
+		Result:     run.Result,
+		Manual:     run.Manual,
+		Requested:  record.Requested,
 	}
-	if due := record.Due(record.Next); !due.IsZero() {
+	if record.IsPaused() {
+		row.Next = time.Time{}
+		if run.Result != jobs.Running {
+			row.State = pausedState
+		}
+	}
+	if due := record.Due(row.Next); !due.IsZero() {
 		row.Overdue = int64(max(0, now.Sub(due)) / time.Second)
 	}
 	if run.Tick.After(now.Add(jobs.MaxSkew)) {
@@ -80,11 +113,9 @@ func (a *app) jobsCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			groups := []string{""}
-			if k, ok := b.(*kafkaBackend); ok {
-				if groups, err = k.jobGroups(ctx, names); err != nil {
-					return err
-				}
+			groups, err := groupsOfJobs(ctx, b, names)
+			if err != nil {
+				return err
 			}
 			rows, readErr := readJobs(ctx, b, groups, names)
 			if readErr != nil && len(rows) == 0 {
@@ -96,6 +127,14 @@ func (a *app) jobsCommand() *cobra.Command {
 			return cmp.Or(readErr, checkJobsFound(rows, names))
 		},
 	}
+}
+
+// groupsOfJobs returns the groups that can have the named jobs, or any.
+func groupsOfJobs(ctx context.Context, b backend, names []string) ([]string, error) {
+	if k, ok := b.(*kafkaBackend); ok {
+		return k.jobGroups(ctx, names)
+	}
+	return []string{""}, nil
 }
 
 // printJobs shows the groups only if they tell jobs apart.
@@ -113,10 +152,14 @@ func (a *app) printJobs(rows []jobRow) error {
 func checkJobsFound(rows []jobRow, names []string) error {
 	for _, name := range names {
 		if !slices.ContainsFunc(rows, func(r jobRow) bool { return r.Job == name }) {
-			return fmt.Errorf("no job %.60q is visible; check its name, and --keyspace or --group", name)
+			return errJobNotFound(name)
 		}
 	}
 	return nil
+}
+
+func errJobNotFound(name string) error {
+	return fmt.Errorf("no job %.60q is visible; check its name, and --keyspace or --group", name)
 }
 
 // readJobs returns the rows of the groups that can be read, and the errors of the others.
@@ -125,20 +168,23 @@ func readJobs(ctx context.Context, b backend, groups, names []string) ([]jobRow,
 	errs := make([]error, len(groups))
 	forEachGroup(groups, func(i int, group string) {
 		rows[i], errs[i] = readGroupJobs(ctx, b, group, names)
-		if errs[i] != nil && group != "" {
-			errs[i] = fmt.Errorf("group %s: %w", group, errs[i])
-		}
+		errs[i] = inGroup(group, errs[i])
 	})
 	return slices.Concat(rows...), errors.Join(errs...)
 }
 
-func readGroupJobs(ctx context.Context, b backend, group string, names []string) (rows []jobRow, _ error) {
+func readGroupJobs(ctx context.Context, b backend, group string, names []string) ([]jobRow, error) {
 	observer, err := b.observer(ctx, group)
 	if err != nil {
 		return nil, err
 	}
 	defer observer.Close(ctx)
-	entries, err := observer.(jobstore.Lister).JobEntries(ctx)
+	return observedJobs(ctx, observer, group, names)
+}
+
+// observedJobs returns the rows of the named jobs, or of all.
+func observedJobs(ctx context.Context, observer ownership.Observer, group string, names []string) (rows []jobRow, _ error) {
+	entries, err := jobEntries(ctx, observer, names)
 	if err != nil {
 		return nil, err
 	}
@@ -147,10 +193,10 @@ func readGroupJobs(ctx context.Context, b backend, group string, names []string)
 		return nil, err
 	}
 	for name, entry := range entries {
-		if len(names) > 0 && !slices.Contains(names, name) {
+		record, err := jobs.Decode(entry)
+		if record.Forgotten {
 			continue
 		}
-		record, err := jobs.Decode(entry)
 		if crashed[name] {
 			record.Run.Result = jobs.Unknown
 		}
@@ -165,6 +211,60 @@ func readGroupJobs(ctx context.Context, b backend, group string, names []string)
 	return rows, nil
 }
 
+// jobEntries reads the named jobs that exist, or all jobs.
+func jobEntries(ctx context.Context, observer ownership.Observer, names []string) (map[string]jobstore.Entry, error) {
+	if len(names) == 0 || hasAllInMemory(observer) {
+		entries, err := observer.(jobstore.Lister).JobEntries(ctx)
+		maps.DeleteFunc(entries, func(name string, _ jobstore.Entry) bool { return len(names) > 0 && !slices.Contains(names, name) })
+		return entries, err
+	}
+	store := observer.(jobstore.Source).JobBackend().Store
+	entries, err := readEach(names, func(name string) (jobstore.Entry, error) {
+		if ownership.CheckResource(name) != nil { // No job has such a name.
+			return jobstore.Entry{}, nil
+		}
+		return store.LoadJob(ctx, name)
+	})
+	if errors.Is(err, jobstore.ErrNoTable) {
+		return nil, nil
+	}
+	maps.DeleteFunc(entries, func(_ string, e jobstore.Entry) bool { return e.Revision == 0 })
+	return entries, err
+}
+
+// hasAllInMemory reports whether one listing is cheaper than a call for each name. On Cassandra a listing scans a table.
+func hasAllInMemory(observer ownership.Observer) bool {
+	_, isKafka := observer.(*kafka.Observer)
+	return isKafka
+}
+
+// readEach calls read for several names at once. It returns the results by name, and the first error.
+func readEach[T any](names []string, read func(name string) (T, error)) (map[string]T, error) {
+	values := make([]T, len(names))
+	errs := make([]error, len(names))
+	forEachGroup(names, func(i int, name string) { values[i], errs[i] = read(name) })
+	results := map[string]T{}
+	for i, name := range names {
+		results[name] = values[i]
+	}
+	return results, cmp.Or(errs...)
+}
+
+// holdersOf returns the holders of at least the named resources.
+func holdersOf(ctx context.Context, observer ownership.Observer, names []string) (map[string]ownership.Holder, error) {
+	if !hasAllInMemory(observer) {
+		return readEach(names, func(name string) (ownership.Holder, error) { return observer.Holder(ctx, name) })
+	}
+	holders := map[string]ownership.Holder{}
+	for h, err := range observer.List(ctx, "") {
+		if err != nil {
+			return nil, err
+		}
+		holders[h.Resource] = h
+	}
+	return holders, nil
+}
+
 // crashedJobs returns the jobs that are recorded as running, although their process no longer has the lock.
 func crashedJobs(ctx context.Context, observer ownership.Observer, entries map[string]jobstore.Entry) (map[string]bool, error) {
 	tokens := map[string]ownership.Token{}
@@ -176,15 +276,15 @@ func crashedJobs(ctx context.Context, observer ownership.Observer, entries map[s
 	if len(tokens) == 0 {
 		return nil, nil
 	}
-	for holder, err := range observer.List(ctx, "") {
-		if err != nil {
-			return nil, err
-		}
-		if tokens[holder.Resource] == holder.Token {
-			delete(tokens, holder.Resource)
-		}
+	holders, err := holdersOf(ctx, observer, slices.Collect(maps.Keys(tokens)))
+	if err != nil {
+		return nil, err
 	}
-	later, err := observer.(jobstore.Lister).JobEntries(ctx) // A run can have ended meanwhile.
+	maps.DeleteFunc(tokens, func(name string, token ownership.Token) bool { return holders[name].Token == token })
+	if len(tokens) == 0 {
+		return nil, nil
+	}
+	later, err := jobEntries(ctx, observer, slices.Collect(maps.Keys(tokens))) // A run can have ended meanwhile.
 	crashed := map[string]bool{}
 	for name := range tokens {
 		crashed[name] = later[name] == entries[name]

@@ -74,7 +74,7 @@ func (a *app) rootCommand() *cobra.Command {
 	}
 	a.register(root.PersistentFlags())
 	root.AddCommand(a.listCommand(), a.holderCommand(), a.watchCommand(), a.membersCommand(), a.historyCommand(), a.statusCommand(),
-		a.runCommand(), a.revokeCommand(), a.moveCommand(), a.drainCommand(), a.sinkCommand(), a.discardCommand(), a.schemaCommand(), a.doctorCommand())
+		a.runCommand(), a.revokeCommand(), a.moveCommand(), a.drainCommand(), a.sinkCommand(), a.jobCommand(), a.discardCommand(), a.schemaCommand(), a.doctorCommand())
 	root.SetFlagErrorFunc(explainFlagError)
 	return root
 }

@@ -39,10 +39,12 @@ func (a *app) newOncePer(resource, text string, atMostOnce bool) (*oncePer, erro
 		return nil, err
 	}
 	job := jobs.Job{Name: resource, Next: ticks.Next, AtMostOnce: atMostOnce}
-	tick, err := job.TickOf(time.Now())
+	started := time.Now()
+	tick, err := job.TickOf(started)
 	if err != nil || tick.IsZero() {
 		return nil, usageError("--once-per is %.60q: it must name a date that exists", text)
 	}
+	job.Seen = jobs.FirstSeen(tick, started)
 	return &oncePer{app: a, job: job, tick: tick}, nil
 }
 
@@ -97,10 +99,13 @@ func (p *oncePer) check(ctx context.Context, own ownership.Ownership) error {
 		return err
 	}
 	plan, err := p.plan()
-	if err == nil && plan.Tick.IsZero() && !p.client.Running() { // A running attempt may have crashed, which must be reported.
-		return p.nothingToRun()
+	if err != nil || !plan.Tick.IsZero() || p.client.Running() { // A running attempt may have crashed, which must be reported.
+		return err
 	}
-	return err
+	if err := p.client.Register(ctx); err != nil { // No start will store a new schedule, or skip the tick of a paused job.
+		p.Warn(err)
+	}
+	return p.nothingToRun()
 }
 
 func (p *oncePer) plan() (jobs.Plan, error) { return p.client.PlanOnce(p.tick) }
@@ -138,7 +143,11 @@ func (p *oncePer) retry(ctx context.Context, step func() error) error {
 
 // nothingToRun says why only on a terminal, because cron mails all output.
 func (p *oncePer) nothingToRun() error {
-	if isTerminal(p.app.stderr) {
+	switch {
+	case !isTerminal(p.app.stderr):
+	case p.client.Record().IsPaused():
+		p.app.notice("%q is paused; 'tenure job resume' ends the pause", p.job.Name)
+	default:
 		p.app.notice("%q gets no further attempt for tick %s; 'tenure status jobs' shows its result", p.job.Name, jobs.Format(p.tick))
 	}
 	return errNothingToRun

@@ -17,15 +17,29 @@ import (
 //     unknown. That refuses the former owner's result.
 //  3. A start is stored only if the tenure is still held after the record was read. So a former owner cannot replace
 //     what its successor wrote.
+//  4. An operator's call changes the record without the lock, but leaves a running attempt in it. So an attempt whose write
+//     is refused continues with the stored record, as long as that shows the attempt as running.
 
 // manyInterruptions is how many interruptions of one tick are worth a report. One deployment can cause a few.
 const manyInterruptions = 5
 
 // attempt is a start that was sent.
 type attempt struct {
-	start     jobstore.Entry
-	confirmed bool   // start is known to be stored.
-	record    Record // That of start, and then with the result.
+	run Run // The start, and then the result.
+	// The result is written into record, as this revision. That is the start's own revision, unless the start is known to be stored.
+	record   Record
+	revision int64
+}
+
+// rebase applies rule 4. It returns false if the cached record does not show the attempt as running.
+func (c *Client) rebase(a *attempt) bool {
+	stored := c.record.Run
+	if stored.Result != Running || stored.Owner != a.run.Owner || stored.Token != a.run.Token || !stored.Started.Equal(a.run.Started) {
+		return false
+	}
+	a.record = c.record
+	a.revision = c.entry.Revision + 1
+	return true
 }
 
 // Begin stores the start of the step that plan returns for the current record, if that is ready. The caller holds the
@@ -60,13 +74,13 @@ func (c *Client) Begin(ctx context.Context, t *ownership.Tenure, plan func() (Pl
 
 // awaitResult reports whether the record changes within half a TTL. After an outage, the process of a finished attempt
 // may only be slower to reconnect.
-func (c *Client) awaitResult(ctx context.Context, t *ownership.Tenure) (changed bool, _ error) {
+func (c *Client) awaitResult(ctx context.Context, progress func()) (changed bool, _ error) {
 	const polls = 15
 	for range polls {
 		if err := retry.Sleep(ctx, c.backend.Timing.TTL/2/polls); err != nil {
 			return false, err
 		}
-		t.Progress() // Timing.Stall can be shorter than this wait.
+		progress() // Timing.Stall can be shorter than this wait.
 		entry, err := c.Peek(ctx)
 		if err != nil {
 			return false, err
@@ -80,7 +94,7 @@ func (c *Client) awaitResult(ctx context.Context, t *ownership.Tenure) (changed 
 
 // recordUnknown applies rule 2. The former owner may have crashed before it reported the missed ticks.
 func (c *Client) recordUnknown(ctx context.Context, t *ownership.Tenure) error {
-	if changed, err := c.awaitResult(ctx, t); changed || err != nil {
+	if changed, err := c.awaitResult(ctx, t.Progress); changed || err != nil {
 		return err
 	}
 	if err := t.Ensure(0); err != nil {
@@ -99,7 +113,8 @@ func (c *Client) recordUnknown(ctx context.Context, t *ownership.Tenure) error {
 		err = fmt.Errorf("%w; %w", err, ErrGivenUp)
 	}
 	c.reporter.Incomplete(record.Run, err)
-	return c.replace(ctx, record)
+	_, err = c.replace(ctx, c.job.withResult(record, record.Run))
+	return err
 }
 
 // start returns false if another process has changed the record.
@@ -113,22 +128,21 @@ func (c *Client) start(ctx context.Context, t *ownership.Tenure, p Plan) (bool, 
 	if err != nil {
 		return false, err
 	}
-	if !p.Retry && c.job.unfinished(before.Run) { // Before the write, so that a crash cannot lose the report.
-		c.reporter.Incomplete(before.Run, fmt.Errorf("its result is %s, and %w for tick %s", before.Run.describe(), ErrGivenUp, Format(p.Tick)))
+	if !p.Retry && !p.Manual { // Before the write, so that a crash cannot lose the report.
+		c.reportReplaced(before, p.Tick)
 	}
-	a := &attempt{start: jobstore.Entry{Revision: c.entry.Revision + 1, Value: value}, record: record}
-	stored, err := c.save(ctx, a.start)
-	if err == nil && stored != a.start {
+	a := &attempt{run: record.Run, record: record, revision: c.entry.Revision + 1}
+	_, err = c.save(ctx, jobstore.Entry{Revision: a.revision, Value: value})
+	if err == nil && !c.rebase(a) {
 		return false, nil
 	}
-	a.confirmed = err == nil
 	c.attempt = a
 	if err == nil {
 		err = ctx.Err()
 	}
 	if err != nil {
 		// The tick has not run, so even an at-most-once job may attempt it again.
-		a.record.Run.Attempts--
+		a.run.Attempts--
 		_ = c.Finish(ctx, Interrupted, nil) // Load tries again.
 		return false, err
 	}
@@ -144,21 +158,41 @@ func (c *Client) start(ctx context.Context, t *ownership.Tenure, p Plan) (bool, 
 	return true, nil
 }
 
+// reportReplaced reports the unfinished runs that a new tick replaces.
+func (c *Client) reportReplaced(before Record, tick time.Time) {
+	for _, run := range []Run{before.Postponed, before.Run} {
+		if c.job.unfinished(run) {
+			c.reporter.Incomplete(run, fmt.Errorf("its result is %s, and %w for tick %s", run.describe(), ErrGivenUp, Format(tick)))
+		}
+	}
+}
+
 // startedRecord returns the record with the plan's attempt running.
 func (c *Client) startedRecord(t *ownership.Tenure, p Plan) (Record, error) {
 	now := c.Now()
 	record := c.record
-	if !p.Retry {
-		record.Spans = record.covering(p.Tick, p.Missed.Count > 0, now)
+	var err error
+	switch {
+	case p.Retry:
+		record, err = c.job.withSchedule(record, now)
+	case p.Manual:
+		record, err = c.job.withSchedule(record, now)
+		if !record.Run.Manual && c.job.unfinished(record.Run) {
+			record.Postponed = record.Run
+		}
+		record.Requested = time.Time{}
+		record.LastManual = p.Tick
+		record.Run = Run{Manual: true}
+	default:
+		record, err = c.job.withTick(record, p.Tick, p.Missed, now)
 		record.Missed += int64(p.Missed.Count)
-		record.Run = Run{Tick: p.Tick, Missed: p.Missed}
+		record.Postponed = Run{}
+		record.Run = Run{Missed: p.Missed}
 	}
-	position, _ := record.position(now)
-	next, err := c.job.after(position)
-	record.Next = next
-	if record.Behind.IsZero() || record.Behind.After(p.Tick) {
+	if !record.Run.Manual && (record.Behind.IsZero() || record.Behind.After(p.Tick)) {
 		record.Behind = p.Tick
 	}
+	record.Service = record.Service || c.job.Service
 	record.Run = Run{
 		Tick:       p.Tick,
 		Result:     Running,
@@ -170,6 +204,8 @@ func (c *Client) startedRecord(t *ownership.Tenure, p Plan) (Record, error) {
 		Started:    now,
 		Error:      record.Run.Error,
 		Missed:     record.Run.Missed,
+		Manual:     record.Run.Manual,
+		Merges:     true,
 	}
 	return record, err
 }
@@ -177,44 +213,53 @@ func (c *Client) startedRecord(t *ownership.Tenure, p Plan) (Record, error) {
 // Finish stores the result of the attempt that Begin started, even if ctx or the tenure has ended. After an error, Load
 // tries again.
 func (c *Client) Finish(ctx context.Context, result Result, cause error) error {
-	record := &c.attempt.record
-	record.Run.Result = result
-	record.Run.Ended = c.Now()
-	record.Run.Error = errorText(cause)
-	switch result {
-	case Completed:
-		record.Behind = time.Time{}
-	case Failed:
-		record.Run.Failures++
-	}
+	run := &c.attempt.run
+	*run = run.endedAs(result)
+	run.Ended = c.Now()
+	run.Error = errorText(cause)
 	return c.storeResult(context.WithoutCancel(ctx))
+}
+
+// GivesUp reports whether a result leaves the attempt that Begin started incomplete for ever.
+func (c *Client) GivesUp(result Result) bool {
+	return result != Completed && !c.job.unfinished(c.attempt.run.endedAs(result))
+}
+
+func (run Run) endedAs(result Result) Run {
+	run.Result = result
+	if result == Failed {
+		run.Failures++
+	}
+	return run
+}
+
+// withResult returns the record with its attempt ended. After a manual run, a postponed tick continues.
+func (j Job) withResult(r Record, run Run) Record {
+	r.Run = run
+	switch {
+	case r.Postponed != Run{} && !j.unfinished(run):
+		r.Run = r.Postponed
+		r.Postponed = Run{}
+	case run.Result == Completed:
+		r.Behind = time.Time{}
+	}
+	return r
 }
 
 // storeResult writes the result of the last attempt, unless that is done.
 func (c *Client) storeResult(ctx context.Context) error {
-	a := c.attempt
-	if a == nil {
-		return nil
-	}
-	value, err := a.record.encode()
-	if err != nil {
-		return err
-	}
-	if !a.confirmed { // The result takes the start's revision, unless the start was stored after all.
-		stored, err := c.save(ctx, jobstore.Entry{Revision: a.start.Revision, Value: value})
+	for a := c.attempt; a != nil; a = c.attempt {
+		value, err := c.job.withResult(a.record, a.run).encode()
 		if err != nil {
 			return err
 		}
-		if stored != a.start {
-			c.attempt = nil
-			return nil
+		if _, err := c.save(ctx, jobstore.Entry{Revision: a.revision, Value: value}); err != nil {
+			return err
 		}
-		a.confirmed = true
+		if !c.rebase(a) {
+			c.attempt = nil
+		}
 	}
-	if _, err := c.save(ctx, jobstore.Entry{Revision: a.start.Revision + 1, Value: value}); err != nil {
-		return err
-	}
-	c.attempt = nil
 	return nil
 }
 

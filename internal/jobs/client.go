@@ -56,7 +56,11 @@ type Client struct {
 // NewClient sends no request.
 func NewClient(job Job, backend jobstore.Backend, reporter Reporter, now func() time.Time) *Client {
 	utc := func() time.Time { return now().UTC() }
-	return &Client{job: job, backend: backend, reporter: reporter, Now: utc, since: utc()}
+	created := utc()
+	if job.Seen.IsZero() {
+		job.Seen = created
+	}
+	return &Client{job: job, backend: backend, reporter: reporter, Now: utc, since: created}
 }
 
 // Revision returns that of the cached record.
@@ -76,12 +80,13 @@ func (c *Client) Period() time.Duration { return c.job.period(c.Now()) }
 
 // Due is [Record.Due] for the cached record.
 func (c *Client) Due() time.Time {
-	position, exists := c.record.position(c.Now())
-	if !exists {
-		position = c.since
+	now := c.Now()
+	if _, exists := c.record.position(now); !exists {
+		next, _ := c.job.after(c.since) // Register returns the error.
+		return c.record.Due(next)
 	}
-	next, _ := c.job.after(position) // Plan returns the error.
-	return c.record.Due(next)
+	u, _ := c.job.upcoming(c.record, now) // Plan returns the error.
+	return c.record.Due(u.first())
 }
 
 // Plan returns the next step by the cached record. If the job does not exist, the step is due and has no tick; see
@@ -178,14 +183,15 @@ func (c *Client) adopt(entry jobstore.Entry) error {
 	return nil
 }
 
-// replace writes the next revision. If another process has written it first, that process's record is cached.
-func (c *Client) replace(ctx context.Context, record Record) error {
+// replace writes the next revision. If another process has written it first, it returns false and caches that process's record.
+func (c *Client) replace(ctx context.Context, record Record) (bool, error) {
 	value, err := record.encode()
 	if err != nil {
-		return err
+		return false, err
 	}
-	_, err = c.save(ctx, jobstore.Entry{Revision: c.entry.Revision + 1, Value: value})
-	return err
+	next := jobstore.Entry{Revision: c.entry.Revision + 1, Value: value}
+	stored, err := c.save(ctx, next)
+	return stored == next, err
 }
 
 // saveTimeout bounds the retries of one write, so that a process that cannot write does not keep the job's lock.

@@ -7,6 +7,7 @@ type Plan struct {
 	At     time.Time // When the step is due; zero means at once.
 	Tick   time.Time // What to run. It is zero if there is nothing yet; plan again at At.
 	Retry  bool      // Tick is that of the record's run.
+	Manual bool      // Tick is the id of the record's request.
 	Missed Missed    // The ticks that a new Tick skips.
 }
 
@@ -14,7 +15,7 @@ type Plan struct {
 func (p Plan) Ready(now time.Time) bool { return !p.Tick.IsZero() && !now.Before(p.At) }
 
 const (
-	// MinFailures is how often a tick must fail before a later tick may replace it.
+	// MinFailures is how often a tick must fail before a later tick may replace it. A manual run is then given up.
 	MinFailures = 3
 
 	firstRetry      = time.Second
@@ -22,18 +23,39 @@ const (
 	lastRetry       = 10 * time.Minute
 )
 
-// plan returns the next step of a process that keeps running. The job must exist at now.
+// plan returns the next step of a process that keeps running. The job must exist at now. A requested run goes first, except:
+//
+//  1. It waits for an earlier manual run, and for a tick that was interrupted. A failed tick may fail for long, so it is postponed.
+//  2. A tick that is due goes between two manual runs, so that requests cannot block the schedule.
+func (j Job) plan(r Record, now time.Time) (Plan, error) {
+	if r.Run.Manual && j.mayRetry(r.Run, now) {
+		return Plan{At: r.Run.retryAt(now), Tick: r.Run.Tick, Retry: true}, nil
+	}
+	p, err := j.planTick(r, now)
+	if err != nil || r.Requested.IsZero() {
+		return p, err
+	}
+	interrupted := p.Retry && r.Run.Result != Failed
+	if p.Ready(now) && (interrupted || r.Run.Manual) {
+		return p, nil
+	}
+	return Plan{Tick: r.Requested, Manual: true}, nil
+}
+
+// planTick returns the next step of the schedule.
 //
 //  1. A tick that has not completed runs again before any later one, because its effects may be incomplete.
 //  2. After MinFailures it does so only until the next tick is due, so that one bad tick cannot block the job.
 //  3. Otherwise the latest due tick runs.
-func (j Job) plan(r Record, now time.Time) (Plan, error) {
-	position, _ := r.position(now)
-	next, err := j.after(position)
+//
+// A paused job has a step without a tick at each of its ticks, in which [Client.Register] skips that tick.
+func (j Job) planTick(r Record, now time.Time) (Plan, error) {
+	u, err := j.upcoming(r, now)
 	if err != nil {
 		return Plan{}, err
 	}
-	if j.mayRetry(r.Run, now) {
+	next := u.first()
+	if j.mayRetry(r.Run, now) && !r.IsPaused() {
 		at := r.Run.retryAt(now)
 		replaced := r.Run.Failures >= MinFailures && !next.IsZero() && (!now.Before(next) || !at.Before(next))
 		if !replaced {
@@ -41,29 +63,36 @@ func (j Job) plan(r Record, now time.Time) (Plan, error) {
 		}
 	}
 	if next.IsZero() {
-		return Plan{}, errNoTick(position)
+		return Plan{}, errNoTick(u.from)
 	}
-	if now.Before(next) {
+	if now.Before(next) || r.IsPaused() {
 		return Plan{At: next}, nil
 	}
-	tick, missed, err := j.latest(next, now)
+	if u.next.IsZero() || now.Before(u.next) {
+		return Plan{At: next, Tick: u.former}, nil
+	}
+	tick, missed, err := j.latest(u.next, now)
 	return Plan{At: next, Tick: tick, Missed: missed}, err
 }
 
-// planOnce returns the only step of a command that was started for a tick, which is not after now. The command retries
-// no earlier tick, because it runs only once. It has no step if that tick or a later one is finished.
+// planOnce returns the only step of a command that was started for a tick, which is not after now. The command runs only
+// once, so it takes an unfinished or former tick only if its own cannot start.
 func (j Job) planOnce(r Record, tick, now time.Time) (Plan, error) {
-	if j.mayRetry(r.Run, now) && !r.Run.Tick.Before(tick) {
-		return Plan{Tick: r.Run.Tick, Retry: true}, nil
+	if r.IsPaused() {
+		return Plan{}, nil
 	}
 	first := tick
-	if position, exists := r.position(now); exists {
-		if !position.Before(tick) {
-			return Plan{}, nil
-		}
-		var err error
-		if first, err = j.after(position); err != nil {
+	if position, exists := r.position(now); exists && (!r.Forgotten || !position.Before(tick)) {
+		u, err := j.upcoming(r, now)
+		switch {
+		case err != nil:
 			return Plan{}, err
+		case u.from.Before(tick):
+			first = u.next
+		case j.mayRetry(r.Run, now):
+			return Plan{Tick: r.Run.Tick, Retry: true}, nil
+		default:
+			return Plan{Tick: u.former}, nil
 		}
 	}
 	latest, missed, err := j.latest(first, now)
@@ -78,6 +107,9 @@ func (j Job) mayRetry(run Run, now time.Time) bool {
 // unfinished reports whether the run's tick needs another attempt.
 func (j Job) unfinished(run Run) bool {
 	if run.Tick.IsZero() || run.Result == Completed {
+		return false
+	}
+	if run.Manual && run.Failures >= MinFailures {
 		return false
 	}
 	atMostOnce := j.AtMostOnce || run.AtMostOnce

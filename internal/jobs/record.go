@@ -14,8 +14,12 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// format is the version of a stored Record.
-const format = 1
+// The versions of a stored Record. A release that knows only plainFormat drops unknown fields when it writes, and neither
+// runs nor writes a job of a later format. So a record has steeredFormat exactly while it has a field that must not be ignored.
+const (
+	plainFormat   = 1
+	steeredFormat = 2
+)
 
 // Record is the stored state of a job, as JSON. All its times are in UTC.
 type Record struct {
@@ -24,13 +28,30 @@ type Record struct {
 	Spans []Span `json:"spans"`
 	// Run is the last attempt, or zero if there was none.
 	Run Run `json:"run,omitzero"`
-	// Next is the first tick after the position, by the writer's schedule.
+	// Next is the first tick after the position, by the writer's schedule. An operator's call knows no schedule, so it can
+	// leave Next behind the position; see [Record.NextTick].
 	Next time.Time `json:"next,omitzero"`
 	// Behind is the first tick that was started after the last completed one.
 	Behind time.Time `json:"behind,omitzero"`
 	// Missed counts the ticks that were ever missed, and Crashes the attempts that ended as Unknown.
 	Missed  int64 `json:"missed,omitzero"`
 	Crashes int64 `json:"crashes,omitzero"`
+
+	// Service means that a replica which accepts requests has the job. A write of an earlier release clears it.
+	Service bool `json:"service,omitzero"`
+	// LastManual is the id of the last manual run that was started.
+	LastManual time.Time `json:"last_manual,omitzero"`
+	// Forgotten marks what remains of a forgotten job: its spans, and the revision of its entry.
+	Forgotten bool `json:"forgotten,omitzero"`
+
+	// The remaining fields need steeredFormat.
+
+	// Paused is when the job was paused.
+	Paused time.Time `json:"paused,omitzero"`
+	// Requested is the id of a manual run that has not started.
+	Requested time.Time `json:"requested,omitzero"`
+	// Postponed is an unfinished tick, while Run is a manual run.
+	Postponed Run `json:"postponed,omitzero"`
 }
 
 // Span is a closed interval of time.
@@ -52,6 +73,10 @@ type Run struct {
 	Ended      time.Time       `json:"ended,omitzero"`
 	Error      string          `json:"error,omitzero"`
 	Missed     Missed          `json:"missed,omitzero"` // The ticks that were skipped for this one.
+	// Manual means that an operator has requested the run. Tick is then the request's id.
+	Manual bool `json:"manual,omitzero"`
+	// Merges means that the attempt's process stores its result even if an operator has changed the record meanwhile.
+	Merges bool `json:"merges,omitzero"`
 }
 
 // Missed describes consecutive ticks that were never started.
@@ -83,8 +108,8 @@ func Decode(e jobstore.Entry) (Record, error) {
 		return r, nil
 	}
 	err := json.Unmarshal([]byte(e.Value), &r)
-	if r.Format > format {
-		return Record{}, fmt.Errorf("%w: it has format %d, and this release knows only %d; upgrade this process", ErrUnreadable, r.Format, format)
+	if r.Format > steeredFormat {
+		return Record{}, fmt.Errorf("%w: it has format %d, and this release knows only %d; upgrade this process", ErrUnreadable, r.Format, steeredFormat)
 	}
 	if err != nil || !r.valid() {
 		return Record{}, fmt.Errorf("%w: it is damaged; restore it, or give the job a new name", ErrUnreadable)
@@ -93,7 +118,7 @@ func Decode(e jobstore.Entry) (Record, error) {
 }
 
 func (r Record) valid() bool {
-	if r.Format != format || len(r.Spans) == 0 {
+	if r.Format < plainFormat || len(r.Spans) == 0 {
 		return false
 	}
 	for i, s := range r.Spans {
@@ -105,16 +130,30 @@ func (r Record) valid() bool {
 }
 
 func (r Record) encode() (string, error) {
-	r.Format = format
+	r.Format = plainFormat
+	if r.IsPaused() || !r.Requested.IsZero() || r.Postponed != (Run{}) {
+		r.Format = steeredFormat
+	}
 	value, err := json.Marshal(r)
 	return string(value), err
+}
+
+// IsPaused reports whether no scheduled tick may start.
+func (r Record) IsPaused() bool { return !r.Paused.IsZero() }
+
+// NextTick returns Next, or zero if an operator's call has skipped that tick and no process has stored the following one.
+func (r Record) NextTick(now time.Time) time.Time {
+	if position, _ := r.position(now); !r.Next.After(position) {
+		return time.Time{}
+	}
+	return r.Next
 }
 
 // Due returns since when a completed run has been expected, given the next tick. A tick's first attempt has until then.
 // The result can be in the future, and is zero if the schedule has ended.
 func (r Record) Due(next time.Time) time.Time {
 	inTime := r.Run.Result == Running && r.Run.Failures == 0 && r.Behind.Equal(r.Run.Tick)
-	if inTime || r.Behind.IsZero() || !next.IsZero() && next.Before(r.Behind) {
+	if inTime || r.IsPaused() || r.Behind.IsZero() || !next.IsZero() && next.Before(r.Behind) {
 		return next
 	}
 	return r.Behind

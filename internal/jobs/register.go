@@ -5,68 +5,99 @@ import (
 	"time"
 )
 
-// Register creates the job if the cached record does not have it. Once for each Client, it also stores a changed schedule.
-// It needs no lock, and leaves a running attempt alone.
+// Register makes the changes to the record that need no lock, and leaves a running attempt alone. It creates a job that the
+// cached record does not have, and skips the due ticks of a paused one. Once for each Client, it also stores a changed schedule.
 func (c *Client) Register(ctx context.Context) error {
-	now := c.Now()
-	if _, exists := c.record.position(now); !exists {
-		return c.create(ctx, now)
-	}
-	if c.registered || c.Running() {
-		return nil
-	}
-	if change := c.job.scheduleChange(c.record, now); change != nil {
-		if err := c.changeSchedule(ctx, now); err != nil {
+	for {
+		now := c.Now()
+		if _, exists := c.record.position(now); !exists {
+			return c.create(ctx, now)
+		}
+		if c.Running() {
+			return nil
+		}
+		if done, err := c.update(ctx, now); done || err != nil {
 			return err
 		}
-		c.reporter.Warn(change)
 	}
-	c.registered = true
-	return nil
 }
 
 // create starts the job with the first tick after NewClient.
-func (c *Client) create(ctx context.Context, now time.Time) error {
+func (c *Client) create(ctx context.Context, now time.Time) (err error) {
 	if c.since.After(now.Add(MaxSkew)) { // The clock has been set back.
 		c.since = now
 	}
 	record := c.record
 	record.Spans = record.covering(c.since, true, now)
-	return c.storePosition(ctx, record, now)
-}
-
-// changeSchedule stores the new next tick. If the old schedule has nothing due, the new one's past ticks were never missed.
-// The latest of them still runs, because moving a daily job to an earlier hour could otherwise skip a day. An at-most-once
-// job skips that tick too.
-func (c *Client) changeSchedule(ctx context.Context, now time.Time) error {
-	record := c.record
+	record.Service = record.Service || c.job.Service
+	record.Forgotten = false
 	position, _ := record.position(now)
-	passed, err := c.job.lastBetween(position, now)
-	if err != nil {
+	if record.Next, err = c.job.after(position); err != nil {
 		return err
 	}
-	if !passed.IsZero() && now.Before(record.Next) {
-		if !c.job.AtMostOnce {
-			passed = passed.Add(-time.Nanosecond)
-		}
-		record.Spans = record.covering(passed, false, now)
-	}
-	return c.storePosition(ctx, record, now)
-}
-
-// storePosition stores a record with the tick that follows its position.
-func (c *Client) storePosition(ctx context.Context, record Record, now time.Time) error {
-	position, _ := record.position(now)
-	next, err := c.job.after(position)
-	if err != nil {
-		return err
-	}
-	if next.IsZero() {
+	if record.Next.IsZero() {
 		return errNoTick(position)
 	}
-	if err := c.checkClock(ctx); err != nil {
-		return err
+	_, err = c.replaceByClock(ctx, record)
+	return err
+}
+
+// update returns false if another process has changed the record first.
+func (c *Client) update(ctx context.Context, now time.Time) (bool, error) {
+	before := c.record
+	u, err := c.job.upcoming(before, now)
+	if err != nil {
+		return false, err
 	}
-	record.Next = next
+	var change error
+	if !c.registered && u.former.IsZero() { // Otherwise the start of the next tick reports it.
+		change = c.job.scheduleChange(before, now)
+	}
+	record := before
+	skip := before.IsPaused() && !u.first().IsZero() && !now.Before(u.first())
+	lacksNext := before.NextTick(now).IsZero() && !u.next.IsZero() && before.ahead(now).IsZero()
+	unannounced := c.job.Service && !before.Service
+	switch {
+	case change != nil && u.next.IsZero():
+		return false, errNoTick(u.from)
+	case skip:
+		record, err = c.job.withDueTicksSkipped(before, u, now)
+	case change != nil || lacksNext || before.Forgotten:
+		record, err = c.job.withSchedule(before, now)
+	case !unannounced:
+		c.registered = true
+		return true, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	record.Service = record.Service || c.job.Service
+	if stored, err := c.replaceByClock(ctx, record); !stored || err != nil {
+		return false, err
+	}
+	if change != nil {
+		c.reporter.Warn(change)
+	}
+	c.registered = true
+	return true, nil
+}
+
+// withDueTicksSkipped returns the record as if the latest due tick had started, but counts no tick as missed.
+func (j Job) withDueTicksSkipped(r Record, u upcoming, now time.Time) (Record, error) {
+	if u.next.IsZero() || now.Before(u.next) {
+		return j.withTick(r, u.former, Missed{}, now)
+	}
+	tick, missed, err := j.latest(u.next, now)
+	if err != nil {
+		return r, err
+	}
+	return j.withTick(r, tick, missed, now)
+}
+
+// replaceByClock is replace for a record that depends on this process's clock.
+func (c *Client) replaceByClock(ctx context.Context, record Record) (bool, error) {
+	if err := c.checkClock(ctx); err != nil {
+		return false, err
+	}
 	return c.replace(ctx, record)
 }

@@ -61,6 +61,14 @@ func (r Record) covering(position time.Time, skipped bool, now time.Time) []Span
 	return spans
 }
 
+// skippingTo returns the spans in which no tick up to t can start. t is not after now.
+func (r Record) skippingTo(t, now time.Time) []Span {
+	if position, exists := r.position(now); !exists || !t.After(position) {
+		return r.Spans
+	}
+	return r.covering(t, true, now)
+}
+
 func closeShortestGap(spans []Span) []Span {
 	gapAfter := func(i int) time.Duration { return spans[i+1].From.Sub(spans[i].To) }
 	shortest := 0

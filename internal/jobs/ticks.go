@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/usercode"
@@ -13,6 +12,10 @@ type Job struct {
 	Name       string
 	Next       func(time.Time) time.Time
 	AtMostOnce bool
+	// Seen is when this process first had the schedule; see [Job.upcoming]. NewClient sets it if it is zero.
+	Seen time.Time
+	// Service means that the process keeps running, and so can start manual runs.
+	Service bool
 }
 
 // Format returns a tick as errors and commands show it.
@@ -117,18 +120,4 @@ func (j Job) period(t time.Time) time.Duration {
 		return time.Hour
 	}
 	return second.Sub(first)
-}
-
-// scheduleChange returns an error if the record's writer expects another next tick than this process.
-func (j Job) scheduleChange(r Record, now time.Time) error {
-	position, exists := r.position(now)
-	if !exists || !r.ahead(now).IsZero() { // With several clocks, Next can belong to another span.
-		return nil
-	}
-	next, err := j.after(position)
-	if err != nil || next.Equal(r.Next) {
-		return nil
-	}
-	return fmt.Errorf("the tick after %s is %s here, but %s in the job's record; unless the schedule has just changed, use the same schedule and time zone everywhere",
-		Format(position), Format(next), Format(r.Next))
 }

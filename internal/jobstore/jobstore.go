@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/hint"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -46,7 +47,7 @@ func Of(store any) Store {
 	return nil
 }
 
-// Backend is what jobs need from an Ownership, besides its locks.
+// Backend is what jobs need from an Ownership, besides its locks. That of an Observer has only Store, Timing, Closing and Hints.
 type Backend struct {
 	Store  Store
 	Owner  ownership.Owner
@@ -56,6 +57,10 @@ type Backend struct {
 	Closing context.Context
 	// Starts is a semaphore from NewStarts, which all jobs of the Ownership share.
 	Starts chan struct{}
+	// Hints carries the announcements of operators' calls. It is nil if the backend has no hints.
+	Hints hint.Store
+	// Changes reads those announcements for all jobs of the Ownership.
+	Changes *Changes
 	// NotAssigned, if set, is TryAcquire's error for a resource that only another process can acquire.
 	NotAssigned error
 }
@@ -64,7 +69,7 @@ type Backend struct {
 // many jobs with the same tick would time out together and delay the session's renewals.
 func NewStarts() chan struct{} { return make(chan struct{}, 16) }
 
-// Source is an Ownership that can run jobs.
+// Source is an Ownership that can run jobs, or an Observer that can change their records.
 type Source interface {
 	// JobBackend returns a Backend without a Store if it cannot.
 	JobBackend() Backend

@@ -31,6 +31,8 @@ type Ownership struct {
 	owner     ownership.Owner
 	ownerText string
 
+	jobChanges jobstore.Changes
+
 	// closing is cancelled when Close starts. It cancels every API call.
 	closing      context.Context
 	beginClosing context.CancelCauseFunc
@@ -103,7 +105,10 @@ func (o *Ownership) JobBackend() jobstore.Backend {
 	if o == nil {
 		return jobstore.Backend{}
 	}
-	return jobstore.Backend{Store: jobstore.Of(o.store), Owner: o.owner, Timing: o.timing, Hooks: o.hooks, Closing: o.closing, Starts: o.jobStarts}
+	return jobstore.Backend{
+		Store: jobstore.Of(o.store), Owner: o.owner, Timing: o.timing, Hooks: o.hooks, Closing: o.closing,
+		Starts: o.jobStarts, Hints: o.hints, Changes: &o.jobChanges,
+	}
 }
 
 // enter registers an API call and returns a context that Close cancels.

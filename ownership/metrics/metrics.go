@@ -19,6 +19,7 @@ import (
 
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
+	"github.com/tenure-go/tenure/ownership/schedule"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
 
@@ -34,7 +35,7 @@ type Hook struct {
 	names       map[string]bool // Label values that the user chose.
 	balance     map[setMember]shard.BalanceEvent
 	lag         map[string]map[string]lagSample // By resource, then by group.
-	due         map[jobReplica]time.Time
+	due         map[jobReplica]schedule.DueEvent
 	quarantined map[string]time.Time // The last report, by resource.
 }
 
@@ -72,13 +73,14 @@ func New(provider metric.MeterProvider) (*Hook, error) {
 		names:       map[string]bool{}, balance: map[setMember]shard.BalanceEvent{}, lag: map[string]map[string]lagSample{},
 	}
 	h.quarantined = map[string]time.Time{}
-	h.due = map[jobReplica]time.Time{}
+	h.due = map[jobReplica]schedule.DueEvent{}
 	gauge("tenure.held", "Tenures in state Held.", h.observeHeld)
 	gauge("tenure.shard.imbalance", "Shards that members own beyond their targets.", h.observeSets(func(e shard.BalanceEvent) int { return e.Surplus }))
 	gauge("tenure.shard.unowned", "Shards without a live owner.", h.observeSets(func(e shard.BalanceEvent) int { return e.Unowned }))
 	gauge("tenure.shard.not_running", "Shards whose work does not run, by state.", h.observeNotRunning)
 	gauge("tenure.sink.lag", "Offsets that this process's partitions are behind.", h.observeLag)
 	gauge("tenure.quarantined", "Partitions and shards that are held back because they crash their process.", h.observeQuarantined)
+	gauge("tenure.job.paused", "Whether an operator has paused a scheduled job.", h.observePaused)
 	_, err := meter.Int64ObservableGauge("tenure.job.overdue", metric.WithDescription("How long a scheduled job has been due without completing."),
 		metric.WithUnit("s"), metric.WithInt64Callback(h.observeOverdue))
 	errs = append(errs, err)

@@ -62,7 +62,7 @@ func (r *runner) attempt(ctx, work context.Context, t *ownership.Tenure, started
 		r.yield.since = r.client.Now()
 	}
 	switch {
-	case result != jobs.Completed && r.job.AtMostOnce:
+	case r.client.GivesUp(result):
 		r.Incomplete(run, fmt.Errorf("%w; %w", cause, ErrGivenUp))
 	case result == jobs.Failed || lostTenure:
 		r.Incomplete(run, cause)

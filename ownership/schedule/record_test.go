@@ -98,7 +98,7 @@ func TestAResultIsRecordedAfterAnOutage(t *testing.T) {
 }
 
 func TestAnUnreadableRecordIsNotOverwritten(t *testing.T) {
-	for value, want := range map[string]string{`{"v":2,"spans":7}`: "upgrade this process", `{"v":1}`: "damaged"} {
+	for value, want := range map[string]string{`{"v":3,"spans":7}`: "upgrade this process", `{"v":1}`: "damaged"} {
 		bubble(t, time.Minute, func(t *testing.T, f *fleet) {
 			entry := jobstore.Entry{Revision: 1, Value: value}
 			store := f.store.JobStore()
@@ -116,26 +116,6 @@ func TestAnUnreadableRecordIsNotOverwritten(t *testing.T) {
 	}
 }
 
-// The new schedule has ticks at 1:20 and 1:40, which were not missed.
-func TestAChangedSchedule(t *testing.T) {
-	for atMostOnce, want := range map[bool][]int{false: {3, 5, 6, 7}, true: {3, 6, 7}} {
-		bubble(t, time.Hour, func(t *testing.T, f *fleet) {
-			f.job.AtMostOnce = atMostOnce
-			a := f.start("a")
-			until(time.Hour + 50*time.Minute)
-			a.stop()
-			f.job.Schedule = schedule.Every(20 * time.Minute)
-			f.start("b")
-			f.start("c")
-			until(2*time.Hour + 21*time.Minute)
-			f.wantTicks(20*time.Minute, want...)
-			if text := f.troubleText(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "same schedule") {
-				t.Fatalf("reported:\n%s", text)
-			}
-		})
-	}
-}
-
 // The tenure command would otherwise show the job as overdue.
 func TestALongerScheduleIsStoredAtOnce(t *testing.T) {
 	bubble(t, time.Minute, func(t *testing.T, f *fleet) {
@@ -147,6 +127,24 @@ func TestALongerScheduleIsStoredAtOnce(t *testing.T) {
 		entry, err := f.store.JobStore().LoadJob(t.Context(), f.job.Name)
 		if err != nil || !strings.Contains(entry.Value, `"next":"2000-01-01T01:00:00Z"`) {
 			t.Fatalf("stored %s (%v)", entry.Value, err)
+		}
+	})
+}
+
+// The new schedule has ticks at 1:20 and 1:40, which neither run nor were missed.
+func TestAChangedSchedule(t *testing.T) {
+	bubble(t, time.Hour, func(t *testing.T, f *fleet) {
+		a := f.start("a")
+		until(time.Hour + 50*time.Minute)
+		a.stop()
+		f.job.Schedule = schedule.Every(20 * time.Minute)
+		f.start("b")
+		f.start("c")
+		f.wantDue("c", 2*time.Hour)
+		until(2*time.Hour + 21*time.Minute)
+		f.wantTicks(20*time.Minute, 3, 6, 7)
+		if text := f.troubleText(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "same schedule") {
+			t.Fatalf("reported:\n%s", text)
 		}
 	})
 }

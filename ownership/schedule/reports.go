@@ -55,7 +55,8 @@ func (e *RunError) Error() string {
 // Unwrap returns Err.
 func (e *RunError) Unwrap() error { return e.Err }
 
-// HookDue is called when a job's due time changes, and when [Run] returns. Add it to the Ownership's hooks.
+// HookDue is called when a job's due time changes, when it is paused or resumed, and when [Run] returns. Add it to the
+// Ownership's hooks.
 type HookDue interface {
 	OnDue(DueEvent)
 }
@@ -69,6 +70,8 @@ type DueEvent struct {
 	// Due is the time after which the job is overdue. It is the next tick, unless an attempt has failed or was
 	// interrupted since the last completed run. It is then the first of those ticks.
 	Due time.Time
+	// Paused means that the job is never overdue; see [Pause]. Due is then the next tick, which will be skipped.
+	Paused bool
 	// Closed means that Run has returned. Due is then zero.
 	Closed bool
 }
@@ -92,11 +95,12 @@ func (r *runner) reportTrouble(e ownership.TroubleEvent) {
 	ownership.Each(r.backend.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
 }
 
-// reportDue calls HookDue if the due time has changed.
+// reportDue calls HookDue if the due time or the pause has changed.
 func (r *runner) reportDue() {
-	if due := r.client.Due(); !due.Equal(r.due) {
-		r.due = due
-		r.sendDue(DueEvent{Due: due})
+	e := DueEvent{Due: r.client.Due(), Paused: r.client.Record().IsPaused()}
+	if !e.Due.Equal(r.due.Due) || e.Paused != r.due.Paused {
+		r.due = e
+		r.sendDue(e)
 	}
 }
 

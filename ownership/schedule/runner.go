@@ -21,7 +21,10 @@ type runner struct {
 	backend jobstore.Backend
 	client  *jobs.Client
 
-	due   time.Time // As last reported.
+	changed <-chan struct{} // Receives after an operator has changed the record.
+	stale   bool            // The record has not been read since then.
+
+	due   DueEvent // As last reported.
 	yield yield
 }
 
@@ -79,7 +82,7 @@ func (r *runner) isFinal(err error, waited time.Duration) bool {
 }
 
 // step waits until the cached record has something due, and then makes at most one attempt. Other replicas only advance
-// the record, so waiting by an old copy is safe.
+// the record, and an operator's change ends the wait, so waiting by an old copy is safe.
 func (r *runner) step(ctx context.Context) error {
 	if err := r.awaitDue(ctx); err != nil {
 		return err
@@ -92,6 +95,7 @@ func (r *runner) step(ctx context.Context) error {
 	if err := r.client.Load(ctx); err != nil {
 		return err
 	}
+	r.stale = false
 	r.yield.observe(r.client.Record(), r.client.Now())
 	if err := r.client.Register(ctx); err != nil {
 		return err
@@ -119,15 +123,20 @@ func (r *runner) awaitDue(ctx context.Context) error {
 	for {
 		r.reportDue()
 		plan, err := r.client.Plan()
-		if err != nil || r.client.Running() || r.client.Unrecorded() {
+		if err != nil || r.stale || r.client.Running() || r.client.Unrecorded() {
 			return err
 		}
 		wait := r.startTime(plan).Add(jitter).Sub(r.client.Now())
 		if wait <= 0 {
 			return nil
 		}
-		if err := retry.Sleep(ctx, min(wait, maxSleep)); err != nil {
-			return err
+		select {
+		case <-time.After(min(wait, maxSleep)):
+		case <-r.changed:
+			r.stale = true
+			return nil
+		case <-ctx.Done():
+			return context.Cause(ctx)
 		}
 	}
 }

@@ -5,8 +5,11 @@
 //     fenced write, and the effect happens once. For effects that cannot be repeated, set Job.AtMostOnce.
 //   - After downtime the latest tick runs, and the ticks before it are reported as missed.
 //
-// A job holds its lock only during a run, and sends no request between ticks. Errors are reported to the Ownership's
-// OnTrouble hook, so add [ownership.NewLogHook]. docs/scheduled-jobs.md in the repository is the guide.
+// [Pause], [Resume], [RunNow] and [Forget] steer a job from any process.
+//
+// A job holds its lock only during a run. Between ticks, all jobs of an Ownership share one read every 2 s. Errors are
+// reported to the Ownership's OnTrouble hook, so add [ownership.NewLogHook].
+// docs/scheduled-jobs.md in the repository is the guide.
 package schedule
 
 import (
@@ -42,8 +45,8 @@ type Job struct {
 // Run takes part in running the job until ctx ends or own is closed. It then waits for a run in progress, records its
 // result, and returns the cause of ctx or [ownership.ErrClosed]. own must come from package cassandra, kafka or memory.
 //
-// A new job starts with the first tick after this call. A failed tick is retried after 1 s, and the delay doubles up to
-// 10 minutes. After three failures it is given up when the next tick is due.
+// A new job or a changed schedule starts with the first tick after this call. A failed tick is retried after 1 s, and the
+// delay doubles up to 10 minutes. After three failures it is given up when the next tick is due.
 //
 // Run retries backend errors. It returns [ownership.ErrInvalid] for an invalid job, a schedule without a further tick,
 // and a Cassandra keyspace without the table for jobs.
@@ -61,12 +64,14 @@ func run(ctx context.Context, own ownership.Ownership, job Job, now func() time.
 	}
 	ctx, stop := ctxutil.CancelWith(ctx, backend.Closing)
 	defer stop()
-	r := &runner{own: own, job: job, backend: backend}
-	r.client = jobs.NewClient(jobs.Job{Name: job.Name, Next: job.Schedule.Next, AtMostOnce: job.AtMostOnce}, backend, r, now)
+	changed, unsubscribe := backend.Subscribe(job.Name)
+	defer unsubscribe()
+	r := &runner{own: own, job: job, backend: backend, changed: changed}
+	r.client = jobs.NewClient(jobs.Job{Name: job.Name, Next: job.Schedule.Next, AtMostOnce: job.AtMostOnce, Service: true}, backend, r, now)
 	return r.loop(ctx)
 }
 
-func backendOf(own ownership.Ownership) (jobstore.Backend, error) {
+func backendOf(own Backend) (jobstore.Backend, error) {
 	var backend jobstore.Backend
 	if source, ok := own.(jobstore.Source); ok {
 		backend = source.JobBackend()
