@@ -43,7 +43,20 @@ func TestOverdueJob(t *testing.T) {
 		wantAfter(15*time.Minute, 0)
 		broken.Store(true)
 		wantAfter(20*time.Minute, 15*time.Minute) // It counts from the first failed tick.
+		for paused, call := range []func(context.Context, schedule.Backend, string) error{schedule.Resume, schedule.Pause} {
+			if err := call(t.Context(), own, "report"); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(5 * time.Second)
+			if got, ok := r.series()["tenure.job.paused{name=report}"]; !ok || int(got) != paused {
+				t.Fatalf("the gauge of the pause is %d (exported: %t), want %d", got, ok, paused)
+			}
+		}
+		wantAfter(time.Hour, 0)
 		broken.Store(false)
+		if err := schedule.Resume(t.Context(), own, "report"); err != nil {
+			t.Fatal(err)
+		}
 		wantAfter(6*time.Minute, 0)
 		if err := own.Close(t.Context()); err != nil {
 			t.Fatal(err)

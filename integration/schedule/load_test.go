@@ -10,8 +10,8 @@ import (
 	"github.com/tenure-go/tenure/internal/testutil"
 )
 
-// The limit is 30 requests a second for 1,000 jobs. Running that many once is too much load for CI, which has a tenth of
-// the jobs, and scales the part of the limit that the replica does not use without jobs.
+// The limit is 30 requests a second for 1,000 jobs, over all three replicas. Running that many once is too much load for CI, which has a tenth of
+// the jobs, and scales the part of the limit that the replicas do not use without jobs.
 func TestIdleRequests(t *testing.T) {
 	const (
 		limit     = 30.0
@@ -23,20 +23,29 @@ func TestIdleRequests(t *testing.T) {
 	onBoth(t, func(t *testing.T, b backend) {
 		names := uniqueNames(testutil.Sized(limitJobs/10, limitJobs))
 		window := testutil.Sized(12*time.Second, 70*time.Second) // The long one includes an audit of the grants.
-		r := b.replica(t)
-		lock, err := r.own.Acquire(bounded(t), unique("lock")) // It opens the session.
-		testutil.Must(t, err)
-		testutil.Must(t, lock.Release(bounded(t)))
-		base := r.link.rate(6 * time.Second)
+		shared := new(link)
+		replicas := []*replica{b.replicaVia(t, shared), b.replicaVia(t, shared), b.replicaVia(t, shared)}
+		for _, r := range replicas {
+			lock, err := r.own.Acquire(bounded(t), unique("lock")) // It opens the session.
+			testutil.Must(t, err)
+			testutil.Must(t, lock.Release(bounded(t)))
+		}
+		base := shared.rate(6 * time.Second)
 
 		l := newLedger(t)
 		now := time.Now()
 		ticks := dailyFrom(now.Add(time.Second))
-		r.create(now, ticks, names...)
-		r.run(l, ticks, names...)
-		r.awaitCompleted(names...)
+		replicas[0].create(now, ticks, names...)
+		replicas[0].run(l, ticks, names...)
+		replicas[0].awaitCompleted(names...)
+		for _, r := range replicas[1:] {
+			r.run(l, ticks, names...)
+			for _, name := range names {
+				r.awaitSeen(name, ticks.Next(now))
+			}
+		}
 		time.Sleep(3 * time.Second) // The last releases are not idle traffic.
-		rate := r.link.rate(window)
+		rate := shared.rate(window)
 		testutil.Figure(t, "%.1f requests a second with %d idle jobs, and %.1f without jobs", rate, len(names), base)
 		if allowed := base + (limit-base)*float64(len(names))/limitJobs; rate >= allowed {
 			t.Errorf("want under %.1f requests a second", allowed)

@@ -111,18 +111,25 @@ func newCassandra(t *testing.T, commit string) backend {
 	schemaChanges.Lock()
 	defer schemaChanges.Unlock()
 	b := backend{kind: "cassandra", name: cluster.RunName("upgrade_" + commit)}
-	b.hosts = strings.Join(cluster.Cassandra{}.ForTest(t).Addresses(), ",")
-	b.commands = buildCommands(t, commit, "--cassandra", b.hosts, "--keyspace", b.name)
-	b.applySchema(t, "--replication", "datacenter1=3")
+	nodes := cluster.Cassandra{}.ForTest(t).Addresses()
+	b.hosts = strings.Join(nodes, ",")
+	b.commands = buildCommands(t, commit, "--cassandra", b.hosts, "--keyspace", b.name, singleReplicaFlag(nodes))
+	b.applySchema(t, "--replication", fmt.Sprint("datacenter1=", min(3, len(nodes))))
 	return b
 }
 
 func newKafka(t *testing.T, commit string) backend {
 	b := backend{kind: "kafka", name: uniqueName()}
-	b.hosts = strings.Join(kafkaBrokers(t), ",")
-	b.commands = buildCommands(t, commit, "--kafka", b.hosts, "--group", b.name)
+	brokers := kafkaBrokers(t)
+	b.hosts = strings.Join(brokers, ",")
+	b.commands = buildCommands(t, commit, "--kafka", b.hosts, "--group", b.name, singleReplicaFlag(brokers))
 	b.applySchema(t)
 	return b
+}
+
+// singleReplicaFlag lets the commands use an existing server with one node.
+func singleReplicaFlag(hosts []string) string {
+	return fmt.Sprint("--allow-single-replica=", len(hosts) == 1)
 }
 
 func (b backend) applySchema(t *testing.T, flags ...string) {

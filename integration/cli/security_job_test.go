@@ -1,0 +1,54 @@
+//go:build linux
+
+package cli
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/schedule"
+)
+
+// The permissions are those of "Steer scheduled jobs" in docs/security.md.
+func TestPermissionsOfAJobOperator(t *testing.T) {
+	root := securedFixture(t)
+	root.createKafkaUser(t, user, kadm.ScramSha256)
+	root.exec(t, "CREATE ROLE IF NOT EXISTS %s WITH LOGIN = true AND PASSWORD = '%[1]s'", user)
+	t.Cleanup(func() { root.exec(t, "DROP ROLE %s", user) })
+	for _, c := range []struct {
+		backend     string
+		operator    *fixture
+		permissions []permission
+	}{
+		{"cassandra", root.as(t, user, "admin"), []permission{
+			{"SELECT", "tenure_meta"}, {"SELECT", "tenure_session"}, {"SELECT", "tenure_ownership"}, {"SELECT", "tenure_jobs"},
+			{"MODIFY", "tenure_jobs"}, {"SELECT", "tenure_hints"}, {"MODIFY", "tenure_hints"},
+		}},
+		{"kafka", root.as(t, "cassandra", user), []permission{{"Describe", "group app"}, {"Read", "topic app-claims"}, {"Write", "topic app-claims"}}},
+	} {
+		t.Run(c.backend, func(t *testing.T) {
+			for _, p := range c.permissions {
+				root.permit(t, c.backend, p, true)
+				defer root.permit(t, c.backend, p, false)
+			}
+			own, err := root.open(t.Context(), c.backend, "service", nil)
+			testutil.Must(t, err)
+			defer own.Close(context.Background())
+			background(t, func(ctx context.Context) error {
+				_ = schedule.Run(ctx, own, schedule.Job{Name: "report", Schedule: schedule.Every(365 * 24 * time.Hour),
+					Run: func(context.Context, *ownership.Tenure, time.Time) error { return nil }})
+				return nil
+			})
+			tenure := c.operator.commands[c.backend]
+			testutil.Await(t, patience, func() error { return tenure.start(t, "status", "jobs", "report").result() })
+			for _, action := range []string{"pause", "run", "resume", "forget"} {
+				testutil.Must(t, tenure.start(t, "job", action, "report").result())
+			}
+		})
+	}
+}
