@@ -3,8 +3,11 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
+	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -42,6 +45,8 @@ func (a *app) jobCommand() *cobra.Command {
 }
 
 func (a *app) runJobNow(ctx context.Context, b schedule.Backend, job string) error {
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM) // RunNow then withdraws its request.
+	defer stop()
 	id, err := schedule.RunNow(ctx, b, job)
 	if err == nil {
 		a.notice("the run has the id %s", jobs.Format(id))

@@ -38,11 +38,10 @@ func TestPermissionsOfAJobOperator(t *testing.T) {
 			}
 			own, err := root.open(t.Context(), c.backend, "service", nil)
 			testutil.Must(t, err)
-			defer own.Close(context.Background())
+			t.Cleanup(func() { _ = own.Close(context.Background()) })
 			background(t, func(ctx context.Context) error {
-				_ = schedule.Run(ctx, own, schedule.Job{Name: "report", Schedule: schedule.Every(365 * 24 * time.Hour),
+				return schedule.Run(ctx, own, schedule.Job{Name: "report", Schedule: schedule.Every(365 * 24 * time.Hour),
 					Run: func(context.Context, *ownership.Tenure, time.Time) error { return nil }})
-				return nil
 			})
 			tenure := c.operator.commands[c.backend]
 			testutil.Await(t, patience, func() error { return tenure.start(t, "status", "jobs", "report").result() })

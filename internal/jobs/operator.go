@@ -95,6 +95,9 @@ func (o *Operator) Forget(ctx context.Context) error {
 // RunNow requests a manual run, and returns its id when it has started or waits behind a run in progress. Otherwise it
 // withdraws the request, so that the job does not run at some unexpected later time.
 func (o *Operator) RunNow(ctx context.Context) (time.Time, error) {
+	if err := o.client.checkClock(ctx); err != nil {
+		return time.Time{}, err
+	}
 	var id time.Time
 	err := o.write(ctx, true, func(r Record) (Record, error) {
 		switch {

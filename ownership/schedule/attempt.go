@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
@@ -51,10 +52,13 @@ func (r *runner) attempt(ctx, work context.Context, t *ownership.Tenure, started
 		r.yield.since = r.client.Now()
 	}
 	if !ok {
+		r.stale = true // The run that this replica has waited for may have kept it from registering.
 		return err
 	}
 	r.reportDue()
+	stopFollowing := r.followPause(work)
 	err = usercode.Call(func() error { return r.job.Run(work, t, run.Tick) })
+	stopFollowing()
 	result, cause := resultOf(work, t, err)
 	lostTenure := errors.Is(cause, ownership.ErrNotHeld) && !errors.Is(cause, ownership.ErrClosed)
 	r.yield.since = time.Time{}
@@ -68,6 +72,33 @@ func (r *runner) attempt(ctx, work context.Context, t *ownership.Tenure, started
 		r.Incomplete(run, cause)
 	}
 	return r.client.Finish(ctx, result, cause)
+}
+
+// followPause reports a pause or its end during a run, until stop has returned. A long run would otherwise look overdue.
+func (r *runner) followPause(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var following sync.WaitGroup
+	following.Go(func() {
+		for {
+			select {
+			case <-r.changed:
+			case <-ctx.Done():
+				return
+			}
+			r.stale = true
+			entry, err := r.client.Peek(ctx)
+			if err != nil {
+				continue // The next step reports a lasting failure.
+			}
+			if record, err := jobs.Decode(entry); err == nil {
+				r.reportDueAs(DueEvent{Due: r.client.Due(), Paused: record.IsPaused()})
+			}
+		}
+	})
+	return func() {
+		cancel()
+		following.Wait()
+	}
 }
 
 // resultOf judges a run that has returned err. A function that was cancelled can return nil without having done its work.

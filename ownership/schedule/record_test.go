@@ -148,3 +148,20 @@ func TestAChangedSchedule(t *testing.T) {
 		}
 	})
 }
+
+// The new replica starts during the old one's last run, and then gets the lock without anything to run.
+func TestAScheduleIsStoredAfterTheRunThatDelayedIt(t *testing.T) {
+	bubble(t, time.Hour, func(t *testing.T, f *fleet) {
+		f.job.AtMostOnce = true
+		f.work = workFor(time.Hour)
+		a := f.start("a")
+		until(70 * time.Minute)
+		f.job.Schedule = schedule.Every(24 * time.Hour)
+		f.start("b")
+		a.crash()
+		until(80 * time.Minute)
+		if value := f.stored().Value; !strings.Contains(value, `"next":"2000-01-02T00:00:00Z"`) {
+			t.Fatalf("stored %s", value)
+		}
+	})
+}

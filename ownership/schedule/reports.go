@@ -70,7 +70,7 @@ type DueEvent struct {
 	// Due is the time after which the job is overdue. It is the next tick, unless an attempt has failed or was
 	// interrupted since the last completed run. It is then the first of those ticks.
 	Due time.Time
-	// Paused means that the job is never overdue; see [Pause]. Due is then the next tick, which will be skipped.
+	// Paused means that the job is never overdue; see [Pause]. Ignore Due then.
 	Paused bool
 	// Closed means that Run has returned. Due is then zero.
 	Closed bool
@@ -97,7 +97,10 @@ func (r *runner) reportTrouble(e ownership.TroubleEvent) {
 
 // reportDue calls HookDue if the due time or the pause has changed.
 func (r *runner) reportDue() {
-	e := DueEvent{Due: r.client.Due(), Paused: r.client.Record().IsPaused()}
+	r.reportDueAs(DueEvent{Due: r.client.Due(), Paused: r.client.Record().IsPaused()})
+}
+
+func (r *runner) reportDueAs(e DueEvent) {
 	if !e.Due.Equal(r.due.Due) || e.Paused != r.due.Paused {
 		r.due = e
 		r.sendDue(e)

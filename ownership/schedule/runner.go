@@ -22,7 +22,7 @@ type runner struct {
 	client  *jobs.Client
 
 	changed <-chan struct{} // Receives after an operator has changed the record.
-	stale   bool            // The record has not been read since then.
+	stale   bool            // The next step reads the record without waiting.
 
 	due   DueEvent // As last reported.
 	yield yield

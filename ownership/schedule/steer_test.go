@@ -122,6 +122,10 @@ func TestAChangeDuringARunKeepsItsResult(t *testing.T) {
 		f.start("b")
 		until(70 * time.Second)
 		f.do(schedule.Pause)
+		until(75 * time.Second)
+		if a, b := f.lastDue("a"), f.lastDue("b"); !a.Paused || !b.Paused {
+			t.Errorf("during the run: %+v and %+v", a, b)
+		}
 		until(3*time.Minute + 40*time.Second)
 		f.do(schedule.Resume)
 		until(4*time.Minute + 40*time.Second)
