@@ -35,5 +35,5 @@ var jobMutants = []mutant{
 	{"a repeated request runs twice", "internal/jobs/operator.go", []string{"case !id.IsZero() && r.hasStarted(id):", "case false:"}, "TestRunNowSurvives", "ownership/schedule"},
 	{"a request that has failed stays", "internal/jobs/operator.go", []string{"record.Requested = time.Time{}\n\t\tif _, err := o.client.replace(ctx, record); err != nil {", "if _, err := o.client.replace(ctx, record); true {"}, "TestARequestThatNoReplica", "ownership/schedule"},
 	{"a manual run drops a failed tick", "internal/jobs/attempt.go", []string{"record.Postponed = record.Run", "_ = record"}, "TestAManualRunKeeps", "ownership/schedule"},
-	{"a forgotten job repeats a tick", "internal/jobs/operator.go", []string{"Spans: r.skippingTo(now, now), Forgotten", "Spans: []Span{{r.Spans[0].From, r.Spans[0].From}}, Forgotten"}, "TestForgetRepeats", "ownership/schedule"},
+	{"a forgotten job repeats a tick", "internal/jobs/operator.go", []string{"now := o.client.Now()\n\t\treturn Record{Spans: r.skippingTo(now, now), Forgotten", "return Record{Spans: []Span{{r.Spans[0].From, r.Spans[0].From}}, Forgotten"}, "TestForgetRepeats", "ownership/schedule"},
 }
