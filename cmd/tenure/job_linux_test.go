@@ -59,7 +59,17 @@ func TestOncePerAfterAMoveToAnHourThatHasPassed(t *testing.T) {
 	if row := c.jobStatus("job"); !row.Next.Equal(later.Add(24*time.Hour)) || row.Missed != 0 {
 		t.Errorf("after the move: %+v", row)
 	}
-	c.want(0, "ran", "run", "--once-per=2s", "job", "--", "echo", "ran") // It starts for its first tick.
+}
+
+func TestOncePerRunsTheFirstTickOfANewSchedule(t *testing.T) {
+	t.Parallel()
+	c, _, _ := onCassandra(t)
+	flag, _ := daily()
+	c.want(0, "ran", "run", flag, "job", "--", "echo", "ran")
+	c.want(0, "ran", "run", "--once-per=2s", "job", "--", "echo", "ran")
+	if row := c.jobStatus("job"); row.Missed > 100 { // A slow start misses a few ticks, and half a day has thousands.
+		t.Errorf("after the change: %+v", row)
+	}
 }
 
 // serve runs yearly jobs until the test ends.
