@@ -71,8 +71,11 @@ func (j Job) latest(first, now time.Time) (time.Time, Missed, error) {
 
 // lastBetween returns the last tick that is after from and not after to, or zero. It uses a binary search.
 func (j Job) lastBetween(from, to time.Time) (time.Time, error) {
-	var last time.Time
-	for low, high := from, to; low.Before(high); {
+	last, err := j.after(from)
+	if err != nil || last.IsZero() || last.After(to) { // A schedule without ticks can need seconds for each call.
+		return time.Time{}, err
+	}
+	for low, high := last, to; low.Before(high); {
 		middle := low.Add(high.Sub(low) / 2)
 		tick, err := j.after(middle)
 		switch {
@@ -94,8 +97,8 @@ const Tolerance = 5 * time.Second
 // TickOf returns the tick that a command which started at the given time belongs to: the last one, unless the next one is
 // nearer and within Tolerance. It returns zero if the schedule has none.
 func (j Job) TickOf(started time.Time) (time.Time, error) {
-	const leapCycle = 4
-	last, err := j.lastBetween(started.AddDate(-leapCycle, 0, -1), started)
+	const longestGap = 40 // In years, between two 29 Februaries on the same weekday.
+	last, err := j.lastBetween(started.AddDate(-longestGap, 0, -1), started)
 	if err != nil {
 		return last, err
 	}
