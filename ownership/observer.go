@@ -5,7 +5,7 @@ import (
 	"iter"
 )
 
-// Observer reads who owns what. It writes nothing, joins no group and needs only read permissions, so it cannot disturb
+// Observer reads who owns what. Its methods write nothing, join no group and need only read permissions, so they cannot disturb
 // the owners. A resource whose owner's session has ended is reported as vacant, except while [Holder].Revoked
 // is set. Get one from cassandra.NewObserver or kafka.NewObserver. All methods are safe for concurrent use.
 type Observer interface {

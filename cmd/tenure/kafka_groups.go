@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/jobs"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -230,12 +231,15 @@ func readUse(ctx context.Context, o *kafka.Observer, resource string) (use, erro
 	if err != nil {
 		return use{}, err
 	}
-	jobs, err := o.JobEntries(ctx)
+	entries, err := o.JobEntries(ctx)
 	if err != nil {
 		return use{}, err
 	}
 	u := use{queued: o.Queued(), known: h.Fence.Valid(), held: !h.Vacant() && !isRunOwner(h.Owner)}
-	_, u.scheduled = jobs[resource]
+	if entry, ok := entries[resource]; ok {
+		record, _ := jobs.Decode(entry) // An unreadable record counts as a job.
+		u.scheduled = !record.Forgotten
+	}
 	if u.queued && !u.held { // In the queue mode, even an unused name has a fence.
 		events, err := o.History(ctx, resource)
 		if err != nil {
