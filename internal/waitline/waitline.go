@@ -156,7 +156,8 @@ func (ls *Lines) start(l *line, c *call) {
 	})
 }
 
-var errUnwanted = errors.New("no call waits for the resource")
+// ErrUnwanted is the error of [CheckWanted]. No caller gets it.
+var ErrUnwanted = errors.New("no call waits for the resource")
 
 // CheckWanted is for an attempt whose turn has come. If no call waits for it, CheckWanted ends ctx and returns an error. The
 // attempt then leaves the queue, which is quicker than a grant and its release.
@@ -171,7 +172,7 @@ func CheckWanted(ctx context.Context) error {
 		return nil
 	}
 	a.ctx.endLike(ctxutil.Cancelled)
-	return errUnwanted
+	return ErrUnwanted
 }
 
 // deliver reports whether a call has received the result.

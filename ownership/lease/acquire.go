@@ -73,6 +73,8 @@ func (o *Ownership) acquire(ctx context.Context, p *place) (*ownership.Tenure, e
 			return nil, p.gaveUp(ctx)
 		case ctx.Err() != nil:
 			return nil, ctxutil.WithCause(ctx, err)
+		case errors.Is(err, waitline.ErrUnwanted):
+			return nil, err
 		case errors.Is(err, ownership.ErrInvalid): // a permanent store error
 			return nil, err
 		case isHeld:

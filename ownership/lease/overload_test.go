@@ -8,6 +8,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/testutil/overload"
 	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/lease"
 )
 
 func TestOverloadedLockKeepsItsRate(t *testing.T) {
@@ -16,13 +17,22 @@ func TestOverloadedLockKeepsItsRate(t *testing.T) {
 			scenario(t, func(w *world) {
 				var processes []ownership.Ownership
 				for _, name := range numbered("p", load.Processes+1) {
-					processes = append(processes, w.process(name, defaults).delay(2500*time.Microsecond))
+					processes = append(processes, w.process(name, defaults, withoutTrouble(w)).delay(2500*time.Microsecond))
 				}
 				load.Check(w, processes, "a", 4*time.Second)
 			})
 		})
 	}
 }
+
+// withoutTrouble fails the test if the process reports trouble.
+func withoutTrouble(w *world) func(*lease.Config) {
+	return func(c *lease.Config) { c.Hooks = append(c.Hooks, troubleFailsTest{w}) }
+}
+
+type troubleFailsTest struct{ w *world }
+
+func (h troubleFailsTest) OnTrouble(e ownership.TroubleEvent) { h.w.Errorf("trouble: %v", e.Err) }
 
 func TestManyRunsCostNoMoreThanAcquire(t *testing.T) {
 	const calls = 200
