@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -66,12 +67,28 @@ func Run(t *ownership.Tenure, job Job) (Result, error) {
 	switch err := supervisor.Wait(); {
 	case last.Stopped || !last.Done && held.Err() != nil:
 		return Result{}, fmt.Errorf("%w: %w", ErrStopped, cmp.Or(errors.Unwrap(context.Cause(held)), errors.New("it was not renewed in time")))
+	case !last.Done && last.Group == 0 && slices.Contains(forwardedSignals, killedBy(supervisor)):
+		// A signal to every process came before the supervisor had its handlers, so the command never started.
+		result := Interrupted(killedBy(supervisor))
+		result.AskedToStop = true
+		return result, nil
 	case !last.Done:
 		return Result{}, fmt.Errorf("the supervisor ended (%v), so the command was killed", err)
 	}
 	result := c.result(last)
 	result.AskedToStop = c.received[syscall.SIGINT] || c.received[syscall.SIGQUIT] || c.received[syscall.SIGTERM]
 	return result, nil
+}
+
+// killedBy returns the signal that ended a process, or 0.
+func killedBy(process *exec.Cmd) syscall.Signal {
+	if process.ProcessState == nil {
+		return 0
+	}
+	if status, ok := process.ProcessState.Sys().(syscall.WaitStatus); ok && status.Signaled() {
+		return status.Signal()
+	}
+	return 0
 }
 
 // startSupervisor passes the pipes as the lowest descriptors that this process did not inherit, so that the command
