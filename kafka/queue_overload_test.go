@@ -17,8 +17,8 @@ func TestOverloadedLockKeepsItsRate(t *testing.T) {
 	testutil.SkipIfShort(t)
 	for _, load := range overload.Loads {
 		t.Run(load.Name, func(t *testing.T) {
-			if load.Processes > 4 {
-				testutil.FullOnly(t)
+			if raceDetector && load != overload.Loads[0] {
+				t.Skip("left out: too slow under the race detector; .ci/run faults has it")
 			}
 			inQueueWorld(t, func(t *testing.T, w *world) {
 				w.dial = withLatency(w.dial, 3*time.Millisecond)

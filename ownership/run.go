@@ -30,11 +30,8 @@ func Run(ctx context.Context, own Ownership, resource string, body func(ctx cont
 	if err := checkRun(ctx, own, resource, body); err != nil {
 		return err
 	}
-	leave, err := enter(ctx, own, resource)
-	if err != nil {
-		return err
-	}
-	defer leave()
+	turn := useTurn(own, resource)
+	defer turn.leave()
 	backoff := newRunBackoff()
 	for {
 		began := time.Now()
@@ -45,7 +42,13 @@ func Run(ctx context.Context, own Ownership, resource string, body func(ctx cont
 		final := errors.Is(err, ErrInvalid) && !canRecover(err)
 		if err == nil {
 			began = time.Now()
-			final, err = serve(ctx, t, body)
+			final, err = serve(ctx, t, turn, body)
+		}
+		if err == errTurnTaken {
+			if err := turn.awaitFree(ctx); err != nil {
+				return err
+			}
+			continue
 		}
 		if final || errors.Is(err, ErrClosed) {
 			return err
@@ -87,13 +90,16 @@ const releaseTimeout = 10 * time.Second
 
 // serve runs body under one tenure and then releases it. finished reports that body returned by itself. Otherwise
 // err says why it was stopped.
-func serve(ctx context.Context, t *Tenure, body func(context.Context, *Tenure) error) (finished bool, err error) {
+func serve(ctx context.Context, t *Tenure, turn *turnUser, body func(context.Context, *Tenure) error) (finished bool, err error) {
 	defer func() {
 		// Release only after body has returned or panicked (DESIGN 2.6). ctx may have ended already.
 		release, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 		defer cancel()
 		_ = t.Release(release)
 	}()
+	if err := turn.take(ctx, t); err != nil {
+		return false, err
+	}
 	return serveWithRetries(ctx, t, body)
 }
 

@@ -1,113 +1,112 @@
 package ownership
 
 import (
-	"container/list"
 	"context"
 	"errors"
 	"fmt"
 	"reflect"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// turns has the calls of Run for each resource of each Ownership. The first call runs, and the others wait in order.
-var turns = struct {
-	sync.Mutex
-	byKey map[turnKey]*list.List // of *turn
-}{byKey: map[turnKey]*list.List{}}
+// turn keeps the calls of Run for one resource of one Ownership apart. A call has the turn from its first tenure until it returns.
+// The other calls wait in Acquire, so they find the turn taken only if that call has outlasted a tenure.
+type turn struct {
+	key    turnKey
+	token  chan struct{}          // has an element while a call has the turn
+	tenure atomic.Pointer[Tenure] // the last one of that call
+	users  int                    // guarded by turns
+}
 
 type turnKey struct {
 	own      Ownership
 	resource string
 }
 
-// turn is one call of Run.
-type turn struct {
-	began   time.Time      // zero while the call waits; guarded by turns
-	second  chan time.Time // receives the first call's began, when this call becomes the second
-	running chan struct{}  // closed when this call becomes the first
+var turns = struct {
+	sync.Mutex
+	byKey map[turnKey]*turn
+}{byKey: map[turnKey]*turn{}}
+
+// turnUser is one call of Run.
+type turnUser struct {
+	*turn
+	hasTurn bool
 }
 
-// watchAfter is how long a call of Run lasts before the next one starts to watch for Close. A Watch costs requests, and most
-// calls end sooner.
-const watchAfter = time.Second
-
-// enter serializes the calls of Run for one resource of one Ownership.
-func enter(ctx context.Context, own Ownership, resource string) (leave func(), err error) {
+// useTurn returns a user that must call leave.
+func useTurn(own Ownership, resource string) *turnUser {
+	t := &turn{key: turnKey{own, resource}, token: make(chan struct{}, 1)}
 	if !reflect.ValueOf(own).Comparable() {
-		return func() {}, nil // own cannot be a map key; the backend still excludes the calls
+		return &turnUser{turn: t} // own cannot be a map key; the backend still excludes the calls
 	}
-	key := turnKey{own, resource}
-	mine := &turn{second: make(chan time.Time, 1), running: make(chan struct{})}
-
 	turns.Lock()
-	calls := turns.byKey[key]
-	if calls == nil {
-		calls = list.New()
-		turns.byKey[key] = calls
+	defer turns.Unlock()
+	if shared := turns.byKey[t.key]; shared != nil {
+		t = shared
 	}
-	element := calls.PushBack(mine)
-	if calls.Len() <= 2 {
-		advanceTurns(key, calls)
-	}
-	turns.Unlock()
-
-	leave = func() {
-		turns.Lock()
-		defer turns.Unlock()
-		calls.Remove(element)
-		advanceTurns(key, calls)
-	}
-	if err := mine.await(ctx, own, resource); err != nil {
-		leave()
-		return nil, err
-	}
-	return leave, nil
+	turns.byKey[t.key] = t
+	t.users++
+	return &turnUser{turn: t}
 }
 
-// advanceTurns tells the first two calls their positions. The caller holds the lock of turns.
-func advanceTurns(key turnKey, calls *list.List) {
-	if calls.Len() == 0 {
-		delete(turns.byKey, key)
-		return
+func (u *turnUser) leave() {
+	if u.hasTurn {
+		<-u.token
 	}
-	first := calls.Front().Value.(*turn)
-	if first.began.IsZero() {
-		first.began = time.Now()
-		close(first.running)
+	turns.Lock()
+	defer turns.Unlock()
+	u.users--
+	if u.users == 0 { // It is negative for a turn that is not shared.
+		delete(turns.byKey, u.key)
 	}
-	if next := calls.Front().Next(); next != nil {
+}
+
+// returnTime is how long a call keeps its tenure unused, for another call that has released its own and is about to return.
+const returnTime = time.Second
+
+var errTurnTaken = errors.New("another call of Run has the turn")
+
+// take takes the turn for a tenure. If that fails, the caller must release the tenure so that another process can use it.
+func (u *turnUser) take(ctx context.Context, t *Tenure) error {
+	if !u.hasTurn {
 		select {
-		case next.Value.(*turn).second <- first.began:
-		default: // It has been told already.
+		case u.token <- struct{}{}:
+			u.hasTurn = true
+		default:
+			u.hasTurn = u.takeAfterRelease(ctx, t)
 		}
 	}
-}
-
-// await waits until the calls ahead have ended. The body of the first may ignore its context and outlast Close, so the second
-// call watches for Close. When it has returned, the third does.
-func (t *turn) await(ctx context.Context, own Ownership, resource string) error {
-	var watchTime <-chan time.Time
-	for {
-		select {
-		case <-t.running:
-			return nil
-		case began := <-t.second:
-			watchTime = time.After(time.Until(began.Add(watchAfter)))
-		case <-watchTime:
-			return t.awaitWithWatch(ctx, own, resource)
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
+	if !u.hasTurn {
+		return errTurnTaken
 	}
+	u.tenure.Store(t)
+	return nil
 }
 
-func (t *turn) awaitWithWatch(ctx context.Context, own Ownership, resource string) error {
+func (u *turnUser) takeAfterRelease(ctx context.Context, t *Tenure) bool {
+	if other := u.tenure.Load(); other == nil || !other.releasedByOwner() {
+		return false
+	}
+	select {
+	case u.token <- struct{}{}:
+		return true
+	case <-time.After(returnTime):
+	case <-t.Done():
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// awaitFree waits until no call has the turn. That call's body may ignore its context and outlast Close, so awaitFree uses a
+// Watch to detect Close.
+func (u *turnUser) awaitFree(ctx context.Context) error {
 	watching, stop := context.WithCancel(ctx)
 	closed := make(chan error, 1)
 	var watch sync.WaitGroup
 	watch.Go(func() {
-		for _, err := range own.Watch(watching, resource) {
+		for _, err := range u.key.own.Watch(watching, u.key.resource) {
 			if errors.Is(err, ErrClosed) {
 				closed <- err
 				return
@@ -117,10 +116,11 @@ func (t *turn) awaitWithWatch(ctx context.Context, own Ownership, resource strin
 	defer watch.Wait()
 	defer stop()
 	select {
-	case <-t.running:
+	case u.token <- struct{}{}:
+		<-u.token
 		return nil
 	case err := <-closed:
-		return fmt.Errorf("waiting for another Run of %s to end: %w", resource, err)
+		return fmt.Errorf("waiting for another Run of %s to end: %w", u.key.resource, err)
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

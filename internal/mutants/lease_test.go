@@ -129,6 +129,8 @@ var leaseMutants = []mutant{
 		"TestOverloadedLockKeepsItsRate", ""},
 	{"a caller that retries at once loses its place", "internal/waitline/waitline.go", []string{"case wasOverloaded && ", "case false && wasOverloaded && "},
 		"TestOverloadedLockKeepsItsRate", ""},
+	{"an overloaded lock goes to a call that is about to time out", "internal/waitline/waitline.go", []string{"c = chooseRecipient(c)", "_ = chooseRecipient"},
+		"TestOverloadedLockKeepsItsRate", ""},
 	{"a tenure that no call wants is kept", "internal/waitline/waitline.go", []string{"result{t, err}) && t != nil", "result{t, err}) && false"},
 		"TestUnwantedTenureIsReleased", "internal/waitline"},
 	{"a cancelled waiter keeps its ticket", "ownership/lease/acquire.go", []string{

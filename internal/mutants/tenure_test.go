@@ -9,6 +9,7 @@ var tenureMutants = []mutant{
 		"TestWorkStopsBeforeTheRelease|TestCloseInOrder", "ownership/lease"},
 	{"a drain outlasts the safe deadline", "ownership/drain.go", []string{"min(limit, t.term.safe.Sub(now))", "limit"}, "TestDrainPermitsCommitsUntilItEnds", ""},
 	{"a drain survives a loss", "ownership/tenure.go", []string{"ev.kind == evDoubt || ev.kind == evLose || ", ""}, "TestDrainPermitsCommitsUntilItEnds", ""},
+	{"two calls of Run run their bodies at once", "ownership/run_turns.go", []string{"if !u.hasTurn {\n\t\treturn errTurnTaken", "if false {\n\t\treturn errTurnTaken"}, "TestRunsTakeTurns", ""},
 	{"Lost and Released are not terminal", "ownership/state.go", []string{"case t.state.Terminal():\n		return t //", "case false:\n		return t //"}, "TestStep", ""},
 	{"a deadline moves backwards", "ownership/state.go", []string{"t.safe = later(t.safe, ev.safe)", "t.safe = ev.safe"}, "TestStep|TestDeadlinesNeverMoveBackwards", ""},
 	{"a late confirmation makes a tenure Held", "ownership/state.go", []string{"case now.Before(ev.safe):", "case true:"}, "TestStep|TestLateProof", ""},

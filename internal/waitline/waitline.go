@@ -10,6 +10,8 @@
 //     So the process has one place in the backend's queue, and other processes get their turns.
 //  3. If the only call of an overloaded line times out, its attempt is kept for the next call. So a process that keeps asking
 //     keeps its place. The attempt ends if that call is late, or if its turn comes first; see [CheckWanted].
+//  4. An overloaded line gives a tenure to the oldest call that has half of its time left, if there is one. Work usually runs
+//     under the call's context, and would be cancelled right after its start.
 package waitline
 
 import (
@@ -63,10 +65,12 @@ type line struct {
 }
 
 type call struct {
-	ctx     context.Context
-	element *list.Element // nil once the call has left its line
-	attempt *attempt
-	result  chan result
+	ctx      context.Context
+	element  *list.Element // nil once the call has left its line
+	attempt  *attempt
+	result   chan result
+	halfTime time.Time // zero without a deadline
+	ending   bool      // the call has given up, and waits only for the result of its attempt
 }
 
 type result struct {
@@ -88,6 +92,9 @@ func New(cfg Config) *Lines { return &Lines{cfg: cfg, byResource: map[string]*li
 // Acquire waits until an attempt has acquired the resource for this call, or has failed.
 func (ls *Lines) Acquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
 	c := &call{ctx: ctx, result: make(chan result, 1)}
+	if deadline, ok := ctx.Deadline(); ok {
+		c.halfTime = deadline.Add(-time.Until(deadline) / 2)
+	}
 	l := ls.enter(c, resource)
 	select {
 	case r := <-c.result:
@@ -143,7 +150,7 @@ func (ls *Lines) start(l *line, c *call) {
 		return
 	}
 	a := &attempt{lines: ls}
-	a.ctx = newAttemptContext(context.WithValue(c.ctx, attemptKey{}, a))
+	a.ctx = newAttemptContext(a)
 	c.take(a)
 	ls.attempts.Go(func() {
 		stop := context.AfterFunc(ls.cfg.Closing, func() { a.ctx.endLike(ls.cfg.Closing) })
@@ -187,9 +194,32 @@ func (ls *Lines) deliver(l *line, a *attempt, r result) bool {
 	if c == nil {
 		return false
 	}
+	c.disown()
+	if r.tenure != nil && l.overload != nil && !c.ending {
+		c = chooseRecipient(c)
+	}
 	l.remove(c)
 	c.result <- r
 	return true
+}
+
+// chooseRecipient applies rule 4 to the tenure of a call that has no attempt any more. Each call before the recipient takes the
+// attempt of the next call, so the attempts stay in order.
+func chooseRecipient(owner *call) *call {
+	now := time.Now()
+	recipient := owner
+	for recipient != nil && !recipient.halfTime.IsZero() && now.After(recipient.halfTime) {
+		recipient = recipient.next()
+	}
+	if recipient == nil {
+		return owner
+	}
+	for c := owner; c != recipient; c = c.next() {
+		if next := c.next(); next.attempt != nil {
+			c.take(next.disown())
+		}
+	}
+	return recipient
 }
 
 // giveUp handles a call whose context has ended. It returns false if the call must wait for its result, which the attempt
@@ -202,7 +232,7 @@ func (ls *Lines) giveUp(l *line, c *call) (left bool) {
 	}
 	wasOverloaded := l.overload != nil
 	ls.markOverloaded(l)
-	next := callAt(c.element.Next())
+	next := c.next()
 	switch {
 	case c.attempt == nil:
 	case c.element != l.calls.Front():
@@ -216,6 +246,7 @@ func (ls *Lines) giveUp(l *line, c *call) (left bool) {
 		ls.keep(l, c)
 	default:
 		c.attempt.ctx.endLike(c.ctx)
+		c.ending = true
 		return false
 	}
 	l.remove(c)
@@ -267,9 +298,13 @@ func (l *line) remove(c *call) {
 	l.emptied = time.Now()
 }
 
+// next returns nil for the last call of a line.
+func (c *call) next() *call { return callAt(c.element.Next()) }
+
 func (c *call) take(a *attempt) {
 	c.attempt = a
 	a.owner = c
+	a.ctx.useValuesOf(c.ctx)
 }
 
 func (c *call) disown() *attempt {

@@ -145,6 +145,38 @@ func TestFirstCallPassesItsAttemptOn(t *testing.T) {
 	}
 }
 
+func TestOverloadedLinePrefersACallWithTimeLeft(t *testing.T) {
+	withBackend(t, false, func(b *backend) {
+		b.overload()
+		old := b.call(time.Second)
+		time.Sleep(600 * time.Millisecond)
+		young := b.call(time.Second)
+		b.call(time.Second)
+		if granted := b.grant(1); (<-young).tenure != granted {
+			t.Error("the oldest call with time left did not get the tenure")
+		}
+		time.Sleep(300 * time.Millisecond)
+		b.grant(2)
+		if granted := b.grant(3); (<-old).tenure != granted {
+			t.Error("the last call did not get the tenure")
+		}
+	})
+}
+
+func TestAttemptHasTheValuesOfItsCall(t *testing.T) {
+	type key struct{}
+	withBackend(t, false, func(b *backend) {
+		first := b.call(time.Second)
+		ctx, cancel := context.WithCancel(context.WithValue(b.t.Context(), key{}, "second"))
+		defer cancel()
+		go func() { _, _ = b.lines.Acquire(ctx, "a") }()
+		<-first
+		if got := b.attempt(0).ctx.Value(key{}); got != "second" {
+			t.Errorf("the attempt has the value %v", got)
+		}
+	})
+}
+
 func TestOverloadedLineHasOneAttempt(t *testing.T) {
 	withBackend(t, true, func(b *backend) {
 		b.overload()

@@ -119,6 +119,9 @@ func (o *Ownership) grantOf(resource string) *grant {
 
 // notReleasedError is the error of a call that waited for this process's own grant until ctx ended.
 func notReleasedError(ctx context.Context, g *grant) error {
+	if g.releasing.Load() {
+		return fmt.Errorf("%w: the store has not confirmed the release of this process's own tenure: %w", context.Cause(ctx), heldHere(g))
+	}
 	return fmt.Errorf("%w: this process has not released its own tenure: %w", context.Cause(ctx), heldHere(g))
 }
 

@@ -301,6 +301,9 @@ func (m *Member) whyWaiting(resource string) error {
 	}
 	head, _, _ := s.log.Head(resource)
 	h := s.log.Holder(resource, resource).Holder
+	if head.Owner == m.owner && m.requests[head.Attempt] == nil {
+		return fmt.Errorf("the brokers have not confirmed the removal of this process's last request: %w", &ownership.HeldError{Holder: h})
+	}
 	if own := m.requests[head.Attempt]; !h.Vacant() && !m.waiting[own] && m.notReady == nil {
 		return &ownership.HeldError{Holder: h}
 	}
