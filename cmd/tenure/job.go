@@ -45,7 +45,7 @@ func (a *app) jobCommand() *cobra.Command {
 }
 
 func (a *app) runJobNow(ctx context.Context, b schedule.Backend, job string) error {
-	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM) // RunNow then withdraws its request.
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP) // RunNow then withdraws its request.
 	defer stop()
 	id, err := schedule.RunNow(ctx, b, job)
 	if err == nil {

@@ -89,13 +89,15 @@ func newJobRow(name string, record jobs.Record, now time.Time) jobRow {
 		Manual:     run.Manual,
 		Requested:  record.Requested,
 	}
+	expected := record.ExpectedTick(now)
 	if record.IsPaused() {
+		expected = time.Time{}
 		row.Next = time.Time{}
 		if run.Result != jobs.Running {
 			row.State = pausedState
 		}
 	}
-	if due := record.Due(row.Next); !due.IsZero() {
+	if due := record.Due(expected); !due.IsZero() {
 		row.Overdue = int64(max(0, now.Sub(due)) / time.Second)
 	}
 	if run.Tick.After(now.Add(jobs.MaxSkew)) {

@@ -29,6 +29,7 @@ type attempt struct {
 	// The result is written into record, as this revision. That is the start's own revision, unless the start is known to be stored.
 	record   Record
 	revision int64
+	announce bool // The start has replaced another schedule. The announcement follows the run, so that it cannot delay it.
 }
 
 // rebase applies rule 4. It returns false if the cached record does not show the attempt as running.
@@ -37,6 +38,8 @@ func (c *Client) rebase(a *attempt) bool {
 	if stored.Result != Running || stored.Owner != a.run.Owner || stored.Token != a.run.Token || !stored.Started.Equal(a.run.Started) {
 		return false
 	}
+	a.run.Stopped = stored.Stopped
+	a.run.AtMostOnce = stored.AtMostOnce
 	a.record = c.record
 	a.revision = c.entry.Revision + 1
 	return true
@@ -136,6 +139,7 @@ func (c *Client) start(ctx context.Context, t *ownership.Tenure, p Plan) (bool, 
 	if err == nil && !c.rebase(a) {
 		return false, nil
 	}
+	a.announce = c.noteReplaced(before, record, c.Now())
 	c.attempt = a
 	if err == nil {
 		err = ctx.Err()
@@ -184,7 +188,12 @@ func (c *Client) startedRecord(t *ownership.Tenure, p Plan) (Record, error) {
 		record.LastManual = p.Tick
 		record.Run = Run{Manual: true}
 	default:
-		record, err = c.job.withTick(record, p.Tick, p.Missed, now)
+		if p.Owed { // The position is past the tick.
+			record, err = c.job.withSchedule(record, now)
+		} else {
+			record, err = c.job.withTick(record, p.Tick, p.Missed, now)
+		}
+		record.Backlog = nil
 		record.Missed += int64(p.Missed.Count)
 		record.Postponed = Run{}
 		record.Run = Run{Missed: p.Missed}
@@ -258,6 +267,9 @@ func (c *Client) storeResult(ctx context.Context) error {
 		}
 		if !c.rebase(a) {
 			c.attempt = nil
+			if a.announce {
+				c.announce(ctx)
+			}
 		}
 	}
 	return nil

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/jobstore"
 )
 
 // A record has no copy of the schedule. A process knows that its schedule is another than the last writer's because they expect
@@ -14,6 +16,21 @@ import (
 //  3. Until then the record keeps that tick, so that a restart cannot lose it.
 //
 // A process that started before the change has seen its schedule long ago. So while processes disagree, each runs its own ticks.
+//
+// The record must not keep the schedule of a process that has left, because a restart would look like a change. So:
+//
+//  4. A write that replaces another schedule is announced. A replica that finds another schedule stores its own again.
+//  5. That replica also reads the record after the other schedule's tick, because an earlier release announces nothing.
+//  6. A new replica delays the tick of rule 2 until a running replica has had the time to apply rule 4.
+
+const (
+	// restoreInterval is the shortest time between two writes of one replica by rule 4.
+	restoreInterval = 5 * time.Second
+	// formerDelay is the delay of rule 6.
+	formerDelay = restoreInterval + 2*jobstore.ChangePoll
+	// changeReportInterval is how often a replica reports its writes by rule 4.
+	changeReportInterval = 10 * time.Minute
+)
 
 // upcoming is the ticks that have not started, as one process sees them.
 type upcoming struct {
@@ -45,6 +62,18 @@ func (j Job) upcoming(r Record, now time.Time) (upcoming, error) {
 		u.next, err = j.after(seen)
 	}
 	return u, err
+}
+
+// formerStart applies rule 6. The delay ends at the process's own tick.
+func (j Job) formerStart(r Record, u upcoming, now time.Time) time.Time {
+	if !r.Service || j.Seen.After(now) {
+		return u.former
+	}
+	start := j.Seen.Add(formerDelay)
+	if !u.next.IsZero() && u.next.Before(start) {
+		return u.next
+	}
+	return start
 }
 
 // expectsOtherThan reports whether the record is known to have another schedule than one with this tick after the position.

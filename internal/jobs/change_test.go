@@ -214,3 +214,28 @@ func TestOnlyWhatMustNotBeIgnoredNeedsTheSecondFormat(t *testing.T) {
 		}
 	}
 }
+
+func TestARestartIsNoChangeAfterAnotherScheduleHasLeft(t *testing.T) {
+	s := newSite(t, dailyAt(3), Completed)
+	replica := s.process(dailyAt(3))
+	canary := s.process(dailyAt(9))
+	for _, h := range []host{canary, replica, canary, replica} {
+		s.now = s.now.Add(restoreInterval)
+		testutil.Must(t, h.Load(t.Context()))
+		testutil.Must(t, h.Register(t.Context()))
+	}
+	s.now = hour(28)
+	paths["replica"](s, dailyAt(3), 30)
+	s.want(3, 27)
+}
+
+func TestACommandRunsATickThatWasDueBeforeAPause(t *testing.T) {
+	s := newSite(t, dailyAt(3), Completed)
+	s.now = hour(28)
+	operator := Operator{client: s.process(Job{Name: hourly.Name}).Client}
+	testutil.Must(t, operator.Pause(t.Context()))
+	s.command(dailyAt(3))
+	testutil.Must(t, operator.Resume(t.Context()))
+	paths["cron"](s, dailyAt(3), 52)
+	s.want(3, 27, 51)
+}

@@ -45,7 +45,9 @@ type Client struct {
 	// backend's data neither repeats nor skips a tick.
 	since time.Time
 
-	registered bool // The record has had this process's schedule.
+	restoredAt time.Time // When Register last replaced another schedule.
+	reportedAt time.Time // When it last reported that.
+	recheckAt  time.Time // Shortly after the next tick of the replaced schedule, or zero.
 
 	attempt *attempt // The last attempt, until its result is stored.
 

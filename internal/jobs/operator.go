@@ -38,6 +38,8 @@ const (
 type Operator struct {
 	client *Client
 	holder func(context.Context, string) (ownership.Holder, error)
+
+	requestRevision int64 // The last revision that may have had the request of RunNow.
 }
 
 // NewOperator sends no request. holder reads the holder of a resource.
@@ -45,24 +47,36 @@ func NewOperator(name string, backend jobstore.Backend, holder func(context.Cont
 	return &Operator{client: NewClient(Job{Name: name}, backend, nil, time.Now), holder: holder}
 }
 
-// Pause keeps scheduled ticks from starting, and withdraws a request that has not started.
+// Pause keeps scheduled ticks from starting, withdraws a request that has not started, and ends the retries of one that has.
 func (o *Operator) Pause(ctx context.Context) error {
 	return o.change(ctx, func(r Record) (Record, error) {
 		if !r.IsPaused() {
 			r.Paused = o.client.Now()
 		}
 		r.Requested = time.Time{}
+		if r.Run.Manual && r.Run.Result != Completed {
+			r.Run.Stopped = true
+			r.Run.AtMostOnce = true // An earlier release knows only this field.
+			if r.Run.Result != Running {
+				r = o.client.job.withResult(r, r.Run)
+			}
+		}
 		return r, checkNotForgotten(r)
 	})
 }
 
-// Resume ends a pause, and skips the ticks that no process has skipped yet.
+// Resume ends a pause, and skips those of its ticks that no process has skipped yet.
 func (o *Operator) Resume(ctx context.Context) error {
 	if err := o.client.checkClock(ctx); err != nil {
 		return err
 	}
 	return o.change(ctx, func(r Record) (Record, error) {
 		if now := o.client.Now(); r.IsPaused() && !now.Before(r.Next) {
+			next := r.NextTick(now)
+			if position, exists := r.position(now); exists && !next.IsZero() {
+				r.Period = next.Sub(position)
+			}
+			r.Backlog = r.backlogBeforeSkip(next, now)
 			r.Spans = r.skippingTo(now, now)
 		}
 		r.Paused = time.Time{}
@@ -71,7 +85,7 @@ func (o *Operator) Resume(ctx context.Context) error {
 }
 
 // Forget replaces the record by a marker. Without the marker's revision a late write could restore the job, and without its
-// spans a process that still has the job could repeat a tick.
+// spans a process that still has the job could repeat a tick. LastManual tells a waiting RunNow whether its run has started.
 func (o *Operator) Forget(ctx context.Context) error {
 	if err := o.client.checkClock(ctx); err != nil {
 		return err
@@ -81,14 +95,14 @@ func (o *Operator) Forget(ctx context.Context) error {
 			return r, nil
 		}
 		now := o.client.Now()
-		return Record{Spans: r.skippingTo(now, now), Forgotten: true}, nil
+		return Record{Spans: r.skippingTo(now, now), Forgotten: true, LastManual: r.LastManual}, nil
 	})
 	if err != nil {
 		return err
 	}
 	// A Kafka log keeps the previous revision until the next write. If this one fails, a repeated call makes up for it.
 	_, _ = o.client.replace(ctx, o.client.record)
-	o.announce(ctx)
+	o.client.announce(ctx)
 	return nil
 }
 
@@ -101,19 +115,26 @@ func (o *Operator) RunNow(ctx context.Context) (time.Time, error) {
 	var id time.Time
 	err := o.write(ctx, true, func(r Record) (Record, error) {
 		switch {
+		case !id.IsZero() && r.hasStarted(id):
+		case !id.IsZero() && !r.Service && !r.Forgotten && o.lostTrack():
+			return r, errMayHaveStarted(id)
 		case r.Forgotten:
 			return r, ErrNoJob
-		case !id.IsZero() && r.hasStarted(id):
 		case !r.Requested.IsZero():
 			id = r.Requested
 		case !r.Service:
-			return r, fmt.Errorf("%w, because the job runs from cron or on an earlier release; start its command by hand, or upgrade its replicas", ErrNoReplica)
+			return r, fmt.Errorf("%w, because the job runs from cron or on an earlier release; "+
+				"start its command by hand without --once-per, or upgrade its replicas", ErrNoReplica)
 		default:
 			id = r.newID(o.client.Now())
 			r.Requested = id
 		}
+		o.requestRevision = o.client.Revision() + 1
 		return r, nil
 	})
+	if !id.IsZero() && o.client.record.hasStarted(id) {
+		return id, nil
+	}
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -127,11 +148,22 @@ func (o *Operator) RunNow(ctx context.Context) (time.Time, error) {
 		return id, nil
 	case withdrawErr != nil:
 		return id, fmt.Errorf("run %s has not started, and may still start: %w", Format(id), withdrawErr)
-	case !record.Service: // An earlier release or Forget has removed LastManual.
-		return id, fmt.Errorf("%w: run %s is no longer requested, and may have started", ownership.ErrUnknown, Format(id))
+	case o.lostTrack():
+		return id, errMayHaveStarted(id)
 	}
 	err = fmt.Errorf("%w, so the request is withdrawn; check that a replica is up, that it may read hints, and that nobody holds the job's lock", ErrNoReplica)
 	return time.Time{}, errors.Join(err, announceErr, context.Cause(ctx))
+}
+
+// lostTrack reports whether the run may have started, after which an earlier release has removed LastManual. That takes the
+// revisions of the start and of that release's write.
+func (o *Operator) lostTrack() bool {
+	record := o.client.record
+	return record.LastManual.IsZero() && record.Requested.IsZero() && o.client.Revision() > o.requestRevision+1
+}
+
+func errMayHaveStarted(id time.Time) error {
+	return fmt.Errorf("%w: run %s is not requested any more, and may have started", ownership.ErrUnknown, Format(id))
 }
 
 // newID returns the id of a manual run. It ends in 1 ms and 1 ns, so it differs from the ticks of ordinary schedules even after
@@ -154,6 +186,7 @@ func (o *Operator) awaitStart(ctx context.Context, id time.Time) bool {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for o.client.record.Requested.Equal(id) {
+		o.requestRevision = o.client.Revision()
 		if alive, _ := o.runIsAlive(ctx); alive {
 			return true
 		}
@@ -168,6 +201,7 @@ func (o *Operator) awaitStart(ctx context.Context, id time.Time) bool {
 // withdraw removes a request, unless it has left the record.
 func (o *Operator) withdraw(ctx context.Context, id time.Time) error {
 	for o.client.record.Requested.Equal(id) {
+		o.requestRevision = o.client.Revision()
 		record := o.client.record
 		record.Requested = time.Time{}
 		if _, err := o.client.replace(ctx, record); err != nil {
@@ -188,14 +222,9 @@ func checkNotForgotten(r Record) error {
 func (o *Operator) change(ctx context.Context, apply func(Record) (Record, error)) error {
 	err := o.write(ctx, true, apply)
 	if err == nil {
-		o.announce(ctx)
+		o.client.announce(ctx)
 	}
 	return err
-}
-
-// announce ignores a failure, because the replicas read the record at the next tick anyway.
-func (o *Operator) announce(ctx context.Context) {
-	_ = o.client.backend.Announce(ctx, o.client.job.Name)
 }
 
 // write applies a change to the current record until it is stored. duringRun permits that while an attempt is running.

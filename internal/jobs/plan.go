@@ -1,6 +1,9 @@
 package jobs
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Plan is a job's next step.
 type Plan struct {
@@ -8,6 +11,7 @@ type Plan struct {
 	Tick   time.Time // What to run. It is zero if there is nothing yet; plan again at At.
 	Retry  bool      // Tick is that of the record's run.
 	Manual bool      // Tick is the id of the record's request.
+	Owed   bool      // Tick is from the record's backlog.
 	Missed Missed    // The ticks that a new Tick skips.
 }
 
@@ -54,7 +58,11 @@ func (j Job) planTick(r Record, now time.Time) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	next := u.first()
+	backlog, err := j.owed(r, now)
+	if err != nil {
+		return Plan{}, err
+	}
+	next := cmp.Or(backlog.first, u.first())
 	if j.mayRetry(r.Run, now) && !r.IsPaused() {
 		at := r.Run.retryAt(now)
 		replaced := r.Run.Failures >= MinFailures && !next.IsZero() && (!now.Before(next) || !at.Before(next))
@@ -65,11 +73,18 @@ func (j Job) planTick(r Record, now time.Time) (Plan, error) {
 	if next.IsZero() {
 		return Plan{}, errNoTick(u.from)
 	}
-	if now.Before(next) || r.IsPaused() {
+	p, err := j.planUpcoming(r, u, now)
+	return backlog.addTo(p, now), err
+}
+
+// planUpcoming returns the step for the ticks after the position.
+func (j Job) planUpcoming(r Record, u upcoming, now time.Time) (Plan, error) {
+	next := u.first()
+	if next.IsZero() || now.Before(next) || r.IsPaused() {
 		return Plan{At: next}, nil
 	}
 	if u.next.IsZero() || now.Before(u.next) {
-		return Plan{At: next, Tick: u.former}, nil
+		return Plan{At: j.formerStart(r, u, now), Tick: u.former}, nil
 	}
 	tick, missed, err := j.latest(u.next, now)
 	return Plan{At: next, Tick: tick, Missed: missed}, err
@@ -80,6 +95,10 @@ func (j Job) planTick(r Record, now time.Time) (Plan, error) {
 func (j Job) planOnce(r Record, tick, now time.Time) (Plan, error) {
 	if r.IsPaused() {
 		return Plan{}, nil
+	}
+	backlog, err := j.owed(r, now)
+	if err != nil {
+		return Plan{}, err
 	}
 	first := tick
 	if position, exists := r.position(now); exists && (!r.Forgotten || !position.Before(tick)) {
@@ -92,11 +111,11 @@ func (j Job) planOnce(r Record, tick, now time.Time) (Plan, error) {
 		case j.mayRetry(r.Run, now):
 			return Plan{Tick: r.Run.Tick, Retry: true}, nil
 		default:
-			return Plan{Tick: u.former}, nil
+			return backlog.addTo(Plan{Tick: u.former}, now), nil
 		}
 	}
 	latest, missed, err := j.latest(first, now)
-	return Plan{Tick: latest, Missed: missed}, err
+	return backlog.addTo(Plan{Tick: latest, Missed: missed}, now), err
 }
 
 // mayRetry reports whether this process may attempt the run's tick again.
@@ -109,7 +128,7 @@ func (j Job) unfinished(run Run) bool {
 	if run.Tick.IsZero() || run.Result == Completed {
 		return false
 	}
-	if run.Manual && run.Failures >= MinFailures {
+	if run.Stopped || run.Manual && run.Failures >= MinFailures {
 		return false
 	}
 	atMostOnce := j.AtMostOnce || run.AtMostOnce

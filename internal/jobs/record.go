@@ -3,6 +3,7 @@
 package jobs
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -31,6 +32,10 @@ type Record struct {
 	// Next is the first tick after the position, by the writer's schedule. An operator's call knows no schedule, so it can
 	// leave Next behind the position; see [Record.NextTick].
 	Next time.Time `json:"next,omitzero"`
+	// Period estimates the time between ticks while Next is behind the position; see [Record.ExpectedTick].
+	Period time.Duration `json:"period,omitzero"`
+	// Backlog is the ticks that were due before a pause. An earlier release drops it, because it must continue after a pause.
+	Backlog []Backlog `json:"backlog,omitempty"`
 	// Behind is the first tick that was started after the last completed one.
 	Behind time.Time `json:"behind,omitzero"`
 	// Missed counts the ticks that were ever missed, and Crashes the attempts that ended as Unknown.
@@ -75,6 +80,8 @@ type Run struct {
 	Missed     Missed          `json:"missed,omitzero"` // The ticks that were skipped for this one.
 	// Manual means that an operator has requested the run. Tick is then the request's id.
 	Manual bool `json:"manual,omitzero"`
+	// Stopped means that a pause has ended the retries of a manual run.
+	Stopped bool `json:"stopped,omitzero"`
 	// Merges means that the attempt's process stores its result even if an operator has changed the record meanwhile.
 	Merges bool `json:"merges,omitzero"`
 }
@@ -149,9 +156,26 @@ func (r Record) NextTick(now time.Time) time.Time {
 	return r.Next
 }
 
+// ExpectedTick returns NextTick, or else an estimate of it, so that a job without a process still becomes overdue.
+func (r Record) ExpectedTick(now time.Time) time.Time {
+	position, _ := r.position(now)
+	return cmp.Or(r.NextTick(now), r.estimateAfter(position))
+}
+
+// estimateAfter continues the ticks from Next to the first one after t. It returns zero unless Next was skipped by then.
+func (r Record) estimateAfter(t time.Time) time.Time {
+	if r.Period <= 0 || r.Next.IsZero() || r.Next.After(t) {
+		return time.Time{}
+	}
+	return r.Next.Add(t.Sub(r.Next).Truncate(r.Period)).Add(r.Period)
+}
+
 // Due returns since when a completed run has been expected, given the next tick. A tick's first attempt has until then.
 // The result can be in the future, and is zero if the schedule has ended.
 func (r Record) Due(next time.Time) time.Time {
+	if !r.IsPaused() {
+		next = cmp.Or(r.backlogDue(), next)
+	}
 	inTime := r.Run.Result == Running && r.Run.Failures == 0 && r.Behind.Equal(r.Run.Tick)
 	if inTime || r.IsPaused() || r.Behind.IsZero() || !next.IsZero() && next.Before(r.Behind) {
 		return next

@@ -6,10 +6,13 @@ import (
 )
 
 // Register makes the changes to the record that need no lock, and leaves a running attempt alone. It creates a job that the
-// cached record does not have, and skips the due ticks of a paused one. Once for each Client, it also stores a changed schedule.
+// cached record does not have, and skips the due ticks of a paused one. It also replaces another schedule, at a bounded rate.
 func (c *Client) Register(ctx context.Context) error {
 	for {
 		now := c.Now()
+		if !now.Before(c.recheckAt) {
+			c.recheckAt = time.Time{}
+		}
 		if _, exists := c.record.position(now); !exists {
 			return c.create(ctx, now)
 		}
@@ -20,6 +23,41 @@ func (c *Client) Register(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// RegisterAt returns when a replica must call Load and Register even if no step is due. It is zero while all schedules agree.
+func (c *Client) RegisterAt() time.Time {
+	now := c.Now()
+	u, err := c.job.upcoming(c.record, now)
+	if err != nil || !u.former.IsZero() || c.job.scheduleChange(c.record, now) == nil {
+		return c.recheckAt
+	}
+	if isRecent(c.restoredAt, restoreInterval, now) {
+		return c.restoredAt.Add(restoreInterval)
+	}
+	return now
+}
+
+// isRecent is false after the clock has been set back.
+func isRecent(t time.Time, interval time.Duration, now time.Time) bool {
+	return !t.After(now) && now.Sub(t) < interval
+}
+
+// noteReplaced applies rule 5 of a schedule change, and reports whether a write needs an announcement by rule 4.
+func (c *Client) noteReplaced(before, written Record, now time.Time) bool {
+	if c.job.scheduleChange(before, now) == nil || written.Next.Equal(before.Next) {
+		return false
+	}
+	c.recheckAt = now.Add(restoreInterval)
+	if before.Next.After(now) {
+		c.recheckAt = before.Next.Add(restoreInterval)
+	}
+	return written.Service
+}
+
+// announce ignores a failure, because the replicas read the record at the next tick anyway.
+func (c *Client) announce(ctx context.Context) {
+	_ = c.backend.Announce(ctx, c.job.Name)
 }
 
 // create starts the job with the first tick after NewClient.
@@ -50,7 +88,7 @@ func (c *Client) update(ctx context.Context, now time.Time) (bool, error) {
 		return false, err
 	}
 	var change error
-	if !c.registered && u.former.IsZero() { // Otherwise the start of the next tick reports it.
+	if u.former.IsZero() && !isRecent(c.restoredAt, restoreInterval, now) { // Otherwise a later call or start reports it.
 		change = c.job.scheduleChange(before, now)
 	}
 	record := before
@@ -62,10 +100,10 @@ func (c *Client) update(ctx context.Context, now time.Time) (bool, error) {
 		return false, errNoTick(u.from)
 	case skip:
 		record, err = c.job.withDueTicksSkipped(before, u, now)
+		record.Backlog = before.backlogBeforeSkip(u.first(), now)
 	case change != nil || lacksNext || before.Forgotten:
 		record, err = c.job.withSchedule(before, now)
 	case !unannounced:
-		c.registered = true
 		return true, nil
 	}
 	if err != nil {
@@ -76,9 +114,15 @@ func (c *Client) update(ctx context.Context, now time.Time) (bool, error) {
 		return false, err
 	}
 	if change != nil {
+		c.restoredAt = now
+	}
+	if change != nil && !isRecent(c.reportedAt, changeReportInterval, now) {
+		c.reportedAt = now
 		c.reporter.Warn(change)
 	}
-	c.registered = true
+	if c.noteReplaced(before, record, now) {
+		c.announce(context.WithoutCancel(ctx))
+	}
 	return true, nil
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/tenure-go/tenure/internal/retry"
 )
 
-// An operator announces a change of a job's record with a hint, whose key is the job's name and whose value is the hint's
+// An operator's call or a changed schedule is announced with a hint, whose key is the job's name and whose value is the hint's
 // version. All jobs share one scope, so one read serves all jobs of a process. A lost hint delays the change until the next tick.
 const (
 	changeScope = "job-changes-v1"

@@ -36,4 +36,9 @@ var jobMutants = []mutant{
 	{"a request that has failed stays", "internal/jobs/operator.go", []string{"record.Requested = time.Time{}\n\t\tif _, err := o.client.replace(ctx, record); err != nil {", "if _, err := o.client.replace(ctx, record); true {"}, "TestARequestThatNoReplica", "ownership/schedule"},
 	{"a manual run drops a failed tick", "internal/jobs/attempt.go", []string{"record.Postponed = record.Run", "_ = record"}, "TestAManualRunKeeps", "ownership/schedule"},
 	{"a forgotten job repeats a tick", "internal/jobs/operator.go", []string{"now := o.client.Now()\n\t\treturn Record{Spans: r.skippingTo(now, now), Forgotten", "return Record{Spans: []Span{{r.Spans[0].From, r.Spans[0].From}}, Forgotten"}, "TestForgetRepeats", "ownership/schedule"},
+	{"a replica stores its schedule only once", "internal/jobs/register.go", []string{"return !t.After(now) && now.Sub(t) < interval", "return !t.IsZero()"}, "TestARestartIsNoChange", "internal/jobs"},
+	{"a changed schedule is not announced", "internal/jobs/register.go", []string{"return written.Service", "return false"}, "TestARemovedCanary", "ownership/schedule"},
+	{"a requested run is retried after a pause", "internal/jobs/operator.go", []string{"r.Run.Manual && r.Run.Result != Completed", "false"}, "TestAPauseEndsTheRetries", "ownership/schedule"},
+	{"forget hides that a requested run has started", "internal/jobs/operator.go", []string{", LastManual: r.LastManual}", "}"}, "TestRunNowReportsItsRun", "ownership/schedule"},
+	{"a pause drops a tick that was due", "internal/jobs/backlog.go", []string{"if !exists || ", "if true || !exists || "}, "TestATickThatWasDueBefore", "ownership/schedule"},
 }

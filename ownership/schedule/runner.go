@@ -21,7 +21,7 @@ type runner struct {
 	backend jobstore.Backend
 	client  *jobs.Client
 
-	changed <-chan struct{} // Receives after an operator has changed the record.
+	changed <-chan struct{} // Receives after an operator's call or a changed schedule.
 	stale   bool            // The next step reads the record without waiting.
 
 	due   DueEvent // As last reported.
@@ -82,7 +82,7 @@ func (r *runner) isFinal(err error, waited time.Duration) bool {
 }
 
 // step waits until the cached record has something due, and then makes at most one attempt. Other replicas only advance
-// the record, and an operator's change ends the wait, so waiting by an old copy is safe.
+// the record, and an announcement ends the wait, so waiting by an old copy is safe.
 func (r *runner) step(ctx context.Context) error {
 	if err := r.awaitDue(ctx); err != nil {
 		return err
@@ -127,6 +127,9 @@ func (r *runner) awaitDue(ctx context.Context) error {
 			return err
 		}
 		wait := r.startTime(plan).Add(jitter).Sub(r.client.Now())
+		if at := r.client.RegisterAt(); !at.IsZero() {
+			wait = min(wait, at.Sub(r.client.Now()))
+		}
 		if wait <= 0 {
 			return nil
 		}

@@ -43,7 +43,8 @@ func (y *yield) observe(record jobs.Record, now time.Time) {
 	if crashed { // The attempt after a crash is due from now.
 		y.restart(now)
 	}
-	if y.joined.Result != jobs.Running || record.Run == y.joined {
+	continues := record.Run.Result == jobs.Running && record.Run.Token == y.joined.Token
+	if y.joined.Result != jobs.Running || continues {
 		return
 	}
 	y.joined = jobs.Run{}
