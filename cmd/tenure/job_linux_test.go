@@ -3,9 +3,11 @@ package main
 import (
 	"context"
 	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -28,7 +30,7 @@ func TestSteeringAJobFromCron(t *testing.T) {
 			c.want(exitUsage, "", "job", action, "")
 		}
 		c.want(1, "", "run", flag, "job", "--", "false")
-		c.want(exitFailed, "start its command by hand", "job", "run", "job")
+		c.want(exitFailed, "start its command by hand without --once-per", "job", "run", "job")
 		c.want(0, "paused", "job", "pause", "job")
 		c.wantSilence("run", flag, "job", "--", "echo", "ran")
 		if row := c.jobStatus("job"); row.State != "paused" || row.Result != jobs.Failed || row.Overdue != 0 || row.Paused.IsZero() {
@@ -72,6 +74,17 @@ func TestOncePerRunsTheFirstTickOfANewSchedule(t *testing.T) {
 	}
 }
 
+func TestStatusShowsAResumedJobWithoutAProcessAsOverdue(t *testing.T) {
+	t.Parallel()
+	c, _, _ := onCassandra(t)
+	c.want(0, "ran", "run", "--once-per=1s", "job", "--", "echo", "ran")
+	next := c.jobStatus("job").Next
+	c.want(0, "paused", "job", "pause", "job")
+	time.Sleep(time.Until(next))
+	c.want(0, "completed", "job", "resume", "job")
+	testutil.Until(t, patience, "the job is overdue", func() bool { return c.jobStatus("job").Overdue > 0 })
+}
+
 // serve runs yearly jobs until the test ends.
 func serve(t *testing.T, own ownership.Ownership, work func(context.Context, *ownership.Tenure, time.Time) error, names ...string) {
 	var running sync.WaitGroup
@@ -91,6 +104,26 @@ func (c cli) awaitJob(name string) {
 		var out transcript
 		return execute(c.Context(), slices.Concat(c.flags, []string{"status", "jobs", name}), strings.NewReader(""), &out, &out) == 0
 	})
+}
+
+func TestJobRunWithdrawsItsRequestAfterAHangup(t *testing.T) {
+	t.Parallel()
+	c, _, db := onCassandra(t)
+	own, err := cassandra.New(t.Context(), db, cassandra.Config{Keyspace: "app", Owner: "service", AllowSingleReplica: true, Hooks: ownership.Hooks{}})
+	testutil.Must(t, err)
+	serve(t, own, func(context.Context, *ownership.Tenure, time.Time) error { return nil }, "job")
+	c.awaitJob("job")
+	testutil.Must(t, own.Close(t.Context()))
+
+	request := exec.CommandContext(t.Context(), "/proc/self/exe")
+	request.Args = slices.Concat([]string{"tenure"}, c.flags, []string{"job", "run", "job"})
+	testutil.Must(t, request.Start())
+	testutil.Until(t, patience, "the run is requested", func() bool { return !c.jobStatus("job").Requested.IsZero() })
+	testutil.Must(t, request.Process.Signal(syscall.SIGHUP))
+	err = request.Wait()
+	if row := c.jobStatus("job"); !row.Requested.IsZero() {
+		t.Errorf("after %v: %+v", err, row)
+	}
 }
 
 func TestJobRunOnKafka(t *testing.T) {

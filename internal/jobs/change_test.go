@@ -218,8 +218,7 @@ func TestOnlyWhatMustNotBeIgnoredNeedsTheSecondFormat(t *testing.T) {
 func TestARestartIsNoChangeAfterAnotherScheduleHasLeft(t *testing.T) {
 	s := newSite(t, dailyAt(3), Completed)
 	replica := s.process(dailyAt(3))
-	canary := s.process(dailyAt(9))
-	for _, h := range []host{canary, replica, canary, replica} {
+	for _, h := range []host{s.process(dailyAt(9)), replica, s.process(dailyAt(9)), replica} {
 		s.now = s.now.Add(restoreInterval)
 		testutil.Must(t, h.Load(t.Context()))
 		testutil.Must(t, h.Register(t.Context()))
