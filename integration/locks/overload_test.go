@@ -13,7 +13,7 @@ import (
 )
 
 // BenchmarkOverload asks for one lock faster than it can be granted. It fails below 0.8 of the rate that the same processes
-// reach without timeouts, or if a process gets too few turns. Each measurement lasts 8 s.
+// reach without timeouts, or if a process gets too few turns. It takes three minutes for each backend.
 //
 //	go test ./locks -run '^$' -bench Overload -benchtime 1x
 func BenchmarkOverload(b *testing.B) {
