@@ -96,15 +96,19 @@ func (ls *Lines) Acquire(ctx context.Context, resource string) (*ownership.Tenur
 		c.halfTime = deadline.Add(-time.Until(deadline) / 2)
 	}
 	l := ls.enter(c, resource)
+	var r result
 	select {
-	case r := <-c.result:
-		return r.tenure, r.err
+	case r = <-c.result:
 	case <-ctx.Done():
+		if ls.giveUp(l, c) {
+			return nil, ls.cfg.Explain(ctx, resource)
+		}
+		r = <-c.result
 	}
-	if ls.giveUp(l, c) {
+	// Closing can end the attempt between the end of ctx and giveUp.
+	if cause := context.Cause(ctx); cause != nil && r.err != nil && !errors.Is(r.err, cause) {
 		return nil, ls.cfg.Explain(ctx, resource)
 	}
-	r := <-c.result
 	return r.tenure, r.err
 }
 
