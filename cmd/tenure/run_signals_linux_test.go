@@ -95,12 +95,16 @@ func startRecorder(t *testing.T) (job, *signalLog) {
 	return j, log
 }
 
+// underNohup means that children can inherit SIGHUP as ignored. signal.Ignored forgets that once another test has run a command
+// that catches the signal.
+var underNohup = signal.Ignored(syscall.SIGHUP)
+
 func TestRunDoesNotRepeatABroadcast(t *testing.T) {
 	t.Parallel()
 	j, log := startRecorder(t)
 	witness := j.witness(t)
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2} {
-		if signal.Ignored(s) { // as under nohup
+		if s == syscall.SIGHUP && underNohup {
 			continue
 		}
 		signalEach(t, s, j.command) // The command handles it first, so that the kernel cannot merge a repeat with it.

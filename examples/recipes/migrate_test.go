@@ -30,7 +30,7 @@ type keyspace struct {
 func newKeyspace(t *testing.T) keyspace {
 	hosts := os.Getenv("TENURE_TEST_CASSANDRA")
 	if hosts == "" {
-		t.Skip("TENURE_TEST_CASSANDRA names no server; integration/recipes runs this test with one")
+		t.Skip("left out: TENURE_TEST_CASSANDRA names no server; integration/recipes runs this test with one")
 	}
 	return keyspace{t, fmt.Sprint("recipes", time.Now().UnixMicro()), strings.Split(hosts, ",")}
 }

@@ -67,7 +67,7 @@ func TestSteeringAReleasedReplica(t *testing.T) {
 	cluster.FullOnly(t)
 	onBothBackends(t, func(t *testing.T, commit string, b backend) {
 		if commit != queueRelease {
-			t.Skip("later releases accept the calls")
+			t.Skip("not applicable: later releases accept the calls")
 		}
 		released, current := build(t, commit, "scheduler")
 		j := steeredJob{&deployment{T: t, name: uniqueName()}, b, filepath.Join(t.TempDir(), "gate")}

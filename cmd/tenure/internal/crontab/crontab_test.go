@@ -63,10 +63,10 @@ func TestSyntaxIsThatOfDebiansCrontab(t *testing.T) {
 	}
 	// In other crons, -n can mean something else.
 	if help, _ := exec.CommandContext(t.Context(), "crontab", "-h").CombinedOutput(); !strings.Contains(string(help), "dry run") {
-		t.Skip("Debian's crontab, from the package cron, is not installed")
+		t.Skip("left out: Debian's crontab, from the package cron, is not installed")
 	}
 	if out, err := check("* * * * *"); err != nil {
-		t.Skipf("this user cannot run crontab -n: %v: %s", err, out)
+		t.Skipf("left out: this user cannot run crontab -n: %v: %s", err, out)
 	}
 	r := rand.New(rand.NewPCG(testutil.Seed(t, 1), 0))
 	verdicts := map[bool]int{}
