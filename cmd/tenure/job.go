@@ -75,7 +75,7 @@ func (a *app) steerJob(ctx context.Context, action jobAction, job string) error 
 	if err != nil {
 		return err
 	}
-	if action.name == "run" && len(targets) > 1 { // The others are groups of commands, which have no replicas.
+	if action.name == "run" && len(targets) > 1 && a.group != "" { // The others are groups of commands, which have no replicas.
 		targets = slices.DeleteFunc(targets, func(t target) bool { return t.group != a.group })
 	}
 	var rows []jobRow

@@ -187,3 +187,13 @@ func TestCommandsScanOnlyTheTableThatTheyList(t *testing.T) {
 		}
 	}
 }
+
+func TestJobRunFailsIfEveryGroupHasForgottenTheJob(t *testing.T) {
+	t.Parallel()
+	c, _ := onKafka(t)
+	for _, group := range []string{"--group=app", "--group=other"} {
+		c.want(0, "", group, "run", "--queue", "--once-per=24h", "job", "--", "true")
+		c.want(0, "forgotten", group, "job", "forget", "job")
+	}
+	c.want(1, "no such job", "job", "run", "job")
+}
