@@ -120,7 +120,8 @@ func (l *serviceLock) acquire(ctx context.Context, acquire acquireFunc) (*owners
 	}
 }
 
-// extend adds rule 2 or 3 to the job's tenure. It fails if that tenure ends first.
+// extend returns a tenure that also excludes the group's services: it holds the name in their queue, or else watches their
+// log. It fails if the job's own tenure ends first.
 func (l *serviceLock) extend(ctx context.Context, job *ownership.Tenure, acquire acquireFunc) (*ownership.Tenure, error) {
 	ctx, cancel := ctxutil.CancelWith(ctx, job.Context())
 	defer cancel()

@@ -24,7 +24,8 @@
 // in order of arrival, and a holder that asks again goes to the back. The calls of one process share its place, first
 // in, first out; over any other store, only that order is kept. The queue is advisory: only a claim grants, so a wrong or
 // unavailable queue costs order and never exclusion. A call that gives up passes the place to the process's next call, so
-// a lock keeps its rate while the excess calls time out.
+// a lock keeps its rate while the excess calls time out. For 5 s after that, a call that has used half of its timeout can be
+// overtaken by a later call of its process.
 //
 // A cancelled waiter leaves at once. A dead one delays one handover by a second, or by 4 · PollEvery if that is longer.
 // All dead waiters behind it add at most 4 s. A waiter that was skipped but is alive keeps its place, and gets up to
