@@ -83,16 +83,25 @@ func CreateSchema(ctx context.Context, db *sql.DB, d Dialect) error {
 			err = backoff.Wait(ctx)
 		}
 	}
-	if isDenied(err) && d.checkSchema(ctx, db) == nil {
-		return nil
-	}
-	if err == nil {
+	switch {
+	case err == nil:
 		err = d.checkSchema(ctx, db)
+	case isDenied(err):
+		err = d.checkAfterDenial(ctx, db, err)
 	}
 	if err != nil {
 		return fmt.Errorf("sqlfence.CreateSchema: %w", err)
 	}
 	return nil
+}
+
+// checkAfterDenial returns nil if the schema is complete, so that the denied statement was not needed.
+func (d Dialect) checkAfterDenial(ctx context.Context, db *sql.DB, denial error) error {
+	err := d.checkSchema(ctx, db)
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w; changing the schema needs an administrator: %w", err, denial)
 }
 
 // isDenied reports whether a statement lacked a privilege. Servers check that before they notice that a table exists.

@@ -186,8 +186,10 @@ func TestCreateSchemaNeedsNoPrivilegeForExistingTables(t *testing.T) {
 
 	d.run("DROP TABLE tenure_operation")
 	err := sqlfence.CreateSchema(t.Context(), service.db, d.Dialect)
-	if err == nil || !strings.Contains(err.Error(), "permission denied") {
-		t.Errorf("with a missing table, CreateSchema returned %v, want the server's refusal", err)
+	for _, want := range []string{"table tenure_operation", "needs an administrator", "permission denied"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("with a missing table, CreateSchema returned %v, want an error with %q", err, want)
+		}
 	}
 }
 
