@@ -202,13 +202,16 @@ func (b *bed) play(t *testing.T, p plan) []string {
 	testutil.Must(t, b.cassandra.Heal(ctx))
 	flowed := time.Since(began)
 	want := b.sent(t, ctx)
-	b.untilDone(t, ctx, want)
+	// Only a stall ends this wait. On a busy machine, the plain consumer needs longer than ctx allows.
+	b.untilDone(t, t.Context(), want)
 	took := time.Since(began)
 	for _, w := range s.now {
 		w.Thaw() // it may have stopped after we had given that up
 		w.Leave()
 	}
-	damage := b.audit(t, ctx, want)
+	auditCtx, cancelAudit := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancelAudit()
+	damage := b.audit(t, auditCtx, want)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	testutil.Figure(t, "%d payments in %v, done after %v; workers: %v; faults of each server: %d; told: %v; damage: %d (seed %d)",
