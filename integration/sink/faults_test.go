@@ -202,8 +202,7 @@ func (b *bed) play(t *testing.T, p plan) []string {
 	testutil.Must(t, b.cassandra.Heal(ctx))
 	flowed := time.Since(began)
 	want := b.sent(t, ctx)
-	// Only a stall ends this wait. On a busy machine, the plain consumer needs longer than ctx allows.
-	b.untilDone(t, t.Context(), want)
+	b.untilDone(t, want)
 	took := time.Since(began)
 	for _, w := range s.now {
 		w.Thaw() // it may have stopped after we had given that up

@@ -88,12 +88,12 @@ func (b *bed) sent(t testing.TB, ctx context.Context) statement {
 
 // untilDone waits until the workers have come to the end, for as long as they come
 // further.
-func (b *bed) untilDone(t testing.TB, ctx context.Context, want statement) {
+func (b *bed) untilDone(t testing.TB, want statement) {
 	t.Helper()
 	var most int64
 	for moved := time.Now(); ; time.Sleep(100 * time.Millisecond) {
 		done, sum := true, int64(0)
-		for p, at := range b.positions(ctx) {
+		for p, at := range b.positions(t.Context()) {
 			done, sum = done && at >= want.ends[p], sum+at
 		}
 		if done {
@@ -102,7 +102,7 @@ func (b *bed) untilDone(t testing.TB, ctx context.Context, want statement) {
 		if sum > most {
 			most, moved = sum, time.Now()
 		}
-		if time.Since(moved) > 2*time.Minute || ctx.Err() != nil {
+		if time.Since(moved) > 2*time.Minute {
 			t.Fatalf("%d payments are worked off, of %d, and no more for %v", most, want.payments, time.Since(moved))
 		}
 	}

@@ -21,7 +21,7 @@ func TestMigrationToJournal(t *testing.T) {
 	s.start(0)
 	s.awaitMembers(1)
 	b.pay(t, t.Context(), plan{seed: 1, payments: 100})
-	b.untilDone(t, t.Context(), b.sent(t, t.Context()))
+	b.untilDone(t, b.sent(t, t.Context()))
 	var paying sync.WaitGroup
 	defer paying.Wait()
 	payer := *b
@@ -45,7 +45,7 @@ func TestMigrationToJournal(t *testing.T) {
 	s.now[1].Leave()
 	paying.Wait()
 	want := b.sent(t, t.Context())
-	b.untilDone(t, t.Context(), want)
+	b.untilDone(t, want)
 	for _, damage := range b.audit(t, t.Context(), want) {
 		t.Error(damage)
 	}
