@@ -95,7 +95,8 @@ func CreateSchema(ctx context.Context, db *sql.DB, d Dialect) error {
 	return nil
 }
 
-// checkAfterDenial returns nil if the schema is complete, so that the denied statement was not needed.
+// checkAfterDenial checks the schema after the server denied a statement of [Schema]. The denial is an error only if the
+// check fails too.
 func (d Dialect) checkAfterDenial(ctx context.Context, db *sql.DB, denial error) error {
 	err := d.checkSchema(ctx, db)
 	if err == nil {
