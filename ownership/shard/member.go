@@ -62,6 +62,7 @@ func (m *Member) join(ctx context.Context, backend Backend, cfg Config) (err err
 	if m.membership, err = backend.Join(ctx, spec, m.serve); err != nil {
 		return fmt.Errorf("joining shard set %s: %w", cfg.Name, err)
 	}
+	m.warnOfWildcard(cfg)
 	m.routable = cfg.Address != ""
 	m.Router = newRouter(cfg.Name, m.reportBalance(cfg.Name))
 	return nil
