@@ -135,12 +135,15 @@ func (p *Probation) Run(ctx context.Context) {
 	}
 }
 
-// End removes the process's hint, and reports whether it is gone. Call it after a clean exit, when Run has returned.
+// End removes the process's hint and the obsolete ones, and reports whether they are gone. Call it after a clean exit, when
+// Run has returned.
 func (p *Probation) End(ctx context.Context) bool {
-	if p.dirty && p.put(ctx, p.cfg.Self, "") == nil {
-		p.dirty = false
+	if p.dirty && p.put(ctx, p.cfg.Self, "") != nil {
+		return false
 	}
-	return !p.dirty
+	p.dirty = false
+	p.removeObsolete(ctx)
+	return len(p.obsolete) == 0
 }
 
 func (p *Probation) age() time.Duration { return time.Since(p.started) }

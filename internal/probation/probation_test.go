@@ -167,6 +167,19 @@ func TestCrashIsForgottenAfterACleanRunWithAnOutage(t *testing.T) {
 	})
 }
 
+func TestCrashIsForgottenIfAnOutageEndsJustBeforeTheExit(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.crashAfter("a", 20*time.Second)
+		p := w.start("a")
+		w.store.outage.Store(true)
+		time.Sleep(time.Minute)
+		p.crash()
+		w.store.outage.Store(false)
+		p.End(w.Context())
+		w.wantWait(w.start("a"), 0)
+	})
+}
+
 func TestLiveProcessesShareAName(t *testing.T) {
 	inWorld(t, func(w *world) {
 		for range 5 {
