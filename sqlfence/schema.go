@@ -96,11 +96,11 @@ func CreateSchema(ctx context.Context, db *sql.DB, d Dialect) error {
 }
 
 // checkAfterDenial checks the schema after the server denied a statement of [Schema]. The denial is an error only if the
-// check fails too.
+// schema is wrong.
 func (d Dialect) checkAfterDenial(ctx context.Context, db *sql.DB, denial error) error {
 	err := d.checkSchema(ctx, db)
-	if err == nil {
-		return nil
+	if !errors.Is(err, ownership.ErrInvalid) {
+		return err
 	}
 	return fmt.Errorf("%w; changing the schema needs an administrator: %w", err, denial)
 }

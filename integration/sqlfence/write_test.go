@@ -184,8 +184,14 @@ func TestCreateSchemaNeedsNoPrivilegeForExistingTables(t *testing.T) {
 	service := d.with(t, func(l *location) { l.User = user })
 	testutil.Must(t, sqlfence.CreateSchema(t.Context(), service.db, d.Dialect))
 
-	d.run("DROP TABLE tenure_operation")
+	d.run("REVOKE SELECT ON tenure_schema FROM " + user)
 	err := sqlfence.CreateSchema(t.Context(), service.db, d.Dialect)
+	if err == nil || !strings.Contains(err.Error(), "reading tenure_schema") || strings.Contains(err.Error(), "changing the schema") {
+		t.Errorf("with a correct schema that it cannot read, CreateSchema returned %v, want only the read's error", err)
+	}
+
+	d.run("DROP TABLE tenure_operation")
+	err = sqlfence.CreateSchema(t.Context(), service.db, d.Dialect)
 	for _, want := range []string{"table tenure_operation", "needs an administrator", "permission denied"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("with a missing table, CreateSchema returned %v, want an error with %q", err, want)
