@@ -144,10 +144,13 @@ func (p *pipeline) send(n int) {
 	testutil.Must(p.TB, client.ProduceSync(p.Context(), records...).FirstErr())
 }
 
-// awaitStored waits for n distinct records and returns the number of repeats.
+// awaitStored waits for n distinct records and returns the number of repeats. It ends a test that has failed meanwhile.
 func (p *pipeline) awaitStored(n int64) (repeats int64) {
 	p.Helper()
 	testutil.Await(p.TB, patience, func() error {
+		if p.Failed() {
+			p.FailNow()
+		}
 		var rows, distinct int64
 		err := p.db.QueryRow("SELECT count(*), count(DISTINCT effect) FROM effects").Scan(&rows, &distinct)
 		if repeats = rows - distinct; distinct != n {

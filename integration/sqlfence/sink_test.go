@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -211,7 +212,13 @@ func TestSinkRejectsBadRecords(t *testing.T) {
 			}
 		}
 		p.sendValues(values...)
-		s := p.runSink(sqlsink.Config{Reject: d.deadLetter, MaxConsecutiveRejections: 1}, d.applyByName)
+		reject := func(ctx context.Context, tx *sql.Tx, r *kgo.Record, err error) error {
+			if !slices.Contains(bad, string(r.Value)) {
+				t.Errorf("the valid record %q was rejected: %v", r.Value, err)
+			}
+			return d.deadLetter(ctx, tx, r, err)
+		}
+		s := p.runSink(sqlsink.Config{Reject: reject, MaxConsecutiveRejections: 1}, d.applyByName)
 		if repeats := p.awaitStored(int64(len(values))); repeats != 0 {
 			t.Errorf("%d records were repeated", repeats)
 		}
