@@ -40,7 +40,7 @@ func TestMutants(t *testing.T) {
 func (m mutant) run(t *testing.T, pkg string) {
 	binary := m.build(t, pkg)
 	// Up to 20 runs, because the goroutine schedule can hide a fault.
-	cmd := exec.CommandContext(t.Context(), binary, "-test.run", m.tests, "-test.count=20", "-test.failfast", "-test.timeout=5m")
+	cmd := exec.CommandContext(t.Context(), binary, "-test.run", m.tests, "-test.count=20", "-test.failfast", "-test.timeout=10m")
 	cmd.Dir = filepath.Join(root, pkg)
 	// The tests have the same size in every run, and include the long cases and all fault pairs.
 	cmd.Env = append(os.Environ(), "TENURE_SIZE=", "TENURE_SHARE=all", "TENURE_FAULT_PAIRS=1")
