@@ -18,7 +18,7 @@ var jobMutants = []mutant{
 	{"a crash loses the report of missed ticks", "internal/jobs/attempt.go", []string{"Crashes++\n\tif record.Run.Attempts == 1 && ", "Crashes++\n\tif false && "}, "TestMissedTicksAreReported", ""},
 	{"a failing replica keeps winning a job", "ownership/schedule/yield.go", []string{"return min(maxYield, period/2)", "return 0"}, "TestASickReplica", ""},
 	{"a clock that is ahead cancels runs", "internal/jobs/spans.go", []string{"i >= 0 && (!skipped || position.Sub(spans[i].To) <= MaxSkew)", "i >= 0"}, "TestAClockAYearAhead", ""},
-	{"a slightly slower clock runs a missed tick", "internal/jobs/spans.go", []string{"From.After(now.Add(MaxSkew))", "From.After(now)"}, "TestASmallDifference", ""},
+	{"a slightly slower clock ignores the latest tick", "internal/jobs/spans.go", []string{"From.After(now.Add(MaxSkew))", "From.After(now)"}, "TestASmallDifference", ""},
 	{"the server's clock is ignored", "internal/jobs/client.go", []string{"server.IsZero() || ", "true || "}, "TestAClockThatDiffers", "internal/jobs"},
 	{"a result that an outage delayed is not awaited", "internal/jobs/attempt.go", []string{"for range polls {", "for range polls - polls {"}, "TestAResultIsRecordedAfter", ""},
 	{"a failed command completes its tick", "cmd/tenure/run_once.go", []string{"case ended.Status != 0:", "case false:"}, "TestOncePer$", "cmd/tenure"},

@@ -102,7 +102,7 @@ func TestASmallDifferenceRunsNoMissedTick(t *testing.T) {
 		f.startWithClock("slower", -30*time.Second)
 		until(5*time.Hour + 2*time.Minute)
 		f.wantTicks(time.Hour, 5)
-		if f.count(schedule.ErrClock) != 0 {
+		if f.count(schedule.ErrClock) != 0 || strings.Contains(f.troubleText(), "slower:") {
 			t.Fatalf("reported:\n%s", f.troubleText())
 		}
 	})
