@@ -162,6 +162,10 @@ func (c *caller) direct(held context.Context, t *ownership.Tenure, supervisor *o
 			killed = killed || found
 			_ = supervisor.Signal(syscall.SIGCONT)
 		}
+		var terminalSignals <-chan os.Signal
+		if last.Group != 0 { // Until then, the signals wait in their channel.
+			terminalSignals = c.terminal.signals
+		}
 		select {
 		case r, open := <-reports:
 			if !open {
@@ -182,7 +186,7 @@ func (c *caller) direct(held context.Context, t *ownership.Tenure, supervisor *o
 			o.Signal = s.(syscall.Signal)
 			o.AtOnce = c.terminal.mayHaveSent(o.Signal)
 			c.received[o.Signal] = true
-		case s := <-c.terminal.signals:
+		case s := <-terminalSignals:
 			c.terminal.handle(s, last.Group)
 		case <-ticker.C:
 			resume := c.terminal.serve(last)
