@@ -20,7 +20,7 @@ func (r *Report) inspectBrokers(ctx context.Context, admin *kadm.Client, cfg Con
 	if err != nil {
 		return fmt.Errorf("listing the brokers: %w", kclient.WithRemedy(err))
 	}
-	rctx, cancel := context.WithTimeout(ctx, cfg.Timing.RequestTimeout)
+	rctx, cancel := context.WithTimeout(ctx, cfg.adminTimeout())
 	defer cancel()
 	configs, err := admin.DescribeBrokerConfigs(rctx, brokers.NodeIDs()...)
 	var defaults map[string]string

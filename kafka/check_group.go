@@ -19,7 +19,7 @@ const ruleClassicProtocol = "must be classic, or Tenure's members take no new sl
 
 // inspectGroup looks for members that do not use Tenure. New leaves that to monitorGroup.
 func (r *Report) inspectGroup(ctx context.Context, cfg Config, opts []kgo.Opt) error {
-	cl, err := kclient.New(cfg.Timing.RequestTimeout, opts)
+	cl, err := kclient.New(cfg.adminTimeout(), opts)
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func checkNoConsumers(ctx context.Context, admin *kadm.Client, cfg Config, opts 
 	if cfg.queueMode() || !isUnused(ctx, admin, cfg.ClaimsTopic) { // The queue mode never joins the group.
 		return nil
 	}
-	cl, err := kclient.New(cfg.Timing.RequestTimeout, opts)
+	cl, err := kclient.New(cfg.adminTimeout(), opts)
 	if err != nil {
 		return err
 	}

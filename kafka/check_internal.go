@@ -41,7 +41,7 @@ var internalTopics = []internalTopic{
 }
 
 func (r *Report) inspectInternalTopics(ctx context.Context, admin *kadm.Client, cfg Config, broker map[string]string, depth checkDepth) {
-	ctx, cancel := context.WithTimeout(ctx, 2*cfg.Timing.RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*cfg.adminTimeout())
 	defer cancel()
 	var unread error
 	for _, topic := range internalTopics {

@@ -201,3 +201,42 @@ func TestStartWithoutDescribeConfigs(t *testing.T) {
 		})
 	}
 }
+
+// slowConn delays each request.
+type slowConn struct{ net.Conn }
+
+func (c slowConn) Write(p []byte) (int, error) {
+	time.Sleep(300 * time.Millisecond)
+	return c.Conn.Write(p)
+}
+
+// A short TTL also shortens RequestTimeout.
+func TestSlowBrokerStillShowsThatTheTTLIsTooShort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.cluster.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			w.cluster.KeepControl()
+			asked := req.(*kmsg.DescribeConfigsRequest).Resources[0]
+			if asked.ResourceType != kmsg.ConfigResourceTypeBroker {
+				return nil, nil, false
+			}
+			resp := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
+			resp.Resources = []kmsg.DescribeConfigsResponseResource{{
+				ResourceType: asked.ResourceType,
+				ResourceName: asked.ResourceName,
+				Configs:      []kmsg.DescribeConfigsResponseResourceConfig{{Name: "group.min.session.timeout.ms", Value: kmsg.StringPtr("6000")}},
+			}}
+			return resp, nil, true
+		})
+		slowDial := func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := w.dial(ctx, network, address)
+			if err != nil {
+				return nil, err
+			}
+			return slowConn{conn}, nil
+		}
+		cfg := w.cfg
+		cfg.Timing = ownership.Timing{TTL: 500 * time.Millisecond}
+		wantFaults(t, Check(w.ctx(), cfg, w.opts(slowDial)...), "6s on broker 0", "6s on broker 1", "6s on broker 2")
+	})
+}

@@ -201,7 +201,7 @@ func withAdmin(ctx context.Context, cfg Config, errs error, opts []kgo.Opt, do f
 		return err
 	}
 	// kadm caches metadata, and by default would report a new topic as missing for another five seconds.
-	cl, err := kclient.New(cfg.Timing.RequestTimeout, opts, kgo.MetadataMinAge(50*time.Millisecond))
+	cl, err := kclient.New(cfg.adminTimeout(), opts, kgo.MetadataMinAge(50*time.Millisecond))
 	if err != nil {
 		return err
 	}
@@ -213,6 +213,10 @@ func withAdmin(ctx context.Context, cfg Config, errs error, opts []kgo.Opt, do f
 	}
 	return err
 }
+
+// adminTimeout bounds a request that checks the cluster or creates a topic. It does not shrink with the TTL as RequestTimeout
+// does, or the check that finds a TTL too short would time out.
+func (c Config) adminTimeout() time.Duration { return max(c.Timing.RequestTimeout, 2*time.Second) }
 
 // minInSyncFor returns a majority of replicas, reduced if necessary so that one of several may be down.
 func minInSyncFor(replicas int) int { return min(replicas/2+1, max(1, replicas-1)) }
