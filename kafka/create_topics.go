@@ -214,8 +214,8 @@ func withAdmin(ctx context.Context, cfg Config, errs error, opts []kgo.Opt, do f
 	return err
 }
 
-// adminTimeout bounds a request that checks the cluster or creates a topic. It does not shrink with the TTL as RequestTimeout
-// does, or the check that finds a TTL too short would time out.
+// adminTimeout bounds a request that checks the cluster or creates a topic. It has a minimum because a short TTL also
+// shortens RequestTimeout, and the check must still reach the brokers to report that the TTL is too short.
 func (c Config) adminTimeout() time.Duration { return max(c.Timing.RequestTimeout, 2*time.Second) }
 
 // minInSyncFor returns a majority of replicas, reduced if necessary so that one of several may be down.

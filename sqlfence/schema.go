@@ -95,8 +95,8 @@ func CreateSchema(ctx context.Context, db *sql.DB, d Dialect) error {
 	return nil
 }
 
-// checkAfterDenial checks the schema after the server denied a statement of [Schema]. The denial is an error only if the
-// schema is wrong.
+// checkAfterDenial checks the schema after the server denied a statement of [Schema]. It reports the denial only if the
+// schema is wrong, and returns any other error of the check alone.
 func (d Dialect) checkAfterDenial(ctx context.Context, db *sql.DB, denial error) error {
 	err := d.checkSchema(ctx, db)
 	if !errors.Is(err, ownership.ErrInvalid) {

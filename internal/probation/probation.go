@@ -135,8 +135,8 @@ func (p *Probation) Run(ctx context.Context) {
 	}
 }
 
-// End removes the process's hint and the obsolete ones, and reports whether they are gone. Call it after a clean exit, when
-// Run has returned.
+// End removes the process's hint and those that its crashed predecessors left, and reports whether they are gone. Call it
+// after a clean exit, when Run has returned.
 func (p *Probation) End(ctx context.Context) bool {
 	if p.dirty && p.put(ctx, p.cfg.Self, "") != nil {
 		return false

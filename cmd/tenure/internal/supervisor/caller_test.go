@@ -16,7 +16,7 @@ import (
 	"github.com/tenure-go/tenure/ownership/memory"
 )
 
-// The command can run before the caller has read the report that names its process group.
+// The command can start before the supervisor has told the lock's holder which process group to signal.
 func TestResizeBeforeTheFirstReportReachesTheJob(t *testing.T) {
 	own, err := memory.New("a")
 	testutil.Must(t, err)
