@@ -16,6 +16,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -180,13 +181,22 @@ func isMissingTopic(err error) bool {
 	return errors.Is(err, kerr.UnknownTopicOrPartition) || invalid != nil && invalid.Value == missingTopic
 }
 
-// retryNewTopics repeats start for up to one TTL while a broker does not know the group's topics yet.
+// isNotHosted reports whether a broker may still have to create its replica of a new topic.
+func isNotHosted(err error) bool {
+	missing := isMissingTopic(err) || errors.Is(err, claimlog.ErrDeleted)
+	return missing || errors.Is(err, kerr.UnknownTopicID) || errors.Is(err, kerr.NotLeaderForPartition)
+}
+
+// retryNewTopics repeats start while a broker does not host the group's topics yet. It retries other transient errors for one
+// TTL.
 func retryNewTopics[T any](ctx context.Context, cfg Config, start func() (T, error)) (T, error) {
-	deadline := time.Now().Add(cfg.Timing.TTL)
+	began := time.Now()
 	for backoff := txnclient.Backoff(); ; {
 		started, err := start()
-		transient := isMissingTopic(err) || kerr.IsRetriable(err)
-		if !transient || time.Now().After(deadline) || backoff.Wait(ctx) != nil {
+		elapsed := time.Since(began)
+		notHosted := isNotHosted(err) && elapsed < max(kclient.PropagationTimeout, cfg.Timing.TTL)
+		transient := kerr.IsRetriable(err) && elapsed < cfg.Timing.TTL
+		if !notHosted && !transient || backoff.Wait(ctx) != nil {
 			return started, err
 		}
 	}

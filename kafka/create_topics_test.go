@@ -79,7 +79,7 @@ func TestEveryBrokerKnowsACreatedTopic(t *testing.T) {
 	for topic, create := range map[string]func(context.Context, Config, ...kgo.Opt) error{"new-claims": CreateClaimsTopic, "new-slots": CreateSlotsTopic} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, 1)
-			learned := time.Now().Add(3 * time.Second)
+			learned := time.Now().Add(time.Minute)
 			w.cluster.Fault(kfake.Fault{
 				Keys: []kmsg.Key{kmsg.Metadata}, Nodes: []int32{2}, Topic: topic, Err: kerr.UnknownTopicOrPartition, Count: -1,
 				When: func(kmsg.Request) bool { return time.Now().Before(learned) },

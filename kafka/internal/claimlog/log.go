@@ -38,6 +38,10 @@ import (
 // again.
 var ErrLogInvalid = errors.New("the claims log is no longer valid")
 
+// ErrDeleted accompanies ErrLogInvalid if brokers keep reporting the topic as missing. They also do that while they have not
+// learned of a new topic.
+var ErrDeleted = errors.New("was deleted")
+
 // Log follows and appends to a claims topic with one topic id. When it becomes invalid, Done is closed and
 // the caller must open a new Log with the highest token from Failure. It is safe for concurrent use.
 type Log struct {

@@ -78,7 +78,7 @@ func (l *Log) checkTopicID(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 	}
-	return fmt.Errorf("%w: the topic %s was deleted", ErrLogInvalid, l.topic)
+	return fmt.Errorf("%w: the topic %s %w", ErrLogInvalid, l.topic, ErrDeleted)
 }
 
 // apply applies a record to the state. A control record's key is not ours, so it counts as foreign.

@@ -34,21 +34,27 @@ func DescribeTopic(ctx context.Context, admin *kadm.Client, topic string) (detai
 	return detail, hex.EncodeToString(detail.ID[:]), nil
 }
 
+// PropagationTimeout limits the wait for a new topic. A broker creates topics in order, so a small one can wait for thousands
+// of other partitions.
+const PropagationTimeout = 2 * time.Minute
+
 // AwaitPropagation waits until no broker reports a new topic as missing, because the next client may ask any of them. It
-// skips a broker that does not answer within timeout, and gives up after three times as long.
+// skips a broker that does not answer within timeout, and gives up after PropagationTimeout.
 func AwaitPropagation(ctx context.Context, timeout time.Duration, opts []kgo.Opt, topic string) {
-	ctx, cancel := context.WithTimeout(ctx, 3*timeout)
+	ctx, cancel := context.WithTimeout(ctx, PropagationTimeout)
 	defer cancel()
 	cl, err := New(timeout, opts)
 	if err != nil {
 		return
 	}
 	defer cl.Close()
-	brokers, _ := kadm.NewClient(cl).ListBrokers(ctx)
+	listing, stop := context.WithTimeout(ctx, 3*timeout)
+	defer stop()
+	brokers, _ := kadm.NewClient(cl).ListBrokers(listing)
 	var all sync.WaitGroup
 	for _, broker := range brokers {
 		all.Go(func() {
-			for ctx.Err() == nil && reportsMissing(ctx, cl.Broker(int(broker.NodeID)), topic) {
+			for ctx.Err() == nil && reportsMissing(ctx, timeout, cl.Broker(int(broker.NodeID)), topic) {
 				_ = retry.Sleep(ctx, 50*time.Millisecond)
 			}
 		})
@@ -56,7 +62,9 @@ func AwaitPropagation(ctx context.Context, timeout time.Duration, opts []kgo.Opt
 	all.Wait()
 }
 
-func reportsMissing(ctx context.Context, broker *kgo.Broker, topic string) bool {
+func reportsMissing(ctx context.Context, timeout time.Duration, broker *kgo.Broker, topic string) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
 	resp, err := req.RequestWith(ctx, broker)
 	return err == nil && len(resp.Topics) == 1 && resp.Topics[0].ErrorCode == kerr.UnknownTopicOrPartition.Code
