@@ -59,16 +59,22 @@ func cassandraServers(t testing.TB) servers {
 
 // onBoth runs test on both backends in parallel.
 func onBoth(t *testing.T, test func(*testing.T, servers)) {
+	onEach(t, func(t *testing.T, s servers) {
+		t.Parallel()
+		test(t, s)
+	})
+}
+
+// onEach runs a test on one backend after the other.
+func onEach(t *testing.T, test func(*testing.T, servers)) {
 	t.Run("cassandra", func(t *testing.T) {
 		testutil.EverySecondShare(t, testutil.Odd)
 		s := cassandraServers(t)
-		t.Parallel()
 		test(t, s)
 	})
 	t.Run("kafka", func(t *testing.T) {
 		testutil.EverySecondShare(t, testutil.Even)
 		s := servers{Brokers: cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t).Addresses()}
-		t.Parallel()
 		test(t, s)
 	})
 }

@@ -29,7 +29,8 @@ func TestProgress(t *testing.T) {
 			scenarios = append(scenarios, scenario)
 		}
 	}
-	onBoth(t, func(t *testing.T, s servers) {
+	// Both backends together overload two cores, and Kafka's requests then miss the time bounds.
+	onEach(t, func(t *testing.T, s servers) {
 		for _, scenario := range scenarios {
 			t.Run(scenario.Name, func(t *testing.T) {
 				t.Parallel()
