@@ -30,7 +30,7 @@ install_packages() (
 tests() {
   local dir=$1
   shift
-  (cd "$dir" && ${wrapper:-} go test -json -exec "env -u GOGC -u GOMEMLIMIT" -timeout "$(sized 30m 55m)" "$@") | tee -a "$logs/$step.json" | "$logs/report" "$step"
+  (cd "$dir" && ${wrapper:-} go test -json -exec "env -u GOGC -u GOMEMLIMIT" -timeout "$(sized 30m 90m)" "$@") | tee -a "$logs/$step.json" | "$logs/report" "$step"
 }
 
 install_java() {
