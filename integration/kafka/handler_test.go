@@ -65,7 +65,9 @@ func TestPartitionsLeaveASickMember(t *testing.T) {
 
 func TestFatalRecordIsQuarantined(t *testing.T) {
 	cluster.FullOnly(t)
-	t.Parallel()
+	if !testutil.Full() {
+		t.Parallel()
+	}
 	f := newHandlerFleet(t, ownership.Timing{})
 	f.spec.Fatal = 2500
 	for _, owner := range []string{"a", "b", "c"} {
