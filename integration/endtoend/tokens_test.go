@@ -93,7 +93,8 @@ func TestTokensStrictlyIncrease(t *testing.T) {
 func TestAbandonedClaims(t *testing.T) {
 	b := newBed(t, cluster.Cassandra{}, nil)
 	p := b.process(t, "impatient", nil)
-	var usual time.Duration // of a claim, on this machine now
+	// usual estimates the duration of a claim. Other tests change the servers' load, so each outcome below corrects it.
+	var usual time.Duration
 	for range 10 {
 		start := time.Now()
 		tn := acquire(t, p, "warm")
@@ -110,8 +111,12 @@ func TestAbandonedClaims(t *testing.T) {
 		n = 2000
 	}
 	outcomes := map[string]int{}
-	for i := range n {
-		resource := fmt.Sprintf("r-%d", i%20)
+	claims := 0
+	for ; claims < n || outcomes["unknown"] < n/20; claims++ {
+		if claims == 5*n {
+			t.Fatalf("too few contexts ended during a claim: %v", outcomes)
+		}
+		resource := fmt.Sprintf("r-%d", claims%20)
 		// From before the first byte is sent to well after the answer.
 		ctx, cancel := context.WithTimeout(t.Context(), within(rng, 3*usual))
 		tn, err := p.TryAcquire(ctx, resource)
@@ -122,12 +127,16 @@ func TestAbandonedClaims(t *testing.T) {
 			rctx, rcancel := context.WithTimeout(t.Context(), within(rng, 2*usual))
 			_ = tn.Release(rctx)
 			rcancel()
+			usual -= usual / 10
 		case errors.Is(err, ownership.ErrUnknown):
 			outcomes["unknown"]++
 		case errors.Is(err, ownership.ErrHeld):
 			t.Fatalf("%s: %v, though nobody else is here", resource, err)
-		default:
+		case errors.Is(err, context.DeadlineExceeded):
 			outcomes["ended before it was sent"]++
+			usual += usual / 10
+		default:
+			outcomes[err.Error()]++
 		}
 	}
 	for i := range 20 {
@@ -137,10 +146,7 @@ func TestAbandonedClaims(t *testing.T) {
 			return err == nil && h.Vacant()
 		})
 	}
-	testutil.Figure(t, "%d claims, contexts ended at random: %v; every resource vacant afterwards", n, outcomes)
-	if outcomes["unknown"] < n/20 {
-		t.Errorf("only %d unknown outcomes of %d: the contexts hit too little", outcomes["unknown"], n)
-	}
+	testutil.Figure(t, "%d claims, contexts ended at random: %v; every resource vacant afterwards", claims, outcomes)
 	q := b.process(t, "next", func(c *cassandra.Config) { c.Owner = "next" })
 	for i := range 20 {
 		acquire(t, q, fmt.Sprintf("r-%d", i))
