@@ -126,6 +126,12 @@ func (c *Cluster) Heal(ctx context.Context) error {
 
 // settle waits until the cluster is whole in the eyes of every node.
 func (c *Cluster) settle(ctx context.Context) error {
+	// Every node's health check fails while one node is starting, and only that node's log has the cause.
+	for _, n := range c.nodes {
+		if err := n.awaitListening(ctx); err != nil {
+			return err
+		}
+	}
 	for _, n := range c.nodes {
 		if err := n.settle(ctx); err != nil {
 			return err
@@ -134,12 +140,21 @@ func (c *Cluster) settle(ctx context.Context) error {
 	return nil
 }
 
+// awaitListening waits until a node that this package started accepts connections.
+func (n *Node) awaitListening(ctx context.Context) error {
+	if n.server == nil {
+		return nil
+	}
+	if err := n.server.accepts(ctx); err != nil {
+		return fmt.Errorf("%s: %w", n.name, err)
+	}
+	return nil
+}
+
 // settle waits until the cluster is whole in the eyes of n.
 func (n *Node) settle(ctx context.Context) error {
-	if n.server != nil {
-		if err := n.server.accepts(ctx); err != nil {
-			return fmt.Errorf("%s: %w", n.name, err)
-		}
+	if err := n.awaitListening(ctx); err != nil {
+		return err
 	}
 	for {
 		err := n.cluster.healthy(ctx, n.address)
