@@ -126,7 +126,8 @@ func (c *Cluster) Heal(ctx context.Context) error {
 
 // settle waits until the cluster is whole in the eyes of every node.
 func (c *Cluster) settle(ctx context.Context) error {
-	// Every node's health check fails while one node is starting, and only that node's log has the cause.
+	// Wait for all nodes to listen first. A node that cannot start fails the health checks of its peers too, and the error
+	// should name that node and quote its log.
 	for _, n := range c.nodes {
 		if err := n.awaitListening(ctx); err != nil {
 			return err
@@ -140,7 +141,7 @@ func (c *Cluster) settle(ctx context.Context) error {
 	return nil
 }
 
-// awaitListening waits until a node that this package started accepts connections.
+// awaitListening waits until n accepts connections. It returns at once if this package did not start n's server.
 func (n *Node) awaitListening(ctx context.Context) error {
 	if n.server == nil {
 		return nil

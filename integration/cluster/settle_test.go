@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 )
 
-// stubServer is a running server. It listens unless startup is set.
+// stubServer is a server whose process is running. If startup is not nil, the wait for its port fails with that error.
 type stubServer struct {
 	server
 	startup error
