@@ -8,7 +8,7 @@ import (
 	"github.com/tenure-go/tenure/internal/hint"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/shardset"
-	"github.com/tenure-go/tenure/internal/shardset/health"
+	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 )
 
@@ -21,7 +21,7 @@ const (
 
 // storedReport is the value of a hint, whose key is the member's ownership.Owner. A member whose shards all run has none.
 type storedReport struct {
-	health.Report
+	supervise.Report
 	Address string `json:"address,omitempty"`
 }
 

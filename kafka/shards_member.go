@@ -11,7 +11,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/shardset"
-	"github.com/tenure-go/tenure/internal/shardset/health"
+	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
@@ -24,7 +24,7 @@ type shardMember struct {
 	member  *slotgroup.Member
 	address string
 	serve   shardset.Serve
-	health  *health.Tracker
+	health  *supervise.Supervisor
 	runs    sync.WaitGroup
 
 	reportChanged, requested wake.Signal

@@ -13,8 +13,8 @@ import (
 
 	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/shardset/health"
 	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
@@ -52,7 +52,7 @@ type Worker struct {
 	runs       sync.WaitGroup
 	calls      atomic.Int32 // running calls of Work
 	requests   requestSignals
-	health     *health.Tracker
+	health     *supervise.Supervisor
 	limit      blame.Limit // of the dead letters
 	isSink     bool        // Work drives the sinkctl.Owner of its partition
 	external   atomic.Bool // Work stores its own offsets
@@ -127,7 +127,7 @@ func newWorker(cfg WorkerConfig, opts []kgo.Opt) *Worker {
 	w := &Worker{
 		cfg:        cfg,
 		partitions: map[string]*Partition{},
-		health:     health.NewTracker(cfg.Config.withDefaults().Timing),
+		health:     supervise.New(cfg.Config.withDefaults().Timing),
 		sampleLag:  wake.NewSignal(),
 	}
 	w.limit.Max = cfg.MaxConsecutiveRejections

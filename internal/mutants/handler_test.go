@@ -28,7 +28,7 @@ var handlerMutants = []mutant{
 	{"the status names the first record of a stalled batch", "kafka/worker_operator.go", []string{" && p.w.cfg.Handle != nil", ""}, "TestStalledBatchNamesNoRecord", ""},
 	{"a Worker's request matches a later visit to its offset", "kafka/worker_operator.go", []string{"p.owner.LastDecided(ctx)", "\"\""}, "TestWorkerAppliesASeekOnce", ""},
 	{"a Worker reports a seek of offsets that it does not store", "kafka/worker_operator.go", []string{"outcome = sinkctl.External", ""}, "TestSeekIsRefusedForOwnOffsets", ""},
-	{"a failing record moves its partition for ever", "internal/shardset/health/events.go", []string{"e.leftAt = e.position", ""}, "TestRecordThatFailsEverywhereStopsMoving", ""},
+	{"a failing record moves its partition for ever", "internal/supervise/events.go", []string{"e.leftAt = e.position", ""}, "TestRecordThatFailsEverywhereStopsMoving", ""},
 	{"crashes that follow every shard quarantine them", "internal/quarantine/rules.go", []string{"g.tried <= fewSuspects", "true"}, "TestCrashesThatFollowEveryShard", "internal/quarantine"},
 	{"two crashes begin a search", "internal/quarantine/guard.go", []string{"v = v.withoutFirstCrash()", ""}, "TestTwoCrashesInARow", "internal/quarantine"},
 	{"a crash during the wait clears no suspect", "internal/quarantine/rules.go", []string{"v = v.withCrashes(-immunity)", ""}, "TestCrashesAtAFixedAge", "internal/quarantine"},

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/shardset/health"
+	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -57,7 +57,7 @@ type Spec struct {
 	MaxMoves  int
 
 	// Health is run by the backend, which reports its tenures to it, publishes its report and obeys its MayClaim.
-	Health *health.Tracker
+	Health *supervise.Supervisor
 }
 
 // Serve runs a shard's work until ctx or the tenure ends. A backend calls it once per tenure, in a new goroutine, and
@@ -113,7 +113,7 @@ type MemberInfo struct {
 	Target    int
 	Draining  bool
 	MaxShards int
-	Report    health.Report // It may be the zero Report if all shards run.
+	Report    supervise.Report // It may be the zero Report if all shards run.
 }
 
 // Degraded reports whether a set needs even a member that is on probation: most shards fail, or some shard has no owner
@@ -123,7 +123,7 @@ func Degraded(v Routes) bool {
 	for _, m := range v.Members() {
 		for shard, c := range m.Report.Conditions(v.Size()) {
 			route := v.Route(shard)
-			if (c.State == health.Failing || c.State == health.Stalled) && (route.Owner == m.Owner || route.Token == 0) {
+			if (c.State == supervise.Failing || c.State == supervise.Stalled) && (route.Owner == m.Owner || route.Token == 0) {
 				failed[shard] = true
 			}
 		}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/tenure-go/tenure/internal/shardset"
-	"github.com/tenure-go/tenure/internal/shardset/health"
+	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -19,7 +19,7 @@ type Member struct {
 	values     context.Context // supplies the values of the work's context
 	hooks      ownership.Hooks
 	timing     ownership.Timing
-	health     *health.Tracker
+	health     *supervise.Supervisor
 	tenures    requestTable[*ownership.Tenure]
 }
 
@@ -46,7 +46,7 @@ func Join(ctx context.Context, backend Backend, cfg Config, work Work) (*Member,
 
 func newMember(ctx context.Context, backend Backend) *Member {
 	hooks, timing := backend.Settings()
-	return &Member{values: context.WithoutCancel(ctx), hooks: hooks, timing: timing, health: health.NewTracker(timing)}
+	return &Member{values: context.WithoutCancel(ctx), hooks: hooks, timing: timing, health: supervise.New(timing)}
 }
 
 func (m *Member) join(ctx context.Context, backend Backend, cfg Config) (err error) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/shardset"
-	"github.com/tenure-go/tenure/internal/shardset/health"
+	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -17,10 +17,10 @@ type State string
 // The states of a shard. The shards of a member of an earlier release always appear as Running.
 const (
 	Unowned  State = "unowned"
-	Starting State = State(health.Starting) // Its state is loading.
-	Running  State = State(health.Running)
-	Failing  State = State(health.Failing) // Its work failed or released the tenure, and has not recovered, or it is quarantined.
-	Stalled  State = State(health.Stalled) // Its work made no progress or ignores cancellation, and has not returned.
+	Starting State = State(supervise.Starting) // Its state is loading.
+	Running  State = State(supervise.Running)
+	Failing  State = State(supervise.Failing) // Its work failed or released the tenure, and has not recovered, or it is quarantined.
+	Stalled  State = State(supervise.Stalled) // Its work made no progress or ignores cancellation, and has not returned.
 )
 
 // Status describes one shard.
@@ -64,7 +64,7 @@ func statusRange(view shardset.Routes, first, end int) []Status {
 				continue
 			}
 			s := &list[shard-first]
-			if s.Owner == m.Owner || s.State == Unowned && c.State != health.Starting {
+			if s.Owner == m.Owner || s.State == Unowned && c.State != supervise.Starting {
 				s.State = State(c.State)
 				s.Error = c.Error
 			}

@@ -14,7 +14,7 @@ import (
 	"github.com/tenure-go/tenure/internal/quarantine"
 	"github.com/tenure-go/tenure/internal/sessionfile"
 	"github.com/tenure-go/tenure/internal/shardset"
-	"github.com/tenure-go/tenure/internal/shardset/health"
+	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -27,7 +27,7 @@ type member struct {
 	maxMoves  int
 	own       *lease.Ownership
 	publisher *hint.Publisher
-	health    *health.Tracker
+	health    *supervise.Supervisor
 	probation *probation.Probation
 	wake      wake.Signal // starts the next round of the balancer early
 	workers   sync.WaitGroup

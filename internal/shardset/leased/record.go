@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 
 	"github.com/tenure-go/tenure/internal/shardset"
-	"github.com/tenure-go/tenure/internal/shardset/health"
+	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -24,8 +24,8 @@ type record struct {
 
 	// Earlier releases neither write nor read the remaining fields. A member on probation also sets Draining, so that they
 	// give it nothing.
-	Health health.Report `json:"health,omitzero"`
-	Beats  int           `json:"beats,omitempty"` // See silence.go.
+	Health supervise.Report `json:"health,omitzero"`
+	Beats  int              `json:"beats,omitempty"` // See silence.go.
 }
 
 // run is a range of shards held under one token: the first shard, the last shard and the token.

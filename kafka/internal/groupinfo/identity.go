@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tenure-go/tenure/internal/shardset/health"
+	"github.com/tenure-go/tenure/internal/supervise"
 )
 
 // Identity is appended, after identityMarker, to the user data of a member's subscription. Assignors ignore
@@ -23,7 +23,7 @@ type Identity struct {
 	// Leaving changes the subscription before a shard member leaves, for the same reason.
 	Leaving bool `json:"leaving,omitempty"`
 	// Health has the slots that a Worker or a shard member refuses. Earlier releases neither send nor read it.
-	Health health.Report `json:"health,omitzero"`
+	Health supervise.Report `json:"health,omitzero"`
 }
 
 const identityMarker = "\x00tenure/1"

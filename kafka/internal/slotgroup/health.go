@@ -8,14 +8,14 @@ import (
 	"strings"
 
 	"github.com/tenure-go/tenure/internal/quarantine"
-	"github.com/tenure-go/tenure/internal/shardset/health"
+	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 )
 
 // FollowHealth runs the health tracker until Close begins, and calls changed after each change. It starts a rebalance when
 // the member's refusals change. Being sick only keeps shards away, so it needs a rebalance only when it ends.
 func (m *Member) FollowHealth(changed func()) {
-	announced := health.NewTracker(m.timing).Refusals()
+	announced := supervise.New(m.timing).Refusals()
 	m.role.Health.Run(m.Closing(), func() {
 		m.reconcileNow.Notify()
 		changed()

@@ -3,7 +3,7 @@ package slotgroup
 import (
 	"slices"
 
-	"github.com/tenure-go/tenure/internal/shardset/health"
+	"github.com/tenure-go/tenure/internal/supervise"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -83,7 +83,7 @@ func plansByHealth(group *kgo.ConsumerBalancer, topics numbering) bool {
 	return refusals && !mixed
 }
 
-func candidateOf(report health.Report, numbers []int) plan.Member {
+func candidateOf(report supervise.Report, numbers []int) plan.Member {
 	candidate := report.Candidate(plan.Member{Weight: 1, Cap: len(numbers)}, numbers[len(numbers)-1]+1)
 	byShard := map[int]plan.Refusal{}
 	for number, refusal := range candidate.Refuses {

@@ -58,7 +58,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/probation"
-	"github.com/tenure-go/tenure/internal/shardset/health"
+	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/internal/waitline"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
@@ -88,7 +88,7 @@ type Role struct {
 
 	// Health moves the slots whose work fails. It knows a slot by [Grant.Number]. Its methods call nothing, so they may run
 	// under Member.mu.
-	Health *health.Tracker
+	Health *supervise.Supervisor
 	// MinTrial is as in quarantine.Config.
 	MinTrial time.Duration
 	// Shards makes the process a member of a shard set, which spends requests on quick moves.

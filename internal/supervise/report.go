@@ -1,12 +1,12 @@
-// Package health tracks which shards run on a member, and decides which shards the member refuses. Package shard and
-// kafka.Worker tell a [Tracker] what the work does. The backends publish its [Report], and plan with the reports of all members.
+// Package supervise tracks which shards run on a member, and decides which shards the member refuses. Package shard and
+// kafka.Worker tell a [Supervisor] what the work does. The backends publish its [Report], and plan with the reports of all members.
 //
 // A member judges only its own work. Its report is versioned, and lists the shards that do not run normally. If some
 // member of a set sends no report, the set ignores all refusals, because planners that disagree would never settle.
 //
 // An operator's request to move a shard becomes a refusal too. Workers and sinks use the same refusals and the same
 // planner, with one number for each partition of their topics.
-package health
+package supervise
 
 import (
 	"fmt"

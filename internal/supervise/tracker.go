@@ -1,4 +1,4 @@
-package health
+package supervise
 
 import (
 	"cmp"
@@ -57,8 +57,8 @@ func newDurations(timing ownership.Timing) durations {
 	}
 }
 
-// Tracker follows the work of one member. It is safe for concurrent use, and calls nothing while it holds its mutex.
-type Tracker struct {
+// Supervisor follows the work of one member. It is safe for concurrent use, and calls nothing while it holds its mutex.
+type Supervisor struct {
 	// Quarantine admits the work. The backend starts it.
 	Quarantine *quarantine.Guard
 
@@ -83,16 +83,16 @@ type Tracker struct {
 	trialClaims int       // since the trial started; the first one restarts its time
 }
 
-// NewTracker returns a Tracker. The backend must call [Tracker.Run].
-func NewTracker(timing ownership.Timing) *Tracker {
-	return &Tracker{Quarantine: quarantine.New(timing), durations: newDurations(timing), changed: wake.NewSignal(), shards: map[int]*entry{}}
+// New returns a Supervisor. The backend must call [Supervisor.Run].
+func New(timing ownership.Timing) *Supervisor {
+	return &Supervisor{Quarantine: quarantine.New(timing), durations: newDurations(timing), changed: wake.NewSignal(), shards: map[int]*entry{}}
 }
 
 // coalesceTime is the least time between two calls of Run's onChange.
 const coalesceTime = 50 * time.Millisecond
 
 // Run applies the passage of time until ctx ends. It calls onChange when the Report or MayClaim may have changed.
-func (t *Tracker) Run(ctx context.Context, onChange func()) {
+func (t *Supervisor) Run(ctx context.Context, onChange func()) {
 	var due <-chan time.Time
 	for {
 		select {
@@ -111,7 +111,7 @@ func (t *Tracker) Run(ctx context.Context, onChange func()) {
 }
 
 // advance applies the deadlines that have passed, and returns the next one or zero.
-func (t *Tracker) advance(now time.Time) (next time.Time) {
+func (t *Supervisor) advance(now time.Time) (next time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.report = nil
@@ -159,7 +159,7 @@ func (t *Tracker) advance(now time.Time) (next time.Time) {
 }
 
 // updateSickness applies rule 4. The caller holds mu.
-func (t *Tracker) updateSickness(now time.Time) {
+func (t *Supervisor) updateSickness(now time.Time) {
 	running := 0
 	failing := 0
 	for _, e := range t.shards {
@@ -181,7 +181,7 @@ func (t *Tracker) updateSickness(now time.Time) {
 }
 
 // refuse applies rule 1 to e. The caller holds mu.
-func (t *Tracker) refuse(e *entry, now time.Time) {
+func (t *Supervisor) refuse(e *entry, now time.Time) {
 	if e.refused {
 		return
 	}
@@ -198,7 +198,7 @@ func (t *Tracker) refuse(e *entry, now time.Time) {
 }
 
 // startTrial applies rule 3. The caller holds mu.
-func (t *Tracker) startTrial(now time.Time) {
+func (t *Supervisor) startTrial(now time.Time) {
 	owned := 0
 	refusing := false
 	for _, e := range t.shards {
@@ -227,7 +227,7 @@ func (t *Tracker) startTrial(now time.Time) {
 }
 
 // Report returns the current report. The caller must not modify its groups.
-func (t *Tracker) Report() Report {
+func (t *Supervisor) Report() Report {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.report == nil {
@@ -238,14 +238,14 @@ func (t *Tracker) Report() Report {
 }
 
 // Refusals returns only the part of the report that a plan depends on.
-func (t *Tracker) Refusals() Report {
+func (t *Supervisor) Refusals() Report {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.describe(func(c Condition) Condition { return Condition{Refusal: c.Refusal} })
 }
 
 // describe reports the parts of the conditions that filter returns. The caller holds mu.
-func (t *Tracker) describe(filter func(Condition) Condition) Report {
+func (t *Supervisor) describe(filter func(Condition) Condition) Report {
 	listed := map[int]Condition{}
 	for shard, e := range t.shards {
 		if c := filter(e.condition()); c != (Condition{}) {
@@ -265,7 +265,7 @@ func (t *Tracker) describe(filter func(Condition) Condition) Report {
 }
 
 // MayClaim reports whether the member could start a shard now.
-func (t *Tracker) MayClaim(shard int) bool {
+func (t *Supervisor) MayClaim(shard int) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.shards[shard]
@@ -280,7 +280,7 @@ type Activity struct {
 }
 
 // Activity returns the current counts.
-func (t *Tracker) Activity() Activity {
+func (t *Supervisor) Activity() Activity {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	a := Activity{Changed: t.stopped.Next()}

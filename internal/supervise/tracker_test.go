@@ -1,4 +1,4 @@
-package health
+package supervise
 
 import (
 	"encoding/json"
@@ -18,13 +18,13 @@ var errBroken = errors.New("broken")
 
 type member struct {
 	*testing.T
-	*Tracker
+	*Supervisor
 }
 
 func withMember(t *testing.T, test func(member)) {
 	synctest.Test(t, func(t *testing.T) {
-		m := member{t, NewTracker(ownership.Timing{}.WithDefaults())}
-		go m.Tracker.Run(t.Context(), func() {})
+		m := member{t, New(ownership.Timing{}.WithDefaults())}
+		go m.Supervisor.Run(t.Context(), func() {})
 		test(m)
 	})
 }
@@ -49,7 +49,7 @@ func (m member) condition(shard int) Condition {
 func (m member) failUntilRefused(shard int) time.Duration {
 	start := time.Now()
 	for {
-		_, delay := m.Tracker.Failed(shard, time.Now(), errBroken)
+		_, delay := m.Supervisor.Failed(shard, time.Now(), errBroken)
 		if m.condition(shard).Refusal == plan.Failed {
 			return time.Since(start)
 		}
@@ -91,7 +91,7 @@ func TestRareFailuresAreNotRefused(t *testing.T) {
 		for range 10 {
 			began := time.Now()
 			time.Sleep(time.Minute)
-			if failures, _ := m.Tracker.Failed(0, began, errBroken); failures != 1 || m.condition(0).Refusal != plan.Accepted {
+			if failures, _ := m.Supervisor.Failed(0, began, errBroken); failures != 1 || m.condition(0).Refusal != plan.Accepted {
 				m.Fatalf("%d failures, %+v", failures, m.condition(0))
 			}
 			m.Started(0)
@@ -141,7 +141,7 @@ func TestReportIsBounded(t *testing.T) {
 	withMember(t, func(m member) {
 		for shard := range 10_000 {
 			m.start(shard)
-			m.Tracker.Failed(shard, time.Now(), fmt.Errorf("shard %d: %s\nstack", shard, strings.Repeat("x", 1000)))
+			m.Supervisor.Failed(shard, time.Now(), fmt.Errorf("shard %d: %s\nstack", shard, strings.Repeat("x", 1000)))
 		}
 		text, err := json.Marshal(m.Report())
 		if err != nil || len(text) > 10_000 || len(maps.Collect(m.Report().Conditions(10_000))) != 10_000 {

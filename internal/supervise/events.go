@@ -1,4 +1,4 @@
-package health
+package supervise
 
 import (
 	"errors"
@@ -18,7 +18,7 @@ import (
 // An attempt is Started and then Failed or Succeeded. With a state it is Loading, Started, Discarded and Unloaded.
 
 // update applies an event to a shard's entry.
-func (t *Tracker) update(shard int, apply func(e *entry, now time.Time)) {
+func (t *Supervisor) update(shard int, apply func(e *entry, now time.Time)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.shards[shard]
@@ -32,7 +32,7 @@ func (t *Tracker) update(shard int, apply func(e *entry, now time.Time)) {
 }
 
 // Claimed records a new tenure. The backend calls it before it starts the goroutine of the work.
-func (t *Tracker) Claimed(shard int) {
+func (t *Supervisor) Claimed(shard int) {
 	t.update(shard, func(e *entry, now time.Time) {
 		e.tenures++
 		e.avoidUntil = time.Time{}
@@ -44,7 +44,7 @@ func (t *Tracker) Claimed(shard int) {
 }
 
 // Released records that the work of a tenure will not begin again. The backend calls it.
-func (t *Tracker) Released(shard int) {
+func (t *Supervisor) Released(shard int) {
 	t.update(shard, func(e *entry, now time.Time) {
 		e.tenures--
 		if e.refused {
@@ -61,23 +61,23 @@ func (t *Tracker) Released(shard int) {
 }
 
 // Move records an operator's request to give a shard to another member. The backend calls it.
-func (t *Tracker) Move(shard int) {
+func (t *Supervisor) Move(shard int) {
 	t.Quarantine.Lift(shard)
 	t.update(shard, func(e *entry, _ time.Time) { e.moving = e.tenures > 0 })
 }
 
 // Requested records an operator's request that only an owner can carry out, so it ends the wait before the next claim.
-func (t *Tracker) Requested(shard int) {
+func (t *Supervisor) Requested(shard int) {
 	t.update(shard, func(e *entry, _ time.Time) { e.claimAt = time.Time{} })
 }
 
 // Began records that the tenure is Held and its work runs.
-func (t *Tracker) Began(shard int) {
+func (t *Supervisor) Began(shard int) {
 	t.update(shard, func(e *entry, _ time.Time) { e.working = true })
 }
 
 // Held records that the work waits for its admission.
-func (t *Tracker) Held(shard int, hold quarantine.Hold) {
+func (t *Supervisor) Held(shard int, hold quarantine.Hold) {
 	t.update(shard, func(e *entry, _ time.Time) {
 		e.quarantine = ""
 		e.loading = hold.Err() == nil
@@ -88,7 +88,7 @@ func (t *Tracker) Held(shard int, hold quarantine.Hold) {
 }
 
 // Loading records that the work loads its state.
-func (t *Tracker) Loading(shard int) {
+func (t *Supervisor) Loading(shard int) {
 	t.update(shard, func(e *entry, _ time.Time) {
 		e.loading = true
 		e.quarantine = ""
@@ -96,7 +96,7 @@ func (t *Tracker) Loading(shard int) {
 }
 
 // Started records that an attempt has its state, if it needs any.
-func (t *Tracker) Started(shard int) {
+func (t *Supervisor) Started(shard int) {
 	t.update(shard, func(e *entry, now time.Time) {
 		e.loading = false
 		e.quarantine = ""
@@ -107,18 +107,18 @@ func (t *Tracker) Started(shard int) {
 }
 
 // Succeeded records that the work is complete and can no longer fail.
-func (t *Tracker) Succeeded(shard int) {
+func (t *Supervisor) Succeeded(shard int) {
 	t.update(shard, func(e *entry, _ time.Time) { e.recover() })
 }
 
 // Failed records an attempt that began at the given time. It returns the number of consecutive failures, and the delay
 // before the next attempt.
-func (t *Tracker) Failed(shard int, began time.Time, err error) (failures int, delay time.Duration) {
+func (t *Supervisor) Failed(shard int, began time.Time, err error) (failures int, delay time.Duration) {
 	return t.FailedAt(shard, "", began, err)
 }
 
 // FailedAt is Failed for a partition. position identifies its next record, or is "" if no record can be the cause.
-func (t *Tracker) FailedAt(shard int, position string, began time.Time, err error) (failures int, delay time.Duration) {
+func (t *Supervisor) FailedAt(shard int, position string, began time.Time, err error) (failures int, delay time.Duration) {
 	t.update(shard, func(e *entry, now time.Time) {
 		t.fail(e, began, now, err)
 		t.failAt(e, position)
@@ -136,7 +136,7 @@ func (t *Tracker) FailedAt(shard int, position string, began time.Time, err erro
 
 // GaveUp records that the work is not attempted again after its last failure. The member claims the shard again only after a
 // refusal period.
-func (t *Tracker) GaveUp(shard int) {
+func (t *Supervisor) GaveUp(shard int) {
 	t.update(shard, func(e *entry, now time.Time) {
 		if !e.kept {
 			t.refuse(e, now)
@@ -149,7 +149,7 @@ func (t *Tracker) GaveUp(shard int) {
 const reloadLimit = 5
 
 // Reloaded records that a request has found the state unusable. It returns the number of consecutive failures.
-func (t *Tracker) Reloaded(shard int, err error) (failures int) {
+func (t *Supervisor) Reloaded(shard int, err error) (failures int) {
 	t.update(shard, func(e *entry, now time.Time) {
 		t.fail(e, now, now, err)
 		if e.failures >= reloadLimit && now.Sub(e.failingSince) >= t.patience {
@@ -162,12 +162,12 @@ func (t *Tracker) Reloaded(shard int, err error) (failures int) {
 
 // Abandoned records that the work has stalled or released its tenure, so that it cannot be attempted again without a
 // new claim. It returns the number of consecutive failures.
-func (t *Tracker) Abandoned(shard int, began time.Time, err error) (failures int) {
+func (t *Supervisor) Abandoned(shard int, began time.Time, err error) (failures int) {
 	return t.AbandonedAt(shard, "", began, err)
 }
 
 // AbandonedAt is Abandoned for a partition. position is that of FailedAt.
-func (t *Tracker) AbandonedAt(shard int, position string, began time.Time, err error) (failures int) {
+func (t *Supervisor) AbandonedAt(shard int, position string, began time.Time, err error) (failures int) {
 	t.update(shard, func(e *entry, now time.Time) {
 		t.fail(e, began, now, err)
 		t.failAt(e, position)
@@ -183,7 +183,7 @@ func (t *Tracker) AbandonedAt(shard int, position string, began time.Time, err e
 	return failures
 }
 
-func (t *Tracker) fail(e *entry, began, now time.Time, err error) {
+func (t *Supervisor) fail(e *entry, began, now time.Time, err error) {
 	if e.failures == 0 {
 		e.failingSince = now
 	}
@@ -195,12 +195,12 @@ func (t *Tracker) fail(e *entry, began, now time.Time, err error) {
 }
 
 // failAt applies rule 5.
-func (t *Tracker) failAt(e *entry, position string) {
+func (t *Supervisor) failAt(e *entry, position string) {
 	e.position = position
 	e.kept = position != "" && position == e.leftAt && t.sickSince.IsZero()
 }
 
-func (t *Tracker) stall(e *entry) {
+func (t *Supervisor) stall(e *entry) {
 	e.stalled = true
 	t.stopped.Notify()
 }
@@ -209,14 +209,14 @@ func (t *Tracker) stall(e *entry) {
 const lossLimit = 3
 
 // Ended takes the error of a tenure whose work will not begin again.
-func (t *Tracker) Ended(shard int, err error) {
+func (t *Supervisor) Ended(shard int, err error) {
 	if cause := errors.Unwrap(err); errors.Is(cause, ownership.ErrExpired) || errors.Is(cause, ownership.ErrRefused) {
 		t.Lost(shard, cause)
 	}
 }
 
 // Lost records that a tenure has ended with its session.
-func (t *Tracker) Lost(shard int, err error) {
+func (t *Supervisor) Lost(shard int, err error) {
 	t.update(shard, func(e *entry, now time.Time) {
 		switch since := now.Sub(t.lostAt); {
 		case since > t.maxPeriod:
@@ -233,7 +233,7 @@ func (t *Tracker) Lost(shard int, err error) {
 }
 
 // Discarded records that a state must be unloaded, so that the next one can load.
-func (t *Tracker) Discarded(shard int) {
+func (t *Supervisor) Discarded(shard int) {
 	t.update(shard, func(e *entry, now time.Time) {
 		e.loading = true
 		t.awaitStop(e, now)
@@ -241,7 +241,7 @@ func (t *Tracker) Discarded(shard int) {
 }
 
 // Unloaded records that nothing uses a state any more.
-func (t *Tracker) Unloaded(shard int) {
+func (t *Supervisor) Unloaded(shard int) {
 	t.update(shard, func(e *entry, _ time.Time) {
 		if !e.cancelled {
 			e.stalled = false
@@ -251,7 +251,7 @@ func (t *Tracker) Unloaded(shard int) {
 }
 
 // Cancelled records that the work must return.
-func (t *Tracker) Cancelled(shard int) {
+func (t *Supervisor) Cancelled(shard int) {
 	t.Quarantine.Cancelled(shard)
 	t.update(shard, func(e *entry, now time.Time) {
 		e.cancelled = true
@@ -259,7 +259,7 @@ func (t *Tracker) Cancelled(shard int) {
 	})
 }
 
-func (t *Tracker) awaitStop(e *entry, now time.Time) {
+func (t *Supervisor) awaitStop(e *entry, now time.Time) {
 	e.recoverAt = time.Time{}
 	if !e.stalled {
 		e.stallAt = now.Add(t.stop)
@@ -267,7 +267,7 @@ func (t *Tracker) awaitStop(e *entry, now time.Time) {
 }
 
 // Returned records that the work and its requests have returned.
-func (t *Tracker) Returned(shard int) {
+func (t *Supervisor) Returned(shard int) {
 	t.update(shard, func(e *entry, _ time.Time) {
 		e.working = false
 		e.cancelled = false

@@ -1,4 +1,4 @@
-package health
+package supervise
 
 import (
 	"errors"
@@ -10,7 +10,7 @@ import (
 
 var errIgnoresCancellation = errors.New("the work has not returned within Timing.Drain of its cancellation")
 
-// entry is what a member knows about one shard. Tracker.advance clears each deadline when it has passed.
+// entry is what a member knows about one shard. Supervisor.advance clears each deadline when it has passed.
 type entry struct {
 	tenures int  // between Claimed and Released
 	working bool // between Began and Returned
