@@ -14,6 +14,7 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/acl"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/slotname"
+	"github.com/tenure-go/tenure/kafka/internal/txn"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -108,18 +109,18 @@ func findMissingACLs(ctx context.Context, cl *kgo.Client, cfg Config, needs []ne
 
 // checkACLs warns about the permissions that a Fence lacks. It never fails, because a process may never write.
 func (f *Fence) checkACLs(ctx context.Context, cfg Config) {
-	needs := slices.Concat(cfg.memberNeeds(), cfg.transactionNeeds(), outputNeeds(f.defaultTopic))
-	if missing := findMissingACLs(ctx, f.client.Kgo, cfg, needs); len(missing) > 0 {
-		f.noteUnreadable(missing, f.defaultTopic)
-		f.reportTrouble(missing.asError())
+	needs := slices.Concat(cfg.memberNeeds(), cfg.transactionNeeds(), outputNeeds(f.txn.DefaultTopic()))
+	if missing := findMissingACLs(ctx, f.txn.Client().Kgo, cfg, needs); len(missing) > 0 {
+		missing.noteUnreadable(f.txn, f.txn.DefaultTopic())
+		f.txn.ReportTrouble(missing.asError())
 	}
 }
 
 // noteUnreadable keeps the marker check from repeating a warning of the start.
-func (f *Fence) noteUnreadable(missing missingACLs, outputs ...string) {
+func (m missingACLs) noteUnreadable(f *txn.Fence, outputs ...string) {
 	for _, topic := range outputs {
-		if missing.has(readOutput(topic)) {
-			f.refused.add(topic)
+		if m.has(readOutput(topic)) {
+			f.NoteUnreadable(topic)
 		}
 	}
 }
@@ -182,7 +183,7 @@ func (w *Worker) warnAbout(missing missingACLs) {
 		return
 	}
 	if w.fence != nil {
-		w.fence.noteUnreadable(missing, w.cfg.DeadLetterTopic, w.fence.defaultTopic)
+		missing.noteUnreadable(w.fence, w.cfg.DeadLetterTopic, w.fence.DefaultTopic())
 	}
 	w.report(ownership.TroubleEvent{Resource: w.cfg.Group, Attempt: 1, Err: missing.asError()})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -25,7 +26,7 @@ type securedFixture struct {
 	cluster  *kfake.Cluster
 	opts     []kgo.Opt
 	cfg      Config
-	reported verdictHook
+	reported kafkatest.Troubles
 }
 
 func denyTopic(topic string, operation kmsg.ACLOperation) kfake.ACL {
@@ -103,8 +104,8 @@ func TestWorkerFailsOnlyWithoutAnACLThatItNeeds(t *testing.T) {
 				s.Errorf("without %s: %v", c.grants, err)
 			}
 			warns := c.refusal == nil && c.grants != ""
-			if (s.reported.heard(aclAdvice+c.grants) == 1) != warns {
-				s.Errorf("without %s, the warnings are %q", c.grants, s.reported.troubles)
+			if (s.reported.Heard(aclAdvice+c.grants) == 1) != warns {
+				s.Errorf("without %s, the warnings are %q", c.grants, s.reported.Texts)
 			}
 		})
 	}
@@ -126,8 +127,8 @@ func TestUnreportedOperationsAreNotDenied(t *testing.T) {
 				}
 				return resp, nil, true
 			})
-			if err := s.startAndClose(); err != nil || s.reported.heard(aclAdvice) > 0 {
-				s.Errorf("%v; the warnings are %q", err, s.reported.troubles)
+			if err := s.startAndClose(); err != nil || s.reported.Heard(aclAdvice) > 0 {
+				s.Errorf("%v; the warnings are %q", err, s.reported.Texts)
 			}
 		})
 	}
@@ -140,12 +141,12 @@ func TestOnlyNewFenceWarnsAboutTheACLsOfWrites(t *testing.T) {
 			client, err := Open(s.Context(), s.cfg, s.login("user")...)
 			testutil.Must(s.T, err)
 			defer client.Close(s.Context())
-			atOpen := s.reported.heard(aclAdvice)
+			atOpen := s.reported.Heard(aclAdvice)
 			f, err := NewFence(s.Context(), client.Ownership, FenceConfig{})
 			testutil.Must(s.T, err)
 			f.Close()
-			if atOpen > 0 || s.reported.heard(aclAdvice+"Write on transactional ids") != 1 || s.reported.heard("Write on topic out") != 1 {
-				s.Errorf("the warnings are %q", s.reported.troubles)
+			if atOpen > 0 || s.reported.Heard(aclAdvice+"Write on transactional ids") != 1 || s.reported.Heard("Write on topic out") != 1 {
+				s.Errorf("the warnings are %q", s.reported.Texts)
 			}
 		})
 	}

@@ -21,7 +21,8 @@ func TestWriteDuringDrain(t *testing.T) {
 				w := newWorld(t, 2)
 				a := w.start("a")
 				f := a.fence()
-				writers := []*Writer{w.takeOver(f, a.acquire("work/0")), w.takeOver(f, a.acquire("work/1"))}
+				first, second := a.acquire("work/0"), a.acquire("work/1")
+				writers := []*Writer{w.takeOver(f, first), w.takeOver(f, second)}
 				if how == "close" {
 					go a.Close(w.ctx())
 				} else {
@@ -29,8 +30,8 @@ func TestWriteDuringDrain(t *testing.T) {
 				}
 				draining := writers[0]
 				select {
-				case <-writers[0].tenure.Done():
-				case <-writers[1].tenure.Done():
+				case <-first.Done():
+				case <-second.Done():
 					draining = writers[1]
 				}
 				time.Sleep(time.Second)

@@ -2,11 +2,11 @@ package kafka
 
 import (
 	"errors"
-	"fmt"
 
-	"github.com/tenure-go/tenure/internal/writeguard"
 	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
+	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
+	"github.com/tenure-go/tenure/kafka/internal/txn"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -17,7 +17,7 @@ var ErrNotAssigned = slotgroup.ErrNotAssigned
 
 // ErrReassigned is the cause of a tenure that a rebalance ended. The next owner starts only after its work
 // has ended or its safe deadline has passed.
-var ErrReassigned = slotgroup.ErrReassigned
+var ErrReassigned = mode.ErrReassigned
 
 // ErrGroupConverted means that a consumer with group.protocol=consumer (KIP-848) has joined the group. Members keep
 // the slots that stay assigned to them, and take no others until the last such consumer has left. Members and
@@ -28,12 +28,8 @@ var ErrGroupConverted = groupinfo.ErrConverted
 // owner: a transaction timeout or a former owner's late takeover has the same effect. The tenure is
 // Suspect until the group confirms it. Then call [Fence.TakeOver] again and reread any state. A write's error
 // also matches [ownership.ErrRecoverable], unless this process has replaced the Writer.
-var ErrFenced = writeguard.Unusable(errors.New("the transactional id of the slot was taken over"))
-
-var errReplaced = fmt.Errorf("%w, by this process; use the newer Writer", ErrFenced)
+var ErrFenced = txn.ErrFenced
 
 var errTryTimeout = errors.New("the brokers did not answer within three times Timing.RequestTimeout")
 
 var errNotOpen = ownership.Invalid("Ownership", "nil", "must come from New", "check the error that New returned")
-
-var errTopicRecreated = errors.New("the topic was deleted or recreated, so its earlier offsets are invalid")

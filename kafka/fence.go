@@ -2,16 +2,12 @@ package kafka
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"math"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/kafka/internal/kclient"
-	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/kafka/internal/txn"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -34,46 +30,6 @@ type FenceConfig struct {
 	Partitioner kgo.Partitioner
 }
 
-const defaultMaxBatchBytes = 1_000_012
-
-// withOptions fills the unset fields from the user's client options.
-func (c FenceConfig) withOptions(p kclient.Producer) FenceConfig {
-	if c.Partitioner == nil {
-		c.Partitioner = p.Partitioner
-	}
-	if c.MaxBatchBytes == 0 { // A lower limit would refuse records that earlier releases have accepted.
-		c.MaxBatchBytes = max(p.MaxBatchBytes, defaultMaxBatchBytes)
-	}
-	return c
-}
-
-func (c FenceConfig) withDefaults(ttl time.Duration) FenceConfig {
-	if c.TransactionTimeout == 0 {
-		c.TransactionTimeout = max(ttl, time.Second)
-	}
-	if c.MaxBatchBytes == 0 {
-		c.MaxBatchBytes = defaultMaxBatchBytes
-	}
-	if c.Partitioner == nil {
-		c.Partitioner = kgo.StickyKeyPartitioner(nil)
-	}
-	return c
-}
-
-func (c FenceConfig) validate() error {
-	var errs []error
-	if c.TransactionTimeout < time.Second || c.TransactionTimeout > math.MaxInt32*time.Millisecond || c.TransactionTimeout%time.Millisecond != 0 {
-		errs = append(errs, ownership.Invalid("FenceConfig.TransactionTimeout", c.TransactionTimeout, "must be whole milliseconds, from 1 s", "leave it 0 for Timing.TTL"))
-	}
-	if c.MaxBatchBytes < 1<<10 || c.MaxBatchBytes > 1<<30 {
-		errs = append(errs, ownership.Invalid("FenceConfig.MaxBatchBytes", c.MaxBatchBytes, "must be from 1024 to 1 GiB", "leave it 0 for the brokers' default limit"))
-	}
-	if _, err := kgo.DefaultCompressor(c.Compression...); err != nil {
-		errs = append(errs, ownership.Invalid("FenceConfig.Compression", "refused by kgo", "must name codecs", err.Error()))
-	}
-	return errors.Join(errs...)
-}
-
 // Fence writes to Kafka under the tenures of one [Ownership], so that a former owner's writes have no
 // effect.
 //
@@ -85,28 +41,8 @@ func (c FenceConfig) validate() error {
 // A Fence uses one client of its own for all slots, so writes cannot delay heartbeats. It is safe for
 // concurrent use.
 type Fence struct {
-	cfg            FenceConfig
-	defaultTimeout bool // The user has not set cfg.TransactionTimeout.
-	group          string
-	pacer          *pacer
-	defaultCommit  txnclient.TopicPartition // Committed by transactions without an offset of their own.
-	hooks          ownership.Hooks
-	own            *Ownership // Nil inside a Worker.
-	client         *txnclient.Client
-	compressor     kgo.Compressor
-	recordHooks    produceHooks
-	defaultTopic   string // Of records without a topic.
-	producers      *producerRegistry
-	formerSlots    formerSlots
-	refused        refusedTopics
-	running        context.Context
-	stop           context.CancelCauseFunc
-	senders        sync.WaitGroup
-	admission      admission
-	shared         *sharedQueue // Nil unless the Writers share transactions.
-
-	mu        sync.Mutex // Orders additions to senders before Close waits.
-	closeOnce sync.Once
+	own *Ownership
+	txn *txn.Fence
 }
 
 // NewFence connects to the brokers with the options of own. ctx bounds only the connection. Close the
@@ -127,76 +63,57 @@ func NewFence(ctx context.Context, own *Ownership, cfg FenceConfig) (*Fence, err
 }
 
 func (o *Ownership) newFence(ctx context.Context, cfg FenceConfig) (*Fence, error) {
-	f, err := newFence(ctx, o.cfg, cfg, o.opts...)
+	group := o.cfg.txnGroup()
+	group.Producers = &o.producers
+	f, err := txn.Open(ctx, group, txn.Config(cfg), o.opts...)
 	if err != nil {
 		return nil, err
 	}
-	f.own, f.producers = o, &o.producers
-	f.client.History = &o.history
-	o.member.configure(f.client)
-	return f, nil
+	f.Client().History = &o.history
+	o.member.configure(f.Client())
+	return &Fence{own: o, txn: f}, nil
 }
 
-func newFence(ctx context.Context, group Config, cfg FenceConfig, opts ...kgo.Opt) (*Fence, error) {
-	if err := cfg.withDefaults(group.Timing.TTL).validate(); err != nil {
+func (c Config) txnGroup() txn.Group {
+	return txn.Group{Name: c.Group, ClaimsTopic: c.ClaimsTopic, SlotsTopic: c.slotsTopic(), Timing: c.Timing, Hooks: c.Hooks}
+}
+
+// TakeOver fences the resource's earlier owners, ends their open transaction and returns a Writer. Read
+// the state that writes depend on only afterwards, with kgo.ReadCommitted(): until then an earlier owner
+// can still commit.
+//
+// The tenure must come from the Fence's Ownership. A second call for a resource replaces its earlier
+// Writer. Writers of other resources keep working.
+func (f *Fence) TakeOver(ctx context.Context, t *ownership.Tenure) (*Writer, error) {
+	if ctx == nil || t == nil {
+		return nil, ownership.Invalid("ctx or tenure", "nil", "must not be nil", "pass the tenure that Acquire returned")
+	}
+	takeOver := f.own.member.takeOverOf(f.txn, t)
+	if takeOver == nil {
+		if err := t.Err(); err != nil {
+			return nil, fmt.Errorf("taking over the transactional id of %s: %w", t.Resource(), err)
+		}
+		return nil, ownership.Invalid("tenure", t.Resource(), "must come from the Ownership passed to NewFence", "pass the tenure that its Acquire returned")
+	}
+	// Check before and after: a process that was paused in between must not get a Writer.
+	if err := t.CanCommit(); err != nil {
 		return nil, err
 	}
-	f := &Fence{
-		defaultCommit: txnclient.TopicPartition{Topic: group.ClaimsTopic, Partition: 0}, producers: &producerRegistry{},
-		hooks:          kclient.ExplainTo(group.Hooks, opts),
-		defaultTimeout: cfg.TransactionTimeout == 0, group: group.Group, pacer: newPacer(group.Timing.RequestTimeout),
-	}
-	var err error
-	if f.client, err = txnclient.Open(ctx, group.Group, group.Timing.RequestTimeout, opts); err != nil {
+	w, err := takeOver(ctx)
+	if err != nil {
 		return nil, err
 	}
-	options := kclient.ProducerOf(f.client.Kgo, opts)
-	f.cfg = cfg.withOptions(options).withDefaults(group.Timing.TTL)
-	f.recordHooks = newProduceHooks(f.client)
-	f.defaultTopic = options.Topic
-	f.compressor = options.Compressor
-	if len(cfg.Compression) > 0 {
-		f.compressor, _ = kgo.DefaultCompressor(cfg.Compression...)
+	if err := t.CanCommit(); err != nil {
+		return nil, err
 	}
-	f.client.OnThrottle = f.onThrottle
-	f.admission = newAdmission(f.client)
-	f.formerSlots.lookup = newSharedRequest()
-	f.running, f.stop = context.WithCancelCause(context.Background())
-	return f, nil
+	return &Writer{txn: w}, nil
 }
 
 // Close stops all Writers. Calls in progress return at once, with Unknown if their transaction may commit.
 // The next owner or the transaction timeout ends any open transaction.
 func (f *Fence) Close() {
-	if f == nil || f.client == nil {
+	if f == nil || f.txn == nil {
 		return // NewFence failed.
 	}
-	f.closeOnce.Do(func() {
-		f.mu.Lock()
-		f.stop(ownership.ErrClosed)
-		f.mu.Unlock()
-		f.senders.Wait()
-		f.client.Kgo.Close()
-	})
-}
-
-// addSender registers work that Close must wait for. It returns false if the Fence is closed.
-func (f *Fence) addSender() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.running.Err() != nil {
-		return false
-	}
-	f.senders.Add(1)
-	return true
-}
-
-// spawn starts a Writer's sender, unless the Fence is closed.
-func (f *Fence) spawn(sender func()) bool {
-	if !f.addSender() {
-		return false
-	}
-	defer f.senders.Done()
-	f.senders.Go(sender)
-	return true
+	f.txn.Close()
 }

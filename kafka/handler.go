@@ -18,6 +18,7 @@ import (
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/keyorder"
+	"github.com/tenure-go/tenure/kafka/internal/txn"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -81,7 +82,7 @@ func (h *handler) handleBatch(ctx context.Context, records []*kgo.Record) error 
 			return h.process(workContext{running, ctx}, r)
 		},
 		Concurrency: h.cfg.Concurrency,
-		MaxBytes:    max(1, min(maxCommitBytes, w.fence.pacer.maxBytes(), int(w.fetcher.budget.share.Load()))),
+		MaxBytes:    max(1, min(maxCommitBytes, w.fence.MaxBytes(), int(w.fetcher.budget.share.Load()))),
 		MaxWait:     batchtime.Target,
 	})
 	defer batch.Stop()
@@ -242,7 +243,7 @@ func (h *handler) write(ctx context.Context, results []keyorder.Result, rejectio
 	output := make([]*kgo.Record, 0, len(results))
 	for _, r := range results {
 		for _, out := range r.Output {
-			if out != nil && h.p.w.fence.recordHooks.exist { // After a refusal, a hook must not change it a second time.
+			if out != nil && h.p.w.fence.HasRecordHooks() { // After a refusal, a hook must not change it a second time.
 				out = shallowCopy(out)
 			}
 			output = append(output, out)
@@ -267,7 +268,7 @@ func (h *handler) write(ctx context.Context, results []keyorder.Result, rejectio
 // mayBeAboutOneRecord reports whether a part of a refused write could succeed.
 func mayBeAboutOneRecord(err error) bool {
 	return errors.Is(err, ownership.ErrInvalid) || errors.Is(err, ErrPanicked) || errors.Is(err, kerr.CorruptMessage) ||
-		errors.Is(err, errTxnTimeout) || txnclient.Classify(err) == txnclient.Rejected
+		errors.Is(err, txn.ErrTimeout) || txnclient.Classify(err) == txnclient.Rejected
 }
 
 // isRefusedContent reports whether an output would be refused again, whatever an operator does. A missing topic, partition or
@@ -279,5 +280,5 @@ func isRefusedContent(err error) bool {
 	case errors.Is(err, ErrPanicked): // In a hook or the partitioner.
 		return blame.Classify(err, nil) != blame.Outage
 	}
-	return errors.As(err, &contentError{}) || blame.IsRefusedByKafka(err)
+	return txn.IsInvalidRecord(err) || blame.IsRefusedByKafka(err)
 }

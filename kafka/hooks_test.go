@@ -28,13 +28,3 @@ func TestClaimHookHearsEveryOutcome(t *testing.T) {
 		})
 	}
 }
-
-func TestUnknownHookHearsOfTakeovers(t *testing.T) {
-	eachProtocol(t, func(t *testing.T, s *txnFixture) {
-		s.net.next(kmsg.InitProducerID, loseAnswer)
-		s.writer(1)
-		if e := s.verdict.unknowns; len(e) != 2 || e[0].Op != "take over" || e[0].Resolved != ownership.Unknown || e[1].Resolved != ownership.Applied {
-			t.Errorf("got %+v", e)
-		}
-	})
-}

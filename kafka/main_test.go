@@ -7,3 +7,6 @@ import (
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// raceDetector shortens exhaustive tests, which are slow under -race.
+var raceDetector bool

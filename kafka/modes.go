@@ -7,6 +7,7 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/lockqueue"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
+	"github.com/tenure-go/tenure/kafka/internal/txn"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -27,7 +28,7 @@ type modeMember interface {
 	// configure adapts a Fence's client to the mode.
 	configure(client *txnclient.Client)
 	// takeOverOf returns the takeover of a tenure that this member has granted, or nil.
-	takeOverOf(f *Fence, t *ownership.Tenure) func(context.Context) (*Writer, error)
+	takeOverOf(f *txn.Fence, t *ownership.Tenure) func(context.Context) (*txn.Writer, error)
 }
 
 type queueMember struct{ *lockqueue.Member }
@@ -47,12 +48,12 @@ func (queueMember) configure(client *txnclient.Client) {
 	client.Coordinators = kclient.NewCoordinators(client.Kgo, kclient.TransactionCoordinator)
 }
 
-func (m queueMember) takeOverOf(f *Fence, t *ownership.Tenure) func(context.Context) (*Writer, error) {
+func (m queueMember) takeOverOf(f *txn.Fence, t *ownership.Tenure) func(context.Context) (*txn.Writer, error) {
 	r := m.RequestOf(t)
 	if r == nil {
 		return nil
 	}
-	return func(ctx context.Context) (*Writer, error) { return f.takeOverName(ctx, r) }
+	return func(ctx context.Context) (*txn.Writer, error) { return f.TakeOverName(ctx, r) }
 }
 
 type slotMember struct{ *slotgroup.Member }
@@ -66,10 +67,10 @@ func (o *Ownership) startSlots(ctx context.Context, role slotgroup.Role) (*slotg
 
 func (slotMember) configure(*txnclient.Client) {}
 
-func (m slotMember) takeOverOf(f *Fence, t *ownership.Tenure) func(context.Context) (*Writer, error) {
+func (m slotMember) takeOverOf(f *txn.Fence, t *ownership.Tenure) func(context.Context) (*txn.Writer, error) {
 	g := m.GrantOf(t)
 	if g == nil {
 		return nil
 	}
-	return func(ctx context.Context) (*Writer, error) { return f.takeOver(ctx, g, g.Slot()) }
+	return func(ctx context.Context) (*txn.Writer, error) { return f.TakeOverSlot(ctx, g, g.Slot()) }
 }

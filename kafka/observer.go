@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
@@ -36,7 +37,7 @@ type Observer struct {
 	stop     context.CancelFunc
 	done     chan struct{}
 
-	refreshing   ctxMutex
+	refreshing   ctxutil.Mutex
 	view         atomic.Pointer[groupView]
 	wasConverted bool // After the start, only refreshLoop uses it.
 
@@ -74,7 +75,7 @@ func observe(ctx context.Context, cfg Config, opts []kgo.Opt) (*Observer, error)
 	if err != nil {
 		return nil, err
 	}
-	o := &Observer{cfg: cfg.withDefaults(), opts: opts, done: make(chan struct{}), refreshing: make(ctxMutex, 1)}
+	o := &Observer{cfg: cfg.withDefaults(), opts: opts, done: make(chan struct{}), refreshing: make(ctxutil.Mutex, 1)}
 	o.view.Store(&groupView{})
 	o.closing, o.stop = context.WithCancel(context.Background())
 	if o.cl, err = kclient.New(cfg.Timing.RequestTimeout, opts, kgo.WithContext(o.closing), kclient.Main()); err != nil {

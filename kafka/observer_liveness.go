@@ -14,6 +14,7 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -56,7 +57,7 @@ func (o *Observer) refreshLoop() {
 		}
 		o.reportConversion()
 	}
-	_ = o.refreshing.lock(context.Background()) // Never unlocked, so no log is opened after this.
+	_ = o.refreshing.Lock(context.Background()) // Never unlocked, so no log is opened after this.
 	if log := o.view.Load().log; log != nil {
 		log.Close()
 	}
@@ -78,7 +79,7 @@ func (o *Observer) reportTrouble(e ownership.TroubleEvent) {
 
 // current returns a view that includes everything published before the call.
 func (o *Observer) current(ctx context.Context) (*groupView, error) {
-	ctx, leave, err := untilClosed(ctx, o.closing)
+	ctx, leave, err := mode.UntilClosed(ctx, o.closing)
 	if err != nil {
 		return nil, err
 	}
@@ -92,10 +93,10 @@ func (o *Observer) current(ctx context.Context) (*groupView, error) {
 
 // refresh replaces the view. A failure keeps the previous members.
 func (o *Observer) refresh(ctx context.Context) (*groupView, error) {
-	if err := o.refreshing.lock(ctx); err != nil {
+	if err := o.refreshing.Lock(ctx); err != nil {
 		return nil, err
 	}
-	defer o.refreshing.unlock()
+	defer o.refreshing.Unlock()
 	v := *o.view.Load()
 	err := kclient.Explain(o.update(ctx, &v), o.opts)
 	if ctx.Err() == nil { // One caller's cancellation must not reach the watches.

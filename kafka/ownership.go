@@ -16,6 +16,7 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/kafka/internal/slotname"
+	"github.com/tenure-go/tenure/kafka/internal/txn"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -35,7 +36,7 @@ type Ownership struct {
 	jobChanges jobstore.Changes
 
 	// All Fences of the Ownership share these.
-	producers producerRegistry
+	producers txn.Producers
 	history   txnclient.History
 }
 
@@ -161,25 +162,7 @@ func (o *Ownership) callContext(ctx context.Context) (_ context.Context, leave f
 	if !o.isOpen() {
 		return nil, nil, errNotOpen
 	}
-	return untilClosed(ctx, o.base.Closing())
-}
-
-func untilClosed(ctx, closing context.Context) (_ context.Context, leave func(), _ error) {
-	if ctx == nil {
-		return nil, nil, ctxutil.ErrNil
-	}
-	if ctx.Err() != nil {
-		return nil, nil, context.Cause(ctx)
-	}
-	if closing.Err() != nil {
-		return nil, nil, ownership.ErrClosed
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(closing, func() { cancel(ownership.ErrClosed) })
-	return ctx, func() {
-		stop()
-		cancel(nil)
-	}, nil
+	return mode.UntilClosed(ctx, o.base.Closing())
 }
 
 // withResource validates a call about one resource, runs do under a context that Close cancels, and
@@ -196,7 +179,7 @@ func resourceCall(ctx, closing context.Context, mapping slotname.Mapping, op, re
 	if err != nil {
 		return fmt.Errorf("%s a resource: %w", op, err)
 	}
-	ctx, leave, err := untilClosed(ctx, closing)
+	ctx, leave, err := mode.UntilClosed(ctx, closing)
 	if err == nil {
 		defer leave()
 		err = do(ctx, slot)

@@ -463,7 +463,7 @@ func TestQueueFence(t *testing.T) {
 		old, independent := w.writerOf(fenceA, first), w.writerOf(fenceA, other)
 		record := func() *kgo.Record { return &kgo.Record{Topic: "work", Value: []byte("v")} }
 		w.release(first)
-		if n := len(a.producers.ids); n != 1 {
+		if n := a.producers.Len(); n != 1 {
 			t.Errorf("the process remembers %d transactional ids, want that of y", n)
 		}
 		for _, writer := range []*Writer{w.writerOf(fenceB, b.acquire("x")), independent} {

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -83,7 +84,7 @@ func TestEveryNameRuns(t *testing.T) {
 }
 
 func TestNamesInOneSlotAreIndependent(t *testing.T) {
-	for _, version := range protocols {
+	for _, version := range kafkatest.Protocols {
 		synctest.Test(t, func(t *testing.T) {
 			w := newSlotsWorld(t, 1, kfake.MaxVersions(version))
 			a := w.start("a")
@@ -128,7 +129,8 @@ func TestUnresolvedCommitOfAnotherName(t *testing.T) {
 			w := newSlotsWorld(t, 1)
 			a := w.start("a")
 			f := a.fence()
-			wx, wy := w.takeOver(f, a.acquire("x")), w.takeOver(f, a.acquire("y"))
+			x := a.acquire("x")
+			wx, wy := w.takeOver(f, x), w.takeOver(f, a.acquire("y"))
 			fault := w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.EndTxn}, Err: kerr.CoordinatorLoadInProgress, Count: -1})
 			ctx, cancel := context.WithTimeout(w.ctx(), time.Second)
 			defer cancel()
@@ -139,7 +141,7 @@ func TestUnresolvedCommitOfAnotherName(t *testing.T) {
 			synctest.Wait()
 			fault.Remove()
 			if want == fence.NotApplied {
-				_ = wx.tenure.Release(w.ctx())
+				_ = x.Release(w.ctx())
 			}
 			w.wantWrite(wy, fence.Accepted)
 			if v, err := wx.Settle(w.ctx(), unknown); v != want {

@@ -20,6 +20,7 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
+	"github.com/tenure-go/tenure/kafka/internal/txn"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -45,7 +46,7 @@ import (
 type Worker struct {
 	cfg        WorkerConfig
 	own        *Ownership
-	fence      *Fence            // nil without transactions
+	fence      *txn.Fence        // nil without transactions
 	client     *txnclient.Client // reads and commits offsets
 	disconnect func()
 	fetcher    *fetcher
@@ -162,10 +163,10 @@ func (w *Worker) join(ctx context.Context) error {
 func (w *Worker) connect(ctx context.Context, opts []kgo.Opt) (err error) {
 	cfg := w.cfg.Config.withDefaults()
 	if w.cfg.Transactions != nil {
-		if w.fence, err = newFence(ctx, cfg, *w.cfg.Transactions, opts...); err == nil {
-			w.client, w.disconnect = w.fence.client, w.fence.Close
+		if w.fence, err = txn.Open(ctx, cfg.txnGroup(), txn.Config(*w.cfg.Transactions), opts...); err == nil {
+			w.client, w.disconnect = w.fence.Client(), w.fence.Close
 			if !w.cfg.ExternalOffsets { // Such work may read its position from its output, which only a takeover makes final.
-				w.fence.shared = newSharedQueue(w.fence)
+				w.fence.ShareTransactions()
 			}
 		}
 	} else if w.client, err = txnclient.Open(ctx, cfg.Group, cfg.Timing.RequestTimeout, opts); err == nil {
@@ -204,13 +205,13 @@ func (w *Worker) prepare(ctx context.Context, g *slotgroup.Grant) error {
 	if w.cfg.Transactions == nil {
 		return nil
 	}
-	writer, err := w.fence.takeOver(ctx, g, g.Slot())
+	writer, err := w.fence.TakeOverSlot(ctx, g, g.Slot())
 	if err != nil {
 		return err
 	}
 	p.mu.Lock()
-	p.writer = writer
-	if w.fence.shared != nil {
+	p.writer = &Writer{txn: writer}
+	if w.fence.SharesTransactions() {
 		p.markers = &markerWait{limit: w.own.cfg.Timing.TTL}
 	}
 	p.mu.Unlock()

@@ -92,6 +92,6 @@ func (p *Partition) maxBatch() int {
 	if !p.output.measured && p.buffer.records > 0 { // assume that the output is as large as the input
 		perRecord = p.buffer.bytes / p.buffer.records
 	}
-	fitting := p.w.fence.pacer.maxBytes() / max(1, perRecord)
+	fitting := p.w.fence.MaxBytes() / max(1, perRecord)
 	return max(1, min(fitting, limit))
 }

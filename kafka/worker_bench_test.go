@@ -10,9 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka/internal/slotname"
-	"github.com/tenure-go/tenure/kafka/internal/txnclient"
-	"github.com/tenure-go/tenure/ownership"
 )
 
 // turns measures two ways of doing the same, turn by turn, and reports the median of
@@ -41,29 +40,14 @@ func BenchmarkFencedWrite(b *testing.B) {
 	out := bed.newTopic(4)
 	cfg := bed.newGroup(in)
 	ctx := context.Background()
-	member, err := kgo.NewClient(append(opts, kgo.ConsumerGroup(cfg.Group), kgo.ConsumeTopics(in), kgo.DisableAutoCommit())...)
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer member.Close()
-	for {
-		if _, generation := member.GroupMetadata(); generation > 0 {
-			break
-		}
-		time.Sleep(time.Millisecond)
-	}
-	id, generation := member.GroupMetadata()
-	f, err := newFence(ctx, cfg.withDefaults(), FenceConfig{}, opts...)
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer f.Close()
-	g := newFakeGrant(1, txnclient.GroupMeta{Member: id, Generation: generation})
-	defer g.lose(ownership.ErrClosed)
-	w, err := f.takeOver(ctx, g, slotname.Join(in, 0))
-	if err != nil {
-		b.Fatal(err)
-	}
+	client, err := Open(ctx, cfg, opts...)
+	testutil.Must(b, err)
+	defer client.Close(ctx)
+	held, err := client.Acquire(ctx, slotname.Join(in, 0))
+	testutil.Must(b, err)
+	defer held.Release(ctx)
+	w, err := client.TakeOver(ctx, held)
+	testutil.Must(b, err)
 	plain, err := kgo.NewClient(append(opts, kgo.TransactionalID(benchName()), kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 	if err != nil {
 		b.Fatal(err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/kafka/internal/slotname"
+	"github.com/tenure-go/tenure/kafka/internal/txn"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -69,11 +70,11 @@ func (p *Partition) CommitWith(ctx context.Context, through *kgo.Record, records
 	p.commits.Add(1)
 	defer p.commits.Add(-1)
 	began := time.Now()
-	v, err := w.write(ctx, records, &at)
+	v, err := w.txn.Commit(ctx, records, &at)
 	if v == fence.Accepted {
 		p.setCommitted(at)
 	}
-	return w.report(ctx, v, err, time.Since(began))
+	return w.txn.Report(ctx, v, err, time.Since(began))
 }
 
 // delivery is a record of the last batch. Work may change the record itself, for example by producing or recycling it.
@@ -133,7 +134,7 @@ func (p *Partition) offsetAt(next int64) (txnclient.Commit, error) {
 }
 
 func (p *Partition) offsetLocked(at kgo.EpochOffset) (txnclient.Commit, error) {
-	if errors.Is(p.fetchErr, errTopicRecreated) {
+	if errors.Is(p.fetchErr, txnclient.ErrTopicRecreated) {
 		return txnclient.Commit{}, p.fetchErr
 	}
 	commit := p.newCommit(at)
@@ -176,7 +177,7 @@ func (p *Partition) autoCommit(ctx context.Context, at txnclient.Commit) (err er
 	defer cancel()
 	if w := p.Writer(); w == nil {
 		_, err = p.commitPlain(ctx, at)
-	} else if _, err = w.write(ctx, nil, &at); err == nil {
+	} else if _, err = w.txn.Commit(ctx, nil, &at); err == nil {
 		p.setCommitted(at)
 	}
 	return err
@@ -190,10 +191,10 @@ func (p *Partition) commitPlain(ctx context.Context, at txnclient.Commit) (fence
 	if ctx.Err() != nil {
 		return fence.NotApplied, context.Cause(ctx)
 	}
-	if err := p.plainCommit.lock(ctx); err != nil {
+	if err := p.plainCommit.Lock(ctx); err != nil {
 		return fence.NotApplied, err
 	}
-	defer p.plainCommit.unlock()
+	defer p.plainCommit.Unlock()
 	if p.unknownCommit.Floor == at.Floor && at.Floor != nil && p.unknownCommit.Offset > at.Offset {
 		at = p.unknownCommit
 	}
@@ -229,7 +230,7 @@ func (p *Partition) sendCommit(ctx context.Context, at txnclient.Commit) (fence.
 		case errors.Is(err, txnclient.ErrNoMember):
 			return fail(err)
 		case errors.Is(err, kerr.UnknownTopicOrPartition):
-			return fail(fmt.Errorf("%w: %w", errTopicRecreated, err)) // a retry could reach a recreated topic
+			return fail(fmt.Errorf("%w: %w", txnclient.ErrTopicRecreated, err)) // a retry could reach a recreated topic
 		case class == txnclient.Transient:
 			// Other retriable errors can arrive after the offset was appended, so the outcome is unknown.
 			if !errors.Is(err, kerr.CoordinatorLoadInProgress) && !errors.Is(err, kerr.ThrottlingQuotaExceeded) {
@@ -239,10 +240,10 @@ func (p *Partition) sendCommit(ctx context.Context, at txnclient.Commit) (fence.
 			if class == txnclient.Evicted {
 				p.g.Revalidate(err)
 			}
-			if awaitNewGeneration(ctx, p.g, meta) {
+			if txn.AwaitNewGeneration(ctx, p.g, meta) {
 				continue
 			}
-			if stale := staleError("the group's offset of "+p.g.Slot(), t, class, err); stale != nil && unresolved == nil {
+			if stale := txn.StaleError("the group's offset of "+p.g.Slot(), t, class, err); stale != nil && unresolved == nil {
 				return fence.Stale, stale
 			}
 			return fail(errors.Join(t.CanCommit(), err))
@@ -261,7 +262,7 @@ func (p *Partition) reportCommit(ctx context.Context, v fence.Verdict, err error
 	if err != nil {
 		err = fmt.Errorf("committing an offset of %s: %w", p.g.Slot(), err)
 	}
-	reportVerdict(ctx, p.w.own.base.Config().Hooks, p.Tenure(), v, err, 0)
+	txn.ReportVerdict(ctx, p.w.own.base.Config().Hooks, p.Tenure(), v, err, 0)
 	return v, err
 }
 

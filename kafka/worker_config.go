@@ -13,6 +13,7 @@ import (
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/txn"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -140,7 +141,7 @@ func (c WorkerConfig) validate() error {
 		errs = append(errs, ownership.Invalid("Topics", "empty", "must name at least one topic", "set the topics that the Worker consumes"))
 	}
 	if c.Transactions != nil {
-		errs = append(errs, c.Transactions.withDefaults(c.Config.withDefaults().Timing.TTL).validate())
+		errs = append(errs, txn.Config(*c.Transactions).Validate(c.Config.withDefaults().Timing.TTL))
 	}
 	return errors.Join(errs...)
 }

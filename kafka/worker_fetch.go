@@ -228,7 +228,7 @@ func (f *fetcher) handleError(topic string, partition int32, err error) {
 		}
 	}
 	if errors.Is(err, kerr.UnknownTopicID) {
-		f.dropTopic(topic, errTopicRecreated)
+		f.dropTopic(topic, txnclient.ErrTopicRecreated)
 	}
 }
 

@@ -185,7 +185,7 @@ func (f *fetcher) applyMetadata(topics map[string]topicInfo) {
 			p.report(1, topic.err) // deleted, or the broker is still loading its metadata
 		case topic.err != nil:
 		case differentTopics(topic.id, p.TopicID()):
-			f.dropTopic(key.Topic, errTopicRecreated)
+			f.dropTopic(key.Topic, txnclient.ErrTopicRecreated)
 		default:
 			p.setPartitionCount(topic.partitions)
 		}
@@ -209,7 +209,7 @@ func (f *fetcher) verifyTopicID(ctx context.Context, p *Partition, fetched *kgo.
 		fetched.TopicID = topic.id
 	}
 	if differentTopics(fetched.TopicID, pinned) {
-		return errTopicRecreated
+		return txnclient.ErrTopicRecreated
 	}
 	return nil
 }

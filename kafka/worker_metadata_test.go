@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -131,7 +132,7 @@ func TestCommitOfAnOldTopic(t *testing.T) {
 										return p.CommitWith(ctx, through)
 									}
 								}
-								if v, err := commit(ctx, batch[len(batch)-1]); v != fence.NotApplied || !errors.Is(err, errTopicRecreated) {
+								if v, err := commit(ctx, batch[len(batch)-1]); v != fence.NotApplied || !errors.Is(err, txnclient.ErrTopicRecreated) {
 									t.Errorf("%v, %v", v, err)
 								}
 								if !noticed {
@@ -205,7 +206,7 @@ func TestTopicRecreatedDuringBatch(t *testing.T) {
 								return err
 							}
 							recreate(t, w)
-							if err := commitBatch(ctx, p, batch); err != nil && !errors.Is(err, errTopicRecreated) {
+							if err := commitBatch(ctx, p, batch); err != nil && !errors.Is(err, txnclient.ErrTopicRecreated) {
 								t.Error(err)
 							}
 							close(committed)
@@ -225,7 +226,7 @@ func TestTopicRecreatedDuringBatch(t *testing.T) {
 				w.untilCommitted(1, 80)
 				time.Sleep(3 * topicRefreshInterval)
 				y.wantOnce(t, 80)
-				if !h.reported(errTopicRecreated) {
+				if !h.reported(txnclient.ErrTopicRecreated) {
 					t.Error("the recreation was not reported")
 				}
 			})

@@ -50,7 +50,7 @@ func (p *Partition) decide(ctx context.Context, request sinkctl.Request, at sink
 		return err
 	}
 	if log.TopicID != p.TopicID() {
-		return errTopicRecreated
+		return txnclient.ErrTopicRecreated
 	}
 	outcome := request.Check(sinkctl.Observed{Position: at, SameChange: request.Change == nil, TopicID: at.TopicID, Start: log.Start, End: log.End})
 	if p.w.external.Load() {

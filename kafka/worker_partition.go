@@ -38,7 +38,7 @@ type Partition struct {
 	commits        atomic.Int32 // the calls of CommitWith in progress
 	reportedExpiry atomic.Bool
 
-	plainCommit   ctxMutex
+	plainCommit   ctxutil.Mutex
 	unknownCommit txnclient.Commit // the last plain commit whose outcome is unknown; guarded by plainCommit
 
 	mu         sync.Mutex
@@ -70,7 +70,7 @@ func newPartition(w *Worker, g *slotgroup.Grant) *Partition {
 		g:           g,
 		changed:     wake.NewSignal(),
 		taken:       wake.NewSignal(),
-		plainCommit: make(ctxMutex, 1),
+		plainCommit: make(ctxutil.Mutex, 1),
 		committed:   txnclient.NewFloor(txnclient.Commit{Offset: -1}),
 	}
 	p.owner = sinkctl.NewOwner(sinkctl.OwnerConfig{

@@ -44,6 +44,7 @@ func TestWorkerSharesUnlessOffsetsAreExternal(t *testing.T) {
 			w.untilCommitted(partitions, 10)
 			mu.Lock()
 			defer mu.Unlock()
+			const maxCarriers = 4
 			if external && len(ids) != partitions || !external && len(ids) > maxCarriers {
 				t.Errorf("with ExternalOffsets %v, the transactions used %d ids", external, len(ids))
 			}
@@ -60,7 +61,7 @@ func TestWorkWaitsForAnotherCarriersTransaction(t *testing.T) {
 			former := w.start("former")
 			tenure := former.acquire("work/0")
 			meta, _ := former.grantOf(tenure).GroupMeta()
-			client := former.fence().client
+			client := former.fence().txn.Client()
 			carrier, err := client.InitProducer(w.ctx(), txnclient.ProducerID{TxnID: "g/work/1", ID: -1, Epoch: -1}, 10*time.Minute)
 			testutil.Must(t, err)
 			_, err = client.TxnCommitOffsets(w.ctx(), carrier, meta, []txnclient.Commit{{TopicPartition: txnclient.TopicPartition{Topic: "work"}, Offset: 7, Epoch: -1}})

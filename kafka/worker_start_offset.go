@@ -223,7 +223,7 @@ func (p *Partition) pin(topic topicInfo, offset committedOffset) {
 	p.startIsForeign = offset.Offset >= 0 && sinkctl.IsForeignOffset(offset.metadata, topic.id)
 	p.mu.Unlock()
 	if recreated {
-		p.report(1, fmt.Errorf("starting %s: %w", p.g.Slot(), errTopicRecreated))
+		p.report(1, fmt.Errorf("starting %s: %w", p.g.Slot(), txnclient.ErrTopicRecreated))
 	} else if offset.Offset < 0 {
 		p.reportExpiredOffset(topic)
 	}
@@ -233,7 +233,7 @@ func (p *Partition) pin(topic topicInfo, offset committedOffset) {
 // write would end it, and that write waits for the offset. Taking over the transactional id again breaks the cycle.
 func (p *Partition) startDelayed(err error) {
 	p.report(1, fmt.Errorf("reading the committed offset: %w", err))
-	if w := p.Writer(); errors.Is(err, kerr.UnstableOffsetCommit) && w != nil && w.leftOpen() {
+	if w := p.Writer(); errors.Is(err, kerr.UnstableOffsetCommit) && w != nil && w.txn.LeftOpen() {
 		p.g.Revalidate(fmt.Errorf("a transaction of this tenure was left open: %w", err))
 	}
 }

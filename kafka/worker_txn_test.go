@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -151,8 +152,7 @@ func (n *node) writer(t *ownership.Tenure) *Writer {
 
 // read returns what can be read as committed from a topic of four partitions.
 func (w *world) read(topic string) map[string]int {
-	s := &txnFixture{t: w.t, opts: w.opts(w.net.DialContext)}
-	return s.committed(topic)
+	return kafkatest.Committed(w.t, w.opts(w.net.DialContext), topic)
 }
 
 // DESIGN 6: the old owner's transaction is ended before anything of the slot is read.
@@ -388,14 +388,15 @@ func TestLeaderOfAnElection(t *testing.T) {
 		w := newWorld(t, 1, kfake.SeedTopics(1, "out"))
 		a := w.start("a")
 		x := a.acquire("work/0")
-		out := a.writer(x)
+		f := a.fence()
+		out := w.takeOver(f, x)
 		for range 2 {
 			began := time.Now()
 			v, err := out.Write(w.ctx(), &kgo.Record{Topic: "out", Value: []byte("v")})
 			if took := time.Since(began); v != fence.Accepted || took > 2*time.Second {
 				t.Errorf("%v after %v: %v", v, took, err)
 			}
-			cached, _ := out.f.client.Partitions(w.ctx(), "out", time.Hour)
+			cached, _ := f.txn.Client().Partitions(w.ctx(), "out", time.Hour)
 			cached[0].Leader = -1 // as during an election
 		}
 		_ = x.Release(w.ctx())

@@ -1,87 +1,27 @@
 package kafka
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/groupcommit"
-	"github.com/tenure-go/tenure/internal/writeguard"
-	"github.com/tenure-go/tenure/kafka/internal/mode"
-	"github.com/tenure-go/tenure/kafka/internal/txnclient"
-	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/kafka/internal/txn"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
 // Writer writes to Kafka under one tenure; see [Fence.TakeOver]. It is safe for concurrent use. Concurrent
 // writes share a transaction, and a lone write is sent at once.
-type Writer struct {
-	f      *Fence
-	g      mode.Grant
-	stamp  fence.Stamp
-	tenure *ownership.Tenure
-	txnID  string
-	label  string // Names the Writer in errors.
-
-	producer *producer
-	queue    *groupcommit.Queue[write]
-
-	mu           sync.Mutex
-	partitioners map[string]kgo.TopicPartitioner
-
-	// Owned by the queue's sender.
-	pending       *part // Calls whose verdicts wait for the outcome of their transaction.
-	pendingShared error // Set if that transaction is shared. The shared queue's Settle takes it.
-	isolation     isolation
-	maybeOpen     bool // The last abort may not have completed.
-}
+type Writer struct{ txn *txn.Writer }
 
 // Limits of a [Writer]'s queue, including the transaction in flight. Further calls wait in order until
 // their context ends. A single larger write is admitted alone.
 const (
-	MaxQueuedRecords = 40_000
-	MaxQueuedBytes   = 8 << 20
+	MaxQueuedRecords = txn.MaxQueuedRecords
+	MaxQueuedBytes   = txn.MaxQueuedBytes
 )
 
-// maxTransaction limits how many writes share a transaction. Larger ones add latency but no throughput.
-var maxTransaction = groupcommit.Size{Rows: 10_000, Bytes: 2 << 20}
-
-type writeCall = groupcommit.Call[write]
-
-// write is the payload of one call.
-type write struct {
-	records    []*kgo.Record
-	partitions []txnclient.TopicPartition // One for each record.
-	offset     *txnclient.Commit          // Optional.
-	caller     context.Context
-	period     context.Context // The tenure's CommitContext when the call began.
-
-	// Guarded by the queue's lock.
-	left         bool  // The caller stopped waiting.
-	withdrawable error // If set, a caller that leaves gets NotApplied with this cause.
-}
-
-func newWriter(f *Fence, g mode.Grant, txnID string) *Writer {
-	w := &Writer{
-		f: f, g: g, stamp: fence.StampOf(g.Tenure()), tenure: g.Tenure(), txnID: txnID, label: "transactional id " + txnID,
-		partitioners: map[string]kgo.TopicPartitioner{},
-	}
-	w.queue = groupcommit.New(groupcommit.Config[write]{
-		MaxQueued: groupcommit.Size{Rows: MaxQueuedRecords, Bytes: MaxQueuedBytes}, MaxBatch: maxTransaction,
-		Tenure: w.tenure, Lifetime: f.running, Grace: f.client.Timeout, Spawn: f.spawn,
-		Commit: w.commit, Resolve: w.settle, Leave: withdraw, Pending: func() bool { return w.pending != nil },
-	})
-	return w
-}
-
 // Stamp returns the resource and token of the Writer's tenure.
-func (w *Writer) Stamp() fence.Stamp { return w.stamp }
+func (w *Writer) Stamp() fence.Stamp { return w.txn.Stamp() }
 
 // Write appends records atomically if the tenure is held or draining. read_committed consumers see them
 // once all earlier transactions in their partitions have ended, which can be after the next owner's TakeOver. To see all
@@ -104,60 +44,12 @@ func (w *Writer) Stamp() fence.Stamp { return w.stamp }
 // A record must fit FenceConfig.MaxBatchBytes, and a call must be sent within three quarters of
 // FenceConfig.TransactionTimeout. Calls wait while the queue is full; see [MaxQueuedRecords].
 func (w *Writer) Write(ctx context.Context, records ...*kgo.Record) (fence.Verdict, error) {
-	began := time.Now()
-	v, err := writeguard.Write(ctx, writeguard.Operation{}, func() (fence.Verdict, error) { return w.write(ctx, records, nil) })
-	return w.report(ctx, v, err, time.Since(began))
-}
-
-// write commits records, an offset, or both.
-func (w *Writer) write(ctx context.Context, records []*kgo.Record, at *txnclient.Commit) (fence.Verdict, error) {
-	if ctx == nil {
-		return fence.NotApplied, ctxutil.ErrNil
-	}
-	if err := cmp.Or(w.canSend(), context.Cause(ctx)); err != nil {
-		return groupcommit.Unsent(err), err
-	}
-	w.f.setDefaultTopic(records)
-	return w.f.recordHooks.around(ctx, records, func() (fence.Verdict, error) {
-		if len(records) > 0 || at == nil {
-			if errs := w.f.checkRecords(records); len(errs) > 0 {
-				return fence.NotApplied, errors.Join(errs...)
-			}
-		}
-		return w.submitWithRetry(ctx, records, at)
-	})
+	return w.txn.Write(ctx, records...)
 }
 
 // Settle takes the error of an Unknown write and waits for its verdict until ctx ends. The transaction is
 // committed if the tenure is still held, and aborted otherwise, unless it has already ended. The verdict
 // stays Unknown if only the output topic could show the outcome and its records are gone or unreadable.
 func (w *Writer) Settle(ctx context.Context, err error) (fence.Verdict, error) {
-	if ctx == nil {
-		return fence.Unknown, fmt.Errorf("%w: %w", ownership.ErrUnknown, ctxutil.ErrNil)
-	}
-	v, settled := w.queue.Settle(ctx, err)
-	return w.report(ctx, v, writeguard.Settled(err, v, settled), 0)
-}
-
-// report adds context to an error and passes the verdict to the hooks.
-func (w *Writer) report(ctx context.Context, v fence.Verdict, err error, latency time.Duration) (fence.Verdict, error) {
-	if err != nil {
-		err = fmt.Errorf("writing as %s: %w", w.label, err)
-	}
-	reportVerdict(ctx, w.f.hooks, w.tenure, v, err, latency)
-	return v, err
-}
-
-// canSend returns an error if the Writer was fenced or replaced, or if its tenure cannot commit now.
-func (w *Writer) canSend() error { return cmp.Or(w.queue.Err(), w.tenure.CanCommit()) }
-
-// ended reports whether w can never send again.
-func (w *Writer) ended() bool { return w.queue.Err() != nil || mode.Finished(w.tenure) }
-
-// leftOpen reports whether a transaction may be open while no sender is running to end it.
-func (w *Writer) leftOpen() (open bool) {
-	w.queue.Inspect(func(s groupcommit.Stats) {
-		open = !s.Sending && (w.pending != nil && w.pendingShared == nil || w.maybeOpen)
-	})
-	return open
+	return w.txn.Settle(ctx, err)
 }

@@ -1,7 +1,7 @@
 package mutants
 
 var handlerMutants = []mutant{
-	{"a transaction lowers the offset", "kafka/writer_produce.go", []string{"cmp.Or(p.offset(), inClaimsLog).Raised()", "*cmp.Or(p.offset(), inClaimsLog)"}, "TestCommitsNeverLowerTheOffset", ""},
+	{"a transaction lowers the offset", "kafka/internal/txn/writer_produce.go", []string{"cmp.Or(p.offset(), inClaimsLog).Raised()", "*cmp.Or(p.offset(), inClaimsLog)"}, "TestCommitsNeverLowerTheOffset", ""},
 	{"a plain commit lowers the offset", "kafka/worker_commit.go", []string{"at.Raised()", "at"}, "TestCommitsNeverLowerTheOffset", ""},
 	{"a commit lowers an offset whose outcome is unknown", "kafka/worker_commit.go", []string{"p.unknownCommit = at", "_ = at"}, "TestCommitRepeatsAHigherUnknownCommit", ""},
 	{"a commit after a rewind skips to the former offset", "kafka/worker_partition.go", []string{"p.rewind(batch.Records[0].Offset)", ""}, "TestCommitFollowsARewind", ""},

@@ -118,18 +118,18 @@ var kafkaMutants = []mutant{
 	{"a refused connection drops the assignment", "kafka/internal/kclient/outage.go", []string{
 		"&net.OpError{Op: \"dial\", Err: temporaryError{err}}", "err",
 	}, "TestShortOutage", ""},
-	{"a name's takeover fences the other names in its slot", "kafka/producer_epoch.go", []string{
+	{"a name's takeover fences the other names in its slot", "kafka/internal/txn/producer_epoch.go", []string{
 		"len(u.writers) > 0", "false",
 	}, "TestNamesInOneSlotAreIndependent", ""},
-	{"an unresolved commit completes under another name's tenure", "kafka/writer_resolve.go", []string{
+	{"an unresolved commit completes under another name's tenure", "kafka/internal/txn/writer_resolve.go", []string{
 		"tx.canSend()", "w.canSend()",
 	}, "TestUnresolvedCommitOfAnotherName", ""},
 	{"a revoke ends only one name in the slot", "kafka/internal/slotgroup/slots.go", []string{
 		"list = append(list, r.grant)", "list = append(list, r.grant)\nif s.assignment == 0 {\nbreak\n}",
 	}, "TestEveryNameRuns", ""},
-	{"a withdrawn write is committed", "kafka/transaction.go", []string{
+	{"a withdrawn write is committed", "kafka/internal/txn/transaction.go", []string{
 		"v.offset != nil || v.withdrawable != nil", "v.offset != nil",
-	}, "TestWithdrawnWrite", ""},
+	}, "TestWithdrawnWrite", "kafka/internal/txn"},
 	{"an observer shows a dead owner", "kafka/observer_liveness.go", []string{
 		"!h.Vacant() && !v.alive(h)", "false",
 	}, "TestObserver$", ""},

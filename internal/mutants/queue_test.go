@@ -79,10 +79,10 @@ var queueMutants = []mutant{
 	{"a revocation ends a later request's tenure", "kafka/revoke.go", []string{
 		"if !ok || head.Token != holder.Token {", "if !ok {",
 	}, "TestQueueObserver", ""},
-	{"all names share a transactional id", "kafka/fence_queue.go", []string{
+	{"all names share a transactional id", "kafka/internal/txn/fence_queue.go", []string{
 		"r, f.transactionalID(name))", "r, f.transactionalID(\"\"))",
 	}, "TestQueueFence$", ""},
-	{"a takeover leaves the former slot's transaction open", "kafka/fence_queue.go", []string{
+	{"a takeover leaves the former slot's transaction open", "kafka/internal/txn/fence_queue.go", []string{
 		"if err != nil || len(slots) == 0 {", "if err != nil || len(slots) >= 0 {",
 	}, "TestQueueFenceEndsTheFormerSlotsTransaction", ""},
 }

@@ -2,9 +2,9 @@ package mutants
 
 // kafkaFenceMutants are of transactions under a tenure, and of the worker.
 var kafkaFenceMutants = []mutant{
-	{"congested brokers get the usual number of transactions", "kafka/fence_admission.go", []string{"minInFlight = 2", "minInFlight = 64"}, "TestBurstDoesNotOverloadSlowBrokers", ""},
-	{"the limit stays low after congestion", "kafka/fence_admission.go", []string{"\t\ta.raiseLimit()", "\t\ta.permits.unlock()"}, "TestLimitRecoversAfterCongestion", ""},
-	{"transactions that wait for a partition block the others", "kafka/fence_admission.go", []string{"time.AfterFunc(a.client.Timeout,", "time.AfterFunc(time.Hour,"}, "TestUnavailablePartitionDoesNotBlockOtherWrites", ""},
+	{"congested brokers get the usual number of transactions", "kafka/internal/txn/fence_admission.go", []string{"minInFlight = 2", "minInFlight = 64"}, "TestBurstDoesNotOverloadSlowBrokers", ""},
+	{"the limit stays low after congestion", "kafka/internal/txn/fence_admission.go", []string{"\t\ta.raiseLimit()", "\t\ta.permits.unlock()"}, "TestLimitRecoversAfterCongestion", "kafka/internal/txn"},
+	{"transactions that wait for a partition block the others", "kafka/internal/txn/fence_admission.go", []string{"time.AfterFunc(a.client.Timeout,", "time.AfterFunc(time.Hour,"}, "TestUnavailablePartitionDoesNotBlockOtherWrites", "kafka/internal/txn"},
 	{"a transaction carries the live generation", "kafka/internal/slotgroup/grant.go", []string{
 		"return *g.metadata.Load(), true", "member, generation := g.m.cl.GroupMetadata()\n\treturn txnclient.GroupMeta{Member: member, Generation: generation}, true",
 	}, "TestCapturedInCallbacks", ""},
@@ -17,48 +17,48 @@ var kafkaFenceMutants = []mutant{
 	{"a tenure commits in the name of a later member id", "kafka/internal/slotgroup/rebalance.go", []string{
 		"if member != m.session.member {", "if false {",
 	}, "TestCapturedForItsMember", ""},
-	{"a transaction carries the generation of its end", "kafka/writer_produce.go", []string{
+	{"a transaction carries the generation of its end", "kafka/internal/txn/writer_produce.go", []string{
 		"tx.meta, tx.offsets)", "func() txnclient.GroupMeta { m, _ := w.g.GroupMeta(); return m }(), tx.offsets)",
-	}, "TestMetadataOfTheStart", ""},
-	{"a transaction commits no offset", "kafka/writer_produce.go", []string{
+	}, "TestMetadataOfTheStart", "kafka/internal/txn"},
+	{"a transaction commits no offset", "kafka/internal/txn/writer_produce.go", []string{
 		"offsetErr = w.retryRequest(ctx, tx, func() error {", "offsetErr = w.retryRequest(ctx, tx, func() error { if tx != nil { return nil };",
-	}, "TestLateTakeOver", ""},
+	}, "TestLateTakeOver", "kafka/internal/txn"},
 	{"an offset is committed without a member id", "kafka/internal/txnclient/offsets.go", []string{
 		"m.Member == \"\" || m.Generation < 0", "false",
-	}, "TestNoMemberNoCommit", ""},
+	}, "TestNoMemberNoCommit", "kafka/internal/txn"},
 	{"the slot's state is read before InitProducerID", "kafka/worker.go", []string{
 		"Prepare:  w.prepare,", "",
 		"\tw.external.Store(", "\tw.cfg.Work = func(ctx context.Context, p *Partition) error { return errors.Join(w.prepare(ctx, p.g), cfg.Work(ctx, p)) }\n\tw.external.Store("},
 		"TestInitProducerBeforeReading", ""},
-	{"a transaction whose end is unknown has failed", "kafka/writer_commit.go", []string{
+	{"a transaction whose end is unknown has failed", "kafka/internal/txn/writer_commit.go", []string{
 		"\tcase txnclient.NotExecuted(err):", "\tcase err != nil:",
-	}, "TestUnknownEnd", ""},
-	{"an unanswered request does not bump the epoch", "kafka/writer_commit.go", []string{
+	}, "TestUnknownEnd", "kafka/internal/txn"},
+	{"an unanswered request does not bump the epoch", "kafka/internal/txn/writer_commit.go", []string{
 		"= tx.unanswered.Load()", "= false",
-	}, "TestUnansweredRequestBumpsEpoch", ""},
-	{"a fenced producer is proof of a newer owner", "kafka/writer_verdict.go", []string{
+	}, "TestUnansweredRequestBumpsEpoch", "kafka/internal/txn"},
+	{"a fenced producer is proof of a newer owner", "kafka/internal/txn/writer_verdict.go", []string{
 		"if !mode.Finished(t) || class == txnclient.Fenced && !byOthers {", "if _ = byOthers; ended == nil && class != txnclient.Fenced {",
-	}, "TestLateTakeOver", ""},
-	{"an evicted writer is not told that it is stale", "kafka/writer_verdict.go", []string{
+	}, "TestLateTakeOver", "kafka/internal/txn"},
+	{"an evicted writer is not told that it is stale", "kafka/internal/txn/writer_verdict.go", []string{
 		"evicted != nil {", "false {",
-	}, "TestEvictionDuringWrite", ""},
+	}, "TestEvictionDuringWrite", "kafka/internal/txn"},
 	{"a fenced producer takes over again without a proof", "kafka/internal/slotgroup/grant_prepare.go", []string{
 		"g.readiness = needsProof", "m.startPrepare(g)",
 	}, "TestProofBeforeTakingOverAgain", ""},
 	{"a transaction that its own tenure has left open is waited for", "kafka/worker_start_offset.go", []string{
 		"\t\t\t\tr.p.startDelayed(result.err)\n", "",
 	}, "TestTransactionLeftOpen", ""},
-	{"a generation that a deposed coordinator refuses is never tried again", "kafka/writer_verdict.go", []string{
+	{"a generation that a deposed coordinator refuses is never tried again", "kafka/internal/txn/writer_verdict.go", []string{
 		">= 2*time.Second", ">= time.Hour",
 	}, "TestRejectedByDeposedCoordinator", ""},
-	{"the offset of a caller that left is committed", "kafka/transaction.go", []string{
+	{"the offset of a caller that left is committed", "kafka/internal/txn/transaction.go", []string{
 		"v.offset != nil || v.withdrawable", "v.withdrawable",
-	}, "TestCallerLeavesBeforeCommit", ""},
+	}, "TestCallerLeavesBeforeCommit", "kafka/internal/txn"},
 	{"work begins at an offset of records that were lost", "kafka/worker_fetch.go", []string{
 		".WithEpoch(at.Epoch)", "",
 	}, "TestTruncatedBelowTheOffset", ""},
 	{"an offset without records is committed outside of transactions", "kafka/worker_commit.go", []string{
-		"\tv, err := w.write(ctx, records, &at)\n", "\tif len(records) == 0 {\n\t\treturn p.commitPlain(ctx, at)\n\t}\n\tv, err := w.write(ctx, records, &at)\n",
+		"\tv, err := w.txn.Commit(ctx, records, &at)\n", "\tif len(records) == 0 {\n\t\treturn p.commitPlain(ctx, at)\n\t}\n\tv, err := w.txn.Commit(ctx, records, &at)\n",
 	}, "TestLateCopyOfAnOffset", ""},
 	{"the initial offset is not committed", "kafka/worker_start_offset.go", []string{
 		"offset.Offset >= 0 || !f.", "offset.Offset >= -1 || !f.",
@@ -76,25 +76,25 @@ var kafkaFenceMutants = []mutant{
 	{"a lagging high watermark proves a truncation", "kafka/worker_verify.go", []string{" || at.Epoch < l.epoch", ""}, "TestVerifyDistrustsLowHighWatermark", ""},
 	{"a fetch from an external offset continues after data loss", "kafka/worker_fetch.go", []string{"if f.externalOffsets &&", "if false &&"}, "TestExternalOffsetsNeverReset", ""},
 	{"a Suspect tenure commits an offset", "kafka/worker_commit.go", []string{"err := t.CanCommit(); err != nil", "err := t.Err(); err != nil"}, "TestNoCommitWhileSuspect", ""},
-	{"a transaction commits although its offset timed out", "kafka/writer_produce.go", []string{
+	{"a transaction commits although its offset timed out", "kafka/internal/txn/writer_produce.go", []string{
 		"\tif err == nil || offsetErr != nil &&", "\tif offsetErr != nil &&",
-	}, "TestNothingWithoutItsOffset", ""},
-	{"a producer asks for its next epoch within a transaction", "kafka/writer_commit.go", []string{
+	}, "TestNothingWithoutItsOffset", "kafka/internal/txn"},
+	{"a producer asks for its next epoch within a transaction", "kafka/internal/txn/writer_commit.go", []string{
 		"p.open = true", "p.open = false",
-	}, "TestEveryCodeInEveryAnswer", ""},
-	{"the next transaction commits a late Produce request", "kafka/writer_commit.go", []string{
+	}, "TestEveryCodeInEveryAnswer", "kafka/internal/txn"},
+	{"the next transaction commits a late Produce request", "kafka/internal/txn/writer_commit.go", []string{
 		"= &fencingAbort{meta: tx.meta}", "= nil",
 	}, "TestLateRequestsOnOldestKafka", "integration/kafka"},
-	{"a transaction of version 1 commits with unanswered offsets", "kafka/writer_produce.go", []string{
+	{"a transaction of version 1 commits with unanswered offsets", "kafka/internal/txn/writer_produce.go", []string{
 		"txnclient.Unanswered(err) && ctx.Err() == nil", "false",
-	}, "TestUnansweredRequestBumpsEpoch", ""},
-	{"a producer's own abort fences it", "kafka/producer_abort.go", []string{"next.Epoch++", ""}, "TestUnansweredRequestBumpsEpoch", ""},
-	{"a former owner aborts its successor's transaction", "kafka/producer_abort.go", []string{
+	}, "TestUnansweredRequestBumpsEpoch", "kafka/internal/txn"},
+	{"a producer's own abort fences it", "kafka/internal/txn/producer_abort.go", []string{"next.Epoch++", ""}, "TestUnansweredRequestBumpsEpoch", "kafka/internal/txn"},
+	{"a former owner aborts its successor's transaction", "kafka/internal/txn/producer_abort.go", []string{
 		"class == txnclient.Fenced || class", "class",
-	}, "TestFencingAbortKeepsTheSuccessorsTransaction", ""},
-	{"a leaderless partition blocks the other writes in its transaction", "kafka/writer_verdict.go", []string{
+	}, "TestFencingAbortKeepsTheSuccessorsTransaction", "kafka/internal/txn"},
+	{"a leaderless partition blocks the other writes in its transaction", "kafka/internal/txn/writer_verdict.go", []string{
 		"len(p.tx.unavailable) > 0", "len(p.tx.unavailable) < 0",
-	}, "TestLeaderlessPartition", ""},
+	}, "TestLeaderlessPartition", "kafka/internal/txn"},
 	{"dropped records are not fetched again", "kafka/worker_budget.go", []string{"rewind[p.key()] = at", "_ = at"}, "TestStalledPartitionsKeepToTheBudget", ""},
 	{"the user's reset offset applies after an eviction", "kafka/worker_fetch.go", []string{"\t\toverrides = append(overrides, kgo.ConsumeResetOffset(defaultReset))\n", ""}, "TestResetOffsetSkipsNoRetained", ""},
 	{"stalled partitions keep records above the budget", "kafka/worker_budget.go", []string{"\t\t\tf.evict(aboveShare)\n", ""}, "TestStalledPartitionsKeepToTheBudget", ""},
@@ -102,10 +102,10 @@ var kafkaFenceMutants = []mutant{
 	{"an eviction drops the report of a gap", "kafka/worker_buffer.go", []string{"s.started || s.gap", "s.started"}, "TestTruncateKeepsWhatCannotBeFetchedAgain", ""},
 	{"a response is decompressed without a limit", "kafka/worker_fetch_meter.go", []string{"held < m.limit", "held >= 0"}, "TestMeterRefusesBatchesAboveItsLimit", ""},
 	{"a refused batch fails its partition", "kafka/worker_fetch.go", []string{"errors.Is(err, errFetchLimit)", "false"}, "TestRefusedBatchesAreFetchedAgain", ""},
-	{"a transaction starts while the client is throttled", "kafka/fence_quota.go", []string{"if p.throttledUntil.After(now) {", "if false {"}, "TestThrottledWritesAreSentOnce", ""},
-	{"throttling does not shrink transactions", "kafka/fence_quota.go", []string{"p.window /= 2", "p.window *= 2"}, "TestBatchesFollowTheQuota", ""},
-	{"transactions stay small after a quota is lifted", "kafka/fence_quota.go", []string{"p.window+f.bytes/4", "p.window"}, "TestBatchesFollowTheQuota", ""},
-	{"throttling overrides the user's transaction timeout", "kafka/fence_quota.go", []string{"f.defaultTimeout && ", ""}, "TestLargeThrottledWrite", ""},
+	{"a transaction starts while the client is throttled", "kafka/internal/txn/fence_quota.go", []string{"if p.throttledUntil.After(now) {", "if false {"}, "TestThrottledWritesAreSentOnce", "kafka/internal/txn"},
+	{"throttling does not shrink transactions", "kafka/internal/txn/fence_quota.go", []string{"p.window /= 2", "p.window *= 2"}, "TestBatchesFollowTheQuota", ""},
+	{"transactions stay small after a quota is lifted", "kafka/internal/txn/fence_quota.go", []string{"p.window+f.bytes/4", "p.window"}, "TestBatchesFollowTheQuota", ""},
+	{"throttling overrides the user's transaction timeout", "kafka/internal/txn/fence_quota.go", []string{"f.defaultTimeout && ", ""}, "TestLargeThrottledWrite", "kafka/internal/txn"},
 	{"a refusal that an operator can repair ends Run", "kafka/internal/txnclient/errors.go", []string{
 		"return target == ownership.ErrRecoverable && lookup(e.kerr).class != Transient", "return false",
 	}, "TestLeaderLoopOutlastsRefusals", ""},
@@ -114,59 +114,59 @@ var kafkaFenceMutants = []mutant{
 	}, "TestOnlyAKnownTopicIsWaitedFor", ""},
 	{"Run repeats a record that was always too large", "kafka/internal/txnclient/history.go", []string{
 		"if size <= t.accepted {", "if true {",
-	}, "TestOnlyALoweredSizeLimitIsWaitedFor", ""},
-	{"a skipped marker blocks consumers until the next write", "kafka/writer_markers.go", []string{
+	}, "TestOnlyALoweredSizeLimitIsWaitedFor", "kafka/internal/txn"},
+	{"a skipped marker blocks consumers until the next write", "kafka/internal/txn/writer_markers.go", []string{
 		"if p.markers.empty() || p.watcher", "if true || p.watcher",
-	}, "TestSkippedMarkerIsReplacedWithItsOutcome", ""},
-	{"committed records without a marker are aborted", "kafka/writer_markers.go", []string{
+	}, "TestSkippedMarkerIsReplacedWithItsOutcome", "kafka/internal/txn"},
+	{"committed records without a marker are aborted", "kafka/internal/txn/writer_markers.go", []string{
 		"partitions, outcome == ownership.Applied)", "partitions, outcome == ownership.Unknown)",
-	}, "TestSkippedMarkerIsReplacedWithItsOutcome", ""},
-	{"a write commits aborted records that have no marker", "kafka/writer_commit.go", []string{
+	}, "TestSkippedMarkerIsReplacedWithItsOutcome", "kafka/internal/txn"},
+	{"a write commits aborted records that have no marker", "kafka/internal/txn/writer_commit.go", []string{
 		"w.awaitMarkers(ctx, tx); err", "error(nil); err",
-	}, "TestSkippedMarkerIsReplacedBeforeTheNextWrite", ""},
-	{"a write after a pause does not wait for the last marker", "kafka/writer_markers.go", []string{
+	}, "TestSkippedMarkerIsReplacedBeforeTheNextWrite", "kafka/internal/txn"},
+	{"a write after a pause does not wait for the last marker", "kafka/internal/txn/writer_markers.go", []string{
 		"overdue(id, markerPause)", "overdue(id, time.Hour)",
-	}, "TestUnconfirmedMarkerBlocksOnlyItsPartition", ""},
-	{"a takeover forgets the markers of the previous tenure", "kafka/producer_epoch.go", []string{
+	}, "TestUnconfirmedMarkerBlocksOnlyItsPartition", "kafka/internal/txn"},
+	{"a takeover forgets the markers of the previous tenure", "kafka/internal/txn/producer_epoch.go", []string{
 		"markers: &u.markers", "markers: new(expectedMarkers)",
-	}, "TestSkippedMarkerIsReplacedAfterATakeover", ""},
-	{"a former producer id's marker counts as confirmed", "kafka/writer_markers.go", []string{
+	}, "TestSkippedMarkerIsReplacedAfterATakeover", "kafka/internal/txn"},
+	{"a former producer id's marker counts as confirmed", "kafka/internal/txn/writer_markers.go", []string{
 		"w.openTransactions(ctx, id, expected, txnclient", "w.openTransactions(ctx, p.ID, expected, txnclient",
-	}, "TestMarkerOfAFormerProducerIDIsChecked", ""},
-	{"a former producer id's marker is replaced under the new id", "kafka/writer_markers.go", []string{
+	}, "TestMarkerOfAFormerProducerIDIsChecked", "kafka/internal/txn"},
+	{"a former producer id's marker is replaced under the new id", "kafka/internal/txn/writer_markers.go", []string{
 		" && id == p.ID", "",
-	}, "TestMarkerOfAFormerProducerIDIsChecked", ""},
-	{"a former producer id's late marker is reported as skipped", "kafka/writer_markers.go", []string{
+	}, "TestMarkerOfAFormerProducerIDIsChecked", "kafka/internal/txn"},
+	{"a former producer id's late marker is reported as skipped", "kafka/internal/txn/writer_markers.go", []string{
 		"p.needsEpoch || id != p.ID", "p.needsEpoch",
-	}, "TestLateMarkerOfAFormerProducerID", ""},
-	{"the marker check stays off after a refusal", "kafka/fence_refusals.go", []string{
+	}, "TestLateMarkerOfAFormerProducerID", "kafka/internal/txn"},
+	{"the marker check stays off after a refusal", "kafka/internal/txn/fence_refusals.go", []string{
 		"time.Now().Before(at)", "!at.IsZero()",
-	}, "TestRefusedMarkerCheck", ""},
-	{"the marker check is off without a warning", "kafka/fence_refusals.go", []string{
+	}, "TestRefusedMarkerCheck", "kafka/internal/txn"},
+	{"the marker check is off without a warning", "kafka/internal/txn/fence_refusals.go", []string{
 		"return !known", "return !known && false",
-	}, "TestRefusedMarkerCheck", ""},
+	}, "TestRefusedMarkerCheck", "kafka/internal/txn"},
 	{"a worker does not start on brokers that report no operations", "kafka/internal/acl/acl.go", []string{
 		"lists(kmsg.ACLOperationDescribe) && ", "",
 	}, "TestUnreportedOperations", ""},
-	{"a former owner's records without a marker are aborted", "kafka/producer_markers.go", []string{
+	{"a former owner's records without a marker are aborted", "kafka/internal/txn/producer_markers.go", []string{
 		" && open.Epoch == m.abortedEpoch", "",
-	}, "TestFormerOwnersRecordsAreNotAborted", ""},
-	{"a transaction outlasts the outage that has cost the previous one its marker", "kafka/writer_produce.go", []string{
+	}, "TestFormerOwnersRecordsAreNotAborted", "kafka/internal/txn"},
+	{"a transaction outlasts the outage that has cost the previous one its marker", "kafka/internal/txn/writer_produce.go", []string{
 		", w.mayLackMarker(b, err):", ":",
-	}, "TestTransactionEndsWhenAMarkerMayBeSkipped", ""},
-	{"a former owner takes an epoch to replace a marker", "kafka/writer_markers.go", []string{
+	}, "TestTransactionEndsWhenAMarkerMayBeSkipped", "kafka/internal/txn"},
+	{"a former owner takes an epoch to replace a marker", "kafka/internal/txn/writer_markers.go", []string{
 		"err := w.canSend(); err != nil", "err := w.canSend(); false",
-	}, "TestFormerOwnerReplacesNoMarker", ""},
+	}, "TestFormerOwnerReplacesNoMarker", "kafka/internal/txn"},
 	{"a batch that is too large for its topic is not split", "kafka/internal/txnclient/produce.go", []string{
 		"case tooLarge && len(b.Records) > 1:", "case false:",
-	}, "TestBatchesAreSplitToFitTheTopic", ""},
+	}, "TestBatchesAreSplitToFitTheTopic", "kafka/internal/txn"},
 	{"batches stay small after a topic's limit is raised", "kafka/internal/txnclient/history.go", []string{
 		"time.Since(t.splitAt) < SplitMemory", "t.splitSize > 0",
-	}, "TestBatchesAreSplitToFitTheTopic", ""},
+	}, "TestBatchesAreSplitToFitTheTopic", "kafka/internal/txn"},
 	{"a transaction waits for a partition that no longer exists", "kafka/internal/txnclient/metadata.go", []string{
 		" || errors.As(err, &missingPartitionError{})", "",
-	}, "TestWriteFollowsATopicThatHasShrunk", ""},
-	{"a fence ignores the client's partitioner", "kafka/fence.go", []string{
+	}, "TestWriteFollowsATopicThatHasShrunk", "kafka/internal/txn"},
+	{"a fence ignores the client's partitioner", "kafka/internal/txn/fence.go", []string{
 		"c.Partitioner = p.Partitioner", "",
-	}, "TestFenceUsesTheClientsProducerOptions", ""},
+	}, "TestFenceUsesTheClientsProducerOptions", "kafka/internal/txn"},
 }

@@ -1,6 +1,8 @@
 package mode
 
 import (
+	"errors"
+
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -24,3 +26,11 @@ type Grant interface {
 
 // Finished reports whether t has ended and is not draining, so that it can never commit again.
 func Finished(t *ownership.Tenure) bool { return t.State().Terminal() && t.CanCommit() != nil }
+
+// ErrReassigned is exported and documented by package kafka.
+var ErrReassigned = errors.New("a rebalance revoked the slot")
+
+// EndedInOrder reports whether a rebalance, Close or Release has ended a tenure.
+func EndedInOrder(cause error) bool {
+	return errors.Is(cause, ErrReassigned) || errors.Is(cause, ownership.ErrClosed) || errors.Is(cause, ownership.ErrReleased)
+}

@@ -1,9 +1,9 @@
 package slotgroup
 
 import (
-	"errors"
 	"time"
 
+	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -23,12 +23,7 @@ func tenureHooks(hooks ownership.Hooks) (filtered ownership.Hooks) {
 type heldTransitions struct{ next ownership.HookTransition }
 
 func (h heldTransitions) OnTransition(e ownership.Transition) {
-	if e.From != ownership.Acquiring || !EndedInOrder(e.Cause) {
+	if e.From != ownership.Acquiring || !mode.EndedInOrder(e.Cause) {
 		h.next.OnTransition(e)
 	}
-}
-
-// EndedInOrder reports whether a rebalance, Close or Release has ended a tenure.
-func EndedInOrder(cause error) bool {
-	return errors.Is(cause, ErrReassigned) || errors.Is(cause, ownership.ErrClosed) || errors.Is(cause, ownership.ErrReleased)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -110,7 +111,7 @@ func (m *Member) unassignExcept(keep map[string]bool) (grants []*Grant) {
 // revoke drains tenures and waits for their work.
 func (m *Member) revoke(grants []*Grant) {
 	for _, g := range grants {
-		m.drain(g, ErrReassigned)
+		m.drain(g, mode.ErrReassigned)
 	}
 	m.awaitWork(grants)
 }

@@ -73,3 +73,6 @@ func partitionError(op string, at TopicPartition, code int16, message *string) e
 	}
 	return &ResponseError{op: op, kerr: kerr.TypedErrorForCode(code), At: at, message: *cmp.Or(message, new(string))}
 }
+
+// ErrTopicRecreated fails the reads and commits of a partition whose topic has another id.
+var ErrTopicRecreated = errors.New("the topic was deleted or recreated, so its earlier offsets are invalid")

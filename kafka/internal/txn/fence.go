@@ -1,0 +1,183 @@
+// Package txn is the transactional fence behind kafka.Fence, kafka.Writer and the commits of a Worker. The rules of a
+// transaction are in writer_commit.go, and those of shared transactions in sharing.go.
+package txn
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Config has the fields of kafka.FenceConfig, which documents them.
+type Config struct {
+	TransactionTimeout time.Duration
+	MaxBatchBytes      int
+	Compression        []kgo.CompressionCodec
+	Partitioner        kgo.Partitioner
+}
+
+// Group describes the consumer group whose tenures a Fence writes under.
+type Group struct {
+	Name, ClaimsTopic, SlotsTopic string
+	Timing                        ownership.Timing
+	Hooks                         ownership.Hooks
+	// Producers is for a member that has several Fences. It is optional.
+	Producers *Producers
+}
+
+const defaultMaxBatchBytes = 1_000_012
+
+// withOptions fills the unset fields from the user's client options.
+func (c Config) withOptions(p kclient.Producer) Config {
+	if c.Partitioner == nil {
+		c.Partitioner = p.Partitioner
+	}
+	if c.MaxBatchBytes == 0 { // A lower limit would refuse records that earlier releases have accepted.
+		c.MaxBatchBytes = max(p.MaxBatchBytes, defaultMaxBatchBytes)
+	}
+	return c
+}
+
+func (c Config) withDefaults(ttl time.Duration) Config {
+	if c.TransactionTimeout == 0 {
+		c.TransactionTimeout = max(ttl, time.Second)
+	}
+	if c.MaxBatchBytes == 0 {
+		c.MaxBatchBytes = defaultMaxBatchBytes
+	}
+	if c.Partitioner == nil {
+		c.Partitioner = kgo.StickyKeyPartitioner(nil)
+	}
+	return c
+}
+
+// Validate checks the settings for a group with this Timing.TTL.
+func (c Config) Validate(ttl time.Duration) error {
+	c = c.withDefaults(ttl)
+	var errs []error
+	if c.TransactionTimeout < time.Second || c.TransactionTimeout > math.MaxInt32*time.Millisecond || c.TransactionTimeout%time.Millisecond != 0 {
+		errs = append(errs, ownership.Invalid("FenceConfig.TransactionTimeout", c.TransactionTimeout, "must be whole milliseconds, from 1 s", "leave it 0 for Timing.TTL"))
+	}
+	if c.MaxBatchBytes < 1<<10 || c.MaxBatchBytes > 1<<30 {
+		errs = append(errs, ownership.Invalid("FenceConfig.MaxBatchBytes", c.MaxBatchBytes, "must be from 1024 to 1 GiB", "leave it 0 for the brokers' default limit"))
+	}
+	if _, err := kgo.DefaultCompressor(c.Compression...); err != nil {
+		errs = append(errs, ownership.Invalid("FenceConfig.Compression", "refused by kgo", "must name codecs", err.Error()))
+	}
+	return errors.Join(errs...)
+}
+
+// Fence runs the transactions of one process on a client of its own. It is safe for concurrent use.
+type Fence struct {
+	cfg            Config
+	defaultTimeout bool // The user has not set cfg.TransactionTimeout.
+	group          string
+	slotsTopic     string
+	pacer          *pacer
+	defaultCommit  txnclient.TopicPartition // Committed by transactions without an offset of their own.
+	hooks          ownership.Hooks
+	client         *txnclient.Client
+	compressor     kgo.Compressor
+	recordHooks    produceHooks
+	defaultTopic   string // Of records without a topic.
+	producers      *Producers
+	formerSlots    formerSlots
+	refused        refusedTopics
+	running        context.Context
+	stop           context.CancelCauseFunc
+	senders        sync.WaitGroup
+	admission      admission
+	shared         *sharedQueue // Nil unless the Writers share transactions.
+
+	mu        sync.Mutex // Orders additions to senders before Close waits.
+	closeOnce sync.Once
+}
+
+// Open connects to the brokers. ctx bounds only the connection.
+func Open(ctx context.Context, group Group, cfg Config, opts ...kgo.Opt) (*Fence, error) {
+	if err := cfg.Validate(group.Timing.TTL); err != nil {
+		return nil, err
+	}
+	f := &Fence{
+		defaultCommit: txnclient.TopicPartition{Topic: group.ClaimsTopic, Partition: 0},
+		producers:     cmp.Or(group.Producers, &Producers{}), slotsTopic: group.SlotsTopic,
+		hooks:          kclient.ExplainTo(group.Hooks, opts),
+		defaultTimeout: cfg.TransactionTimeout == 0, group: group.Name, pacer: newPacer(group.Timing.RequestTimeout),
+	}
+	var err error
+	if f.client, err = txnclient.Open(ctx, group.Name, group.Timing.RequestTimeout, opts); err != nil {
+		return nil, err
+	}
+	options := kclient.ProducerOf(f.client.Kgo, opts)
+	f.cfg = cfg.withOptions(options).withDefaults(group.Timing.TTL)
+	f.recordHooks = newProduceHooks(f.client)
+	f.defaultTopic = options.Topic
+	f.compressor = options.Compressor
+	if len(cfg.Compression) > 0 {
+		f.compressor, _ = kgo.DefaultCompressor(cfg.Compression...)
+	}
+	f.client.OnThrottle = f.onThrottle
+	f.admission = newAdmission(f.client)
+	f.formerSlots.lookup = newSharedRequest()
+	f.running, f.stop = context.WithCancelCause(context.Background())
+	return f, nil
+}
+
+// ShareTransactions lets commits with an offset share transactions; see sharedQueue. Call it before the first takeover.
+func (f *Fence) ShareTransactions() { f.shared = newSharedQueue(f) }
+
+// SharesTransactions reports whether ShareTransactions was called.
+func (f *Fence) SharesTransactions() bool { return f.shared != nil }
+
+// Client returns the Fence's client, which Close closes.
+func (f *Fence) Client() *txnclient.Client { return f.client }
+
+// DefaultTopic returns the topic of records that name none, or "".
+func (f *Fence) DefaultTopic() string { return f.defaultTopic }
+
+// MaxBytes returns the size that a transaction should not exceed under the brokers' quota.
+func (f *Fence) MaxBytes() int { return f.pacer.maxBytes() }
+
+// HasRecordHooks reports whether the user's kgo hooks see the records of a write, and so may change them.
+func (f *Fence) HasRecordHooks() bool { return f.recordHooks.exist }
+
+// Close stops all Writers, waits for their goroutines and closes the client.
+func (f *Fence) Close() {
+	f.closeOnce.Do(func() {
+		f.mu.Lock()
+		f.stop(ownership.ErrClosed)
+		f.mu.Unlock()
+		f.senders.Wait()
+		f.client.Kgo.Close()
+	})
+}
+
+// addSender registers work that Close must wait for. It returns false if the Fence is closed.
+func (f *Fence) addSender() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.running.Err() != nil {
+		return false
+	}
+	f.senders.Add(1)
+	return true
+}
+
+// spawn starts a Writer's sender, unless the Fence is closed.
+func (f *Fence) spawn(sender func()) bool {
+	if !f.addSender() {
+		return false
+	}
+	defer f.senders.Done()
+	f.senders.Go(sender)
+	return true
+}

@@ -1,0 +1,80 @@
+package txn
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+)
+
+// refusalRetry is the time after which a refused topic is described again, so that a new ACL needs no restart.
+const refusalRetry = time.Minute
+
+// refusedTopics has the output topics for which the brokers refuse DescribeProducers. They log each denied request.
+type refusedTopics struct {
+	mu      sync.Mutex
+	retryAt map[string]time.Time
+}
+
+// mayAsk reports whether a request for the topic is due. For a refused topic, it is true once in refusalRetry.
+func (r *refusedTopics) mayAsk(topic string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	at, refused := r.retryAt[topic]
+	if !refused {
+		return true
+	}
+	if time.Now().Before(at) {
+		return false
+	}
+	r.retryAt[topic] = time.Now().Add(refusalRetry)
+	return true
+}
+
+// add reports whether the refusal is new.
+func (r *refusedTopics) add(topic string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.retryAt == nil {
+		r.retryAt = map[string]time.Time{}
+	}
+	_, known := r.retryAt[topic]
+	r.retryAt[topic] = time.Now().Add(refusalRetry)
+	return !known
+}
+
+func (r *refusedTopics) remove(topic string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.retryAt, topic)
+}
+
+// describeProducer omits the topics that the brokers have recently refused to describe. It warns when they begin to refuse one.
+func (f *Fence) describeProducer(ctx context.Context, id int64, partitions []txnclient.TopicPartition, maxAge time.Duration,
+) map[txnclient.TopicPartition]txnclient.ProducerState {
+	due := map[string]bool{}
+	for _, at := range partitions {
+		due[at.Topic] = due[at.Topic] || f.refused.mayAsk(at.Topic)
+	}
+	partitions = slices.DeleteFunc(partitions, func(at txnclient.TopicPartition) bool { return !due[at.Topic] })
+	states := f.client.DescribeProducer(ctx, id, partitions, maxAge)
+	for at, state := range states {
+		switch txnclient.Classify(state.Err) {
+		case txnclient.OK:
+			f.refused.remove(at.Topic)
+		case txnclient.Transient:
+		default:
+			if f.refused.add(at.Topic) {
+				f.ReportTrouble(fmt.Errorf("not checked: the transaction markers in topic %s, which these brokers can skip (KAFKA-20734); "+
+					"the check needs the ACL Read on the topic: %w", at.Topic, state.Err))
+			}
+		}
+	}
+	return states
+}
+
+// NoteUnreadable keeps the marker check from warning about a topic for which the caller has reported a missing ACL.
+func (f *Fence) NoteUnreadable(topic string) { f.refused.add(topic) }

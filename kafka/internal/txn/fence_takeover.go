@@ -1,0 +1,111 @@
+package txn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tenure-go/tenure/kafka/internal/mode"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+// TakeOverSlot fences the earlier owners of a slot and returns a Writer. The tenure may still be Acquiring.
+func (f *Fence) TakeOverSlot(ctx context.Context, g mode.Grant, slot string) (*Writer, error) {
+	w := newWriter(f, g, f.transactionalID(slot))
+	return f.installWriter(ctx, w, f.producers.get(w.txnID))
+}
+
+func (f *Fence) transactionalID(name string) string { return f.client.Group + "/" + name }
+
+func (f *Fence) installWriter(ctx context.Context, w *Writer, users *producerUsers) (*Writer, error) {
+	if !f.addSender() {
+		return nil, fmt.Errorf("taking over %s: %w", w.label, ownership.ErrClosed)
+	}
+	defer f.senders.Done()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(f.running, func() { cancel(ownership.ErrClosed) })()
+
+	verdict, err := w.install(ctx, users)
+	ReportVerdict(ctx, f.hooks, w.tenure, verdict, err, 0)
+	if err != nil {
+		w.queue.Break(err)
+		return nil, fmt.Errorf("taking over %s: %w", w.label, err)
+	}
+	return w, nil
+}
+
+// install attaches w to the slot's producer and fences every other process.
+func (w *Writer) install(ctx context.Context, users *producerUsers) (fence.Verdict, error) {
+	// Takeovers of one id run one at a time, or the newer Writer could get the older epoch.
+	if err := users.takeover.Lock(ctx); err != nil {
+		return fence.NotApplied, err
+	}
+	defer users.takeover.Unlock()
+	if mode.Finished(w.tenure) { // It must not replace the Writer of a newer tenure.
+		return fence.NotApplied, w.tenure.Err()
+	}
+	users.attach(w)
+	if err := w.lockProducer(ctx); err != nil {
+		return fence.NotApplied, err
+	}
+	defer w.producer.turn.Unlock()
+	w.watchMarkers() // An earlier tenure may have left some.
+	done, err := w.f.admission.admit(ctx)
+	if err != nil {
+		return fence.NotApplied, err
+	}
+	defer done()
+	if p := w.producer; p.usable {
+		// Another name has fenced earlier owners already. An epoch bump still waits until this name's
+		// last commit is visible, and if it is interrupted the other names can repeat it.
+		p.needsEpoch = true
+		switch err := w.bumpEpoch(ctx, &transaction{timeout: w.f.cfg.TransactionTimeout}); {
+		case err == nil:
+			return fence.Accepted, nil
+		case txnclient.Classify(err) != txnclient.Fenced:
+			return fence.NotApplied, err
+		}
+	}
+	return w.fenceOthers(ctx)
+}
+
+// fenceOthers sends an unconditional InitProducerID, which also ends any open transaction.
+func (w *Writer) fenceOthers(ctx context.Context) (fence.Verdict, error) {
+	backoff := txnclient.Backoff()
+	var unknown error // An attempt that may have been applied.
+	report := unknownReport{op: fence.OpTakeOver}
+	fail := func(err error) (fence.Verdict, error) {
+		if unknown != nil {
+			return fence.Unknown, fmt.Errorf("%w: %w", ownership.ErrUnknown, err)
+		}
+		return fence.NotApplied, err
+	}
+	for !mode.Finished(w.tenure) {
+		err := w.initProducer(ctx, txnclient.ProducerID{TxnID: w.txnID, ID: -1, Epoch: -1}, w.f.cfg.TransactionTimeout)
+		if err == nil {
+			report.resolved(w, ownership.Applied)
+			return fence.Accepted, nil
+		}
+		if txnclient.Classify(err) == txnclient.Transient || txnclient.Unexpected(err) {
+			unknown = err
+			if !interrupted(ctx, w.tenure) {
+				report.failed(w, err)
+			}
+		}
+		if txnclient.Classify(err) != txnclient.Transient {
+			return fail(err)
+		}
+		if cancelled := backoff.Wait(ctx); cancelled != nil {
+			if errors.Is(err, kerr.ConcurrentTransactions) {
+				err = fmt.Errorf("the previous owner's transaction is still being ended: %w", err)
+			}
+			return fail(fmt.Errorf("%w: %w", cancelled, err))
+		}
+	}
+	return fail(w.tenure.Err())
+}

@@ -1,0 +1,171 @@
+package txn
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+)
+
+// producer is the state of a slot's transactional id. The Writers of all names in the slot share it
+// and take turns, so that a single InitProducerID by the slot's next owner fences them all.
+type producer struct {
+	turn ctxutil.Mutex // Held for a whole transaction. Guards the other fields.
+
+	txnclient.ProducerID
+	sequences  map[txnclient.TopicPartition]int32 // Next sequence numbers in this epoch.
+	timeout    time.Duration                      // The transaction timeout that the coordinator has.
+	usable     bool                               // Initialized, and not known to be fenced.
+	open       bool                               // A transaction may still be open on the coordinator.
+	needsEpoch bool                               // The next transaction needs a new epoch.
+	lastUsed   time.Time                          // When the coordinator last confirmed the epoch.
+	unresolved *transaction                       // A commit whose outcome is unknown.
+	fencing    *fencingAbort                      // Set if EndTxn must not abort the open transaction.
+	watcher    *Writer                            // It confirms markers in the background.
+
+	markers *expectedMarkers // Has a lock of its own.
+}
+
+func (p *producer) set(next txnclient.ProducerID) {
+	if next != p.ProducerID {
+		p.ProducerID, p.sequences = next, map[txnclient.TopicPartition]int32{}
+	}
+	p.open = false
+	p.fencing = nil
+	p.lastUsed = time.Now()
+}
+
+// Producers tracks the Writers of each transactional id, across all Fences of an Ownership. In the queue
+// mode its key is the request, which lasts only as long as one tenure.
+type Producers struct {
+	mu  sync.Mutex
+	ids map[string]*producerUsers
+}
+
+type producerUsers struct {
+	takeover ctxutil.Mutex // Guards writers.
+	writers  []*Writer     // They share one producer.
+	markers  expectedMarkers
+}
+
+func (r *Producers) get(key string) *producerUsers {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.ids == nil {
+		r.ids = map[string]*producerUsers{}
+	}
+	if r.ids[key] == nil {
+		r.ids[key] = &producerUsers{takeover: make(ctxutil.Mutex, 1)}
+	}
+	return r.ids[key]
+}
+
+// Len returns the number of ids that r remembers.
+func (r *Producers) Len() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.ids)
+}
+
+func (r *Producers) forget(key string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.ids, key)
+}
+
+// attach retires the previous Writer of w's resource. It gives w the producer of the other active
+// Writers, or a new one if there are none.
+func (u *producerUsers) attach(w *Writer) {
+	u.writers = slices.DeleteFunc(u.writers, func(old *Writer) bool {
+		if old.stamp.Resource == w.stamp.Resource {
+			old.queue.Break(errReplaced)
+		}
+		return old.ended() || old.g.Assignment() != w.g.Assignment()
+	})
+	w.producer = &producer{turn: make(ctxutil.Mutex, 1), markers: &u.markers}
+	if len(u.writers) > 0 {
+		w.producer = u.writers[0].producer
+	}
+	u.writers = append(u.writers, w)
+}
+
+// lockProducer takes the producer's turn and resolves the previous commit, which may be another Writer's.
+func (w *Writer) lockProducer(ctx context.Context) error {
+	if err := w.producer.turn.Lock(ctx); err != nil {
+		return err
+	}
+	err := w.resolve(ctx)
+	if err != nil {
+		w.producer.turn.Unlock()
+	}
+	return err
+}
+
+// unlockProducer gives up the turn after working on tx.
+func (w *Writer) unlockProducer(tx *transaction) {
+	w.maybeOpen = w.producer.needsEpoch
+	w.producer.unlock(tx)
+}
+
+func (p *producer) unlock(tx *transaction) {
+	if txnclient.EndsEpoch(tx.err) {
+		p.usable = false
+	}
+	p.turn.Unlock()
+}
+
+// initProducer sends one InitProducerID and adopts the result.
+func (w *Writer) initProducer(ctx context.Context, from txnclient.ProducerID, timeout time.Duration) error {
+	next, err := w.f.client.InitProducer(ctx, from, timeout)
+	if p := w.producer; err == nil {
+		p.set(next)
+		p.usable, p.needsEpoch, p.timeout = true, false, timeout
+	}
+	return err
+}
+
+// endTxn sends one EndTxn and adopts the epoch that follows it.
+func (w *Writer) endTxn(ctx context.Context, commit bool) error {
+	next, err := w.f.client.EndTxn(ctx, w.producer.ProducerID, commit)
+	if err == nil {
+		w.producer.set(next)
+	}
+	return err
+}
+
+// mayHaveExpired reports whether the brokers may have removed the transactional id (transactional.id.expiration.ms). That
+// happens to a busy partition too, if other ids carry its transactions. A new epoch creates the id again without an error.
+func (w *Writer) mayHaveExpired() bool {
+	return w.f.shared != nil && time.Since(w.producer.lastUsed) > w.f.cfg.TransactionTimeout
+}
+
+// bumpEpoch aborts any open transaction and moves to the next epoch, unless the producer was fenced.
+func (w *Writer) bumpEpoch(ctx context.Context, tx *transaction) error {
+	p := w.producer
+	backoff := newRequestBackoff()
+	for {
+		var err error
+		// With transaction version 1, InitProducerID inside a transaction fences the producer itself.
+		if p.open && !w.f.client.V2 {
+			err = w.abortOnce(ctx)
+			if m := txnclient.Classify(err); m != txnclient.Transient && m != txnclient.Fenced {
+				p.open, err = false, nil
+			}
+		}
+		if err == nil {
+			err = w.initProducer(ctx, p.ProducerID, tx.timeout)
+		}
+		if txnclient.Classify(err) != txnclient.Transient {
+			return err
+		}
+		if err := w.waitRetry(ctx, tx, &backoff, err); err != nil {
+			return err
+		}
+		if err := w.canSend(); err != nil { // A new epoch could fence the id's next owner.
+			return tx.unattributed(err)
+		}
+	}
+}

@@ -1,0 +1,206 @@
+package txn
+
+import (
+	"context"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+// sharedQueue puts the commits of a Worker's partitions into shared transactions, because a transaction costs the brokers
+// about the same for one partition as for hundreds. A shared transaction uses the transactional id of one partition, its
+// carrier. The takeover of any other partition does not end it, so it needs further rules:
+//
+//  1. Every part commits the offset of its own partition. The group refuses that offset after a rebalance. If the group has
+//     accepted it, the partition's next owner cannot read a stable offset, and so does not start, until the transaction ends.
+//  2. Every part has captured the generation that the transaction carries, and can still commit just before EndTxn.
+//  3. The transaction belongs to no caller. It runs until its outcome is known, so that it blocks no partition's start.
+//  4. A failure that another part or the carrier may have caused is no verdict. See Writer.deliverShared.
+//
+// A carrier is a partition that the member holds, so sharing needs no new id, ACL or stored format. The carrier can move
+// to another member at any time. Its next owner then aborts the transaction, and the other parts are sent again.
+//
+// Rule 1 holds beside every release, because each one reads its offset with RequireStable before it calls Work. A write
+// without an offset has no such fence, so it keeps its own id. Work with ExternalOffsets may read its position from its
+// output, so it shares nothing. For other Work that reads its output, see markerWait.
+type sharedQueue struct {
+	f        *Fence
+	queue    *groupcommit.Queue[*part]
+	permits  ctxutil.Mutex
+	carriers []*Writer // Least recently used first. Owned by the queue's sender.
+
+	mu          sync.Mutex
+	targetBytes int // The size at which a transaction takes no further part.
+}
+
+type sharedCall = groupcommit.Call[*part]
+
+const (
+	// maxSharedInFlight lets one transaction send its records while another commits.
+	maxSharedInFlight = 2
+	// maxCarriers gives the brokers time to write the markers of an id's transaction before its next one starts. It is small
+	// because every output partition keeps state for each producer that has written to it.
+	maxCarriers = 2 * maxSharedInFlight
+	// maxSharedParts keeps the offsets within one record batch of __consumer_offsets.
+	maxSharedParts = 1000
+
+	// The usual range of targetBytes.
+	minSharedBytes = 1 << 20
+	maxSharedBytes = 32 << 20
+	// With many output partitions, the brokers' work depends on their number, so smaller transactions would add to the load.
+	// targetBytes then allows minBytesPerBatch for each, up to maxFanOutBytes.
+	minBytesPerBatch = 32 << 10
+	maxFanOutBytes   = 64 << 20
+)
+
+func newSharedQueue(f *Fence) *sharedQueue {
+	s := &sharedQueue{f: f, permits: make(ctxutil.Mutex, maxSharedInFlight), targetBytes: minSharedBytes}
+	s.queue = groupcommit.New(groupcommit.Config[*part]{
+		MaxQueued: groupcommit.Size{Rows: math.MaxInt, Bytes: math.MaxInt}, // Each Writer queues at most one part.
+		MaxBatch:  groupcommit.Size{Rows: maxSharedParts, Bytes: maxFanOutBytes},
+		Lifetime:  f.running,
+		Spawn:     f.spawn,
+		Commit:    s.start,
+		Pending:   func() bool { return false }, // Rule 3.
+	})
+	return s
+}
+
+// submit returns Accepted when the part's transaction has ended, whatever its outcome, and NotApplied if the part is in no
+// transaction. After Unknown, the queue's Settle continues to wait.
+func (s *sharedQueue) submit(ctx context.Context, p *part) (fence.Verdict, error) {
+	return s.queue.Submit(ctx, &sharedCall{Value: p, Size: groupcommit.Size{Rows: 1, Bytes: p.bytes}}, nil)
+}
+
+// start runs calls as one transaction in the background. If it has to wait, it requeues them, so that later ones can join.
+func (s *sharedQueue) start(ctx context.Context, calls []*sharedCall) {
+	if !s.permits.TryLock() {
+		s.queue.Requeue(calls, 0)
+		if s.permits.Lock(ctx) == nil {
+			s.permits.Unlock()
+		}
+		return
+	}
+	calls = s.queue.MarkSent(s.fit(calls))
+	carrier := s.lockCarrier(calls)
+	if carrier == nil {
+		s.permits.Unlock()
+		s.queue.Finish(calls, fence.NotApplied, nil)
+		return
+	}
+	s.f.senders.Go(func() { s.run(carrier, calls) })
+}
+
+// fit returns the calls for one transaction, at least one, and requeues the rest.
+func (s *sharedQueue) fit(calls []*sharedCall) []*sharedCall {
+	s.mu.Lock()
+	target := s.targetBytes
+	s.mu.Unlock()
+	limit := s.f.pacer.maxBytes()
+	if s.f.pacer.recentlyThrottled() { // A larger transaction would get the long timeout.
+		limit = min(limit, s.f.cfg.MaxBatchBytes)
+	}
+	bytes := 0
+	for i, c := range calls {
+		if i > 0 && (bytes >= target || bytes+c.Bytes > limit) {
+			s.queue.Requeue(calls[i:], 0)
+			return calls[:i]
+		}
+		bytes += c.Bytes
+	}
+	return calls
+}
+
+// resize adapts the size of transactions to what the network and the brokers deliver within a request's timeout. Only
+// responses since the transaction began count. Otherwise one slow response would halve the size many times.
+func (s *sharedQueue) resize(tx *transaction, began time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	bytes := min(tx.bytes(), maxSharedBytes)
+	if tx.unanswered.Load() || s.f.client.CongestedSince(began) {
+		s.targetBytes = min(s.targetBytes, bytes/2)
+	} else if tx.outcome == ownership.Applied {
+		s.targetBytes = max(s.targetBytes, bytes+bytes/2)
+	}
+	s.targetBytes = max(min(s.targetBytes, maxSharedBytes), minSharedBytes, len(txnclient.PartitionsOf(tx.batches))*minBytesPerBatch)
+}
+
+// lockCarrier returns a Writer whose producer is ready for a transaction, with its turn taken, or nil. It rotates through
+// the recent carriers, and adds Writers of the calls while there are too few.
+func (s *sharedQueue) lockCarrier(calls []*sharedCall) *Writer {
+	s.carriers = slices.DeleteFunc(s.carriers, func(w *Writer) bool { return w.canSend() != nil })
+	var others []*Writer
+	for _, c := range calls {
+		if w := c.Value.writer; !slices.Contains(s.carriers, w) {
+			others = append(others, w)
+		}
+	}
+	candidates := slices.Concat(s.carriers, others)
+	if len(s.carriers) < maxCarriers {
+		candidates = slices.Concat(others, s.carriers)
+	}
+	for _, w := range candidates {
+		if w.tryLockAsCarrier() {
+			s.carriers = slices.DeleteFunc(s.carriers, func(other *Writer) bool { return other == w })
+			s.carriers = append(s.carriers, w)
+			s.carriers = s.carriers[max(0, len(s.carriers)-maxCarriers):]
+			return w
+		}
+	}
+	return nil
+}
+
+// tryLockAsCarrier takes the producer's turn if it is free, and if the producer's last transaction has ended cleanly.
+func (w *Writer) tryLockAsCarrier() bool {
+	p := w.producer
+	if w.canSend() != nil || !p.turn.TryLock() {
+		return false
+	}
+	ready := p.usable && !p.open
+	if !ready {
+		p.turn.Unlock()
+	}
+	return ready
+}
+
+// run sends a transaction. The caller has taken a permit and the carrier's turn, and run gives up both.
+func (s *sharedQueue) run(carrier *Writer, calls []*sharedCall) {
+	var parts []*part
+	for _, c := range calls {
+		parts = append(parts, c.Value)
+	}
+	tx := newTxn(parts...)
+	tx.shared = true
+	defer carrier.producer.unlock(tx)
+
+	began := time.Now()
+	carrier.send(s.f.running, tx)
+	s.resize(tx, began)
+	s.queue.RecordBatch(len(calls), time.Since(began))
+	// Resolving an unknown outcome has no time limit, so it must not block the other partitions.
+	s.permits.Unlock()
+	_ = carrier.resolve(s.f.running) // After Close, the outcome stays unknown.
+	if tx.outcome == ownership.Applied {
+		tx.setRecordPositions()
+	}
+	fenced := txnclient.EndsEpoch(tx.err)
+	if fenced {
+		carrier.markFenced(tx.err)
+	}
+	tx.parts = nil // A part whose caller has left keeps tx, but must not keep the others' records.
+	tx.batches = nil
+	s.queue.Finish(calls, fence.Accepted, nil)
+
+	if carrier.producer.open && !fenced { // Rule 3: the abort has timed out.
+		ctx, cancel := context.WithTimeout(s.f.running, tx.timeout)
+		defer cancel()
+		_ = carrier.sendAbort(ctx, tx.timeout)
+	}
+}

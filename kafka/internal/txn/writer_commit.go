@@ -1,0 +1,215 @@
+package txn
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Transactions follow four rules:
+//
+//  1. Until EndTxn(commit) is sent, nothing can commit the transaction, so any failure is NotApplied.
+//  2. After that, the outcome is unknown until a broker or the log shows it.
+//  3. An unanswered request may be applied much later (KAFKA-17754), so the next transaction uses a new epoch.
+//     An abort also gives its markers a new epoch (fencingAbort).
+//  4. Every transaction commits an offset with the generation captured at the last rebalance.
+//
+// A takeover calls InitProducerID, which aborts the previous owner's transaction, before the new owner reads offsets or
+// state. The previous owner then gets PRODUCER_FENCED. That code can also mean that a transaction has timed out, so an
+// owner that gets it confirms its membership and takes over again.
+
+// commit runs calls as one transaction and gives them their verdicts.
+func (w *Writer) commit(ctx context.Context, calls []*writeCall) {
+	p := newPart(w, w.fitWindow(calls))
+	if err := w.canSend(); err != nil {
+		w.queue.Finish(p.calls, groupcommit.Unsent(err), err)
+		return
+	}
+	if w.commitShared(ctx, p) {
+		return
+	}
+	tx := newTxn(p)
+	tx.fallback = w.canShare(p)
+	if tx.err = w.lockProducerFor(ctx, tx); tx.err == nil {
+		w.send(ctx, tx)
+		if tx.outcome == ownership.Unknown {
+			w.pending = p
+		}
+		w.unlockProducer(tx)
+	}
+	if w.pending != nil {
+		_ = w.settle(ctx) // If ctx ends, the queue calls it again for the next caller.
+	} else {
+		w.deliverOwn(ctx, p)
+	}
+}
+
+// fitWindow returns the first calls that fit the pacer's window, at least one, and requeues the rest.
+func (w *Writer) fitWindow(calls []*writeCall) []*writeCall {
+	room := w.f.pacer.maxBytes()
+	for i, c := range calls {
+		room -= c.Bytes
+		if i > 0 && room < 0 {
+			w.queue.Requeue(calls[i:], 0)
+			return calls[:i]
+		}
+	}
+	return calls
+}
+
+// send waits for admission and runs tx. The caller has the producer's turn.
+func (w *Writer) send(ctx context.Context, tx *transaction) {
+	bytes := tx.bytes()
+	flight, err := w.f.pacer.start(ctx, bytes)
+	if err != nil {
+		tx.err = err
+		return
+	}
+	defer func() { w.f.pacer.finish(flight, tx.outcome == ownership.Applied) }()
+	done, err := w.f.admission.admit(ctx)
+	if err != nil {
+		tx.err = err
+		return
+	}
+	defer done()
+	tx.timeout = w.f.timeoutFor(bytes)
+	tx.markSent()
+	tx.outcome, tx.err = w.transact(ctx, tx)
+	if tx.outcome == ownership.Unknown {
+		w.producer.unresolved = tx
+	}
+	w.expectMarkers(tx)
+}
+
+// transact sends the requests of a transaction. The caller has the producer's turn.
+func (w *Writer) transact(ctx context.Context, tx *transaction) (ownership.Outcome, error) {
+	p, began := w.producer, time.Now()
+	if len(tx.parts) == 0 {
+		return ownership.NotApplied, errCallerLeft
+	}
+	if err := w.captureMembership(tx); err != nil {
+		return ownership.NotApplied, err
+	}
+	if p.needsEpoch || p.timeout != tx.timeout || w.mayHaveExpired() {
+		if err := w.renewEpoch(ctx, tx); err != nil {
+			return ownership.NotApplied, err
+		}
+	}
+	if err := w.awaitMarkers(ctx, tx); err != nil {
+		return ownership.NotApplied, err
+	}
+	if err := tx.seal(); err != nil { // A caller that withdrew may be changing its records.
+		return ownership.NotApplied, err
+	}
+	tx.position = w.g.LogPosition()
+	w.encode(tx)
+	p.open = true
+	err := w.produceWithOffset(ctx, tx)
+	if err == nil {
+		err = tx.seal()
+	}
+	if err != nil {
+		return ownership.NotApplied, w.abort(tx, err)
+	}
+	tx.commitSent = time.Now()
+	err = w.endTxn(ctx, true)
+	for _, part := range tx.parts {
+		part.writer.queue.RecordBatch(len(part.calls), time.Since(began))
+	}
+	switch {
+	case err == nil:
+		p.needsEpoch = tx.unanswered.Load() // Rule 3.
+		return ownership.Applied, nil
+	case txnclient.NotExecuted(err):
+		return ownership.NotApplied, w.abort(tx, err)
+	}
+	tx.setLastError(err)
+	tx.reportUnknown(ctx, err)
+	return ownership.Unknown, err
+}
+
+var errNoEpoch = outageError{errors.New("the brokers have not renewed the producer epoch")}
+
+// lockProducerFor is lockProducer, except that a part that can use another id does not wait long for a blocked one.
+func (w *Writer) lockProducerFor(ctx context.Context, tx *transaction) error {
+	if !tx.fallback {
+		return w.lockProducer(ctx)
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, w.f.client.Timeout, errNoEpoch)
+	defer cancel()
+	return w.lockProducer(ctx)
+}
+
+// renewEpoch gives tx a new epoch. It has a time limit, so that the callers report the delay and retry.
+func (w *Writer) renewEpoch(ctx context.Context, tx *transaction) error {
+	limit := w.f.cfg.TransactionTimeout
+	if tx.fallback && w.producer.open { // An abort has already timed out.
+		limit = w.f.client.Timeout
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, errNoEpoch)
+	defer cancel()
+	w.producer.needsEpoch = true
+	return w.bumpEpoch(ctx, tx)
+}
+
+var errMixedGenerations = errors.New("the parts of the transaction have different generations")
+
+// captureMembership sets the member id and generation of tx. Kafka does not check which partitions a member owns, so a part
+// must not commit under a generation that only another tenure has captured.
+func (w *Writer) captureMembership(tx *transaction) error {
+	var ok bool
+	if tx.meta, ok = w.g.GroupMeta(); !ok {
+		return tx.unattributed(errors.Join(w.tenure.CanCommit(), txnclient.ErrNoMember))
+	}
+	for _, p := range tx.parts {
+		if p.writer == w {
+			continue
+		}
+		if meta, _ := p.writer.g.GroupMeta(); meta != tx.meta {
+			return errMixedGenerations
+		}
+	}
+	return tx.unattributed(w.canSend())
+}
+
+// abort ends a transaction that cannot commit and returns the cause to report. It ignores the callers'
+// contexts, because read_committed consumers block on an open transaction. If it fails, the next
+// transaction or the coordinator's timeout completes the abort.
+func (w *Writer) abort(tx *transaction, cause error) error {
+	w.producer.needsEpoch = true // Rule 3.
+	if !w.f.client.V2 && tx.writesSent && tx.unanswered.Load() {
+		w.producer.fencing = &fencingAbort{meta: tx.meta}
+	}
+	tx.allowWithdrawal(cause)
+	if txnclient.EndsEpoch(cause) {
+		return cause
+	}
+	ctx, cancel := context.WithTimeout(w.f.running, w.f.client.Timeout)
+	defer cancel()
+	return cmp.Or(w.sendAbort(ctx, tx.timeout), cause)
+}
+
+// sendAbort tries to abort the open transaction until ctx ends. It returns an error only if w cannot send and was fenced.
+func (w *Writer) sendAbort(ctx context.Context, txnTimeout time.Duration) error {
+	if w.canSend() == nil {
+		err := w.bumpEpoch(ctx, &transaction{timeout: txnTimeout})
+		if err == nil || w.canSend() == nil {
+			return nil
+		}
+	}
+	// A process that may have lost the slot only aborts. It must not take an epoch for another transaction.
+	backoff := txnclient.Backoff()
+	for {
+		switch err := w.abortOnce(ctx); {
+		case txnclient.Classify(err) == txnclient.Fenced:
+			return err
+		case txnclient.Classify(err) != txnclient.Transient, backoff.Wait(ctx) != nil:
+			return nil
+		}
+	}
+}

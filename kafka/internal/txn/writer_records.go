@@ -1,0 +1,163 @@
+package txn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/internal/usercode"
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/slotname"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// maxErrors limits how many problems the error of one write lists, which keeps it under 2 KB.
+const maxErrors = 5
+
+// contentError marks a record that is invalid on any cluster.
+type contentError struct{ error }
+
+func (e contentError) Unwrap() error { return e.error }
+
+// IsInvalidRecord reports whether a write failed for a record that is invalid on any cluster.
+func IsInvalidRecord(err error) bool { return errors.As(err, &contentError{}) }
+
+// noTimestamp is the time that kgo gives a fetched record that has none.
+var noTimestamp = time.UnixMilli(-1)
+
+func (f *Fence) setDefaultTopic(records []*kgo.Record) {
+	for _, r := range records {
+		if r != nil && r.Topic == "" {
+			r.Topic = f.defaultTopic
+		}
+	}
+}
+
+// checkRecords validates records without contacting a broker.
+func (f *Fence) checkRecords(records []*kgo.Record) (errs []error) {
+	if len(records) == 0 {
+		return []error{ownership.Invalid("records", "none", "must not be empty", "pass at least one record")}
+	}
+	validTopic := "" // The last valid topic name.
+	for i, r := range records {
+		if len(errs) >= maxErrors {
+			return append(errs[:maxErrors], fmt.Errorf("validation stopped early; the write has %d records", len(records)))
+		}
+		field := func(name string) string { return fmt.Sprintf("records[%d]%s", i, name) }
+		if r == nil {
+			errs = append(errs, contentError{ownership.Invalid(field(""), "nil", "must not be nil", "remove it")})
+			continue
+		}
+		if r.Topic == "" || r.Topic != validTopic {
+			if err := kclient.CheckTopicName(field(".Topic"), r.Topic); err != nil {
+				errs = append(errs, contentError{err})
+			} else {
+				validTopic = r.Topic
+			}
+		}
+		if n := txnclient.RecordSize(r) + txnclient.BatchHeaderSize; n > f.cfg.MaxBatchBytes {
+			errs = append(errs, contentError{ownership.Invalid(field(""), fmt.Sprintf("%d bytes", n),
+				fmt.Sprintf("must fit into FenceConfig.MaxBatchBytes = %d", f.cfg.MaxBatchBytes), "shrink the record, or raise that limit and the topic's max.message.bytes")})
+		}
+		if !r.Timestamp.IsZero() && (r.Timestamp.Before(noTimestamp) || r.Timestamp.Year() > 9999) {
+			errs = append(errs, contentError{ownership.Invalid(field(".Timestamp"), r.Timestamp, "must be from 1970 to 9999", "leave it zero for the current time")})
+		}
+	}
+	return errs
+}
+
+// newCall chooses the partition of each record, using metadata that is at most maxAge old.
+func (w *Writer) newCall(ctx context.Context, records []*kgo.Record, at *txnclient.Commit, maxAge time.Duration) (*writeCall, error) {
+	c := &writeCall{Value: write{records: records, offset: at}, Size: groupcommit.Size{Rows: len(records)}}
+	var errs []error
+	topics := map[string][]txnclient.Replicas{}
+	for _, r := range records {
+		c.Bytes += txnclient.RecordSize(r)
+		if _, seen := topics[r.Topic]; seen || len(errs) >= maxErrors {
+			continue
+		}
+		var err error
+		if topics[r.Topic], err = w.f.client.Partitions(ctx, r.Topic, maxAge); errors.Is(err, ownership.ErrInvalid) || txnclient.Classify(err) == txnclient.Rejected {
+			errs = append(errs, err)
+		} else if err != nil {
+			return nil, outageError{err}
+		}
+	}
+	if len(errs) > 0 {
+		return nil, errors.Join(errs...)
+	}
+	return c, usercode.Recover(func() error { return w.partition(&c.Value, topics) })
+}
+
+// partition sets the timestamp and chooses the partition of each record.
+func (w *Writer) partition(call *write, topics map[string][]txnclient.Replicas) error {
+	var errs []error
+	now := time.Now()
+	call.partitions = make([]txnclient.TopicPartition, len(call.records))
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for i, r := range call.records {
+		if r.Timestamp.IsZero() {
+			r.Timestamp = now
+		}
+		r.Timestamp = time.UnixMilli(r.Timestamp.UnixMilli())
+		p := w.partitioners[r.Topic]
+		if p == nil {
+			p = w.f.cfg.Partitioner.ForTopic(r.Topic)
+			w.partitioners[r.Topic] = p
+		}
+		n := len(topics[r.Topic])
+		var at int
+		if by, ok := p.(kgo.TopicBackupPartitioner); ok { // Its Partition method panics.
+			at = by.PartitionByBackup(r, n, &noBackup{left: n})
+		} else {
+			at = p.Partition(r, n)
+		}
+		if at < 0 || at >= n {
+			err := ownership.Invalid(fmt.Sprintf("records[%d].Partition", i), at,
+				fmt.Sprintf("must be from 0 to %d in topic %.60s", n-1, r.Topic), "change the partition or FenceConfig.Partitioner")
+			if at < 0 {
+				err = contentError{err}
+			} else if w.f.client.History.Existed(r.Topic, at) { // The topic was recreated with fewer partitions.
+				err = ownership.Recoverable(err)
+			}
+			errs = append(errs, err)
+			if len(errs) >= maxErrors {
+				break
+			}
+			continue
+		}
+		if topics[r.Topic][at].Leader < 0 { // Wait outside the queue, so that other writes go on.
+			return outageError{fmt.Errorf("%s: %w", slotname.Join(r.Topic, int32(at)), kerr.LeaderNotAvailable)}
+		}
+		call.partitions[i] = txnclient.TopicPartition{Topic: r.Topic, Partition: int32(at)}
+	}
+	return errors.Join(errs...)
+}
+
+// noBackup tells load-aware partitioners that no records are buffered.
+type noBackup struct{ left int }
+
+func (b *noBackup) Rem() int { return b.left }
+
+func (b *noBackup) Next() (partition int, waiting int64) {
+	b.left--
+	return b.left, 0
+}
+
+// rotatePartitioners tells sticky partitioners that later records go into new batches.
+func (w *Writer) rotatePartitioners() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, p := range w.partitioners {
+		if sticky, ok := p.(kgo.TopicPartitionerOnNewBatch); ok {
+			sticky.OnNewBatch()
+		}
+	}
+}

@@ -1,0 +1,138 @@
+package txn
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+)
+
+// outageError marks a write that was not applied, for a reason that may pass.
+type outageError struct{ error }
+
+func (e outageError) Unwrap() error { return e.error }
+
+// submitWithRetry submits a write again after each outageError, until ctx ends or the tenure is no
+// longer held. It reports each failed attempt to OnTrouble.
+func (w *Writer) submitWithRetry(ctx context.Context, records []*kgo.Record, at *txnclient.Commit) (fence.Verdict, error) {
+	period, began := w.tenure.CommitContext(), time.Now()
+	backoff := retry.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
+	for try, maxAge := 1, txnclient.MetadataMaxAge; ; try, maxAge = try+1, txnclient.MetadataMinAge {
+		verdict := fence.NotApplied
+		c, err := w.newCall(ctx, records, at, maxAge)
+		if err == nil {
+			c.Value.caller = ctx
+			c.Value.period = period
+			verdict, err = w.queue.Submit(ctx, c, nil)
+		}
+		if errors.Is(err, errWithdrawn) {
+			return w.abortedVerdict(fmt.Errorf("%w: %w", cmp.Or(context.Cause(ctx), ownership.ErrClosed), err))
+		}
+		if verdict != fence.NotApplied || !errors.As(err, &outageError{}) {
+			return verdict, err
+		}
+		if errors.Is(err, ErrTimeout) && w.f.tooLargeToRetry(c.Size, try) {
+			err = fmt.Errorf("%w; split this write of %d bytes, or raise the timeout", err, c.Bytes)
+			if w.f.pacer.recentlyThrottled() { // An operator can raise the quota.
+				err = ownership.Recoverable(err)
+			}
+			return verdict, err
+		}
+		if !interrupted(ctx, w.tenure) {
+			e := ownership.TroubleEvent{Resource: w.stamp.Resource, Owner: w.tenure.Owner(), Attempt: try, Waited: time.Since(began), Err: err}
+			ownership.Each(w.f.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+		}
+		select {
+		case <-time.After(backoff.Next()):
+		case <-ctx.Done():
+		case <-period.Done():
+		case <-w.f.running.Done():
+		}
+		if stop := cmp.Or(context.Cause(ctx), context.Cause(period), context.Cause(w.f.running)); stop != nil {
+			return verdict, fmt.Errorf("%w: %w", stop, err)
+		}
+	}
+}
+
+// tooLargeToRetry reports whether a write that timed out would only time out again.
+func (f *Fence) tooLargeToRetry(size groupcommit.Size, try int) bool {
+	if size.Bytes > f.cfg.MaxBatchBytes && f.pacer.recentlyThrottled() {
+		return !f.defaultTimeout || try > 1 // The second attempt has the longer timeout.
+	}
+	return size.Rows > MaxQueuedRecords || size.Bytes > MaxQueuedBytes
+}
+
+var errWithdrawn = errors.New("the write was withdrawn before its commit")
+
+// allowWithdrawal lets callers that stop waiting get NotApplied, with cause, instead of Unknown.
+// A withdrawal aborts the transaction, so it is allowed only after a request has failed.
+func (tx *transaction) allowWithdrawal(cause error) {
+	cause = tx.unattributed(cause)
+	for _, p := range tx.parts {
+		p.writer.queue.Inspect(func(groupcommit.Stats) {
+			for _, c := range p.calls {
+				c.Value.withdrawable = cause
+			}
+		})
+	}
+}
+
+// withdraw returns the verdict for a caller that leaves while its transaction is in flight.
+func withdraw(c *writeCall) (fence.Verdict, error) {
+	if c.Value.left = true; c.Value.withdrawable == nil {
+		return fence.Unknown, nil
+	}
+	return fence.NotApplied, fmt.Errorf("%w: %w", errWithdrawn, c.Value.withdrawable)
+}
+
+// errStopped marks a retry loop that its context ended.
+var errStopped = errors.New("stopped")
+
+// retryRequest repeats a request within a transaction while its error is transient.
+func (w *Writer) retryRequest(ctx context.Context, tx *transaction, request func() error) error {
+	backoff := newRequestBackoff()
+	for {
+		err := request()
+		if txnclient.Unanswered(err) {
+			tx.unanswered.Store(true)
+		}
+		if errors.Is(err, txnclient.ErrNoMember) || errors.Is(err, txnclient.ErrTopicRecreated) || errors.As(err, &outageError{}) || txnclient.Classify(err) != txnclient.Transient {
+			return err
+		}
+		if err := w.waitRetry(ctx, tx, &backoff, err); err != nil {
+			return err
+		}
+	}
+}
+
+// requestBackoff is the state of one request's retries.
+type requestBackoff struct {
+	retry.Backoff
+	failures kclient.Failures
+}
+
+func newRequestBackoff() requestBackoff { return requestBackoff{Backoff: txnclient.Backoff()} }
+
+// waitRetry backs off, and returns an error if the request must not be retried. A shared transaction gives up early,
+// because the failure may concern only some of its parts. On congested brokers it does not, because the parts' own
+// transactions would add to the load.
+func (w *Writer) waitRetry(ctx context.Context, tx *transaction, backoff *requestBackoff, last error) error {
+	tx.allowWithdrawal(last)
+	if tx.shared && backoff.failures.Since(time.Now()) >= w.f.client.Timeout/2 && !w.f.client.Congested() {
+		return last
+	}
+	if backoff.Wait(ctx) != nil {
+		return fmt.Errorf("%w: %w: %w", errStopped, context.Cause(ctx), last)
+	}
+	return tx.canSend()
+}
