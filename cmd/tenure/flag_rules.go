@@ -49,6 +49,7 @@ func (s *settings) flagRules() []flagRule {
 		{flag: "backend", must: "be cassandra or kafka", example: onKafka, allows: oneOf(onCassandra, onKafka)},
 		{flag: "timeout", must: "not be negative", allows: isNotNegative},
 		{flag: "kill-after", must: "not be negative", allows: isNotNegative},
+		{flag: "max-runtime", must: "not be negative", allows: isNotNegative},
 		{flag: "offset", must: "not be negative", allows: isNotNegative},
 		{flag: "once-per", must: "be at least 1s", example: "24h", allows: isLongEnough},
 		{flag: "listen", must: listenRule, example: listenExample, allows: isListenAddress},

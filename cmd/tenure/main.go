@@ -21,6 +21,7 @@ import (
 
 func main() {
 	supervisor.Main()
+	supervisor.AdoptOrphans()
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(20) // A large claims log stays in memory, and the default would double its cost.
 	}
@@ -38,6 +39,7 @@ const (
 	exitUsage       = 2
 	exitUnchecked   = 3
 	exitNotAcquired = 75 // EX_TEMPFAIL
+	exitTimedOut    = 123
 	exitLost        = 124
 	exitRunFailed   = 125
 )

@@ -26,12 +26,13 @@ import (
 
 type runOptions struct {
 	*app
-	noWait    bool
-	queue     bool
-	killAfter time.Duration
-	listen    string
-	monitor   monitor
-	trouble   *runTrouble // Nil before the connection.
+	noWait     bool
+	queue      bool
+	killAfter  time.Duration
+	maxRuntime time.Duration
+	listen     string
+	monitor    monitor
+	trouble    *runTrouble // Nil before the connection.
 
 	sessionFile string
 	locked      *sessionfile.File // Nil without --session-file.
@@ -49,16 +50,17 @@ func (a *app) runCommand() *cobra.Command {
 		Long: `Run a command while holding a lock.
 
 The command gets TENURE_TOKEN, TENURE_RESOURCE and TENURE_HOLDER. Signals and the exit status pass through.
-The lock is kept until the command's whole process group has ended, including background processes.
-A supervisor process kills the command's process group by the lock's safe deadline, also if tenure is
-killed or frozen. If the supervisor is frozen too, as in a paused container or VM, the command can
+The lock is kept until the command's background processes have ended too, except for daemons that a finished
+command has left with setsid. A supervisor process kills the command and its descendants (outside Linux, its
+process group) by the lock's safe deadline, also if tenure is killed or frozen.
+If the supervisor is frozen too, as in a paused container or VM, the command can
 overlap with the next holder's. Only checking TENURE_TOKEN where the command writes protects against that.
 
 With --listen, /readyz answers 200 while this process holds the lock or could take it over, /leader
 answers 200 only while it holds the lock, and /metrics has Prometheus metrics.
 
 With --session-file, a restart on this host ends a crashed run's session at once instead of after the TTL.
-So does 'tenure end-session'. The file stays locked until the command's process group has ended.
+So does 'tenure end-session'. The file stays locked until the command's processes have ended.
 
 With --once-per, several hosts can have the same crontab line, and the command runs on one of them.
 It also gets TENURE_TICK. The other hosts wait for it, at most until the next tick. If it fails or its
@@ -70,8 +72,8 @@ the group's services use. If the group is in the queue mode, it also holds the n
 command is killed when a service takes the name. With --queue it takes the name only in --group, waits
 in order of arrival, and shares the services' tokens and ticks. On Cassandra, every run behaves as with --queue.
 
-Exit status: 75 the lock was not acquired, 124 the lock was lost, 125 tenure failed,
-126 the command cannot be executed, 127 it was not found.`,
+Exit status: 75 the lock was not acquired, 123 --max-runtime passed, 124 the lock was lost,
+125 tenure failed, 126 the command cannot be executed, 127 it was not found.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
 				return usageError("run needs a resource, then --, then a command")
@@ -95,6 +97,7 @@ Exit status: 75 the lock was not acquired, 124 the lock was lost, 125 tenure fai
 	cmd.Flags().BoolVarP(&o.noWait, "no-wait", "n", false, "exit with status 75 if the lock is held")
 	cmd.Flags().BoolVar(&o.queue, "queue", false, "on Kafka, lock only in the queue-mode group --group, with the tokens and ticks of its services")
 	cmd.Flags().DurationVar(&o.killAfter, "kill-after", 5*time.Second, "time from SIGTERM to SIGKILL when the job is stopped, if the safe deadline allows")
+	cmd.Flags().DurationVar(&o.maxRuntime, "max-runtime", 0, "stop the command after this time, and exit with status 123 (default: no limit)")
 	cmd.Flags().StringVar(&o.listen, "listen", "", "serve /readyz, /leader and /metrics on this `address`, such as "+listenExample)
 	cmd.Flags().StringVar(&o.sessionFile, "session-file", "", "lock this local `file`, so that a crash on this host can be proven and failover need not wait for the TTL")
 	cmd.Flags().StringVar(&o.schedule, "once-per", "", "run once per tick of this `schedule` over all hosts: a duration, or a cron expression in this host's time zone")
@@ -138,7 +141,6 @@ func (o *runOptions) run(ctx context.Context, resource string, command []string)
 			return err
 		}
 	}
-	supervisor.ReapOrphans()
 	signals := supervisor.Signals()
 	o.cleanup = append(o.cleanup, func() { signal.Stop(signals) })
 	t, err := o.acquireUnlessSignalled(ctx, resource, signals)
@@ -164,9 +166,12 @@ func (o *runOptions) run(ctx context.Context, resource string, command []string)
 	}
 	o.result, err = supervisor.Run(t, o.withSessionFile(supervisor.Job{
 		Command: command, Env: env, Stdin: o.stdin, Stdout: o.stdout, Stderr: o.stderr, Signals: signals,
-		KillAfter: o.killAfter, Warning: min(o.killAfter, ownership.Timing{TTL: o.ttl}.WithDefaults().RequestTimeout/2),
+		MaxRuntime: o.maxRuntime, KillAfter: o.killAfter, Warning: min(o.killAfter, ownership.Timing{TTL: o.ttl}.WithDefaults().RequestTimeout/2),
 		OnWait: func() { o.notice("waiting for the command's background processes; Ctrl-C stops them") },
 	}))
+	if o.result.TimedOut {
+		err = exitError{exitTimedOut, fmt.Errorf("the command was stopped, because it exceeded --max-runtime=%v", o.maxRuntime)}
+	}
 	if o.once != nil {
 		o.once.finish(ctx, o.result, err)
 	}

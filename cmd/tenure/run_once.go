@@ -158,6 +158,8 @@ func (p *oncePer) finish(ctx context.Context, ended supervisor.Result, stopped e
 	result := jobs.Completed
 	cause := stopped
 	switch {
+	case ended.TimedOut:
+		result = jobs.Failed
 	case stopped != nil:
 		result = jobs.Interrupted
 	case ended.AskedToStop:

@@ -18,8 +18,8 @@ func (o *runOptions) lockSessionFile(ctx context.Context) error {
 	}
 	o.locked = file
 	o.cleanup = append(o.cleanup, func() {
-		// The command's process group has ended. Even if the session could not be closed, a daemon that has left the group
-		// must not keep the lock.
+		// The job has ended. Even if the session could not be closed, a daemon that it has left must
+		// not keep the lock.
 		sessionfile.Unlock(file.Descriptor())
 		file.Close()
 	})

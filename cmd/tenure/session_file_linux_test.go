@@ -35,14 +35,14 @@ func TestFileIsLockedWhileTheCommandLives(t *testing.T) {
 	t.Parallel()
 	const closeAll = "exec 3>&- 4>&- 5>&- 6>&- 7>&- 8>&- 9>&-; "
 	for name, script := range map[string]string{
-		"supervisor":    closeAll + "setsid sleep 60 & ",
+		"supervisor":    closeAll + `trap "" TERM; setsid sleep 60 & `,
 		"descriptor":    "setsid sleep 60 & ",
 		"process group": closeAll + "sleep 60 & ",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c, _, _ := onCassandra(t)
-			j, path := c.startWithFile(script + printIDs + "; wait")
+			j, path := c.startWithFile(script+printIDs+"; exec env --default-signal sleep 60", "--kill-after=5m")
 			testutil.Until(t, patience, "the file names the group", func() bool {
 				data, _ := os.ReadFile(path)
 				return bytes.Contains(data, []byte(`"command"`))
@@ -86,9 +86,16 @@ func TestDaemonDoesNotKeepTheFileLocked(t *testing.T) {
 	t.Parallel()
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		c, _, _ := onCassandra(t)
-		j, path := c.startWithFile("setsid sleep 60 >/dev/null & "+printIDs+"; exec sleep 60", "--ttl=7s")
+		j, path := c.startWithFile("sleep 60 & setsid sleep 60 >/dev/null & "+printIDs, "--ttl=7s")
 		j.awaitDaemon(t)
+		j.awaitCommandExit(t)
 		testutil.Must(t, j.Process.Signal(s))
+		if s == syscall.SIGKILL {
+			time.Sleep(500 * time.Millisecond)
+			if !isLocked(path) {
+				t.Error("the file proves an exit before the deadline, although the daemon lives")
+			}
+		}
 		testutil.Until(t, 30*time.Second, "the file is unlocked", func() bool { return !isLocked(path) })
 		if !j.running() {
 			t.Errorf("the daemon did not survive %v", s)

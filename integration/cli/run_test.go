@@ -20,6 +20,10 @@ func TestRunHandsOver(t *testing.T) {
 	f := sharedFixture(t) // Creating its schema is slow, so the subtests share it.
 	testRounds(t, f, []string{"cut"})
 	t.Run("forced revocation", func(t *testing.T) { testForcedRevocation(t, f) })
+	t.Run("detached work", func(t *testing.T) {
+		t.Parallel()
+		inParallel(t, func(t *testing.T, backend string) { testDetachedWork(t, f, backend, "timeout", "SIGTERM") })
+	})
 	t.Run("once per tick", func(t *testing.T) { testOncePer(t, f) })
 	t.Run("converted group", func(t *testing.T) { testConvertedGroup(t, f) })
 }

@@ -13,6 +13,14 @@ var operationsMutants = []mutant{
 		"g.Exited && g.interrupted", "g.Exited"}, "TestRunWaitsForProcessSubstitution", "cmd/tenure"},
 	{"the lock is released while background processes run", "cmd/tenure/internal/supervisor/group.go", []string{
 		"case !signalGroup(g.Group, 0):", "case true:"}, "TestRunKeepsTheLock", "cmd/tenure"},
+	{"the lock is released while a descendant outside the group runs", "cmd/tenure/internal/supervisor/group.go", []string{
+		"g.groupEnded && len(g.descendants().children()) == 0", "g.groupEnded"}, "TestNoDescendantOutlives", "cmd/tenure"},
+	{"the daemon of a command that was told to stop survives", "cmd/tenure/internal/supervisor/group.go", []string{
+		"g.Finished = !signalled && g.killAt == 0", "g.Finished = signalled || g.killAt == 0"}, "TestNoDescendantOutlives", "cmd/tenure"},
+	{"the descendants of a killed supervisor survive", "cmd/tenure/internal/supervisor/orphans_linux.go", []string{
+		"if !adopting {", "if adopting {"}, "TestNoDescendantOutlives", "cmd/tenure"},
+	{"the daemon of a finished command is stopped", "cmd/tenure/internal/supervisor/descendants.go", []string{
+		"if r.Finished {", "if false {"}, "TestDaemonOfAFinished", "cmd/tenure"},
 	{"an interrupted job reports success", "cmd/tenure/internal/supervisor/group.go", []string{
 		"if g.Exited {", "if false {"}, "TestRunSignalsBackground", "cmd/tenure"},
 	{"a run does not take its name in the queue of --group", "cmd/tenure/kafka_service_lock.go", []string{

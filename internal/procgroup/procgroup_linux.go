@@ -1,12 +1,8 @@
 package procgroup
 
 import (
-	"bytes"
 	"iter"
-	"os"
 	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 )
 
@@ -23,7 +19,7 @@ func OnlyZombies(group int) bool {
 // scanZombies returns the group's processes, or nil unless all are zombies.
 func scanZombies(group int) (zombies []int) {
 	for pid, fields := range members(group) {
-		if len(fields) <= threadsField || fields[stateField] != "Z" || fields[threadsField] != "1" { // The state is that of the main thread.
+		if !isZombie(fields) {
 			return nil
 		}
 		zombies = append(zombies, pid)
@@ -41,24 +37,11 @@ func AnySuspended(group int) bool {
 	return false
 }
 
-// Fields of /proc/PID/stat after the command name.
-const stateField, threadsField = 0, 17
-
-// members yields each process of the group with those fields. They are empty if the process has gone.
+// members yields each process of the group with the result of stat.
 func members(group int) iter.Seq2[int, []string] {
 	return func(yield func(int, []string) bool) {
-		entries, _ := os.ReadDir("/proc")
-		for _, entry := range entries {
-			pid, err := strconv.Atoi(entry.Name())
-			if err != nil {
-				continue
-			}
-			if id, _ := syscall.Getpgid(pid); id != group {
-				continue
-			}
-			stat, _ := os.ReadFile("/proc/" + entry.Name() + "/stat")
-			fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-			if !yield(pid, fields) {
+		for pid := range numbered("/proc") {
+			if id, _ := syscall.Getpgid(pid); id == group && !yield(pid, stat(pid)) {
 				return
 			}
 		}

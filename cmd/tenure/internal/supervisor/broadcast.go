@@ -109,3 +109,11 @@ func (w *witness) close() {
 		_, _ = w.process.Wait()
 	}
 }
+
+// pid returns 0 if the shell does not run.
+func (w *witness) pid() int {
+	if w.process == nil {
+		return 0
+	}
+	return w.process.Pid
+}

@@ -38,12 +38,13 @@ func Signals() chan os.Signal {
 	return signals
 }
 
-// Run returns the command's result once its whole process group has ended.
+// Run returns the command's result once the whole job has ended.
 func Run(t *ownership.Tenure, job Job) (Result, error) {
 	theirOrders, orders, ordersErr := os.Pipe()
 	reports, theirReports, reportsErr := os.Pipe()
 	defer orders.Close()
 	defer reports.Close()
+	orphans := futureOrphans()
 	var supervisor *exec.Cmd
 	err := cmp.Or(ordersErr, reportsErr)
 	if err == nil {
@@ -59,9 +60,7 @@ func Run(t *ownership.Tenure, job Job) (Result, error) {
 	defer c.terminal.close()
 	last := c.direct(held, t, supervisor.Process, orders, receive[report](reports))
 	if !last.Done {
-		for limit := now() + time.Second; signalGroup(last.Group, syscall.SIGKILL) && now() < limit; {
-			time.Sleep(tick)
-		}
+		c.killOrphans(last, orphans)
 	}
 	c.terminal.reclaim(last.Group)
 	switch err := supervisor.Wait(); {
@@ -140,8 +139,9 @@ func (c *caller) direct(held context.Context, t *ownership.Tenure, supervisor *o
 	defer ticker.Stop()
 	var sent order
 	var killed bool
+	var overdue descendants // It is set at the deadline.
 	foreground := c.job.Stdin == os.Stdin && c.terminal.lendAtStart()
-	for o := (order{Warning: c.job.Warning, KillAfter: c.job.KillAfter, Foreground: foreground}); ; {
+	for o := (order{Warning: c.job.Warning, KillAfter: c.job.KillAfter, MaxRuntime: c.job.MaxRuntime, Foreground: foreground}); ; {
 		// The shared clock is read first, so that a pause between the two reads shortens the deadline.
 		deadline := now() + time.Until(t.Deadline())
 		switch o.Stop = held.Err() != nil; {
@@ -158,8 +158,12 @@ func (c *caller) direct(held context.Context, t *ownership.Tenure, supervisor *o
 			}
 		}
 		if now() >= o.Deadline-tick && !last.Done {
+			if overdue.root == 0 && last.Group != 0 {
+				overdue = last.descendantsOf(supervisor.Pid)
+			}
 			found := signalGroup(last.Group, syscall.SIGKILL)
-			killed = killed || found
+			reached, _ := signalEach(overdue.all(), syscall.SIGKILL)
+			killed = killed || found || reached
 			_ = supervisor.Signal(syscall.SIGCONT)
 		}
 		var terminalSignals <-chan os.Signal
@@ -169,7 +173,7 @@ func (c *caller) direct(held context.Context, t *ownership.Tenure, supervisor *o
 		select {
 		case r, open := <-reports:
 			if !open {
-				last.Stopped = last.Stopped || killed // A frozen supervisor does not know why the group ended.
+				last.Stopped = last.Stopped || killed // A frozen supervisor does not know why the job ended.
 				return last
 			}
 			if r.Group != last.Group && c.job.OnStart != nil {
@@ -197,10 +201,34 @@ func (c *caller) direct(held context.Context, t *ownership.Tenure, supervisor *o
 	}
 }
 
+// killOrphans kills the job of a supervisor that has died.
+func (c *caller) killOrphans(last report, orphans descendants) {
+	if last.Finished {
+		time.Sleep(tick) // The supervisor closes its pipe just before its children change their parent.
+		orphans = orphans.withoutDaemons()
+	}
+	var refused []int
+	// One pass can miss a process that changes its parent.
+	for limit, quiet := now()+time.Second, 0; quiet < 2 && now() < limit; time.Sleep(tick) {
+		var reached bool
+		inGroup := signalGroup(last.Group, syscall.SIGKILL) && groupLives(last.Group)
+		reached, refused = signalEach(orphans.all(), syscall.SIGKILL)
+		quiet++
+		if inGroup || reached {
+			quiet = 0
+		}
+	}
+	for _, pid := range refused {
+		fmt.Fprint(c.job.Stderr, cannotStop(pid))
+	}
+}
+
 // result finds the signal that would have ended the caller if it were in the job's group and caught nothing.
 func (c *caller) result(last report) Result {
 	s := syscall.Signal(last.Status - signalStatus)
 	switch {
+	case last.TimedOut:
+		return Result{TimedOut: true}
 	case c.received[s]:
 		return Interrupted(s)
 	case c.hadTerminal && last.Killed && (s == syscall.SIGINT || s == syscall.SIGQUIT):

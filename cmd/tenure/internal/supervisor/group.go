@@ -4,23 +4,39 @@ package supervisor
 
 import (
 	"cmp"
+	"os"
+	"os/signal"
+	"slices"
+	"sync"
 	"syscall"
 	"time"
 )
 
-// processGroup is the command and the processes that it started. It runs until all of them have ended.
+// processGroup is the job: the command's process group, and the descendants that have left it. It runs until all of them have ended.
 //
-//  1. The supervisor stops the group when the lock ends.
+//  1. The supervisor stops the job when the lock ends, and after MaxRuntime.
 //  2. It also stops the processes that outlive the command if the job was interrupted, because a shell's
 //     background processes ignore SIGINT and SIGQUIT.
-//  3. A group that the supervisor stopped never reports success.
+//  3. Signals are forwarded only to the group, because a command may stop its other groups in an order of its own. If a signal has
+//     ended the command, the supervisor stops those that are left when the group has ended.
+//  4. A daemon is no part of the job if the command has finished: it has exited, and no signal was the cause.
+//  5. A process that cannot be signalled is named, and keeps the lock until that ends.
+//  6. A job that the supervisor stopped never reports success, unless the command has handled the signal of rule 3.
 type processGroup struct {
 	report
 	forwarded   map[syscall.Signal]bool
 	interrupted bool
+	askedToStop bool          // Unlike interrupted, it stays set if the command exits with 0.
+	allHaveTerm bool          // SIGTERM was broadcast.
 	exitedAt    time.Duration // The value of now at which the command was collected.
-	killAt      time.Duration // A value of now, or 0 until the group is being stopped.
+	killAt      time.Duration // A value of now, or 0 until the job is being stopped.
 	nextScan    time.Duration
+	groupEnded  bool
+
+	stopping descendants // It is set together with killAt.
+	refused  []int       // The processes that the last signal did not reach.
+	named    map[int]bool
+	messages sync.WaitGroup
 }
 
 func isInterrupt(s syscall.Signal) bool {
@@ -28,6 +44,9 @@ func isInterrupt(s syscall.Signal) bool {
 }
 
 func (g *processGroup) signal(s syscall.Signal) {
+	if g.groupEnded { // Its id can be reused.
+		return
+	}
 	signalGroup(g.Group, s)
 	signalGroup(g.Group, syscall.SIGCONT) // A process that waits for the terminal is stopped.
 	g.Suspended = 0
@@ -59,6 +78,7 @@ func (g *processGroup) forward(s syscall.Signal) {
 
 func (g *processGroup) noteBroadcast(s syscall.Signal) {
 	g.signal(syscall.SIGCONT)
+	g.allHaveTerm = g.allHaveTerm || s == syscall.SIGTERM
 	handled := g.justExited() && g.Status == 0 // The broadcast reached the command before the caller.
 	if !handled {
 		g.noteSignal(s)
@@ -74,6 +94,7 @@ func (g *processGroup) noteSignal(s syscall.Signal) {
 	g.forwarded[s] = true
 	if isInterrupt(s) {
 		g.interrupted = true
+		g.askedToStop = true
 		if g.Exited {
 			g.Status = cmp.Or(g.Status, signalStatus+int(s))
 		}
@@ -87,9 +108,9 @@ func (g *processGroup) reap() {
 		switch child, _ := syscall.Wait4(-1, &s, syscall.WNOHANG|syscall.WUNTRACED, nil); {
 		case child <= 0:
 			return
-		case child == g.Group && !s.Exited() && !s.Signaled():
+		case child == g.Group && !g.Exited && !s.Exited() && !s.Signaled():
 			g.Suspended = s.StopSignal()
-		case child == g.Group:
+		case child == g.Group && !g.Exited:
 			g.commandExited(s)
 		case g.Exited && s.Signaled() && g.forwarded[s.Signal()]:
 			g.Status = cmp.Or(g.Status, signalStatus+int(s.Signal()))
@@ -105,16 +126,25 @@ func (g *processGroup) commandExited(s syscall.WaitStatus) {
 	if g.Killed {
 		g.Status = signalStatus + int(s.Signal())
 	}
+	signalled := g.Killed || g.askedToStop || g.forwarded[syscall.SIGHUP] || g.forwarded[syscall.Signal(g.Status-signalStatus)]
 	if g.Status == 0 { // The command has handled any signals, and its children may be finishing its output.
 		g.interrupted = false
 		clear(g.forwarded)
 	}
 	// The terminal sends Ctrl-C directly to the group, so only the status shows it.
 	g.interrupted = g.interrupted || isInterrupt(syscall.Signal(g.Status-signalStatus))
+	signalled = signalled || g.interrupted
+	g.Finished = !signalled && g.killAt == 0
 }
 
-// ended reports whether no process of the group can run any more.
+// ended reports whether no process of the job can run any more.
 func (g *processGroup) ended() bool {
+	g.groupEnded = g.groupEnded || g.groupHasEnded()
+	// Only this process collects its children, so every descendant has an ancestor among them.
+	return g.groupEnded && len(g.descendants().children()) == 0
+}
+
+func (g *processGroup) groupHasEnded() bool {
 	switch {
 	case !g.Exited:
 		return false
@@ -127,15 +157,61 @@ func (g *processGroup) ended() bool {
 	return onlyZombies(g.Group)
 }
 
+// descendants does not spare a process that is orphaned by the stop.
+func (g *processGroup) descendants() descendants {
+	if g.killAt != 0 {
+		return g.stopping
+	}
+	return g.descendantsOf(os.Getpid())
+}
+
+// mustStop applies rules 1 to 3.
+func (g *processGroup) mustStop() bool {
+	leftBehind := g.Exited && g.interrupted || g.groupEnded && !g.Finished
+	return g.Stopped || g.TimedOut || leftBehind && !g.justExited()
+}
+
 // stopIfDue sends SIGTERM once, and SIGKILL after KillAfter or just before the deadline.
 func (g *processGroup) stopIfDue(o order) {
-	if g.killAt == 0 && (g.Stopped || g.Exited && g.interrupted && !g.justExited()) {
+	if g.killAt == 0 && g.mustStop() {
+		g.stopping = g.descendants()
 		g.killAt = now() + o.KillAfter
-		if g.Stopped || !g.forwarded[syscall.SIGTERM] { // Many programs skip their clean-up at a second SIGTERM.
-			g.signal(syscall.SIGTERM)
-		}
+		g.terminate()
 	}
 	if g.killAt != 0 && now() >= min(g.killAt, o.Deadline-killLead) {
-		signalGroup(g.Group, syscall.SIGKILL)
+		g.signal(syscall.SIGKILL)
+		_, g.refused = signalEach(g.stopping.all(), syscall.SIGKILL)
+	}
+	g.nameRefused()
+}
+
+// terminate avoids a second SIGTERM unless the stop has a new cause, because many programs then skip their clean-up.
+func (g *processGroup) terminate() {
+	newCause := g.Stopped || g.TimedOut
+	all := g.stopping.all() // Before the group's signal, which makes processes change their parent.
+	if newCause || !g.forwarded[syscall.SIGTERM] {
+		g.signal(syscall.SIGTERM)
+	}
+	if newCause || !g.allHaveTerm {
+		signalEach(slices.DeleteFunc(slices.Clone(all), g.inGroup), syscall.SIGTERM)
+	}
+	signalEach(all, syscall.SIGCONT)
+	_, g.refused = signalEach(all, 0)
+}
+
+func (g *processGroup) inGroup(pid int) bool {
+	group, _ := syscall.Getpgid(pid)
+	return group == g.Group
+}
+
+// nameRefused names each process once. It does not wait for a standard error that is full.
+func (g *processGroup) nameRefused() {
+	for _, pid := range g.refused {
+		if !g.named[pid] {
+			g.named[pid] = true
+			message := cannotStop(pid)
+			signal.Ignore(syscall.SIGTTOU) // This process writes from the background.
+			g.messages.Go(func() { _, _ = os.Stderr.WriteString(message) })
+		}
 	}
 }

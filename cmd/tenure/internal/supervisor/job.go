@@ -2,7 +2,8 @@
 //
 // The caller starts a second copy of its executable, the supervisor, and sends it each new safe deadline through a
 // pipe. The supervisor starts the command in a new process group and kills that group by the last deadline it
-// received. The caller enforces the deadline too, so either process may die or freeze.
+// received, on Linux together with all other descendants.
+// The caller enforces the deadline too, so either process may die or freeze.
 package supervisor
 
 import (
@@ -25,9 +26,10 @@ type Job struct {
 	Signals        <-chan os.Signal // forwarded to the process group, unless the sender has signalled that too
 	Warning        time.Duration    // how long before an unrenewed deadline the group gets SIGTERM
 	KillAfter      time.Duration    // the longest time from SIGTERM to SIGKILL
+	MaxRuntime     time.Duration    // how long the job may run before it is stopped, or 0
 	SessionLock    *os.File         // the locked session file, or nil; the supervisor and the command inherit it
 	OnStart        func(group int)  // called with the command's process group, if it is not nil
-	OnWait         func()           // called on a terminal, a second after the command has exited, if its group still runs
+	OnWait         func()           // called on a terminal, a second after the command has exited, if the job still runs
 }
 
 // Result says how the caller must end.
@@ -35,6 +37,8 @@ type Result struct {
 	Status int
 	// AskedToStop reports that SIGINT, SIGQUIT or SIGTERM was forwarded. The command can then exit with 0 before its work is done.
 	AskedToStop bool
+	// TimedOut reports that the job was stopped after MaxRuntime. Status then means nothing.
+	TimedOut bool
 
 	signal     syscall.Signal // the signal that interrupted the job, if Status stands for it
 	wholeGroup bool           // The terminal sent the signal only to the job, so the caller's group must get it too.

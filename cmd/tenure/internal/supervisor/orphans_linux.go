@@ -17,12 +17,14 @@ var ownChild struct {
 	pid int
 }
 
-// ReapOrphans makes process 1 collect its adopted children until it exits. Those of the command go to the supervisor, but
-// those of an exec probe or of docker exec come here. Afterwards only [Run] may start a process.
-func ReapOrphans() {
-	if os.Getpid() != 1 {
-		return
-	}
+// adopting is set by AdoptOrphans.
+var adopting bool
+
+// AdoptOrphans makes this process adopt and collect orphans until it exits. Those of the command come here if the supervisor is killed.
+// Process 1 also gets those of an exec probe or of docker exec. Afterwards only [Run] may start a process.
+func AdoptOrphans() {
+	adopting = true
+	becomeSubreaper()
 	exits := make(chan os.Signal, 1)
 	signal.Notify(exits, syscall.SIGCHLD)
 	go func() {
@@ -31,6 +33,17 @@ func ReapOrphans() {
 			<-exits
 		}
 	}()
+}
+
+// futureOrphans returns the descendants that this process gets from now on. A shell that has replaced itself with this process can have
+// left it other children.
+func futureOrphans() descendants {
+	if !adopting {
+		return descendants{}
+	}
+	orphans := descendants{root: os.Getpid()}
+	orphans.spared = orphans.all()
+	return orphans
 }
 
 func reapAdopted() {
@@ -54,7 +67,7 @@ func endedChild() int {
 	return int(info.pid)
 }
 
-// startOwnChild starts a process that ReapOrphans leaves alone.
+// startOwnChild starts a process that AdoptOrphans leaves alone.
 func startOwnChild(child *exec.Cmd) error {
 	ownChild.Lock()
 	defer ownChild.Unlock()

@@ -26,7 +26,8 @@ const (
 // order goes from the caller to the supervisor.
 type order struct {
 	Deadline, Warning, KillAfter time.Duration // Deadline is a value of now.
-	Foreground                   bool          // Give the terminal to the command.
+	MaxRuntime                   time.Duration
+	Foreground                   bool // Give the terminal to the command.
 	Stop                         bool
 	Signal                       syscall.Signal
 	AtOnce                       bool // Signal is no broadcast, so the supervisor need not hold it.
@@ -35,11 +36,14 @@ type order struct {
 // report goes from the supervisor to the caller: after the start, and at each change.
 type report struct {
 	Group     int
-	Exited    bool           // The command has exited. Other processes of the group may still run.
+	Witness   int            // Its process id, or 0.
+	Exited    bool           // The command has exited. Other processes of the job may still run.
+	Finished  bool           // It has exited of its own accord, so the daemons that it has left are no part of the job.
+	TimedOut  bool           // The job is being stopped because of MaxRuntime.
 	Killed    bool           // A signal ended the command.
 	Suspended syscall.Signal // The signal that suspended the command, until the supervisor continues it.
-	Stopped   bool           // The lock ended before the group.
-	Done      bool           // The group has ended.
+	Stopped   bool           // The lock ended before the job.
+	Done      bool           // The job has ended.
 	Status    int
 }
 

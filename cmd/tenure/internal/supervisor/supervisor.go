@@ -36,8 +36,8 @@ func Main() {
 	os.Exit(0)
 }
 
-// unlockSessionFile is called when the caller and the process group have both ended. Descendants that have left the group, as
-// timeout(1) does, may still work, so it waits for them until the lock's deadline. A daemon must not keep the file locked after that,
+// unlockSessionFile is called when the caller and the job have both ended. Children can be left if they are daemons, or if /proc does not
+// show them. They may still work, so it waits for them until the lock's deadline. A daemon must not keep the file locked after that,
 // although it has inherited the descriptor.
 func unlockSessionFile(number string, deadline time.Duration) {
 	fd, err := strconv.Atoi(number)
@@ -109,11 +109,13 @@ func startCommand(command []string, foreground bool) (int, error) {
 
 func (o order) stopDue() bool { return o.Stop || now() >= o.Deadline-killLead-o.Warning }
 
-// watchGroup follows the caller's orders until the group has ended.
+// watchGroup follows the caller's orders until the job has ended.
 func watchGroup(id int, o order, orders <-chan order, reports *json.Encoder, w *witness) (_ report, deadline time.Duration) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
-	g := processGroup{report: report{Group: id}, forwarded: map[syscall.Signal]bool{}}
+	g := processGroup{report: report{Group: id, Witness: w.pid()}, forwarded: map[syscall.Signal]bool{}, named: map[int]bool{}}
+	defer g.messages.Wait()
+	started := now()
 	var sent report
 	var filter signalFilter
 	for {
@@ -148,12 +150,17 @@ func watchGroup(id int, o order, orders <-chan order, reports *json.Encoder, w *
 		var ended bool
 		if decided || len(filter.held) == 0 || g.Stopped { // The meaning of an exit depends on whether a held signal is a broadcast.
 			g.reap()
-			ended = g.ended() // Before the clock is read, so that success means that the group ended under the lock.
+			ended = g.ended() // Before the clock is read, so that success means that the job ended under the lock.
 		}
 		g.Stopped = g.Stopped || o.stopDue()
 		if ended {
 			return g.report, o.Deadline
 		}
+		g.TimedOut = g.TimedOut || g.killAt == 0 && o.MaxRuntime > 0 && now()-started >= o.MaxRuntime
+		overdue := now() >= o.Deadline
 		g.stopIfDue(o)
+		if overdue && g.Stopped && len(g.refused) > 0 { // The lock has ended, so waiting protects nothing.
+			return g.report, o.Deadline
+		}
 	}
 }

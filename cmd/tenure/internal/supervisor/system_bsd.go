@@ -3,6 +3,7 @@
 package supervisor
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"syscall"
@@ -16,8 +17,10 @@ func executable() (string, error) { return os.Executable() }
 
 func adopt(*syscall.SysProcAttr) {}
 
-// ReapOrphans does nothing on these systems, where process 1 is always init.
-func ReapOrphans() {}
+// AdoptOrphans does nothing on these systems.
+func AdoptOrphans() {}
+
+func futureOrphans() descendants { return descendants{} }
 
 func startOwnChild(child *exec.Cmd) error { return child.Start() }
 
@@ -26,3 +29,12 @@ func onlyZombies(int) bool { return false }
 
 // anySuspended cannot tell on these systems.
 func anySuspended(int) bool { return false }
+
+func groupLives(group int) bool { return signalGroup(group, 0) }
+
+// childrenOf cannot tell on these systems.
+func childrenOf(int) []int { return nil }
+
+func isZombie(int) bool { return false }
+
+func describe(pid int) string { return fmt.Sprint("process ", pid) }

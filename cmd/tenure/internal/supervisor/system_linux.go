@@ -15,8 +15,12 @@ func executable() (string, error) { return "/proc/self/exe", nil }
 
 // adopt makes this process reap the command's orphans, and makes the command die with it.
 func adopt(command *syscall.SysProcAttr) {
-	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) // If it fails, init reaps them.
+	becomeSubreaper()
 	command.Pdeathsig = syscall.SIGKILL
+}
+
+func becomeSubreaper() {
+	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) // If it fails, init adopts the orphans.
 }
 
 // onlyZombies reports whether all processes of the group have exited. A zombie keeps the group in existence if its
@@ -29,3 +33,11 @@ func onlyZombies(group int) bool {
 }
 
 func anySuspended(group int) bool { return procgroup.AnySuspended(group) }
+
+func groupLives(group int) bool { return procgroup.Lives(group) }
+
+func childrenOf(pid int) []int { return procgroup.Children(pid) }
+
+func isZombie(pid int) bool { return procgroup.IsZombie(pid) }
+
+func describe(pid int) string { return procgroup.Describe(pid) }

@@ -15,8 +15,8 @@ func Supported() error { return errors.New("run works only on Linux, macOS and F
 // Main does nothing on this system.
 func Main() {}
 
-// ReapOrphans does nothing on this system.
-func ReapOrphans() {}
+// AdoptOrphans does nothing on this system.
+func AdoptOrphans() {}
 
 // Signals returns nil on this system.
 func Signals() chan os.Signal { return nil }

@@ -1,0 +1,169 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/testutil"
+)
+
+// stubbornWork ignores SIGTERM, and prints the ids that startScript needs. The script must export them as IDS.
+const stubbornWork = `sh -c 'trap "" TERM; echo $IDS $$; exec sleep 60'`
+
+// startWork runs a script in which WORK stands for stubbornWork.
+func (c cli) startWork(script string, flags ...string) job {
+	j := c.startScript(`export IDS="$PPID $$"; `+strings.ReplaceAll(script, "WORK", stubbornWork), flags...)
+	c.Cleanup(func() { _ = syscall.Kill(j.grandchild, syscall.SIGKILL) })
+	return j
+}
+
+// together runs subtests at once. They mostly wait, so -parallel is too low a limit.
+func together[T any](t *testing.T, cases map[string]T, test func(*testing.T, T)) {
+	var all sync.WaitGroup
+	for name, c := range cases {
+		all.Go(func() { t.Run(name, func(t *testing.T) { test(t, c) }) })
+	}
+	all.Wait()
+}
+
+func TestNoDescendantOutlivesTheLock(t *testing.T) {
+	t.Parallel()
+	send := func(s syscall.Signal) func(cli, job) {
+		return func(c cli, j job) { testutil.Must(c.T, j.Process.Signal(s)) }
+	}
+	revoke := func(c cli, _ job) { c.want(0, "", "revoke", "--yes", "job") }
+	toSupervisor := func(s syscall.Signal) func(cli, job) {
+		return func(c cli, j job) {
+			time.Sleep(200 * time.Millisecond) // It reports the group just after the command starts.
+			testutil.Must(c.T, syscall.Kill(j.supervisor, s))
+			if s == syscall.SIGSTOP {
+				revoke(c, j)
+			}
+		}
+	}
+	type fault struct {
+		script string
+		apply  func(cli, job)
+		status int
+	}
+	together(t, map[string]fault{
+		"timeout and SIGTERM":     {"timeout 60 WORK; echo done", send(syscall.SIGTERM), 143},
+		"timeout and SIGKILL":     {"timeout 60 WORK; echo done", send(syscall.SIGKILL), 137},
+		"setsid and SIGHUP":       {"setsid WORK; echo done", send(syscall.SIGHUP), 129},
+		"setsid and a revocation": {"setsid WORK; echo done", revoke, exitLost},
+		"orphan and SIGTERM":      {"setsid -f WORK; sleep 60", send(syscall.SIGTERM), 143},
+		"handled SIGTERM":         {`trap "exit 0" TERM; setsid WORK & wait`, send(syscall.SIGTERM), 0},
+		"killed command":          {"setsid WORK; echo done", func(_ cli, j job) { syscall.Kill(j.command, syscall.SIGKILL) }, 137},
+		"finished command":        {"timeout 60 WORK &", revoke, exitLost},
+		"child of a finished one": {"(setsid WORK; echo done) &", revoke, exitLost},
+		"killed supervisor":       {"setsid WORK; echo done", toSupervisor(syscall.SIGKILL), exitRunFailed},
+		"frozen supervisor":       {"setsid WORK; echo done", toSupervisor(syscall.SIGSTOP), exitLost},
+	}, func(t *testing.T, f fault) {
+		c, _, _ := onCassandra(t)
+		j := c.startWork(f.script, "--kill-after=300ms")
+		f.apply(c, j)
+		c.want(0, "", "run", "--timeout=30s", "job", "--", "true")
+		if j.running() {
+			t.Error("the work outlived the lock")
+		}
+		j.wantStatus(t, f.status)
+	})
+}
+
+func TestDescendantsGetSIGTERMBeforeSIGKILL(t *testing.T) {
+	t.Parallel()
+	c, _, _ := onCassandra(t)
+	log := file(t, "")
+	j := c.startWork(`setsid sh -c 'trap "echo cleaned >`+log+`; exit" TERM; sleep 60 & echo $IDS $$; wait'; echo done`, "--kill-after=1m")
+	testutil.Must(t, j.Process.Signal(syscall.SIGTERM))
+	j.wantStatus(t, 143)
+	if text, _ := os.ReadFile(log); string(text) != "cleaned\n" {
+		t.Errorf("the handler wrote %q", text)
+	}
+}
+
+func TestBackgroundProcessInAnotherGroupKeepsTheLock(t *testing.T) {
+	t.Parallel()
+	c, _, _ := onCassandra(t)
+	log := file(t, "")
+	c.want(0, "", "run", "job", "--", "sh", "-c", `timeout 60 sh -c "sleep 0.7; echo late" >"$0" 2>&1 & sleep 0.2`, log)
+	if text, _ := os.ReadFile(log); string(text) != "late\n" {
+		t.Errorf("the background process wrote %q before the run ended", text)
+	}
+}
+
+func TestDaemonOfAFinishedCommandSurvives(t *testing.T) {
+	t.Parallel()
+	together(t, map[string]int{"exit 0": 0, "exit 3": 3, "sleep 60 &": exitLost}, func(t *testing.T, status int) {
+		c, _, _ := onCassandra(t)
+		end := fmt.Sprint("exit ", status)
+		if status == exitLost {
+			end = "sleep 60 &"
+		}
+		j := c.startWork("setsid WORK & "+end, "--kill-after=0")
+		if status == exitLost {
+			j.awaitCommandExit(t)
+			c.want(0, "", "revoke", "--yes", "job")
+		}
+		testutil.Until(t, patience, "tenure has exited", func() bool { return !running(j.Process.Pid) })
+		if j.Wait(); shellStatus(j.ProcessState) != status || !j.running() {
+			t.Errorf("%v, want %d; the daemon runs: %v", j.ProcessState, status, j.running())
+		}
+	})
+}
+
+// Without CAP_KILL, root may signal only its own processes.
+func TestProcessThatCannotBeStoppedIsNamed(t *testing.T) {
+	t.Parallel()
+	withoutKill := []string{"--bounding-set=-kill", "--inh-caps=-kill"}
+	if out, err := exec.Command("setpriv", append(withoutKill, "setpriv", "--reuid=65534", "true")...).CombinedOutput(); err != nil {
+		t.Skipf("left out: it needs setpriv and the right to change the user: %v: %s", err, out)
+	}
+	c, _, _ := onCassandra(t)
+	self, err := os.Executable()
+	testutil.Must(t, err)
+	bin := t.TempDir()
+	testutil.Must(t, os.Symlink(self, filepath.Join(bin, "tenure")))
+	script := `setsid setpriv --reuid=65534 sh -c 'echo $$; exec sleep 60'; echo done`
+	run := exec.CommandContext(t.Context(), "setpriv", slices.Concat(withoutKill, []string{"tenure"}, c.flags, []string{"--ttl=7s", "run", "--kill-after=0", "job", "--", "sh", "-c", script})...)
+	var out transcript
+	run.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"))
+	run.Stdout, run.Stderr, run.WaitDelay = &out, &out, 100*time.Millisecond
+	testutil.Must(t, run.Start())
+	var work int
+	testutil.Until(t, patience, "the work runs", func() bool {
+		fmt.Sscan(out.String(), &work)
+		name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", work))
+		return string(name) == "sleep\n"
+	})
+	defer syscall.Kill(work, syscall.SIGKILL)
+	testutil.Must(t, run.Process.Signal(syscall.SIGTERM))
+	named := fmt.Sprintf(`process %d ("sleep") cannot be stopped`, work)
+	testutil.Until(t, patience, "the work is named", func() bool { return strings.Contains(out.String(), named) })
+	c.want(exitNotAcquired, "is held by", "run", "--no-wait", "job", "--", "true")
+	c.want(0, "", "revoke", "--yes", "job")
+	if run.Wait(); run.ProcessState.ExitCode() != exitLost || strings.Count(out.String(), "cannot be stopped") != 1 {
+		t.Errorf("%v:\n%s", run.ProcessState, &out)
+	}
+}
+
+func TestMaxRuntimeStopsTheJobAndFailsItsTick(t *testing.T) {
+	onEachBackend(t, func(c cli) {
+		flag, _ := daily()
+		j := c.startWork(`trap "exit 0" TERM; setsid WORK & wait`, flag, "--max-runtime=1s", "--kill-after=100ms")
+		j.wantStatus(c.T, exitTimedOut)
+		if row := c.jobStatus("job"); row.State != "failed" || !strings.Contains(row.Error, "exceeded --max-runtime=1s") {
+			c.Errorf("the job's status is %+v", row)
+		}
+		c.want(7, "", "run", "--max-runtime=1m", "job", "--", "sh", "-c", "exit 7")
+		c.want(exitUsage, "must not be negative", "run", "--max-runtime=-1s", "job", "--", "true")
+	})
+}

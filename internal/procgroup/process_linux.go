@@ -1,0 +1,102 @@
+package procgroup
+
+import (
+	"bytes"
+	"fmt"
+	"iter"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+)
+
+// Fields of /proc/PID/stat after the command name.
+const stateField, parentField, threadsField = 0, 1, 17
+
+// stat returns those fields. They are empty if the process has gone or is hidden.
+func stat(pid int) []string {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	return strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
+}
+
+func isZombie(fields []string) bool {
+	return len(fields) > threadsField && fields[stateField] == "Z" && fields[threadsField] == "1" // The state is that of the main thread.
+}
+
+// IsZombie reports whether a process has exited, and was not collected yet.
+func IsZombie(pid int) bool { return isZombie(stat(pid)) }
+
+// sameNamespace reports whether /proc has the ids that this process uses. After `unshare --pid`, it can have those of the host.
+var sameNamespace = sync.OnceValue(func() bool {
+	self, _ := os.Readlink("/proc/self")
+	return self == strconv.Itoa(os.Getpid())
+})
+
+// numbered yields the numbers among the names in a directory.
+func numbered(directory string) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		entries, _ := os.ReadDir(directory)
+		for _, entry := range entries {
+			if n, err := strconv.Atoi(entry.Name()); err == nil && !yield(n) {
+				return
+			}
+		}
+	}
+}
+
+// Parent returns 0 if the parent is unknown.
+func Parent(pid int) int {
+	fields := stat(pid)
+	if !sameNamespace() || len(fields) <= parentField {
+		return 0
+	}
+	parent, _ := strconv.Atoi(fields[parentField])
+	return parent
+}
+
+// listsChildren reports whether the kernel has CONFIG_PROC_CHILDREN.
+var listsChildren = sync.OnceValue(func() bool {
+	_, err := os.Stat("/proc/thread-self/children")
+	return err == nil
+})
+
+// Children returns the children of a process, including zombies. It can miss one if the process collects another meanwhile.
+func Children(pid int) []int {
+	switch {
+	case !sameNamespace():
+		return nil
+	case listsChildren():
+		return listedChildren(pid)
+	}
+	return scannedChildren(pid)
+}
+
+func listedChildren(pid int) (children []int) {
+	for thread := range numbered(fmt.Sprintf("/proc/%d/task", pid)) {
+		list, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pid, thread))
+		for field := range strings.FieldsSeq(string(list)) {
+			if child, err := strconv.Atoi(field); err == nil {
+				children = append(children, child)
+			}
+		}
+	}
+	return children
+}
+
+func scannedChildren(pid int) (children []int) {
+	for other := range numbered("/proc") {
+		if Parent(other) == pid {
+			children = append(children, other)
+		}
+	}
+	return children
+}
+
+// Describe names a process for a message.
+func Describe(pid int) string {
+	name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
+	if err != nil {
+		return fmt.Sprint("process ", pid)
+	}
+	return fmt.Sprintf("process %d (%q)", pid, bytes.TrimSuffix(name, []byte("\n")))
+}
