@@ -2,9 +2,14 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/supervisor"
 	"github.com/tenure-go/tenure/internal/sessionfile"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 const sessionFileExample = "/run/ledger/session"
@@ -12,7 +17,7 @@ const sessionFileExample = "/run/ledger/session"
 // lockSessionFile locks the file before the run connects, so that a bad path fails at once. The Cassandra or Kafka client that
 // the run opens later uses the same lock.
 func (o *runOptions) lockSessionFile(ctx context.Context) error {
-	file, err := sessionfile.Open(ctx, o.sessionFile, o.printError)
+	file, err := o.awaitSessionFile(o.limitWait(ctx))
 	if err != nil {
 		return err
 	}
@@ -26,6 +31,40 @@ func (o *runOptions) lockSessionFile(ctx context.Context) error {
 	return nil
 }
 
+// awaitSessionFile waits for a previous run that is stopping. If that run is dead, its supervisor stops the command within a TTL. A
+// process that has the file after that would never give it up, so the file is replaced.
+func (o *runOptions) awaitSessionFile(ctx context.Context) (*sessionfile.File, error) {
+	ttl := ownership.Timing{TTL: o.ttl}.WithDefaults().TTL
+	ownerSeen := time.Now()
+	users := "another process"
+	for first := true; ; first = false {
+		file, err := sessionfile.Open(ctx, o.sessionFile, o.printError) // It waits for a second.
+		if err != nil && ctx.Err() != nil {
+			return nil, exitError{exitNotAcquired, fmt.Errorf("the session file is still in use by %s: %w", users, context.Cause(ctx))}
+		}
+		if !errors.Is(err, sessionfile.ErrInUse) {
+			return file, err
+		}
+		use, processes := sessionfile.Inspect(o.sessionFile)
+		if len(processes) > 0 {
+			users = strings.Join(processes[:min(len(processes), 5)], ", ")
+		}
+		switch {
+		case use == sessionfile.Live:
+			return nil, fmt.Errorf("%w\nit is in use by %s", err, users)
+		case first:
+			o.notice("waiting for the previous run to end: its session file is in use by %s", users)
+		case use == sessionfile.Stopping:
+			ownerSeen = time.Now()
+		case time.Since(ownerSeen) > ttl:
+			if err := sessionfile.Replace(o.sessionFile); err != nil {
+				return nil, fmt.Errorf("the session file is in use by %s, and cannot be replaced: %w; stop that process", users, err)
+			}
+			o.notice("replaced the session file, because it is still in use by %s, which the previous run has left", users)
+		}
+	}
+}
+
 // followsCrash reports whether the session file lists a session of an exited process.
 func (o *runOptions) followsCrash() bool { return o.locked != nil && o.locked.ListsPredecessor() }
 
@@ -35,6 +74,7 @@ func (o *runOptions) withSessionFile(job supervisor.Job) supervisor.Job {
 	if o.locked != nil {
 		job.SessionLock = o.locked.Descriptor()
 		job.OnStart = o.locked.SetCommand
+		job.OnStop = o.locked.MarkStopping
 	}
 	return job
 }

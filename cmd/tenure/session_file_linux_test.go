@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -154,12 +155,41 @@ func TestBadSessionFiles(t *testing.T) {
 	c.want(exitUsage, "--session-file", "run", "--session-file=", "job", "--", "true")
 	c.want(exitRunFailed, "must be a file that this process can write", "run", "--session-file", missing, "job", "--", "true")
 	c.want(exitFailed, "proves no exit", "end-session", missing)
-	_, inUse := c.startWithFile("sleep 60 & " + printIDs + "; wait")
+	j, inUse := c.startWithFile("sleep 60 & " + printIDs + "; wait")
 	c.want(exitRunFailed, "must not be in use by another live process", "run", "--session-file", inUse, "other", "--", "true")
+	c.want(exitRunFailed, fmt.Sprint("process ", j.Process.Pid), "run", "--session-file", inUse, "other", "--", "true")
 	c.want(exitUsage, "needs the path", "end-session")
 	other := file(t, "other data")
 	c.want(0, "it has other data", "run", "--session-file", other, "other", "--", "true")
 	if data, _ := os.ReadFile(other); string(data) != "other data" {
 		t.Errorf("the file now has %q", data)
 	}
+}
+
+func TestRestartStartsAfterTheTTLIfADaemonHasTheFile(t *testing.T) {
+	t.Parallel()
+	c, _, _ := onCassandra(t)
+	j, path := c.startWithFile("setsid sleep 60 >/dev/null & "+printIDs+"; wait", "--ttl=7s")
+	j.awaitDaemon(t)
+	j.killCaller(t, true)
+	restart := []string{"--ttl=7s", "run", "--session-file", path, "job", "--", "echo", "restarted"}
+	daemon := fmt.Sprintf(`process %d ("sleep")`, j.grandchild)
+	c.want(exitNotAcquired, daemon, append([]string{"--timeout=3s"}, restart...)...)
+	if out := c.want(0, "restarted", restart...); !strings.Contains(out, "replaced the session file, because it is still in use by "+daemon) {
+		t.Errorf("the daemon is not named: %s", out)
+	}
+	if out := c.want(0, "", restart...); out != "restarted\n" || !j.running() {
+		t.Errorf("the next run printed %q; the daemon runs: %v", out, j.running())
+	}
+}
+
+func TestRestartWaitsForACommandThatIsStopping(t *testing.T) {
+	t.Parallel()
+	together(t, map[string]syscall.Signal{"SIGTERM": syscall.SIGTERM, "SIGKILL": syscall.SIGKILL}, func(t *testing.T, s syscall.Signal) {
+		c, _, _ := onCassandra(t)
+		log := file(t, "")
+		j, path := c.startWithFile(`trap "sleep 3; echo stopped >`+log+`; exit" TERM; sleep 60 & `+printIDs+"; wait", "--kill-after=1m")
+		testutil.Must(t, j.Process.Signal(s))
+		c.want(0, "stopped\n", "run", "--session-file", path, "job", "--", "cat", log)
+	})
 }

@@ -1,2 +1,3 @@
-// Package procgroup reads the state of processes and process groups from /proc. It is empty on systems other than Linux.
+// Package procgroup reads the state of processes and process groups from /proc. Only AncestorEnvironments exists on systems other
+// than Linux.
 package procgroup

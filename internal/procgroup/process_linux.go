@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -99,4 +100,36 @@ func Describe(pid int) string {
 		return fmt.Sprint("process ", pid)
 	}
 	return fmt.Sprintf("process %d (%q)", pid, bytes.TrimSuffix(name, []byte("\n")))
+}
+
+// Opening yields a process for each visible descriptor of a file, and whether that is open for writing. The file must
+// have been opened by a path that is no symbolic link.
+func Opening(file os.FileInfo) iter.Seq2[int, bool] {
+	return func(yield func(int, bool) bool) {
+		for pid := range numbered("/proc") {
+			for fd := range numbered(fmt.Sprintf("/proc/%d/fd", pid)) {
+				link := fmt.Sprintf("/proc/%d/fd/%d", pid, fd)
+				if target, _ := os.Readlink(link); filepath.Base(target) != file.Name() { // Stat could hang on another file system.
+					continue
+				}
+				opened, err := os.Stat(link)
+				if err != nil || !os.SameFile(opened, file) {
+					continue
+				}
+				if access, err := os.Lstat(link); err == nil && !yield(pid, access.Mode()&0o200 != 0) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// AncestorEnvironments returns the variables with which this process's ancestors were started, as far as it may read them.
+func AncestorEnvironments() (environments [][]string) {
+	for pid := Parent(os.Getpid()); pid > 1; pid = Parent(pid) {
+		if text, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid)); err == nil {
+			environments = append(environments, strings.Split(string(text), "\x00"))
+		}
+	}
+	return environments
 }

@@ -130,6 +130,7 @@ func (f *File) load(created bool) (unproven, err error) {
 	if !os.SameFile(info, f.info) {
 		return nil, lockError(f.path, ErrInUse) // The file was replaced, and Open tries again.
 	}
+	lockByte(f.writer, liveByte)
 	if err := f.write(); err != nil && !isFull(err) { // A full disk must not stop the service. Entry.Set reports it.
 		return nil, unwritable(f.path, err)
 	}

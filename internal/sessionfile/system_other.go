@@ -24,3 +24,8 @@ func lockShared(*os.File) error { return errors.ErrUnsupported }
 
 // Unlock does nothing, because no file can be locked.
 func Unlock(*os.File) {}
+
+// Inspect knows nothing on these systems.
+func Inspect(string) (Use, []string) { return Live, nil }
+
+func lockByte(*os.File, int64) {}

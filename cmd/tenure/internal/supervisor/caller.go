@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"slices"
 	"strconv"
+	"sync"
 	"syscall"
 	"time"
 
@@ -139,6 +140,11 @@ func (c *caller) direct(held context.Context, t *ownership.Tenure, supervisor *o
 	defer ticker.Stop()
 	var sent order
 	var killed bool
+	onStop := func() {}
+	if c.job.OnStop != nil {
+		onStop = sync.OnceFunc(c.job.OnStop)
+	}
+	defer onStop()
 	var overdue descendants // It is set at the deadline.
 	foreground := c.job.Stdin == os.Stdin && c.terminal.lendAtStart()
 	for o := (order{Warning: c.job.Warning, KillAfter: c.job.KillAfter, MaxRuntime: c.job.MaxRuntime, Foreground: foreground}); ; {
@@ -149,6 +155,9 @@ func (c *caller) direct(held context.Context, t *ownership.Tenure, supervisor *o
 			o.Deadline = deadline
 		case o.Stop && errors.Is(t.Err(), ownership.ErrRefused) && !errors.Is(t.Err(), ownership.ErrRevoked):
 			o.Deadline = min(o.Deadline, now()) // Another process may already hold the lock.
+		}
+		if o.Stop || last.TimedOut || isInterrupt(o.Signal) {
+			onStop()
 		}
 		if o != sent {
 			_ = orders.SetWriteDeadline(time.Now().Add(tick)) // The pipe of a frozen supervisor fills up.

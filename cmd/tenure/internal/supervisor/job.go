@@ -29,6 +29,7 @@ type Job struct {
 	MaxRuntime     time.Duration    // how long the job may run before it is stopped, or 0
 	SessionLock    *os.File         // the locked session file, or nil; the supervisor and the command inherit it
 	OnStart        func(group int)  // called with the command's process group, if it is not nil
+	OnStop         func()           // called once, if it is not nil, when the job is asked to stop or has ended
 	OnWait         func()           // called on a terminal, a second after the command has exited, if the job still runs
 }
 

@@ -1,0 +1,46 @@
+package sessionfile
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tenure-go/tenure/internal/procgroup"
+)
+
+// Inspect returns the use of a locked file, and names the other processes that visibly have it open.
+func Inspect(path string) (_ Use, processes []string) {
+	path, _ = filepath.EvalSymlinks(path) // After an error it is empty, and cannot be opened.
+	file, info, err := openRegular(path, os.O_RDONLY)
+	if err != nil {
+		return Live, nil
+	}
+	defer file.Close()
+	written := false // An earlier release locks no byte, but has a writer too.
+	for pid, writes := range procgroup.Opening(info) {
+		if name := procgroup.Describe(pid); pid != os.Getpid() && !slices.Contains(processes, name) {
+			processes = append(processes, name)
+		}
+		written = written || writes
+	}
+	start := make([]byte, len(magic))
+	_, _ = file.ReadAt(start, 0) // After an error it differs from magic.
+	switch {
+	case byteIsLocked(file, stoppingByte):
+		return Stopping, processes
+	case byteIsLocked(file, liveByte) || written || string(start) != magic:
+		return Live, processes
+	}
+	return Inherited, processes
+}
+
+func lockByte(writer *os.File, offset int64) {
+	_ = unix.FcntlFlock(writer.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK, Start: offset, Len: 1}) // It is only a hint.
+}
+
+func byteIsLocked(file *os.File, offset int64) bool {
+	lock := unix.Flock_t{Type: unix.F_RDLCK, Start: offset, Len: 1}
+	return unix.FcntlFlock(file.Fd(), unix.F_OFD_GETLK, &lock) == nil && lock.Type != unix.F_UNLCK
+}
