@@ -77,7 +77,7 @@ func (a *app) rootCommand() *cobra.Command {
 	}
 	a.register(root.PersistentFlags(), a.notice)
 	root.AddCommand(a.listCommand(), a.holderCommand(), a.watchCommand(), a.membersCommand(), a.historyCommand(), a.statusCommand(),
-		a.runCommand(), a.endSessionCommand(), a.revokeCommand(), a.moveCommand(), a.drainCommand(), a.sinkCommand(), a.jobCommand(), a.discardCommand(), a.schemaCommand(), a.doctorCommand())
+		a.runCommand(), a.endSessionCommand(), a.revokeCommand(), a.moveCommand(), a.drainCommand(), a.sinkCommand(), a.jobCommand(), a.discardCommand(), a.schemaCommand(), a.doctorCommand(), a.versionCommand())
 	root.SetFlagErrorFunc(explainFlagError)
 	return root
 }
@@ -87,7 +87,11 @@ func (a *app) execute(ctx context.Context, args []string) int {
 	root := a.rootCommand()
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		status = exitFailed
-		return a.load(cmd)
+		if err := a.load(cmd); err != nil {
+			return err
+		}
+		a.warnOfInput(cmd)
+		return nil
 	}
 	root.SetArgs(args)
 	root.SetOut(a.stdout)
@@ -96,6 +100,9 @@ func (a *app) execute(ctx context.Context, args []string) int {
 	a.cleanUpTo(0)
 	if err == nil {
 		return 0
+	}
+	if status == exitUsage { // The arguments were refused before warnOfInput.
+		a.warnOfDashes(args)
 	}
 	if exit, ok := errors.AsType[exitError](err); ok {
 		status, err = exit.status, exit.err
@@ -140,6 +147,14 @@ var commandTerms = strings.NewReplacer(
 	"SessionFile is", "the session file is",
 	"the user and password of the cluster's Authenticator", "--cassandra-user and its password",
 )
+
+func (a *app) versionCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "version", Short: "Print the version", Args: cobra.NoArgs,
+		PersistentPreRun: func(*cobra.Command, []string) {}, // As with --version, no setting can make it fail.
+		Run:              func(*cobra.Command, []string) { fmt.Fprintln(a.stdout, "tenure version", version()) },
+	}
+}
 
 func version() string {
 	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {

@@ -24,6 +24,14 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
+// The variables that the command gets.
+const (
+	tokenVariable    = "TENURE_TOKEN"
+	resourceVariable = "TENURE_RESOURCE"
+	holderVariable   = "TENURE_HOLDER"
+	tickVariable     = "TENURE_TICK"
+)
+
 type runOptions struct {
 	*app
 	noWait     bool
@@ -128,9 +136,11 @@ func (o *runOptions) run(ctx context.Context, resource string, command []string)
 	case o.queue && o.group == "" && o.backend == o.kafka.name:
 		return usageError("--queue needs the group that has the lock: pass --group, or set TENURE_GROUP")
 	}
-	if _, err := supervisor.LookPath(command[0]); err != nil {
+	path, err := supervisor.LookPath(command[0])
+	if err != nil {
 		return exitError{supervisor.StartStatus(err), err}
 	}
+	o.warnOfScript(path, command[1:])
 	if o.sessionFile != "" {
 		if err := o.lockSessionFile(ctx); err != nil {
 			return err
@@ -156,13 +166,13 @@ func (o *runOptions) run(ctx context.Context, resource string, command []string)
 		name, _, _ := strings.Cut(v, "=")
 		return name == o.cassandra.passwordVariable() || name == o.kafka.passwordVariable()
 	})
-	env = append(env, "TENURE_TOKEN="+t.Token().String(), "TENURE_RESOURCE="+resource, "TENURE_HOLDER="+t.Owner().String())
+	env = append(env, tokenVariable+"="+t.Token().String(), resourceVariable+"="+resource, holderVariable+"="+t.Owner().String())
 	if o.once != nil {
 		tick, err := o.once.begin(t)
 		if err != nil {
 			return err
 		}
-		env = append(env, "TENURE_TICK="+jobs.Format(tick))
+		env = append(env, tickVariable+"="+jobs.Format(tick))
 	}
 	o.result, err = supervisor.Run(t, o.withSessionFile(supervisor.Job{
 		Command: command, Env: env, Stdin: o.stdin, Stdout: o.stdout, Stderr: o.stderr, Signals: signals,
@@ -224,6 +234,9 @@ func (o *runOptions) acquire(ctx context.Context, abort context.CancelCauseFunc,
 	}
 	host, _ := os.Hostname()
 	request := lockRequest{resource: resource, owner: cmp.Or(o.owner, fmt.Sprintf("%s:%d", host, os.Getpid())), queue: o.queue, sessionFile: o.sessionFile}
+	if err := o.refuseNesting(connecting, b, request); err != nil {
+		return nil, err
+	}
 	if k, ok := b.(*kafkaBackend); ok && o.noWait && !o.followsCrash() { // Reading is quicker than joining, and causes no rebalance.
 		if h, err := k.holder(connecting, k.lockGroup(request), resource); err == nil && !h.Vacant() {
 			return nil, heldError(h)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/cmd/tenure/internal/crontab"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/supervisor"
 	"github.com/tenure-go/tenure/internal/jobs"
 	"github.com/tenure-go/tenure/internal/jobstore"
@@ -37,6 +38,9 @@ func (a *app) newOncePer(resource, text string, atMostOnce bool) (*oncePer, erro
 	ticks, err := parseSchedule(text, zone)
 	if err != nil {
 		return nil, err
+	}
+	if rest := crontab.Ignored(text); rest != "" {
+		a.notice("--once-per is %.60q: like cron, it ignores %.20q; write a range as 9-17, and a list as 9,17", text, rest)
 	}
 	job := jobs.Job{Name: resource, Next: ticks.Next, AtMostOnce: atMostOnce}
 	started := time.Now()

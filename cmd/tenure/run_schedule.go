@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"os"
 	"strings"
 	"time"
 
@@ -10,22 +9,22 @@ import (
 	"github.com/tenure-go/tenure/ownership/schedule"
 )
 
-// crontabZone returns the time zone in which cron reads a crontab: that of its variable CRON_TZ, or the host's.
+// crontabZone returns the time zone in which cron reads a crontab: that of its variable CRON_TZ, or nil for the host's.
 func crontabZone() (*time.Location, error) {
-	name := os.Getenv("CRON_TZ")
+	name := getenv("CRON_TZ")
 	if name == "" {
-		return time.Local, nil
+		return nil, nil
 	}
-	zone, err := time.LoadLocation(name)
+	zone, err := crontab.LoadZone(name)
 	if err != nil {
-		return nil, usageError("CRON_TZ is %.60q: it must name a time zone that this host knows, such as Europe/Berlin", name)
+		return nil, usageError("CRON_TZ is %.60q: it must name a time zone, such as Europe/Berlin", name)
 	}
 	return zone, nil
 }
 
 // parseSchedule reads the value of --once-per. An expression without a time zone is read in that of the host.
 func parseSchedule(text string, host *time.Location) (schedule.Schedule, error) {
-	trimmed := strings.TrimSpace(text)
+	trimmed := trimText(text)
 	period, err := time.ParseDuration(strings.TrimPrefix(trimmed, "@every "))
 	if err == nil && period < time.Second {
 		return nil, usageError("--once-per is %.60q: a duration must be at least 1s", text)
@@ -34,6 +33,9 @@ func parseSchedule(text string, host *time.Location) (schedule.Schedule, error) 
 		return schedule.Every(period), nil
 	}
 	ticks, err := crontab.Parse(trimmed, host)
+	if _, ok := errors.AsType[crontab.HostZoneError](err); ok {
+		return nil, exitError{exitUsage, err}
+	}
 	if never, ok := errors.AsType[crontab.NoTickError](err); ok {
 		return nil, badValue("--once-per", text, never.Rule, "@daily")
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"testing"
 	"time"
-	_ "time/tzdata"
 
 	"github.com/tenure-go/tenure/internal/jobs"
 	"github.com/tenure-go/tenure/internal/testutil"

@@ -55,8 +55,10 @@ func isUTF16(text string) bool {
 	return strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff")
 }
 
-// getenv ignores surrounding white space, such as the line ending of a file that the value came from.
-func getenv(name string) string { return strings.TrimSpace(strings.TrimPrefix(os.Getenv(name), bom)) }
+// trimText removes surrounding white space, such as the line ending of a file that the value came from.
+func trimText(value string) string { return strings.TrimSpace(strings.TrimPrefix(value, bom)) }
+
+func getenv(name string) string { return trimText(os.Getenv(name)) }
 
 // load fills in the global flags that were not given from the environment, and checks all flags of the command.
 func (s *settings) load(cmd *cobra.Command) error {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/tenure-go/tenure/ownership/schedule"
 )
@@ -40,16 +41,14 @@ type NoTickError struct {
 func (e NoTickError) Error() string { return "it must " + e.Rule }
 
 // Parse reads five fields or a name such as @daily. They are local times in zone, unless CRON_TZ=name or TZ=name precedes them.
+// If zone is nil, it is that of [HostZone].
 func Parse(text string, zone *time.Location) (schedule.Schedule, error) {
 	fields := strings.Fields(text)
-	if blankSeparated := strings.FieldsFunc(text, isBlank); len(fields) > 5 && len(blankSeparated) == 5 && !hasZone(text) {
-		fields = blankSeparated
-	}
 	if len(fields) > 0 && hasZone(fields[0]) {
 		_, name, _ := strings.Cut(fields[0], "=")
-		given, err := time.LoadLocation(name)
+		given, err := LoadZone(name)
 		if err != nil {
-			return nil, fmt.Errorf("this host does not know the time zone %.30q", name)
+			return nil, fmt.Errorf("the time zone %.30q is unknown", name)
 		}
 		if given != time.Local {
 			zone = given
@@ -59,6 +58,11 @@ func Parse(text string, zone *time.Location) (schedule.Schedule, error) {
 	e, err := parseFields(fields)
 	if err != nil {
 		return nil, err
+	}
+	if zone == nil {
+		if zone, err = HostZone(); err != nil {
+			return nil, err
+		}
 	}
 	// At a daylight-saving change, cron runs a job with a fixed time once, and any other job whenever the clock matches.
 	var ticks schedule.Schedule = byClock{e, zone}
@@ -71,14 +75,32 @@ func Parse(text string, zone *time.Location) (schedule.Schedule, error) {
 	return ticks, nil
 }
 
-// isBlank reports the separators of cron. To cron, other white space is part of a field.
-func isBlank(r rune) bool { return r == ' ' || r == '\t' }
+// Ignored returns the first text that a valid expression has after a complete field, such as "#2" in "1#2".
+func Ignored(text string) string {
+	texts := strings.Fields(text)
+	if len(texts) < len(fields) {
+		return ""
+	}
+	for i, text := range texts[len(texts)-len(fields):] {
+		if _, ok := fields[i].parseList(text); ok {
+			if rest := text[len(itemList.FindString(text)):]; rest != "" {
+				return rest
+			}
+		}
+	}
+	return ""
+}
 
 func hasZone(text string) bool {
 	return strings.HasPrefix(text, "CRON_TZ=") || strings.HasPrefix(text, "TZ=")
 }
 
 func parseFields(texts []string) (expression, error) {
+	for _, r := range strings.Join(texts, "") {
+		if r > unicode.MaxASCII { // Cron would read 9–17 as 9.
+			return expression{}, fmt.Errorf("the character %#U is not ASCII; type it again, as in 9-17", r)
+		}
+	}
 	if len(texts) == 1 && texts[0][0] == '@' {
 		expanded, ok := named[texts[0]]
 		if !ok {

@@ -83,7 +83,7 @@ func TestSyntaxIsThatOfDebiansCrontab(t *testing.T) {
 		if valid != (refusal == nil) {
 			t.Errorf("%q: valid is %v, but crontab says: %s", line, valid, out)
 		}
-		if _, err := Parse(line, time.UTC); refusal == nil && err != nil && !errors.As(err, new(NoTickError)) {
+		if _, err := Parse(line, time.UTC); refusal == nil && err != nil && !strings.ContainsAny(line, "é\u00a0") && !errors.As(err, new(NoTickError)) {
 			t.Errorf("%q: crontab accepts it, but: %v", line, err)
 		}
 	}
@@ -116,7 +116,7 @@ func TestMeaningIsThatOfDebiansCron(t *testing.T) {
 		"*-5/2 3.5,4 * * *":        "* 3 * * *",
 		"*/20/2 003 * * *":         "0,20,40 3 * * *",
 		"*/100 4294967299 * * *":   "0 3 * * *",
-		"0\u00a05 3 * * *":         "0 3 * * *",
+		"0\u00a03 * * *":           "0 3 * * *",
 		"0-59/2147483647 3 * * * ": "0 3 * * *",
 	} {
 		want, err := cron.ParseStandard(plain)
@@ -240,6 +240,12 @@ func TestErrorsAreQuickAndShort(t *testing.T) {
 		"0 0 3 * * *":            "5 fields, not 6",
 		"CRON_TZ=UTC":            "5 fields, not 0",
 		"CRON_TZ=Mars 0 3 * * *": `time zone "Mars"`,
+		"0 9–17 * * *":           "U+2013",
+		"0 9−17 * * *":           "U+2212",
+		"0 9，17 * * *":           "U+FF0C",
+		"0 3 * * mon—fri":        "U+2014",
+		"“0 3 * * *”":            "U+201C",
+		"0 1\u200b7 * * *":       "U+200B",
 		"@reboot":                "@hourly",
 		", * * * *":              `the minute is ","`,
 		"* , * * *":              `the hour is ","`,

@@ -67,7 +67,12 @@ func (f field) parse(text string) (values set, star bool, _ error) {
 }
 
 // item matches the start of "*", "a" or "a-b", with an optional "/step". A missing b or step is matched too, and is no number.
-var item = regexp.MustCompile(`^(?:\*|([[:alnum:]]+)(-[[:alnum:]]*)?)(/[[:alnum:]]*)?`)
+var item = regexp.MustCompile(`^` + itemPattern)
+
+const itemPattern = `(?:\*|([[:alnum:]]+)(-[[:alnum:]]*)?)(/[[:alnum:]]*)?`
+
+// itemList matches the part of a field that parseList reads.
+var itemList = regexp.MustCompile(`^` + itemPattern + `(?:,` + itemPattern + `)*`)
 
 // parseList reads the syntax of Debian's cron:
 //

@@ -1,0 +1,133 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/testutil"
+)
+
+func TestVersionCommandEqualsTheFlag(t *testing.T) {
+	t.Setenv("TENURE_TTL", "soon")
+	c := cli{T: t}
+	c.want(0, c.want(0, "tenure version ", "--version"), "version")
+}
+
+func TestIgnoredVariablesGetAWarning(t *testing.T) {
+	c, _, _ := onCassandra(t)
+	path := filepath.Join(t.TempDir(), "session")
+	for name, text := range map[string]string{
+		"TENURE_SESSION_FILE":  `"TENURE_SESSION_FILE" is ignored; pass --session-file`,
+		"TENURE_ONCE_PER":      "pass --once-per",
+		"TENURE_KAFKA_PASWORD": `"TENURE_KAFKA_PASWORD" is ignored`,
+		"tenure_ttl":           "name it TENURE_TTL",
+		bom + "TENURE_TTL":     `"\ufeffTENURE_TTL" is ignored`,
+		"TENURE_TTL ":          "name it TENURE_TTL",
+	} {
+		t.Setenv(name, path)
+		if out := c.want(0, text, "run", "job", "--", "true"); strings.Contains(out, path) {
+			t.Errorf("the value is shown: %s", out)
+		}
+		t.Setenv(name, "")
+	}
+	t.Setenv("TENURE_SESSION_FILE", path)
+	t.Setenv(tickVariable, "2026-01-01T00:00:00Z")
+	c.wantSilence("run", "--session-file", path, "job", "--", "true")
+}
+
+func TestOddNamesGetAWarningAndKeepTheirIdentity(t *testing.T) {
+	t.Parallel()
+	c, _, _ := onCassandra(t)
+	for name, text := range map[string]string{
+		"job\r": "carriage return", bom + "job": "byte order mark", "job ": "white space", `"job"`: "its quotes", "“job”": "quote U+201C",
+		"a–b": "dash U+2013", "a\u00a0b": "invisible character U+00A0", "a\u200bb": "invisible character U+200B", "cafe\u0301": "accent U+0301",
+	} {
+		if out := c.want(0, text, "run", name, "--", "sh", "-c", `echo "<$TENURE_RESOURCE>"`); !strings.Contains(out, "<"+name+">") {
+			t.Errorf("the name %q was changed: %s", name, out)
+		}
+		c.want(0, text, "holder", name)
+	}
+	for _, name := range []string{"Job", "café", "日次レポート", "a b/c-d"} {
+		c.wantSilence("run", name, "--", "true", "–", " ")
+	}
+	c.want(0, `--owner "web\r" has a carriage return`, "run", "--owner=web\r", "job", "--", "true")
+	c.want(0, "ends in a carriage return", "run", "job", "--", "true", "now\r")
+	c.want(exitUsage, "is UTF-16 text", "run", "\xff\xfejob", "--", "true")
+	c.want(exitUsage, "dash U+2013", "run", "–no-wait", "job", "--", "true")
+	c.want(exitUsage, "dash U+2014", "run", "job", "—", "true")
+	c.want(exitUsage, "dash U+2013", "members", "–json")
+	c.want(exitUsage, "carriage return", "list\r")
+}
+
+func TestTypedSchedules(t *testing.T) {
+	c, _, _ := onCassandra(t)
+	run := func(schedule string) []string {
+		return []string{"run", "--once-per", schedule, "job", "--", "sh", "-c", "echo $TENURE_TICK; exit 3"}
+	}
+	c.want(exitUsage, "U+2013", run("0 9–17 * * *")...)
+	t.Setenv("TZ", "Asia/Tokio")
+	c.want(exitUsage, `TZ is "Asia/Tokio"`, run("@daily")...)
+	c.want(0, "", "run", "--once-per=24h", "other", "--", "true")
+	t.Setenv("TZ", "JST-9")
+	c.want(3, "T15:00:00Z", run(bom+"@daily\r\n")...)
+	c.want(3, `ignores "~17"`, run("0 0~17 * * *")...)
+}
+
+func executableFile(t *testing.T, text string) string {
+	syscall.ForkLock.RLock() // A file that a child has open for writing cannot be executed.
+	defer syscall.ForkLock.RUnlock()
+	path := filepath.Join(t.TempDir(), "script")
+	testutil.Must(t, os.WriteFile(path, []byte(text), 0o700))
+	return path
+}
+
+func TestScriptsFromWindowsAreExplained(t *testing.T) {
+	t.Parallel()
+	c, _, _ := onCassandra(t)
+	run := []string{"run", "job", "--"}
+	c.want(127, "Windows line endings", append(run, executableFile(t, "#!/bin/sh\r\ntrue\r\n"))...)
+	c.want(127, "Windows line endings", append(run, "sh", file(t, "true\r\n"))...)
+	c.want(0, "byte order mark", append(run, executableFile(t, bom+"#!/bin/sh\ntrue\n"))...)
+	c.want(0, "UTF-16", append(run, executableFile(t, "\xff\xfex\ntrue\n"))...)
+	c.want(127, "does not exist: /bin/missing", append(run, executableFile(t, "#!/bin/missing -e\n"))...)
+	c.wantSilence(append(run, executableFile(t, "#! /bin/sh -e\ntrue\n"))...)
+}
+
+// inner returns the words that start tenure from a command.
+func (c cli) inner(args ...string) []string {
+	self, err := os.Executable()
+	testutil.Must(c.T, err)
+	return slices.Concat([]string{"bash", "-c", `exec -a tenure "$0" "$@"`, self}, c.flags, args)
+}
+
+func TestRunInsideARunOfTheSameNameIsRefused(t *testing.T) {
+	onEachBackend(t, func(c cli) {
+		const refusal = "is held by the run that has started this one"
+		outer := []string{"run", "job", "--"}
+		same := c.inner("run", "--timeout=30s", "job", "--", "true")
+		c.want(exitRunFailed, refusal, slices.Concat(outer, same)...)
+		c.want(exitRunFailed, refusal, slices.Concat(outer, []string{"env", "-i"}, c.inner("run", "other", "--"), same)...)
+		elsewhere, _, _ := onCassandra(c.T)
+		c.want(0, "inner", slices.Concat(outer, elsewhere.inner("run", "job", "--", "echo", "inner"))...)
+		if c.flags[0] == "--kafka" {
+			c.flags = append(c.flags, "--group=app")
+			c.want(exitRunFailed, refusal, slices.Concat([]string{"run", "--queue", "job", "--"}, c.inner("run", "--timeout=30s", "job", "--", "true"))...)
+		}
+	})
+}
+
+func TestRunThatADaemonStartsWaitsForTheLock(t *testing.T) {
+	t.Parallel()
+	c, _, _ := onCassandra(t)
+	done := filepath.Join(t.TempDir(), "done")
+	c.want(0, "", slices.Concat([]string{"run", "job", "--", "sh", "-c", `setsid "$@" >/dev/null 2>&1 &`, "sh"}, c.inner("run", "job", "--", "touch", done))...)
+	testutil.Until(t, 20*time.Second, "the inner command has run", func() bool {
+		_, err := os.Stat(done)
+		return err == nil
+	})
+}

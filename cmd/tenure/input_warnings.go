@@ -1,0 +1,117 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// warnOfInput reports input that is accepted, but probably not meant. It changes nothing, because a name is the identity of a lock.
+func (a *app) warnOfInput(cmd *cobra.Command) {
+	if cmd.Name() == cobra.ShellCompRequestCmd || cmd.Name() == "help" || cmd.Parent().Name() == "completion" {
+		return
+	}
+	a.warnOfVariables(cmd)
+	names := cmd.Flags().Args()
+	if dash := cmd.ArgsLenAtDash(); dash >= 0 && cmd.Name() == "run" {
+		a.warnOfCommand(names[dash:])
+		names = names[:dash]
+	}
+	for _, name := range names {
+		a.warnOfText("the argument", name)
+	}
+	for _, flag := range []string{"owner", "group", "datacenter", "cassandra-user", "kafka-user", "session-file"} {
+		if f := cmd.Flag(flag); f != nil {
+			a.warnOfText(a.sources.nameOf(flag), f.Value.String())
+		}
+	}
+}
+
+func (a *app) warnOfText(what, text string) {
+	if cause := oddity(text); cause != "" {
+		a.notice("warning: %s %.60q %s; it is not corrected", what, text, cause)
+	}
+}
+
+// warnOfCommand finds the line ending of a script or crontab from Windows. The arguments are otherwise the command's business.
+func (a *app) warnOfCommand(command []string) {
+	if n := len(command); n > 0 && len(command[n-1]) > 1 && strings.HasSuffix(command[n-1], "\r") {
+		a.notice("warning: the command line ends in a carriage return; if its file has Windows line endings, convert it with dos2unix")
+	}
+}
+
+// warnOfDashes explains arguments that were refused, such as a flag from a word processor.
+func (a *app) warnOfDashes(args []string) {
+	for _, arg := range args {
+		if arg == "--" {
+			return
+		}
+		name, _, _ := strings.Cut(arg, "=")
+		if cause := oddity(name); cause != "" {
+			a.notice("the argument %.60q %s", name, cause)
+		}
+	}
+}
+
+// oddity says what an editor or a file has probably added to a text, or returns "".
+func oddity(text string) string {
+	switch {
+	case isUTF16(text):
+		return "is UTF-16 text"
+	case !utf8.ValidString(text):
+		return "is not UTF-8 text"
+	case strings.HasPrefix(text, bom):
+		return "starts with a byte order mark"
+	case strings.Contains(text, "\r"):
+		return "has a carriage return from a Windows line ending"
+	case text != strings.TrimSpace(text):
+		return "starts or ends with white space"
+	case len(text) > 1 && text[0] == text[len(text)-1] && (text[0] == '"' || text[0] == '\''):
+		return "includes its quotes"
+	}
+	for _, r := range text {
+		switch {
+		case r <= '~' && r >= ' ':
+		case !unicode.IsPrint(r):
+			return fmt.Sprintf("has the invisible character %U", r)
+		case unicode.Is(unicode.Dash, r):
+			return fmt.Sprintf("has the typographic dash %U in place of '-'", r)
+		case r >= '‘' && r <= '‟':
+			return fmt.Sprintf("has the typographic quote %U", r)
+		case r >= 0x300 && r <= 0x36f:
+			return fmt.Sprintf("has the separate accent %U, as in file names from macOS", r)
+		}
+	}
+	return ""
+}
+
+// warnOfVariables names the variables that look like settings, but have no effect. It shows no value, which may be a password.
+func (a *app) warnOfVariables(cmd *cobra.Command) {
+	known := []string{a.cassandra.passwordVariable(), a.kafka.passwordVariable(), tokenVariable, resourceVariable, holderVariable, tickVariable}
+	cmd.Root().PersistentFlags().VisitAll(func(f *pflag.Flag) { known = append(known, variableOf(f.Name)) })
+	for _, variable := range os.Environ() {
+		name, value, _ := strings.Cut(variable, "=")
+		meant := strings.ReplaceAll(strings.ToUpper(trimText(name)), "-", "_")
+		suffix, isOurs := strings.CutPrefix(meant, variableOf(""))
+		if !isOurs || trimText(value) == "" || slices.Contains(known, name) {
+			continue
+		}
+		flag := strings.ReplaceAll(strings.ToLower(suffix), "_", "-")
+		switch {
+		case slices.Contains(known, meant):
+			a.notice("warning: the variable %.60q is ignored; name it %s", name, meant)
+		case cmd.Flags().Changed(flag): // As in --session-file "$TENURE_SESSION_FILE".
+		case cmd.Flag(flag) != nil:
+			a.notice("warning: the variable %.60q is ignored; pass --%s", name, flag)
+		case slices.Contains(cmd.Flags().Args(), value): // As in end-session "$TENURE_SESSION_FILE".
+		default:
+			a.notice("warning: the variable %.60q is ignored; only the flags that 'tenure help' lists have variables", name)
+		}
+	}
+}
