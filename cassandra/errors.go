@@ -43,7 +43,7 @@ func (f *Fence) explain(ctx context.Context, err error) error {
 
 var (
 	// ErrCondition means that the token was valid, but an IF condition in the caller's statements was false.
-	ErrCondition = errors.New("an IF condition of the statements is false; read the current state before retrying")
+	ErrCondition = cqlerror.ErrCondition
 	// ErrRival means that another Writer has written to the partition under the same token. This Writer is unusable;
 	// take over again.
 	ErrRival = writeguard.Unusable(errors.New("another writer uses the same token; take over again, and share one Writer"))

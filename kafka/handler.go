@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/batchtime"
 	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/internal/wake"
@@ -49,7 +49,9 @@ const (
 type handler struct {
 	p          *Partition
 	cfg        *WorkerConfig
-	rejections blame.Count // At the committed offset.
+	rejecter   partition.Rejecter
+	sizer      partition.Sizer // Of the commits.
+	rejections blame.Count     // At the committed offset.
 	checked    atomic.Pointer[time.Time]
 
 	patience  time.Duration // Of the current batch: outagePatience, or 0 if its records run one at a time.
@@ -60,59 +62,67 @@ func handleRecords(ctx context.Context, p *Partition) error {
 	p.mu.Lock()
 	h := &handler{p: p, cfg: &p.w.cfg, rejections: p.rejections}
 	p.mu.Unlock()
+	h.rejecter = partition.Rejecter{Limit: &p.w.limit, Group: h.cfg.Group, Config: "WorkerConfig", Field: "DeadLetterTopic", Enabled: h.cfg.DeadLetterTopic != ""}
+	writing, release := p.owner.WriteContext(ctx)
+	defer release()
 	for {
 		records, err := p.Next(ctx)
 		if err != nil {
 			return err
 		}
-		if err := h.handleBatch(ctx, records); err != nil {
+		if err := h.handleBatch(ctx, writing, records); err != nil {
 			return err
 		}
 	}
 }
 
-func (h *handler) handleBatch(ctx context.Context, records []*kgo.Record) error {
+// handleBatch starts no call once ctx has ended. The running calls can then finish until writing ends.
+func (h *handler) handleBatch(ctx, writing context.Context, records []*kgo.Record) error {
 	w := h.p.w
 	h.patience = 0
 	if min(h.cfg.Concurrency, len(records)) > 1 {
 		h.patience = outagePatience
 	}
+	running, abort := context.WithCancel(writing)
+	defer abort()
+	calls := workContext{running, h.p.Tenure().CommitContext()}
 	batch := keyorder.Start(ctx, records, keyorder.Config{
-		Process: func(running context.Context, r *kgo.Record) keyorder.Result {
-			return h.process(workContext{running, ctx}, r)
+		Process: func(starting context.Context, r *kgo.Record) keyorder.Result {
+			return h.process(workContext{starting, ctx}, calls, r)
 		},
 		Concurrency: h.cfg.Concurrency,
 		MaxBytes:    max(1, min(maxCommitBytes, w.fence.MaxBytes(), int(w.fetcher.budget.share.Load()))),
-		MaxWait:     batchtime.Target,
+		MaxWait:     partition.BatchTime,
 	})
-	defer batch.Stop()
-	for results := batch.Next(); len(results) > 0; results = batch.Next() {
-		err := h.commit(context.WithoutCancel(ctx), results)
-		if errors.Is(err, ErrTooManyRejections) {
-			return errors.Join(err, h.storeBlock(ctx))
+	defer func() {
+		if ctx.Err() == nil { // The batch has failed, and the running calls would delay its retry.
+			abort()
 		}
-		if err != nil {
-			return err
+		batch.Stop()
+	}()
+	for results := batch.Next(); len(results) > 0; results = batch.Next() {
+		if err := h.commit(context.WithoutCancel(ctx), results); err != nil {
+			return h.rejecter.StoreBlock(err, h.rejections, func(blocked blame.Count) error { return h.storeCount(ctx, blocked) })
 		}
 	}
 	return context.Cause(ctx)
 }
 
 // process calls Handle until it succeeds or has used its attempts. A result with an error that is not final is a dead letter.
-func (h *handler) process(ctx context.Context, r *kgo.Record) keyorder.Result {
+func (h *handler) process(ctx, calls context.Context, r *kgo.Record) keyorder.Result {
 	backoff := retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 	var doubts blame.Doubts
 	var faults int
 	var outage outage
 	for h.mayContinue(ctx) {
-		result := h.call(ctx, r)
+		result := h.call(calls, r)
 		err := result.Err
 		if err == nil {
 			h.successes.Add(1)
 			return result
 		}
 		switch cause := blame.Classify(err, r); {
-		case ctx.Err() != nil: // The error may only report that.
+		case ctx.Err() != nil: // The error may only report the stop.
 		case cause == blame.Marked:
 			return h.reject(r, err)
 		case cause == blame.Outage:
@@ -194,47 +204,54 @@ func shallowCopy(r *kgo.Record) *kgo.Record {
 
 // commit commits results up to the first one that blocks the partition, whose error it returns.
 func (h *handler) commit(ctx context.Context, results []keyorder.Result) error {
+	for len(results) > 0 {
+		var last partition.Attempt
+		n, err := h.sizer.Commit(len(results), func(n int) partition.Attempt {
+			last = h.tryCommit(ctx, results[:n])
+			return last
+		})
+		switch first := results[0]; {
+		case err == nil:
+			results = results[n:]
+		case !last.Divisible:
+			return err
+		case first.Err != nil:
+			return blame.AtRecord(first.Input, fmt.Errorf("%w; %w: %w", first.Err, blame.ErrDeadLetterRefused, err))
+		case !isRefusedContent(err):
+			return blame.AtRecord(first.Input, &RecordError{Record: first.Input, Err: err})
+		default:
+			results[0] = h.reject(first.Input, err)
+		}
+	}
+	return nil
+}
+
+// tryCommit commits the results that precede one that blocks the partition. It returns the block only if that is the first.
+func (h *handler) tryCommit(ctx context.Context, results []keyorder.Result) partition.Attempt {
 	n, rejections, blocked := h.committable(results)
 	if n == 0 {
-		return blocked
+		return partition.Attempt{Err: blocked}
 	}
 	verdict, err := h.write(ctx, results[:n], rejections)
-	switch first := results[0]; {
-	case err == nil:
-		return blocked
-	case verdict != fence.NotApplied || !mayBeAboutOneRecord(err):
-		return err
-	case n > 1:
-		if err := h.commit(ctx, results[:n/2]); err != nil {
-			return err
-		}
-		return h.commit(ctx, results[n/2:])
-	case first.Err != nil:
-		return blame.AtRecord(first.Input, fmt.Errorf("%w; %w: %w", first.Err, blame.ErrDeadLetterRefused, err))
-	case !isRefusedContent(err):
-		return blame.AtRecord(first.Input, &RecordError{Record: first.Input, Err: err})
-	}
-	results[0] = h.reject(results[0].Input, err)
-	return h.commit(ctx, results)
+	return partition.Attempt{Records: n, Err: err, Divisible: verdict == fence.NotApplied && mayBeAboutOneRecord(err)}
 }
 
 // committable returns how many results precede the one that blocks the partition, and the count of rejections at their end.
 func (h *handler) committable(results []keyorder.Result) (n int, rejections blame.Count, blocked error) {
 	rejections = h.rejections
 	for i, r := range results {
-		if r.Final {
-			return i, rejections, r.Err
+		switch {
+		case r.Final:
+			blocked = r.Err
+		case r.Err != nil:
+			rejections, blocked = h.rejecter.Allow(h.p.g.Slot(), r.Input, r.Err, rejections)
+		default:
+			h.rejecter.AddSuccesses(1)
+			rejections = h.rejecter.AfterSuccesses(rejections, 1)
 		}
-		if r.Err == nil {
-			h.p.w.limit.AddSuccesses(1)
-			rejections = h.p.w.limit.AfterSuccesses(rejections, 1)
-			continue
+		if blocked != nil {
+			return i, rejections, blocked
 		}
-		next, err := h.p.w.limit.AfterRejection(rejections, r.Err)
-		if err != nil {
-			return i, rejections, h.block(r.Input, err, "wrap the errors of bad records with kafka.ErrBadRecord, raise WorkerConfig.MaxConsecutiveRejections")
-		}
-		rejections = next
 	}
 	return len(results), rejections, nil
 }
@@ -280,5 +297,5 @@ func isRefusedContent(err error) bool {
 	case errors.Is(err, ErrPanicked): // In a hook or the partitioner.
 		return blame.Classify(err, nil) != blame.Outage
 	}
-	return txn.IsInvalidRecord(err) || blame.IsRefusedByKafka(err)
+	return txn.IsInvalidRecord(err) || blame.ClassifyWrite(err, nil) != blame.Outage
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/blame"
-	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/kafka/internal/keyorder"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -76,27 +75,18 @@ func (w *Worker) checkNotCompacted(ctx context.Context, topic string) error {
 // reject returns the result of a record that has caused an error.
 func (h *handler) reject(r *kgo.Record, cause error) keyorder.Result {
 	err := &RecordError{Record: r, Err: cause}
-	if h.cfg.DeadLetterTopic == "" {
-		return keyorder.Result{Input: r, Err: h.block(r, err, "set WorkerConfig.DeadLetterTopic"), Final: true}
+	if !h.rejecter.Enabled { // The block is certain, so no later record may start.
+		_, blocked := h.rejecter.Allow(h.p.g.Slot(), r, err, blame.Count{})
+		return keyorder.Result{Input: r, Err: blocked, Final: true}
 	}
 	letter := h.deadLetter(r, cause)
 	return keyorder.Result{Input: r, Output: []*kgo.Record{letter}, Bytes: recordMemory(letter), Err: err}
 }
 
-// block returns the error that stops the partition at a bad record.
-func (h *handler) block(r *kgo.Record, err error, remedy string) error {
-	skip := sinkctl.SkipCommand(h.cfg.Group, h.p.g.Slot(), r.Offset)
-	return blame.OnRecord(r, fmt.Errorf("%w; fix the cause, %s, or run: %s", err, remedy, skip))
-}
-
-// storeBlock stores that the next record has failed at the limit, so that any owner recognises its success.
-func (h *handler) storeBlock(ctx context.Context) error {
-	blocked := h.p.w.limit.Block(h.rejections)
-	if h.rejections.Blocked {
-		return nil
-	}
+// storeCount commits a count of rejections at the committed offset.
+func (h *handler) storeCount(ctx context.Context, count blame.Count) error {
 	h.p.mu.Lock()
-	h.p.rejections = blocked
+	h.p.rejections = count
 	at, err := h.p.offsetLocked(h.p.committed.Position())
 	h.p.mu.Unlock()
 	if err != nil {

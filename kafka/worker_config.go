@@ -26,8 +26,9 @@ type WorkerConfig struct {
 	// Handle returns the output of one record, or none. The worker commits outputs with their offsets, in the order of the
 	// input, so read_committed consumers see them exactly once. Set either Handle or Work.
 	//
-	// ctx has the values that kgo hooks gave the record, such as its trace, and so does an output without a Context. ctx ends
-	// when the partition must stop, and is also r.Context. Handle is called again for records that were not committed.
+	// ctx has the values that kgo hooks gave the record, such as its trace, and so does an output without a Context. ctx is
+	// also r.Context. It ends at once if the tenure is Suspect or Lost. On Close or a rebalance no new call starts, and ctx ends
+	// in time to commit within Timing.Drain. Handle is called again for records that were not committed.
 	// It may change r and return it, but must not overwrite the bytes of its key, value or headers.
 	//
 	// An error or panic blocks the partition at the record, unless the record goes to DeadLetterTopic.

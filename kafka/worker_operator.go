@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/hex"
 	"fmt"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -66,32 +65,15 @@ func (p *Partition) decide(ctx context.Context, request sinkctl.Request, at sink
 	p.mu.Lock()
 	commit := p.newCommit(to)
 	commit.Metadata = offsetNote{Request: request.ID, Outcome: outcome, Count: p.rejections}.addTo(p.topic.offsetMetadata())
-	p.narrowed = narrowing{}
+	p.narrowed.Reset()
 	p.mu.Unlock()
 	return p.autoCommit(ctx, commit)
 }
 
-// untilRequested returns the context of Work. Only a message that asks for something ends it, and not a result or a resume.
+// untilRequested returns the context of Work.
 func (p *Partition) untilRequested(ctx context.Context, requested <-chan struct{}) (_ context.Context, stop func()) {
-	work, cancel := context.WithCancelCause(ctx)
-	var watcher sync.WaitGroup
-	watcher.Go(func() {
-		for {
-			select {
-			case <-work.Done():
-				return
-			case <-requested:
-			}
-			requested = p.owner.Requested()
-			if p.owner.MustStop(work) {
-				cancel(sinkctl.ErrRestart)
-			}
-		}
-	})
-	return workContext{work, ctx}, func() {
-		cancel(nil)
-		watcher.Wait()
-	}
+	work, stop := p.owner.UntilRequested(ctx, requested)
+	return workContext{work, ctx}, stop
 }
 
 // workContext keeps a property of a tenure's context: its Err reads the clock, so work that was frozen stops at once.
@@ -155,9 +137,9 @@ func (p *Partition) noteFailure(err error, called bool, try int) {
 		next := &kgo.Record{Offset: pending[0].after.Offset - 1}
 		p.owner.SetNextRecord(next.Offset)
 		if failed, _ := blame.RecordOf(err); failed == next.Offset {
-			p.retryAlone(failed)
+			p.narrow(1, true) // Its retries then repeat no later record.
 		} else if !p.w.external.Load() {
-			p.narrow(pending, try)
+			p.narrow(len(pending), try > 1)
 			if len(pending) == 1 {
 				err = blame.AtRecord(next, err)
 			}

@@ -112,7 +112,7 @@ func TestSkipDropsOnlyTheFailingRecord(t *testing.T) {
 	}
 }
 
-func TestStalledBatchNamesNoRecord(t *testing.T) {
+func TestSlowBatchNamesNoRecord(t *testing.T) {
 	withOutputs(t, 1, func(t *testing.T, w *world) {
 		w.produce(1, 0, 10)
 		w.startWorker("a", func(c *WorkerConfig) {
@@ -122,10 +122,49 @@ func TestStalledBatchNamesNoRecord(t *testing.T) {
 				return err
 			}
 		})
-		status := w.operator().await("the partition is stalled", func(s *sinkctl.Status) bool { return s.State == sinkctl.Stalled })
-		if status.Record != nil {
-			t.Errorf("the status names offset %d", *status.Record)
+		status := w.operator().await("the call is slow", func(s *sinkctl.Status) bool { return !s.Since.IsZero() })
+		if status.Record != nil || status.State != sinkctl.Running {
+			t.Errorf("the status is %+v", status)
 		}
+	})
+}
+
+func TestSkipInterruptsAHungCall(t *testing.T) {
+	withOutputs(t, 1, func(t *testing.T, w *world) {
+		w.cfg.Timing.Drain = time.Minute
+		w.produce(1, 0, 10)
+		w.startHandler("a", func(ctx context.Context, r *kgo.Record) ([]*kgo.Record, error) {
+			if r.Offset == 4 {
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+			return forward(ctx, r)
+		})
+		o := w.operator()
+		status := o.await("a record is named", func(s *sinkctl.Status) bool { return s.Record != nil })
+		began := time.Now()
+		o.wantOutcome(o.send(sinkctl.Skip, status, *status.Record+1), sinkctl.Applied)
+		if took := time.Since(began); took > 3*time.Second || status.State != sinkctl.Running {
+			t.Errorf("the skip took %v, and the state was %s", took, status.State)
+		}
+		w.untilCommitted(1, 10)
+		w.wantCopies("out", offsetsBelow(10, 4)...)
+	})
+}
+
+func TestWorkThatIgnoresItsCancellationIsStalled(t *testing.T) {
+	withOutputs(t, 1, func(t *testing.T, w *world) {
+		w.produce(1, 0, 1)
+		release := make(chan struct{})
+		w.startWorker("a", func(c *WorkerConfig) {
+			c.Work = eachBatch(func([]*kgo.Record) error { <-release; return nil })
+		})
+		o := w.operator()
+		o.await("the call is slow", func(s *sinkctl.Status) bool { return !s.Since.IsZero() })
+		testutil.Must(t, sinkctl.Suspend(w.ctx(), o.log, steered, sinkctl.Suspension{Paused: true}))
+		o.await("the work is stalled", func(s *sinkctl.Status) bool { return s.State == sinkctl.Stalled })
+		close(release)
+		o.await("the partition pauses", func(s *sinkctl.Status) bool { return s.State == sinkctl.Paused })
 	})
 }
 

@@ -11,9 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
-	"github.com/tenure-go/tenure/internal/batchtime"
 	"github.com/tenure-go/tenure/internal/blame"
-	"github.com/tenure-go/tenure/internal/sinkrun"
+	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -38,14 +37,13 @@ type applier struct {
 	store  store
 	tenure *ownership.Tenure
 	state  stateCache
-	limit  *sinkrun.BatchLimit
-	window int // the number of records to pass to Apply before the next commit
+	sizer  *partition.Sizer
 	doubts blame.Doubts
 	wrote  bool // a commit has succeeded
 }
 
 func (s *runner) newApplier(to store, t *ownership.Tenure, key []any) *applier {
-	return &applier{s: s, store: to, tenure: t, limit: s.sink.BatchLimit(t), window: journalBatch, state: &singleState{s: s, state: State{Key: key, Tenure: t, store: to}}}
+	return &applier{s: s, store: to, tenure: t, sizer: s.sink.NewSizer(t), state: &singleState{s: s, state: State{Key: key, Tenure: t, store: to}}}
 }
 
 // backlog holds the records of a batch that are not done yet.
@@ -69,7 +67,7 @@ func (b *backlog) checkTime() error {
 	return nil
 }
 
-func isOverdue(began time.Time) bool { return time.Since(began) >= batchtime.Target }
+func isOverdue(began time.Time) bool { return time.Since(began) >= partition.BatchTime }
 
 // after returns the position once the first n records are done, without a count of rejections.
 func (b *backlog) after(n int) position {
@@ -106,26 +104,25 @@ func (a *applier) writeUntilRejection(ctx context.Context, b *backlog) error {
 		if err := cmp.Or(context.Cause(ctx), b.checkTime()); err != nil {
 			return err
 		}
-		offered := b.records[:min(a.window, len(b.records))]
+		offered := b.records[:a.sizer.Next(len(b.records))]
 		apply, n, err := a.state.load(ctx, offered)
 		if err != nil {
 			return err
 		}
 		writes, cause := a.statements(ctx, apply, offered[:n])
-		if cause == nil && len(writes) < len(offered) {
-			a.window = len(writes)
+		if len(writes) < len(offered) {
+			a.sizer.Restart(len(writes))
 		}
 		done, err := a.commitAll(ctx, writes, b.after)
 		b.records = b.records[done:]
 		switch {
-		case causedByRecord(err):
+		case blame.ClassifyWrite(err, nil) != blame.Outage:
 			cause = err
 		case errors.Is(err, cassandra.ErrStatementText):
 			return blame.AtRecord(b.records[0], err)
 		case err != nil:
 			return err
 		case cause == nil:
-			a.window = min(4*a.window, journalBatch)
 			continue
 		}
 		blamed := blame.Classify(cause, b.records[0])
@@ -134,8 +131,6 @@ func (a *applier) writeUntilRejection(ctx context.Context, b *backlog) error {
 		}
 		// The state in memory may include records that were not written, and lacks what Reject writes.
 		a.state.invalidate()
-		// The window restarts small, or each bad record would cost a pass over all the remaining ones.
-		a.window = 4
 		if blamed == blame.Doubtful && a.doubts.TryAgain(b.records[0]) {
 			continue
 		}
@@ -166,29 +161,44 @@ func (a *applier) statements(ctx context.Context, apply Apply, records []*kgo.Re
 	return writes, err
 }
 
-// commitAll commits writes in as few steps as possible and returns how many are done. It bisects a refused step, so an
-// error that a record or a statement's text causes is that of the next write.
-func (a *applier) commitAll(ctx context.Context, writes [][]cassandra.Statement, after func(n int) position) (done int, err error) {
-	for limit := len(writes); done < len(writes); {
-		stmts, n, err := a.store.Merge(ctx, writes[done:done+min(limit, a.limit.Records(), len(writes)-done)]...)
-		if n == 0 {
+// commitAll commits writes in as few steps as possible and returns how many are done. An error that a record or a statement's
+// text causes is that of the next write.
+func (a *applier) commitAll(ctx context.Context, writes [][]cassandra.Statement, after func(n int) position) (done int, _ error) {
+	for done < len(writes) {
+		n, err := a.sizer.Commit(len(writes)-done, func(offered int) partition.Attempt {
+			stmts, n, err := a.store.Merge(ctx, writes[done:done+offered]...)
+			if n == 0 {
+				return partition.Attempt{Err: err, Divisible: true}
+			}
+			count := a.s.sink.Limit.AfterSuccesses(a.store.position().rejections(), n) // a key has none
+			return a.commitBatch(ctx, n, after(done+n).withRejections(count), stmts)
+		})
+		if err != nil {
 			return done, err
 		}
-		count := a.s.sink.Limit.AfterSuccesses(a.store.position().rejections(), n) // a key has none
-		retry, err := a.commitBatch(ctx, n, after(done+n).withRejections(count), stmts)
-		switch {
-		case retry:
-			a.s.sink.Report(a.tenure, err)
-		case err == nil:
-			done += n
-			a.wrote = true
-			a.s.sink.Limit.AddSuccesses(n)
-			a.s.sink.Progress(a.tenure)
-		case (causedByRecord(err) || errors.Is(err, cassandra.ErrStatementText)) && n > 1:
-			limit = n / 2
-		default:
-			return done, err
-		}
+		done += n
+		a.wrote = true
+		a.s.sink.Limit.AddSuccesses(n)
+		a.s.sink.Progress(a.tenure)
 	}
 	return done, nil
+}
+
+// errSlowCommit ends a commit of several records that keeps timing out.
+var errSlowCommit = errors.New("the batch takes too long; retrying with fewer records")
+
+// slowCommitTimeouts is the number of request timeouts after which a commit counts as slow.
+const slowCommitTimeouts = 3
+
+// commitBatch commits the statements of n records.
+func (a *applier) commitBatch(ctx context.Context, n int, to position, stmts []cassandra.Statement) partition.Attempt {
+	if n > 1 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, slowCommitTimeouts*a.s.cfg.requestTimeout(), errSlowCommit)
+		defer cancel()
+	}
+	err := a.store.commit(ctx, to, stmts...)
+	notApplied := errors.Is(err, errSlowCommit) && !errors.Is(err, ownership.ErrUnknown) && !errors.Is(err, cassandra.ErrNotVisible)
+	refused := blame.ClassifyWrite(err, nil) != blame.Outage || errors.Is(err, cassandra.ErrStatementText)
+	return partition.Attempt{Records: n, Err: err, Divisible: refused || notApplied, TooLarge: context.Cause(ctx) == errSlowCommit}
 }

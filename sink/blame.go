@@ -11,12 +11,6 @@ import (
 	"github.com/tenure-go/tenure/internal/cqlerror"
 )
 
-// causedByRecord reports whether a write failed because of its own content, so that it would always fail.
-func causedByRecord(err error) bool {
-	// An ErrStatement can wrap the error of a value's MarshalCQL, which may have called a service.
-	return (errors.Is(err, cassandra.ErrStatement) || errors.Is(err, cassandra.ErrCondition)) && blame.Classify(err, nil) != blame.Outage
-}
-
 // isInvalidKey reports whether Load failed because of the key that it was given.
 func isInvalidKey(err error) bool {
 	if err == nil {

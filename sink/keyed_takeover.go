@@ -98,7 +98,7 @@ func (w *keyedWriter) takeOverKey(ctx context.Context, key *batchKey) error {
 	}
 	if err != nil {
 		key.err = err
-		key.invalid = causedByRecord(err)
+		key.invalid = blame.ClassifyWrite(err, nil) != blame.Outage
 		return nil
 	}
 	key.applier = w.s.newApplier(to, w.tenure, key.values[0])

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/internal/sinkrun"
 	"github.com/tenure-go/tenure/kafka"
@@ -59,9 +60,10 @@ func (s partitionStore) Write(ctx context.Context, records []*kgo.Record, end si
 
 // settle makes a last attempt to resolve a write after ctx has ended, so that the hooks learn its outcome.
 func (s *runner) settle(ctx context.Context, t *ownership.Tenure, settle func(context.Context, error) (fence.Verdict, error), unknown error) (fence.Verdict, error) {
-	limit := s.cfg.Kafka.Timing.WithDefaults().Drain / 2
-	if t.State() == ownership.Released { // the write has already used half of the drain
-		limit = min(limit, time.Until(t.Deadline())) / 2
+	timing := s.cfg.Kafka.Timing.WithDefaults()
+	limit := timing.Drain / 2
+	if t.State() == ownership.Released { // the write has already used the rest of the drain
+		limit = min(sinkctl.DrainReserve(timing), time.Until(t.Deadline())) / 2
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()

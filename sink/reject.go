@@ -5,7 +5,6 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/internal/blame"
-	"github.com/tenure-go/tenure/internal/sinkrun"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -42,15 +41,11 @@ func (e *RecordError) Unwrap() error { return e.Err }
 // the count of rejections at the record, and commit gets the count to store.
 func (s *runner) reject(t *ownership.Tenure, b *backlog, before blame.Count, commit func([]cassandra.Statement, blame.Count) error) error {
 	cause := &RecordError{Record: b.records[0], Err: b.cause}
-	rejection := sinkrun.Rejection{Record: cause.Record, Cause: cause, Before: before}
-	if s.cfg.Reject != nil {
-		rejection.Commit = func(count blame.Count) error {
-			stmts, err := s.cfg.Reject(cause.Record, cause)
-			if err != nil {
-				return err
-			}
-			return commit(stmts, count)
+	return s.sink.Reject(t, cause.Record, cause, before, func(count blame.Count) error {
+		stmts, err := s.cfg.Reject(cause.Record, cause)
+		if err != nil {
+			return err
 		}
-	}
-	return s.sink.Reject(t, rejection)
+		return commit(stmts, count)
+	})
 }

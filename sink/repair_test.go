@@ -267,11 +267,13 @@ func TestStatusOfOutage(t *testing.T) {
 		o.awaitStatus(sinkctl.Running)
 		outage := w.cql.Inject(cqlfake.Fault{Times: -1, Answer: cqlfake.NoAnswer})
 		w.pay(3)
-		o.awaitStatus(sinkctl.Stalled)
+		if status := o.awaitStatus(sinkctl.Failing); status.Since.IsZero() {
+			w.t.Errorf("the status is %+v", status)
+		}
 		w.until("the hooks hear of it", func() bool {
 			x.mu.Lock()
 			defer x.mu.Unlock()
-			return strings.Contains(fmt.Sprint(x.trouble), "has not returned for 15s")
+			return strings.Contains(fmt.Sprint(x.trouble), "the database does not respond")
 		})
 		outage.Remove()
 		w.settled()

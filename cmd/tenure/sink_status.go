@@ -95,7 +95,7 @@ func (v *sinkView) row(ctx context.Context, p sinkPartition) partitionRow {
 	if r.State == "blocked" && p.holder.Vacant() {
 		r.Reason = "no member holds the partition, and " + r.Reason
 	}
-	notes := slices.DeleteFunc([]string{r.Reason, v.pauseNote(p), v.resetNote(p), v.requestNote(ctx, p)}, func(note string) bool { return note == "" })
+	notes := slices.DeleteFunc([]string{r.Reason, slowNote(p), v.pauseNote(p), v.resetNote(p), v.requestNote(ctx, p)}, func(note string) bool { return note == "" })
 	r.Reason = strings.Join(notes, "; ")
 	return r
 }
@@ -162,7 +162,7 @@ func failureCause(s sinkctl.Status) string {
 		text = fmt.Sprintf("the record at offset %d cannot be written", *s.Record)
 	case s.Record != nil && s.State == sinkctl.Paused:
 		text = fmt.Sprintf("the record at offset %d failed before the pause", *s.Record)
-	case s.Record != nil && s.State == sinkctl.Stalled:
+	case s.Record != nil && (s.State == sinkctl.Stalled || s.State == sinkctl.Running):
 		text = fmt.Sprintf("the program has not finished the record at offset %d for a long time", *s.Record)
 	case s.Record != nil:
 		text = fmt.Sprintf("the program or its environment fails at offset %d", *s.Record)
@@ -171,6 +171,16 @@ func failureCause(s sinkctl.Status) string {
 		text += " (" + s.Cause + ")"
 	}
 	return text
+}
+
+func slowNote(p sinkPartition) string {
+	switch {
+	case p.status == nil || p.status.Since.IsZero() || p.holder.Vacant():
+		return ""
+	case p.status.Record != nil:
+		return fmt.Sprintf("the call for the record at offset %d has run since %s", *p.status.Record, formatTime(p.status.Since))
+	}
+	return "a write, takeover or callback has run since " + formatTime(p.status.Since)
 }
 
 func (v *sinkView) pauseNote(p sinkPartition) string {

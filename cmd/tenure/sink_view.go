@@ -222,7 +222,7 @@ func (p sinkPartition) stored() *sinkctl.Position {
 
 // isMoving reports whether the sink may have written more records since its owner last published an offset.
 func (p sinkPartition) isMoving() bool {
-	return p.stored() == nil || p.status.State == sinkctl.Running || p.status.State == sinkctl.Stalled
+	return p.stored() == nil || p.status.State == sinkctl.Running || p.status.State == sinkctl.Stalled || !p.status.Since.IsZero()
 }
 
 // offset returns the best estimate of the offset that decides where the sink continues.

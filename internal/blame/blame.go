@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/cqlerror"
+	"github.com/tenure-go/tenure/internal/sqlcode"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/internal/writeguard"
 )
@@ -43,6 +45,17 @@ func Classify(err error, r *kgo.Record) Cause {
 		return nil
 	})
 	return cause
+}
+
+// ClassifyWrite is Classify for an error of Tenure's own write. That is an outage, unless the target has refused data. A missing
+// topic, table or permission would fail good records too.
+func ClassifyWrite(err error, r *kgo.Record) Cause {
+	byCassandra := errors.Is(err, cqlerror.ErrStatement) || errors.Is(err, cqlerror.ErrCondition)
+	byPostgres := sqlcode.HasDriverError(err) && postgresBlamesData(sqlcode.State(err), err.Error()) // a deferred constraint or trigger
+	if !byCassandra && !byPostgres && !isRefusedByKafka(err) {
+		return Outage
+	}
+	return Classify(err, r) // It can wrap the error of a value's marshaler, which may have called a service.
 }
 
 // classify applies the first rule that fits. Types come before texts, because a text can quote the record.

@@ -77,7 +77,7 @@ func isOutageType(err error) bool {
 	case *url.Error, *net.OpError, *net.DNSError, *fs.PathError, syscall.Errno:
 		return true
 	case *kerr.Error:
-		return !IsRefusedByKafka(e)
+		return !isRefusedByKafka(e)
 	}
 	if e, ok := err.(interface{ Timeout() bool }); ok && e.Timeout() {
 		return true
@@ -91,8 +91,8 @@ func isOutageType(err error) bool {
 	return slices.Contains(outageStatuses, httpStatus(err))
 }
 
-// IsRefusedByKafka reports whether brokers have refused a record's size, key, timestamp or topic name.
-func IsRefusedByKafka(err error) bool {
+// isRefusedByKafka reports whether brokers have refused a record's size, key, timestamp or topic name.
+func isRefusedByKafka(err error) bool {
 	return isOneOf(err, []error{kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.InvalidTimestamp, kerr.InvalidTopicException})
 }
 

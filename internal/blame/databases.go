@@ -53,7 +53,7 @@ func classifySQL(err error) (_ Cause, found bool) {
 	case sqlcode.SQLite(err) != 0:
 		return recordIf(sqliteDataErrors[sqlcode.SQLite(err)&0xff]), true
 	case state != "":
-		return recordIf(PostgresBlamesData(state, err.Error())), true
+		return recordIf(postgresBlamesData(state, err.Error())), true
 	}
 	return Outage, false
 }
@@ -65,8 +65,8 @@ func recordIf(aboutData bool) Cause {
 	return Outage
 }
 
-// PostgresBlamesData reports whether an error of PostgreSQL is about data.
-func PostgresBlamesData(state, text string) bool {
+// postgresBlamesData reports whether an error of PostgreSQL is about data.
+func postgresBlamesData(state, text string) bool {
 	switch {
 	case state == "2200H": // a sequence is exhausted
 		return false

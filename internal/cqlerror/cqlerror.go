@@ -11,6 +11,7 @@ import (
 var (
 	ErrStatement     = errors.New("invalid statement or value")
 	ErrStatementText = errors.New("invalid statement text")
+	ErrCondition     = errors.New("an IF condition of the statements is false; read the current state before retrying")
 )
 
 // gocql has one error type for wrong Go types and for bad values, so only its messages tell them apart.

@@ -45,9 +45,9 @@ var sinkMutants = []mutant{
 	{"a key takes a record of a new epoch for a duplicate", "sink/keyed.go", []string{" && !written.Replaced(records[0])", ""}, "TestTruncatedBetweenPositionAndKeys", ""},
 	{"the position expires with the table's default TTL", "sink/table.go", []string{" USING TTL 0", ""}, "TestPositionOutlivesDefaultTTL", ""},
 	{"the state is not reloaded after a rejected record", "sink/apply.go", []string{"		a.state.invalidate()\n", ""}, "TestRejected", ""},
-	{"a bad record is skipped without Reject", "internal/sinkrun/reject.go", []string{"	if r.Commit == nil {\n", "	if r.Commit == nil && skip != \"\" {\n		return nil\n	} else if r.Commit == nil {\n"}, "TestSkip/blocked", ""},
+	{"a bad record is skipped without Reject", "internal/sinkrun/reject.go", []string{"	after, err := s.rejecter()", "	if !s.HasReject {\n		return nil\n	}\n	after, err := s.rejecter()"}, "TestSkip/blocked", ""},
 	{"a record is rejected for a mistake in the statement's text", "internal/blame/clients.go", []string{" cqlerror.ErrStatementText,", "", "var outageErrors", "var _ = cqlerror.ErrStatement\nvar outageErrors"}, "TestMissingColumnBlocksUntilAdded", ""},
-	{"a record is rejected for a node's outdated schema", "sink/apply.go", []string{"case causedByRecord(err):", "case errors.Is(err, ownership.ErrInvalid):", " || blamed == blame.Outage", ""}, "TestServerErrorsAreNotRejected", ""},
+	{"a record is rejected for a node's outdated schema", "sink/apply.go", []string{"case blame.ClassifyWrite(err, nil) != blame.Outage:", "case errors.Is(err, ownership.ErrInvalid):", " || blamed == blame.Outage", ""}, "TestServerErrorsAreNotRejected", ""},
 	{"a record is rejected for an outage in Apply", "sink/apply.go", []string{" || blamed == blame.Outage", ""}, "TestTransientApplyErrorsAreNotRejected", ""},
 	{"a keyed sink moves to the journal without catching up", "sink/migration.go", []string{"c.records, c.logEnd = keyedBatch,", "c.records, c.logEnd = 0,"}, "TestMigration$", ""},
 	{"a migrated partition is not sealed", "sink/migration.go", []string{"c.store.commit(ctx, at(sealPrefix+", "c.store.commit(ctx, at("}, "TestMigration$", ""},
@@ -55,7 +55,7 @@ var sinkMutants = []mutant{
 	{"a record is rejected for its Go type", "internal/cqlvalue/encode.go", []string{"if cqlerror.IsWrongType(err.Error()) {", "if cqlerror.IsWrongType(\"\") {"}, "TestMistakesInTheProgramAreNotRejected", ""},
 	{"a record is rejected for a failed HTTP request", "internal/blame/clients.go", []string{`e.Op == "parse"`, "true"}, "TestOutagesInApplyAreNotRejected", ""},
 	{"rejections have no limit", "internal/blame/limit.go", []string{"case c.Rejected >= l.Max:", "case false:"}, "TestRejectionLimitBlocksUntilRepair", ""},
-	{"a sink does not store a block at the limit", "internal/sinkrun/consume.go", []string{"c.storeBlock(ctx)", "nil"}, "TestRejectionLimitHoldsThroughFiltersAndMoves", ""},
+	{"a sink does not store a block at the limit", "internal/sinkrun/consume.go", []string{"c.store.Save(ctx, *stored)", "nil"}, "TestRejectionLimitHoldsThroughFiltersAndMoves", ""},
 	{"a keyed sink forgets its rejections at a restart", "sink/keyed.go", []string{"err != nil || count == before", "true"}, "TestEachRejectionIsStoredBeforeTheNext", ""},
 	{"keys that may be equal have states at the same time", "sink/state_by_key.go", []string{"} else if inUse[other] {", "} else if false {"}, "TestEqualKeysHaveOneTotal", ""},
 	{"keys that may differ share a state", "sink/state_by_key.go", []string{" && other.Exact == key.Exact", ""}, "TestEqualKeysHaveOneTotal", ""},
@@ -64,7 +64,7 @@ var sinkMutants = []mutant{
 	{"keys are written beyond a record whose key has failed", "sink/keyed.go", []string{
 		"	for b := (&backlog{", "	_ = w.writeValid(ctx, backlog{records: slices.DeleteFunc(slices.Clone(records), keyFailed), end: end.before(records[0].Offset)}, keyOf)\n	for b := (&backlog{"},
 		"TestFailedKeyIsNotOvertaken", ""},
-	{"a batch that times out keeps its size", "sink/slow_commit.go", []string{"	a.limit.Shrink(n)\n", ""}, "TestBatchShrinksAndRecovers", ""},
+	{"a batch that times out keeps its size", "internal/partition/sizer.go", []string{"	s.Ceiling.shrink(n)\n", ""}, "TestBatchShrinksAndRecovers", ""},
 
 	// The requests of operators, and the start of a new sink.
 	{"a request is applied from another position", "internal/sinkctl/request.go", []string{"r.From != is.Position", "r.From.Request != is.Position.Request"}, "TestRefusedRequests", ""},
@@ -83,8 +83,8 @@ var sinkMutants = []mutant{
 	{"the status has the text of an error", "internal/sinkrun/consume.go", []string{"s.Describe(err)", "err.Error()"}, "TestSkip", ""},
 	{"a sink starts an added partition at the end of its log", "internal/sinkrun/start.go", []string{
 		"if added || first.ID != sinkpos.FormatID(p.TopicID()) || int(p.ID()) >= first.Partitions {", "if first.ID != sinkpos.FormatID(p.TopicID()) {"}, "TestNewSinkHonoursStartOffset", ""},
-	{"a SQL sink rejects a record for a mistake in the program", "sqlfence/sqlsink/blame.go", []string{"blame.Classify(applyErr, r)", "blame.Record"}, "TestSinkDoesNotRejectForTheDeployment", "integration/sqlfence"},
-	{"a SQL sink rejects the first record of a failed batch", "sqlfence/sqlsink/store.go", []string{"case n > 1:", "case false:"}, "TestSinkRejectsBadRecords", "integration/sqlfence"},
+	{"a SQL sink rejects a record for a mistake in the program", "sqlfence/sqlsink/store.go", []string{"blame.Classify(applyErr, records[0])", "blame.Record"}, "TestSinkDoesNotRejectForTheDeployment", "integration/sqlfence"},
+	{"the first record of a failed batch is rejected", "internal/partition/sizer.go", []string{"case a.Records <= 1:", "case true:"}, "TestSearchStopsAtTheFailingRecord", "internal/partition"},
 
 	// Rules of Writer.Merge that the sink relies on.
 	{"a merge drops columns that the later write does not set", "cassandra/merge.go", []string{

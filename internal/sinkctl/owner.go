@@ -45,7 +45,7 @@ type Owner struct {
 
 // NewOwner returns an Owner that has no status yet.
 func NewOwner(cfg OwnerConfig) *Owner {
-	return &Owner{OwnerConfig: cfg, ownerState: ownerState{token: cfg.Tenure.Token(), stall: cfg.Timing.Stall, changed: wake.NewSignal(), nextRecord: -1}}
+	return &Owner{OwnerConfig: cfg, ownerState: ownerState{token: cfg.Tenure.Token(), timing: cfg.Timing, changed: wake.NewSignal(), nextRecord: -1}}
 }
 
 func (o *Owner) name() string { return o.Tenure.Resource() }
@@ -66,8 +66,8 @@ func (o *Owner) NextRequest(ctx context.Context, last string) (*Request, error) 
 	return o.newest(ctx, undecided), nil
 }
 
-// MustStop reports whether an operator waits for the partition's work to return.
-func (o *Owner) MustStop(ctx context.Context) bool {
+// mustStop reports whether an operator waits for the partition's work to return.
+func (o *Owner) mustStop(ctx context.Context) bool {
 	suspension, err := SuspensionOf(ctx, o.Log, o.name())
 	last := o.Position().Request
 	return err != nil || suspension.Paused || o.newest(ctx, func(r Request) bool { return r.Result == nil && r.ID != last }) != nil
@@ -114,18 +114,60 @@ func (o *Owner) PublishResult(ctx context.Context, id string, outcome Outcome, n
 	return nil
 }
 
-// DrainContext returns the context for writes. In an orderly stop it outlives ctx by half of the remaining time, so that
-// the batch in flight can commit and an outage cannot use up the whole drain. It ends at once on Suspect and Lost.
-func (o *Owner) DrainContext(ctx context.Context) (_ context.Context, stop func()) {
-	writing, cancel := context.WithCancelCause(o.Tenure.CommitContext())
+// UntilRequested returns a context that ends with ErrRestart when an operator waits for the work to return.
+func (o *Owner) UntilRequested(ctx context.Context, requested <-chan struct{}) (_ context.Context, release func()) {
+	work, cancel := context.WithCancelCause(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for {
+			select {
+			case <-work.Done():
+				return
+			case <-requested:
+			}
+			requested = o.Requested()
+			if o.mustStop(work) {
+				o.update(func() { o.interrupted = time.Now() })
+				cancel(ErrRestart)
+			}
+		}
+	})
+	return work, func() {
+		cancel(nil)
+		watcher.Wait()
+	}
+}
+
+// WriteContext is DrainContext for the calls that are running when stop ends. It does not wait for a database that does not
+// respond, nor for a slow call that an operator may want to skip.
+func (o *Owner) WriteContext(stop context.Context) (_ context.Context, release func()) {
+	return o.outlive(stop, func() bool { return o.HasOutage() || context.Cause(stop) == ErrRestart && o.IsSlow() })
+}
+
+// DrainContext returns a context that outlives stop by most of Timing.Drain. It ends at once on Suspect and Lost.
+func (o *Owner) DrainContext(stop context.Context) (_ context.Context, release func()) {
+	return o.outlive(stop, func() bool { return false })
+}
+
+// DrainReserve is the end of Timing.Drain, which is kept for the last commit and for leaving the group.
+func DrainReserve(t ownership.Timing) time.Duration { return min(t.Drain, t.TTL) / 2 }
+
+func (o *Owner) outlive(stop context.Context, endsEarly func() bool) (_ context.Context, release func()) {
+	ctx, cancel := context.WithCancelCause(o.Tenure.CommitContext())
 	var timer sync.WaitGroup
 	timer.Go(func() {
 		select {
-		case <-writing.Done():
 		case <-ctx.Done():
-			_ = retry.Sleep(writing, min(o.Timing.Drain, time.Until(o.Tenure.Deadline()))/2)
-			cancel(context.Cause(ctx))
+		case <-stop.Done():
 		}
+		end := time.Now().Add(o.Timing.Drain - DrainReserve(o.Timing))
+		for ctx.Err() == nil && time.Now().Before(end) && !endsEarly() {
+			_ = retry.Sleep(ctx, min(time.Second, time.Until(end)))
+		}
+		cancel(context.Cause(stop))
 	})
-	return writing, func() { cancel(nil); timer.Wait() }
+	return ctx, func() {
+		cancel(nil)
+		timer.Wait()
+	}
 }

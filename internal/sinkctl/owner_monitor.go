@@ -61,7 +61,7 @@ func (o *Owner) publishStatus(ctx context.Context, last bool) {
 
 func sameStatus(was, is Status, exactly bool) bool {
 	was.Version = is.Version
-	if !exactly && is.State == Running && was.Position != nil && was.Position.Next < is.Position.Next && !isFirstCommit(was) {
+	if !exactly && is.State == Running && is.Since.IsZero() && was.Position != nil && is.Position != nil && was.Position.Next < is.Position.Next && !isFirstCommit(was) {
 		advanced := *was.Position
 		advanced.Next = is.Position.Next
 		was.Position = &advanced

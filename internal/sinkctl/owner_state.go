@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// StallAfter is how long a takeover or a write may run before the status says so.
-	StallAfter = 15 * time.Second
+	// slowAfter is how long a call may run before the status says since when. An operator's request then interrupts it.
+	slowAfter = 15 * time.Second
 	// healthyAfter is how long a partition must wait for records before an earlier failure counts as ended.
 	healthyAfter = 3 * time.Second
 )
@@ -22,25 +22,27 @@ const (
 // failing has one status, instead of one per attempt.
 type ownerState struct {
 	token   ownership.Token
-	stall   time.Duration // ownership.Timing.Stall
+	timing  ownership.Timing
 	changed wake.Signal
 
-	mu         sync.Mutex
-	position   *Position // nil until it has been read
-	change     *Change
-	nextRecord int64  // the offset of the first record that a failed write has left, or -1
-	current    *int64 // the offset of the record that a Worker is processing, if that is known
-	failure    failure
-	kind       Kind
-	pause      string
-	suspended  bool
-	hold       quarantine.Hold
-	reset      *Reset
-	isOpen     bool // records are being fetched
-	hasRun     bool // the partition was open, paused or moved; otherwise a stop leaves the previous status, which may be a quarantine
-	isStopped  bool
-	isWaiting  bool      // for records or a retry
-	since      time.Time // when the current wait or operation began
+	mu          sync.Mutex
+	position    *Position // nil until it has been read
+	change      *Change
+	nextRecord  int64  // the offset of the first record that a failed write has left, or -1
+	current     *int64 // the offset of the record that a Worker is processing, if that is known
+	failure     failure
+	kind        Kind
+	pause       string
+	suspended   bool
+	hold        quarantine.Hold
+	reset       *Reset
+	isOpen      bool // records are being fetched
+	hasRun      bool // the partition was open, paused or moved; otherwise a stop leaves the previous status, which may be a quarantine
+	isStopped   bool
+	isWaiting   bool      // for records or a retry
+	since       time.Time // when the current wait or operation began
+	interrupted time.Time // when an operator's request stopped the running work, or zero
+	outage      string    // why the current operation does not return, or ""
 }
 
 // failure describes the attempts that have failed at the current position.
@@ -84,7 +86,7 @@ func (s *ownerState) MoveTo(to Position) {
 		s.failure = failure{}
 		s.changed.Notify()
 	}
-	if s.position != nil && s.position.Next < to.Next && !s.isWaiting { // a long batch that commits is not stalled
+	if s.position != nil && s.position.Next < to.Next && !s.isWaiting { // a long batch that commits is not slow
 		s.since = time.Now()
 	}
 	s.hasRun = s.hasRun || s.position != nil && *s.position != to
@@ -109,7 +111,7 @@ func (s *ownerState) SetNextRecord(offset int64) {
 	s.nextRecord = offset
 }
 
-// SetCurrentRecord takes the offset to name if the partition is stalled, or nil.
+// SetCurrentRecord takes the offset to name if the call is slow, or nil.
 func (s *ownerState) SetCurrentRecord(offset *int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,6 +135,8 @@ func (s *ownerState) Closed() {
 	defer s.mu.Unlock()
 	s.isOpen = false
 	s.nextRecord = -1
+	s.interrupted = time.Time{}
+	s.outage = ""
 }
 
 // Failed names a record only if it is the next one, so that skipping it cannot drop another.
@@ -184,8 +188,37 @@ func (s *ownerState) IsNew() bool {
 	return s.position == nil
 }
 
-// IsStalled reports whether a takeover or a write is overdue.
-func (s *ownerState) IsStalled() bool { return s.status().State == Stalled }
+// IsSlow reports whether the current call has run for long.
+func (s *ownerState) IsSlow() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.isSlow()
+}
+
+// isSlow leaves an operator time to skip a Worker's record before the watchdog ends the tenure.
+func (s *ownerState) isSlow() bool {
+	limit := slowAfter
+	if s.kind.Worker && s.timing.Stall > 0 {
+		limit = min(limit, s.timing.Stall/2)
+	}
+	return s.isWorking() && !s.isStopped && time.Since(s.since) >= limit
+}
+
+// SetOutage says why the current operation does not return. "" ends that. It reports whether the cause has changed.
+func (s *ownerState) SetOutage(cause string) (changed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	changed = s.outage != cause
+	s.outage = cause
+	return changed
+}
+
+// HasOutage reports whether SetOutage has a cause.
+func (s *ownerState) HasOutage() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.outage != ""
+}
 
 // GroupOffset returns the offset to commit to the group, or -1.
 func (s *ownerState) GroupOffset() int64 {
@@ -210,23 +243,19 @@ func (s *ownerState) NextToRead(fallback int64) int64 {
 	return fallback
 }
 
-// stallAfter leaves an operator time to skip a Worker's record before the watchdog ends the tenure.
-func (s *ownerState) stallAfter() time.Duration {
-	if s.kind.Worker && s.stall > 0 {
-		return min(StallAfter, s.stall/2)
-	}
-	return StallAfter
-}
-
 // status returns what to publish. State is "" if there is nothing to say yet.
 func (s *ownerState) status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	elapsed := time.Since(s.since)
-	if s.isOpen && s.isWaiting && elapsed >= healthyAfter && s.failure.record == nil { // a failing record is about to arrive
+	if s.isOpen && s.isWaiting && time.Since(s.since) >= healthyAfter && s.failure.record == nil { // a failing record is about to arrive
 		s.failure = failure{}
 	}
 	status := Status{Token: s.token, Position: s.position, Change: s.change, Reset: s.reset, Kind: s.kind}
+	inOutage := s.outage != "" && s.isWorking() && !s.isStopped
+	if inOutage || s.isSlow() {
+		status.Since = s.since.UTC().Truncate(time.Second)
+		status.Record = s.current
+	}
 	switch {
 	case s.pause != "" || s.suspended:
 		status.State = Paused
@@ -240,9 +269,11 @@ func (s *ownerState) status() Status {
 		if fatal := s.hold.Record; fatal.Next > 0 && fatal.From == s.position.Next {
 			status.Record = new(fatal.Next - 1)
 		}
-	case s.isWorking() && !s.isStopped && elapsed >= s.stallAfter():
+	case !s.interrupted.IsZero() && time.Since(s.interrupted) >= s.timing.Drain:
 		status.State = Stalled
-		status.Record = s.current
+	case inOutage:
+		status.State = Failing
+		status.Cause = s.outage
 	case s.change != nil && s.failure.attempts > 0: // without a failure, Config.Accept has not answered
 		status.State = Blocked
 	case s.failure.bad, s.failure.attempts > 1: // one failure is often a restart
@@ -250,11 +281,11 @@ func (s *ownerState) status() Status {
 		if s.failure.bad {
 			status.State = Blocked
 		}
-		status.Record = s.failure.record
+		status.Record = cmp.Or(s.failure.record, status.Record)
 		status.Cause = s.failure.cause
 	case s.isStopped && s.hasRun:
 		status.State = Stopped
-	case s.isOpen:
+	case s.isOpen, s.isSlow():
 		status.State = Running
 	}
 	return status

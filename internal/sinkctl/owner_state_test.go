@@ -7,20 +7,21 @@ import (
 )
 
 // Monitor runs in its own goroutine, so it can read the status before the first call of Working has set a start time.
-func TestOnlyAnOverdueOperationIsStalled(t *testing.T) {
+func TestSlowCallIsNotStalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s ownerState
-		if s.IsStalled() {
-			t.Error("the partition is stalled before its first operation")
+		if s.IsSlow() {
+			t.Error("the partition is slow before its first call")
 		}
+		began := time.Now()
 		s.Working()
-		time.Sleep(StallAfter - time.Second)
-		if s.IsStalled() {
-			t.Error("the partition is stalled too early")
+		time.Sleep(slowAfter - time.Second)
+		if s.IsSlow() {
+			t.Error("the call is slow too early")
 		}
-		time.Sleep(time.Second)
-		if !s.IsStalled() {
-			t.Error("the partition is not stalled")
+		time.Sleep(time.Hour)
+		if status := s.status(); status.State != Running || !status.Since.Equal(began) {
+			t.Errorf("the status is %+v", status)
 		}
 	})
 }

@@ -14,8 +14,8 @@ import (
 // pausePoll is how often a paused partition looks for the expiry of its pause.
 const pausePoll = time.Second
 
-// UntilRequested returns a context that ends with ErrRestart when requested is closed.
-func UntilRequested(ctx context.Context, requested <-chan struct{}) (_ context.Context, stop func()) {
+// untilClosed returns a context that ends with ErrRestart when requested is closed.
+func untilClosed(ctx context.Context, requested <-chan struct{}) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
@@ -34,7 +34,7 @@ func UntilRequested(ctx context.Context, requested <-chan struct{}) (_ context.C
 // AwaitTurn waits while the partition is paused or quarantined. It returns ErrRestart when requested is closed. The position must
 // be known. Call Leave when the tenure is no longer held.
 func (o *Owner) AwaitTurn(ctx context.Context, requested <-chan struct{}) error {
-	ctx, stop := UntilRequested(ctx, requested)
+	ctx, stop := untilClosed(ctx, requested)
 	defer stop()
 	suspension, err := SuspensionOf(ctx, o.Log, o.name())
 	if err != nil {

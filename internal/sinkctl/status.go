@@ -22,7 +22,7 @@ type Status struct {
 	State   State           `json:"state"`
 	// Position is nil if the owner could not read it.
 	Position *Position `json:"position,omitempty"`
-	// Record is the offset of the next record, if that record keeps failing or hangs.
+	// Record is the offset of the next record, if that record keeps failing or is slow.
 	Record *int64  `json:"record,omitempty"`
 	Change *Change `json:"change,omitempty"`
 	// Cause is the kind of the last error. It never has the error's text, which may quote a record.
@@ -34,6 +34,8 @@ type Status struct {
 	Suspended bool `json:"suspended,omitempty"`
 	// Quarantine is when a partition that keeps crashing its process gets its next trial.
 	Quarantine time.Time `json:"quarantine,omitzero"`
+	// Since is when the running call began, if that call is slow.
+	Since time.Time `json:"since,omitzero"`
 	Kind
 }
 
@@ -55,7 +57,7 @@ const (
 	Running State = "running"
 	Blocked State = "blocked" // by a bad record, a change or a quarantine
 	Failing State = "failing" // because of the program or its environment
-	Stalled State = "stalled" // a write or takeover does not return
+	Stalled State = "stalled" // the work has ignored its cancellation for Timing.Drain; for earlier releases, any slow call
 	Paused  State = "paused"
 	Stopped State = "stopped"
 )

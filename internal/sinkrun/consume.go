@@ -3,14 +3,11 @@ package sinkrun
 import (
 	"context"
 	"errors"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/blame"
-	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/kafka"
@@ -27,8 +24,6 @@ type consumer struct {
 	owner   *sinkctl.Owner
 	store   Store
 	reader  *sinkpos.Reader
-
-	inOutage atomic.Bool
 }
 
 // work writes one partition while it is owned. After an error the worker calls it again, and it restarts from the stored
@@ -40,9 +35,7 @@ func (s *Sink) work(ctx context.Context, p *kafka.Partition) error {
 	draining, stop := c.owner.DrainContext(ctx)
 	defer stop()
 	defer c.monitor(draining)()
-	writing, stopWriting := c.skipDrainInOutage(ctx, draining)
-	defer stopWriting()
-	err := c.consume(ctx, writing)
+	err := c.consume(ctx)
 	switch {
 	case ctx.Err() != nil:
 		c.owner.Stopped()
@@ -52,13 +45,15 @@ func (s *Sink) work(ctx context.Context, p *kafka.Partition) error {
 	return err
 }
 
-func (c *consumer) consume(ctx, draining context.Context) error {
+func (c *consumer) consume(ctx context.Context) error {
 	requested, err := c.open(ctx)
 	if err != nil {
 		return err
 	}
-	reading, writing, stop := c.untilRequested(ctx, draining, requested)
+	reading, stop := c.owner.UntilRequested(ctx, requested)
 	defer stop()
+	writing, release := c.owner.WriteContext(reading)
+	defer release()
 	for {
 		c.owner.Waiting()
 		c.endOutage()
@@ -113,41 +108,18 @@ func (c *consumer) write(ctx context.Context, records []*kgo.Record) error {
 	}
 	end.Rejections = blame.Count{}
 	err := c.store.Write(ctx, records, end)
-	if errors.Is(err, blame.ErrTooManyRejections) {
-		return errors.Join(err, c.storeBlock(ctx))
+	stored, _ := c.store.Position()
+	if stored == nil {
+		return err
 	}
-	return err
+	return c.rejecter().StoreBlock(err, stored.Rejections, func(blocked blame.Count) error {
+		stored.Rejections = blocked
+		return c.store.Save(ctx, *stored)
+	})
 }
 
 // save stores a position that has passed no record, so the count of rejections stays.
 func (c *consumer) save(ctx context.Context, to sinkpos.Position) error {
 	to.Rejections = StoredRejections(c.store)
 	return c.store.Save(ctx, to)
-}
-
-// untilRequested returns the contexts for reading and writing. An operator's request ends the first at once. It ends the second
-// only if a write is stalled, since that may be what the operator wants to repair.
-func (c *consumer) untilRequested(ctx, draining context.Context, requested <-chan struct{}) (reading, writing context.Context, stop func()) {
-	reading, cancelReading := context.WithCancelCause(ctx)
-	writing, cancelWriting := context.WithCancelCause(draining)
-	var watcher sync.WaitGroup
-	watcher.Go(func() {
-		select {
-		case <-writing.Done():
-			return
-		case <-requested:
-		}
-		cancelReading(sinkctl.ErrRestart)
-		for !c.owner.IsStalled() {
-			if retry.Sleep(writing, time.Second) != nil {
-				return
-			}
-		}
-		cancelWriting(sinkctl.ErrRestart)
-	})
-	return reading, writing, func() {
-		cancelReading(nil)
-		cancelWriting(nil)
-		watcher.Wait()
-	}
 }

@@ -2,10 +2,6 @@ package sinkrun
 
 import (
 	"context"
-	"fmt"
-
-	"github.com/tenure-go/tenure/internal/sinkctl"
-	"github.com/tenure-go/tenure/ownership"
 )
 
 // monitor reports the partition's offset and status, now and until stop is called.
@@ -14,23 +10,12 @@ func (c *consumer) monitor(ctx context.Context) (stop func()) {
 	if c.control.StartIsForeign() { // left in place, it would look like a reset after a crash
 		committed = -1
 	}
-	wasStalled := false
 	return c.owner.Monitor(ctx, func() {
 		if offset := c.owner.GroupOffset(); offset >= 0 && offset != committed && c.commitGroupOffset(ctx, offset) {
 			committed = offset
 		}
 		c.checkOutage()
-		stalled := c.owner.IsStalled()
-		if stalled && !wasStalled {
-			c.reportStall()
-		}
-		wasStalled = stalled
 	})
-}
-
-func (c *consumer) reportStall() {
-	err := fmt.Errorf("a takeover or a write has not returned for %v; check the database, and whether a callback hangs", sinkctl.StallAfter)
-	c.owner.Report(ownership.TroubleEvent{Resource: c.name(), Attempt: 1, Err: err})
 }
 
 // commitGroupOffset copies the stored offset to the consumer group, for lag monitoring.

@@ -1,7 +1,6 @@
 package sinkrun
 
 import (
-	"context"
 	"errors"
 	"sync/atomic"
 	"time"
@@ -53,28 +52,15 @@ func (c *consumer) checkOutage() {
 	}
 	if time.Since(since) >= outageAfter {
 		c.control.SetFailing(errNoResponse)
-		c.inOutage.Store(true)
+		if c.owner.SetOutage(errNoResponse.Error()) {
+			c.Report(c.p.Tenure(), errNoResponse)
+		}
 	}
 }
 
 // endOutage is called when a takeover or a write has succeeded.
 func (c *consumer) endOutage() {
-	if c.inOutage.Swap(false) {
+	if c.owner.SetOutage("") {
 		c.control.SetFailing(nil)
-	}
-}
-
-// skipDrainInOutage returns a context that ends with draining, or already with ctx if the database does not respond. Waiting
-// for that write would only delay the partition's move.
-func (c *consumer) skipDrainInOutage(ctx, draining context.Context) (_ context.Context, stop func()) {
-	writing, cancel := context.WithCancelCause(draining)
-	unlink := context.AfterFunc(ctx, func() {
-		if c.inOutage.Load() {
-			cancel(context.Cause(ctx))
-		}
-	})
-	return writing, func() {
-		unlink()
-		cancel(nil)
 	}
 }

@@ -1,50 +1,35 @@
 package sinkrun
 
 import (
-	"context"
 	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/blame"
-	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Rejection is a record that cannot be written, because of its own content.
-type Rejection struct {
-	Record *kgo.Record
-	Cause  error       // a RecordError
-	Before blame.Count // the count at the record
-	// Commit calls Config.Reject, and stores its result with the new count. It is nil without a Config.Reject.
-	Commit func(blame.Count) error
+func (s *Sink) rejecter() partition.Rejecter {
+	return partition.Rejecter{Limit: &s.Limit, Group: s.Kafka.Group, Config: "Config", Field: "Reject", Enabled: s.HasReject}
 }
 
-// Reject commits a rejection and reports it to the hooks. An error blocks the partition at the record.
-func (s *Sink) Reject(t *ownership.Tenure, r Rejection) error {
-	if err := s.commitRejection(t, r); err != nil {
-		return blame.OnRecord(r.Record, err)
-	}
-	s.Progress(t)
-	s.Report(t, fmt.Errorf("%w: %w", blame.ErrRejected, r.Cause))
-	return nil
-}
-
-func (s *Sink) commitRejection(t *ownership.Tenure, r Rejection) error {
-	skip := sinkctl.SkipCommand(s.Kafka.Group, t.Resource(), r.Record.Offset)
-	if r.Commit == nil {
-		return fmt.Errorf("%w; fix the cause, set Config.Reject to skip such records, or run: %s", r.Cause, skip)
-	}
-	after, err := s.Limit.AfterRejection(r.Before, r.Cause)
+// Reject rejects a record that cannot be written, and reports it to the hooks. before is the count at the record. commit calls
+// Config.Reject, and stores its result with the new count. An error blocks the partition at the record.
+func (s *Sink) Reject(t *ownership.Tenure, r *kgo.Record, cause error, before blame.Count, commit func(blame.Count) error) error {
+	after, err := s.rejecter().Allow(t.Resource(), r, cause, before)
 	if err != nil {
-		return fmt.Errorf("%w; fix the cause, wrap the errors of bad records with ErrBadRecord, raise Config.MaxConsecutiveRejections, or run: %s", err, skip)
-	}
-	err = r.Commit(after)
-	if err == nil || errors.Is(err, r.Cause) {
 		return err
 	}
-	return errors.Join(err, r.Cause)
+	if err := commit(after); errors.Is(err, cause) {
+		return blame.OnRecord(r, err)
+	} else if err != nil {
+		return blame.OnRecord(r, errors.Join(err, cause))
+	}
+	s.Progress(t)
+	s.Report(t, fmt.Errorf("%w: %w", blame.ErrRejected, cause))
+	return nil
 }
 
 // warnOfNoLimit reports a sink that could reject every record during an outage.
@@ -64,18 +49,4 @@ func StoredRejections(store Store) blame.Count {
 		return stored.Rejections
 	}
 	return blame.Count{}
-}
-
-// storeBlock stores that the limit has refused the next record, so that any owner recognises its success.
-func (c *consumer) storeBlock(ctx context.Context) error {
-	stored, err := c.store.Position()
-	if stored == nil {
-		return err
-	}
-	blocked := c.Limit.Block(stored.Rejections)
-	if stored.Rejections.Blocked {
-		return nil
-	}
-	stored.Rejections = blocked
-	return c.store.Save(ctx, *stored)
 }

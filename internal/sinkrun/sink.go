@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/blame"
+	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/kafka"
@@ -36,10 +37,10 @@ type Sink struct {
 	// Describe names the kind of a database's error, or returns "". It must not use the error's text.
 	Describe func(error) string
 
-	positions   sinkpos.Tracker
-	start       startRule
-	batchLimits sync.Map // resource name to *BatchLimit
-	activity    activity
+	positions sinkpos.Tracker
+	start     startRule
+	ceilings  sync.Map // resource name to *partition.Ceiling
+	activity  activity
 }
 
 // Store is the storage of one partition, after a takeover. It is for one goroutine.
@@ -49,7 +50,7 @@ type Store interface {
 	// Save stores a position.
 	Save(context.Context, sinkpos.Position) error
 	// Write stores the effects of at least one record, and end with the new count of rejections. It may store a part of them
-	// before it fails. It also stores only a part, without an error, when the user's code has taken batchtime.Target.
+	// before it fails. It also stores only a part, without an error, when the user's code has taken partition.BatchTime.
 	Write(ctx context.Context, records []*kgo.Record, end sinkpos.Position) error
 }
 
@@ -80,6 +81,12 @@ func (s *Sink) Run(ctx context.Context) error {
 	s.warnOfNoLimit()
 	<-ctx.Done()
 	return worker.Close(context.WithoutCancel(ctx))
+}
+
+// NewSizer returns a Sizer with the ceiling of a tenure's partition.
+func (s *Sink) NewSizer(t *ownership.Tenure) *partition.Sizer {
+	ceiling, _ := s.ceilings.LoadOrStore(t.Resource(), partition.NewCeiling(s.MaxBatch))
+	return &partition.Sizer{Ceiling: ceiling.(*partition.Ceiling), Report: func(err error) { s.Report(t, err) }}
 }
 
 // Report passes an error to the OnTrouble hooks.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/hookutil"
+	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/sinkrun"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
@@ -93,7 +94,9 @@ func Run(ctx context.Context, cfg Config, apply Apply) error {
 	serial := newSerializer(cfg.Kafka.Group)
 	sink.TakeOver = func(ctx context.Context, p *kafka.Partition) (sinkrun.Store, error) {
 		w, err := cfg.Fence.TakeOver(ctx, p.Tenure(), fmt.Sprintf("%s/%s/%d", cfg.Kafka.Group, p.Topic(), p.ID()))
-		return &store{cfg: cfg, sink: sink, apply: apply, tenure: p.Tenure(), writer: w, serial: serial, limit: sink.BatchLimit(p.Tenure())}, err
+		sizer := sink.NewSizer(p.Tenure())
+		sizer.Target = partition.BatchTime
+		return &store{cfg: cfg, sink: sink, apply: apply, tenure: p.Tenure(), writer: w, serial: serial, sizer: sizer}, err
 	}
 	err := errors.Join(cfg.validate(apply), sink.Validate())
 	if err == nil {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/batchtime"
 	"github.com/tenure-go/tenure/internal/blame"
+	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/internal/sinkrun"
 	"github.com/tenure-go/tenure/internal/usercode"
@@ -33,8 +33,7 @@ type store struct {
 	apply  Apply
 	tenure *ownership.Tenure
 	writer *sqlfence.Writer
-	limit  *sinkrun.BatchLimit
-	timed  batchtime.Limit
+	sizer  *partition.Sizer
 	serial *serializer
 	doubts blame.Doubts
 }
@@ -55,54 +54,45 @@ func (s *store) Save(ctx context.Context, to sinkpos.Position) error {
 	return err
 }
 
-// Write commits records in batches. Apply does not say which record has failed, so a failed batch is bisected.
+// Write commits records in batches. Apply does not say which record has failed, so the Sizer searches for it.
 func (s *store) Write(ctx context.Context, records []*kgo.Record, end sinkpos.Position) error {
-	window := len(records)
-	began := time.Now()
-	var search bisection
-	for len(records) > 0 {
-		n := min(window, search.size(), s.limit.Records(), s.timed.Records(), len(records))
-		after := end
+	after := func(n int) sinkpos.Position {
 		if n < len(records) {
-			after = end.Before(records[n].Offset)
+			return end.Before(records[n].Offset)
 		}
-		after.Rejections = s.sink.Limit.AfterSuccesses(sinkrun.StoredRejections(s), n)
-		cause, final, err := s.commit(ctx, records[:n], after)
+		return end
+	}
+	for began := time.Now(); len(records) > 0 && time.Since(began) < partition.BatchTime; {
+		var last partition.Attempt
+		var cause blame.Cause
+		n, err := s.sizer.Commit(len(records), func(n int) partition.Attempt {
+			last, cause = s.commit(ctx, records[:n], after(n))
+			return last
+		})
 		switch {
 		case err == nil:
-			window = min(4*window, maxBatch)
-			s.passed(&search, n)
 			s.sink.Limit.AddSuccesses(n)
-		case errors.Is(err, errInterrupted):
-			s.shrink(n, err)
-			continue
-		case final:
+			s.tenure.Progress()
+		case !last.Divisible:
 			return err
-		case n > 1:
-			search.failed(n, err)
-			continue
 		case cause == blame.Outage:
 			return blame.AtRecord(records[0], fmt.Errorf("applying the record at offset %d: %w", records[0].Offset, err))
 		case cause == blame.Doubtful && s.doubts.TryAgain(records[0]):
-			continue
 		default:
-			if err := s.reject(ctx, records[0], err, after); err != nil {
+			if err := s.reject(ctx, records[0], err, after(1)); err != nil {
 				return err
 			}
-			search = bisection{}
-			window = 1 // or each of many bad records would cost a pass over all the remaining ones
+			n = 1
 		}
 		records = records[n:]
-		s.tenure.Progress()
-		if search.suspects == 0 && time.Since(began) >= batchtime.Target {
-			break
-		}
 	}
 	return nil
 }
 
-// commit writes one batch, and says what has caused a failure. After a final error, nothing more may be written.
-func (s *store) commit(ctx context.Context, records []*kgo.Record, after sinkpos.Position) (_ blame.Cause, final bool, _ error) {
+// commit writes one batch, and says what has caused a failure.
+func (s *store) commit(ctx context.Context, records []*kgo.Record, after sinkpos.Position) (partition.Attempt, blame.Cause) {
+	a := partition.Attempt{Records: len(records)}
+	after.Rejections = s.sink.Limit.AfterSuccesses(sinkrun.StoredRejections(s), len(records))
 	var calls int
 	var applyErr error
 	verdict, err := s.writer.WriteCheckpoint(ctx, after.JSON(), func(ctx context.Context, tx *sql.Tx) error {
@@ -113,29 +103,33 @@ func (s *store) commit(ctx context.Context, records []*kgo.Record, after sinkpos
 		if err := s.serial.awaitTurn(ctx, tx); err != nil {
 			return err
 		}
+		began := time.Now()
 		applyErr = s.callApply(ctx, tx, records)
+		a.Took = time.Since(began)
 		if applyErr != nil && blame.Classify(applyErr, nil) == blame.Marked {
 			return errMarked
 		}
 		return applyErr
 	})
+	mustTakeOver := errors.Is(err, sqlfence.ErrSuperseded) || errors.Is(err, sqlfence.ErrPartialCommit)
+	a.Err = err
+	a.Divisible = verdict == fence.NotApplied && calls > 0 && ctx.Err() == nil && !mustTakeOver
+	a.TooLarge = errors.Is(err, errInterrupted)
 	switch {
-	case err == nil, verdict != fence.NotApplied, calls == 0, ctx.Err() != nil, mustTakeOver(err):
-		return blame.Outage, true, err
+	case applyErr == nil:
+		return a, blame.ClassifyWrite(err, records[0])
 	case errors.Is(err, errMarked):
-		return blame.Marked, false, applyErr
-	case calls > 1 && blame.MayBeClosedConnection(applyErr): // the fence has seen a lost connection
-		return blame.Outage, false, err
+		a.Err = applyErr
+	case !errors.Is(err, applyErr), calls > 1 && blame.MayBeClosedConnection(applyErr): // the fence has seen a lost connection
+		return a, blame.Outage
 	}
-	return blameFor(err, applyErr, records[0]), false, err
+	return a, blame.Classify(applyErr, records[0])
 }
 
 func (s *store) callApply(ctx context.Context, tx *sql.Tx, records []*kgo.Record) error {
 	defer s.sink.Callback()()
-	began := time.Now()
 	err := usercode.Call(func() error { return s.apply(ctx, tx, slices.Clone(records)) }) // Apply may sort them
 	if err == nil {
-		s.timed.Observe(len(records), time.Since(began), batchtime.Target)
 		return nil
 	}
 	if period := s.serial.observe(err); period > 0 {
@@ -146,50 +140,11 @@ func (s *store) callApply(ctx context.Context, tx *sql.Tx, records []*kgo.Record
 
 func (s *store) reject(ctx context.Context, r *kgo.Record, err error, after sinkpos.Position) error {
 	cause := &RecordError{Record: r, Err: err}
-	rejection := sinkrun.Rejection{Record: r, Cause: cause, Before: sinkrun.StoredRejections(s)}
-	if s.cfg.Reject != nil {
-		rejection.Commit = func(count blame.Count) error {
-			after.Rejections = count
-			_, err := s.writer.WriteCheckpoint(ctx, after.JSON(), func(ctx context.Context, tx *sql.Tx) error {
-				return s.cfg.Reject(ctx, tx, r, cause)
-			})
-			return err
-		}
-	}
-	return s.sink.Reject(s.tenure, rejection)
-}
-
-// passed takes note of n committed records. If all records of a failed batch pass, its size was the cause.
-func (s *store) passed(search *bisection, n int) {
-	if search.suspects == 0 {
-		s.limit.Grow()
-		return
-	}
-	search.suspects -= n
-	if search.suspects == 0 {
-		s.shrink(search.lastFailed, search.err)
-		*search = bisection{}
-	}
-}
-
-func (s *store) shrink(n int, cause error) {
-	s.limit.Shrink(n)
-	s.sink.Report(s.tenure, fmt.Errorf("a batch of %d records failed; continuing with at most %d: %w", n, s.limit.Records(), cause))
-}
-
-// bisection is the search for the record that has failed a batch.
-type bisection struct {
-	suspects   int // the number of next records that include it, or 0 if there is no search
-	lastFailed int // the size of the last batch that failed
-	err        error
-}
-
-func (b *bisection) failed(n int, err error) { *b = bisection{suspects: n, lastFailed: n, err: err} }
-
-// size returns the largest batch to try next.
-func (b *bisection) size() int {
-	if b.suspects == 0 {
-		return maxBatch
-	}
-	return max(1, b.suspects/2)
+	return s.sink.Reject(s.tenure, r, cause, sinkrun.StoredRejections(s), func(count blame.Count) error {
+		after.Rejections = count
+		_, err := s.writer.WriteCheckpoint(ctx, after.JSON(), func(ctx context.Context, tx *sql.Tx) error {
+			return s.cfg.Reject(ctx, tx, r, cause)
+		})
+		return err
+	})
 }

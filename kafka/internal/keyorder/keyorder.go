@@ -40,6 +40,7 @@ type Config struct {
 type Batch struct {
 	cfg     Config
 	records []*kgo.Record
+	stopped <-chan struct{}
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 	ready   wake.Signal
@@ -58,7 +59,7 @@ type Batch struct {
 	urgent                    bool // Next must not wait for more results.
 }
 
-// Start processes records until ctx ends. Call Stop afterwards.
+// Start processes records until ctx ends; Next then returns results without delay. Call Stop afterwards.
 func Start(ctx context.Context, records []*kgo.Record, cfg Config) *Batch {
 	workers := min(cfg.Concurrency, len(records))
 	b := &Batch{
@@ -71,13 +72,14 @@ func Start(ctx context.Context, records []*kgo.Record, cfg Config) *Batch {
 		workers: workers,
 	}
 	ctx, b.cancel = context.WithCancel(ctx)
+	b.stopped = ctx.Done()
 	for range workers {
 		b.running.Go(func() { b.work(ctx) })
 	}
 	return b
 }
 
-// Stop cancels the running records and waits for them.
+// Stop ends the context of Process, and waits for the running records.
 func (b *Batch) Stop() {
 	b.cancel()
 	b.running.Wait()
@@ -87,17 +89,21 @@ func (b *Batch) Stop() {
 func (b *Batch) Next() []Result {
 	b.release()
 	overdue := time.After(b.cfg.MaxWait)
+	stopped := b.stopped
 	for {
 		if results, ok := b.take(); ok {
 			return results
 		}
 		select {
 		case <-b.ready:
+			continue
 		case <-overdue:
-			b.mu.Lock()
-			b.urgent = true
-			b.mu.Unlock()
+		case <-stopped:
+			stopped = nil
 		}
+		b.mu.Lock()
+		b.urgent = true
+		b.mu.Unlock()
 	}
 }
 

@@ -1,0 +1,209 @@
+package partition
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"time"
+)
+
+// BatchTime is how long a batch should spend in the user's code, so that slow code still commits often.
+const BatchTime = time.Second
+
+// step is the factor by which a search narrows, and the most by which batches grow. Three failures find one record among 500.
+const step = 8
+
+// Sizer decides the size of the next batch, and finds the record that fails a batch. The smallest of these sizes applies:
+//
+//  1. The caller's limits, such as MaxBatch, a quota or a quarantine.
+//  2. After a batch has failed, an eighth of it, until its records have passed or one has failed alone.
+//  3. A size that follows Target, and that grows by at most eight times after a restart.
+//  4. The Ceiling, after a batch has failed as a whole.
+//
+// The zero value is ready to use. A Sizer is for one goroutine.
+type Sizer struct {
+	// Target is the time for a batch, beyond that of a single record: smaller batches would not reduce a fixed cost. With a
+	// Target, the first batch has one record.
+	Target time.Duration
+	// Ceiling may be nil. Report is told when it falls.
+	Ceiling *Ceiling
+	Report  func(error)
+
+	size   float64 // 0 at the start
+	fixed  time.Duration
+	search search
+}
+
+// search describes the last batch that has failed.
+type search struct {
+	records int
+	left    int // the records that have not passed since
+	err     error
+}
+
+// Next returns the size of the next batch, which is at least 1.
+func (s *Sizer) Next(limits ...int) int {
+	n := min(slices.Min(limits), s.Ceiling.limit())
+	if s.IsSearching() {
+		n = min(n, s.search.records/step, s.search.left)
+	}
+	if s.size > 0 || s.Target > 0 {
+		n = min(n, int(s.size))
+	}
+	return max(1, n)
+}
+
+// IsSearching reports whether the next record is part of a batch that has failed.
+func (s *Sizer) IsSearching() bool { return s.search.left > 0 }
+
+// Failed starts or narrows the search within the next n records.
+func (s *Sizer) Failed(n int, err error) { s.search = search{records: n, left: n, err: err} }
+
+// Reset ends a search, because other records come next.
+func (s *Sizer) Reset() { s.search = search{} }
+
+// Restart continues with batches of n records. Otherwise each of many bad records would cost a pass over all the remaining ones.
+func (s *Sizer) Restart(n int) {
+	s.Reset()
+	s.size = float64(max(1, n))
+}
+
+// Succeeded takes a batch that has passed, and its time in the user's code.
+func (s *Sizer) Succeeded(n int, took time.Duration) {
+	s.resize(n, took)
+	if !s.IsSearching() {
+		s.Ceiling.grow()
+		return
+	}
+	s.search.left -= n
+	if !s.IsSearching() { // No record is at fault.
+		s.shrink(s.search.records, s.search.err)
+	}
+}
+
+func (s *Sizer) resize(n int, took time.Duration) {
+	if n == 1 || took < s.fixed {
+		s.fixed = took
+	}
+	ratio := float64(step)
+	if s.Target > 0 {
+		ratio = min(ratio, float64(s.fixed+s.Target)/float64(max(1, took)))
+	} else if s.size == 0 {
+		return
+	}
+	switch {
+	case ratio < 1:
+		s.size = float64(n) * ratio
+	case n >= int(s.size): // Keeping the fraction lets a size of 1 grow.
+		s.size = max(1, s.size) * ratio
+	default:
+		s.size = max(s.size, float64(n)*ratio)
+	}
+}
+
+func (s *Sizer) shrink(n int, cause error) {
+	if s.Ceiling == nil {
+		return
+	}
+	s.Ceiling.shrink(n)
+	if cause != nil {
+		s.Report(fmt.Errorf("a batch of %d records failed; continuing with at most %d: %w", n, s.Ceiling.limit(), cause))
+	}
+}
+
+// Attempt is the result of trying to commit a batch.
+type Attempt struct {
+	Records int           // can be fewer than were offered
+	Took    time.Duration // in the user's code
+	Err     error
+	// Divisible means that nothing was applied, and that a part of the records may succeed.
+	Divisible bool
+	// TooLarge means that the size is the probable cause of a failure or a delay. It needs a Ceiling.
+	TooLarge bool
+}
+
+// Commit commits the first records of those that are pending, and returns how many. try gets their number, and is called again
+// with fewer while it fails. So the error of a divisible attempt is that of the first record.
+func (s *Sizer) Commit(pending int, try func(n int) Attempt) (int, error) {
+	for {
+		a := try(s.Next(pending))
+		if a.TooLarge {
+			s.shrink(a.Records, a.Err)
+		}
+		switch {
+		case a.Err == nil:
+			s.Succeeded(a.Records, a.Took)
+			return a.Records, nil
+		case !a.Divisible:
+			return 0, a.Err
+		case a.Records <= 1:
+			s.Restart(1)
+			return 0, a.Err
+		case !a.TooLarge:
+			s.Failed(a.Records, a.Err)
+		}
+	}
+}
+
+// These bound the number of commits that must succeed before a lowered Ceiling doubles.
+const (
+	minPatience = 2
+	maxPatience = 256
+)
+
+// Ceiling remembers that large batches have failed. The Sizers of one partition share it, also across restarts.
+//
+// A batch that is too large cannot be told from an outage, so the ceiling rises quickly at first. It rises more slowly each
+// time that this has led to another failure.
+type Ceiling struct {
+	mu        sync.Mutex
+	max       int
+	records   int
+	raised    bool
+	successes int
+	patience  int
+}
+
+// NewCeiling takes the size of the largest batch.
+func NewCeiling(records int) *Ceiling {
+	return &Ceiling{max: records, records: records, patience: minPatience}
+}
+
+func (c *Ceiling) limit() int {
+	if c == nil {
+		return math.MaxInt
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.records
+}
+
+func (c *Ceiling) shrink(n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.raised {
+		c.patience = min(4*c.patience, maxPatience)
+	}
+	c.records = max(1, n/4)
+	c.raised = false
+	c.successes = 0
+}
+
+func (c *Ceiling) grow() {
+	if c == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.successes++
+	if c.successes < c.patience {
+		return
+	}
+	c.successes = 0
+	c.raised = c.records < c.max
+	c.records = min(2*c.records, c.max)
+	if !c.raised {
+		c.patience = minPatience
+	}
+}

@@ -1,0 +1,99 @@
+package kafka
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/testutil"
+)
+
+// slowCalls is a Handle that takes a fixed time, and counts its calls.
+type slowCalls struct {
+	takes            time.Duration
+	started, aborted atomic.Int32
+}
+
+func (c *slowCalls) handle(ctx context.Context, r *kgo.Record) ([]*kgo.Record, error) {
+	c.started.Add(1)
+	if err := retry.Sleep(ctx, c.takes); err != nil {
+		c.aborted.Add(1)
+		return nil, err
+	}
+	return forward(ctx, r)
+}
+
+func TestCloseLetsRunningCallsFinishAndStartsNoMore(t *testing.T) {
+	withOutputs(t, 1, func(t *testing.T, w *world) {
+		w.produce(1, 0, 200)
+		calls := slowCalls{takes: time.Second}
+		a := w.startHandler("a", calls.handle, func(c *WorkerConfig) { c.Concurrency = 47 })
+		w.until("the calls run", func() bool { return calls.started.Load() == 47 })
+		testutil.Must(t, a.Close(w.ctx()))
+		if started, aborted := calls.started.Load(), calls.aborted.Load(); started != 47 || aborted > 0 {
+			t.Errorf("%d calls have started, and %d were aborted", started, aborted)
+		}
+		w.wantCopies("out", offsetsBelow(47)...)
+	})
+}
+
+func TestRebalanceRepeatsNoCall(t *testing.T) {
+	withOutputs(t, 2, func(t *testing.T, w *world) {
+		w.produce(2, 0, 320)
+		old, added := slowCalls{takes: time.Second}, slowCalls{takes: time.Second}
+		w.startHandler("a", old.handle, concurrently)
+		time.Sleep(2500 * time.Millisecond)
+		w.startHandler("b", added.handle, concurrently)
+		w.untilCommitted(2, 320)
+		if a, b := old.started.Load(), added.started.Load(); a+b != 640 || b == 0 || old.aborted.Load() > 0 {
+			t.Errorf("%d and %d calls for 640 records, and %d were aborted", a, b, old.aborted.Load())
+		}
+	})
+}
+
+func TestCloseCommitsTheResultsBeforeAFaultyCall(t *testing.T) {
+	for name, fault := range map[string]func(context.Context){
+		"hangs": func(ctx context.Context) { <-ctx.Done() },
+		"fails": func(context.Context) { time.Sleep(500 * time.Millisecond) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOutputs(t, 1, func(t *testing.T, w *world) {
+				w.produce(1, 0, 10)
+				calls := slowCalls{takes: time.Second}
+				a := w.startHandler("a", func(ctx context.Context, r *kgo.Record) ([]*kgo.Record, error) {
+					if r.Offset != 5 {
+						return calls.handle(ctx, r)
+					}
+					fault(ctx)
+					return nil, errBadRecord // An error that hides the cancellation.
+				}, concurrently, func(c *WorkerConfig) { c.MaxAttempts = 1 })
+				w.until("the calls run", func() bool { return calls.started.Load() == 9 })
+				testutil.Must(t, a.Close(w.ctx()))
+				w.wantCopies("out", offsetsBelow(5)...)
+				w.wantCopies("dead")
+				if n := calls.aborted.Load(); n > 0 {
+					t.Errorf("%d calls were aborted", n)
+				}
+			})
+		})
+	}
+}
+
+func TestSuspectTenureCancelsRunningCallsAtOnce(t *testing.T) {
+	withOutputs(t, 1, func(t *testing.T, w *world) {
+		w.cfg.Timing.Drain = time.Minute
+		w.produce(1, 0, 1)
+		calls := slowCalls{takes: time.Hour}
+		a := w.startHandler("a", calls.handle)
+		w.until("the call runs", func() bool { return calls.started.Load() == 1 })
+		a.node.link.cut()
+		time.Sleep(w.cfg.withDefaults().Timing.Usable())
+		if calls.aborted.Load() != 1 {
+			t.Error("the call runs after the safe deadline")
+		}
+	})
+}
