@@ -17,6 +17,7 @@ import (
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/keyorder"
 	"github.com/tenure-go/tenure/kafka/internal/txn"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
@@ -91,7 +92,7 @@ func (h *handler) handleBatch(ctx, writing context.Context, records []*kgo.Recor
 			return h.process(workContext{starting, ctx}, calls, r)
 		},
 		Concurrency: h.cfg.Concurrency,
-		MaxBytes:    max(1, min(maxCommitBytes, w.fence.MaxBytes(), int(w.fetcher.budget.share.Load()))),
+		MaxBytes:    max(1, min(maxCommitBytes, w.fence.MaxBytes(), w.fetcher.Share())),
 		MaxWait:     partition.BatchTime,
 	})
 	defer func() {
@@ -187,7 +188,7 @@ func (h *handler) call(ctx context.Context, r *kgo.Record) (result keyorder.Resu
 				if out.Context == nil {
 					out.Context = r.Context
 				}
-				result.Bytes += recordMemory(out)
+				result.Bytes += fetch.RecordMemory(out)
 			}
 			result.Output = append(result.Output, out)
 		}

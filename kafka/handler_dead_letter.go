@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/blame"
+	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/keyorder"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -80,14 +81,14 @@ func (h *handler) reject(r *kgo.Record, cause error) keyorder.Result {
 		return keyorder.Result{Input: r, Err: blocked, Final: true}
 	}
 	letter := h.deadLetter(r, cause)
-	return keyorder.Result{Input: r, Output: []*kgo.Record{letter}, Bytes: recordMemory(letter), Err: err}
+	return keyorder.Result{Input: r, Output: []*kgo.Record{letter}, Bytes: fetch.RecordMemory(letter), Err: err}
 }
 
 // storeCount commits a count of rejections at the committed offset.
 func (h *handler) storeCount(ctx context.Context, count blame.Count) error {
 	h.p.mu.Lock()
 	h.p.rejections = count
-	at, err := h.p.offsetLocked(h.p.committed.Position())
+	at, err := h.p.offsetLocked(h.p.stream.State(), h.p.committed.Position())
 	h.p.mu.Unlock()
 	if err != nil {
 		return err

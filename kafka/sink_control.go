@@ -63,9 +63,7 @@ func (c partitionControl) StartedPartitions(ctx context.Context) (count int, _ e
 }
 
 func (c partitionControl) Resolve(ctx context.Context, start kgo.Offset) (int64, error) {
-	return retryTransient(ctx, "resolving the start offset of "+c.p.g.Slot(), func() (int64, error) {
-		return c.p.resolve(ctx, parseStartOffset(start))
-	})
+	return c.p.stream.ResolveWithRetry(ctx, start)
 }
 
 // requestSignals wakes the work of a partition when an operator's request for it is written.

@@ -17,6 +17,7 @@ import (
 	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
@@ -49,7 +50,7 @@ type Worker struct {
 	fence      *txn.Fence        // nil without transactions
 	client     *txnclient.Client // reads and commits offsets
 	disconnect func()
-	fetcher    *fetcher
+	fetcher    *fetch.Fetcher
 	runs       sync.WaitGroup
 	calls      atomic.Int32 // running calls of Work
 	requests   requestSignals
@@ -101,7 +102,7 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 		return fail(err)
 	}
 	if err = w.checkDeadLetterTopic(ctx); err == nil {
-		w.fetcher, err = newFetcher(w.client, cfg, opts)
+		w.fetcher, err = fetch.New(w.client, cfg.fetchConfig(), opts)
 	} else if len(missing) > 0 {
 		err = errors.Join(err, missing.asError())
 	}
@@ -114,7 +115,7 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 		err = w.join(ctx)
 	}
 	if err != nil {
-		w.fetcher.close()
+		w.fetcher.Close()
 		w.disconnect()
 		return fail(err)
 	}
@@ -142,15 +143,14 @@ func newWorker(cfg WorkerConfig, opts []kgo.Opt) *Worker {
 }
 
 func (w *Worker) join(ctx context.Context) error {
-	fetchWait, _ := w.fetcher.cl.OptValue(kgo.FetchMaxWait).(time.Duration)
 	member, err := w.own.startSlots(ctx, slotgroup.Role{
 		ClaimAll: true,
 		Prepare:  w.prepare,
 		Held:     w.held,
-		Proven:   w.fetcher.setCoordinator,
+		Proven:   w.fetcher.SetCoordinator,
 		Hint:     w.onHint,
 		Health:   w.health,
-		MinTrial: fetchWait + time.Second,
+		MinTrial: w.fetcher.MaxWait() + time.Second,
 	})
 	if err != nil {
 		return err
@@ -187,7 +187,7 @@ func (w *Worker) Close(ctx context.Context) error {
 	if !wake.IsClosed(w.own.base.Closed()) {
 		return err // ctx is nil, or ended while another Close is draining: the work still needs the clients
 	}
-	w.fetcher.close()
+	w.fetcher.Close()
 	w.disconnect()
 	w.background.Wait()
 	if n := w.calls.Load(); n > 0 && !errors.Is(err, ownership.ErrDraining) {
@@ -212,7 +212,7 @@ func (w *Worker) prepare(ctx context.Context, g *slotgroup.Grant) error {
 	p.mu.Lock()
 	p.writer = &Writer{txn: writer}
 	if w.fence.SharesTransactions() {
-		p.markers = &markerWait{limit: w.own.cfg.Timing.TTL}
+		p.markers = &fetch.MarkerWait{Limit: w.own.cfg.Timing.TTL}
 	}
 	p.mu.Unlock()
 	return nil

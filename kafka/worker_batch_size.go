@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/partition"
+	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
@@ -54,24 +55,24 @@ func (p *Partition) timeBatch() {
 	if !p.w.isSink && p.w.cfg.Handle == nil { // The others commit within a batch.
 		p.narrowed.Target = p.w.own.cfg.Timing.Stall / 4 // Otherwise a backlog would end every tenure before its first commit.
 	}
-	if records := len(p.buffer.lastBatch); records > 0 {
+	if records := len(p.stream.State().LastBatch); records > 0 {
 		p.narrowed.Succeeded(records, time.Since(p.timed.began))
 	}
 }
 
 // maxBatch returns the limit on the records of the next batch. The caller holds mu.
-func (p *Partition) maxBatch() int {
-	return p.narrowed.Next(p.w.cfg.MaxBatch, p.w.health.Quarantine.BatchLimit(p.g.Number()), p.quotaLimit())
+func (p *Partition) maxBatch(read fetch.State) int {
+	return p.narrowed.Next(p.w.cfg.MaxBatch, p.w.health.Quarantine.BatchLimit(p.g.Number()), p.quotaLimit(read))
 }
 
 // quotaLimit returns the records whose output fits a producer quota. The caller holds mu.
-func (p *Partition) quotaLimit() int {
+func (p *Partition) quotaLimit(read fetch.State) int {
 	if p.w.fence == nil || p.w.cfg.Handle != nil { // A handler splits its commits itself.
 		return math.MaxInt
 	}
 	perRecord := p.output.perRecord
-	if !p.output.measured && p.buffer.records > 0 { // assume that the output is as large as the input
-		perRecord = p.buffer.bytes / p.buffer.records
+	if !p.output.measured && read.Records > 0 { // assume that the output is as large as the input
+		perRecord = read.Bytes / read.Records
 	}
 	return p.w.fence.MaxBytes() / max(1, perRecord)
 }

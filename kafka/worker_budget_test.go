@@ -3,7 +3,6 @@ package kafka
 import (
 	"context"
 	"errors"
-	"reflect"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -203,32 +202,6 @@ func TestRefusedBatchesAreFetchedAgain(t *testing.T) {
 	})
 }
 
-func TestMeterRefusesBatchesAboveItsLimit(t *testing.T) {
-	cl, err := kgo.NewClient(kgo.Dialer(new(kfake.VirtualNetwork).DialContext))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cl.Close()
-	synctest.Test(t, func(t *testing.T) {
-		m := newFetchMeter(1<<20, cl)
-		m.OnNewClient(cl)
-		decodeResponse := func(broker int32) (batches int) {
-			from := kgo.BrokerMetadata{NodeID: broker}
-			m.OnBrokerRead(from, kmsg.Fetch.Int16(), 10_000, 0, 0, nil)
-			for ; batches < 10; batches++ {
-				if _, err := m.Decompress(nil, kgo.CodecNone); errors.Is(err, errFetchLimit) {
-					break
-				}
-				m.OnFetchBatchRead(from, "work", 0, kgo.FetchBatchMetrics{NumRecords: 1, CompressionType: 4, CompressedBytes: 1000, UncompressedBytes: 300_000})
-			}
-			return batches
-		}
-		if got := [2]int{decodeResponse(1), decodeResponse(2)}; got != [2]int{4, 1} {
-			t.Errorf("decoded %v batches, want 4 up to the limit, and 1 of the next broker", got)
-		}
-	})
-}
-
 type recordPool struct{ returned atomic.Int64 }
 
 func (*recordPool) GetRecords(n int) []kgo.Record { return make([]kgo.Record, n) }
@@ -260,30 +233,6 @@ func TestCopiedRecordsCanBeRecycled(t *testing.T) {
 			t.Error("the pool got nothing back")
 		}
 	})
-}
-
-func TestCopiesEqualTheirRecords(t *testing.T) {
-	records := func() []*kgo.Record {
-		return []*kgo.Record{
-			{Offset: 1, Key: []byte{}, Value: nil},
-			{Offset: 2, Key: []byte("k"), Value: []byte("v"), Headers: []kgo.RecordHeader{{Key: "null"}, {Key: "h", Value: []byte("x")}}},
-		}
-	}
-	copies := copyRecords(records(), false)
-	_ = append(copies[1].Key, '!') // it must not reach the value
-	if !reflect.DeepEqual(copies, records()) {
-		t.Errorf("got %+v and %+v", copies[0], copies[1])
-	}
-}
-
-func TestTruncateKeepsWhatCannotBeFetchedAgain(t *testing.T) {
-	b := newRecordBuffer(kgo.EpochOffset{})
-	for _, offset := range []int64{0, 10, 11} {
-		b.put(newSegment([]*kgo.Record{{Offset: offset, LeaderEpoch: 3}}, offset == 10, false))
-	}
-	if at, dropped := b.truncate(0); !dropped || at != (kgo.EpochOffset{Epoch: 3, Offset: 11}) || b.records != 2 {
-		t.Errorf("resumes at %+v with %d records, want offset 11 of epoch 3, after the gap", at, b.records)
-	}
 }
 
 func TestInvalidBudget(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/slotname"
 	"github.com/tenure-go/tenure/kafka/internal/txn"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
@@ -77,43 +78,38 @@ func (p *Partition) CommitWith(ctx context.Context, through *kgo.Record, records
 	return w.txn.Report(ctx, v, err, time.Since(began))
 }
 
-// delivery is a record of the last batch. Work may change the record itself, for example by producing or recycling it.
-type delivery struct {
-	record *kgo.Record
-	after  kgo.EpochOffset
-}
-
 // offsetAfter validates through and returns the offset to commit for it.
 func (p *Partition) offsetAfter(through *kgo.Record) (txnclient.Commit, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	at, err := p.positionAfter(through)
+	read := p.stream.State()
+	at, err := p.positionAfter(read.Cursor, through)
 	if err != nil {
 		return txnclient.Commit{}, err
 	}
-	if at.Offset == p.buffer.delivered+1 { // Markers may follow it.
-		at = p.buffer.position
+	if at.Offset == read.Delivered+1 { // Markers may follow it.
+		at = read.Position
 	}
-	return p.offsetLocked(at)
+	return p.offsetLocked(read, at)
 }
 
-// positionAfter returns the position after a delivered record. The caller holds mu.
-func (p *Partition) positionAfter(r *kgo.Record) (none kgo.EpochOffset, _ error) {
+// positionAfter returns the position after a delivered record.
+func (p *Partition) positionAfter(read fetch.Cursor, r *kgo.Record) (none kgo.EpochOffset, _ error) {
 	const remedy = "pass the last processed record, unchanged if it is from an earlier batch"
 	if r == nil {
 		return none, ownership.Invalid("through", "nil", "must be a record", remedy)
 	}
-	for _, d := range slices.Backward(p.buffer.lastBatch) {
-		if d.record == r {
-			return d.after, nil
+	for _, d := range slices.Backward(read.LastBatch) {
+		if d.Record == r {
+			return d.After, nil
 		}
 	}
-	if r.Topic != p.Topic() || r.Partition != p.ID() || r.Offset < 0 || r.Offset > p.buffer.delivered {
+	if r.Topic != p.Topic() || r.Partition != p.ID() || r.Offset < 0 || r.Offset > read.Delivered {
 		return none, ownership.Invalid("through", fmt.Sprintf("offset %d of %s", r.Offset, slotname.Join(r.Topic, r.Partition)),
-			fmt.Sprintf("must be a record that Next returned, from %s up to offset %d", p.g.Slot(), p.buffer.delivered), remedy)
+			fmt.Sprintf("must be a record that Next returned, from %s up to offset %d", p.g.Slot(), read.Delivered), remedy)
 	}
-	at := positionAfter(r)
-	if at.Epoch == 0 && p.buffer.position.Epoch != 0 { // Work may have built the record, and too low an epoch looks like a truncation.
+	at := fetch.PositionAfter(r)
+	if at.Epoch == 0 && read.Position.Epoch != 0 { // Work may have built the record, and too low an epoch looks like a truncation.
 		at.Epoch = -1
 	}
 	return at, nil
@@ -122,7 +118,8 @@ func (p *Partition) positionAfter(r *kgo.Record) (none kgo.EpochOffset, _ error)
 func (p *Partition) offsetAt(next int64) (txnclient.Commit, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	at := p.buffer.position
+	read := p.stream.State()
+	at := read.Position
 	if next < 0 || next > at.Offset {
 		return txnclient.Commit{}, ownership.Invalid("next", next, fmt.Sprintf("must be from 0 to the partition's position, %d", at.Offset), "pass Batch.Next")
 	}
@@ -130,12 +127,13 @@ func (p *Partition) offsetAt(next int64) (txnclient.Commit, error) {
 		at = kgo.EpochOffset{Epoch: -1, Offset: next}
 	}
 	p.rewind(next)
-	return p.offsetLocked(at)
+	return p.offsetLocked(read, at)
 }
 
-func (p *Partition) offsetLocked(at kgo.EpochOffset) (txnclient.Commit, error) {
-	if errors.Is(p.fetchErr, txnclient.ErrTopicRecreated) {
-		return txnclient.Commit{}, p.fetchErr
+// offsetLocked returns the commit of a position. The position must come from read, or it could belong to an earlier topic.
+func (p *Partition) offsetLocked(read fetch.State, at kgo.EpochOffset) (txnclient.Commit, error) {
+	if errors.Is(read.Err, txnclient.ErrTopicRecreated) {
+		return txnclient.Commit{}, read.Err
 	}
 	commit := p.newCommit(at)
 	commit.Floor = p.committed
@@ -144,7 +142,7 @@ func (p *Partition) offsetLocked(at kgo.EpochOffset) (txnclient.Commit, error) {
 
 // newCommit returns a commit that can lower the offset. The caller holds mu.
 func (p *Partition) newCommit(at kgo.EpochOffset) txnclient.Commit {
-	metadata := offsetNote{Count: p.rejections}.addTo(p.topic.offsetMetadata())
+	metadata := fetch.Note{Count: p.rejections}.AddTo(p.stream.Topic().OffsetMetadata())
 	return txnclient.Commit{TopicPartition: p.key(), Offset: at.Offset, Epoch: at.Epoch, Metadata: metadata}
 }
 
@@ -158,11 +156,12 @@ func (p *Partition) rewind(offset int64) {
 // commitMarkers commits the position if only markers and aborted records separate it from the committed offset.
 func (p *Partition) commitMarkers(ctx context.Context) error {
 	p.mu.Lock()
-	if committed := p.committed.Offset(); committed < p.buffer.skipFrom || committed >= p.buffer.position.Offset {
+	read := p.stream.State()
+	if committed := p.committed.Offset(); committed < read.SkipFrom || committed >= read.Position.Offset {
 		p.mu.Unlock()
 		return nil
 	}
-	at, err := p.offsetLocked(p.buffer.position)
+	at, err := p.offsetLocked(read, read.Position)
 	p.mu.Unlock()
 	if err != nil {
 		return err
@@ -274,7 +273,7 @@ func (p *Partition) setCommitted(at txnclient.Commit) {
 	p.advanced = p.advanced || p.committed.Offset() != p.start
 	p.mu.Unlock()
 	p.Tenure().Progress()
-	p.changed.Notify() // Next may now be able to commit past markers
+	p.stream.Changed().Notify() // Next may now be able to commit past markers
 }
 
 // hasAdvanced reports whether this call of Work has moved the committed offset.

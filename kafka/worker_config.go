@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/usercode"
+	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/txn"
 	"github.com/tenure-go/tenure/ownership"
@@ -172,4 +173,14 @@ func (c WorkerConfig) validateHandle() (errs []error) {
 		errs = append(errs, kclient.CheckTopicName("WorkerConfig.DeadLetterTopic", topic))
 	}
 	return errs
+}
+
+func (c WorkerConfig) fetchConfig() fetch.Config {
+	return fetch.Config{
+		Topics:           c.Topics,
+		ExternalOffsets:  c.ExternalOffsets,
+		MaxBuffered:      c.MaxBuffered,
+		MaxBufferedBytes: c.MaxBufferedBytes,
+		CannotRecycle:    c.Handle != nil,
+	}
 }

@@ -30,10 +30,9 @@ func TestFeedingGoesOn(t *testing.T) {
 		w.until("all is done", func() bool { return y.len() == 3 })
 		for i := range 2 {
 			h.mu.Lock()
-			c := fetchCommand{p: h.partitions[fmt.Sprint("work/", i)], op: fetchStop, done: make(chan struct{})}
+			p := h.partitions[fmt.Sprint("work/", i)]
 			h.mu.Unlock()
-			h.fetcher.submit(c)
-			<-c.done
+			<-p.stream.Stop()
 		}
 		w.produce(3, 1, 1)
 		w.until("the third goes on", func() bool { return y.len() == 4 })
@@ -67,9 +66,7 @@ func TestBackPressure(t *testing.T) {
 		}
 		w.until("the other is done", func() bool { return y.len() == 2000 })
 		p := slow.Load()
-		p.mu.Lock()
-		n := p.buffer.records
-		p.mu.Unlock()
+		n := p.stream.State().Records
 		if n < 50 || n > 200 {
 			t.Errorf("%d records wait", n)
 		}
@@ -98,10 +95,8 @@ func TestNothingIsKept(t *testing.T) {
 		h.mu.Lock()
 		p := h.partitions["work/0"]
 		h.mu.Unlock()
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if p.buffer.delivered < 0 || !p.buffer.empty() {
-			t.Errorf("%d records are kept, after offset %d", p.buffer.records, p.buffer.delivered)
+		if read := p.stream.State(); read.Delivered < 0 || !read.Empty {
+			t.Errorf("%d records are kept, after offset %d", read.Records, read.Delivered)
 		}
 	})
 }
@@ -315,8 +310,8 @@ func TestTruncatedBelowTheOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
 		w.produce(1, 0, 20)
-		topic := topicInfo{cluster: "kfake", id: w.cluster.TopicInfo("work").TopicID}
-		at := kadm.Offsets{"work": {0: {Topic: "work", At: 15, LeaderEpoch: 3, Metadata: topic.offsetMetadata()}}}
+		metadata := fmt.Sprintf("tenure/1 cluster=kfake topic=%x", w.cluster.TopicInfo("work").TopicID)
+		at := kadm.Offsets{"work": {0: {Topic: "work", At: 15, LeaderEpoch: 3, Metadata: metadata}}}
 		if err := w.admin().CommitAllOffsets(w.ctx(), w.cfg.Group, at); err != nil {
 			t.Fatal(err)
 		}
@@ -400,15 +395,13 @@ func TestAnswerToNobody(t *testing.T) {
 		if err := <-begun; !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
-		h.fetcher.submit(fetchCommand{p: p, op: fetchStop}) // as work does when it ends
+		p.stream.Stop() // as work does when it ends
 		offsets.open()
 		time.Sleep(time.Second) // answered by now
 		w.produce(1, 0, 5)
 		time.Sleep(10 * time.Second)
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if p.buffer.records > 0 {
-			t.Errorf("%d records were fetched, of a partition that nobody works on", p.buffer.records)
+		if read := p.stream.State(); read.Records > 0 {
+			t.Errorf("%d records were fetched, of a partition that nobody works on", read.Records)
 		}
 	})
 }

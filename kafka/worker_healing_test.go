@@ -17,6 +17,7 @@ import (
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -205,7 +206,7 @@ func TestFatalRecordIsQuarantinedAndNamed(t *testing.T) {
 						}
 						return err
 					}
-					worker := w.startWorker(name, bothForms(check)[form], kgo.Dialer(network.dialer(lingerAfterCut(&network, w.dial))), kgo.FetchMaxWait(defaultFetchWait))
+					worker := w.startWorker(name, bothForms(check)[form], kgo.Dialer(network.dialer(lingerAfterCut(&network, w.dial))), kgo.FetchMaxWait(fetch.DefaultWait))
 					workers = append(workers, worker)
 					self <- worker
 				}

@@ -77,7 +77,7 @@ func (l lagWatcher) sample(ctx context.Context) {
 	client := l.w.client
 	// The end is listed first. Otherwise new records would look like an open transaction.
 	ends := client.ListOffsets(ctx, keys, -1, 0)
-	if isolation := l.w.fetcher.isolation(); isolation != 0 {
+	if isolation := l.w.fetcher.Isolation(); isolation != 0 {
 		for key, stable := range client.ListOffsets(ctx, keys, -1, isolation) {
 			if stable < ends[key] && partitions[key].Tenure().State() == ownership.Held {
 				l.checkWait(ctx, partitions[key], stable)
@@ -90,7 +90,7 @@ func (l lagWatcher) sample(ctx context.Context) {
 	l.followVacancies(partitions)
 	for key, start := range client.ListOffsets(ctx, slices.Collect(maps.Keys(ends)), -2, 0) {
 		next := start
-		if p := partitions[key]; !l.w.fetcher.isRecreated(p) {
+		if p := partitions[key]; !p.stream.IsRecreated() {
 			next = max(start, p.nextToRead())
 		}
 		l.publish(key, max(0, ends[key]-next))
@@ -146,9 +146,7 @@ func (w *Worker) startedPartitions() map[txnclient.TopicPartition]*Partition {
 	w.mu.Unlock()
 	started := map[txnclient.TopicPartition]*Partition{}
 	for _, p := range all {
-		p.mu.Lock()
-		pinned := p.topic.partitions > 0
-		p.mu.Unlock()
+		pinned := p.stream.Topic().Partitions > 0
 		if pinned && (p.Tenure().State() == ownership.Held || p.isLeftVacant()) {
 			started[p.key()] = p
 		}
@@ -170,13 +168,13 @@ func (p *Partition) nextToRead() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.w.isSink && p.w.external.Load() { // Such work need not commit. It is done with all but its last batch.
-		return p.buffer.position.Offset - int64(len(p.buffer.lastBatch))
+		read := p.stream.State()
+		return read.Position.Offset - int64(len(read.LastBatch))
 	}
 	return p.owner.NextToRead(p.start)
 }
 
 func (p *Partition) awaitsRecords() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.buffer.empty() && len(p.buffer.lastBatch) == 0 && p.fetchErr == nil
+	read := p.stream.State()
+	return read.Empty && len(read.LastBatch) == 0 && read.Err == nil
 }

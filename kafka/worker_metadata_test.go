@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -122,7 +123,7 @@ func TestCommitOfAnOldTopic(t *testing.T) {
 								if noticed {
 									recreate(t, w)
 									w.produce(1, 100, 50)
-									w.until("the worker knows", func() bool { p.mu.Lock(); defer p.mu.Unlock(); return p.fetchErr != nil })
+									w.until("the worker knows", func() bool { return p.stream.State().Err != nil })
 								} else {
 									w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.OffsetCommit, kmsg.TxnOffsetCommit}, Topic: "work", Err: kerr.UnknownTopicOrPartition, Count: 1})
 								}
@@ -224,7 +225,7 @@ func TestTopicRecreatedDuringBatch(t *testing.T) {
 					h = w.startWorker("b", func(cfg *WorkerConfig) { cfg.Work = y.each })
 				}
 				w.untilCommitted(1, 80)
-				time.Sleep(3 * topicRefreshInterval)
+				time.Sleep(3 * fetch.RefreshInterval)
 				y.wantOnce(t, 80)
 				if !h.reported(txnclient.ErrTopicRecreated) {
 					t.Error("the recreation was not reported")
@@ -277,26 +278,11 @@ func TestStaleTopicIDIsIgnored(t *testing.T) {
 		for range 10 {
 			h := w.startWorker("a", func(cfg *WorkerConfig) { cfg.Work = work }, dial)
 			w.untilCommitted(1, 5)
-			time.Sleep(2 * topicRefreshInterval)
+			time.Sleep(2 * fetch.RefreshInterval)
 			_ = h.Close(w.ctx())
 		}
 		y.wantOnce(t, 5)
 	})
-}
-
-func TestOffsetMetadata(t *testing.T) {
-	topic := topicInfo{cluster: "c", id: [16]byte{1}}
-	for metadata, want := range map[string]bool{
-		"tenure/1 cluster=c topic=01000000000000000000000000000000":      false,
-		"tenure/1 cluster=c topic=02000000000000000000000000000000":      true,
-		"tenure/1 cluster=mirror topic=02000000000000000000000000000000": false,
-		"kgo-member-id": false,
-		"":              false,
-	} {
-		if got := topic.recreatedSince(metadata); got != want {
-			t.Errorf("%q: recreated is %v", metadata, got)
-		}
-	}
 }
 
 // An added partition is consumed within 30 s and from its first record, even by a group that started at the end.

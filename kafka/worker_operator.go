@@ -10,6 +10,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
@@ -20,7 +21,8 @@ import (
 func (p *Partition) obeyOperators(ctx context.Context, requested <-chan struct{}) error {
 	p.mu.Lock()
 	note := p.startNote
-	at := sinkctl.Position{TopicID: hex.EncodeToString(p.topic.id[:]), Next: max(0, p.start)}
+	topic := p.stream.Topic()
+	at := sinkctl.Position{TopicID: hex.EncodeToString(topic.ID[:]), Next: max(0, p.start)}
 	p.mu.Unlock()
 	if note.Request != "" {
 		if err := p.owner.PublishResult(ctx, note.Request, note.Outcome, at.Next); err != nil {
@@ -64,7 +66,7 @@ func (p *Partition) decide(ctx context.Context, request sinkctl.Request, at sink
 	}
 	p.mu.Lock()
 	commit := p.newCommit(to)
-	commit.Metadata = offsetNote{Request: request.ID, Outcome: outcome, Count: p.rejections}.addTo(p.topic.offsetMetadata())
+	commit.Metadata = fetch.Note{Request: request.ID, Outcome: outcome, Count: p.rejections}.AddTo(p.stream.Topic().OffsetMetadata())
 	p.narrowed.Reset()
 	p.mu.Unlock()
 	return p.autoCommit(ctx, commit)
@@ -110,7 +112,7 @@ func (p *Partition) currentRecord() *int64 {
 	if !known || !complete || p.commits.Load() > 0 || p.w.external.Load() {
 		return nil
 	}
-	return new(pending[0].after.Offset - 1)
+	return new(pending[0].After.Offset - 1)
 }
 
 func (p *Partition) publishKind() {
@@ -134,7 +136,7 @@ func (p *Partition) noteCommit(at txnclient.Commit) {
 func (p *Partition) noteFailure(err error, called bool, try int) {
 	pending, complete := p.uncommitted()
 	if called && complete && len(pending) > 0 {
-		next := &kgo.Record{Offset: pending[0].after.Offset - 1}
+		next := &kgo.Record{Offset: pending[0].After.Offset - 1}
 		p.owner.SetNextRecord(next.Offset)
 		if failed, _ := blame.RecordOf(err); failed == next.Offset {
 			p.narrow(1, true) // Its retries then repeat no later record.
@@ -149,24 +151,25 @@ func (p *Partition) noteFailure(err error, called bool, try int) {
 }
 
 // uncommitted returns the records of the last batch that are not committed. complete means that all earlier ones are.
-func (p *Partition) uncommitted() (pending []delivery, complete bool) {
+func (p *Partition) uncommitted() (pending []fetch.Delivery, complete bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	committed := p.committed.Offset()
-	pending = p.buffer.lastBatch
-	for len(pending) > 0 && pending[0].after.Offset <= committed {
+	read := p.stream.State()
+	pending = read.LastBatch
+	for len(pending) > 0 && pending[0].After.Offset <= committed {
 		pending = pending[1:]
 	}
-	return pending, p.buffer.beforeBatch < max(0, committed)
+	return pending, read.BeforeBatch < max(0, committed)
 }
 
 // reportExpiredOffset tells why a partition that has been consumed before has no committed offset. A sink does that itself.
-func (p *Partition) reportExpiredOffset(topic topicInfo) {
+func (p *Partition) reportExpiredOffset(topic fetch.Topic) {
 	previous := sinkctl.StatusOf(p.owner.Log, p.g.Slot())
 	if p.w.external.Load() || previous == nil || previous.Position == nil {
 		return
 	}
-	if at := previous.Position; at.Next == 0 || at.TopicID != hex.EncodeToString(topic.id[:]) || p.reportedExpiry.Swap(true) {
+	if at := previous.Position; at.Next == 0 || at.TopicID != hex.EncodeToString(topic.ID[:]) || p.reportedExpiry.Swap(true) {
 		return
 	}
 	p.report(1, fmt.Errorf("%s starts over at kgo.ConsumeStartOffset, which repeats or skips records: the group's offset was at least %d, and has expired "+

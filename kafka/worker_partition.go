@@ -2,8 +2,6 @@ package kafka
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,8 +12,8 @@ import (
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/quarantine"
 	"github.com/tenure-go/tenure/internal/sinkctl"
-	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -23,17 +21,15 @@ import (
 
 // ErrRecordsLost is reported to OnTrouble when records were deleted or truncated from the log before the worker read
 // them. The worker continues with the records that remain.
-var ErrRecordsLost = errors.New("records were removed from the log")
+var ErrRecordsLost = fetch.ErrRecordsLost
 
 // Partition is one Kafka partition under one tenure. Next, Poll and StartAt are for the goroutine of Work. The other
 // methods are safe for concurrent use.
 type Partition struct {
-	w     *Worker
-	g     *slotgroup.Grant
-	owner *sinkctl.Owner
-
-	changed wake.Signal // wakes Next and Poll
-	taken   wake.Signal // wakes a fetcher that waits for buffer space
+	w      *Worker
+	g      *slotgroup.Grant
+	owner  *sinkctl.Owner
+	stream *fetch.Stream // Its lock is taken after mu.
 
 	commits        atomic.Int32 // the calls of CommitWith in progress
 	reportedExpiry atomic.Bool
@@ -42,34 +38,25 @@ type Partition struct {
 	unknownCommit txnclient.Commit // the last plain commit whose outcome is unknown; guarded by plainCommit
 
 	mu         sync.Mutex
-	writer     *Writer     // nil without transactions
-	markers    *markerWait // of the last takeover; nil without shared transactions
-	buffer     recordBuffer
+	writer     *Writer           // nil without transactions
+	markers    *fetch.MarkerWait // of the last takeover; nil without shared transactions
 	output     outputEstimate
-	paused     bool
-	fetchErr   error     // why fetching has stopped
-	topic      topicInfo // the topic that this call of Work reads
-	announced  int       // the partition count that Work last saw
-	start      int64     // the committed offset when Work was called, or -1
-	startEpoch int32     // the leader epoch of start, or -1
+	start      int64 // the committed offset when Work was called, or -1
+	startEpoch int32 // the leader epoch of start, or -1
 	committed  *txnclient.Floor
 
 	startIsForeign bool // no worker committed start
-	startNote      offsetNote
+	startNote      fetch.Note
 	advanced       bool        // this call of Work has committed another offset than start
 	rejections     blame.Count // the dead letters, for the next commit
 	narrowed       narrowing
 	timed          batchTimer
-	reportedGap    int64 // the expected offset of the last reported gap
 }
 
 func newPartition(w *Worker, g *slotgroup.Grant) *Partition {
 	p := &Partition{
-		reportedGap: -1,
 		w:           w,
 		g:           g,
-		changed:     wake.NewSignal(),
-		taken:       wake.NewSignal(),
 		plainCommit: make(ctxutil.Mutex, 1),
 		committed:   txnclient.NewFloor(txnclient.Commit{Offset: -1}),
 	}
@@ -82,6 +69,14 @@ func newPartition(w *Worker, g *slotgroup.Grant) *Partition {
 		Report:     w.report,
 		Quarantine: w.health.Quarantine,
 		Number:     g.Number(),
+	})
+	p.stream = w.fetcher.NewStream(fetch.StreamConfig{
+		Partition:    g.Partition(),
+		Name:         g.Slot(),
+		Report:       func(err error) { p.report(1, err) },
+		Starting:     p.pin,
+		StartDelayed: p.startDelayed,
+		Committing:   func() bool { return p.commits.Load() > 0 },
 	})
 	return p
 }
@@ -110,11 +105,7 @@ func (p *Partition) Topic() string { return p.key().Topic }
 
 // TopicID returns the id of the topic that this call of Work reads. If the topic is recreated, Next and Poll fail before
 // they return a record of the new one.
-func (p *Partition) TopicID() [16]byte {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.topic.id
-}
+func (p *Partition) TopicID() [16]byte { return p.stream.Topic().ID }
 
 // ID returns the partition's number.
 func (p *Partition) ID() int32 { return p.key().Partition }
@@ -194,7 +185,7 @@ func (p *Partition) startPoll(ctx context.Context) error {
 	}
 	p.owner.Waiting()
 	p.timeBatch()
-	p.w.fetcher.hooks.pollStarted(ctx)
+	p.w.fetcher.PollStarted(ctx)
 	return nil
 }
 
@@ -208,11 +199,11 @@ func (p *Partition) tryPoll(ctx context.Context) (batch Batch, changed bool, err
 		return Batch{}, false, context.Cause(ctx)
 	}
 	batch, changed, err = p.take()
-	p.requestMore()
+	p.stream.RequestMore()
 	if len(batch.Records) > 0 {
 		p.owner.Working()
 		p.announce(ctx, batch.Records)
-		p.w.fetcher.hooks.delivered(batch.Records)
+		p.w.fetcher.Delivered(batch.Records)
 	}
 	return batch, changed, err
 }
@@ -227,38 +218,22 @@ func (p *Partition) announce(ctx context.Context, records []*kgo.Record) {
 }
 
 // take removes the next batch from the buffer. Buffered records come before a fetch error.
-func (p *Partition) take() (batch Batch, changed bool, err error) {
+func (p *Partition) take() (_ Batch, changed bool, _ error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.buffer.empty() && p.announced == p.topic.partitions {
-		p.buffer.releaseBatch()
-		return Batch{}, false, p.fetchErr
-	}
-	batch = p.buffer.take(p.maxBatch(), int(p.w.fetcher.budget.share.Load()))
+	batch, changed, err := p.stream.Take(p.maxBatch)
 	if len(batch.Records) > 0 {
 		p.output.batch = len(batch.Records)
 		p.timed.began = time.Now()
 		p.rewind(batch.Records[0].Offset) // after StartAt, or in a truncated log
 	}
-	batch.Partitions, p.announced = p.topic.partitions, p.topic.partitions
-	return batch, true, nil
-}
-
-// requestMore tells the fetcher that the buffer may have room.
-func (p *Partition) requestMore() {
-	p.mu.Lock()
-	resume := p.paused && p.buffer.belowLowWater(p.limits())
-	p.mu.Unlock()
-	p.taken.Notify()
-	if resume {
-		p.w.fetcher.submit(fetchCommand{p: p, op: fetchThrottle})
-	}
+	return Batch(batch), changed, err
 }
 
 // awaitChange waits until tryPoll may have a result, or must run again to satisfy the watchdog.
 func (p *Partition) awaitChange(ctx context.Context, timeout <-chan time.Time) {
 	select {
-	case <-p.changed:
+	case <-p.stream.Changed():
 	case <-timeout:
 	case <-p.progressDue():
 	case <-ctx.Done():
@@ -294,9 +269,7 @@ func receive[T any](ctx context.Context, p *Partition, c <-chan T) (value T, err
 // Prefer [Partition.Verify] and [Partition.StartAtEpoch], which also detect that the log was truncated below the stored
 // offset.
 func (p *Partition) StartAt(ctx context.Context, offset int64) error {
-	p.mu.Lock()
-	at := p.buffer.position
-	p.mu.Unlock()
+	at := p.stream.State().Position
 	if at.Offset != offset { // otherwise keep the committed leader epoch, which reveals a truncation
 		at = kgo.EpochOffset{Epoch: -1, Offset: offset}
 	}
@@ -311,110 +284,17 @@ func (p *Partition) StartAtEpoch(ctx context.Context, at kgo.EpochOffset) error 
 	if at.Offset < 0 {
 		return ownership.Invalid("offset", at.Offset, "must not be negative", "omit StartAt to start at the committed offset")
 	}
-	p.mu.Lock()
-	late := p.buffer.delivered >= 0
-	p.mu.Unlock()
-	if late {
+	if p.stream.State().Delivered >= 0 {
 		return ownership.Invalid("offset", at.Offset, "must be given before the first Next", "return an error from Work to start again")
 	}
 	if !p.w.isSink {
 		p.w.external.Store(true)
 		p.publishKind()
 	}
-	seek := fetchCommand{p: p, op: fetchStart, at: at, done: make(chan struct{})}
-	p.w.fetcher.submit(seek)
-	_, err := receive(ctx, p, seek.done)
+	_, err := receive(ctx, p, p.stream.StartAt(at))
 	return err
 }
 
 func (p *Partition) report(attempt int, err error) {
 	p.w.report(ownership.TroubleEvent{Resource: p.g.Slot(), Attempt: attempt, Err: err})
-}
-
-// The fetcher calls the remaining methods.
-
-// seek empties the buffer for a fetch that starts at the given position.
-func (p *Partition) seek(at kgo.EpochOffset) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.buffer, p.paused, p.fetchErr = newRecordBuffer(at), false, nil
-}
-
-func (p *Partition) dropBuffered() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.buffer.dropFrom(0)
-}
-
-// fail makes Next and Poll return err once the buffer is empty.
-func (p *Partition) fail(err error) {
-	p.mu.Lock()
-	p.fetchErr = err
-	p.mu.Unlock()
-	p.changed.Notify()
-}
-
-func (p *Partition) setPartitionCount(n int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if n > p.topic.partitions { // a lower count is stale metadata
-		p.topic.partitions = n
-		p.changed.Notify()
-	}
-}
-
-// put buffers a fetch that has records, and reports a gap before them. It returns the memory that they keep alive.
-func (p *Partition) put(fetch kgo.FetchPartition) (memory int) {
-	first := fetch.Records[0].Offset
-	p.mu.Lock()
-	expected := p.buffer.fetched
-	afterSeek := !p.buffer.continues
-	p.mu.Unlock()
-	gap := isGap(expected, first, fetch.LogStartOffset)
-	if gap {
-		p.reportGap(expected, first)
-	}
-	segments := p.w.fetcher.isolate(newSegment(fetch.Records, gap, p.w.fetcher.keepMarkers), afterSeek)
-	p.mu.Lock()
-	for _, s := range segments {
-		p.buffer.put(s)
-		memory += s.memory
-	}
-	p.mu.Unlock()
-	p.changed.Notify()
-	return memory
-}
-
-// reportGap reports each gap once, although Work that keeps failing meets it again.
-func (p *Partition) reportGap(expected, next int64) {
-	p.mu.Lock()
-	known := p.reportedGap == expected
-	p.reportedGap = expected
-	p.mu.Unlock()
-	if !known {
-		p.report(1, fmt.Errorf("%w: expected offset %d of %s, continuing at %d; check the topic's retention and unclean leader elections",
-			ErrRecordsLost, expected, p.g.Slot(), next))
-	}
-}
-
-func (p *Partition) limits() (records, bytes int) {
-	return p.w.cfg.MaxBuffered, int(p.w.fetcher.budget.highWater.Load())
-}
-
-func (p *Partition) needsPause() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return !p.paused && p.buffer.aboveHighWater(p.limits())
-}
-
-// throttle decides whether fetching pauses or resumes.
-func (p *Partition) throttle() (pause, resume bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	pause = !p.paused && p.buffer.aboveHighWater(p.limits())
-	resume = p.paused && p.buffer.belowLowWater(p.limits())
-	if pause || resume {
-		p.paused = pause
-	}
-	return pause, resume
 }

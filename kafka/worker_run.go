@@ -61,7 +61,7 @@ func (p *Partition) retry(ctx context.Context) {
 		requested := p.owner.Requested()
 		began := time.Now()
 		called, err := p.attempt(ctx, requested)
-		p.w.fetcher.submit(fetchCommand{p: p, op: fetchStop})
+		p.stream.Stop()
 		if err == nil || ctx.Err() != nil {
 			return
 		}

@@ -13,14 +13,14 @@ var sharingMutants = []mutant{
 	{"every partition becomes a carrier", "kafka/internal/txn/sharing.go", []string{
 		"if len(s.carriers) < maxCarriers {", "if true {",
 	}, "TestWorkerSharesUnlessOffsetsAreExternal", ""},
-	{"work starts at an offset that an open transaction includes", "kafka/worker_start_offset.go", []string{
+	{"work starts at an offset that an open transaction includes", "kafka/internal/fetch/start.go", []string{
 		"req.Groups = true,", "req.Groups = false,",
 	}, "TestWorkWaitsForAnotherCarriersTransaction", ""},
-	{"work starts before the previous owner's markers are written", "kafka/worker_markers.go", []string{
+	{"work starts before the previous owner's markers are written", "kafka/internal/fetch/markers.go", []string{
 		"if len(m.ending) > 0 {", "if false {",
 	}, "TestWorkWaitsForMarkers", ""},
-	{"another partition's markers block a start without a limit", "kafka/worker_markers.go", []string{
-		" || time.Since(m.began) >= m.limit", "",
+	{"another partition's markers block a start without a limit", "kafka/internal/fetch/markers.go", []string{
+		" || time.Since(m.began) >= m.Limit", "",
 	}, "TestWorkWaitsForMarkers", ""},
 	{"a part commits under the carrier's generation", "kafka/internal/txn/writer_commit.go", []string{
 		"meta != tx.meta {", "meta.Member != tx.meta.Member {",
@@ -91,10 +91,10 @@ var sharingMutants = []mutant{
 	{"one slow response shrinks many shared transactions", "kafka/internal/txn/sharing.go", []string{
 		"CongestedSince(began)", "Congested()",
 	}, "TestSlowResponseShrinksTransactionsOnce", "kafka/internal/txn"},
-	{"partitions that wait for a commit drop their records", "kafka/worker_budget.go", []string{
-		"p.commits.Load() > 0", "false",
+	{"partitions that wait for a commit drop their records", "kafka/internal/fetch/budget.go", []string{
+		"s.cfg.Committing()", "false",
 	}, "TestCommittingPartitionsKeepTheirRecords", ""},
-	{"blocked commits stop the fetches of all partitions", "kafka/worker_budget.go", []string{
+	{"blocked commits stop the fetches of all partitions", "kafka/internal/fetch/budget.go", []string{
 		"return maxCommitDelay", "return time.Hour",
 	}, "TestBlockedCommitsDoNotStopFetching", ""},
 }

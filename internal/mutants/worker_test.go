@@ -45,8 +45,8 @@ var kafkaFenceMutants = []mutant{
 	{"a fenced producer takes over again without a proof", "kafka/internal/slotgroup/grant_prepare.go", []string{
 		"g.readiness = needsProof", "m.startPrepare(g)",
 	}, "TestProofBeforeTakingOverAgain", ""},
-	{"a transaction that its own tenure has left open is waited for", "kafka/worker_start_offset.go", []string{
-		"\t\t\t\tr.p.startDelayed(result.err)\n", "",
+	{"a transaction that its own tenure has left open is waited for", "kafka/internal/fetch/start.go", []string{
+		"\t\t\t\tr.stream.cfg.StartDelayed(result.Err)\n", "",
 	}, "TestTransactionLeftOpen", ""},
 	{"a generation that a deposed coordinator refuses is never tried again", "kafka/internal/txn/writer_verdict.go", []string{
 		">= 2*time.Second", ">= time.Hour",
@@ -54,27 +54,27 @@ var kafkaFenceMutants = []mutant{
 	{"the offset of a caller that left is committed", "kafka/internal/txn/transaction.go", []string{
 		"v.offset != nil || v.withdrawable", "v.withdrawable",
 	}, "TestCallerLeavesBeforeCommit", "kafka/internal/txn"},
-	{"work begins at an offset of records that were lost", "kafka/worker_fetch.go", []string{
+	{"work begins at an offset of records that were lost", "kafka/internal/fetch/fetcher.go", []string{
 		".WithEpoch(at.Epoch)", "",
 	}, "TestTruncatedBelowTheOffset", ""},
 	{"an offset without records is committed outside of transactions", "kafka/worker_commit.go", []string{
 		"\tv, err := w.txn.Commit(ctx, records, &at)\n", "\tif len(records) == 0 {\n\t\treturn p.commitPlain(ctx, at)\n\t}\n\tv, err := w.txn.Commit(ctx, records, &at)\n",
 	}, "TestLateCopyOfAnOffset", ""},
-	{"the initial offset is not committed", "kafka/worker_start_offset.go", []string{
+	{"the initial offset is not committed", "kafka/internal/fetch/start.go", []string{
 		"offset.Offset >= 0 || !f.", "offset.Offset >= -1 || !f.",
 	}, "TestBeginsAtTheEnd", ""},
-	{"the worker reads aborted records", "kafka/worker_fetch.go", []string{"kgo.ReadCommitted()", "kgo.ReadUncommitted()"}, "TestWorkerIsolation", ""},
-	{"the worker commits past markers while records are uncommitted", "kafka/worker_commit.go", []string{"committed < p.buffer.skipFrom || ", ""}, "TestMarkersWaitForCommit", ""},
-	{"an old topic's offset applies to the recreated topic", "kafka/worker_start_offset.go", []string{"case topic.recreatedSince(offset.metadata):", "case false:"}, "TestTopicRecreatedDuringBatch", ""},
-	{"a stale broker's topic id counts as a recreation", "kafka/worker_metadata.go", []string{"coordinator != nil {", "false {"}, "TestStaleTopicIDIsIgnored", ""},
-	{"a fetch without a topic id is trusted", "kafka/worker_metadata.go", []string{"\t\tfetched.TopicID = topic.id\n", ""}, "TestTopicRecreatedDuringBatch", ""},
-	{"an added partition starts at the end of its log", "kafka/worker_start_offset.go", []string{" || int(p.ID()) >= first.partitions", ""}, "TestWorkerConsumesAddedPartitions", ""},
-	{"expired records are skipped without a report", "kafka/worker_buffer.go", []string{" || first > expected && logStart > expected", ""}, "TestExpiredRecordsAreReported", ""},
-	{"the end of a leader epoch is ignored", "kafka/worker_verify.go", []string{"if end.Offset >= 0 && end.Offset < at.Offset {", "if false {"}, "TestVerify$", ""},
-	{"an older epoch's end confirms a position", "kafka/worker_verify.go", []string{" && end.Epoch == at.Epoch", ""}, "TestVerify$", ""},
-	{"a deposed leader proves a truncation", "kafka/worker_verify.go", []string{"p.newestLeaderEpoch(ctx)}", "-1}"}, "TestVerifyDistrustsLowHighWatermark", ""},
-	{"a lagging high watermark proves a truncation", "kafka/worker_verify.go", []string{" || at.Epoch < l.epoch", ""}, "TestVerifyDistrustsLowHighWatermark", ""},
-	{"a fetch from an external offset continues after data loss", "kafka/worker_fetch.go", []string{"if f.externalOffsets &&", "if false &&"}, "TestExternalOffsetsNeverReset", ""},
+	{"the worker reads aborted records", "kafka/internal/fetch/fetcher.go", []string{"kgo.ReadCommitted()", "kgo.ReadUncommitted()"}, "TestWorkerIsolation", ""},
+	{"the worker commits past markers while records are uncommitted", "kafka/worker_commit.go", []string{"committed < read.SkipFrom || ", ""}, "TestMarkersWaitForCommit", ""},
+	{"an old topic's offset applies to the recreated topic", "kafka/internal/fetch/start.go", []string{"case topic.recreatedSince(offset.Metadata):", "case false:"}, "TestTopicRecreatedDuringBatch", ""},
+	{"a stale broker's topic id counts as a recreation", "kafka/internal/fetch/metadata.go", []string{"coordinator != nil {", "false {"}, "TestStaleTopicIDIsIgnored", ""},
+	{"a fetch without a topic id is trusted", "kafka/internal/fetch/metadata.go", []string{"\t\tfetched.TopicID = topic.ID\n", ""}, "TestTopicRecreatedDuringBatch", ""},
+	{"an added partition starts at the end of its log", "kafka/internal/fetch/start.go", []string{" || int(s.cfg.Partition.Partition) >= first.Partitions", ""}, "TestWorkerConsumesAddedPartitions", ""},
+	{"expired records are skipped without a report", "kafka/internal/fetch/buffer.go", []string{" || first > expected && logStart > expected", ""}, "TestExpiredRecordsAreReported", ""},
+	{"the end of a leader epoch is ignored", "kafka/internal/fetch/verify.go", []string{"if end.Offset >= 0 && end.Offset < at.Offset {", "if false {"}, "TestVerify$", ""},
+	{"an older epoch's end confirms a position", "kafka/internal/fetch/verify.go", []string{" && end.Epoch == at.Epoch", ""}, "TestVerify$", ""},
+	{"a deposed leader proves a truncation", "kafka/internal/fetch/verify.go", []string{"s.newestLeaderEpoch(ctx)}", "-1}"}, "TestVerifyDistrustsLowHighWatermark", ""},
+	{"a lagging high watermark proves a truncation", "kafka/internal/fetch/verify.go", []string{" || at.Epoch < l.epoch", ""}, "TestVerifyDistrustsLowHighWatermark", ""},
+	{"a fetch from an external offset continues after data loss", "kafka/internal/fetch/fetcher.go", []string{"if f.externalOffsets &&", "if false &&"}, "TestExternalOffsetsNeverReset", ""},
 	{"a Suspect tenure commits an offset", "kafka/worker_commit.go", []string{"err := t.CanCommit(); err != nil", "err := t.Err(); err != nil"}, "TestNoCommitWhileSuspect", ""},
 	{"a transaction commits although its offset timed out", "kafka/internal/txn/writer_produce.go", []string{
 		"\tif err == nil || offsetErr != nil &&", "\tif offsetErr != nil &&",
@@ -95,13 +95,13 @@ var kafkaFenceMutants = []mutant{
 	{"a leaderless partition blocks the other writes in its transaction", "kafka/internal/txn/writer_verdict.go", []string{
 		"len(p.tx.unavailable) > 0", "len(p.tx.unavailable) < 0",
 	}, "TestLeaderlessPartition", "kafka/internal/txn"},
-	{"dropped records are not fetched again", "kafka/worker_budget.go", []string{"rewind[p.key()] = at", "_ = at"}, "TestStalledPartitionsKeepToTheBudget", ""},
-	{"the user's reset offset applies after an eviction", "kafka/worker_fetch.go", []string{"\t\toverrides = append(overrides, kgo.ConsumeResetOffset(defaultReset))\n", ""}, "TestResetOffsetSkipsNoRetained", ""},
-	{"stalled partitions keep records above the budget", "kafka/worker_budget.go", []string{"\t\t\tf.evict(aboveShare)\n", ""}, "TestStalledPartitionsKeepToTheBudget", ""},
-	{"a stalled batch keeps its whole fetch alive", "kafka/worker_budget.go", []string{"afterSeek || s.memory > share || s.memory > 4*s.bytes", "false"}, "TestStalledPartitionsKeepToTheBudget", ""},
-	{"an eviction drops the report of a gap", "kafka/worker_buffer.go", []string{"s.started || s.gap", "s.started"}, "TestTruncateKeepsWhatCannotBeFetchedAgain", ""},
-	{"a response is decompressed without a limit", "kafka/worker_fetch_meter.go", []string{"held < m.limit", "held >= 0"}, "TestMeterRefusesBatchesAboveItsLimit", ""},
-	{"a refused batch fails its partition", "kafka/worker_fetch.go", []string{"errors.Is(err, errFetchLimit)", "false"}, "TestRefusedBatchesAreFetchedAgain", ""},
+	{"dropped records are not fetched again", "kafka/internal/fetch/budget.go", []string{"rewind[s.cfg.Partition] = at", "_ = at"}, "TestStalledPartitionsKeepToTheBudget", ""},
+	{"the user's reset offset applies after an eviction", "kafka/internal/fetch/fetcher.go", []string{"\t\toverrides = append(overrides, kgo.ConsumeResetOffset(defaultReset))\n", ""}, "TestResetOffsetSkipsNoRetained", ""},
+	{"stalled partitions keep records above the budget", "kafka/internal/fetch/budget.go", []string{"\t\t\tf.evict(aboveShare)\n", ""}, "TestStalledPartitionsKeepToTheBudget", ""},
+	{"a stalled batch keeps its whole fetch alive", "kafka/internal/fetch/budget.go", []string{"afterSeek || s.memory > share || s.memory > 4*s.bytes", "false"}, "TestStalledPartitionsKeepToTheBudget", ""},
+	{"an eviction drops the report of a gap", "kafka/internal/fetch/buffer.go", []string{"s.started || s.gap", "s.started"}, "TestTruncateKeepsWhatCannotBeFetchedAgain", "kafka/internal/fetch"},
+	{"a response is decompressed without a limit", "kafka/internal/fetch/meter.go", []string{"held < m.limit", "held >= 0"}, "TestMeterRefusesBatchesAboveItsLimit", "kafka/internal/fetch"},
+	{"a refused batch fails its partition", "kafka/internal/fetch/fetcher.go", []string{"errors.Is(err, errFetchLimit)", "false"}, "TestRefusedBatchesAreFetchedAgain", ""},
 	{"a transaction starts while the client is throttled", "kafka/internal/txn/fence_quota.go", []string{"if p.throttledUntil.After(now) {", "if false {"}, "TestThrottledWritesAreSentOnce", "kafka/internal/txn"},
 	{"throttling does not shrink transactions", "kafka/internal/txn/fence_quota.go", []string{"p.window /= 2", "p.window *= 2"}, "TestBatchesFollowTheQuota", ""},
 	{"transactions stay small after a quota is lifted", "kafka/internal/txn/fence_quota.go", []string{"p.window+f.bytes/4", "p.window"}, "TestBatchesFollowTheQuota", ""},

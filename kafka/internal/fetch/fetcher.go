@@ -1,4 +1,6 @@
-package kafka
+// Package fetch reads the input of a kafka.Worker. A [Fetcher] has the client and the memory budget, and a [Stream] has the
+// records and the position of one partition. The package commits nothing and knows no tenure.
+package fetch
 
 import (
 	"context"
@@ -19,8 +21,8 @@ import (
 )
 
 const (
-	// defaultFetchWait is below kgo's 5 s because a new partition is fetched only after the broker's current wait.
-	defaultFetchWait = 500 * time.Millisecond
+	// DefaultWait is below kgo's 5 s because a new partition is fetched only after the broker's current wait.
+	DefaultWait = 500 * time.Millisecond
 	// resumeInterval bounds a stall in kgo 1.22.3, which can stop fetching from a broker after two quick assignment changes.
 	resumeInterval = 10 * time.Second
 	// resumeAfterRewind replaces resumeInterval after an eviction, which makes two such changes.
@@ -29,11 +31,11 @@ const (
 	maxPauseDelay = 20 * time.Millisecond
 )
 
-// fetcher fetches the records of all partitions of a [Worker]. Its client is not a group member, so fetching and
-// decompression cannot delay heartbeats, and only tenures decide what is fetched.
+// Fetcher fetches the records of all Streams. Its client is not a group member, so fetching and
+// decompression cannot delay heartbeats, and only the consumers decide what is fetched.
 //
 // One goroutine polls and applies commands between polls. So no record that was polled before a command arrives after it.
-type fetcher struct {
+type Fetcher struct {
 	cl              *kgo.Client
 	client          *txnclient.Client // reads offsets and metadata
 	opts            []kgo.Opt         // those of cl without the meter, which can serve only one client
@@ -44,49 +46,61 @@ type fetcher struct {
 	reset           *kgo.Offset // see skippingReset
 	pooled          bool        // the user set kgo.WithPools
 	copyAll         bool        // Handle gets copies, which it could not recycle
+	maxBuffered     int
 	budget          memoryBudget
-	meter           *fetchMeter
-	hooks           fetchHooks
+	meter           *meter
+	hooks           hooks
 	coordinator     atomic.Pointer[kgo.Broker] // nil before the first proof of membership
-	latest          atomic.Pointer[map[string]topicInfo]
+	latest          atomic.Pointer[map[string]Topic]
 	stop            context.CancelFunc
 	closed          chan struct{}
 	startRequested  wake.Signal
-	refreshed       chan map[string]topicInfo // from watchTopics to the poll loop
+	refreshed       chan map[string]Topic // from watchTopics to the poll loop
 
 	mu         sync.Mutex
-	commands   []fetchCommand
+	commands   []command
 	cancelPoll context.CancelFunc
 	starts     []startRequest
-	firstSeen  map[string]topicInfo
+	firstSeen  map[string]Topic
 
 	listRefused bool // Owned by startLoop. The brokers have refused ListTransactions.
 
 	// Owned by the poll loop.
-	active     map[txnclient.TopicPartition]*Partition
+	active     map[txnclient.TopicPartition]*Stream
 	nextResume time.Time
 }
 
-type fetchCommand struct {
-	p         *Partition
-	op        fetchOp
+type command struct {
+	stream    *Stream
+	op        operation
 	at        kgo.EpochOffset // for fetchStart; offset -1 is the start of the log
 	reset     *kgo.Offset     // optional, for fetchStart; the fetch starts here, although Work expects at
 	done      chan struct{}   // optional; closed when the command has been applied
 	cancelled <-chan struct{} // optional
 }
 
-type fetchOp uint8
+type operation uint8
 
 const (
-	fetchStart      fetchOp = iota
-	fetchAwaitStart         // sets the position, and leaves the start to StartAt
+	fetchStart      operation = iota
+	fetchAwaitStart           // sets the position, and leaves the start to StartAt
 	fetchStop
 	fetchThrottle
 )
 
-func newFetcher(client *txnclient.Client, cfg WorkerConfig, opts []kgo.Opt) (*fetcher, error) {
-	defaults := []kgo.Opt{kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(defaultFetchWait), kgo.DialTimeout(client.Timeout)}
+// Config has the settings of kafka.WorkerConfig that concern reading.
+type Config struct {
+	Topics           []string
+	ExternalOffsets  bool
+	MaxBuffered      int
+	MaxBufferedBytes int64
+	// CannotRecycle says that the consumer does not return records to the user's kgo.WithPools.
+	CannotRecycle bool
+}
+
+// New starts a Fetcher, which the caller must close before client.
+func New(client *txnclient.Client, cfg Config, opts []kgo.Opt) (*Fetcher, error) {
+	defaults := []kgo.Opt{kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(DefaultWait), kgo.DialTimeout(client.Timeout)}
 	// Markers are the only sign that the client has passed the end of a transaction.
 	overrides := []kgo.Opt{kgo.KeepControlRecords()}
 	if cfg.ExternalOffsets {
@@ -94,13 +108,14 @@ func newFetcher(client *txnclient.Client, cfg WorkerConfig, opts []kgo.Opt) (*fe
 	}
 	start, _ := client.Kgo.OptValue(kgo.ConsumeStartOffset).(kgo.Offset)
 	pools, _ := client.Kgo.OptValue(kgo.WithPools).([]kgo.Pool)
-	f := &fetcher{
+	f := &Fetcher{
 		client: client, topics: slices.Clone(cfg.Topics), externalOffsets: cfg.ExternalOffsets, startOffset: parseStartOffset(start),
 		pooled:         len(pools) > 0,
-		copyAll:        len(pools) > 0 && cfg.Handle != nil,
+		copyAll:        len(pools) > 0 && cfg.CannotRecycle,
+		maxBuffered:    cfg.MaxBuffered,
 		keepMarkers:    client.Kgo.OptValue(kgo.KeepControlRecords) == true,
-		startRequested: make(chan struct{}, 1), refreshed: make(chan map[string]topicInfo, 1),
-		firstSeen: map[string]topicInfo{}, active: map[txnclient.TopicPartition]*Partition{},
+		startRequested: make(chan struct{}, 1), refreshed: make(chan map[string]Topic, 1),
+		firstSeen: map[string]Topic{}, active: map[txnclient.TopicPartition]*Stream{},
 	}
 	if !cfg.ExternalOffsets {
 		f.reset = skippingReset(client.Kgo)
@@ -109,7 +124,7 @@ func newFetcher(client *txnclient.Client, cfg WorkerConfig, opts []kgo.Opt) (*fe
 		overrides = append(overrides, kgo.ConsumeResetOffset(defaultReset))
 	}
 	f.budget.total = cfg.MaxBufferedBytes
-	f.meter = newFetchMeter(f.budget.forFetches(), client.Kgo)
+	f.meter = newMeter(f.budget.forFetches(), client.Kgo)
 	f.opts = slices.Concat(defaults, opts, overrides)
 	metered := []kgo.Opt{kclient.Main(), kgo.WithHooks(f.meter, &f.hooks), kgo.WithDecompressor(f.meter), kclient.Recovery(client.Timeout, opts)}
 	var err error
@@ -122,7 +137,7 @@ func newFetcher(client *txnclient.Client, cfg WorkerConfig, opts []kgo.Opt) (*fe
 	return f, nil
 }
 
-func (f *fetcher) run(ctx context.Context) {
+func (f *Fetcher) run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { f.startLoop(ctx) })
 	loops.Go(func() { f.watchTopics(ctx) })
@@ -132,13 +147,20 @@ func (f *fetcher) run(ctx context.Context) {
 	close(f.closed)
 }
 
-func (f *fetcher) close() {
+// MaxWait returns how long a broker may hold a fetch.
+func (f *Fetcher) MaxWait() time.Duration {
+	wait, _ := f.cl.OptValue(kgo.FetchMaxWait).(time.Duration)
+	return wait
+}
+
+// Close waits for the Fetcher's goroutines. It may be called again.
+func (f *Fetcher) Close() {
 	f.stop()
 	<-f.closed
 }
 
 // submit queues commands and interrupts the current poll.
-func (f *fetcher) submit(commands ...fetchCommand) {
+func (f *Fetcher) submit(commands ...command) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, c := range commands {
@@ -152,7 +174,7 @@ func (f *fetcher) submit(commands ...fetchCommand) {
 	}
 }
 
-func (f *fetcher) pollLoop(ctx context.Context) {
+func (f *Fetcher) pollLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		if !time.Now().Before(f.nextResume) {
 			f.cl.ResumeFetchPartitions(nil)
@@ -180,23 +202,23 @@ func (f *fetcher) pollLoop(ctx context.Context) {
 }
 
 // deliver buffers fetched records and returns the partitions whose buffers are full.
-func (f *fetcher) deliver(ctx context.Context, fetches kgo.Fetches) (full []*Partition) {
+func (f *Fetcher) deliver(ctx context.Context, fetches kgo.Fetches) (full []*Stream) {
 	for _, fetch := range fetches {
 		for _, topic := range fetch.Topics {
 			for i, fetched := range topic.Partitions {
-				p := f.active[txnclient.TopicPartition{Topic: topic.Topic, Partition: fetched.Partition}]
-				if p == nil || len(fetched.Records) == 0 {
+				s := f.active[txnclient.TopicPartition{Topic: topic.Topic, Partition: fetched.Partition}]
+				if s == nil || len(fetched.Records) == 0 {
 					continue
 				}
-				if err := f.verifyTopicID(ctx, p, &topic); err != nil {
+				if err := f.verifyTopicID(ctx, s, &topic); err != nil {
 					f.dropTopic(topic.Topic, err)
 					break
 				}
 				f.meter.sampleHeaders(len(fetched.Records[0].Headers))
-				f.budget.used += int64(p.put(fetched))
+				f.budget.used += int64(s.put(fetched))
 				topic.Partitions[i].Records = nil // if they were copied, they are garbage now
-				if p.needsPause() {
-					full = append(full, p)
+				if s.needsPause() {
+					full = append(full, s)
 				}
 			}
 		}
@@ -205,7 +227,7 @@ func (f *fetcher) deliver(ctx context.Context, fetches kgo.Fetches) (full []*Par
 }
 
 // handleError reports a fetch error, and fails the affected partitions unless the client recovers by itself.
-func (f *fetcher) handleError(topic string, partition int32, err error) {
+func (f *Fetcher) handleError(topic string, partition int32, err error) {
 	if topic == "" { // the poll was interrupted
 		return
 	}
@@ -214,16 +236,16 @@ func (f *fetcher) handleError(topic string, partition int32, err error) {
 	}
 	err = fmt.Errorf("fetching: %w", kclient.WithACL(err, "Read on topic "+topic))
 	_, truncated := errors.AsType[*kgo.ErrDataLoss](err)
-	for key, p := range f.active {
+	for key, s := range f.active {
 		if key.Topic == topic && (partition < 0 || key.Partition == partition) {
-			p.report(1, err)
+			s.cfg.Report(err)
 			if f.externalOffsets && (truncated || errors.Is(err, kerr.OffsetOutOfRange)) {
 				// The client keeps fetching, and would deliver the records of a log that has grown back before the error.
 				delete(f.active, key)
 				f.cl.RemoveConsumePartitions(map[string][]int32{topic: {key.Partition}})
-				p.fail(err)
+				s.fail(err)
 			} else if !kerr.IsRetriable(err) && !truncated {
-				p.fail(err)
+				s.fail(err)
 			}
 		}
 	}
@@ -233,12 +255,12 @@ func (f *fetcher) handleError(topic string, partition int32, err error) {
 }
 
 // dropTopic fails all partitions of a topic and purges it from the client, which never adopts a new topic id by itself.
-func (f *fetcher) dropTopic(topic string, cause error) {
-	for key, p := range f.active {
+func (f *Fetcher) dropTopic(topic string, cause error) {
+	for key, s := range f.active {
 		if key.Topic == topic {
 			delete(f.active, key)
-			p.dropBuffered()
-			p.fail(fmt.Errorf("fetching %s: %w", p.g.Slot(), cause))
+			s.dropBuffered()
+			s.fail(fmt.Errorf("fetching %s: %w", s.cfg.Name, cause))
 		}
 	}
 	f.cl.PurgeTopicsFromClient(topic)
@@ -246,52 +268,52 @@ func (f *fetcher) dropTopic(topic string, cause error) {
 
 // pauseSlow pauses the partitions that are still full after a short wait. Pausing discards the client's prefetched
 // records, so work that keeps up on average must not be paused.
-func (f *fetcher) pauseSlow(ctx context.Context, full []*Partition) {
+func (f *Fetcher) pauseSlow(ctx context.Context, full []*Stream) {
 	if len(full) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxPauseDelay)
 	defer cancel()
-	for _, p := range full {
-		for ctx.Err() == nil && p.needsPause() {
+	for _, s := range full {
+		for ctx.Err() == nil && s.needsPause() {
 			select {
-			case <-p.taken:
+			case <-s.taken:
 			case <-ctx.Done():
 			}
 		}
-		if p.needsPause() {
-			f.submit(fetchCommand{p: p, op: fetchThrottle})
+		if s.needsPause() {
+			f.submit(command{stream: s, op: fetchThrottle})
 		}
 	}
 }
 
 // apply runs commands, with one client call for all removals and one for all additions.
-func (f *fetcher) apply(commands []fetchCommand) {
+func (f *Fetcher) apply(commands []command) {
 	remove, start := map[string][]int32{}, map[txnclient.TopicPartition]kgo.EpochOffset{}
 	resets := map[txnclient.TopicPartition]*kgo.Offset{}
 	for _, c := range commands {
-		key := c.p.key()
+		key := c.stream.cfg.Partition
 		switch c.op {
 		case fetchStart:
 			if f.active[key] != nil {
 				remove[key.Topic] = append(remove[key.Topic], key.Partition)
 			}
-			f.active[key], start[key] = c.p, c.at
+			f.active[key], start[key] = c.stream, c.at
 			resets[key] = c.reset
-			c.p.seek(c.at)
+			c.stream.seek(c.at)
 		case fetchAwaitStart:
-			c.p.seek(c.at)
-			c.p.fail(ownership.Invalid("WorkerConfig.ExternalOffsets", true, "requires a start offset", "call StartAt before Next or Poll"))
+			c.stream.seek(c.at)
+			c.stream.fail(ownership.Invalid("WorkerConfig.ExternalOffsets", true, "requires a start offset", "call StartAt before Next or Poll"))
 		case fetchStop:
-			if f.active[key] == c.p {
+			if f.active[key] == c.stream {
 				delete(f.active, key)
 				delete(start, key)
 				remove[key.Topic] = append(remove[key.Topic], key.Partition)
 			}
-			c.p.dropBuffered()
+			c.stream.dropBuffered()
 		case fetchThrottle:
-			if f.active[key] == c.p {
-				switch pause, resume := c.p.throttle(); {
+			if f.active[key] == c.stream {
+				switch pause, resume := c.stream.throttle(); {
 				case pause:
 					f.cl.PauseFetchPartitions(map[string][]int32{key.Topic: {key.Partition}})
 				case resume:
@@ -315,7 +337,7 @@ func (f *fetcher) apply(commands []fetchCommand) {
 	}
 }
 
-func (f *fetcher) addPartitions(start map[txnclient.TopicPartition]kgo.EpochOffset, resets map[txnclient.TopicPartition]*kgo.Offset) {
+func (f *Fetcher) addPartitions(start map[txnclient.TopicPartition]kgo.EpochOffset, resets map[txnclient.TopicPartition]*kgo.Offset) {
 	add := map[string]map[int32]kgo.Offset{}
 	for key, at := range start {
 		offset := kgo.NewOffset().AtStart()

@@ -1,4 +1,4 @@
-package kafka
+package fetch
 
 import (
 	"encoding/json"
@@ -8,12 +8,12 @@ import (
 	"github.com/tenure-go/tenure/internal/sinkctl"
 )
 
-// offsetNote is what a worker commits besides the offset and the topic's id. A commit with a note has format 2:
+// Note is what a worker commits besides the offset and the topic's id. A commit with a note has format 2:
 //
 //	tenure/2 {"rejected":3} tenure/1 cluster=… topic=…
 //
 // Earlier releases trust such an offset. They would take anything after the topic's id in format 1 for another topic.
-type offsetNote struct {
+type Note struct {
 	// Request is the id of an operator's request that this commit has decided.
 	Request string          `json:"request,omitempty"`
 	Outcome sinkctl.Outcome `json:"outcome,omitempty"`
@@ -21,23 +21,23 @@ type offsetNote struct {
 	blame.Count
 }
 
-const offsetNoteFormat = "tenure/2 "
+const noteFormat = "tenure/2 "
 
-// addTo takes metadata of format 1.
-func (n offsetNote) addTo(metadata string) string {
-	if n == (offsetNote{}) {
+// AddTo takes metadata of format 1.
+func (n Note) AddTo(metadata string) string {
+	if n == (Note{}) {
 		return metadata
 	}
 	text, _ := json.Marshal(n) // It cannot fail, and has no space.
-	return offsetNoteFormat + string(text) + " " + metadata
+	return noteFormat + string(text) + " " + metadata
 }
 
-// cutOffsetNote is the reverse of addTo.
-func cutOffsetNote(text string) (n offsetNote, metadata string) {
-	rest, found := strings.CutPrefix(text, offsetNoteFormat)
+// cutOffsetNote is the reverse of AddTo.
+func cutNote(text string) (n Note, metadata string) {
+	rest, found := strings.CutPrefix(text, noteFormat)
 	note, metadata, _ := strings.Cut(rest, " ")
 	if !found || json.Unmarshal([]byte(note), &n) != nil {
-		return offsetNote{}, text
+		return Note{}, text
 	}
 	return n, metadata
 }

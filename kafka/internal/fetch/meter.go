@@ -1,4 +1,4 @@
-package kafka
+package fetch
 
 import (
 	"bytes"
@@ -12,7 +12,7 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
-// fetchMeter limits the memory of the fetches inside the client. kgo decodes a whole response at once and limits only its
+// meter limits the memory of the fetches inside the client. kgo decodes a whole response at once and limits only its
 // size on the wire, so the meter has two means:
 //
 //  1. It measures how much responses grow when decoded, and sizes the next requests to fill half of the limit.
@@ -20,7 +20,7 @@ import (
 //     one, and fetches the rest again.
 //
 // It is the client's decompressor and one of its hooks.
-type fetchMeter struct {
+type meter struct {
 	limit        int64
 	decompressor kgo.Decompressor
 	// The user's kgo.FetchMaxBytes and kgo.FetchMaxPartitionBytes, which the meter only lowers.
@@ -53,20 +53,20 @@ const (
 
 var errFetchLimit = errors.New("the fetched records have reached their memory limit")
 
-// newFetchMeter takes the user's settings from a client that has the user's options.
-func newFetchMeter(limit int64, user *kgo.Client) *fetchMeter {
+// newMeter takes the user's settings from a client that has the user's options.
+func newMeter(limit int64, user *kgo.Client) *meter {
 	decompressor, _ := user.OptValue(kgo.WithDecompressor).(kgo.Decompressor)
 	maxBytes, _ := user.OptValue(kgo.FetchMaxBytes).(int32)
 	maxPartitionBytes, _ := user.OptValue(kgo.FetchMaxPartitionBytes).(int32)
-	return &fetchMeter{
+	return &meter{
 		limit: limit, decompressor: decompressor, maxBytes: int64(maxBytes), maxPartitionBytes: int64(maxPartitionBytes),
 		responses: map[int32]*fetchResponse{}, expansion: initialExpansion, perRecord: int64(recordOverhead),
 	}
 }
 
-func (m *fetchMeter) OnNewClient(cl *kgo.Client) { m.cl = cl }
+func (m *meter) OnNewClient(cl *kgo.Client) { m.cl = cl }
 
-func (m *fetchMeter) OnBrokerRead(broker kgo.BrokerMetadata, key int16, size int, _, _ time.Duration, err error) {
+func (m *meter) OnBrokerRead(broker kgo.BrokerMetadata, key int16, size int, _, _ time.Duration, err error) {
 	if key != kmsg.Fetch.Int16() || err != nil {
 		return
 	}
@@ -80,7 +80,7 @@ func (m *fetchMeter) OnBrokerRead(broker kgo.BrokerMetadata, key int16, size int
 	m.unopened = min(m.unopened+1, len(m.responses))
 }
 
-func (m *fetchMeter) OnFetchBatchRead(broker kgo.BrokerMetadata, _ string, _ int32, batch kgo.FetchBatchMetrics) {
+func (m *meter) OnFetchBatchRead(broker kgo.BrokerMetadata, _ string, _ int32, batch kgo.FetchBatchMetrics) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := m.responses[broker.NodeID]
@@ -105,7 +105,7 @@ func (m *fetchMeter) OnFetchBatchRead(broker kgo.BrokerMetadata, _ string, _ int
 }
 
 // Decompress implements kgo.Decompressor.
-func (m *fetchMeter) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+func (m *meter) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
 	if !m.admitBatch() {
 		return nil, errFetchLimit
 	}
@@ -121,7 +121,7 @@ func (m *fetchMeter) Decompress(src []byte, codec kgo.CompressionCodecType) ([]b
 }
 
 // admitBatch admits one batch per response regardless of the limit, so that every broker and any batch make progress.
-func (m *fetchMeter) admitBatch() bool {
+func (m *meter) admitBatch() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.unopened > 0 {
@@ -139,7 +139,7 @@ func (m *fetchMeter) admitBatch() bool {
 }
 
 // resize sets the size of the next requests. The caller holds mu.
-func (m *fetchMeter) resize() {
+func (m *meter) resize() {
 	brokers := float64(max(1, len(m.responses)))
 	// Uncompressed batches cannot be refused, so leave room for records that suddenly get smaller.
 	total := int64(float64(m.limit/2) / max(2, m.expansion) / brokers)
@@ -154,7 +154,7 @@ func (m *fetchMeter) resize() {
 	m.cl.UpdateFetchMaxBytes(int32(total), int32(partition))
 }
 
-func (m *fetchMeter) setPartitionTarget(bytes int64) {
+func (m *meter) setPartitionTarget(bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.partitionTarget = bytes
@@ -162,7 +162,7 @@ func (m *fetchMeter) setPartitionTarget(bytes int64) {
 }
 
 // sampleHeaders accounts for records with n headers, which kgo's hook does not report.
-func (m *fetchMeter) sampleHeaders(n int) {
+func (m *meter) sampleHeaders(n int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	perRecord := int64(recordOverhead + n*(headerOverhead+typicalHeaderKey))
@@ -170,7 +170,7 @@ func (m *fetchMeter) sampleHeaders(n int) {
 }
 
 // largestResponse bounds the size of the response that a polled record came from. Its broker has sent at most one since.
-func (m *fetchMeter) largestResponse() (size int) {
+func (m *meter) largestResponse() (size int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, r := range m.responses {

@@ -1,4 +1,4 @@
-package kafka
+package fetch
 
 import "github.com/twmb/franz-go/pkg/kgo"
 
@@ -10,16 +10,27 @@ type recordBuffer struct {
 	held           int  // what the last batch keeps alive besides
 	continues      bool // the next fetch follows the previous one, not a seek
 
-	fetched     int64           // the offset after the last fetched record or marker, or -1
-	delivered   int64           // the offset of the last delivered record, or -1
-	position    kgo.EpochOffset // where to resume once all delivered records are processed
-	skipFrom    int64           // the offsets from here up to position hold no record to process
-	lastBatch   []delivery
-	beforeBatch int64 // delivered before the last batch
+	fetched int64 // the offset after the last fetched record or marker, or -1
+	Cursor
+}
+
+// Cursor says what the consumer has received since the last start.
+type Cursor struct {
+	Delivered   int64           // The offset of the last delivered record, or -1.
+	Position    kgo.EpochOffset // Where to resume once all delivered records are processed.
+	SkipFrom    int64           // The offsets from here up to Position hold no record to process.
+	LastBatch   []Delivery      // Empty once the consumer has asked for another. Its elements never change.
+	BeforeBatch int64           // Delivered before the last batch.
+}
+
+// Delivery is a record of the last batch. Work may change the record itself, for example by producing or recycling it.
+type Delivery struct {
+	Record *kgo.Record
+	After  kgo.EpochOffset
 }
 
 func newRecordBuffer(at kgo.EpochOffset) recordBuffer {
-	return recordBuffer{fetched: at.Offset, delivered: -1, position: at, skipFrom: at.Offset}
+	return recordBuffer{fetched: at.Offset, Cursor: Cursor{Delivered: -1, Position: at, SkipFrom: at.Offset}}
 }
 
 // isGap reports whether records were lost between the expected offset and the first fetched one. Aborted transactions
@@ -44,7 +55,7 @@ func (b *recordBuffer) put(s segment) {
 // work catches up, but never a gap.
 func (b *recordBuffer) take(limit, maxMemory int) (batch Batch) {
 	b.releaseBatch()
-	b.beforeBatch = b.delivered
+	b.BeforeBatch = b.Delivered
 	if !b.empty() {
 		batch.Gap, b.segments[0].gap = b.segments[0].gap, false
 	}
@@ -61,25 +72,25 @@ func (b *recordBuffer) take(limit, maxMemory int) (batch Batch) {
 				batch.Records = append(batch.Records, s.records[:n]...)
 			}
 			last := s.records[n-1]
-			b.delivered, b.skipFrom, b.position = last.Offset, last.Offset+1, positionAfter(last)
+			b.Delivered, b.SkipFrom, b.Position = last.Offset, last.Offset+1, PositionAfter(last)
 			bytes := s.bytes * n / len(s.records) // an estimate: measuring the records again costs throughput
 			s.records, s.bytes = s.records[n:], s.bytes-bytes
 			b.records, b.bytes = b.records-n, b.bytes-bytes
 		}
 		if len(s.records) == 0 {
-			b.position = s.end
+			b.Position = s.end
 			b.memory -= s.memory
 			b.held += s.memory
 			b.segments[0], b.segments = segment{}, b.segments[1:]
 		} else {
-			b.position = positionBetween(batch.Records[len(batch.Records)-1], s.records[0])
+			b.Position = positionBetween(batch.Records[len(batch.Records)-1], s.records[0])
 		}
 	}
-	batch.Next = b.position.Offset
-	batch.Epoch = b.position.Epoch
-	b.lastBatch = make([]delivery, len(batch.Records))
+	batch.Next = b.Position.Offset
+	batch.Epoch = b.Position.Epoch
+	b.LastBatch = make([]Delivery, len(batch.Records))
 	for i, r := range batch.Records {
-		b.lastBatch[i] = delivery{r, positionAfter(r)}
+		b.LastBatch[i] = Delivery{r, PositionAfter(r)}
 	}
 	return batch
 }
@@ -87,7 +98,7 @@ func (b *recordBuffer) take(limit, maxMemory int) (batch Batch) {
 // releaseBatch records that Work is done with its last batch.
 func (b *recordBuffer) releaseBatch() {
 	b.held = 0
-	b.lastBatch = nil
+	b.LastBatch = nil
 }
 
 // segmentsWithin returns how many segments fit into maxMemory beside the last batch, or must stay regardless.
@@ -109,7 +120,7 @@ func (b *recordBuffer) truncate(maxMemory int) (resume kgo.EpochOffset, dropped 
 	if n == len(b.segments) {
 		return resume, false
 	}
-	resume = b.position
+	resume = b.Position
 	if n > 0 {
 		resume = b.segments[n-1].end
 	}

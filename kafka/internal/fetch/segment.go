@@ -1,4 +1,4 @@
-package kafka
+package fetch
 
 import (
 	"unsafe"
@@ -22,8 +22,8 @@ const (
 	headerOverhead = int(unsafe.Sizeof(kgo.RecordHeader{}))
 )
 
-// recordMemory returns the memory of a record that shares none with others.
-func recordMemory(r *kgo.Record) int {
+// RecordMemory returns the memory of a record that shares none with others.
+func RecordMemory(r *kgo.Record) int {
 	n := recordOverhead + len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
 		n += headerOverhead + 2*len(h.Key) + len(h.Value) // kgo copies the key into a string
@@ -33,7 +33,7 @@ func recordMemory(r *kgo.Record) int {
 
 // newSegment filters transaction markers out of a fetch, in place.
 func newSegment(fetched []*kgo.Record, gap, keepMarkers bool) segment {
-	s := segment{end: positionAfter(fetched[len(fetched)-1]), gap: gap}
+	s := segment{end: PositionAfter(fetched[len(fetched)-1]), gap: gap}
 	kept := 0
 	for i, r := range fetched {
 		if r.Attrs.IsControl() && !keepMarkers {
@@ -44,14 +44,15 @@ func newSegment(fetched []*kgo.Record, gap, keepMarkers bool) segment {
 			fetched[kept] = r
 		}
 		kept++
-		s.bytes += recordMemory(r)
+		s.bytes += RecordMemory(r)
 	}
 	s.records = fetched[:kept]
 	s.memory = s.bytes
 	return s
 }
 
-func positionAfter(r *kgo.Record) kgo.EpochOffset {
+// PositionAfter returns where to resume after r.
+func PositionAfter(r *kgo.Record) kgo.EpochOffset {
 	return kgo.EpochOffset{Epoch: r.LeaderEpoch, Offset: r.Offset + 1}
 }
 
@@ -60,7 +61,7 @@ func positionBetween(last, next *kgo.Record) kgo.EpochOffset {
 	if next.Offset > last.Offset+1 {
 		return kgo.EpochOffset{Epoch: next.LeaderEpoch, Offset: next.Offset}
 	}
-	return positionAfter(last)
+	return PositionAfter(last)
 }
 
 // split copies the records into segments that share no memory with the fetch or with each other. Each has at most limit
@@ -71,7 +72,7 @@ func (s segment) split(limit int, pooled bool) []segment {
 		part := segment{end: s.end, gap: s.gap && len(parts) == 0}
 		n := 0
 		for ; n < len(rest); n++ {
-			size := recordMemory(rest[n])
+			size := RecordMemory(rest[n])
 			if n > 0 && part.bytes+size > limit {
 				part.end = positionBetween(rest[n-1], rest[n])
 				break

@@ -1,4 +1,4 @@
-package kafka
+package fetch
 
 import (
 	"cmp"
@@ -17,25 +17,19 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
-// topicRefreshInterval is how often a worker checks for recreated topics and added partitions.
-const topicRefreshInterval = 5 * time.Second
+// RefreshInterval is how often a worker checks for recreated topics and added partitions.
+const RefreshInterval = 5 * time.Second
 
-// Log describes a partition's log.
+// Log has the fields of kafka.Log, which documents them.
 type Log struct {
-	// TopicID changes when the topic is recreated. Offsets are meaningful only within one id.
-	TopicID [16]byte
-	// Partitions is the topic's partition count.
+	TopicID    [16]byte
 	Partitions int
-	// Start is the log start offset.
-	Start int64
-	// End is the offset after the last record (the high watermark).
-	End int64
+	Start, End int64
 }
 
-// Log asks the brokers for the current state of the partition's log, so that work can validate an offset that it stored
-// itself. Transient errors are retried until ctx ends.
-func (p *Partition) Log(ctx context.Context) (Log, error) {
-	return retryTransient(ctx, "describing the log of "+p.g.Slot(), func() (Log, error) { return p.describeLog(ctx) })
+// Log asks the brokers for the state of the partition's log. It retries transient errors until ctx ends.
+func (s *Stream) Log(ctx context.Context) (Log, error) {
+	return retryTransient(ctx, "describing the log of "+s.cfg.Name, func() (Log, error) { return s.describeLog(ctx) })
 }
 
 func retryTransient[T any](ctx context.Context, action string, try func() (T, error)) (none T, _ error) {
@@ -57,70 +51,72 @@ func retryTransient[T any](ctx context.Context, action string, try func() (T, er
 	}
 }
 
-func (p *Partition) describeLog(ctx context.Context) (l Log, err error) {
-	f := p.w.client
+func (s *Stream) describeLog(ctx context.Context) (l Log, err error) {
+	f := s.f.client
 	ctx, cancel := context.WithTimeout(ctx, f.Timeout)
 	defer cancel()
-	if l.Start, err = f.ListOffset(ctx, p.key(), -2, 0); err != nil {
+	if l.Start, err = f.ListOffset(ctx, s.cfg.Partition, -2, 0); err != nil {
 		return l, err
 	}
-	if l.End, err = f.ListOffset(ctx, p.key(), -1, 0); err != nil {
+	if l.End, err = f.ListOffset(ctx, s.cfg.Partition, -1, 0); err != nil {
 		return l, err
 	}
 	// The id is read last, so that the offsets of a new topic never appear under the old id.
-	topic := p.w.fetcher.describe(ctx, p.w.fetcher.topicAuthority(), p.Topic())[p.Topic()]
-	l.TopicID, l.Partitions = topic.id, topic.partitions
+	topic := s.f.describe(ctx, s.f.topicAuthority(), s.cfg.Partition.Topic)[s.cfg.Partition.Topic]
+	l.TopicID, l.Partitions = topic.ID, topic.Partitions
 	return l, topic.err
 }
 
-type topicInfo struct {
+// Topic is what a broker has reported about a topic.
+type Topic struct {
 	cluster      string
-	id           [16]byte // zero if the brokers assign no topic ids
-	partitions   int
+	ID           [16]byte // zero if the brokers assign no topic ids
+	Partitions   int
 	leaderEpochs map[int32]int32 // by partition
 	err          error
 }
 
 func differentTopics(a, b [16]byte) bool { return a != b && a != [16]byte{} && b != [16]byte{} }
 
-// offsetMetadata returns the text that is stored with a committed offset. Brokers store offsets by topic name, so they
+// OffsetMetadata returns the text that is stored with a committed offset. Brokers store offsets by topic name, so they
 // accept an old topic's offset for a recreated topic. The text lets the next reader detect that.
-func (t topicInfo) offsetMetadata() string {
-	if t.id == [16]byte{} {
+func (t Topic) OffsetMetadata() string {
+	if t.ID == [16]byte{} {
 		return ""
 	}
-	return fmt.Sprintf("%s%x", t.offsetMetadataPrefix(), t.id)
+	return fmt.Sprintf("%s%x", t.offsetMetadataPrefix(), t.ID)
 }
 
 const offsetMetadataFormat = "tenure/1 cluster="
 
-func (t topicInfo) offsetMetadataPrefix() string { return offsetMetadataFormat + t.cluster + " topic=" }
+func (t Topic) offsetMetadataPrefix() string { return offsetMetadataFormat + t.cluster + " topic=" }
 
 // mirrored reports whether an offset with this metadata was committed on another cluster.
-func (t topicInfo) mirrored(metadata string) bool {
+func (t Topic) mirrored(metadata string) bool {
 	return strings.HasPrefix(metadata, offsetMetadataFormat) && !strings.HasPrefix(metadata, t.offsetMetadataPrefix())
 }
 
 // recreatedSince reports whether an offset with this metadata belongs to an earlier topic of the same name. Offsets from
 // other consumers, from tools and from mirrored clusters are trusted.
-func (t topicInfo) recreatedSince(metadata string) bool {
-	return t.id != [16]byte{} && strings.HasPrefix(metadata, t.offsetMetadataPrefix()) && metadata != t.offsetMetadata()
+func (t Topic) recreatedSince(metadata string) bool {
+	return t.ID != [16]byte{} && strings.HasPrefix(metadata, t.offsetMetadataPrefix()) && metadata != t.OffsetMetadata()
 }
 
 // topicAuthority returns the broker to ask for topic ids, which is the group's coordinator. Ids have no order, so the
 // former id from a broker that lags or is cut off from the controller would look like another recreation, and the new
 // topic would be read again. A coordinator that is cut off is replaced, and its successor has newer metadata.
-func (f *fetcher) topicAuthority() kmsg.Requestor {
+func (f *Fetcher) topicAuthority() kmsg.Requestor {
 	if coordinator := f.coordinator.Load(); coordinator != nil {
 		return coordinator
 	}
 	return f.client.Kgo
 }
 
-func (f *fetcher) setCoordinator(id int32) { f.coordinator.Store(f.client.Kgo.Broker(int(id))) }
+// SetCoordinator names the broker that coordinates the group; see topicAuthority.
+func (f *Fetcher) SetCoordinator(id int32) { f.coordinator.Store(f.client.Kgo.Broker(int(id))) }
 
 // describe sends one Metadata request. The result has an entry, perhaps with an error, for each topic.
-func (f *fetcher) describe(ctx context.Context, broker kmsg.Requestor, topics ...string) map[string]topicInfo {
+func (f *Fetcher) describe(ctx context.Context, broker kmsg.Requestor, topics ...string) map[string]Topic {
 	ctx, cancel := context.WithTimeout(ctx, f.client.Timeout)
 	defer cancel()
 	req := kmsg.NewPtrMetadataRequest()
@@ -128,9 +124,9 @@ func (f *fetcher) describe(ctx context.Context, broker kmsg.Requestor, topics ..
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &topic})
 	}
 	resp, err := req.RequestWith(ctx, broker)
-	found := make(map[string]topicInfo, len(topics))
+	found := make(map[string]Topic, len(topics))
 	for _, topic := range topics {
-		found[topic] = topicInfo{err: txnclient.WrapError("Metadata", cmp.Or(err, errors.New("the response omits the topic")))}
+		found[topic] = Topic{err: txnclient.WrapError("Metadata", cmp.Or(err, errors.New("the response omits the topic")))}
 	}
 	if err != nil {
 		return found
@@ -141,7 +137,7 @@ func (f *fetcher) describe(ctx context.Context, broker kmsg.Requestor, topics ..
 		if t.Topic == nil {
 			continue
 		}
-		info := topicInfo{id: t.TopicID, partitions: len(t.Partitions), err: txnclient.CodeError("Metadata", t.ErrorCode)}
+		info := Topic{ID: t.TopicID, Partitions: len(t.Partitions), err: txnclient.CodeError("Metadata", t.ErrorCode)}
 		info.leaderEpochs = make(map[int32]int32, len(t.Partitions))
 		for _, p := range t.Partitions {
 			info.leaderEpochs[p.Partition] = p.LeaderEpoch
@@ -158,7 +154,7 @@ func (f *fetcher) describe(ctx context.Context, broker kmsg.Requestor, topics ..
 }
 
 // watchTopics passes fresh metadata to the poll loop.
-func (f *fetcher) watchTopics(ctx context.Context) {
+func (f *Fetcher) watchTopics(ctx context.Context) {
 	for ctx.Err() == nil {
 		topics := f.describe(ctx, f.topicAuthority(), f.topics...)
 		f.latest.Store(&topics)
@@ -167,27 +163,27 @@ func (f *fetcher) watchTopics(ctx context.Context) {
 			f.submit()
 		case <-ctx.Done():
 		}
-		_ = retry.Sleep(ctx, topicRefreshInterval)
+		_ = retry.Sleep(ctx, RefreshInterval)
 	}
 }
 
-// isRecreated reports whether a partition, even one that is not being fetched, has started on an earlier topic.
-func (f *fetcher) isRecreated(p *Partition) bool {
-	topics := f.latest.Load()
-	return topics != nil && differentTopics((*topics)[p.Topic()].id, p.TopicID())
+// IsRecreated reports whether a partition, even one that is not being fetched, has started on an earlier topic.
+func (s *Stream) IsRecreated() bool {
+	topics := s.f.latest.Load()
+	return topics != nil && differentTopics((*topics)[s.cfg.Partition.Topic].ID, s.Topic().ID)
 }
 
 // applyMetadata detects the changes that fetches do not reveal.
-func (f *fetcher) applyMetadata(topics map[string]topicInfo) {
-	for key, p := range f.active {
+func (f *Fetcher) applyMetadata(topics map[string]Topic) {
+	for key, s := range f.active {
 		switch topic := topics[key.Topic]; {
 		case errors.Is(topic.err, kerr.UnknownTopicOrPartition):
-			p.report(1, topic.err) // deleted, or the broker is still loading its metadata
+			s.cfg.Report(topic.err) // deleted, or the broker is still loading its metadata
 		case topic.err != nil:
-		case differentTopics(topic.id, p.TopicID()):
+		case differentTopics(topic.ID, s.Topic().ID):
 			f.dropTopic(key.Topic, txnclient.ErrTopicRecreated)
 		default:
-			p.setPartitionCount(topic.partitions)
+			s.setPartitionCount(topic.Partitions)
 		}
 	}
 }
@@ -195,18 +191,18 @@ func (f *fetcher) applyMetadata(topics map[string]topicInfo) {
 // verifyTopicID checks that fetched records belong to the topic that the partition started on. Fetches carry no topic id
 // before Kafka 3.1, so it then fills the id in from the leader's metadata: an id that is unchanged after the fetch was
 // unchanged during it.
-func (f *fetcher) verifyTopicID(ctx context.Context, p *Partition, fetched *kgo.FetchTopic) error {
-	pinned := p.TopicID()
+func (f *Fetcher) verifyTopicID(ctx context.Context, s *Stream, fetched *kgo.FetchTopic) error {
+	pinned := s.Topic().ID
 	if fetched.TopicID == [16]byte{} && pinned != [16]byte{} {
-		leader, _, _ := f.cl.PartitionLeader(p.Topic(), p.ID())
-		topic := f.describe(ctx, f.cl.Broker(int(leader)), p.Topic())[p.Topic()]
+		leader, _, _ := f.cl.PartitionLeader(s.cfg.Partition.Topic, s.cfg.Partition.Partition)
+		topic := f.describe(ctx, f.cl.Broker(int(leader)), s.cfg.Partition.Topic)[s.cfg.Partition.Topic]
 		if txnclient.Unanswered(topic.err) {
-			topic = f.describe(ctx, f.topicAuthority(), p.Topic())[p.Topic()]
+			topic = f.describe(ctx, f.topicAuthority(), s.cfg.Partition.Topic)[s.cfg.Partition.Topic]
 		}
 		if topic.err != nil {
 			return fmt.Errorf("verifying the topic id: %w", topic.err)
 		}
-		fetched.TopicID = topic.id
+		fetched.TopicID = topic.ID
 	}
 	if differentTopics(fetched.TopicID, pinned) {
 		return txnclient.ErrTopicRecreated

@@ -1,4 +1,4 @@
-package kafka
+package fetch
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 
 // A worker keeps to WorkerConfig.MaxBufferedBytes by four rules:
 //
-//  1. A quarter of the budget is for fetches that the client has not handed over; see fetchMeter.
+//  1. A quarter of the budget is for fetches that the client has not handed over; see meter.
 //  2. Half of it is divided into equal shares, one for each partition. The batch that Work holds cannot be taken back, so
 //     it keeps at most one share alive. Records that would keep more alive are copied out of their fetch.
 //  3. A partition may buffer more than its share, because a broker returns whole record batches.
@@ -44,8 +44,11 @@ func (b *memoryBudget) exceeded() bool { return b.used > b.total/8*5 }
 // plentiful reports whether busy partitions may use the shares of idle ones.
 func (b *memoryBudget) plentiful() bool { return b.used <= b.total/4 }
 
+// Share returns the memory that one Stream's batch may keep alive.
+func (f *Fetcher) Share() int { return int(f.budget.share.Load()) }
+
 // divideBudget sets the limits of each partition.
-func (f *fetcher) divideBudget() {
+func (f *Fetcher) divideBudget() {
 	b := &f.budget
 	share := max(1, b.total/2/int64(max(1, len(f.active))))
 	highWater := share
@@ -59,8 +62,8 @@ func (f *fetcher) divideBudget() {
 
 // isolate returns the segments to buffer for a fetch (rule 2). The first fetch after a seek is always copied: it can
 // start inside a record batch, and would keep the skipped records alive.
-func (f *fetcher) isolate(s segment, afterSeek bool) []segment {
-	share := int(f.budget.share.Load())
+func (f *Fetcher) isolate(s segment, afterSeek bool) []segment {
+	share := f.Share()
 	s.memory += f.meter.largestResponse() // uncompressed records point into the response
 	if f.copyAll || afterSeek || s.memory > share || s.memory > 4*s.bytes {
 		return s.split(min(share/4, maxCopiedSegment), f.pooled)
@@ -69,22 +72,22 @@ func (f *fetcher) isolate(s segment, afterSeek bool) []segment {
 }
 
 // measure updates the budget's use, and returns the partitions that have records to drop.
-func (f *fetcher) measure() (aboveShare []*Partition) {
+func (f *Fetcher) measure() (aboveShare []*Stream) {
 	f.budget.used = 0
-	share := int(f.budget.share.Load())
-	for _, p := range f.active {
-		p.mu.Lock()
-		f.budget.used += int64(p.buffer.memory + p.buffer.held)
-		if p.buffer.segmentsWithin(share) < len(p.buffer.segments) {
-			aboveShare = append(aboveShare, p)
+	share := f.Share()
+	for _, s := range f.active {
+		s.mu.Lock()
+		f.budget.used += int64(s.buffer.memory + s.buffer.held)
+		if s.buffer.segmentsWithin(share) < len(s.buffer.segments) {
+			aboveShare = append(aboveShare, s)
 		}
-		p.mu.Unlock()
+		s.mu.Unlock()
 	}
 	return aboveShare
 }
 
 // enforceBudget applies rule 4. It waits while Work is freeing memory, because dropped records cost another fetch.
-func (f *fetcher) enforceBudget(ctx context.Context) {
+func (f *Fetcher) enforceBudget(ctx context.Context) {
 	if f.budget.plentiful() {
 		return
 	}
@@ -104,8 +107,8 @@ func (f *fetcher) enforceBudget(ctx context.Context) {
 }
 
 // evictionDelay returns how long the poll loop may wait for the partitions to free memory.
-func evictionDelay(aboveShare []*Partition, freeing bool) time.Duration {
-	committing := slices.ContainsFunc(aboveShare, func(p *Partition) bool { return p.commits.Load() > 0 })
+func evictionDelay(aboveShare []*Stream, freeing bool) time.Duration {
+	committing := slices.ContainsFunc(aboveShare, func(s *Stream) bool { return s.cfg.Committing() })
 	switch {
 	case committing:
 		return maxCommitDelay
@@ -117,16 +120,16 @@ func evictionDelay(aboveShare []*Partition, freeing bool) time.Duration {
 
 // evict drops the records above each partition's share, and rewinds its fetch to the first of them. The partition stays
 // paused until Work asks for more.
-func (f *fetcher) evict(partitions []*Partition) {
+func (f *Fetcher) evict(partitions []*Stream) {
 	rewind := map[txnclient.TopicPartition]kgo.EpochOffset{}
-	share := int(f.budget.share.Load())
-	for _, p := range partitions {
-		p.mu.Lock()
-		if at, dropped := p.buffer.truncate(share); dropped {
-			rewind[p.key()] = at
-			p.paused = true
+	share := f.Share()
+	for _, s := range partitions {
+		s.mu.Lock()
+		if at, dropped := s.buffer.truncate(share); dropped {
+			rewind[s.cfg.Partition] = at
+			s.paused = true
 		}
-		p.mu.Unlock()
+		s.mu.Unlock()
 	}
 	if len(rewind) == 0 {
 		return

@@ -1,4 +1,4 @@
-package kafka
+package fetch
 
 import (
 	"fmt"
@@ -8,25 +8,25 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
-// markerWait delays the first start after a takeover until the previous owner's output is readable, for Work that restores
+// MarkerWait delays the first start after a takeover until the previous owner's output is readable, for Work that restores
 // state from it. The brokers write a transaction's markers in parallel, so the offset can be stable before the output is.
 // A takeover waits only for the partition's own transactional id, and any id of the group may have been the carrier.
 //
 // The wait has a limit, because it includes other partitions' transactions, whose output may be unavailable for long.
-// Only the fetcher's startLoop uses it.
-type markerWait struct {
-	limit  time.Duration
+// Only startLoop uses it.
+type MarkerWait struct {
+	Limit  time.Duration
 	began  time.Time
 	listed bool
 	ending []string // The ids that every list so far has had.
 }
 
 // check returns a transient error while the start must wait. Call it only when the partition's offset is stable.
-func (m *markerWait) check(listEnding func() ([]string, error)) error {
+func (m *MarkerWait) check(listEnding func() ([]string, error)) error {
 	if m.began.IsZero() {
 		m.began = time.Now()
 	}
-	if m.listed && len(m.ending) == 0 || time.Since(m.began) >= m.limit {
+	if m.listed && len(m.ending) == 0 || time.Since(m.began) >= m.Limit {
 		return nil
 	}
 	ending, err := listEnding()
@@ -39,15 +39,15 @@ func (m *markerWait) check(listEnding func() ([]string, error)) error {
 	}
 	m.ending = slices.DeleteFunc(m.ending, func(id string) bool { return !slices.Contains(ending, id) })
 	if len(m.ending) > 0 {
-		return fmt.Errorf("waiting up to %v for the brokers to end the transaction of %q; check the leaders of the output topics", m.limit, m.ending[0])
+		return fmt.Errorf("waiting up to %v for the brokers to end the transaction of %q; check the leaders of the output topics", m.Limit, m.ending[0])
 	}
 	return nil
 }
 
 // warnIfListRefused reports once that takeovers cannot wait.
-func (f *fetcher) warnIfListRefused(p *Partition, err error) {
+func (f *Fetcher) warnIfListRefused(s *Stream, err error) {
 	if txnclient.Classify(err) == txnclient.Rejected && !f.listRefused {
 		f.listRefused = true
-		p.report(1, fmt.Errorf("not checked: whether the previous owner's output is readable when Work starts: %w", err))
+		s.cfg.Report(fmt.Errorf("not checked: whether the previous owner's output is readable when Work starts: %w", err))
 	}
 }

@@ -1,4 +1,4 @@
-package kafka
+package fetch
 
 import (
 	"cmp"
@@ -18,47 +18,41 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Verify checks a position that work has stored against the log, and returns where to continue with
-// [Partition.StartAtEpoch]. A lower offset means that the log was truncated there, even if it has grown back since. The
-// returned epoch is one that the brokers confirm for the offset, or -1. Transient errors are retried until ctx ends.
-//
-// The last element of read is the position: a Batch.Next and its Batch.Epoch, or epoch -1. Earlier elements are optional,
-// and locate a truncation that removed a whole epoch. All records between two elements must have had the epoch of the
-// later one.
-func (p *Partition) Verify(ctx context.Context, read ...kgo.EpochOffset) (kgo.EpochOffset, error) {
+// Verify implements kafka.Partition.Verify.
+func (s *Stream) Verify(ctx context.Context, read []kgo.EpochOffset) (kgo.EpochOffset, error) {
 	byOffset := func(a, b kgo.EpochOffset) int { return cmp.Compare(a.Offset, b.Offset) }
 	if len(read) == 0 || read[0].Offset < 0 || !slices.IsSortedFunc(read, byOffset) {
 		return kgo.EpochOffset{}, ownership.Invalid("read", fmt.Sprintf("%.100s", fmt.Sprint(read)), "must be one or more ascending offsets from 0", "pass the stored Batch.Epoch and Batch.Next")
 	}
 	next := read[len(read)-1].Offset
-	return retryTransient(ctx, "verifying the position in "+p.g.Slot(), func() (kgo.EpochOffset, error) {
+	return retryTransient(ctx, "verifying the position in "+s.cfg.Name, func() (kgo.EpochOffset, error) {
 		if next == 0 {
 			return kgo.EpochOffset{Epoch: -1}, nil
 		}
-		common, err := leaderLog{p, -1}.verify(ctx, read)
+		common, err := leaderLog{s, -1}.verify(ctx, read)
 		if err != nil || common.Offset == next {
 			return common, err
 		}
 		// A deposed leader that is cut off from the controller still answers, with a log that is too short.
-		return leaderLog{p, p.newestLeaderEpoch(ctx)}.verify(ctx, read)
+		return leaderLog{s, s.newestLeaderEpoch(ctx)}.verify(ctx, read)
 	})
 }
 
 // leaderEpoch returns the partition's leader epoch according to one broker, or -1.
-func (p *Partition) leaderEpoch(ctx context.Context, broker kmsg.Requestor) int32 {
-	if epoch, ok := p.w.fetcher.describe(ctx, broker, p.Topic())[p.Topic()].leaderEpochs[p.ID()]; ok {
+func (s *Stream) leaderEpoch(ctx context.Context, broker kmsg.Requestor) int32 {
+	if epoch, ok := s.f.describe(ctx, broker, s.cfg.Partition.Topic)[s.cfg.Partition.Topic].leaderEpochs[s.cfg.Partition.Partition]; ok {
 		return epoch
 	}
 	return -1
 }
 
 // newestLeaderEpoch returns the highest leader epoch that any broker knows, or -1.
-func (p *Partition) newestLeaderEpoch(ctx context.Context) int32 {
-	brokers := p.w.client.Kgo.DiscoveredBrokers()
+func (s *Stream) newestLeaderEpoch(ctx context.Context) int32 {
+	brokers := s.f.client.Kgo.DiscoveredBrokers()
 	epochs := make([]int32, len(brokers))
 	var requests sync.WaitGroup
 	for i, broker := range brokers {
-		requests.Go(func() { epochs[i] = p.leaderEpoch(ctx, broker) })
+		requests.Go(func() { epochs[i] = s.leaderEpoch(ctx, broker) })
 	}
 	requests.Wait()
 	return slices.Max(append(epochs, -1))
@@ -66,7 +60,7 @@ func (p *Partition) newestLeaderEpoch(ctx context.Context) int32 {
 
 // leaderLog inspects the log of a partition's leader.
 type leaderLog struct {
-	p     *Partition
+	s     *Stream
 	epoch int32 // a leader in another epoch refuses the requests; -1 accepts any leader
 }
 
@@ -76,7 +70,7 @@ func (l leaderLog) verify(ctx context.Context, read []kgo.EpochOffset) (kgo.Epoc
 		return read[len(read)-1], err
 	}
 	// Any later truncation below the offset ends the current epoch there, so that epoch can replace the record's.
-	common := kgo.EpochOffset{Epoch: l.p.leaderEpoch(ctx, l.p.w.client.Kgo), Offset: offset}
+	common := kgo.EpochOffset{Epoch: l.s.leaderEpoch(ctx, l.s.f.client.Kgo), Offset: offset}
 	end, err := l.epochEnd(ctx, common.Epoch)
 	if end.Offset < offset {
 		common.Epoch = -1
@@ -131,13 +125,13 @@ func (l leaderLog) commonOffset(ctx context.Context, read []kgo.EpochOffset) (of
 
 // listOffset returns the start of the log (-2) or its high watermark (-1).
 func (l leaderLog) listOffset(ctx context.Context, which int64) (int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, l.p.w.client.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, l.s.f.client.Timeout)
 	defer cancel()
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: l.p.Topic(), Partitions: []kmsg.ListOffsetsRequestTopicPartition{
-		{Partition: l.p.ID(), CurrentLeaderEpoch: l.epoch, Timestamp: which},
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: l.s.cfg.Partition.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{
+		{Partition: l.s.cfg.Partition.Partition, CurrentLeaderEpoch: l.epoch, Timestamp: which},
 	}}}
-	resp, err := req.RequestWith(ctx, l.p.w.client.Kgo)
+	resp, err := req.RequestWith(ctx, l.s.f.client.Kgo)
 	if err != nil {
 		return 0, txnclient.WrapError("ListOffsets", err)
 	}
@@ -153,20 +147,20 @@ func (l leaderLog) listOffset(ctx context.Context, which int64) (int64, error) {
 func (l leaderLog) epochEnd(ctx context.Context, epoch int32) (kgo.EpochOffset, error) {
 	const name = "OffsetForLeaderEpoch"
 	unknown := kgo.EpochOffset{Epoch: -1, Offset: -1}
-	allowed, _ := l.p.w.fetcher.cl.OptValue(kgo.MaxVersions).(*kversion.Versions)
+	allowed, _ := l.s.f.cl.OptValue(kgo.MaxVersions).(*kversion.Versions)
 	if epoch < 0 || allowed != nil && !allowed.HasKey(kmsg.OffsetForLeaderEpoch.Int16()) {
 		return unknown, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, l.p.w.client.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, l.s.f.client.Timeout)
 	defer cancel()
 	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
 	req.ReplicaID = -1
-	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: l.p.Topic(), Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{
-		{Partition: l.p.ID(), CurrentLeaderEpoch: l.epoch, LeaderEpoch: epoch},
+	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: l.s.cfg.Partition.Topic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{
+		{Partition: l.s.cfg.Partition.Partition, CurrentLeaderEpoch: l.epoch, LeaderEpoch: epoch},
 	}}}
-	resp, err := req.RequestWith(ctx, l.p.w.client.Kgo)
+	resp, err := req.RequestWith(ctx, l.s.f.client.Kgo)
 	if err != nil {
-		if lacksRequest(ctx, l.p.w.client.Kgo, req.Key()) {
+		if lacksRequest(ctx, l.s.f.client.Kgo, req.Key()) {
 			return unknown, nil
 		}
 		return unknown, txnclient.WrapError(name, err)
@@ -192,15 +186,15 @@ func (l leaderLog) firstRecordEpoch(ctx context.Context, from, to int64) (int32,
 	if from >= to {
 		return -1, nil
 	}
-	start := map[string]map[int32]kgo.Offset{l.p.Topic(): {l.p.ID(): kgo.NewOffset().At(from)}}
-	opts := l.p.w.fetcher.opts
-	cl, err := kclient.NewSharing(opts, kgo.ConsumePartitions(start), kclient.Recovery(l.p.w.client.Timeout, opts))
+	start := map[string]map[int32]kgo.Offset{l.s.cfg.Partition.Topic: {l.s.cfg.Partition.Partition: kgo.NewOffset().At(from)}}
+	opts := l.s.f.opts
+	cl, err := kclient.NewSharing(opts, kgo.ConsumePartitions(start), kclient.Recovery(l.s.f.client.Timeout, opts))
 	if err != nil {
 		return -1, err
 	}
 	defer cl.Close()
 	for {
-		poll, cancel := context.WithTimeout(ctx, l.p.w.client.Timeout)
+		poll, cancel := context.WithTimeout(ctx, l.s.f.client.Timeout)
 		fetches := cl.PollFetches(poll)
 		cancel()
 		for r := range fetches.RecordsAll() {

@@ -1,0 +1,44 @@
+package fetch
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+)
+
+// hooks reports a Worker's input to the user's kgo hooks. It reports a record when Work receives it, so that transaction
+// markers and dropped records get no span, and spans take no memory in the buffers.
+type hooks struct {
+	plugins    *kclient.Plugins
+	buffered   []kgo.HookFetchRecordBuffered
+	unbuffered []kgo.HookFetchRecordUnbuffered
+}
+
+func (f *hooks) OnNewClient(cl *kgo.Client) {
+	f.plugins = kclient.PluginsOf(cl)
+	f.buffered = kclient.Hooks[kgo.HookFetchRecordBuffered](f.plugins)
+	f.unbuffered = kclient.Hooks[kgo.HookFetchRecordUnbuffered](f.plugins)
+}
+
+func (f *hooks) OnFetchBatchRead(broker kgo.BrokerMetadata, topic string, partition int32, batch kgo.FetchBatchMetrics) {
+	kclient.Notify(f.plugins, func(h kgo.HookFetchBatchRead) { h.OnFetchBatchRead(broker, topic, partition, batch) })
+}
+
+// PollStarted tells the hooks that the consumer asks for a batch.
+func (f *Fetcher) PollStarted(ctx context.Context) {
+	kclient.Notify(f.hooks.plugins, func(h kgo.HookPollStart) { h.OnPollStart(ctx) })
+}
+
+// Delivered passes records to the hooks. It runs in the goroutine of Work, so a hook's panic is a failure of Work.
+func (f *Fetcher) Delivered(records []*kgo.Record) {
+	for _, r := range records {
+		for _, h := range f.hooks.buffered {
+			h.OnFetchRecordBuffered(r)
+		}
+		for _, h := range f.hooks.unbuffered {
+			h.OnFetchRecordUnbuffered(r, true)
+		}
+	}
+}

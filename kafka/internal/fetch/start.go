@@ -1,0 +1,255 @@
+package fetch
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+)
+
+const (
+	// startLinger lets partitions that are claimed together share one OffsetFetch and their first fetch.
+	startLinger = 2 * time.Millisecond
+	// slowStart is how long a transient error may delay a start unreported. Brokers need a moment to end a transaction.
+	slowStart = 1500 * time.Millisecond
+)
+
+// startRequest asks startLoop to start fetching a partition at its committed offset.
+type startRequest struct {
+	ctx     context.Context
+	stream  *Stream
+	since   time.Time
+	result  chan StartResult // buffered
+	markers *MarkerWait      // nil without shared transactions
+}
+
+// StartResult has one of its fields set.
+type StartResult struct {
+	Started chan struct{} // closed when fetching has started
+	Initial *kgo.Offset   // there is no usable offset; commit this one first
+	Err     error
+}
+
+// Committed is the group's offset of a partition.
+type Committed struct {
+	kgo.EpochOffset        // offset -1 if there is none
+	Metadata        string // Without the note.
+	Note            Note
+	err             error
+}
+
+// trustedEpoch returns -1 unless a worker has committed the offset on this cluster. sarama keeps committing the epoch that it
+// read at its start, which looks like a truncation after a change of leader.
+func (o Committed) trustedEpoch(topic Topic) int32 {
+	if o.Offset < 0 || sinkctl.IsForeignOffset(o.Metadata, topic.ID) || topic.mirrored(o.Metadata) {
+		return -1
+	}
+	return o.Epoch
+}
+
+// Start asks for a start at the committed offset, which waits for the open transactions that include the offset. markers is
+// optional. There is no result if ctx ends first.
+func (s *Stream) Start(ctx context.Context, markers *MarkerWait) <-chan StartResult {
+	request := startRequest{ctx, s, time.Now(), make(chan StartResult, 1), markers}
+	s.f.requestStart(request)
+	return request.result
+}
+
+// ResolveWithRetry is Resolve, but retries transient errors until ctx ends.
+func (s *Stream) ResolveWithRetry(ctx context.Context, start kgo.Offset) (int64, error) {
+	return retryTransient(ctx, "resolving the start offset of "+s.cfg.Name, func() (int64, error) { return s.Resolve(ctx, start) })
+}
+
+// Resolve returns the offset that start stands for now.
+func (s *Stream) Resolve(ctx context.Context, start kgo.Offset) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.f.client.Timeout)
+	defer cancel()
+	isolation := s.f.Isolation()
+	return parseStartOffset(start).resolve(func(which int64) (int64, error) { return s.f.client.ListOffset(ctx, s.cfg.Partition, which, isolation) })
+}
+
+// Isolation returns the isolation level of the fetches: 1 for read_committed, or 0.
+func (f *Fetcher) Isolation() int8 {
+	level, _ := f.cl.OptValue(kgo.FetchIsolationLevel).(int8)
+	return level
+}
+
+func (f *Fetcher) requestStart(requests ...startRequest) {
+	f.mu.Lock()
+	f.starts = append(f.starts, requests...)
+	f.mu.Unlock()
+	f.startRequested.Notify()
+}
+
+// startLoop serves start requests in batches.
+func (f *Fetcher) startLoop(ctx context.Context) {
+	for backoff := txnclient.Backoff(); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-f.startRequested:
+		}
+		_ = retry.Sleep(ctx, startLinger)
+		f.mu.Lock()
+		requests := f.starts
+		f.starts = nil
+		f.mu.Unlock()
+		requests = slices.DeleteFunc(requests, func(r startRequest) bool { return r.ctx.Err() != nil })
+		if len(requests) == 0 {
+			continue
+		}
+		if failed := f.tryStart(ctx, requests); len(failed) == 0 {
+			backoff.Reset()
+		} else if backoff.Wait(ctx) == nil {
+			f.requestStart(failed...)
+		}
+	}
+}
+
+// tryStart answers requests, and returns those that failed with a transient error.
+func (f *Fetcher) tryStart(ctx context.Context, requests []startRequest) (failed []startRequest) {
+	// Topic ids are read before offsets: if a topic is recreated in between, the first fetch detects it.
+	topics := f.describe(ctx, f.topicAuthority(), f.topics...)
+	offsets, fetchErr := f.fetchOffsets(ctx, requests)
+	op := fetchStart
+	if f.externalOffsets || f.reset != nil {
+		op = fetchAwaitStart
+	}
+	listEnding := sync.OnceValues(func() ([]string, error) { return f.client.EndingTransactions(ctx, f.client.Group+"/") })
+	var starts []command
+	for _, r := range requests {
+		topic, offset := topics[r.stream.cfg.Partition.Topic], offsets[r.stream.cfg.Partition]
+		result := StartResult{Err: cmp.Or(topic.err, fetchErr, offset.err)}
+		if result.Err == nil && r.markers != nil {
+			result.Err = r.markers.check(func() ([]string, error) {
+				ending, err := listEnding()
+				f.warnIfListRefused(r.stream, err)
+				return ending, err
+			})
+		}
+		if txnclient.Classify(result.Err) == txnclient.Transient {
+			if time.Since(r.since) >= slowStart {
+				r.since = time.Now()
+				r.stream.cfg.StartDelayed(result.Err)
+			}
+			failed = append(failed, r)
+			continue
+		}
+		if result.Err == nil {
+			offset.Epoch = offset.trustedEpoch(topic)
+			r.stream.cfg.Starting(topic, offset)
+			if result.Initial = f.initialOffset(r.stream, topic, offset); result.Initial == nil {
+				result.Started = make(chan struct{})
+				starts = append(starts, command{stream: r.stream, op: op, at: offset.EpochOffset, done: result.Started, cancelled: r.ctx.Done()})
+			}
+		}
+		r.result <- result
+	}
+	f.submit(starts...)
+	return failed
+}
+
+// initialOffset returns the offset to commit before the partition starts, or nil if none is needed.
+func (f *Fetcher) initialOffset(s *Stream, topic Topic, offset Committed) *kgo.Offset {
+	f.mu.Lock()
+	first := f.firstSeen[s.cfg.Partition.Topic]
+	f.mu.Unlock()
+	logStart := kgo.NewOffset().AtStart()
+	switch {
+	case topic.recreatedSince(offset.Metadata):
+		return &logStart
+	case offset.Offset >= 0 || !f.startOffset.dependsOnTime():
+		return nil
+	case differentTopics(first.ID, topic.ID) || int(s.cfg.Partition.Partition) >= first.Partitions:
+		return &logStart // every record of the partition is newer than the worker
+	}
+	return &f.startOffset.offset
+}
+
+func (f *Fetcher) fetchOffsets(ctx context.Context, requests []startRequest) (map[txnclient.TopicPartition]Committed, error) {
+	ctx, cancel := context.WithTimeout(ctx, f.client.Timeout)
+	defer cancel()
+	offsets, byTopic := map[txnclient.TopicPartition]Committed{}, map[string][]int32{}
+	for _, r := range requests {
+		offsets[r.stream.cfg.Partition] = Committed{err: errors.New("OffsetFetch: the response omits the partition")}
+		byTopic[r.stream.cfg.Partition.Topic] = append(byTopic[r.stream.cfg.Partition.Topic], r.stream.cfg.Partition.Partition)
+	}
+	group := kmsg.NewOffsetFetchRequestGroup()
+	group.Group = f.client.Group
+	for topic, partitions := range byTopic {
+		group.Topics = append(group.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: topic, Partitions: partitions})
+	}
+	req := kmsg.NewPtrOffsetFetchRequest()
+	req.RequireStable, req.Groups = true, append(req.Groups, group)
+	resp, err := req.RequestWith(ctx, f.client.Kgo)
+	if err != nil {
+		return nil, txnclient.WrapError("OffsetFetch", err)
+	}
+	if len(resp.Groups) != 1 {
+		return nil, errors.New("OffsetFetch: the response omits the group")
+	}
+	for _, t := range resp.Groups[0].Topics {
+		for _, p := range t.Partitions {
+			offset := Committed{EpochOffset: kgo.EpochOffset{Epoch: p.LeaderEpoch, Offset: p.Offset}, err: txnclient.CodeError("OffsetFetch", p.ErrorCode)}
+			if p.Metadata != nil {
+				offset.Note, offset.Metadata = cutNote(*p.Metadata)
+			}
+			offsets[txnclient.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = offset
+		}
+	}
+	return offsets, txnclient.CodeError("OffsetFetch", resp.Groups[0].ErrorCode)
+}
+
+// startOffset is the configured start of a partition that has no committed offset.
+type startOffset struct {
+	offset       kgo.Offset
+	at, relative int64 // -1 is the end of the log, -2 its start
+}
+
+func parseStartOffset(o kgo.Offset) startOffset {
+	var fields struct{ At, Relative int64 }
+	text, _ := o.MarshalJSON() // kgo has no accessor for these
+	_ = json.Unmarshal(text, &fields)
+	return startOffset{o, fields.At, fields.Relative}
+}
+
+// dependsOnTime reports whether the offset depends on when it is resolved. All but the start of the log do.
+func (f startOffset) dependsOnTime() bool { return f.at != -2 || f.relative > 0 }
+
+// resolve returns the offset. listOffset returns the start of the log (-2), its end (-1), or the first offset at or
+// after a timestamp, which is -1 if there is none.
+func (f startOffset) resolve(listOffset func(which int64) (int64, error)) (int64, error) {
+	start, err := listOffset(-2)
+	if err != nil {
+		return 0, err
+	}
+	end, err := listOffset(-1)
+	if err != nil {
+		return 0, err
+	}
+	at := f.at
+	switch {
+	case f.offset == f.offset.AfterMilli(f.at):
+		if at, err = listOffset(max(1, f.at)); err != nil {
+			return 0, err
+		}
+		if at < 0 {
+			at = end
+		}
+	case at == -1:
+		at = end
+	case at == -2:
+		at = start
+	}
+	return max(start, min(end, at+f.relative)), nil
+}
