@@ -104,16 +104,13 @@ func Inspect(ctx context.Context, cfg Config, opts ...kgo.Opt) (Report, error) {
 //
 // Prefer Inspect, which also reports the warnings and the settings that it could not check.
 func Check(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
-	if err := check(ctx, cfg.withDefaults(), opts); err != nil {
+	r, err := inspect(ctx, cfg.withDefaults(), opts, onlyErrors)
+	if err := errors.Join(r.Err(), err); err != nil {
 		return fmt.Errorf("kafka.Check: %w", err)
 	}
 	return nil
 }
 
-func check(ctx context.Context, cfg Config, opts []kgo.Opt) error {
-	r, err := inspect(ctx, cfg, opts, onlyErrors)
-	return errors.Join(r.Err(), err)
-}
 
 // checkDepth says which results the caller of inspect needs.
 type checkDepth uint8

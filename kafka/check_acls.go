@@ -154,16 +154,16 @@ func (c WorkerConfig) needs(group Config, defaultTopic string) workerNeeds {
 }
 
 // checkWorker runs the checks of New, and returns the missing ACLs of a Worker that can work without them.
-func checkWorker(ctx context.Context, cfg WorkerConfig, opts []kgo.Opt) (missing missingACLs, _ error) {
+func checkWorker(ctx context.Context, cfg WorkerConfig, opts []kgo.Opt) (report Report, missing missingACLs, _ error) {
 	group := cfg.Config.withDefaults()
-	checkErr := check(ctx, group, opts)
+	report, checkErr := checkStartup(ctx, group, opts)
 	denied := errors.Is(checkErr, kerr.TopicAuthorizationFailed) // That error names only one of the missing ACLs.
 	if checkErr != nil && !denied {
-		return nil, checkErr
+		return report, nil, checkErr
 	}
 	cl, err := kclient.New(group.adminTimeout(), opts)
 	if err != nil {
-		return nil, err
+		return report, nil, err
 	}
 	defer cl.Close()
 	needs := cfg.needs(group, kclient.ProducerOf(cl, opts).Topic)
@@ -172,9 +172,9 @@ func checkWorker(ctx context.Context, cfg WorkerConfig, opts []kgo.Opt) (missing
 		missing = findMissingACLs(ctx, cl, group, needs.all())
 	}
 	if needs.cannotWork(missing) || denied && len(missing) > 0 {
-		return nil, missing.asError()
+		return report, nil, missing.asError()
 	}
-	return missing, checkErr
+	return report, missing, checkErr
 }
 
 // warnAbout reports the ACLs without which the Worker has started.

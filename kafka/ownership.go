@@ -83,10 +83,21 @@ func open(ctx context.Context, cfg Config, opts []kgo.Opt) (*Ownership, error) {
 func newOwnership(ctx context.Context, cfg Config, opts []kgo.Opt) (*Ownership, error) {
 	cfg = cfg.withDefaults()
 	opts = kclient.ShareBrokers(opts)
-	report, err := inspect(ctx, cfg, opts, startupWarnings)
-	if err := errors.Join(report.Err(), err); err != nil {
+	report, err := checkStartup(ctx, cfg, opts)
+	if err != nil {
 		return nil, err
 	}
+	return newCheckedOwnership(ctx, cfg, opts, report)
+}
+
+// checkStartup runs the checks of New. If they pass, the report has only warnings.
+func checkStartup(ctx context.Context, cfg Config, opts []kgo.Opt) (Report, error) {
+	report, err := inspect(ctx, cfg, opts, startupWarnings)
+	return report, errors.Join(report.Err(), err)
+}
+
+// newCheckedOwnership is newOwnership after checkStartup. cfg has its defaults, and opts share their brokers.
+func newCheckedOwnership(ctx context.Context, cfg Config, opts []kgo.Opt, report Report) (*Ownership, error) {
 	if !cfg.clock.Valid() {
 		cfg.clock = clock.System()
 	}

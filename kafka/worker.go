@@ -89,14 +89,14 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 	if err := kclient.CheckWorkerOptions(opts); err != nil {
 		return fail(errors.Join(cfg.Config.withDefaults().validate(), err))
 	}
-	missing, err := checkWorker(ctx, cfg, opts)
+	opts = kclient.ShareBrokers(opts)
+	report, missing, err := checkWorker(ctx, cfg, opts)
 	if err != nil {
 		return fail(err)
 	}
 	if cfg.Handle != nil {
 		opts = kclient.CompressByDefault(opts)
 	}
-	opts = kclient.ShareBrokers(opts)
 	w := newWorker(cfg, opts)
 	if err := w.connect(ctx, opts); err != nil {
 		return fail(err)
@@ -110,7 +110,7 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 		w.disconnect()
 		return fail(err)
 	}
-	if w.own, err = newOwnership(ctx, cfg.Config, opts); err == nil {
+	if w.own, err = newCheckedOwnership(ctx, cfg.Config.withDefaults(), opts, report); err == nil {
 		w.warnAbout(missing)
 		err = w.join(ctx)
 	}
