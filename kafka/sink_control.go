@@ -14,13 +14,13 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
-// SinkControl is for Tenure's own sinks, which publish their status and receive requests through the claims log. Its result
-// has an internal type, whose methods can change.
+// SinkControl is for Tenure's own sinks, which publish their status and receive requests through the claims log. Programs
+// should not call it: its result has an internal type, which can change.
 func (p *Partition) SinkControl() sinkctl.Partition {
 	return partitionControl{p.w.own.member.Log, p}
 }
 
-// SinkControl is for the tenure command. Its result has an internal type, whose methods can change.
+// SinkControl is for the tenure command. Programs should not call it: its result has an internal type, which can change.
 func (o *Observer) SinkControl() sinkctl.Log {
 	return claimlog.CurrentHints(func() (*claimlog.Log, error) { return o.view.Load().log, nil })
 }
@@ -88,7 +88,7 @@ func (w *Worker) onHint(scope, key string) {
 	switch scope {
 	case sinkctl.RequestScope:
 		w.onRequest(sinkctl.PartitionOf(key))
-	case sinkctl.SuspensionScope:
+	case sinkctl.PauseScope:
 		w.onRequest(key)
 	}
 }

@@ -240,7 +240,7 @@ func TestFatalRecordIsQuarantinedAndNamed(t *testing.T) {
 				if stopped := sinkctl.StatusOf(o.log, steered); !stopped.Quarantine.Equal(status.Quarantine) {
 					t.Fatalf("the last status is %+v", stopped)
 				}
-				testutil.Must(t, sinkctl.Suspend(w.ctx(), o.log, steered, sinkctl.Suspension{Lift: status.Quarantine}))
+				testutil.Must(t, sinkctl.PutPause(w.ctx(), o.log, steered, sinkctl.Pause{Lift: status.Quarantine}))
 				start("d")
 				select {
 				case worker := <-crashed:

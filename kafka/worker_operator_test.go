@@ -42,8 +42,8 @@ func (o operator) await(what string, ok func(*sinkctl.Status) bool) (s *sinkctl.
 
 func (o operator) setPaused(paused bool) *sinkctl.Status {
 	o.w.t.Helper()
-	testutil.Must(o.w.t, sinkctl.Suspend(o.w.ctx(), o.log, steered, sinkctl.Suspension{Paused: paused}))
-	return o.await("the owner obeys", func(s *sinkctl.Status) bool { return s.Suspended == paused })
+	testutil.Must(o.w.t, sinkctl.PutPause(o.w.ctx(), o.log, steered, sinkctl.Pause{Paused: paused}))
+	return o.await("the owner obeys", func(s *sinkctl.Status) bool { return s.ObeysPause == paused })
 }
 
 func (o operator) send(action sinkctl.Action, seen *sinkctl.Status, to int64) (id string) {
@@ -161,7 +161,7 @@ func TestWorkThatIgnoresItsCancellationIsStalled(t *testing.T) {
 		})
 		o := w.operator()
 		o.await("the call is slow", func(s *sinkctl.Status) bool { return !s.Since.IsZero() })
-		testutil.Must(t, sinkctl.Suspend(w.ctx(), o.log, steered, sinkctl.Suspension{Paused: true}))
+		testutil.Must(t, sinkctl.PutPause(w.ctx(), o.log, steered, sinkctl.Pause{Paused: true}))
 		o.await("the work is stalled", func(s *sinkctl.Status) bool { return s.State == sinkctl.Stalled })
 		close(release)
 		o.await("the partition pauses", func(s *sinkctl.Status) bool { return s.State == sinkctl.Paused })

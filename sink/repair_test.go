@@ -74,9 +74,9 @@ func (o operator) wantOutcome(r sinkctl.Request, want sinkctl.Outcome) {
 
 // position pauses the partition for a moment, to see its exact position.
 func (o operator) position() *sinkctl.Status {
-	pause := o.put(sinkctl.NewRequest(sinkctl.Pause, firstPartition, "operator"))
+	pause := o.put(sinkctl.NewRequest(sinkctl.SeekPause, firstPartition, "operator"))
 	status := o.awaitStatus(sinkctl.Paused)
-	if err := sinkctl.Resume(o.w.ctx(), o.log, pause); err != nil {
+	if err := sinkctl.EndSeekPause(o.w.ctx(), o.log, pause); err != nil {
 		o.w.t.Fatal(err)
 	}
 	o.awaitStatus(sinkctl.Running)
@@ -228,10 +228,10 @@ func TestPauseExpires(t *testing.T) {
 		w.start("a", func(cfg *sink.Config) { cfg.Kafka.Timing.Stall = 20 * time.Second })
 		o := w.operator()
 		token := o.awaitStatus(sinkctl.Running).Token
-		o.put(sinkctl.NewRequest(sinkctl.Pause, firstPartition, "operator"))
+		o.put(sinkctl.NewRequest(sinkctl.SeekPause, firstPartition, "operator"))
 		o.awaitStatus(sinkctl.Paused)
 		w.pay(3)
-		time.Sleep(sinkctl.PauseLifetime - 10*time.Second)
+		time.Sleep(sinkctl.SeekPauseLifetime - 10*time.Second)
 		if offset := w.offset(0); offset != 0 {
 			w.t.Errorf("the paused partition is at offset %d", offset)
 		}

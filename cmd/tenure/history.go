@@ -68,7 +68,7 @@ func (a *app) historyCommand() *cobra.Command {
 // insertRequests places each request of an operator by its time. The other rows keep the order of the log.
 func insertRequests(rows []eventRow, requests []sinkctl.Request) []eventRow {
 	for _, r := range requests {
-		if r.Action == sinkctl.Pause {
+		if r.Action == sinkctl.SeekPause {
 			continue
 		}
 		result := newResultRow(r)

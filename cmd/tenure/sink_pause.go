@@ -14,26 +14,26 @@ import (
 )
 
 func (a *app) pauseCommand() *cobra.Command {
-	return a.suspensionCommand(true, "pause", "Stop consuming partitions until 'tenure sink resume', even through restarts")
+	return a.setPausedCommand(true, "pause", "Stop consuming partitions until 'tenure sink resume', even through restarts")
 }
 
 func (a *app) resumeCommand() *cobra.Command {
-	return a.suspensionCommand(false, "resume", "Continue paused partitions, and try quarantined ones again")
+	return a.setPausedCommand(false, "resume", "Continue paused partitions, and try quarantined ones again")
 }
 
-func (a *app) suspensionCommand(paused bool, name, short string) *cobra.Command {
+func (a *app) setPausedCommand(paused bool, name, short string) *cobra.Command {
 	r := &repair{app: a, action: sinkctl.Action(name)}
 	cmd := &cobra.Command{Use: name + " GROUP TOPIC[/PARTITION]", Short: short, Args: cobra.ExactArgs(2)}
 	addYesFlag(cmd, &r.yes) // Nothing is lost, so there is no question. Scripts pass the flag to every sink command.
 	_ = cmd.Flags().MarkHidden("yes")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return r.suspend(a.bounded(cmd.Context(), time.Minute), args[0], args[1], paused)
+		return r.setPaused(a.bounded(cmd.Context(), time.Minute), args[0], args[1], paused)
 	}
 	return cmd
 }
 
-// suspend stores a pause or its end, waits until the owners obey, and prints the status.
-func (r *repair) suspend(ctx context.Context, group, target string, paused bool) error {
+// setPaused stores a pause or its end, waits until the owners obey, and prints the status.
+func (r *repair) setPaused(ctx context.Context, group, target string, paused bool) error {
 	if err := r.open(ctx, group); err != nil {
 		return err
 	}
@@ -41,14 +41,14 @@ func (r *repair) suspend(ctx context.Context, group, target string, paused bool)
 	if err != nil {
 		return err
 	}
-	wanted := map[string]sinkctl.Suspension{}
+	wanted := map[string]sinkctl.Pause{}
 	for i, p := range partitions {
-		s := sinkctl.Suspension{Paused: paused, By: r.operator(), Time: time.Now()}
+		s := sinkctl.Pause{Paused: paused, By: r.operator(), Time: time.Now()}
 		if last := sinkctl.StatusOf(r.view.log, p.name); !paused && last != nil { // It may be that of a former owner.
 			s.Lift = last.Quarantine
 		}
 		wanted[p.name] = s
-		if err := sinkctl.Suspend(ctx, r.view.log, p.name, s); isDenied(err) && i == 0 {
+		if err := sinkctl.PutPause(ctx, r.view.log, p.name, s); isDenied(err) && i == 0 {
 			return err
 		} else if err != nil {
 			return fmt.Errorf("the %s is stored for %d partitions, and may be stored for %s; repeat the command: %w", r.action, i, p.name, err)
@@ -67,8 +67,8 @@ func (r *repair) suspend(ctx context.Context, group, target string, paused bool)
 	return printRows(r.partitionTable(), rows...)
 }
 
-func (r *repair) awaitOwners(ctx context.Context, partitions []sinkPartition, wanted map[string]sinkctl.Suspension) error {
-	// Every owner that has started before the suspension is in the log by now.
+func (r *repair) awaitOwners(ctx context.Context, partitions []sinkPartition, wanted map[string]sinkctl.Pause) error {
+	// Every owner that has started before the pause is in the log by now.
 	if err := r.view.log.Sync(ctx); err != nil {
 		return fmt.Errorf("the owners are unknown: %w", err)
 	}
@@ -88,8 +88,8 @@ func (r *repair) awaitOwners(ctx context.Context, partitions []sinkPartition, wa
 }
 
 // obeys reports whether the partition has no owner, or one that has acted on s.
-func (p sinkPartition) obeys(s sinkctl.Suspension) bool {
+func (p sinkPartition) obeys(s sinkctl.Pause) bool {
 	status := cmp.Or(p.status, &sinkctl.Status{})
 	lifted := s.Lift.IsZero() || !status.Quarantine.Equal(s.Lift)
-	return p.holder.Vacant() || status.Suspended == s.Paused && lifted
+	return p.holder.Vacant() || status.ObeysPause == s.Paused && lifted
 }

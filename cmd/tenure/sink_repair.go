@@ -29,7 +29,7 @@ type repair struct {
 	plan func(context.Context, sinkPartition) (*step, error)
 
 	view          *sinkView
-	pauses        map[string]sinkctl.Request // by partition
+	seekPauses    map[string]sinkctl.Request // by partition
 	offsetsAtTime kadm.ListedOffsets
 }
 
@@ -50,7 +50,7 @@ func (r *repair) run(ctx context.Context, group, target string) error {
 	if err := r.open(preparing, group); err != nil {
 		return err
 	}
-	defer r.resume(ctx)
+	defer r.endSeekPauses(ctx)
 	steps, err := r.prepare(preparing, target)
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func (r *repair) prepare(ctx context.Context, target string) (steps []*step, _ e
 		return nil, fmt.Errorf("nothing was changed, because %s; pause it, change the stored offset, and resume it", refusals[sinkctl.External])
 	}
 	if r.action == sinkctl.Seek { // Only now, so that no partition pauses while another cannot answer.
-		if err := r.pause(ctx, partitions); err != nil {
+		if err := r.pauseForSeek(ctx, partitions); err != nil {
 			return nil, err
 		}
 		if partitions, err = r.awaitPositions(ctx, target, partitions); err != nil {
@@ -171,45 +171,45 @@ func (r *repair) selectPartitions(ctx context.Context, target string) ([]sinkPar
 	return selected, nil
 }
 
-// isSettled reports whether a partition has published a position. After pause, that position must also have stopped moving.
+// isSettled reports whether a partition has published a position. After pauseForSeek, that position must also have stopped moving.
 func (r *repair) isSettled(p sinkPartition) bool {
 	switch {
 	case p.stored() == nil:
 		return false
-	case r.pauses == nil:
+	case r.seekPauses == nil:
 		return true
 	case p.holder.Vacant():
 		return !p.isMoving()
 	}
-	return p.status.Pause != "" && p.status.Pause == r.pauses[p.name].ID
+	return p.status.SeekPause != "" && p.status.SeekPause == r.seekPauses[p.name].ID
 }
 
-// pause asks the owners to stop at their current positions. It includes partitions without an owner, which may get one.
-func (r *repair) pause(ctx context.Context, partitions []sinkPartition) error {
-	r.pauses = map[string]sinkctl.Request{}
+// pauseForSeek asks the owners to stop at their current positions. It includes partitions without an owner, which may get one.
+func (r *repair) pauseForSeek(ctx context.Context, partitions []sinkPartition) error {
+	r.seekPauses = map[string]sinkctl.Request{}
 	for _, p := range partitions {
-		r.pauses[p.name] = sinkctl.NewRequest(sinkctl.Pause, p.name, r.operator())
-		if err := sinkctl.Put(ctx, r.view.log, r.pauses[p.name]); err != nil {
+		r.seekPauses[p.name] = sinkctl.NewRequest(sinkctl.SeekPause, p.name, r.operator())
+		if err := sinkctl.Put(ctx, r.view.log, r.seekPauses[p.name]); err != nil {
 			if isDenied(err) {
-				delete(r.pauses, p.name)
+				delete(r.seekPauses, p.name)
 			}
 			return fmt.Errorf("pausing %s: %w", p.name, err)
 		}
 	}
 	if !r.yes {
-		r.notice("the partitions pause until you answer, for at most %v", sinkctl.PauseLifetime)
+		r.notice("the partitions pause until you answer, for at most %v", sinkctl.SeekPauseLifetime)
 	}
 	return nil
 }
 
-func (r *repair) resume(ctx context.Context) {
+func (r *repair) endSeekPauses(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), defaultTimeout)
 	defer cancel()
-	pauses := r.pauses
-	r.pauses = nil
+	pauses := r.seekPauses
+	r.seekPauses = nil
 	for _, pause := range pauses {
-		if err := sinkctl.Resume(ctx, r.view.log, pause); err != nil {
-			r.notice("the pause ends by itself within %v, because it was not withdrawn: %v", sinkctl.PauseLifetime, err)
+		if err := sinkctl.EndSeekPause(ctx, r.view.log, pause); err != nil {
+			r.notice("the pause ends by itself within %v, because it was not withdrawn: %v", sinkctl.SeekPauseLifetime, err)
 			return
 		}
 	}

@@ -62,7 +62,7 @@ func (r *repair) send(ctx context.Context, steps []*step) error {
 	if sent == 0 {
 		return sendErr
 	}
-	r.resume(ctx) // The requests precede this in the log, so an owner sees them first.
+	r.endSeekPauses(ctx) // The requests precede this in the log, so an owner sees them first.
 	rows := r.results(steps, sent)
 	for slices.ContainsFunc(rows, hasResult(resultUnknown)) && retry.Sleep(ctx, resultPoll) == nil {
 		rows = r.results(steps, sent)

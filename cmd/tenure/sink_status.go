@@ -84,7 +84,7 @@ func (b *kafkaBackend) partitionRows(ctx context.Context, group string) (rows []
 func (v *sinkView) row(ctx context.Context, p sinkPartition) partitionRow {
 	r := partitionRow{Partition: p.name, Owner: p.holder.Owner.String(), Offset: p.offset(), End: p.end, revocation: revocationOf(p.holder)}
 	r.Lag = max(0, p.end-max(r.Offset, p.start))
-	r.Paused = p.suspension.Paused
+	r.Paused = p.pause.Paused
 	if change := p.change(); change != nil {
 		r.Change = change.Kind
 		r.Lag = max(0, p.end-change.Next)
@@ -108,7 +108,7 @@ func (v *sinkView) diagnose(p sinkPartition) (state, reason string) {
 		return "blocked", "the topic does not exist"
 	case change != nil:
 		return "blocked", fmt.Sprintf("%s; to continue at offset %d, run: %s", changeText(*change), change.Next, sinkctl.Command("accept", v.group, p.name))
-	case status.Suspended && !p.holder.Vacant():
+	case status.ObeysPause && !p.holder.Vacant():
 		return "paused", ""
 	case !status.Quarantine.IsZero():
 		return "quarantined", fmt.Sprintf("%s, so it waits until %s; %s", status.Cause, formatTime(status.Quarantine), sinkctl.QuarantineRemedy(v.group, p.name, status.Record))
@@ -184,11 +184,11 @@ func slowNote(p sinkPartition) string {
 }
 
 func (v *sinkView) pauseNote(p sinkPartition) string {
-	if !p.suspension.Paused {
+	if !p.pause.Paused {
 		return ""
 	}
-	note := fmt.Sprintf("%s paused it at %s", p.suspension.By, formatTime(p.suspension.Time))
-	if !p.obeys(p.suspension) {
+	note := fmt.Sprintf("%s paused it at %s", p.pause.By, formatTime(p.pause.Time))
+	if !p.obeys(p.pause) {
 		note += ", but its owner has not stopped"
 	}
 	return note + "; to continue, run: " + sinkctl.Command("resume", v.group, p.name)

@@ -33,8 +33,8 @@ type sinkPartition struct {
 	id          int32
 	holder      ownership.Holder
 	// status is that of the holder, or of the last owner if there is no holder. It is nil if there is none.
-	status     *sinkctl.Status
-	suspension sinkctl.Suspension
+	status *sinkctl.Status
+	pause  sinkctl.Pause
 
 	topicID            string // "" if the topic does not exist
 	start, stable, end int64
@@ -177,7 +177,7 @@ func (v *sinkView) readOwners(ctx context.Context, partitions []sinkPartition) e
 		p := &partitions[i]
 		p.holder = holders[p.name]
 		p.status = sinkctl.StatusOf(v.log, p.name)
-		p.suspension, _ = sinkctl.SuspensionOf(ctx, v.log, p.name) // An observer reads it from memory.
+		p.pause, _ = sinkctl.PauseOf(ctx, v.log, p.name) // An observer reads it from memory.
 		if p.isWorker() && p.holder.Vacant() {
 			p.followGroupOffset()
 		}

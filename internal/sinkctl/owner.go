@@ -53,7 +53,7 @@ func (o *Owner) name() string { return o.Tenure.Resource() }
 // NextRequest returns the newest undecided request, which may correct an older one, or nil. last is the id of a request that
 // is decided, although its result may not be published.
 func (o *Owner) NextRequest(ctx context.Context, last string) (*Request, error) {
-	undecided := func(r Request) bool { return r.Action != Pause && r.Result == nil && r.ID != last }
+	undecided := func(r Request) bool { return r.Action != SeekPause && r.Result == nil && r.ID != last }
 	if o.newest(ctx, undecided) == nil {
 		return nil, nil
 	}
@@ -68,9 +68,9 @@ func (o *Owner) NextRequest(ctx context.Context, last string) (*Request, error) 
 
 // mustStop reports whether an operator waits for the partition's work to return.
 func (o *Owner) mustStop(ctx context.Context) bool {
-	suspension, err := SuspensionOf(ctx, o.Log, o.name())
+	pause, err := PauseOf(ctx, o.Log, o.name())
 	last := o.Position().Request
-	return err != nil || suspension.Paused || o.newest(ctx, func(r Request) bool { return r.Result == nil && r.ID != last }) != nil
+	return err != nil || pause.Paused || o.newest(ctx, func(r Request) bool { return r.Result == nil && r.ID != last }) != nil
 }
 
 func (o *Owner) newest(ctx context.Context, match func(Request) bool) *Request {

@@ -32,8 +32,8 @@ type ownerState struct {
 	current     *int64 // the offset of the record that a Worker is processing, if that is known
 	failure     failure
 	kind        Kind
-	pause       string
-	suspended   bool
+	seekPause   string
+	paused      bool
 	hold        quarantine.Hold
 	reset       *Reset
 	isOpen      bool // records are being fetched
@@ -257,10 +257,10 @@ func (s *ownerState) status() Status {
 		status.Record = s.current
 	}
 	switch {
-	case s.pause != "" || s.suspended:
+	case s.seekPause != "" || s.paused:
 		status.State = Paused
-		status.Pause = s.pause
-		status.Suspended = s.suspended
+		status.SeekPause = s.seekPause
+		status.ObeysPause = s.paused
 		status.Record = s.failure.record
 	case s.hold.Err() != nil:
 		status.State = Blocked

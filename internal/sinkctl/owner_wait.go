@@ -36,35 +36,35 @@ func untilClosed(ctx context.Context, requested <-chan struct{}) (_ context.Cont
 func (o *Owner) AwaitTurn(ctx context.Context, requested <-chan struct{}) error {
 	ctx, stop := untilClosed(ctx, requested)
 	defer stop()
-	suspension, err := SuspensionOf(ctx, o.Log, o.name())
+	pause, err := PauseOf(ctx, o.Log, o.name())
 	if err != nil {
 		return fmt.Errorf("reading the pauses of operators: %w", err)
 	}
 	o.Waiting()
-	if err := o.awaitResume(ctx, suspension.Paused); err != nil {
+	if err := o.awaitResume(ctx, pause.Paused); err != nil {
 		return err
 	}
 	if !o.admitted {
-		err = o.admit(ctx, suspension.Lift)
+		err = o.admit(ctx, pause.Lift)
 		o.admitted = err == nil
 	}
 	return err
 }
 
-func (o *Owner) awaitResume(ctx context.Context, suspended bool) error {
-	defer o.update(func() { o.pause = "" })
+func (o *Owner) awaitResume(ctx context.Context, paused bool) error {
+	defer o.update(func() { o.seekPause = "" })
 	for {
-		pause := cmp.Or(o.newest(ctx, func(r Request) bool { return r.Action == Pause }), &Request{}).ID
+		seekPause := cmp.Or(o.newest(ctx, func(r Request) bool { return r.Action == SeekPause }), &Request{}).ID
 		o.update(func() {
-			o.pause = pause
-			o.suspended = suspended
-			o.hasRun = o.hasRun || suspended || pause != ""
+			o.seekPause = seekPause
+			o.paused = paused
+			o.hasRun = o.hasRun || paused || seekPause != ""
 		})
-		if pause == "" && !suspended {
+		if seekPause == "" && !paused {
 			return nil
 		}
 		o.Leave() // A partition that does not run must not pass its trial.
-		for pause == "" || Find(o.Log, o.name(), pause) != nil {
+		for seekPause == "" || Find(o.Log, o.name(), seekPause) != nil {
 			o.Tenure.Progress()
 			if err := retry.Sleep(ctx, min(pausePoll, cmp.Or(o.Timing.Stall/4, pausePoll))); err != nil {
 				return err

@@ -21,8 +21,8 @@ const RequestScope = "repair"
 const (
 	// RequestLifetime is how long after its Time a request can be applied.
 	RequestLifetime = time.Hour
-	// PauseLifetime is how long a pause lasts if it is not withdrawn.
-	PauseLifetime = 2 * time.Minute
+	// SeekPauseLifetime is how long a SeekPause lasts if it is not withdrawn.
+	SeekPauseLifetime = 2 * time.Minute
 	// historyTTL is how long a request stays in the log.
 	historyTTL = 90 * 24 * time.Hour
 )
@@ -33,13 +33,13 @@ type Action string
 // The actions. An owner decides the newest pending request first. That changes Position.Request, so the older ones no longer
 // match and are refused. Cancel moves nothing: its only effect is that refusal.
 //
-// Pause stores nothing in the database and has no result. It lets an operator see a position that does not move.
+// SeekPause stores nothing in the database and has no result. It lets an operator see a position that does not move.
 const (
-	Skip   Action = "skip"
-	Seek   Action = "seek"
-	Accept Action = "accept"
-	Cancel Action = "cancel"
-	Pause  Action = "pause"
+	Skip      Action = "skip"
+	Seek      Action = "seek"
+	Accept    Action = "accept"
+	Cancel    Action = "cancel"
+	SeekPause Action = "pause"
 )
 
 // Request is an operator's request to the owner of a partition.
@@ -95,7 +95,7 @@ func (r Request) Deadline() time.Time { return r.Time.Add(RequestLifetime) }
 
 // IsPending reports whether the request may still be applied.
 func (r Request) IsPending() bool {
-	return r.Action != Pause && r.Result == nil && time.Now().Before(r.Deadline())
+	return r.Action != SeekPause && r.Result == nil && time.Now().Before(r.Deadline())
 }
 
 // MovesOffset reports whether the request has a target.
@@ -142,14 +142,14 @@ func PartitionOf(key string) string { return path.Dir(key) }
 func Put(ctx context.Context, log Log, r Request) error {
 	value, _ := json.Marshal(r) // strings and numbers always encode
 	h := hint.Hint{Scope: RequestScope, Key: r.key(), Value: string(value), TTL: historyTTL}
-	if r.Action == Pause {
-		h.TTL = PauseLifetime
+	if r.Action == SeekPause {
+		h.TTL = SeekPauseLifetime
 	}
 	return log.PutHint(ctx, h)
 }
 
-// Resume withdraws a pause.
-func Resume(ctx context.Context, log Log, pause Request) error {
+// EndSeekPause withdraws a SeekPause.
+func EndSeekPause(ctx context.Context, log Log, pause Request) error {
 	return log.PutHint(ctx, hint.Hint{Scope: RequestScope, Key: pause.key()})
 }
 
@@ -182,7 +182,7 @@ func decodeRequest(key, value string) *Request {
 	if json.Unmarshal([]byte(value), &r) != nil || r.Version != version || r.key() != key || !validID.MatchString(r.ID) {
 		return nil
 	}
-	if !slices.Contains([]Action{Skip, Seek, Accept, Cancel, Pause}, r.Action) {
+	if !slices.Contains([]Action{Skip, Seek, Accept, Cancel, SeekPause}, r.Action) {
 		return nil
 	}
 	return &r

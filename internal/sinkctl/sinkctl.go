@@ -4,7 +4,7 @@
 //
 //	hint/sink/<topic>/<partition>          a Status, written by the owner
 //	hint/repair/<topic>/<partition>/<id>   a Request, written by an operator and replaced by the owner with its result
-//	hint/pause/<topic>/<partition>         a Suspension, written by an operator
+//	hint/pause/<topic>/<partition>         a Pause, written by an operator
 //
 // Each value is JSON with a version. A reader ignores other versions. No message contains any part of a record.
 //

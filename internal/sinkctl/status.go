@@ -27,11 +27,11 @@ type Status struct {
 	Change *Change `json:"change,omitempty"`
 	// Cause is the kind of the last error. It never has the error's text, which may quote a record.
 	Cause string `json:"cause,omitempty"`
-	// Pause is the id of the request that has paused the partition.
-	Pause string `json:"pause,omitempty"`
-	Reset *Reset `json:"reset,omitempty"`
-	// Suspended means that the owner obeys a [Suspension].
-	Suspended bool `json:"suspended,omitempty"`
+	// SeekPause is the id of the request that has paused the partition for a seek.
+	SeekPause string `json:"pause,omitempty"`
+	Reset     *Reset `json:"reset,omitempty"`
+	// ObeysPause means that the owner obeys a [Pause].
+	ObeysPause bool `json:"suspended,omitempty"`
 	// Quarantine is when a partition that keeps crashing its process gets its next trial.
 	Quarantine time.Time `json:"quarantine,omitzero"`
 	// Since is when the running call began, if that call is slow.
