@@ -111,7 +111,6 @@ func Check(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 	return nil
 }
 
-
 // checkDepth says which results the caller of inspect needs.
 type checkDepth uint8
 

@@ -21,7 +21,7 @@ import (
 // Shard i is partition i of the set's slots topic, and the group's assignor balances the shards. The address of a shard's
 // owner is a versioned record in the claims log, under a key that earlier releases ignore.
 //
-// For refusals, see shards_health.go. For how a move is kept short, see shards_rebalance.go in package slotgroup.
+// For refusals, see health.go in package slotgroup. For how a move is kept short, see its shards_rebalance.go.
 
 // Shards returns a backend for shard sets. It sends no request.
 //

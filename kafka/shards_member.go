@@ -21,14 +21,13 @@ import (
 // Observer, so they stay current after Drain has left the group.
 type shardMember struct {
 	*shardRoutes
-	member  *slotgroup.Member
-	address string
-	serve   shardset.Serve
-	health  *supervise.Supervisor
-	runs    sync.WaitGroup
+	member *slotgroup.Member
+	serve  shardset.Serve
+	health *supervise.Supervisor
+	runs   sync.WaitGroup
 
-	reportChanged, requested wake.Signal
-	background               sync.WaitGroup // Its goroutines end when member begins to close.
+	requested  wake.Signal
+	background sync.WaitGroup // Its goroutines end when member begins to close.
 
 	leaveOnce   sync.Once
 	preparing   context.Context // Bounds PrepareToLeave. Close ends it.
@@ -42,12 +41,10 @@ func joinShards(ctx context.Context, cfg Config, opts []kgo.Opt, spec shardset.S
 		return nil, err
 	}
 	m := &shardMember{
-		shardRoutes:   &shardRoutes{observer: observer},
-		serve:         serve,
-		health:        spec.Health,
-		address:       spec.Address,
-		reportChanged: wake.NewSignal(),
-		requested:     wake.NewSignal(),
+		shardRoutes: &shardRoutes{observer: observer},
+		serve:       serve,
+		health:      spec.Health,
+		requested:   wake.NewSignal(),
 	}
 	own, err := newOwnership(ctx, cfg, opts)
 	if err == nil {
@@ -65,8 +62,7 @@ func joinShards(ctx context.Context, cfg Config, opts []kgo.Opt, spec shardset.S
 		return nil, errors.Join(err, observer.Close(ctx))
 	}
 	m.preparing, m.hurry = context.WithCancel(context.Background())
-	m.background.Go(func() { m.member.FollowHealth(m.reportChanged.Notify) })
-	m.background.Go(m.publishReports)
+	m.background.Go(m.member.FollowHealth)
 	m.background.Go(m.obeyRequests)
 	return m, nil
 }

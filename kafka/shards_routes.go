@@ -9,6 +9,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/internal/shardset/plan"
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/kafka/internal/slotname"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -57,9 +58,9 @@ func (r *shardRoutes) Members() []shardset.MemberInfo {
 
 // addReports adds the reports of the listed members, and the members on probation.
 func (v *groupView) addReports(members map[ownership.Owner]shardset.MemberInfo) {
-	values, _ := v.log.Hints(context.Background(), reportScope) // It reads memory.
+	values, _ := v.log.Hints(context.Background(), slotgroup.ReportScope) // It reads memory.
 	for key, value := range values {
-		var report storedReport
+		var report slotgroup.StoredReport
 		if json.Unmarshal([]byte(value), &report) != nil || !report.Known() {
 			continue
 		}

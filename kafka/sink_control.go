@@ -36,7 +36,7 @@ func (c partitionControl) SetFailing(err error) {
 	if err == nil {
 		c.p.w.health.Succeeded(c.p.g.Number())
 	} else {
-		c.p.w.health.Failed(c.p.g.Number(), time.Now(), err)
+		c.p.w.health.Failed(c.p.g.Number(), time.Time{}, err)
 	}
 }
 

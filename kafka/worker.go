@@ -58,7 +58,6 @@ type Worker struct {
 	limit      blame.Limit // of the dead letters
 	isSink     bool        // Work drives the sinkctl.Owner of its partition
 	external   atomic.Bool // Work stores its own offsets
-	lastCommit atomic.Pointer[time.Time]
 	sampleLag  wake.Signal
 	background sync.WaitGroup // its goroutines end when own begins to close
 
@@ -129,7 +128,7 @@ func newWorker(cfg WorkerConfig, opts []kgo.Opt) *Worker {
 	w := &Worker{
 		cfg:        cfg,
 		partitions: map[string]*Partition{},
-		health:     supervise.New(cfg.Config.withDefaults().Timing),
+		health:     supervise.New(supervise.Partitions, cfg.Config.withDefaults().Timing),
 		sampleLag:  wake.NewSignal(),
 	}
 	w.limit.Max = cfg.MaxConsecutiveRejections
@@ -155,7 +154,7 @@ func (w *Worker) join(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w.background.Go(func() { member.FollowHealth(func() {}) })
+	w.background.Go(member.FollowHealth)
 	w.background.Go(func() { w.watchLag(member.Closing()) })
 	return nil
 }

@@ -266,19 +266,18 @@ func (p *Partition) reportCommit(ctx context.Context, v fence.Verdict, err error
 }
 
 func (p *Partition) setCommitted(at txnclient.Commit) {
+	before := p.committedOffset()
 	at.RaiseFloor()
 	p.noteCommit(at)
-	p.w.lastCommit.Store(new(time.Now()))
-	p.mu.Lock()
-	p.advanced = p.advanced || p.committed.Offset() != p.start
-	p.mu.Unlock()
+	if p.committedOffset() != before {
+		p.w.health.Succeeded(p.g.Number())
+	}
 	p.Tenure().Progress()
 	p.stream.Changed().Notify() // Next may now be able to commit past markers
 }
 
-// hasAdvanced reports whether this call of Work has moved the committed offset.
-func (p *Partition) hasAdvanced() bool {
+func (p *Partition) committedOffset() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.advanced
+	return p.committed.Offset()
 }

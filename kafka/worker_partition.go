@@ -47,7 +47,6 @@ type Partition struct {
 
 	startIsForeign bool // no worker committed start
 	startNote      fetch.Note
-	advanced       bool        // this call of Work has committed another offset than start
 	rejections     blame.Count // the dead letters, for the next commit
 	narrowed       narrowing
 	timed          batchTimer
@@ -202,6 +201,7 @@ func (p *Partition) tryPoll(ctx context.Context) (batch Batch, changed bool, err
 	p.stream.RequestMore()
 	if len(batch.Records) > 0 {
 		p.owner.Working()
+		p.w.health.Working(p.g.Number())
 		p.announce(ctx, batch.Records)
 		p.w.fetcher.Delivered(batch.Records)
 	}

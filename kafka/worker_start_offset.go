@@ -58,7 +58,6 @@ func (p *Partition) pin(topic fetch.Topic, offset fetch.Committed) {
 	p.mu.Lock()
 	recreated := p.stream.Pin(topic, offset)
 	p.start = offset.Offset
-	p.advanced = false
 	p.startNote = offset.Note
 	p.rejections = blame.Count{}
 	if p.w.cfg.Handle != nil && !recreated {

@@ -4,32 +4,37 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/shardset/plan"
+	"github.com/tenure-go/tenure/internal/wake"
 )
 
-var errIgnoresCancellation = errors.New("the work has not returned within Timing.Drain of its cancellation")
+var errIgnoresCancellation = errors.New("the work has not returned after its cancellation")
 
-// entry is what a member knows about one shard. Supervisor.advance clears each deadline when it has passed.
+// entry is what a member knows about one shard. rules.advance clears each deadline when it has passed.
 type entry struct {
-	tenures int  // between Claimed and Released
-	working bool // between Began and Returned
-	loading bool
+	tenures    int  // Between Claimed and Released.
+	working    bool // The tenure is held, and its work has not returned.
+	loading    bool
+	quarantine string // The reason.
 
-	failures     int // consecutive
-	failingSince time.Time
-	recovery     time.Duration // how long the next attempt must run
-	recoverAt    time.Time
-	backoff      retry.Backoff
-	err          string
-	refused      bool
-	claimAt      time.Time
+	busy       bool      // The work has input that has not led to a success yet.
+	since      time.Time // The start of the attempt or of that input, or the last success.
+	seen       int64     // The newest question at that time.
+	runsAt     time.Time // From then on, the attempt has outlasted the failed ones.
+	runs       bool
+	progressed bool // The attempt has had a success.
+	retryNow   wake.Signal
+	failures   int       // Consecutive.
+	failedAt   time.Time // The start of the first one.
+	took       time.Duration
+	err        string
+	failing    bool // Rule 2.
+	refused    bool
+	leftAt     time.Time // The end of the last tenure.
+	keepUntil  time.Time // A shard that has left keeps its failures until then.
+	claimAt    time.Time
 
-	position, leftAt string // of the last failure, and of the one before the last refused tenure ended
-	kept             bool   // Rule 5 applies.
-	quarantine       string // the reason
-
-	cancelled bool // between Cancelled and Returned
+	cancelled bool
 	stallAt   time.Time
 	stalled   bool
 
@@ -38,14 +43,15 @@ type entry struct {
 	avoidUntil   time.Time
 }
 
-func (e *entry) condition() Condition {
+// condition leaves out the first failures of a partition, whose status shows them.
+func (e *entry) condition(kind Kind) Condition {
 	var c Condition
 	switch {
 	case e.stalled:
 		c = Condition{State: Stalled, Error: e.err}
 	case e.quarantine != "":
 		c = Condition{State: Failing, Error: e.quarantine}
-	case e.failures > 0:
+	case e.failing, e.failures > 0 && kind == Shards:
 		c = Condition{State: Failing, Error: e.err}
 	case e.loading:
 		c.State = Starting
@@ -61,14 +67,31 @@ func (e *entry) condition() Condition {
 	return c
 }
 
-func (e *entry) recover() {
+// retries reports whether the shard has failed, and this member will try it again.
+func (e *entry) retries() bool {
+	return e.failures > 0 && !e.stalled && (e.tenures > 0 || !e.refused)
+}
+
+// interrupt records that the attempt has ended, or waits for its state.
+func (e *entry) interrupt() {
+	e.runs = false
+	e.runsAt = time.Time{}
+}
+
+// awaitStop records that the work must return by the deadline.
+func (e *entry) awaitStop(deadline time.Time) {
+	e.interrupt()
+	if !e.stalled && e.stallAt.IsZero() {
+		e.stallAt = deadline
+	}
+}
+
+func (e *entry) forgetFailures() {
 	e.failures = 0
+	e.failing = false
 	e.refused = false
-	e.kept = false
-	e.recoverAt = time.Time{}
-	e.backoff.Reset()
 }
 
 func (e *entry) forgettable() bool {
-	return e.tenures == 0 && !e.refused && e.claimAt.IsZero() && e.avoidUntil.IsZero() && e.leftAt == ""
+	return e.tenures == 0 && e.failures == 0 && e.claimAt.IsZero() && e.avoidUntil.IsZero()
 }

@@ -1,16 +1,10 @@
-// Package supervise tracks which shards run on a member, and decides which shards the member refuses. Package shard and
-// kafka.Worker tell a [Supervisor] what the work does. The backends publish its [Report], and plan with the reports of all members.
-//
-// A member judges only its own work. Its report is versioned, and lists the shards that do not run normally. If some
-// member of a set sends no report, the set ignores all refusals, because planners that disagree would never settle.
-//
-// An operator's request to move a shard becomes a refusal too. Workers and sinks use the same refusals and the same
-// planner, with one number for each partition of their topics.
 package supervise
 
 import (
 	"fmt"
 	"iter"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/tenure-go/tenure/internal/quarantine"
@@ -30,6 +24,10 @@ const (
 // version is the version of a stored Report.
 const version = 1
 
+// Rules is Report.Rules of this release. A set ignores all refusals while a member has other rules, because planners that
+// disagree would never settle.
+const Rules = 2
+
 // Report is what a member publishes about its work, as JSON. It omits the shards that run normally.
 type Report struct {
 	Version   int     `json:"v"`
@@ -37,6 +35,18 @@ type Report struct {
 	TrialCap  int     `json:"trialCap,omitempty"` // See plan.Member.
 	Sick      bool    `json:"sick,omitempty"`     // See plan.Member.
 	Probation bool    `json:"probation,omitempty"`
+
+	// Rules identifies the rules that the member follows and plans by. Earlier releases send none, and none of the fields below.
+	Rules    int      `json:"rules,omitempty"`
+	Backoff  bool     `json:"backoff,omitempty"` // See plan.Member.
+	Question Question `json:"question,omitzero"`
+	Answer   int64    `json:"answer,omitempty"` // It answers the questions up to this ID.
+}
+
+// Question asks the other members for a success.
+type Question struct {
+	ID      int64 `json:"id"`                // It exceeds that of every question and answer that the member has seen.
+	Seconds int   `json:"seconds,omitempty"` // How long the member's attempts take to fail.
 }
 
 // Group lists the shards that have the same Condition.
@@ -64,12 +74,13 @@ func errorText(err error) string {
 	return fmt.Sprintf("%.*s", maxErrorRunes, strings.ToValidUTF8(line, "?"))
 }
 
-// newReport groups conditions, which are in the order of their shards.
-func newReport(conditions iter.Seq2[int, Condition]) Report {
-	r := Report{Version: version}
+// newReport groups the conditions of shards.
+func newReport(conditions map[int]Condition) Report {
+	r := Report{Version: version, Rules: Rules}
 	groups := map[Condition]int{}
 	texts := map[string]bool{}
-	for shard, c := range conditions {
+	for _, shard := range slices.Sorted(maps.Keys(conditions)) {
+		c := conditions[shard]
 		if c.Error != "" && !texts[c.Error] && len(texts) == maxErrors {
 			c.Error = "see the member's log"
 		} else if c.Error != "" {
@@ -86,11 +97,13 @@ func newReport(conditions iter.Seq2[int, Condition]) Report {
 	return r
 }
 
-// Known reports whether this release can read r. The zero Report stands for a member of an earlier release.
-func (r Report) Known() bool { return r.Version == version }
+// Known reports whether this release can read r. The zero Report stands for a member that sends none.
+func (r Report) Known() bool { return r.Version == version || r.Rules == Rules }
 
 // Normal reports whether r has nothing to tell.
-func (r Report) Normal() bool { return len(r.Groups) == 0 && r.TrialCap == 0 && !r.Probation }
+func (r Report) Normal() bool {
+	return len(r.Groups) == 0 && r.TrialCap == 0 && !r.Backoff && !r.Probation && r.Question.ID == 0 && r.Answer == 0
+}
 
 // Conditions yields the listed shards of a set of the given size.
 func (r Report) Conditions(size int) iter.Seq2[int, Condition] {
@@ -110,10 +123,11 @@ func (r Report) Conditions(size int) iter.Seq2[int, Condition] {
 	}
 }
 
-// Candidate returns m, an input of plan.New, with Refuses, TrialCap and Sick set from the report.
+// Candidate returns m, an input of plan.New, with the refusals of the report.
 func (r Report) Candidate(m plan.Member, size int) plan.Member {
 	m.TrialCap = max(r.TrialCap, 0)
 	m.Sick = r.Sick
+	m.Backoff = r.Backoff
 	for shard, c := range r.Conditions(size) {
 		if c.Refusal <= plan.Accepted {
 			continue

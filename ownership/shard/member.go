@@ -37,7 +37,7 @@ func Join(ctx context.Context, backend Backend, cfg Config, work Work) (*Member,
 		return nil, fmt.Errorf("shard.Join: %w", err)
 	}
 	m := newMember(ctx, backend)
-	m.work = m.plain(work)
+	m.work = work
 	if err := m.join(ctx, backend, cfg); err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func Join(ctx context.Context, backend Backend, cfg Config, work Work) (*Member,
 
 func newMember(ctx context.Context, backend Backend) *Member {
 	hooks, timing := backend.Settings()
-	return &Member{values: context.WithoutCancel(ctx), hooks: hooks, timing: timing, health: supervise.New(timing)}
+	return &Member{values: context.WithoutCancel(ctx), hooks: hooks, timing: timing, health: supervise.New(supervise.Shards, timing)}
 }
 
 func (m *Member) join(ctx context.Context, backend Backend, cfg Config) (err error) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"sync"
 	"time"
 
@@ -30,8 +29,8 @@ type Lifecycle[S any] struct {
 }
 
 // ErrReload makes [Stateful.Do] and [Stateful.DoKey] discard the shard's state and load it again. Wrap it in a request's
-// error when the state may differ from the stored data. The errors of fenced writes do not need it. If requests return it five
-// times in a row, each within 5 s of the last and over at least 3 s in all, the shard counts as failing and moves.
+// error when the state may differ from the stored data. The errors of fenced writes do not need it. If requests keep
+// returning it, each within 6 s of the last load, the shard counts as failing and may move.
 var ErrReload = errors.New("the shard's state must be loaded again")
 
 // errRequestPanicked does not match ErrReload, so it is not counted as a failure of the shard. Otherwise a client could move
@@ -80,9 +79,9 @@ func (m *Stateful[S]) keepLoaded(ctx context.Context, shard int, t *ownership.Te
 			return err
 		}
 		if errors.Is(discarded, ErrReload) {
-			m.reportFailure(t, m.health.Reloaded(shard, discarded), discarded)
+			m.reportFailure(t, m.health.Failed(shard, time.Now(), discarded), discarded)
 		}
-		m.idle(ctx, t, reloadDelay)
+		m.health.Idle(ctx, t, time.After(reloadDelay))
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -101,7 +100,7 @@ func (m *Stateful[S]) serveState(held context.Context, shard int, t *ownership.T
 	expired, unloaded := m.limitUnloading(held, ctx, shard)
 	defer unloaded()
 	defer m.unload(shard, t, state)
-	m.health.Started(shard)
+	m.health.Loaded(shard)
 	guard := writeguard.New(m.timing.Drain, discard)
 	defer m.states.close(shard, m.states.open(ctx, shard, t, loaded[S]{state, guard, expired}))
 	defer discard(nil)
@@ -114,7 +113,7 @@ func (m *Stateful[S]) serveState(held context.Context, shard int, t *ownership.T
 	if !reloaded && ctx.Err() == nil { // After a reload, only the next requests show whether the shard has recovered.
 		m.health.Succeeded(shard)
 	}
-	m.idle(ctx, t, math.MaxInt64)
+	m.health.Idle(ctx, t, nil)
 	return context.Cause(ctx), nil
 }
 

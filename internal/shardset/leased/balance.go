@@ -17,6 +17,7 @@ type balancer struct {
 	*member
 	reads, claims *failures
 	published     string
+	observed      *snapshot
 
 	peers                 []ownership.Owner // the members that are not draining
 	unsettledAt, settleAt time.Time
@@ -48,6 +49,7 @@ func (b *balancer) run(ctx context.Context) {
 		s := b.latest.Load()
 		var r round
 		if fresh {
+			b.observe(s)
 			b.releaseRevived(ctx, s)
 			r = b.decide(s)
 			b.claimUnowned(ctx, r)
@@ -63,6 +65,13 @@ func (b *balancer) run(ctx context.Context) {
 		}
 		b.reads.record(err)
 		fresh = err == nil
+	}
+}
+
+func (b *balancer) observe(s *snapshot) {
+	if s != b.observed {
+		b.observed = s
+		b.health.Observe(s.reportsWithout(b.Self()), b.set.size)
 	}
 }
 

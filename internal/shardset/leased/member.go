@@ -117,10 +117,10 @@ func (b *backend) join(ctx context.Context, spec shardset.Spec, serve shardset.S
 	return m, nil
 }
 
-// followHealth runs the tracker, and wakes the balancer when the report changes.
+// followHealth runs the supervisor, and wakes the balancer when the report changes.
 func (m *member) followHealth(ctx context.Context) {
 	last := m.health.Report()
-	m.health.Run(ctx, func() {
+	m.health.Follow(ctx, func() {
 		if report := m.health.Report(); !reflect.DeepEqual(report, last) {
 			last = report
 			m.wake.Notify()
@@ -139,6 +139,9 @@ func (m *member) encodeRecord() string {
 	r := m.record
 	r.Holds, r.Paused = runsOf(m.tokens), m.suspects > 0 || time.Now().Before(m.pausedUntil)
 	r.Health = m.health.Report()
+	if s := m.latest.Load(); s != nil && s.mixed {
+		r.Health.Version = 0 // Members with other rules then ignore all refusals too.
+	}
 	r.Health.Probation = m.onProbation && !r.Draining
 	r.Draining = r.Draining || m.onProbation
 	return r.encode()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/internal/shardset/plan"
+	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -60,7 +61,7 @@ func (s *snapshot) add(member ownership.Owner, r record) {
 	s.members = append(s.members, member)
 	s.records = append(s.records, r)
 	s.candidates = append(s.candidates, candidate)
-	s.mixed = s.mixed || !r.Health.Known()
+	s.mixed = s.mixed || r.Health.Rules != supervise.Rules
 }
 
 // takers returns the members that are neither draining nor on probation.
@@ -80,4 +81,14 @@ func (s *snapshot) planWithout(members []int) plan.Plan {
 		candidates[i].Cap = min(candidates[i].Cap, s.plan.Counts[i])
 	}
 	return plan.New(candidates, s.owners)
+}
+
+// reportsWithout returns the reports of all members but one.
+func (s *snapshot) reportsWithout(member ownership.Owner) (reports []supervise.Report) {
+	for i, r := range s.records {
+		if s.members[i] != member {
+			reports = append(reports, r.Health)
+		}
+	}
+	return reports
 }

@@ -18,10 +18,9 @@ type Member struct {
 	Cap    int // the most shards it accepts
 
 	Refuses  map[int]Refusal // by shard
-	TrialCap int             // the most running shards that it accepts during a trial; 0 outside one
-	// Sick is set while nearly all of the member's work fails, even before it refuses any shard. Otherwise an outage of all
-	// members would move every shard to the one that is last to refuse.
-	Sick bool
+	Sick     bool            // None of its work succeeds, so it is no better owner for a failing shard.
+	Backoff  bool            // It has refused a shard, and gets no other one for now.
+	TrialCap int             // the most shards that it gets in the trial after a backoff; 0 outside one
 }
 
 // Move transfers a shard. From is None for an unowned shard, and To is None if every member is at its cap.
@@ -35,38 +34,51 @@ type Plan struct {
 
 // New plans a set. owners holds each shard's index in members, or None.
 func New(members []Member, owners []int) Plan {
-	p := Plan{Counts: make([]int, len(members))}
-	for _, m := range owners {
-		if m != None {
-			p.Counts[m]++
-		}
-	}
+	p := Plan{Counts: count(owners, len(members))}
 	if slices.ContainsFunc(members, hasRefusals) {
 		p.planWithRefusals(members, owners)
 		return p
 	}
 	p.Targets = Targets(members, p.Counts, len(owners))
+	p.balance(owners, slices.Clone(p.Counts), make([]int, len(members)), nil)
+	return p
+}
 
-	// Each member keeps its lowest shards. The others fill the members' deficits in order, so that a receiver gets
-	// adjacent shards and claims them in few requests.
-	kept, planned := make([]int, len(members)), slices.Clone(p.Counts)
+func count(owners []int, members int) []int {
+	counts := make([]int, members)
+	for _, m := range owners {
+		if m != None {
+			counts[m]++
+		}
+	}
+	return counts
+}
+
+// balance adds the moves that take the members from their planned counts to their targets. It moves no placed shard; kept counts
+// those.
+//
+// Each member keeps its lowest shards. The others fill the members' deficits in order, so that a receiver gets adjacent shards and
+// claims them in few requests.
+func (p *Plan) balance(owners, planned, kept []int, placed map[int]Refusal) {
 	to := 0
 	for shard, from := range owners {
+		if placed[shard] != Accepted {
+			continue
+		}
 		if from != None && kept[from] < p.Targets[from] {
 			kept[from]++
 			continue
 		}
-		for to < len(members) && planned[to] >= p.Targets[to] {
+		for to < len(planned) && planned[to] >= p.Targets[to] {
 			to++
 		}
-		if to < len(members) {
+		if to < len(planned) {
 			planned[to]++
 			p.Moves = append(p.Moves, Move{shard, from, to})
 		} else if from != None {
 			p.Moves = append(p.Moves, Move{shard, from, None})
 		}
 	}
-	return p
 }
 
 // Targets divides size shards by weight, within the caps. Each target is the member's exact share rounded up or down. It

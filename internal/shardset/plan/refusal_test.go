@@ -44,6 +44,8 @@ func balanced(t *testing.T, n, size int) ([]Member, []int) {
 
 // failOwned makes a member fail every shard that it owns.
 func failOwned(members []Member, owners []int, m int) {
+	members[m].Sick = true
+	members[m].Backoff = true
 	for shard, owner := range owners {
 		if owner == m {
 			members[m].Refuses[shard] = Failed
@@ -62,6 +64,8 @@ func TestRandomRefusalsSettle(t *testing.T) {
 		}
 		for i := 1; i < len(members); i++ { // Member 0 is healthy.
 			members[i].TrialCap = r.IntN(2) * r.IntN(size+1)
+			members[i].Sick = r.IntN(2) == 0
+			members[i].Backoff = r.IntN(2) == 0
 			members[i].Cap = []int{size, size, r.IntN(size + 1)}[r.IntN(3)]
 			for range r.IntN(size + 1) {
 				members[i].Refuses[r.IntN(size)] = Avoided + Refusal(r.IntN(3))
@@ -89,9 +93,6 @@ func TestAShardThatFailsEverywhereMovesNoOther(t *testing.T) {
 						t.Fatalf("%d members, %d shards: shard %d moved %v", n, size, broken, moved)
 					}
 				}
-				if counts := New(members, owners).Counts; slices.Max(counts)-slices.Min(counts) > 1 {
-					t.Fatalf("%d members, %d shards: counts %v", n, size, counts)
-				}
 			}
 		}
 	}
@@ -118,25 +119,22 @@ func TestAFailingMemberGetsNothingInExchange(t *testing.T) {
 		}
 	}
 	want("failure", 8, 0)
+	members[1].Refuses = nil
 	members = append(members, equalMembers(1, 8)...)
 	want("new member", 4, 0, 4)
-	members[1].Refuses = nil
+	members[1].Backoff = false
 	members[1].TrialCap = 1
 	want("trial", 4, 1, 3)
 }
 
-// A trial with a shard that fails everywhere proves nothing about the member.
-func TestAMemberThatRunsNothingNeedsATrial(t *testing.T) {
+func TestMembersInBackoffShareWhatNobodyElseCanTake(t *testing.T) {
 	members := equalMembers(2, 8)
-	owners := []int{0, 0, 0, 0, 0, 0, 0, 1}
-	members[0].Refuses[7] = Failed
-	members[1].Refuses[7] = Failed
-	if moved := settle(t, members, owners, false); len(moved) > 0 {
-		t.Errorf("moved %v without a trial", moved)
-	}
-	members[1].TrialCap = 2
-	if moved := settle(t, members, owners, false); len(moved) != 1 {
-		t.Errorf("moved %v in the trial", moved)
+	members[0].Backoff = true
+	members[1].TrialCap = 1
+	owners := slices.Repeat([]int{None}, 8)
+	settle(t, members, owners, false)
+	if counts := New(members, owners).Counts; !slices.Equal(counts, []int{4, 4}) {
+		t.Errorf("counts %v", counts)
 	}
 }
 

@@ -3,12 +3,11 @@ package slotgroup
 import (
 	"slices"
 
-	"github.com/tenure-go/tenure/internal/supervise"
-
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/shardset/plan"
+	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
 )
 
@@ -36,7 +35,7 @@ func (n numbering) all(counts map[string]int32) (numbers []int) {
 }
 
 // assignByHealth plans a group in which some member refuses a slot. It returns nil if the sticky assignor applies: nobody
-// refuses anything, or a member has other topics or sends no report. That member would undo the plan whenever it leads the group.
+// refuses anything, or a member has other topics or other rules. That member would undo the plan whenever it leads the group.
 //
 // The planner's shards are indexes into the sorted numbers, which have gaps if the topics differ in size.
 func assignByHealth(group *kgo.ConsumerBalancer, topics numbering, counts map[string]int32) *kgo.BalancePlan {
@@ -77,7 +76,7 @@ func plansByHealth(group *kgo.ConsumerBalancer, topics numbering) bool {
 	refusals := false
 	group.EachMember(func(_ *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
 		report := groupinfo.IdentityOf(meta).Health
-		mixed = mixed || !report.Known() || !slices.Equal(slices.Sorted(slices.Values(meta.Topics)), topics)
+		mixed = mixed || report.Rules != supervise.Rules || !slices.Equal(slices.Sorted(slices.Values(meta.Topics)), topics)
 		refusals = refusals || !report.Normal()
 	})
 	return refusals && !mixed

@@ -98,7 +98,6 @@ func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, ge
 	id := groupinfo.Identity{Owner: b.m.owner.String(), Address: b.m.role.Address, Yield: b.m.announceYields(), Refusals: s.refusals, Leaving: b.m.shards.sentLeaving}
 	if b.m.role.Health != nil {
 		id.Health = b.m.role.Health.Refusals()
-		b.m.shards.sentSick = id.Health.Sick
 	}
 	return groupinfo.WithIdentity(b.GroupBalancer.JoinGroupMetadata(interests, owned, generation), id)
 }

@@ -122,6 +122,7 @@ type Member struct {
 	heartbeatNow, reconcileNow wake.Signal
 	membersChanged             wake.Signal
 	rebalanceBegan             wake.Signal
+	reportsChanged             wake.Signal
 	prepareLimit               chan struct{} // Semaphore for Role.Prepare.
 	statusQueue                *claimlog.AppendQueue[claimlog.Record]
 	onProbation                atomic.Bool
@@ -168,6 +169,7 @@ func New(base *mode.Base, mapping slotname.Mapping, role Role) *Member {
 		reconcileNow:   wake.NewSignal(),
 		membersChanged: wake.NewSignal(),
 		rebalanceBegan: wake.NewSignal(),
+		reportsChanged: wake.NewSignal(),
 		prepareLimit:   make(chan struct{}, MaxConcurrentPrepares),
 		statusQueue:    claimlog.NewAppendQueue[claimlog.Record](),
 		probationDone:  make(chan struct{}),

@@ -164,6 +164,8 @@ func (m *Member) onLogRecord(c claimlog.Change) {
 		m.followRebalanceHint()
 	case scope == restartScope && c.NewHint && m.probation != nil && !strings.HasSuffix(c.Key, m.owner.String()):
 		m.probation.Notice()
+	case scope == ReportScope:
+		m.reportsChanged.Notify()
 	case scope != "" && m.role.Hint != nil:
 		m.role.Hint(scope, c.HintKey())
 	}

@@ -24,7 +24,6 @@ type shardState struct {
 	announced   string        // The generation in the last hint.
 	rejoin      bool          // Another member has started a rebalance.
 	leaving     chan struct{} // Set by PrepareToLeave. Closed when a JoinGroup that said so has led to an assignment.
-	sentSick    bool          // The last JoinGroup said that the member is sick.
 	sentLeaving bool          // The last JoinGroup said that the member is leaving.
 }
 

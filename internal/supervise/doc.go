@@ -1,0 +1,24 @@
+// Package supervise retries the failing work of shard sets, Workers and sinks, and decides when a shard should run on another
+// member. A partition is a shard here.
+//
+// Healing must never leave a service worse off than a consumer that retries in place. So a shard moves only on evidence that
+// another member succeeds:
+//
+//  1. Work that fails is retried where it is, at least once a second. A shard that fails while the member's other shards succeed
+//     backs off to 30 s.
+//  2. A shard is failing when it has had work and no success for 3 s. Its member then asks the others for a success. A member
+//     answers when work that began after the question has succeeded, unless it was failing itself a moment ago.
+//  3. A member refuses its failing shards when another one has answered. If its other shards succeed, the shard may be at fault,
+//     so it keeps a shard that another member refuses, and it ignores the answer of a member that asks too.
+//  4. Idle members cannot answer. So if nobody answers and nobody else asks, the member refuses one shard as a probe. If
+//     its next owner does not ask either, the member refuses the others.
+//  5. After a refusal the member gets no shards for 30 s, and then one. Any success ends that, and another refusal doubles it.
+//
+// A member also refuses a shard at once if its work gives the shard up, or ignores its cancellation, or if the member's session
+// keeps expiring. Package plan moves the refused shards.
+//
+// The questions and answers are part of each member's [Report], which the backends exchange. They need no common clock. While
+// no shard is failing, the reports do not change.
+//
+// Crashes cannot be reported, so packages probation and quarantine handle them.
+package supervise

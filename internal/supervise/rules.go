@@ -1,0 +1,440 @@
+package supervise
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/shardset/plan"
+	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Kind says what counts as a success.
+type Kind uint8
+
+const (
+	// Partitions report each success.
+	Partitions Kind = iota
+	// Shards run until they fail. An attempt succeeds while it runs, once it has outlasted the failed ones.
+	Shards
+)
+
+// The delays of rule 1.
+const (
+	minDelay    = 100 * time.Millisecond
+	outageDelay = time.Second
+	retryPace   = 50 * time.Millisecond // A member with many failing shards starts about one attempt in this time.
+	maxDelay    = 30 * time.Second
+)
+
+// durations are those of the rules. They shrink with a TTL below the default.
+type durations struct {
+	patience             time.Duration // Rule 2. The other members get as long to notice their own failures.
+	settle               time.Duration // How much later than another a member may recover from a shared outage, or answer.
+	minPeriod, maxPeriod time.Duration // Rule 5.
+	longAttempt          time.Duration // Shards that have run for longer are assumed to have succeeded before that.
+	stop                 time.Duration // How long cancelled work may take to return.
+}
+
+func newDurations(timing ownership.Timing) durations {
+	unit := min(timing.TTL, 15*time.Second)
+	return durations{
+		patience:    unit / 5,
+		settle:      2 * unit / 3,
+		minPeriod:   2 * unit,
+		maxPeriod:   40 * unit,
+		longAttempt: max(2*unit, timing.Stall),
+		stop:        timing.Drain + unit/15, // The contexts of requests end after Drain.
+	}
+}
+
+// rules is the state of one member. Its methods take the time, and neither wait nor read a clock.
+type rules struct {
+	durations
+	kind   Kind
+	shards map[int]*entry
+	peers  peers
+
+	stopped wake.Broadcast // Some work has returned or stalled.
+
+	retrying    int           // The shards that had failed at the last advance.
+	took        time.Duration // By the last failed attempt.
+	succeededAt time.Time
+	failedAgain bool // A failing shard has failed since the last advance.
+	recovered   bool // A failing shard has succeeded since then.
+
+	question    Question
+	askedAt     time.Time
+	sick        bool      // No work that began after the question has succeeded.
+	steadySince time.Time // No shard has begun or ceased to be failing since then.
+	answer      int64
+
+	period       time.Duration
+	backoffUntil time.Time // Of the current or the last backoff.
+	backoff      bool
+	trialCap     int // 0 outside the trial that follows a backoff.
+
+	losses int // Of the session, each within maxPeriod of the previous one.
+	lostAt time.Time
+}
+
+// peers sums up the reports of the other members.
+type peers struct {
+	seen          int64         // The newest question that this member knows of, including its own.
+	asking        bool          // Some member has a question.
+	took          time.Duration // The longest of those questions.
+	answer        int64         // The newest.
+	healthyAnswer int64         // The newest of a member without a question.
+	refused       map[int]bool
+	failing       map[int]bool // On a member that keeps the shard.
+}
+
+func (r *rules) observe(reports []Report, size int) {
+	p := peers{seen: r.peers.seen, refused: map[int]bool{}, failing: map[int]bool{}}
+	for _, report := range reports {
+		p.seen = max(p.seen, report.Question.ID, report.Answer)
+		p.asking = p.asking || report.Question.ID != 0
+		p.took = max(p.took, time.Duration(report.Question.Seconds)*time.Second)
+		p.answer = max(p.answer, report.Answer)
+		if report.Question.ID == 0 {
+			p.healthyAnswer = max(p.healthyAnswer, report.Answer)
+		}
+		for shard, c := range report.Conditions(size) {
+			if c.Refusal >= plan.Failed {
+				p.refused[shard] = true
+			} else if c.State == Failing {
+				p.failing[shard] = true
+			}
+		}
+	}
+	r.peers = p
+}
+
+// begin records that an attempt or its next piece of work begins.
+func (r *rules) begin(e *entry, now time.Time) {
+	e.since = now
+	e.seen = r.peers.seen
+	e.busy = false
+}
+
+// start records that an attempt can work.
+func (r *rules) start(e *entry, now time.Time) {
+	r.begin(e, now)
+	e.loading = false
+	e.quarantine = ""
+	if r.kind == Shards || e.failures > 0 {
+		r.awaitRecovery(e, now)
+	}
+}
+
+func (r *rules) awaitRecovery(e *entry, now time.Time) {
+	e.runsAt = now.Add(2 * max(r.patience, e.took, r.took))
+}
+
+// fail applies rule 2 to a failure of work that began at the given time.
+func (r *rules) fail(e *entry, began, now time.Time, err error) {
+	e.took = now.Sub(began)
+	if r.kind == Shards {
+		e.took = min(e.took, r.longAttempt)
+	}
+	r.took = e.took
+	if e.failures == 0 {
+		e.failedAt = began
+	}
+	e.failures++
+	e.err = errorText(err)
+	e.loading = false
+	e.interrupt()
+	if e.failing {
+		r.failedAgain = true
+	} else if now.Sub(e.failedAt) >= r.patience {
+		e.failing = true
+		r.ask(now)
+	}
+}
+
+// ask replaces the question, unless nothing has succeeded since the last one.
+func (r *rules) ask(now time.Time) {
+	if r.sick {
+		return
+	}
+	r.peers.seen++
+	r.question.ID = r.peers.seen
+	r.askedAt = now
+	r.sick = true
+	r.unsettle(now)
+}
+
+func (r *rules) unsettle(now time.Time) {
+	r.steadySince = now
+	r.answer = 0
+}
+
+// recover forgets the failures of a shard whose work has succeeded, or has had no reason to fail for some time.
+func (r *rules) recover(e *entry, now time.Time) {
+	if e.failing {
+		r.recovered = true
+		r.unsettle(now)
+	}
+	e.forgetFailures()
+	e.took = 0
+}
+
+// succeed records a success of work that began when seen was the newest question.
+func (r *rules) succeed(seen int64, now time.Time) {
+	if seen < r.question.ID {
+		return
+	}
+	r.succeededAt = now
+	r.sick = false
+	r.backoff = false
+	r.trialCap = 0
+	if r.peers.asking && !now.Before(r.answersAt()) {
+		r.answer = seen
+	}
+}
+
+// answersAt returns the time from which a success is an answer. The asking member's attempt may have begun in an outage that has
+// ended since, so this member must have been steady for longer than that attempt.
+func (r *rules) answersAt() time.Time {
+	return r.steadySince.Add(r.margin(r.peers.took))
+}
+
+// margin returns how long another member can take to show a failure or a recovery, if its attempts take the given time.
+func (r *rules) margin(took time.Duration) time.Duration { return max(r.settle, took+2*r.patience) }
+
+// delay applies rule 1.
+func (r *rules) delay(shard int, e *entry) time.Duration {
+	limit := min(max(outageDelay, time.Duration(r.retrying)*retryPace), maxDelay)
+	if r.retrying <= 1 && r.succeededAt.After(e.failedAt.Add(r.patience)) {
+		limit = maxDelay
+	}
+	return backoff(shard, e.failures, limit)
+}
+
+// backoff returns a delay in the upper half of its ceiling. The golden ratio spreads the shards over that half.
+func backoff(shard, failures int, limit time.Duration) time.Duration {
+	ceiling := min(minDelay<<min(failures-1, 16), limit)
+	_, jitter := math.Modf(float64(shard+failures) * math.Phi)
+	return time.Duration(float64(ceiling) * (1 + jitter) / 2)
+}
+
+// judge applies rules 3 and 4. It is the only place that moves a shard because its attempts fail.
+func (r *rules) judge(d *deadlines) {
+	if r.question.ID == 0 || !d.reached(r.askedAt.Add(r.patience)) {
+		return
+	}
+	// Only a failure after the answer shows that this member is worse.
+	all := r.failedAgain && r.sick && r.peers.answer >= r.question.ID
+	failing := r.failedAgain && r.peers.healthyAnswer >= r.question.ID
+	probe := r.sick && !r.peers.asking && d.reached(r.askedAt.Add(2*r.patience))
+	if probe {
+		for _, e := range r.shards {
+			probe = probe && !e.refused
+			all = all || e.refused && e.tenures == 0 && d.reached(e.leftAt.Add(r.margin(r.took)))
+		}
+	}
+	if !all && !failing && !probe {
+		return
+	}
+	for _, shard := range slices.Sorted(maps.Keys(r.shards)) {
+		e := r.shards[shard]
+		if e.retries() && (all || e.failing && !r.peers.refused[shard] && (failing || probe)) {
+			r.refuse(e, d.now)
+			probe = false
+		}
+	}
+}
+
+// refuse applies rule 5.
+func (r *rules) refuse(e *entry, now time.Time) {
+	if e.refused {
+		return
+	}
+	switch waited := now.Sub(r.backoffUntil); {
+	case waited > r.maxPeriod:
+		r.period = r.minPeriod
+	case waited >= 0:
+		r.period = min(2*r.period, r.maxPeriod)
+	}
+	r.backoffUntil = now.Add(r.period)
+	r.backoff = true
+	r.trialCap = 0
+	e.refused = true
+	e.failing = true
+	e.keepUntil = r.backoffUntil.Add(2 * e.took) // By then the next owner reports whether the shard fails there too.
+}
+
+// deadlines finds the next time at which the state changes by itself.
+type deadlines struct{ now, next time.Time }
+
+// reached reports whether t has passed.
+func (d *deadlines) reached(t time.Time) bool {
+	if !d.now.Before(t) {
+		return true
+	}
+	if d.next.IsZero() || t.Before(d.next) {
+		d.next = t
+	}
+	return false
+}
+
+// expired reports whether a deadline is set and has passed, and then clears it.
+func (d *deadlines) expired(t *time.Time) bool {
+	if t.IsZero() || !d.reached(*t) {
+		return false
+	}
+	*t = time.Time{}
+	return true
+}
+
+// advance applies the events since its last call and the passage of time. It returns the next deadline, or zero.
+func (r *rules) advance(now time.Time) time.Time {
+	d := &deadlines{now: now}
+	running := false
+	for shard, e := range r.shards {
+		r.advanceShard(shard, e, d)
+		running = running || e.runs
+	}
+	succeeding := r.kind == Shards && running
+	if succeeding {
+		r.succeed(r.peers.seen, now)
+	}
+	r.judge(d)
+	r.failedAgain = false
+	r.summarize(d)
+	if succeeding && r.peers.asking {
+		d.reached(r.answersAt())
+	}
+	if !r.peers.asking {
+		r.answer = 0
+	}
+	return d.next
+}
+
+func (r *rules) advanceShard(shard int, e *entry, d *deadlines) {
+	if d.expired(&e.runsAt) {
+		e.runs = true
+		e.progressed = e.progressed || r.kind == Shards
+		r.recover(e, d.now)
+	}
+	if d.expired(&e.stallAt) {
+		r.fail(e, d.now.Add(-e.took), d.now, errIgnoresCancellation)
+		r.refuse(e, d.now)
+		e.stalled = true
+		r.stopped.Notify()
+	}
+	d.expired(&e.claimAt)
+	d.expired(&e.blockedUntil)
+	d.expired(&e.avoidUntil)
+	// A shard that fails on its next owner too stays refused, so that it does not come back.
+	if e.tenures == 0 && e.failures > 0 && d.reached(e.keepUntil) && !(e.refused && r.peers.failing[shard]) {
+		e.forgetFailures()
+	}
+	if e.forgettable() {
+		delete(r.shards, shard)
+	}
+}
+
+// summarize updates what depends on all shards: the question, the retries of rule 1 and the trial of rule 5.
+func (r *rules) summarize(d *deadlines) {
+	var failing, undecided bool
+	var took time.Duration
+	owned := 0
+	r.retrying = 0
+	for _, e := range r.shards {
+		if e.tenures > 0 && !e.stalled {
+			owned++
+			undecided = undecided || e.loading || e.failures > 0 || !e.runsAt.IsZero()
+		}
+		if !e.retries() {
+			continue
+		}
+		r.retrying++
+		failing = failing || e.failing
+		took = max(took, e.took)
+		if r.recovered {
+			e.retryNow.Notify()
+		}
+	}
+	r.recovered = false
+	r.question.Seconds = int(took / time.Second)
+	if !failing || r.question.ID == 0 {
+		r.question = Question{}
+		r.sick = false
+	}
+	if r.backoff && d.reached(r.backoffUntil) {
+		r.backoff = false
+		r.trialCap = owned + 1
+	}
+	if r.trialCap > 0 && d.reached(r.backoffUntil.Add(r.minPeriod)) && !undecided { // The member is idle.
+		r.trialCap = 0
+	}
+}
+
+// report describes the member. forPlan leaves out what no plan depends on.
+func (r *rules) report(forPlan bool) Report {
+	listed := map[int]Condition{}
+	for shard, e := range r.shards {
+		c := e.condition(r.kind)
+		if forPlan {
+			c = Condition{Refusal: c.Refusal}
+		}
+		if c != (Condition{}) {
+			listed[shard] = c
+		}
+	}
+	report := newReport(listed)
+	report.Sick = r.sick
+	report.Backoff = r.backoff
+	report.TrialCap = r.trialCap
+	if !forPlan {
+		report.Question = r.question
+		report.Answer = r.answer
+	}
+	return report
+}
+
+// claim records a new tenure.
+func (r *rules) claim(e *entry, now time.Time) {
+	e.tenures++
+	e.avoidUntil = time.Time{}
+	r.steadySince = cmp.Or(r.steadySince, now)
+}
+
+// release records the end of a tenure.
+func (r *rules) release(e *entry, now time.Time) {
+	e.tenures--
+	e.leftAt = now
+	if e.moving {
+		e.moving = false
+		e.blockedUntil = now.Add(r.settle / 2)
+		e.avoidUntil = now.Add(r.maxPeriod)
+	}
+}
+
+// abandon records a failure that has ended the tenure. The member claims the shard again after the delay.
+func (r *rules) abandon(e *entry, delay time.Duration, now time.Time) {
+	e.claimAt = now.Add(delay)
+	if kept := e.claimAt.Add(r.settle); kept.After(e.keepUntil) {
+		e.keepUntil = kept
+	}
+}
+
+// lossLimit is the number of expired sessions at which a member refuses the shards that it has lost.
+const lossLimit = 3
+
+// lose records that a tenure has ended with its session. It reports whether that keeps happening.
+func (r *rules) lose(now time.Time) bool {
+	switch since := now.Sub(r.lostAt); {
+	case since > r.maxPeriod:
+		r.losses = 1
+	case since > r.settle/2: // Otherwise it is another tenure of the same session.
+		r.losses++
+	}
+	r.lostAt = now
+	return r.losses >= lossLimit
+}
