@@ -42,7 +42,7 @@ const (
 	outagePatience = 3 * time.Second
 )
 
-// handler is one call of the Work that runs WorkerConfig.Handle. It commits only results that have no unfinished record before
+// handler is one attempt to run WorkerConfig.Handle. It commits only results that have no unfinished record before
 // them, so each input is either committed with its output or dead letter, or delivered again.
 //
 // One offset therefore describes what is done. Storing the gaps would let later batches pass a slow record, but no other
@@ -59,13 +59,11 @@ type handler struct {
 	successes atomic.Int64
 }
 
-func handleRecords(ctx context.Context, p *Partition) error {
+func handleRecords(ctx, writing context.Context, p *Partition) error {
 	p.mu.Lock()
 	h := &handler{p: p, cfg: &p.w.cfg, rejections: p.rejections}
 	p.mu.Unlock()
 	h.rejecter = partition.Rejecter{Limit: &p.w.limit, Group: h.cfg.Group, Config: "WorkerConfig", Field: "DeadLetterTopic", Enabled: h.cfg.DeadLetterTopic != ""}
-	writing, release := p.owner.WriteContext(ctx)
-	defer release()
 	for {
 		records, err := p.Next(ctx)
 		if err != nil {
@@ -86,10 +84,10 @@ func (h *handler) handleBatch(ctx, writing context.Context, records []*kgo.Recor
 	}
 	running, abort := context.WithCancel(writing)
 	defer abort()
-	calls := workContext{running, h.p.Tenure().CommitContext()}
+	calls := ctxutil.Checking(running, writing)
 	batch := keyorder.Start(ctx, records, keyorder.Config{
 		Process: func(starting context.Context, r *kgo.Record) keyorder.Result {
-			return h.process(workContext{starting, ctx}, calls, r)
+			return h.process(ctxutil.Checking(starting, ctx), calls, r)
 		},
 		Concurrency: h.cfg.Concurrency,
 		MaxBytes:    max(1, min(maxCommitBytes, w.fence.MaxBytes(), w.fetcher.Share())),
@@ -116,6 +114,7 @@ func (h *handler) process(ctx, calls context.Context, r *kgo.Record) keyorder.Re
 	var faults int
 	var outage outage
 	for h.mayContinue(ctx) {
+		began := h.checked.Load()
 		result := h.call(calls, r)
 		err := result.Err
 		if err == nil {
@@ -137,6 +136,9 @@ func (h *handler) process(ctx, calls context.Context, r *kgo.Record) keyorder.Re
 			if faults >= h.cfg.MaxAttempts && !doubtful {
 				return h.reject(r, err)
 			}
+		}
+		if ctx.Err() == nil {
+			h.p.loop.Retrying(*began, err)
 		}
 		h.p.Tenure().Progress()
 		_ = backoff.Wait(ctx)

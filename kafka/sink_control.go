@@ -3,7 +3,6 @@ package kafka
 import (
 	"context"
 	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -28,16 +27,6 @@ func (o *Observer) SinkControl() sinkctl.Log {
 type partitionControl struct {
 	claimlog.CurrentHints
 	p *Partition
-}
-
-func (c partitionControl) Owner() *sinkctl.Owner { return c.p.owner }
-
-func (c partitionControl) SetFailing(err error) {
-	if err == nil {
-		c.p.w.health.Succeeded(c.p.g.Number())
-	} else {
-		c.p.w.health.Failed(c.p.g.Number(), time.Time{}, err)
-	}
 }
 
 func (c partitionControl) StartIsForeign() bool {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,7 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/internal/wake"
@@ -56,7 +55,7 @@ type Worker struct {
 	requests   requestSignals
 	health     *supervise.Supervisor
 	limit      blame.Limit // of the dead letters
-	isSink     bool        // Work drives the sinkctl.Owner of its partition
+	newTarget  partition.NewTarget[*Partition]
 	external   atomic.Bool // Work stores its own offsets
 	sampleLag  wake.Signal
 	background sync.WaitGroup // its goroutines end when own begins to close
@@ -81,7 +80,8 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 		return fail(ctxutil.ErrNil)
 	}
 	cfg = cfg.withDefaults()
-	if err := cfg.validate(); err != nil {
+	newTarget := partition.TargetOf[*Partition](ctx)
+	if err := cfg.validate(newTarget != nil); err != nil {
 		return fail(errors.Join(err, cfg.Config.withDefaults().validate()))
 	}
 	// Validate the user's options before any client is built from them.
@@ -96,7 +96,7 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 	if cfg.Handle != nil {
 		opts = kclient.CompressByDefault(opts)
 	}
-	w := newWorker(cfg, opts)
+	w := newWorker(cfg, newTarget)
 	if err := w.connect(ctx, opts); err != nil {
 		return fail(err)
 	}
@@ -121,12 +121,13 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 	return w, nil
 }
 
-func newWorker(cfg WorkerConfig, opts []kgo.Opt) *Worker {
-	if cfg.Handle != nil {
-		cfg.Work = handleRecords
+func newWorker(cfg WorkerConfig, newTarget partition.NewTarget[*Partition]) *Worker {
+	if newTarget == nil {
+		newTarget = newGroupTarget
 	}
 	w := &Worker{
 		cfg:        cfg,
+		newTarget:  newTarget,
 		partitions: map[string]*Partition{},
 		health:     supervise.New(supervise.Partitions, cfg.Config.withDefaults().Timing),
 		sampleLag:  wake.NewSignal(),
@@ -134,10 +135,6 @@ func newWorker(cfg WorkerConfig, opts []kgo.Opt) *Worker {
 	w.limit.Max = cfg.MaxConsecutiveRejections
 	w.requests.bySlot = mode.Watchers{}
 	w.external.Store(cfg.ExternalOffsets)
-	w.isSink = slices.ContainsFunc(opts, func(opt kgo.Opt) bool {
-		_, ok := opt.(sinkctl.SinkOption)
-		return ok
-	})
 	return w
 }
 

@@ -2,11 +2,9 @@ package kafka
 
 import (
 	"math"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
@@ -30,39 +28,6 @@ func (p *Partition) measureOutput(records []*kgo.Record) {
 	defer p.mu.Unlock()
 	p.output.perRecord = bytes / max(1, p.output.batch)
 	p.output.measured = true
-}
-
-// narrowing sizes the batches of Next and Poll.
-type narrowing struct{ partition.Sizer }
-
-// batchTimer has the start of the last batch.
-type batchTimer struct{ began time.Time }
-
-// narrow limits the batches within the next n records, which have failed. Unless the failure is certain, it must recur: one
-// failure is often a restart.
-func (p *Partition) narrow(n int, certain bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if certain || p.narrowed.IsSearching() {
-		p.narrowed.Failed(n, nil)
-	}
-}
-
-// timeBatch is called when Work asks for its next batch.
-func (p *Partition) timeBatch() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.w.isSink && p.w.cfg.Handle == nil { // The others commit within a batch.
-		p.narrowed.Target = p.w.own.cfg.Timing.Stall / 4 // Otherwise a backlog would end every tenure before its first commit.
-	}
-	if records := len(p.stream.State().LastBatch); records > 0 {
-		p.narrowed.Succeeded(records, time.Since(p.timed.began))
-	}
-}
-
-// maxBatch returns the limit on the records of the next batch. The caller holds mu.
-func (p *Partition) maxBatch(read fetch.State) int {
-	return p.narrowed.Next(p.w.cfg.MaxBatch, p.w.health.Quarantine.BatchLimit(p.g.Number()), p.quotaLimit(read))
 }
 
 // quotaLimit returns the records whose output fits a producer quota. The caller holds mu.

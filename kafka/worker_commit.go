@@ -266,18 +266,8 @@ func (p *Partition) reportCommit(ctx context.Context, v fence.Verdict, err error
 }
 
 func (p *Partition) setCommitted(at txnclient.Commit) {
-	before := p.committedOffset()
 	at.RaiseFloor()
 	p.noteCommit(at)
-	if p.committedOffset() != before {
-		p.w.health.Succeeded(p.g.Number())
-	}
 	p.Tenure().Progress()
 	p.stream.Changed().Notify() // Next may now be able to commit past markers
-}
-
-func (p *Partition) committedOffset() int64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.committed.Offset()
 }

@@ -123,9 +123,10 @@ func (c WorkerConfig) withDefaults() WorkerConfig {
 	return c
 }
 
-func (c WorkerConfig) validate() error {
+// validate takes whether a partition.Target replaces Work and Handle.
+func (c WorkerConfig) validate(hasTarget bool) error {
 	errs := c.validateHandle()
-	if c.Work == nil && c.Handle == nil {
+	if c.Work == nil && c.Handle == nil && !hasTarget {
 		errs = append(errs, ownership.Invalid("WorkerConfig.Work", "nil", "must be a function unless Handle is set", "set Handle to process a record, or Work to process a partition"))
 	}
 	if c.MaxBuffered < 1 || c.MaxBuffered > 10_000_000 {

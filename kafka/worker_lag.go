@@ -167,11 +167,11 @@ func (p *Partition) isLeftVacant() bool {
 func (p *Partition) nextToRead() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.w.isSink && p.w.external.Load() { // Such work need not commit. It is done with all but its last batch.
+	if p.loop.Target.Kind().External { // Such work need not commit. It is done with all but its last batch.
 		read := p.stream.State()
 		return read.Position.Offset - int64(len(read.LastBatch))
 	}
-	return p.owner.NextToRead(p.start)
+	return p.loop.Owner.NextToRead(p.start)
 }
 
 func (p *Partition) awaitsRecords() bool {

@@ -10,9 +10,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/quarantine"
-	"github.com/tenure-go/tenure/internal/sinkctl"
-	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
@@ -28,7 +26,7 @@ var ErrRecordsLost = fetch.ErrRecordsLost
 type Partition struct {
 	w      *Worker
 	g      *slotgroup.Grant
-	owner  *sinkctl.Owner
+	loop   *partition.Loop
 	stream *fetch.Stream // Its lock is taken after mu.
 
 	commits        atomic.Int32 // the calls of CommitWith in progress
@@ -48,8 +46,6 @@ type Partition struct {
 	startIsForeign bool // no worker committed start
 	startNote      fetch.Note
 	rejections     blame.Count // the dead letters, for the next commit
-	narrowed       narrowing
-	timed          batchTimer
 }
 
 func newPartition(w *Worker, g *slotgroup.Grant) *Partition {
@@ -59,16 +55,6 @@ func newPartition(w *Worker, g *slotgroup.Grant) *Partition {
 		plainCommit: make(ctxutil.Mutex, 1),
 		committed:   txnclient.NewFloor(txnclient.Commit{Offset: -1}),
 	}
-	p.owner = sinkctl.NewOwner(sinkctl.OwnerConfig{
-		Log:        claimlog.CurrentHints(w.own.member.Log),
-		Group:      w.cfg.Group,
-		Tenure:     g.Tenure(),
-		Timing:     w.own.cfg.Timing,
-		Requested:  func() <-chan struct{} { return w.requests.next(g.Slot()) },
-		Report:     w.report,
-		Quarantine: w.health.Quarantine,
-		Number:     g.Number(),
-	})
 	p.stream = w.fetcher.NewStream(fetch.StreamConfig{
 		Partition:    g.Partition(),
 		Name:         g.Slot(),
@@ -77,6 +63,7 @@ func newPartition(w *Worker, g *slotgroup.Grant) *Partition {
 		StartDelayed: p.startDelayed,
 		Committing:   func() bool { return p.commits.Load() > 0 },
 	})
+	p.loop = p.newLoop()
 	return p
 }
 
@@ -182,8 +169,7 @@ func (p *Partition) startPoll(ctx context.Context) error {
 	if ctx == nil {
 		return ctxutil.ErrNil
 	}
-	p.owner.Waiting()
-	p.timeBatch()
+	p.loop.Polling()
 	p.w.fetcher.PollStarted(ctx)
 	return nil
 }
@@ -200,31 +186,19 @@ func (p *Partition) tryPoll(ctx context.Context) (batch Batch, changed bool, err
 	batch, changed, err = p.take()
 	p.stream.RequestMore()
 	if len(batch.Records) > 0 {
-		p.owner.Working()
-		p.w.health.Working(p.g.Number())
-		p.announce(ctx, batch.Records)
+		p.loop.Delivering(ctx, batch.Records)
 		p.w.fetcher.Delivered(batch.Records)
 	}
 	return batch, changed, err
-}
-
-// announce tells the quarantine what Work is about to process. A sink has stored all earlier records.
-func (p *Partition) announce(ctx context.Context, records []*kgo.Record) {
-	var only quarantine.Record
-	if _, complete := p.uncommitted(); len(records) == 1 && (complete || p.w.isSink) {
-		only = quarantine.Record{From: p.owner.Position().Next, Next: records[0].Offset + 1}
-	}
-	p.w.health.Quarantine.Delivering(ctx, p.g.Number(), len(records), only)
 }
 
 // take removes the next batch from the buffer. Buffered records come before a fetch error.
 func (p *Partition) take() (_ Batch, changed bool, _ error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	batch, changed, err := p.stream.Take(p.maxBatch)
+	batch, changed, err := p.stream.Take(func(read fetch.State) int { return p.loop.BatchSize(p.quotaLimit(read)) })
 	if len(batch.Records) > 0 {
 		p.output.batch = len(batch.Records)
-		p.timed.began = time.Now()
 		p.rewind(batch.Records[0].Offset) // after StartAt, or in a truncated log
 	}
 	return Batch(batch), changed, err
@@ -287,10 +261,8 @@ func (p *Partition) StartAtEpoch(ctx context.Context, at kgo.EpochOffset) error 
 	if p.stream.State().Delivered >= 0 {
 		return ownership.Invalid("offset", at.Offset, "must be given before the first Next", "return an error from Work to start again")
 	}
-	if !p.w.isSink {
-		p.w.external.Store(true)
-		p.publishKind()
-	}
+	p.w.external.Store(true)
+	p.loop.Owner.SetKind(p.loop.Target.Kind())
 	_, err := receive(ctx, p, p.stream.StartAt(at))
 	return err
 }

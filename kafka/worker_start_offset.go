@@ -63,9 +63,6 @@ func (p *Partition) pin(topic fetch.Topic, offset fetch.Committed) {
 	if p.w.cfg.Handle != nil && !recreated {
 		p.rejections = offset.Note.Count
 	}
-	if recreated || offset.Offset < p.committed.Offset() { // Otherwise batches would stay small up to the former offset.
-		p.narrowed = narrowing{}
-	}
 	p.committed = txnclient.NewFloor(p.newCommit(offset.EpochOffset))
 	p.startEpoch = offset.Epoch
 	p.startIsForeign = offset.Offset >= 0 && sinkctl.IsForeignOffset(offset.Metadata, topic.ID)

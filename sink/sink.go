@@ -132,7 +132,7 @@ func open(ctx context.Context, cfg Config) (s *runner, err error) {
 		HasReject:        cfg.Reject != nil,
 		Keyed:            cfg.hasTable() && cfg.Key != nil,
 		TakeOver:         s.takeOver,
-		Decide:           s.decide,
+		Accept:           s.decide,
 		StoredCount:      s.storedCount,
 		Describe:         describe,
 	}

@@ -207,7 +207,7 @@ func (s *service) storeRecords(ctx context.Context, cfg kafka.Config, opts []kgo
 		TakeOver: func(_ context.Context, p *kafka.Partition) (sinkrun.Store, error) {
 			return positionStore{s, p.ID()}, nil
 		},
-		Decide:      func(sinkpos.Change) error { return errors.New("the input has changed") },
+		Accept:      func(sinkpos.Change) error { return errors.New("the input has changed") },
 		StoredCount: func(context.Context, string) (int, error) { return 0, nil },
 		Describe:    func(error) string { return "" },
 	}

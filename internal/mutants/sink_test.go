@@ -55,7 +55,7 @@ var sinkMutants = []mutant{
 	{"a record is rejected for its Go type", "internal/cqlvalue/encode.go", []string{"if cqlerror.IsWrongType(err.Error()) {", "if cqlerror.IsWrongType(\"\") {"}, "TestMistakesInTheProgramAreNotRejected", ""},
 	{"a record is rejected for a failed HTTP request", "internal/blame/clients.go", []string{`e.Op == "parse"`, "true"}, "TestOutagesInApplyAreNotRejected", ""},
 	{"rejections have no limit", "internal/blame/limit.go", []string{"case c.Rejected >= l.Max:", "case false:"}, "TestRejectionLimitBlocksUntilRepair", ""},
-	{"a sink does not store a block at the limit", "internal/sinkrun/consume.go", []string{"c.store.Save(ctx, *stored)", "nil"}, "TestRejectionLimitHoldsThroughFiltersAndMoves", ""},
+	{"a sink does not store a block at the limit", "internal/sinkrun/write.go", []string{"t.store.Save(ctx, *stored)", "nil"}, "TestRejectionLimitHoldsThroughFiltersAndMoves", ""},
 	{"a keyed sink forgets its rejections at a restart", "sink/keyed.go", []string{"err != nil || count == before", "true"}, "TestEachRejectionIsStoredBeforeTheNext", ""},
 	{"keys that may be equal have states at the same time", "sink/state_by_key.go", []string{"} else if inUse[other] {", "} else if false {"}, "TestEqualKeysHaveOneTotal", ""},
 	{"keys that may differ share a state", "sink/state_by_key.go", []string{" && other.Exact == key.Exact", ""}, "TestEqualKeysHaveOneTotal", ""},
@@ -69,10 +69,10 @@ var sinkMutants = []mutant{
 	// The requests of operators, and the start of a new sink.
 	{"a request is applied from another position", "internal/sinkctl/request.go", []string{"r.From != is.Position", "r.From.Request != is.Position.Request"}, "TestRefusedRequests", ""},
 	{"a request matches a later visit to its offset", "internal/sinkctl/request.go", []string{"r.From != is.Position", "r.From.Next != is.Position.Next"}, "TestSeekIsAppliedOnce", ""},
-	{"a request is applied to another topic", "internal/sinkctl/request.go", []string{" r.TopicID != is.TopicID,", ""}, "TestRefusedRequests", ""},
-	{"a request ignores the block that its operator saw", "internal/sinkpos/request.go", []string{"sameChange(request.Change, change)", "true"}, "TestRefusedRequests", ""},
+	{"a request is applied to another topic", "internal/sinkctl/request.go", []string{" r.TopicID != is.Log.TopicID,", ""}, "TestRefusedRequests", ""},
+	{"a request ignores the block that its operator saw", "internal/sinkctl/request.go", []string{"sameChange(r.Change, is.Change)", "true"}, "TestRefusedRequests", ""},
 	{"a request never expires", "internal/sinkctl/request.go", []string{"time.Now().After(r.Deadline())", "time.Now().IsZero()"}, "TestRefusedRequests", ""},
-	{"a seek leaves the log", "internal/sinkctl/request.go", []string{"to < is.Start || to > is.End", "to < is.Start"}, "TestRefusedRequests", ""},
+	{"a seek leaves the log", "internal/sinkctl/request.go", []string{"to < is.Log.Start || to > is.Log.End", "to < is.Log.Start"}, "TestRefusedRequests", ""},
 	{"keys skip the records of a backward seek", "internal/sinkpos/request.go", []string{"if to < p.Next {", "if false {"}, "TestSeekIsAppliedOnce/keyed", ""},
 	{"a result is published before its decision is stored", "internal/sinkpos/request.go", []string{
 		"Outcome: outcome}\n	return r.store(ctx)", "Outcome: outcome}\n	return nil"}, "TestDecisionWithLostResponse", ""},
@@ -80,7 +80,7 @@ var sinkMutants = []mutant{
 		"p.Decision.Outcome = sinkctl.Outcome(value)", `p.Decision.Outcome = sinkctl.Outcome("")`}, "TestDecisionWithLostResponse", ""},
 	{"earlier releases can drop an unpublished decision", "internal/sinkpos/format.go", []string{` && p.Decision.Outcome == ""`, ""}, "TestFormats", "internal/sinkpos"},
 	{"a keyed sink stops before the start of a batch with a bad record", "sink/keyed.go", []string{"blame.IsAtRecord(err) && i > 0", "false"}, "TestSkip/blocked/keyed", ""},
-	{"the status has the text of an error", "internal/sinkrun/consume.go", []string{"s.Describe(err)", "err.Error()"}, "TestSkip", ""},
+	{"the status has the text of an error", "internal/partition/status.go", []string{"l.Target.Describe(f.Err)", "f.Err.Error()"}, "TestSkip", ""},
 	{"a sink starts an added partition at the end of its log", "internal/sinkrun/start.go", []string{
 		"if added || first.ID != sinkpos.FormatID(p.TopicID()) || int(p.ID()) >= first.Partitions {", "if first.ID != sinkpos.FormatID(p.TopicID()) {"}, "TestNewSinkHonoursStartOffset", ""},
 	{"a SQL sink rejects a record for a mistake in the program", "sqlfence/sqlsink/store.go", []string{"blame.Classify(applyErr, records[0])", "blame.Record"}, "TestSinkDoesNotRejectForTheDeployment", "integration/sqlfence"},

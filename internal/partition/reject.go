@@ -1,5 +1,3 @@
-// Package partition has what Work, Handle and both sinks share: the size of a batch, the search for a failing record, and the
-// decision to reject it. It must import neither package kafka nor a database driver.
 package partition
 
 import (

@@ -60,12 +60,9 @@ func (s *Sizer) IsSearching() bool { return s.search.left > 0 }
 // Failed starts or narrows the search within the next n records.
 func (s *Sizer) Failed(n int, err error) { s.search = search{records: n, left: n, err: err} }
 
-// Reset ends a search, because other records come next.
-func (s *Sizer) Reset() { s.search = search{} }
-
 // Restart continues with batches of n records. Otherwise each of many bad records would cost a pass over all the remaining ones.
 func (s *Sizer) Restart(n int) {
-	s.Reset()
+	s.search = search{}
 	s.size = float64(max(1, n))
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/quarantine"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/wake"
@@ -45,7 +46,7 @@ type Owner struct {
 
 // NewOwner returns an Owner that has no status yet.
 func NewOwner(cfg OwnerConfig) *Owner {
-	return &Owner{OwnerConfig: cfg, ownerState: ownerState{token: cfg.Tenure.Token(), timing: cfg.Timing, changed: wake.NewSignal(), nextRecord: -1}}
+	return &Owner{OwnerConfig: cfg, ownerState: ownerState{token: cfg.Tenure.Token(), timing: cfg.Timing, changed: wake.NewSignal()}}
 }
 
 func (o *Owner) name() string { return o.Tenure.Resource() }
@@ -132,7 +133,7 @@ func (o *Owner) UntilRequested(ctx context.Context, requested <-chan struct{}) (
 			}
 		}
 	})
-	return work, func() {
+	return ctxutil.Checking(work, ctx), func() {
 		cancel(nil)
 		watcher.Wait()
 	}
@@ -141,7 +142,7 @@ func (o *Owner) UntilRequested(ctx context.Context, requested <-chan struct{}) (
 // WriteContext is DrainContext for the calls that are running when stop ends. It does not wait for a database that does not
 // respond, nor for a slow call that an operator may want to skip.
 func (o *Owner) WriteContext(stop context.Context) (_ context.Context, release func()) {
-	return o.outlive(stop, func() bool { return o.HasOutage() || context.Cause(stop) == ErrRestart && o.IsSlow() })
+	return o.outlive(stop, func() bool { return o.isHanging(context.Cause(stop) == ErrRestart) })
 }
 
 // DrainContext returns a context that outlives stop by most of Timing.Drain. It ends at once on Suspect and Lost.
@@ -153,7 +154,8 @@ func (o *Owner) DrainContext(stop context.Context) (_ context.Context, release f
 func DrainReserve(t ownership.Timing) time.Duration { return min(t.Drain, t.TTL) / 2 }
 
 func (o *Owner) outlive(stop context.Context, endsEarly func() bool) (_ context.Context, release func()) {
-	ctx, cancel := context.WithCancelCause(o.Tenure.CommitContext())
+	commit := o.Tenure.CommitContext()
+	ctx, cancel := context.WithCancelCause(commit)
 	var timer sync.WaitGroup
 	timer.Go(func() {
 		select {
@@ -166,7 +168,7 @@ func (o *Owner) outlive(stop context.Context, endsEarly func() bool) (_ context.
 		}
 		cancel(context.Cause(stop))
 	})
-	return ctx, func() {
+	return ctxutil.Checking(ctx, commit), func() {
 		cancel(nil)
 		timer.Wait()
 	}

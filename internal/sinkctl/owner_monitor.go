@@ -16,22 +16,29 @@ const (
 // Monitor publishes the status until ctx ends, and a last time when stop is called. It calls prepare before each check.
 // Correctness does not depend on the status, so Monitor runs in the background and leaves failures to its next attempt.
 func (o *Owner) Monitor(ctx context.Context, prepare func()) (stop func()) {
+	return Repeat(ctx, o.changed, func(last bool) {
+		prepare()
+		o.publishStatus(ctx, last)
+	})
+}
+
+// Repeat calls f in the background until ctx ends: at once, every second, when changed is notified, and a last time in stop.
+func Repeat(ctx context.Context, changed <-chan struct{}, f func(last bool)) (stop func()) {
 	stopping := make(chan struct{})
 	var loop sync.WaitGroup
 	loop.Go(func() {
 		tick := time.Tick(monitorInterval)
-		for last := false; !last; {
+		for last := false; ctx.Err() == nil; {
+			f(last)
+			if last {
+				return
+			}
 			select {
 			case <-tick:
-			case <-o.changed:
+			case <-changed:
 			case <-stopping:
 				last = true
 			}
-			if ctx.Err() != nil {
-				return
-			}
-			prepare()
-			o.publishStatus(ctx, last)
 		}
 	})
 	return func() {

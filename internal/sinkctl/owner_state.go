@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/quarantine"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
@@ -28,7 +27,6 @@ type ownerState struct {
 	mu          sync.Mutex
 	position    *Position // nil until it has been read
 	change      *Change
-	nextRecord  int64  // the offset of the first record that a failed write has left, or -1
 	current     *int64 // the offset of the record that a Worker is processing, if that is known
 	failure     failure
 	kind        Kind
@@ -42,7 +40,13 @@ type ownerState struct {
 	isWaiting   bool      // for records or a retry
 	since       time.Time // when the current wait or operation began
 	interrupted time.Time // when an operator's request stopped the running work, or zero
-	outage      string    // why the current operation does not return, or ""
+	outage      outage
+}
+
+// outage says why the operation that began at since does not return.
+type outage struct {
+	since time.Time
+	cause string
 }
 
 // failure describes the attempts that have failed at the current position.
@@ -104,13 +108,6 @@ func (s *ownerState) Inspected(at Position, change *Change) {
 	s.change = change
 }
 
-// SetNextRecord takes the offset of the first record that a failure has left.
-func (s *ownerState) SetNextRecord(offset int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.nextRecord = offset
-}
-
 // SetCurrentRecord takes the offset to name if the call is slow, or nil.
 func (s *ownerState) SetCurrentRecord(offset *int64) {
 	s.mu.Lock()
@@ -134,19 +131,13 @@ func (s *ownerState) Closed() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.isOpen = false
-	s.nextRecord = -1
 	s.interrupted = time.Time{}
-	s.outage = ""
 }
 
-// Failed names a record only if it is the next one, so that skipping it cannot drop another.
-func (s *ownerState) Failed(err error, cause string) {
+// Failed records a failed attempt. record may be nil, and bad means that it is the cause.
+func (s *ownerState) Failed(cause string, record *int64, bad bool) {
 	s.update(func() {
-		s.failure = failure{attempts: s.failure.attempts + 1, cause: cause}
-		if offset, bad := blame.RecordOf(err); offset >= 0 && offset == s.nextRecord {
-			s.failure.record = &offset
-			s.failure.bad = bad
-		}
+		s.failure = failure{attempts: s.failure.attempts + 1, cause: cause, record: record, bad: bad}
 		s.isWaiting = true
 		s.since = time.Now()
 	})
@@ -188,11 +179,11 @@ func (s *ownerState) IsNew() bool {
 	return s.position == nil
 }
 
-// IsSlow reports whether the current call has run for long.
-func (s *ownerState) IsSlow() bool {
+// isHanging reports whether the current call waits for an outage. With orSlow, any slow call counts too.
+func (s *ownerState) isHanging(orSlow bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.isSlow()
+	return s.hasOutage() || orSlow && s.isSlow()
 }
 
 // isSlow leaves an operator time to skip a Worker's record before the watchdog ends the tenure.
@@ -204,30 +195,17 @@ func (s *ownerState) isSlow() bool {
 	return s.isWorking() && !s.isStopped && time.Since(s.since) >= limit
 }
 
-// SetOutage says why the current operation does not return. "" ends that. It reports whether the cause has changed.
-func (s *ownerState) SetOutage(cause string) (changed bool) {
+// SetOutage says why the operation that began at since does not return. It reports whether that is new.
+func (s *ownerState) SetOutage(since time.Time, cause string) (isNew bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	changed = s.outage != cause
-	s.outage = cause
-	return changed
+	isNew = !s.outage.since.Equal(since)
+	s.outage = outage{since: since, cause: cause}
+	return isNew
 }
 
-// HasOutage reports whether SetOutage has a cause.
-func (s *ownerState) HasOutage() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.outage != ""
-}
-
-// GroupOffset returns the offset to commit to the group, or -1.
-func (s *ownerState) GroupOffset() int64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.isOpen {
-		return -1
-	}
-	return s.position.Next
+func (s *ownerState) hasOutage() bool {
+	return s.isWorking() && !s.isStopped && s.outage.since.Equal(s.since)
 }
 
 // NextToRead returns the offset from which lag is counted. The stored offset of a recreated topic would hide the lag.
@@ -251,8 +229,7 @@ func (s *ownerState) status() Status {
 		s.failure = failure{}
 	}
 	status := Status{Token: s.token, Position: s.position, Change: s.change, Reset: s.reset, Kind: s.kind}
-	inOutage := s.outage != "" && s.isWorking() && !s.isStopped
-	if inOutage || s.isSlow() {
+	if s.hasOutage() || s.isSlow() {
 		status.Since = s.since.UTC().Truncate(time.Second)
 		status.Record = s.current
 	}
@@ -271,9 +248,9 @@ func (s *ownerState) status() Status {
 		}
 	case !s.interrupted.IsZero() && time.Since(s.interrupted) >= s.timing.Drain:
 		status.State = Stalled
-	case inOutage:
+	case s.hasOutage():
 		status.State = Failing
-		status.Cause = s.outage
+		status.Cause = s.outage.cause
 	case s.change != nil && s.failure.attempts > 0: // without a failure, Config.Accept has not answered
 		status.State = Blocked
 	case s.failure.bad, s.failure.attempts > 1: // one failure is often a restart

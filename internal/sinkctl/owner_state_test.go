@@ -10,13 +10,13 @@ import (
 func TestSlowCallIsNotStalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s ownerState
-		if s.IsSlow() {
+		if s.isSlow() {
 			t.Error("the partition is slow before its first call")
 		}
 		began := time.Now()
 		s.Working()
 		time.Sleep(slowAfter - time.Second)
-		if s.IsSlow() {
+		if s.isSlow() {
 			t.Error("the call is slow too early")
 		}
 		time.Sleep(time.Hour)

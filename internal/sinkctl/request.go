@@ -111,26 +111,41 @@ func (r Request) Target(logStart int64) int64 {
 
 // Observed is what an owner knows when it decides a request.
 type Observed struct {
-	Position   Position
-	Blocked    bool // by a change
-	SameChange bool // as the operator saw
+	Position Position
+	Change   *Change // that blocks Position, or nil
+	Log      Bounds
+	External bool // as in Kind
+}
+
+// Bounds describes the current log of a partition.
+type Bounds struct {
 	TopicID    string
-	Start, End int64 // of the log
+	Start, End int64
 }
 
 // Check returns the outcome of a request.
 func (r Request) Check(is Observed) Outcome {
-	switch to := r.Target(is.Start); {
+	switch to := r.Target(is.Log.Start); {
+	case is.External:
+		return External
 	case time.Now().After(r.Deadline()):
 		return TooLate
-	case r.From != is.Position, r.TopicID != is.TopicID, !is.SameChange:
+	case r.From != is.Position, r.TopicID != is.Log.TopicID, !sameChange(r.Change, is.Change):
 		return Moved
-	case r.Action == Accept && !is.Blocked, r.Action == Skip && is.Blocked:
+	case r.Action == Accept && is.Change == nil, r.Action == Skip && is.Change != nil:
 		return Moved
-	case r.MovesOffset() && (to < is.Start || to > is.End):
+	case r.MovesOffset() && (to < is.Log.Start || to > is.Log.End):
 		return OutOfRange
 	}
 	return Applied
+}
+
+// sameChange ignores a start of the log that has advanced, because retention never stops.
+func sameChange(seen, is *Change) bool {
+	if seen == nil || is == nil {
+		return seen == is
+	}
+	return seen.Kind == is.Kind && (is.Kind != Truncated || seen.Next == is.Next)
 }
 
 func (r Request) key() string { return r.Partition + "/" + r.ID }

@@ -47,10 +47,6 @@ type Log interface {
 // Partition is what a kafka.Partition offers only to Tenure's own sinks.
 type Partition interface {
 	Log
-	// Owner returns that of the partition's tenure.
-	Owner() *Owner
-	// SetFailing counts a failure although Work has not returned, so that the partition can move. nil ends the failures.
-	SetFailing(error)
 	// StartIsForeign reports whether something other than a kafka.Worker committed the group's offset.
 	StartIsForeign() bool
 	// StartedPartitions returns how many partitions the topic had for earlier workers, judging by the group's offsets, or 0.
@@ -58,9 +54,6 @@ type Partition interface {
 	// Resolve returns the offset within the log that a start offset stands for now.
 	Resolve(ctx context.Context, start kgo.Offset) (int64, error)
 }
-
-// SinkOption tells a kafka.Worker that its Work drives the [Owner] itself.
-type SinkOption struct{ kgo.Opt }
 
 // ErrRestart makes a kafka.Worker call Work again at once, without a report.
 var ErrRestart = errors.New("restarting for an operator's request")

@@ -77,6 +77,9 @@ type Change struct {
 	Next int64 `json:"next"`
 }
 
+// Truncated is the Kind of a Change that has cut the log at Next.
+const Truncated = "truncated"
+
 // Reset is a change of the group's offset that the sink has ignored.
 type Reset struct {
 	Offset int64     `json:"offset"` // -1 if the offset was deleted

@@ -1,6 +1,10 @@
 package sinkpos
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/tenure-go/tenure/internal/sinkctl"
+)
 
 // Kind says what has changed. Its values are stored.
 type Kind string
@@ -8,7 +12,7 @@ type Kind string
 // The kinds of changes. Package sink describes them.
 const (
 	Expired       Kind = "expired"
-	Truncated     Kind = "truncated"
+	Truncated     Kind = sinkctl.Truncated
 	Recreated     Kind = "recreated"
 	Repartitioned Kind = "repartitioned"
 )

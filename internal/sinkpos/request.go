@@ -32,18 +32,10 @@ func (c *Change) Summary() *sinkctl.Change {
 	return &sinkctl.Change{Kind: string(c.Kind), Next: c.Next}
 }
 
-// Decide applies or refuses a request, and stores the decision. change is the result of the last Inspect.
-func (r *Reader) Decide(ctx context.Context, request sinkctl.Request, change *Change) error {
-	outcome := request.Check(sinkctl.Observed{
-		Position:   r.at.Summary(),
-		Blocked:    change != nil,
-		SameChange: sameChange(request.Change, change),
-		TopicID:    r.log.source.TopicID,
-		Start:      r.log.start,
-		End:        r.log.end,
-	})
+// Decide stores the outcome of a request. change is the result of the last Inspect.
+func (r *Reader) Decide(ctx context.Context, request sinkctl.Request, outcome sinkctl.Outcome, logStart int64, change *Change) error {
 	if outcome == sinkctl.Applied {
-		r.at.apply(request, change, r.log)
+		r.at.apply(request, change, observation{start: logStart, epoch: r.log.epoch})
 	}
 	r.at.Decision = Decision{Request: request.ID, Outcome: outcome}
 	return r.store(ctx)
@@ -53,14 +45,6 @@ func (r *Reader) Decide(ctx context.Context, request sinkctl.Request, change *Ch
 func (r *Reader) Published(ctx context.Context) error {
 	r.at.Decision.Outcome = ""
 	return r.store(ctx)
-}
-
-// sameChange ignores a start of the log that has advanced, because retention never stops.
-func sameChange(seen *sinkctl.Change, is *Change) bool {
-	if seen == nil || is == nil {
-		return seen == nil && is == nil
-	}
-	return seen.Kind == string(is.Kind) && (is.Kind != Truncated || seen.Next == is.Next)
 }
 
 // apply carries out a request that has passed its check. A new offset answers every change but that of the partition count.

@@ -1,4 +1,4 @@
-// Package sinkrun runs a sink: it reads each owned partition, carries out the requests of operators, and reports its status.
+// Package sinkrun runs a sink: it is the partition.Target that stores positions in a database.
 // Packages sink and sqlsink supply the storage, so this package must import no database driver.
 package sinkrun
 
@@ -12,7 +12,6 @@ import (
 
 	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/partition"
-	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
@@ -30,8 +29,8 @@ type Sink struct {
 
 	// TakeOver fences out the previous owner of a partition.
 	TakeOver func(context.Context, *kafka.Partition) (Store, error)
-	// Decide returns nil to accept a change, or else the error that blocks the partition.
-	Decide func(sinkpos.Change) error
+	// Accept returns nil to accept a change, or else the error that blocks the partition.
+	Accept func(sinkpos.Change) error
 	// StoredCount is as in [sinkpos.Tracker].
 	StoredCount func(ctx context.Context, topic string) (int, error)
 	// Describe names the kind of a database's error, or returns "". It must not use the error's text.
@@ -72,9 +71,9 @@ func (s *Sink) Run(ctx context.Context) error {
 	s.positions.Start = s.start.resolve
 	s.positions.StoredCount = s.StoredCount
 	// With another start offset, the worker would commit it to the group, even for a partition that has a position.
-	opts := append(slices.Clip(s.Client), kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), sinkctl.SinkOption{Opt: kgo.WithHooks()})
-	cfg := kafka.WorkerConfig{Config: s.Kafka, Work: s.work, ExternalOffsets: true, MaxBatch: s.MaxBatch, MaxBufferedBytes: s.MaxBufferedBytes}
-	worker, err := kafka.NewWorker(ctx, cfg, opts...)
+	opts := append(slices.Clip(s.Client), kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()))
+	cfg := kafka.WorkerConfig{Config: s.Kafka, ExternalOffsets: true, MaxBatch: s.MaxBatch, MaxBufferedBytes: s.MaxBufferedBytes}
+	worker, err := kafka.NewWorker(partition.WithTarget(ctx, s.newTarget), cfg, opts...)
 	if err != nil {
 		return err
 	}

@@ -88,7 +88,7 @@ func Run(ctx context.Context, cfg Config, apply Apply) error {
 		MaxBufferedBytes: cfg.MaxBufferedBytes,
 		Limit:            blame.Limit{Max: cfg.MaxConsecutiveRejections},
 		HasReject:        cfg.Reject != nil,
-		Decide:           cfg.decide,
+		Accept:           cfg.decide,
 		Describe:         describe,
 	}
 	serial := newSerializer(cfg.Kafka.Group)

@@ -1,0 +1,123 @@
+package sinkrun
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/partition"
+	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/sinkpos"
+	"github.com/tenure-go/tenure/kafka"
+)
+
+// ErrGroupReset is exported and described by packages sink and sqlsink.
+var ErrGroupReset = errors.New("the sink ignores the group's offsets")
+
+// target is the partition.Target of a sink.
+type target struct {
+	*Sink
+	p       *kafka.Partition
+	control sinkctl.Partition
+	loop    *partition.Loop
+
+	store  Store
+	reader *sinkpos.Reader
+	change *sinkpos.Change // of the last Inspect
+}
+
+func (s *Sink) newTarget(p *kafka.Partition, loop *partition.Loop) partition.Target {
+	return &target{Sink: s, p: p, control: p.SinkControl(), loop: loop}
+}
+
+func (t *target) Kind() sinkctl.Kind { return sinkctl.Kind{Keyed: t.Keyed} }
+
+func (t *target) Describe(err error) string { return t.Sink.Describe(err) }
+
+// Load also settles a write whose outcome was unknown.
+func (t *target) Load(ctx context.Context) (decided string, err error) {
+	if t.store, err = t.TakeOver(ctx, t.p); err != nil {
+		return "", err
+	}
+	stored, err := t.store.Position()
+	if err != nil {
+		return "", err
+	}
+	if stored != nil {
+		if t.loop.Owner.IsNew() {
+			t.reportReset(*stored)
+		}
+		t.loop.Owner.MoveTo(stored.Summary())
+	}
+	if _, err := t.start.firstTopic(ctx, t.p); err != nil { // it must be known before partitions are added
+		return "", err
+	}
+	if t.reader, err = t.positions.Load(ctx, t.p, stored, t.save); err != nil {
+		return "", err
+	}
+	return t.reader.Position().Decision.Request, t.publishDecision(ctx)
+}
+
+// publishDecision copies an unpublished decision to the claims log. It may be that of a previous owner.
+func (t *target) publishDecision(ctx context.Context) error {
+	at := t.reader.Position()
+	if at.Decision.Outcome == "" {
+		return nil
+	}
+	if err := t.loop.Owner.PublishResult(ctx, at.Decision.Request, at.Decision.Outcome, at.Next); err != nil {
+		return err
+	}
+	if at.Decision.Outcome == sinkctl.Applied {
+		t.loop.Owner.SetReset(nil)
+	}
+	return t.reader.Published(ctx)
+}
+
+func (t *target) Inspect(ctx context.Context) (_ sinkctl.Position, _ *sinkctl.Change, err error) {
+	t.change, err = t.reader.Inspect(ctx)
+	return t.reader.Position().Summary(), t.change.Summary(), err
+}
+
+func (t *target) Decide(ctx context.Context, request sinkctl.Request, outcome sinkctl.Outcome, logStart int64) error {
+	return t.reader.Decide(ctx, request, outcome, logStart, t.change)
+}
+
+func (t *target) Start(ctx context.Context) (ready bool, _ error) {
+	if t.change == nil {
+		return true, t.reader.Start(ctx)
+	}
+	if err := t.Accept(*t.change); err != nil {
+		return false, err
+	}
+	t.reader.Accept(*t.change)
+	return false, nil
+}
+
+// reportReset tells an operator who has reset or deleted the group's offsets that this has no effect.
+func (t *target) reportReset(stored sinkpos.Position) {
+	offset := t.p.Start()
+	var event string
+	switch {
+	case t.control.StartIsForeign() && offset != stored.Next:
+		event = fmt.Sprint("was reset to ", offset)
+	case offset < 0 && stored.Next > 0 && stored.TopicID == sinkpos.FormatID(t.p.TopicID()):
+		event = "was deleted or has expired"
+	default:
+		t.keepReset(stored)
+		return
+	}
+	t.loop.Owner.SetReset(&sinkctl.Reset{Offset: offset, Time: time.Now().UTC().Truncate(time.Second)})
+	t.Report(t.p.Tenure(), fmt.Errorf("%w: the group's offset of %s %s, but the sink continues at its stored offset %d; no action is needed, unless you meant to move it with: %s",
+		ErrGroupReset, t.name(), event, stored.Next, sinkctl.SeekCommand(t.Kafka.Group, t.name(), offset)))
+}
+
+// keepReset takes over the reset that a previous owner has reported, unless an operator has acted since.
+func (t *target) keepReset(stored sinkpos.Position) {
+	previous := sinkctl.StatusOf(t.control, t.name())
+	if previous != nil && previous.Reset.IsRecent() && previous.Position != nil && previous.Position.Request == stored.Decision.Request {
+		t.loop.Owner.SetReset(previous.Reset)
+	}
+}
+
+func (t *target) name() string { return t.p.Tenure().Resource() }

@@ -1,0 +1,98 @@
+package sinkrun
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/blame"
+	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/sinkpos"
+)
+
+// requestTimeout bounds a request to Kafka that is not part of reading records.
+const requestTimeout = 5 * time.Second
+
+func (t *target) Run(stop, writing context.Context) error {
+	defer t.copyOffsets(writing)()
+	for {
+		records, err := t.reader.Next(stop)
+		if err != nil {
+			return err
+		}
+		if err := t.writeAll(stop, writing, records); err != nil {
+			return err
+		}
+	}
+}
+
+// writeAll writes a batch. If that takes several steps, it returns between them when stop ends.
+func (t *target) writeAll(stop, writing context.Context, records []*kgo.Record) error {
+	for {
+		t.loop.Owner.Working()
+		err := t.write(writing, records)
+		stored, _ := t.store.Position()
+		if stored == nil {
+			return err
+		}
+		t.loop.Stored(stored.Summary())
+		records = From(records, stored.Next)
+		if err != nil || len(records) == 0 {
+			return err
+		}
+		if stop.Err() != nil {
+			return context.Cause(stop)
+		}
+	}
+}
+
+// From returns the records at and after an offset.
+func From(records []*kgo.Record, offset int64) []*kgo.Record {
+	for len(records) > 0 && records[0].Offset < offset {
+		records = records[1:]
+	}
+	return records
+}
+
+func (t *target) write(ctx context.Context, records []*kgo.Record) error {
+	end := t.reader.Position()
+	if len(records) == 0 {
+		return t.save(ctx, end)
+	}
+	end.Rejections = blame.Count{}
+	err := t.store.Write(ctx, records, end)
+	stored, _ := t.store.Position()
+	if stored == nil {
+		return err
+	}
+	return t.rejecter().StoreBlock(err, stored.Rejections, func(blocked blame.Count) error {
+		stored.Rejections = blocked
+		return t.store.Save(ctx, *stored)
+	})
+}
+
+// save stores a position that has passed no record, so the count of rejections stays.
+func (t *target) save(ctx context.Context, to sinkpos.Position) error {
+	to.Rejections = StoredRejections(t.store)
+	return t.store.Save(ctx, to)
+}
+
+// copyOffsets copies the stored offset to the consumer group, for lag monitoring: every second, and a last time in stop.
+func (t *target) copyOffsets(ctx context.Context) (stop func()) {
+	committed := t.p.Start()
+	if t.control.StartIsForeign() { // left in place, it would look like a reset after a crash
+		committed = -1
+	}
+	return sinkctl.Repeat(ctx, nil, func(bool) {
+		offset := t.loop.Owner.Position().Next
+		if offset == committed {
+			return
+		}
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+		defer cancel()
+		if _, err := t.p.CommitOffset(ctx, offset); err == nil {
+			committed = offset
+		}
+	})
+}

@@ -1,0 +1,112 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/partition"
+	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/kafka/internal/fetch"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+)
+
+// groupTarget is the partition.Target of Work and Handle. Its position is the group's offset, and it commits the decision on an
+// operator's request as a note in that offset's metadata.
+type groupTarget struct{ p *Partition }
+
+func newGroupTarget(p *Partition, _ *partition.Loop) partition.Target { return groupTarget{p} }
+
+func (t groupTarget) Kind() sinkctl.Kind {
+	return sinkctl.Kind{Worker: true, External: t.p.w.external.Load()}
+}
+
+// start returns the offset that Begin has read.
+func (t groupTarget) start() (next int64, _ fetch.Note) {
+	t.p.mu.Lock()
+	defer t.p.mu.Unlock()
+	return max(0, t.p.start), t.p.startNote
+}
+
+func (t groupTarget) Load(ctx context.Context) (decided string, _ error) {
+	next, note := t.start()
+	if note.Request == "" {
+		return "", nil
+	}
+	return note.Request, t.p.loop.Owner.PublishResult(ctx, note.Request, note.Outcome, next)
+}
+
+func (t groupTarget) Inspect(ctx context.Context) (sinkctl.Position, *sinkctl.Change, error) {
+	next, note := t.start()
+	request := cmp.Or(note.Request, t.p.loop.Owner.LastDecided(ctx))
+	return sinkctl.Position{TopicID: formatTopicID(t.p.TopicID()), Next: next, Request: request}, nil, nil
+}
+
+func formatTopicID(id [16]byte) string { return hex.EncodeToString(id[:]) }
+
+func (t groupTarget) Decide(ctx context.Context, request sinkctl.Request, outcome sinkctl.Outcome, logStart int64) error {
+	p := t.p
+	to := kgo.EpochOffset{Epoch: p.StartEpoch(), Offset: p.Start()}
+	switch {
+	case outcome == sinkctl.Applied && request.MovesOffset():
+		to = kgo.EpochOffset{Epoch: -1, Offset: request.Target(logStart)}
+	case to.Offset < 0:
+		to.Offset = logStart
+	}
+	p.mu.Lock()
+	commit := p.newCommit(to)
+	commit.Metadata = fetch.Note{Request: request.ID, Outcome: outcome, Count: p.rejections}.AddTo(p.stream.Topic().OffsetMetadata())
+	p.mu.Unlock()
+	return p.autoCommit(ctx, commit)
+}
+
+func (groupTarget) Start(context.Context) (ready bool, _ error) { return true, nil }
+
+func (t groupTarget) Run(stop, writing context.Context) error {
+	if t.p.w.cfg.Handle != nil {
+		return handleRecords(stop, writing, t.p)
+	}
+	return t.p.w.cfg.Work(stop, t.p)
+}
+
+func (groupTarget) Describe(error) string { return "" }
+
+// Activity names the record of a handler, because that commits all records before it. A write to Kafka ends by itself, so there
+// is no wait to limit.
+func (t groupTarget) Activity() partition.Activity {
+	activity := partition.Activity{Progress: time.Now()}
+	pending := t.p.loop.Pending()
+	known := pending.Records == 1 || pending.Records > 1 && t.p.w.cfg.Handle != nil
+	if known && pending.Complete && t.p.commits.Load() == 0 && !t.Kind().External {
+		activity.Record = &pending.First
+	}
+	return activity
+}
+
+// noteCommit tells the loop of a commit, if the group's offset is the partition's position.
+func (p *Partition) noteCommit(at txnclient.Commit) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if at.Floor == p.committed && p.loop.Target.Kind().Worker {
+		position := p.loop.Owner.Position()
+		position.Next = p.committed.Offset()
+		p.loop.Stored(position)
+	}
+}
+
+// reportExpiredOffset tells why a partition that has been consumed before has no committed offset. A sink does that itself.
+func (p *Partition) reportExpiredOffset(topic fetch.Topic) {
+	previous := sinkctl.StatusOf(p.loop.Owner.Log, p.g.Slot())
+	if p.w.external.Load() || previous == nil || previous.Position == nil {
+		return
+	}
+	if at := previous.Position; at.Next == 0 || at.TopicID != formatTopicID(topic.ID) || p.reportedExpiry.Swap(true) {
+		return
+	}
+	p.report(1, fmt.Errorf("%s starts over at kgo.ConsumeStartOffset, which repeats or skips records: the group's offset was at least %d, and has expired "+
+		"or was deleted; raise the brokers' offsets.retention.minutes, and use 'tenure sink seek' to move the partition", p.g.Slot(), previous.Position.Next))
+}

@@ -1,0 +1,84 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/retry"
+)
+
+// lastTry makes a worker store the Try of each failure, which restarts after a success.
+func lastTry(c *WorkerConfig, try *atomic.Int64) {
+	c.OnFailure = func(f Failure) Decision {
+		try.Store(int64(f.Try))
+		return Retry
+	}
+}
+
+func TestCommitOfMarkersIsNoSuccess(t *testing.T) {
+	withOutputs(t, 1, func(t *testing.T, w *world) {
+		w.produce(1, 0, 1)
+		var try atomic.Int64
+		w.startWorker("a", func(c *WorkerConfig) {
+			lastTry(c, &try)
+			c.Work = func(ctx context.Context, p *Partition) error {
+				ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+				defer cancel()
+				return eachBatch(func([]*kgo.Record) error { return nil })(ctx, p)
+			}
+		})
+		send := w.transactionalProducer()
+		for range 20 {
+			send(1, kgo.TryAbort)
+			time.Sleep(time.Second)
+		}
+		if offset := w.offsets()[0]; offset < 20 || try.Load() < 4 {
+			t.Errorf("the offset is %d, and the last failure was try %d", offset, try.Load())
+		}
+	})
+}
+
+func TestWorkWithOwnOffsetsSucceedsByPolling(t *testing.T) {
+	withOutputs(t, 1, func(t *testing.T, w *world) {
+		w.produce(1, 0, 2)
+		var try, calls atomic.Int64
+		w.startWorker("a", func(c *WorkerConfig) {
+			lastTry(c, &try)
+			c.ExternalOffsets = true
+			c.MaxBatch = 1
+			c.Work = func(ctx context.Context, p *Partition) error {
+				calls.Add(1)
+				err := p.StartAt(ctx, 0)
+				_, first := p.Next(ctx)
+				_, second := p.Next(ctx)
+				return cmp.Or(err, first, second, errBadRecord)
+			}
+		})
+		w.until("Work has failed often", func() bool { return calls.Load() > 3 })
+		if try.Load() != 1 {
+			t.Errorf("the last failure was try %d", try.Load())
+		}
+	})
+}
+
+func TestRepeatedCallsCountAsFailures(t *testing.T) {
+	withOutputs(t, 2, func(t *testing.T, w *world) {
+		w.startHandler("sick", func(ctx context.Context, _ *kgo.Record) ([]*kgo.Record, error) {
+			return nil, cmp.Or(retry.Sleep(ctx, 10*time.Second), context.DeadlineExceeded)
+		}, func(c *WorkerConfig) { c.MaxAttempts = 1000 })
+		w.startHandler("healthy", forward)
+		time.Sleep(10 * time.Second)
+		for i := range 50 {
+			w.produce(2, i, 1)
+			time.Sleep(time.Second)
+		}
+		if got := w.offsets(); got[0] != 50 || got[1] != 50 {
+			t.Errorf("the offsets are %v", got)
+		}
+	})
+}
