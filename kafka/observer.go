@@ -186,8 +186,8 @@ func (o *Observer) List(ctx context.Context, prefix string) iter.Seq2[ownership.
 			yield(ownership.Holder{}, fmt.Errorf("listing holders: %w", err))
 			return
 		}
-		for _, name := range v.log.Held(prefix) {
-			if h := v.holding(name, name); !h.Vacant() && !yield(h.Holder, nil) {
+		for h := range v.holders(prefix) {
+			if !yield(h, nil) {
 				return
 			}
 		}
@@ -210,9 +210,13 @@ func (o *Observer) Members(ctx context.Context) iter.Seq2[ownership.Member, erro
 			if v.queued {
 				id = o.sessions.Name(id)
 			}
-			if !yield(ownership.Member{Owner: ownership.ParseOwner(m.Owner), Session: id, Host: m.Host}, nil) {
+			if !yield(memberOf(id, m), nil) {
 				return
 			}
 		}
 	}
+}
+
+func memberOf(session string, m groupinfo.Member) ownership.Member {
+	return ownership.Member{Owner: ownership.ParseOwner(m.Owner), Session: session, Host: m.Host}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -36,6 +37,17 @@ func (v *groupView) holding(slot, resource string) claimlog.Holding {
 		return claimlog.Holding{Holder: ownership.Holder{Resource: resource, Fence: h.Fence}}
 	}
 	return h
+}
+
+// holders yields the live holders of the resources that start with prefix.
+func (v *groupView) holders(prefix string) iter.Seq[ownership.Holder] {
+	return func(yield func(ownership.Holder) bool) {
+		for _, name := range v.log.Held(prefix) {
+			if h := v.holding(name, name); !h.Vacant() && !yield(h.Holder) {
+				return
+			}
+		}
+	}
 }
 
 func (v *groupView) alive(h claimlog.Holding) bool {

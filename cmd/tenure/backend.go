@@ -85,7 +85,7 @@ func (a *app) locateIn(ctx context.Context, b backend, resource string) (t targe
 const maxConcurrentGroups = 8
 
 // forEachGroup calls read for several groups at once, and waits for all calls.
-func forEachGroup(groups []string, read func(i int, group string)) {
+func forEachGroup[G any](groups []G, read func(i int, group G)) {
 	running := make(chan struct{}, maxConcurrentGroups)
 	var all sync.WaitGroup
 	for i, group := range groups {

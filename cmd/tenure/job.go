@@ -98,14 +98,21 @@ func (a *app) steerJob(ctx context.Context, action jobAction, job string) error 
 // locateJob returns the groups that have a job. With --group those can be two, because runs without --queue have a record of
 // their own. A forgotten job counts only if there is no other.
 func (a *app) locateJob(ctx context.Context, b backend, job string) ([]target, error) {
-	groups, err := groupsOfJobs(ctx, b, []string{job})
+	sources, err := jobSources(ctx, b, []string{job})
 	if err != nil {
 		return nil, err
 	}
 	var stored, forgotten []target
 	var names []string
-	for _, group := range groups {
+	for _, source := range sources {
+		if !source.mayHave(job) {
+			continue
+		}
+		group := source.group
 		observer, err := b.observer(ctx, group)
+		if source.guessed && isDenied(err) {
+			continue
+		}
 		if err != nil {
 			return nil, inGroup(group, err)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tenure-go/tenure/internal/groupscan"
 	"github.com/tenure-go/tenure/internal/jobs"
 	"github.com/tenure-go/tenure/internal/jobstore"
 	"github.com/tenure-go/tenure/kafka"
@@ -115,11 +116,11 @@ func (a *app) jobsCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			groups, err := groupsOfJobs(ctx, b, names)
+			sources, err := jobSources(ctx, b, names)
 			if err != nil {
 				return err
 			}
-			rows, readErr := readJobs(ctx, b, groups, names)
+			rows, readErr := a.readJobs(ctx, b, sources, names)
 			if readErr != nil && len(rows) == 0 {
 				return readErr
 			}
@@ -131,12 +132,12 @@ func (a *app) jobsCommand() *cobra.Command {
 	}
 }
 
-// groupsOfJobs returns the groups that can have the named jobs, or any.
-func groupsOfJobs(ctx context.Context, b backend, names []string) ([]string, error) {
+// jobSources returns the groups that can have the named jobs, or any.
+func jobSources(ctx context.Context, b backend, names []string) ([]jobSource, error) {
 	if k, ok := b.(*kafkaBackend); ok {
-		return k.jobGroups(ctx, names)
+		return k.jobSources(ctx, names)
 	}
-	return []string{""}, nil
+	return []jobSource{{}}, nil
 }
 
 // printJobs shows the groups only if they tell jobs apart.
@@ -165,27 +166,45 @@ func errJobNotFound(name string) error {
 }
 
 // readJobs returns the rows of the groups that can be read, and the errors of the others.
-func readJobs(ctx context.Context, b backend, groups, names []string) ([]jobRow, error) {
-	rows := make([][]jobRow, len(groups))
-	errs := make([]error, len(groups))
-	forEachGroup(groups, func(i int, group string) {
-		rows[i], errs[i] = readGroupJobs(ctx, b, group, names)
-		errs[i] = inGroup(group, errs[i])
+func (a *app) readJobs(ctx context.Context, b backend, sources []jobSource, names []string) ([]jobRow, error) {
+	rows := make([][]jobRow, len(sources))
+	errs := make([]error, len(sources))
+	forEachGroup(sources, func(i int, s jobSource) {
+		rows[i], errs[i] = s.read(ctx, b, names)
+		errs[i] = inGroup(s.group, errs[i])
 	})
+	var denied []error
+	for i, s := range sources {
+		if s.guessed && isDenied(errs[i]) {
+			denied = append(denied, errs[i])
+			errs[i] = nil
+		}
+	}
+	if len(denied) > 0 {
+		a.notice("jobs may be missing, because the ACLs hide %d of the groups; the first is %v", len(denied), denied[0])
+	}
 	return slices.Concat(rows...), errors.Join(errs...)
 }
 
-func readGroupJobs(ctx context.Context, b backend, group string, names []string) ([]jobRow, error) {
-	observer, err := b.observer(ctx, group)
+func (s jobSource) read(ctx context.Context, b backend, names []string) ([]jobRow, error) {
+	if s.snapshot != nil {
+		return snapshotJobs(s.snapshot, s.group, names), s.snapshot.Err
+	}
+	observer, err := b.observer(ctx, s.group)
 	if err != nil {
 		return nil, err
 	}
 	defer observer.Close(ctx)
-	return observedJobs(ctx, observer, group, names)
+	return observedJobs(ctx, observer, s.group, names)
+}
+
+// mayHave reports false if the group is known not to have a job, or is a guess that cannot be read.
+func (s jobSource) mayHave(job string) bool {
+	return s.snapshot == nil || s.snapshot.Jobs[job].Revision > 0
 }
 
 // observedJobs returns the rows of the named jobs, or of all.
-func observedJobs(ctx context.Context, observer ownership.Observer, group string, names []string) (rows []jobRow, _ error) {
+func observedJobs(ctx context.Context, observer ownership.Observer, group string, names []string) ([]jobRow, error) {
 	entries, err := jobEntries(ctx, observer, names)
 	if err != nil {
 		return nil, err
@@ -194,6 +213,27 @@ func observedJobs(ctx context.Context, observer ownership.Observer, group string
 	if err != nil {
 		return nil, err
 	}
+	return jobRows(entries, crashed, group), nil
+}
+
+// snapshotJobs is observedJobs for a snapshot.
+func snapshotJobs(s *groupscan.Snapshot, group string, names []string) []jobRow {
+	entries := onlyNamed(s.Jobs, names)
+	tokens := runningTokens(entries)
+	crashed := map[string]bool{}
+	for name, token := range tokens {
+		crashed[name] = !slices.ContainsFunc(s.Holders, func(h ownership.Holder) bool { return h.Resource == name && h.Token == token })
+	}
+	return jobRows(entries, crashed, group)
+}
+
+// onlyNamed deletes the other entries, unless names is empty.
+func onlyNamed(entries map[string]jobstore.Entry, names []string) map[string]jobstore.Entry {
+	maps.DeleteFunc(entries, func(name string, _ jobstore.Entry) bool { return len(names) > 0 && !slices.Contains(names, name) })
+	return entries
+}
+
+func jobRows(entries map[string]jobstore.Entry, crashed map[string]bool, group string) (rows []jobRow) {
 	for name, entry := range entries {
 		record, err := jobs.Decode(entry)
 		if record.Forgotten {
@@ -210,15 +250,14 @@ func observedJobs(ctx context.Context, observer ownership.Observer, group string
 		}
 		rows = append(rows, row)
 	}
-	return rows, nil
+	return rows
 }
 
 // jobEntries reads the named jobs that exist, or all jobs.
 func jobEntries(ctx context.Context, observer ownership.Observer, names []string) (map[string]jobstore.Entry, error) {
 	if len(names) == 0 || hasAllInMemory(observer) {
 		entries, err := observer.(jobstore.Lister).JobEntries(ctx)
-		maps.DeleteFunc(entries, func(name string, _ jobstore.Entry) bool { return len(names) > 0 && !slices.Contains(names, name) })
-		return entries, err
+		return onlyNamed(entries, names), err
 	}
 	store := observer.(jobstore.Source).JobBackend().Store
 	entries, err := readEach(names, func(name string) (jobstore.Entry, error) {
@@ -267,14 +306,20 @@ func holdersOf(ctx context.Context, observer ownership.Observer, names []string)
 	return holders, nil
 }
 
-// crashedJobs returns the jobs that are recorded as running, although their process no longer has the lock.
-func crashedJobs(ctx context.Context, observer ownership.Observer, entries map[string]jobstore.Entry) (map[string]bool, error) {
+// runningTokens returns the tokens of the jobs that are recorded as running.
+func runningTokens(entries map[string]jobstore.Entry) map[string]ownership.Token {
 	tokens := map[string]ownership.Token{}
 	for name, entry := range entries {
 		if record, err := jobs.Decode(entry); err == nil && record.Run.Result == jobs.Running {
 			tokens[name] = record.Run.Token
 		}
 	}
+	return tokens
+}
+
+// crashedJobs returns the jobs that are recorded as running, although their process no longer has the lock.
+func crashedJobs(ctx context.Context, observer ownership.Observer, entries map[string]jobstore.Entry) (map[string]bool, error) {
+	tokens := runningTokens(entries)
 	if len(tokens) == 0 {
 		return nil, nil
 	}

@@ -29,8 +29,13 @@ var notInTopicName = regexp.MustCompile(`[^A-Za-z0-9-]+`)
 // jobGroup returns the group in which run locks a resource. In a shared group, a job's slot could be assigned to a
 // process that runs another job. The rule must never change: processes that disagreed would not exclude each other.
 func (s *settings) jobGroup(resource string) string {
+	return fmt.Sprintf("%s%.40s%s", s.jobPrefix(), notInTopicName.ReplaceAllString(resource, "-"), resourceHash(resource))
+}
+
+// resourceHash returns the end of the name of a resource's group.
+func resourceHash(resource string) string {
 	sum := sha256.Sum256([]byte(resource))
-	return fmt.Sprintf("%s%.40s-%x", s.jobPrefix(), notInTopicName.ReplaceAllString(resource, "-"), sum[:8])
+	return fmt.Sprintf("-%x", sum[:8])
 }
 
 // partitions returns 0 for a missing topic.

@@ -3,14 +3,31 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/tenure-go/tenure/internal/groupscan"
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
 )
 
-// jobGroups returns the groups that can have the named scheduled jobs, or any. Those are the groups of run, and either
-// --group or every group that the brokers know. Unlike in groups, they need no members: a job's may all be gone.
-func (b *kafkaBackend) jobGroups(ctx context.Context, names []string) (groups []string, _ error) {
+// jobSource is a group that can have scheduled jobs.
+type jobSource struct {
+	group    string
+	snapshot *groupscan.Snapshot // If it is nil, an observer must read the group.
+	// guessed means that only a topic's name suggests the group. It can be another team's, so a missing permission is no failure.
+	guessed bool
+}
+
+// runGroup matches the result of jobGroup for any --group. The submatch is the end of the name, which depends only on the resource.
+var runGroup = regexp.MustCompile(`-run-[A-Za-z0-9-]+(-[0-9a-f]{16})$`)
+
+// jobSources returns the groups that can have the named scheduled jobs, or any. Those are --group and the groups of its runs, or else
+// all groups. It finds them by their claims topics, because the brokers remove a group soon after its last process.
+func (b *kafkaBackend) jobSources(ctx context.Context, names []string) (sources []jobSource, _ error) {
 	topics, err := b.admin.ListTopics(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("listing the topics: %w", err)
@@ -24,21 +41,50 @@ func (b *kafkaBackend) jobGroups(ctx context.Context, names []string) (groups []
 		}
 		known = activeGroups(listed)
 	}
+	hashes := map[string]bool{}
+	for _, name := range names {
+		hashes[resourceHash(name)] = true
+	}
 	for _, topic := range topics.Sorted() {
 		group, isClaims := strings.CutSuffix(topic.Topic, claimsSuffix)
-		if !isClaims || len(topic.Partitions) != 1 {
+		isOwnRun := strings.HasPrefix(group, b.app.jobPrefix())
+		run := runGroup.FindStringSubmatch(group)
+		isOtherJob := run != nil && len(names) > 0 && !hashes[run[1]]
+		if isClaims && len(topic.Partitions) == 1 && !isOtherJob && (given == "" || isOwnRun) {
+			_, exists := known[group]
+			sources = append(sources, jobSource{group: group, guessed: !exists && !isOwnRun})
+		}
+	}
+	readsGiven := given != "" && (len(sources) == 0 || topics.Has(cmp.Or(b.app.claimsTopic, given+claimsSuffix)))
+	sources = b.withSnapshots(ctx, sources)
+	if readsGiven {
+		sources = append(sources, jobSource{group: given})
+	}
+	return sources, nil
+}
+
+// withSnapshots gives a guessed group to an observer only if its topic is a claims log, because an observer would read any topic to its end.
+func (b *kafkaBackend) withSnapshots(ctx context.Context, sources []jobSource) (kept []jobSource) {
+	var groups []string
+	for _, s := range sources {
+		groups = append(groups, s.group)
+	}
+	snapshots := b.snapshots(ctx, groups)
+	for _, s := range sources {
+		snapshot := snapshots[s.group]
+		if s.guessed && errors.Is(snapshot.Err, groupscan.ErrForeign) {
 			continue
 		}
-		_, wanted := known[group]
-		if strings.HasPrefix(group, b.app.jobPrefix()) {
-			wanted = len(names) == 0 || slices.ContainsFunc(names, func(name string) bool { return b.app.jobGroup(name) == group })
+		if snapshot.Err == nil || s.guessed && !errors.Is(snapshot.Err, groupscan.ErrNeedsObserver) {
+			s.snapshot = &snapshot
 		}
-		if wanted {
-			groups = append(groups, group)
-		}
+		kept = append(kept, s)
 	}
-	if given != "" && (len(groups) == 0 || topics.Has(cmp.Or(b.app.claimsTopic, given+claimsSuffix))) {
-		groups = append(groups, given)
-	}
-	return groups, nil
+	return kept
+}
+
+// snapshots reads groups with shared requests. It leaves out --group, which can have another claims topic or none.
+func (b *kafkaBackend) snapshots(ctx context.Context, groups []string) map[string]groupscan.Snapshot {
+	groups = slices.DeleteFunc(slices.Clone(groups), func(group string) bool { return group == b.app.group })
+	return kafka.Snapshots(ctx, ownership.Timing{TTL: b.app.ttl}, groups, b.opts...)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tenure-go/tenure/internal/groupscan"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
@@ -57,8 +58,13 @@ func (a *app) listCommand() *cobra.Command {
 }
 
 func (a *app) list(ctx context.Context, prefix string) error {
-	list := func(o ownership.Observer, ctx context.Context) iter.Seq2[ownership.Holder, error] {
-		return o.List(ctx, prefix)
+	list := listing[ownership.Holder]{
+		observed: func(o ownership.Observer, ctx context.Context) iter.Seq2[ownership.Holder, error] {
+			return o.List(ctx, prefix)
+		},
+		scanned: func(s groupscan.Snapshot) []ownership.Holder {
+			return slices.DeleteFunc(s.Holders, func(h ownership.Holder) bool { return !strings.HasPrefix(h.Resource, prefix) })
+		},
 	}
 	return a.printListing(ctx, a.holderTable(), func(b backend, t *table) error {
 		err := addFromGroups(ctx, a, b, t, list, newHolderRow)
@@ -135,7 +141,8 @@ func (a *app) membersCommand() *cobra.Command {
 				header = append(header, "HOST", "GROUP")
 			}
 			return a.printListing(cmd.Context(), a.table(header...), func(b backend, t *table) error {
-				return addFromGroups(cmd.Context(), a, b, t, ownership.Observer.Members, newMemberRow)
+				list := listing[ownership.Member]{ownership.Observer.Members, func(s groupscan.Snapshot) []ownership.Member { return s.Members }}
+				return addFromGroups(cmd.Context(), a, b, t, list, newMemberRow)
 			})
 		},
 	}
@@ -155,8 +162,14 @@ func (a *app) printListing(ctx context.Context, t *table, fill func(backend, *ta
 	return cmp.Or(err, t.flush())
 }
 
+// listing reads the items of one group, from an observer or from a snapshot.
+type listing[T any] struct {
+	observed func(ownership.Observer, context.Context) iter.Seq2[T, error]
+	scanned  func(groupscan.Snapshot) []T
+}
+
 // addFromGroups streams the items of every group. --timeout does not bound the stream, because its reader may be slow.
-func addFromGroups[T any, R row](ctx context.Context, a *app, b backend, t *table, list func(ownership.Observer, context.Context) iter.Seq2[T, error], toRow func(T, string) R) error {
+func addFromGroups[T any, R row](ctx context.Context, a *app, b backend, t *table, list listing[T], toRow func(T, string) R) error {
 	groups, err := b.groups(a.bounded(ctx, defaultTimeout))
 	if errors.Is(err, errNoGroups) { // Kafka hides the groups that the user may not describe.
 		a.notice("%v", err)
@@ -165,13 +178,25 @@ func addFromGroups[T any, R row](ctx context.Context, a *app, b backend, t *tabl
 	if err != nil {
 		return err
 	}
+	var snapshots map[string]groupscan.Snapshot
+	if k, ok := b.(*kafkaBackend); ok {
+		snapshots = k.snapshots(a.bounded(ctx, defaultTimeout), groups)
+	}
 	listGroup := func(group string) error {
+		if s, found := snapshots[group]; found && s.Err == nil {
+			for _, item := range list.scanned(s) {
+				if err := t.add(toRow(item, group)); err != nil {
+					return err
+				}
+			}
+			return nil
+		}
 		o, err := b.observer(a.bounded(ctx, defaultTimeout), group)
 		if err != nil {
 			return err
 		}
 		defer o.Close(ctx)
-		for item, err := range list(o, ctx) {
+		for item, err := range list.observed(o, ctx) {
 			if err == nil {
 				err = t.add(toRow(item, group))
 			}

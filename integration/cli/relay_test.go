@@ -20,11 +20,12 @@ import (
 // relay lets a test cut one process off. It listens on another port of each server's loopback address, and replaces
 // the ports that the servers advertise.
 type relay struct {
-	hosts string
-	cut   atomic.Bool
+	hosts    string
+	cut      atomic.Bool
+	requests atomic.Int64
 }
 
-func newRelay(t *testing.T, backend string, hosts []string) *relay {
+func newRelay(t testing.TB, backend string, hosts []string) *relay {
 	r, port, protocol := &relay{}, uint16(9042), faultproxy.Protocol(faultproxy.NewCQL())
 	if backend == "kafka" {
 		port, protocol = 9092, faultproxy.NewKafka()
@@ -44,7 +45,7 @@ func newRelay(t *testing.T, backend string, hosts []string) *relay {
 		relayPort = l.Addr().(*net.TCPAddr).AddrPort().Port()
 		listeners, prefixes, r.hosts = append(listeners, l), append(prefixes, host), r.hosts+" "+l.Addr().String()
 	}
-	forward := func(from, to net.Conn) {
+	forward := func(from, to net.Conn, count *atomic.Int64) {
 		defer to.Close()
 		context.AfterFunc(t.Context(), func() { from.Close() })
 		for frames := bufio.NewReader(from); ; {
@@ -52,6 +53,7 @@ func newRelay(t *testing.T, backend string, hosts []string) *relay {
 			if err != nil {
 				return
 			}
+			count.Add(1)
 			for _, p := range prefixes {
 				frame = bytes.ReplaceAll(frame, binary.BigEndian.AppendUint32([]byte(p), uint32(port)), binary.BigEndian.AppendUint32([]byte(p), uint32(relayPort)))
 			}
@@ -68,8 +70,8 @@ func newRelay(t *testing.T, backend string, hosts []string) *relay {
 					client.Close()
 					continue
 				}
-				go forward(client, server)
-				go forward(server, client)
+				go forward(client, server, &r.requests)
+				go forward(server, client, new(atomic.Int64))
 			}
 		}()
 	}

@@ -58,6 +58,14 @@ func clientOptions(cfg Config) []kgo.Opt {
 	}
 }
 
+// newLog returns a Log without a client and a state.
+func newLog(topic string) *Log {
+	return &Log{
+		topic: topic, Done: make(chan struct{}), changed: make(chan struct{}), waiting: map[string]chan ownership.Token{},
+		queues: newQueueState(), lastValid: -1, hints: map[string]storedHint{}, jobs: map[string]*jobState{},
+	}
+}
+
 // Open checks the topic, reads it to its end and makes sure that new tokens exceed cfg.Floor. ctx bounds
 // only these steps.
 func Open(ctx context.Context, cfg Config) (*Log, error) {
@@ -70,11 +78,12 @@ func Open(ctx context.Context, cfg Config) (*Log, error) {
 		stop(nil)
 		return nil, err
 	}
-	l := &Log{
-		connect: connect, cl: cl, admin: kadm.NewClient(cl), topic: cfg.Topic, highest: cfg.Floor, readOnly: cfg.ReadOnly,
-		Done: make(chan struct{}), changed: make(chan struct{}), waiting: map[string]chan ownership.Token{},
-		queues: newQueueState(), lastValid: -1, hints: map[string]storedHint{}, jobs: map[string]*jobState{},
-	}
+	l := newLog(cfg.Topic)
+	l.connect = connect
+	l.cl = cl
+	l.admin = kadm.NewClient(cl)
+	l.highest = cfg.Floor
+	l.readOnly = cfg.ReadOnly
 	if !cfg.Queue && !cfg.ReadOnly {
 		l.forSlots = cfg.Group
 	}

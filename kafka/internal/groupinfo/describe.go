@@ -86,8 +86,12 @@ func describeClassicGroup(ctx context.Context, cl *kgo.Client, name string) (Des
 	if err := cmp.Or(kclient.FirstShardError(err), kclient.WithMessage(groups[name].Err, groups[name].ErrMessage)); err != nil {
 		return Description{}, err
 	}
-	group := Description{Members: map[string]Member{}, Stable: groups[name].State == "Stable"}
-	for _, described := range groups[name].Members {
+	return classicDescription(groups[name]), nil
+}
+
+func classicDescription(classic kadm.DescribedGroup) Description {
+	group := Description{Members: map[string]Member{}, Stable: classic.State == "Stable"}
+	for _, described := range classic.Members {
 		m := Member{client: described.ClientID, Host: strings.TrimPrefix(described.ClientHost, "/")}
 		if join, ok := described.Join.AsConsumer(); ok {
 			m.Identity = IdentityOf(join)
@@ -98,7 +102,7 @@ func describeClassicGroup(ctx context.Context, cl *kgo.Client, name string) (Des
 		}
 		group.Members[described.MemberID] = m
 	}
-	return group, nil
+	return group
 }
 
 func describeConvertedGroup(ctx context.Context, cl *kgo.Client, name string) (Description, error) {
@@ -130,14 +134,19 @@ func (c Client) DescribeOwners(ctx context.Context, log *claimlog.Log) (Descript
 	if err != nil {
 		return Description{}, err
 	}
+	group.AddOwners(log)
+	return group, nil
+}
+
+// AddOwners names the members that have no identity from the claims log.
+func (g Description) AddOwners(log *claimlog.Log) {
 	claimants := sync.OnceValue(log.Claimants)
-	for id, m := range group.Members {
+	for id, m := range g.Members {
 		if m.Owner == "" {
 			m.Owner = claimants()[id]
-			group.Members[id] = m
+			g.Members[id] = m
 		}
 	}
-	return group, nil
 }
 
 // probeMembers returns those of ids that are members of a converted group. Such a group validates the member id in

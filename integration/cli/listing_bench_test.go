@@ -1,0 +1,134 @@
+//go:build linux
+
+package cli
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/jobs"
+	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// BenchmarkListing times the command and counts its requests, with 2,000 jobs of which 300 are running. Each job has the group and the
+// topics that tenure run gives it.
+func BenchmarkListing(b *testing.B) {
+	const stored, running = 2000, 300
+	hosts := cluster.Kafka{Brokers: 1}.ForTest(b).Addresses()
+	group := fmt.Sprint("listing", time.Now().UnixMilli())
+	opts := []kgo.Opt{kgo.SeedBrokers(hosts...), kgo.DisableClientMetrics()}
+	var groups []string
+	for i := range stored {
+		sum := sha256.Sum256(fmt.Append(nil, "job-", i))
+		groups = append(groups, fmt.Sprintf("%s-run-job-%d-%x", group, i, sum[:8]))
+	}
+	createJobTopics(b, groups, opts)
+	var all sync.WaitGroup
+	starting := make(chan struct{}, 100)
+	for i, group := range groups {
+		starting <- struct{}{}
+		all.Go(func() {
+			defer func() { <-starting }()
+			if err := runJob(b, group, fmt.Sprint("job-", i), i >= stored-running, opts); err != nil {
+				b.Error(err)
+			}
+		})
+	}
+	all.Wait()
+	for _, c := range []struct {
+		args, text string
+		want       int
+	}{
+		{"status jobs", `"state":"completed"`, stored - running},
+		{"list", `"resource":"job-`, running},
+	} {
+		b.Run(c.args, func(b *testing.B) {
+			link := newRelay(b, "kafka", hosts)
+			tenure := command{"--kafka", link.hosts, "--group", group, "--json"}.with(strings.Fields(c.args)...)
+			_, err := tenureBinary()
+			testutil.Must(b, err)
+			for b.Loop() {
+				p := tenure.start(b)
+				testutil.Must(b, p.result())
+				if got := strings.Count(p.output(), c.text); got != c.want || strings.Contains(p.output(), `"unknown"`) {
+					b.Fatalf("%d rows have %s, want %d and no crashed job", got, c.text, c.want)
+				}
+			}
+			b.ReportMetric(float64(link.requests.Load())/float64(b.N), "requests/op")
+		})
+	}
+}
+
+func createJobTopics(b *testing.B, groups []string, opts []kgo.Opt) {
+	client, err := kgo.NewClient(append(opts, kgo.RequestTimeoutOverhead(time.Minute))...)
+	testutil.Must(b, err)
+	b.Cleanup(client.Close)
+	admin := kadm.NewClient(client)
+	admin.SetTimeoutMillis(60_000)
+	for chunk := range slices.Chunk(groups, 100) {
+		var topics []string
+		for _, group := range chunk {
+			topics = append(topics, group+"-claims", group+"-slots")
+		}
+		created, err := admin.CreateTopics(b.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact")}, topics...)
+		testutil.Must(b, cmp.Or(err, created.Error()))
+		b.Cleanup(func() { _, _ = admin.DeleteTopics(context.Background(), topics...) })
+		testutil.Until(b, patience, "the topics have leaders", func() bool {
+			ends, err := admin.ListEndOffsets(b.Context(), topics...)
+			return err == nil && ends.Error() == nil && len(ends) == len(topics)
+		})
+	}
+}
+
+// runJob records one attempt, as tenure run does. If it keeps running, its lock is held until the benchmark ends.
+func runJob(b *testing.B, group, name string, keepRunning bool, opts []kgo.Opt) error {
+	ctx := b.Context()
+	cfg := kafka.Config{Group: group, Slots: 1, Replicas: 1, AllowSingleReplica: true, Timing: ownership.Timing{TTL: time.Minute}, Hooks: ownership.Hooks{}}
+	own, err := kafka.New(ctx, cfg, opts...)
+	if err != nil {
+		return err
+	}
+	t, err := own.Acquire(ctx, name)
+	stop := func() {
+		if t != nil {
+			_ = t.Release(context.Background())
+		}
+		_ = own.Close(context.Background())
+	}
+	if keepRunning {
+		b.Cleanup(stop)
+	} else {
+		defer stop()
+	}
+	if err != nil {
+		return err
+	}
+	const day = 24 * time.Hour
+	tick := time.Now().Truncate(day)
+	job := jobs.Job{Name: name, Next: func(t time.Time) time.Time { return t.Truncate(day).Add(day) }, Seen: jobs.FirstSeen(tick, time.Now())}
+	client := jobs.NewClient(job, own.JobBackend(), quietReporter{}, time.Now)
+	_, started, err := client.Begin(ctx, t, func() (jobs.Plan, error) { return client.PlanOnce(tick) })
+	if !started || keepRunning {
+		return err
+	}
+	return client.Finish(ctx, jobs.Completed, nil)
+}
+
+type quietReporter struct{}
+
+func (quietReporter) Missed(jobs.Run)            {}
+func (quietReporter) Incomplete(jobs.Run, error) {}
+func (quietReporter) Warn(error)                 {}

@@ -1,0 +1,26 @@
+// Package groupscan is the contract between package kafka and the tenure command, for reading many groups at once. It is internal so
+// that it can change.
+package groupscan
+
+import (
+	"errors"
+
+	"github.com/tenure-go/tenure/internal/jobstore"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// Snapshot is what an Observer of one group would show. Its jobs and holders are from the same position in the claims log.
+type Snapshot struct {
+	Jobs    map[string]jobstore.Entry
+	Holders []ownership.Holder
+	Members []ownership.Member
+	// Err is why the other fields are empty.
+	Err error
+}
+
+var (
+	// ErrForeign means that the topic does not start like the claims log of that group.
+	ErrForeign = errors.New("the topic is not the group's claims log")
+	// ErrNeedsObserver means that the log is large or in the queue mode, or that the group is no plain classic group.
+	ErrNeedsObserver = errors.New("only an Observer can read the group")
+)
