@@ -20,7 +20,7 @@ require (
 	go.opentelemetry.io/otel v1.20.0
 	go.opentelemetry.io/otel/metric v1.20.0
 	go.uber.org/goleak v1.3.0
-	golang.org/x/sys v0.4.0
+	golang.org/x/sys v0.44.0 // Earlier versions match GO-2026-5024.
 	golang.org/x/term v0.1.0
 )
 

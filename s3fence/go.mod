@@ -21,5 +21,5 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/internal/checksum v1.11.20 // indirect
 	github.com/aws/aws-sdk-go-v2/service/internal/presigned-url v1.14.19 // indirect
 	github.com/aws/aws-sdk-go-v2/service/internal/s3shared v1.21.1 // indirect
-	golang.org/x/sys v0.4.0 // indirect
+	golang.org/x/sys v0.44.0 // indirect
 )
