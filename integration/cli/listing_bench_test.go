@@ -48,6 +48,9 @@ func BenchmarkListing(b *testing.B) {
 		})
 	}
 	all.Wait()
+	if b.Failed() {
+		return
+	}
 	for _, c := range []struct {
 		args, text string
 		want       int
@@ -96,7 +99,7 @@ func createJobTopics(b *testing.B, groups []string, opts []kgo.Opt) {
 // runJob records one attempt, as tenure run does. If it keeps running, its lock is held until the benchmark ends.
 func runJob(b *testing.B, group, name string, keepRunning bool, opts []kgo.Opt) error {
 	ctx := b.Context()
-	cfg := kafka.Config{Group: group, Slots: 1, Replicas: 1, AllowSingleReplica: true, Timing: ownership.Timing{TTL: time.Minute}, Hooks: ownership.Hooks{}}
+	cfg := kafka.Config{Group: group, Owner: "host", Slots: 1, Replicas: 1, AllowSingleReplica: true, Timing: ownership.Timing{TTL: time.Minute}, Hooks: ownership.Hooks{}}
 	own, err := kafka.New(ctx, cfg, opts...)
 	if err != nil {
 		return err
