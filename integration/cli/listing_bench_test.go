@@ -32,17 +32,33 @@ func BenchmarkListing(b *testing.B) {
 	opts := []kgo.Opt{kgo.SeedBrokers(hosts...), kgo.DisableClientMetrics()}
 	var groups []string
 	for i := range stored {
-		sum := sha256.Sum256(fmt.Append(nil, "job-", i))
-		groups = append(groups, fmt.Sprintf("%s-run-job-%d-%x", group, i, sum[:8]))
+		sum := sha256.Sum256([]byte(jobName(i)))
+		groups = append(groups, fmt.Sprintf("%s-run-%s-%x", group, jobName(i), sum[:8]))
 	}
-	createJobTopics(b, groups, opts)
+	client, err := kgo.NewClient(append(opts, kgo.RequestTimeoutOverhead(time.Minute))...)
+	testutil.Must(b, err)
+	b.Cleanup(client.Close)
+	createJobTopics(b, client, groups)
+	stop, err := runJob(b, groups[0], jobName(0), false, opts)
+	testutil.Must(b, err)
+	stop()
+	copyJob(b, client, groups[:stored-running])
 	var all sync.WaitGroup
-	starting := make(chan struct{}, 100)
-	for i, group := range groups {
+	starting := make(chan struct{}, 50)
+	stops := make([]func(), running)
+	defer func() {
+		for _, stop := range stops {
+			all.Go(stop)
+		}
+		all.Wait()
+	}()
+	for i := range running {
 		starting <- struct{}{}
 		all.Go(func() {
 			defer func() { <-starting }()
-			if err := runJob(b, group, fmt.Sprint("job-", i), i >= stored-running, opts); err != nil {
+			var err error
+			n := stored - running + i
+			if stops[i], err = runJob(b, groups[n], jobName(n), true, opts); err != nil {
 				b.Error(err)
 			}
 		})
@@ -75,10 +91,39 @@ func BenchmarkListing(b *testing.B) {
 	}
 }
 
-func createJobTopics(b *testing.B, groups []string, opts []kgo.Opt) {
-	client, err := kgo.NewClient(append(opts, kgo.RequestTimeoutOverhead(time.Minute))...)
+func jobName(i int) string { return fmt.Sprintf("job-%04d", i) }
+
+// copyJob gives each group the records of the first, under its own names. That is much quicker than to run each job.
+func copyJob(b *testing.B, client *kgo.Client, groups []string) {
+	admin := kadm.NewClient(client)
+	source := groups[0] + "-claims"
+	topics, err := admin.ListTopics(b.Context())
 	testutil.Must(b, err)
-	b.Cleanup(client.Close)
+	ends, err := admin.ListEndOffsets(b.Context(), source)
+	testutil.Must(b, err)
+	client.AddConsumeTopics(source)
+	var records, copies []*kgo.Record
+	for int64(len(records)) < ends[source][0].Offset {
+		fetches := client.PollFetches(b.Context())
+		testutil.Must(b, fetches.Err())
+		records = append(records, fetches.Records()...)
+	}
+	id := func(topic string) string { return fmt.Sprintf("%x", [16]byte(topics[topic].ID)) }
+	for i := 1; i < len(groups); i++ {
+		topic := groups[i] + "-claims"
+		names := strings.NewReplacer(groups[0], groups[i], jobName(0), jobName(i), id(source), id(topic))
+		for _, r := range records {
+			copied := &kgo.Record{Topic: topic, Key: []byte(names.Replace(string(r.Key)))}
+			if r.Value != nil {
+				copied.Value = []byte(names.Replace(string(r.Value)))
+			}
+			copies = append(copies, copied)
+		}
+	}
+	testutil.Must(b, client.ProduceSync(b.Context(), copies...).FirstErr())
+}
+
+func createJobTopics(b *testing.B, client *kgo.Client, groups []string) {
 	admin := kadm.NewClient(client)
 	admin.SetTimeoutMillis(60_000)
 	for chunk := range slices.Chunk(groups, 100) {
@@ -96,28 +141,23 @@ func createJobTopics(b *testing.B, groups []string, opts []kgo.Opt) {
 	}
 }
 
-// runJob records one attempt, as tenure run does. If it keeps running, its lock is held until the benchmark ends.
-func runJob(b *testing.B, group, name string, keepRunning bool, opts []kgo.Opt) error {
+// runJob records one attempt, as tenure run does. If it keeps running, its lock is held until stop is called.
+func runJob(b *testing.B, group, name string, keepRunning bool, opts []kgo.Opt) (stop func(), _ error) {
 	ctx := b.Context()
 	cfg := kafka.Config{Group: group, Owner: "host", Slots: 1, Replicas: 1, AllowSingleReplica: true, Timing: ownership.Timing{TTL: time.Minute}, Hooks: ownership.Hooks{}}
 	own, err := kafka.New(ctx, cfg, opts...)
 	if err != nil {
-		return err
+		return func() {}, err
 	}
 	t, err := own.Acquire(ctx, name)
-	stop := func() {
+	stop = func() {
 		if t != nil {
-			_ = t.Release(context.Background())
+			_ = t.Release(ctx)
 		}
-		_ = own.Close(context.Background())
-	}
-	if keepRunning {
-		b.Cleanup(stop)
-	} else {
-		defer stop()
+		_ = own.Close(ctx)
 	}
 	if err != nil {
-		return err
+		return stop, err
 	}
 	const day = 24 * time.Hour
 	tick := time.Now().Truncate(day)
@@ -125,9 +165,9 @@ func runJob(b *testing.B, group, name string, keepRunning bool, opts []kgo.Opt) 
 	client := jobs.NewClient(job, own.JobBackend(), quietReporter{}, time.Now)
 	_, started, err := client.Begin(ctx, t, func() (jobs.Plan, error) { return client.PlanOnce(tick) })
 	if !started || keepRunning {
-		return err
+		return stop, err
 	}
-	return client.Finish(ctx, jobs.Completed, nil)
+	return stop, client.Finish(ctx, jobs.Completed, nil)
 }
 
 type quietReporter struct{}
