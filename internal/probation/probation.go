@@ -4,7 +4,8 @@
 //  1. While a process is young, it keeps a hint that says how long its successor must wait. The wait exceeds the
 //     process's age, so a successor that crashes at the same age gets no work. A clean exit removes the hint.
 //  2. A new process waits if it finds such a hint with its own name. Without one, it waits for a hint of another name if
-//     that process had itself followed a crash, because some supervisors give each restart a new name.
+//     that process had itself followed a crash, because some supervisors give each restart a new name. The hint of another
+//     build causes no wait, because the new build may be the repair.
 //  3. A young process rewrites its hint whenever another one starts. The hint of a live process causes no wait.
 //  4. The wait ends early if the group stays degraded, or if each of its members is dead or had its own wait ended early.
 //     So processes that crashed together restart together, and the first one does not get all the work.
@@ -51,11 +52,12 @@ const version = 1
 
 // record is the value of a hint. Its key is the process's ownership.Owner.
 type record struct {
-	Version int   `json:"v"`
-	Wait    int64 `json:"wait"`             // of a successor, in milliseconds
-	Repeat  bool  `json:"repeat,omitempty"` // The process followed a crash under another name.
-	Early   bool  `json:"early,omitempty"`  // Rule 4.
-	Replies int   `json:"replies,omitempty"`
+	Version int    `json:"v"`
+	Wait    int64  `json:"wait"`             // of a successor, in milliseconds
+	Repeat  bool   `json:"repeat,omitempty"` // The process followed a crash under another name.
+	Early   bool   `json:"early,omitempty"`  // Rule 4.
+	Replies int    `json:"replies,omitempty"`
+	Build   string `json:"build,omitempty"`
 }
 
 // Config describes one process and its group.
@@ -63,6 +65,7 @@ type Config struct {
 	Store  hint.Store
 	Scope  string
 	Self   ownership.Owner
+	Build  string // Identifies the program.
 	Timing ownership.Timing
 	// Group is called repeatedly during the wait.
 	Group func(context.Context) (Group, error)
@@ -123,17 +126,34 @@ func (p *Probation) Notice() { p.noticed.Notify() }
 // Run applies the rules until ctx ends or the process is no longer young. It retries failed requests without reporting
 // them, because the process's other requests report an outage.
 func (p *Probation) Run(ctx context.Context) {
-	for p.Waits() || time.Since(p.admittedAt) < youth*p.unit || !p.End(ctx) {
-		p.step(ctx)
+	for {
+		delay, done := p.Step(ctx)
+		if done {
+			return
+		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(min(max(p.age()/4, p.unit/150), p.unit/15)):
+		case <-time.After(delay):
 		case <-p.noticed:
-			p.replies++
+			p.noticed.Notify()
 			_ = retry.Sleep(ctx, p.unit/150) // One reply serves the processes that start together.
 		}
 	}
+}
+
+// Step is one round of Run. It returns the delay before the next one.
+func (p *Probation) Step(ctx context.Context) (delay time.Duration, done bool) {
+	if !p.Waits() && time.Since(p.admittedAt) >= youth*p.unit && p.End(ctx) {
+		return 0, true
+	}
+	select {
+	case <-p.noticed:
+		p.replies++
+	default:
+	}
+	p.step(ctx)
+	return min(max(p.age()/4, p.unit/150), p.unit/15), false
 }
 
 // End removes the process's hint and those that its crashed predecessors left, and reports whether they are gone. Call it
@@ -179,7 +199,9 @@ func (p *Probation) predecessors() (owners []ownership.Owner) {
 // wait returns the length of this process's wait.
 func (p *Probation) wait() (wait time.Duration) {
 	for _, owner := range p.predecessors() {
-		wait = max(wait, time.Duration(p.silent[owner].Wait)*time.Millisecond)
+		if r := p.silent[owner]; r.Build == "" || r.Build == p.cfg.Build {
+			wait = max(wait, time.Duration(r.Wait)*time.Millisecond)
+		}
 	}
 	return min(wait, maxWait*p.unit)
 }
@@ -202,6 +224,7 @@ func (p *Probation) publish(ctx context.Context) {
 		Repeat:  p.followsAnotherName(),
 		Early:   !p.Waits() && p.age() < p.wait(),
 		Replies: p.replies,
+		Build:   p.cfg.Build,
 	}
 	if r == p.stored {
 		return

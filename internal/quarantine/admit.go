@@ -39,18 +39,18 @@ const reportInterval = 30 * time.Second
 // Admit waits until a shard's work may start, or ctx ends. After a success, call Leave when the work has returned. The calls
 // for one shard must not overlap.
 func (g *Guard) Admit(ctx context.Context, w Work) error {
-	e := g.update(w.Shard, func(e *entry, now time.Time) { e.enter(loading, now) })
+	changed := g.Request(w.Shard)
 	r := reporter{Work: w, began: time.Now()}
 	for {
 		select {
 		case <-ctx.Done():
 			g.Leave(w.Tenure.CommitContext(), w.Shard)
 			return context.Cause(ctx)
-		case <-e.changed:
+		case <-changed:
 		case <-time.After(min(time.Second, cmp.Or(g.timing.Stall/4, time.Second))):
 		}
 		w.Tenure.Progress()
-		admitted, hold := g.state(e)
+		admitted, hold := g.State(w.Shard)
 		if admitted {
 			return nil
 		}
@@ -60,9 +60,16 @@ func (g *Guard) Admit(ctx context.Context, w Work) error {
 	}
 }
 
-func (g *Guard) state(e *entry) (admitted bool, hold *Hold) {
+// Request asks for the admission of a shard. The result fires when State may have changed.
+func (g *Guard) Request(shard int) <-chan struct{} {
+	return g.update(shard, func(e *entry, now time.Time) { e.enter(loading, now) }).changed
+}
+
+// State returns the answer to Request. hold is nil unless the shard waits because of crashes.
+func (g *Guard) State(shard int) (admitted bool, hold *Hold) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	e := cmp.Or(g.shards[shard], &entry{})
 	switch {
 	case e.isQuarantined(time.Now()):
 		hold = &Hold{Until: time.UnixMilli(e.Until).UTC(), Record: e.Record}

@@ -1,9 +1,11 @@
 package quarantine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,6 +21,7 @@ type Config struct {
 	Store hint.Store
 	Scope string
 	Self  ownership.Owner
+	Build string // The default is that of this program.
 	// MinTrial is how long work may have to wait for its input after its start.
 	MinTrial time.Duration
 	// QuickHandover means that the next owner may start within one write, so Leave always waits for that write.
@@ -30,7 +33,6 @@ type Config struct {
 // Guard admits the shards of one process. It is safe for concurrent use.
 type Guard struct {
 	timing  ownership.Timing
-	build   string
 	changed wake.Signal
 	ended   chan struct{}
 
@@ -53,7 +55,6 @@ const unknownValue = "unknown"
 func New(timing ownership.Timing) *Guard {
 	return &Guard{
 		timing:   timing,
-		build:    thisBuild(),
 		changed:  wake.NewSignal(),
 		ended:    make(chan struct{}),
 		shards:   map[int]*entry{},
@@ -61,22 +62,55 @@ func New(timing ownership.Timing) *Guard {
 	}
 }
 
+// Configure is Start for a caller that calls Step itself.
+func (g *Guard) Configure(cfg Config) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.cfg = cfg
+	g.cfg.Build = cmp.Or(cfg.Build, Build())
+}
+
+// Step reads the evidence on the shards that have arrived, applies the rules, and writes the hint. It returns the time until the
+// state may need to change by itself.
+func (g *Guard) Step(ctx context.Context) time.Duration {
+	g.load(ctx)
+	g.sync(ctx)
+	return g.interval()
+}
+
 // Start applies the rules in the background. Call stop when the work has ended; it stores that no crash has happened.
 //
 // A Guard admits shards even if its requests fail. It does not report that, because the process's other requests do.
 func (g *Guard) Start(cfg Config) (stop func(context.Context)) {
-	g.mu.Lock()
-	g.cfg = cfg
-	g.mu.Unlock()
+	g.Configure(cfg)
 	running, cancel := context.WithCancel(context.Background())
 	go g.run(running)
 	return func(ctx context.Context) {
 		cancel()
 		<-g.ended
 		if ctx.Err() == nil {
-			g.sync(ctx)
+			g.End(ctx)
 		}
 	}
+}
+
+// End stores a clean exit, which applies rule 5. It is the last Step.
+func (g *Guard) End(ctx context.Context) {
+	newest := g.read(ctx)
+	g.mu.Lock()
+	for shard, e := range g.shards {
+		if e.Seq > newest[shard].Seq {
+			newest[shard] = e.evidence
+		}
+	}
+	if slices.ContainsFunc(slices.Collect(maps.Values(newest)), evidence.isUndecided) {
+		for shard, v := range newest {
+			v.Seq++
+			g.shards[shard] = &entry{evidence: v.withCrashes(0)}
+		}
+	}
+	g.mu.Unlock()
+	g.sync(ctx)
 }
 
 // pause limits the writes to 200 kB a second, and the passes over the entries, while many shards start. A small set has no
@@ -90,20 +124,18 @@ func (g *Guard) pause() time.Duration {
 
 func (g *Guard) run(ctx context.Context) {
 	defer close(g.ended)
-	for {
+	for due := time.After(refreshInterval); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-g.changed:
-		case <-time.After(g.interval()):
+		case <-due:
 		}
-		g.load(ctx)
-		g.sync(ctx)
+		due = time.After(g.Step(ctx))
 		_ = retry.Sleep(ctx, g.pause())
 	}
 }
 
-// interval returns the time until the state may need to change by itself.
 func (g *Guard) interval() time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -137,13 +169,18 @@ func (g *Guard) load(ctx context.Context) {
 	if len(arrived) == 0 {
 		return
 	}
+	if g.inheritAll(arrived, g.read(ctx)) {
+		g.cfg.Warn(errors.New("processes have crashed soon after they started some of the work, so this one starts that work in stages to find the cause"))
+	}
+}
+
+// read returns the evidence of the other processes.
+func (g *Guard) read(ctx context.Context) map[int]evidence {
 	ctx, cancel := ctxutil.WithRequestTimeout(ctx, g.timing.RequestTimeout)
 	defer cancel()
 	hints, _ := g.cfg.Store.Hints(ctx, g.cfg.Scope)
 	delete(hints, g.cfg.Self.String()) // It describes a crash that has not happened.
-	if g.inheritAll(arrived, decode(hints, time.Now())) {
-		g.cfg.Warn(errors.New("processes have crashed soon after they started some of the work, so this one starts that work in stages to find the cause"))
-	}
+	return decode(hints, time.Now())
 }
 
 // inheritAll reports whether this process has got its first suspects.

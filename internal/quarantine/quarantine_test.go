@@ -93,9 +93,8 @@ func (s *service) runProcess(ctx context.Context) {
 	defer cancel()
 	store := &mortalStore{Store: &s.store}
 	g := New(ownership.Timing{}.WithDefaults())
-	g.build = s.build
 	s.record(func() { s.guard = g })
-	defer g.Start(Config{Store: store, Self: ownership.NewOwner("a"), Warn: func(error) {}})(context.Background())
+	defer g.Start(Config{Store: store, Build: s.build, Self: ownership.NewOwner("a"), Warn: func(error) {}})(context.Background())
 	crashAfter := func(d time.Duration) {
 		if retry.Sleep(ctx, d) == nil && !store.crashed.Swap(true) {
 			s.record(func() { s.crashes = append(s.crashes, time.Now()) })

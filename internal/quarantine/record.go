@@ -45,7 +45,7 @@ type evidence struct {
 	Trials     uint   `json:"trials,omitempty"` // That ended with a crash.
 	Alone      bool   `json:"alone,omitempty"`  // In the last trial.
 	Record     Record `json:"record,omitzero"`  // Of the last trial.
-	Builds     string `json:"builds,omitempty"` // That have failed a trial.
+	Builds     string `json:"builds,omitempty"` // That have crashed.
 	Began      int64  `json:"began,omitempty"`  // The start of the last trial.
 	Early      uint   `json:"early,omitempty"`  // The number of short quarantines; see Guard.nextDelay.
 	Delays     uint   `json:"delays,omitempty"` // The number of other quarantines.
@@ -104,9 +104,9 @@ const maxRange = 1 << 16
 // decode returns the newest evidence on each shard. It ignores hints of other versions.
 func decode(hints map[string]string, now time.Time) map[int]evidence {
 	newest := map[int]evidence{}
-	for _, value := range hints {
+	for _, key := range slices.Sorted(maps.Keys(hints)) { // All readers resolve a tie alike.
 		var s stored
-		if json.Unmarshal([]byte(value), &s) != nil || s.Version != version {
+		if json.Unmarshal([]byte(hints[key]), &s) != nil || s.Version != version {
 			continue
 		}
 		for _, g := range s.Groups {
@@ -128,8 +128,8 @@ func (g group) mergeInto(newest map[int]evidence) {
 	}
 }
 
-// thisBuild identifies the program by its modules, its revision and the size of its executable.
-var thisBuild = sync.OnceValue(func() string {
+// Build identifies the program by its modules, its revision and the size of its executable.
+var Build = sync.OnceValue(func() string {
 	sum := crc32.NewIEEE()
 	if info, ok := debug.ReadBuildInfo(); ok {
 		fmt.Fprint(sum, info)

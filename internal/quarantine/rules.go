@@ -11,6 +11,8 @@
 //     are long, those that were still waiting are excused, but only once, because one of them may be fatal too.
 //  4. A shard is quarantined after three failed trials, if it was alone in the last one and the crashes do not follow every
 //     shard. It gets another trial after a delay that doubles, in another build of the program, or when an operator asks.
+//  5. A deploy may be the repair, so it ends a search. A new build ignores the crashes of other builds, and a process that exits
+//     cleanly during a search clears all evidence.
 //
 // Hints are advice. If they are lost, a crash loop costs time but never safety.
 //
@@ -103,6 +105,9 @@ func (v evidence) withoutFirstCrash() evidence {
 	return v
 }
 
+// isUndecided reports whether the shard keeps meeting crashes, and the search has not blamed it.
+func (v evidence) isUndecided() bool { return v.Crashes >= 2 && !v.isConvicted() }
+
 func (v evidence) isConvicted() bool { return v.Alone && v.Trials >= failedTrials }
 
 // trialTime exceeds the time that the crashes took.
@@ -126,6 +131,9 @@ func (g *Guard) within(e *entry, now time.Time) int {
 
 // inherit applies the newest evidence to a shard that is about to start.
 func (g *Guard) inherit(e *entry, v evidence, now time.Time) {
+	if !v.isConvicted() && v.Builds != "" && !strings.Contains(v.Builds, g.cfg.Build) {
+		v = evidence{Seq: v.Seq, Expires: v.Expires, Builds: withBuild(v.Builds, g.cfg.Build)} // The list lets a fleet with several builds search.
+	}
 	e.evidence = v
 	e.Seq++
 	e.groupSize = 0
@@ -135,7 +143,7 @@ func (g *Guard) inherit(e *entry, v evidence, now time.Time) {
 	}
 	switch {
 	case !e.isConvicted():
-	case e.lifted || !strings.Contains(e.Builds, g.build):
+	case e.lifted || !strings.Contains(e.Builds, g.cfg.Build):
 		e.Until = now.UnixMilli()
 	case e.Until == 0:
 		e.Until = now.Add(g.nextDelay(e, now)).UnixMilli()
@@ -233,7 +241,7 @@ func (g *Guard) afterCrash(e *entry, counts phaseCounts, now time.Time) evidence
 		v.Alone = e.alone
 		v.Record = e.current
 		v.Until = 0
-		v.Builds = withBuild(v.Builds, g.build)
+		v.Builds = withBuild(v.Builds, g.cfg.Build)
 	case counts[onTrial] > 0 && e.phase == waiting && v.Within > 2 && !v.Alone && !v.Excused:
 		v = v.withCrashes(1)
 		v.Excused = true
@@ -242,6 +250,7 @@ func (g *Guard) afterCrash(e *entry, counts phaseCounts, now time.Time) evidence
 		v.Crashes++
 		if v.Crashes > 1 { // Each change of the age costs a write, so ordinary starts leave it out.
 			v.Within = g.within(e, now)
+			v.Builds = withBuild(v.Builds, g.cfg.Build)
 		}
 	case e.phase != waiting:
 	case counts[young] > 0 && v.Waits < maxWaits:

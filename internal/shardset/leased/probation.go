@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tenure-go/tenure/internal/probation"
+	"github.com/tenure-go/tenure/internal/quarantine"
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -15,6 +16,7 @@ func (m *member) beginProbation(ctx context.Context) (err error) {
 		Store:  m.store,
 		Scope:  "restarts/" + m.set.name,
 		Self:   m.Self(),
+		Build:  quarantine.Build(),
 		Timing: m.cfg.Timing,
 		Group:  m.group,
 		Admit:  func() { m.update(func() { m.onProbation = false }) },

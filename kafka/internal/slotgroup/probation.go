@@ -5,6 +5,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/hint"
 	"github.com/tenure-go/tenure/internal/probation"
+	"github.com/tenure-go/tenure/internal/quarantine"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -26,6 +27,7 @@ func (m *Member) beginProbation(ctx context.Context) (err error) {
 		Store:  store,
 		Scope:  restartScope,
 		Self:   m.owner,
+		Build:  quarantine.Build(),
 		Timing: m.timing,
 		Group:  m.describeForProbation,
 		Admit:  m.admit,
