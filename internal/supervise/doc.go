@@ -10,9 +10,10 @@
 //     answers when work that began after the question has succeeded, unless it was failing itself a moment ago.
 //  3. A member refuses its failing shards when another one has answered. If its other shards succeed, the shard may be at fault,
 //     so it keeps a shard that another member refuses, and it ignores the answer of a member that asks too.
-//  4. Idle members cannot answer. So if nobody answers and nobody else asks, the member refuses one shard as a probe. If
+//  4. A member without work can only reply that it is idle. If nobody answers and nobody else asks, the member refuses one shard as a probe. If
 //     its next owner does not ask either, the member refuses the others.
-//  5. After a refusal the member gets no shards for 30 s, and then one. Any success ends that, and another refusal doubles it.
+//  5. After a refusal the member gets no shards for 30 s, and then one. Any success ends that, and another refusal doubles it, up
+//     to 2 minutes.
 //
 // A member also refuses a shard at once if its work gives the shard up, or ignores its cancellation, or if the member's session
 // keeps expiring. Package plan moves the refused shards.

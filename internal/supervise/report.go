@@ -41,6 +41,7 @@ type Report struct {
 	Backoff  bool     `json:"backoff,omitempty"` // See plan.Member.
 	Question Question `json:"question,omitzero"`
 	Answer   int64    `json:"answer,omitempty"` // It answers the questions up to this ID.
+	Idle     bool     `json:"idle,omitempty"`   // The member has seen a question, but has no work.
 }
 
 // Question asks the other members for a success.
@@ -102,7 +103,7 @@ func (r Report) Known() bool { return r.Version == version || r.Rules == Rules }
 
 // Normal reports whether r has nothing to tell.
 func (r Report) Normal() bool {
-	return len(r.Groups) == 0 && r.TrialCap == 0 && !r.Backoff && !r.Probation && r.Question.ID == 0 && r.Answer == 0
+	return len(r.Groups) == 0 && r.TrialCap == 0 && !r.Backoff && !r.Probation && r.Question.ID == 0 && r.Answer == 0 && !r.Idle
 }
 
 // Conditions yields the listed shards of a set of the given size.

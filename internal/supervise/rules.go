@@ -35,6 +35,7 @@ type durations struct {
 	patience             time.Duration // Rule 2. The other members get as long to notice their own failures.
 	settle               time.Duration // How much later than another a member may recover from a shared outage, or answer.
 	minPeriod, maxPeriod time.Duration // Rule 5.
+	memory               time.Duration // Of a backoff, an expired session and an operator's move.
 	longAttempt          time.Duration // Shards that have run for longer are assumed to have succeeded before that.
 	stop                 time.Duration // How long cancelled work may take to return.
 }
@@ -45,7 +46,8 @@ func newDurations(timing ownership.Timing) durations {
 		patience:    unit / 5,
 		settle:      2 * unit / 3,
 		minPeriod:   2 * unit,
-		maxPeriod:   40 * unit,
+		maxPeriod:   8 * unit,
+		memory:      40 * unit,
 		longAttempt: max(2*unit, timing.Stall),
 		stop:        timing.Drain + unit/15, // The contexts of requests end after Drain.
 	}
@@ -54,30 +56,32 @@ func newDurations(timing ownership.Timing) durations {
 // rules is the state of one member. Its methods take the time, and neither wait nor read a clock.
 type rules struct {
 	durations
-	kind   Kind
-	shards map[int]*entry
-	peers  peers
+	kind       Kind
+	shards     map[int]*entry
+	peers      peers
+	aloneSince time.Time // No other member has had a question since then.
 
 	stopped wake.Broadcast // Some work has returned or stalled.
 
 	retrying    int           // The shards that had failed at the last advance.
 	took        time.Duration // By the last failed attempt.
-	succeededAt time.Time
-	failedAgain bool // A failing shard has failed since the last advance.
-	recovered   bool // A failing shard has succeeded since then.
+	workedAt    time.Time     // When work last began or succeeded.
+	failedAgain bool          // A failing shard has failed since the last advance.
+	recovered   bool          // A failing shard has succeeded since then.
 
 	question    Question
 	askedAt     time.Time
 	sick        bool      // No work that began after the question has succeeded.
 	steadySince time.Time // No shard has begun or ceased to be failing since then.
 	answer      int64
+	idle        bool
 
 	period       time.Duration
 	backoffUntil time.Time // Of the current or the last backoff.
 	backoff      bool
 	trialCap     int // 0 outside the trial that follows a backoff.
 
-	losses int // Of the session, each within maxPeriod of the previous one.
+	losses int // Of the session, each within memory of the previous one.
 	lostAt time.Time
 }
 
@@ -88,15 +92,20 @@ type peers struct {
 	took          time.Duration // The longest of those questions.
 	answer        int64         // The newest.
 	healthyAnswer int64         // The newest of a member without a question.
+	idle          bool          // Some member is idle.
 	refused       map[int]bool
 	failing       map[int]bool // On a member that keeps the shard.
 }
 
-func (r *rules) observe(reports []Report, size int) {
+func (r *rules) observe(reports []Report, size int, now time.Time) {
+	if r.peers.asking {
+		r.aloneSince = now
+	}
 	p := peers{seen: r.peers.seen, refused: map[int]bool{}, failing: map[int]bool{}}
 	for _, report := range reports {
 		p.seen = max(p.seen, report.Question.ID, report.Answer)
 		p.asking = p.asking || report.Question.ID != 0
+		p.idle = p.idle || report.Idle
 		p.took = max(p.took, time.Duration(report.Question.Seconds)*time.Second)
 		p.answer = max(p.answer, report.Answer)
 		if report.Question.ID == 0 {
@@ -118,6 +127,7 @@ func (r *rules) begin(e *entry, now time.Time) {
 	e.since = now
 	e.seen = r.peers.seen
 	e.busy = false
+	r.workedAt = now
 }
 
 // start records that an attempt can work.
@@ -131,7 +141,7 @@ func (r *rules) start(e *entry, now time.Time) {
 }
 
 func (r *rules) awaitRecovery(e *entry, now time.Time) {
-	e.runsAt = now.Add(2 * max(r.patience, e.took, r.took))
+	e.runsAt = now.Add(3*max(e.took, r.took)/2 + 2*r.patience)
 }
 
 // fail applies rule 2 to a failure of work that began at the given time.
@@ -142,7 +152,7 @@ func (r *rules) fail(e *entry, began, now time.Time, err error) {
 	}
 	r.took = e.took
 	if e.failures == 0 {
-		e.failedAt = began
+		e.failedAt = now.Add(-e.took)
 	}
 	e.failures++
 	e.err = errorText(err)
@@ -168,27 +178,31 @@ func (r *rules) ask(now time.Time) {
 	r.unsettle(now)
 }
 
-func (r *rules) unsettle(now time.Time) {
-	r.steadySince = now
+func (r *rules) unsettle(at time.Time) {
+	if at.After(r.steadySince) {
+		r.steadySince = at
+	}
 	r.answer = 0
 }
 
-// recover forgets the failures of a shard whose work has succeeded, or has had no reason to fail for some time.
-func (r *rules) recover(e *entry, now time.Time) {
+// recover forgets the failures of a shard whose work has succeeded, or has had no reason to fail, since the given time.
+func (r *rules) recover(e *entry, since time.Time) {
 	if e.failing {
 		r.recovered = true
-		r.unsettle(now)
+		r.unsettle(since)
 	}
 	e.forgetFailures()
 	e.took = 0
 }
 
-// succeed records a success of work that began when seen was the newest question.
-func (r *rules) succeed(seen int64, now time.Time) {
+// succeed records a success of work that began at the given time, when seen was the newest question.
+func (r *rules) succeed(seen int64, began, now time.Time) {
 	if seen < r.question.ID {
 		return
 	}
-	r.succeededAt = now
+	if r.sick {
+		r.unsettle(began)
+	}
 	r.sick = false
 	r.backoff = false
 	r.trialCap = 0
@@ -209,7 +223,7 @@ func (r *rules) margin(took time.Duration) time.Duration { return max(r.settle, 
 // delay applies rule 1.
 func (r *rules) delay(shard int, e *entry) time.Duration {
 	limit := min(max(outageDelay, time.Duration(r.retrying)*retryPace), maxDelay)
-	if r.retrying <= 1 && r.succeededAt.After(e.failedAt.Add(r.patience)) {
+	if r.retrying <= 1 && e.failing && !r.sick {
 		limit = maxDelay
 	}
 	return backoff(shard, e.failures, limit)
@@ -222,28 +236,26 @@ func backoff(shard, failures int, limit time.Duration) time.Duration {
 	return time.Duration(float64(ceiling) * (1 + jitter) / 2)
 }
 
-// judge applies rules 3 and 4. It is the only place that moves a shard because its attempts fail.
-func (r *rules) judge(d *deadlines) {
-	if r.question.ID == 0 || !d.reached(r.askedAt.Add(r.patience)) {
+// judge applies rules 3 and 4 after a further failure. It is the only place that moves a shard because its attempts fail.
+func (r *rules) judge(now time.Time) {
+	if r.question.ID == 0 || now.Sub(r.askedAt) < r.patience {
 		return
 	}
-	// Only a failure after the answer shows that this member is worse.
-	all := r.failedAgain && r.sick && r.peers.answer >= r.question.ID
-	failing := r.failedAgain && r.peers.healthyAnswer >= r.question.ID
-	probe := r.sick && !r.peers.asking && d.reached(r.askedAt.Add(2*r.patience))
-	if probe {
-		for _, e := range r.shards {
-			probe = probe && !e.refused
-			all = all || e.refused && e.tenures == 0 && d.reached(e.leftAt.Add(r.margin(r.took)))
+	answered := r.peers.answer >= r.question.ID
+	all := r.sick && answered
+	alone := r.sick && !r.peers.asking && now.Sub(r.aloneSince) >= r.margin(r.took)
+	probe := alone && !answered && r.peers.idle
+	for _, e := range r.shards {
+		if e.refused {
+			probe = false
+			all = all || alone && e.tenures == 0 && now.Sub(e.leftAt) >= r.margin(r.took)
 		}
 	}
-	if !all && !failing && !probe {
-		return
-	}
+	failing := r.peers.healthyAnswer >= r.question.ID
 	for _, shard := range slices.Sorted(maps.Keys(r.shards)) {
 		e := r.shards[shard]
-		if e.retries() && (all || e.failing && !r.peers.refused[shard] && (failing || probe)) {
-			r.refuse(e, d.now)
+		if e.retries() && (all || (failing || probe) && e.failing && !r.peers.refused[shard]) {
+			r.refuse(e, now)
 			probe = false
 		}
 	}
@@ -255,7 +267,7 @@ func (r *rules) refuse(e *entry, now time.Time) {
 		return
 	}
 	switch waited := now.Sub(r.backoffUntil); {
-	case waited > r.maxPeriod:
+	case waited > r.memory:
 		r.period = r.minPeriod
 	case waited >= 0:
 		r.period = min(2*r.period, r.maxPeriod)
@@ -294,17 +306,21 @@ func (d *deadlines) expired(t *time.Time) bool {
 // advance applies the events since its last call and the passage of time. It returns the next deadline, or zero.
 func (r *rules) advance(now time.Time) time.Time {
 	d := &deadlines{now: now}
-	running := false
+	var running *entry // The one that has run for longest.
 	for shard, e := range r.shards {
 		r.advanceShard(shard, e, d)
-		running = running || e.runs
+		if e.runs && (running == nil || e.since.Before(running.since)) {
+			running = e
+		}
 	}
-	succeeding := r.kind == Shards && running
+	succeeding := r.kind == Shards && running != nil
 	if succeeding {
-		r.succeed(r.peers.seen, now)
+		r.succeed(r.peers.seen, running.since, now)
 	}
-	r.judge(d)
-	r.failedAgain = false
+	if r.failedAgain {
+		r.failedAgain = false
+		r.judge(now)
+	}
 	r.summarize(d)
 	if succeeding && r.peers.asking {
 		d.reached(r.answersAt())
@@ -319,7 +335,7 @@ func (r *rules) advanceShard(shard int, e *entry, d *deadlines) {
 	if d.expired(&e.runsAt) {
 		e.runs = true
 		e.progressed = e.progressed || r.kind == Shards
-		r.recover(e, d.now)
+		r.recover(e, e.since)
 	}
 	if d.expired(&e.stallAt) {
 		r.fail(e, d.now.Add(-e.took), d.now, errIgnoresCancellation)
@@ -341,13 +357,14 @@ func (r *rules) advanceShard(shard int, e *entry, d *deadlines) {
 
 // summarize updates what depends on all shards: the question, the retries of rule 1 and the trial of rule 5.
 func (r *rules) summarize(d *deadlines) {
-	var failing, undecided bool
+	var busy, failing, undecided bool
 	var took time.Duration
 	owned := 0
 	r.retrying = 0
 	for _, e := range r.shards {
 		if e.tenures > 0 && !e.stalled {
 			owned++
+			busy = busy || e.busy || r.kind == Shards
 			undecided = undecided || e.loading || e.failures > 0 || !e.runsAt.IsZero()
 		}
 		if !e.retries() {
@@ -361,6 +378,7 @@ func (r *rules) summarize(d *deadlines) {
 		}
 	}
 	r.recovered = false
+	r.idle = r.peers.asking && !busy && r.retrying == 0 && d.reached(r.workedAt.Add(r.settle))
 	r.question.Seconds = int(took / time.Second)
 	if !failing || r.question.ID == 0 {
 		r.question = Question{}
@@ -370,7 +388,7 @@ func (r *rules) summarize(d *deadlines) {
 		r.backoff = false
 		r.trialCap = owned + 1
 	}
-	if r.trialCap > 0 && d.reached(r.backoffUntil.Add(r.minPeriod)) && !undecided { // The member is idle.
+	if r.trialCap > 0 && owned >= r.trialCap && !undecided && d.reached(r.workedAt.Add(r.minPeriod)) { // The trial has no input.
 		r.trialCap = 0
 	}
 }
@@ -394,6 +412,7 @@ func (r *rules) report(forPlan bool) Report {
 	if !forPlan {
 		report.Question = r.question
 		report.Answer = r.answer
+		report.Idle = r.idle
 	}
 	return report
 }
@@ -402,6 +421,7 @@ func (r *rules) report(forPlan bool) Report {
 func (r *rules) claim(e *entry, now time.Time) {
 	e.tenures++
 	e.avoidUntil = time.Time{}
+	r.workedAt = now
 	r.steadySince = cmp.Or(r.steadySince, now)
 }
 
@@ -412,7 +432,7 @@ func (r *rules) release(e *entry, now time.Time) {
 	if e.moving {
 		e.moving = false
 		e.blockedUntil = now.Add(r.settle / 2)
-		e.avoidUntil = now.Add(r.maxPeriod)
+		e.avoidUntil = now.Add(r.memory)
 	}
 }
 
@@ -430,7 +450,7 @@ const lossLimit = 3
 // lose records that a tenure has ended with its session. It reports whether that keeps happening.
 func (r *rules) lose(now time.Time) bool {
 	switch since := now.Sub(r.lostAt); {
-	case since > r.maxPeriod:
+	case since > r.memory:
 		r.losses = 1
 	case since > r.settle/2: // Otherwise it is another tenure of the same session.
 		r.losses++

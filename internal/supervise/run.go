@@ -28,7 +28,7 @@ type Work struct {
 type Failure struct {
 	Err   error
 	Try   int           // Counts from 1, and restarts after a success.
-	Since time.Duration // Since the first of those attempts began.
+	Since time.Duration // Since the first of those attempts began, or 0 if this is the first.
 	// Final means that the tenure has ended, so the next attempt needs a new claim.
 	Final bool
 }
@@ -170,7 +170,9 @@ func (s *Supervisor) attemptFailed(shard, try int, err error) (next nextAttempt)
 			return
 		}
 		s.rules.fail(e, e.since, now, err)
-		next.Since = now.Sub(e.failedAt)
+		if try > 1 {
+			next.Since = now.Sub(e.failedAt)
+		}
 		next.delay = s.rules.delay(shard, e)
 	})
 	return next
@@ -181,7 +183,7 @@ func (s *Supervisor) gaveUp(shard int) {
 	s.update(shard, func(e *entry, now time.Time) {
 		e.failures = max(e.failures, 1)
 		s.rules.refuse(e, now)
-		s.rules.abandon(e, min(2*s.rules.period, s.rules.maxPeriod)+s.rules.patience, now)
+		s.rules.abandon(e, 2*s.rules.period+s.rules.patience, now)
 	})
 }
 

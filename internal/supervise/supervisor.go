@@ -31,7 +31,7 @@ func New(kind Kind, timing ownership.Timing) *Supervisor {
 		Quarantine: quarantine.New(timing),
 		stall:      timing.Stall,
 		changed:    wake.NewSignal(),
-		rules:      rules{durations: newDurations(timing), kind: kind, shards: map[int]*entry{}},
+		rules:      rules{durations: newDurations(timing), kind: kind, workedAt: time.Now(), shards: map[int]*entry{}},
 	}
 }
 
@@ -68,7 +68,7 @@ func (s *Supervisor) advance() (next time.Time) {
 func (s *Supervisor) Observe(others []Report, size int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.rules.observe(others, size)
+	s.rules.observe(others, size, time.Now())
 	s.changed.Notify()
 }
 
@@ -159,6 +159,9 @@ func (s *Supervisor) Working(shard int) {
 		s.rules.begin(e, time.Now())
 		e.busy = true
 	}
+	if s.rules.idle {
+		s.changed.Notify()
+	}
 }
 
 // Succeeded records that an attempt has stored a result. It is cheap enough for each commit.
@@ -173,7 +176,7 @@ func (s *Supervisor) Succeeded(shard int) {
 		s.changed.Notify()
 	}
 	r.recover(e, now)
-	r.succeed(e.seen, now)
+	r.succeed(e.seen, e.since, now)
 	r.begin(e, now)
 	e.progressed = true
 	e.runs = true

@@ -73,19 +73,19 @@ func TestRequestsDiscardTheState(t *testing.T) {
 			}()
 			l.wantState(state + 2)
 		}
-		if m := l.Members()[0]; m.Refused != 0 {
-			l.Errorf("panics made the member refuse its shard: %+v", m)
+		if s := l.Statuses()[0]; s.State == shard.Failing {
+			l.Errorf("panics count as failures: %v", s)
 		}
 		for state := range int32(100) {
 			_ = l.Do(l.Context(), 0, func(context.Context, int32) error { return fmt.Errorf("writing: %w", shard.ErrReload) })
 			l.wantState(state + 102)
 		}
-		if m := l.Members()[0]; m.Refused != 1 || !strings.HasPrefix(m.Error, "writing") {
-			l.Errorf("after 10 s of reloads: %+v", m)
+		if s := l.Statuses()[0]; s.State != shard.Failing || !strings.HasPrefix(s.Error, "writing") {
+			l.Errorf("after 10 s of reloads: %v", s)
 		}
 		time.Sleep(10 * time.Second)
-		if m := l.Members()[0]; m.Refused != 0 {
-			l.Errorf("after the recovery: %+v", m)
+		if s := l.Statuses()[0]; s.State != shard.Running {
+			l.Errorf("after the recovery: %v", s)
 		}
 	})
 }

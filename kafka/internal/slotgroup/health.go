@@ -28,11 +28,12 @@ const ReportScope = "report"
 type StoredReport struct {
 	supervise.Report
 	Address string `json:"address,omitempty"`
+	// Generation is the group's. A member that leaves or crashes causes a rebalance, which makes its report obsolete.
+	Generation int32 `json:"generation,omitempty"`
 }
 
 const (
-	reportTTL      = time.Hour   // Routers use a report only while the group lists its member.
-	questionTTL    = time.Minute // The other members use a report until it expires.
+	reportTTL      = time.Hour
 	reportInterval = 250 * time.Millisecond
 )
 
@@ -60,10 +61,13 @@ func (m *Member) exchangeReports() {
 	ctx := m.Closing()
 	var stored string
 	var refreshAt time.Time
-	var observed map[string]string
+	var observer reportObserver
 	for retry.Sleep(ctx, reportInterval) == nil {
-		observed = m.observeReports(ctx, observed)
-		h := m.reportHint()
+		m.mu.Lock()
+		generation := m.shards.generation
+		m.mu.Unlock()
+		observer.observe(ctx, m, generation)
+		h := m.reportHint(generation)
 		if h.Value != stored || stored != "" && !time.Now().Before(refreshAt) {
 			request, cancel := context.WithTimeout(ctx, m.timing.RequestTimeout)
 			err := claimlog.CurrentHints(m.Log).PutHint(request, h)
@@ -78,41 +82,55 @@ func (m *Member) exchangeReports() {
 		select {
 		case <-ctx.Done():
 		case <-m.reportsChanged:
-		case <-time.After(m.timing.TTL / 8): // The probation may have ended, or a report may have expired.
+		case <-time.After(m.timing.TTL / 8): // The probation or the generation may have ended.
 		}
 	}
 }
 
-// observeReports takes the hints of its last call, and returns the current ones. It reads memory.
-func (m *Member) observeReports(ctx context.Context, last map[string]string) map[string]string {
+// reportObserver passes the reports of the other members to the supervisor. It reads only memory.
+type reportObserver struct {
+	values     map[string]string
+	generation int32
+	since      time.Time // Of the generation.
+	oldest     int32     // The last generation that all members have had time to report.
+}
+
+func (o *reportObserver) observe(ctx context.Context, m *Member, generation int32) {
+	if generation != o.generation {
+		o.generation = generation
+		o.since = time.Now()
+	}
+	oldest := o.oldest
+	if oldest == 0 || time.Since(o.since) > m.timing.TTL/3 {
+		oldest = generation
+	}
 	values, _ := claimlog.CurrentHints(m.Log).Hints(ctx, ReportScope) // Without a log there is no evidence.
 	delete(values, m.owner.String())
-	if maps.Equal(values, last) {
-		return last
+	if maps.Equal(values, o.values) && oldest == o.oldest && oldest == generation {
+		return
 	}
+	o.values = values
+	o.oldest = oldest
 	var reports []supervise.Report
 	for _, value := range values {
 		var r StoredReport
-		if json.Unmarshal([]byte(value), &r) == nil {
+		// A recreated group counts from 1 again, so a much higher generation is obsolete too.
+		if json.Unmarshal([]byte(value), &r) == nil && r.Generation >= oldest && r.Generation <= generation+1 {
 			reports = append(reports, r.Report)
 		}
 	}
 	m.role.Health.Observe(reports, maxReportedSlots)
-	return values
 }
 
 // maxReportedSlots keeps a damaged report from filling the memory.
 const maxReportedSlots = 1 << 20
 
-func (m *Member) reportHint() hint.Hint {
+func (m *Member) reportHint(generation int32) hint.Hint {
 	h := hint.Hint{Scope: ReportScope, Key: m.owner.String(), TTL: reportTTL}
-	r := StoredReport{Report: m.role.Health.Report(), Address: m.role.Address}
+	r := StoredReport{Report: m.role.Health.Report(), Address: m.role.Address, Generation: generation}
 	r.Probation = m.role.Shards && m.OnProbation()
-	switch {
-	case r.Probation: // The member is not in the group.
+	if r.Probation { // No rebalance follows its exit.
 		h.TTL = m.timing.TTL
-	case !m.role.Shards || r.Question.ID != 0 || r.Answer != 0:
-		h.TTL = questionTTL
 	}
 	if !r.Normal() {
 		value, _ := json.Marshal(r) // Strings and numbers cannot fail.

@@ -1,0 +1,169 @@
+package supervise
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/testutil"
+)
+
+// mix writes a random script. A failing test prints the script, which can become a file in testdata.
+type mix struct {
+	*rand.Rand
+	strings.Builder
+	size, shards int
+	kind         string
+	untouched    []string // The first members that no event has named.
+}
+
+func pick[T any](m *mix, choices ...T) T { return choices[m.IntN(len(choices))] }
+
+func (m *mix) line(format string, args ...any) { fmt.Fprintf(m, format+"\n", args...) }
+
+func (m *mix) between(least, most int) int { return least + m.IntN(most-least+1) }
+
+// fleet starts up to 30 members.
+func (m *mix) fleet(leastMembers, leastShards int) {
+	m.size = max(leastMembers, pick(m, m.between(1, 4), m.between(2, 8), m.between(2, 30)))
+	m.shards = max(leastShards, pick(m, m.between(1, m.size), m.size, m.between(m.size, 3*m.size), m.between(m.size, 60)))
+	for i := range m.size {
+		m.untouched = append(m.untouched, fmt.Sprint("m", i+1))
+	}
+	m.kind = pick(m, "partitions", "partitions", "shards")
+	m.line("members %d %s %d load %d%%", m.size, m.kind, m.shards, pick(m, 10, 25, 40))
+}
+
+func (m *mix) takeMember() string {
+	i := m.IntN(len(m.untouched))
+	name := m.untouched[i]
+	m.untouched = append(m.untouched[:i], m.untouched[i+1:]...)
+	return name
+}
+
+// attempt returns how long a call takes to fail.
+func (m *mix) attempt() time.Duration {
+	return pick[time.Duration](m, 100, 100, 1000, 5000, 10_000, 30_000) * time.Millisecond
+}
+
+// changes adds deploys, scaling and kills. At least half of the first members stay.
+func (m *mix) changes(until int) {
+	for range m.IntN(4) {
+		at := m.IntN(until)
+		switch kind := pick(m, "replace", "replace", "join", "stop", "kill"); {
+		case kind == "join" || len(m.untouched) == 0 || kind != "replace" && len(m.untouched) <= max(2, m.size/2):
+			m.line("at %ds join", at)
+		default:
+			m.line("at %ds %s %s", at, kind, m.takeMember())
+		}
+	}
+}
+
+// sharedOutage makes all members fail alike.
+func sharedOutage(m *mix) {
+	m.fleet(1, 5) // After any changes, idle members leave the work to at least two. See outage_with_idle_members.txt.
+	end := 0
+	luck := 0.0
+	attempt := m.attempt()
+	for range m.between(1, 2) {
+		from := end + m.between(0, 20)
+		length := pick(m, m.between(1, 10), m.between(10, 40), m.between(40, 150))
+		if m.kind == "partitions" { // Shards that still hang look like a success beside those that fail at once.
+			attempt = m.attempt()
+		}
+		if attempt < time.Second || m.IntN(2) == 0 {
+			m.line("at %ds fail for %ds hanging %v", from, length, attempt)
+		} else { // Chance decides, for each group, how long its last call outlasts the outage. That time adds to the backlog too.
+			m.line("at %ds fail for %ds after %v", from, length, attempt)
+			luck += attempt.Seconds() * 5 / 3
+		}
+		end = from + length
+	}
+	m.changes(end + 5)
+	m.line("run %ds", 4*end+120)
+	m.line("want refusals <= 0")
+	m.line("want spread <= plain")
+	m.line("want catch-up <= 1.25 plain + 3 + %.1f", luck)
+}
+
+// sickMember makes the calls of one member fail, perhaps after a shared outage and beside a bad record.
+func sickMember(m *mix) {
+	m.fleet(2, 1)
+	onset := m.between(40, 90)
+	attempt := m.attempt()
+	sick := m.untouched[m.IntN(min(m.size, m.shards))]
+	if m.IntN(3) == 0 {
+		m.line("at 0s fail for %ds after %v", m.between(1, onset), attempt)
+	}
+	if m.IntN(3) == 0 && m.shards > 2*m.size {
+		m.line("at 0s fail shard %d", m.IntN(m.shards))
+	}
+	if m.IntN(3) == 0 {
+		m.line("at %ds join", m.IntN(onset+20))
+	}
+	bound := 30*time.Second + 2*attempt
+	m.line("at %ds fail on %s after %v", onset, sick, attempt)
+	m.line("run %v", time.Duration(onset)*time.Second+bound+5*time.Second)
+	m.line("want healed <= %v", bound.Seconds())
+}
+
+// badRelease rolls a crashing release back.
+func badRelease(m *mix) {
+	m.fleet(1, 2)
+	rollback := m.between(30, 300)
+	m.line("at 0s release %s crashing-after %ds", pick(m, "good", "bad"), pick(m, 1, 3, 10, 20, 45))
+	m.line("at %ds release good", rollback)
+	m.line("run %ds", rollback+60)
+	m.line("want resumed <= 25") // The session of a process that has just crashed must expire first.
+}
+
+// fatalRecord makes one shard crash each of its owners.
+func fatalRecord(m *mix) {
+	m.fleet(1, 2)
+	m.line("at 0s crash shard %d", m.IntN(m.shards))
+	m.line("run 5m")
+	m.line("want crashes <= 9")
+	m.line("want settled <= 180")
+}
+
+// figures collects the largest value of each measure.
+type figures struct {
+	sync.Mutex
+	worst map[string]float64
+}
+
+func (f *figures) add(name string, value float64) {
+	f.Lock()
+	defer f.Unlock()
+	if worst, known := f.worst[name]; !known || value > worst {
+		f.worst[name] = math.Round(10*value) / 10
+	}
+}
+
+func TestRandomScenarios(t *testing.T) {
+	seeds := uint64(10)
+	if testutil.Full() {
+		seeds = 1000
+	}
+	first := testutil.Seed(t, 1)
+	for name, write := range map[string]func(*mix){"SharedOutage": sharedOutage, "SickMember": sickMember, "BadRelease": badRelease, "FatalRecord": fatalRecord} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := &figures{worst: map[string]float64{}}
+			for seed := first; seed < first+seeds; seed++ {
+				m := &mix{Rand: rand.New(rand.NewPCG(seed, 0))}
+				m.line("# TENURE_SEED=%d", seed)
+				write(m)
+				_, margins := simulate(t, m.String())
+				for measure, margin := range margins {
+					f.add(measure, margin)
+				}
+			}
+			testutil.Figure(t, "%d seeds; the closest values, less their limits: %v", seeds, f.worst)
+		})
+	}
+}
