@@ -171,10 +171,10 @@ func TestOnlyFatalShardsAreQuarantined(t *testing.T) {
 		{12, []int{11}, 0, 2 * time.Minute},
 		{50, []int{47}, 0, 160 * time.Second},
 		{12, []int{7}, 3 * time.Second, 160 * time.Second},
-		{12, []int{7}, 5 * time.Second, 3 * time.Minute},
+		{12, []int{7}, 5 * time.Second, 150 * time.Second},
 		{12, []int{3, 4}, 0, 4 * time.Minute},
 		{12, []int{0, 5, 9}, 0, 5 * time.Minute},
-		{12, []int{7}, 20 * time.Second, 8 * time.Minute},
+		{12, []int{7}, 20 * time.Second, 6 * time.Minute},
 	} {
 		t.Run(fmt.Sprint(c.size, c.fatal, c.after), func(t *testing.T) {
 			withService(t, c.size, func(s *service) {
