@@ -44,7 +44,7 @@ func BenchmarkListing(b *testing.B) {
 	stop()
 	copyJob(b, client, groups[:stored-running])
 	var all sync.WaitGroup
-	starting := make(chan struct{}, 50)
+	starting := make(chan struct{}, 25)
 	stops := make([]func(), running)
 	defer func() {
 		for _, stop := range stops {
@@ -146,6 +146,11 @@ func runJob(b *testing.B, group, name string, keepRunning bool, opts []kgo.Opt) 
 	ctx := b.Context()
 	cfg := kafka.Config{Group: group, Owner: "host", Slots: 1, Replicas: 1, AllowSingleReplica: true, Timing: ownership.Timing{TTL: time.Minute}, Hooks: ownership.Hooks{}}
 	own, err := kafka.New(ctx, cfg, opts...)
+	for range 3 { // A broker with this many topics can be slow to answer.
+		if err != nil {
+			own, err = kafka.New(ctx, cfg, opts...)
+		}
+	}
 	if err != nil {
 		return func() {}, err
 	}
