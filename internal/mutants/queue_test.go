@@ -11,7 +11,7 @@ var queueMutants = []mutant{
 		" || !m.clock.Now().Before(safe) {", " {", "r.driver.Confirm(safe, end)", "r.driver.Confirm(safe.Add(time.Hour), end.Add(time.Hour))",
 	}, "TestQueueGrantsOnlyWithinTheDeadline", ""},
 	{"a session's deadline is an hour late", "kafka/internal/lockqueue/session.go", []string{
-		"d.Add(m.timing.Usable() - m.timing.TTL)", "d.Add(time.Hour)",
+		"mode.Deadlines(m.timing, d)", "mode.Deadlines(m.timing, d.Add(time.Hour))",
 	}, "TestQueueOwnership/CutOff", ""},
 	{"DescribeGroups proves the end of a session", "kafka/internal/lockqueue/monitor.go", []string{
 		"if proved {", "if proved || err == nil {",

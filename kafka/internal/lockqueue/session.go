@@ -15,6 +15,7 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/membership"
+	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -42,7 +43,7 @@ func (m *Member) deadlines(s *session) (safe, end time.Time) {
 	if fromLog := s.logChecked.Add(m.logCheckValidity()); fromLog.Before(d) {
 		d = fromLog
 	}
-	return d.Add(m.timing.Usable() - m.timing.TTL), d.Add(m.timing.Grace)
+	return mode.Deadlines(m.timing, d)
 }
 
 // logCheckValidity is how long a check of the log keeps tenures Held. It exceeds the TTL, so that finding the claims

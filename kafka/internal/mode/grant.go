@@ -2,6 +2,7 @@ package mode
 
 import (
 	"errors"
+	"time"
 
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -33,4 +34,10 @@ var ErrReassigned = errors.New("a rebalance revoked the slot")
 // EndedInOrder reports whether a rebalance, Close or Release has ended a tenure.
 func EndedInOrder(cause error) bool {
 	return errors.Is(cause, ErrReassigned) || errors.Is(cause, ownership.ErrClosed) || errors.Is(cause, ownership.ErrReleased)
+}
+
+// Deadlines returns the safe deadline of a session that can expire at the given time, and when its tenures are lost.
+func Deadlines(timing ownership.Timing, expiry time.Time) (safe, end time.Time) {
+	renewed := expiry.Add(-timing.TTL)
+	return timing.Safe(renewed), timing.End(renewed)
 }

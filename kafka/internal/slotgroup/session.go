@@ -7,6 +7,7 @@ import (
 
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/membership"
+	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -66,7 +67,7 @@ func (m *Member) deadlines() (safe, end time.Time) {
 	if d.IsZero() {
 		return d, d
 	}
-	return d.Add(-m.timing.Granularity - m.timing.Skew - m.timing.Margin), d.Add(m.timing.Grace)
+	return mode.Deadlines(m.timing, d)
 }
 
 // endSession ends every tenure of an evicted member id. The client then rejoins under a new one.
