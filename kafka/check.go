@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -128,6 +129,7 @@ func inspect(ctx context.Context, cfg Config, opts []kgo.Opt, depth checkDepth) 
 		if cfg.queueMode() {
 			return r.inspectBrokers(ctx, admin, cfg, depth)
 		}
+		r.checkDrain(cfg)
 		topics, err := admin.ListTopicsWithInternal(ctx, cfg.Topics...)
 		if err != nil {
 			return fmt.Errorf("describing the topics: %w", kclient.WithACL(err, cfg.ownedTopicsACL()))
@@ -136,6 +138,14 @@ func inspect(ctx context.Context, cfg Config, opts []kgo.Opt, depth checkDepth) 
 	})
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	return r, err
+}
+
+func (r *Report) checkDrain(cfg Config) {
+	if drain := slotgroup.RevokeDrain(cfg.Timing, cfg.RebalanceTimeout); drain < cfg.Timing.Drain {
+		r.add(Warning, "Config.RebalanceTimeout", cfg.RebalanceTimeout,
+			fmt.Sprintf("must be at least Timing.TTL + Timing.Drain = %v, or work has only %v to drain in a rebalance", rebalanceTimeoutFor(cfg.Timing), drain),
+			"raise it, leave it 0, or lower Timing.Drain")
+	}
 }
 
 func (c Config) ownedTopicsACL() string {

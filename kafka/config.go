@@ -51,7 +51,8 @@ type Config struct {
 	// one session.
 	Timing ownership.Timing
 	// RebalanceTimeout is how long the group waits for a member to give up partitions before evicting it. It
-	// must be whole milliseconds and at least Timing.TTL + Timing.RequestTimeout. Default: twice the TTL. In a group
+	// must be whole milliseconds and at least Timing.TTL + Timing.RequestTimeout. Default: twice the TTL, or TTL +
+	// Timing.Drain if that is more. A lower value can shorten the drain in a rebalance, and the start warns of that. In a group
 	// with other consumers, set it to their rebalance timeout, or a rebalance that waits for one of them ends every tenure.
 	RebalanceTimeout time.Duration
 	// AllowShortSession accepts a TTL below the time that the cluster needs to fence a frozen broker. One
@@ -103,9 +104,18 @@ func (c Config) withDefaults() Config {
 	}
 	c.Timing = c.Timing.WithDefaults()
 	if c.RebalanceTimeout == 0 {
-		c.RebalanceTimeout = 2 * min(max(c.Timing.TTL, time.Millisecond), ownership.MaxTTL).Truncate(time.Millisecond)
+		c.RebalanceTimeout = rebalanceTimeoutFor(c.Timing)
 	}
 	return c
+}
+
+// rebalanceTimeoutFor returns a timeout that permits the whole Timing.Drain. It is valid even if the timing is not.
+func rebalanceTimeoutFor(t ownership.Timing) time.Duration {
+	wholeMillis := func(d time.Duration) time.Duration {
+		d = min(max(d, time.Millisecond), ownership.MaxTTL)
+		return (d + time.Millisecond - 1).Truncate(time.Millisecond)
+	}
+	return wholeMillis(t.TTL) + wholeMillis(max(t.TTL, t.Drain))
 }
 
 // validateClaims checks the fields that the claims topic depends on.

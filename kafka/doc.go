@@ -24,8 +24,9 @@
 //
 // A process can acquire only resources whose slot is assigned to it; see [ErrNotAssigned]. When a rebalance
 // moves a slot, its tenures end with [ErrReassigned], and the group waits until their work has ended or its
-// safe deadline has passed. Tenures in other slots continue. A slot does not move because its work hangs:
-// Timing.Stall ends the tenure, and [ownership.ExitOnLoss] can end the process.
+// safe deadline has passed, which renewals extend to the end of Timing.Drain. Tenures in other slots continue. A slot
+// does not move because its work hangs: Timing.Stall ends the tenure, and [ownership.ExitOnLoss] can end the
+// process.
 //
 // # Tokens
 //

@@ -8,10 +8,16 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/shardset/shardtest"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
+	"github.com/tenure-go/tenure/ownership/shard"
 )
 
 func TestWriteDuringDrain(t *testing.T) {
@@ -120,4 +126,128 @@ func TestNoHandoverBeforeDeadline(t *testing.T) {
 			})
 		})
 	}
+}
+
+// slowHandler takes a fixed time for each record, unless its context ends.
+func slowHandler(took time.Duration, started *deliveries) func(*WorkerConfig) {
+	return func(c *WorkerConfig) {
+		c.Handle = func(ctx context.Context, r *kgo.Record) ([]*kgo.Record, error) {
+			started.add(r)
+			return nil, retry.Sleep(ctx, took)
+		}
+	}
+}
+
+// A third member starts a further rebalance, which must wait for the drain without ending the tenures that stay.
+func TestWholeDrainApplies(t *testing.T) {
+	for _, how := range []string{"close", "revoke"} {
+		t.Run(how, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const partitions = 6
+				w := newWorld(t, partitions)
+				w.cfg.Timing.Drain = time.Minute
+				w.produce(partitions, 0, 1)
+				started := newDeliveries()
+				handler := slowHandler(50*time.Second, started)
+				a := w.startWorker("a", handler)
+				w.until("all records have started", func() bool { return started.len() == partitions })
+				w.startWorker("b", handler)
+				time.Sleep(5 * time.Second)
+				w.startWorker("c", handler)
+				if how == "close" {
+					testutil.Must(t, a.Close(w.ctx()))
+				}
+				w.untilCommitted(partitions, 1)
+				started.wantOnce(t, partitions)
+				if a.node.heard("→ suspect")+a.node.heard("→ lost")+a.node.heard("RebalanceTimeout") > 0 {
+					t.Error("a tenure was interrupted, or the start has warned")
+				}
+			})
+		})
+	}
+}
+
+func TestLockDrainsOnlyWhileRenewalsSucceed(t *testing.T) {
+	eachMode(t, func(t *testing.T, w *world) {
+		w.cfg.Timing.Drain = 5 * time.Minute
+		a := w.start("a")
+		x := a.acquire("work/0")
+		writer := w.writerOf(w.fence(a), x)
+		ctx, cancel := testCancel(w)
+		defer cancel()
+		go a.Close(ctx)
+		time.Sleep(time.Minute)
+		w.wantWrite(writer, fence.Accepted)
+		a.link.cut()
+		time.Sleep(a.timing.Usable())
+		if x.CanCommit() == nil {
+			t.Error("the tenure can commit after its safe deadline")
+		}
+		w.release(w.start("b").acquire("work/0"))
+	})
+}
+
+func TestRevokedSlotStopsDrainingWithoutRenewals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 2)
+		w.cfg.Timing.Drain = 5 * time.Minute
+		a := w.start("a")
+		held := []*ownership.Tenure{a.acquire("work/0"), a.acquire("work/1")}
+		b := w.start("b")
+		time.Sleep(time.Minute)
+		for _, x := range held {
+			testutil.Must(t, x.CanCommit())
+		}
+		a.link.cut()
+		w.afterDeadline(held, b)
+		for _, x := range held {
+			if x.CanCommit() == nil {
+				t.Errorf("%s can commit, although it has moved", x.Resource())
+			}
+			_ = x.Release(ctxutil.Cancelled)
+		}
+	})
+}
+
+func TestShortRebalanceTimeoutCutsTheDrain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 2)
+		w.cfg.Timing.Drain = time.Minute
+		w.cfg.RebalanceTimeout = 40 * time.Second
+		a := w.start("a")
+		const warning = "Config.RebalanceTimeout is 40s: it must be at least Timing.TTL + Timing.Drain = 1m15s, or work has only 25s"
+		if a.heard(warning) != 1 {
+			t.Error("the start has not warned")
+		}
+		revoked, kept := a.acquire("work/0"), a.acquire("work/1")
+		w.start("b")
+		select {
+		case <-revoked.Done():
+		case <-kept.Done():
+			revoked, kept = kept, revoked
+		}
+		began := time.Now()
+		w.start("c")
+		<-revoked.CommitContext().Done()
+		if took := time.Since(began); took != 25*time.Second {
+			t.Errorf("the drain lasted %v", took)
+		}
+		time.Sleep(time.Minute)
+		if got := a.entered(kept); len(got) != 1 {
+			t.Errorf("the tenure that stays went through %v", got)
+		}
+		w.release(kept)
+	})
+}
+
+func TestShardsUseTheWholeDrain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		open := func(owner string, hooks ownership.Hooks) shard.Backend {
+			backend, err := Shards(Config{Owner: owner, Hooks: hooks, Timing: ownership.Timing{Drain: time.Minute}}, w.opts(w.dial)...)
+			testutil.Must(t, err)
+			return backend
+		}
+		shardtest.SlowCommits(t, open, 55*time.Second)
+	})
 }

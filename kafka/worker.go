@@ -31,8 +31,8 @@ import (
 //   - The context of Work is cancelled as soon as the tenure is not held. If a Suspect tenure is confirmed, Work is
 //     called again under the same token; after a loss, under a higher one. Each call starts at the committed offset,
 //     unless it uses [Partition.StartAt].
-//   - On Close or a cooperative revoke, Work can still commit the batch in flight, within Timing.Drain and the safe
-//     deadline. Commit with context.WithoutCancel(ctx) to do so. A Suspect or Lost tenure commits nothing.
+//   - On Close or a cooperative revoke, Work can still commit the batch in flight, for Timing.Drain while renewals
+//     succeed. Commit with context.WithoutCancel(ctx) to do so. A Suspect or Lost tenure commits nothing.
 //   - Calls of Work for one partition never overlap in a process. A call that ignores its context blocks only its own
 //     partition.
 //   - A rebalance does not interrupt the partitions that stay. A revoked partition moves when Work has returned or its

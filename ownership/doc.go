@@ -57,7 +57,7 @@
 //
 // [Tenure.Context] is cancelled when the tenure leaves Held, with a *[NotHeldError] as its cause. The grant is
 // released when the work has ended. Work that ignores its context delays the release until its safe deadline, and
-// no longer.
+// no longer. After Close or a rebalance, renewals extend that deadline to the end of Timing.Drain.
 //
 // # Deadlines
 //

@@ -1,6 +1,7 @@
 package ownership_test
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -62,4 +63,51 @@ func TestSuspectTenureDoesNotDrain(t *testing.T) {
 			t.Fatal("a suspect tenure may commit")
 		}
 	})
+}
+
+// The tenure is renewed every 4 s, for 10 s each time, and drains for a minute. Its work never ends.
+func TestRenewalsExtendADrain(t *testing.T) {
+	for name, c := range map[string]struct {
+		renew        func(d *ownership.Driver, at time.Duration) bool
+		commit, free time.Duration
+	}{
+		"renewals succeed": {func(*ownership.Driver, time.Duration) bool { return true }, time.Minute, time.Minute},
+		"renewals pause": {func(_ *ownership.Driver, at time.Duration) bool {
+			return at <= 20*time.Second || at > 30*time.Second
+		}, 30 * time.Second, 30 * time.Second},
+		"a renewal is refused": {func(d *ownership.Driver, at time.Duration) bool {
+			if at == 24*time.Second {
+				d.Lose(ownership.ErrRefused)
+			}
+			return true
+		}, 24 * time.Second, 30 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				start := time.Now()
+				var commit, free time.Duration
+				d := ownership.NewDriver(ownership.DriverConfig{Resource: "r", Token: 1, Free: func(done func(error)) {
+					free = time.Since(start)
+					done(nil)
+				}})
+				confirm := func() { d.Confirm(d.Now().Add(10*time.Second), d.Now().Add(30*time.Second)) }
+				confirm()
+				context.AfterFunc(d.Tenure().CommitContext(), func() { commit = time.Since(start) })
+				d.Drain(ownership.ErrClosed, time.Minute)
+				for time.Since(start) < 2*time.Minute {
+					time.Sleep(4 * time.Second)
+					if c.renew(d, time.Since(start)) {
+						confirm()
+					}
+					if can := d.Tenure().CanCommit() == nil; can != (time.Since(start) < c.commit) {
+						t.Errorf("after %v, the work can commit: %v", time.Since(start), can)
+					}
+				}
+				synctest.Wait()
+				if commit != c.commit || free != c.free {
+					t.Errorf("commits ended after %v and the grant after %v, want %v and %v", commit, free, c.commit, c.free)
+				}
+			})
+		})
+	}
 }

@@ -31,7 +31,8 @@ type Ownership interface {
 
 	// Close cancels all work, waits for it to end and releases the grants. Work ends when its body of [Run]
 	// returns or its tenure's Release is called. Until then it can still commit; see [Tenure.CanCommit]. Close
-	// waits for a tenure at most until its Deadline. If ctx or [Timing].Drain ends first, the remaining grants
-	// expire with the session, and the error is [ErrDraining]. Close is idempotent and leaves no goroutine.
+	// waits for a tenure at most until its Deadline, which renewals extend to the end of [Timing].Drain. If ctx or
+	// Drain ends before the Deadline, the remaining grants expire with the session, and the error is [ErrDraining].
+	// Close is idempotent and leaves no goroutine.
 	Close(ctx context.Context) error
 }

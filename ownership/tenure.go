@@ -47,7 +47,7 @@ type Tenure struct {
 	events      []Transition // waiting for the hooks, in order
 	dispatching bool         // a goroutine is calling the hooks
 
-	drainUntil time.Time // end of the drain; zero unless the tenure is draining
+	drainUntil time.Time // the latest end of the drain; zero unless the tenure is draining
 	commit     *period   // result of CommitContext; nil until it is called
 }
 
@@ -88,8 +88,8 @@ func (t *Tenure) State() State {
 }
 
 // Deadline returns the safe deadline, until which the owner may act without another renewal. It only moves
-// forward, and is meaningful only in state Held. Use the value at once: a system suspend invalidates it.
-// [Tenure.Ensure] has no such limit.
+// forward, and is meaningful only in state Held and during a drain. Use the value at once: a system suspend
+// invalidates it. [Tenure.Ensure] has no such limit.
 func (t *Tenure) Deadline() time.Time {
 	t.lock()
 	defer t.unlock()
@@ -227,8 +227,8 @@ func (t *Tenure) tick(now time.Time) {
 func (t *Tenure) apply(now time.Time, ev event, cause error) {
 	before := t.term
 	t.term = before.step(now, ev)
-	if t.draining() && (ev.kind == evDoubt || ev.kind == evLose || !now.Before(t.drainUntil)) {
-		t.endDrain()
+	if t.draining() {
+		t.stepDrain(now, ev)
 	}
 	if t.term.state == before.state {
 		return
@@ -368,7 +368,7 @@ func (t *Tenure) nextDeadline() time.Time {
 	case t.freeing:
 		return time.Time{}
 	case t.draining():
-		return t.drainUntil
+		return t.drainDeadline()
 	case t.term.state.Terminal():
 		return t.term.safe.Add(t.delay)
 	case t.term.state == Held && t.stall > 0 && t.progress.Add(t.stall).Before(t.term.safe):

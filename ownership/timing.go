@@ -40,7 +40,8 @@ type Timing struct {
 	Margin time.Duration
 	// Grace is how long after send + TTL a tenure stays Suspect before it is Lost. Default: one TTL.
 	Grace time.Duration
-	// Drain bounds how long work may take to commit and return after Close or a rebalance. Default: one TTL.
+	// Drain bounds how long work may take to commit and return after Close or a rebalance. Renewals continue meanwhile,
+	// so it may exceed the TTL. Work that hangs delays the next owner for that long. Default: one TTL.
 	Drain time.Duration
 	// Stall enables the watchdog: a tenure is lost if its work does not call Progress for this long. At least
 	// RenewEvery. Default 0: no watchdog.

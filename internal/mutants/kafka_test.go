@@ -51,7 +51,7 @@ var kafkaMutants = []mutant{
 		"t.slot.assignment == t.assignment && ", "",
 	}, "TestRevokedWhileClaiming", ""},
 	{"a claim needs no proof after it", "kafka/internal/slotgroup/grant.go", []string{
-		"g.slot.assignment && !m.session.lastProven.Before(g.proveAfter)", "g.slot.assignment",
+		"owned && !m.session.lastProven.Before(g.proveAfter)", "owned",
 	}, "TestProofFromBeforeTheClaim", ""},
 
 	// Proofs and deadlines.
@@ -94,8 +94,12 @@ var kafkaMutants = []mutant{
 		"\t\tm.revoke(grants)\n", "",
 	}, "TestJoinAndLeave", ""},
 	{"the revoke callback does not wait for the work", "kafka/internal/slotgroup/rebalance.go", []string{
-		"ErrReassigned)\n\t}\n\tm.awaitWork(grants)", "ErrReassigned)\n\t}",
+		"m.mu.Unlock()\n\tm.awaitWork(grants)", "m.mu.Unlock()",
 	}, "TestRevokeDrains", ""},
+	{"proofs do not extend the drain of a revoked slot", "kafka/internal/slotgroup/grant.go", []string{" || g.revoked", ""}, "TestWholeDrainApplies", ""},
+	{"a drain outlasts the rebalance timeout", "kafka/internal/slotgroup/rebalance.go", []string{
+		"RevokeDrain(m.timing, m.cfg.RebalanceTimeout))", "m.timing.Drain)",
+	}, "TestShortRebalanceTimeoutCutsTheDrain", ""},
 	{"the lost callback does not wait for the work", "kafka/internal/slotgroup/rebalance.go", []string{
 		"ErrRefused))\n\t}\n\tm.awaitWork(grants)", "ErrRefused))\n\t}",
 	}, "TestNoHandoverBeforeDeadline", ""},

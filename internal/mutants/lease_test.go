@@ -86,6 +86,8 @@ var leaseMutants = []mutant{
 		"TestAuditComparesTokenAndSession", ""},
 	{"Close deletes the session before the work has drained", "ownership/lease/close.go", []string{
 		"	settled := o.awaitIdle(ctx)\n", "	settled := o.awaitIdle(ctx)\n	if s := o.sessions.current(); s != nil {\n		_ = o.endSession(ctx, s)\n	}\n"}, "TestCloseInOrder", ""},
+	{"Close has no time to release a tenure that used its whole drain", "internal/hookutil/close_limit.go", []string{"< timing.Margin", "< 0"}, "TestCloseReleasesAfterAWholeDrain", ""},
+	{"the audit leaves out a draining tenure", "ownership/lease/audit.go", []string{" && t.CanCommit() != nil", ""}, "TestAuditEndsADrain", ""},
 	{"Close deletes the session though work goes on", "ownership/lease/close.go", []string{"		if err == nil {\n			err = o.endSession(ctx, s)", "		{\n			_ = o.endSession(o.background, s)"},
 		"TestCloseOfWorkThatGoesOn", ""},
 	{"Close forgets a tenure", "ownership/lease/close.go", []string{"for _, g := range list {", "for _, g := range list[min(1, len(list)):] {"}, "TestCloseInOrder|TestOneFaultAnywhere/Close", ""},

@@ -7,8 +7,10 @@ var tenureMutants = []mutant{
 	{"a grant is released before its work has stopped", "ownership/tenure.go", []string{
 		"if (!t.ended || t.working > 0) && now.Before(t.term.safe.Add(t.delay)) {", "if false {"},
 		"TestWorkStopsBeforeTheRelease|TestCloseInOrder", "ownership/lease"},
-	{"a drain outlasts the safe deadline", "ownership/drain.go", []string{"min(limit, t.term.safe.Sub(now))", "limit"}, "TestDrainPermitsCommitsUntilItEnds", ""},
-	{"a drain survives a loss", "ownership/tenure.go", []string{"ev.kind == evDoubt || ev.kind == evLose || ", ""}, "TestDrainPermitsCommitsUntilItEnds", ""},
+	{"a drain outlasts the safe deadline", "ownership/drain.go", []string{"earlier(t.drainUntil, t.term.safe)", "t.drainUntil"}, "TestRenewalsExtendADrain", ""},
+	{"a drain ignores renewals", "ownership/drain.go", []string{"case ev.kind == evProof:", "case false:"}, "TestRenewalsExtendADrain", ""},
+	{"renewals keep the grant of hung work after its drain", "ownership/drain.go", []string{"earlier(ev.safe, t.drainUntil)", "ev.safe"}, "TestRenewalsExtendADrain", ""},
+	{"a drain survives a loss", "ownership/drain.go", []string{"ev.kind == evDoubt || ev.kind == evLose || ", ""}, "TestDrainPermitsCommitsUntilItEnds", ""},
 	{"two calls of Run run their bodies at once", "ownership/run_turns.go", []string{"if !u.hasTurn {\n\t\treturn errTurnTaken", "if false {\n\t\treturn errTurnTaken"}, "TestRunsTakeTurns", ""},
 	{"Lost and Released are not terminal", "ownership/state.go", []string{"case t.state.Terminal():\n		return t //", "case false:\n		return t //"}, "TestStep", ""},
 	{"a deadline moves backwards", "ownership/state.go", []string{"t.safe = later(t.safe, ev.safe)", "t.safe = ev.safe"}, "TestStep|TestDeadlinesNeverMoveBackwards", ""},

@@ -12,7 +12,7 @@ var kafkaFenceMutants = []mutant{
 		"\tm.captureGeneration(member, generation)\n", "",
 	}, "TestStaysWhileAnotherDrains|TestCapturedInCallbacks", ""},
 	{"draining work cannot commit", "kafka/internal/slotgroup/grant.go", []string{
-		"g.driver.Drain(cause, m.timing.Drain)", "g.driver.End(cause)",
+		"g.driver.Drain(cause, limit)", "g.driver.End(cause)",
 	}, "TestWriteDuringDrain", ""},
 	{"a tenure commits in the name of a later member id", "kafka/internal/slotgroup/rebalance.go", []string{
 		"if member != m.session.member {", "if false {",

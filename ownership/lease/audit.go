@@ -92,8 +92,11 @@ func describeRow(row Grant) string {
 	return fmt.Sprintf("names attempt %s of %q with token %d", row.Attempt, row.Owner, row.Token)
 }
 
-// over reports whether the tenure has ended, in which case its row may have been released.
-func (g *grant) over() bool { return g.driver.Tenure().State().Terminal() }
+// over reports whether the tenure and its drain have ended, in which case its row may have been released.
+func (g *grant) over() bool {
+	t := g.driver.Tenure()
+	return t.State().Terminal() && t.CanCommit() != nil
+}
 
 // mismatches reads the rows of one bucket's grants, and returns the grants whose row is known to differ.
 func (s *session) mismatches(read func(context.Context, string, []string) (Bucket, error), grants []*grant) ([]*grant, Bucket, error) {

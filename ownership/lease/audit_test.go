@@ -122,3 +122,16 @@ func TestOwnerRemovesStrays(t *testing.T) {
 		})
 	}
 }
+
+func TestAuditEndsADrain(t *testing.T) {
+	scenario(t, func(w *world) {
+		p := w.process("p", func(c *lease.Config) { c.Timing.Drain = time.Hour })
+		a := p.acquire("a")
+		go p.Close(w.within(2 * time.Minute))
+		w.stray("a", lease.NewID())
+		w.pass(time.Minute + time.Second)
+		if a.CanCommit() == nil {
+			t.Error("the tenure can commit, although its row names another owner")
+		}
+	})
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/hookutil"
@@ -45,15 +44,9 @@ func (o *Ownership) Close(ctx context.Context) error {
 }
 
 func (o *Ownership) close(ctx context.Context) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	timeout := time.AfterFunc(o.timing.Drain, func() {
-		cancel(fmt.Errorf("after Timing.Drain = %v", o.timing.Drain))
-	})
-	defer timeout.Stop()
-
 	o.beginClosing(ownership.ErrClosed)
-	o.endTenures()
+	ctx, stop := hookutil.LimitClose(ctx, o.timing, workingTenures(o.endTenures()))
+	defer stop()
 	settled := o.awaitIdle(ctx)
 	grants := o.endTenures() // a claim that was in flight may have been applied
 	stopReport := hookutil.ReportSlowClose(o.hooks, o.timing.Drain, func() []*ownership.Tenure { return workingTenures(grants) })

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/memory"
 )
 
@@ -86,21 +87,41 @@ func TestCloseOfWorkThatGoesOn(t *testing.T) {
 	})
 }
 
-// Close is bounded by Timing.Drain, whatever its context; but work that was told a
-// deadline is over when that has passed.
-func TestCloseWaitsForTheDeadlineAtMost(t *testing.T) {
+// Renewals extend the deadline of work that never ends as far as Timing.Drain. Close then releases its grant.
+func TestCloseReleasesAfterAWholeDrain(t *testing.T) {
+	for _, drain := range []time.Duration{usable + time.Second, time.Minute} {
+		scenario(t, func(w *world) {
+			p := w.process("p", func(c *lease.Config) { c.Timing.Drain = drain })
+			p.acquire("a") // and forgotten
+			const latency = 100 * time.Millisecond
+			p.view.Inject(memory.Fault{Op: memory.OpRelease, Mode: memory.Slow, Delay: latency, Times: -1})
+			began := w.now()
+			if err := p.Close(context.Background()); err != nil {
+				t.Errorf("Close: %v", err)
+			}
+			if took := w.now() - began; took != drain+latency {
+				t.Errorf("Close took %v, want %v", took, drain+latency)
+			}
+			if !w.row("a").Free() {
+				t.Errorf("the row is %+v", w.row("a"))
+			}
+		})
+	}
+}
+
+func TestDrainEndsBeforeTheNextOwnerWithoutRenewals(t *testing.T) {
 	scenario(t, func(w *world) {
-		p := w.process("p")
-		p.acquire("a") // and forgotten
-		began := w.now()
-		if err := p.Close(context.Background()); err != nil {
-			t.Errorf("Close: %v", err)
+		p, q := w.process("p", func(c *lease.Config) { c.Timing.Drain = time.Hour }), w.process("q")
+		a := p.acquire("a")
+		go p.Close(w.within(2 * time.Minute))
+		w.pass(time.Minute)
+		if q.refused("a"); a.CanCommit() != nil {
+			t.Fatalf("while renewals succeed: %v", a.CanCommit())
 		}
-		if took := w.now() - began; took != usable {
-			t.Errorf("Close took %v, want %v", took, usable)
-		}
-		if !w.row("a").Free() {
-			t.Errorf("the row is %+v", w.row("a"))
+		p.view.Cut()
+		q.acquire("a")
+		if a.CanCommit() == nil {
+			t.Error("the former owner can still commit")
 		}
 	})
 }

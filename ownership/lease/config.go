@@ -31,8 +31,8 @@ type Config struct {
 	TokenFloor ownership.Token
 	// LockDelay protects resources that cannot check a token. It delays the next grant when the previous owner's
 	// work may still run: after a crash, counted from when any process first detects it, and after the deadline of
-	// work that ignores its cancelled context. A release is not delayed. Close waits that much longer for such
-	// work, within Timing.Drain. Set the same value in every process. Default 0; at most 24 hours.
+	// work that ignores its cancelled context. A release is not delayed. Close leaves the grants of such
+	// work to expire with the session. Set the same value in every process. Default 0; at most 24 hours.
 	LockDelay time.Duration
 	// Clock is for this module's tests. Leave it zero.
 	Clock clock.Clock

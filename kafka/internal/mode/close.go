@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
@@ -52,16 +51,11 @@ func (b *Base) Closed() <-chan struct{} { return b.closed }
 func (b *Base) CloseError() error { return b.closeErr }
 
 func (b *Base) close(caller context.Context, steps CloseSteps) error {
-	drain := b.cfg.Timing.Drain
-	ctx, cancel := context.WithCancelCause(caller)
-	defer cancel(nil)
-	timeout := time.AfterFunc(drain, func() {
-		cancel(fmt.Errorf("after Timing.Drain = %v", drain))
-	})
-	defer timeout.Stop()
-
 	b.beginClosing(ownership.ErrClosed) // No tenure is created after this.
-	stopReport := hookutil.ReportSlowClose(b.cfg.Hooks, drain, func() []*ownership.Tenure { return tenuresOf(steps.Working()) })
+	tenures := func() []*ownership.Tenure { return tenuresOf(steps.Working()) }
+	ctx, stop := hookutil.LimitClose(caller, b.cfg.Timing, tenures())
+	defer stop()
+	stopReport := hookutil.ReportSlowClose(b.cfg.Hooks, b.cfg.Timing.Drain, tenures)
 	working, err := steps.Drain(ctx)
 	stopReport()
 	err = errors.Join(drainingError(tenuresOf(working)), err)

@@ -35,7 +35,7 @@ func (m *Member) drainAll(ctx context.Context) (working []*ownership.Driver, _ e
 	grants := m.grants()
 	m.mu.Unlock()
 	for _, g := range grants {
-		m.drain(g, ownership.ErrClosed)
+		m.drain(g, ownership.ErrClosed, m.timing.Drain)
 	}
 	var unpublished []*Grant
 	for _, g := range grants {

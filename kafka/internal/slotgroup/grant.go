@@ -39,6 +39,7 @@ type Grant struct {
 	proveAfter time.Time // Only a proof sent at or after this time confirms the grant.
 	superseded error     // Set when the log shows that the token is obsolete.
 	claimAgain bool
+	revoked    bool // The rebalance callback waits for the work, so the group cannot give the slot to another member yet.
 }
 
 // grantState says who must release a grant's tenure. Only confirm, take and discard change it.
@@ -141,7 +142,8 @@ func (m *Member) newGrant(t claimTask, c claimlog.Claim, log *claimlog.Log, bega
 // the claim was read back: otherwise a delayed claim, appended behind the next owner's, would become
 // Held with the higher token. The caller holds mu.
 func (m *Member) proofCovers(g *Grant) bool {
-	return g.readiness == prepared && g.log == m.log && g.assignment == g.slot.assignment && !m.session.lastProven.Before(g.proveAfter)
+	owned := g.assignment == g.slot.assignment || g.revoked
+	return g.readiness == prepared && g.log == m.log && owned && !m.session.lastProven.Before(g.proveAfter)
 }
 
 // confirm extends a tenure's deadlines, and offers it to callers the first time. The caller holds confirmMu.
@@ -169,10 +171,10 @@ func (m *Member) confirm(g *Grant, safe, end time.Time) {
 	}
 }
 
-// drain ends a tenure in an orderly way: its work is cancelled but may commit for Timing.Drain.
-func (m *Member) drain(g *Grant, cause error) {
+// drain ends a tenure in an orderly way: its work is cancelled but may commit until the limit.
+func (m *Member) drain(g *Grant, cause error, limit time.Duration) {
 	g.cancel()
-	g.driver.Drain(cause, m.timing.Drain)
+	g.driver.Drain(cause, limit)
 	m.releaseUndelivered(g)
 }
 

@@ -2,6 +2,7 @@ package slotgroup
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -108,12 +109,23 @@ func (m *Member) unassignExcept(keep map[string]bool) (grants []*Grant) {
 	return grants
 }
 
-// revoke drains tenures and waits for their work.
+// revoke drains tenures and waits for their work. Proofs extend their deadlines meanwhile.
 func (m *Member) revoke(grants []*Grant) {
 	for _, g := range grants {
-		m.drain(g, mode.ErrReassigned)
+		m.drain(g, mode.ErrReassigned, RevokeDrain(m.timing, m.cfg.RebalanceTimeout))
 	}
+	m.mu.Lock()
+	for _, g := range grants {
+		g.revoked = true
+	}
+	m.mu.Unlock()
 	m.awaitWork(grants)
+}
+
+// RevokeDrain returns how long the work of a revoked slot may drain. The group's next rebalance waits for that work. If it came
+// close to the rebalance timeout, the deadlines of all members would pass, and the group would evict this one.
+func RevokeDrain(timing ownership.Timing, rebalanceTimeout time.Duration) time.Duration {
+	return min(timing.Drain, max(timing.TTL, rebalanceTimeout-timing.TTL))
 }
 
 // evicted ends tenures after a fatal group error. It waits for their work, because the group may still
