@@ -34,6 +34,27 @@ func TestStopCommitsBatchInFlight(t *testing.T) {
 	})
 }
 
+func TestStopUsesTheWholeDrain(t *testing.T) {
+	layouts(t, func(w *world) {
+		w.cfg.Kafka.Timing.Drain = time.Minute
+		w.pay(30)
+		var loading sync.Map
+		a := w.run("a", func(ctx context.Context, s *sink.State) (sink.Apply, error) {
+			loading.Store(s.Tenure.Resource(), true)
+			<-s.Tenure.Context().Done()
+			time.Sleep(25 * time.Second)
+			return w.load(ctx, s)
+		})
+		for _, resource := range []string{topic + "/0", topic + "/1"} {
+			w.until("a batch is in flight", func() bool { _, ok := loading.Load(resource); return ok })
+		}
+		a.end()
+		if got := w.groupOffset(); got != 30 {
+			w.t.Errorf("the group's offset is %d, want 30", got)
+		}
+	})
+}
+
 // Run gives the batch up in time to leave the group, and returns nil.
 func TestStopDuringOutage(t *testing.T) {
 	layouts(t, func(w *world) {
