@@ -1,6 +1,6 @@
 //go:build race
 
-package kafka
+package txn
 
 import "runtime"
 
