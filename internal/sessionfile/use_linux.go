@@ -18,7 +18,8 @@ func Inspect(path string) (_ Use, processes []string) {
 		return Live, nil
 	}
 	defer file.Close()
-	written := false // An earlier release locks no byte, but has a writer too.
+	stopping := byteIsLocked(file, stoppingByte) // Before the search, or a process that exits during it would count as live.
+	written := false                             // An earlier release locks no byte, but has a writer too.
 	for pid, writes := range procgroup.Opening(info) {
 		if name := procgroup.Describe(pid); pid != os.Getpid() && !slices.Contains(processes, name) {
 			processes = append(processes, name)
@@ -28,7 +29,7 @@ func Inspect(path string) (_ Use, processes []string) {
 	start := make([]byte, len(magic))
 	_, _ = file.ReadAt(start, 0) // After an error it differs from magic.
 	switch {
-	case byteIsLocked(file, stoppingByte):
+	case stopping:
 		return Stopping, processes
 	case byteIsLocked(file, liveByte) || written || string(start) != magic:
 		return Live, processes
