@@ -172,7 +172,7 @@ func testLivingCommand(t *testing.T, f *fixture, backend string) {
 	defer signalEach(syscall.SIGKILL, pids[1:])
 
 	testutil.Must(t, holder.Process.Kill())
-	run("a").want(125, "must not be in use by another live process")
+	run("a", "--timeout=3s").want(75, "the session file is still in use by") // It waits for the command that is stopping.
 	testutil.Must(t, syscall.Kill(pids[0], syscall.SIGKILL))
 	time.Sleep(quiet)
 	if strings.Contains(standby.output(), "started ") || sidecar.output() != "" {
