@@ -22,6 +22,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/wake"
 )
 
 // Process is one child, as its parent sees it.
@@ -123,10 +125,16 @@ func (p *Process) Kill() {
 	<-p.ended
 }
 
+// Ended reports whether the process has exited.
+func (p *Process) Ended() bool { return wake.IsClosed(p.ended) }
+
+// EndInput is Leave without the wait.
+func (p *Process) EndInput() { _ = p.stdin.Close() }
+
 // Leave ends the process's input, and waits until it has closed what it has and ended.
 func (p *Process) Leave() {
 	p.t.Helper()
-	_ = p.stdin.Close()
+	p.EndInput()
 	select {
 	case <-p.ended:
 	case <-time.After(time.Minute):

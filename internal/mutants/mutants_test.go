@@ -44,6 +44,7 @@ var groups = []struct {
 	{"operations", "Observers, revocation and the command", "", operationsMutants},
 	{"sessionfile", "Session files", "", sessionFileMutants},
 	{"shard", "Shard sets", "ownership/shard", shardMutants},
+	{"supervise", "Failing work", "internal/supervise", superviseMutants},
 	{"shardhttp", "HTTP requests for shards", "", shardHTTPMutants},
 	{"sql", "The SQL fence", "integration/sqlfence", sqlMutants},
 	{"jobs", "Scheduled jobs", "ownership/schedule", jobMutants},

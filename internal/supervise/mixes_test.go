@@ -5,7 +5,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -130,20 +129,6 @@ func fatalRecord(m *mix) {
 	m.line("want settled <= 180")
 }
 
-// figures collects the largest value of each measure.
-type figures struct {
-	sync.Mutex
-	worst map[string]float64
-}
-
-func (f *figures) add(name string, value float64) {
-	f.Lock()
-	defer f.Unlock()
-	if worst, known := f.worst[name]; !known || value > worst {
-		f.worst[name] = math.Round(10*value) / 10
-	}
-}
-
 func TestRandomScenarios(t *testing.T) {
 	seeds := uint64(10)
 	if testutil.Full() {
@@ -153,17 +138,20 @@ func TestRandomScenarios(t *testing.T) {
 	for name, write := range map[string]func(*mix){"SharedOutage": sharedOutage, "SickMember": sickMember, "BadRelease": badRelease, "FatalRecord": fatalRecord} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := &figures{worst: map[string]float64{}}
+			worst := map[string]float64{}
 			for seed := first; seed < first+seeds; seed++ {
 				m := &mix{Rand: rand.New(rand.NewPCG(seed, 0))}
 				m.line("# TENURE_SEED=%d", seed)
 				write(m)
-				_, margins := simulate(t, m.String())
-				for measure, margin := range margins {
-					f.add(measure, margin)
+				o := simulate(t, m.String())
+				o.wantWithinLimits(t)
+				for measure, excess := range o.excess {
+					if before, known := worst[measure]; !known || excess > before {
+						worst[measure] = math.Round(10*excess) / 10
+					}
 				}
 			}
-			testutil.Figure(t, "%d seeds; the closest values, less their limits: %v", seeds, f.worst)
+			testutil.Figure(t, "%d seeds; the closest values, less their limits: %v", seeds, worst)
 		})
 	}
 }

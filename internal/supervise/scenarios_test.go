@@ -26,12 +26,15 @@ func TestScenarios(t *testing.T) {
 			text, err := os.ReadFile(path)
 			testutil.Must(t, err)
 			script, stored, _ := strings.Cut(strings.ReplaceAll(string(text), "\r\n", "\n"), traceSeparator)
-			trace, _ := simulate(t, script)
-			if *update {
-				testutil.Must(t, os.WriteFile(path, []byte(script+traceSeparator+trace), 0o644))
-			} else if trace != stored {
-				t.Errorf("the trace has changed; check it, and then run the test with -update:\n%s", trace)
-			}
+			o := simulate(t, script)
+			t.Run("Limits", o.wantWithinLimits)
+			t.Run("Trace", func(t *testing.T) {
+				if *update {
+					testutil.Must(t, os.WriteFile(path, []byte(script+traceSeparator+o.trace), 0o644))
+				} else if o.trace != stored {
+					t.Errorf("the trace has changed; check it, and then run the test with -update:\n%s", o.trace)
+				}
+			})
 		})
 	}
 }

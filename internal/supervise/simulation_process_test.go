@@ -65,10 +65,10 @@ type task struct {
 	retryNow wake.Signal
 }
 
-func (g *group) launch(name string, delay time.Duration) {
+func (g *group) launch(name string, r release, delay time.Duration) {
 	g.started++
 	owner := ownership.Owner{Name: name, Nonce: fmt.Sprintf("%016x", g.started)}
-	p := &process{g: g, name: name, owner: owner, release: g.release, startAt: time.Now().Add(delay), tasks: map[int]*task{}}
+	p := &process{g: g, name: name, owner: owner, release: r, startAt: time.Now().Add(delay), tasks: map[int]*task{}}
 	g.starting = append(g.starting, p)
 }
 
@@ -312,7 +312,7 @@ func (p *process) crash() {
 	p.g.crashes++
 	p.g.note("%s crashes", p.name)
 	p.g.starting = slices.DeleteFunc(p.g.starting, func(other *process) bool { return other == p })
-	p.g.launch(p.name, p.g.restartGap)
+	p.g.launch(p.name, p.release, p.g.restartGap)
 }
 
 // stop is a clean exit.

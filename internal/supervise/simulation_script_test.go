@@ -176,23 +176,33 @@ func (s *scenario) parseEvent(at time.Duration, w *words) {
 		add(5*time.Second, onProcess(w.next(), (*process).stop))
 	case "release":
 		r := release{build: w.next()}
-		if len(w.rest) > 0 && w.next() == "crashing-after" {
-			r.crashAfter = w.duration()
-		} else {
+		var only string
+		for len(w.rest) > 0 {
+			switch option := w.next(); option {
+			case "crashing-after":
+				r.crashAfter = w.duration()
+			case "on":
+				only = w.next()
+			default:
+				w.check(fmt.Errorf("unknown option %q", option))
+			}
+		}
+		if r.crashAfter == 0 {
 			s.repairedAt = max(s.repairedAt, at)
 		}
-		add(0, func(g *group) { g.deploy(r) })
+		add(0, func(g *group) { g.deploy(r, only) })
 	default:
 		w.check(fmt.Errorf("unknown event %q", word))
 	}
 }
 
-// deploy replaces every process at once.
-func (g *group) deploy(r release) {
-	g.release = r
+// deploy replaces the process of a name, or every process at once if the name is "".
+func (g *group) deploy(r release, name string) {
 	for _, p := range slices.Concat(g.starting, g.live()) {
-		p.stop()
-		g.launch(p.name, time.Second)
+		if name == "" || name == p.name {
+			p.stop()
+			g.launch(p.name, r, time.Second)
+		}
 	}
 }
 
@@ -241,8 +251,15 @@ var measures = []struct {
 	{"catch-up", func(g *group) float64 { return max(0, g.behindUntil-g.repairedAt).Seconds() }},
 }
 
-// simulate runs a script, checks its "want" lines, and returns its trace. excess has each checked value less its limit.
-func simulate(t *testing.T, script string) (output string, excess map[string]float64) {
+// outcome is the result of a script.
+type outcome struct {
+	script string
+	trace  string // With the measures.
+	// excess has the value of each "want" line, less its limit.
+	excess map[string]float64
+}
+
+func simulate(t *testing.T, script string) outcome {
 	s := parse(t, script)
 	var tenure, plain *group
 	synctest.Test(t, func(*testing.T) {
@@ -260,17 +277,24 @@ func simulate(t *testing.T, script string) (output string, excess map[string]flo
 		values[m.name] = [2]float64{m.of(tenure), m.of(plain)}
 		lines = append(lines, fmt.Sprintf("%-9s %7.5g %7.5g", m.name, m.of(tenure), m.of(plain)))
 	}
-	output = strings.Join(lines, "\n") + "\n"
-	excess = map[string]float64{}
+	o := outcome{script: script, trace: strings.Join(lines, "\n") + "\n", excess: map[string]float64{}}
 	for _, want := range s.wants {
 		value, known := values[want[0]]
 		limit, err := limitOf(want[1:], value[1])
-		excess[want[0]] = value[0] - limit
-		if !known || err != nil || value[0] > limit+1e-6 {
-			t.Errorf("want %s: got %.5g, and the limit is %.5g (%v)\n%s----\n%s", strings.Join(want, " "), value[0], limit, err, script, output)
+		if !known || err != nil {
+			t.Fatalf("want %q: the measure is known: %v; %v", want, known, err)
+		}
+		o.excess[want[0]] = value[0] - limit
+	}
+	return o
+}
+
+func (o outcome) wantWithinLimits(t *testing.T) {
+	for measure, excess := range o.excess {
+		if excess > 1e-6 {
+			t.Errorf("%s exceeds its limit by %.5g\n%s%s%s", measure, excess, o.script, traceSeparator, o.trace)
 		}
 	}
-	return output, excess
 }
 
 // limitOf evaluates "<= A + B", where a term is a number, "plain", or a number and "plain".

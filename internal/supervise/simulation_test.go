@@ -41,7 +41,6 @@ type group struct {
 	starting []*process // Not started yet, or on probation.
 	started  int
 	names    int
-	release  release
 	owners   []*process // By shard.
 	backlog  []float64
 	roundAt  time.Time // The end of the next round, or zero.
@@ -70,7 +69,6 @@ func newGroup(s *scenario, plain bool) *group {
 		plain:    plain,
 		start:    time.Now().Add(warmUp),
 		random:   rand.New(rand.NewPCG(1, 0)),
-		release:  release{build: "good"},
 		owners:   make([]*process, s.shards),
 		backlog:  make([]float64, s.shards),
 		reports:  map[*process]Report{},
@@ -222,7 +220,7 @@ func (g *group) remove(p *process) {
 // join starts a process with a new name.
 func (g *group) join() {
 	g.names++
-	g.launch(fmt.Sprint("m", g.names), 0)
+	g.launch(fmt.Sprint("m", g.names), release{build: "good"}, 0)
 }
 
 // find returns the process of a name, or nil if the scenario has stopped it.

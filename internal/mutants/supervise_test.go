@@ -1,0 +1,30 @@
+package mutants
+
+// Each of these shows what one rule gains. A scenario's limits must catch the mutant, and not only its trace.
+var superviseMutants = []mutant{
+	{"a shard moves without an answer", "internal/supervise/rules.go", []string{"all := r.sick && answered", "all := r.sick"}, scenario("outage_with_deploy"), ""},
+	{"a member answers as soon as it has recovered", "internal/supervise/rules.go", []string{" && !now.Before(r.answersAt())", ""}, scenario("outage_ends_unevenly"), ""},
+	{"an answer ignores how long the attempts take", "internal/supervise/rules.go", []string{"r.margin(r.peers.took)", "r.settle"}, scenario("outage_with_timeouts"), ""},
+	{"a success of earlier work is an answer", "internal/supervise/supervisor.go", []string{"r.succeed(e.seen,", "r.succeed(r.peers.seen,"}, scenario("outage_with_slow_records"), ""},
+	{"a new shard's success ends no sickness", "internal/supervise/rules.go", []string{"r.unsettle(began)", "_ = began"}, scenario("outage_ends_with_a_move"), ""},
+	{"a member that fails too is a better owner", "internal/supervise/rules.go", []string{"failing := r.peers.healthyAnswer", "failing := r.peers.answer"}, scenario("outage_of_some_partitions"), ""},
+	{"a sick member needs a peer without failures", "internal/supervise/rules.go", []string{"answered := r.peers.answer", "answered := r.peers.healthyAnswer"}, scenario("sick_member_beside_bad_record"), ""},
+	{"a brief failure moves a shard", "internal/supervise/rules.go", []string{" || now.Sub(r.askedAt) < r.patience", ""}, scenario("brief_failure"), ""},
+	{"a slow failure counts as a recovery", "internal/supervise/rules.go", []string{"3*max(e.took, r.took)/2 + ", ""}, scenario("sick_member_of_shards"), ""},
+	{"idle members get no probe", "internal/supervise/rules.go", []string{" && r.peers.idle\n", " && false\n"}, scenario("sick_member_beside_idle_ones"), ""},
+	{"a member probes without an idle peer", "internal/supervise/rules.go", []string{" && r.peers.idle\n", "\n"}, scenario("outage_of_a_lone_member"), ""},
+	{"the end of an outage causes a probe", "internal/supervise/rules.go", []string{"r.aloneSince = now", "_ = now"}, scenario("outage_ends_beside_idle_members"), ""},
+	{"a probe that gets no input proves nothing", "internal/supervise/rules.go", []string{"all = all || alone &&", "all = all || false &&"}, "TestPartitionsLeaveASickWorker/fails", "kafka"},
+	{"a failing record moves its partition for ever", "internal/supervise/rules.go", []string{" && !r.peers.refused[shard]", ""}, scenario("bad_record"), ""},
+	{"a member forgets a shard that fails elsewhere too", "internal/supervise/rules.go", []string{" && !(e.refused && r.peers.failing[shard])", ""}, scenario("bad_record"), ""},
+	{"a sick member gets its share back at once", "internal/supervise/rules.go", []string{"r.trialCap = owned + 1", "_ = owned"}, scenario("sick_member"), ""},
+	{"an outage backs off to 30 s", "internal/supervise/rules.go", []string{"r.retrying <= 1 && e.failing && !r.sick", "true"}, scenario("outage"), ""},
+	{"a recovery does not end the other delays", "internal/supervise/rules.go", []string{"r.recovered = true", ""}, scenario("outage_with_many_partitions"), ""},
+	{"a shard moves in exchange for a failed one", "internal/shardset/plan/refusal.go", []string{"extra[least]--", "extra[owners[shard]]--"}, "TestAShardThatFailsEverywhereMovesNoOther", "internal/shardset/plan"},
+	{"a new build inherits the search", "internal/quarantine/rules.go", []string{`v.Builds != "" &&`, "false &&"}, scenario("rollback"), ""},
+	{"a new build inherits the probation", "internal/probation/probation.go", []string{`r.Build == "" ||`, "true ||"}, scenario("rollback_of_a_canary"), ""},
+	{"a clean exit does not end the search", "internal/quarantine/rules.go", []string{"v.Crashes >= 2 && !v.isConvicted()", "false"}, scenario("rollback_of_settings"), ""},
+	{"waiting suspects are never excused", "internal/quarantine/rules.go", []string{"v.Within > 2 &&", "false &&"}, "TestOnlyFatalShardsAreQuarantined", "internal/quarantine"},
+}
+
+func scenario(name string) string { return "TestScenarios/^" + name + "$/Limits" }
