@@ -90,8 +90,8 @@ var ErrPanicked = usercode.ErrPanicked
 type Decision uint8
 
 const (
-	// Retry calls Work again from the committed offset, after a backoff that grows from 100 ms to 30 s. A partition
-	// that has failed for 3 s without a commit moves to another member. A record that fails everywhere blocks its own
+	// Retry calls Work again from the committed offset, within a second, or within 30 s if only this partition fails. A
+	// partition that keeps failing moves to a member whose work succeeds. A record that fails everywhere blocks its own
 	// partition only, until an operator runs "tenure sink skip".
 	Retry Decision = iota
 	// Release ends the tenure. The partition moves at once to a member on which it has not failed. If there is none, it

@@ -4,7 +4,7 @@ package mutants
 var superviseMutants = []mutant{
 	{"a shard moves without an answer", "internal/supervise/rules.go", []string{"all := r.sick && answered", "all := r.sick"}, scenario("outage_with_deploy"), ""},
 	{"a member answers as soon as it has recovered", "internal/supervise/rules.go", []string{" && !now.Before(r.answersAt())", ""}, scenario("outage_ends_unevenly"), ""},
-	{"an answer ignores how long the attempts take", "internal/supervise/rules.go", []string{"r.margin(r.peers.took)", "r.settle"}, scenario("outage_with_timeouts"), ""},
+	{"an answer ignores how long the attempts take", "internal/supervise/rules.go", []string{"r.margin(r.peers.took)", "r.settle"}, scenario("outage_outlasted_by_a_call"), ""},
 	{"a success of earlier work is an answer", "internal/supervise/supervisor.go", []string{"r.succeed(e.seen,", "r.succeed(r.peers.seen,"}, scenario("outage_with_slow_records"), ""},
 	{"a new shard's success ends no sickness", "internal/supervise/rules.go", []string{"r.unsettle(began)", "_ = began"}, scenario("outage_ends_with_a_move"), ""},
 	{"a member that fails too is a better owner", "internal/supervise/rules.go", []string{"failing := r.peers.healthyAnswer", "failing := r.peers.answer"}, scenario("outage_of_some_partitions"), ""},

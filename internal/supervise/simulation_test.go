@@ -236,7 +236,7 @@ func (g *group) find(name string) *process {
 // spread returns the difference between the largest and the smallest share.
 func (g *group) spread() int {
 	counts := []int{}
-	for _, p := range g.members {
+	for _, p := range slices.Concat(g.members, g.starting) {
 		counts = append(counts, len(p.tasks))
 	}
 	return slices.Max(counts) - slices.Min(counts)
