@@ -35,8 +35,8 @@ var handlerMutants = []mutant{
 	{"a commit of markers is a success", "internal/partition/batch.go", []string{" && l.Source.Pending(from).Any", ""}, "TestCommitOfMarkersIsNoSuccess", ""},
 	{"work with its own offsets never succeeds", "internal/partition/batch.go", []string{"l.Target.Kind().External", "false"}, "TestWorkWithOwnOffsetsSucceedsByPolling", ""},
 	{"a repeated call is no failure", "kafka/handler.go", []string{"h.p.loop.Retrying(*began, err)", "_ = began"}, "TestRepeatedCallsCountAsFailures", ""},
-	{"crashes that follow every shard quarantine them", "internal/quarantine/rules.go", []string{"g.tried <= fewSuspects", "true"}, "TestCrashesThatFollowEveryShard", "internal/quarantine"},
+	{"crashes that follow every shard quarantine them", "internal/quarantine/rules.go", []string{"g.tried <= fewCandidates", "true"}, "TestCrashesThatFollowEveryShard", "internal/quarantine"},
 	{"two crashes begin a search", "internal/quarantine/guard.go", []string{"v = v.withoutFirstCrash()", ""}, "TestTwoCrashesInARow", "internal/quarantine"},
-	{"a crash during the wait clears no suspect", "internal/quarantine/rules.go", []string{"v = v.withCrashes(-immunity)", ""}, "TestCrashesAtAFixedAge", "internal/quarantine"},
+	{"a crash during the wait clears no candidate", "internal/quarantine/rules.go", []string{"v = v.withCrashes(-immunity)", ""}, "TestCrashesAtAFixedAge", "internal/quarantine"},
 	{"a quarantine outlasts further crashes", "internal/quarantine/rules.go", []string{"\t\tv.Alone = false\n\t\tv.Until = 0\n", ""}, "TestQuarantineEndsIfTheCrashesContinue", "internal/quarantine"},
 }

@@ -16,15 +16,16 @@ var superviseMutants = []mutant{
 	{"the end of an outage causes a probe", "internal/supervise/rules.go", []string{"r.aloneSince = now", "_ = now"}, scenario("outage_ends_beside_idle_members"), ""},
 	{"a probe that gets no input proves nothing", "internal/supervise/rules.go", []string{"all = all || alone &&", "all = all || false &&"}, "TestPartitionsLeaveASickWorker/fails", "kafka"},
 	{"a failing record moves its partition for ever", "internal/supervise/rules.go", []string{" && !r.peers.refused[shard]", ""}, scenario("bad_record"), ""},
-	{"a member forgets a shard that fails elsewhere too", "internal/supervise/rules.go", []string{" && !(e.refused && r.peers.failing[shard])", ""}, scenario("bad_record"), ""},
-	{"a sick member gets its share back at once", "internal/supervise/rules.go", []string{"r.trialCap = owned + 1", "_ = owned"}, scenario("sick_member"), ""},
-	{"an outage backs off to 30 s", "internal/supervise/rules.go", []string{"r.retrying <= 1 && e.failing && !r.sick", "true"}, scenario("outage"), ""},
+	{"a member forgets a shard that fails elsewhere too", "internal/supervise/advance.go", []string{" && !(e.refused && r.peers.failing[shard])", ""}, scenario("bad_record"), ""},
+	{"a sick member gets its share back at once", "internal/supervise/advance.go", []string{"r.slowStartCap = owned + 1", "_ = owned"}, scenario("sick_member"), ""},
+	{"an outage backs off to 30 s", "internal/supervise/rules.go", []string{"r.retrying <= 1 && e.failing && !r.sick && !r.peers.asking", "true"}, scenario("outage"), ""},
+	{"an outage of one shard on each member backs off to 30 s", "internal/supervise/rules.go", []string{"!r.sick && !r.peers.asking", "!r.sick"}, scenario("outage_of_one_partition_each"), ""},
 	{"a recovery does not end the other delays", "internal/supervise/rules.go", []string{"r.recovered = true", ""}, scenario("outage_with_many_partitions"), ""},
 	{"a shard moves in exchange for a failed one", "internal/shardset/plan/refusal.go", []string{"extra[least]--", "extra[owners[shard]]--"}, "TestAShardThatFailsEverywhereMovesNoOther", "internal/shardset/plan"},
 	{"a new build inherits the search", "internal/quarantine/rules.go", []string{`v.Builds != "" &&`, "false &&"}, scenario("rollback"), ""},
 	{"a new build inherits the probation", "internal/probation/probation.go", []string{`r.Build == "" ||`, "true ||"}, scenario("rollback_of_a_canary"), ""},
 	{"a clean exit does not end the search", "internal/quarantine/rules.go", []string{"v.Crashes >= 2 && !v.isConvicted()", "false"}, scenario("rollback_of_settings"), ""},
-	{"waiting suspects are never excused", "internal/quarantine/rules.go", []string{"v.Within > 2 &&", "false &&"}, "TestOnlyFatalShardsAreQuarantined", "internal/quarantine"},
+	{"waiting candidates are never excused", "internal/quarantine/rules.go", []string{"v.Within > 2 &&", "false &&"}, "TestOnlyFatalShardsAreQuarantined", "internal/quarantine"},
 }
 
 func scenario(name string) string { return "TestScenarios/^" + name + "$/Limits" }

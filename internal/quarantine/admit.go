@@ -10,13 +10,13 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Hold describes a shard that waits. It is zero for a suspect that waits for its trial.
+// Hold describes a shard that waits. It is zero for a candidate that waits for its trial.
 type Hold struct {
 	Until  time.Time
 	Record Record
 }
 
-// Err returns an ownership.ErrQuarantined, or nil if the shard is only a suspect.
+// Err returns an ownership.ErrQuarantined, or nil if the shard is only a candidate.
 func (h Hold) Err() error {
 	if h.Until.IsZero() {
 		return nil
@@ -102,7 +102,7 @@ func (r *reporter) report(hold Hold) {
 }
 
 // Cancelled records that a shard's work must return, so that hung work does not count as a crash. That ends a series of crashes,
-// unless the shard is a suspect.
+// unless the shard is a candidate.
 func (g *Guard) Cancelled(shard int) { g.update(shard, g.stop) }
 
 func (g *Guard) stop(e *entry, now time.Time) {
@@ -112,7 +112,7 @@ func (g *Guard) stop(e *entry, now time.Time) {
 	e.awaitWrite = e.Crashes > 0 || e.phase == young && g.cfg.QuickHandover
 	e.enter(stopped, now)
 	e.admitted = false
-	if e.isSuspect() {
+	if e.isCandidate() {
 		e.Expires = expiry(now)
 	} else if e.Crashes > 0 {
 		e.evidence = e.withCrashes(0)

@@ -26,7 +26,7 @@ type Config struct {
 	MinTrial time.Duration
 	// QuickHandover means that the next owner may start within one write, so Leave always waits for that write.
 	QuickHandover bool
-	// Warn receives the reason why suspects wait.
+	// Warn receives the reason why candidates wait.
 	Warn func(error)
 }
 
@@ -183,7 +183,7 @@ func (g *Guard) read(ctx context.Context) map[int]evidence {
 	return decode(hints, time.Now())
 }
 
-// inheritAll reports whether this process has got its first suspects.
+// inheritAll reports whether this process has got its first candidates.
 func (g *Guard) inheritAll(arrived map[int]*entry, newest map[int]evidence) (first bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -196,7 +196,7 @@ func (g *Guard) inheritAll(arrived map[int]*entry, newest map[int]evidence) (fir
 		}
 	}
 	now := time.Now()
-	hadSuspects := g.countPhases()[waiting] > 0
+	hadCandidates := g.countPhases()[waiting] > 0
 	for shard, e := range arrived {
 		if e.phase != loading {
 			continue
@@ -209,7 +209,7 @@ func (g *Guard) inheritAll(arrived map[int]*entry, newest map[int]evidence) (fir
 			v = v.withoutFirstCrash()
 		}
 		g.inherit(e, v, now)
-		first = first || !hadSuspects && e.phase == waiting && !e.isConvicted()
+		first = first || !hadCandidates && e.phase == waiting && !e.isConvicted()
 	}
 	return first
 }

@@ -1,13 +1,13 @@
 // Package quarantine finds a shard or partition whose work crashes its process, and holds it back. A crashing process reports
 // nothing, so each process keeps a hint that says what the next owners must assume if it crashes now.
 //
-//  1. A crash counts against every shard that the process had started recently. A shard is a suspect after three such
+//  1. A crash counts against every shard that the process had started recently. A shard is a candidate after three such
 //     crashes in a row, so that two unrelated failures delay nothing. Two are enough while rules 2 to 4 already apply to some
 //     shard. Crashes that come long after the start need up to four, because each trial then takes longer.
-//  2. Suspects first wait for longer than the crash took. If the process crashes meanwhile, the suspects are cleared,
+//  2. Candidates first wait for longer than the crash took. If the process crashes meanwhile, the candidates are cleared,
 //     unless a recent start can explain that crash.
-//  3. Suspects then start in groups, one trial at a time. A crash counts only against the running trial, so each crash makes
-//     the group smaller. The least suspected shards go first, and those that outlast their trial keep running. If trials
+//  3. Candidates then start in groups, one trial at a time. A crash counts only against the running trial, so each crash makes
+//     the group smaller. The shards with the fewest failed trials go first, and those that outlast their trial keep running. If trials
 //     are long, those that were still waiting are excused, but only once, because one of them may be fatal too.
 //  4. A shard is quarantined after three failed trials, if it was alone in the last one and the crashes do not follow every
 //     shard. It gets another trial after a delay that doubles, in another build of the program, or when an operator asks.
@@ -47,12 +47,12 @@ const (
 	failedTrials = 3 // Rule 4.
 	// earlyDelays is how many short quarantines take as long as a search in which each crash costs a TTL.
 	earlyDelays = 3
-	// immunity is how many further crashes a cleared shard needs to be a suspect again.
+	// immunity is how many further crashes a cleared shard needs to be a candidate again.
 	immunity = 2
-	// maxWaits is how many crashes of rule 2 a recent start can explain. Another fatal shard is a suspect by then.
+	// maxWaits is how many crashes of rule 2 a recent start can explain. Another fatal shard is a candidate by then.
 	maxWaits = 2
-	// fewSuspects is how many shards may have failed a trial, if no running shard shows that other work is harmless.
-	fewSuspects = 2
+	// fewCandidates is how many shards may have failed a trial, if no running shard shows that other work is harmless.
+	fewCandidates = 2
 )
 
 type phase uint8
@@ -88,17 +88,17 @@ func (e *entry) enter(p phase, now time.Time) {
 	e.since = now
 }
 
-func (v evidence) isSuspect() bool {
+func (v evidence) isCandidate() bool {
 	return v.Crashes >= min(2+(v.Within-1)/quick, 4)
 }
 
 // isInSearch reports whether the shard's process has crashed while the shard was waiting (rule 2) or on trial (rule 3).
 func (v evidence) isInSearch() bool { return v.Waits > 0 || v.Trials > 0 }
 
-// withoutFirstCrash lowers the count of a shard that has just become a suspect with two crashes. The shard then starts without
-// a delay, and a third crash makes it a suspect. Discounted ensures that the count is lowered only once.
+// withoutFirstCrash lowers the count of a shard that has just become a candidate with two crashes. The shard then starts without
+// a delay, and a third crash makes it a candidate. Discounted ensures that the count is lowered only once.
 func (v evidence) withoutFirstCrash() evidence {
-	if v.Crashes == 2 && v.isSuspect() && !v.isInSearch() && !v.Discounted {
+	if v.Crashes == 2 && v.isCandidate() && !v.isInSearch() && !v.Discounted {
 		v.Crashes = 1
 		v.Discounted = true
 	}
@@ -138,7 +138,7 @@ func (g *Guard) inherit(e *entry, v evidence, now time.Time) {
 	e.Seq++
 	e.groupSize = 0
 	e.enter(young, now)
-	if e.isSuspect() {
+	if e.isCandidate() {
 		e.enter(waiting, now)
 	}
 	switch {
@@ -197,7 +197,7 @@ func (g *Guard) countPhases() (counts phaseCounts) {
 // startTrial applies rule 3.
 func (g *Guard) startTrial(now time.Time, othersRun bool) {
 	var group []*entry
-	candidates := g.leastSuspected(now)
+	candidates := g.withFewestTrials(now)
 	for _, e := range candidates {
 		groups := max(2<<min(e.Trials, 1), int(g.ticks(allTrials)/g.trialTime(e)))
 		e.groupSize = max(e.groupSize, (len(candidates)+groups-1)/groups)
@@ -210,14 +210,14 @@ func (g *Guard) startTrial(now time.Time, othersRun bool) {
 	}
 	for _, e := range group {
 		e.enter(onTrial, now)
-		e.alone = len(group) == 1 && (othersRun || g.tried <= fewSuspects)
+		e.alone = len(group) == 1 && (othersRun || g.tried <= fewCandidates)
 		e.batches = 0
 		e.current = Record{}
 	}
 }
 
-// leastSuspected returns the waiting shards with the fewest failed trials, in order.
-func (g *Guard) leastSuspected(now time.Time) (least []*entry) {
+// withFewestTrials returns the waiting shards with the fewest failed trials, in order.
+func (g *Guard) withFewestTrials(now time.Time) (least []*entry) {
 	for _, shard := range slices.Sorted(maps.Keys(g.shards)) {
 		switch e := g.shards[shard]; {
 		case e.phase != waiting || e.isQuarantined(now):

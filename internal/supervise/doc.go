@@ -4,8 +4,8 @@
 // Healing must never leave a service worse off than a consumer that retries in place. So a shard moves only on evidence that
 // another member succeeds:
 //
-//  1. Work that fails is retried where it is, at least once a second. A shard that fails while the member's other shards succeed
-//     backs off to 30 s.
+//  1. Work that fails is retried where it is, at least once a second. A shard that fails while all other shards succeed backs off
+//     to 30 s.
 //  2. A shard is failing when it has had work and no success for 3 s. Its member then asks the others for a success. A member
 //     answers when work that began after the question has succeeded, unless it was failing itself a moment ago.
 //  3. A member refuses its failing shards when another one has answered. If its other shards succeed, the shard may be at fault,

@@ -30,11 +30,11 @@ const Rules = 2
 
 // Report is what a member publishes about its work, as JSON. It omits the shards that run normally.
 type Report struct {
-	Version   int     `json:"v"`
-	Groups    []Group `json:"groups,omitempty"`
-	TrialCap  int     `json:"trialCap,omitempty"` // See plan.Member.
-	Sick      bool    `json:"sick,omitempty"`     // See plan.Member.
-	Probation bool    `json:"probation,omitempty"`
+	Version      int     `json:"v"`
+	Groups       []Group `json:"groups,omitempty"`
+	SlowStartCap int     `json:"trialCap,omitempty"` // See plan.Member.
+	Sick         bool    `json:"sick,omitempty"`     // See plan.Member.
+	Probation    bool    `json:"probation,omitempty"`
 
 	// Rules identifies the rules that the member follows and plans by. Earlier releases send none, and none of the fields below.
 	Rules    int      `json:"rules,omitempty"`
@@ -103,7 +103,7 @@ func (r Report) Known() bool { return r.Version == version || r.Rules == Rules }
 
 // Normal reports whether r has nothing to tell.
 func (r Report) Normal() bool {
-	return len(r.Groups) == 0 && r.TrialCap == 0 && !r.Backoff && !r.Probation && r.Question.ID == 0 && r.Answer == 0 && !r.Idle
+	return len(r.Groups) == 0 && r.SlowStartCap == 0 && !r.Backoff && !r.Probation && r.Question.ID == 0 && r.Answer == 0 && !r.Idle
 }
 
 // Conditions yields the listed shards of a set of the given size.
@@ -126,7 +126,7 @@ func (r Report) Conditions(size int) iter.Seq2[int, Condition] {
 
 // Candidate returns m, an input of plan.New, with the refusals of the report.
 func (r Report) Candidate(m plan.Member, size int) plan.Member {
-	m.TrialCap = max(r.TrialCap, 0)
+	m.SlowStartCap = max(r.SlowStartCap, 0)
 	m.Sick = r.Sick
 	m.Backoff = r.Backoff
 	for shard, c := range r.Conditions(size) {
@@ -139,4 +139,28 @@ func (r Report) Candidate(m plan.Member, size int) plan.Member {
 		m.Refuses[shard] = min(c.Refusal, plan.Blocked)
 	}
 	return m
+}
+
+// report describes the member. forPlan leaves out what no plan depends on.
+func (r *rules) report(forPlan bool) Report {
+	listed := map[int]Condition{}
+	for shard, e := range r.shards {
+		c := e.condition(r.kind)
+		if forPlan {
+			c = Condition{Refusal: c.Refusal}
+		}
+		if c != (Condition{}) {
+			listed[shard] = c
+		}
+	}
+	report := newReport(listed)
+	report.Sick = r.sick
+	report.Backoff = r.backoff
+	report.SlowStartCap = r.slowStartCap
+	if !forPlan {
+		report.Question = r.question
+		report.Answer = r.answer
+		report.Idle = r.idle
+	}
+	return report
 }

@@ -199,7 +199,7 @@ func (s *Supervisor) abandoned(shard int, err error) (f Failure) {
 			return
 		}
 		r.abandon(e, r.delay(shard, e), now)
-		e.awaitStop(now.Add(r.patience)) // Stalled work has nothing to commit.
+		e.awaitStop(now.Add(min(r.stop, r.settle))) // Stalled work has nothing to commit, so it needs no long drain.
 	})
 	return f
 }
@@ -207,7 +207,7 @@ func (s *Supervisor) abandoned(shard int, err error) (f Failure) {
 func (s *Supervisor) lost(shard int, err error) {
 	s.update(shard, func(e *entry, now time.Time) {
 		if r := &s.rules; r.lose(now) {
-			// The next trial must outlast the time between two losses.
+			// The next slow start must outlast the time between two losses.
 			r.fail(e, now.Add(-r.longAttempt), now, fmt.Errorf("the member's session has expired %d times: %w", r.losses, err))
 			r.refuse(e, now)
 		}

@@ -171,7 +171,7 @@ func (s *Supervisor) Succeeded(shard int) {
 	now := time.Now()
 	r := &s.rules
 	e := s.entry(shard)
-	if r.kind == Shards || e.failures > 0 || r.sick || r.backoff || r.trialCap > 0 || r.peers.asking && r.answer < e.seen {
+	if r.kind == Shards || e.failures > 0 || r.sick || r.backoff || r.slowStartCap > 0 || r.peers.asking && r.answer < e.seen {
 		s.report = nil
 		s.changed.Notify()
 	}

@@ -59,9 +59,9 @@ func (m member) failUntilRefused(shard int) time.Duration {
 	return time.Since(start)
 }
 
-func (m member) waitForTrial() time.Duration {
+func (m member) waitForSlowStart() time.Duration {
 	start := time.Now()
-	for m.Report().TrialCap == 0 {
+	for m.Report().SlowStartCap == 0 {
 		time.Sleep(100 * time.Millisecond)
 	}
 	return time.Since(start)
@@ -114,25 +114,25 @@ func TestAFailureOfEveryMemberIsNotRefused(t *testing.T) {
 	})
 }
 
-func TestTrialsBackOffAndEnd(t *testing.T) {
+func TestBackoffDoublesUntilASuccess(t *testing.T) {
 	withMember(t, func(m member) {
 		for _, seconds := range []time.Duration{30, 60, 120, 120} {
 			m.start(0)
 			m.failUntilRefused(0)
 			m.stop(0)
-			if got := m.waitForTrial(); (got-seconds*time.Second).Abs() > time.Second || m.Report().TrialCap != 1 {
-				m.Fatalf("trial %+v after %v, want it after %d s", m.Report(), got, seconds)
+			if got := m.waitForSlowStart(); (got-seconds*time.Second).Abs() > time.Second || m.Report().SlowStartCap != 1 {
+				m.Fatalf("slow start %+v after %v, want it after %d s", m.Report(), got, seconds)
 			}
 			time.Sleep(time.Second)
 		}
 		time.Sleep(time.Hour)
-		if m.Report().TrialCap != 1 {
-			m.Error("the trial ended without a shard")
+		if m.Report().SlowStartCap != 1 {
+			m.Error("the slow start ended without a shard")
 		}
 		m.start(0)
 		time.Sleep(7 * time.Second)
 		if r := m.Report(); !r.Normal() {
-			m.Errorf("after a successful trial: %+v", r)
+			m.Errorf("after a successful slow start: %+v", r)
 		}
 	})
 }
@@ -173,7 +173,7 @@ func TestStoredReport(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := map[int]plan.Refusal{0: plan.Failed, 1: plan.Failed, 3: plan.Failed}
-	if m := r.Candidate(plan.Member{}, 4); !maps.Equal(m.Refuses, want) || m.TrialCap != 2 {
+	if m := r.Candidate(plan.Member{}, 4); !maps.Equal(m.Refuses, want) || m.SlowStartCap != 2 {
 		t.Errorf("got %+v", m)
 	}
 	if text, _ := json.Marshal(r); string(text) != stored {

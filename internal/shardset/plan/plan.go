@@ -17,10 +17,10 @@ type Member struct {
 	Weight int // at least 1
 	Cap    int // the most shards it accepts
 
-	Refuses  map[int]Refusal // by shard
-	Sick     bool            // None of its work succeeds, so it is no better owner for a failing shard.
-	Backoff  bool            // It has refused a shard, and gets no other one for now.
-	TrialCap int             // the most shards that it gets in the trial after a backoff; 0 outside one
+	Refuses      map[int]Refusal // by shard
+	Sick         bool            // None of its work succeeds, so it is no better owner for a failing shard.
+	Backoff      bool            // It has refused a shard, and gets no other one for now.
+	SlowStartCap int             // the most shards that it gets in the slow start after a backoff; 0 outside one
 }
 
 // Move transfers a shard. From is None for an unowned shard, and To is None if every member is at its cap.

@@ -22,13 +22,13 @@ const (
 //     not. So a shard that fails everywhere stops moving.
 //  2. The other shards are shared evenly. A shard that has failed counts towards the share of a member on which it has failed, so
 //     no other shard moves in exchange.
-//  3. A member in backoff gets no shard, and a member on trial gets shards up to its TrialCap, unless the others cannot take them.
+//  3. A member in backoff gets no shard, and a member in a slow start gets shards up to its SlowStartCap, unless the others cannot take them.
 //
 // Unlike a plan without refusals, planning again can change the receiver of a move that has not happened yet.
 
 func hasRefusals(m Member) bool { return len(m.Refuses) > 0 || m.isLimited() }
 
-func (m Member) isLimited() bool { return m.Backoff || m.TrialCap > 0 }
+func (m Member) isLimited() bool { return m.Backoff || m.SlowStartCap > 0 }
 
 // planWithRefusals sets the targets and moves of p, whose counts are set.
 func (p *Plan) planWithRefusals(members []Member, owners []int) {
@@ -147,7 +147,7 @@ func shares(members []Member, planned, extra []int, size int) []int {
 		unlimited[m].Cap -= extra[m]
 		limited[m].Cap = unlimited[m].Cap
 		if member.isLimited() {
-			limited[m].Cap = min(limited[m].Cap, max(counts[m], member.TrialCap-extra[m]))
+			limited[m].Cap = min(limited[m].Cap, max(counts[m], member.SlowStartCap-extra[m]))
 		}
 		capacity += limited[m].Cap
 	}

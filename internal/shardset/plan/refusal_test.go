@@ -63,7 +63,7 @@ func TestRandomRefusalsSettle(t *testing.T) {
 			owners[shard] = r.IntN(len(members)+1) - 1
 		}
 		for i := 1; i < len(members); i++ { // Member 0 is healthy.
-			members[i].TrialCap = r.IntN(2) * r.IntN(size+1)
+			members[i].SlowStartCap = r.IntN(2) * r.IntN(size+1)
 			members[i].Sick = r.IntN(2) == 0
 			members[i].Backoff = r.IntN(2) == 0
 			members[i].Cap = []int{size, size, r.IntN(size + 1)}[r.IntN(3)]
@@ -123,14 +123,14 @@ func TestAFailingMemberGetsNothingInExchange(t *testing.T) {
 	members = append(members, equalMembers(1, 8)...)
 	want("new member", 4, 0, 4)
 	members[1].Backoff = false
-	members[1].TrialCap = 1
-	want("trial", 4, 1, 3)
+	members[1].SlowStartCap = 1
+	want("slow start", 4, 1, 3)
 }
 
 func TestMembersInBackoffShareWhatNobodyElseCanTake(t *testing.T) {
 	members := equalMembers(2, 8)
 	members[0].Backoff = true
-	members[1].TrialCap = 1
+	members[1].SlowStartCap = 1
 	owners := slices.Repeat([]int{None}, 8)
 	settle(t, members, owners, false)
 	if counts := New(members, owners).Counts; !slices.Equal(counts, []int{4, 4}) {

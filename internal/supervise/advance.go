@@ -1,0 +1,116 @@
+package supervise
+
+import "time"
+
+// deadlines finds the next time at which the state changes by itself.
+type deadlines struct{ now, next time.Time }
+
+// reached reports whether t has passed.
+func (d *deadlines) reached(t time.Time) bool {
+	if !d.now.Before(t) {
+		return true
+	}
+	if d.next.IsZero() || t.Before(d.next) {
+		d.next = t
+	}
+	return false
+}
+
+// expired reports whether a deadline is set and has passed, and then clears it.
+func (d *deadlines) expired(t *time.Time) bool {
+	if t.IsZero() || !d.reached(*t) {
+		return false
+	}
+	*t = time.Time{}
+	return true
+}
+
+// advance applies the events since its last call and the passage of time. It returns the next deadline, or zero.
+func (r *rules) advance(now time.Time) time.Time {
+	d := &deadlines{now: now}
+	var running *entry // The one that has run for longest.
+	for shard, e := range r.shards {
+		r.advanceShard(shard, e, d)
+		if e.runs && (running == nil || e.since.Before(running.since)) {
+			running = e
+		}
+	}
+	succeeding := r.kind == Shards && running != nil
+	if succeeding {
+		r.succeed(r.peers.seen, running.since, now)
+	}
+	if r.failedAgain {
+		r.failedAgain = false
+		r.judge(now)
+	}
+	r.summarize(d)
+	if succeeding && r.peers.asking {
+		d.reached(r.answersAt())
+	}
+	if !r.peers.asking {
+		r.answer = 0
+	}
+	return d.next
+}
+
+func (r *rules) advanceShard(shard int, e *entry, d *deadlines) {
+	if d.expired(&e.runsAt) {
+		e.runs = true
+		e.progressed = e.progressed || r.kind == Shards
+		r.recover(e, e.since)
+	}
+	if d.expired(&e.stallAt) {
+		r.fail(e, d.now.Add(-e.took), d.now, errIgnoresCancellation)
+		r.refuse(e, d.now)
+		e.stalled = true
+		r.stopped.Notify()
+	}
+	d.expired(&e.claimAt)
+	d.expired(&e.blockedUntil)
+	d.expired(&e.avoidUntil)
+	// A shard that fails on its next owner too stays refused, so that it does not come back.
+	if e.tenures == 0 && e.failures > 0 && d.reached(e.keepUntil) && !(e.refused && r.peers.failing[shard]) {
+		e.forgetFailures()
+	}
+	if e.forgettable() {
+		delete(r.shards, shard)
+	}
+}
+
+// summarize updates what depends on all shards: the question, the retries of rule 1 and the slow start of rule 5.
+func (r *rules) summarize(d *deadlines) {
+	var busy, failing, undecided bool
+	var took time.Duration
+	owned := 0
+	r.retrying = 0
+	for _, e := range r.shards {
+		if e.tenures > 0 && !e.stalled {
+			owned++
+			busy = busy || e.busy || r.kind == Shards
+			undecided = undecided || e.loading || e.failures > 0 || !e.runsAt.IsZero()
+		}
+		if !e.retries() {
+			continue
+		}
+		r.retrying++
+		failing = failing || e.failing
+		took = max(took, e.took)
+		if r.recovered {
+			e.retryNow.Notify()
+		}
+	}
+	r.recovered = false
+	r.idle = r.peers.asking && !busy && r.retrying == 0 && d.reached(r.workedAt.Add(r.settle))
+	r.question.Seconds = int(took / time.Second)
+	if !failing || r.question.ID == 0 {
+		r.question = Question{}
+		r.sick = false
+	}
+	if r.backoff && d.reached(r.backoffUntil) {
+		r.backoff = false
+		r.slowStartCap = owned + 1
+	}
+	if r.slowStartCap > 0 && owned >= r.slowStartCap && !undecided && d.reached(r.workedAt.Add(r.minPeriod)) { // The slow start has no input.
+		r.slowStartCap = 0
+	}
+}
