@@ -16,8 +16,8 @@ type Writer struct{ txn *txn.Writer }
 // Limits of a [Writer]'s queue, including the transaction in flight. Further calls wait in order until
 // their context ends. A single larger write is admitted alone.
 const (
-	MaxQueuedRecords = txn.MaxQueuedRecords
-	MaxQueuedBytes   = txn.MaxQueuedBytes
+	MaxQueuedRecords = txn.MaxQueuedRecords // 40,000
+	MaxQueuedBytes   = txn.MaxQueuedBytes   // 8 MiB
 )
 
 // Stamp returns the resource and token of the Writer's tenure.

@@ -403,7 +403,6 @@ func wantAccepted(t *testing.T, w *Writer, r *kgo.Record) {
 type gate struct {
 	mu   sync.Mutex
 	shut chan struct{} // closed when it opens; nil: open
-	met  int
 }
 
 // newGate makes an open gate for the requests that pass says.
@@ -416,9 +415,6 @@ func newGate(c *kfake.Cluster, pass func(kmsg.Request) bool, keys ...kmsg.Key) *
 			shut := g.shut
 			if pass != nil && !pass(r) {
 				shut = nil
-			}
-			if shut != nil {
-				g.met++
 			}
 			g.mu.Unlock()
 			if shut != nil {
@@ -441,10 +437,4 @@ func (g *gate) open() {
 	defer g.mu.Unlock()
 	close(g.shut)
 	g.shut = nil
-}
-
-func (g *gate) waiting() int {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.met
 }
