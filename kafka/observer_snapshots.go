@@ -15,8 +15,9 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Snapshots is for the tenure command. Its result has an internal type, which can change.
-func Snapshots(ctx context.Context, timing ownership.Timing, groups []string, opts ...kgo.Opt) map[string]groupscan.Snapshot {
+func init() { groupscan.Read = readSnapshots }
+
+func readSnapshots(ctx context.Context, timing ownership.Timing, groups []string, opts ...kgo.Opt) map[string]groupscan.Snapshot {
 	snapshots := map[string]groupscan.Snapshot{}
 	if len(groups) == 0 {
 		return snapshots

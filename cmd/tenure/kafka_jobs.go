@@ -86,5 +86,5 @@ func (b *kafkaBackend) withSnapshots(ctx context.Context, sources []jobSource) (
 // snapshots reads groups with shared requests. It leaves out --group, which can have another claims topic or none.
 func (b *kafkaBackend) snapshots(ctx context.Context, groups []string) map[string]groupscan.Snapshot {
 	groups = slices.DeleteFunc(slices.Clone(groups), func(group string) bool { return group == b.app.group })
-	return kafka.Snapshots(ctx, ownership.Timing{TTL: b.app.ttl}, groups, b.opts...)
+	return groupscan.Read(ctx, ownership.Timing{TTL: b.app.ttl}, groups, b.opts...)
 }
