@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/tenure-go/tenure/internal/groupscan"
-	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
 
