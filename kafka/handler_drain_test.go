@@ -41,6 +41,18 @@ func TestCloseLetsRunningCallsFinishAndStartsNoMore(t *testing.T) {
 	})
 }
 
+func TestCallsCanUseMostOfALongDrain(t *testing.T) {
+	withOutputs(t, 1, func(t *testing.T, w *world) {
+		w.cfg.Timing.Drain = time.Minute
+		w.produce(1, 0, 2)
+		calls := slowCalls{takes: 50 * time.Second}
+		a := w.startHandler("a", calls.handle)
+		w.until("the call runs", func() bool { return calls.started.Load() == 1 })
+		testutil.Must(t, a.Close(w.ctx()))
+		w.wantCopies("out", 0)
+	})
+}
+
 func TestRebalanceRepeatsNoCall(t *testing.T) {
 	withOutputs(t, 2, func(t *testing.T, w *world) {
 		w.produce(2, 0, 320)

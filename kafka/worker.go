@@ -26,7 +26,7 @@ import (
 )
 
 // Worker consumes the partitions that the group assigns to this process. Each partition has its own goroutine and tenure.
-// WorkerConfig.Handle runs inside a Work that the worker supplies, so these rules apply to both.
+// These rules also apply to WorkerConfig.Handle, except that its running calls can finish after an orderly stop.
 //
 //   - The context of Work is cancelled as soon as the tenure is not held. If a Suspect tenure is confirmed, Work is
 //     called again under the same token; after a loss, under a higher one. Each call starts at the committed offset,

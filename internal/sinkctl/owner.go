@@ -117,6 +117,17 @@ func (o *Owner) PublishResult(ctx context.Context, id string, outcome Outcome, n
 
 // UntilRequested returns a context that ends with ErrRestart when an operator waits for the work to return.
 func (o *Owner) UntilRequested(ctx context.Context, requested <-chan struct{}) (_ context.Context, release func()) {
+	return o.until(ctx, requested, func(ctx context.Context) bool {
+		must := o.mustStop(ctx)
+		if must {
+			o.update(func() { o.interrupted = time.Now() })
+		}
+		return must
+	})
+}
+
+// until asks ends after each message of an operator.
+func (o *Owner) until(ctx context.Context, requested <-chan struct{}, ends func(context.Context) bool) (_ context.Context, release func()) {
 	work, cancel := context.WithCancelCause(ctx)
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
@@ -127,8 +138,7 @@ func (o *Owner) UntilRequested(ctx context.Context, requested <-chan struct{}) (
 			case <-requested:
 			}
 			requested = o.Requested()
-			if o.mustStop(work) {
-				o.update(func() { o.interrupted = time.Now() })
+			if ends(work) {
 				cancel(ErrRestart)
 			}
 		}

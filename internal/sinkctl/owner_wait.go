@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/quarantine"
@@ -14,27 +13,10 @@ import (
 // pausePoll is how often a paused partition looks for the expiry of its pause.
 const pausePoll = time.Second
 
-// untilClosed returns a context that ends with ErrRestart when requested is closed.
-func untilClosed(ctx context.Context, requested <-chan struct{}) (_ context.Context, stop func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	var watcher sync.WaitGroup
-	watcher.Go(func() {
-		select {
-		case <-ctx.Done():
-		case <-requested:
-			cancel(ErrRestart)
-		}
-	})
-	return ctx, func() {
-		cancel(nil)
-		watcher.Wait()
-	}
-}
-
 // AwaitTurn waits while the partition is paused or quarantined. It returns ErrRestart when requested is closed. The position must
 // be known. Call Leave when the tenure is no longer held.
 func (o *Owner) AwaitTurn(ctx context.Context, requested <-chan struct{}) error {
-	ctx, stop := untilClosed(ctx, requested)
+	ctx, stop := o.until(ctx, requested, func(context.Context) bool { return true })
 	defer stop()
 	pause, err := PauseOf(ctx, o.Log, o.name())
 	if err != nil {
