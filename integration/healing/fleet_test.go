@@ -152,12 +152,18 @@ func (f *fleet) awaitCaughtUp(after time.Time) time.Duration {
 // each runs a scenario on a fleet of each program at once, and returns the results of those that finished.
 func each[R any](t *testing.T, programs []program, scenario func(*fleet) R) map[program]R {
 	var mu sync.Mutex
-	var running sync.WaitGroup
+	var running, starting sync.WaitGroup
+	starting.Add(len(programs))
 	results := map[program]R{}
 	for _, p := range programs {
 		running.Go(func() {
+			started := sync.OnceFunc(starting.Done)
+			defer started()
 			t.Run(string(p), func(t *testing.T) {
-				result := scenario(newFleet(t, p))
+				f := newFleet(t, p)
+				started()
+				starting.Wait()
+				result := scenario(f)
 				testutil.Figure(t, "%+v", result)
 				mu.Lock()
 				defer mu.Unlock()

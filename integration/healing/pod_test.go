@@ -78,6 +78,7 @@ func runPod(spec string) {
 
 var (
 	processor  sync.Mutex
+	busyUntil  time.Time
 	armedCrash sync.Once
 )
 
@@ -89,10 +90,20 @@ func (p pod) process(ctx context.Context, partition int32, record string) error 
 	if _, err := p.get(ctx, fmt.Sprintf("/call/%s/%d/%s", p.Name, partition, record)); err != nil {
 		return err
 	}
+	time.Sleep(reserveProcessor())
+	return nil
+}
+
+// reserveProcessor returns the time until a record is done. A pod can make up for a short delay, so that a busy machine does not
+// lower its capacity.
+func reserveProcessor() time.Duration {
 	processor.Lock()
 	defer processor.Unlock()
-	time.Sleep(recordTime)
-	return nil
+	if earliest := time.Now().Add(-8 * recordTime); busyUntil.Before(earliest) {
+		busyUntil = earliest
+	}
+	busyUntil = busyUntil.Add(recordTime)
+	return time.Until(busyUntil)
 }
 
 var client = http.Client{Timeout: callTimeout, Transport: &http.Transport{MaxIdleConnsPerHost: partitions}}

@@ -24,9 +24,8 @@ const (
 // version is the version of a stored Report.
 const version = 1
 
-// Rules is Report.Rules of this release. A set ignores all refusals while a member has other rules, because planners that
-// disagree would never settle.
-const Rules = 2
+// currentRules is Report.Rules of this release.
+const currentRules = 2
 
 // Report is what a member publishes about its work, as JSON. It omits the shards that run normally.
 type Report struct {
@@ -36,7 +35,7 @@ type Report struct {
 	Sick         bool    `json:"sick,omitempty"`     // See plan.Member.
 	Probation    bool    `json:"probation,omitempty"`
 
-	// Rules identifies the rules that the member follows and plans by. Earlier releases send none, and none of the fields below.
+	// Rules identifies the rules that the member follows. Earlier releases send none, and none of the fields below.
 	Rules    int      `json:"rules,omitempty"`
 	Backoff  bool     `json:"backoff,omitempty"` // See plan.Member.
 	Question Question `json:"question,omitzero"`
@@ -77,7 +76,7 @@ func errorText(err error) string {
 
 // newReport groups the conditions of shards.
 func newReport(conditions map[int]Condition) Report {
-	r := Report{Version: version, Rules: Rules}
+	r := Report{Version: version, Rules: currentRules}
 	groups := map[Condition]int{}
 	texts := map[string]bool{}
 	for _, shard := range slices.Sorted(maps.Keys(conditions)) {
@@ -99,7 +98,15 @@ func newReport(conditions map[int]Condition) Report {
 }
 
 // Known reports whether this release can read r. The zero Report stands for a member that sends none.
-func (r Report) Known() bool { return r.Version == version || r.Rules == Rules }
+func (r Report) Known() bool { return r.Version == version }
+
+// HasEarlierRules reports whether the member refuses shards, but neither asks nor answers.
+func (r Report) HasEarlierRules() bool { return r.Known() && r.Rules < currentRules }
+
+// hasFailures reports whether the member refuses a shard that has failed, or is about to.
+func (r Report) hasFailures() bool {
+	return r.Sick || slices.ContainsFunc(r.Groups, func(g Group) bool { return g.Refusal == plan.Failed })
+}
 
 // Normal reports whether r has nothing to tell.
 func (r Report) Normal() bool {
@@ -128,7 +135,7 @@ func (r Report) Conditions(size int) iter.Seq2[int, Condition] {
 func (r Report) Candidate(m plan.Member, size int) plan.Member {
 	m.SlowStartCap = max(r.SlowStartCap, 0)
 	m.Sick = r.Sick
-	m.Backoff = r.Backoff
+	m.Backoff = r.Backoff || r.HasEarlierRules() && r.hasFailures() && r.SlowStartCap == 0
 	for shard, c := range r.Conditions(size) {
 		if c.Refusal <= plan.Accepted {
 			continue

@@ -104,6 +104,9 @@ func (r *rules) observe(reports []Report, size int, now time.Time) {
 	p := peers{seen: r.peers.seen, refused: map[int]bool{}, failing: map[int]bool{}}
 	for _, report := range reports {
 		p.seen = max(p.seen, report.Question.ID, report.Answer)
+		if report.HasEarlierRules() && !report.hasFailures() { // Such a member offers no better evidence.
+			report.Answer = math.MaxInt64
+		}
 		p.asking = p.asking || report.Question.ID != 0
 		p.idle = p.idle || report.Idle
 		p.took = max(p.took, time.Duration(report.Question.Seconds)*time.Second)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/shardset/plan"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -26,7 +27,7 @@ func withMember(t *testing.T, test func(member)) {
 		go m.Follow(t.Context(), func() {
 			if id := m.Report().Question.ID; id > answered {
 				answered = id
-				m.Observe([]Report{{Version: version, Answer: id}}, 1)
+				m.Observe([]Report{{Version: version, Rules: currentRules, Answer: id}}, 1)
 			}
 		})
 		test(m)
@@ -181,14 +182,29 @@ func TestStoredReport(t *testing.T) {
 	}
 }
 
-// All members of a set must plan alike, so each must recognise the others' rules.
-func TestReportsOfEarlierRulesAreReadable(t *testing.T) {
-	var earlier Report
-	if err := json.Unmarshal([]byte(`{"v":1,"sick":true}`), &earlier); err != nil || !earlier.Known() || earlier.Rules == Rules {
-		t.Errorf("got %+v, %v", earlier, err)
+func TestAnEarlierReleaseAnswersUnlessItFails(t *testing.T) {
+	for stored, moves := range map[string]bool{`{"v":1}`: true, `{"v":1,"sick":true}`: false, `{"v":1,"groups":[{"refusal":2,"shards":[[1,1]]}]}`: false} {
+		synctest.Test(t, func(t *testing.T) {
+			m := member{t, New(Shards, ownership.Timing{}.WithDefaults())}
+			go m.Follow(t.Context(), func() {})
+			var earlier Report
+			testutil.Must(t, json.Unmarshal([]byte(stored), &earlier))
+			m.Observe([]Report{earlier}, 2)
+			m.start(0)
+			for try := range 30 {
+				time.Sleep(m.attemptFailed(0, try+1, errBroken).delay)
+				m.attempting(0)
+			}
+			if refused := m.condition(0).Refusal == plan.Failed; refused != moves {
+				t.Errorf("beside %s, the shard is refused: %v", stored, refused)
+			}
+		})
 	}
+}
+
+func TestStoredQuestion(t *testing.T) {
 	const stored = `{"v":1,"rules":2,"backoff":true,"question":{"id":7,"seconds":10},"answer":6,"idle":true}`
-	current := Report{Version: version, Rules: Rules, Backoff: true, Question: Question{ID: 7, Seconds: 10}, Answer: 6, Idle: true}
+	current := Report{Version: version, Rules: currentRules, Backoff: true, Question: Question{ID: 7, Seconds: 10}, Answer: 6, Idle: true}
 	if text, _ := json.Marshal(current); string(text) != stored {
 		t.Errorf("encoded as %s", text)
 	}

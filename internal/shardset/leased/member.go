@@ -139,9 +139,6 @@ func (m *member) encodeRecord() string {
 	r := m.record
 	r.Holds, r.Paused = runsOf(m.tokens), m.suspects > 0 || time.Now().Before(m.pausedUntil)
 	r.Health = m.health.Report()
-	if s := m.latest.Load(); s != nil && s.mixed {
-		r.Health.Version = 0 // Members with other rules then ignore all refusals too.
-	}
 	r.Health.Probation = m.onProbation && !r.Draining
 	r.Draining = r.Draining || m.onProbation
 	return r.encode()

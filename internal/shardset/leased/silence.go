@@ -13,7 +13,7 @@ import (
 //  1. A member changes its record regularly while it has a shard to receive.
 //  2. If the record of a receiver stays unchanged, the others plan without that member until it changes.
 //
-// Members of earlier releases do not follow rule 1, so rule 2 applies only in a set without them.
+// Rule 2 also settles the moves on which the planners of two releases disagree. The earliest releases do not follow rule 1, so rule 2 applies only in a set without them.
 
 // receiverWatch is what a member knows about another one that has a shard to receive.
 type receiverWatch struct {

@@ -20,7 +20,7 @@ type snapshot struct {
 	tokens     []ownership.Token // by shard
 	requests   []shardset.Request
 	plan       plan.Plan
-	// mixed is set if a member runs an earlier release. All members must reach the same plan, so refusals are then ignored.
+	// mixed is set if a member sends no report. All members must reach the same plan, so refusals are then ignored.
 	mixed bool
 }
 
@@ -61,7 +61,7 @@ func (s *snapshot) add(member ownership.Owner, r record) {
 	s.members = append(s.members, member)
 	s.records = append(s.records, r)
 	s.candidates = append(s.candidates, candidate)
-	s.mixed = s.mixed || r.Health.Rules != supervise.Rules
+	s.mixed = s.mixed || !r.Health.Known()
 }
 
 // takers returns the members that are neither draining nor on probation.

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"maps"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -87,18 +88,40 @@ func (m *Member) exchangeReports() {
 	}
 }
 
-// reportObserver passes the reports of the other members to the supervisor. It reads only memory.
+// reportObserver passes the reports of the other members to the supervisor.
 type reportObserver struct {
 	values     map[string]string
 	generation int32
 	since      time.Time // Of the generation.
 	oldest     int32     // The last generation that all members have had time to report.
+
+	earlier     []supervise.Report // Of the members that have them only in their subscriptions.
+	describedIn int32
+}
+
+// describe reads the subscriptions once in a generation, if this member has a question. It reports whether it has done so.
+func (o *reportObserver) describe(ctx context.Context, m *Member) bool {
+	if o.describedIn == o.generation || m.role.Health.Report().Question.ID == 0 {
+		return false
+	}
+	group, err := m.groupInfo(m.cl).Describe(ctx)
+	if err != nil || !group.Stable { // The member's other requests report an outage.
+		return false
+	}
+	o.describedIn = o.generation
+	for _, member := range group.Members {
+		if member.Health.HasEarlierRules() {
+			o.earlier = append(o.earlier, member.Health)
+		}
+	}
+	return true
 }
 
 func (o *reportObserver) observe(ctx context.Context, m *Member, generation int32) {
 	if generation != o.generation {
 		o.generation = generation
 		o.since = time.Now()
+		o.earlier = nil
 	}
 	oldest := o.oldest
 	if oldest == 0 || time.Since(o.since) > m.timing.TTL/3 {
@@ -106,12 +129,12 @@ func (o *reportObserver) observe(ctx context.Context, m *Member, generation int3
 	}
 	values, _ := claimlog.CurrentHints(m.Log).Hints(ctx, ReportScope) // Without a log there is no evidence.
 	delete(values, m.owner.String())
-	if maps.Equal(values, o.values) && oldest == o.oldest && oldest == generation {
+	if !o.describe(ctx, m) && maps.Equal(values, o.values) && oldest == o.oldest && oldest == generation {
 		return
 	}
 	o.values = values
 	o.oldest = oldest
-	var reports []supervise.Report
+	reports := slices.Clone(o.earlier)
 	for _, value := range values {
 		var r StoredReport
 		// A recreated group counts from 1 again, so a much higher generation is obsolete too.

@@ -35,7 +35,7 @@ func (n numbering) all(counts map[string]int32) (numbers []int) {
 }
 
 // assignByHealth plans a group in which some member refuses a slot. It returns nil if the sticky assignor applies: nobody
-// refuses anything, or a member has other topics or other rules. That member would undo the plan whenever it leads the group.
+// refuses anything, or a member has other topics or sends no report. That member would undo the plan whenever it leads the group.
 //
 // The planner's shards are indexes into the sorted numbers, which have gaps if the topics differ in size.
 func assignByHealth(group *kgo.ConsumerBalancer, topics numbering, counts map[string]int32) *kgo.BalancePlan {
@@ -76,7 +76,7 @@ func plansByHealth(group *kgo.ConsumerBalancer, topics numbering) bool {
 	refusals := false
 	group.EachMember(func(_ *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
 		report := groupinfo.IdentityOf(meta).Health
-		mixed = mixed || report.Rules != supervise.Rules || !slices.Equal(slices.Sorted(slices.Values(meta.Topics)), topics)
+		mixed = mixed || !report.Known() || !slices.Equal(slices.Sorted(slices.Values(meta.Topics)), topics)
 		refusals = refusals || !report.Normal()
 	})
 	return refusals && !mixed
