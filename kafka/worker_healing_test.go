@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -47,6 +48,30 @@ func TestPartitionsLeaveASickWorker(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The move must not wait for the calls that are still running, however long Timing.Drain is.
+func TestPartitionsLeaveAWorkerWhoseCallsTimeOut(t *testing.T) {
+	const timeout = 30 * time.Second
+	withOutputs(t, 2, func(t *testing.T, w *world) {
+		w.cfg.Timing.Drain = time.Minute
+		var handled [2]atomic.Bool
+		w.startHandler("healthy", func(ctx context.Context, r *kgo.Record) ([]*kgo.Record, error) {
+			handled[r.Partition].Store(true)
+			return forward(ctx, r)
+		})
+		w.startHandler("sick", func(ctx context.Context, _ *kgo.Record) ([]*kgo.Record, error) {
+			return nil, cmp.Or(retry.Sleep(ctx, timeout), context.DeadlineExceeded)
+		})
+		time.Sleep(15 * time.Second)
+		for second := 0; !handled[0].Load() || !handled[1].Load(); second++ {
+			if time.Duration(second)*time.Second > 2*timeout+10*time.Second {
+				t.Fatal("the partition has not moved")
+			}
+			w.produce(2, second, 1)
+			time.Sleep(time.Second)
+		}
+	})
 }
 
 func TestLoneWorkerTriesAReleasedPartitionAgain(t *testing.T) {

@@ -141,7 +141,7 @@ func (p pod) output(r *kgo.Record) *kgo.Record {
 	return &kgo.Record{Topic: p.Fleet + "_out", Value: r.Value}
 }
 
-// runPlain retries each second. It has the session timeout and the heartbeats of a Worker, and commits about twice a second.
+// runPlain retries each second. It has the session timeout and the heartbeats of a Worker.
 func (p pod) runPlain(ctx context.Context) error {
 	session, err := kgo.NewGroupTransactSession(append(p.options(),
 		kgo.ConsumerGroup(p.Fleet), kgo.ConsumeTopics(p.Fleet), kgo.TransactionalID(p.Fleet+p.Name), kgo.TransactionTimeout(5*time.Minute),
@@ -151,7 +151,7 @@ func (p pod) runPlain(ctx context.Context) error {
 	}
 	defer session.Close()
 	for ctx.Err() == nil {
-		records := session.PollRecords(ctx, 20).Records()
+		records := session.PollRecords(ctx, 100).Records()
 		for _, r := range records {
 			for p.process(ctx, r.Partition, string(r.Value)) != nil && retry.Sleep(ctx, time.Second) == nil {
 			}

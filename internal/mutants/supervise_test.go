@@ -15,6 +15,7 @@ var superviseMutants = []mutant{
 	{"a member probes without an idle peer", "internal/supervise/rules.go", []string{" && r.peers.idle\n", "\n"}, scenario("outage_of_a_lone_member"), ""},
 	{"the end of an outage causes a probe", "internal/supervise/rules.go", []string{"r.aloneSince = now", "_ = now"}, scenario("outage_ends_beside_idle_members"), ""},
 	{"a probe that gets no input proves nothing", "internal/supervise/rules.go", []string{"all = all || alone &&", "all = all || false &&"}, "TestPartitionsLeaveASickWorker/fails", "kafka"},
+	{"a refused partition waits for its running calls", "internal/sinkctl/owner.go", []string{"refused() || ", ""}, "TestPartitionsLeaveAWorkerWhoseCallsTimeOut", "kafka"},
 	{"a failing record moves its partition for ever", "internal/supervise/rules.go", []string{" && !r.peers.refused[shard]", ""}, scenario("bad_record"), ""},
 	{"a member forgets a shard that fails elsewhere too", "internal/supervise/advance.go", []string{" && !(e.refused && r.peers.failing[shard])", ""}, scenario("bad_record"), ""},
 	{"a sick member gets its share back at once", "internal/supervise/advance.go", []string{"r.slowStartCap = owned + 1", "_ = owned"}, scenario("sick_member"), ""},
@@ -24,7 +25,8 @@ var superviseMutants = []mutant{
 	{"a shard moves in exchange for a failed one", "internal/shardset/plan/refusal.go", []string{"extra[least]--", "extra[owners[shard]]--"}, "TestAShardThatFailsEverywhereMovesNoOther", "internal/shardset/plan"},
 	{"a new build inherits the search", "internal/quarantine/rules.go", []string{`v.Builds != "" &&`, "false &&"}, scenario("rollback"), ""},
 	{"a new build inherits the probation", "internal/probation/probation.go", []string{`r.Build == "" ||`, "true ||"}, scenario("rollback_of_a_canary"), ""},
-	{"a clean exit does not end the search", "internal/quarantine/rules.go", []string{"v.Crashes >= 2 && !v.isConvicted()", "false"}, scenario("rollback_of_settings"), ""},
+	{"a clean exit does not end the search", "internal/quarantine/guard.go", []string{"v.Crashes >= 2 &&", "false &&"}, scenario("rollback_of_settings"), ""},
+	{"a rolling deploy ends a quarantine", "internal/quarantine/guard.go", []string{"searching || v.Trials < failedTrials", "searching || !v.isConvicted()"}, "TestQuarantineOutlastsTheCleanExit", "internal/quarantine"},
 	{"waiting candidates are never excused", "internal/quarantine/rules.go", []string{"v.Within > 2 &&", "false &&"}, "TestOnlyFatalShardsAreQuarantined", "internal/quarantine"},
 }
 

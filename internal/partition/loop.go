@@ -83,7 +83,7 @@ func (l *Loop) runOnce(ctx context.Context) error {
 	}
 	stop, releaseStop := l.Owner.UntilRequested(ctx, requested)
 	defer releaseStop()
-	writing, releaseWriting := l.Owner.WriteContext(stop)
+	writing, releaseWriting := l.Owner.WriteContext(stop, func() bool { return l.Supervisor.Refuses(l.Owner.Number) })
 	defer releaseWriting()
 	l.hasRun = true
 	l.Owner.Opened()

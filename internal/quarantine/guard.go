@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -103,8 +102,14 @@ func (g *Guard) End(ctx context.Context) {
 			newest[shard] = e.evidence
 		}
 	}
-	if slices.ContainsFunc(slices.Collect(maps.Values(newest)), evidence.isUndecided) {
-		for shard, v := range newest {
+	// The hint of a live owner does not show its shard as convicted, because a crash would refute that. So the trials decide.
+	// A conviction stays, unless other shards are failing their trials too.
+	searching := false
+	for _, v := range newest {
+		searching = searching || v.isInSearch() && v.Trials < failedTrials
+	}
+	for shard, v := range newest {
+		if v.Crashes >= 2 && (searching || v.Trials < failedTrials) {
 			v.Seq++
 			g.shards[shard] = &entry{evidence: v.withCrashes(0)}
 		}

@@ -230,6 +230,24 @@ func TestQuarantineOutlastsARestartButNotANewBuild(t *testing.T) {
 	})
 }
 
+func TestQuarantineOutlastsTheCleanExitOfAnotherProcess(t *testing.T) {
+	withService(t, 4, func(s *service) {
+		s.makeFatal(0, 2)
+		s.run(3 * time.Minute)
+		crashes := len(s.crashes)
+		time.AfterFunc(40*time.Second, func() {
+			other := New(ownership.Timing{}.WithDefaults())
+			other.Configure(Config{Store: &s.store, Build: s.build, Self: ownership.NewOwner("b")})
+			other.End(s.Context())
+		})
+		s.run(50 * time.Second)
+		s.run(10 * time.Second)
+		if len(s.crashes) != crashes {
+			s.Error("the exit has ended the quarantine")
+		}
+	})
+}
+
 func TestLiftEndsAQuarantine(t *testing.T) {
 	withService(t, 4, func(s *service) {
 		s.makeFatal(0, 2)

@@ -12,7 +12,7 @@
 //  4. A shard is quarantined after three failed trials, if it was alone in the last one and the crashes do not follow every
 //     shard. It gets another trial after a delay that doubles, in another build of the program, or when an operator asks.
 //  5. A deploy may be the repair, so it ends a search. A new build ignores the crashes of other builds, and a process that exits
-//     cleanly during a search clears all evidence.
+//     cleanly clears the candidates.
 //
 // Hints are advice. If they are lost, a crash loop costs time but never safety.
 //
@@ -104,9 +104,6 @@ func (v evidence) withoutFirstCrash() evidence {
 	}
 	return v
 }
-
-// isUndecided reports whether the shard keeps meeting crashes, and the search has not blamed it.
-func (v evidence) isUndecided() bool { return v.Crashes >= 2 && !v.isConvicted() }
 
 func (v evidence) isConvicted() bool { return v.Alone && v.Trials >= failedTrials }
 

@@ -150,9 +150,9 @@ func (o *Owner) until(ctx context.Context, requested <-chan struct{}, ends func(
 }
 
 // WriteContext is DrainContext for the calls that are running when stop ends. It does not wait for a database that does not
-// respond, nor for a slow call that an operator may want to skip.
-func (o *Owner) WriteContext(stop context.Context) (_ context.Context, release func()) {
-	return o.outlive(stop, func() bool { return o.isHanging(context.Cause(stop) == ErrRestart) })
+// respond, for a slow call that an operator may want to skip, nor for a partition that moves because it fails.
+func (o *Owner) WriteContext(stop context.Context, refused func() bool) (_ context.Context, release func()) {
+	return o.outlive(stop, func() bool { return refused() || o.isHanging(context.Cause(stop) == ErrRestart) })
 }
 
 // DrainContext returns a context that outlives stop by most of Timing.Drain. It ends at once on Suspect and Lost.

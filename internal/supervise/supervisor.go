@@ -214,6 +214,14 @@ func (s *Supervisor) Refusals() Report {
 	return s.rules.report(true)
 }
 
+// Refuses reports whether the member gives a shard up because its work fails.
+func (s *Supervisor) Refuses(shard int) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := s.rules.shards[shard]
+	return e != nil && e.refused
+}
+
 // MayClaim reports whether the member could start a shard now.
 func (s *Supervisor) MayClaim(shard int) bool {
 	s.mu.Lock()

@@ -151,6 +151,7 @@ const maxReportedSlots = 1 << 20
 func (m *Member) reportHint(generation int32) hint.Hint {
 	h := hint.Hint{Scope: ReportScope, Key: m.owner.String(), TTL: reportTTL}
 	r := StoredReport{Report: m.role.Health.Report(), Address: m.role.Address, Generation: generation}
+	r.Sick = r.Sick && m.role.Shards // Only routers read it here.
 	r.Probation = m.role.Shards && m.OnProbation()
 	if r.Probation { // No rebalance follows its exit.
 		h.TTL = m.timing.TTL
