@@ -73,6 +73,8 @@ func TestTypedSchedules(t *testing.T) {
 	t.Setenv("TZ", "Asia/Tokio")
 	c.want(exitUsage, `TZ is "Asia/Tokio"`, run("@daily")...)
 	c.want(0, "", "run", "--once-per=24h", "other", "--", "true")
+	t.Setenv("TZ", "Asia/Tokyo ")
+	c.want(exitUsage, "white space", run("@daily")...)
 	t.Setenv("TZ", "JST-9")
 	c.want(3, "T15:00:00Z", run(bom+"@daily\r\n")...)
 	c.want(3, `ignores "~17"`, run("0 0~17 * * *")...)
@@ -95,6 +97,12 @@ func TestScriptsFromWindowsAreExplained(t *testing.T) {
 	c.want(0, "byte order mark", append(run, executableFile(t, bom+"#!/bin/sh\ntrue\n"))...)
 	c.want(0, "UTF-16", append(run, executableFile(t, "\xff\xfex\ntrue\n"))...)
 	c.want(127, "does not exist: /bin/missing", append(run, executableFile(t, "#!/bin/missing -e\n"))...)
+	c.want(127, `"/bin/sh\u00a0-e", which has the invisible character U+00A0`, append(run, executableFile(t, "#!/bin/sh\u00a0-e\n"))...)
+	c.want(127, "Windows line endings", append(run, "bash", "-eo", "pipefail", file(t, "true\r\n"))...)
+	c.want(127, "Windows line endings", append(run, "timeout", "5", executableFile(t, "#!/bin/sh\r\ntrue\r\n"))...)
+	c.want(127, "Windows line endings", append(run, executableFile(t, "#!/bin/sh\ntrue\r\n"))...)
+	c.wantSilence(append(run, "timeout", "5", "test", "-e", executableFile(t, "data\r\n"))...)
+	c.wantSilence(append(run, "sh", "-c", "true", file(t, "data\r\n"))...)
 	c.wantSilence(append(run, executableFile(t, "#! /bin/sh -e\ntrue\n"))...)
 }
 
@@ -125,9 +133,38 @@ func TestRunThatADaemonStartsWaitsForTheLock(t *testing.T) {
 	t.Parallel()
 	c, _, _ := onCassandra(t)
 	done := filepath.Join(t.TempDir(), "done")
-	c.want(0, "", slices.Concat([]string{"run", "job", "--", "sh", "-c", `setsid "$@" >/dev/null 2>&1 &`, "sh"}, c.inner("run", "job", "--", "touch", done))...)
+	c.want(0, "", slices.Concat([]string{"run", "job", "--", "sh", "-c", `setsid "$@" >/dev/null 2>&1 & sleep 3`, "sh"}, c.inner("run", "job", "--", "touch", done))...)
 	testutil.Until(t, 20*time.Second, "the inner command has run", func() bool {
 		_, err := os.Stat(done)
 		return err == nil
+	})
+}
+
+func TestDetachedRunThatKeepsWaitingForItsOuterRunSaysSo(t *testing.T) {
+	t.Parallel()
+	c, _, _ := onCassandra(t)
+	c.want(exitNotAcquired, "neither will end", slices.Concat([]string{"run", "job", "--", "setsid"}, c.inner("run", "--timeout=13s", "job", "--", "true"))...)
+}
+
+func TestTickOfAnOuterRunIsNotPassedOn(t *testing.T) {
+	c, _, _ := onCassandra(t)
+	t.Setenv(tickVariable, "2026-01-01T00:00:00Z")
+	c.want(0, "<unset>", "run", "job", "--", "sh", "-c", `echo "<${TENURE_TICK-unset}>"`)
+}
+
+func TestCommandThatCannotStartFailsItsTick(t *testing.T) {
+	onEachBackend(t, func(c cli) {
+		flag, _ := daily()
+		for status, command := range map[int]string{127: "./missing.sh", 126: file(c.T, "")} {
+			c.want(status, command, "run", flag, "job", "--", command)
+			if row := c.jobStatus("job"); row.State != "failed" || !strings.Contains(row.Error, command) {
+				c.Errorf("the job's status is %+v", row)
+			}
+		}
+		c.want(0, "ran", "run", flag, "job", "--", "echo", "ran")
+		c.want(127, "missing.sh", "run", flag, "job", "--", "./missing.sh")
+		if row := c.jobStatus("job"); row.State != "completed" {
+			c.Errorf("the status of a completed tick is %+v", row)
+		}
 	})
 }

@@ -58,8 +58,8 @@ func (a *app) runCommand() *cobra.Command {
 		Long: `Run a command while holding a lock.
 
 The command gets TENURE_TOKEN, TENURE_RESOURCE and TENURE_HOLDER. Signals and the exit status pass through.
-The lock is kept until the command's background processes have ended too, except for daemons that a finished
-command has left with setsid. A supervisor process kills the command and its descendants (outside Linux, its
+The lock is kept until the command's background processes have ended too, except for daemons that a script
+has left with setsid. A supervisor process kills the command and its descendants (outside Linux, its
 process group) by the lock's safe deadline, also if tenure is killed or frozen.
 If the supervisor is frozen too, as in a paused container or VM, the command can
 overlap with the next holder's. Only checking TENURE_TOKEN where the command writes protects against that.
@@ -138,9 +138,36 @@ func (o *runOptions) run(ctx context.Context, resource string, command []string)
 	}
 	path, err := supervisor.LookPath(command[0])
 	if err != nil {
-		return exitError{supervisor.StartStatus(err), err}
+		return o.failToStart(ctx, resource, err)
 	}
 	o.warnOfScript(path, command[1:])
+	return o.withLock(ctx, resource, func(t *ownership.Tenure, signals <-chan os.Signal) error {
+		return o.supervise(ctx, t, signals, resource, command)
+	})
+}
+
+// failToStart records the failure of a job, so that its status shows it.
+func (o *runOptions) failToStart(ctx context.Context, resource string, cause error) error {
+	failure := exitError{supervisor.StartStatus(cause), cause}
+	if o.once == nil {
+		return failure
+	}
+	o.notice("%v", cause) // The wait for the lock can be long.
+	err := o.withLock(ctx, resource, func(t *ownership.Tenure, _ <-chan os.Signal) error {
+		_, err := o.once.begin(t)
+		if err == nil {
+			o.once.record(ctx, jobs.Failed, fmt.Errorf("exit status %d: %w", failure.status, cause))
+		}
+		return err
+	})
+	if exit, ok := errors.AsType[exitError](err); err == nil || ok && exit.err == nil {
+		return exitError{status: failure.status}
+	}
+	return exitError{failure.status, fmt.Errorf("the failure was not recorded: %w", err)}
+}
+
+// withLock calls work under the lock, which is released when the process exits.
+func (o *runOptions) withLock(ctx context.Context, resource string, work func(*ownership.Tenure, <-chan os.Signal) error) error {
 	if o.sessionFile != "" {
 		if err := o.lockSessionFile(ctx); err != nil {
 			return err
@@ -162,9 +189,13 @@ func (o *runOptions) run(ctx context.Context, resource string, command []string)
 	if err != nil {
 		return err
 	}
+	return work(t, signals)
+}
+
+func (o *runOptions) supervise(ctx context.Context, t *ownership.Tenure, signals <-chan os.Signal, resource string, command []string) (err error) {
 	env := slices.DeleteFunc(os.Environ(), func(v string) bool {
 		name, _, _ := strings.Cut(v, "=")
-		return name == o.cassandra.passwordVariable() || name == o.kafka.passwordVariable()
+		return name == o.cassandra.passwordVariable() || name == o.kafka.passwordVariable() || name == tickVariable
 	})
 	env = append(env, tokenVariable+"="+t.Token().String(), resourceVariable+"="+resource, holderVariable+"="+t.Owner().String())
 	if o.once != nil {
@@ -177,7 +208,7 @@ func (o *runOptions) run(ctx context.Context, resource string, command []string)
 	o.result, err = supervisor.Run(t, o.withSessionFile(supervisor.Job{
 		Command: command, Env: env, Stdin: o.stdin, Stdout: o.stdout, Stderr: o.stderr, Signals: signals,
 		MaxRuntime: o.maxRuntime, KillAfter: o.killAfter, Warning: min(o.killAfter, ownership.Timing{TTL: o.ttl}.WithDefaults().RequestTimeout/2),
-		OnWait: func() { o.notice("waiting for the command's background processes; Ctrl-C stops them") },
+		OnWait: o.announceWait,
 	}))
 	if o.result.TimedOut {
 		err = exitError{exitTimedOut, fmt.Errorf("the command was stopped, because it exceeded --max-runtime=%v", o.maxRuntime)}
@@ -192,6 +223,17 @@ func (o *runOptions) run(ctx context.Context, resource string, command []string)
 		return err
 	}
 	return exitError{status: o.result.Status}
+}
+
+func (o *runOptions) announceWait(process string, onTerminal bool) {
+	message := "waiting for the command's background processes"
+	if process != "" {
+		message += ", such as " + process
+	}
+	if onTerminal {
+		message += "; Ctrl-C stops them"
+	}
+	o.notice("%s", message)
 }
 
 type releaser struct{ *ownership.Tenure }
@@ -237,6 +279,7 @@ func (o *runOptions) acquire(ctx context.Context, abort context.CancelCauseFunc,
 	if err := o.refuseNesting(connecting, b, request); err != nil {
 		return nil, err
 	}
+	defer o.warnOfNesting(waiting, b, request)()
 	if k, ok := b.(*kafkaBackend); ok && o.noWait && !o.followsCrash() { // Reading is quicker than joining, and causes no rebalance.
 		if h, err := k.holder(connecting, k.lockGroup(request), resource); err == nil && !h.Vacant() {
 			return nil, heldError(h)

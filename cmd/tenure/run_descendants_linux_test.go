@@ -102,17 +102,19 @@ func TestBackgroundProcessInAnotherGroupKeepsTheLock(t *testing.T) {
 
 func TestDaemonOfAFinishedCommandSurvives(t *testing.T) {
 	t.Parallel()
-	together(t, map[string]int{"exit 0": 0, "exit 3": 3, "sleep 60 &": exitLost}, func(t *testing.T, status int) {
+	type ending struct {
+		script string
+		status int
+	}
+	together(t, map[string]ending{
+		"success":            {"setsid WORK & exit 0", 0},
+		"failure":            {"setsid WORK & exit 3", 3},
+		"background process": {"setsid WORK & sleep 0.3 &", 0},
+		"setsid --fork":      {"exec setsid -f WORK", 0},
+	}, func(t *testing.T, e ending) {
+		script, status := e.script, e.status
 		c, _, _ := onCassandra(t)
-		end := fmt.Sprint("exit ", status)
-		if status == exitLost {
-			end = "sleep 60 &"
-		}
-		j := c.startWork("setsid WORK & "+end, "--kill-after=0")
-		if status == exitLost {
-			j.awaitCommandExit(t)
-			c.want(0, "", "revoke", "--yes", "job")
-		}
+		j := c.startWork(script, "--kill-after=0")
 		testutil.Until(t, patience, "tenure has exited", func() bool { return !running(j.Process.Pid) })
 		if j.Wait(); shellStatus(j.ProcessState) != status || !j.running() {
 			t.Errorf("%v, want %d; the daemon runs: %v", j.ProcessState, status, j.running())
@@ -166,4 +168,68 @@ func TestMaxRuntimeStopsTheJobAndFailsItsTick(t *testing.T) {
 		c.want(7, "", "run", "--max-runtime=1m", "job", "--", "sh", "-c", "exit 7")
 		c.want(exitUsage, "must not be negative", "run", "--max-runtime=-1s", "job", "--", "true")
 	})
+}
+
+func TestStopIncludesTheDaemonOfAFinishedCommand(t *testing.T) {
+	t.Parallel()
+	together(t, map[string]int{"time limit": exitTimedOut, "revocation": exitLost, "frozen supervisor": exitLost, "killed supervisor": exitRunFailed, "SIGTERM": 143, "SIGHUP": 129}, func(t *testing.T, status int) {
+		c, _, _ := onCassandra(t)
+		flags := []string{"--kill-after=100ms"}
+		if status == exitTimedOut {
+			flags = append(flags, "--max-runtime=2s")
+		}
+		j := c.startWork("setsid WORK & sleep 60 &", flags...)
+		j.awaitCommandExit(t)
+		if strings.Contains(t.Name(), "frozen") {
+			testutil.Must(t, syscall.Kill(j.supervisor, syscall.SIGSTOP))
+		}
+		switch {
+		case status == exitLost:
+			c.want(0, "", "revoke", "--yes", "job")
+		case status == exitRunFailed:
+			testutil.Must(t, syscall.Kill(j.supervisor, syscall.SIGKILL))
+		case status > 128:
+			testutil.Must(t, j.Process.Signal(syscall.Signal(status-128)))
+		}
+		j.wantStatus(t, status)
+	})
+}
+
+func TestCommandUnderSetsidIsWaitedFor(t *testing.T) {
+	t.Parallel()
+	const late = "sleep 0.3; echo late; exit 7"
+	together(t, map[string][]string{
+		"direct":             {"setsid", "sh", "-c", late},
+		"quick":              {"setsid", "sh", "-c", "echo late; exit 7"},
+		"twice":              {"setsid", "setsid", "sh", "-c", late},
+		"with --wait":        {"setsid", "-w", "sh", "-c", late},
+		"executed by bash":   {"bash", "-c", `setsid sh -c "$0"`, late},
+		"beside a daemon":    {"bash", "-c", `setsid -f sleep 0.6; setsid sh -c "$0"`, late},
+		"background process": {"setsid", "sh", "-c", "timeout 9 sh -c 'sleep 0.5; echo late' & sleep 0.2; exit 7"},
+	}, func(t *testing.T, command []string) {
+		c, _, _ := onCassandra(t)
+		log := file(t, "") // A pipe would be read until its last writer has ended.
+		c.want(7, "", append([]string{"run", "job", "--", "sh", "-c", `exec "$@" >"$0" 2>&1`, log}, command...)...)
+		if text, _ := os.ReadFile(log); string(text) != "late\n" {
+			t.Errorf("the command wrote %q before the run ended", text)
+		}
+	})
+}
+
+func TestCommandUnderSetsidGetsSignalsAndStops(t *testing.T) {
+	t.Parallel()
+	c, _, _ := onCassandra(t)
+	j := c.startWork(`exec setsid sh -c 'trap "exit 9" USR1; sleep 60 & echo $IDS $!; wait'`)
+	testutil.Must(t, j.Process.Signal(syscall.SIGUSR1))
+	j.wantStatus(t, 9)
+	c.startWork("exec setsid WORK", "--max-runtime=1s", "--kill-after=0").wantStatus(t, exitTimedOut)
+}
+
+func TestWaitForBackgroundProcessesIsAnnouncedWithoutATerminal(t *testing.T) {
+	t.Parallel()
+	c, _, _ := onCassandra(t)
+	out := c.want(0, "waiting for the command's background processes, such as process ", "run", "job", "--", "sh", "-c", "sleep 7 &")
+	if !strings.Contains(out, `("sleep")`) {
+		t.Errorf("the process is not named: %s", out)
+	}
 }

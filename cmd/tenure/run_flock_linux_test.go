@@ -65,6 +65,11 @@ var scenarios = []scenario{
 	{name: "Ctrl-C in a pipeline", script: `sleep 60 | $L ./nap | cat; echo "<next>"`, steps: interrupt, want: "ready signal: interrupt"},
 	{name: "Ctrl-C after a prompt", script: `$L sh -c './ask; exec ./nap'; echo "<next>"`, steps: answerAndInterrupt, want: "ready yes ready signal: interrupt"},
 	{
+		name:  "Ctrl-C under setsid",
+		steps: []action{enter(`$L setsid sh -c 'sleep 0.5; exec timeout --foreground 5 ./nap'`), ready, press(ctrlC), enter(`echo "<$?>"; exit`)},
+		want:  "ready 130 exit status 0",
+	},
+	{
 		name:  "Ctrl-C in an interactive loop",
 		steps: []action{enter(`for i in 1 2; do $L ./nap; done`), ready, press(ctrlC), enter(`echo "<$?>"; exit`)},
 		want:  "ready 130 exit status 0",

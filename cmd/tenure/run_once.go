@@ -173,6 +173,10 @@ func (p *oncePer) finish(ctx context.Context, ended supervisor.Result, stopped e
 		result = jobs.Failed
 		cause = fmt.Errorf("exit status %d", ended.Status)
 	}
+	p.record(ctx, result, cause)
+}
+
+func (p *oncePer) record(ctx context.Context, result jobs.Result, cause error) {
 	if err := p.client.Finish(ctx, result, cause); err != nil {
 		p.Warn(fmt.Errorf("the result %q may not be recorded, so another host may repeat the tick: %w", result, err))
 	}

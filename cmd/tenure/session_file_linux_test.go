@@ -91,16 +91,16 @@ func TestDaemonDoesNotKeepTheFileLocked(t *testing.T) {
 		j.awaitDaemon(t)
 		j.awaitCommandExit(t)
 		testutil.Must(t, j.Process.Signal(s))
-		if s == syscall.SIGKILL {
-			time.Sleep(500 * time.Millisecond)
-			if !isLocked(path) {
-				t.Error("the file proves an exit before the deadline, although the daemon lives")
-			}
-		}
 		testutil.Until(t, 30*time.Second, "the file is unlocked", func() bool { return !isLocked(path) })
-		if !j.running() {
-			t.Errorf("the daemon did not survive %v", s)
+		if j.running() {
+			t.Errorf("the daemon survived %v", s)
 		}
+	}
+	c, _, _ := onCassandra(t)
+	j, path := c.startWithFile("setsid sleep 60 >/dev/null & " + printIDs)
+	testutil.Until(t, patience, "tenure has exited", func() bool { return !running(j.Process.Pid) })
+	if isLocked(path) || !j.running() {
+		t.Errorf("after a finished run, the file is locked: %v; the daemon runs: %v", isLocked(path), j.running())
 	}
 }
 

@@ -20,7 +20,11 @@ var operationsMutants = []mutant{
 	{"the descendants of a killed supervisor survive", "cmd/tenure/internal/supervisor/orphans_linux.go", []string{
 		"if !adopting {", "if adopting {"}, "TestNoDescendantOutlives", "cmd/tenure"},
 	{"the daemon of a finished command is stopped", "cmd/tenure/internal/supervisor/descendants.go", []string{
-		"if r.Finished {", "if false {"}, "TestDaemonOfAFinished", "cmd/tenure"},
+		"if r.Finished && !r.NoDaemons {", "if false {"}, "TestDaemonOfAFinished", "cmd/tenure"},
+	{"the child of setsid counts as a daemon", "cmd/tenure/internal/supervisor/setsid.go", []string{
+		"if len(leaders) == 0 {", "if len(leaders) >= 0 {"}, "TestCommandUnderSetsid", "cmd/tenure"},
+	{"a time limit spares a daemon", "cmd/tenure/internal/supervisor/group.go", []string{
+		"g.Finished = false // The stop includes daemons.", ""}, "TestStopIncludesTheDaemon", "cmd/tenure"},
 	{"an interrupted job reports success", "cmd/tenure/internal/supervisor/group.go", []string{
 		"if g.Exited {", "if false {"}, "TestRunSignalsBackground", "cmd/tenure"},
 	{"a run does not take its name in the queue of --group", "cmd/tenure/kafka_service_lock.go", []string{

@@ -30,11 +30,11 @@ var sessionFileMutants = []mutant{
 	{"a group's members are not told of an exit", "kafka/session_file.go", []string{"s.Generation > 0", "false"}, "TestOthersLearnOfAnEndedSession", ""},
 	{"a member is listed only after its first assignment", "kafka/internal/slotgroup/join.go", []string{"b.m.listMember(b.m.groupClient.Load())", ""}, "TestMemberIsListed", "kafka"},
 	{"the supervisor does not hold the file's lock", "cmd/tenure/run_session_file.go", []string{"job.SessionLock = o.locked.Descriptor()", ""}, "TestFileIsLocked/supervisor", ""},
-	{"the supervisor does not wait for a daemon before it unlocks the file", "cmd/tenure/internal/supervisor/supervisor.go", []string{"hasChildren() && now()", "false && now()"}, "TestDaemonDoesNotKeep", "cmd/tenure"},
+	{"the supervisor does not wait for a daemon before it unlocks the file", "cmd/tenure/internal/supervisor/supervisor.go", []string{"hasChildren() && now()", "false && now()"}, "TestSurvivorKeeps", ""},
 	{"a restart does not wait for a run that is stopping", "cmd/tenure/run_session_file.go", []string{"job.OnStop = o.locked.MarkStopping", ""}, "TestRestartWaitsFor", ""},
 	{"a living process group is ignored", "internal/sessionfile/record.go", []string{"case r.Command.lives():", "case false:"}, "TestFileIsLocked/process_group", "cmd/tenure"},
 	{"a crashed waiter is waited for", "ownership/lease/skip.go", []string{" && !t.Session.isListed()", ""}, "TestCrashedWaiterIsSkipped", "cassandra"},
 	{"a quick search causes a long quarantine", "internal/quarantine/rules.go", []string{"earlyDelays = 3", "earlyDelays = 0"}, "TestQuickSearch", ""},
 	{"the command does not hold the file's lock", "cmd/tenure/internal/supervisor/supervisor.go", []string{"	result, deadline := supervise(", "	defer openPipe(os.Args[3]).Close()\n	result, deadline := supervise("}, "TestFileIsLocked/descriptor", "cmd/tenure"},
-	{"a daemon keeps the file's lock", "cmd/tenure/internal/supervisor/supervisor.go", []string{"unlockSessionFile(os.Args[3], deadline)", "_ = deadline"}, "TestDaemonDoesNotKeep", "cmd/tenure"},
+	{"a daemon keeps the file's lock", "cmd/tenure/internal/supervisor/supervisor.go", []string{"sessionfile.Unlock(os.NewFile(", "_, _ = sessionfile.Unlock, (os.NewFile("}, "TestSurvivorKeeps", ""},
 }

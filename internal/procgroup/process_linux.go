@@ -12,7 +12,7 @@ import (
 )
 
 // Fields of /proc/PID/stat after the command name.
-const stateField, parentField, threadsField = 0, 1, 17
+const stateField, parentField, sessionField, threadsField = 0, 1, 3, 17
 
 // stat returns those fields. They are empty if the process has gone or is hidden.
 func stat(pid int) []string {
@@ -93,13 +93,19 @@ func scannedChildren(pid int) (children []int) {
 	return children
 }
 
+// Name returns the name of a process's program, also for a zombie, or "".
+func Name(pid int) string {
+	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
+	return strings.TrimSuffix(string(name), "\n")
+}
+
 // Describe names a process for a message.
 func Describe(pid int) string {
-	name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
-	if err != nil {
+	name := Name(pid)
+	if name == "" {
 		return fmt.Sprint("process ", pid)
 	}
-	return fmt.Sprintf("process %d (%q)", pid, bytes.TrimSuffix(name, []byte("\n")))
+	return fmt.Sprintf("process %d (%q)", pid, name)
 }
 
 // Opening yields a process for each visible descriptor of a file, and whether that is open for writing. The file must
@@ -124,12 +130,21 @@ func Opening(file os.FileInfo) iter.Seq2[int, bool] {
 	}
 }
 
-// AncestorEnvironments returns the variables with which this process's ancestors were started, as far as it may read them.
-func AncestorEnvironments() (environments [][]string) {
+// session returns "" if the process has gone.
+func session(pid int) string {
+	if fields := stat(pid); len(fields) > sessionField {
+		return fields[sessionField]
+	}
+	return ""
+}
+
+// Ancestors returns those ancestors of this process that it may read, the parent first.
+func Ancestors() (ancestors []Ancestor) {
+	own := session(os.Getpid())
 	for pid := Parent(os.Getpid()); pid > 1; pid = Parent(pid) {
 		if text, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid)); err == nil {
-			environments = append(environments, strings.Split(string(text), "\x00"))
+			ancestors = append(ancestors, Ancestor{Environment: strings.Split(string(text), "\x00"), SameSession: session(pid) == own})
 		}
 	}
-	return environments
+	return ancestors
 }

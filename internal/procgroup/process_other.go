@@ -2,5 +2,5 @@
 
 package procgroup
 
-// AncestorEnvironments cannot tell on these systems.
-func AncestorEnvironments() [][]string { return nil }
+// Ancestors cannot tell on these systems.
+func Ancestors() []Ancestor { return nil }

@@ -18,6 +18,9 @@ import (
 type HostZoneError struct{ value string }
 
 func (e HostZoneError) Error() string {
+	if e.value != strings.TrimSpace(e.value) { // Other programs do not ignore it either.
+		return fmt.Sprintf("TZ is %.60q: it must not start or end with white space, such as a Windows line ending", e.value)
+	}
 	return fmt.Sprintf("TZ is %.60q: it must name a time zone, as in TZ=Europe/Berlin", e.value)
 }
 

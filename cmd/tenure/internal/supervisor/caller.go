@@ -131,7 +131,9 @@ type caller struct {
 	job         Job
 	terminal    *terminal
 	received    map[syscall.Signal]bool
-	hadTerminal bool // The job had the terminal when the command exited.
+	hadTerminal bool          // The job had the terminal when the command exited.
+	exitedAt    time.Duration // The value of now at which the command's exit was reported.
+	announced   bool          // OnWait was called.
 }
 
 // direct sends orders until the supervisor ends, and returns its last report.
@@ -168,7 +170,7 @@ func (c *caller) direct(held context.Context, t *ownership.Tenure, supervisor *o
 		}
 		if now() >= o.Deadline-tick && !last.Done {
 			if overdue.root == 0 && last.Group != 0 {
-				overdue = last.descendantsOf(supervisor.Pid)
+				overdue = report{Witness: last.Witness}.descendantsOf(supervisor.Pid) // With the daemons.
 			}
 			found := signalGroup(last.Group, syscall.SIGKILL)
 			reached, _ := signalEach(overdue.all(), syscall.SIGKILL)
@@ -188,11 +190,12 @@ func (c *caller) direct(held context.Context, t *ownership.Tenure, supervisor *o
 			if r.Group != last.Group && c.job.OnStart != nil {
 				c.job.OnStart(r.Group)
 			}
+			if r.Group != last.Group && last.Group != 0 { // The command has left the session, so this process must receive Ctrl-C.
+				c.terminal.reclaim(last.Group)
+			}
 			if r.Exited && !last.Exited {
 				c.hadTerminal = c.terminal.reclaim(r.Group) // Background processes ignore Ctrl-C, so this process must receive it.
-				if c.terminal.inForeground() {
-					defer time.AfterFunc(time.Second, c.job.OnWait).Stop()
-				}
+				c.exitedAt = now()
 			}
 			last = r
 		case s := <-c.job.Signals:
@@ -202,6 +205,7 @@ func (c *caller) direct(held context.Context, t *ownership.Tenure, supervisor *o
 		case s := <-terminalSignals:
 			c.terminal.handle(s, last.Group)
 		case <-ticker.C:
+			c.announceWait(last, supervisor.Pid)
 			resume := c.terminal.serve(last)
 			if resume {
 				o.Signal = cmp.Or(o.Signal, syscall.SIGCONT) // SIGCONT follows every other signal.
@@ -210,12 +214,20 @@ func (c *caller) direct(held context.Context, t *ownership.Tenure, supervisor *o
 	}
 }
 
+// announceWait is slower without a terminal, because cron mails all output. There it is silent about a job that is being stopped.
+func (c *caller) announceWait(last report, supervisor int) {
+	if !last.Exited || last.Done || c.announced || now() < c.exitedAt+time.Second {
+		return
+	}
+	onTerminal := c.terminal.inForeground()
+	if onTerminal || last.Finished && now() >= c.exitedAt+5*time.Second {
+		c.announced = true
+		go c.job.OnWait(last.descendantsOf(supervisor).describeFirst(), onTerminal) // A full standard error must not delay the orders.
+	}
+}
+
 // killOrphans kills the job of a supervisor that has died.
 func (c *caller) killOrphans(last report, orphans descendants) {
-	if last.Finished {
-		time.Sleep(tick) // The supervisor closes its pipe just before its children change their parent.
-		orphans = orphans.withoutDaemons()
-	}
 	var refused []int
 	// One pass can miss a process that changes its parent.
 	for limit, quiet := now()+time.Second, 0; quiet < 2 && now() < limit; time.Sleep(tick) {

@@ -24,16 +24,16 @@ func (d descendants) children() []int {
 	return slices.DeleteFunc(childrenOf(d.root), func(pid int) bool { return slices.Contains(d.spared, pid) })
 }
 
-// isDaemon reports whether a process has called setsid.
-func isDaemon(pid int) bool {
+// isDaemon reports whether a process is neither in this session nor in one that the command leads.
+func isDaemon(pid, command int) bool {
 	own, _ := unix.Getsid(0)
 	session, err := unix.Getsid(pid)
-	return err == nil && session != own
+	return err == nil && session != own && session != command
 }
 
 // withoutDaemons spares the children that are daemons at this moment.
-func (d descendants) withoutDaemons() descendants {
-	daemons := slices.DeleteFunc(d.children(), func(pid int) bool { return !isDaemon(pid) })
+func (d descendants) withoutDaemons(command int) descendants {
+	daemons := slices.DeleteFunc(d.children(), func(pid int) bool { return !isDaemon(pid, command) })
 	return descendants{d.root, slices.Concat(d.spared, daemons)}
 }
 
@@ -59,6 +59,16 @@ func signalEach(pids []int, s syscall.Signal) (reached bool, refused []int) {
 	return reached, refused
 }
 
+// describeFirst names a process that still runs, or returns "".
+func (d descendants) describeFirst() string {
+	for _, pid := range d.all() {
+		if !isZombie(pid) {
+			return describe(pid)
+		}
+	}
+	return ""
+}
+
 func cannotStop(pid int) string {
 	return fmt.Sprintf("tenure: %s cannot be stopped, because it belongs to another user; stop it, or it can overlap with the next holder\n", describe(pid))
 }
@@ -66,8 +76,8 @@ func cannotStop(pid int) string {
 // descendantsOf returns the processes of the job that a supervisor has reported.
 func (r report) descendantsOf(supervisor int) descendants {
 	d := descendants{root: supervisor, spared: []int{r.Witness}}
-	if r.Finished {
-		return d.withoutDaemons()
+	if r.Finished && !r.NoDaemons {
+		return d.withoutDaemons(r.Group)
 	}
 	return d
 }

@@ -19,7 +19,7 @@ import (
 //     background processes ignore SIGINT and SIGQUIT.
 //  3. Signals are forwarded only to the group, because a command may stop its other groups in an order of its own. If a signal has
 //     ended the command, the supervisor stops those that are left when the group has ended.
-//  4. A daemon is no part of the job if the command has finished: it has exited, and no signal was the cause.
+//  4. A daemon is no part of the job if the command has finished: it has exited, and no signal was the cause. A stop includes daemons.
 //  5. A process that cannot be signalled is named, and keeps the lock until that ends.
 //  6. A job that the supervisor stopped never reports success, unless the command has handled the signal of rule 3.
 type processGroup struct {
@@ -33,8 +33,9 @@ type processGroup struct {
 	nextScan    time.Duration
 	groupEnded  bool
 
-	stopping descendants // It is set together with killAt.
-	refused  []int       // The processes that the last signal did not reach.
+	followsSetsid bool
+
+	refused  []int // The processes that the last signal did not reach.
 	named    map[int]bool
 	messages sync.WaitGroup
 }
@@ -95,25 +96,35 @@ func (g *processGroup) noteSignal(s syscall.Signal) {
 	if isInterrupt(s) {
 		g.interrupted = true
 		g.askedToStop = true
+		g.Finished = false
 		if g.Exited {
 			g.Status = cmp.Or(g.Status, signalStatus+int(s))
 		}
 	}
 }
 
+// anyChild is the argument of wait4 for all children.
+const anyChild = -1
+
 // reap collects the children that have ended. On Linux they include the command's orphans.
 func (g *processGroup) reap() {
 	for {
-		var s syscall.WaitStatus
-		switch child, _ := syscall.Wait4(-1, &s, syscall.WNOHANG|syscall.WUNTRACED, nil); {
-		case child <= 0:
+		next := changedChild()
+		if next == 0 || !g.followSetsid() {
 			return
+		}
+		var s syscall.WaitStatus
+		switch child, _ := syscall.Wait4(next, &s, syscall.WNOHANG|syscall.WUNTRACED, nil); {
+		case child <= 0 && next == anyChild:
+			return
+		case child <= 0: // It was setsid, or it has been continued.
 		case child == g.Group && !g.Exited && !s.Exited() && !s.Signaled():
 			g.Suspended = s.StopSignal()
 		case child == g.Group && !g.Exited:
 			g.commandExited(s)
 		case g.Exited && s.Signaled() && g.forwarded[s.Signal()]:
 			g.Status = cmp.Or(g.Status, signalStatus+int(s.Signal()))
+			g.Finished = false
 		}
 	}
 }
@@ -157,13 +168,7 @@ func (g *processGroup) groupHasEnded() bool {
 	return onlyZombies(g.Group)
 }
 
-// descendants does not spare a process that is orphaned by the stop.
-func (g *processGroup) descendants() descendants {
-	if g.killAt != 0 {
-		return g.stopping
-	}
-	return g.descendantsOf(os.Getpid())
-}
+func (g *processGroup) descendants() descendants { return g.descendantsOf(os.Getpid()) }
 
 // mustStop applies rules 1 to 3.
 func (g *processGroup) mustStop() bool {
@@ -174,13 +179,13 @@ func (g *processGroup) mustStop() bool {
 // stopIfDue sends SIGTERM once, and SIGKILL after KillAfter or just before the deadline.
 func (g *processGroup) stopIfDue(o order) {
 	if g.killAt == 0 && g.mustStop() {
-		g.stopping = g.descendants()
+		g.Finished = false // The stop includes daemons.
 		g.killAt = now() + o.KillAfter
 		g.terminate()
 	}
 	if g.killAt != 0 && now() >= min(g.killAt, o.Deadline-killLead) {
 		g.signal(syscall.SIGKILL)
-		_, g.refused = signalEach(g.stopping.all(), syscall.SIGKILL)
+		_, g.refused = signalEach(g.descendants().all(), syscall.SIGKILL)
 	}
 	g.nameRefused()
 }
@@ -188,7 +193,7 @@ func (g *processGroup) stopIfDue(o order) {
 // terminate avoids a second SIGTERM unless the stop has a new cause, because many programs then skip their clean-up.
 func (g *processGroup) terminate() {
 	newCause := g.Stopped || g.TimedOut
-	all := g.stopping.all() // Before the group's signal, which makes processes change their parent.
+	all := g.descendants().all() // Before the group's signal, which makes processes change their parent.
 	if newCause || !g.forwarded[syscall.SIGTERM] {
 		g.signal(syscall.SIGTERM)
 	}

@@ -23,14 +23,14 @@ type Job struct {
 	Command, Env   []string
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
-	Signals        <-chan os.Signal // forwarded to the process group, unless the sender has signalled that too
-	Warning        time.Duration    // how long before an unrenewed deadline the group gets SIGTERM
-	KillAfter      time.Duration    // the longest time from SIGTERM to SIGKILL
-	MaxRuntime     time.Duration    // how long the job may run before it is stopped, or 0
-	SessionLock    *os.File         // the locked session file, or nil; the supervisor and the command inherit it
-	OnStart        func(group int)  // called with the command's process group, if it is not nil
-	OnStop         func()           // called once, if it is not nil, when the job is asked to stop or has ended
-	OnWait         func()           // called on a terminal, a second after the command has exited, if the job still runs
+	Signals        <-chan os.Signal                      // forwarded to the process group, unless the sender has signalled that too
+	Warning        time.Duration                         // how long before an unrenewed deadline the group gets SIGTERM
+	KillAfter      time.Duration                         // the longest time from SIGTERM to SIGKILL
+	MaxRuntime     time.Duration                         // how long the job may run before it is stopped, or 0
+	SessionLock    *os.File                              // the locked session file, or nil; the supervisor and the command inherit it
+	OnStart        func(group int)                       // called with the command's process group and at each change of it, if it is not nil
+	OnStop         func()                                // called once, if it is not nil, when the job is asked to stop or has ended
+	OnWait         func(process string, onTerminal bool) // called if the job still runs a while after the command has exited; process can be empty
 }
 
 // Result says how the caller must end.

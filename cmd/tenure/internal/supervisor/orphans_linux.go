@@ -56,14 +56,19 @@ func reapAdopted() {
 }
 
 // endedChild returns a child that has ended, or 0. It does not collect the child.
-func endedChild() int {
+func endedChild() int { return peekChild(unix.WEXITED) }
+
+// changedChild also returns a child that was suspended.
+func changedChild() int { return peekChild(unix.WEXITED | unix.WSTOPPED) }
+
+func peekChild(states int) int {
 	var info struct { // siginfo_t, whose si_pid is private in unix.Siginfo
 		_   [3]int32
 		_   [0]uintptr
 		pid int32
 		_   [unsafe.Sizeof(unix.Siginfo{})]byte
 	}
-	_ = unix.Waitid(unix.P_ALL, 0, (*unix.Siginfo)(unsafe.Pointer(&info)), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) // It fails without children.
+	_ = unix.Waitid(unix.P_ALL, 0, (*unix.Siginfo)(unsafe.Pointer(&info)), states|unix.WNOHANG|unix.WNOWAIT, nil) // It fails without children.
 	return int(info.pid)
 }
 

@@ -38,7 +38,8 @@ type report struct {
 	Group     int
 	Witness   int            // Its process id, or 0.
 	Exited    bool           // The command has exited. Other processes of the job may still run.
-	Finished  bool           // It has exited of its own accord, so the daemons that it has left are no part of the job.
+	Finished  bool           // It has exited of its own accord and nothing has stopped the job, so daemons are no part of the job.
+	NoDaemons bool           // Any of several processes can be the child of setsid, so none counts as a daemon.
 	TimedOut  bool           // The job is being stopped because of MaxRuntime.
 	Killed    bool           // A signal ended the command.
 	Suspended syscall.Signal // The signal that suspended the command, until the supervisor continues it.

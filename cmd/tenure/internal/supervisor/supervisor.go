@@ -83,7 +83,7 @@ func supervise(command []string, orders <-chan order, reports *json.Encoder) (re
 		return report{Status: StartStatus(err)}, first.Deadline
 	}
 	w.begin()
-	return watchGroup(pid, first, orders, reports, w)
+	return watchGroup(pid, command, first, orders, reports, w)
 }
 
 // startCommand starts a new process group. Like execvp, it gives a file of an unknown format to sh.
@@ -110,10 +110,11 @@ func startCommand(command []string, foreground bool) (int, error) {
 func (o order) stopDue() bool { return o.Stop || now() >= o.Deadline-killLead-o.Warning }
 
 // watchGroup follows the caller's orders until the job has ended.
-func watchGroup(id int, o order, orders <-chan order, reports *json.Encoder, w *witness) (_ report, deadline time.Duration) {
+func watchGroup(id int, command []string, o order, orders <-chan order, reports *json.Encoder, w *witness) (_ report, deadline time.Duration) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	g := processGroup{report: report{Group: id, Witness: w.pid()}, forwarded: map[syscall.Signal]bool{}, named: map[int]bool{}}
+	g.followsSetsid = !setsidHasOwnChild(command)
 	defer g.messages.Wait()
 	started := now()
 	var sent report
@@ -153,6 +154,10 @@ func watchGroup(id int, o order, orders <-chan order, reports *json.Encoder, w *
 			ended = g.ended() // Before the clock is read, so that success means that the job ended under the lock.
 		}
 		g.Stopped = g.Stopped || o.stopDue()
+		if g.Stopped && g.Finished { // The run will report a stop, so no daemon may be left.
+			g.Finished = false
+			ended = ended && g.ended()
+		}
 		if ended {
 			return g.report, o.Deadline
 		}

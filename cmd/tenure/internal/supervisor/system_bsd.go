@@ -37,4 +37,9 @@ func childrenOf(int) []int { return nil }
 
 func isZombie(int) bool { return false }
 
+// changedChild cannot tell on these systems.
+func changedChild() int { return anyChild }
+
+func nameOf(int) string { return "" }
+
 func describe(pid int) string { return fmt.Sprint("process ", pid) }

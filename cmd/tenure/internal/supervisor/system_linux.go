@@ -40,4 +40,6 @@ func childrenOf(pid int) []int { return procgroup.Children(pid) }
 
 func isZombie(pid int) bool { return procgroup.IsZombie(pid) }
 
+func nameOf(pid int) string { return procgroup.Name(pid) }
+
 func describe(pid int) string { return procgroup.Describe(pid) }
