@@ -175,9 +175,13 @@ func testShardStatesAreShownAsText(t *testing.T) {
 		testutil.Must(c.T, err)
 		defer m.Close(context.Background())
 		c.await(`"running":1,"starting":1,"failing":1,"stalled":0,"unowned":0`, "status", "shards", "--json")
-		c.await(`refusing +1 .*disk`, "status", "shards", "orders")
+		// A member refuses a shard only if another member succeeds.
+		users := shard.Config{Name: "users", Size: 4}
+		c.join("healthy", users, idle)
+		c.join("sick", users, func(context.Context, int, *ownership.Tenure) error { return errors.New(text) })
+		c.await(`0 +0 +refusing +\d .*disk`, "status", "shards", "users")
 		c.await(`(?s)0 +worker#.* running +-\n1 .* starting +-\n2 .* failing `, "status", "shards", "orders", "--routes")
-		for _, args := range []string{"status shards orders", "status shards orders --routes", "holder orders/2"} {
+		for _, args := range []string{"status shards users", "status shards orders --routes", "holder orders/2"} {
 			c.want(0, escaped, strings.Fields(args)...)
 			c.want(0, `disk\u001b[2J\r\u202e full"`, strings.Fields(args+" --json")...)
 		}
