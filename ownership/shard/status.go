@@ -19,8 +19,8 @@ const (
 	Unowned  State = "unowned"
 	Starting State = State(supervise.Starting) // Its state is loading.
 	Running  State = State(supervise.Running)
-	Failing  State = State(supervise.Failing) // Its work failed or released the tenure, and has not recovered, or it is quarantined.
-	Stalled  State = State(supervise.Stalled) // Its work made no progress or ignores cancellation, and has not returned.
+	Failing  State = State(supervise.Failing) // Its work failed, exceeded Timing.Stall or released the tenure, and has not recovered, or it is quarantined.
+	Stalled  State = State(supervise.Stalled) // Its work ignores its cancellation, and has not returned.
 )
 
 // Status describes one shard.
