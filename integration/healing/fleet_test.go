@@ -51,7 +51,7 @@ func newFleet(t *testing.T, p program) *fleet {
 		f.prepareCassandra()
 	}
 	if p != cassandraShards {
-		f.spec.Brokers = cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t).Addresses()
+		f.spec.Brokers = cluster.Kafka{Brokers: 1}.ForTest(t).Addresses()
 	}
 	var producer *kgo.Client
 	if p != kafkaShards && p != cassandraShards {
@@ -76,7 +76,7 @@ var schemaChange sync.Mutex
 
 func (f *fleet) prepareCassandra() {
 	p := &f.spec
-	p.Nodes = cluster.Cassandra{}.ForTest(f.t).Addresses()
+	p.Nodes = cluster.Cassandra{Nodes: 1}.ForTest(f.t).Addresses()
 	p.Keyspace = cluster.RunName("healing")
 	schemaChange.Lock()
 	defer schemaChange.Unlock()

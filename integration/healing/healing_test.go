@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/internal/testutil"
 )
 
@@ -58,7 +57,6 @@ func wantNoWorseThanPlain(t *testing.T, results map[program]recovery) {
 }
 
 func TestDeployDuringAnOutage(t *testing.T) {
-	cluster.FullOnly(t)
 	wantNoWorseThanPlain(t, each(t, all, func(f *fleet) recovery {
 		return f.outage(20*time.Second, func() {
 			time.Sleep(3 * time.Second)
@@ -82,7 +80,6 @@ func TestLongOutageCausesNoRebalance(t *testing.T) {
 
 // Without Tenure, those partitions never run again.
 func TestPartitionsLeaveAPodWhoseCallsTimeOut(t *testing.T) {
-	cluster.FullOnly(t)
 	results := each(t, withTenure, func(f *fleet) time.Duration {
 		f.set("a", hangs)
 		_, last := f.awaitResumed(time.Now())

@@ -2,20 +2,22 @@ package mutants
 
 // Each of these shows what one rule gains. A scenario's limits must catch the mutant, and not only its trace.
 var superviseMutants = []mutant{
-	{"a shard moves without an answer", "internal/supervise/rules.go", []string{"all := r.sick && answered", "all := r.sick"}, scenario("outage_with_deploy"), ""},
+	{"a shard moves without an answer", "internal/supervise/rules.go", []string{"outdone := r.sick && r.peers.answer >= r.question.ID", "outdone := r.sick"}, scenario("outage_with_deploy"), ""},
 	{"a member answers as soon as it has recovered", "internal/supervise/rules.go", []string{" && !now.Before(r.answersAt())", ""}, scenario("outage_ends_unevenly"), ""},
 	{"an answer ignores how long the attempts take", "internal/supervise/rules.go", []string{"r.margin(r.peers.took)", "r.settle"}, scenario("outage_outlasted_by_a_call"), ""},
 	{"a success of earlier work is an answer", "internal/supervise/supervisor.go", []string{"r.succeed(e.seen,", "r.succeed(r.peers.seen,"}, scenario("outage_with_slow_records"), ""},
 	{"a new shard's success ends no sickness", "internal/supervise/rules.go", []string{"r.unsettle(began)", "_ = began"}, scenario("outage_ends_with_a_move"), ""},
-	{"a member that fails too is a better owner", "internal/supervise/rules.go", []string{"failing := r.peers.healthyAnswer", "failing := r.peers.answer"}, scenario("outage_of_some_partitions"), ""},
-	{"a sick member needs a peer without failures", "internal/supervise/rules.go", []string{"answered := r.peers.answer", "answered := r.peers.healthyAnswer"}, scenario("sick_member_beside_bad_record"), ""},
+	{"a member that fails too is a better owner", "internal/supervise/rules.go", []string{"alone || r.peers.healthyAnswer", "alone || r.peers.answer"}, scenario("outage_of_some_partitions"), ""},
+	{"a sick member needs a peer without failures", "internal/supervise/rules.go", []string{"r.sick && r.peers.answer", "r.sick && r.peers.healthyAnswer"}, scenario("sick_member_beside_bad_record"), ""},
 	{"a brief failure moves a shard", "internal/supervise/rules.go", []string{" || now.Sub(r.askedAt) < r.patience", ""}, scenario("brief_failure"), ""},
 	{"a slow failure counts as a recovery", "internal/supervise/rules.go", []string{"3*max(e.took, r.took)/2 + ", ""}, scenario("sick_member_of_shards"), ""},
-	{"idle members get no probe", "internal/supervise/rules.go", []string{" && r.peers.idle\n", " && false\n"}, scenario("sick_member_beside_idle_ones"), ""},
-	{"a member probes without an idle peer", "internal/supervise/rules.go", []string{" && r.peers.idle\n", "\n"}, scenario("outage_of_a_lone_member"), ""},
+	{"idle members get no probe", "internal/supervise/rules.go", []string{" && r.peers.idle &&", " && false &&"}, scenario("sick_member_beside_idle_ones"), ""},
+	{"a member probes without an idle peer", "internal/supervise/rules.go", []string{" && r.peers.idle &&", " &&"}, scenario("outage_of_a_lone_member"), ""},
 	{"the end of an outage causes a probe", "internal/supervise/rules.go", []string{"r.aloneSince = now", "_ = now"}, scenario("outage_ends_beside_idle_members"), ""},
-	{"a probe that gets no input proves nothing", "internal/supervise/rules.go", []string{"all = all || alone &&", "all = all || false &&"}, "TestPartitionsLeaveASickWorker/fails", "kafka"},
+	{"a probe that gets no input proves nothing", "internal/supervise/rules.go", []string{"all := proved ||", "all := proved && false ||"}, "TestPartitionsLeaveASickWorker/fails", "kafka"},
 	{"a refused partition waits for its running calls", "internal/sinkctl/owner.go", []string{"refused() || ", ""}, "TestPartitionsLeaveAWorkerWhoseCallsTimeOut", "kafka"},
+	{"one success during an outage attracts every shard", "internal/supervise/rules.go", []string{" && !r.peers.outage", ""}, scenario("outage_spares_one_partition"), ""},
+	{"a shard that has run elsewhere stays refused", "internal/supervise/advance.go", []string{"case e.ranElsewhere:", "case false:"}, scenario("sickness_changes_member"), ""},
 	{"a failing record moves its partition for ever", "internal/supervise/rules.go", []string{" && !r.peers.refused[shard]", ""}, scenario("bad_record"), ""},
 	{"a member forgets a shard that fails elsewhere too", "internal/supervise/advance.go", []string{" && !(e.refused && r.peers.failing[shard])", ""}, scenario("bad_record"), ""},
 	{"a sick member gets its share back at once", "internal/supervise/advance.go", []string{"r.slowStartCap = owned + 1", "_ = owned"}, scenario("sick_member"), ""},
@@ -26,7 +28,7 @@ var superviseMutants = []mutant{
 	{"a new build inherits the search", "internal/quarantine/rules.go", []string{`v.Builds != "" &&`, "false &&"}, scenario("rollback"), ""},
 	{"a new build inherits the probation", "internal/probation/probation.go", []string{`r.Build == "" ||`, "true ||"}, scenario("rollback_of_a_canary"), ""},
 	{"a clean exit does not end the search", "internal/quarantine/guard.go", []string{"v.Crashes >= 2 &&", "false &&"}, scenario("rollback_of_settings"), ""},
-	{"a rolling deploy ends a quarantine", "internal/quarantine/guard.go", []string{"searching || v.Trials < failedTrials", "searching || !v.isConvicted()"}, "TestQuarantineOutlastsTheCleanExit", "internal/quarantine"},
+	{"a rolling deploy ends a quarantine", "internal/quarantine/guard.go", []string{"doubtful || v.Trials < failedTrials", "doubtful || !v.isConvicted()"}, "TestQuarantineOutlastsTheCleanExit", "internal/quarantine"},
 	{"waiting candidates are never excused", "internal/quarantine/rules.go", []string{"v.Within > 2 &&", "false &&"}, "TestOnlyFatalShardsAreQuarantined", "internal/quarantine"},
 }
 

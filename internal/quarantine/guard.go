@@ -103,13 +103,18 @@ func (g *Guard) End(ctx context.Context) {
 		}
 	}
 	// The hint of a live owner does not show its shard as convicted, because a crash would refute that. So the trials decide.
-	// A conviction stays, unless other shards are failing their trials too.
-	searching := false
+	// A conviction stays if there are other shards, and they have stopped crashing.
+	others := 0
+	doubtful := false
 	for _, v := range newest {
-		searching = searching || v.isInSearch() && v.Trials < failedTrials
+		if v.Trials < failedTrials {
+			others++
+			doubtful = doubtful || v.isInSearch() || v.Crashes > 2 || v.Crashes < 0
+		}
 	}
+	doubtful = doubtful || others == 0 && len(newest) > 1
 	for shard, v := range newest {
-		if v.Crashes >= 2 && (searching || v.Trials < failedTrials) {
+		if v.Crashes >= 2 && (doubtful || v.Trials < failedTrials) {
 			v.Seq++
 			g.shards[shard] = &entry{evidence: v.withCrashes(0)}
 		}

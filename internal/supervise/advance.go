@@ -68,13 +68,26 @@ func (r *rules) advanceShard(shard int, e *entry, d *deadlines) {
 	d.expired(&e.claimAt)
 	d.expired(&e.blockedUntil)
 	d.expired(&e.avoidUntil)
-	// A shard that fails on its next owner too stays refused, so that it does not come back.
-	if e.tenures == 0 && e.failures > 0 && d.reached(e.keepUntil) && !(e.refused && r.peers.failing[shard]) {
+	if d.expired(&e.provedAt) {
+		e.ranElsewhere = !r.peers.failing[shard]
+	}
+	if e.tenures == 0 && e.failures > 0 && r.mayReturn(shard, e, d) {
 		e.forgetFailures()
 	}
 	if e.forgettable() {
 		delete(r.shards, shard)
 	}
+}
+
+// mayReturn reports whether the member forgets the failures of a shard that has left.
+func (r *rules) mayReturn(shard int, e *entry, d *deadlines) bool {
+	switch {
+	case e.refused && e.claimAt.IsZero() && r.recovered: // The member's outage may have caused them.
+		return true
+	case e.ranElsewhere:
+		return !r.backoff && !e.isProbe || d.reached(e.keepUntil)
+	}
+	return d.reached(e.keepUntil) && !(e.refused && r.peers.failing[shard])
 }
 
 // summarize updates what depends on all shards: the question, the retries of rule 1 and the slow start of rule 5.
@@ -105,6 +118,9 @@ func (r *rules) summarize(d *deadlines) {
 	if !failing || r.question.ID == 0 {
 		r.question = Question{}
 		r.sick = false
+		for _, e := range r.shards {
+			e.isProbe = false
+		}
 	}
 	if r.backoff && d.reached(r.backoffUntil) {
 		r.backoff = false

@@ -8,10 +8,10 @@
 //     to 30 s.
 //  2. A shard is failing when it has had work and no success for 3 s. Its member then asks the others for a success. A member
 //     answers when work that began after the question has succeeded, unless it was failing itself a moment ago.
-//  3. A member refuses its failing shards when another one has answered. If its other shards succeed, the shard may be at fault,
-//     so it keeps a shard that another member refuses, and it ignores the answer of a member that asks too.
-//  4. A member without work can only reply that it is idle. If nobody answers and nobody else asks, the member refuses one shard as a probe. If
-//     its next owner does not ask either, the member refuses the others.
+//  3. A member on which nothing succeeds refuses all its failing shards when another one has answered, unless others are failing too.
+//  4. In doubt it refuses one shard as a probe, and the rest only if the next owner does not report that shard as failing. That applies
+//     if others are failing too, if its own other shards succeed, or if the others can only reply that they are idle. A shard that
+//     another member refuses is no probe.
 //  5. After a refusal the member gets no shards for 30 s, and then one. Any success ends that, and another refusal doubles it, up
 //     to 2 minutes.
 //

@@ -17,22 +17,24 @@ type entry struct {
 	loading    bool
 	quarantine string // The reason.
 
-	busy       bool      // The work has input that has not led to a success yet.
-	since      time.Time // The start of the attempt or of that input, or the last success.
-	seen       int64     // The newest question at that time.
-	runsAt     time.Time // From then on, the attempt has outlasted the failed ones.
-	runs       bool
-	progressed bool // The attempt has had a success.
-	retryNow   wake.Signal
-	failures   int       // Consecutive.
-	failedAt   time.Time // The start of the first one.
-	took       time.Duration
-	err        string
-	failing    bool // Rule 2.
-	refused    bool
-	leftAt     time.Time // The end of the last tenure.
-	keepUntil  time.Time // A shard that has left keeps its failures until then.
-	claimAt    time.Time
+	busy         bool      // The work has input that has not led to a success yet.
+	since        time.Time // The start of the attempt or of that input, or the last success.
+	seen         int64     // The newest question at that time.
+	runsAt       time.Time // From then on, the attempt has outlasted the failed ones.
+	runs         bool
+	progressed   bool // The attempt has had a success.
+	retryNow     wake.Signal
+	failures     int       // Consecutive.
+	failedAt     time.Time // The start of the first one.
+	took         time.Duration
+	err          string
+	failing      bool // Rule 2.
+	refused      bool
+	isProbe      bool      // It was refused during the current question.
+	provedAt     time.Time // By then its next owner has reported a failure, if there is one.
+	ranElsewhere bool
+	keepUntil    time.Time // A shard that has left keeps its failures until then.
+	claimAt      time.Time
 
 	cancelled bool
 	stallAt   time.Time
@@ -90,6 +92,8 @@ func (e *entry) forgetFailures() {
 	e.failures = 0
 	e.failing = false
 	e.refused = false
+	e.isProbe = false
+	e.ranElsewhere = false
 }
 
 func (e *entry) forgettable() bool {

@@ -89,6 +89,23 @@ func sharedOutage(m *mix) {
 	m.line("want catch-up <= 1.25 plain + 3 + %.1f", luck)
 }
 
+// partialOutage stops each shard at its first record that needs the failed service. Some shards have none.
+func partialOutage(m *mix) {
+	m.fleet(2, 1)
+	m.shards = m.size * m.between(3, 6)
+	m.line("%s %d", m.kind, m.shards)
+	attempt := m.attempt()
+	for shard := range m.shards {
+		if onset := m.IntN(40); m.IntN(10) > 0 {
+			m.line("at %ds fail for %ds shard %d hanging %v", onset, 120-onset, shard, attempt)
+		}
+	}
+	m.line("run 6m")
+	m.line("want refusals <= %d", 2*m.size)
+	m.line("want spread <= plain")
+	m.line("want catch-up <= 1.25 plain + 15") // The probes return after the outage.
+}
+
 // sickMember makes the calls of one member fail, perhaps after a shared outage and beside a bad record.
 func sickMember(m *mix) {
 	m.fleet(2, 1)
@@ -114,10 +131,13 @@ func sickMember(m *mix) {
 func badRelease(m *mix) {
 	m.fleet(1, 2)
 	rollback := m.between(30, 300)
-	m.line("at 0s release %s crashing-after %ds", pick(m, "good", "bad"), pick(m, 1, 3, 10, 20, 45))
+	build := pick(m, "good", "bad")
+	m.line("at 0s release %s crashing-after %ds", build, pick(m, 1, 3, 10, 20, 45))
 	m.line("at %ds release good", rollback)
-	m.line("run %ds", rollback+60)
-	m.line("want resumed <= 25") // The session of a process that has just crashed must expire first.
+	m.line("run %ds", rollback+150)
+	// The session of a process that has just crashed must expire first. The search continues if the build is the same, and all
+	// processes are down at the rollback.
+	m.line("want resumed <= %d", map[string]int{"bad": 35, "good": 120}[build])
 }
 
 // fatalRecord makes one shard crash each of its owners.
@@ -135,7 +155,7 @@ func TestRandomScenarios(t *testing.T) {
 		seeds = 1000
 	}
 	first := testutil.Seed(t, 1)
-	for name, write := range map[string]func(*mix){"SharedOutage": sharedOutage, "SickMember": sickMember, "BadRelease": badRelease, "FatalRecord": fatalRecord} {
+	for name, write := range map[string]func(*mix){"SharedOutage": sharedOutage, "PartialOutage": partialOutage, "SickMember": sickMember, "BadRelease": badRelease, "FatalRecord": fatalRecord} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			worst := map[string]float64{}

@@ -89,6 +89,7 @@ type rules struct {
 type peers struct {
 	seen          int64         // The newest question that this member knows of, including its own.
 	asking        bool          // Some member has a question.
+	outage        bool          // One bad record cannot explain that.
 	took          time.Duration // The longest of those questions.
 	answer        int64         // The newest.
 	healthyAnswer int64         // The newest of a member without a question.
@@ -114,13 +115,16 @@ func (r *rules) observe(reports []Report, size int, now time.Time) {
 		if report.Question.ID == 0 {
 			p.healthyAnswer = max(p.healthyAnswer, report.Answer)
 		}
+		failing := 0
 		for shard, c := range report.Conditions(size) {
 			if c.Refusal >= plan.Failed {
 				p.refused[shard] = true
 			} else if c.State == Failing {
 				p.failing[shard] = true
+				failing++
 			}
 		}
+		p.outage = p.outage || report.Question.ID != 0 && (failing > 1 || report.Answer < report.Question.ID)
 	}
 	r.peers = p
 }
@@ -149,6 +153,10 @@ func (r *rules) awaitRecovery(e *entry, now time.Time) {
 
 // fail applies rule 2 to a failure of work that began at the given time.
 func (r *rules) fail(e *entry, began, now time.Time, err error) {
+	if r.kind == Shards && e.failing && now.Sub(began) > e.took+r.patience { // The work may have succeeded meanwhile.
+		e.failing = false
+		r.sick = false
+	}
 	e.took = now.Sub(began)
 	if r.kind == Shards {
 		e.took = min(e.took, r.longAttempt)
@@ -244,21 +252,20 @@ func (r *rules) judge(now time.Time) {
 	if r.question.ID == 0 || now.Sub(r.askedAt) < r.patience {
 		return
 	}
-	answered := r.peers.answer >= r.question.ID
-	all := r.sick && answered
-	alone := r.sick && !r.peers.asking && now.Sub(r.aloneSince) >= r.margin(r.took)
-	probe := alone && !answered && r.peers.idle
+	var probing, proved bool
 	for _, e := range r.shards {
-		if e.refused {
-			probe = false
-			all = all || alone && e.tenures == 0 && now.Sub(e.leftAt) >= r.margin(r.took)
-		}
+		probing = probing || e.isProbe
+		proved = proved || e.isProbe && e.ranElsewhere
 	}
-	failing := r.peers.healthyAnswer >= r.question.ID
+	outdone := r.sick && r.peers.answer >= r.question.ID
+	alone := r.sick && r.peers.idle && !r.peers.asking && now.Sub(r.aloneSince) >= r.margin(r.took)
+	all := proved || outdone && !probing && !r.peers.outage
+	probe := !probing && (outdone || alone || r.peers.healthyAnswer >= r.question.ID)
 	for _, shard := range slices.Sorted(maps.Keys(r.shards)) {
 		e := r.shards[shard]
-		if e.retries() && (all || (failing || probe) && e.failing && !r.peers.refused[shard]) {
+		if e.retries() && !e.refused && (all || probe && e.failing && !r.peers.refused[shard]) {
 			r.refuse(e, now)
+			e.isProbe = true
 			probe = false
 		}
 	}
@@ -286,6 +293,7 @@ func (r *rules) refuse(e *entry, now time.Time) {
 // claim records a new tenure.
 func (r *rules) claim(e *entry, now time.Time) {
 	e.tenures++
+	e.provedAt = time.Time{}
 	e.avoidUntil = time.Time{}
 	r.workedAt = now
 	r.steadySince = cmp.Or(r.steadySince, now)
@@ -294,7 +302,9 @@ func (r *rules) claim(e *entry, now time.Time) {
 // release records the end of a tenure.
 func (r *rules) release(e *entry, now time.Time) {
 	e.tenures--
-	e.leftAt = now
+	if e.refused {
+		e.provedAt = now.Add(r.margin(e.took))
+	}
 	if e.moving {
 		e.moving = false
 		e.blockedUntil = now.Add(r.settle / 2)

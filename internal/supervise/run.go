@@ -28,7 +28,7 @@ type Work struct {
 type Failure struct {
 	Err   error
 	Try   int           // Counts from 1, and restarts after a success.
-	Since time.Duration // Since the first of those attempts began, or 0 if this is the first.
+	Since time.Duration // Since the first of those attempts failed, or 0 if this is the first.
 	// Final means that the tenure has ended, so the next attempt needs a new claim.
 	Final bool
 }
@@ -76,9 +76,15 @@ func (s *Supervisor) Run(owned context.Context, w Work) {
 
 // retry repeats the work, whose last attempt returned err.
 func (s *Supervisor) retry(ctx context.Context, w Work, err error) {
+	var first time.Time
 	for try := 1; err != nil && ctx.Err() == nil; try++ {
 		r := s.attemptFailed(w.Shard, try, err)
 		try = r.Try
+		if try == 1 {
+			first = time.Now()
+		} else {
+			r.Since = time.Since(first)
+		}
 		if w.OnFailure(r.Failure) {
 			s.gaveUp(w.Shard)
 			return
@@ -170,9 +176,6 @@ func (s *Supervisor) attemptFailed(shard, try int, err error) (next nextAttempt)
 			return
 		}
 		s.rules.fail(e, e.since, now, err)
-		if try > 1 {
-			next.Since = now.Sub(e.failedAt)
-		}
 		next.delay = s.rules.delay(shard, e)
 	})
 	return next

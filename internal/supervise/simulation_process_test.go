@@ -167,6 +167,7 @@ func (p *process) supervise() {
 	p.advanceAt = s.advance()
 	refusals := s.Refusals()
 	refusals.Sick = false
+	refusals.Asks = false
 	if reflect.DeepEqual(refusals, p.announced) {
 		return
 	}

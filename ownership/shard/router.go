@@ -46,7 +46,7 @@ type MemberInfo struct {
 	Probation bool
 	// Refused counts the shards that failed or stalled on the member, or that an operator is moving away.
 	Refused int
-	// Error is the start of the last error of one of those shards.
+	// Error is the start of the last error of a shard that fails or has failed on the member.
 	Error string
 }
 
@@ -196,8 +196,8 @@ func (r *Router) Members() []MemberInfo {
 		for _, c := range m.Report.Conditions(r.Size()) {
 			if c.Refusal >= plan.Failed {
 				info.Refused++
-				info.Error = cmp.Or(info.Error, c.Error)
 			}
+			info.Error = cmp.Or(info.Error, c.Error)
 		}
 		list = append(list, info)
 	}

@@ -83,6 +83,9 @@ func TestRequestsDiscardTheState(t *testing.T) {
 		if s := l.Statuses()[0]; s.State != shard.Failing || !strings.HasPrefix(s.Error, "writing") {
 			l.Errorf("after 10 s of reloads: %v", s)
 		}
+		if m := l.Members()[0]; !strings.HasPrefix(m.Error, "writing") {
+			l.Errorf("the member has no error: %+v", m)
+		}
 		time.Sleep(10 * time.Second)
 		if s := l.Statuses()[0]; s.State != shard.Running {
 			l.Errorf("after the recovery: %v", s)

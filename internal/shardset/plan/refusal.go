@@ -99,6 +99,7 @@ type objection int
 const (
 	objectionNone objection = iota
 	objectionAvoided
+	objectionFailing
 	objectionLimited
 	objectionSick
 	objectionFailed
@@ -112,6 +113,8 @@ func (m Member) objection(shard int) objection {
 		return objectionSick
 	case m.isLimited():
 		return objectionLimited
+	case m.Failing:
+		return objectionFailing
 	case m.Refuses[shard] == Avoided:
 		return objectionAvoided
 	}

@@ -49,7 +49,8 @@ func (m *Member) FollowHealth() {
 		m.reconcileNow.Notify()
 		m.reportsChanged.Notify()
 		refusals := m.role.Health.Refusals()
-		refusals.Sick = false // It matters only when another member refuses a slot.
+		refusals.Sick = false // These matter only when another member refuses a slot.
+		refusals.Asks = false
 		if !reflect.DeepEqual(refusals, announced) {
 			announced = refusals
 			m.cl.ForceRebalance()
