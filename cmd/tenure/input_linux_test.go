@@ -166,5 +166,7 @@ func TestCommandThatCannotStartFailsItsTick(t *testing.T) {
 		if row := c.jobStatus("job"); row.State != "completed" {
 			c.Errorf("the status of a completed tick is %+v", row)
 		}
+		c.want(127, "missing.sh", "run", flag, "--at-most-once", "once", "--", "./missing.sh")
+		c.want(0, "ran", "run", flag, "--at-most-once", "once", "--", "echo", "ran")
 	})
 }

@@ -149,7 +149,7 @@ func (o *runOptions) run(ctx context.Context, resource string, command []string)
 // failToStart records the failure of a job, so that its status shows it.
 func (o *runOptions) failToStart(ctx context.Context, resource string, cause error) error {
 	failure := exitError{supervisor.StartStatus(cause), cause}
-	if o.once == nil {
+	if o.once == nil || o.atMostOnce { // The record would keep another host from running the tick.
 		return failure
 	}
 	o.notice("%v", cause) // The wait for the lock can be long.

@@ -144,7 +144,7 @@ func (p pod) output(r *kgo.Record) *kgo.Record {
 // runPlain retries each second. It has the session timeout and the heartbeats of a Worker.
 func (p pod) runPlain(ctx context.Context) error {
 	session, err := kgo.NewGroupTransactSession(append(p.options(),
-		kgo.ConsumerGroup(p.Fleet), kgo.ConsumeTopics(p.Fleet), kgo.TransactionalID(p.Fleet+p.Name), kgo.TransactionTimeout(5*time.Minute),
+		kgo.ConsumerGroup(p.Fleet), kgo.ConsumeTopics(p.Fleet), kgo.TransactionalID(p.Fleet+p.Name),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.SessionTimeout(15*time.Second), kgo.HeartbeatInterval(time.Second))...)
 	if err != nil {
 		return err

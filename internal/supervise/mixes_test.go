@@ -91,7 +91,7 @@ func sharedOutage(m *mix) {
 
 // partialOutage stops each shard at its first record that needs the failed service. Some shards have none.
 func partialOutage(m *mix) {
-	m.fleet(2, 1)
+	m.fleet(3, 1) // One of two members can look sick beside a bad record, and lose all its shards.
 	m.shards = m.size * m.between(3, 6)
 	m.line("%s %d", m.kind, m.shards)
 	attempt := m.attempt()
@@ -103,7 +103,7 @@ func partialOutage(m *mix) {
 	m.line("run 6m")
 	m.line("want refusals <= %d", 2*m.size)
 	m.line("want spread <= plain")
-	m.line("want catch-up <= 1.25 plain + 15") // The probes return after the outage.
+	m.line("want resumed <= plain + 5") // The probes return later, which would count as backlog.
 }
 
 // sickMember makes the calls of one member fail, perhaps after a shared outage and beside a bad record.
@@ -115,13 +115,16 @@ func sickMember(m *mix) {
 	if m.IntN(3) == 0 {
 		m.line("at 0s fail for %ds after %v", m.between(1, onset), attempt)
 	}
+	bound := 30*time.Second + 2*attempt
 	if m.IntN(3) == 0 && m.shards > 2*m.size {
 		m.line("at 0s fail shard %d", m.IntN(m.shards))
+		if m.kind == "shards" { // The owner of that shard may not have shown a success yet, so a probe comes first.
+			bound += 2 * attempt
+		}
 	}
 	if m.IntN(3) == 0 {
 		m.line("at %ds join", m.IntN(onset+20))
 	}
-	bound := 30*time.Second + 2*attempt
 	m.line("at %ds fail on %s after %v", onset, sick, attempt)
 	m.line("run %v", time.Duration(onset)*time.Second+bound+5*time.Second)
 	m.line("want healed <= %v", bound.Seconds())
