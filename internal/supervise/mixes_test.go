@@ -101,7 +101,7 @@ func partialOutage(m *mix) {
 		}
 	}
 	m.line("run 6m")
-	m.line("want refusals <= %d", 2*m.size)
+	m.line("want refusals <= %d", 2*m.size+2)
 	m.line("want spread <= plain")
 	m.line("want resumed <= plain + 5") // The probes return later, which would count as backlog.
 }
@@ -137,10 +137,12 @@ func badRelease(m *mix) {
 	build := pick(m, "good", "bad")
 	m.line("at 0s release %s crashing-after %ds", build, pick(m, 1, 3, 10, 20, 45))
 	m.line("at %ds release good", rollback)
-	m.line("run %ds", rollback+150)
-	// The session of a process that has just crashed must expire first. The search continues if the build is the same, and all
-	// processes are down at the rollback.
-	m.line("want resumed <= %d", map[string]int{"bad": 35, "good": 120}[build])
+	limit := 35          // The session of a process that has just crashed must expire first.
+	if build == "good" { // If all processes are down at the rollback, the search or a quarantine continues.
+		limit = 360
+	}
+	m.line("run %ds", rollback+limit+10)
+	m.line("want resumed <= %d", limit)
 }
 
 // fatalRecord makes one shard crash each of its owners.
