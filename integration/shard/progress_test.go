@@ -14,6 +14,7 @@ import (
 	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/internal/shardset/shardtest"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
 
@@ -33,6 +34,9 @@ func TestProgress(t *testing.T) {
 	onEach(t, func(t *testing.T, s servers) {
 		for _, scenario := range scenarios {
 			t.Run(scenario.Name, func(t *testing.T) {
+				if scenario.Name == "FatalShard" { // It takes five minutes. Every run has it in virtual time.
+					testutil.Soak(t)
+				}
 				t.Parallel()
 				scenario.Run(t, s.launcher(t))
 			})
