@@ -58,6 +58,9 @@ func (e *entry) condition(kind Kind) Condition {
 	case e.loading:
 		c.State = Starting
 	}
+	if kind == Partitions { // The text can quote a record, and others may read the claims log.
+		c.Error = ""
+	}
 	switch {
 	case e.stalled, e.moving, !e.blockedUntil.IsZero():
 		c.Refusal = plan.Blocked

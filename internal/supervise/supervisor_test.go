@@ -167,6 +167,18 @@ func TestReportIsBounded(t *testing.T) {
 	})
 }
 
+func TestReportOfPartitionsHasNoErrorText(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := member{t, New(Partitions, ownership.Timing{}.WithDefaults())}
+		m.start(0)
+		time.Sleep(5 * time.Second)
+		m.attemptFailed(0, 1, errBroken)
+		if c := m.condition(0); c != (Condition{State: Failing}) {
+			t.Errorf("got %+v", c)
+		}
+	})
+}
+
 func TestStoredReport(t *testing.T) {
 	const stored = `{"v":1,"groups":[{"state":"failing","refusal":2,"error":"broken","shards":[[-5,1],[3,2147483647]]}],"trialCap":2}`
 	var r Report
