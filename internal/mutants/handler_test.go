@@ -7,7 +7,7 @@ var handlerMutants = []mutant{
 	{"a commit after a rewind skips to the former offset", "kafka/worker_partition.go", []string{"p.rewind(batch.Records[0].Offset)", ""}, "TestCommitFollowsARewind", ""},
 	{"a reset to the end of the log is not committed", "kafka/worker_start_offset.go", []string{"p.autoCommit(ctx, commit)", "ctx.Err()"}, "TestResetToTheEndIsCommitted", ""},
 	{"a changed record decides the offset", "kafka/worker_commit.go", []string{"d.Record == r", "d.Record == nil"}, "TestChangedRecordCommitsItsOwnOffset", ""},
-	{"the epoch of a foreign offset is trusted", "kafka/internal/fetch/start.go", []string{" || sinkctl.IsForeignOffset(o.Metadata, topic.ID)", ""}, "TestStaleEpochRepeatsNoRecord", ""},
+	{"the epoch of a foreign offset is trusted", "kafka/internal/fetch/start.go", []string{"sinkctl.IsForeignOffset(", "false && sinkctl.IsForeignOffset("}, "TestStaleEpochRepeatsNoRecord", ""},
 	{"two records of one key run at once", "kafka/internal/keyorder/keyorder.go", []string{"b.cfg.Concurrency > 1 &&", "false &&"}, "TestOrderAndLimits", "kafka/internal/keyorder"},
 	{"a key continues after its blocking record", "kafka/internal/keyorder/keyorder.go", []string{"wanted := i < b.end", "wanted := true"}, "TestOrderAndLimits", "kafka/internal/keyorder"},
 	{"uncommitted output has no limit", "kafka/internal/keyorder/keyorder.go", []string{"b.bytes >= 2*b.cfg.MaxBytes", "false"}, "TestOrderAndLimits", "kafka/internal/keyorder"},

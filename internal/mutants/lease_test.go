@@ -32,7 +32,7 @@ var leaseMutants = []mutant{
 	{"a claim ignores the fence", "ownership/memory/store.go", []string{"if now.Fence != c.Fence {", "if false {"},
 		"TestClaimThatTheFenceHasPassed|TestRefusedSecondCopyIsNotFinal", ""},
 	{"two claims of one bucket are in flight", "ownership/lease/bucket.go", []string{"make(chan struct{}, 1)", "make(chan struct{}, 2)"}, "TestOneChangeInFlight", ""},
-	{"a takeover needs no certificate", "ownership/lease/takeover.go", []string{"res := o.store.Kill(rctx, id, nil, 0)", "res := Applied[Session]()"},
+	{"a takeover needs no certificate", "ownership/lease/takeover.go", []string{"res := o.store.Kill(rctx, id, nil, 0)", "_, res := rctx, Applied[Session]()"},
 		"TestTakeoverWritesACertificateFirst|TestSessionThatOnlyLooksExpiredIsNotOverrun", ""},
 	{"a certificate leaves seq alone", "ownership/memory/store.go", []string{"Seq: -1, TTL: c.TTL", "Seq: c.Seq, TTL: c.TTL"}, "TestTakeoverWritesACertificateFirst", ""},
 	{"every resource asks for a certificate", "ownership/lease/takeover.go", []string{"q := d.checks[id]", "q := (*sessionCheck)(nil)"}, "TestOneCertificateForADeadProcess", ""},

@@ -3,7 +3,7 @@ package mutants
 // kafkaFenceMutants are of transactions under a tenure, and of the worker.
 var kafkaFenceMutants = []mutant{
 	{"congested brokers get the usual number of transactions", "kafka/internal/txn/fence_admission.go", []string{"minInFlight = 2", "minInFlight = 64"}, "TestBurstDoesNotOverloadSlowBrokers", ""},
-	{"the limit stays low after congestion", "kafka/internal/txn/fence_admission.go", []string{"\t\ta.raiseLimit()", "\t\ta.permits.unlock()"}, "TestLimitRecoversAfterCongestion", "kafka/internal/txn"},
+	{"the limit stays low after congestion", "kafka/internal/txn/fence_admission.go", []string{"\t\ta.raiseLimit()", "\t\ta.permits.Unlock()"}, "TestLimitRecoversAfterCongestion", "kafka/internal/txn"},
 	{"transactions that wait for a partition block the others", "kafka/internal/txn/fence_admission.go", []string{"time.AfterFunc(a.client.Timeout,", "time.AfterFunc(time.Hour,"}, "TestUnavailablePartitionDoesNotBlockOtherWrites", "kafka/internal/txn"},
 	{"a transaction carries the live generation", "kafka/internal/slotgroup/grant.go", []string{
 		"return *g.metadata.Load(), true", "member, generation := g.m.cl.GroupMetadata()\n\treturn txnclient.GroupMeta{Member: member, Generation: generation}, true",
