@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -97,7 +98,7 @@ func (c *counts) read(r io.Reader, show bool) {
 				c.broken = append(c.broken, e.Package)
 			}
 			if show {
-				fmt.Printf("FAIL %s\n%s", key, text(output[key]))
+				fmt.Printf("FAIL %s\n%s%s", key, lastMessages(text(output[key])), text(output[key]))
 			}
 		case "skip":
 			if e.Test != "" {
@@ -122,4 +123,25 @@ func text(b *strings.Builder) string {
 		return ""
 	}
 	return b.String()
+}
+
+// summaryLines is how much of a failed test's output the summary in .ci/steps.sh repeats.
+const summaryLines = 15
+
+var testMessage = regexp.MustCompile(`^\s+\S+\.go:\d+: |^panic: |^WARNING: DATA RACE`)
+
+// lastMessages returns the last messages of a test whose output is too long for the summary. The cause of a failure is usually among
+// them, while the start of the output has only the logs of the set-up.
+func lastMessages(output string) string {
+	if strings.Count(output, "\n") <= summaryLines {
+		return ""
+	}
+	var messages []string
+	for line := range strings.Lines(output) {
+		if testMessage.MatchString(line) && !strings.Contains(line, "FIGURE ") {
+			messages = append(messages, line)
+		}
+	}
+	messages = messages[max(0, len(messages)-summaryLines/2):]
+	return "The last messages:\n" + strings.Join(messages, "") + "The whole output:\n"
 }
