@@ -52,6 +52,9 @@ func (m mutant) run(t *testing.T, pkg string) {
 	t.Logf("caught after %.1f s:\n%.1000s", time.Since(start).Seconds(), out)
 }
 
+// The build of a mutant takes longer than its test.
+const quickCompilation = "-gcflags=github.com/tenure-go/...=-N -l -dwarf=false"
+
 // build compiles the tests of pkg with the mutant's edits and returns the binary's path.
 func (m mutant) build(t *testing.T, pkg string) string {
 	t.Helper()
@@ -64,8 +67,7 @@ func (m mutant) build(t *testing.T, pkg string) string {
 	file := writeOverlay(t, sources)
 	binary := filepath.Join(t.TempDir(), "mutant.test")
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", binary, "-vet=off",
-		"-ldflags=-s -w", "-gcflags=github.com/tenure-go/...=-N -l -dwarf=false", // the build takes longer than the test
-		"-overlay", file)
+		"-ldflags=-s -w", quickCompilation, "-overlay", file)
 	cmd.Dir = filepath.Join(root, pkg)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("the mutant does not compile: %v\n%s", err, out)
