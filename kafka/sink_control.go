@@ -2,14 +2,12 @@ package kafka
 
 import (
 	"context"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
-	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
@@ -55,40 +53,13 @@ func (c partitionControl) Resolve(ctx context.Context, start kgo.Offset) (int64,
 	return c.p.stream.ResolveWithRetry(ctx, start)
 }
 
-// requestSignals wakes the work of a partition when an operator's request for it is written.
-type requestSignals struct {
-	mu     sync.Mutex
-	bySlot mode.Watchers
-}
-
-func (s *requestSignals) next(slot string) <-chan struct{} {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.bySlot.Next(slot)
-}
-
-func (s *requestSignals) wake(slot string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.bySlot.Wake(slot)
-}
-
+// onHint passes the messages of operators to their partitions.
 func (w *Worker) onHint(scope, key string) {
-	switch scope {
-	case sinkctl.RequestScope:
-		w.onRequest(sinkctl.PartitionOf(key))
-	case sinkctl.PauseScope:
-		w.onRequest(key)
-	}
-}
-
-// onRequest ends the backoff of a partition, or the wait after its release.
-func (w *Worker) onRequest(slot string) {
-	w.requests.wake(slot)
+	slot := sinkctl.PartitionOf(scope, key)
 	w.mu.Lock()
 	p := w.partitions[slot]
 	w.mu.Unlock()
 	if p != nil {
-		w.health.Requested(p.g.Number())
+		p.loop.Requested()
 	}
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
-	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/kafka/internal/txn"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
@@ -52,7 +51,6 @@ type Worker struct {
 	fetcher    *fetch.Fetcher
 	runs       sync.WaitGroup
 	calls      atomic.Int32 // running calls of Work
-	requests   requestSignals
 	health     *supervise.Supervisor
 	limit      blame.Limit // of the dead letters
 	newTarget  partition.NewTarget[*Partition]
@@ -133,7 +131,6 @@ func newWorker(cfg WorkerConfig, newTarget partition.NewTarget[*Partition]) *Wor
 		sampleLag:  wake.NewSignal(),
 	}
 	w.limit.Max = cfg.MaxConsecutiveRejections
-	w.requests.bySlot = mode.Watchers{}
 	w.external.Store(cfg.ExternalOffsets)
 	return w
 }

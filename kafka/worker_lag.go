@@ -171,7 +171,7 @@ func (p *Partition) nextToRead() int64 {
 		read := p.stream.State()
 		return read.Position.Offset - int64(len(read.LastBatch))
 	}
-	return p.loop.Owner.NextToRead(p.start)
+	return p.loop.NextToRead(p.start)
 }
 
 func (p *Partition) awaitsRecords() bool {

@@ -262,7 +262,6 @@ func (p *Partition) StartAtEpoch(ctx context.Context, at kgo.EpochOffset) error 
 		return ownership.Invalid("offset", at.Offset, "must be given before the first Next", "return an error from Work to start again")
 	}
 	p.w.external.Store(true)
-	p.loop.Owner.SetKind(p.loop.Target.Kind())
 	_, err := receive(ctx, p, p.stream.StartAt(at))
 	return err
 }

@@ -31,20 +31,23 @@ func (w *Worker) held(g *slotgroup.Grant) {
 
 func (p *Partition) newLoop() *partition.Loop {
 	w := p.w
-	owner := sinkctl.NewOwner(sinkctl.OwnerConfig{
-		Log:        claimlog.CurrentHints(w.own.member.Log),
+	cfg := partition.Config{
 		Group:      w.cfg.Group,
 		Tenure:     p.Tenure(),
 		Timing:     w.own.cfg.Timing,
-		Requested:  func() <-chan struct{} { return w.requests.next(p.g.Slot()) },
-		Report:     w.report,
-		Quarantine: w.health.Quarantine,
+		Log:        claimlog.CurrentHints(w.own.member.Log),
+		Source:     source{p},
+		Supervisor: w.health,
 		Number:     p.g.Number(),
-	})
-	loop := &partition.Loop{Source: source{p}, Owner: owner, Supervisor: w.health, MaxBatch: w.cfg.MaxBatch, OnFailure: p.onFailure, Attempts: &w.calls}
-	if w.cfg.Work != nil { // Otherwise a backlog would end every tenure before its first commit.
-		loop.BatchTime = w.own.cfg.Timing.Stall / 4
+		MaxBatch:   w.cfg.MaxBatch,
+		Report:     w.report,
+		OnFailure:  p.onFailure,
+		Attempts:   &w.calls,
 	}
+	if w.cfg.Work != nil { // Otherwise a backlog would end every tenure before its first commit.
+		cfg.BatchTime = cfg.Timing.Stall / 4
+	}
+	loop := partition.NewLoop(cfg)
 	loop.Target = w.newTarget(p, loop)
 	return loop
 }
@@ -87,8 +90,8 @@ func (s source) Bounds(ctx context.Context) (sinkctl.Bounds, error) {
 
 func (s source) Pending(from int64) partition.Pending {
 	read := s.p.stream.State()
-	pending := partition.Pending{Any: read.Delivered >= from, Complete: read.BeforeBatch < from}
-	if i := slices.IndexFunc(read.LastBatch, func(d fetch.Delivery) bool { return d.After.Offset > from }); i >= 0 {
+	pending := partition.Pending{Any: read.Delivered >= from}
+	if i := slices.IndexFunc(read.LastBatch, func(d fetch.Delivery) bool { return d.After.Offset > from }); i >= 0 && read.BeforeBatch < from {
 		pending.Records = len(read.LastBatch) - i
 		pending.First = read.LastBatch[i].After.Offset - 1
 	}

@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"cmp"
 	"context"
 	"encoding/hex"
 	"fmt"
@@ -25,25 +24,20 @@ func (t groupTarget) Kind() sinkctl.Kind {
 	return sinkctl.Kind{Worker: true, External: t.p.w.external.Load()}
 }
 
-// start returns the offset that Begin has read.
-func (t groupTarget) start() (next int64, _ fetch.Note) {
-	t.p.mu.Lock()
-	defer t.p.mu.Unlock()
-	return max(0, t.p.start), t.p.startNote
-}
-
-func (t groupTarget) Load(ctx context.Context) (decided string, _ error) {
-	next, note := t.start()
+// Load uses the offset that Begin has read.
+func (t groupTarget) Load(ctx context.Context) error {
+	p := t.p
+	p.mu.Lock()
+	note := p.startNote
+	p.mu.Unlock()
+	at := sinkctl.Position{TopicID: formatTopicID(p.TopicID()), Next: max(0, p.Start()), Request: note.Request}
 	if note.Request == "" {
-		return "", nil
+		at.Request = sinkctl.LastDecided(ctx, p.loop.Log, p.g.Slot())
+	} else if err := p.loop.PublishResult(ctx, note.Request, note.Outcome, at.Next); err != nil {
+		return err
 	}
-	return note.Request, t.p.loop.Owner.PublishResult(ctx, note.Request, note.Outcome, next)
-}
-
-func (t groupTarget) Inspect(ctx context.Context) (sinkctl.Position, *sinkctl.Change, error) {
-	next, note := t.start()
-	request := cmp.Or(note.Request, t.p.loop.Owner.LastDecided(ctx))
-	return sinkctl.Position{TopicID: formatTopicID(t.p.TopicID()), Next: next, Request: request}, nil, nil
+	p.loop.Loaded(at, nil)
+	return nil
 }
 
 func formatTopicID(id [16]byte) string { return hex.EncodeToString(id[:]) }
@@ -64,8 +58,6 @@ func (t groupTarget) Decide(ctx context.Context, request sinkctl.Request, outcom
 	return p.autoCommit(ctx, commit)
 }
 
-func (groupTarget) Start(context.Context) (ready bool, _ error) { return true, nil }
-
 func (t groupTarget) Run(stop, writing context.Context) error {
 	if t.p.w.cfg.Handle != nil {
 		return handleRecords(stop, writing, t.p)
@@ -77,14 +69,13 @@ func (groupTarget) Describe(error) string { return "" }
 
 // Activity names the record of a handler, because that commits all records before it. A write to Kafka ends by itself, so there
 // is no wait to limit.
-func (t groupTarget) Activity() partition.Activity {
-	activity := partition.Activity{Progress: time.Now()}
+func (t groupTarget) Activity() (current *int64, progress time.Time) {
 	pending := t.p.loop.Pending()
 	known := pending.Records == 1 || pending.Records > 1 && t.p.w.cfg.Handle != nil
-	if known && pending.Complete && t.p.commits.Load() == 0 && !t.Kind().External {
-		activity.Record = &pending.First
+	if known && t.p.commits.Load() == 0 && !t.Kind().External {
+		current = &pending.First
 	}
-	return activity
+	return current, time.Now()
 }
 
 // noteCommit tells the loop of a commit, if the group's offset is the partition's position.
@@ -92,7 +83,7 @@ func (p *Partition) noteCommit(at txnclient.Commit) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if at.Floor == p.committed && p.loop.Target.Kind().Worker {
-		position := p.loop.Owner.Position()
+		position := p.loop.Position()
 		position.Next = p.committed.Offset()
 		p.loop.Stored(position)
 	}
@@ -100,7 +91,7 @@ func (p *Partition) noteCommit(at txnclient.Commit) {
 
 // reportExpiredOffset tells why a partition that has been consumed before has no committed offset. A sink does that itself.
 func (p *Partition) reportExpiredOffset(topic fetch.Topic) {
-	previous := sinkctl.StatusOf(p.loop.Owner.Log, p.g.Slot())
+	previous := sinkctl.StatusOf(p.loop.Log, p.g.Slot())
 	if p.w.external.Load() || previous == nil || previous.Position == nil {
 		return
 	}

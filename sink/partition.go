@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/internal/sinkrun"
 	"github.com/tenure-go/tenure/kafka"
@@ -63,7 +63,7 @@ func (s *runner) settle(ctx context.Context, t *ownership.Tenure, settle func(co
 	timing := s.cfg.Kafka.Timing.WithDefaults()
 	limit := timing.Drain / 2
 	if t.State() == ownership.Released { // the write has already used the rest of the drain
-		limit = min(sinkctl.DrainReserve(timing), time.Until(t.Deadline())) / 2
+		limit = min(partition.DrainReserve(timing), time.Until(t.Deadline())) / 2
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()

@@ -80,7 +80,7 @@ var sinkMutants = []mutant{
 		"p.Decision.Outcome = sinkctl.Outcome(value)", `p.Decision.Outcome = sinkctl.Outcome("")`}, "TestDecisionWithLostResponse", ""},
 	{"earlier releases can drop an unpublished decision", "internal/sinkpos/format.go", []string{` && p.Decision.Outcome == ""`, ""}, "TestFormats", "internal/sinkpos"},
 	{"a keyed sink stops before the start of a batch with a bad record", "sink/keyed.go", []string{"blame.IsAtRecord(err) && i > 0", "false"}, "TestSkip/blocked/keyed", ""},
-	{"the status has the text of an error", "internal/partition/status.go", []string{"l.Target.Describe(f.Err)", "f.Err.Error()"}, "TestSkip", ""},
+	{"the status has the text of an error", "internal/partition/batch.go", []string{"l.Target.Describe(f.Err)", "f.Err.Error()"}, "TestSkip", ""},
 	{"a sink starts an added partition at the end of its log", "internal/sinkrun/start.go", []string{
 		"if added || first.ID != sinkpos.FormatID(p.TopicID()) || int(p.ID()) >= first.Partitions {", "if first.ID != sinkpos.FormatID(p.TopicID()) {"}, "TestNewSinkHonoursStartOffset", ""},
 	{"a SQL sink rejects a record for a mistake in the program", "sqlfence/sqlsink/store.go", []string{"blame.Classify(applyErr, records[0])", "blame.Record"}, "TestSinkDoesNotRejectForTheDeployment", "integration/sqlfence"},

@@ -15,7 +15,7 @@ var superviseMutants = []mutant{
 	{"a member probes without an idle peer", "internal/supervise/rules.go", []string{" && r.peers.idle &&", " &&"}, scenario("outage_of_a_lone_member"), ""},
 	{"the end of an outage causes a probe", "internal/supervise/rules.go", []string{"r.aloneSince = now", "_ = now"}, scenario("outage_ends_beside_idle_members"), ""},
 	{"a probe that gets no input proves nothing", "internal/supervise/rules.go", []string{"all := proved ||", "all := proved && false ||"}, "TestPartitionsLeaveASickWorker/fails", "kafka"},
-	{"a refused partition waits for its running calls", "internal/sinkctl/owner.go", []string{"refused() || ", ""}, "TestPartitionsLeaveAWorkerWhoseCallsTimeOut", "kafka"},
+	{"a refused partition waits for its running calls", "internal/partition/loop.go", []string{" || l.Supervisor.Refuses(l.Number)", ""}, "TestPartitionsLeaveAWorkerWhoseCallsTimeOut", "kafka"},
 	{"one success during an outage attracts every shard", "internal/supervise/rules.go", []string{" && !r.peers.outage", ""}, scenario("outage_spares_one_partition"), ""},
 	{"a shard that has run elsewhere stays refused", "internal/supervise/advance.go", []string{"case e.ranElsewhere:", "case false:"}, scenario("sickness_changes_member"), ""},
 	{"a failing record moves its partition for ever", "internal/supervise/rules.go", []string{" && !r.peers.refused[shard]", ""}, scenario("bad_record"), ""},

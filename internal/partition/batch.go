@@ -2,18 +2,21 @@ package partition
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/quarantine"
 	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/supervise"
 )
 
 // Polling records that the Target is done with its last batch.
 func (l *Loop) Polling() {
-	l.Owner.Waiting()
 	l.mu.Lock()
+	l.state.begin(polling)
 	batch := l.batch
 	l.batch = 0
 	if batch > 0 {
@@ -21,19 +24,13 @@ func (l *Loop) Polling() {
 	}
 	l.mu.Unlock()
 	if batch > 0 && l.Target.Kind().External { // Such work need not commit.
-		l.Supervisor.Succeeded(l.Owner.Number)
+		l.Supervisor.Succeeded(l.Number)
 	}
-}
-
-func (l *Loop) forgetBatch() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.batch = 0
 }
 
 // BatchSize returns the most records that the next batch may have. quota is how many fit a producer's quota.
 func (l *Loop) BatchSize(quota int) int {
-	trial := l.Supervisor.Quarantine.BatchLimit(l.Owner.Number)
+	trial := l.Supervisor.Quarantine.BatchLimit(l.Number)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.sizer.Next(l.MaxBatch, trial, quota)
@@ -42,29 +39,77 @@ func (l *Loop) BatchSize(quota int) int {
 // Delivering records that the Target is about to get at least one record.
 func (l *Loop) Delivering(ctx context.Context, records []*kgo.Record) {
 	l.mu.Lock()
+	l.state.begin(working)
 	l.batch = len(records)
-	l.delivered = time.Now()
+	l.delivered = l.since
 	l.mu.Unlock()
-	l.Owner.Working()
-	l.Supervisor.Working(l.Owner.Number)
+	l.Supervisor.Working(l.Number)
 	var only quarantine.Record
-	if len(records) == 1 && l.Pending().Complete {
-		only = quarantine.Record{From: l.Owner.Position().Next, Next: records[0].Offset + 1}
+	if len(records) == 1 && l.Pending().Records == 1 {
+		only = quarantine.Record{From: l.Position().Next, Next: records[0].Offset + 1}
 	}
-	l.Supervisor.Quarantine.Delivering(ctx, l.Owner.Number, len(records), only)
+	l.Supervisor.Quarantine.Delivering(ctx, l.Number, len(records), only)
 }
 
+// Writing records the start of a write that need not follow a delivery.
+func (l *Loop) Writing() { l.begin(working) }
+
 // Pending describes the records after the stored position.
-func (l *Loop) Pending() Pending { return l.Source.Pending(l.Owner.Position().Next) }
+func (l *Loop) Pending() Pending { return l.Source.Pending(l.Position().Next) }
 
 // Stored takes the position after a commit. That is a success only if it has passed a record, and not only markers.
 func (l *Loop) Stored(to sinkctl.Position) {
-	from := l.Owner.Position().Next
-	l.Owner.MoveTo(to)
+	from := l.Position().Next
+	l.mu.Lock()
+	l.moveTo(to)
+	l.mu.Unlock()
 	if from < to.Next && l.Source.Pending(from).Any {
-		l.Supervisor.Succeeded(l.Owner.Number)
+		l.Supervisor.Succeeded(l.Number)
 	}
 }
 
 // Retrying records the failure of a call that the Target repeats by itself.
-func (l *Loop) Retrying(began time.Time, err error) { l.Supervisor.Failed(l.Owner.Number, began, err) }
+func (l *Loop) Retrying(began time.Time, err error) { l.Supervisor.Failed(l.Number, began, err) }
+
+// fail publishes and reports the failure of an attempt.
+func (l *Loop) fail(f supervise.Failure) (giveUp bool) {
+	if f.Final { // The hooks learn of it from the tenure.
+		return false
+	}
+	record, bad := l.locate(f)
+	if bad || f.Try > 1 { // One failure is often a restart.
+		cause := blame.Describe(f.Err, l.Target.Describe(f.Err))
+		l.update(func() { l.failure = &failure{cause: cause, record: record, bad: bad} })
+	}
+	event := f.Trouble(l.Tenure)
+	if l.hasRun {
+		event.Err = fmt.Errorf("processing the partition: %w", f.Err)
+	}
+	l.Report(event)
+	return l.hasRun && l.OnFailure(f)
+}
+
+// locate returns the record at which an attempt has failed, and whether that record is the cause. It names only the next record,
+// so that skipping it cannot drop another. If the error names none, a Worker's batches shrink until one record is left.
+func (l *Loop) locate(f supervise.Failure) (record *int64, bad bool) {
+	pending := l.Pending()
+	if !l.hasRun || pending.Records == 0 {
+		return nil, false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if offset, bad := blame.RecordOf(f.Err); offset == pending.First {
+		l.sizer.Failed(1, f.Err) // Its retries then repeat no later record.
+		return &offset, bad
+	}
+	if kind := l.Target.Kind(); !kind.Worker || kind.External {
+		return nil, false
+	}
+	if f.Try > 1 || l.sizer.IsSearching() { // One failure is often a restart.
+		l.sizer.Failed(pending.Records, f.Err)
+	}
+	if pending.Records > 1 {
+		return nil, false
+	}
+	return &pending.First, false
+}

@@ -1,9 +1,9 @@
 // Package partition runs one partition for Work, Handle and both sinks. Each attempt of its [Loop] takes these steps:
 //
 //  1. Read the stored position, and publish the result of a request that was decided there.
-//  2. Decide an operator's request, if there is one, and start over.
+//  2. Read the orders of operators. If there is a request, decide it and start over. Otherwise start over when they change.
 //  3. Wait while the partition is paused or quarantined.
-//  4. Write batches, whose size a [Sizer] decides, until an error, a request or the end of the tenure.
+//  4. Write batches, whose size a [Sizer] decides, until an error or the end of the tenure.
 //
 // Meanwhile it publishes the status, and tells package supervise of each success and failure. That package retries the attempts.
 //
@@ -13,58 +13,93 @@ package partition
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/internal/usercode"
+	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/ownership"
 )
 
-// Loop runs a partition under one tenure. Set its exported fields before Run.
-type Loop struct {
+// Config describes one tenure of a partition.
+type Config struct {
+	Group      string
+	Tenure     *ownership.Tenure
+	Timing     ownership.Timing
+	Log        sinkctl.Log
 	Source     Source
-	Target     Target
-	Owner      *sinkctl.Owner
 	Supervisor *supervise.Supervisor
+	Number     int // of the partition in Supervisor
 	MaxBatch   int
 	// BatchTime is the Sizer's Target. It is 0 if the Target commits within a batch.
 	BatchTime time.Duration
+	Report    func(ownership.TroubleEvent)
 	// OnFailure is told when Target.Run has failed. It can give the partition up.
 	OnFailure func(supervise.Failure) (giveUp bool)
 	// Attempts counts the attempts that have not returned.
 	Attempts *atomic.Int32
+}
 
-	hasRun       bool      // the last attempt has reached Target.Run
-	outageReport time.Time // only the monitor uses it
+// Loop runs a partition under one tenure.
+type Loop struct {
+	Config
+	Target Target
 
-	mu        sync.Mutex // No method of Source is called under it.
+	requested wake.Signal // an operator has written a message
+	changed   wake.Signal // the status must be published
+
+	// Only the attempts use these.
+	admitted bool // by the quarantine
+	hasRun   bool // the last attempt has reached Target.Run
+
+	mu sync.Mutex // No method of Source is called under it.
+	state
 	sizer     Sizer
 	batch     int // the records that were delivered last, until the next poll
 	delivered time.Time
 }
 
-// Run returns when the tenure has ended, or the Target has returned nil, or OnFailure has given the partition up.
-func (l *Loop) Run() {
-	l.sizer.Target = l.BatchTime
-	work := supervise.Work{Shard: l.Owner.Number, Tenure: l.Owner.Tenure, Enter: l.enter, Attempt: l.attempt, OnFailure: l.fail}
-	l.Supervisor.Run(context.Background(), work)
+// NewLoop returns a Loop whose Target must be set before any other use.
+func NewLoop(cfg Config) *Loop {
+	return &Loop{Config: cfg, requested: wake.NewSignal(), changed: wake.NewSignal(), sizer: Sizer{Target: cfg.BatchTime}}
 }
 
-// attempt starts over after each request of an operator, because that is no failure.
+// Run returns when the tenure has ended, or the Target has returned nil, or OnFailure has given the partition up.
+func (l *Loop) Run() {
+	l.Supervisor.Run(context.Background(), supervise.Work{Shard: l.Number, Tenure: l.Tenure, Enter: l.enter, Attempt: l.attempt, OnFailure: l.fail})
+}
+
+// enter publishes the status while the tenure is held.
+func (l *Loop) enter(ctx context.Context) (leave func(), _ error) {
+	draining, release := l.drain(ctx, func() bool { return false })
+	stopMonitor := l.monitor(draining)
+	return func() {
+		l.begin(stopped)
+		stopMonitor()
+		release()
+		l.leaveQuarantine()
+	}, nil
+}
+
+// errRestart ends the steps of an attempt, which then starts over. That is no failure.
+var errRestart = errors.New("restarting for an operator's request")
+
 func (l *Loop) attempt(ctx context.Context) error {
 	l.Attempts.Add(1)
 	defer l.Attempts.Add(-1)
 	for {
 		err := usercode.Call(func() error { return l.runOnce(ctx) })
+		l.endSteps()
 		switch {
 		case err == nil, ctx.Err() != nil:
 			return nil
-		case errors.Is(err, sinkctl.ErrRestart):
-		case l.Owner.HasChange():
+		case errors.Is(err, errRestart):
+		case l.snapshot().change != nil:
 			return supervise.Everywhere(err)
 		default:
 			return err
@@ -74,69 +109,77 @@ func (l *Loop) attempt(ctx context.Context) error {
 
 func (l *Loop) runOnce(ctx context.Context) error {
 	l.hasRun = false
-	l.forgetBatch()
-	requested := l.Owner.Requested()
 	defer l.Source.Stop()
-	defer l.Owner.Closed()
-	if err := l.open(ctx, requested); err != nil {
-		return err
-	}
-	stop, releaseStop := l.Owner.UntilRequested(ctx, requested)
-	defer releaseStop()
-	writing, releaseWriting := l.Owner.WriteContext(stop, func() bool { return l.Supervisor.Refuses(l.Owner.Number) })
-	defer releaseWriting()
-	l.hasRun = true
-	l.Owner.Opened()
-	return ctxutil.CauseOr(stop, l.Target.Run(stop, writing))
-}
-
-// open returns nil when the Target may run.
-func (l *Loop) open(ctx context.Context, requested <-chan struct{}) error {
-	l.Owner.Waiting()
 	if err := l.Source.Begin(ctx); err != nil {
 		return err
 	}
-	l.Owner.Working()
-	decided, err := l.Target.Load(ctx)
+	l.begin(working)
+	if err := l.Target.Load(ctx); err != nil {
+		return err
+	}
+	orders, err := l.readOrders(ctx)
 	if err != nil {
 		return err
 	}
-	request, err := l.Owner.NextRequest(ctx, decided)
-	if err != nil {
+	if orders.Request != nil {
+		return l.decide(ctx, *orders.Request)
+	}
+	stop, releaseStop := l.untilChanged(ctx, orders)
+	defer releaseStop()
+	if err := l.awaitTurn(stop, orders); err != nil {
 		return err
 	}
-	for {
-		at, change, err := l.Target.Inspect(ctx)
-		if err != nil {
-			return err
-		}
-		l.Owner.Inspected(at, change)
-		if request != nil {
-			return l.decide(ctx, *request, at, change)
-		}
-		began := time.Now()
-		if err := l.Owner.AwaitTurn(ctx, requested); err != nil {
-			return err
-		}
-		l.Owner.Working()
-		if time.Since(began) > time.Second { // The log may have changed meanwhile.
-			continue
-		}
-		if ready, err := l.Target.Start(ctx); ready || err != nil {
-			return err
-		}
-	}
+	writing, releaseWriting := l.drain(stop, func() bool { return l.abandonsCalls(stop) })
+	defer releaseWriting()
+	l.hasRun = true
+	l.begin(working)
+	l.update(func() { l.active = true })
+	return ctxutil.CauseOr(stop, l.Target.Run(stop, writing))
 }
 
-// decide stores the decision on a request, even a refusal. It then returns ErrRestart, so that Load publishes the result.
-func (l *Loop) decide(ctx context.Context, request sinkctl.Request, at sinkctl.Position, change *sinkctl.Change) error {
-	log, err := l.Source.Bounds(ctx)
-	if err == nil {
-		outcome := request.Check(sinkctl.Observed{Position: at, Change: change, Log: log, External: l.Target.Kind().External})
-		err = l.Target.Decide(ctx, request, outcome, log.Start)
+// endSteps forgets what ends with runOnce.
+func (l *Loop) endSteps() {
+	l.begin(waiting)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.batch = 0
+	l.orders.SeekPause = ""
+	l.interrupted = time.Time{}
+}
+
+// abandonsCalls reports whether a stop cancels the running calls. It does not wait for a database that does not respond, for a
+// slow call that an operator may want to skip, nor for a partition that moves because it fails.
+func (l *Loop) abandonsCalls(stop context.Context) bool {
+	s := l.snapshot()
+	mayBeSkipped := context.Cause(stop) == errRestart && l.isSlow(s)
+	return s.hasOutage() || mayBeSkipped || l.Supervisor.Refuses(l.Number)
+}
+
+// DrainReserve is the end of Timing.Drain, which is kept for the last commit and for leaving the group.
+func DrainReserve(t ownership.Timing) time.Duration { return min(t.Drain, t.TTL) / 2 }
+
+// drain returns a context that outlives stop by most of Timing.Drain. It ends at once on Suspect and Lost.
+func (l *Loop) drain(stop context.Context, endsEarly func() bool) (_ context.Context, release func()) {
+	return endingWith(l.Tenure.CommitContext(), func(ctx context.Context) error {
+		select {
+		case <-ctx.Done():
+		case <-stop.Done():
+		}
+		end := time.Now().Add(l.Timing.Drain - DrainReserve(l.Timing))
+		for ctx.Err() == nil && time.Now().Before(end) && !endsEarly() {
+			_ = retry.Sleep(ctx, min(time.Second, time.Until(end)))
+		}
+		return context.Cause(stop)
+	})
+}
+
+// endingWith returns a child of parent that ends with the result of wait. wait gets that child, and must return when it ends.
+func endingWith(parent context.Context, wait func(context.Context) error) (_ context.Context, release func()) {
+	ctx, cancel := context.WithCancelCause(parent)
+	var waiter sync.WaitGroup
+	waiter.Go(func() { cancel(wait(ctx)) })
+	return ctxutil.Checking(ctx, parent), func() {
+		cancel(nil)
+		waiter.Wait()
 	}
-	if err != nil {
-		return fmt.Errorf("deciding an operator's request: %w", err)
-	}
-	return sinkctl.ErrRestart
 }

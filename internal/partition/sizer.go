@@ -11,8 +11,8 @@ import (
 // BatchTime is how long a batch should spend in the user's code, so that slow code still commits often.
 const BatchTime = time.Second
 
-// step is the factor by which a search narrows, and the most by which batches grow. Three failures find one record among 500.
-const step = 8
+// factor is that by which a search narrows, and the most by which batches grow. Three failures find one record among 500.
+const factor = 8
 
 // Sizer decides the size of the next batch, and finds the record that fails a batch. The smallest of these sizes applies:
 //
@@ -46,7 +46,7 @@ type search struct {
 func (s *Sizer) Next(limits ...int) int {
 	n := min(slices.Min(limits), s.Ceiling.limit())
 	if s.IsSearching() {
-		n = min(n, s.search.records/step, s.search.left)
+		n = min(n, s.search.records/factor, s.search.left)
 	}
 	if s.size > 0 || s.Target > 0 {
 		n = min(n, int(s.size))
@@ -83,7 +83,7 @@ func (s *Sizer) resize(n int, took time.Duration) {
 	if n == 1 || took < s.fixed {
 		s.fixed = took
 	}
-	ratio := float64(step)
+	ratio := float64(factor)
 	if s.Target > 0 {
 		ratio = min(ratio, float64(s.fixed+s.Target)/float64(max(1, took)))
 	} else if s.size == 0 {

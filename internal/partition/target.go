@@ -21,41 +21,28 @@ type Source interface {
 // Pending describes the records that were delivered and are not stored.
 type Pending struct {
 	Any bool
-	// Records counts those in the last batch, and First is the offset of the first of them.
+	// Records counts them, and First is the offset of the first. Records is 0 unless all of them are in the last batch.
 	Records int
 	First   int64
-	// Complete means that there are none in earlier batches.
-	Complete bool
 }
 
 // Target stores output together with a position: in Kafka, Cassandra or SQL. Its methods with a context are for one goroutine.
 type Target interface {
 	Kind() sinkctl.Kind
-	// Load fences out the previous owner and reads the position. If a decision is stored there, Load passes it to
-	// Owner.PublishResult. It returns the id of that request.
-	Load(context.Context) (decided string, _ error)
-	// Inspect returns the position, and the change of the log that blocks it, or nil.
-	Inspect(context.Context) (sinkctl.Position, *sinkctl.Change, error)
+	// Load fences out the previous owner, and passes the position to Loop.Loaded. If a decision is stored there, Load passes
+	// that to Loop.PublishResult.
+	Load(context.Context) error
 	// Decide stores an outcome in one write with the position that it leads to.
 	Decide(ctx context.Context, request sinkctl.Request, outcome sinkctl.Outcome, logStart int64) error
-	// Start follows Inspect. It fails if a change blocks the partition, and returns false if it has accepted one.
-	Start(context.Context) (ready bool, _ error)
 	// Run writes batches until stop ends, and calls Loop.Stored after each commit. What it has begun may continue until
-	// writing ends.
+	// writing ends. It fails if a change of the log blocks the partition.
 	Run(stop, writing context.Context) error
 
 	// Describe names the kind of a database's error, or returns "". It must not use the error's text.
 	Describe(error) string
-	// Activity is for the status, and may be called at any time.
-	Activity() Activity
-}
-
-// Activity is what a Target knows about its running call.
-type Activity struct {
-	// Record is the offset of the record that the user's code has not finished, or nil if that is unknown.
-	Record *int64
-	// Progress is the last sign that the call does not wait for an unresponsive database.
-	Progress time.Time
+	// Activity describes the running call, at any time. current is the offset of the record that the user's code has not
+	// finished, or nil if that is unknown. progress is the last sign that the call does not wait for an unresponsive database.
+	Activity() (current *int64, progress time.Time)
 }
 
 // NewTarget returns the Target of a partition. P is *kafka.Partition.

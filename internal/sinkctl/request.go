@@ -15,10 +15,8 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// RequestScope is the scope of the requests' hints.
-const RequestScope = "repair"
-
 const (
+	requestScope = "repair"
 	// RequestLifetime is how long after its Time a request can be applied.
 	RequestLifetime = time.Hour
 	// SeekPauseLifetime is how long a SeekPause lasts if it is not withdrawn.
@@ -150,13 +148,21 @@ func sameChange(seen, is *Change) bool {
 
 func (r Request) key() string { return r.Partition + "/" + r.ID }
 
-// PartitionOf returns the partition in the key of a request's hint.
-func PartitionOf(key string) string { return path.Dir(key) }
+// PartitionOf returns the partition that a hint of an operator is for, or "" for another hint.
+func PartitionOf(scope, key string) string {
+	switch scope {
+	case requestScope:
+		return path.Dir(key)
+	case pauseScope:
+		return key
+	}
+	return ""
+}
 
 // Put stores a request, or replaces it. After an error it may have been stored.
 func Put(ctx context.Context, log Log, r Request) error {
 	value, _ := json.Marshal(r) // strings and numbers always encode
-	h := hint.Hint{Scope: RequestScope, Key: r.key(), Value: string(value), TTL: historyTTL}
+	h := hint.Hint{Scope: requestScope, Key: r.key(), Value: string(value), TTL: historyTTL}
 	if r.Action == SeekPause {
 		h.TTL = SeekPauseLifetime
 	}
@@ -165,18 +171,18 @@ func Put(ctx context.Context, log Log, r Request) error {
 
 // EndSeekPause withdraws a SeekPause.
 func EndSeekPause(ctx context.Context, log Log, pause Request) error {
-	return log.PutHint(ctx, hint.Hint{Scope: RequestScope, Key: pause.key()})
+	return log.PutHint(ctx, hint.Hint{Scope: requestScope, Key: pause.key()})
 }
 
 // Find returns a request, or nil.
 func Find(log Log, partition, id string) *Request {
 	key := Request{Partition: partition, ID: id}.key()
-	return decodeRequest(key, log.Hint(RequestScope, key))
+	return decodeRequest(key, log.Hint(requestScope, key))
 }
 
 // Requests returns the requests for a partition, oldest first.
 func Requests(ctx context.Context, log Log, partition string) (requests []Request, _ error) {
-	values, err := log.Hints(ctx, RequestScope)
+	values, err := log.Hints(ctx, requestScope)
 	for key, value := range values {
 		if !strings.HasPrefix(key, partition+"/") {
 			continue
@@ -187,6 +193,19 @@ func Requests(ctx context.Context, log Log, partition string) (requests []Reques
 	}
 	slices.SortFunc(requests, func(a, b Request) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.ID, b.ID)) })
 	return requests, err
+}
+
+// LastDecided returns the id of the last request whose result is published, or "".
+func LastDecided(ctx context.Context, log Log, partition string) string {
+	requests, _ := Requests(ctx, log, partition) // a reopened log signals its requests again
+	requests = slices.DeleteFunc(requests, func(r Request) bool { return r.Result == nil })
+	if len(requests) == 0 {
+		return ""
+	}
+	slices.SortStableFunc(requests, func(a, b Request) int {
+		return cmp.Or(cmp.Compare(a.Result.Token, b.Result.Token), a.Result.Time.Compare(b.Result.Time))
+	})
+	return requests[len(requests)-1].ID
 }
 
 // validID matches the ids that can be part of a stored position.

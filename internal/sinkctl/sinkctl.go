@@ -1,6 +1,5 @@
-// Package sinkctl has the messages between the owners of a sink's or Worker's partitions and their operators, and the [Owner]
-// that obeys them. They are hints in the group's claims log, so an operator
-// needs no access to the sink's database. Earlier releases skip their keys as foreign.
+// Package sinkctl has the messages between the owners of a sink's or Worker's partitions and their operators. They are hints in the
+// group's claims log, so an operator needs no access to the sink's database. Earlier releases skip their keys as foreign.
 //
 //	hint/sink/<topic>/<partition>          a Status, written by the owner
 //	hint/repair/<topic>/<partition>/<id>   a Request, written by an operator and replaced by the owner with its result
@@ -22,7 +21,6 @@ package sinkctl
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -55,9 +53,6 @@ type Partition interface {
 	Resolve(ctx context.Context, start kgo.Offset) (int64, error)
 }
 
-// ErrRestart makes a kafka.Worker call Work again at once, without a report.
-var ErrRestart = errors.New("restarting for an operator's request")
-
 // IsForeignOffset reports whether an offset with this metadata was committed by something other than a kafka.Worker. Workers
 // write metadata only if the brokers assign topic ids.
 func IsForeignOffset(metadata string, topicID [16]byte) bool {
@@ -75,6 +70,15 @@ func SeekCommand(group, partition string, offset int64) string {
 // SkipCommand returns the shell command that skips a record.
 func SkipCommand(group, partition string, offset int64) string {
 	return Command("skip", group, partition, strconv.FormatInt(offset, 10))
+}
+
+// QuarantineRemedy says how an operator ends a quarantine. record is nil if the fatal record is unknown.
+func QuarantineRemedy(group, partition string, record *int64) string {
+	remedy := "deploy a fix, or try again with: " + Command("resume", group, partition)
+	if record != nil {
+		remedy += fmt.Sprintf("; to drop the fatal record at offset %d, run: %s", *record, SkipCommand(group, partition, *record))
+	}
+	return remedy
 }
 
 var plainWord = regexp.MustCompile(`^[\w./][\w./-]*$`)

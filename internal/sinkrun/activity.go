@@ -1,10 +1,10 @@
 package sinkrun
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -33,13 +33,9 @@ func (s *Sink) Callback() (done func()) {
 	}
 }
 
-func (t *target) Activity() partition.Activity {
-	a := &t.activity
-	if a.callbacks.Load() > 0 {
-		return partition.Activity{Progress: time.Now()}
+func (t *target) Activity() (_ *int64, progress time.Time) {
+	if t.activity.callbacks.Load() > 0 {
+		return nil, time.Now()
 	}
-	if last := a.last.Load(); last != nil {
-		return partition.Activity{Progress: *last}
-	}
-	return partition.Activity{}
+	return nil, *cmp.Or(t.activity.last.Load(), &time.Time{})
 }

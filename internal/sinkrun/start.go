@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/hint"
+	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/kafka"
 )
@@ -103,7 +104,7 @@ func (r *startRule) firstTopic(ctx context.Context, p *kafka.Partition) (firstTo
 }
 
 func loadFirstTopic(ctx context.Context, p *kafka.Partition) (firstTopic, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, partition.RequestTimeout)
 	defer cancel()
 	control := p.SinkControl()
 	// A sink that ran without this record has left group offsets. They are read first: if they come from a process that is

@@ -22,9 +22,10 @@ type target struct {
 	control sinkctl.Partition
 	loop    *partition.Loop
 
+	loaded bool // the tenure has read the position before
 	store  Store
 	reader *sinkpos.Reader
-	change *sinkpos.Change // of the last Inspect
+	change *sinkpos.Change // of the last inspection
 }
 
 func (s *Sink) newTarget(p *kafka.Partition, loop *partition.Loop) partition.Target {
@@ -36,27 +37,31 @@ func (t *target) Kind() sinkctl.Kind { return sinkctl.Kind{Keyed: t.Keyed} }
 func (t *target) Describe(err error) string { return t.Sink.Describe(err) }
 
 // Load also settles a write whose outcome was unknown.
-func (t *target) Load(ctx context.Context) (decided string, err error) {
+func (t *target) Load(ctx context.Context) (err error) {
 	if t.store, err = t.TakeOver(ctx, t.p); err != nil {
-		return "", err
+		return err
 	}
 	stored, err := t.store.Position()
 	if err != nil {
-		return "", err
+		return err
 	}
 	if stored != nil {
-		if t.loop.Owner.IsNew() {
+		if !t.loaded {
 			t.reportReset(*stored)
 		}
-		t.loop.Owner.MoveTo(stored.Summary())
+		t.loop.Loaded(stored.Summary(), t.change.Summary()) // for the status, if the next steps fail
 	}
+	t.loaded = true
 	if _, err := t.start.firstTopic(ctx, t.p); err != nil { // it must be known before partitions are added
-		return "", err
+		return err
 	}
 	if t.reader, err = t.positions.Load(ctx, t.p, stored, t.save); err != nil {
-		return "", err
+		return err
 	}
-	return t.reader.Position().Decision.Request, t.publishDecision(ctx)
+	if err := t.publishDecision(ctx); err != nil {
+		return err
+	}
+	return t.inspect(ctx)
 }
 
 // publishDecision copies an unpublished decision to the claims log. It may be that of a previous owner.
@@ -65,33 +70,41 @@ func (t *target) publishDecision(ctx context.Context) error {
 	if at.Decision.Outcome == "" {
 		return nil
 	}
-	if err := t.loop.Owner.PublishResult(ctx, at.Decision.Request, at.Decision.Outcome, at.Next); err != nil {
+	if err := t.loop.PublishResult(ctx, at.Decision.Request, at.Decision.Outcome, at.Next); err != nil {
 		return err
 	}
 	if at.Decision.Outcome == sinkctl.Applied {
-		t.loop.Owner.SetReset(nil)
+		t.loop.SetReset(nil)
 	}
 	return t.reader.Published(ctx)
 }
 
-func (t *target) Inspect(ctx context.Context) (_ sinkctl.Position, _ *sinkctl.Change, err error) {
-	t.change, err = t.reader.Inspect(ctx)
-	return t.reader.Position().Summary(), t.change.Summary(), err
+func (t *target) inspect(ctx context.Context) error {
+	change, err := t.reader.Inspect(ctx)
+	if err != nil {
+		return err
+	}
+	t.change = change
+	t.loop.Loaded(t.reader.Position().Summary(), change.Summary())
+	return nil
 }
 
 func (t *target) Decide(ctx context.Context, request sinkctl.Request, outcome sinkctl.Outcome, logStart int64) error {
 	return t.reader.Decide(ctx, request, outcome, logStart, t.change)
 }
 
-func (t *target) Start(ctx context.Context) (ready bool, _ error) {
-	if t.change == nil {
-		return true, t.reader.Start(ctx)
+// startReading fails if a change blocks the partition. The Reader detects one that has occurred since the last inspection.
+func (t *target) startReading(ctx context.Context) error {
+	for t.change != nil {
+		if err := t.Accept(*t.change); err != nil {
+			return err
+		}
+		t.reader.Accept(*t.change)
+		if err := t.inspect(ctx); err != nil {
+			return err
+		}
 	}
-	if err := t.Accept(*t.change); err != nil {
-		return false, err
-	}
-	t.reader.Accept(*t.change)
-	return false, nil
+	return t.reader.Start(ctx)
 }
 
 // reportReset tells an operator who has reset or deleted the group's offsets that this has no effect.
@@ -107,7 +120,7 @@ func (t *target) reportReset(stored sinkpos.Position) {
 		t.keepReset(stored)
 		return
 	}
-	t.loop.Owner.SetReset(&sinkctl.Reset{Offset: offset, Time: time.Now().UTC().Truncate(time.Second)})
+	t.loop.SetReset(&sinkctl.Reset{Offset: offset, Time: time.Now().UTC().Truncate(time.Second)})
 	t.Report(t.p.Tenure(), fmt.Errorf("%w: the group's offset of %s %s, but the sink continues at its stored offset %d; no action is needed, unless you meant to move it with: %s",
 		ErrGroupReset, t.name(), event, stored.Next, sinkctl.SeekCommand(t.Kafka.Group, t.name(), offset)))
 }
@@ -116,7 +129,7 @@ func (t *target) reportReset(stored sinkpos.Position) {
 func (t *target) keepReset(stored sinkpos.Position) {
 	previous := sinkctl.StatusOf(t.control, t.name())
 	if previous != nil && previous.Reset.IsRecent() && previous.Position != nil && previous.Position.Request == stored.Decision.Request {
-		t.loop.Owner.SetReset(previous.Reset)
+		t.loop.SetReset(previous.Reset)
 	}
 }
 

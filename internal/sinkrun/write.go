@@ -2,19 +2,18 @@ package sinkrun
 
 import (
 	"context"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/blame"
-	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/sinkpos"
 )
 
-// requestTimeout bounds a request to Kafka that is not part of reading records.
-const requestTimeout = 5 * time.Second
-
 func (t *target) Run(stop, writing context.Context) error {
+	if err := t.startReading(stop); err != nil {
+		return err
+	}
 	defer t.copyOffsets(writing)()
 	for {
 		records, err := t.reader.Next(stop)
@@ -30,7 +29,7 @@ func (t *target) Run(stop, writing context.Context) error {
 // writeAll writes a batch. If that takes several steps, it returns between them when stop ends.
 func (t *target) writeAll(stop, writing context.Context, records []*kgo.Record) error {
 	for {
-		t.loop.Owner.Working()
+		t.loop.Writing()
 		err := t.write(writing, records)
 		stored, _ := t.store.Position()
 		if stored == nil {
@@ -84,12 +83,12 @@ func (t *target) copyOffsets(ctx context.Context) (stop func()) {
 	if t.control.StartIsForeign() { // left in place, it would look like a reset after a crash
 		committed = -1
 	}
-	return sinkctl.Repeat(ctx, nil, func(bool) {
-		offset := t.loop.Owner.Position().Next
+	return partition.Repeat(ctx, nil, func(bool) {
+		offset := t.loop.Position().Next
 		if offset == committed {
 			return
 		}
-		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+		ctx, cancel := context.WithTimeout(ctx, partition.RequestTimeout)
 		defer cancel()
 		if _, err := t.p.CommitOffset(ctx, offset); err == nil {
 			committed = offset

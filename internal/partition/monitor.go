@@ -1,0 +1,114 @@
+package partition
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/supervise"
+)
+
+const (
+	// verifyInterval is how often the status in the claims log is compared with the one that was published.
+	verifyInterval = 10 * time.Second
+	// healthyAfter is how long a partition must wait for records before an earlier failure counts as ended.
+	healthyAfter = 3 * time.Second
+	// outageAfter is how long a takeover or a write may go without a sign of progress. A fence retries an outage without
+	// returning, so a member that cannot reach its database would otherwise keep its partitions.
+	outageAfter = 7 * time.Second
+)
+
+var errNoResponse = errors.New("the database does not respond")
+
+// monitor publishes the status until ctx ends, and a last time when stop is called. Only that last one shows the progress of a
+// running partition. Correctness does not depend on the status, so monitor runs in the background and leaves failures to its next attempt.
+func (l *Loop) monitor(ctx context.Context) (stop func()) {
+	var published *sinkctl.Status
+	var verified time.Time // when published was known to be in the claims log
+	return Repeat(ctx, l.changed, func(last bool) {
+		if time.Since(verified) >= verifyInterval { // a former owner's late write may have replaced it, or the log may be new
+			published = sinkctl.StatusOf(l.Log, l.Tenure.Resource())
+			verified = time.Now()
+		}
+		current, progress := l.Target.Activity()
+		l.checkHealth(progress)
+		status := l.status(current)
+		status.Token = l.Tenure.Token()
+		if status.State == "" || published != nil && sameStatus(*published, status, last) {
+			return
+		}
+		ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+		defer cancel()
+		published = nil // after an error it is unknown
+		if sinkctl.Publish(ctx, l.Log, l.Tenure.Resource(), status) == nil {
+			published = &status
+			verified = time.Now()
+		}
+	})
+}
+
+// checkHealth ends the failure of a partition that has no work, and counts a step without progress as a failure.
+func (l *Loop) checkHealth(progress time.Time) {
+	l.mu.Lock()
+	s := l.state
+	if s.step == polling && time.Since(s.since) >= healthyAfter && s.failure != nil && s.failure.record == nil { // a failing record is about to arrive
+		l.failure = nil
+	}
+	outage := s.step == working && time.Since(latest(s.since, progress)) >= outageAfter
+	if outage {
+		l.unanswered = time.Now()
+	}
+	l.mu.Unlock()
+	if !outage {
+		return
+	}
+	l.Retrying(latest(s.since, progress, s.unanswered), errNoResponse)
+	if !s.hasOutage() {
+		l.Report(supervise.Failure{Err: errNoResponse, Try: 1}.Trouble(l.Tenure))
+	}
+}
+
+func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
+
+// Repeat calls f in the background until ctx ends: at once, every second, when changed is notified, and a last time in stop.
+func Repeat(ctx context.Context, changed <-chan struct{}, f func(last bool)) (stop func()) {
+	stopping := make(chan struct{})
+	var loop sync.WaitGroup
+	loop.Go(func() {
+		tick := time.Tick(time.Second)
+		for last := false; ctx.Err() == nil; {
+			f(last)
+			if last {
+				return
+			}
+			select {
+			case <-tick:
+			case <-changed:
+			case <-stopping:
+				last = true
+			}
+		}
+	})
+	return func() {
+		close(stopping)
+		loop.Wait()
+	}
+}
+
+func sameStatus(was, is sinkctl.Status, exactly bool) bool {
+	was.Version = is.Version
+	if !exactly && is.State == sinkctl.Running && is.Since.IsZero() && was.Position != nil && is.Position != nil && was.Position.Next < is.Position.Next && !isFirstCommit(was) {
+		advanced := *was.Position
+		advanced.Next = is.Position.Next
+		was.Position = &advanced
+	}
+	return reflect.DeepEqual(was, is)
+}
+
+// isFirstCommit reports whether progress after this status must be published. A later owner then knows that a missing offset
+// has expired.
+func isFirstCommit(was sinkctl.Status) bool { return was.Worker && was.Position.Next == 0 }
