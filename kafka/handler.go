@@ -50,7 +50,7 @@ const (
 type handler struct {
 	p          *Partition
 	cfg        *WorkerConfig
-	rejecter   partition.Rejecter
+	limit      *blame.Limit
 	sizer      partition.Sizer // Of the commits.
 	rejections blame.Count     // At the committed offset.
 	checked    atomic.Pointer[time.Time]
@@ -61,9 +61,8 @@ type handler struct {
 
 func handleRecords(ctx, writing context.Context, p *Partition) error {
 	p.mu.Lock()
-	h := &handler{p: p, cfg: &p.w.cfg, rejections: p.rejections}
+	h := &handler{p: p, cfg: &p.w.cfg, limit: &p.w.limit, rejections: p.rejections}
 	p.mu.Unlock()
-	h.rejecter = partition.Rejecter{Limit: &p.w.limit, Group: h.cfg.Group, Config: "WorkerConfig", Field: "DeadLetterTopic", Enabled: h.cfg.DeadLetterTopic != ""}
 	for {
 		records, err := p.Next(ctx)
 		if err != nil {
@@ -101,7 +100,7 @@ func (h *handler) handleBatch(ctx, writing context.Context, records []*kgo.Recor
 	}()
 	for results := batch.Next(); len(results) > 0; results = batch.Next() {
 		if err := h.commit(context.WithoutCancel(ctx), results); err != nil {
-			return h.rejecter.StoreBlock(err, h.rejections, func(blocked blame.Count) error { return h.storeCount(ctx, blocked) })
+			return h.limit.StoreBlock(err, h.rejections, func(blocked blame.Count) error { return h.storeCount(ctx, blocked) })
 		}
 	}
 	return context.Cause(ctx)
@@ -247,10 +246,10 @@ func (h *handler) committable(results []keyorder.Result) (n int, rejections blam
 		case r.Final:
 			blocked = r.Err
 		case r.Err != nil:
-			rejections, blocked = h.rejecter.Allow(h.p.g.Slot(), r.Input, r.Err, rejections)
+			rejections, blocked = h.limit.AfterRejection(rejections, h.p.g.Slot(), r.Input, r.Err)
 		default:
-			h.rejecter.AddSuccesses(1)
-			rejections = h.rejecter.AfterSuccesses(rejections, 1)
+			h.limit.AddSuccesses(1)
+			rejections = h.limit.AfterSuccesses(rejections, 1)
 		}
 		if blocked != nil {
 			return i, rejections, blocked

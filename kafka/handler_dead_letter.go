@@ -76,8 +76,8 @@ func (w *Worker) checkNotCompacted(ctx context.Context, topic string) error {
 // reject returns the result of a record that has caused an error.
 func (h *handler) reject(r *kgo.Record, cause error) keyorder.Result {
 	err := &RecordError{Record: r, Err: cause}
-	if !h.rejecter.Enabled { // The block is certain, so no later record may start.
-		_, blocked := h.rejecter.Allow(h.p.g.Slot(), r, err, blame.Count{})
+	if !h.limit.Enabled { // The block is certain, so no later record may start.
+		_, blocked := h.limit.AfterRejection(blame.Count{}, h.p.g.Slot(), r, err)
 		return keyorder.Result{Input: r, Err: blocked, Final: true}
 	}
 	letter := h.deadLetter(r, cause)

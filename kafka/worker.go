@@ -126,11 +126,11 @@ func newWorker(cfg WorkerConfig, newTarget partition.NewTarget[*Partition]) *Wor
 	w := &Worker{
 		cfg:        cfg,
 		newTarget:  newTarget,
+		limit:      blame.Limit{Group: cfg.Group, Config: "WorkerConfig", Field: "DeadLetterTopic", Enabled: cfg.DeadLetterTopic != "", Max: cfg.MaxConsecutiveRejections},
 		partitions: map[string]*Partition{},
 		health:     supervise.New(supervise.Partitions, cfg.Config.withDefaults().Timing),
 		sampleLag:  wake.NewSignal(),
 	}
-	w.limit.Max = cfg.MaxConsecutiveRejections
 	w.external.Store(cfg.ExternalOffsets)
 	return w
 }

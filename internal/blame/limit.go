@@ -1,11 +1,15 @@
 package blame
 
 import (
+	"errors"
 	"fmt"
 	"math"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/sinkctl"
 )
 
 // An outage that no list recognises looks like bad records, except that many more records fail. These rules limit its cost:
@@ -35,20 +39,22 @@ type Count struct {
 	Recovered int64 `json:"recovered,omitempty"`
 }
 
-func isRecent(t time.Time) bool { return time.Since(t).Abs() < reducedLimitPeriod }
+func isRecent(t *time.Time) bool { return t != nil && time.Since(*t).Abs() < reducedLimitPeriod }
 
-func (c Count) hasRecoveredRecently() bool { return isRecent(time.Unix(c.Recovered, 0)) }
+func (c Count) hasRecoveredRecently() bool { return isRecent(new(time.Unix(c.Recovered, 0))) }
 
-// Limit applies the rules to the partitions of one Worker or sink.
+// Limit decides for the partitions of one Worker or sink whether a bad record is rejected or blocks its partition.
 type Limit struct {
+	Group string
+	// Config is the name of the user's configuration. Field is the name of its field that enables rejections.
+	Config, Field string
+	Enabled       bool
 	// Max is MaxConsecutiveRejections. 0 and math.MaxInt mean no limit.
 	Max int
 
-	successes atomic.Int64 // since the start, or since a partition became blocked
-
-	mu      sync.Mutex
-	reached time.Time // when a partition last became blocked at Max
-	refused time.Time // when a blocked record last failed
+	successes atomic.Int64              // since the start, or since a partition became blocked
+	reached   atomic.Pointer[time.Time] // when a partition last became blocked at Max
+	refused   atomic.Pointer[time.Time] // when a blocked record last failed
 }
 
 // AfterSuccesses returns the count after n records have succeeded.
@@ -56,7 +62,7 @@ func (l *Limit) AfterSuccesses(c Count, n int) Count {
 	switch {
 	case n == 0 || c == Count{}:
 		return c
-	case c.Blocked && l.hasRefusedRecently(): // This process has failed too, so the cause was an outage.
+	case c.Blocked && isRecent(l.refused.Load()): // This process has failed too, so the cause was an outage.
 		return Count{}
 	case c.Blocked:
 		return Count{Recovered: time.Now().Unix()}
@@ -69,37 +75,44 @@ func (l *Limit) AfterSuccesses(c Count, n int) Count {
 	return c
 }
 
-// AfterRejection returns the count after the rejection of a record, or an ErrTooManyRejections that wraps the cause.
-func (l *Limit) AfterRejection(c Count, cause error) (Count, error) {
+// AfterRejection returns the count to store with the rejection of a record, or the error that blocks the partition there.
+func (l *Limit) AfterRejection(c Count, partition string, r *kgo.Record, cause error) (Count, error) {
+	remedy := fmt.Sprintf("wrap the errors of bad records with ErrBadRecord, raise %s.MaxConsecutiveRejections", l.Config)
 	switch {
+	case !l.Enabled:
+		remedy = fmt.Sprintf("set %s.%s to skip such records", l.Config, l.Field)
 	case Classify(cause, nil) == Marked:
 		return c, nil
 	case l.Max == 0 || l.Max == math.MaxInt:
 		return Count{}, nil
 	case c.Rejected >= l.Max:
-		return c, fmt.Errorf("%w (%d): %w", ErrTooManyRejections, c.Rejected, cause)
+		cause = fmt.Errorf("%w (%d): %w", ErrTooManyRejections, c.Rejected, cause)
 	case c.Rejected >= 1 && l.isReduced(c):
-		return c, fmt.Errorf("%w (%d; after a recent block, the limit is 1 for up to %v): %w", ErrTooManyRejections, c.Rejected, reducedLimitPeriod, cause)
+		cause = fmt.Errorf("%w (%d; after a recent block, the limit is 1 for up to %v): %w", ErrTooManyRejections, c.Rejected, reducedLimitPeriod, cause)
+	default:
+		c.Rejected++
+		c.Blocked = false
+		return c, nil
 	}
-	c.Rejected++
-	c.Blocked = false
-	return c, nil
+	return c, OnRecord(r, fmt.Errorf("%w; fix the cause, %s, or run: %s", cause, remedy, sinkctl.SkipCommand(l.Group, partition, r.Offset)))
 }
 
-// Block takes note of an ErrTooManyRejections, and returns the count to store.
-func (l *Limit) Block(c Count) Count {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.refused = time.Now()
+// StoreBlock takes the error of a write, and the count at the stored position. If the limit has refused the next record, it
+// stores that, so that any owner recognises the record's success.
+func (l *Limit) StoreBlock(err error, c Count, store func(Count) error) error {
+	if !errors.Is(err, ErrTooManyRejections) {
+		return err
+	}
+	l.refused.Store(new(time.Now()))
 	if c.Blocked {
-		return c
+		return err
 	}
 	l.successes.Store(0)
 	if c.Rejected >= l.Max {
-		l.reached = l.refused
+		l.reached.Store(new(time.Now()))
 	}
 	c.Blocked = true
-	return c
+	return errors.Join(err, store(c))
 }
 
 // AddSuccesses takes note of records that have succeeded in this process.
@@ -110,13 +123,5 @@ func (l *Limit) AddSuccesses(n int) {
 }
 
 func (l *Limit) isReduced(c Count) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.successes.Load() < enoughSuccesses && (isRecent(l.reached) || c.hasRecoveredRecently())
-}
-
-func (l *Limit) hasRefusedRecently() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return isRecent(l.refused)
+	return l.successes.Load() < enoughSuccesses && (isRecent(l.reached.Load()) || c.hasRecoveredRecently())
 }

@@ -9,10 +9,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 var errUnmarked = errors.New("status 503")
+
+func newLimit(n int) *Limit { return &Limit{Enabled: true, Max: n} }
 
 // consume handles up to n records, and stops at a block.
 func consume(l *Limit, c Count, n int, fail func(i int) error) (_ Count, rejected int) {
@@ -23,9 +27,13 @@ func consume(l *Limit, c Count, n int, fail func(i int) error) (_ Count, rejecte
 			l.AddSuccesses(1)
 			continue
 		}
-		next, err := l.AfterRejection(c, cause)
+		next, err := l.AfterRejection(c, "work/0", &kgo.Record{}, cause)
 		if err != nil {
-			return l.Block(c), rejected
+			_ = l.StoreBlock(err, c, func(blocked Count) error {
+				c = blocked
+				return nil
+			})
+			return c, rejected
 		}
 		c = next
 		rejected++
@@ -46,7 +54,7 @@ func never(int) error { return nil }
 
 func TestLimitHoldsThroughFilters(t *testing.T) {
 	for every, want := range map[int]int{math.MaxInt: 10, 5: 11, 3: 12, 2: 15} {
-		c, rejected := consume(&Limit{Max: 10}, Count{}, 1000, func(i int) error { return failIf(i%every != every-1) })
+		c, rejected := consume(newLimit(10), Count{}, 1000, func(i int) error { return failIf(i%every != every-1) })
 		if !c.Blocked || rejected != want {
 			t.Errorf("one record in %d is ignored: %d rejections and %+v, want %d and a block", every, rejected, c, want)
 		}
@@ -55,14 +63,14 @@ func TestLimitHoldsThroughFilters(t *testing.T) {
 
 func TestTenthOfBadRecordsDoesNotBlock(t *testing.T) {
 	random := rand.New(rand.NewPCG(testutil.Seed(t, 1), 0))
-	if c, rejected := consume(&Limit{Max: 10}, Count{}, 200_000, func(int) error { return failIf(random.IntN(10) == 0) }); c.Blocked {
+	if c, rejected := consume(newLimit(10), Count{}, 200_000, func(int) error { return failIf(random.IntN(10) == 0) }); c.Blocked {
 		t.Errorf("blocked after %d rejections", rejected)
 	}
 }
 
 func TestMarkedErrorsChangeNoCount(t *testing.T) {
 	atLimit := Count{Rejected: 10, Thirds: 1}
-	c, rejected := consume(&Limit{Max: 10}, atLimit, 100, func(int) error { return fmt.Errorf("%w: %w", ErrBadRecord, ErrRetry) })
+	c, rejected := consume(newLimit(10), atLimit, 100, func(int) error { return fmt.Errorf("%w: %w", ErrBadRecord, ErrRetry) })
 	if c != atLimit || rejected != 100 {
 		t.Errorf("%d rejections and %+v", rejected, c)
 	}
@@ -78,7 +86,7 @@ func wantRejected(t *testing.T, what string, l *Limit, c Count, want int) Count 
 }
 
 func TestEndOfAnOutageLeavesNoCount(t *testing.T) {
-	l := &Limit{Max: 10}
+	l := newLimit(10)
 	blocked, _ := consume(l, Count{}, 100, always)
 	if c, _ := consume(l, blocked, 1, never); c != (Count{}) {
 		t.Errorf("the count is %+v", c)
@@ -86,13 +94,13 @@ func TestEndOfAnOutageLeavesNoCount(t *testing.T) {
 }
 
 func TestFaultyProcessGetsOneRejectionAfterABlock(t *testing.T) {
-	faulty, healthy := &Limit{Max: 10}, &Limit{Max: 10}
+	faulty, healthy := newLimit(10), newLimit(10)
 	blocked, _ := consume(faulty, Count{}, 100, always)
 	recovered, _ := consume(healthy, blocked, 100, never)
 	wantRejected(t, "the partition returns", faulty, recovered, 1)
 	wantRejected(t, "another partition arrives", faulty, Count{}, 1)
-	wantRejected(t, "the process restarts", &Limit{Max: 10}, recovered, 1)
-	wantRejected(t, "the process restarts without a limit", &Limit{Max: math.MaxInt}, recovered, 100)
+	wantRejected(t, "the process restarts", newLimit(10), recovered, 1)
+	wantRejected(t, "the process restarts without a limit", newLimit(math.MaxInt), recovered, 100)
 	wantRejected(t, "a healthy process has a new fault", healthy, recovered, 10)
 }
 
@@ -102,7 +110,7 @@ func TestBlockAtTheReducedLimitEndsByItself(t *testing.T) {
 		"time passes":              func(*Limit) { time.Sleep(reducedLimitPeriod) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			l := &Limit{Max: 10}
+			l := newLimit(10)
 			consume(l, Count{}, 100, always)
 			blocked := wantRejected(t, name, l, Count{Recovered: time.Now().Unix()}, 1)
 			wantRejected(t, name, l, blocked, 0)

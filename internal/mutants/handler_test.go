@@ -22,7 +22,7 @@ var handlerMutants = []mutant{
 	{"a restart forgets the consecutive dead letters", "kafka/worker_start_offset.go", []string{"p.rejections = offset.Note.Count", ""}, "TestLimitOfDeadLetters", ""},
 	{"a success resets the count of rejections", "internal/blame/limit.go", []string{"c.Thirds-n)", "c.Thirds-100*n)"}, "TestLimitOfDeadLettersHoldsThroughAFilter", ""},
 	{"a move renews the allowance of dead letters", "internal/blame/limit.go", []string{" || c.hasRecoveredRecently()", ""}, "TestLimitOfDeadLettersHoldsThroughMoves", ""},
-	{"a faulty process gets a full allowance for another partition", "internal/blame/limit.go", []string{"isRecent(l.reached) || ", ""}, "TestFaultyProcessGetsOneRejection", "internal/blame"},
+	{"a faulty process gets a full allowance for another partition", "internal/blame/limit.go", []string{"isRecent(l.reached.Load()) || ", ""}, "TestFaultyProcessGetsOneRejection", "internal/blame"},
 	{"a block at the limit is not stored", "kafka/handler.go", []string{"h.storeCount(ctx, blocked)", "nil"}, "TestLimitOfDeadLettersHoldsThroughMoves", ""},
 	{"marked records count towards the limit", "internal/blame/limit.go", []string{"Classify(cause, nil) == Marked", "false"}, "TestMarkedRecordsAreRejected", ""},
 	{"a proxy's EOF makes dead letters", "internal/blame/blame.go", []string{"isEOF(err) && hasContent(r)", "false"}, "TestOutageMakesNoDeadLetter/proxy", ""},

@@ -7,18 +7,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/blame"
-	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/ownership"
 )
-
-func (s *Sink) rejecter() partition.Rejecter {
-	return partition.Rejecter{Limit: &s.Limit, Group: s.Kafka.Group, Config: "Config", Field: "Reject", Enabled: s.HasReject}
-}
 
 // Reject rejects a record that cannot be written, and reports it to the hooks. before is the count at the record. commit calls
 // Config.Reject, and stores its result with the new count. An error blocks the partition at the record.
 func (s *Sink) Reject(t *ownership.Tenure, r *kgo.Record, cause error, before blame.Count, commit func(blame.Count) error) error {
-	after, err := s.rejecter().Allow(t.Resource(), r, cause, before)
+	after, err := s.Limit.AfterRejection(before, t.Resource(), r, cause)
 	if err != nil {
 		return err
 	}
@@ -34,7 +29,7 @@ func (s *Sink) Reject(t *ownership.Tenure, r *kgo.Record, cause error, before bl
 
 // warnOfNoLimit reports a sink that could reject every record during an outage.
 func (s *Sink) warnOfNoLimit() {
-	if !s.HasReject || s.Limit.Max > 0 {
+	if !s.Limit.Enabled || s.Limit.Max > 0 {
 		return
 	}
 	err := errors.New("Config.Reject is set without Config.MaxConsecutiveRejections, so an outage that looks like bad data " +

@@ -23,8 +23,7 @@ type Sink struct {
 	Client           []kgo.Opt
 	MaxBatch         int
 	MaxBufferedBytes int64
-	Limit            blame.Limit
-	HasReject        bool
+	Limit            blame.Limit // Run sets the names in it.
 	Keyed            bool // as in [sinkctl.Kind]
 
 	// TakeOver fences out the previous owner of a partition.
@@ -67,6 +66,7 @@ func (s *Sink) Validate() error {
 
 // Run consumes until ctx ends, and then lets the batches in flight commit.
 func (s *Sink) Run(ctx context.Context) error {
+	s.Limit.Group, s.Limit.Config, s.Limit.Field = s.Kafka.Group, "Config", "Reject"
 	s.start.offset = configuredStart(s.Client)
 	s.positions.Start = s.start.resolve
 	s.positions.StoredCount = s.StoredCount

@@ -38,7 +38,10 @@ func (t *target) writeAll(stop, writing context.Context, records []*kgo.Record) 
 		t.loop.Stored(stored.Summary())
 		records = From(records, stored.Next)
 		if err != nil || len(records) == 0 {
-			return err
+			return t.Limit.StoreBlock(err, stored.Rejections, func(blocked blame.Count) error {
+				stored.Rejections = blocked
+				return t.store.Save(writing, *stored)
+			})
 		}
 		if stop.Err() != nil {
 			return context.Cause(stop)
@@ -60,15 +63,7 @@ func (t *target) write(ctx context.Context, records []*kgo.Record) error {
 		return t.save(ctx, end)
 	}
 	end.Rejections = blame.Count{}
-	err := t.store.Write(ctx, records, end)
-	stored, _ := t.store.Position()
-	if stored == nil {
-		return err
-	}
-	return t.rejecter().StoreBlock(err, stored.Rejections, func(blocked blame.Count) error {
-		stored.Rejections = blocked
-		return t.store.Save(ctx, *stored)
-	})
+	return t.store.Write(ctx, records, end)
 }
 
 // save stores a position that has passed no record, so the count of rejections stays.

@@ -86,8 +86,7 @@ func Run(ctx context.Context, cfg Config, apply Apply) error {
 		Client:           cfg.Client,
 		MaxBatch:         cmp.Or(cfg.MaxBatch, defaultBatch),
 		MaxBufferedBytes: cfg.MaxBufferedBytes,
-		Limit:            blame.Limit{Max: cfg.MaxConsecutiveRejections},
-		HasReject:        cfg.Reject != nil,
+		Limit:            blame.Limit{Enabled: cfg.Reject != nil, Max: cfg.MaxConsecutiveRejections},
 		Accept:           cfg.decide,
 		Describe:         describe,
 	}
