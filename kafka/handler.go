@@ -207,14 +207,10 @@ func shallowCopy(r *kgo.Record) *kgo.Record {
 // commit commits results up to the first one that blocks the partition, whose error it returns.
 func (h *handler) commit(ctx context.Context, results []keyorder.Result) error {
 	for len(results) > 0 {
-		var last partition.Attempt
-		n, err := h.sizer.Commit(len(results), func(n int) partition.Attempt {
-			last = h.tryCommit(ctx, results[:n])
-			return last
-		})
-		switch first := results[0]; {
+		last := h.sizer.Commit(len(results), func(n int) partition.Attempt { return h.tryCommit(ctx, results[:n]) })
+		switch first, err := results[0], last.Err; {
 		case err == nil:
-			results = results[n:]
+			results = results[last.Records:]
 		case !last.Divisible:
 			return err
 		case first.Err != nil:

@@ -165,7 +165,7 @@ func (a *applier) statements(ctx context.Context, apply Apply, records []*kgo.Re
 // text causes is that of the next write.
 func (a *applier) commitAll(ctx context.Context, writes [][]cassandra.Statement, after func(n int) position) (done int, _ error) {
 	for done < len(writes) {
-		n, err := a.sizer.Commit(len(writes)-done, func(offered int) partition.Attempt {
+		last := a.sizer.Commit(len(writes)-done, func(offered int) partition.Attempt {
 			stmts, n, err := a.store.Merge(ctx, writes[done:done+offered]...)
 			if n == 0 {
 				return partition.Attempt{Err: err, Divisible: true}
@@ -173,12 +173,12 @@ func (a *applier) commitAll(ctx context.Context, writes [][]cassandra.Statement,
 			count := a.s.sink.Limit.AfterSuccesses(a.store.position().rejections(), n) // a key has none
 			return a.commitBatch(ctx, n, after(done+n).withRejections(count), stmts)
 		})
-		if err != nil {
-			return done, err
+		if last.Err != nil {
+			return done, last.Err
 		}
-		done += n
+		done += last.Records
 		a.wrote = true
-		a.s.sink.Limit.AddSuccesses(n)
+		a.s.sink.Limit.AddSuccesses(last.Records)
 		a.s.sink.Progress(a.tenure)
 	}
 	return done, nil

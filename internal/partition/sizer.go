@@ -120,9 +120,9 @@ type Attempt struct {
 	TooLarge bool
 }
 
-// Commit commits the first records of those that are pending, and returns how many. try gets their number, and is called again
-// with fewer while it fails. So the error of a divisible attempt is that of the first record.
-func (s *Sizer) Commit(pending int, try func(n int) Attempt) (int, error) {
+// Commit commits the first records of those that are pending. try gets their number, and is called again with fewer while it
+// fails. Commit returns the last attempt, so the error of a divisible one is that of the first record.
+func (s *Sizer) Commit(pending int, try func(n int) Attempt) Attempt {
 	for {
 		a := try(s.Next(pending))
 		if a.TooLarge {
@@ -131,12 +131,12 @@ func (s *Sizer) Commit(pending int, try func(n int) Attempt) (int, error) {
 		switch {
 		case a.Err == nil:
 			s.Succeeded(a.Records, a.Took)
-			return a.Records, nil
+			return a
 		case !a.Divisible:
-			return 0, a.Err
+			return a
 		case a.Records <= 1:
 			s.Restart(1)
-			return 0, a.Err
+			return a
 		case !a.TooLarge:
 			s.Failed(a.Records, a.Err)
 		}

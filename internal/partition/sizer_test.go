@@ -34,17 +34,17 @@ func TestSizeFollowsTheCostOfRecords(t *testing.T) {
 // commitAll commits records until one fails alone. It returns how many are done, and how many attempts have failed.
 func commitAll(s *Sizer, records int, fails func(from, n int) bool) (done, failures int) {
 	for done < records {
-		n, err := s.Commit(records-done, func(n int) Attempt {
+		last := s.Commit(records-done, func(n int) Attempt {
 			if !fails(done, n) {
 				return Attempt{Records: n}
 			}
 			failures++
 			return Attempt{Records: n, Err: errRefused, Divisible: true}
 		})
-		if err != nil {
+		if last.Err != nil {
 			break
 		}
-		done += n
+		done += last.Records
 	}
 	return done, failures
 }

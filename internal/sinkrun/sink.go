@@ -47,8 +47,8 @@ type Store interface {
 	Position() (*sinkpos.Position, error)
 	// Save stores a position.
 	Save(context.Context, sinkpos.Position) error
-	// Write stores the effects of at least one record, and end with the new count of rejections. It may store a part of them
-	// before it fails. It also stores only a part, without an error, when the user's code has taken partition.BatchTime.
+	// Write stores the effects of at least one record, and end with the new count of rejections. It may store only a part of
+	// them, with or without an error. Without one, it is called again with the rest.
 	Write(ctx context.Context, records []*kgo.Record, end sinkpos.Position) error
 }
 

@@ -54,7 +54,7 @@ func (s *store) Save(ctx context.Context, to sinkpos.Position) error {
 	return err
 }
 
-// Write commits records in batches. Apply does not say which record has failed, so the Sizer searches for it.
+// Write commits one batch, or rejects the first record. Apply does not say which record has failed, so the Sizer searches for it.
 func (s *store) Write(ctx context.Context, records []*kgo.Record, end sinkpos.Position) error {
 	after := func(n int) sinkpos.Position {
 		if n < len(records) {
@@ -62,31 +62,25 @@ func (s *store) Write(ctx context.Context, records []*kgo.Record, end sinkpos.Po
 		}
 		return end
 	}
-	for began := time.Now(); len(records) > 0 && time.Since(began) < partition.BatchTime; {
-		var last partition.Attempt
-		var cause blame.Cause
-		n, err := s.sizer.Commit(len(records), func(n int) partition.Attempt {
-			last, cause = s.commit(ctx, records[:n], after(n))
-			return last
-		})
-		switch {
-		case err == nil:
-			s.sink.Limit.AddSuccesses(n)
-			s.tenure.Progress()
-		case !last.Divisible:
-			return err
-		case cause == blame.Outage:
-			return blame.AtRecord(records[0], fmt.Errorf("applying the record at offset %d: %w", records[0].Offset, err))
-		case cause == blame.Doubtful && s.doubts.TryAgain(records[0]):
-		default:
-			if err := s.reject(ctx, records[0], err, after(1)); err != nil {
-				return err
-			}
-			n = 1
-		}
-		records = records[n:]
+	var cause blame.Cause
+	last := s.sizer.Commit(len(records), func(n int) (a partition.Attempt) {
+		a, cause = s.commit(ctx, records[:n], after(n))
+		return a
+	})
+	switch first := records[0]; {
+	case last.Err == nil:
+		s.sink.Limit.AddSuccesses(last.Records)
+		s.tenure.Progress()
+		return nil
+	case !last.Divisible:
+		return last.Err
+	case cause == blame.Outage:
+		return blame.AtRecord(first, fmt.Errorf("applying the record at offset %d: %w", first.Offset, last.Err))
+	case cause == blame.Doubtful && s.doubts.TryAgain(first):
+		return nil
+	default:
+		return s.reject(ctx, first, last.Err, after(1))
 	}
-	return nil
 }
 
 // commit writes one batch, and says what has caused a failure.
