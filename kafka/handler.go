@@ -37,8 +37,8 @@ var ErrBadRecord = blame.ErrBadRecord
 const (
 	// maxCommitBytes is the output at which a handler commits, even if its batch continues.
 	maxCommitBytes = 4 << 20
-	// outagePatience is how long a concurrent batch must go without a success before an outage fails it. A failure discards the
-	// results behind the failing record, and their repetition would add to the load of a service that is already overloaded.
+	// outagePatience is how long a concurrent batch must start no further record before an outage fails it. A failure discards
+	// the results behind the failing record, and their repetition would add to the load of a service that is already overloaded.
 	outagePatience = 3 * time.Second
 )
 
@@ -55,8 +55,8 @@ type handler struct {
 	rejections blame.Count     // At the committed offset.
 	checked    atomic.Pointer[time.Time]
 
-	patience  time.Duration // Of the current batch: outagePatience, or 0 if its records run one at a time.
-	successes atomic.Int64
+	patience time.Duration             // Of the current batch: outagePatience, or 0 if its records run one at a time.
+	advanced atomic.Pointer[time.Time] // When a record last had its first attempt.
 }
 
 func handleRecords(ctx, writing context.Context, p *Partition) error {
@@ -110,14 +110,15 @@ func (h *handler) handleBatch(ctx, writing context.Context, records []*kgo.Recor
 func (h *handler) process(ctx, calls context.Context, r *kgo.Record) keyorder.Result {
 	backoff := retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 	var doubts blame.Doubts
-	var faults int
-	var outage outage
+	var faults, outages int
 	for h.mayContinue(ctx) {
 		began := h.checked.Load()
+		if faults+outages == 0 {
+			h.advanced.Store(began)
+		}
 		result := h.call(calls, r)
 		err := result.Err
 		if err == nil {
-			h.successes.Add(1)
 			return result
 		}
 		switch cause := blame.Classify(err, r); {
@@ -125,8 +126,8 @@ func (h *handler) process(ctx, calls context.Context, r *kgo.Record) keyorder.Re
 		case cause == blame.Marked:
 			return h.reject(r, err)
 		case cause == blame.Outage:
-			outage.observe(h.successes.Load())
-			if outage.attempts >= h.cfg.MaxAttempts && time.Since(outage.since) >= h.patience {
+			outages++
+			if outages >= h.cfg.MaxAttempts && time.Since(*h.advanced.Load()) >= h.patience {
 				return keyorder.Result{Err: blame.AtRecord(r, &RecordError{Record: r, Err: err}), Final: true}
 			}
 		default:
@@ -143,21 +144,6 @@ func (h *handler) process(ctx, calls context.Context, r *kgo.Record) keyorder.Re
 		_ = backoff.Wait(ctx)
 	}
 	return keyorder.Result{Err: context.Cause(ctx), Final: true}
-}
-
-// outage describes the attempts of one record that have failed without its fault.
-type outage struct {
-	attempts  int
-	successes int64     // Of the handler, at the last attempt.
-	since     time.Time // No record has succeeded since then.
-}
-
-func (o *outage) observe(successes int64) {
-	if o.attempts == 0 || successes != o.successes {
-		o.since = time.Now()
-	}
-	o.successes = successes
-	o.attempts++
 }
 
 // mayContinue keeps a process that was frozen from starting more records. ctx.Err makes a system call for that, which is too
