@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/blame"
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/kafka"
@@ -24,7 +25,7 @@ type Sink struct {
 	MaxBatch         int
 	MaxBufferedBytes int64
 	Limit            blame.Limit // Run sets the names in it.
-	Keyed            bool // as in [sinkctl.Kind]
+	Keyed            bool        // as in [sinkctl.Kind]
 
 	// TakeOver fences out the previous owner of a partition.
 	TakeOver func(context.Context, *kafka.Partition) (Store, error)
@@ -67,7 +68,7 @@ func (s *Sink) Validate() error {
 // Run consumes until ctx ends, and then lets the batches in flight commit.
 func (s *Sink) Run(ctx context.Context) error {
 	s.Limit.Group, s.Limit.Config, s.Limit.Field = s.Kafka.Group, "Config", "Reject"
-	s.start.offset = configuredStart(s.Client)
+	s.start = startRule{offset: configuredStart(s.Client), turn: make(ctxutil.Mutex, 1)}
 	s.positions.Start = s.start.resolve
 	s.positions.StoredCount = s.StoredCount
 	// With another start offset, the worker would commit it to the group, even for a partition that has a position.

@@ -6,11 +6,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/hint"
 	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/sinkpos"
@@ -25,7 +25,7 @@ import (
 //	hint/sink-topic/<topic>   {"v":1,"topic_id":"1f…","partitions":12}
 type startRule struct {
 	offset kgo.Offset
-	topics sync.Map // topic name to *knownTopic
+	turn   ctxutil.Mutex // Otherwise all partitions would store the first topic at once.
 }
 
 const (
@@ -38,11 +38,6 @@ type firstTopic struct {
 	Version    int    `json:"v"`
 	ID         string `json:"topic_id"`
 	Partitions int    `json:"partitions"`
-}
-
-type knownTopic struct {
-	turn  chan struct{} // a lock for first
-	first firstTopic
 }
 
 var logStart = kgo.NewOffset().AtStart()
@@ -80,54 +75,48 @@ func (r *startRule) resolve(ctx context.Context, p *kafka.Partition, added bool)
 
 // firstTopic returns the topic as the sink first saw it, and stores the current one if there is none. A sink that always
 // starts at the start of the log needs none.
-func (r *startRule) firstTopic(ctx context.Context, p *kafka.Partition) (firstTopic, error) {
+func (r *startRule) firstTopic(ctx context.Context, p *kafka.Partition) (first firstTopic, _ error) {
 	if r.offset == logStart {
 		return firstTopic{}, nil
 	}
-	value, _ := r.topics.LoadOrStore(p.Topic(), &knownTopic{turn: make(chan struct{}, 1)})
-	known := value.(*knownTopic)
-	select {
-	case known.turn <- struct{}{}:
-		defer func() { <-known.turn }()
-	case <-ctx.Done():
-		return firstTopic{}, context.Cause(ctx)
+	if err := r.turn.Lock(ctx); err != nil {
+		return firstTopic{}, err
 	}
-	if known.first.Version != 0 {
-		return known.first, nil
-	}
-	first, err := loadFirstTopic(ctx, p)
+	defer r.turn.Unlock()
+	stored, err := loadFirstTopic(ctx, p)
 	if err != nil {
 		return firstTopic{}, fmt.Errorf("recording the partition count for kgo.ConsumeStartOffset: %w", err)
 	}
-	known.first = first
+	if json.Unmarshal([]byte(stored), &first) != nil || first.Version != firstTopicVersion {
+		return firstTopic{}, nil // every partition then starts at its first record
+	}
 	return first, nil
 }
 
-func loadFirstTopic(ctx context.Context, p *kafka.Partition) (firstTopic, error) {
+func loadFirstTopic(ctx context.Context, p *kafka.Partition) (string, error) {
+	control := p.SinkControl()
+	if stored := control.Hint(firstTopicScope, p.Topic()); stored != "" {
+		return stored, nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, partition.RequestTimeout)
 	defer cancel()
-	control := p.SinkControl()
 	// A sink that ran without this record has left group offsets. They are read first: if they come from a process that is
 	// starting beside this one, its record is in the log by then.
 	started, err := control.StartedPartitions(ctx)
 	if err != nil {
-		return firstTopic{}, err
+		return "", err
 	}
 	if err := control.Sync(ctx); err != nil {
-		return firstTopic{}, err
+		return "", err
 	}
 	if stored := control.Hint(firstTopicScope, p.Topic()); stored != "" {
-		var first firstTopic
-		if json.Unmarshal([]byte(stored), &first) != nil || first.Version != firstTopicVersion {
-			first = firstTopic{Version: firstTopicVersion} // every partition then starts at its first record
-		}
-		return first, nil
+		return stored, nil
 	}
 	log, err := p.Log(ctx)
 	if err != nil {
-		return firstTopic{}, err
+		return "", err
 	}
 	first := firstTopic{Version: firstTopicVersion, ID: sinkpos.FormatID(log.TopicID), Partitions: cmp.Or(started, log.Partitions)}
 	value, _ := json.Marshal(first) // strings and numbers always encode
-	return first, control.PutHint(ctx, hint.Hint{Scope: firstTopicScope, Key: p.Topic(), Value: string(value), TTL: firstTopicTTL})
+	return string(value), control.PutHint(ctx, hint.Hint{Scope: firstTopicScope, Key: p.Topic(), Value: string(value), TTL: firstTopicTTL})
 }
