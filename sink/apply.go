@@ -83,19 +83,15 @@ func (b *backlog) skip() {
 	b.cause = nil
 }
 
-// write is a writeFunc.
+// write is a writeFunc. It stops after a rejection.
 func (a *applier) write(ctx context.Context, records []*kgo.Record, end position) error {
-	for b := (&backlog{records: records, end: end}); ; b.skip() {
-		if err := a.writeUntilRejection(ctx, b); err != nil || b.cause == nil {
-			return err
-		}
-		commit := func(stmts []cassandra.Statement, count blame.Count) error {
-			return a.store.commit(ctx, b.after(1).withRejections(count), stmts...)
-		}
-		if err := a.s.reject(a.tenure, b, a.store.position().rejections(), commit); err != nil {
-			return err
-		}
+	b := &backlog{records: records, end: end}
+	if err := a.writeUntilRejection(ctx, b); err != nil || b.cause == nil {
+		return err
 	}
+	return a.s.reject(a.tenure, b, a.store.position().rejections(), func(stmts []cassandra.Statement, count blame.Count) error {
+		return a.store.commit(ctx, b.after(1).withRejections(count), stmts...)
+	})
 }
 
 // writeUntilRejection commits records until b is empty or has a cause.

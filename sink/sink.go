@@ -114,7 +114,7 @@ type layout interface {
 	check(ctx context.Context) (cassandra.Report, error)
 }
 
-// writeFunc writes at least one record and moves the position to end. A slow batch can stop earlier, with nil or errBatchTime.
+// writeFunc writes at least one record and moves the position to end. It can stop earlier, with nil or errBatchTime.
 type writeFunc func(ctx context.Context, records []*kgo.Record, end position) error
 
 func open(ctx context.Context, cfg Config) (s *runner, err error) {
