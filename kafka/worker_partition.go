@@ -29,8 +29,9 @@ type Partition struct {
 	loop   *partition.Loop
 	stream *fetch.Stream // Its lock is taken after mu.
 
-	commits        atomic.Int32 // the calls of CommitWith in progress
-	reportedExpiry atomic.Bool
+	commits         atomic.Int32 // the calls of CommitWith in progress
+	outputPerRecord atomic.Int64 // the bytes that CommitWith wrote for each record of its batch, or 0
+	reportedExpiry  atomic.Bool
 
 	plainCommit   ctxutil.Mutex
 	unknownCommit txnclient.Commit // the last plain commit whose outcome is unknown; guarded by plainCommit
@@ -38,9 +39,8 @@ type Partition struct {
 	mu         sync.Mutex
 	writer     *Writer           // nil without transactions
 	markers    *fetch.MarkerWait // of the last takeover; nil without shared transactions
-	output     outputEstimate
-	start      int64 // the committed offset when Work was called, or -1
-	startEpoch int32 // the leader epoch of start, or -1
+	start      int64             // the committed offset when Work was called, or -1
+	startEpoch int32             // the leader epoch of start, or -1
 	committed  *txnclient.Floor
 
 	startIsForeign bool // no worker committed start
@@ -198,7 +198,6 @@ func (p *Partition) take() (_ Batch, changed bool, _ error) {
 	defer p.mu.Unlock()
 	batch, changed, err := p.stream.Take(func(read fetch.State) int { return p.loop.BatchSize(p.quotaLimit(read)) })
 	if len(batch.Records) > 0 {
-		p.output.batch = len(batch.Records)
 		p.rewind(batch.Records[0].Offset) // after StartAt, or in a truncated log
 	}
 	return Batch(batch), changed, err
