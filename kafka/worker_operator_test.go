@@ -191,6 +191,26 @@ func TestPauseOutlastsRestarts(t *testing.T) {
 	})
 }
 
+func TestMessageThatChangesNoOrderRestartsNothing(t *testing.T) {
+	withOutputs(t, 1, func(t *testing.T, w *world) {
+		var calls atomic.Int32
+		w.startWorker("a", func(c *WorkerConfig) {
+			c.Work = func(ctx context.Context, p *Partition) error {
+				calls.Add(1)
+				_, err := p.Next(ctx)
+				return err
+			}
+		})
+		o := w.operator()
+		o.await("the partition runs", func(s *sinkctl.Status) bool { return s.State == sinkctl.Running })
+		o.setPaused(false)
+		time.Sleep(5 * time.Second)
+		if n := calls.Load(); n != 1 {
+			t.Errorf("%d calls of Work", n)
+		}
+	})
+}
+
 func TestLagOfAPausedPartitionFollowsARecreatedTopic(t *testing.T) {
 	withOutputs(t, 1, func(t *testing.T, w *world) {
 		w.produce(1, 0, 3)

@@ -32,6 +32,8 @@ var handlerMutants = []mutant{
 	{"the status names the first record of a slow batch", "kafka/worker_target.go", []string{" && t.p.w.cfg.Handle != nil", ""}, "TestSlowBatchNamesNoRecord", ""},
 	{"a Worker's request matches a later visit to its offset", "kafka/worker_target.go", []string{"sinkctl.LastDecided(ctx, p.loop.Log, p.g.Slot())", "\"\""}, "TestWorkerAppliesASeekOnce", ""},
 	{"a Worker reports a seek of offsets that it does not store", "internal/sinkctl/request.go", []string{"case is.External:", "case false:"}, "TestSeekIsRefusedForOwnOffsets", ""},
+	{"a paused partition runs", "internal/partition/operator.go", []string{"if orders.IsPaused() {", "if false {"}, "TestPauseOutlastsRestarts", ""},
+	{"each message of an operator restarts the work", "internal/partition/operator.go", []string{"is != was", "is != was || true"}, "TestMessageThatChangesNoOrderRestartsNothing", ""},
 	{"a commit of markers is a success", "internal/partition/batch.go", []string{" && l.Source.Pending(from).Any", ""}, "TestCommitOfMarkersIsNoSuccess", ""},
 	{"work with its own offsets never succeeds", "internal/partition/batch.go", []string{"l.Target.Kind().External", "false"}, "TestWorkWithOwnOffsetsSucceedsByPolling", ""},
 	{"a repeated call is no failure", "kafka/handler.go", []string{"h.p.loop.Retrying(*began, err)", "_ = began"}, "TestRepeatedCallsCountAsFailures", ""},

@@ -71,6 +71,7 @@ var sinkMutants = []mutant{
 	{"a request matches a later visit to its offset", "internal/sinkctl/request.go", []string{"r.From != is.Position", "r.From.Next != is.Position.Next"}, "TestSeekIsAppliedOnce", ""},
 	{"a request is applied to another topic", "internal/sinkctl/request.go", []string{" r.TopicID != is.Log.TopicID,", ""}, "TestRefusedRequests", ""},
 	{"a request ignores the block that its operator saw", "internal/sinkctl/request.go", []string{"sameChange(r.Change, is.Change)", "true"}, "TestRefusedRequests", ""},
+	{"the pause of a seek never expires", "internal/partition/operator.go", []string{"poll = time.Tick(time.Second)", "poll = nil"}, "TestPauseExpires", ""},
 	{"a request never expires", "internal/sinkctl/request.go", []string{"time.Now().After(r.Deadline())", "time.Now().IsZero()"}, "TestRefusedRequests", ""},
 	{"a seek leaves the log", "internal/sinkctl/request.go", []string{"to < is.Log.Start || to > is.Log.End", "to < is.Log.Start"}, "TestRefusedRequests", ""},
 	{"keys skip the records of a backward seek", "internal/sinkpos/request.go", []string{"if to < p.Next {", "if false {"}, "TestSeekIsAppliedOnce/keyed", ""},
