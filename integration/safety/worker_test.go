@@ -156,6 +156,8 @@ func (w *worker) loseResponse(proxy *faultproxy.Network, rule faultproxy.Rule) {
 		}
 		fault.Remove()
 		cancel()
+		// The client repeats a request until it gets a response, and the server refuses the repetition of a write that it has applied.
+		rule.Nth = 2
 	}
 	w.parent.Say(report{LostResponse: true})
 }
