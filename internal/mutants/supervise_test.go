@@ -9,7 +9,7 @@ var superviseMutants = []mutant{
 	{"a new shard's success ends no sickness", "internal/supervise/rules.go", []string{"r.unsettle(began)", "_ = began"}, scenario("outage_ends_with_a_move"), ""},
 	{"a member that fails too is a better owner", "internal/supervise/rules.go", []string{"alone || r.peers.healthyAnswer", "alone || r.peers.answer"}, scenario("outage_of_some_partitions"), ""},
 	{"a sick member needs a peer without failures", "internal/supervise/rules.go", []string{"r.sick && r.peers.answer", "r.sick && r.peers.healthyAnswer"}, scenario("sick_member_beside_bad_record"), ""},
-	{"a brief failure moves a shard", "internal/supervise/rules.go", []string{" || now.Sub(r.askedAt) < r.patience", ""}, scenario("brief_failure"), ""},
+	{"a brief failure moves a shard", "internal/supervise/rules.go", []string{"r.askedAt) < r.settle", "r.askedAt) < r.patience"}, scenario("brief_failure"), ""},
 	{"a slow failure counts as a recovery", "internal/supervise/rules.go", []string{"3*max(e.took, r.took)/2 + ", ""}, scenario("sick_member_of_shards"), ""},
 	{"idle members get no probe", "internal/supervise/rules.go", []string{" && r.peers.idle &&", " && false &&"}, scenario("sick_member_beside_idle_ones"), ""},
 	{"a member probes without an idle peer", "internal/supervise/rules.go", []string{" && r.peers.idle &&", " &&"}, scenario("outage_of_a_lone_member"), ""},

@@ -8,7 +8,8 @@
 //     to 30 s.
 //  2. A shard is failing when it has had work and no success for 3 s. Its member then asks the others for a success. A member
 //     answers when work that began after the question has succeeded, unless it was failing itself a moment ago.
-//  3. A member on which nothing succeeds refuses all its failing shards when another one has answered, unless others are failing too.
+//  3. A member refuses nothing in the 10 s after its question. If nothing has succeeded on it by then, it refuses all its failing shards
+//     when another member has answered, unless others are failing too.
 //  4. In doubt it refuses one shard as a probe, and the rest only if the next owner does not report that shard as failing. That applies
 //     if others are failing too, if its own other shards succeed, or if the others can only reply that they are idle. A shard that
 //     another member refuses is no probe.

@@ -89,6 +89,19 @@ func sharedOutage(m *mix) {
 	m.line("want catch-up <= 1.25 plain + 3 + %.1f", luck)
 }
 
+// briefFault makes some members fail for less time than a move would cost. A new member may need as long to reach a service.
+func briefFault(m *mix) {
+	m.fleet(2, 1)
+	for range m.between(1, m.size) {
+		m.line("at %ds fail for %ds on %s", m.between(0, 20), m.between(1, 9), m.takeMember())
+	}
+	m.line("at 10s join")
+	m.line("at 10s fail for %ds on m%d", m.between(1, 12), m.size+1)
+	m.line("run 2m")
+	m.line("want refusals <= 0")
+	m.line("want catch-up <= 1.25 plain + 3")
+}
+
 // partialOutage stops each shard at its first record that needs the failed service. Some shards have none.
 func partialOutage(m *mix) {
 	m.fleet(3, 1) // One of two members can look sick beside a bad record, and lose all its shards.
@@ -160,7 +173,7 @@ func TestRandomScenarios(t *testing.T) {
 		seeds = 1000
 	}
 	first := testutil.Seed(t, 1)
-	for name, write := range map[string]func(*mix){"SharedOutage": sharedOutage, "PartialOutage": partialOutage, "SickMember": sickMember, "BadRelease": badRelease, "FatalRecord": fatalRecord} {
+	for name, write := range map[string]func(*mix){"SharedOutage": sharedOutage, "BriefFault": briefFault, "PartialOutage": partialOutage, "SickMember": sickMember, "BadRelease": badRelease, "FatalRecord": fatalRecord} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			worst := map[string]float64{}

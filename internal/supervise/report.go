@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -112,6 +113,11 @@ func (r Report) hasFailures() bool {
 // Normal reports whether r has nothing to tell.
 func (r Report) Normal() bool {
 	return len(r.Groups) == 0 && r.SlowStartCap == 0 && !r.Backoff && !r.Probation && r.Question.ID == 0 && r.Answer == 0 && !r.Idle
+}
+
+// RefusesAlike compares two results of [Supervisor.Refusals]. Only a difference needs a new plan.
+func (r Report) RefusesAlike(other Report) bool {
+	return r.Backoff == other.Backoff && r.SlowStartCap == other.SlowStartCap && reflect.DeepEqual(r.Groups, other.Groups)
 }
 
 // Conditions yields the listed shards of a set of the given size.

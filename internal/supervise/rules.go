@@ -32,8 +32,8 @@ const (
 
 // durations are those of the rules. They shrink with a TTL below the default.
 type durations struct {
-	patience             time.Duration // Rule 2. The other members get as long to notice their own failures.
-	settle               time.Duration // How much later than another a member may recover from a shared outage, or answer.
+	patience             time.Duration // Rule 2.
+	settle               time.Duration // A shorter fault costs less than a move. Members may also enter or leave a shared outage this far apart.
 	minPeriod, maxPeriod time.Duration // Rule 5.
 	memory               time.Duration // Of a backoff, an expired session and an operator's move.
 	longAttempt          time.Duration // Shards that have run for longer are assumed to have succeeded before that.
@@ -249,7 +249,7 @@ func backoff(shard, failures int, limit time.Duration) time.Duration {
 
 // judge applies rules 3 and 4 after a further failure. It is the only place that moves a shard because its attempts fail.
 func (r *rules) judge(now time.Time) {
-	if r.question.ID == 0 || now.Sub(r.askedAt) < r.patience {
+	if r.question.ID == 0 || now.Sub(r.askedAt) < r.settle {
 		return
 	}
 	var probing, proved bool

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"time"
 
@@ -126,7 +125,6 @@ func (p *process) begin() {
 	g := p.g
 	timing := ownership.Timing{Stall: g.stall}.WithDefaults()
 	p.supervisor = New(g.kind, timing)
-	p.announced = p.supervisor.Refusals()
 	p.supervisor.Quarantine.Configure(quarantine.Config{Store: &g.hints, Scope: "crashes", Self: p.owner, Build: p.release.build, Warn: func(error) {}})
 	p.probation, _ = probation.Begin(context.Background(), probation.Config{ // Memory does not fail.
 		Store:  &g.hints,
@@ -166,9 +164,7 @@ func (p *process) supervise() {
 	}
 	p.advanceAt = s.advance()
 	refusals := s.Refusals()
-	refusals.Sick = false
-	refusals.Asks = false
-	if reflect.DeepEqual(refusals, p.announced) {
+	if refusals.RefusesAlike(p.announced) {
 		return
 	}
 	before := map[int]bool{}

@@ -20,9 +20,8 @@ type Supervisor struct {
 	stall   time.Duration
 	changed wake.Signal
 
-	mu     sync.Mutex
-	rules  rules
-	report *Report // nil after a change
+	mu    sync.Mutex
+	rules rules
 }
 
 // New returns a Supervisor. The backend must call [Supervisor.Follow].
@@ -60,7 +59,6 @@ func (s *Supervisor) Follow(ctx context.Context, onChange func()) {
 func (s *Supervisor) advance() (next time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.report = nil
 	return s.rules.advance(time.Now())
 }
 
@@ -77,7 +75,6 @@ func (s *Supervisor) update(shard int, apply func(e *entry, now time.Time)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	apply(s.entry(shard), time.Now())
-	s.report = nil
 	s.changed.Notify()
 }
 
@@ -172,7 +169,6 @@ func (s *Supervisor) Succeeded(shard int) {
 	r := &s.rules
 	e := s.entry(shard)
 	if r.kind == Shards || e.failures > 0 || r.sick || r.backoff || r.slowStartCap > 0 || r.peers.asking && r.answer < e.seen {
-		s.report = nil
 		s.changed.Notify()
 	}
 	r.recover(e, now)
@@ -197,14 +193,11 @@ func (s *Supervisor) Failed(shard int, began time.Time, err error) (failures int
 	return failures
 }
 
-// Report returns the current report. The caller must not modify its groups.
+// Report returns the current report.
 func (s *Supervisor) Report() Report {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.report == nil {
-		s.report = new(s.rules.report(false))
-	}
-	return *s.report
+	return s.rules.report(false)
 }
 
 // Refusals returns only the part of the report that a plan depends on.

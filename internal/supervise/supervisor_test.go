@@ -71,7 +71,7 @@ func (m member) waitForSlowStart() time.Duration {
 func TestRefusalEndsWhenTheWorkRecovers(t *testing.T) {
 	withMember(t, func(m member) {
 		m.start(0)
-		if took := m.failUntilRefused(0); took < 6*time.Second || took > 9*time.Second {
+		if took := m.failUntilRefused(0); took < 13*time.Second || took > 16*time.Second {
 			m.Errorf("refused after %v", took)
 		}
 		m.attempting(0)

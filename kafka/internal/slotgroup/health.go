@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -44,14 +43,11 @@ func (m *Member) FollowHealth() {
 	var exchange sync.WaitGroup
 	defer exchange.Wait()
 	exchange.Go(m.exchangeReports)
-	announced := supervise.New(supervise.Shards, m.timing).Refusals()
+	var announced supervise.Report
 	m.role.Health.Follow(m.Closing(), func() {
 		m.reconcileNow.Notify()
 		m.reportsChanged.Notify()
-		refusals := m.role.Health.Refusals()
-		refusals.Sick = false // These matter only when another member refuses a slot.
-		refusals.Asks = false
-		if !reflect.DeepEqual(refusals, announced) {
+		if refusals := m.role.Health.Refusals(); !refusals.RefusesAlike(announced) {
 			announced = refusals
 			m.cl.ForceRebalance()
 		}
