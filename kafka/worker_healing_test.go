@@ -42,9 +42,13 @@ func TestPartitionsLeaveASickWorker(t *testing.T) {
 				var healthy atomic.Int32
 				w.startCountingWorker("healthy", &healthy)
 				w.until("the healthy worker runs", func() bool { return healthy.Load() == 7 })
-				w.startWorker("sick", sicken)
+				var attempt time.Duration
+				w.startWorker("sick", func(c *WorkerConfig) {
+					sicken(c)
+					attempt = c.Timing.Stall
+				})
 				w.until("the sick worker has its share", func() bool { return healthy.Load() < 7 })
-				testutil.Until(t, 30*time.Second, "the partitions are back", func() bool { return healthy.Load() == 7 })
+				testutil.Until(t, 30*time.Second+2*attempt, "the partitions are back", func() bool { return healthy.Load() == 7 })
 			})
 		})
 	}

@@ -69,7 +69,7 @@ func (r *rules) advanceShard(shard int, e *entry, d *deadlines) {
 	d.expired(&e.blockedUntil)
 	d.expired(&e.avoidUntil)
 	if d.expired(&e.provedAt) {
-		e.ranElsewhere = !r.peers.failing[shard]
+		e.ranElsewhere = e.refused && !r.peers.failing[shard]
 	}
 	if e.tenures == 0 && e.failures > 0 && r.mayReturn(shard, e, d) {
 		e.forgetFailures()
@@ -81,13 +81,11 @@ func (r *rules) advanceShard(shard int, e *entry, d *deadlines) {
 
 // mayReturn reports whether the member forgets the failures of a shard that has left.
 func (r *rules) mayReturn(shard int, e *entry, d *deadlines) bool {
-	switch {
-	case e.refused && e.claimAt.IsZero() && r.recovered: // The member's outage may have caused them.
-		return true
-	case e.ranElsewhere:
-		return !r.backoff && !e.isProbe || d.reached(e.keepUntil)
+	if e.refused && r.peers.failing[shard] { // The shard itself is at fault.
+		return false
 	}
-	return d.reached(e.keepUntil) && !(e.refused && r.peers.failing[shard])
+	healthyAgain := e.refused && !r.backoff && !e.isProbe && e.provedAt.IsZero()
+	return healthyAgain || d.reached(e.keepUntil)
 }
 
 // summarize updates what depends on all shards: the question, the retries of rule 1 and the slow start of rule 5.

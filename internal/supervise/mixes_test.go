@@ -173,7 +173,15 @@ func TestRandomScenarios(t *testing.T) {
 		seeds = 1000
 	}
 	first := testutil.Seed(t, 1)
-	for name, write := range map[string]func(*mix){"SharedOutage": sharedOutage, "BriefFault": briefFault, "PartialOutage": partialOutage, "SickMember": sickMember, "BadRelease": badRelease, "FatalRecord": fatalRecord} {
+	mixes := map[string]func(*mix){
+		"SharedOutage":  sharedOutage,
+		"BriefFault":    briefFault,
+		"PartialOutage": partialOutage,
+		"SickMember":    sickMember,
+		"BadRelease":    badRelease,
+		"FatalRecord":   fatalRecord,
+	}
+	for name, write := range mixes {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			worst := map[string]float64{}

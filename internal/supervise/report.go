@@ -39,7 +39,6 @@ type Report struct {
 	// Rules identifies the rules that the member follows. Earlier releases send none, and none of the fields below.
 	Rules    int      `json:"rules,omitempty"`
 	Backoff  bool     `json:"backoff,omitempty"` // See plan.Member.
-	Asks     bool     `json:"asks,omitempty"`    // It replaces Question where only a plan reads the report.
 	Question Question `json:"question,omitzero"`
 	Answer   int64    `json:"answer,omitempty"` // It answers the questions up to this ID.
 	Idle     bool     `json:"idle,omitempty"`   // The member has seen a question, but has no work.
@@ -142,7 +141,6 @@ func (r Report) Conditions(size int) iter.Seq2[int, Condition] {
 func (r Report) Candidate(m plan.Member, size int) plan.Member {
 	m.SlowStartCap = max(r.SlowStartCap, 0)
 	m.Sick = r.Sick
-	m.Failing = r.Asks || r.Question.ID != 0
 	m.Backoff = r.Backoff || r.HasEarlierRules() && r.hasFailures() && r.SlowStartCap == 0
 	for shard, c := range r.Conditions(size) {
 		if c.Refusal <= plan.Accepted {
@@ -170,7 +168,6 @@ func (r *rules) report(forPlan bool) Report {
 	}
 	report := newReport(listed)
 	report.Sick = r.sick
-	report.Asks = r.question.ID != 0 && forPlan
 	report.Backoff = r.backoff
 	report.SlowStartCap = r.slowStartCap
 	if !forPlan {

@@ -302,9 +302,7 @@ func (r *rules) claim(e *entry, now time.Time) {
 // release records the end of a tenure.
 func (r *rules) release(e *entry, now time.Time) {
 	e.tenures--
-	if e.refused {
-		e.provedAt = now.Add(r.margin(e.took))
-	}
+	e.provedAt = now.Add(r.margin(e.took)) // A stall ends the tenure before the shard is refused.
 	if e.moving {
 		e.moving = false
 		e.blockedUntil = now.Add(r.settle / 2)

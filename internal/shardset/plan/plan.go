@@ -18,7 +18,6 @@ type Member struct {
 	Cap    int // the most shards it accepts
 
 	Refuses      map[int]Refusal // by shard
-	Failing      bool            // Some of its work fails.
 	Sick         bool            // None of its work succeeds, so it is no better owner for a failing shard.
 	Backoff      bool            // It has refused a shard, and gets no other one for now.
 	SlowStartCap int             // the most shards that it gets in the slow start after a backoff; 0 outside one

@@ -99,7 +99,6 @@ type objection int
 const (
 	objectionNone objection = iota
 	objectionAvoided
-	objectionFailing
 	objectionLimited
 	objectionSick
 	objectionFailed
@@ -113,8 +112,6 @@ func (m Member) objection(shard int) objection {
 		return objectionSick
 	case m.isLimited():
 		return objectionLimited
-	case m.Failing:
-		return objectionFailing
 	case m.Refuses[shard] == Avoided:
 		return objectionAvoided
 	}
