@@ -289,3 +289,47 @@ func TestFatalRecordIsQuarantinedAndNamed(t *testing.T) {
 		})
 	}
 }
+
+func TestRepeatedOutagesOfTheBrokersKeepTheSharesEven(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 12)
+		var networks [4]link
+		var running [4]atomic.Int32
+		start := func(i int) {
+			work := func(ctx context.Context, _ *Partition) error {
+				running[i].Add(1)
+				defer running[i].Add(-1)
+				<-ctx.Done()
+				return nil
+			}
+			w.startWorker(fmt.Sprint(i), func(c *WorkerConfig) { c.Work = work }, kgo.Dialer(networks[i].dialer(w.dial)))
+		}
+		awaitShares := func(members int32) {
+			testutil.Await(t, 25*time.Second, func() error {
+				for i := range members {
+					if n := running[i].Load(); n != 12/members {
+						return fmt.Errorf("member %d of %d has %d partitions", i, members, n)
+					}
+				}
+				return nil
+			})
+		}
+		for i := range 3 {
+			start(i)
+		}
+		for range 5 {
+			awaitShares(3)
+			time.Sleep(20 * time.Second)
+			for i := range 3 {
+				networks[i].cut()
+			}
+			time.Sleep(25 * time.Second)
+			for i := range 3 {
+				networks[i].heal()
+				time.Sleep(2 * time.Second)
+			}
+		}
+		start(3)
+		awaitShares(4)
+	})
+}

@@ -14,6 +14,7 @@ var superviseMutants = []mutant{
 	{"idle members get no probe", "internal/supervise/rules.go", []string{" && r.peers.idle &&", " && false &&"}, scenario("sick_member_beside_idle_ones"), ""},
 	{"a member probes without an idle peer", "internal/supervise/rules.go", []string{" && r.peers.idle &&", " &&"}, scenario("outage_of_a_lone_member"), ""},
 	{"a probe that has stalled proves nothing", "internal/supervise/rules.go", []string{"e.provedAt = now.Add(r.margin(e.took)) //", "if e.refused { e.provedAt = now.Add(r.margin(e.took)) } //"}, "TestPartitionsLeaveASickWorker/hangs", "kafka"},
+	{"outages of the backend count against every member", "internal/supervise/rules.go", []string{"r.losses-r.peers.losses >=", "r.losses >="}, "TestRepeatedOutagesOfTheBackend", "ownership/shard"},
 	{"the end of an outage causes a probe", "internal/supervise/rules.go", []string{"r.aloneSince = now", "_ = now"}, scenario("outage_ends_beside_idle_members"), ""},
 	{"a probe that gets no input proves nothing", "internal/supervise/rules.go", []string{"all := proved ||", "all := proved && false ||"}, "TestPartitionsLeaveASickWorker/fails", "kafka"},
 	{"a refused partition waits for its running calls", "internal/partition/loop.go", []string{" || l.Supervisor.Refuses(l.Number)", ""}, "TestPartitionsLeaveAWorkerWhoseCallsTimeOut", "kafka"},

@@ -47,6 +47,9 @@ func (r *rules) advance(now time.Time) time.Time {
 	if succeeding && r.peers.asking {
 		d.reached(r.answersAt())
 	}
+	if d.reached(r.lostAt.Add(r.memory)) {
+		r.losses = 0
+	}
 	if !r.peers.asking {
 		r.answer = 0
 	}

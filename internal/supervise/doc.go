@@ -17,7 +17,7 @@
 //     to 2 minutes.
 //
 // A member also refuses a shard at once if its work gives the shard up, or ignores its cancellation, or if the member's session
-// keeps expiring. Package plan moves the refused shards.
+// keeps expiring while those of the others do not. Package plan moves the refused shards.
 //
 // The questions and answers are part of each member's [Report], which the backends exchange. They need no common clock. While
 // no shard is failing, the reports do not change.

@@ -42,6 +42,7 @@ type Report struct {
 	Question Question `json:"question,omitzero"`
 	Answer   int64    `json:"answer,omitempty"` // It answers the questions up to this ID.
 	Idle     bool     `json:"idle,omitempty"`   // The member has seen a question, but has no work.
+	Losses   int      `json:"losses,omitempty"` // Its sessions that have recently expired.
 }
 
 // Question asks the other members for a success.
@@ -111,7 +112,7 @@ func (r Report) hasFailures() bool {
 
 // Normal reports whether r has nothing to tell.
 func (r Report) Normal() bool {
-	return len(r.Groups) == 0 && r.SlowStartCap == 0 && !r.Backoff && !r.Probation && r.Question.ID == 0 && r.Answer == 0 && !r.Idle
+	return len(r.Groups) == 0 && r.SlowStartCap == 0 && !r.Backoff && !r.Probation && r.Question.ID == 0 && r.Answer == 0 && !r.Idle && r.Losses == 0
 }
 
 // RefusesAlike compares two results of [Supervisor.Refusals]. Only a difference needs a new plan.
@@ -174,6 +175,7 @@ func (r *rules) report(forPlan bool) Report {
 		report.Question = r.question
 		report.Answer = r.answer
 		report.Idle = r.idle
+		report.Losses = r.losses
 	}
 	return report
 }

@@ -94,6 +94,7 @@ type peers struct {
 	answer        int64         // The newest.
 	healthyAnswer int64         // The newest of a member without a question.
 	idle          bool          // Some member is idle.
+	losses        int           // The most that another member has reported since this member's first one.
 	refused       map[int]bool
 	failing       map[int]bool // On a member that keeps the shard.
 }
@@ -103,7 +104,11 @@ func (r *rules) observe(reports []Report, size int, now time.Time) {
 		r.aloneSince = now
 	}
 	p := peers{seen: r.peers.seen, refused: map[int]bool{}, failing: map[int]bool{}}
+	if r.losses > 0 { // The reports are missing during an outage of the backend.
+		p.losses = r.peers.losses
+	}
 	for _, report := range reports {
+		p.losses = max(p.losses, report.Losses)
 		p.seen = max(p.seen, report.Question.ID, report.Answer)
 		if report.HasEarlierRules() && !report.hasFailures() { // Such a member offers no better evidence.
 			report.Answer = math.MaxInt64
@@ -318,17 +323,15 @@ func (r *rules) abandon(e *entry, delay time.Duration, now time.Time) {
 	}
 }
 
-// lossLimit is the number of expired sessions at which a member refuses the shards that it has lost.
+// lossLimit is how many more sessions than any other member a member must have lost to refuse its shards. An outage of the backend
+// ends the sessions of all members.
 const lossLimit = 3
 
 // lose records that a tenure has ended with its session. It reports whether that keeps happening.
 func (r *rules) lose(now time.Time) bool {
-	switch since := now.Sub(r.lostAt); {
-	case since > r.memory:
-		r.losses = 1
-	case since > r.settle/2: // Otherwise it is another tenure of the same session.
+	if now.Sub(r.lostAt) > r.settle/2 { // Otherwise it is another tenure of the same session.
 		r.losses++
 	}
 	r.lostAt = now
-	return r.losses >= lossLimit
+	return r.losses-r.peers.losses >= lossLimit
 }

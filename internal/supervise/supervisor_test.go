@@ -215,8 +215,8 @@ func TestAnEarlierReleaseAnswersUnlessItFails(t *testing.T) {
 }
 
 func TestStoredQuestion(t *testing.T) {
-	const stored = `{"v":1,"rules":2,"backoff":true,"question":{"id":7,"seconds":10},"answer":6,"idle":true}`
-	current := Report{Version: version, Rules: currentRules, Backoff: true, Question: Question{ID: 7, Seconds: 10}, Answer: 6, Idle: true}
+	const stored = `{"v":1,"rules":2,"backoff":true,"question":{"id":7,"seconds":10},"answer":6,"idle":true,"losses":2}`
+	current := Report{Version: version, Rules: currentRules, Backoff: true, Question: Question{ID: 7, Seconds: 10}, Answer: 6, Idle: true, Losses: 2}
 	if text, _ := json.Marshal(current); string(text) != stored {
 		t.Errorf("encoded as %s", text)
 	}

@@ -152,6 +152,30 @@ func TestAMemberStaysSickAfterACommonOutage(t *testing.T) {
 	})
 }
 
+func TestRepeatedOutagesOfTheBackendKeepTheSharesEven(t *testing.T) {
+	withFleet(t, 12, func(f *fleet) {
+		members := []process{f.join("a", shard.Config{}), f.join("b", shard.Config{}), f.join("c", shard.Config{})}
+		outage := func() {
+			time.Sleep(30 * time.Second)
+			for _, m := range members {
+				m.store.Cut()
+			}
+			time.Sleep(25 * time.Second)
+			for _, m := range members {
+				m.store.Heal()
+				time.Sleep(2 * time.Second)
+			}
+		}
+		for range 4 {
+			outage()
+			f.want(10*time.Second, counts{"a": 4, "b": 4, "c": 4})
+		}
+		outage()
+		f.join("d", shard.Config{})
+		f.want(10*time.Second, counts{"a": 3, "b": 3, "c": 3, "d": 3})
+	})
+}
+
 func TestMaxMoves(t *testing.T) {
 	withFleet(t, 30, func(f *fleet) {
 		var stopping atomic.Int32
