@@ -60,15 +60,13 @@ func ClassifyWrite(err error, r *kgo.Record) Cause {
 
 // classify applies the first rule that fits. Types come before texts, because a text can quote the record.
 func classify(err error, r *kgo.Record) Cause {
-	if errors.Is(err, ErrBadRecord) {
-		return Marked
-	}
-	err = panicValue(err)
-	if err == nil {
-		return Record
+	if panicked, ok := errors.AsType[*usercode.PanicError](err); ok && !errors.Is(err, ErrBadRecord) {
+		err = panicked.Cause
 	}
 	tree := flatten(err)
 	switch {
+	case err == nil: // The value of a panic is no error.
+		return Record
 	case errors.Is(err, ErrBadRecord):
 		return Marked
 	case isOneOf(err, outageErrors), writeguard.NeedsReload(err):
@@ -95,15 +93,6 @@ func classify(err error, r *kgo.Record) Cause {
 		return Doubtful
 	}
 	return Record
-}
-
-// panicValue returns the error with which a callback panicked, which is nil for another kind of value. Without a panic it
-// returns err.
-func panicValue(err error) error {
-	if panicked, ok := errors.AsType[*usercode.PanicError](err); ok {
-		return panicked.Cause
-	}
-	return err
 }
 
 // flatten returns every error in the tree of err. errors.As would stop at the first one of a type.

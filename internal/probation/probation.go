@@ -25,6 +25,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
@@ -86,6 +87,7 @@ type Probation struct {
 	cfg     Config
 	unit    time.Duration
 	started time.Time
+	notices atomic.Int32
 	noticed wake.Signal
 
 	// silent has the hints that were there at the start and have not been rewritten since.
@@ -93,20 +95,19 @@ type Probation struct {
 	latest map[ownership.Owner]record
 	// replaced says that the time for replies is over, so this process's hint replaces those of its predecessors.
 	replaced bool
-	// obsolete has the predecessors whose hints are still to be removed.
-	obsolete []ownership.Owner
 
 	admittedAt    time.Time // zero during the wait
 	degradedSince time.Time
-	replies       int
-	stored        record // the last write that succeeded
-	dirty         bool   // The store may have a hint of this process.
-	lastVersion   int64
+
+	own         record                     // This process's hint, or zero.
+	unwritten   map[ownership.Owner]string // The values that the store still lacks. "" removes a hint.
+	lastVersion int64
 }
 
 // Begin reads the hints of the other processes. Call it before they can see this one, and then call Run.
 func Begin(ctx context.Context, cfg Config) (*Probation, error) {
 	p := &Probation{cfg: cfg, unit: min(cfg.Timing.TTL, maxUnit), started: time.Now(), noticed: wake.NewSignal()}
+	p.unwritten = map[ownership.Owner]string{}
 	var err error
 	if p.silent, err = p.read(ctx); err != nil {
 		return nil, fmt.Errorf("reading the recent restarts: %w", err)
@@ -120,8 +121,11 @@ func Begin(ctx context.Context, cfg Config) (*Probation, error) {
 // Waits reports whether the process must wait for Config.Admit. Call it before Run.
 func (p *Probation) Waits() bool { return p.admittedAt.IsZero() }
 
-// Notice tells p that another process has started.
-func (p *Probation) Notice() { p.noticed.Notify() }
+// Notice tells p that another process may have started.
+func (p *Probation) Notice() {
+	p.notices.Add(1)
+	p.noticed.Notify()
+}
 
 // Run applies the rules until ctx ends or the process is no longer young. It retries failed requests without reporting
 // them, because the process's other requests report an outage.
@@ -136,7 +140,6 @@ func (p *Probation) Run(ctx context.Context) {
 			return
 		case <-time.After(delay):
 		case <-p.noticed:
-			p.noticed.Notify()
 			_ = retry.Sleep(ctx, p.unit/150) // One reply serves the processes that start together.
 		}
 	}
@@ -144,61 +147,53 @@ func (p *Probation) Run(ctx context.Context) {
 
 // Step is one round of Run. It returns the delay before the next one.
 func (p *Probation) Step(ctx context.Context) (delay time.Duration, done bool) {
-	if !p.Waits() && time.Since(p.admittedAt) >= youth*p.unit && p.End(ctx) {
-		return 0, true
+	if !p.Waits() && time.Since(p.admittedAt) >= youth*p.unit {
+		return p.unit / 15, p.End(ctx)
 	}
-	select {
-	case <-p.noticed:
-		p.replies++
-	default:
+	published := p.publish(ctx)
+	if len(p.silent) > 0 && (p.Waits() || !p.replaced) {
+		p.checkReplies(ctx, published)
 	}
-	p.step(ctx)
+	if p.Waits() && (p.age() >= p.wait() || p.needed(ctx)) {
+		p.admittedAt = time.Now()
+		p.publish(ctx)
+		p.cfg.Admit()
+	}
 	return min(max(p.age()/4, p.unit/150), p.unit/15), false
 }
 
 // End removes the process's hint and those that its crashed predecessors left, and reports whether they are gone. Call it
 // after a clean exit, when Run has returned.
 func (p *Probation) End(ctx context.Context) bool {
-	if p.dirty && p.put(ctx, p.cfg.Self, "") != nil {
-		return false
+	if p.own != (record{}) {
+		p.own = record{}
+		p.unwritten[p.cfg.Self] = ""
 	}
-	p.dirty = false
-	p.removeObsolete(ctx)
-	return len(p.obsolete) == 0
+	return p.flush(ctx)
 }
 
 func (p *Probation) age() time.Duration { return time.Since(p.started) }
 
-// replyTime is how long a live process usually needs to rewrite its hint.
-func (p *Probation) replyTime() time.Duration { return p.unit / 5 }
-
-func (p *Probation) step(ctx context.Context) {
-	p.publish(ctx)
-	if len(p.silent) > 0 && (p.Waits() || !p.replaced) {
-		p.checkReplies(ctx)
-	}
-	p.removeObsolete(ctx)
-	if p.Waits() && (p.age() >= p.wait() || p.needed(ctx)) {
-		p.admittedAt = time.Now()
-		p.publish(ctx)
-		p.cfg.Admit()
-	}
-}
-
-// predecessors applies rule 2 to the silent processes.
-func (p *Probation) predecessors() (owners []ownership.Owner) {
-	renamed := p.followsAnotherName()
+// predecessors applies rule 2 to the silent processes. renamed means that there are some, and none has this process's name.
+func (p *Probation) predecessors() (owners []ownership.Owner, renamed bool) {
+	var repeats []ownership.Owner
 	for owner, r := range p.silent {
-		if owner.Name == p.cfg.Self.Name || renamed && r.Repeat {
+		if owner.Name == p.cfg.Self.Name {
 			owners = append(owners, owner)
+		} else if r.Repeat {
+			repeats = append(repeats, owner)
 		}
 	}
-	return owners
+	if owners != nil {
+		return owners, false
+	}
+	return repeats, len(p.silent) > 0
 }
 
 // wait returns the length of this process's wait.
 func (p *Probation) wait() (wait time.Duration) {
-	for _, owner := range p.predecessors() {
+	owners, _ := p.predecessors()
+	for _, owner := range owners {
 		if r := p.silent[owner]; r.Build == "" || r.Build == p.cfg.Build {
 			wait = max(wait, time.Duration(r.Wait)*time.Millisecond)
 		}
@@ -217,38 +212,28 @@ func (p *Probation) successorWait() time.Duration {
 	return min(wait, limit)
 }
 
-func (p *Probation) publish(ctx context.Context) {
+// publish reports whether all writes have succeeded.
+func (p *Probation) publish(ctx context.Context) bool {
+	_, renamed := p.predecessors()
 	r := record{
 		Version: version,
 		Wait:    p.successorWait().Milliseconds(),
-		Repeat:  p.followsAnotherName(),
+		Repeat:  renamed,
 		Early:   !p.Waits() && p.age() < p.wait(),
-		Replies: p.replies,
+		Replies: int(p.notices.Load()),
 		Build:   p.cfg.Build,
 	}
-	if r == p.stored {
-		return
+	if r != p.own {
+		p.own = r
+		value, _ := json.Marshal(r) // Numbers cannot fail.
+		p.unwritten[p.cfg.Self] = string(value)
 	}
-	value, _ := json.Marshal(r) // Numbers cannot fail.
-	p.dirty = true
-	if p.put(ctx, p.cfg.Self, string(value)) == nil {
-		p.stored = r
-	}
+	return p.flush(ctx)
 }
 
-// followsAnotherName reports whether some process is silent, and none of them has this process's name.
-func (p *Probation) followsAnotherName() bool {
-	for owner := range p.silent {
-		if owner.Name == p.cfg.Self.Name {
-			return false
-		}
-	}
-	return len(p.silent) > 0
-}
-
-// checkReplies applies rule 3. After replyTime it marks the predecessors' hints as obsolete.
-func (p *Probation) checkReplies(ctx context.Context) {
-	late := p.age() >= p.replyTime()
+// checkReplies applies rule 3. When the time for replies is over and this process has its hint, it removes those of the predecessors.
+func (p *Probation) checkReplies(ctx context.Context, published bool) {
+	late := p.age() >= p.unit/5 // A live process usually rewrites its hint by then.
 	latest, err := p.read(ctx)
 	if err != nil {
 		return
@@ -260,21 +245,17 @@ func (p *Probation) checkReplies(ctx context.Context) {
 			delete(p.silent, owner)
 		}
 	}
-	if !late || p.replaced || p.stored == (record{}) {
+	if !late || p.replaced || !published {
 		return
 	}
 	p.replaced = true
-	p.obsolete = p.predecessors()
+	owners, _ := p.predecessors()
+	for _, owner := range owners {
+		p.unwritten[owner] = ""
+	}
+	p.flush(ctx)
 	if p.Waits() && p.wait() > 0 {
 		p.cfg.Warn(fmt.Errorf("an earlier process crashed soon after its start, so this one takes no work for %v, unless it is needed", p.wait()))
-	}
-}
-
-// removeObsolete removes the predecessors' hints. The next step retries a failed removal, because a remaining hint would
-// put a later process on probation.
-func (p *Probation) removeObsolete(ctx context.Context) {
-	for len(p.obsolete) > 0 && p.put(ctx, p.obsolete[0], "") == nil {
-		p.obsolete = p.obsolete[1:]
 	}
 }
 
@@ -313,9 +294,17 @@ func (p *Probation) read(ctx context.Context) (map[ownership.Owner]record, error
 	return records, err
 }
 
-func (p *Probation) put(ctx context.Context, owner ownership.Owner, value string) error {
+// flush reports whether all writes have succeeded. The next step retries the others, because a remaining hint would put a later
+// process on probation.
+func (p *Probation) flush(ctx context.Context) bool {
 	ctx, cancel := ctxutil.WithRequestTimeout(ctx, p.cfg.Timing.RequestTimeout)
 	defer cancel()
-	p.lastVersion = max(p.lastVersion+1, time.Now().UnixMicro())
-	return p.cfg.Store.PutHint(ctx, hint.Hint{Scope: p.cfg.Scope, Key: owner.String(), Value: value, Version: p.lastVersion, TTL: hintTTL})
+	for owner, value := range p.unwritten {
+		p.lastVersion = max(p.lastVersion+1, time.Now().UnixMicro())
+		h := hint.Hint{Scope: p.cfg.Scope, Key: owner.String(), Value: value, Version: p.lastVersion, TTL: hintTTL}
+		if p.cfg.Store.PutHint(ctx, h) == nil {
+			delete(p.unwritten, owner)
+		}
+	}
+	return len(p.unwritten) == 0
 }

@@ -40,8 +40,10 @@ const reportInterval = 30 * time.Second
 // for one shard must not overlap.
 func (g *Guard) Admit(ctx context.Context, w Work) error {
 	changed := g.Request(w.Shard)
-	r := reporter{Work: w, began: time.Now()}
-	for {
+	began := time.Now()
+	var last *Hold
+	var remedy string
+	for reports := 0; ; {
 		select {
 		case <-ctx.Done():
 			g.Leave(w.Tenure.CommitContext(), w.Shard)
@@ -51,11 +53,19 @@ func (g *Guard) Admit(ctx context.Context, w Work) error {
 		}
 		w.Tenure.Progress()
 		admitted, hold := g.State(w.Shard)
-		if admitted {
+		switch {
+		case admitted:
 			return nil
+		case hold == nil:
+			continue
+		case last == nil || *last != *hold:
+			last = hold
+			remedy = w.Held(*hold)
 		}
-		if hold != nil {
-			r.report(*hold)
+		if waited := time.Since(began); hold.Err() != nil && waited >= time.Duration(reports)*reportInterval {
+			reports++
+			err := fmt.Errorf("%s is %w; %s", w.Tenure.Resource(), hold.Err(), remedy)
+			w.Report(ownership.TroubleEvent{Resource: w.Tenure.Resource(), Owner: w.Tenure.Owner(), Attempt: reports, Waited: waited, Err: err})
 		}
 	}
 }
@@ -70,46 +80,23 @@ func (g *Guard) State(shard int) (admitted bool, hold *Hold) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	e := cmp.Or(g.shards[shard], &entry{})
-	switch {
-	case e.isQuarantined(time.Now()):
+	switch e.phase {
+	case quarantined:
 		hold = &Hold{Until: time.UnixMilli(e.Until).UTC(), Record: e.Record}
-	case e.phase == waiting:
+	case waiting:
 		hold = &Hold{}
 	}
 	return e.admitted, hold
 }
 
-type reporter struct {
-	Work
-	began   time.Time
-	last    *Hold
-	remedy  string
-	reports int
-}
-
-func (r *reporter) report(hold Hold) {
-	if r.last == nil || *r.last != hold {
-		r.last = &hold
-		r.remedy = r.Held(hold)
-	}
-	waited := time.Since(r.began)
-	if hold.Err() == nil || waited < time.Duration(r.reports)*reportInterval {
-		return
-	}
-	r.reports++
-	err := fmt.Errorf("%s is %w; %s", r.Tenure.Resource(), hold.Err(), r.remedy)
-	r.Report(ownership.TroubleEvent{Resource: r.Tenure.Resource(), Owner: r.Tenure.Owner(), Attempt: r.reports, Waited: waited, Err: err})
-}
-
 // Cancelled records that a shard's work must return, so that hung work does not count as a crash. That ends a series of crashes,
 // unless the shard is a candidate.
-func (g *Guard) Cancelled(shard int) { g.update(shard, g.stop) }
+func (g *Guard) Cancelled(shard int) { g.update(shard, (*entry).stop) }
 
-func (g *Guard) stop(e *entry, now time.Time) {
+func (e *entry) stop(now time.Time) {
 	if e.phase == stopped {
 		return
 	}
-	e.awaitWrite = e.Crashes > 0 || e.phase == young && g.cfg.QuickHandover
 	e.enter(stopped, now)
 	e.admitted = false
 	if e.isCandidate() {
@@ -119,16 +106,15 @@ func (g *Guard) stop(e *entry, now time.Time) {
 	}
 }
 
-// Leave is Cancelled for work that has returned. If the shard has seen a crash, Leave waits for the write, so that the next
-// owner does not count another.
+// Leave is Cancelled for work that has returned. A next owner that reads before the write counts a crash. A single crash delays
+// nothing, so Leave waits for the write only if the shard has seen a crash before.
 func (g *Guard) Leave(ctx context.Context, shard int) {
-	var wait bool
+	var sawCrash bool
 	g.update(shard, func(e *entry, now time.Time) {
-		g.stop(e, now)
-		wait = e.awaitWrite
-		e.awaitWrite = false
+		e.stop(now)
+		sawCrash = !e.expired(now)
 	})
-	if wait {
+	if sawCrash {
 		g.flush(ctx)
 	}
 }
@@ -136,11 +122,11 @@ func (g *Guard) Leave(ctx context.Context, shard int) {
 // Lift ends a shard's quarantine, or the one that its next Admit finds. The shard then gets a trial.
 func (g *Guard) Lift(shard int) {
 	g.update(shard, func(e *entry, now time.Time) {
-		switch {
-		case e.isQuarantined(now):
+		switch e.phase {
+		case quarantined:
 			e.Until = now.UnixMilli()
-			e.since = now
-		case e.phase < waiting:
+			e.enter(waiting, now)
+		case stopped, loading:
 			e.lifted = true
 			e.Expires = max(e.Expires, expiry(now))
 		}
@@ -180,7 +166,7 @@ func (g *Guard) noteBatch(shard, records int, only Record) (changed bool) {
 	// Small batches reach the fatal record later, so a backlog extends the trial.
 	backlog := e.batches == 0 || records == e.batchLimit()
 	if backlog && time.Since(e.since) < 2*g.trialTime(e)<<min(e.Trials, 2) {
-		e.trialEnd = time.Now().Add(g.trialTime(e))
+		e.settlesAt = time.Now().Add(g.trialTime(e))
 	}
 	e.batches++
 	changed = e.current != only

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,8 +24,6 @@ type Config struct {
 	Build string // The default is that of this program.
 	// MinTrial is how long work may have to wait for its input after its start.
 	MinTrial time.Duration
-	// QuickHandover means that the next owner may start within one write, so Leave always waits for that write.
-	QuickHandover bool
 	// Warn receives the reason why candidates wait.
 	Warn func(error)
 }
@@ -37,7 +36,6 @@ type Guard struct {
 
 	// Only the loop uses these.
 	stored      string
-	described   time.Time // The time that stored is about.
 	lastVersion int64
 
 	mu       sync.Mutex
@@ -95,24 +93,10 @@ func (g *Guard) Start(cfg Config) (stop func(context.Context)) {
 
 // End stores a clean exit, which applies rule 5. It is the last Step.
 func (g *Guard) End(ctx context.Context) {
-	newest := g.read(ctx)
+	hints := g.read(ctx)
 	g.mu.Lock()
-	for shard, e := range g.shards {
-		if e.Seq > newest[shard].Seq {
-			newest[shard] = e.evidence
-		}
-	}
-	// The hint of a live owner does not show its shard as convicted, because a crash would refute that. So the trials decide.
-	// A conviction stays if there are other shards, and they have stopped crashing.
-	others := 0
-	doubtful := false
-	for _, v := range newest {
-		if v.Trials < failedTrials {
-			others++
-			doubtful = doubtful || v.isInSearch() || v.Crashes > 2 || v.Crashes < 0
-		}
-	}
-	doubtful = doubtful || others == 0 && len(newest) > 1
+	newest := g.newest(hints)
+	doubtful := convictionsAreDoubtful(newest)
 	for shard, v := range newest {
 		if v.Crashes >= 2 && (doubtful || v.Trials < failedTrials) {
 			v.Seq++
@@ -121,6 +105,16 @@ func (g *Guard) End(ctx context.Context) {
 	}
 	g.mu.Unlock()
 	g.sync(ctx)
+}
+
+// convictionsAreDoubtful reports whether the other shards keep crashing too. The hint of a live owner does not show its shard as
+// convicted, because a crash would refute that. So the trials decide.
+func convictionsAreDoubtful(newest map[int]evidence) bool {
+	others := slices.DeleteFunc(slices.Collect(maps.Values(newest)), func(v evidence) bool { return v.Trials >= failedTrials })
+	if len(others) == 0 {
+		return len(newest) > 1
+	}
+	return slices.ContainsFunc(others, evidence.isCandidate)
 }
 
 // pause limits the writes to 200 kB a second, and the passes over the entries, while many shards start. A small set has no
@@ -153,18 +147,12 @@ func (g *Guard) interval() time.Duration {
 	if g.stored == unknownValue {
 		interval = g.ticks(1)
 	}
-	now := time.Now()
 	for _, e := range g.shards {
 		switch {
-		case e.isQuarantined(now):
-			interval = min(interval, time.UnixMilli(e.Until).Sub(now))
-		case e.phase == waiting, e.phase == onTrial:
+		case e.phase == waiting, e.phase == onTrial, e.phase == young && e.Crashes > 0: // The time of a crash matters.
 			return g.ticks(1) / 10
-		case e.phase == young && e.Crashes > 0:
-			older := e.since.Add(g.ticks(g.within(e, g.described)))
-			interval = min(interval, max(older.Sub(now), g.ticks(1)/10))
-		case e.phase == young: // The extra tick lets shards that started together share a write.
-			interval = min(interval, e.since.Add(g.ticks(recent+1)).Sub(now))
+		case e.phase == quarantined, e.phase == young:
+			interval = g.ticks(1)
 		}
 	}
 	return interval
@@ -176,31 +164,39 @@ func (g *Guard) load(ctx context.Context) {
 	arrived := maps.Clone(g.shards)
 	maps.DeleteFunc(arrived, func(_ int, e *entry) bool { return e.phase != loading })
 	g.mu.Unlock()
-	if len(arrived) == 0 {
-		return
-	}
-	if g.inheritAll(arrived, g.read(ctx)) {
+	if len(arrived) > 0 && g.inheritAll(arrived, g.read(ctx)) {
 		g.cfg.Warn(errors.New("processes have crashed soon after they started some of the work, so this one starts that work in stages to find the cause"))
 	}
 }
 
-// read returns the evidence of the other processes.
-func (g *Guard) read(ctx context.Context) map[int]evidence {
+// read returns the hints of the other processes.
+func (g *Guard) read(ctx context.Context) map[string]string {
 	ctx, cancel := ctxutil.WithRequestTimeout(ctx, g.timing.RequestTimeout)
 	defer cancel()
 	hints, _ := g.cfg.Store.Hints(ctx, g.cfg.Scope)
 	delete(hints, g.cfg.Self.String()) // It describes a crash that has not happened.
-	return decode(hints, time.Now())
+	return hints
+}
+
+// newest returns the evidence that counts for each shard, from hints or from this process. The caller holds mu.
+func (g *Guard) newest(hints map[string]string) map[int]evidence {
+	now := time.Now()
+	newest := decode(hints, now)
+	for shard, e := range g.shards {
+		if e.Seq > newest[shard].Seq && !e.expired(now) {
+			newest[shard] = e.evidence
+		}
+	}
+	return newest
 }
 
 // inheritAll reports whether this process has got its first candidates.
-func (g *Guard) inheritAll(arrived map[int]*entry, newest map[int]evidence) (first bool) {
+func (g *Guard) inheritAll(arrived map[int]*entry, hints map[string]string) (first bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	newest := g.newest(hints)
 	g.tried = 0
-	searching := false
 	for _, v := range newest {
-		searching = searching || v.isInSearch()
 		if v.Trials > 0 {
 			g.tried++
 		}
@@ -208,18 +204,10 @@ func (g *Guard) inheritAll(arrived map[int]*entry, newest map[int]evidence) (fir
 	now := time.Now()
 	hadCandidates := g.countPhases()[waiting] > 0
 	for shard, e := range arrived {
-		if e.phase != loading {
-			continue
+		if e.phase == loading {
+			g.inherit(e, newest[shard], now)
+			first = first || !hadCandidates && e.phase == waiting && !e.isConvicted()
 		}
-		v := newest[shard]
-		if e.Seq > v.Seq && !e.expired(now) {
-			v = e.evidence
-		}
-		if !searching {
-			v = v.withoutFirstCrash()
-		}
-		g.inherit(e, v, now)
-		first = first || !hadCandidates && e.phase == waiting && !e.isConvicted()
 	}
 	return first
 }
@@ -227,9 +215,8 @@ func (g *Guard) inheritAll(arrived map[int]*entry, newest map[int]evidence) (fir
 // sync writes the hint, and then admits the shards that it lists as started.
 func (g *Guard) sync(ctx context.Context) {
 	g.mu.Lock()
-	g.described = time.Now()
-	g.advance(g.described)
-	value := encode(g.describe(g.described))
+	g.advance(time.Now())
+	value := encode(g.describe(time.Now()))
 	synced := g.nextSync
 	g.nextSync = make(chan struct{})
 	g.mu.Unlock()
@@ -243,13 +230,16 @@ func (g *Guard) sync(ctx context.Context) {
 	defer g.mu.Unlock()
 	now := time.Now()
 	for _, e := range g.shards {
-		if e.admitted || e.phase < waiting {
+		if e.admitted || e.phase <= loading {
 			continue
 		}
-		if e.phase > waiting {
+		if e.phase >= onTrial {
 			e.admitted = true
 			e.since = now
-			e.trialEnd = now.Add(g.trialTime(e))
+			e.settlesAt = now.Add(g.ticks(recent))
+		}
+		if e.phase == onTrial {
+			e.settlesAt = now.Add(g.trialTime(e))
 		}
 		e.changed.Notify()
 	}
@@ -261,7 +251,7 @@ func (g *Guard) describe(now time.Time) map[int]evidence {
 	counts := g.countPhases()
 	for shard, e := range g.shards {
 		v := g.afterCrash(e, counts, now)
-		if e.phase >= waiting && v.Crashes != 0 {
+		if e.phase > loading && v.Crashes != 0 {
 			v.Expires = expiry(now)
 		}
 		if v.Seq > 0 && !v.expired(now) {

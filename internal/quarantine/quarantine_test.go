@@ -172,8 +172,8 @@ func TestOnlyFatalShardsAreQuarantined(t *testing.T) {
 		{50, []int{47}, 0, 160 * time.Second},
 		{12, []int{7}, 3 * time.Second, 160 * time.Second},
 		{12, []int{7}, 5 * time.Second, 150 * time.Second},
-		{12, []int{3, 4}, 0, 4 * time.Minute},
-		{12, []int{0, 5, 9}, 0, 5 * time.Minute},
+		{12, []int{3, 4}, 0, 3 * time.Minute},
+		{12, []int{0, 5, 9}, 0, 4 * time.Minute},
 		{12, []int{7}, 20 * time.Second, 6 * time.Minute},
 	} {
 		t.Run(fmt.Sprint(c.size, c.fatal, c.after), func(t *testing.T) {
@@ -339,6 +339,64 @@ func TestCrashesThatFollowEveryShardQuarantineNothing(t *testing.T) {
 		s.run(25 * time.Minute)
 		s.wantConvicted()
 		s.wantAllRun(30 * time.Second)
+	})
+}
+
+func TestUnrelatedCrashCostsOneTrial(t *testing.T) {
+	withService(t, 4, func(s *service) {
+		s.makeFatal(0, 2)
+		s.run(3 * time.Minute)
+		crashes := len(s.crashes)
+		next := time.Minute
+		s.lifetime = func() time.Duration {
+			lifetime := next
+			next = never
+			return lifetime
+		}
+		s.run(4 * time.Minute)
+		if got := len(s.crashes) - crashes; got != 2 {
+			s.Errorf("%d further crashes, want the unrelated one and that of a trial", got)
+		}
+	})
+}
+
+// slowStore needs a second for each write.
+type slowStore struct{ hint.Memory }
+
+func (s *slowStore) PutHint(ctx context.Context, h hint.Hint) error {
+	time.Sleep(time.Second)
+	return s.Memory.PutHint(ctx, h)
+}
+
+// Each next owner reads as soon as Leave has returned.
+func TestQuickHandoversDelayNoShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var store slowStore
+		for i := range 6 {
+			g := New(ownership.Timing{}.WithDefaults())
+			defer g.Start(Config{Store: &store, Self: ownership.NewOwner("a"), Warn: func(error) {}})(context.Background())
+			<-g.Request(0)
+			if admitted, _ := g.State(0); !admitted {
+				t.Fatalf("the shard waits after %d handovers", i)
+			}
+			began := time.Now()
+			g.Leave(t.Context(), 0)
+			if i == 0 && time.Since(began) > 0 {
+				t.Error("a shard without crashes has waited for a write")
+			}
+		}
+	})
+}
+
+func TestQuarantineOfAnEarlierReleaseHolds(t *testing.T) {
+	withService(t, 2, func(s *service) {
+		const value = `{"v":1,"groups":[{"seq":9,"expires":9000000000000,"crashes":2,"within":1,"discounted":true,"waits":1,` +
+			`"trials":3,"alone":true,"builds":"first","delays":1,"shards":[[1,1]]}]}`
+		testutil.Must(s, s.store.PutHint(s.Context(), hint.Hint{Key: "earlier", Value: value, Version: 1, TTL: time.Hour}))
+		s.run(time.Minute)
+		if got, want := fmt.Sprint(s.convicted), "map[1:[10m0s]]"; got != want || s.starts != 1 {
+			s.Errorf("got %s and %d starts, want %s and one", got, s.starts, want)
+		}
 	})
 }
 

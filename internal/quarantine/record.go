@@ -35,21 +35,19 @@ type group struct {
 // evidence is what is known about the crashes of one shard. That with the highest Seq counts, so a process that clears a shard
 // keeps its evidence until the replaced one has expired. Times are Unix milliseconds.
 type evidence struct {
-	Seq        int    `json:"seq"`
-	Expires    int64  `json:"expires"`
-	Crashes    int    `json:"crashes,omitempty"`    // Before the trials. It is negative during an immunity.
-	Within     int    `json:"within,omitempty"`     // The last of those came within this many ticks of the start.
-	Discounted bool   `json:"discounted,omitempty"` // withoutFirstCrash has lowered Crashes by one.
-	Waits      int    `json:"waits,omitempty"`      // That ended with a crash, since the last trial.
-	Excused    bool   `json:"excused,omitempty"`
-	Trials     uint   `json:"trials,omitempty"` // That ended with a crash.
-	Alone      bool   `json:"alone,omitempty"`  // In the last trial.
-	Record     Record `json:"record,omitzero"`  // Of the last trial.
-	Builds     string `json:"builds,omitempty"` // That have crashed.
-	Began      int64  `json:"began,omitempty"`  // The start of the last trial.
-	Early      uint   `json:"early,omitempty"`  // The number of short quarantines; see Guard.nextDelay.
-	Delays     uint   `json:"delays,omitempty"` // The number of other quarantines.
-	Until      int64  `json:"until,omitempty"`  // The end of the last one.
+	Seq     int    `json:"seq"`
+	Expires int64  `json:"expires"`
+	Crashes int    `json:"crashes,omitempty"` // Before the trials. It is negative during an immunity.
+	Within  int    `json:"within,omitempty"`  // The last of those came within this many ticks of the start.
+	Excused bool   `json:"excused,omitempty"` // Rule 3.
+	Trials  uint   `json:"trials,omitempty"`  // That ended with a crash.
+	Alone   bool   `json:"alone,omitempty"`   // In the last trial.
+	Record  Record `json:"record,omitzero"`   // Of the last trial.
+	Builds  string `json:"builds,omitempty"`  // That have crashed.
+	Began   int64  `json:"began,omitempty"`   // The start of the last trial.
+	Early   uint   `json:"early,omitempty"`   // The number of short quarantines; see Guard.nextDelay.
+	Delays  uint   `json:"delays,omitempty"`  // The number of other quarantines.
+	Until   int64  `json:"until,omitempty"`   // The end of the last one.
 }
 
 // Record is the only uncommitted record that a partition's work had. The zero value means that there was no such record.

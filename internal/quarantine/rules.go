@@ -2,10 +2,9 @@
 // nothing, so each process keeps a hint that says what the next owners must assume if it crashes now.
 //
 //  1. A crash counts against every shard that the process had started recently. A shard is a candidate after three such
-//     crashes in a row, so that two unrelated failures delay nothing. Two are enough while rules 2 to 4 already apply to some
-//     shard. Crashes that come long after the start need up to four, because each trial then takes longer.
-//  2. Candidates first wait for longer than the crash took. If the process crashes meanwhile, the candidates are cleared,
-//     unless a recent start can explain that crash.
+//     crashes in a row, so that two unrelated failures delay nothing.
+//  2. Candidates first wait for longer than the crash took. If the process crashes meanwhile, the shards that it had started
+//     recently become candidates too. If there are none, the candidates are cleared.
 //  3. Candidates then start in groups, one trial at a time. A crash counts only against the running trial, so each crash makes
 //     the group smaller. The shards with the fewest failed trials go first, and those that outlast their trial keep running. If trials
 //     are long, those that were still waiting are excused, but only once, because one of them may be fatal too.
@@ -36,7 +35,6 @@ import (
 const (
 	ticksPerTTL  = 15
 	recent       = 32 // Rule 1.
-	quick        = 4  // Rule 1 needs one more crash for each such period.
 	allTrials    = 10 // The usual time for the trials of all groups.
 	minDelay     = 300
 	beforeExpiry = 9 // No session expires this soon after a crash.
@@ -44,23 +42,25 @@ const (
 )
 
 const (
-	failedTrials = 3 // Rule 4.
+	crashesInARow = 3 // Rule 1.
+	failedTrials  = 3 // Rule 4.
 	// earlyDelays is how many short quarantines take as long as a search in which each crash costs a TTL.
 	earlyDelays = 3
-	// immunity is how many further crashes a cleared shard needs to be a candidate again.
+	// immunity is how many further crashes a cleared shard needs to be a candidate again. It prevents most false convictions in
+	// a process that crashes at random.
 	immunity = 2
-	// maxWaits is how many crashes of rule 2 a recent start can explain. Another fatal shard is a candidate by then.
-	maxWaits = 2
 	// fewCandidates is how many shards may have failed a trial, if no running shard shows that other work is harmless.
 	fewCandidates = 2
 )
 
 type phase uint8
 
+// The work may run in the phases from onTrial on, as soon as the hint has the phase.
 const (
 	stopped phase = iota
 	loading       // The hints of the other processes have not been read yet.
-	waiting
+	quarantined
+	waiting // Rule 2, and then for its trial.
 	onTrial
 	young
 	settled
@@ -68,16 +68,15 @@ const (
 
 // entry is one shard in this process.
 type entry struct {
-	evidence   // Without the effect of a crash now.
-	phase      phase
-	since      time.Time // The start of the phase.
-	admitted   bool      // The hint has the phase, so the work may run.
-	awaitWrite bool      // See Guard.Leave.
-	lifted     bool      // An operator has asked for a trial.
-	changed    wake.Signal
+	evidence  // Without the effect of a crash now.
+	phase     phase
+	since     time.Time // The start of the phase.
+	admitted  bool      // The hint has the phase, so the work may run.
+	settlesAt time.Time // From then on, a crash does not count against the admitted work.
+	lifted    bool      // An operator has asked for a trial.
+	changed   wake.Signal
 
 	groupSize int
-	trialEnd  time.Time
 	alone     bool
 	batches   int    // Delivered during the trial.
 	current   Record // What the trial is processing.
@@ -88,64 +87,45 @@ func (e *entry) enter(p phase, now time.Time) {
 	e.since = now
 }
 
-func (v evidence) isCandidate() bool {
-	return v.Crashes >= min(2+(v.Within-1)/quick, 4)
-}
-
-// isInSearch reports whether the shard's process has crashed while the shard was waiting (rule 2) or on trial (rule 3).
-func (v evidence) isInSearch() bool { return v.Waits > 0 || v.Trials > 0 }
-
-// withoutFirstCrash lowers the count of a shard that has just become a candidate with two crashes. The shard then starts without
-// a delay, and a third crash makes it a candidate. Discounted ensures that the count is lowered only once.
-func (v evidence) withoutFirstCrash() evidence {
-	if v.Crashes == 2 && v.isCandidate() && !v.isInSearch() && !v.Discounted {
-		v.Crashes = 1
-		v.Discounted = true
-	}
-	return v
-}
+// isCandidate also covers the convictions of earlier releases, which can have only two crashes.
+func (v evidence) isCandidate() bool { return v.Crashes >= crashesInARow || v.isConvicted() }
 
 func (v evidence) isConvicted() bool { return v.Alone && v.Trials >= failedTrials }
 
-// trialTime exceeds the time that the crashes took.
+// trialTime exceeds the time that the crashes took. It is also the wait of rule 2.
 func (g *Guard) trialTime(e *entry) time.Duration {
 	return max(g.cfg.MinTrial, g.ticks(min(max(e.Within, 1), recent))*3/2)
-}
-
-// waitTime is that of rule 2. It grows, so that a crash at a fixed age of the process cannot hit every trial.
-func (g *Guard) waitTime(e *entry) time.Duration {
-	return max(g.trialTime(e), g.ticks(3)/2<<min(e.Trials, 2))
 }
 
 func (g *Guard) ticks(n int) time.Duration {
 	return time.Duration(n) * min(g.timing.TTL/ticksPerTTL, time.Second)
 }
 
-// within returns the ticks since a shard's start, rounded up.
-func (g *Guard) within(e *entry, now time.Time) int {
-	return 1 + int(max(0, now.Sub(e.since))/g.ticks(1))
-}
-
 // inherit applies the newest evidence to a shard that is about to start.
 func (g *Guard) inherit(e *entry, v evidence, now time.Time) {
-	if !v.isConvicted() && v.Builds != "" && !strings.Contains(v.Builds, g.cfg.Build) {
-		v = evidence{Seq: v.Seq, Expires: v.Expires, Builds: withBuild(v.Builds, g.cfg.Build)} // The list lets a fleet with several builds search.
-	}
 	e.evidence = v
 	e.Seq++
-	e.groupSize = 0
-	e.enter(young, now)
-	if e.isCandidate() {
-		e.enter(waiting, now)
-	}
+	otherBuild := v.Builds != "" && !strings.Contains(v.Builds, g.cfg.Build)
 	switch {
-	case !e.isConvicted():
-	case e.lifted || !strings.Contains(e.Builds, g.cfg.Build):
+	case !v.isConvicted() && otherBuild:
+		e.evidence = e.withCrashes(0)
+		e.Builds = withBuild(v.Builds, g.cfg.Build) // The list lets a fleet with several builds search.
+	case !v.isConvicted():
+	case e.lifted || otherBuild:
 		e.Until = now.UnixMilli()
 	case e.Until == 0:
 		e.Until = now.Add(g.nextDelay(e, now)).UnixMilli()
 	}
 	e.lifted = false
+	e.groupSize = 0
+	switch {
+	case now.UnixMilli() < e.Until:
+		e.enter(quarantined, now)
+	case e.isCandidate():
+		e.enter(waiting, now)
+	default:
+		e.enter(young, now)
+	}
 }
 
 // nextDelay counts a quarantine and returns its length. If crashes are proven by a session file, the search takes seconds instead
@@ -159,21 +139,16 @@ func (g *Guard) nextDelay(e *entry, now time.Time) time.Duration {
 	return g.ticks(min(minDelay<<min(e.Delays-1, 8), maxDelay))
 }
 
-func (e *entry) isQuarantined(now time.Time) bool {
-	return e.phase == waiting && now.UnixMilli() < e.Until
-}
-
 // advance applies the passage of time. The caller holds mu.
 func (g *Guard) advance(now time.Time) {
 	for shard, e := range g.shards {
 		switch {
-		case e.phase == onTrial && !now.Before(e.trialEnd):
-			e.evidence = e.withCrashes(1) // The crash may only be late.
-			e.phase = young
-		case e.phase == young && now.Sub(e.since) >= g.ticks(recent):
+		case e.phase == quarantined && now.UnixMilli() >= e.Until:
+			e.enter(waiting, now)
+		case e.admitted && !now.Before(e.settlesAt):
 			e.evidence = e.withCrashes(0)
-			e.enter(settled, now)
-		case e.phase == stopped && !e.awaitWrite && e.expired(now):
+			e.phase = settled
+		case e.phase == stopped && e.expired(now):
 			delete(g.shards, shard)
 		}
 	}
@@ -193,18 +168,15 @@ func (g *Guard) countPhases() (counts phaseCounts) {
 
 // startTrial applies rule 3.
 func (g *Guard) startTrial(now time.Time, othersRun bool) {
-	var group []*entry
-	candidates := g.withFewestTrials(now)
+	candidates := g.withFewestTrials()
 	for _, e := range candidates {
-		groups := max(2<<min(e.Trials, 1), int(g.ticks(allTrials)/g.trialTime(e)))
-		e.groupSize = max(e.groupSize, (len(candidates)+groups-1)/groups)
-		if len(group) < e.groupSize && now.Sub(e.since) >= g.waitTime(e) {
-			group = append(group, e)
+		if now.Sub(e.since) < g.trialTime(e) {
+			return
 		}
+		groups := max(2<<min(e.Trials, 1), int(g.ticks(allTrials)/g.trialTime(e)))
+		e.groupSize = max(e.groupSize, (len(candidates)+groups-1)/groups) // It stays while the other groups pass.
 	}
-	if len(group) > 0 && len(group) < min(group[0].groupSize, len(candidates)) { // The others have arrived a moment later.
-		return
-	}
+	group := candidates[:min(candidates[0].groupSize, len(candidates))]
 	for _, e := range group {
 		e.enter(onTrial, now)
 		e.alone = len(group) == 1 && (othersRun || g.tried <= fewCandidates)
@@ -214,10 +186,10 @@ func (g *Guard) startTrial(now time.Time, othersRun bool) {
 }
 
 // withFewestTrials returns the waiting shards with the fewest failed trials, in order.
-func (g *Guard) withFewestTrials(now time.Time) (least []*entry) {
+func (g *Guard) withFewestTrials() (least []*entry) {
 	for _, shard := range slices.Sorted(maps.Keys(g.shards)) {
 		switch e := g.shards[shard]; {
-		case e.phase != waiting || e.isQuarantined(now):
+		case e.phase != waiting:
 		case len(least) == 0 || e.Trials < least[0].Trials:
 			least = []*entry{e}
 		case e.Trials == least[0].Trials:
@@ -234,7 +206,6 @@ func (g *Guard) afterCrash(e *entry, counts phaseCounts, now time.Time) evidence
 	case e.phase == onTrial:
 		v.Trials++
 		v.Began = e.since.UnixMilli()
-		v.Waits = 0
 		v.Alone = e.alone
 		v.Record = e.current
 		v.Until = 0
@@ -245,18 +216,17 @@ func (g *Guard) afterCrash(e *entry, counts phaseCounts, now time.Time) evidence
 	case counts[onTrial] > 0:
 	case e.phase == young:
 		v.Crashes++
+		if counts[waiting] > 0 {
+			v.Crashes = crashesInARow
+		}
 		if v.Crashes > 1 { // Each change of the age costs a write, so ordinary starts leave it out.
-			v.Within = g.within(e, now)
+			v.Within = 1 + int(max(0, now.Sub(e.since))/g.ticks(1))
 			v.Builds = withBuild(v.Builds, g.cfg.Build)
 		}
-	case e.phase != waiting:
-	case counts[young] > 0 && v.Waits < maxWaits:
-		v.Waits++
-	case v.isConvicted():
+	case e.phase != waiting && e.phase != quarantined, counts[young] > 0:
+	case v.isConvicted(): // The crash may be unrelated, so one more trial decides.
 		v.Alone = false
 		v.Until = 0
-	case counts[young] > 0: // With an immunity, several fatal shards could keep clearing each other.
-		v = v.withCrashes(1)
 	default:
 		v = v.withCrashes(-immunity)
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/tenure-go/tenure/internal/probation"
 	"github.com/tenure-go/tenure/internal/quarantine"
 	"github.com/tenure-go/tenure/internal/shardset"
-	"github.com/tenure-go/tenure/ownership"
 )
 
 // beginProbation must precede the member's first record, to which the others reply.
@@ -33,17 +32,10 @@ func (m *member) group(context.Context) (probation.Group, error) {
 	return probation.Group{Members: s.takers(), Degraded: shardset.Degraded(m)}, nil
 }
 
-// noticeNewMembers tells the probation when a member has appeared.
+// noticeNewMembers tells the probation when the members have changed.
 func (b *balancer) noticeNewMembers(s *snapshot) {
-	if slices.Equal(s.members, b.known) {
-		return
-	}
-	known := map[ownership.Owner]bool{}
-	for _, member := range b.known {
-		known[member] = true
-	}
-	if b.known != nil && slices.ContainsFunc(s.members, func(member ownership.Owner) bool { return !known[member] }) {
+	if !slices.Equal(s.members, b.known) {
+		b.known = s.members
 		b.probation.Notice()
 	}
-	b.known = s.members
 }

@@ -166,11 +166,10 @@ func (m *Member) startQuarantine() (stop func(context.Context)) {
 	}
 	topics := crc32.ChecksumIEEE([]byte(strings.Join(m.numbers, ","))) // Other topics give the slots other numbers.
 	return m.role.Health.Quarantine.Start(quarantine.Config{
-		Store:         claimlog.CurrentHints(m.Log),
-		Scope:         fmt.Sprintf("crashes-%08x", topics),
-		Self:          m.owner,
-		MinTrial:      m.role.MinTrial,
-		QuickHandover: true,
-		Warn:          m.warn,
+		Store:    claimlog.CurrentHints(m.Log),
+		Scope:    fmt.Sprintf("crashes-%08x", topics),
+		Self:     m.owner,
+		MinTrial: m.role.MinTrial,
+		Warn:     m.warn,
 	})
 }
