@@ -73,7 +73,9 @@ func newChecker(t *testing.T, folder string, withTests bool) *checker {
 		if p.Dir != dir || strings.HasSuffix(p.ImportPath, ".test") {
 			continue
 		}
-		open := func(path string) (io.ReadCloser, error) { return os.Open(listed[cmp.Or(p.ImportMap[path], path)].Export) }
+		open := func(path string) (io.ReadCloser, error) {
+			return os.Open(listed[cmp.Or(p.ImportMap[path], path)].Export)
+		}
 		checked := checkedPackage{files: map[string]*ast.File{}, importer: importer.ForCompiler(c.positions, "gc", open)}
 		for _, name := range p.GoFiles {
 			name = filepath.Join(dir, name)
