@@ -25,7 +25,8 @@ const (
 var errNoResponse = errors.New("the database does not respond")
 
 // monitor publishes the status until ctx ends, and a last time when stop is called. Only that last one shows the progress of a
-// running partition. Correctness does not depend on the status, so monitor runs in the background and leaves failures to its next attempt.
+// running partition. Correctness does not depend on the status, so monitor runs in the background and leaves failures to its
+// next attempt.
 func (l *Loop) monitor(ctx context.Context) (stop func()) {
 	var published *sinkctl.Status
 	var verified time.Time // when published was known to be in the claims log
@@ -55,7 +56,8 @@ func (l *Loop) monitor(ctx context.Context) (stop func()) {
 func (l *Loop) checkHealth(progress time.Time) {
 	l.mu.Lock()
 	s := l.state
-	if s.step == polling && time.Since(s.since) >= healthyAfter && s.failure != nil && s.failure.record == nil { // a failing record is about to arrive
+	idle := s.step == polling && time.Since(s.since) >= healthyAfter
+	if idle && s.failure != nil && s.failure.record == nil { // a failing record is about to arrive
 		l.failure = nil
 	}
 	outage := s.step == working && time.Since(latest(s.since, progress)) >= outageAfter

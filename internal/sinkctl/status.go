@@ -3,6 +3,8 @@ package sinkctl
 import (
 	"context"
 	"encoding/json"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/hint"
@@ -106,10 +108,7 @@ func StatusOf(log Log, partition string) *Status {
 }
 
 // Partitions returns the names of the partitions that have a status.
-func Partitions(ctx context.Context, log Log) (names []string, _ error) {
+func Partitions(ctx context.Context, log Log) ([]string, error) {
 	values, err := log.Hints(ctx, statusScope)
-	for name := range values {
-		names = append(names, name)
-	}
-	return names, err
+	return slices.Collect(maps.Keys(values)), err
 }

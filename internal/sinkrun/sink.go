@@ -67,7 +67,9 @@ func (s *Sink) Validate() error {
 
 // Run consumes until ctx ends, and then lets the batches in flight commit.
 func (s *Sink) Run(ctx context.Context) error {
-	s.Limit.Group, s.Limit.Config, s.Limit.Field = s.Kafka.Group, "Config", "Reject"
+	s.Limit.Group = s.Kafka.Group
+	s.Limit.Config = "Config"
+	s.Limit.Field = "Reject"
 	s.start = startRule{offset: configuredStart(s.Client), turn: make(ctxutil.Mutex, 1)}
 	s.positions.Start = s.start.resolve
 	s.positions.StoredCount = s.StoredCount
