@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/sinkctl"
 )
 
 // lastTry makes a worker store the Try of each failure, which restarts after a success.
@@ -63,6 +64,29 @@ func TestWorkWithOwnOffsetsSucceedsByPolling(t *testing.T) {
 		if try.Load() != 1 {
 			t.Errorf("the last failure was try %d", try.Load())
 		}
+	})
+}
+
+func TestBusyWorkWithOwnOffsetsCeasesToBeFailing(t *testing.T) {
+	withOutputs(t, 1, func(t *testing.T, w *world) {
+		w.produce(1, 0, 1000)
+		var repaired atomic.Bool
+		w.startWorker("a", func(c *WorkerConfig) {
+			c.ExternalOffsets = true
+			c.MaxBatch = 1
+			c.Work = func(ctx context.Context, p *Partition) error {
+				err := p.StartAt(ctx, 0)
+				for err == nil && repaired.Load() {
+					_, err = p.Next(ctx)
+					time.Sleep(time.Second)
+				}
+				return cmp.Or(err, errBadRecord)
+			}
+		})
+		o := w.operator()
+		o.await("the partition fails", func(s *sinkctl.Status) bool { return s.State == sinkctl.Failing })
+		repaired.Store(true)
+		o.await("the partition runs", func(s *sinkctl.Status) bool { return s.State == sinkctl.Running })
 	})
 }
 

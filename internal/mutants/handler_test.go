@@ -36,6 +36,7 @@ var handlerMutants = []mutant{
 	{"each message of an operator restarts the work", "internal/partition/operator.go", []string{"is != was", "is != was || true"}, "TestMessageThatChangesNoOrderRestartsNothing", ""},
 	{"a commit of markers is a success", "internal/partition/batch.go", []string{" && l.Source.Pending(from).Any", ""}, "TestCommitOfMarkersIsNoSuccess", ""},
 	{"work with its own offsets never succeeds", "internal/partition/batch.go", []string{"l.Target.Kind().External", "false"}, "TestWorkWithOwnOffsetsSucceedsByPolling", ""},
+	{"busy work with its own offsets is shown as failing for ever", "internal/partition/batch.go", []string{"		l.failure = nil\n", ""}, "TestBusyWorkWithOwnOffsetsCeasesToBeFailing", ""},
 	{"a repeated call is no failure", "kafka/handler.go", []string{"h.p.loop.Retrying(*began, err)", "_ = began"}, "TestRepeatedCallsCountAsFailures", ""},
 	{"crashes that follow every shard quarantine them", "internal/quarantine/rules.go", []string{"g.tried <= fewCandidates", "true"}, "TestCrashesThatFollowEveryShard", "internal/quarantine"},
 	{"two crashes begin a search", "internal/quarantine/rules.go", []string{"crashesInARow = 3", "crashesInARow = 2"}, "TestTwoCrashesInARow", "internal/quarantine"},

@@ -16,14 +16,15 @@ import (
 // Polling records that the Target is done with its last batch.
 func (l *Loop) Polling() {
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	l.state.begin(polling)
-	batch := l.batch
-	l.batch = 0
-	if batch > 0 {
-		l.sizer.Succeeded(batch, time.Since(l.delivered))
+	if l.batch == 0 {
+		return
 	}
-	l.mu.Unlock()
-	if batch > 0 && l.Target.Kind().External { // Such work need not commit.
+	l.sizer.Succeeded(l.batch, time.Since(l.delivered))
+	l.batch = 0
+	if l.Target.Kind().External { // Such work need not commit.
+		l.failure = nil
 		l.Supervisor.Succeeded(l.Number)
 	}
 }
