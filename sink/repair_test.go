@@ -228,6 +228,7 @@ func TestPauseExpires(t *testing.T) {
 		w.start("a", func(cfg *sink.Config) { cfg.Kafka.Timing.Stall = 20 * time.Second })
 		o := w.operator()
 		token := o.awaitStatus(sinkctl.Running).Token
+		time.Sleep(time.Minute) // Otherwise the removal of the probation hint would also remove the expired pause.
 		o.put(sinkctl.NewRequest(sinkctl.SeekPause, firstPartition, "operator"))
 		o.awaitStatus(sinkctl.Paused)
 		w.pay(3)

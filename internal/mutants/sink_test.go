@@ -45,7 +45,7 @@ var sinkMutants = []mutant{
 	{"a key takes a record of a new epoch for a duplicate", "sink/keyed.go", []string{" && !written.Replaced(records[0])", ""}, "TestTruncatedBetweenPositionAndKeys", ""},
 	{"the position expires with the table's default TTL", "sink/table.go", []string{" USING TTL 0", ""}, "TestPositionOutlivesDefaultTTL", ""},
 	{"the state is not reloaded after a rejected record", "sink/apply.go", []string{"		a.state.invalidate()\n", ""}, "TestRejected", ""},
-	{"a bad record is skipped without Reject", "internal/sinkrun/reject.go", []string{"	after, err := s.Limit", "	if !s.Limit.Enabled {\n		return nil\n	}\n	after, err := s.Limit"}, "TestSkip/blocked", ""},
+	{"a bad record is skipped without Reject", "sink/reject.go", []string{"	cause := &RecordError", "	if s.cfg.Reject == nil {\n		return commit(nil, before)\n	}\n	cause := &RecordError"}, "TestSkip/blocked", ""},
 	{"a record is rejected for a mistake in the statement's text", "internal/blame/clients.go", []string{" cqlerror.ErrStatementText,", "", "var outageErrors", "var _ = cqlerror.ErrStatement\nvar outageErrors"}, "TestMissingColumnBlocksUntilAdded", ""},
 	{"a record is rejected for a node's outdated schema", "sink/apply.go", []string{"case blame.ClassifyWrite(err, nil) != blame.Outage:", "case errors.Is(err, ownership.ErrInvalid):", " || blamed == blame.Outage", ""}, "TestServerErrorsAreNotRejected", ""},
 	{"a record is rejected for an outage in Apply", "sink/apply.go", []string{" || blamed == blame.Outage", ""}, "TestTransientApplyErrorsAreNotRejected", ""},
