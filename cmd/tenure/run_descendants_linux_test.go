@@ -216,6 +216,16 @@ func TestCommandUnderSetsidIsWaitedFor(t *testing.T) {
 	})
 }
 
+// The outer setsid can exit last. A copy of cat stands in for it, and exits when the command has opened a pipe.
+func TestCommandUnderTwoSetsidsIsFoundInAnyOrder(t *testing.T) {
+	t.Parallel()
+	c, _, _ := onCassandra(t)
+	const script = `cd "$0"; mkfifo pipe; cp "$(command -v cat)" setsid
+		setsid setsid sh -c "sleep 0.1; echo >pipe; while kill -0 $$; do sleep 0.05; done; exit 7" 2>/dev/null &
+		exec ./setsid pipe`
+	c.want(7, "", "run", "job", "--", "sh", "-c", script, t.TempDir())
+}
+
 func TestCommandUnderSetsidGetsSignalsAndStops(t *testing.T) {
 	t.Parallel()
 	c, _, _ := onCassandra(t)

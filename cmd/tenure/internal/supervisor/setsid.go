@@ -34,7 +34,7 @@ func (g *processGroup) followSetsid() bool {
 	if slices.ContainsFunc(children, g.startsSession) {
 		return false
 	}
-	leaders := slices.DeleteFunc(children, func(pid int) bool { return !leadsSession(pid) })
+	leaders := slices.DeleteFunc(children, func(pid int) bool { return pid == g.Group || !leadsSession(pid) })
 	if len(leaders) == 0 {
 		return true
 	}
