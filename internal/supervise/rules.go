@@ -264,7 +264,7 @@ func (r *rules) judge(now time.Time) {
 	}
 	outdone := r.sick && r.peers.answer >= r.question.ID
 	alone := r.sick && r.peers.idle && !r.peers.asking && now.Sub(r.aloneSince) >= r.margin(r.took)
-	all := proved || outdone && !probing && !r.peers.outage
+	all := proved || outdone && !r.peers.outage
 	probe := !probing && (outdone || alone || r.peers.healthyAnswer >= r.question.ID)
 	for _, shard := range slices.Sorted(maps.Keys(r.shards)) {
 		e := r.shards[shard]
