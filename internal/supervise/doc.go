@@ -10,8 +10,8 @@
 //     answers when work that began after the question has succeeded, unless it was failing itself a moment ago.
 //  3. A member refuses nothing in the 10 s after its question. If nothing has succeeded on it by then, it refuses all its failing shards
 //     when another member has answered, unless others are failing too.
-//  4. In doubt it refuses one shard as a probe, and the rest by rule 3 or if the next owner does not report that shard as failing. That applies
-//     if others are failing too, if its own other shards succeed, or if the others can only reply that they are idle. A shard that
+//  4. In doubt it refuses one shard as a probe: if others are failing too, if its own other shards succeed, or if the others can only
+//     reply that they are idle. The rest follow by rule 3, or if the next owner does not report the probe as failing. A shard that
 //     another member refuses is no probe.
 //  5. After a refusal the member gets no shards for 30 s, and then one. Any success ends that, and another refusal doubles it, up
 //     to 2 minutes.
