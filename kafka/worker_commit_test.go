@@ -171,6 +171,28 @@ func TestExpiredRecordsAreReported(t *testing.T) {
 	}
 }
 
+func TestRecordsThatExpireBeforeTheFirstCommitAreReported(t *testing.T) {
+	withOutputs(t, 1, func(t *testing.T, w *world) {
+		w.produce(1, 0, 10)
+		a := w.startHandler("a", func(ctx context.Context, r *kgo.Record) ([]*kgo.Record, error) {
+			if r.Offset == 0 {
+				return nil, errBadRecord
+			}
+			return forward(ctx, r)
+		}, func(c *WorkerConfig) { c.DeadLetterTopic = "" })
+		time.Sleep(10 * time.Second)
+		var expired kadm.Offsets
+		expired.AddOffset("work", 0, 5, -1)
+		if _, err := w.admin().DeleteRecords(w.ctx(), expired); err != nil {
+			t.Fatal(err)
+		}
+		w.untilCommitted(1, 10)
+		if !a.reported(ErrRecordsLost) {
+			t.Error("five records have expired unreported")
+		}
+	})
+}
+
 // On Close and on a revoke the batch in flight commits, so the next owner does not receive it again.
 func TestBatchInFlightCommits(t *testing.T) {
 	for _, transactions := range []*FenceConfig{nil, {}} {

@@ -8,6 +8,7 @@ var handlerMutants = []mutant{
 	{"a reset to the end of the log is not committed", "kafka/worker_start_offset.go", []string{"p.autoCommit(ctx, commit)", "ctx.Err()"}, "TestResetToTheEndIsCommitted", ""},
 	{"a changed record decides the offset", "kafka/worker_commit.go", []string{"d.Record == r", "d.Record == nil"}, "TestChangedRecordCommitsItsOwnOffset", ""},
 	{"the epoch of a foreign offset is trusted", "kafka/internal/fetch/start.go", []string{"sinkctl.IsForeignOffset(", "false && sinkctl.IsForeignOffset("}, "TestStaleEpochRepeatsNoRecord", ""},
+	{"a blocked partition without a commit gets no offset", "kafka/internal/fetch/start.go", []string{"&& restarted &&", "&& restarted && false &&"}, "TestRecordsThatExpireBeforeTheFirstCommit", ""},
 	{"two records of one key run at once", "kafka/internal/keyorder/keyorder.go", []string{"b.cfg.Concurrency > 1 &&", "false &&"}, "TestOrderAndLimits", "kafka/internal/keyorder"},
 	{"a key continues after its blocking record", "kafka/internal/keyorder/keyorder.go", []string{"wanted := i < b.end", "wanted := true"}, "TestOrderAndLimits", "kafka/internal/keyorder"},
 	{"uncommitted output has no limit", "kafka/internal/keyorder/keyorder.go", []string{"b.bytes >= 2*b.cfg.MaxBytes", "false"}, "TestOrderAndLimits", "kafka/internal/keyorder"},

@@ -147,8 +147,9 @@ func (f *Fetcher) tryStart(ctx context.Context, requests []startRequest) (failed
 		}
 		if result.Err == nil {
 			offset.Epoch = offset.trustedEpoch(topic)
+			restarted := r.stream.Topic().Partitions > 0
 			r.stream.cfg.Starting(topic, offset)
-			if result.Initial = f.initialOffset(r.stream, topic, offset); result.Initial == nil {
+			if result.Initial = f.initialOffset(r.stream, topic, offset, restarted); result.Initial == nil {
 				result.Started = make(chan struct{})
 				starts = append(starts, command{stream: r.stream, op: op, at: offset.EpochOffset, done: result.Started, cancelled: r.ctx.Done()})
 			}
@@ -160,7 +161,7 @@ func (f *Fetcher) tryStart(ctx context.Context, requests []startRequest) (failed
 }
 
 // initialOffset returns the offset to commit before the partition starts, or nil if none is needed.
-func (f *Fetcher) initialOffset(s *Stream, topic Topic, offset Committed) *kgo.Offset {
+func (f *Fetcher) initialOffset(s *Stream, topic Topic, offset Committed, restarted bool) *kgo.Offset {
 	f.mu.Lock()
 	first := f.firstSeen[s.cfg.Partition.Topic]
 	f.mu.Unlock()
@@ -168,7 +169,11 @@ func (f *Fetcher) initialOffset(s *Stream, topic Topic, offset Committed) *kgo.O
 	switch {
 	case topic.recreatedSince(offset.Metadata):
 		return &logStart
-	case offset.Offset >= 0 || !f.startOffset.dependsOnTime():
+	case offset.Offset >= 0:
+		return nil
+	case !f.startOffset.dependsOnTime() && restarted && !f.externalOffsets:
+		return &logStart // The partition fails or is paused. Only an offset reveals the records that expire meanwhile.
+	case !f.startOffset.dependsOnTime():
 		return nil
 	case differentTopics(first.ID, topic.ID) || int(s.cfg.Partition.Partition) >= first.Partitions:
 		return &logStart // every record of the partition is newer than the worker
