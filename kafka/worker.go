@@ -71,6 +71,7 @@ type Worker struct {
 //
 // A partition without a committed offset starts at kgo.ConsumeStartOffset, or at kgo.ConsumeResetOffset if only that is
 // set. The default is the start of the log. Any other position is committed at once, so a restart cannot skip records.
+// The start of the log is committed when the partition fails or is paused, so that records cannot expire unreported.
 // Partitions that are added or recreated while the worker runs are always read from their first record.
 func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker, error) {
 	fail := func(err error) (*Worker, error) { return nil, fmt.Errorf("kafka.NewWorker: %w", err) }

@@ -61,7 +61,7 @@ var kafkaFenceMutants = []mutant{
 		"\tv, err := w.txn.Commit(ctx, records, &at)\n", "\tif len(records) == 0 {\n\t\treturn p.commitPlain(ctx, at)\n\t}\n\tv, err := w.txn.Commit(ctx, records, &at)\n",
 	}, "TestLateCopyOfAnOffset", ""},
 	{"the initial offset is not committed", "kafka/internal/fetch/start.go", []string{
-		"offset.Offset >= 0 || !f.", "offset.Offset >= -1 || !f.",
+		"case offset.Offset >= 0:", "case offset.Offset >= -1:",
 	}, "TestBeginsAtTheEnd", ""},
 	{"the worker reads aborted records", "kafka/internal/fetch/fetcher.go", []string{"kgo.ReadCommitted()", "kgo.ReadUncommitted()"}, "TestWorkerIsolation", ""},
 	{"the worker commits past markers while records are uncommitted", "kafka/worker_commit.go", []string{"committed < read.SkipFrom || ", ""}, "TestMarkersWaitForCommit", ""},
