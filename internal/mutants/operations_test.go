@@ -12,7 +12,7 @@ var operationsMutants = []mutant{
 	{"background processes are stopped when the command exits", "cmd/tenure/internal/supervisor/group.go", []string{
 		"g.Exited && g.interrupted", "g.Exited"}, "TestRunWaitsForProcessSubstitution", "cmd/tenure"},
 	{"the lock is released while background processes run", "cmd/tenure/internal/supervisor/group.go", []string{
-		"case !signalGroup(g.Group, 0):", "case true:"}, "TestRunKeepsTheLock", "cmd/tenure"},
+		"return g.groupEnded && len(g.descendants().children()) == 0", "return g.Exited"}, "TestRunKeepsTheLock", "cmd/tenure"},
 	{"the lock is released while a descendant outside the group runs", "cmd/tenure/internal/supervisor/group.go", []string{
 		"g.groupEnded && len(g.descendants().children()) == 0", "g.groupEnded"}, "TestNoDescendantOutlives", "cmd/tenure"},
 	{"the daemon of a command that was told to stop survives", "cmd/tenure/internal/supervisor/group.go", []string{
