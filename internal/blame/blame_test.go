@@ -93,3 +93,22 @@ func TestRecordErrorFitsATextColumn(t *testing.T) {
 		t.Errorf("the text is %q, want %q", text, want)
 	}
 }
+
+func TestFailuresOfTheHTTPTransportAreOutagesWithoutTheirType(t *testing.T) {
+	const plain = `Get "http://service/a": `
+	const aws = `operation error S3: GetObject, https response error StatusCode: 0, RequestID: , HostID: , request send failed, ` + plain
+	for text, want := range map[string]Cause{
+		plain + "http: server closed idle connection":                            Outage,
+		plain + "net/http: HTTP/1.x transport connection broken: unexpected EOF": Outage,
+		plain + "net/http: TLS handshake timeout":                                Outage,
+		plain + "http2: client connection lost":                                  Outage,
+		plain + "http2: server sent GOAWAY and closed the connection":            Outage,
+		aws + "unexpected EOF":                                                   Outage,
+		aws + `net/http: invalid header field value for "X-Amz-Meta-A"`:          Record,
+		plain + "not found":                                                      Record,
+	} {
+		if got := Classify(errors.New(text), nil); got != want {
+			t.Errorf("%s: cause %d, want %d", text, got, want)
+		}
+	}
+}

@@ -67,6 +67,7 @@ func isHostName(name string) bool {
 var invalidArgumentText = anyPrefix(
 	`rpc error: code = ResourceExhausted desc = .*message (after decompression )?larger than max`,
 	`rpc error: code = Internal desc = grpc: error while marshaling`,
+	`net/http: invalid header field`,
 	`uint64 values with high bit set`, // database/sql
 	`pq: got \d+ parameters but PostgreSQL only supports`,
 	`(dial|listen) \w+: address .*: (invalid port|.* in address)`,
@@ -131,6 +132,9 @@ var outageText = anyPrefix(
 	// The standard library
 	`(dial|read|write) (tcp|udp|unix)[46]?[ :]`,
 	`context (canceled|deadline exceeded)`,
+	`http: server closed idle connection`,
+	`net/http: (HTTP/1\.x transport connection broken|request canceled|TLS handshake timeout|timeout awaiting response headers)`,
+	`http2: (client conn|server sent GOAWAY|timeout awaiting response headers)`,
 	`sql: (expected \d+|converting argument .*unsupported type|Scan called|Rows are closed|statement is closed|database is closed|driver does not)`,
 	`sql: (connection is already closed|transaction has already been|unknown driver)`,
 	`driver: `,
@@ -143,6 +147,7 @@ var outageText = anyPrefix(
 	// gRPC and cloud SDKs
 	`rpc error: code = (Unavailable|DeadlineExceeded|Canceled|ResourceExhausted|Aborted|Internal|Unimplemented|Unauthenticated|PermissionDenied) `,
 	`.*https response error StatusCode: ((408|429|5\d\d),|.*, (api error )?(`+awsOutageCodes+`):)`,
+	`.*https response error StatusCode: 0, .*request send failed, `,
 	`(failed to get rate limit token|failed to refresh cached credentials)`,
 	`googleapi: (Error|got HTTP response code) (408|429|50[234])`,
 	// Redis and its clients
