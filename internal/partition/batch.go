@@ -90,8 +90,9 @@ func (l *Loop) fail(f supervise.Failure) (giveUp bool) {
 	return l.hasRun && l.OnFailure(f)
 }
 
-// locate returns the record at which an attempt has failed, and whether that record is the cause. It names only the next record,
-// so that skipping it cannot drop another. If the error names none, a Worker's batches shrink until one record is left.
+// locate returns the offset of the record on which an attempt has failed, or nil, and whether that record caused the error. It
+// returns only the first uncommitted record, because a skip of a later one would also drop the records before it. If the error
+// names no record, locate shrinks a Worker's batches until one record fails alone.
 func (l *Loop) locate(f supervise.Failure) (record *int64, bad bool) {
 	pending := l.Pending()
 	if !l.hasRun || pending.Records == 0 {

@@ -86,7 +86,7 @@ func (l *Loop) enter(ctx context.Context) (leave func(), _ error) {
 	}, nil
 }
 
-// errRestart ends the steps of an attempt, which then starts over. That is no failure.
+// errRestart makes attempt call runOnce again after an operator's pause, resume, skip or seek. It does not count as a failure.
 var errRestart = errors.New("restarting for an operator's request")
 
 func (l *Loop) attempt(ctx context.Context) error {
@@ -147,8 +147,8 @@ func (l *Loop) endSteps() {
 	l.interrupted = time.Time{}
 }
 
-// abandonsCalls reports whether a stop cancels the running calls. It does not wait for a database that does not respond, for a
-// slow call that an operator may want to skip, nor for a partition that moves because it fails.
+// abandonsCalls reports whether the running calls are cancelled instead of drained. That applies if the database does not respond,
+// if an operator's request interrupts a slow call, or if the partition moves because it fails.
 func (l *Loop) abandonsCalls(stop context.Context) bool {
 	s := l.snapshot()
 	mayBeSkipped := context.Cause(stop) == errRestart && l.isSlow(s)
@@ -173,7 +173,8 @@ func (l *Loop) drain(stop context.Context, endsEarly func() bool) (_ context.Con
 	})
 }
 
-// endingWith returns a child of parent that ends with the result of wait. wait gets that child, and must return when it ends.
+// endingWith returns a child context of parent, and runs wait with it in a goroutine. When wait returns, its result cancels the child.
+// wait must return when the child is done. release cancels the child and waits for the goroutine.
 func endingWith(parent context.Context, wait func(context.Context) error) (_ context.Context, release func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	var waiter sync.WaitGroup

@@ -30,8 +30,8 @@ type state struct {
 	orders   sinkctl.Orders // that the Loop obeys
 	hold     quarantine.Hold
 	failure  *failure
-	// active means that the tenure has run, paused or moved the partition. Otherwise the previous status stays, which may be a
-	// quarantine.
+	// active is set once this tenure has started the Target, obeyed a pause or decided a request. Until then the previous owner's
+	// status stays published, so that a quarantine remains visible.
 	active bool
 
 	step        step

@@ -106,8 +106,8 @@ func (e *entry) stop(now time.Time) {
 	}
 }
 
-// Leave is Cancelled for work that has returned. A next owner that reads before the write counts a crash. A single crash delays
-// nothing, so Leave waits for the write only if the shard has seen a crash before.
+// Leave records that a shard's work has returned. If the next owner reads the hint before it is rewritten, that owner counts a crash.
+// One crash delays nothing, so Leave waits for the write only if the shard already has a recorded crash.
 func (g *Guard) Leave(ctx context.Context, shard int) {
 	var sawCrash bool
 	g.update(shard, func(e *entry, now time.Time) {

@@ -31,7 +31,7 @@ func PutPause(ctx context.Context, log Log, partition string, s Pause) error {
 	return log.PutHint(ctx, hint.Hint{Scope: pauseScope, Key: partition, Value: string(value), TTL: pauseTTL})
 }
 
-// PauseOf returns the zero value if the partition has none. It fails while the log is being reopened.
+// PauseOf returns a partition's Pause, or the zero value if there is none. It fails while the claims log is being reopened.
 func PauseOf(ctx context.Context, log Log, partition string) (Pause, error) {
 	values, err := log.Hints(ctx, pauseScope)
 	var s Pause
