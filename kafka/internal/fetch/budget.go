@@ -64,7 +64,9 @@ func (f *Fetcher) divideBudget() {
 // start inside a record batch, and would keep the skipped records alive.
 func (f *Fetcher) isolate(s segment, afterSeek bool) []segment {
 	share := f.Share()
-	s.memory += f.meter.largestResponse() // uncompressed records point into the response
+	if s.inResponse {
+		s.memory += f.meter.largestResponse()
+	}
 	if f.copyAll || afterSeek || s.memory > share || s.memory > 4*s.bytes {
 		return s.split(min(share/4, maxCopiedSegment), f.pooled)
 	}

@@ -8,12 +8,13 @@ import (
 
 // segment is a run of fetched records of one partition. Its records share memory, so one of them keeps all alive.
 type segment struct {
-	records []*kgo.Record   // not yet delivered
-	bytes   int             // the size of records
-	memory  int             // what the segment keeps alive
-	end     kgo.EpochOffset // after the last record or marker
-	gap     bool            // see Batch.Gap
-	started bool            // Work has received some of its records
+	records    []*kgo.Record   // not yet delivered
+	bytes      int             // the size of records
+	memory     int             // what the segment keeps alive
+	end        kgo.EpochOffset // after the last record or marker
+	gap        bool            // see Batch.Gap
+	inResponse bool            // some records were not compressed, and so point into the broker's response
+	started    bool            // Work has received some of its records
 }
 
 // The memory of a record and of a header, without their contents.
@@ -45,7 +46,9 @@ func newSegment(fetched []*kgo.Record, gap, keepMarkers bool) segment {
 		}
 		kept++
 		s.bytes += RecordMemory(r)
+		s.inResponse = s.inResponse || r.Attrs.CompressionType() == 0
 	}
+	clear(fetched[kept:]) // a marker points into the response
 	s.records = fetched[:kept]
 	s.memory = s.bytes
 	return s

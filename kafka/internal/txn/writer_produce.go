@@ -25,21 +25,29 @@ func (p *part) offset() (highest *txnclient.Commit) {
 
 // groupRecords returns the records of all parts, in order, in batches that fit their topics' limits. A larger record is alone.
 func (tx *transaction) groupRecords(limitOf func(topic string) int) (batches []*txnclient.Batch) {
-	type openBatch struct {
-		*txnclient.Batch
-		limit int
+	type openBatches struct {
+		topic       string
+		limit       int
+		byPartition map[int32]*txnclient.Batch
 	}
-	last := map[txnclient.TopicPartition]openBatch{}
+	byTopic := map[string]openBatches{}
+	var open openBatches // Of the previous record's topic.
 	for _, p := range tx.parts {
 		for _, c := range p.calls {
 			for i, r := range c.Value.records {
 				at := c.Value.partitions[i]
+				if at.Topic != open.topic {
+					if _, found := byTopic[at.Topic]; !found {
+						byTopic[at.Topic] = openBatches{at.Topic, limitOf(at.Topic), map[int32]*txnclient.Batch{}}
+					}
+					open = byTopic[at.Topic]
+				}
 				size := txnclient.RecordSize(r)
-				b, found := last[at]
-				if !found || b.Bytes+size > b.limit {
-					b = openBatch{txnclient.NewBatch(at), limitOf(at.Topic)}
-					last[at] = b
-					batches = append(batches, b.Batch)
+				b := open.byPartition[at.Partition]
+				if b == nil || b.Bytes+size > open.limit {
+					b = txnclient.NewBatch(at)
+					open.byPartition[at.Partition] = b
+					batches = append(batches, b)
 				}
 				b.Records = append(b.Records, r)
 				b.Bytes += size

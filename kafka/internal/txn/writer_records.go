@@ -91,8 +91,11 @@ func (w *Writer) newCall(ctx context.Context, payload write, maxAge time.Duratio
 	c := &writeCall{Value: payload, Size: groupcommit.Size{Rows: len(payload.records)}}
 	var errs []error
 	topics := map[string][]txnclient.Replicas{}
-	for _, r := range payload.records {
+	for i, r := range payload.records {
 		c.Bytes += txnclient.RecordSize(r)
+		if !startsTopic(payload.records, i) {
+			continue
+		}
 		if _, seen := topics[r.Topic]; seen || len(errs) >= maxErrors {
 			continue
 		}
@@ -109,22 +112,37 @@ func (w *Writer) newCall(ctx context.Context, payload write, maxAge time.Duratio
 	return c, usercode.Recover(func() error { return w.partition(&c.Value, topics) })
 }
 
+// startsTopic reports whether a record has another topic than the one before it.
+func startsTopic(records []*kgo.Record, i int) bool {
+	return i == 0 || records[i].Topic != records[i-1].Topic
+}
+
 // partition sets the timestamp and chooses the partition of each record.
 func (w *Writer) partition(call *write, topics map[string][]txnclient.Replicas) error {
 	var errs []error
-	now := time.Now()
+	var replicas []txnclient.Replicas
+	var partitioner kgo.TopicPartitioner
+	now := time.UnixMilli(time.Now().UnixMilli())
 	call.partitions = make([]txnclient.TopicPartition, len(call.records))
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i, r := range call.records {
 		if r.Timestamp.IsZero() {
 			r.Timestamp = now
+		} else {
+			r.Timestamp = time.UnixMilli(r.Timestamp.UnixMilli())
 		}
-		r.Timestamp = time.UnixMilli(r.Timestamp.UnixMilli())
-		n := len(topics[r.Topic])
+		newTopic := startsTopic(call.records, i)
+		if newTopic {
+			replicas = topics[r.Topic]
+		}
+		n := len(replicas)
 		at := int(r.Partition)
 		if i < len(call.records)-call.internal {
-			at = w.choosePartition(r, n)
+			if newTopic {
+				partitioner = w.partitionerOf(r.Topic)
+			}
+			at = choosePartition(partitioner, r, n)
 		}
 		if at < 0 || at >= n {
 			err := ownership.Invalid(fmt.Sprintf("records[%d].Partition", i), at,
@@ -140,7 +158,7 @@ func (w *Writer) partition(call *write, topics map[string][]txnclient.Replicas) 
 			}
 			continue
 		}
-		if topics[r.Topic][at].Leader < 0 { // Wait outside the queue, so that other writes go on.
+		if replicas[at].Leader < 0 { // Wait outside the queue, so that other writes go on.
 			return outageError{fmt.Errorf("%s: %w", slotname.Join(r.Topic, int32(at)), kerr.LeaderNotAvailable)}
 		}
 		call.partitions[i] = txnclient.TopicPartition{Topic: r.Topic, Partition: int32(at)}
@@ -148,13 +166,16 @@ func (w *Writer) partition(call *write, topics map[string][]txnclient.Replicas) 
 	return errors.Join(errs...)
 }
 
-// choosePartition asks the partitioner for one of n partitions. The caller holds mu.
-func (w *Writer) choosePartition(r *kgo.Record, n int) int {
-	p := w.partitioners[r.Topic]
-	if p == nil {
-		p = w.f.cfg.Partitioner.ForTopic(r.Topic)
-		w.partitioners[r.Topic] = p
+// partitionerOf requires mu.
+func (w *Writer) partitionerOf(topic string) kgo.TopicPartitioner {
+	if w.partitioners[topic] == nil {
+		w.partitioners[topic] = w.f.cfg.Partitioner.ForTopic(topic)
 	}
+	return w.partitioners[topic]
+}
+
+// choosePartition asks a partitioner for one of n partitions.
+func choosePartition(p kgo.TopicPartitioner, r *kgo.Record, n int) int {
 	if by, ok := p.(kgo.TopicBackupPartitioner); ok { // Its Partition method panics.
 		return by.PartitionByBackup(r, n, &noBackup{left: n})
 	}

@@ -90,7 +90,10 @@ func firstPerPartition(batches []*Batch) (first []*Batch) {
 // produce sends one Produce request and sets the offset of each appended batch.
 func (c *Client) produce(ctx context.Context, leader int32, txnID string, batches []*Batch) map[*Batch]error {
 	byTopic, sent := map[string][]kmsg.ProduceRequestTopicPartition{}, map[TopicPartition]*Batch{}
+	size := len(txnID)
 	for _, b := range batches {
+		b.attempts++
+		size += len(b.raw) + requestOverheadPerBatch
 		byTopic[b.Topic] = append(byTopic[b.Topic], kmsg.ProduceRequestTopicPartition{Partition: b.Partition, Records: b.raw})
 		sent[b.TopicPartition] = b
 	}
@@ -101,7 +104,7 @@ func (c *Client) produce(ctx context.Context, leader int32, txnID string, batche
 	var resp *kmsg.ProduceResponse
 	err := c.awaitThrottle(ctx, leader)
 	if err == nil {
-		resp, err = request[*kmsg.ProduceResponse](ctx, c, c.Kgo.Broker(int(leader)), req)
+		resp, err = request[*kmsg.ProduceResponse](ctx, c, c.Kgo.Broker(int(leader)), sizedRequest{req, size})
 	}
 	results := make(map[*Batch]error, len(batches))
 	for _, b := range batches {
@@ -116,6 +119,12 @@ func (c *Client) produce(ctx context.Context, leader int32, txnID string, batche
 			if b := sent[TopicPartition{t.Topic, p.Partition}]; b != nil {
 				b.Offset, results[b] = p.BaseOffset, c.batchError(b, p)
 			}
+		}
+	}
+	for _, b := range batches {
+		if results[b] == nil && b.attempts == 1 { // The client may still hold an unanswered attempt.
+			putBuffer(b.raw)
+			b.raw = nil
 		}
 	}
 	return results

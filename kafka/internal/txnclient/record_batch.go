@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"hash/crc32"
-	"slices"
 	"strconv"
 	"sync"
 
@@ -25,8 +24,9 @@ func (tp TopicPartition) String() string { return tp.Topic + "/" + strconv.Itoa(
 type Batch struct {
 	TopicPartition
 	Records  []*kgo.Record
-	Bytes    int // An upper bound of the uncompressed size.
-	raw      []byte
+	Bytes    int    // An upper bound of the uncompressed size.
+	raw      []byte // From getBuffer, until the batch is appended.
+	attempts int
 	metrics  kgo.ProduceBatchMetrics
 	Offset   int64    // Base offset once appended; -1 if unknown.
 	Replicas Replicas // At the last attempt.
@@ -63,7 +63,7 @@ func (b *Batch) Encode(p ProducerID, sequence int32, compressor kgo.Compressor) 
 	for _, r := range b.Records {
 		last = max(last, r.Timestamp.UnixMilli())
 	}
-	raw := make([]byte, BatchHeaderSize, b.Bytes)
+	raw := getBuffer(b.Bytes)[:BatchHeaderSize]
 	for i, r := range b.Records {
 		raw = appendRecord(raw, r, r.Timestamp.UnixMilli()-first, int32(i))
 	}
@@ -79,14 +79,16 @@ func (b *Batch) Encode(p ProducerID, sequence int32, compressor kgo.Compressor) 
 		buf.Reset()
 		body := raw[BatchHeaderSize:]
 		if small, codec := compressor.Compress(buf, body); small != nil && len(small) < len(body) {
-			raw = slices.Concat(raw[:BatchHeaderSize], small)
+			defer putBuffer(raw)
+			raw = getBuffer(BatchHeaderSize + len(small))[:BatchHeaderSize]
+			raw = append(raw, small...)
 			out.Attributes |= int16(codec)
 			b.metrics.CompressionType = uint8(codec)
 		}
 	}
 	b.metrics.CompressedBytes = len(raw) - BatchHeaderSize
 	out.Length = int32(len(raw) - 12)
-	copy(raw, out.AppendTo(nil)) // Without records, out is only the header.
+	out.AppendTo(raw[:0]) // Without records, out is only the header.
 	binary.BigEndian.PutUint32(raw[17:], crc32.Checksum(raw[21:], castagnoli))
 	b.raw, b.Offset = raw, -1
 }
