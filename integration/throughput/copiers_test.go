@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 }
 
 // round is how long one side is measured before the other has its turn.
-const round = 10 * time.Second
+const round = 5 * time.Second
 
 var uncompressed = kgo.ProducerBatchCompression(kgo.NoCompression())
 
@@ -174,7 +174,7 @@ func (j job) runWorker(ctx context.Context, group string, cfg kafka.WorkerConfig
 	if err := kafka.CreateClaimsTopic(ctx, cfg.Config, j.seeds); err != nil {
 		return err
 	}
-	w, err := kafka.NewWorker(ctx, cfg, j.seeds)
+	w, err := kafka.NewWorker(ctx, cfg, j.seeds, uncompressed)
 	if err != nil {
 		return err
 	}

@@ -30,6 +30,7 @@ type counterSpec struct {
 	Broker, Group, In, Out string
 	Folder                 string // It survives a restart.
 	Profile                string // The file for a CPU profile up to the first report, or empty.
+	Copies                 bool   // The Worker has no state, and only copies the records.
 }
 
 // changelog has the name that Kafka Streams chooses.
@@ -61,6 +62,9 @@ func runCounter(text string) error {
 	restores := &restoreMeter{restored: map[string]bool{}, total: make(chan counterReport, 1)}
 	warnings := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	cfg := kafka.WorkerConfig{Config: s.config(), StateTopic: s.changelog(), Handle: s.count}
+	if s.Copies {
+		cfg = kafka.WorkerConfig{Config: s.config(), Handle: s.copy}
+	}
 	cfg.Hooks = ownership.Hooks{restores, ownership.NewLogHook(warnings)}
 	if _, err := kafka.NewWorker(context.Background(), cfg, kgo.SeedBrokers(s.Broker)); err != nil {
 		return err
@@ -87,6 +91,10 @@ func (s counterSpec) count(ctx context.Context, r *kgo.Record) ([]*kgo.Record, e
 	value := binary.BigEndian.AppendUint64(nil, n+1)
 	state.Put(r.Key, value)
 	return []*kgo.Record{{Topic: s.Out, Key: r.Key, Value: value}}, nil
+}
+
+func (s counterSpec) copy(_ context.Context, r *kgo.Record) ([]*kgo.Record, error) {
+	return []*kgo.Record{{Topic: s.Out, Key: r.Key, Value: r.Value}}, nil
 }
 
 func liveHeap() uint64 {
