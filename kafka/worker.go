@@ -59,7 +59,8 @@ type Worker struct {
 	health      *supervise.Supervisor
 	limit       blame.Limit // of the dead letters
 	newTarget   partition.NewTarget[*Partition]
-	external    atomic.Bool // Work stores its own offsets
+	external    atomic.Bool   // Work stores its own offsets
+	takeovers   ctxutil.Mutex // a semaphore; see takeOver
 	sampleLag   wake.Signal
 	background  sync.WaitGroup // its goroutines end when own begins to close
 
@@ -140,6 +141,7 @@ func newWorker(cfg WorkerConfig, newTarget partition.NewTarget[*Partition]) *Wor
 		limit:       blame.Limit{Group: cfg.Group, Config: "WorkerConfig", Field: "DeadLetterTopic", Enabled: cfg.DeadLetterTopic != "", Max: cfg.MaxConsecutiveRejections},
 		partitions:  map[string]*Partition{},
 		health:      supervise.New(supervise.Partitions, cfg.Config.withDefaults().Timing),
+		takeovers:   make(ctxutil.Mutex, maxConcurrentTakeovers),
 		sampleLag:   wake.NewSignal(),
 	}
 	w.external.Store(cfg.ExternalOffsets)
@@ -213,30 +215,6 @@ func (w *Worker) closeClients() {
 		w.changelog.Close()
 	}
 	w.disconnect()
-}
-
-// prepare takes over the partition's transactional id. It runs before any offset or record is read.
-func (w *Worker) prepare(ctx context.Context, g *slotgroup.Grant) error {
-	p := w.partition(g)
-	if w.cfg.Transactions == nil {
-		return nil
-	}
-	for _, in := range p.inputs[1:] { // An earlier owner without CoPartitioned may have left a transaction open.
-		if _, err := w.fence.TakeOverSlot(ctx, g, in.name()); err != nil {
-			return err
-		}
-	}
-	writer, err := w.fence.TakeOverSlot(ctx, g, g.Slot())
-	if err != nil {
-		return err
-	}
-	p.mu.Lock()
-	p.writer = &Writer{txn: writer}
-	if w.fence.SharesTransactions() {
-		p.markers = &fetch.MarkerWait{Limit: w.own.cfg.Timing.TTL}
-	}
-	p.mu.Unlock()
-	return nil
 }
 
 // partition returns the Partition of a grant, replacing that of the slot's previous grant.

@@ -155,8 +155,7 @@ func (w *world) read(topic string) map[string]int {
 	return kafkatest.Committed(w.t, w.opts(w.net.DialContext), topic)
 }
 
-// DESIGN 6: the old owner's transaction is ended before anything of the slot is read.
-// The old owner has told its transaction to end, and freezes with that on its way.
+// DESIGN 6: without shared transactions, the takeover precedes every read, even if the id is idle.
 func TestInitProducerBeforeReading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1, kfake.SeedTopics(4, "out"))
@@ -186,8 +185,12 @@ func TestInitProducerBeforeReading(t *testing.T) {
 		y := newDeliveries()
 		w.startWorker("a", func(c *WorkerConfig) {
 			c.Transactions = &FenceConfig{}
+			c.ExternalOffsets = true
 			c.Work = func(ctx context.Context, p *Partition) error {
 				note("Work")
+				if err := p.StartAt(ctx, 0); err != nil {
+					return err
+				}
 				return y.each(ctx, p)
 			}
 		})
@@ -430,27 +433,6 @@ func TestDoubtWithinATransaction(t *testing.T) {
 			t.Errorf("in the log is %v", got)
 		}
 		_ = x.Release(w.ctx())
-	})
-}
-
-// Slots whose transactional ids are with a silent broker, or cannot be had for now, do not
-// keep the others from being prepared.
-func TestPreparedInTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, slotgroup.MaxConcurrentPrepares+1)
-		var tries, held atomic.Int32
-		w.start("a", func(_ *Config, s *slotgroup.Role) {
-			s.ClaimAll = true
-			s.Prepare = func(ctx context.Context, _ *slotgroup.Grant) error {
-				if tries.Add(1) > slotgroup.MaxConcurrentPrepares {
-					return nil
-				}
-				<-ctx.Done() // no answer comes
-				return context.Cause(ctx)
-			}
-			s.Held = func(*slotgroup.Grant) { held.Add(1) }
-		})
-		w.until("all are held", func() bool { return held.Load() == slotgroup.MaxConcurrentPrepares+1 })
 	})
 }
 

@@ -28,7 +28,12 @@ func TestFreezeInSharedTransaction(t *testing.T) {
 func TestSharedTransactionsUnderFaults(t *testing.T) {
 	testutil.FullOnly(t)
 	t.Parallel()
-	testFaults(newCopiers(t, queueRelease, kafkaBrokers(t)))
+	for _, release := range releasesSince(t, queueRelease) {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			testFaults(newCopiers(t, release, kafkaBrokers(t)))
+		})
+	}
 }
 
 func TestSharedTransactionsOnOldestKafka(t *testing.T) {

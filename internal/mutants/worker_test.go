@@ -30,6 +30,18 @@ var kafkaFenceMutants = []mutant{
 		"Prepare:  w.prepare,", "",
 		"\tw.external.Store(", "\tw.cfg.Work = func(ctx context.Context, p *Partition) error { return errors.Join(w.prepare(ctx, p.g), cfg.Work(ctx, p)) }\n\tw.external.Store("},
 		"TestInitProducerBeforeReading", ""},
+	{"a takeover is deferred while a write without an offset can commit", "kafka/internal/txn/fence_deferred.go", []string{
+		`!f.client.IsStable(ctx, f.defaultCommit)`, `false`,
+	}, "TestLateWriteWithoutOffset", ""},
+	{"a takeover is deferred although this process has used the id", "kafka/internal/txn/fence_deferred.go", []string{
+		`users.used.Load() || `, ``,
+	}, "TestUsedIDIsTakenOverAgain", ""},
+	{"a takeover is deferred although a transaction is open", "kafka/internal/txnclient/transaction.go", []string{
+		` && t.State == "Empty"`, ``,
+	}, "TestOpenTransactionIsTakenOver", ""},
+	{"a takeover is deferred although the brokers have not described the id", "kafka/internal/txn/fence_deferred.go", []string{
+		`if idle[q.Value] {`, `if idle[q.Value] || true {`,
+	}, "TestTakeoversInTurns", ""},
 	{"a transaction whose end is unknown has failed", "kafka/internal/txn/writer_commit.go", []string{
 		"\tcase txnclient.NotExecuted(err):", "\tcase err != nil:",
 	}, "TestUnknownEnd", "kafka/internal/txn"},

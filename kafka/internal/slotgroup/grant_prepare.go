@@ -1,15 +1,11 @@
 package slotgroup
 
 import (
-	"context"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/ownership"
 )
-
-// MaxConcurrentPrepares limits concurrent prepare callbacks. More InitProducerID requests in flight gain nothing.
-const MaxConcurrentPrepares = 64
 
 // startPrepare runs the prepare callback in the background until it succeeds or the grant ends.
 // The caller holds mu.
@@ -18,7 +14,7 @@ func (m *Member) startPrepare(g *Grant) {
 	m.Go(func() {
 		began, backoff := m.clock.Now(), retry.Backoff{Min: 50 * time.Millisecond, Max: m.timing.RequestTimeout}
 		for try := 1; g.ctx.Err() == nil; try++ {
-			switch err := m.prepare(g); {
+			switch err := m.role.Prepare(g.ctx, g); {
 			case g.ctx.Err() != nil:
 			case err == nil:
 				m.markPrepared(g)
@@ -29,19 +25,6 @@ func (m *Member) startPrepare(g *Grant) {
 			}
 		}
 	})
-}
-
-// prepare calls the callback once. The timeout keeps an unresponsive broker from exhausting the semaphore.
-func (m *Member) prepare(g *Grant) error {
-	select {
-	case m.prepareLimit <- struct{}{}:
-		defer func() { <-m.prepareLimit }()
-	case <-g.ctx.Done():
-		return g.ctx.Err()
-	}
-	ctx, cancel := context.WithTimeout(g.ctx, 3*m.timing.RequestTimeout)
-	defer cancel()
-	return m.role.Prepare(ctx, g)
 }
 
 // markPrepared lets proofs confirm g, including the last one if it is recent enough.

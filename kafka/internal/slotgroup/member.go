@@ -75,7 +75,7 @@ type Role struct {
 	// Otherwise a resource is claimed only while a caller waits for it.
 	ClaimAll bool
 	// Prepare runs after a claim is read back and before its tenure can become Held.
-	// Errors go to OnTrouble and are retried for as long as the claim is valid.
+	// Errors go to OnTrouble and are retried for as long as the claim is valid. It runs for all grants at once.
 	Prepare func(ctx context.Context, g *Grant) error
 	// Held receives each grant when it first becomes Held, and must release it. It must not block.
 	Held func(g *Grant)
@@ -127,7 +127,6 @@ type Member struct {
 	membersChanged             wake.Signal
 	rebalanceBegan             wake.Signal
 	reportsChanged             wake.Signal
-	prepareLimit               chan struct{} // Semaphore for Role.Prepare.
 	statusQueue                *claimlog.AppendQueue[claimlog.Record]
 	onProbation                atomic.Bool
 	probationDone              chan struct{}
@@ -174,7 +173,6 @@ func New(base *mode.Base, mapping slotname.Mapping, role Role) *Member {
 		membersChanged: wake.NewSignal(),
 		rebalanceBegan: wake.NewSignal(),
 		reportsChanged: wake.NewSignal(),
-		prepareLimit:   make(chan struct{}, MaxConcurrentPrepares),
 		statusQueue:    claimlog.NewAppendQueue[claimlog.Record](),
 		probationDone:  make(chan struct{}),
 		slots:          map[string]*slot{},

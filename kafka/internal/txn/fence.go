@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/groupcommit"
 	"github.com/tenure-go/tenure/kafka/internal/checkpoint"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
@@ -104,7 +105,8 @@ type Fence struct {
 	stop           context.CancelCauseFunc
 	senders        sync.WaitGroup
 	admission      admission
-	shared         *sharedQueue // Nil unless the Writers share transactions.
+	shared         *sharedQueue               // Nil unless the Writers share transactions.
+	idleQueries    *groupcommit.Queue[string] // Set with shared.
 
 	mu        sync.Mutex // Orders additions to senders before Close waits.
 	closeOnce sync.Once
@@ -143,7 +145,10 @@ func Open(ctx context.Context, group Group, cfg Config, opts ...kgo.Opt) (*Fence
 }
 
 // ShareTransactions lets commits with an offset share transactions; see sharedQueue. Call it before the first takeover.
-func (f *Fence) ShareTransactions() { f.shared = newSharedQueue(f) }
+func (f *Fence) ShareTransactions() {
+	f.shared = newSharedQueue(f)
+	f.idleQueries = newIdleQueries(f)
+}
 
 // SharesTransactions reports whether ShareTransactions was called.
 func (f *Fence) SharesTransactions() bool { return f.shared != nil }

@@ -86,7 +86,7 @@ func (w *Writer) fenceOthers(ctx context.Context) (fence.Verdict, error) {
 		return fence.NotApplied, err
 	}
 	for !mode.Finished(w.tenure) {
-		err := w.initProducer(ctx, txnclient.ProducerID{TxnID: w.txnID, ID: -1, Epoch: -1}, w.f.cfg.TransactionTimeout)
+		err := w.initProducer(ctx, txnclient.AnyEpoch(w.txnID), w.f.cfg.TransactionTimeout)
 		if err == nil {
 			report.resolved(w, ownership.Applied)
 			return fence.Accepted, nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
@@ -18,7 +19,7 @@ type producer struct {
 	txnclient.ProducerID
 	sequences  map[txnclient.TopicPartition]int32 // Next sequence numbers in this epoch.
 	timeout    time.Duration                      // The transaction timeout that the coordinator has.
-	usable     bool                               // Initialized, and not known to be fenced.
+	usable     bool                               // Initialized or deferred, and not known to be fenced.
 	open       bool                               // A transaction may still be open on the coordinator.
 	needsEpoch bool                               // The next transaction needs a new epoch.
 	lastUsed   time.Time                          // When the coordinator last confirmed the epoch.
@@ -27,6 +28,7 @@ type producer struct {
 	watcher    *Writer                            // It confirms markers in the background.
 
 	markers *expectedMarkers // Has a lock of its own.
+	used    *atomic.Bool     // See producerUsers.
 }
 
 func (p *producer) set(next txnclient.ProducerID) {
@@ -49,6 +51,7 @@ type producerUsers struct {
 	takeover ctxutil.Mutex // Guards writers.
 	writers  []*Writer     // They share one producer.
 	markers  expectedMarkers
+	used     atomic.Bool // This process has sent InitProducerID.
 }
 
 func (r *Producers) get(key string) *producerUsers {
@@ -85,7 +88,7 @@ func (u *producerUsers) attach(w *Writer) {
 		}
 		return old.ended() || old.g.Assignment() != w.g.Assignment()
 	})
-	w.producer = &producer{turn: make(ctxutil.Mutex, 1), markers: &u.markers}
+	w.producer = &producer{turn: make(ctxutil.Mutex, 1), markers: &u.markers, used: &u.used}
 	if len(u.writers) > 0 {
 		w.producer = u.writers[0].producer
 	}
@@ -119,6 +122,7 @@ func (p *producer) unlock(tx *transaction) {
 
 // initProducer sends one InitProducerID and adopts the result.
 func (w *Writer) initProducer(ctx context.Context, from txnclient.ProducerID, timeout time.Duration) error {
+	w.producer.used.Store(true)
 	next, err := w.f.client.InitProducer(ctx, from, timeout)
 	if p := w.producer; err == nil {
 		p.set(next)

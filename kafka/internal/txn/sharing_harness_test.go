@@ -33,7 +33,7 @@ func withSharing(t *testing.T, test func(t *testing.T, s *sharingFixture)) {
 	eachProtocol(t, func(t *testing.T, base *txnFixture) {
 		s := &sharingFixture{txnFixture: base, accepted: map[string]int{}}
 		s.fence = s.newFence(Config{Partitioner: kgo.ManualPartitioner(), TransactionTimeout: 10 * time.Minute})
-		s.fence.shared = newSharedQueue(s.fence)
+		s.fence.ShareTransactions()
 		for i := range s.writers {
 			s.takeOver(i)
 		}

@@ -21,7 +21,8 @@ import (
 //
 // A takeover calls InitProducerID, which aborts the previous owner's transaction, before the new owner reads offsets or
 // state. The previous owner then gets PRODUCER_FENCED. That code can also mean that a transaction has timed out, so an
-// owner that gets it confirms its membership and takes over again.
+// owner that gets it confirms its membership and takes over again. A Worker defers the takeover of an idle id; see
+// fence_deferred.go.
 
 // commit runs calls as one transaction and gives them their verdicts.
 func (w *Writer) commit(ctx context.Context, calls []*writeCall) {

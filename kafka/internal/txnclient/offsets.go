@@ -91,6 +91,20 @@ func (c *Client) CommitOffset(ctx context.Context, meta GroupMeta, at Commit) er
 	return CodeError("OffsetCommit", resp.Topics[0].Partitions[0].ErrorCode)
 }
 
+// IsStable reports whether the group confirms that no open transaction has an offset of the partition.
+func (c *Client) IsStable(ctx context.Context, at TopicPartition) bool {
+	group := kmsg.NewOffsetFetchRequestGroup()
+	group.Group = c.Group
+	group.Topics = []kmsg.OffsetFetchRequestGroupTopic{{Topic: at.Topic, Partitions: []int32{at.Partition}}}
+	req := &kmsg.OffsetFetchRequest{RequireStable: true, Groups: []kmsg.OffsetFetchRequestGroup{group}}
+	resp, err := request[*kmsg.OffsetFetchResponse](ctx, c, c.Kgo, req)
+	if err != nil || len(resp.Groups) != 1 || resp.Groups[0].ErrorCode != 0 {
+		return false
+	}
+	topics := resp.Groups[0].Topics
+	return len(topics) == 1 && len(topics[0].Partitions) == 1 && topics[0].Partitions[0].ErrorCode == 0
+}
+
 // ListOffset returns the offset at a timestamp. The timestamp -2 is the start of the log and -1 its end.
 func (c *Client) ListOffset(ctx context.Context, at TopicPartition, timestamp int64, isolation int8) (int64, error) {
 	req := kmsg.NewPtrListOffsetsRequest()

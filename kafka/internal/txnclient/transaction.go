@@ -18,6 +18,9 @@ type ProducerID struct {
 	Epoch int16
 }
 
+// AnyEpoch returns the argument of an unconditional InitProducer.
+func AnyEpoch(txnID string) ProducerID { return ProducerID{TxnID: txnID, ID: -1, Epoch: -1} }
+
 func (c *Client) coordinatorOf(p ProducerID) kmsg.Requestor {
 	if c.Coordinators != nil {
 		return c.Coordinators.Of(p.TxnID)
@@ -26,7 +29,7 @@ func (c *Client) coordinatorOf(p ProducerID) kmsg.Requestor {
 }
 
 // InitProducer returns the next epoch and fences all earlier ones, after ending any open transaction.
-// It is unconditional if the id and epoch of p are -1; otherwise it fails if p has been fenced.
+// Except for AnyEpoch, it fails if p has been fenced.
 func (c *Client) InitProducer(ctx context.Context, p ProducerID, txnTimeout time.Duration) (ProducerID, error) {
 	resp, err := request[*kmsg.InitProducerIDResponse](ctx, c, c.coordinatorOf(p), &kmsg.InitProducerIDRequest{
 		TransactionalID: &p.TxnID, ProducerID: p.ID, ProducerEpoch: p.Epoch, TransactionTimeoutMillis: int32(txnTimeout.Milliseconds()),
@@ -101,4 +104,22 @@ func (c *Client) EndingTransactions(ctx context.Context, prefix string) (ids []s
 		}
 	}
 	return ids, CodeError("ListTransactions", resp.ErrorCode)
+}
+
+// WithoutTransaction returns the ids that have had no transaction since their last InitProducerID. It leaves out those that the
+// brokers do not describe.
+func (c *Client) WithoutTransaction(ctx context.Context, ids []string) map[string]bool {
+	if !c.listsTransactions {
+		return nil
+	}
+	// kgo merges the responses of the coordinators that have answered.
+	resp, _ := request[*kmsg.DescribeTransactionsResponse](ctx, c, c.Kgo, &kmsg.DescribeTransactionsRequest{TransactionalIDs: ids})
+	if resp == nil {
+		return nil
+	}
+	idle := map[string]bool{}
+	for _, t := range resp.TransactionStates {
+		idle[t.TransactionalID] = t.ErrorCode == 0 && t.State == "Empty" || t.ErrorCode == kerr.TransactionalIDNotFound.Code
+	}
+	return idle
 }

@@ -1,0 +1,50 @@
+package kafka
+
+import (
+	"context"
+
+	"github.com/tenure-go/tenure/kafka/internal/fetch"
+	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
+	"github.com/tenure-go/tenure/kafka/internal/txn"
+)
+
+// maxConcurrentTakeovers is where more InitProducerID requests in flight gain nothing.
+const maxConcurrentTakeovers = 64
+
+// prepare fences the partition's former owners. It runs before any offset or record is read.
+func (w *Worker) prepare(ctx context.Context, g *slotgroup.Grant) error {
+	p := w.partition(g)
+	if w.cfg.Transactions == nil {
+		return nil
+	}
+	for _, in := range p.inputs[1:] { // An earlier owner without CoPartitioned may have left a transaction open.
+		if _, err := w.takeOver(ctx, g, in.name()); err != nil {
+			return err
+		}
+	}
+	writer, err := w.takeOver(ctx, g, g.Slot())
+	if err != nil {
+		return err
+	}
+	p.mu.Lock()
+	p.writer = &Writer{txn: writer}
+	if w.fence.SharesTransactions() {
+		p.markers = &fetch.MarkerWait{Limit: w.own.cfg.Timing.TTL}
+	}
+	p.mu.Unlock()
+	return nil
+}
+
+// takeOver makes one attempt. The timeout keeps an unresponsive broker from exhausting the semaphore.
+func (w *Worker) takeOver(ctx context.Context, g *slotgroup.Grant, slot string) (*txn.Writer, error) {
+	if writer := w.fence.DeferTakeOver(ctx, g, slot); writer != nil {
+		return writer, nil
+	}
+	if err := w.takeovers.Lock(ctx); err != nil {
+		return nil, err
+	}
+	defer w.takeovers.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, 3*w.client.Timeout)
+	defer cancel()
+	return w.fence.TakeOverSlot(ctx, g, slot)
+}
