@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -45,7 +44,7 @@ const (
 // handler is one attempt to run WorkerConfig.Handle. It commits only results that have no unfinished record before
 // them, so each input is either committed with its output or dead letter, or delivered again.
 //
-// One offset therefore describes what is done. Storing the gaps would let later batches pass a slow record, but no other
+// One offset therefore describes what is done. Storing the gaps would let commits pass a slow record, but no other
 // consumer could continue from such an offset.
 type handler struct {
 	p          *Partition
@@ -54,9 +53,9 @@ type handler struct {
 	sizer      partition.Sizer // Of the commits.
 	rejections blame.Count     // At the committed offset.
 	checked    atomic.Pointer[time.Time]
-
-	patience time.Duration             // Of the current batch: outagePatience, or 0 if its records run one at a time.
-	advanced atomic.Pointer[time.Time] // When a record last had its first attempt.
+	advanced   atomic.Pointer[time.Time] // When a record last had its first attempt.
+	overdue    atomic.Int32              // The records that an outage keeps failing beyond MaxAttempts.
+	chunks     *recordChunks             // nil between batches, and with concurrent calls.
 }
 
 func handleRecords(ctx, writing context.Context, p *Partition) error {
@@ -76,69 +75,95 @@ func handleRecords(ctx, writing context.Context, p *Partition) error {
 	}
 }
 
-// handleBatch starts no call once ctx has ended. The running calls can then finish until writing ends. It returns the records
-// that must be handled again, because they may have read state that was not committed.
+// handleBatch handles a batch, which it extends while records are unfinished. Once ctx has ended, it only completes what it has
+// begun, until writing ends. It returns the records that must be handled again, because they may have read state that was not
+// committed.
 func (h *handler) handleBatch(ctx, writing context.Context, records []*kgo.Record) (again []*kgo.Record, _ error) {
 	w := h.p.w
-	h.patience = 0
-	if min(h.cfg.Concurrency, len(records)) > 1 {
-		h.patience = outagePatience
+	if h.cfg.Concurrency == 1 {
+		h.chunks = new(recordChunks)
 	}
 	running, abort := context.WithCancel(writing)
 	defer abort()
 	calls := ctxutil.Checking(running, writing)
-	batch := keyorder.Start(ctx, records, keyorder.Config{
-		Process: func(starting context.Context, r *kgo.Record) keyorder.Result {
-			return h.process(ctxutil.Checking(starting, ctx), calls, r)
-		},
+	retrying, endRetries := context.WithCancel(ctx)
+	retries := ctxutil.Checking(retrying, ctx)
+	window := keyorder.Start(ctx, records, keyorder.Config{
+		Process:      func(c *keyorder.Call) keyorder.Result { return h.process(retries, calls, c) },
 		Concurrency:  h.cfg.Concurrency,
 		OrderNilKeys: h.p.store != nil,
-		MaxBytes:     max(1, min(maxCommitBytes, w.fence.MaxBytes(), w.fetcher.Share())),
+		MaxBytes:     func() int { return max(1, min(maxCommitBytes, w.fence.MaxBytes(), w.fetcher.Share())) },
 		MaxWait:      partition.BatchTime,
+		More:         func(held int) []*kgo.Record { return h.more(ctx, held) },
+		Changed:      h.p.stream.Changed(),
 	})
 	defer func() {
+		endRetries()
 		if ctx.Err() == nil { // The batch has failed, and the running calls would delay its retry.
 			abort()
 		}
-		batch.Stop()
+		window.Stop()
+		h.chunks = nil
 		if h.p.store != nil {
 			h.p.store.DropUncommitted()
 		}
 	}()
-	for results := batch.Next(); len(results) > 0; results = batch.Next() {
+	for results := window.Next(); len(results) > 0; results = window.Next() {
 		undone, err := h.commit(context.WithoutCancel(ctx), results)
 		if err != nil {
 			return nil, h.limit.StoreBlock(err, h.rejections, func(blocked blame.Count) error { return h.storeCount(ctx, blocked) })
 		}
+		h.p.releaseCommitted()
 		if undone != nil {
-			return records[slices.Index(records, undone)+1:], context.Cause(ctx)
+			return window.After(undone), context.Cause(ctx)
 		}
 	}
 	return nil, context.Cause(ctx)
 }
 
+// more returns no records during an outage. A live stream would otherwise keep outagePatience from ending.
+func (h *handler) more(ctx context.Context, held int) []*kgo.Record {
+	if h.overdue.Load() > 0 {
+		return nil
+	}
+	return h.p.extendBatch(ctx, h.cfg.MaxBatch-held)
+}
+
 // process calls Handle until it succeeds or has used its attempts. A result with an error that is not final is a dead letter.
-func (h *handler) process(ctx, calls context.Context, r *kgo.Record) keyorder.Result {
+// The end of ctx ends the retries, and the end of calls also prevents the first attempt.
+func (h *handler) process(ctx, calls context.Context, c *keyorder.Call) keyorder.Result {
+	if !h.mayContinue(ctx) && calls.Err() != nil {
+		return keyorder.Result{Err: context.Cause(calls), Final: true}
+	}
+	began := h.checked.Load()
+	if h.advanced.Load() != began { // A store for each record is slower.
+		h.advanced.Store(began)
+	}
+	result := h.attempt(calls, c.Record)
+	if result.Err == nil || result.Final {
+		return result
+	}
+	return h.retry(ctx, calls, c, *began, result.Err)
+}
+
+// retry continues process after the first attempt has failed.
+func (h *handler) retry(ctx, calls context.Context, c *keyorder.Call, began time.Time, err error) keyorder.Result {
+	r := c.Record
 	backoff := retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 	var doubts blame.Doubts
 	var faults, outages int
-	for h.mayContinue(ctx) {
-		began := h.checked.Load()
-		if faults+outages == 0 {
-			h.advanced.Store(began)
-		}
-		result := h.attempt(calls, r)
-		err := result.Err
-		if err == nil || result.Final {
-			return result
-		}
-		switch cause := blame.Classify(err, r); {
-		case ctx.Err() != nil: // The error may only report the stop.
-		case cause == blame.Marked:
+	for ctx.Err() == nil { // Otherwise the error may only report the stop.
+		cause := blame.Classify(err, r)
+		switch cause {
+		case blame.Marked:
 			return h.reject(r, err)
-		case cause == blame.Outage:
+		case blame.Outage:
 			outages++
-			if outages >= h.cfg.MaxAttempts && time.Since(*h.advanced.Load()) >= h.patience {
+			if outages == h.cfg.MaxAttempts {
+				h.overdue.Add(1)
+				defer h.overdue.Add(-1)
+			}
+			if outages >= h.cfg.MaxAttempts && (c.IsAlone() || time.Since(*h.advanced.Load()) >= outagePatience) {
 				return keyorder.Result{Err: blame.AtRecord(r, &RecordError{Record: r, Err: err}), Final: true}
 			}
 		default:
@@ -148,13 +173,28 @@ func (h *handler) process(ctx, calls context.Context, r *kgo.Record) keyorder.Re
 				return h.reject(r, err)
 			}
 		}
-		if ctx.Err() == nil {
-			h.p.loop.Retrying(*began, err)
+		h.p.loop.Retrying(began, err)
+		h.noteProgress(c)
+		c.Backoff(ctx, backoff.Next(), cause == blame.Outage || cause == blame.Doubtful)
+		if ctx.Err() != nil {
+			break
 		}
-		h.p.Tenure().Progress()
-		_ = backoff.Wait(ctx)
+		h.noteProgress(c)
+		began = time.Now()
+		result := h.attempt(calls, r)
+		if result.Err == nil || result.Final {
+			return result
+		}
+		err = result.Err
 	}
 	return keyorder.Result{Err: context.Cause(ctx), Final: true}
+}
+
+// noteProgress tells the watchdog of a retry, unless that could hide an earlier call that hangs.
+func (h *handler) noteProgress(c *keyorder.Call) {
+	if c.IsEarliest() {
+		h.p.Tenure().Progress()
+	}
 }
 
 // mayContinue keeps a process that was frozen from starting more records. ctx.Err makes a system call for that, which is too
@@ -173,32 +213,29 @@ func (h *handler) call(ctx context.Context, r *kgo.Record) (result keyorder.Resu
 	if r.Context != nil {
 		ctx = ctxutil.WithValues(ctx, r.Context)
 	}
-	input := shallowCopy(r)
+	input := h.chunks.copyOf(r, fetch.RecordMemory(r))
 	input.Context = ctx // kotel derives the context of a processing span from it.
 	result.Err = usercode.Recover(func() error {
 		output, err := h.cfg.Handle(ctx, input)
 		if err != nil {
 			return err
 		}
-		for _, out := range output {
-			if out != nil { // The commit refuses it.
-				out = shallowCopy(out)
-				if out.Context == nil {
-					out.Context = r.Context
-				}
-				result.Bytes += fetch.RecordMemory(out)
+		result.Output = h.chunks.slice(len(output))
+		for i, out := range output {
+			if out == nil { // The commit refuses it.
+				continue
 			}
-			result.Output = append(result.Output, out)
+			bytes := fetch.RecordMemory(out)
+			out = h.chunks.copyOf(out, bytes)
+			if out.Context == nil {
+				out.Context = r.Context
+			}
+			result.Output[i] = out
+			result.Bytes += bytes
 		}
 		return nil
 	})
 	return result
-}
-
-func shallowCopy(r *kgo.Record) *kgo.Record {
-	c := *r
-	c.Headers = slices.Clone(r.Headers)
-	return &c
 }
 
 // commit commits results up to the first one that blocks the partition, whose error it returns. It also stops after a record

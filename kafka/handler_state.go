@@ -11,7 +11,8 @@ import (
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
-// attempt is call with the partition's state, if there is one. A final result reports a misuse of the state.
+// attempt calls Handle once. If the partition has state, later calls see this call's writes only if it succeeds. A call that
+// misuses the state gets a final result.
 func (h *handler) attempt(ctx context.Context, r *kgo.Record) keyorder.Result {
 	if h.p.store == nil {
 		return h.call(ctx, r)

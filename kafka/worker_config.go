@@ -28,8 +28,9 @@ type WorkerConfig struct {
 	// input, so read_committed consumers see them exactly once. Set either Handle or Work.
 	//
 	// ctx has the values that kgo hooks gave the record, such as its trace, and so does an output without a Context. ctx is
-	// also r.Context. It ends at once if the tenure is Suspect or Lost. On Close or a rebalance no new call starts, and ctx ends
-	// in time to commit within Timing.Drain. Handle is called again for records that were not committed.
+	// also r.Context. It ends at once if the tenure is Suspect or Lost. On Close or a rebalance only the records before the last
+	// started one still start, and ctx ends in time to commit within Timing.Drain. Handle is called again for records that were
+	// not committed.
 	// It may change r and return it, but must not overwrite the bytes of its key, value or headers.
 	//
 	// An error or panic blocks the partition at the record, unless the record goes to DeadLetterTopic.
@@ -83,7 +84,7 @@ type WorkerConfig struct {
 	MaxBufferedBytes int64
 	// MaxBatch limits the records that Next returns at once. From 1 to MaxBuffered; default 500, or 5,000 with Handle, or
 	// MaxBuffered if that is less. Batches are smaller if MaxBufferedBytes or a producer quota requires it, and while the
-	// worker looks for the record that fails.
+	// worker looks for the record that fails. With Handle, it limits the uncommitted records of a partition.
 	MaxBatch int
 	// OnFailure decides what happens after a [Failure]. It must not block. Default, and if it panics: Retry.
 	OnFailure func(Failure) Decision

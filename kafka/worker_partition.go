@@ -216,9 +216,14 @@ func (p *Partition) take() (_ Batch, changed bool, _ error) {
 		return Batch{}, false, p.failed
 	}
 	batch, changed, err := p.takeFromInputs()
-	if len(batch.Records) == 0 {
-		return Batch(batch), changed, err
+	if len(batch.Records) > 0 {
+		p.noteTaken()
 	}
+	return Batch(batch), changed, err
+}
+
+// noteTaken follows each removal of records from the buffers. The caller holds mu.
+func (p *Partition) noteTaken() {
 	p.taken = time.Now()
 	p.idleSince = p.taken
 	for _, in := range p.inputs {
@@ -226,7 +231,6 @@ func (p *Partition) take() (_ Batch, changed bool, _ error) {
 			in.rewind(delivered[0].Record.Offset) // after StartAt, or in a truncated log
 		}
 	}
-	return Batch(batch), changed, err
 }
 
 func (p *Partition) takeFromInputs() (_ fetch.Batch, changed bool, _ error) {
@@ -236,6 +240,39 @@ func (p *Partition) takeFromInputs() (_ fetch.Batch, changed bool, _ error) {
 	}
 	batch, err := p.join.Take(limit(p.stream.State()))
 	return batch, len(batch.Records) > 0, err
+}
+
+// extendBatch adds up to limit records to the last batch without waiting, and returns them. It is no progress for the watchdog.
+// It leaves errors and gaps to the next call of Next.
+func (p *Partition) extendBatch(ctx context.Context, limit int) (records []*kgo.Record) {
+	if limit <= 0 || !p.loop.MayExtend() {
+		return nil
+	}
+	if p.join == nil {
+		records = p.stream.Extend(limit)
+	} else {
+		records = p.join.Extend(limit)
+	}
+	for _, in := range p.inputs {
+		in.stream.RequestMore()
+	}
+	if len(records) == 0 {
+		return nil
+	}
+	p.mu.Lock()
+	p.noteTaken()
+	p.mu.Unlock()
+	p.loop.Extending()
+	p.w.fetcher.PollStarted(ctx)
+	p.w.fetcher.Delivered(records)
+	return records
+}
+
+// releaseCommitted removes the committed records from the last batch, which makes room for extendBatch.
+func (p *Partition) releaseCommitted() {
+	for i, at := range p.committedPositions() {
+		p.inputs[i].stream.Release(at.Offset)
+	}
 }
 
 // awaitChange waits until tryPoll may have a result, or must run again to satisfy the watchdog.

@@ -39,7 +39,7 @@ var stateMutants = []mutant{
 	{"results that have read a dead letter's state are committed", "kafka/handler.go", []string{"len(first.Writes) > 0", "false"}, "TestDeadLetterLeavesNoState", ""},
 	{"records are handled again with their own writes", "kafka/handler.go", []string{"h.p.store.DropUncommitted()", ""}, "TestDeadLetterLeavesNoState", ""},
 	{"concurrent calls use each other's keys", "kafka/handler_state.go", []string{"h.cfg.Concurrency > 1", "false"}, "TestMisusedState", ""},
-	{"records without a key change their state at once", "kafka/internal/keyorder/keyorder.go", []string{" || b.cfg.OrderNilKeys", ""}, "TestRecordsWithoutAKey", ""},
+	{"records without a key change their state at once", "kafka/internal/keyorder/keys.go", []string{" || w.cfg.OrderNilKeys", ""}, "TestRecordsWithoutAKey", ""},
 	{"Work continues after a failed commit", alignedCommit, []string{"p.setFailed(earlierCommitError(err))", ""}, "TestWorkCannotContinue", ""},
 	{"a transaction has only the first topic's offset", alignedCommit, []string{"at.Joined = offsets[1:]", ""}, "TestCommitCoversTheEarlierRecords", ""},
 	{"a commit covers later records of another topic", fetchJoin, []string{"j.uncommitted[:records]", "j.uncommitted"}, "TestCommitCoversTheEarlierRecords", ""},

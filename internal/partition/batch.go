@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -31,11 +32,13 @@ func (l *Loop) Polling() {
 }
 
 // BatchSize returns the most records that the next batch may have. quota is how many fit a producer's quota.
-func (l *Loop) BatchSize(quota int) int {
+func (l *Loop) BatchSize(quota int) int { return l.batchSize(min(l.MaxBatch, quota)) }
+
+func (l *Loop) batchSize(limit int) int {
 	trial := l.Supervisor.Quarantine.BatchLimit(l.Number)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.sizer.Next(l.MaxBatch, trial, quota)
+	return l.sizer.Next(limit, trial)
 }
 
 // Delivering records that the Target is about to get at least one record.
@@ -47,11 +50,19 @@ func (l *Loop) Delivering(ctx context.Context, records []*kgo.Record) {
 	l.mu.Unlock()
 	l.Supervisor.Working(l.Number)
 	var only quarantine.Record
-	if pending := l.Pending(); len(records) == 1 && pending.Records == 1 {
-		only = quarantine.Record{From: l.Position(pending.Input).Next, Next: records[0].Offset + 1, Input: pending.Input}
+	if len(records) == 1 {
+		if pending := l.Pending(); pending.Records == 1 {
+			only = quarantine.Record{From: l.Position(pending.Input).Next, Next: records[0].Offset + 1, Input: pending.Input}
+		}
 	}
 	l.Supervisor.Quarantine.Delivering(ctx, l.Number, len(records), only)
 }
+
+// MayExtend reports whether records may be added to the last batch. A batch that was limited to find a record must run alone.
+func (l *Loop) MayExtend() bool { return l.batchSize(math.MaxInt) == math.MaxInt }
+
+// Extending records that the last batch is about to get more records. A call that hangs still counts as slow.
+func (l *Loop) Extending() { l.Supervisor.Working(l.Number) }
 
 // Writing records the start of a write that need not follow a delivery.
 func (l *Loop) Writing() { l.begin(working) }

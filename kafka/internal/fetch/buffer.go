@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"slices"
+	"sort"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -10,12 +11,19 @@ import (
 type recordBuffer struct {
 	segments       []segment
 	records, bytes int
-	memory         int  // what the segments keep alive
-	held           int  // what the last batch keeps alive besides
-	continues      bool // the next fetch follows the previous one, not a seek
+	memory         int           // what the segments keep alive
+	held           int           // what the last batch keeps alive besides
+	heldParts      []heldSegment // the parts of held
+	continues      bool          // the next fetch follows the previous one, not a seek
 
 	fetched int64 // the offset after the last fetched record or marker, or -1
 	Cursor
+}
+
+// heldSegment is a segment whose records have all been delivered.
+type heldSegment struct {
+	last   int64 // the offset of its last record
+	memory int
 }
 
 // Cursor says what the consumer has received since the last start.
@@ -78,12 +86,20 @@ func (b *recordBuffer) put(s segment) {
 func (b *recordBuffer) take(limit, maxMemory int) (batch Batch) {
 	b.releaseBatch()
 	b.BeforeBatch = b.Delivered
+	gap := false
 	if !b.empty() {
-		batch.Gap, b.segments[0].gap = b.segments[0].gap, false
+		gap, b.segments[0].gap = b.segments[0].gap, false
 	}
+	batch = b.extend(limit, maxMemory)
+	batch.Gap = gap
+	return batch
+}
+
+// extend is take for records that join the last batch. maxMemory applies to all of that batch.
+func (b *recordBuffer) extend(limit, maxMemory int) (batch Batch) {
 	for !b.empty() && !b.segments[0].gap && len(batch.Records) < limit {
 		s := &b.segments[0]
-		if len(batch.Records) > 0 && b.held+s.memory > maxMemory {
+		if len(b.LastBatch)+len(batch.Records) > 0 && b.held+s.memory > maxMemory {
 			break
 		}
 		s.started = true
@@ -103,6 +119,7 @@ func (b *recordBuffer) take(limit, maxMemory int) (batch Batch) {
 			b.Position = s.end
 			b.memory -= s.memory
 			b.held += s.memory
+			b.heldParts = append(b.heldParts, heldSegment{b.Delivered, s.memory})
 			b.segments[0], b.segments = segment{}, b.segments[1:]
 		} else {
 			b.Position = positionBetween(batch.Records[len(batch.Records)-1], s.records[0])
@@ -110,9 +127,9 @@ func (b *recordBuffer) take(limit, maxMemory int) (batch Batch) {
 	}
 	batch.Next = b.Position.Offset
 	batch.Epoch = b.Position.Epoch
-	b.LastBatch = make([]Delivery, len(batch.Records))
-	for i, r := range batch.Records {
-		b.LastBatch[i] = Delivery{r, PositionAfter(r)}
+	b.LastBatch = slices.Grow(b.LastBatch, len(batch.Records))
+	for _, r := range batch.Records {
+		b.LastBatch = append(b.LastBatch, Delivery{r, PositionAfter(r)})
 	}
 	return batch
 }
@@ -126,12 +143,12 @@ func (b *recordBuffer) skipMarkers() {
 	}
 }
 
-// peek returns the records that take would return. It must follow skipMarkers.
+// peek returns the records that extend would return, or take after releaseBatch. It must follow skipMarkers.
 func (b *recordBuffer) peek(limit, maxMemory int) (records []*kgo.Record) {
-	memory := 0
+	memory := b.held
 	for i, s := range b.segments {
 		memory += s.memory
-		if len(records) == limit || i > 0 && (s.gap || memory > maxMemory) {
+		if len(records) == limit || i+len(b.LastBatch) > 0 && (s.gap || memory > maxMemory) {
 			break
 		}
 		records = append(records, s.records[:min(len(s.records), limit-len(records))]...)
@@ -142,7 +159,22 @@ func (b *recordBuffer) peek(limit, maxMemory int) (records []*kgo.Record) {
 // releaseBatch records that Work is done with its last batch.
 func (b *recordBuffer) releaseBatch() {
 	b.held = 0
+	b.heldParts = nil
 	b.LastBatch = nil
+}
+
+// releaseBefore removes the records before an offset from the last batch.
+func (b *recordBuffer) releaseBefore(offset int64) {
+	for len(b.heldParts) > 0 && b.heldParts[0].last < offset {
+		b.held -= b.heldParts[0].memory
+		b.heldParts = b.heldParts[1:]
+	}
+	n := sort.Search(len(b.LastBatch), func(i int) bool { return b.LastBatch[i].After.Offset > offset })
+	b.LastBatch = append([]Delivery(nil), b.LastBatch[n:]...) // The old array would keep the records alive.
+}
+
+func (b *recordBuffer) hasGap() bool {
+	return slices.ContainsFunc(b.segments, func(s segment) bool { return s.gap })
 }
 
 // segmentsWithin returns how many segments fit into maxMemory beside the last batch, or must stay regardless.

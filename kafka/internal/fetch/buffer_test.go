@@ -50,3 +50,17 @@ func TestLargeRecordsFillTheBuffer(t *testing.T) {
 		t.Errorf("an empty buffer has %d bytes", b.bytes)
 	}
 }
+
+func TestExtensionStopsAtAGap(t *testing.T) {
+	f := new(Fetcher)
+	f.budget.share.Store(1 << 20)
+	s := f.NewStream(StreamConfig{})
+	join := NewJoin([]*Stream{s})
+	s.buffer.put(newSegment([]*kgo.Record{{Offset: 7}}, false, false))
+	s.buffer.take(1, f.Share())
+	s.buffer.put(segment{gap: true, end: kgo.EpochOffset{Offset: 3}})
+	s.buffer.put(newSegment([]*kgo.Record{{Offset: 3}}, false, false))
+	if n := len(s.Extend(10)) + len(join.Extend(10)); n > 0 {
+		t.Errorf("%d records of a truncated log have joined the batch", n)
+	}
+}

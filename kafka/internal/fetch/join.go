@@ -59,7 +59,15 @@ type head struct {
 }
 
 // Take is [Stream.Take] for all Streams. It sets only Records.
-func (j *Join) Take(limit int) (batch Batch, _ error) {
+func (j *Join) Take(limit int) (Batch, error) { return j.merge(limit, false) }
+
+// Extend is [Stream.Extend] for all Streams.
+func (j *Join) Extend(limit int) []*kgo.Record {
+	batch, _ := j.merge(limit, true) // The next Take returns the error.
+	return batch.Records
+}
+
+func (j *Join) merge(limit int, extend bool) (batch Batch, _ error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	share := j.streams[0].f.Share()
@@ -67,6 +75,11 @@ func (j *Join) Take(limit int) (batch Batch, _ error) {
 	for i, s := range j.streams {
 		s.mu.Lock()
 		defer s.mu.Unlock()
+		if !extend {
+			s.buffer.releaseBatch()
+		} else if s.buffer.hasGap() {
+			return Batch{}, nil
+		}
 		s.buffer.skipMarkers()
 		if s.buffer.empty() && s.fetchErr != nil {
 			return Batch{}, s.fetchErr
@@ -81,7 +94,11 @@ func (j *Join) Take(limit int) (batch Batch, _ error) {
 		j.uncommitted = append(j.uncommitted, merged{i, PositionAfter(r)})
 	}
 	for i, s := range j.streams {
-		s.buffer.take(heads[i].taken, share)
+		if extend {
+			s.buffer.extend(heads[i].taken, share)
+		} else {
+			s.buffer.take(heads[i].taken, share)
+		}
 	}
 	return batch, nil
 }

@@ -129,6 +129,20 @@ func (s *Stream) Take(limit func(State) int) (batch Batch, changed bool, err err
 	return batch, true, nil
 }
 
+// Extend adds up to limit records to the last batch, and returns them. The batch stays within its share of memory, and spans no gap.
+func (s *Stream) Extend(limit int) []*kgo.Record {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.buffer.extend(limit, s.f.Share()).Records
+}
+
+// Release removes the records before an offset from the last batch.
+func (s *Stream) Release(offset int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.buffer.releaseBefore(offset)
+}
+
 // RequestMore tells the fetcher that the buffer may have room.
 func (s *Stream) RequestMore() {
 	s.mu.Lock()

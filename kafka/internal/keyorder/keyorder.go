@@ -1,16 +1,21 @@
-// Package keyorder processes a batch of records concurrently, and keeps the order of each key. It returns the results in the
-// order of the batch.
+// Package keyorder processes a sliding window of records concurrently, and returns the results in the order of the records.
+//
+//  1. The records of one key run in order, one at a time. A free slot takes the earliest record that may run.
+//  2. When a slot finds no record, the window asks for more. If there are none, it returns the results that it has.
+//  3. No record passes a key whose queue is full. Its result could not be committed before that queue has been processed.
+//  4. After a stop, only the records before the last started one still start, so that all results can be committed.
+//  5. A record in backoff keeps its key. It keeps its slot from new records until later calls show that there is no outage.
 package keyorder
 
 import (
 	"context"
+	"math"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/blame"
-	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/state"
 )
@@ -26,217 +31,190 @@ type Result struct {
 	Final bool
 
 	done bool
+	key  *keyQueue // From its admission until it is done. nil if the record needs no order.
 }
 
-// Config describes the processing of a batch.
+// Config describes the processing of a window.
 type Config struct {
-	Process     func(ctx context.Context, r *kgo.Record) Result
+	Process     func(*Call) Result
 	Concurrency int
 	// OrderNilKeys treats a nil key as the empty key.
 	OrderNilKeys bool
-	// MaxBytes is the output at which Next returns. At twice as much, only the earliest record may start.
-	MaxBytes int
+	// MaxBytes returns the output at which Next returns. At twice as much, only the earliest record may start. Each
+	// call of Next asks again.
+	MaxBytes func() int
 	// MaxWait is the time after which Next returns any results that it has.
 	MaxWait time.Duration
+	// More returns further records without waiting. It gets the number of records in the window, and runs within Next.
+	More func(held int) []*kgo.Record
+	// Changed is notified when More may have records.
+	Changed <-chan struct{}
 }
 
-// Batch is being processed. Its methods are for one goroutine.
-type Batch struct {
+// Window holds records until the caller has finished with their results. Its methods are for one goroutine.
+type Window struct {
 	cfg     Config
-	records []*kgo.Record
 	stopped <-chan struct{}
-	cancel  context.CancelFunc
-	running sync.WaitGroup
-	ready   wake.Signal
+	workers sync.WaitGroup
+	changed wake.Signal // Wakes Next.
 
 	mu      sync.Mutex
-	room    wake.Broadcast
-	results []Result
-	// The records before taken were returned by Next, and those before done have a result. Those before started are running
-	// or queued behind their key. None starts from end on.
-	taken, done, started, end int
-	queued                    map[string][]int // By the keys that are running.
-	workers                   int
-	bytes                     int  // Of all results that the caller has not finished with.
-	doneBytes                 int  // From taken to done.
-	takenBytes                int  // Of the last call of Next.
-	urgent                    bool // Next must not wait for more results.
+	results []Result // From the record with the number first on.
+	// The records before taken were returned by Next, and those before done have a result. Those before admitted have started or
+	// wait for their key. None has started from started on, and none starts from end on.
+	first, taken, done, started, admitted, end int
+
+	keys     map[string]*keyQueue // Of the admitted records without a result.
+	runnable []int                // The records whose wait for their key has ended, in order.
+	calls    int                  // Of Process.
+	running  int                  // The calls that are not in Backoff.
+	backoffs
+
+	maxBytes   int
+	bytes      int  // Of all results.
+	doneBytes  int  // From taken to done.
+	takenBytes int  // From first to taken.
+	urgent     bool // Next must not wait for more results.
 }
 
-// Start processes records until ctx ends; Next then returns results without delay. Call Stop afterwards.
-func Start(ctx context.Context, records []*kgo.Record, cfg Config) *Batch {
-	workers := min(cfg.Concurrency, len(records))
-	b := &Batch{
-		cfg:     cfg,
-		records: records,
-		ready:   wake.NewSignal(),
-		results: make([]Result, len(records)),
-		end:     len(records),
-		queued:  map[string][]int{},
-		workers: workers,
+// resultPool has empty slices for Window.results.
+var resultPool = sync.Pool{New: func() any { return new([]Result) }}
+
+// Start processes records. When ctx ends, rule 4 applies and Next returns results without delay. Call Stop afterwards.
+func Start(ctx context.Context, records []*kgo.Record, cfg Config) *Window {
+	w := &Window{
+		cfg:      cfg,
+		stopped:  ctx.Done(),
+		changed:  wake.NewSignal(),
+		results:  *resultPool.Get().(*[]Result),
+		maxBytes: cfg.MaxBytes(),
+		end:      math.MaxInt,
+		keys:     map[string]*keyQueue{},
 	}
-	ctx, b.cancel = context.WithCancel(ctx)
-	b.stopped = ctx.Done()
-	for range workers {
-		b.running.Go(func() { b.work(ctx) })
+	w.add(records)
+	return w
+}
+
+// Stop starts no further record, and waits for the calls of Process.
+func (w *Window) Stop() {
+	w.mu.Lock()
+	w.end = 0
+	w.mu.Unlock()
+	w.workers.Wait()
+	clear(w.results)
+	resultPool.Put(new(w.results[:0]))
+	w.results = nil
+}
+
+// After returns the records that follow one of the window.
+func (w *Window) After(r *kgo.Record) (later []*kgo.Record) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	i := slices.IndexFunc(w.results, func(result Result) bool { return result.Input == r })
+	for _, result := range w.results[i+1:] {
+		later = append(later, result.Input)
 	}
-	return b
+	return later
 }
 
-// Stop ends the context of Process, and waits for the running records.
-func (b *Batch) Stop() {
-	b.cancel()
-	b.running.Wait()
-}
-
-// Next returns the next results, which are valid until the next call. It returns none when there will be no more.
-func (b *Batch) Next() []Result {
-	b.release()
-	overdue := time.After(b.cfg.MaxWait)
-	stopped := b.stopped
-	for {
-		if results, ok := b.take(); ok {
+// Next returns the next results, which are valid until the next call. It returns none when the window is empty or has stopped.
+func (w *Window) Next() []Result {
+	w.release()
+	overdue := time.After(w.cfg.MaxWait)
+	stopped := w.stopped
+	for waited := false; ; waited = true {
+		if w.wantsMore(waited) {
+			w.add(w.cfg.More(len(w.results)))
+		}
+		if results, ok := w.take(); ok {
 			return results
 		}
 		select {
-		case <-b.ready:
+		case <-w.changed:
+			continue
+		case <-w.cfg.Changed:
 			continue
 		case <-overdue:
 		case <-stopped:
 			stopped = nil
 		}
-		b.mu.Lock()
-		b.urgent = true
-		b.mu.Unlock()
+		w.mu.Lock()
+		w.urgent = true
+		w.mu.Unlock()
 	}
 }
 
-// release frees the results that Next has returned.
-func (b *Batch) release() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for i := b.taken - 1; i >= 0 && b.results[i].done; i-- {
-		b.results[i] = Result{}
+// wantsMore applies rule 2. A window that has finished returns its results first, unless they are only the rest of earlier ones.
+func (w *Window) wantsMore(waited bool) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	open := w.end == math.MaxInt && !wake.IsClosed(w.stopped)
+	isRest := !waited && w.first > 0 && len(w.results) > 0
+	return open && w.lacksRecords() && (w.calls > 0 || isRest)
+}
+
+func (w *Window) add(records []*kgo.Record) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	held := len(w.results)
+	w.results = slices.Grow(w.results, len(records))[:held+len(records)]
+	for i, r := range records {
+		w.results[held+i].Input = r
 	}
-	b.bytes -= b.takenBytes
-	b.takenBytes = 0
-	b.room.Notify()
+	w.fillSlots()
 }
 
-func (b *Batch) isReady() bool {
-	return b.workers == 0 || b.done > b.taken && (b.urgent || b.doneBytes >= b.cfg.MaxBytes || b.isFull())
+// release removes the results that Next has returned.
+func (w *Window) release() {
+	maxBytes := w.cfg.MaxBytes()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.maxBytes = maxBytes
+	w.results = slices.Delete(w.results, 0, w.taken-w.first)
+	w.first = w.taken
+	w.bytes -= w.takenBytes
+	w.takenBytes = 0
+	w.fillSlots()
 }
 
-func (b *Batch) isFull() bool { return b.bytes >= 2*b.cfg.MaxBytes }
-
-func (b *Batch) take() (results []Result, ok bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if !b.isReady() {
+func (w *Window) take() (results []Result, ok bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.isReady() {
 		return nil, false
 	}
-	first := b.taken
-	for b.taken < b.done && b.takenBytes < b.cfg.MaxBytes {
-		b.takenBytes += b.results[b.taken].Bytes
-		b.taken++
+	for w.taken < w.done && w.takenBytes < w.maxBytes {
+		w.takenBytes += w.at(w.taken).Bytes
+		w.taken++
 	}
-	b.doneBytes -= b.takenBytes
-	b.urgent = b.urgent && b.taken < b.done
-	return b.results[first:b.taken], true
+	w.doneBytes -= w.takenBytes
+	w.urgent = w.urgent && w.taken < w.done
+	return w.results[:w.taken-w.first], true
 }
 
-const none = -1
+// The callers of the remaining methods hold mu.
 
-func (b *Batch) work(ctx context.Context) {
-	i := none
-	err := usercode.ErrGoexit // Unless the loop ends.
-	defer func() {
-		if err != nil {
-			b.finish(i, Result{Err: blame.AtRecord(b.records[i], err), Final: true})
-		}
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		b.workers--
-		b.ready.Notify()
-	}()
-	err = usercode.Recover(func() error {
-		for i = b.pick(none); i != none && b.awaitRoom(ctx, i); i = b.pick(i) {
-			b.finish(i, b.cfg.Process(ctx, b.records[i]))
-		}
-		return nil
-	})
+func (w *Window) at(number int) *Result { return &w.results[number-w.first] }
+
+func (w *Window) has(number int) bool { return number-w.first < len(w.results) }
+
+func (w *Window) isReady() bool {
+	return w.calls == 0 || w.done > w.taken && (w.urgent || w.doneBytes >= w.maxBytes || w.isFull() || w.lacksRecords())
 }
 
-func (b *Batch) isOrdered(i int) bool {
-	return b.cfg.Concurrency > 1 && (b.records[i].Key != nil || b.cfg.OrderNilKeys)
-}
+func (w *Window) isFull() bool { return w.bytes >= 2*w.maxBytes }
 
-// pick returns the record that a worker processes after the previous one. A worker empties the queue of its key first.
-func (b *Batch) pick(previous int) int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if previous != none && b.isOrdered(previous) {
-		key := string(b.records[previous].Key)
-		if queue := b.queued[key]; len(queue) > 0 {
-			b.queued[key] = queue[1:]
-			return queue[0]
-		}
-		delete(b.queued, key)
-	}
-	for b.started < b.end {
-		i := b.started
-		b.started++
-		if !b.isOrdered(i) {
-			return i
-		}
-		key := string(b.records[i].Key)
-		queue, running := b.queued[key]
-		if !running {
-			b.queued[key] = nil
-			return i
-		}
-		b.queued[key] = append(queue, i)
-	}
-	return none
-}
+func (w *Window) lacksRecords() bool { return !w.has(w.admitted) && w.hasFreeSlot() }
 
-// awaitRoom reports whether a record may start. The record that Next waits for always has room.
-func (b *Batch) awaitRoom(ctx context.Context, i int) bool {
-	for ctx.Err() == nil {
-		b.mu.Lock()
-		wanted := i < b.end
-		if !wanted || !b.isFull() || i == b.done && b.doneBytes < b.cfg.MaxBytes {
-			b.mu.Unlock()
-			return wanted
-		}
-		room := b.room.Next()
-		b.mu.Unlock()
-		select {
-		case <-room:
-		case <-ctx.Done():
-		}
-	}
-	return false
-}
-
-func (b *Batch) finish(i int, r Result) {
-	r.Input = b.records[i]
+func (w *Window) store(number int, r *Result) {
 	r.done = true
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.results[i] = r
-	b.bytes += r.Bytes
+	*w.at(number) = *r
+	w.bytes += r.Bytes
 	if r.Final {
-		b.end = min(b.end, i+1)
+		w.end = min(w.end, number+1)
 	}
-	if r.Final || i == b.done {
-		b.room.Notify()
-	}
-	for ; b.done < b.end && b.results[b.done].done; b.done++ {
-		b.doneBytes += b.results[b.done].Bytes
-		b.urgent = b.urgent || b.results[b.done].Err != nil
-	}
-	if b.isReady() {
-		b.ready.Notify()
+	for ; w.done < min(w.end, w.started) && w.at(w.done).done; w.done++ {
+		w.doneBytes += w.at(w.done).Bytes
+		w.urgent = w.urgent || w.at(w.done).Err != nil
 	}
 }

@@ -15,6 +15,7 @@ import (
 type Write struct {
 	key, value string
 	deleted    bool
+	serial     uint32 // Distinguishes the uncommitted writes of a key, whose values may be equal.
 }
 
 // newWrite copies the key and the value into one allocation.

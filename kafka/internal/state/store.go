@@ -56,6 +56,8 @@ type Store struct {
 	mu          sync.RWMutex
 	committed   map[string]string
 	uncommitted map[string]Write // The last write of each key by a successful attempt.
+	serial      uint32           // Of the last published writes.
+	oversized   bool             // uncommitted has had more than maxReusedKeys.
 }
 
 // NewStore returns a Store that must be restored before its use, and cleared afterwards.
@@ -95,8 +97,9 @@ func (s *Store) reserve(bytes int64) error {
 func (s *Store) DropUncommitted() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.uncommitted) > maxReusedKeys {
+	if s.oversized {
 		s.uncommitted = map[string]Write{}
+		s.oversized = false
 	}
 	clear(s.uncommitted)
 }
@@ -137,9 +140,12 @@ func (s *Store) keys(writes []Write) []string {
 func (s *Store) publish(writes []Write) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, w := range writes {
-		s.uncommitted[w.key] = w
+	s.serial++
+	for i := range writes {
+		writes[i].serial = s.serial
+		s.uncommitted[writes[i].key] = writes[i]
 	}
+	s.oversized = s.oversized || len(s.uncommitted) > maxReusedKeys
 }
 
 // Transact commits changelog records, together with offsets that carry the resulting Content.
@@ -168,6 +174,9 @@ func (s *Store) Commit(writes []Write, transact Transact) (fence.Verdict, error)
 	defer s.mu.Unlock()
 	for _, w := range writes {
 		s.apply(w)
+		if s.uncommitted[w.key].serial == w.serial {
+			delete(s.uncommitted, w.key)
+		}
 	}
 	s.content = result
 	s.next = max(s.next, changes[len(changes)-1].Offset+1)

@@ -92,3 +92,21 @@ func TestFormatOfTheSummaryIsFixed(t *testing.T) {
 		t.Error("swapped values have the same checksum")
 	}
 }
+
+func TestCommitForgetsOnlyItsOwnWrites(t *testing.T) {
+	store := emptyStore()
+	buffer := &Buffer{Store: store}
+	var published [][]Write
+	for _, value := range []string{"a", "b", "a"} {
+		buffer.Put([]byte("key"), []byte(value))
+		published = append(published, buffer.Publish())
+	}
+	for _, writes := range published {
+		_, err := store.Commit(writes, func([]*kgo.Record, Content) (fence.Verdict, error) { return fence.Accepted, nil })
+		testutil.Must(t, err)
+		wantEntries(t, buffer, map[string]string{"key": "a"})
+	}
+	if len(store.uncommitted) > 0 {
+		t.Errorf("%v is still uncommitted", store.uncommitted)
+	}
+}
