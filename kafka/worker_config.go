@@ -68,8 +68,8 @@ type WorkerConfig struct {
 	// [Partition.Next] in a loop and returns when Next fails. [Worker] describes what the result means.
 	// Prefer Handle if each record only leads to output records.
 	Work func(ctx context.Context, p *Partition) error
-	// Transactions enables [Partition.CommitWith] and [Partition.Writer]. The worker then takes over a partition's
-	// transactional id before it reads the partition. Default: no transactions, unless Handle, StateTopic or CoPartitioned is set.
+	// Transactions enables [Partition.CommitWith] and [Partition.Writer]. The worker then fences a partition's
+	// former owners before it reads the partition. Default: no transactions, unless Handle, StateTopic or CoPartitioned is set.
 	Transactions *FenceConfig
 	// ExternalOffsets is for work that stores its own offset and must not miss a record. Fetching then starts only at
 	// [Partition.StartAt], and never resets: Next and Poll fail with kerr.OffsetOutOfRange or a *kgo.ErrDataLoss instead.

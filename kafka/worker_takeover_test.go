@@ -201,3 +201,27 @@ func TestRefusedTakeoverRejectsNoRecord(t *testing.T) {
 		}
 	}
 }
+
+// Half of the ids have a coordinator that is unavailable.
+func TestUnavailableIDsCarryNoTransactions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const partitions = 4
+		w := newWorld(t, partitions, kfake.SeedTopics(4, "out"))
+		for _, id := range []string{"g/work/0", "g/work/1"} {
+			w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, TxnID: id, Err: kerr.CoordinatorNotAvailable, Count: -1})
+		}
+		w.startWorker("a", withLongTransactions(copying))
+		slow := 0
+		for i := range 40 {
+			w.produce(partitions, i, 1)
+			began := time.Now()
+			w.untilCommitted(partitions, int64(i+1))
+			if time.Since(began) > time.Second {
+				slow++
+			}
+		}
+		if slow > 4 {
+			t.Errorf("%d of 40 commits waited for an unavailable id", slow)
+		}
+	})
+}

@@ -17,15 +17,16 @@ type producer struct {
 	turn ctxutil.Mutex // Held for a whole transaction. Guards the other fields.
 
 	txnclient.ProducerID
-	sequences  map[txnclient.TopicPartition]int32 // Next sequence numbers in this epoch.
-	timeout    time.Duration                      // The transaction timeout that the coordinator has.
-	usable     bool                               // Initialized or deferred, and not known to be fenced.
-	open       bool                               // A transaction may still be open on the coordinator.
-	needsEpoch bool                               // The next transaction needs a new epoch.
-	lastUsed   time.Time                          // When the coordinator last confirmed the epoch.
-	unresolved *transaction                       // A commit whose outcome is unknown.
-	fencing    *fencingAbort                      // Set if EndTxn must not abort the open transaction.
-	watcher    *Writer                            // It confirms markers in the background.
+	sequences   map[txnclient.TopicPartition]int32 // Next sequence numbers in this epoch.
+	timeout     time.Duration                      // The transaction timeout that the coordinator has.
+	usable      bool                               // Initialized or deferred, and not known to be fenced.
+	open        bool                               // A transaction may still be open on the coordinator.
+	needsEpoch  bool                               // The next transaction needs a new epoch.
+	unavailable bool                               // The last transaction did not get that epoch.
+	lastUsed    time.Time                          // When the coordinator last confirmed the epoch.
+	unresolved  *transaction                       // A commit whose outcome is unknown.
+	fencing     *fencingAbort                      // Set if EndTxn must not abort the open transaction.
+	watcher     *Writer                            // It confirms markers in the background.
 
 	markers *expectedMarkers // Has a lock of its own.
 	used    *atomic.Bool     // See producerUsers.
@@ -36,6 +37,7 @@ func (p *producer) set(next txnclient.ProducerID) {
 		p.ProducerID, p.sequences = next, map[txnclient.TopicPartition]int32{}
 	}
 	p.open = false
+	p.unavailable = false
 	p.fencing = nil
 	p.lastUsed = time.Now()
 }

@@ -163,7 +163,7 @@ func (w *Writer) tryLockAsCarrier() bool {
 	if w.canSend() != nil || !p.turn.TryLock() {
 		return false
 	}
-	ready := p.usable && !p.open
+	ready := p.usable && !p.open && !p.unavailable
 	if !ready {
 		p.turn.Unlock()
 	}

@@ -149,13 +149,15 @@ func (w *Writer) lockProducerFor(ctx context.Context, tx *transaction) error {
 // renewEpoch gives tx a new epoch. It has a time limit, so that the callers report the delay and retry.
 func (w *Writer) renewEpoch(ctx context.Context, tx *transaction) error {
 	limit := w.f.cfg.TransactionTimeout
-	if tx.fallback && w.producer.open { // An abort has already timed out.
+	if tx.fallback { // The part can use another id.
 		limit = w.f.client.Timeout
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, errNoEpoch)
 	defer cancel()
 	w.producer.needsEpoch = true
-	return w.bumpEpoch(ctx, tx)
+	err := w.bumpEpoch(ctx, tx)
+	w.producer.unavailable = err != nil
+	return err
 }
 
 var errMixedGenerations = errors.New("the parts of the transaction have different generations")
