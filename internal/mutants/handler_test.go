@@ -64,7 +64,7 @@ var handlerMutants = []mutant{
 	{"crashes that follow every shard quarantine them", "internal/quarantine/rules.go", []string{"g.tried <= fewCandidates", "true"}, "TestCrashesThatFollowEveryShard", "internal/quarantine"},
 	{"two crashes begin a search", "internal/quarantine/rules.go", []string{"crashesInARow = 3", "crashesInARow = 2"}, "TestTwoCrashesInARow", "internal/quarantine"},
 	{"each fatal shard needs three crashes of its own", "internal/quarantine/rules.go", []string{"v.Crashes = crashesInARow", ""}, "TestOnlyFatalShardsAreQuarantined", "internal/quarantine"},
-	{"handovers add up to a crash loop", "internal/quarantine/admit.go", []string{"sawCrash = !e.expired(now)", ""}, "TestQuickHandoversDelayNoShard", "internal/quarantine"},
+	{"handovers add up to a crash loop", "internal/quarantine/admit.go", []string{"sawCrash = e.sawCrash && !e.expired(now)", ""}, "TestQuickHandoversDelayNoShard", "internal/quarantine"},
 	{"one crash of its owner clears a quarantined shard", "internal/quarantine/rules.go", []string{"case v.isConvicted(): //", "case false: //"}, "TestUnrelatedCrashCostsOneTrial", "internal/quarantine"},
 	{"a crash during the wait clears no candidate", "internal/quarantine/rules.go", []string{"v = v.withCrashes(-immunity)", ""}, "TestCrashesAtAFixedAge", "internal/quarantine"},
 	{"a quarantine outlasts further crashes", "internal/quarantine/rules.go", []string{"\t\tv.Alone = false\n\t\tv.Until = 0\n", ""}, "TestQuarantineEndsIfTheCrashesContinue", "internal/quarantine"},

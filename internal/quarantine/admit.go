@@ -39,6 +39,9 @@ const reportInterval = 30 * time.Second
 // Admit waits until a shard's work may start, or ctx ends. After a success, call Leave when the work has returned. The calls
 // for one shard must not overlap.
 func (g *Guard) Admit(ctx context.Context, w Work) error {
+	if g.admitHandedOver(w.Shard, w.Tenure.Token()) {
+		return nil
+	}
 	changed := g.Request(w.Shard)
 	began := time.Now()
 	var last *Hold
@@ -112,7 +115,7 @@ func (g *Guard) Leave(ctx context.Context, shard int) {
 	var sawCrash bool
 	g.update(shard, func(e *entry, now time.Time) {
 		e.stop(now)
-		sawCrash = !e.expired(now)
+		sawCrash = e.sawCrash && !e.expired(now)
 	})
 	if sawCrash {
 		g.flush(ctx)

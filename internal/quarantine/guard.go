@@ -38,11 +38,12 @@ type Guard struct {
 	stored      string
 	lastVersion int64
 
-	mu       sync.Mutex
-	cfg      Config
-	shards   map[int]*entry
-	tried    int           // The shards of all processes that had failed a trial at the last read.
-	nextSync chan struct{} // Closed when a write with the current state has ended.
+	mu        sync.Mutex
+	cfg       Config
+	shards    map[int]*entry
+	handovers map[int]handover
+	tried     int           // The shards of all processes that had failed a trial at the last read.
+	nextSync  chan struct{} // Closed when a write with the current state has ended.
 }
 
 // unknownValue is Guard.stored after a failed write.
@@ -51,11 +52,12 @@ const unknownValue = "unknown"
 // New returns a Guard that admits nothing before Start.
 func New(timing ownership.Timing) *Guard {
 	return &Guard{
-		timing:   timing,
-		changed:  wake.NewSignal(),
-		ended:    make(chan struct{}),
-		shards:   map[int]*entry{},
-		nextSync: make(chan struct{}),
+		timing:    timing,
+		changed:   wake.NewSignal(),
+		ended:     make(chan struct{}),
+		shards:    map[int]*entry{},
+		handovers: map[int]handover{},
+		nextSync:  make(chan struct{}),
 	}
 }
 
@@ -93,7 +95,7 @@ func (g *Guard) Start(cfg Config) (stop func(context.Context)) {
 
 // End stores a clean exit, which applies rule 5. It is the last Step.
 func (g *Guard) End(ctx context.Context) {
-	hints := g.read(ctx)
+	hints, _ := g.read(ctx)
 	g.mu.Lock()
 	newest := g.newest(hints)
 	doubtful := convictionsAreDoubtful(newest)
@@ -164,18 +166,22 @@ func (g *Guard) load(ctx context.Context) {
 	arrived := maps.Clone(g.shards)
 	maps.DeleteFunc(arrived, func(_ int, e *entry) bool { return e.phase != loading })
 	g.mu.Unlock()
-	if len(arrived) > 0 && g.inheritAll(arrived, g.read(ctx)) {
+	if len(arrived) == 0 {
+		return
+	}
+	hints, _ := g.read(ctx)
+	if g.inheritAll(arrived, hints) {
 		g.cfg.Warn(errors.New("processes have crashed soon after they started some of the work, so this one starts that work in stages to find the cause"))
 	}
 }
 
 // read returns the hints of the other processes.
-func (g *Guard) read(ctx context.Context) map[string]string {
+func (g *Guard) read(ctx context.Context) (map[string]string, error) {
 	ctx, cancel := ctxutil.WithRequestTimeout(ctx, g.timing.RequestTimeout)
 	defer cancel()
-	hints, _ := g.cfg.Store.Hints(ctx, g.cfg.Scope)
+	hints, err := g.cfg.Store.Hints(ctx, g.cfg.Scope)
 	delete(hints, g.cfg.Self.String()) // It describes a crash that has not happened.
-	return hints
+	return hints, err
 }
 
 // newest returns the evidence that counts for each shard, from hints or from this process. The caller holds mu.
@@ -234,14 +240,19 @@ func (g *Guard) sync(ctx context.Context) {
 			continue
 		}
 		if e.phase >= onTrial {
-			e.admitted = true
-			e.since = now
-			e.settlesAt = now.Add(g.ticks(recent))
-		}
-		if e.phase == onTrial {
-			e.settlesAt = now.Add(g.trialTime(e))
+			g.admit(e, now)
 		}
 		e.changed.Notify()
+	}
+}
+
+// admit lets the work run. The caller holds mu.
+func (g *Guard) admit(e *entry, now time.Time) {
+	e.admitted = true
+	e.since = now
+	e.settlesAt = now.Add(g.ticks(recent))
+	if e.phase == onTrial {
+		e.settlesAt = now.Add(g.trialTime(e))
 	}
 }
 

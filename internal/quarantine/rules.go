@@ -12,6 +12,9 @@
 //     shard. It gets another trial after a delay that doubles, in another build of the program, or when an operator asks.
 //  5. A deploy may be the repair, so it ends a search. A new build ignores the crashes of other builds, and a process that exits
 //     cleanly clears the candidates.
+//  6. A start waits for a read of the evidence and a write of the hint, unless the last owner has released the shard and knew of no
+//     crash. If such a shard crashes the process before the write, that crash does not count. The next one does, because it
+//     follows a takeover.
 //
 // Hints are advice. If they are lost, a crash loop costs time but never safety.
 //
@@ -55,7 +58,7 @@ const (
 
 type phase uint8
 
-// The work may run in the phases from onTrial on, as soon as the hint has the phase.
+// The work may run in the phases from onTrial on, as soon as the hint has the phase or rule 6 allows it.
 const (
 	stopped phase = iota
 	loading       // The hints of the other processes have not been read yet.
@@ -71,8 +74,9 @@ type entry struct {
 	evidence  // Without the effect of a crash now.
 	phase     phase
 	since     time.Time // The start of the phase.
-	admitted  bool      // The hint has the phase, so the work may run.
+	admitted  bool      // The work may run.
 	settlesAt time.Time // From then on, a crash does not count against the admitted work.
+	sawCrash  bool      // The shard arrived with evidence of a crash.
 	lifted    bool      // An operator has asked for a trial.
 	changed   wake.Signal
 
@@ -105,6 +109,7 @@ func (g *Guard) ticks(n int) time.Duration {
 func (g *Guard) inherit(e *entry, v evidence, now time.Time) {
 	e.evidence = v
 	e.Seq++
+	e.sawCrash = v.Crashes != 0
 	otherBuild := v.Builds != "" && !strings.Contains(v.Builds, g.cfg.Build)
 	switch {
 	case !v.isConvicted() && otherBuild:

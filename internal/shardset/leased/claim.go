@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/quarantine"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/sessionfile"
 	"github.com/tenure-go/tenure/ownership"
@@ -26,7 +27,7 @@ func (m *member) claimAll(ctx context.Context, shards []int) error {
 			break
 		}
 		claims.Go(func() {
-			if err := m.claim(ctx, group); err != nil {
+			if err := m.claim(ctx, group, m.start); err != nil {
 				failed <- err
 			}
 			<-semaphore
@@ -39,12 +40,12 @@ func (m *member) claimAll(ctx context.Context, shards []int) error {
 
 // claim claims shards of one bucket and starts their work. A shard that is still held is no error: its owner's record can
 // expire before its session does.
-func (m *member) claim(ctx context.Context, shards []int) error {
+func (m *member) claim(ctx context.Context, shards []int, start func(*ownership.Tenure)) error {
 	ctx, cancel := ctxutil.WithRequestTimeout(ctx, 3*m.cfg.Timing.RequestTimeout)
 	defer cancel()
 	tenures, err := m.own.TryAcquireMany(ctx, m.set.resources(shards))
 	for _, t := range tenures {
-		m.start(t)
+		start(t)
 	}
 	if errors.Is(err, ownership.ErrHeld) {
 		return nil
@@ -53,26 +54,43 @@ func (m *member) claim(ctx context.Context, shards []int) error {
 }
 
 // receive polls the rows of wanted shards for up to limit, and claims those that are released. The polling slows down
-// with the time since the shards were first wanted, and with the number of buckets.
+// with the time since the shards were first wanted, and with the number of buckets. What a claim and a start
+// must read is read meanwhile, while the shards still run.
 func (m *member) receive(ctx context.Context, shards []int, since time.Time, limit time.Duration) {
 	polling, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var polls sync.WaitGroup
+	preview := sync.OnceValue(func() quarantine.Preview { return m.health.Quarantine.Preview(ctx) })
+	polls.Go(func() { preview() })
+	start := func(t *ownership.Tenure) {
+		preview().HandedOver(m.set.shard(t.Resource()), t.Token())
+		m.start(t)
+	}
+	polls.Go(func() { m.prepareClaim(ctx, m.set.bucket(shards[0])) })
 	buckets := m.set.byBucket(shards)
 	for bucket, group := range buckets {
 		polls.Go(func() {
 			interval := time.Duration(len(buckets)) * max(2*time.Millisecond, time.Since(since)/50)
 			for len(group) > 0 && retry.Sleep(polling, interval) == nil {
-				group = m.claimReleased(ctx, bucket, group)
+				group = m.claimReleased(ctx, bucket, group, start)
 			}
 		})
 	}
 	polls.Wait()
 }
 
+// prepareClaim lets the store make the reads that its next claims need, if it has that method.
+func (m *member) prepareClaim(ctx context.Context, bucket string) {
+	if store, ok := m.store.(interface{ PrepareClaim(context.Context, string) }); ok {
+		ctx, cancel := m.request(ctx)
+		defer cancel()
+		store.PrepareClaim(ctx, bucket)
+	}
+}
+
 // claimReleased polls once and returns the shards to poll again. If a claim fails, its shards become unowned, and the
 // balancer retries them and reports the error.
-func (m *member) claimReleased(ctx context.Context, bucket string, shards []int) []int {
+func (m *member) claimReleased(ctx context.Context, bucket string, shards []int, start func(*ownership.Tenure)) []int {
 	request, cancel := m.request(ctx)
 	defer cancel()
 	state, err := m.store.Peek(request, bucket, m.set.resources(shards))
@@ -88,7 +106,7 @@ func (m *member) claimReleased(ctx context.Context, bucket string, shards []int)
 		return free
 	})
 	if len(released) > 0 {
-		_ = m.claim(context.WithValue(ctx, polledKey{}, state), released)
+		_ = m.claim(context.WithValue(ctx, polledKey{}, state), released, start)
 	}
 	return shards
 }
