@@ -148,7 +148,7 @@ var leaseMutants = []mutant{
 		"o.markSkipped(s.resource, t.skipped)", "_ = t"},
 		"TestDeadWaitersAreSkippedOnce", ""},
 	{"a moving queue is skipped", "ownership/lease/place.go", []string{
-		"moved = p.joined.Load() && q.lastToken > p.lastToken", "moved = false"},
+		"moved := p.joined.Load() && q.lastToken > p.lastToken", "moved := false"},
 		"TestMovingQueueIsNotSkipped", ""},
 	{"the first waiter is skipped after a holder's crash", "ownership/lease/skip.go", []string{
 		"if !row.Free() {", "if false {"},
@@ -193,5 +193,8 @@ var leaseMutants = []mutant{
 		"!w.watches() && ", ""},
 		"TestWatchWritesNothing", ""},
 	{"a waiter that gives up deducts nothing", "ownership/lease/wait.go", []string{"\t\t\tw.deductVacancy()\n", ""}, "TestShortTimeoutsGetPastDeadWaiters", ""},
+	{"a stop of the queue counts as a turn", "ownership/lease/pace.go", []string{"sample/4))", "sample))"}, "TestLongQueueKeepsItsRate", ""},
+	{"waiters in a moving queue poll the row", "ownership/lease/wait.go", []string{"w.pace.moving(w.o) &&", "false &&"}, "TestContendedLockIsFairAndCheap", ""},
+	{"a lock's handover reads the replication", "ownership/lease/wait.go", []string{"\tw.prepareClaim(ctx)\n", ""}, "TestContendedLockWaitsForTwoRequests", "cassandra"},
 	{"a deducted vacancy counts twice", "ownership/lease/place.go", []string{"\tp.discountDeductions(q)\n", ""}, "TestShortTimeoutsDoNotPassALiveWaiter", ""},
 }

@@ -17,7 +17,7 @@ import (
 //   - After newNameStreak new names in a row, a claim expects another one, and reads neither its row nor its queue. Nobody
 //     waits for a name that was never granted, and the store refuses the claim for any other name.
 type admission struct {
-	// single is set for Acquire and TryAcquire. The release of their grants reads the queue, unless expectNew is set.
+	// single is set for Acquire and TryAcquire. The release of their grants reads the queue, unless expectNew or contended is set.
 	single bool
 	// check is the read that must find no waiter. It is nil if the claim need not ask.
 	check *queueCheck
@@ -44,7 +44,6 @@ type queueCheck struct {
 	started  time.Time
 	cancel   context.CancelFunc
 	done     chan struct{}
-	presumed bool // the answer if the read is late or fails
 	others   bool // other processes wait; set before done is closed
 }
 
@@ -77,7 +76,7 @@ func (o *Ownership) admit(ctx context.Context, resource string, t *turn) (admiss
 	case recent:
 		a.check = last
 	default:
-		a.check = o.startCheck(resource, false, func() {})
+		a.check = o.startCheck(resource, func() {})
 	}
 	return a, nil
 }
@@ -112,7 +111,7 @@ func (c *claimer) knownRows(wanted []*reservation) (rows map[string]Grant, admit
 // expectOldName starts the read of the queue that the claim has left out.
 func (c *claimer) expectOldName(resource string) {
 	if c.admission.expectNew && c.o.tickets.available() {
-		c.admission.check = c.o.startCheck(resource, false, func() {})
+		c.admission.check = c.o.startCheck(resource, func() {})
 	}
 	c.admission.expectNew = false
 }
@@ -142,18 +141,25 @@ func (c *claimer) mustQueue(ctx context.Context) bool {
 }
 
 // startCheck starts a read of the queue, and calls finished after it.
-func (o *Ownership) startCheck(resource string, presumed bool, finished func()) *queueCheck {
+func (o *Ownership) startCheck(resource string, finished func()) *queueCheck {
 	ctx, cancel := context.WithCancel(o.background)
-	check := &queueCheck{resource: resource, started: o.clock.Now(), cancel: cancel, presumed: presumed, done: make(chan struct{})}
+	check := &queueCheck{resource: resource, started: o.clock.Now(), cancel: cancel, done: make(chan struct{})}
 	o.goroutines.Go(func() {
 		defer finished()
 		defer close(check.done)
 		defer cancel()
-		check.others = presumed
 		if q, ok := o.tickets.read(ctx, resource); ok {
 			check.others = len(q.without(o.ownerText)) > 0
 		}
 	})
+	return check
+}
+
+// presumeWaiters returns a check that has found waiters without a read. If they have left, the next claim finds that out
+// when it joins the queue.
+func (o *Ownership) presumeWaiters(resource string) *queueCheck {
+	check := &queueCheck{resource: resource, started: o.clock.Now(), cancel: func() {}, done: make(chan struct{}), others: true}
+	close(check.done)
 	return check
 }
 
@@ -166,8 +172,8 @@ func (o *Ownership) othersWait(ctx context.Context, check *queueCheck) bool {
 		return check.others
 	default:
 	}
-	if check.presumed || !o.tickets.available() {
-		return check.presumed
+	if !o.tickets.available() {
+		return false
 	}
 	grace := time.NewTimer(o.tickets.grace())
 	defer grace.Stop()
@@ -192,7 +198,7 @@ type releaseChecks struct {
 // maxReleaseChecks bounds the reads in flight during a mass release. Without one, the next claim reads its row first.
 const maxReleaseChecks = 4 * concurrency
 
-// start reads the queue of a grant that is about to be released.
+// start reads the queue of a grant that is about to be released, unless others were waiting when it was granted.
 func (r *releaseChecks) start(o *Ownership, g *grant) {
 	if !g.checkAtRelease || o.closing.Err() != nil || o.hints == nil {
 		return
@@ -205,8 +211,12 @@ func (r *releaseChecks) start(o *Ownership, g *grant) {
 	if r.byResource == nil || len(r.byResource) >= maxCached {
 		r.byResource = map[string]*queueCheck{}
 	}
+	if g.contended {
+		r.byResource[g.resource] = o.presumeWaiters(g.resource)
+		return
+	}
 	r.running++
-	r.byResource[g.resource] = o.startCheck(g.resource, g.contended, func() {
+	r.byResource[g.resource] = o.startCheck(g.resource, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.running--

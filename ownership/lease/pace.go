@@ -18,27 +18,31 @@ type pace struct {
 // minPoll is the shortest poll interval of a process that waits for one resource.
 const minPoll = 4 * time.Millisecond
 
+// shortestTurn is the lowest estimate of a turn that a waiter behind others uses.
+const shortestTurn = 2 * minPoll
+
 func (p *pace) start(o *Ownership) {
 	now := o.clock.Now()
 	p.moved = now
 	p.changed = now
 }
 
-// advanced records that waiters have been served. The estimate falls at once and rises slowly, because a waiter that
-// oversleeps delays everybody behind it.
+// advanced records that waiters have been served. The estimate starts low, falls at once and rises in steps. A waiter that
+// oversleeps stops the queue, and the others would oversleep too if they took that stop for a turn.
 func (p *pace) advanced(o *Ownership, positions int) {
 	now := o.clock.Now()
 	sample := now.Sub(p.moved) / time.Duration(max(positions, 1))
-	switch {
-	case sample >= longHold(o): // the end of a long hold says nothing about the next one
+	p.turn = min(sample, max(2*p.turn, 2*shortestTurn, sample/4))
+	if sample >= longHold(o) { // the end of a long hold says nothing about the next one
 		p.turn = 0
-	case p.turn == 0 || sample < p.turn:
-		p.turn = sample
-	default:
-		p.turn += (sample - p.turn) / 4
 	}
 	p.moved = now
 	p.changed = now
+}
+
+// moving reports whether a waiter was served so recently that a vacant resource need not be suspected.
+func (p *pace) moving(o *Ownership) bool {
+	return p.turn > 0 && o.clock.Now().Sub(p.moved) < o.cfg.PollEvery/2
 }
 
 // longHold is the time after which the first waiter's interval has grown to PollEvery.
@@ -60,8 +64,9 @@ func (p *pace) interval(o *Ownership, position int) time.Duration {
 	unchanged := o.clock.Now().Sub(p.changed)
 	d := max(p.turn/8, unchanged/4)
 	if position > 0 {
-		quarters := max(2*position-1, 3*position-16) // of a turn
-		d = max(p.turn, unchanged, 2*minPoll) * time.Duration(quarters) / 4
+		quarters := max(2*position, 3*position-16) // of a turn
+		d = max(p.turn, shortestTurn) * time.Duration(quarters) / 4
+		d = max(d, unchanged*time.Duration(min(position, 4))/2) // one long turn says little about the others
 	}
 	// The waiters ahead may all give up, or be much faster than expected.
 	longest := max(poll, min(poll*time.Duration(position)/4, p.longestSleep(o)))

@@ -40,9 +40,8 @@ type place struct {
 	vacant    time.Time // since when the resource has been vacant and the queue has not moved, or zero
 }
 
-// sync reads the queue, and joins it or writes the ticket again if that is needed. It reports whether a waiter has been
-// served since the last read. Its only error is a full queue.
-func (p *place) sync(ctx context.Context) (moved bool, err error) {
+// sync reads the queue, and joins it or writes the ticket again if that is needed. Its only error is a full queue.
+func (p *place) sync(ctx context.Context) error {
 	o := p.o
 	position := len(p.ahead)
 	began := o.clock.Now()
@@ -50,15 +49,15 @@ func (p *place) sync(ctx context.Context) (moved bool, err error) {
 	if !ok {
 		o.tickets.reportDown(p.resource)
 		p.readFailed()
-		return false, nil
+		return nil
 	}
 	p.failing = time.Time{}
 	p.pace.latency = o.clock.Now().Sub(began)
 	p.contended = slices.ContainsFunc(q.waiting, func(t ticket) bool { return t.Owner != o.ownerText })
-	moved = p.joined.Load() && q.lastToken > p.lastToken
+	moved := p.joined.Load() && q.lastToken > p.lastToken
 	p.lastToken = max(p.lastToken, q.lastToken)
 	if err := p.keepTicket(ctx, q); err != nil {
-		return false, err
+		return err
 	}
 	p.discountDeductions(q)
 	p.ahead = q.ahead(p.mine)
@@ -66,7 +65,7 @@ func (p *place) sync(ctx context.Context) (moved bool, err error) {
 		p.pace.advanced(o, position-len(p.ahead))
 		p.vacant = time.Time{}
 	}
-	return moved, nil
+	return nil
 }
 
 // staleLimit is how long a waiter that cannot read the queue relies on what it knew. If all waiters of an overloaded store

@@ -35,13 +35,28 @@ func TestContendedLockIsFairAndCheap(t *testing.T) {
 				t.Errorf("%.1f grants a second, want %v", rate, least)
 			}
 		})
-		if perGrant[16] > 25 || raceDetector { // 160 clients take too long under it
+		if perGrant[16] > 17 || raceDetector { // 160 clients take too long under it
 			break
 		}
 	}
-	if perGrant[16] > 25 || perGrant[160] > 2*perGrant[16] {
+	if perGrant[16] > 17 || perGrant[160] > 2*perGrant[16] {
 		t.Errorf("requests per grant: %v", perGrant)
 	}
+}
+
+// If a waiter that oversleeps makes others oversleep, a long queue never reaches the rate of a short one.
+func TestLongQueueKeepsItsRate(t *testing.T) {
+	testutil.SkipIfShort(t)
+	scenario(t, func(w *world) {
+		c := w.contest()
+		c.loops(60, 2*time.Millisecond)
+		time.Sleep(5 * time.Second)
+		before := len(c.order())
+		time.Sleep(10 * time.Second)
+		if rate := (len(c.order()) - before) / 10; rate < 25 { // A hold, a release and a claim take 32 ms.
+			w.Errorf("%d grants a second, want 25", rate)
+		}
+	})
 }
 
 // Reading a long queue is slow on an overloaded store, and sometimes fails. That must not dissolve the queue.

@@ -40,6 +40,8 @@ type wait struct {
 	known bool    // row may still be current
 	alive bool    // the session of row, as last read
 	seen  *Bucket // the answer of the last poll, if it read the row
+
+	prepared bool // see prepareClaim
 }
 
 // await joins the queue and waits. It returns a turn when the resource is vacant and this process is next. It returns no
@@ -51,7 +53,7 @@ func (p *place) await(ctx context.Context, row Grant) (*turn, error) {
 	if !row.Free() {
 		w.observe(row)
 	}
-	if _, err := p.sync(ctx); err != nil {
+	if err := p.sync(ctx); err != nil {
 		return nil, err
 	}
 	for {
@@ -113,7 +115,9 @@ func (w *wait) poll(ctx context.Context) error {
 	if w.known && !w.claimable() && (!w.joined.Load() || w.pace.slow(w.o) || !w.o.tickets.available()) {
 		return w.pollLongHold(ctx)
 	}
-	if err := retry.Sleep(ctx, min(w.interval(), w.untilClaim(), w.untilLastRefresh())); err != nil {
+	due := w.o.clock.Now().Add(min(w.interval(), w.untilClaim(), w.untilLastRefresh()))
+	w.prepareClaim(ctx)
+	if err := retry.Sleep(ctx, w.o.clock.Until(due)); err != nil {
 		return err
 	}
 	w.alive = w.waiter.holderAlive()
@@ -121,6 +125,23 @@ func (w *wait) poll(ctx context.Context) error {
 		return w.pollAsFirst(ctx)
 	}
 	return w.pollFromBehind(ctx)
+}
+
+// claimPreparer is a [Store] whose claims need reads that it can make shortly before.
+type claimPreparer interface {
+	PrepareClaim(ctx context.Context, bucket string)
+}
+
+// prepareClaim takes those reads out of the handover. It acts once, when this waiter is the first behind a holder.
+func (w *wait) prepareClaim(ctx context.Context) {
+	store, ok := w.o.store.(claimPreparer)
+	if !ok || w.prepared || len(w.ahead) > 0 || !w.known || w.claimable() {
+		return
+	}
+	w.prepared = true
+	ctx, cancel := w.o.request(ctx)
+	defer cancel()
+	store.PrepareClaim(ctx, w.o.store.Bucket(w.resource))
 }
 
 // pollLongHold polls the row as a Watch does, and shares requests with the process's other waiters.
@@ -139,7 +160,7 @@ func (w *wait) pollLongHold(ctx context.Context) (err error) {
 	}
 	changed, err := w.readRow(ctx)
 	if err == nil && (changed || w.claimable() || w.syncDue()) {
-		_, err = w.sync(ctx)
+		err = w.sync(ctx)
 	}
 	return err
 }
@@ -148,23 +169,22 @@ func (w *wait) pollLongHold(ctx context.Context) (err error) {
 func (w *wait) pollAsFirst(ctx context.Context) error {
 	changed, err := w.readRow(ctx)
 	if err == nil && (!w.joined.Load() || !w.claimable() && (changed || w.syncDue())) {
-		_, err = w.sync(ctx)
+		err = w.sync(ctx)
 	}
 	return err
 }
 
 // pollFromBehind polls the queue. The row matters only if the queue has stopped or this waiter has become the first.
 func (w *wait) pollFromBehind(ctx context.Context) error {
-	moved, err := w.sync(ctx)
-	if err != nil {
+	if err := w.sync(ctx); err != nil {
 		return err
 	}
-	if moved && len(w.ahead) > 0 {
+	if w.pace.moving(w.o) && len(w.ahead) > 0 {
 		w.known = false
 		w.waiter.close()
 		return nil
 	}
-	_, err = w.readRow(ctx)
+	_, err := w.readRow(ctx)
 	return err
 }
 

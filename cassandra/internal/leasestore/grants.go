@@ -28,6 +28,11 @@ func (s *Store) Claim(ctx context.Context, c lease.Claim) lease.Result[lease.Buc
 	return result(a.Applied, err, func() lease.Bucket { return bucketOf(c.Bucket, a) })
 }
 
+// PrepareClaim renews the guard's reading if it is too old, so that a claim that follows soon is one request.
+func (s *Store) PrepareClaim(ctx context.Context, bucket string) {
+	_ = s.grantGuard.Admit(ctx, s.bucketRoute(bucket), false) // The claim applies the guard again, and reports its error.
+}
+
 // admitClaim applies the guard.
 func (s *Store) admitClaim(ctx context.Context, c lease.Claim) error {
 	rowMissing := c.Fence == 0 || slices.ContainsFunc(c.Rows, func(r lease.ClaimRow) bool { return !r.Found })
