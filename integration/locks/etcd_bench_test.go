@@ -18,6 +18,7 @@ import (
 
 // BenchmarkBesideEtcd compares a contended lock with etcd's mutex: 16 clients hold it for 20 ms and ask again at once.
 // Each iteration is one round on etcd and one on Tenure. It reports medians, and the worst spread of turns in a round.
+// On Cassandra, a third round measures the floor; see floorLocker.
 //
 //	TENURE_TEST_ETCD=host:2379,host:2379,host:2379 go test -tags etcd ./locks -run '^$' -bench BenchmarkBesideEtcd/kafka -benchtime 5x
 func BenchmarkBesideEtcd(b *testing.B) {
@@ -42,10 +43,17 @@ func compareWithEtcd(b *testing.B, servers backend) {
 		playRound(b, ours, turns, nil)
 	}
 
-	var ourRounds, theirRounds []round
+	var bare []locker
+	if servers.Nodes != nil {
+		bare = []locker{floorLocker(b, servers)}
+	}
+	var ourRounds, theirRounds, bareRounds []round
 	for b.Loop() {
 		theirRounds = append(theirRounds, playRound(b, theirs, turns, nil))
 		ourRounds = append(ourRounds, playRound(b, ours, turns, nil))
+		if bare != nil {
+			bareRounds = append(bareRounds, playRound(b, bare, turns, nil))
+		}
 	}
 	tenure := summarize(ourRounds)
 	etcd := summarize(theirRounds)
@@ -58,6 +66,12 @@ func compareWithEtcd(b *testing.B, servers backend) {
 	b.ReportMetric(tenure.handoverMS, "handover-ms")
 	b.ReportMetric(etcd.handoverMS, "etcd-handover-ms")
 	b.ReportMetric(tenure.handoverMS/etcd.handoverMS, "handover/etcd")
+	if bare != nil {
+		floor := summarize(bareRounds)
+		b.ReportMetric(floor.rate, "floor-grants/s")
+		b.ReportMetric(tenure.rate/floor.rate, "grants/floor")
+		b.ReportMetric(floor.handoverMS, "floor-handover-ms")
+	}
 }
 
 // BenchmarkNewNamesBesideEtcd locks new names, makes one fenced write under each and releases it, with 32 names in flight.

@@ -84,15 +84,23 @@ func mixVersions(t *testing.T, f *shardtest.Fleet, first string) {
 
 // buildReleased builds this package's test binary as it was at releasedCommit. Its runMember is the released member.
 func buildReleased(t *testing.T) string {
+	dir := buildIn(t, releasedCommit, `sed -i "s/\"shard_sets\"/\"$keyspace\"/" "$tree/integration/shard/main_test.go"
+		go test -C "$tree/integration" -c -o "$tree/released" ./shard`)
+	return filepath.Join(dir, "released")
+}
+
+// buildIn returns a directory with the sources of a commit, after it has run a script. That gets the directory as $tree, and
+// this run's $keyspace.
+func buildIn(t testing.TB, commit, script string) string {
+	const extract = `set -euo pipefail
+		tree=$1 commit=$2 keyspace=$3
+		git -C ../.. archive "$commit" | tar -x -C "$tree"
+		`
 	dir := t.TempDir()
-	script := `set -euo pipefail
-		git -C ../.. archive "$2" | tar -x -C "$1"
-		sed -i "s/\"shard_sets\"/\"$3\"/" "$1/integration/shard/main_test.go" # use this run's keyspace
-		go test -C "$1/integration" -c -o "$1/released" ./shard`
-	if out, err := exec.CommandContext(t.Context(), "bash", "-c", script, "build", dir, releasedCommit, keyspace).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "bash", "-c", extract+script, "build", dir, commit, keyspace).CombinedOutput(); err != nil {
 		t.Fatalf("building the released version (this needs a clone with its history): %v\n%s", err, out)
 	}
-	return filepath.Join(dir, "released")
+	return dir
 }
 
 type releasedSpec struct {
