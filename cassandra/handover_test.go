@@ -81,12 +81,13 @@ func TestContendedLockWaitsForTwoRequests(t *testing.T) {
 		var gaps []time.Duration
 		released := time.Now()
 		var clients sync.WaitGroup
-		for n := range 12 { // Each waits for longer than a reading of the replication is valid.
+		for n := range 16 { // Each waits for longer than a reading of the replication is valid.
 			own, err := New(s.Context(), s.session, Config{Keyspace: "app", Owner: fmt.Sprint("client-", n)})
 			s.succeed(err)
 			defer own.Close(s.Context())
 			clients.Go(func() {
-				for range 6 {
+				time.Sleep(5 * time.Second) // The reading from its start expires.
+				for range 8 {
 					held, err := own.Acquire(s.Context(), "lock")
 					if err != nil {
 						s.Error(err)

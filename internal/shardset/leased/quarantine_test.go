@@ -59,6 +59,7 @@ func TestShardThatCrashesAtOnceIsFoundAndStaysHeldBack(t *testing.T) {
 		}
 
 		last := join("last")
+		time.Sleep(2 * time.Minute) // A member on probation takes no part in a planned move.
 		testutil.Must(t, owner.Drain(t.Context()))
 		if crashesSoon() {
 			t.Error("the move has ended the quarantine")
