@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
@@ -36,7 +37,7 @@ func TestLateFirstTransactionOfReleases(t *testing.T) {
 	}
 }
 
-// testLateFirstTransaction delivers the requests that open the owner's first transactions when its successor works.
+// testLateFirstTransaction delivers the requests that open the owner's first transactions when its successor has started.
 func testLateFirstTransaction(c *copiers, binary string) {
 	network := c.newNetwork()
 	hold := func(ops string) *faultproxy.Fault {
@@ -49,13 +50,13 @@ func testLateFirstTransaction(c *copiers, binary string) {
 	testutil.Until(c, 2*patience, "the owner begins a transaction", func() bool { return len(opening.Firings()) > 0 })
 	testutil.Must(c, owner.cmd.Process.Signal(syscall.SIGSTOP))
 
-	// The successor must not happen to choose the owner's id for its own transactions.
+	// Without records, the successor uses no id, and so takes none over.
 	others := c.newNetwork()
-	requests := opening.Firings()
-	id := regexp.MustCompile("^" + requests[0].Request.Statements[0].Text + "$")
-	block := others.Add(faultproxy.Rule{Ops: "InitProducerID", Statement: id, Fate: faultproxy.Withhold, Reply: faultproxy.Cut, Times: -1})
+	fetches := others.Add(faultproxy.Rule{Ops: "Fetch", Table: c.name + "-in", Reply: faultproxy.Hold, Times: -1})
 	successor := c.join(c.current, others)
-	c.awaitCommits(successor)
+	testutil.Until(c, 2*patience, "the successor holds all partitions, and has begun to fetch", func() bool {
+		return len(c.reported("held", time.Time{}, successor)) == copiedPartitions && len(fetches.Firings()) > 0
+	})
 
 	if c.release(opening) == 0 {
 		c.Error("the brokers refused to open a transaction, although nobody had taken its id over")
@@ -63,8 +64,16 @@ func testLateFirstTransaction(c *copiers, binary string) {
 	if applied := c.release(offsets); applied > 0 {
 		c.Errorf("the group accepted %d late offsets", applied)
 	}
-	block.Remove()
+	fetches.Remove()
+	for _, fetch := range fetches.Firings() {
+		fetch.Release()
+	}
+	c.awaitCommits(successor)
 	testutil.Must(c, owner.cmd.Process.Signal(syscall.SIGCONT))
 	c.awaitCommits(owner, successor)
+	if binary == c.released { // After an eviction, a release leaves its transaction to the timeout or the next takeover.
+		successor.signal(syscall.SIGTERM)
+		c.awaitCommits(owner)
+	}
 	c.audit()
 }

@@ -42,6 +42,12 @@ var kafkaFenceMutants = []mutant{
 	{"a takeover is deferred although the brokers have not described the id", "kafka/internal/txn/fence_deferred.go", []string{
 		`if idle[q.Value] {`, `if idle[q.Value] || true {`,
 	}, "TestTakeoversInTurns", ""},
+	{"an evicted writer leaves its transaction open", "kafka/internal/txn/writer_commit.go", []string{
+		"_ = w.abortWithoutEpoch(ctx)", "",
+	}, "TestEvictedWriterAborts", "kafka/internal/txn"},
+	{"an id without an epoch stays a carrier", "kafka/internal/txn/sharing.go", []string{
+		" && !p.unavailable", "",
+	}, "TestUnavailableIDsCarryNoTransactions", ""},
 	{"a transaction whose end is unknown has failed", "kafka/internal/txn/writer_commit.go", []string{
 		"\tcase txnclient.NotExecuted(err):", "\tcase err != nil:",
 	}, "TestUnknownEnd", "kafka/internal/txn"},

@@ -189,11 +189,15 @@ func (w *Writer) abort(tx *transaction, cause error) error {
 		w.producer.fencing = &fencingAbort{meta: tx.meta}
 	}
 	tx.allowWithdrawal(cause)
-	if txnclient.EndsEpoch(cause) {
-		return cause
-	}
 	ctx, cancel := context.WithTimeout(w.f.running, w.f.client.Timeout)
 	defer cancel()
+	switch txnclient.Classify(cause) {
+	case txnclient.Fenced:
+		return cause
+	case txnclient.Evicted: // The next owner may have deferred its takeover.
+		_ = w.abortWithoutEpoch(ctx)
+		return cause
+	}
 	return cmp.Or(w.sendAbort(ctx, tx.timeout), cause)
 }
 
@@ -205,7 +209,11 @@ func (w *Writer) sendAbort(ctx context.Context, txnTimeout time.Duration) error 
 			return nil
 		}
 	}
-	// A process that may have lost the slot only aborts. It must not take an epoch for another transaction.
+	return w.abortWithoutEpoch(ctx)
+}
+
+// abortWithoutEpoch is sendAbort for a process that may have lost the slot, and so must not take an epoch for another transaction.
+func (w *Writer) abortWithoutEpoch(ctx context.Context) error {
 	backoff := txnclient.Backoff()
 	for {
 		switch err := w.abortOnce(ctx); {

@@ -226,3 +226,18 @@ func TestOffsetOfATransaction(t *testing.T) {
 		t.Errorf("%+v", tx.offsets)
 	}
 }
+
+func TestEvictedWriterAborts(t *testing.T) {
+	eachProtocol(t, func(t *testing.T, s *txnFixture) {
+		w, g := s.writer(1)
+		g.onDoubt = func(g *fakeGrant) { g.lose(ownership.ErrRefused) }
+		s.c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.TxnOffsetCommit}, Err: kerr.UnknownMemberID, Count: -1})
+		before := s.net.count(kmsg.InitProducerID)
+		if v, err := w.Write(s.ctx(), text("old")...); v != fence.Stale {
+			t.Errorf("%v: %v", v, err)
+		}
+		if s.net.count(kmsg.EndTxn) == 0 && s.net.count(kmsg.InitProducerID) == before {
+			t.Error("the transaction was left open")
+		}
+	})
+}
