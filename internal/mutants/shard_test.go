@@ -13,6 +13,8 @@ var shardMutants = []mutant{
 	{"a failed read shows that a shard is harmless", "internal/quarantine/handover.go", []string{"err != nil {", "err != nil && false {"}, "TestOtherStartsWaitForTheEvidence", "internal/quarantine"},
 	{"a handover admits a later tenure", "internal/quarantine/handover.go", []string{" || h.token != token", ""}, "TestOtherStartsWaitForTheEvidence", "internal/quarantine"},
 	{"a planned move counts as a crash", "internal/quarantine/handover.go", []string{"v.Crashes = 0 //", "//"}, "TestOrderlyHandoversWaitForNoRequest", "internal/quarantine"},
+	{"a move on Kafka waits for the crash hint", "kafka/internal/slotgroup/handover.go", []string{"> reaped {", "> reaped && false {"}, "TestOnlyATakeoverWaits", "kafka"},
+	{"a takeover on Kafka counts as a release", "kafka/internal/slotgroup/handover.go", []string{"> reaped {", "> reaped || true {"}, "TestOnlyATakeoverWaits", "kafka"},
 	{"Drain succeeds while work runs", "ownership/shard/drain.go", []string{"case working > 0:", "case false:"}, "TestConformance/DrainErrors", ""},
 	{"Drain returns before the routes have changed", "ownership/shard/drain.go", []string{"if m.routable && ", "if false && "}, "TestConformance/DrainOutlastsRoutes", ""},
 	{"a state is unloaded during a request", "ownership/shard/requests.go", []string{"	s.requests.Wait()\n", ""}, "TestFailedWorkLoadsAgainAfterItsRequests", ""},

@@ -70,6 +70,16 @@ func (l *Log) Claim(ctx context.Context, owner ownership.Owner, member string, g
 	}
 }
 
+// EndedBefore returns the token of the claim before c, if the log showed the end of its tenure before c. Otherwise it returns 0.
+func (l *Log) EndedBefore(c Claim) ownership.Token {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s := l.state.resources[c.Resource]; s != nil && s.claim.token == c.Token {
+		return s.claim.ended
+	}
+	return 0
+}
+
 // awaitToken returns the token that was read back, or 0. After a failed append it does not wait.
 func (l *Log) awaitToken(ctx context.Context, readBack chan ownership.Token, failed error) ownership.Token {
 	if failed == nil {

@@ -37,6 +37,7 @@ type resourceState struct {
 type lastClaim struct {
 	token         ownership.Token
 	owner, member string
+	ended         ownership.Token // Of the claim before it, if that tenure had ended by then.
 }
 
 type address struct {
@@ -96,7 +97,12 @@ func (l *logState) apply(at position, key, value []byte) (Change, error) {
 		if c.Granted, err = tokenAt(l.base, at); err != nil {
 			return Change{}, err
 		}
-		l.resource(r.Resource).claim = lastClaim{c.Granted, r.Owner, r.member}
+		s := l.resource(r.Resource)
+		claim := lastClaim{token: c.Granted, owner: r.Owner, member: r.member}
+		if s.status.Token == s.claim.token && !s.status.Held {
+			claim.ended = s.claim.token
+		}
+		s.claim = claim
 	case KindRequest:
 		if l.base == 0 {
 			break

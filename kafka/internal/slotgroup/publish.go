@@ -60,6 +60,7 @@ func (m *Member) findDeadHolders(log *claimlog.Log) (reap func()) {
 		defer m.mu.Unlock()
 		for r, a := range dead {
 			if assignment(r) == a {
+				m.slots[m.slotOf(r.Resource)].reaped = r.Token
 				r.Held = false
 				m.statusQueue.Add(r, nil)
 			}

@@ -97,6 +97,7 @@ func (m *Member) claim(log *claimlog.Log, meta txnclient.GroupMeta, batch map[st
 	granted, err := log.Claim(ctx, m.owner, meta.Member, meta.Generation, m.timing.RequestTimeout, slices.Sorted(maps.Keys(batch)))
 	cancel()
 	read := m.clock.Now()
+	m.noteHandovers(log, granted, batch)
 
 	var orphaned []string
 	m.mu.Lock()

@@ -20,6 +20,7 @@ type slot struct {
 	assignment uint64
 	listed     bool            // The next JoinGroup lists the slot as owned, even after an eviction.
 	releasedIn uint64          // The assignment in which the user released the slot. Tenures skips it.
+	reaped     ownership.Token // Of the last dead holder whose end this member has recorded.
 	summary    ownership.Token // Token of the last summary record, or 0 once that record has been ended.
 }
 
