@@ -119,7 +119,7 @@ func (l *load) run(b *testing.B, c copier) result {
 }
 
 // warmUp is the time from the first commit to the start of a round.
-const warmUp = 1500 * time.Millisecond
+const warmUp = 4 * time.Second
 
 // meter measures from one commit to another, so that the size of the transactions does not bias the rate.
 type meter struct {

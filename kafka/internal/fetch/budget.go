@@ -57,7 +57,7 @@ func (f *Fetcher) divideBudget() {
 	}
 	b.share.Store(share)
 	b.highWater.Store(highWater)
-	f.meter.setPartitionTarget(highWater)
+	f.meter.setPartitionTarget(highWater / 4) // A pause discards the fetch in flight, so that must be small.
 }
 
 // isolate returns the segments to buffer for a fetch (rule 2). The first fetch after a seek is always copied: it can
@@ -67,7 +67,13 @@ func (f *Fetcher) isolate(s segment, afterSeek bool) []segment {
 	if s.inResponse {
 		s.memory += f.meter.largestResponse()
 	}
-	if f.copyAll || afterSeek || s.memory > share || s.memory > 4*s.bytes {
+	whole := !f.copyAll && !afterSeek
+	switch {
+	case whole && s.memory <= min(share, 4*s.bytes):
+	case whole && s.bytes <= share/2 && !f.pooled: // the structs belong to this partition alone
+		copyContents(s.records)
+		s.memory = s.bytes
+	default:
 		return s.split(min(share/4, maxCopiedSegment), f.pooled)
 	}
 	return []segment{s}

@@ -92,6 +92,24 @@ func (s segment) split(limit int, pooled bool) []segment {
 
 // copyRecords returns deep copies. It takes the headers over, which kgo allocates for each record.
 func copyRecords(records []*kgo.Record, pooled bool) []*kgo.Record {
+	structs := make([]kgo.Record, len(records))
+	copies := make([]*kgo.Record, len(records))
+	for i, r := range records {
+		structs[i] = *r
+		copies[i] = &structs[i]
+	}
+	copyContents(copies)
+	if pooled {
+		for i, r := range records {
+			copies[i].Context = nil // it ties a record to its pool, and Recycle would panic on a copy
+			r.Recycle()
+		}
+	}
+	return copies
+}
+
+// copyContents moves the keys and values of records into one new array.
+func copyContents(records []*kgo.Record) {
 	size := 0
 	for _, r := range records {
 		size += len(r.Key) + len(r.Value)
@@ -107,21 +125,11 @@ func copyRecords(records []*kgo.Record, pooled bool) []*kgo.Record {
 		data = append(data, b...)
 		return data[len(data)-len(b) : len(data) : len(data)]
 	}
-	structs := make([]kgo.Record, len(records))
-	copies := make([]*kgo.Record, len(records))
-	for i, r := range records {
-		c := &structs[i]
-		*c = *r
-		c.Key = clone(r.Key)
-		c.Value = clone(r.Value)
-		for j := range c.Headers {
-			c.Headers[j].Value = clone(c.Headers[j].Value)
+	for _, r := range records {
+		r.Key = clone(r.Key)
+		r.Value = clone(r.Value)
+		for i := range r.Headers {
+			r.Headers[i].Value = clone(r.Headers[i].Value)
 		}
-		if pooled {
-			c.Context = nil // it ties a record to its pool, and Recycle would panic on a copy
-			r.Recycle()
-		}
-		copies[i] = c
 	}
-	return copies
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
@@ -23,38 +24,61 @@ func (p *part) offset() (highest *txnclient.Commit) {
 	return highest
 }
 
-// groupRecords returns the records of all parts, in order, in batches that fit their topics' limits. A larger record is alone.
-func (tx *transaction) groupRecords(limitOf func(topic string) int) (batches []*txnclient.Batch) {
-	type openBatches struct {
-		topic       string
-		limit       int
-		byPartition map[int32]*txnclient.Batch
-	}
-	byTopic := map[string]openBatches{}
-	var open openBatches // Of the previous record's topic.
+// records yields the records of all parts in order, with their partitions.
+func (tx *transaction) records(yield func(*kgo.Record, txnclient.TopicPartition) bool) {
 	for _, p := range tx.parts {
 		for _, c := range p.calls {
 			for i, r := range c.Value.records {
-				at := c.Value.partitions[i]
-				if at.Topic != open.topic {
-					if _, found := byTopic[at.Topic]; !found {
-						byTopic[at.Topic] = openBatches{at.Topic, limitOf(at.Topic), map[int32]*txnclient.Batch{}}
-					}
-					open = byTopic[at.Topic]
+				if !yield(r, c.Value.partitions[i]) {
+					return
 				}
-				size := txnclient.RecordSize(r)
-				b := open.byPartition[at.Partition]
-				if b == nil || b.Bytes+size > open.limit {
-					b = txnclient.NewBatch(at)
-					open.byPartition[at.Partition] = b
-					batches = append(batches, b)
-				}
-				b.Records = append(b.Records, r)
-				b.Bytes += size
 			}
 		}
 	}
+}
+
+// groupRecords returns the records in batches that fit their topics' limits. A larger record is alone.
+//
+// It sizes all batches first, and then encodes the records in the order of their calls, in which they lie in memory. Encoding one
+// batch after another would miss the processor's cache for each record.
+func (tx *transaction) groupRecords(limitOf func(topic string) int) []*txnclient.Batch {
+	batches, batchOf := tx.planBatches(limitOf)
+	i := 0
+	for r := range tx.records {
+		batches[batchOf[i]].Append(r)
+		i++
+	}
 	return batches
+}
+
+// planBatches returns empty batches, and the index of each record's batch.
+func (tx *transaction) planBatches(limitOf func(topic string) int) (batches []*txnclient.Batch, batchOf []int32) {
+	type topicPlan struct {
+		name      string
+		limit     int
+		lastBatch map[int32]int32 // By partition.
+	}
+	topics := map[string]topicPlan{}
+	var topic topicPlan // Of the previous record.
+	for r, at := range tx.records {
+		if at.Topic != topic.name {
+			if _, found := topics[at.Topic]; !found {
+				topics[at.Topic] = topicPlan{at.Topic, limitOf(at.Topic), map[int32]int32{}}
+			}
+			topic = topics[at.Topic]
+		}
+		size := txnclient.RecordSize(r)
+		i, found := topic.lastBatch[at.Partition]
+		if !found || batches[i].Bytes+size > topic.limit {
+			i = int32(len(batches))
+			topic.lastBatch[at.Partition] = i
+			batches = append(batches, txnclient.NewBatch(at))
+		}
+		batches[i].Count++
+		batches[i].Bytes += size
+		batchOf = append(batchOf, i)
+	}
+	return batches, batchOf
 }
 
 func (f *Fence) batchLimit(topic string) int {
@@ -74,7 +98,7 @@ func (w *Writer) encode(tx *transaction) {
 	for _, b := range tx.batches {
 		sequence := w.producer.sequences[b.TopicPartition]
 		w.producer.sequences[b.TopicPartition] = int32((int64(sequence) + int64(len(b.Records))) & (1<<31 - 1))
-		b.Encode(tx.producer, sequence, w.f.compressor)
+		b.Finish(tx.producer, sequence, w.f.compressor)
 	}
 }
 

@@ -24,12 +24,15 @@ func (tp TopicPartition) String() string { return tp.Topic + "/" + strconv.Itoa(
 type Batch struct {
 	TopicPartition
 	Records  []*kgo.Record
+	Count    int    // Of the records.
 	Bytes    int    // An upper bound of the uncompressed size.
 	raw      []byte // From getBuffer, until the batch is appended.
 	attempts int
 	metrics  kgo.ProduceBatchMetrics
 	Offset   int64    // Base offset once appended; -1 if unknown.
 	Replicas Replicas // At the last attempt.
+
+	firstTimestamp, maxTimestamp int64
 }
 
 // NewBatch returns a batch without records.
@@ -57,19 +60,26 @@ const transactional = 0x10
 
 var compressionBuffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
-// Encode serializes the batch in message format 2.
-func (b *Batch) Encode(p ProducerID, sequence int32, compressor kgo.Compressor) {
-	first, last := b.Records[0].Timestamp.UnixMilli(), b.Records[0].Timestamp.UnixMilli()
-	for _, r := range b.Records {
-		last = max(last, r.Timestamp.UnixMilli())
+// Append encodes a record in message format 2. Bytes and Count must already describe the whole batch.
+func (b *Batch) Append(r *kgo.Record) {
+	timestamp := r.Timestamp.UnixMilli()
+	if b.Records == nil {
+		b.Records = make([]*kgo.Record, 0, b.Count)
+		b.raw = getBuffer(b.Bytes)[:BatchHeaderSize]
+		b.firstTimestamp = timestamp
+		b.maxTimestamp = timestamp
 	}
-	raw := getBuffer(b.Bytes)[:BatchHeaderSize]
-	for i, r := range b.Records {
-		raw = appendRecord(raw, r, r.Timestamp.UnixMilli()-first, int32(i))
-	}
+	b.maxTimestamp = max(b.maxTimestamp, timestamp)
+	b.raw = appendRecord(b.raw, r, timestamp-b.firstTimestamp, int32(len(b.Records)))
+	b.Records = append(b.Records, r)
+}
+
+// Finish compresses the appended records, and encodes the header.
+func (b *Batch) Finish(p ProducerID, sequence int32, compressor kgo.Compressor) {
+	raw := b.raw
 	out := kmsg.RecordBatch{
 		PartitionLeaderEpoch: -1, Magic: 2, Attributes: transactional, LastOffsetDelta: int32(len(b.Records) - 1),
-		FirstTimestamp: first, MaxTimestamp: last, ProducerID: p.ID, ProducerEpoch: p.Epoch,
+		FirstTimestamp: b.firstTimestamp, MaxTimestamp: b.maxTimestamp, ProducerID: p.ID, ProducerEpoch: p.Epoch,
 		FirstSequence: sequence, NumRecords: int32(len(b.Records)),
 	}
 	b.metrics = kgo.ProduceBatchMetrics{NumRecords: len(b.Records), UncompressedBytes: len(raw) - BatchHeaderSize}
