@@ -171,10 +171,7 @@ func (q *Queue[T]) addWaiter() *interrupt {
 	if !q.sending {
 		q.sending = q.cfg.Spawn(q.send)
 	} else if q.batchReady() {
-		select {
-		case q.flush <- struct{}{}:
-		default:
-		}
+		q.flush.Notify()
 	}
 	return q.interrupt
 }

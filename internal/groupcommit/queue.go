@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -92,8 +93,9 @@ type Queue[T any] struct {
 	lastErr     error
 	broken      error
 	lingerFor   int // number of calls worth waiting for
+	lingerBytes int // their size that ends the wait, or 0
 	lingerUntil time.Time
-	flush       chan struct{}
+	flush       wake.Signal
 }
 
 // interrupt releases the callers that are waiting when Resolve fails.
@@ -110,7 +112,7 @@ func New[T any](cfg Config[T]) *Queue[T] {
 	if cfg.Spawn == nil {
 		cfg.Spawn = func(sender func()) bool { go sender(); return true }
 	}
-	return &Queue[T]{cfg: cfg, flush: make(chan struct{}, 1), interrupt: &interrupt{done: make(chan struct{})}}
+	return &Queue[T]{cfg: cfg, flush: wake.NewSignal(), interrupt: &interrupt{done: make(chan struct{})}}
 }
 
 // MarkSent returns the calls whose callers are still waiting. From here on, a caller that leaves is told Unknown.

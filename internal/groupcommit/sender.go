@@ -50,21 +50,36 @@ func (q *Queue[T]) resolve(ctx context.Context) {
 // RecordBatch tunes the linger. Call it before Finish. Callers that shared a batch usually write again at once, so the
 // sender waits for as many calls, for up to a quarter of the batch's latency. A lone caller never waits.
 func (q *Queue[T]) RecordBatch(calls int, latency time.Duration) {
+	q.Linger(calls, 0, min(latency/4, MaxLinger))
+}
+
+// Linger makes the next batch wait for further calls, but not beyond limit. If bytes is positive, that size ends the wait too.
+// Each call replaces the previous one.
+func (q *Queue[T]) Linger(calls, bytes int, limit time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.lingerFor = min(calls+len(q.calls), q.cfg.MaxBatch.Rows)
-	q.lingerUntil = time.Now().Add(min(latency/4, MaxLinger))
+	q.lingerBytes = bytes
+	q.lingerUntil = time.Now().Add(limit)
+	q.flush.Notify()
 }
 
 func (q *Queue[T]) batchReady() bool {
-	return len(q.calls) >= q.lingerFor || q.size.Rows >= q.cfg.MaxBatch.Rows
+	return len(q.calls) >= q.lingerFor || q.size.Rows >= q.cfg.MaxBatch.Rows || q.lingerBytes > 0 && q.unsentBytes() >= q.lingerBytes
+}
+
+func (q *Queue[T]) unsentBytes() (n int) {
+	for _, c := range q.calls {
+		n += c.Bytes
+	}
+	return n
 }
 
 func (q *Queue[T]) nextBatch(ctx context.Context) []*Call[T] {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if wait := time.Until(q.lingerUntil); wait > 0 && !q.batchReady() {
-		q.linger(ctx, wait)
+	for ctx.Err() == nil && time.Now().Before(q.lingerUntil) && !q.batchReady() {
+		q.linger(ctx, time.Until(q.lingerUntil))
 	}
 	q.dropIfBroken()
 	if ctx.Err() != nil { // earlier callers cancelled this step, which must not fail later ones
@@ -75,10 +90,6 @@ func (q *Queue[T]) nextBatch(ctx context.Context) []*Call[T] {
 
 // linger releases q.mu while it waits.
 func (q *Queue[T]) linger(ctx context.Context, wait time.Duration) {
-	select {
-	case <-q.flush: // discard a stale wake-up
-	default:
-	}
 	q.mu.Unlock()
 	defer q.mu.Lock()
 	select {

@@ -38,6 +38,7 @@ type sharedQueue struct {
 
 	mu          sync.Mutex
 	targetBytes int // The size at which a transaction takes no further part.
+	large       int // The transactions in flight that have at least minSharedBytes.
 }
 
 type sharedCall = groupcommit.Call[*part]
@@ -95,7 +96,8 @@ func (s *sharedQueue) start(ctx context.Context, calls []*sharedCall) {
 		s.queue.Finish(calls, fence.NotApplied, nil)
 		return
 	}
-	s.f.senders.Go(func() { s.run(carrier, calls) })
+	ended := s.lingerBehind(calls)
+	s.f.senders.Go(func() { s.run(carrier, calls, ended) })
 }
 
 // fit returns the calls for one transaction, at least one, and requeues the rest.
@@ -171,7 +173,7 @@ func (w *Writer) tryLockAsCarrier() bool {
 }
 
 // run sends a transaction. The caller has taken a permit and the carrier's turn, and run gives up both.
-func (s *sharedQueue) run(carrier *Writer, calls []*sharedCall) {
+func (s *sharedQueue) run(carrier *Writer, calls []*sharedCall, ended func()) {
 	var parts []*part
 	for _, c := range calls {
 		parts = append(parts, c.Value)
@@ -183,7 +185,7 @@ func (s *sharedQueue) run(carrier *Writer, calls []*sharedCall) {
 	began := time.Now()
 	carrier.send(s.f.running, tx)
 	s.resize(tx, began)
-	s.queue.RecordBatch(len(calls), time.Since(began))
+	ended()
 	// Resolving an unknown outcome has no time limit, so it must not block the other partitions.
 	s.permits.Unlock()
 	_ = carrier.resolve(s.f.running) // After Close, the outcome stays unknown.
