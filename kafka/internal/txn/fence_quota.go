@@ -17,7 +17,7 @@ import (
 //  1. No transaction starts while a broker throttles the client.
 //  2. The transactions in flight have at most window bytes together. A larger one runs alone. Writers and Partitions form
 //     their transactions to fit the window.
-//  3. Throttling shrinks the window. A commit without throttling widens it by a quarter of its bytes. Brokers allow a burst
+//  3. Throttling shrinks the window. A commit without throttling widens it by half of its bytes. Brokers allow a burst
 //     of ten seconds' quota, so the window then holds what the quota admits in a few seconds.
 type pacer struct {
 	slow     time.Duration // How long a transaction counts as in flight, apart from throttling.
@@ -122,7 +122,7 @@ func (p *pacer) finish(f *flight, committed bool) {
 	defer p.mu.Unlock()
 	delete(p.flights, f)
 	if committed && !p.throttledUntil.After(f.began) {
-		p.window = min(p.window+f.bytes/4, maxWindow)
+		p.window = min(p.window+f.bytes/2, maxWindow)
 	}
 	p.finished.Notify()
 }
