@@ -116,13 +116,16 @@ var kafkaFenceMutants = []mutant{
 	{"dropped records are not fetched again", "kafka/internal/fetch/budget.go", []string{"rewind[s.cfg.Partition] = at", "_ = at"}, "TestStalledPartitionsKeepToTheBudget", ""},
 	{"the user's reset offset applies after an eviction", "kafka/internal/fetch/fetcher.go", []string{"\t\toverrides = append(overrides, kgo.ConsumeResetOffset(defaultReset))\n", ""}, "TestResetOffsetSkipsNoRetained", ""},
 	{"stalled partitions keep records above the budget", "kafka/internal/fetch/budget.go", []string{"\t\t\tf.evict(aboveShare)\n", ""}, "TestStalledPartitionsKeepToTheBudget", ""},
-	{"a stalled batch keeps its whole fetch alive", "kafka/internal/fetch/budget.go", []string{"afterSeek || s.memory > share || s.memory > 4*s.bytes", "false"}, "TestStalledPartitionsKeepToTheBudget", ""},
+	{"a few records keep their response alive", "kafka/internal/fetch/budget.go", []string{
+		"copyContents(s.records)", "",
+	}, "TestSegmentReleasesTheResponse", "kafka/internal/fetch"},
+	{"a stalled batch keeps its whole fetch alive", "kafka/internal/fetch/budget.go", []string{"whole && s.memory <= min(share, 4*s.bytes)", "!f.copyAll"}, "TestStalledPartitionsKeepToTheBudget", ""},
 	{"an eviction drops the report of a gap", "kafka/internal/fetch/buffer.go", []string{"s.started || s.gap", "s.started"}, "TestTruncateKeepsWhatCannotBeFetchedAgain", "kafka/internal/fetch"},
 	{"a response is decompressed without a limit", "kafka/internal/fetch/meter.go", []string{"held < m.limit", "held >= 0"}, "TestMeterRefusesBatchesAboveItsLimit", "kafka/internal/fetch"},
 	{"a refused batch fails its partition", "kafka/internal/fetch/fetcher.go", []string{"errors.Is(err, errFetchLimit)", "false"}, "TestRefusedBatchesAreFetchedAgain", ""},
 	{"a transaction starts while the client is throttled", "kafka/internal/txn/fence_quota.go", []string{"if p.throttledUntil.After(now) {", "if false {"}, "TestThrottledWritesAreSentOnce", "kafka/internal/txn"},
 	{"throttling does not shrink transactions", "kafka/internal/txn/fence_quota.go", []string{"p.window /= 2", "p.window *= 2"}, "TestBatchesFollowTheQuota", ""},
-	{"transactions stay small after a quota is lifted", "kafka/internal/txn/fence_quota.go", []string{"p.window+f.bytes/4", "p.window"}, "TestBatchesFollowTheQuota", ""},
+	{"transactions stay small after a quota is lifted", "kafka/internal/txn/fence_quota.go", []string{"p.window+f.bytes/2", "p.window"}, "TestBatchesFollowTheQuota", ""},
 	{"throttling overrides the user's transaction timeout", "kafka/internal/txn/fence_quota.go", []string{"f.defaultTimeout && ", ""}, "TestLargeThrottledWrite", "kafka/internal/txn"},
 	{"a refusal that an operator can repair ends Run", "kafka/internal/txnclient/errors.go", []string{
 		"return target == ownership.ErrRecoverable && lookup(e.kerr).class != Transient", "return false",

@@ -3,8 +3,10 @@ package fetch
 import (
 	"errors"
 	"reflect"
+	"runtime"
 	"testing"
 	"testing/synctest"
+	"weak"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -58,5 +60,23 @@ func TestTruncateKeepsWhatCannotBeFetchedAgain(t *testing.T) {
 	}
 	if at, dropped := b.truncate(0); !dropped || at != (kgo.EpochOffset{Epoch: 3, Offset: 11}) || b.records != 2 {
 		t.Errorf("resumes at %+v with %d records, want offset 11 of epoch 3, after the gap", at, b.records)
+	}
+}
+
+func TestSegmentReleasesTheResponse(t *testing.T) {
+	const size = 1 << 20
+	f := &Fetcher{meter: &meter{responses: map[int32]*fetchResponse{0: {size: size}}}}
+	f.budget.share.Store(size / 2)
+	response := make([]byte, size)
+	copy(response, "kvh")
+	alive := weak.Make(&response[0])
+	record := &kgo.Record{Key: response[:1], Value: response[1:2], Headers: []kgo.RecordHeader{{Value: response[2:3]}}}
+	segments := f.isolate(newSegment([]*kgo.Record{record}, false, false), false)
+	runtime.GC()
+	if alive.Value() != nil {
+		t.Error("the response is still alive")
+	}
+	if r := segments[0].records[0]; string(r.Key)+string(r.Value)+string(r.Headers[0].Value) != "kvh" {
+		t.Errorf("the record has become %+v", r)
 	}
 }
