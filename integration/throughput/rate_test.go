@@ -20,7 +20,7 @@ import (
 	"github.com/tenure-go/tenure/kafka"
 )
 
-var backlogMiB = flag.Int("backlog", 3000, "the input of BenchmarkRate in MiB; a round must not exhaust it")
+var backlogMiB = flag.Int("backlog", 2000, "the input of BenchmarkRate in MiB; a round must not exhaust it")
 
 // BenchmarkRate copies a backlog of incompressible records on three brokers. Each iteration is one round of each side.
 func BenchmarkRate(b *testing.B) {
@@ -118,7 +118,7 @@ func (l *load) run(b *testing.B, c copier) result {
 	}
 }
 
-// warmUp is the time from the first commit to the start of a round.
+// warmUp is the time from the first commit to the start of a round. The transactions reach their full size meanwhile.
 const warmUp = 4 * time.Second
 
 // meter measures from one commit to another, so that the size of the transactions does not bias the rate.

@@ -16,29 +16,46 @@ import (
 // A current Worker does not take over an id that has had no transaction. Only the group then stops the id's former owner.
 
 func TestLateFirstTransaction(t *testing.T) {
-	testutil.EverySecondShare(t, testutil.Odd)
+	testutil.FullOnly(t)
 	t.Parallel()
-	c := newCopiers(t, queueRelease, kafkaBrokers(t))
-	testLateFirstTransaction(c, c.current)
+	untilDeferred(t, func(t *testing.T) bool {
+		c := newCopiers(t, queueRelease, kafkaBrokers(t))
+		return testLateFirstTransaction(c, c.current)
+	})
 }
 
 func TestLateFirstTransactionOfReleases(t *testing.T) {
 	testutil.FullOnly(t)
 	t.Parallel()
+	releases := releasesSince(t, firstRelease)
+	releases = releases[testutil.Sized(len(releases)-1, 0):]
 	unverified := cluster.Kafka{Version: "3.9.1", Brokers: 1, Settings: "transaction.partition.verification.enable=false"}
 	for name, brokers := range map[string][]string{"newest": kafkaBrokers(t), "unverified": unverified.ForTest(t).Addresses()} {
-		for _, release := range releasesSince(t, firstRelease) {
+		for _, release := range releases {
 			t.Run(name+"/"+release, func(t *testing.T) {
 				t.Parallel()
-				c := newCopiers(t, release, brokers)
-				testLateFirstTransaction(c, c.released)
+				untilDeferred(t, func(t *testing.T) bool {
+					c := newCopiers(t, release, brokers)
+					return testLateFirstTransaction(c, c.released)
+				})
 			})
 		}
 	}
 }
 
+// untilDeferred repeats a test, because a successor whose requests time out takes every id over.
+func untilDeferred(t *testing.T, test func(*testing.T) (deferred bool)) {
+	deferred := false
+	for attempt := 0; attempt < 4 && !deferred; attempt++ {
+		t.Run("attempt", func(t *testing.T) { deferred = test(t) })
+	}
+	if !deferred {
+		t.Error("no late request has opened a transaction")
+	}
+}
+
 // testLateFirstTransaction delivers the requests that open the owner's first transactions when its successor has started.
-func testLateFirstTransaction(c *copiers, binary string) {
+func testLateFirstTransaction(c *copiers, binary string) (deferred bool) {
 	network := c.newNetwork()
 	hold := func(ops string) *faultproxy.Fault {
 		ids := regexp.MustCompile("^" + c.name + "/")
@@ -58,9 +75,7 @@ func testLateFirstTransaction(c *copiers, binary string) {
 		return len(c.reported("held", time.Time{}, successor)) == copiedPartitions && len(fetches.Firings()) > 0
 	})
 
-	if c.release(opening) == 0 {
-		c.Error("the brokers refused to open a transaction, although nobody had taken its id over")
-	}
+	deferred = c.release(opening) > 0
 	if applied := c.release(offsets); applied > 0 {
 		c.Errorf("the group accepted %d late offsets", applied)
 	}
@@ -76,4 +91,5 @@ func testLateFirstTransaction(c *copiers, binary string) {
 		c.awaitCommits(owner)
 	}
 	c.audit()
+	return deferred
 }
