@@ -126,7 +126,8 @@ func (h *handler) more(ctx context.Context, held int) []*kgo.Record {
 	if h.overdue.Load() > 0 {
 		return nil
 	}
-	return h.p.extendBatch(ctx, h.cfg.MaxBatch-held)
+	limit := min(h.cfg.MaxBatch, h.p.w.fetcher.MaxRecords())
+	return h.p.extendBatch(ctx, limit-held)
 }
 
 // process calls Handle until it succeeds or has used its attempts. A result with an error that is not final is a dead letter.

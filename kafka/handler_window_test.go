@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/sinkctl"
@@ -331,5 +332,38 @@ func TestStateAndJoinsSpanBatches(t *testing.T) {
 		}
 		w.wantOutput(strings.Join(want, " "))
 		w.wantChangelog(values)
+	})
+}
+
+func TestHungRecordRepeatsNoLaterCall(t *testing.T) {
+	withOutputs(t, 1, func(t *testing.T, w *world) {
+		w.cfg.Timing.Stall = 5 * time.Second
+		hung := slowCalls{takes: time.Hour}
+		var others atomic.Int32
+		w.produceKeyed(100, uniqueKeys, 0)
+		w.startHandler("a", func(ctx context.Context, r *kgo.Record) ([]*kgo.Record, error) {
+			if r.Offset == 4 {
+				return hung.handle(ctx, r)
+			}
+			others.Add(1)
+			return forward(ctx, r)
+		}, concurrently)
+		w.until("three tenures have stalled", func() bool { return hung.aborted.Load() >= 3 })
+		if n := others.Load(); n != 99 {
+			t.Errorf("%d calls for the 99 other records", n)
+		}
+	})
+}
+
+func TestFastCallsShareACommit(t *testing.T) {
+	withOutputs(t, 1, func(t *testing.T, w *world) {
+		w.produceKeyed(10, func(int) int { return 0 }, 0)
+		commits := w.countRequests(kmsg.EndTxn)
+		fast := slowCalls{takes: 10 * time.Microsecond}
+		w.startHandler("a", fast.handle, concurrently)
+		w.untilCommitted(1, 10)
+		if n := commits.Load(); n != 1 {
+			t.Errorf("%d commits, want 1", n)
+		}
 	})
 }

@@ -310,3 +310,38 @@ func (w *world) deleteRecords(partitions int32, before int64) {
 		w.t.Fatal(err, deleted.Error())
 	}
 }
+
+type spanHook struct{}
+
+func (h spanHook) OnFetchRecordBuffered(r *kgo.Record) {
+	r.Context = context.WithValue(context.Background(), h, new([2000]byte))
+}
+
+func TestSpansKeepToTheBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const partitions = 8
+		const budget = 16 << 20
+		w := newWorld(t, partitions)
+		w.produceZeros(partitions, 5000, 10, 16<<10)
+		before := liveHeap()
+		var stalled atomic.Int32
+		resume := make(chan struct{})
+		defer close(resume)
+		w.startWorker("a", func(c *WorkerConfig) {
+			c.MaxBufferedBytes = budget
+			c.Concurrency = 2
+			c.Handle = func(_ context.Context, r *kgo.Record) ([]*kgo.Record, error) {
+				if r.Offset == 0 {
+					stalled.Add(1)
+					<-resume
+				}
+				return nil, nil
+			}
+		}, kgo.WithHooks(spanHook{}))
+		w.until("all partitions stall", func() bool { return stalled.Load() == partitions })
+		time.Sleep(5 * time.Second)
+		if growth := liveHeap() - before; growth > budget*3/2 {
+			t.Errorf("the heap has grown by %d MiB", growth>>20)
+		}
+	})
+}

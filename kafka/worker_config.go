@@ -37,6 +37,7 @@ type WorkerConfig struct {
 	Handle func(ctx context.Context, r *kgo.Record) ([]*kgo.Record, error)
 	// Concurrency is the number of calls of Handle that run at once for one partition. Records with the same key are handled
 	// in order, one at a time, and those with a nil key in any order unless there is state. From 1 to 10,000; default 1.
+	// The records in progress must fit the partition's equal share of half of MaxBufferedBytes, even if the others are idle.
 	Concurrency int
 	// MaxAttempts is how often Handle is called for a failing record, with a backoff from 50 ms to 1 s. A record that
 	// then blocks its partition is retried as [Retry] describes. [ErrBadRecord] ends the attempts. Default 3.

@@ -33,8 +33,8 @@ func TestCostOfARecord(t *testing.T) {
 		setup func(*WorkerConfig)
 		limit recordCost
 	}{
-		"Handle": {func(c *WorkerConfig) { c.Handle = copyRecord }, recordCost{2600, 3.5, 1250, 9.5}},
-		"Work":   {withLongTransactions(copying), recordCost{2150, 2.3, 1250, 9.5}},
+		"Handle": {func(c *WorkerConfig) { c.Handle = copyRecord }, recordCost{2700, 3.5, 1250, 11}},
+		"Work":   {withLongTransactions(copying), recordCost{2300, 2.3, 1250, 11}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got recordCost

@@ -56,6 +56,9 @@ func (p *Partition) newLoop() *partition.Loop {
 		cfg.BatchTime = cfg.Timing.Stall / 4
 	}
 	loop := partition.NewLoop(cfg)
+	if w.cfg.Concurrency > 1 && cfg.Timing.Stall > 0 { // Otherwise each tenure that a record stalls would repeat the later calls.
+		loop.StartAlone()
+	}
 	loop.Target = w.newTarget(p, loop)
 	return loop
 }

@@ -119,6 +119,7 @@ var kafkaFenceMutants = []mutant{
 	{"a few records keep their response alive", "kafka/internal/fetch/budget.go", []string{
 		"copyContents(s.records)", "",
 	}, "TestSegmentReleasesTheResponse", "kafka/internal/fetch"},
+	{"spans do not count towards the budget", "kafka/internal/fetch/hooks.go", []string{"len(f.hooks.buffered) == 0", "true"}, "TestSpansKeepToTheBudget", ""},
 	{"a stalled batch keeps its whole fetch alive", "kafka/internal/fetch/budget.go", []string{"whole && s.memory <= min(share, 4*s.bytes)", "!f.copyAll"}, "TestStalledPartitionsKeepToTheBudget", ""},
 	{"an eviction drops the report of a gap", "kafka/internal/fetch/buffer.go", []string{"s.started || s.gap", "s.started"}, "TestTruncateKeepsWhatCannotBeFetchedAgain", "kafka/internal/fetch"},
 	{"a response is decompressed without a limit", "kafka/internal/fetch/meter.go", []string{"held < m.limit", "held >= 0"}, "TestMeterRefusesBatchesAboveItsLimit", "kafka/internal/fetch"},

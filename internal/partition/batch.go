@@ -58,6 +58,9 @@ func (l *Loop) Delivering(ctx context.Context, records []*kgo.Record) {
 	l.Supervisor.Quarantine.Delivering(ctx, l.Number, len(records), only)
 }
 
+// StartAlone makes the first batch one record. Call it before Run.
+func (l *Loop) StartAlone() { l.sizer.Failed(1, nil) }
+
 // MayExtend reports whether records may be added to the last batch. A batch that was limited to find a record must run alone.
 func (l *Loop) MayExtend() bool { return l.batchSize(math.MaxInt) == math.MaxInt }
 

@@ -53,7 +53,7 @@ func (f *Fetcher) divideBudget() {
 	share := max(1, b.total/2/int64(max(1, len(f.active))))
 	highWater := share
 	if b.plentiful() {
-		highWater = max(2*share, b.total/64)
+		highWater = max(2*share, b.total/16)
 	}
 	b.share.Store(share)
 	b.highWater.Store(highWater)
@@ -68,13 +68,18 @@ func (f *Fetcher) isolate(s segment, afterSeek bool) []segment {
 		s.memory += f.meter.largestResponse()
 	}
 	whole := !f.copyAll && !afterSeek
+	partSize := min(share/4, maxCopiedSegment)
+	if limit := f.MaxRecords(); len(s.records) > limit { // a segment keeps the spans of its delivered records alive
+		whole = false
+		partSize = min(partSize, s.bytes/len(s.records)*limit)
+	}
 	switch {
 	case whole && s.memory <= min(share, 4*s.bytes):
 	case whole && s.bytes <= share/2 && !f.pooled: // the structs belong to this partition alone
 		copyContents(s.records)
 		s.memory = s.bytes
 	default:
-		return s.split(min(share/4, maxCopiedSegment), f.pooled)
+		return s.split(partSize, f.pooled)
 	}
 	return []segment{s}
 }

@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"context"
+	"math"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -24,6 +25,17 @@ func (f *hooks) OnNewClient(cl *kgo.Client) {
 
 func (f *hooks) OnFetchBatchRead(broker kgo.BrokerMetadata, topic string, partition int32, batch kgo.FetchBatchMetrics) {
 	kclient.Notify(f.plugins, func(h kgo.HookFetchBatchRead) { h.OnFetchBatchRead(broker, topic, partition, batch) })
+}
+
+// spanMemory is what a tracer attaches to a record and to its output. kotel needs about 1.3 kB for each span.
+const spanMemory = 3 << 10
+
+// MaxRecords returns how many records a batch may have, so that what the hooks attach to them fits a share of the budget.
+func (f *Fetcher) MaxRecords() int {
+	if len(f.hooks.buffered) == 0 {
+		return math.MaxInt
+	}
+	return max(1, f.Share()/spanMemory)
 }
 
 // PollStarted tells the hooks that the consumer asks for a batch.

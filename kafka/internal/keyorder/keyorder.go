@@ -121,6 +121,7 @@ func (w *Window) After(r *kgo.Record) (later []*kgo.Record) {
 func (w *Window) Next() []Result {
 	w.release()
 	overdue := time.After(w.cfg.MaxWait)
+	var lingered <-chan time.Time
 	stopped := w.stopped
 	for waited := false; ; waited = true {
 		if w.wantsMore(waited) {
@@ -129,12 +130,16 @@ func (w *Window) Next() []Result {
 		if results, ok := w.take(); ok {
 			return results
 		}
+		if lingered == nil && w.hasResultsAndIdleSlot() {
+			lingered = time.After(linger)
+		}
 		select {
 		case <-w.changed:
 			continue
 		case <-w.cfg.Changed:
 			continue
 		case <-overdue:
+		case <-lingered:
 		case <-stopped:
 			stopped = nil
 		}
@@ -142,6 +147,15 @@ func (w *Window) Next() []Result {
 		w.urgent = true
 		w.mu.Unlock()
 	}
+}
+
+// linger delays the results of rule 2, so that fast calls can finish. They would otherwise need a second commit.
+const linger = 2 * time.Millisecond
+
+func (w *Window) hasResultsAndIdleSlot() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.done > w.taken && w.lacksRecords()
 }
 
 // wantsMore applies rule 2. A window that has finished returns its results first, unless they are only the rest of earlier ones.
@@ -199,7 +213,7 @@ func (w *Window) at(number int) *Result { return &w.results[number-w.first] }
 func (w *Window) has(number int) bool { return number-w.first < len(w.results) }
 
 func (w *Window) isReady() bool {
-	return w.calls == 0 || w.done > w.taken && (w.urgent || w.doneBytes >= w.maxBytes || w.isFull() || w.lacksRecords())
+	return w.calls == 0 || w.done > w.taken && (w.urgent || w.doneBytes >= w.maxBytes || w.isFull())
 }
 
 func (w *Window) isFull() bool { return w.bytes >= 2*w.maxBytes }
