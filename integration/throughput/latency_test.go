@@ -51,6 +51,9 @@ func compareLatency(b *testing.B, j job, partitions int) {
 	}
 }
 
+// latencyRound gives the 99th percentile 100 samples.
+const latencyRound = 10 * time.Second
+
 // latencies runs one round, and returns the latency of each record in milliseconds.
 func latencies(b *testing.B, j job, partitions int, c copier) (millis []float64) {
 	j.in = j.createTopic(b, partitions, 1)
@@ -72,7 +75,7 @@ func latencies(b *testing.B, j job, partitions int, c copier) (millis []float64)
 	var producing sync.WaitGroup
 	defer producing.Wait()
 	producing.Go(func() { produceSteadily(ctx, cl, j.in, began) })
-	for len(millis) < int(round/interval) {
+	for len(millis) < int(latencyRound/interval) {
 		fetches := cl.PollFetches(ctx)
 		testutil.Must(b, fetches.Err())
 		now := time.Since(began)
@@ -87,7 +90,7 @@ func latencies(b *testing.B, j job, partitions int, c copier) (millis []float64)
 
 // produceSteadily ends each value with the time at which its record is due.
 func produceSteadily(ctx context.Context, cl *kgo.Client, topic string, began time.Time) {
-	for due := time.Duration(0); due < warmUp+round; due += interval {
+	for due := time.Duration(0); due < warmUp+latencyRound; due += interval {
 		time.Sleep(due - time.Since(began))
 		data := make([]byte, 1000)
 		rand.Read(data)
