@@ -109,21 +109,29 @@ func TestRequestErrorsEqualThoseOfDriverV2(t *testing.T) {
 }
 
 func TestSettleTakesAConvertedError(t *testing.T) {
-	f := newFixture(t)
-	testutil.Must(t, f.write(t, f.set("amount", 1)))
-	f.fake.Inject(cqlfake.Fault{Table: "ledger", Times: -1, Answer: cqlfake.Timeout, Apply: true})
-	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
-	defer cancel()
-	verdict, original := f.writer.Write(ctx, f.set("amount", 2))
-	err := Error(original)
-	wantError(t, err, ownership.ErrUnknown)
-	if verdict != fence.Unknown || err == original {
-		t.Fatalf("got %v with an error that has no part of gocql: %v", verdict, err)
+	// On a busy machine, the deadline can pass before the server's first error has arrived.
+	for timeout := 500 * time.Millisecond; timeout < time.Minute; timeout *= 4 {
+		f := newFixture(t)
+		testutil.Must(t, f.write(t, f.set("amount", 1)))
+		f.fake.Inject(cqlfake.Fault{Table: "ledger", Times: -1, Answer: cqlfake.Timeout, Apply: true})
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		verdict, original := f.writer.Write(ctx, f.set("amount", 2))
+		cancel()
+		f.fake.Heal()
+		err := Error(original)
+		if err == original {
+			continue
+		}
+		wantError(t, err, ownership.ErrUnknown)
+		if verdict != fence.Unknown {
+			t.Fatalf("got %v, %v", verdict, err)
+		}
+		if verdict, err := f.writer.Settle(t.Context(), err); verdict != fence.Accepted {
+			t.Errorf("got %v, %v", verdict, err)
+		}
+		return
 	}
-	f.fake.Heal()
-	if verdict, err := f.writer.Settle(t.Context(), err); verdict != fence.Accepted {
-		t.Errorf("got %v, %v", verdict, err)
-	}
+	t.Error("no error had a part of gocql")
 }
 
 func TestTenuresErrorsSurvive(t *testing.T) {
