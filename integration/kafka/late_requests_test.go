@@ -3,9 +3,13 @@
 package kafka_test
 
 import (
+	"errors"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/integration/cluster"
@@ -41,6 +45,7 @@ func testLateRequests(t *testing.T, b *bed, opts ...kgo.Opt) {
 		"released":  testLateAfterRelease,
 		"committed": testLateAfterCommit,
 		"offsets":   testLateOffsets,
+		"unstable":  testLateEndIsUnstable,
 	}
 	for name, test := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -96,6 +101,25 @@ func testLateOffsets(t *testing.T, x *writing) {
 	letGo(t, late)
 	if response := late.Firings()[0].Seen().Response; response == nil || response.Applied {
 		t.Errorf("the response to the late offsets is %+v, want a refusal", response)
+	}
+}
+
+// A Worker defers a takeover only if the offset of the claims log is stable. The renewals commit that offset too, and must not hide
+// a write that can still commit.
+func testLateEndIsUnstable(t *testing.T, x *writing) {
+	w := x.takeOver(t)
+	late := x.net.Add(faultproxy.Rule{Ops: "EndTxn", Fate: faultproxy.Withhold, Reply: faultproxy.Cut, Times: -1})
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	defer late.Remove()
+	writer.Go(func() { _, _, _ = x.write(t, w, nil) })
+	_, err := late.Next(minute(t))
+	testutil.Must(t, err)
+	renewals := x.net.Add(faultproxy.Rule{Ops: "OffsetCommit", Times: -1})
+	testutil.Until(t, time.Minute, "the session is renewed", func() bool { return len(renewals.Firings()) > 1 })
+	offsets, err := x.admin.FetchOffsets(kadm.RequireStable(minute(t)), x.cfg.Group)
+	if err := errors.Join(err, offsets.Error()); !errors.Is(err, kerr.UnstableOffsetCommit) {
+		t.Errorf("got %v and %v, want an unstable offset", offsets, err)
 	}
 }
 
