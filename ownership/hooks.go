@@ -46,22 +46,6 @@ type ClaimEvent struct {
 	Err       error
 }
 
-// HookTrouble is called for errors that Tenure retries and does not return, such as an unreachable backend, a
-// failed group join, or failed work of a Worker, sink or shard. It also receives warnings about the cluster's
-// configuration.
-type HookTrouble interface {
-	OnTrouble(TroubleEvent)
-}
-
-// TroubleEvent is a retried error or a warning.
-type TroubleEvent struct {
-	Resource string // or the affected table, topic, group or shard set
-	Owner    Owner
-	Attempt  int           // consecutive failures, from 1
-	Waited   time.Duration // since Acquire was called, or the trouble began; 0 from a Worker
-	Err      error
-}
-
 // HookRenewal is called for every renewal request of a session. On Kafka it is not called for the brief refusals of a
 // healthy cluster, such as those during a rebalance.
 type HookRenewal interface {

@@ -148,7 +148,7 @@ func TestLogHook(t *testing.T) {
 	var out bytes.Buffer
 	log := slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug,
 		ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
-			if a.Key == slog.TimeKey {
+			if a.Value.Kind() == slog.KindTime {
 				return slog.Attr{}
 			}
 			return a
@@ -182,12 +182,6 @@ func TestLogHook(t *testing.T) {
 		h.OnSession(ownership.SessionEvent{Session: "s", Owner: owner})
 		h.OnSession(ownership.SessionEvent{Session: "s", Owner: owner, Cause: ownership.ErrRefused})
 	})
-	ownership.Each(hooks, func(h ownership.HookTrouble) {
-		for i := range 5 {
-			h.OnTrouble(ownership.TroubleEvent{Resource: "a", Owner: owner, Attempt: i + 1, Waited: time.Duration(i) * time.Second, Err: errNetwork})
-		}
-		h.OnTrouble(ownership.TroubleEvent{Resource: "a", Owner: owner, Attempt: 3, Err: errNetwork}) // from a Worker, which pauses longer each time
-	})
 	ownership.Each(hooks, func(h ownership.HookUnknown) {
 		h.OnUnknown(ownership.UnknownEvent{Op: "claim", Resource: "a", Err: errNetwork})
 		h.OnUnknown(ownership.UnknownEvent{Op: "claim", Resource: "a", Resolved: ownership.NotApplied})
@@ -196,6 +190,7 @@ func TestLogHook(t *testing.T) {
 level=INFO msg="tenure held" resource=shard-7 owner=worker#01 token=7 from=acquiring to=held remaining=10s in_state=0s
 level=WARN msg="tenure suspect" resource=shard-7 owner=worker#01 token=7 from=held to=suspect remaining=8s in_state=2s cause="no route to the backend"
 level=INFO msg="tenure held" resource=shard-7 owner=worker#01 token=7 from=suspect to=held remaining=10s in_state=1s
+level=WARN msg=recovered kind=outage resource=shard-7 owner=worker#01
 level=INFO msg="tenure released" resource=shard-7 owner=worker#01 token=7 from=held to=released remaining=10s in_state=0s cause="the tenure was released"
 level=INFO msg="tenure held" resource=shard-7 owner=worker#01 token=7 from=acquiring to=held remaining=10s in_state=0s
 level=WARN msg="tenure lost" resource=shard-7 owner=worker#01 token=7 from=held to=lost remaining=10s in_state=0s cause="the tenure was revoked by an operator"
@@ -206,12 +201,6 @@ level=WARN msg=renewal session=s owner=worker#01 outcome=unknown latency=1ms rem
 level=INFO msg="session opened" session=s owner=worker#01
 level=INFO msg="session ended" session=s owner=worker#01
 level=WARN msg="session ended" session=s owner=worker#01 cause="the backend refused the lease"
-level=WARN msg="retried error or warning" resource=a owner=worker#01 attempt=1 error="no route to the backend"
-level=WARN msg="retried error or warning" resource=a owner=worker#01 attempt=2 waited=1s error="no route to the backend"
-level=DEBUG msg="retried error or warning" resource=a owner=worker#01 attempt=3 waited=2s error="no route to the backend"
-level=WARN msg="retried error or warning" resource=a owner=worker#01 attempt=4 waited=3s error="no route to the backend"
-level=DEBUG msg="retried error or warning" resource=a owner=worker#01 attempt=5 waited=4s error="no route to the backend"
-level=WARN msg="retried error or warning" resource=a owner=worker#01 attempt=3 error="no route to the backend"
 level=WARN msg="outcome unknown" op=claim resource=a outcome=unknown error="no route to the backend"
 level=INFO msg="unknown outcome resolved" op=claim resource=a outcome="not applied"
 `

@@ -2,7 +2,10 @@ package ownership
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
+
+	"github.com/tenure-go/tenure/internal/loglimit"
 )
 
 // Keys of the attributes that [NewLogHook] writes. They are stable: alerts and
@@ -25,20 +28,28 @@ const (
 	KeyError     = "error"
 	KeyAttempt   = "attempt"
 	KeyWaited    = "waited"
+	KeyKind      = "kind"
+	KeyTopic     = "topic"
+	KeyPartition = "partition"
+	KeyOffset    = "offset"
+
+	keyDeadLetterTopic = "dead_letter_topic"
+	keyHelp            = "help"
 )
 
-// NewLogHook returns a [Hook] that logs every event: losses and errors at level Warn, ownership changes and restores at Info,
-// renewals and claims at Debug. Of a rapidly repeated error only attempts 1, 2, 4, 8 and so on are warnings. A nil
-// log means slog.Default().
+// NewLogHook returns a [Hook] that logs every event: trouble and losses at level Warn or Error, ownership changes and restores at
+// Info, renewals and claims at Debug. A repeated error has its level when it begins and once a minute, however many resources it
+// affects, and the message "recovered" marks its end. docs/repairs.md lists the messages. A nil log means slog.Default().
 func NewLogHook(log *slog.Logger) Hook {
 	if log == nil {
 		log = slog.Default()
 	}
-	return logHook{log}
+	return logHook{log, loglimit.New()}
 }
 
 type logHook struct {
-	log *slog.Logger
+	log     *slog.Logger
+	limiter *loglimit.Limiter
 }
 
 func (h logHook) write(level slog.Level, msg string, attrs ...slog.Attr) {
@@ -46,12 +57,9 @@ func (h logHook) write(level slog.Level, msg string, attrs ...slog.Attr) {
 }
 
 func (h logHook) OnTransition(e Transition) {
-	level := slog.LevelInfo
-	if e.To == Suspect || e.To == Lost {
-		level = slog.LevelWarn
-	}
+	resource := e.Tenure.Resource()
 	attrs := []slog.Attr{
-		slog.String(KeyResource, e.Tenure.Resource()),
+		slog.String(KeyResource, resource),
 		slog.String(KeyOwner, e.Tenure.Owner().String()),
 		slog.Int64(KeyToken, int64(e.Tenure.Token())),
 		slog.String(KeyFrom, e.From.String()),
@@ -62,14 +70,22 @@ func (h logHook) OnTransition(e Transition) {
 	if e.Cause != nil {
 		attrs = append(attrs, slog.String(KeyCause, e.Cause.Error()))
 	}
-	h.write(level, "tenure "+e.To.String(), attrs...)
+	message := "tenure " + e.To.String()
+	switch e.To {
+	case Suspect:
+		h.writeOutage(message, resource, e.Cause, slog.LevelInfo, attrs)
+	case Lost:
+		line := loglimit.Line{Message: message, Cause: fmt.Sprint(resource, " ", e.Tenure.Token())}
+		h.writeLimited(line, slog.LevelWarn, slog.LevelInfo, attrs)
+	default:
+		h.write(slog.LevelInfo, message, attrs...)
+	}
+	if e.To == Held { // That says nothing about failures of the work.
+		h.writeRecovery(h.limiter.End(resource, string(TroubleOutage)), resource, e.Tenure.Owner())
+	}
 }
 
 func (h logHook) OnClaim(e ClaimEvent) {
-	level := slog.LevelDebug
-	if e.Outcome == Unknown {
-		level = slog.LevelWarn
-	}
 	attrs := []slog.Attr{
 		slog.Any(KeyResources, e.Resources),
 		slog.String(KeyOwner, e.Owner.String()),
@@ -77,30 +93,15 @@ func (h logHook) OnClaim(e ClaimEvent) {
 		slog.String(KeyOutcome, e.Outcome.String()),
 		slog.Duration(KeyLatency, e.Latency),
 	}
-	h.write(level, "claim", withError(attrs, e.Err)...)
-}
-
-func (h logHook) OnTrouble(e TroubleEvent) {
-	level := slog.LevelWarn
-	if e.Waited > 0 && e.Attempt&(e.Attempt-1) != 0 {
-		level = slog.LevelDebug // what is tried again every moment would fill the log
+	attrs = withError(attrs, e.Err)
+	if e.Outcome != Unknown {
+		h.write(slog.LevelDebug, "claim", attrs...)
+		return
 	}
-	attrs := []slog.Attr{
-		slog.String(KeyResource, e.Resource),
-		slog.String(KeyOwner, e.Owner.String()),
-		slog.Int(KeyAttempt, e.Attempt),
-	}
-	if e.Waited > 0 {
-		attrs = append(attrs, slog.Duration(KeyWaited, e.Waited))
-	}
-	h.write(level, "retried error or warning", withError(attrs, e.Err)...)
+	h.writeLimited(loglimit.Line{Message: "claim", Cause: loglimit.Cause(e.Err, "")}, slog.LevelWarn, slog.LevelDebug, attrs)
 }
 
 func (h logHook) OnRenewal(e RenewalEvent) {
-	level := slog.LevelDebug
-	if e.Outcome != Applied {
-		level = slog.LevelWarn
-	}
 	attrs := []slog.Attr{
 		slog.String(KeySession, e.Session),
 		slog.String(KeyOwner, e.Owner.String()),
@@ -109,7 +110,13 @@ func (h logHook) OnRenewal(e RenewalEvent) {
 		slog.Duration(KeyRemaining, e.Remaining),
 		slog.Int(KeyTenures, e.Tenures),
 	}
-	h.write(level, "renewal", withError(attrs, e.Err)...)
+	attrs = withError(attrs, e.Err)
+	if e.Outcome != Applied {
+		h.writeOutage("renewal", e.Owner.String(), e.Err, slog.LevelDebug, attrs)
+		return
+	}
+	h.write(slog.LevelDebug, "renewal", attrs...)
+	h.writeRecovery(h.limiter.End(e.Owner.String(), string(TroubleOutage)), "", e.Owner)
 }
 
 func (h logHook) OnSession(e SessionEvent) {
@@ -128,16 +135,20 @@ func (h logHook) OnSession(e SessionEvent) {
 }
 
 func (h logHook) OnUnknown(e UnknownEvent) {
-	level, msg := slog.LevelWarn, "outcome unknown"
-	if e.Resolved != Unknown {
-		level, msg = slog.LevelInfo, "unknown outcome resolved"
-	}
 	attrs := []slog.Attr{
 		slog.String(KeyOp, e.Op),
 		slog.String(KeyResource, e.Resource),
 		slog.String(KeyOutcome, e.Resolved.String()),
 	}
-	h.write(level, msg, withError(attrs, e.Err)...)
+	attrs = withError(attrs, e.Err)
+	if e.Resolved == Unknown {
+		h.writeOutage("outcome unknown", e.Resource, e.Err, slog.LevelDebug, attrs)
+		return
+	}
+	h.write(slog.LevelInfo, "unknown outcome resolved", attrs...)
+	if e.Resolved == Applied && e.Resource != "" {
+		h.writeRecovery(h.limiter.End(e.Resource, string(TroubleOutage)), e.Resource, Owner{})
+	}
 }
 
 func (h logHook) OnRestore(e RestoreEvent) {
@@ -147,7 +158,7 @@ func (h logHook) OnRestore(e RestoreEvent) {
 	}
 	h.write(slog.LevelInfo, msg,
 		slog.String(KeyResource, e.Resource),
-		slog.Int64("offset", e.Offset),
+		slog.Int64(KeyOffset, e.Offset),
 		slog.Int64("end", e.End),
 		slog.Int("keys", e.Keys),
 		slog.Int64("bytes", e.Bytes),

@@ -46,6 +46,7 @@ var interfaces = []reflect.Type{
 	reflect.TypeFor[ownership.HookTransition](),
 	reflect.TypeFor[ownership.HookClaim](),
 	reflect.TypeFor[ownership.HookTrouble](),
+	reflect.TypeFor[ownership.HookRecovery](),
 	reflect.TypeFor[ownership.HookRenewal](),
 	reflect.TypeFor[ownership.HookSession](),
 	reflect.TypeFor[ownership.HookUnknown](),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/tenure-go/tenure/internal/loglimit"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -16,23 +17,32 @@ const (
 
 // NewLogHook returns a [ownership.Hook] that writes every verdict to log: stale
 // and unknown ones as warnings, other refusals as information, the rest as debug.
+// Of the unknown verdicts with the same cause, one a minute is a warning.
 // A nil log means slog.Default() at the time of the call.
 func NewLogHook(log *slog.Logger) ownership.Hook {
 	if log == nil {
 		log = slog.Default()
 	}
-	return logHook{log}
+	return logHook{log, loglimit.New()}
 }
 
 type logHook struct {
-	log *slog.Logger
+	log     *slog.Logger
+	limiter *loglimit.Limiter
 }
 
 func (h logHook) OnVerdict(e VerdictEvent) {
 	level := slog.LevelDebug
+	var summary []slog.Attr
 	switch e.Verdict {
-	case Stale, Unknown:
+	case Stale:
 		level = slog.LevelWarn
+	case Unknown:
+		var allowed bool
+		summary, allowed = h.limiter.Allow(loglimit.Line{Resource: e.Stamp.Resource, Cause: loglimit.Cause(e.Err, e.Stamp.Resource)})
+		if allowed {
+			level = slog.LevelWarn
+		}
 	case NotApplied:
 		level = slog.LevelInfo
 	}
@@ -53,5 +63,5 @@ func (h logHook) OnVerdict(e VerdictEvent) {
 	if e.Err != nil {
 		attrs = append(attrs, slog.String(ownership.KeyError, e.Err.Error()))
 	}
-	h.log.LogAttrs(context.Background(), level, text, attrs...)
+	h.log.LogAttrs(context.Background(), level, text, append(attrs, summary...)...)
 }

@@ -32,6 +32,10 @@ func (x explainer) OnTrouble(e ownership.TroubleEvent) {
 	ownership.Each(x.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
 }
 
+func (x explainer) OnRecovery(e ownership.RecoveryEvent) {
+	ownership.Each(x.hooks, func(h ownership.HookRecovery) { h.OnRecovery(e) })
+}
+
 func (x explainer) OnRenewal(e ownership.RenewalEvent) {
 	e.Err = Explain(e.Err, x.opts)
 	ownership.Each(x.hooks, func(h ownership.HookRenewal) { h.OnRenewal(e) })

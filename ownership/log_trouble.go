@@ -1,0 +1,117 @@
+package ownership
+
+import (
+	"fmt"
+	"log/slog"
+
+	"github.com/tenure-go/tenure/internal/loglimit"
+)
+
+const repairsPage = "https://github.com/tenure-go/tenure/blob/main/docs/repairs.md#"
+
+// grouping says which events of a kind are repetitions of one another.
+type grouping uint8
+
+const (
+	ungrouped  grouping = iota
+	byCause             // They have the same cause, on any resource.
+	byResource          // They have the same resource and error.
+)
+
+// troubleFormat says how the log hook writes one kind.
+type troubleFormat struct {
+	level    slog.Level
+	message  string
+	section  string // of repairsPage
+	grouping grouping
+}
+
+var troubleFormats = map[TroubleKind]troubleFormat{
+	TroubleOutage:     {slog.LevelWarn, "requests to a server fail", "log-messages", byCause},
+	TroubleWorkFailed: {slog.LevelWarn, "work has failed", "log-messages", byCause},
+	TroubleBlocked:    {slog.LevelError, "a partition is blocked", "blocked-sink", byResource},
+	TroubleDeadLetter: {slog.LevelWarn, "a record was rejected", "log-messages", ungrouped},
+	TroubleDataLoss:   {slog.LevelError, "the brokers have lost data", "log-messages", ungrouped},
+	TroubleCrash:      {slog.LevelWarn, "work starts slowly after a crash", "log-messages", ungrouped},
+	TroubleQuarantine: {slog.LevelError, "work is quarantined", "quarantined-shard", byResource},
+	TroubleJob:        {slog.LevelWarn, "a scheduled job has not completed", "overdue-job", ungrouped},
+	TroubleWaiting:    {slog.LevelWarn, "a wait is unusually long", "log-messages", byCause},
+	TroubleLimit:      {slog.LevelWarn, "a limit slows the work", "log-messages", byCause},
+	TroubleConfig:     {slog.LevelWarn, "the configuration needs attention", "log-messages", ungrouped},
+}
+
+// unknownKindFormat is for the events of a third party's adapter.
+var unknownKindFormat = troubleFormat{slog.LevelWarn, "retried error or warning", "log-messages", byCause}
+
+func (h logHook) OnTrouble(e TroubleEvent) {
+	format, known := troubleFormats[e.Kind]
+	if !known {
+		format = unknownKindFormat
+	}
+	attrs := append(troubleAttrs(e, format), slog.String(keyHelp, repairsPage+format.section))
+	if format.grouping == ungrouped {
+		h.write(format.level, format.message, attrs...)
+		return
+	}
+	line := loglimit.Line{Message: format.message, Kind: string(e.Kind), Resource: e.Resource, Cause: loglimit.Cause(e.Err, e.Resource)}
+	if format.grouping == byResource {
+		line.Cause = fmt.Sprint(e.Resource, " ", e.Err)
+	}
+	h.writeLimited(line, format.level, slog.LevelDebug, attrs)
+}
+
+func troubleAttrs(e TroubleEvent, format troubleFormat) []slog.Attr {
+	attrs := append([]slog.Attr{slog.String(KeyKind, string(e.Kind))}, subjectAttrs(e.Resource, e.Owner)...)
+	if r := e.Record; r != nil {
+		attrs = append(attrs, slog.String(KeyTopic, r.Topic), slog.Int(KeyPartition, int(r.Partition)), slog.Int64(KeyOffset, r.Offset))
+		if r.DeadLetterTopic != "" {
+			attrs = append(attrs, slog.String(keyDeadLetterTopic, r.DeadLetterTopic))
+		}
+	}
+	if format.grouping != ungrouped || e.Attempt > 1 {
+		attrs = append(attrs, slog.Int(KeyAttempt, e.Attempt))
+	}
+	if e.Waited > 0 {
+		attrs = append(attrs, slog.Duration(KeyWaited, e.Waited))
+	}
+	return withError(attrs, e.Err)
+}
+
+// subjectAttrs omits what is empty.
+func subjectAttrs(resource string, owner Owner) (attrs []slog.Attr) {
+	if resource != "" {
+		attrs = append(attrs, slog.String(KeyResource, resource))
+	}
+	if owner != (Owner{}) {
+		attrs = append(attrs, slog.String(KeyOwner, owner.String()))
+	}
+	return attrs
+}
+
+func (h logHook) OnRecovery(e RecoveryEvent) {
+	h.writeRecovery(h.limiter.End(e.Resource), e.Resource, e.Owner)
+}
+
+// writeRecovery uses the level Warn, so that a log that shows the beginning of an outage also shows its end. ended may be nil.
+func (h logHook) writeRecovery(ended *loglimit.Series, resource string, owner Owner) {
+	if ended == nil {
+		return
+	}
+	attrs := append([]slog.Attr{slog.String(KeyKind, ended.Kind)}, subjectAttrs(resource, owner)...)
+	h.write(slog.LevelWarn, "recovered", append(attrs, slog.Time(loglimit.KeySince, ended.Since))...)
+}
+
+// writeOutage logs an event of another hook that an outage causes many times.
+func (h logHook) writeOutage(message, resource string, err error, repeated slog.Level, attrs []slog.Attr) {
+	line := loglimit.Line{Message: message, Kind: string(TroubleOutage), Resource: resource, Cause: loglimit.Cause(err, resource)}
+	h.writeLimited(line, slog.LevelWarn, repeated, attrs)
+}
+
+// writeLimited logs a repetition at the level repeated.
+func (h logHook) writeLimited(line loglimit.Line, level, repeated slog.Level, attrs []slog.Attr) {
+	summary, allowed := h.limiter.Allow(line)
+	if !allowed {
+		level = repeated
+	}
+	h.write(level, line.Message, append(attrs, summary...)...)
+}
