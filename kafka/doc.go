@@ -17,7 +17,7 @@
 //
 // The first such process switches the group to this mode for good, once its members with slots have stopped.
 //
-// # Slots
+// # Slot mode
 //
 // Otherwise the consumer group assigns slots. A slot is a partition of one of Config.Topics, with the resource name
 // "topic/partition". With Config.Slots instead, any name is a resource and hashes to a slot.
@@ -57,6 +57,10 @@
 //
 // Of the producer options, fenced writes use only kgo.DefaultProduceTopic and those that [FenceConfig] names. Hooks such as
 // kprom and kotel see one client, and only the records of a [Worker] and of fenced writes.
+//
+// A hook gets OnNewClient with the process's first Worker, sink, ownership or observer that has it, and OnClientClosed with the
+// last. The hooks for fetched records run when the work receives its batch. A produced record without a Context gets that of the
+// call, and OnProduceRecordUnbuffered gets the verdict's error.
 //
 // # What still needs a fence
 //
