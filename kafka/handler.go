@@ -26,7 +26,7 @@ import (
 
 // ErrRetry marks an error of WorkerConfig.Handle that the record did not cause, such as an HTTP status 503. The record is
 // retried with backoff and never becomes a dead letter. Known outages of the network, databases and common clients are treated
-// the same way without it; docs/errors.md lists them.
+// the same way without it; docs/failing-work.md lists them.
 var ErrRetry = blame.ErrRetry
 
 // ErrBadRecord marks an error of WorkerConfig.Handle that the record caused, such as a parse error. The record becomes a dead

@@ -16,6 +16,9 @@
 //  5. After a refusal the member gets no shards for 30 s, and then one. Any success ends that, and another refusal doubles it, up
 //     to 2 minutes.
 //
+// A partition succeeds with each commit or write. A shard's work succeeds when it returns nil, or has run for 6 s plus 1.5 times as
+// long as its last failure took.
+//
 // A member also refuses a shard at once if its work gives the shard up, or ignores its cancellation, or if the member's session
 // keeps expiring while those of the others do not. Package plan moves the refused shards.
 //
