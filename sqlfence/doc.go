@@ -7,4 +7,20 @@
 //
 // Verdicts and hooks are those of package fence. Package sqlsink writes Kafka records exactly once. docs/sql.md has the
 // guide, and docs/storage-reference.md each database's limits.
+//
+// # Errors and retries
+//
+//   - A conflict, such as a deadlock or a serialization failure, runs the function again. So does an outage, after a backoff. A
+//     write whose connection fails three times after its function has started is NotApplied.
+//   - Any other error of the function is NotApplied, as is a commit that a deferred constraint or trigger refuses.
+//   - After any other error of the commit, the fence reads the outcome back.
+//   - The fence closes a read-only connection, and tries others until one reaches the primary. A function that commits leaves its
+//     session read-only, and a proxy that pools by transaction may pass that session to another client.
+//   - A cancelled call can take half a second more to return. On MySQL and MariaDB, the fence kills its session through another
+//     connection. If it cannot, or the server refuses GET_LOCK, that session waits for its locks until innodb_lock_wait_timeout.
+//
+// # Tables
+//
+// [New] refuses fence tables that are unlogged or, on MySQL, not InnoDB. Names, operation ids and checkpoints are compared byte for
+// byte. The fence notices within a second that semi-synchronous replication has been enabled.
 package sqlfence
