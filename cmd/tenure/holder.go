@@ -27,7 +27,7 @@ func resourceCommand(name, short string, run func(ctx context.Context, resource 
 }
 
 func (a *app) holderCommand() *cobra.Command {
-	return resourceCommand("holder", "Show who holds a resource and who waits for it", func(ctx context.Context, resource string) error {
+	cmd := resourceCommand("holder", "Show who holds a resource and who waits for it", func(ctx context.Context, resource string) error {
 		ctx = a.bounded(ctx, defaultTimeout)
 		found, err := a.lookUp(ctx, resource)
 		switch {
@@ -38,6 +38,12 @@ func (a *app) holderCommand() *cobra.Command {
 		}
 		return a.printQueue(ctx, found.target, found.holder)
 	})
+	cmd.Long = `Show who holds a resource and who waits for it. SET/NUMBER names a shard, unless a resource of that name is held.
+
+Waiters are shown on Cassandra and in Kafka's queue mode. The table has the first 20. JSON has all of them in
+"waiters", with "position", "owner" and "since", by the waiter's clock. If they cannot be read, the command
+warns, sets "waiters_unknown", and exits with 0.`
+	return cmd
 }
 
 // lookup is what a name refers to: a plain resource, or else a shard.

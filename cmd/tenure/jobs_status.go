@@ -110,6 +110,15 @@ func newJobRow(name string, record jobs.Record, now time.Time) jobRow {
 func (a *app) jobsCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "jobs [NAME...]", Short: "Show the last run of each scheduled job, and whether it is overdue",
+		Long: `Show the last run of each scheduled job, and whether it is overdue.
+
+STATE is new, running, completed, failed, interrupted, paused, or unknown after a crash. The table adds
+",paused" to a run of a paused job, ",manual" to a requested run, and ",requested" while one is queued.
+
+NEXT follows a changed --once-per from the command's next start, and alternates while replicas have
+different schedules. After a pause it can be empty, and OVERDUE is then estimated from the last interval.
+
+A tick's first attempt is not overdue while it runs, until the next tick is due. MISSED is a total.`,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			ctx := a.bounded(cmd.Context(), defaultTimeout)
 			b, err := a.connect(ctx)

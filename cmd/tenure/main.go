@@ -72,7 +72,10 @@ func (a *app) rootCommand() *cobra.Command {
 		Short: "Inspect and operate locks, shard sets and sinks on Cassandra or Kafka",
 		Long: "Inspect and operate locks, shard sets and sinks on Cassandra or Kafka.\n\n" +
 			"Each global flag has a variable, such as TENURE_KAFKA_USER for --kafka-user. Passwords come from\n" +
-			"TENURE_CASSANDRA_PASSWORD, TENURE_KAFKA_PASSWORD or a file.",
+			"TENURE_CASSANDRA_PASSWORD, TENURE_KAFKA_PASSWORD or a file. NO_COLOR turns colours off.\n\n" +
+			"On Kafka, --group selects a service's Config.Group, with its runs (GROUP-run-*) and shard sets (GROUP-shards-*).\n" +
+			"Runs with different groups do not exclude each other. Without --group, the other commands search the groups\n" +
+			"that have a topic GROUP-claims and a running process. Jobs are found without a process too.",
 		Example: "  tenure --cassandra db1,db2 --keyspace app list\n  tenure --kafka broker1 run nightly-report -- ./report.sh",
 	}
 	a.register(root.PersistentFlags(), a.notice)

@@ -65,6 +65,12 @@ func (a *app) revokeCommand() *cobra.Command {
 		}
 		return a.revoke(a.bounded(ctx, time.Minute), t, h, force)
 	})
+	cmd.Long = `Ask the owner to give a resource or shard up, and wait until it has.
+
+On Kafka, and after --force, the other commands show the owner as revoked while it may still run. In JSON,
+"held" stays true and "revoked" is set. After --force, "revoked_until" is the time for which successors wait.
+
+--force does not wait. It is refused for a shard, and on Kafka, where removing a live member allows two owners.`
 	addYesFlag(cmd, &yes)
 	cmd.Flags().BoolVar(&force, "force", false, "on Cassandra, end the owner's session and all its tenures, and show until when they may run")
 	return cmd

@@ -32,7 +32,7 @@ func (s *settings) register(f *pflag.FlagSet, notice func(format string, args ..
 	f.StringVar(&s.backend, "backend", "", "cassandra or kafka, if both have addresses")
 	f.StringVar(&s.keyspace, "keyspace", "", "Cassandra keyspace of Tenure's tables")
 	f.StringVar(&s.dataCenter, "datacenter", "", "Cassandra data centre for LOCAL_SERIAL (default: as stored in the keyspace)")
-	f.StringVar(&s.group, "group", "", "Kafka consumer group (default: every group that has a claims topic)")
+	f.StringVar(&s.group, "group", "", "Kafka group of a service, and the prefix of its runs and shard sets (default: search the groups; run uses the prefix tenure)")
 	f.StringVar(&s.claimsTopic, "claims-topic", "", "claims topic of --group (default GROUP-claims)")
 	f.StringVar(&s.sasl, "kafka-sasl", "", "SASL `mechanism`: plain, scram-sha-256 (default with a user) or scram-sha-512")
 	f.StringVar(&s.owner, "owner", "", "owner name for run (default HOST:PID), and the operator's name for sink (default USER@HOST)")

@@ -6,9 +6,27 @@ import (
 	"github.com/spf13/cobra"
 )
 
+const shardsHelp = `List the shard sets, or show the members of one. On Kafka, --group is a set's group or its prefix.
+
+States of a shard:
+  running    Its work runs.
+  starting   Its owner is loading its state.
+  failing    Its work failed or released the tenure, or it is quarantined. It may have no owner.
+  stalled    Its work ignores its cancellation. It may have no owner.
+  unowned    No member owns it, and none reports a failure.
+
+A member is balanced, above target, below target, or in one of these states:
+  refusing   It is at its target, and refuses some shards.
+  probation  It takes no shards yet, because an earlier process crashed soon after its start.
+  draining   It gives up its shards and takes no more. On Kafka it then leaves the table.
+
+REFUSED counts the shards that failed or stalled on a member, or that an operator is moving away.
+A refusal can remain for a few minutes after the shard has left, and while it fails on its next owner.`
+
 func (a *app) shardsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "shards [NAME]", Aliases: []string{"shard"}, Short: "List the shard sets, or show the members of one", Args: cobra.MaximumNArgs(1),
+		Long: shardsHelp,
 	}
 	showRoutes := cmd.Flags().Bool("routes", false, "show the owner and state of each shard")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
