@@ -45,6 +45,15 @@
 //
 // docs/migrations.md in the repository explains each step.
 //
+// # Requests that a driver's observer sees
+//
+// To notice schema changes, fences and journals read the schema version: at each takeover, for each journal entry, before they
+// refuse a value, and for a fenced batch that a change could silently affect. The version appears as a comment in their statements.
+//
+// A journal stores all concurrent writes as one entry. It validates the entry in a batch that deliberately fails, commits it in one
+// lightweight transaction, applies it in unlogged batches, and marks it as applied. A plain write can store a large entry first.
+// The write timestamps follow the server's clock to within a second, but their order depends on no clock.
+//
 // # Errors
 //
 // Invalid input and unsuitable tables match [ownership.ErrInvalid]. Errors that a call's own statements cause also

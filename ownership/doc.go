@@ -98,7 +98,7 @@
 //     write is enough, use that.
 //   - If a resource cannot check a token, a short TTL, [Tenure.Ensure] and [ExitOnLoss] make a late write rare,
 //     but not impossible.
-//   - Waiters are served in order of arrival, except on Kafka with Slots or Topics, where the group chooses the owner.
+//   - Waiters are served in order of arrival, except in Kafka's slot mode (Slots or Topics), where the group chooses the owner.
 //
 // # What adapters call
 //

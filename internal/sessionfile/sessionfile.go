@@ -12,6 +12,9 @@
 //
 // In every other case the sessions expire. The record names no cluster: session ids are random, so a request to another cluster
 // finds nothing to end.
+//
+// gVisor keeps locks inside its sandbox. Rule 4 refuses its host mounts, which it reports as 9P. Rule 3 refuses the record of another
+// container, because each mount of /proc has a random boot id. This was read in gVisor's source, and not run.
 package sessionfile
 
 import (

@@ -17,7 +17,8 @@
 //  7. All tokens that one fence sees come from one resource of one backend. Tokens of different resources are not
 //     comparable.
 //
-// The error is nil exactly when the verdict is [Accepted] or [Duplicate], so checking only the error is safe.
+// The error is nil only if the verdict is [Accepted] or [Duplicate]. An error does not show that the write had no effect: the verdict
+// can be [Unknown], and a Cassandra journal can return Accepted with cassandra.ErrNotVisible.
 //
 // To fence another store, see this package's example, and test it with package fencetest.
 package fence
