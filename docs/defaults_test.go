@@ -6,7 +6,6 @@ import (
 	"go/token"
 	"go/types"
 	"os"
-	"os/exec"
 	"reflect"
 	"regexp"
 	"strconv"
@@ -15,7 +14,6 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra"
-	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -98,7 +96,7 @@ func TestDefaultsListTheFields(t *testing.T) {
 	defaults := documentedDefaults(t)
 	fields := configFields(t)
 	for setting := range defaults {
-		if _, ok := fields[setting]; !ok && !strings.HasPrefix(setting, "--") {
+		if _, ok := fields[setting]; !ok {
 			t.Errorf("defaults.md names %s, which does not exist", setting)
 		}
 	}
@@ -141,30 +139,5 @@ func TestDefaultValues(t *testing.T) {
 	want := strconv.Itoa(memory.NewStore(memory.StoreOptions{}).Limits().MaxBatch)
 	if got := defaults["memory.StoreOptions.MaxBatch"]; got != want {
 		t.Errorf("defaults.md gives %q for memory.StoreOptions.MaxBatch, want %s", got, want)
-	}
-}
-
-// TestDefaultFlags compares the flags with the help of "tenure run", which includes the global flags.
-func TestDefaultFlags(t *testing.T) {
-	testutil.SkipIfShort(t)
-	help, err := exec.CommandContext(t.Context(), "go", "run", "../cmd/tenure", "help", "run").CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, help)
-	}
-	durationDefault := regexp.MustCompile(` duration .*\(default (\w+)[;)]`)
-	for flag, text := range documentedDefaults(t) {
-		if !strings.HasPrefix(flag, "--") {
-			continue
-		}
-		line := regexp.MustCompile(`(?m)^ +(-\w, )?` + flag + ` .*`).Find(help)
-		if line == nil {
-			t.Errorf("defaults.md names %s, which does not exist", flag)
-		}
-		if m := durationDefault.FindSubmatch(line); m != nil {
-			want, _ := time.ParseDuration(string(m[1]))
-			if got, err := durationOf(text); err != nil || got != want {
-				t.Errorf("defaults.md gives %q for %s, want %s", text, flag, m[1])
-			}
-		}
 	}
 }
