@@ -25,8 +25,9 @@
 //   - RegisteredTypes. The types in v2.GlobalTypes are used.
 //   - A non-zero field that a later driver adds.
 //
-// The files of SslOpts are read once, during the conversion. As in driver v2, a certificate is verified for the node's IP address
-// unless ServerName is set. The result can have a HostDialer for that, so change TLS and Dialer before the conversion.
+// The files of SslOpts are read during the conversion, and again for each connection. As in driver v2, a certificate is verified
+// for the node's IP address unless ServerName is set. The result can have a HostDialer for that, so change TLS and Dialer
+// before the conversion.
 //
 // # Limits
 //
