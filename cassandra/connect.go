@@ -9,6 +9,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -57,8 +58,8 @@ func configure(cluster *gocql.ClusterConfig, cfg Config) error {
 	policy := cqlclient.NewPolicy(cfg.DataCenter, cluster.PoolConfig.HostSelectionPolicy)
 	policy.NoHostLookup = cluster.DisableInitialHostLookup
 	policy.Install(cluster, func(err error) {
-		event := ownership.TroubleEvent{Resource: cfg.Keyspace, Attempt: 1, Err: err}
-		ownership.Each(cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(event) })
+		event := ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: cfg.Keyspace, Attempt: 1, Err: err}
+		hookutil.Report(cfg.Hooks, event)
 	})
 	if cluster.Timeout > 0 { // 0 disables the timeout
 		cluster.Timeout = max(cluster.Timeout, cfg.Timing.RequestTimeout)

@@ -46,10 +46,10 @@ func (f *Fence) reportFindings(ctx context.Context) {
 	ownership.Each(f.cfg.Hooks, func(h ownership.HookTrouble) {
 		r, err := check()
 		if err != nil {
-			h.OnTrouble(ownership.TroubleEvent{Resource: f.name(), Attempt: 1, Err: err})
+			h.OnTrouble(ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: f.name(), Attempt: 1, Err: err})
 		}
 		for _, finding := range r.Findings {
-			h.OnTrouble(ownership.TroubleEvent{Resource: f.name(), Attempt: 1, Err: finding})
+			h.OnTrouble(ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: f.name(), Attempt: 1, Err: finding})
 		}
 	})
 }

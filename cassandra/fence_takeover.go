@@ -47,7 +47,7 @@ func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Te
 		verdict, err = w.takeOver(ctx)
 		w.schemaVerified = f.clock.Now().Sub(began) <= maxSchemaAge
 	}
-	f.reportVerdict(stamp, verdict, err, 0)
+	w.reportVerdict(verdict, err, 0)
 	if err == nil && w.batchToken > stamp.Token {
 		f.reportObserved(stamp, fence.Stale, fmt.Errorf("taking over %s: %w", w.location, w.staleError(w.batchToken, ownership.Unknown)))
 	}

@@ -16,17 +16,20 @@ func (w *Writer) reportUnknown(op string, err error, resolved ownership.Outcome)
 
 // reportTrouble tells the hooks about a failure that will be retried.
 func (w *Writer) reportTrouble(r *retrier, err error) {
-	e := ownership.TroubleEvent{Resource: w.stamp.Resource, Attempt: r.attempts, Waited: time.Since(r.began), Err: fmt.Errorf("%s: %w", w.location, err)}
+	e := ownership.TroubleEvent{Kind: ownership.TroubleOutage, Resource: w.stamp.Resource, Attempt: r.attempts, Waited: time.Since(r.began), Err: fmt.Errorf("%s: %w", w.location, err)}
 	if w.tenure != nil {
 		e.Owner = w.tenure.Owner()
 	}
-	ownership.Each(w.f.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+	w.outage.Failed(w.f.cfg.Hooks, e)
 }
 
-func (f *Fence) reportVerdict(stamp fence.Stamp, v fence.Verdict, err error, latency time.Duration) {
-	ownership.Each(f.cfg.Hooks, func(h fence.HookVerdict) {
-		h.OnVerdict(fence.VerdictEvent{Stamp: stamp, Verdict: v, Err: err, Latency: latency})
+func (w *Writer) reportVerdict(v fence.Verdict, err error, latency time.Duration) {
+	ownership.Each(w.f.cfg.Hooks, func(h fence.HookVerdict) {
+		h.OnVerdict(fence.VerdictEvent{Stamp: w.stamp, Verdict: v, Err: err, Latency: latency})
 	})
+	if v == fence.Accepted {
+		w.outage.Succeeded(w.f.cfg.Hooks)
+	}
 }
 
 // reportObserved reports the verdict that an enforcing fence would have given.

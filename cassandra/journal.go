@@ -82,10 +82,10 @@ func NewJournal(ctx context.Context, session *gocql.Session, cfg JournalConfig) 
 	ownership.Each(cfg.Hooks, func(h ownership.HookTrouble) {
 		r, err := check()
 		if err != nil {
-			h.OnTrouble(ownership.TroubleEvent{Resource: j.log.name(), Attempt: 1, Err: err})
+			h.OnTrouble(ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: j.log.name(), Attempt: 1, Err: err})
 		}
 		for _, finding := range r.Findings {
-			h.OnTrouble(ownership.TroubleEvent{Resource: j.log.name(), Attempt: 1, Err: finding})
+			h.OnTrouble(ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: j.log.name(), Attempt: 1, Err: finding})
 		}
 	})
 	return j, nil

@@ -8,6 +8,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/journalentry"
 	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -68,8 +69,9 @@ func (w *JournalWriter) load(ctx context.Context) error {
 	w.lastTimestamp = max(state.id, state.applied)
 	w.checkpoint.Store(&state.checkpoint)
 	if ahead := time.UnixMicro(w.lastTimestamp).Sub(w.serverTime); ahead > time.Minute {
-		w.log.reportTrouble(&retrier{attempts: 1, began: time.Now()}, fmt.Errorf("the journal's timestamps are %v ahead of the server's clock, "+
-			"so they override manual repairs for that long; check the servers' clocks", ahead.Round(time.Second)))
+		err := fmt.Errorf("%s: the journal's timestamps are %v ahead of the server's clock, "+
+			"so they override manual repairs for that long; check the servers' clocks", w.log.location, ahead.Round(time.Second))
+		hookutil.Report(w.j.cfg.Hooks, ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: w.log.stamp.Resource, Attempt: 1, Err: err})
 	}
 	if state.id <= state.applied {
 		return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/leasestore"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -170,8 +171,8 @@ func (a *admin) createMissing(ctx context.Context) error {
 }
 
 func (a *admin) reportTrouble(err error) {
-	e := ownership.TroubleEvent{Resource: a.cfg.Keyspace, Attempt: 1, Err: err}
-	ownership.Each(a.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+	e := ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: a.cfg.Keyspace, Attempt: 1, Err: err}
+	hookutil.Report(a.cfg.Hooks, e)
 }
 
 // isCreated reports whether the tables exist, and also the meta row that is written after them.

@@ -15,6 +15,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/cqlvalue"
 	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/writeguard"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -27,6 +28,7 @@ import (
 type Writer struct {
 	f         *Fence
 	stamp     fence.Stamp
+	outage    hookutil.Retries
 	tenure    *ownership.Tenure // nil after TakeOverAs
 	location  string            // table and partition, for errors
 	route     cqlclient.Route
@@ -125,7 +127,7 @@ func (w *Writer) reportTimed(v fence.Verdict, err error, latency time.Duration) 
 	if err != nil {
 		err = fmt.Errorf("writing to %s: %w", w.location, markRecoverable(err))
 	}
-	w.f.reportVerdict(w.stamp, v, err, latency)
+	w.reportVerdict(v, err, latency)
 	return v, err
 }
 

@@ -112,7 +112,7 @@ func (f *Fence) checkACLs(ctx context.Context, cfg Config) {
 	needs := slices.Concat(cfg.memberNeeds(), cfg.transactionNeeds(), outputNeeds(f.txn.DefaultTopic()))
 	if missing := findMissingACLs(ctx, f.txn.Client().Kgo, cfg, needs); len(missing) > 0 {
 		missing.noteUnreadable(f.txn, f.txn.DefaultTopic())
-		f.txn.ReportTrouble(missing.asError())
+		f.txn.ReportTrouble(ownership.TroubleConfig, missing.asError())
 	}
 }
 
@@ -191,5 +191,5 @@ func (w *Worker) warnAbout(missing missingACLs) {
 	if w.fence != nil {
 		missing.noteUnreadable(w.fence, w.cfg.DeadLetterTopic, w.fence.DefaultTopic())
 	}
-	w.report(ownership.TroubleEvent{Resource: w.cfg.Group, Attempt: 1, Err: missing.asError()})
+	w.report(ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: w.cfg.Group, Attempt: 1, Err: missing.asError()})
 }

@@ -25,7 +25,7 @@ func ensureCompactedTopic(ctx context.Context, cfg Config, opts []kgo.Opt, topic
 				return err
 			}
 			detail = created.TopicDetail
-			kclient.AwaitPropagation(ctx, cfg.Timing.RequestTimeout, opts, topic)
+			kclient.AwaitPropagation(ctx, cfg.Timing.RequestTimeout, opts, topic, cfg.Hooks)
 		} else if err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
@@ -46,7 +47,7 @@ func CreateClaimsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 	if err != nil {
 		return fmt.Errorf("kafka.CreateClaimsTopic: %w", err)
 	}
-	kclient.AwaitPropagation(ctx, cfg.Timing.RequestTimeout, opts, cfg.ClaimsTopic)
+	kclient.AwaitPropagation(ctx, cfg.Timing.RequestTimeout, opts, cfg.ClaimsTopic, cfg.Hooks)
 	return nil
 }
 
@@ -122,7 +123,7 @@ func CreateSlotsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 	if err != nil {
 		return fmt.Errorf("kafka.CreateSlotsTopic: %w", err)
 	}
-	kclient.AwaitPropagation(ctx, cfg.Timing.RequestTimeout, opts, cfg.slotsTopic())
+	kclient.AwaitPropagation(ctx, cfg.Timing.RequestTimeout, opts, cfg.slotsTopic(), cfg.Hooks)
 	return nil
 }
 
@@ -189,14 +190,17 @@ func isNotHosted(err error) bool {
 // TTL.
 func retryNewTopics[T any](ctx context.Context, cfg Config, start func() (T, error)) (T, error) {
 	began := time.Now()
+	wait := hookutil.BeginWait(cfg.Hooks, cfg.Group)
 	for backoff := txnclient.Backoff(); ; {
 		started, err := start()
 		elapsed := time.Since(began)
 		notHosted := isNotHosted(err) && elapsed < max(kclient.PropagationTimeout, cfg.Timing.TTL)
 		transient := kerr.IsRetriable(err) && elapsed < cfg.Timing.TTL
 		if !notHosted && !transient || backoff.Wait(ctx) != nil {
+			wait.End(err)
 			return started, err
 		}
+		wait.Continue(fmt.Errorf("waiting for the brokers to serve the group's topics: %w", err))
 	}
 }
 

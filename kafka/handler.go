@@ -157,7 +157,7 @@ func (h *handler) retry(ctx, calls context.Context, c *keyorder.Call, began time
 		cause := blame.Classify(err, r)
 		switch cause {
 		case blame.Marked:
-			return h.reject(r, err)
+			return h.reject(r, err, faults+outages+1)
 		case blame.Outage:
 			outages++
 			if outages == h.cfg.MaxAttempts {
@@ -171,7 +171,7 @@ func (h *handler) retry(ctx, calls context.Context, c *keyorder.Call, began time
 			faults++
 			doubtful := cause == blame.Doubtful && doubts.TryAgain(r)
 			if faults >= h.cfg.MaxAttempts && !doubtful {
-				return h.reject(r, err)
+				return h.reject(r, err, faults+outages)
 			}
 		}
 		h.p.loop.Retrying(began, err)
@@ -254,7 +254,7 @@ func (h *handler) commit(ctx context.Context, results []keyorder.Result) (undone
 		case !isRefusedContent(err):
 			return nil, blame.AtRecord(first.Input, &RecordError{Record: first.Input, Err: err})
 		default:
-			results[0] = h.reject(first.Input, err)
+			results[0] = h.reject(first.Input, err, 1)
 			if len(first.Writes) > 0 {
 				undone = first.Input
 				results = results[:1]
@@ -314,7 +314,7 @@ func (h *handler) write(ctx context.Context, results []keyorder.Result, rejectio
 	h.rejections = rejections
 	for _, r := range results {
 		if r.Err != nil {
-			h.p.report(1, fmt.Errorf("%w: %w; it is in the dead-letter topic %s", ErrRejected, r.Err, h.cfg.DeadLetterTopic))
+			h.reportDeadLetter(r)
 		}
 	}
 	return verdict, nil

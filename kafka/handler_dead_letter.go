@@ -75,14 +75,21 @@ func (w *Worker) checkNotCompacted(ctx context.Context, topic string) error {
 }
 
 // reject returns the result of a record that has caused an error.
-func (h *handler) reject(r *kgo.Record, cause error) keyorder.Result {
+func (h *handler) reject(r *kgo.Record, cause error, attempts int) keyorder.Result {
 	err := &RecordError{Record: r, Err: cause}
 	if !h.limit.Enabled { // The block is certain, so no later record may start.
 		_, blocked := h.limit.AfterRejection(blame.Count{}, partitionName(r), r, err)
 		return keyorder.Result{Input: r, Err: blocked, Final: true}
 	}
 	letter := h.deadLetter(r, cause)
-	return keyorder.Result{Input: r, Output: []*kgo.Record{letter}, Bytes: fetch.RecordMemory(letter), Err: err}
+	return keyorder.Result{Input: r, Output: []*kgo.Record{letter}, Bytes: fetch.RecordMemory(letter), Err: err, Attempts: int32(attempts)}
+}
+
+func (h *handler) reportDeadLetter(r keyorder.Result) {
+	event := blame.Rejection(h.p.Tenure(), r.Input, fmt.Errorf("%w; it is in the dead-letter topic %s", r.Err, h.cfg.DeadLetterTopic))
+	event.Attempt = int(r.Attempts)
+	event.Record.DeadLetterTopic = h.cfg.DeadLetterTopic
+	h.p.w.report(event)
 }
 
 func partitionName(r *kgo.Record) string { return slotname.Join(r.Topic, r.Partition) }

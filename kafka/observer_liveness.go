@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
@@ -61,11 +62,13 @@ func (v *groupView) alive(h claimlog.Holding) bool {
 func (o *Observer) refreshLoop() {
 	defer close(o.done)
 	var failures kclient.Failures
+	var retries hookutil.Retries
 	for retry.Sleep(o.closing, o.cfg.Timing.RenewEvery) == nil {
-		if _, err := o.refresh(o.closing); err == nil || o.closing.Err() != nil {
+		if _, err := o.refresh(o.closing); err == nil {
+			retries.Succeeded(o.cfg.Hooks)
 			failures = kclient.Failures{}
-		} else if e, report := failures.Note(o.cfg.Group, err, time.Now()); report {
-			o.reportTrouble(e)
+		} else if e, report := failures.Note(o.cfg.Group, err, time.Now()); report && o.closing.Err() == nil {
+			retries.Failed(o.cfg.Hooks, e)
 		}
 		o.reportConversion()
 	}
@@ -80,13 +83,9 @@ func (o *Observer) refreshLoop() {
 func (o *Observer) reportConversion() {
 	v := o.view.Load()
 	if v.Converted && !o.wasConverted {
-		o.reportTrouble(ownership.TroubleEvent{Resource: o.cfg.Group, Attempt: 1, Err: v.ConversionError()})
+		hookutil.Report(o.cfg.Hooks, ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: o.cfg.Group, Attempt: 1, Err: v.ConversionError()})
 	}
 	o.wasConverted = v.Converted
-}
-
-func (o *Observer) reportTrouble(e ownership.TroubleEvent) {
-	ownership.Each(o.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
 }
 
 // current returns a view that includes everything published before the call.

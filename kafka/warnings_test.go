@@ -129,7 +129,7 @@ func TestSlowCloseNamesItsTenure(t *testing.T) {
 	eachMode(t, func(t *testing.T, w *world) {
 		a := w.start("a")
 		held := a.acquire("work/0")
-		time.AfterFunc(2*time.Second, func() { _ = held.Release(context.Background()) })
+		time.AfterFunc(4*time.Second, func() { _ = held.Release(context.Background()) })
 		if err := a.Close(w.ctx()); err != nil || a.heard("waiting in Close for work/0 (token ") != 1 {
 			t.Errorf("Close: %v", err)
 		}

@@ -38,7 +38,7 @@ func (p *Partition) addInput(topic string) *input {
 	in.stream = p.w.fetcher.NewStream(fetch.StreamConfig{
 		Partition:    in.key,
 		Name:         in.name(),
-		Report:       func(err error) { p.report(1, err) },
+		Report:       p.report,
 		Starting:     in.pin,
 		StartDelayed: p.startDelayed,
 		Committing:   func() bool { return p.commits.Load() > 0 },

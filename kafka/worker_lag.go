@@ -139,7 +139,7 @@ func (l lagWatcher) checkWait(ctx context.Context, in *input, stable int64) {
 	}
 	wait.reported = time.Now()
 	l.waits[in] = wait
-	in.p.report(1, fmt.Errorf("%s waits at offset %d for an open transaction of %s; it continues when that transaction ends or times out, "+
+	in.p.report(ownership.TroubleWaiting, fmt.Errorf("%s waits at offset %d for an open transaction of %s; it continues when that transaction ends or times out, "+
 		"and 'kafka-transactions.sh find-hanging' shows whether it hangs", in.name(), stable, l.w.client.ProducerAt(ctx, in.key, stable)))
 }
 

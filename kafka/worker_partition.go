@@ -348,6 +348,6 @@ func (p *Partition) StartAtEpoch(ctx context.Context, at kgo.EpochOffset) error 
 	return err
 }
 
-func (p *Partition) report(attempt int, err error) {
-	p.w.report(ownership.TroubleEvent{Resource: p.g.Slot(), Attempt: attempt, Err: err})
+func (p *Partition) report(kind ownership.TroubleKind, err error) {
+	p.loop.Report(ownership.TroubleEvent{Kind: kind, Resource: p.g.Slot(), Attempt: 1, Err: err})
 }

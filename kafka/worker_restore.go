@@ -129,7 +129,7 @@ func (p *Partition) readChangelog(ctx context.Context, expected state.Content) e
 			return err
 		}
 		err = fmt.Errorf("restoring the state: %w", err)
-		p.w.report(ownership.TroubleEvent{Resource: p.name(), Attempt: try, Waited: time.Since(progress.began), Err: err})
+		p.loop.Report(ownership.TroubleEvent{Kind: ownership.TroubleWaiting, Resource: p.name(), Attempt: try, Waited: time.Since(progress.began), Err: err})
 	}
 }
 

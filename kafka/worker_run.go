@@ -15,6 +15,7 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // held runs a partition until its tenure ends. The member claims the slot again only after that, so calls of Work cannot overlap.
@@ -45,7 +46,8 @@ func (p *Partition) newLoop() *partition.Loop {
 		Supervisor: w.health,
 		Number:     p.g.Number(),
 		MaxBatch:   w.cfg.MaxBatch,
-		Report:     w.report,
+		OnTrouble:  w.report,
+		OnRecovery: p.reportRecovery,
 		OnFailure:  p.onFailure,
 		Attempts:   &w.calls,
 	}
@@ -63,6 +65,11 @@ func (p *Partition) newLoop() *partition.Loop {
 	return loop
 }
 
+func (p *Partition) reportRecovery() {
+	event := ownership.RecoveryEvent{Resource: p.g.Slot(), Owner: p.Tenure().Owner()}
+	notify(p.w, func(h ownership.HookRecovery) { h.OnRecovery(event) })
+}
+
 // onFailure asks WorkerConfig.OnFailure.
 func (p *Partition) onFailure(f supervise.Failure) (giveUp bool) {
 	err := usercode.Call(func() error {
@@ -70,7 +77,7 @@ func (p *Partition) onFailure(f supervise.Failure) (giveUp bool) {
 		return nil
 	})
 	if err != nil {
-		p.report(f.Try, fmt.Errorf("WorkerConfig.OnFailure: %w", err))
+		p.report(ownership.TroubleWorkFailed, fmt.Errorf("WorkerConfig.OnFailure: %w", err))
 	}
 	if giveUp {
 		p.g.ClaimAgain()

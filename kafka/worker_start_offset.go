@@ -14,6 +14,7 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/state"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // begin starts fetching at the committed offset. It waits for open transactions that include the offset.
@@ -86,7 +87,7 @@ func (in *input) pin(topic fetch.Topic, offset fetch.Committed) {
 	in.startIsForeign = offset.Offset >= 0 && sinkctl.IsForeignOffset(offset.Metadata, topic.ID)
 	p.mu.Unlock()
 	if recreated {
-		p.report(1, fmt.Errorf("starting %s: %w", in.name(), txnclient.ErrTopicRecreated))
+		p.report(ownership.TroubleDataLoss, fmt.Errorf("starting %s: %w", in.name(), txnclient.ErrTopicRecreated))
 	} else if offset.Offset < 0 || p.store != nil && offset.Note.State.Version == 0 {
 		in.reportExpiredOffset(topic, offset.Offset)
 	}
@@ -95,7 +96,7 @@ func (in *input) pin(topic fetch.Topic, offset fetch.Committed) {
 // startDelayed reports a start that keeps failing. If this tenure's own open transaction blocks the offset, only the next
 // write would end it, and that write waits for the offset. Taking over the transactional id again breaks the cycle.
 func (p *Partition) startDelayed(err error) {
-	p.report(1, fmt.Errorf("reading the committed offset: %w", err))
+	p.report(ownership.TroubleWaiting, fmt.Errorf("reading the committed offset: %w", err))
 	if w := p.Writer(); errors.Is(err, kerr.UnstableOffsetCommit) && w != nil && w.txn.LeftOpen() {
 		p.g.Revalidate(fmt.Errorf("a transaction of this tenure was left open: %w", err))
 	}

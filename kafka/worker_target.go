@@ -14,6 +14,7 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/state"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // groupTarget is the partition.Target of Work and Handle. Its position is the group's offset, and it commits the decision on an
@@ -163,9 +164,9 @@ func (in *input) reportExpiredOffset(topic fetch.Topic, offset int64) {
 	switch last := previous.Position.Next; {
 	case previous.Change != nil: // That owner was blocked already, so its position is not that of the state.
 	case previous.Stateful && p.store != nil:
-		p.report(1, fmt.Errorf("the offset of %s has expired or was reset; its state belongs to offset %d, or to a later one if its last owner did not close", in.name(), last))
+		p.report(ownership.TroubleDataLoss, fmt.Errorf("the offset of %s has expired or was reset; its state belongs to offset %d, or to a later one if its last owner did not close", in.name(), last))
 	case offset < 0:
-		p.report(1, fmt.Errorf("%s starts over at kgo.ConsumeStartOffset, which repeats or skips records: the group's offset was at least %d, and has expired "+
+		p.report(ownership.TroubleDataLoss, fmt.Errorf("%s starts over at kgo.ConsumeStartOffset, which repeats or skips records: the group's offset was at least %d, and has expired "+
 			"or was deleted; raise the brokers' offsets.retention.minutes, and use 'tenure sink seek' to move the partition", in.name(), last))
 	}
 }

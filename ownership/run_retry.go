@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/usercode"
 )
 
 const maxBackoff = 5 * time.Second
@@ -35,7 +36,11 @@ func serveWithRetries(ctx context.Context, t *Tenure, body func(context.Context,
 	var firstFailure time.Time
 	for {
 		began := time.Now()
-		finished, err = servePeriods(ctx, t, body)
+		if failures == 0 {
+			finished, err = servePeriods(ctx, t, body)
+		} else {
+			finished, err = serveAfterFailure(ctx, t, body)
+		}
 		if !finished || !errors.Is(err, ErrRecoverable) {
 			return finished, err
 		}
@@ -45,7 +50,7 @@ func serveWithRetries(ctx context.Context, t *Tenure, body func(context.Context,
 			firstFailure = time.Now()
 		}
 		failures++
-		e := TroubleEvent{Resource: t.resource, Owner: t.owner, Attempt: failures, Waited: time.Since(firstFailure), Err: err}
+		e := TroubleEvent{Kind: TroubleWorkFailed, Resource: t.resource, Owner: t.owner, Attempt: failures, Waited: time.Since(firstFailure), Err: err}
 		Each(t.hooks, func(h HookTrouble) { h.OnTrouble(e) })
 		select {
 		case <-time.After(backoff.Next()):
@@ -55,4 +60,15 @@ func serveWithRetries(ctx context.Context, t *Tenure, body func(context.Context,
 			return false, err
 		}
 	}
+}
+
+// serveAfterFailure is servePeriods. It reports a recovery when body has worked for maxBackoff.
+func serveAfterFailure(ctx context.Context, t *Tenure, body func(context.Context, *Tenure) error) (finished bool, err error) {
+	stop := usercode.After(maxBackoff, func() {
+		if t.State() == Held {
+			Each(t.hooks, func(h HookRecovery) { h.OnRecovery(RecoveryEvent{Resource: t.resource, Owner: t.owner}) })
+		}
+	})
+	defer stop()
+	return servePeriods(ctx, t, body)
 }

@@ -218,7 +218,7 @@ func (t *Tenure) tick(now time.Time) {
 	t.apply(now, event{kind: evTick}, ErrExpired)
 	if t.stall > 0 && t.term.state == Held && !now.Before(t.progress.Add(t.stall)) {
 		// A Lost tenure ignores confirmations, so its deadline stops advancing.
-		t.apply(now, event{kind: evLose}, fmt.Errorf("%w for %v; call Progress more often, or raise Timing.Stall", ErrStalled, t.stall))
+		t.apply(now, event{kind: evLose}, fmt.Errorf("%w for %v; look for a call that hangs; if the work is only slow, raise Timing.Stall or call Progress more often", ErrStalled, t.stall))
 	}
 	t.maybeFree(now)
 }

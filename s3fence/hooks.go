@@ -17,6 +17,9 @@ func (w *Writer) reportUnknown(op string, err error, resolved ownership.Outcome)
 func (w *Writer) reportVerdict(v fence.Verdict, err error, latency time.Duration) {
 	e := fence.VerdictEvent{Stamp: w.stamp, Verdict: v, Err: err, Latency: latency}
 	ownership.Each(w.f.cfg.Hooks, func(h fence.HookVerdict) { h.OnVerdict(e) })
+	if v == fence.Accepted {
+		w.outage.Succeeded(w.f.cfg.Hooks)
+	}
 }
 
 // newRetrier returns one that reports to OnTrouble.
@@ -24,13 +27,14 @@ func (w *Writer) newRetrier(ctx context.Context) *retrier {
 	r := newRetrier(ctx)
 	r.report = func(attempt int, waited time.Duration, err error) {
 		e := ownership.TroubleEvent{
+			Kind:     ownership.TroubleOutage,
 			Resource: w.stamp.Resource,
 			Owner:    ownership.ParseOwner(w.stamp.Owner),
 			Attempt:  attempt,
 			Waited:   waited,
 			Err:      fmt.Errorf("%s: %w", w.location(), err),
 		}
-		ownership.Each(w.f.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+		w.outage.Failed(w.f.cfg.Hooks, e)
 	}
 	return r
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/writeguard"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -17,6 +18,7 @@ import (
 type Writer struct {
 	f       *Fence
 	stamp   fence.Stamp
+	outage  hookutil.Retries
 	tenure  *ownership.Tenure // Nil after TakeOverAs.
 	folder  folder
 	stored  atomic.Pointer[storedHead] // This Writer's last known commit.

@@ -113,7 +113,7 @@ func (c Config) requestTimeout() time.Duration {
 	return cmp.Or(max(c.Journal.RequestTimeout, c.Table.RequestTimeout), 2*time.Second)
 }
 
-// withTroubleHooks adds the OnTrouble methods of Kafka.Hooks to hooks that have none.
+// withTroubleHooks adds the OnTrouble and OnRecovery methods of Kafka.Hooks to hooks that have no OnTrouble.
 func (c Config) withTroubleHooks(hooks ownership.Hooks) ownership.Hooks {
 	if hooks == nil && c.Kafka.Hooks == nil {
 		return hookutil.Resolve(nil)
@@ -125,5 +125,6 @@ func (c Config) withTroubleHooks(hooks ownership.Hooks) ownership.Hooks {
 	}
 	added := ownership.Hooks{}
 	ownership.Each(c.Kafka.Hooks, func(h ownership.HookTrouble) { added = append(added, struct{ ownership.HookTrouble }{h}) })
+	ownership.Each(c.Kafka.Hooks, func(h ownership.HookRecovery) { added = append(added, struct{ ownership.HookRecovery }{h}) })
 	return append(added, hooks...)
 }

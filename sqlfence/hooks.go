@@ -15,4 +15,7 @@ func (w *Writer) reportUnknown(op string, err error, resolved ownership.Outcome)
 func (w *Writer) reportVerdict(v fence.Verdict, err error, latency time.Duration) {
 	e := fence.VerdictEvent{Stamp: w.stamp, Verdict: v, Err: err, Latency: latency}
 	ownership.Each(w.f.cfg.Hooks, func(h fence.HookVerdict) { h.OnVerdict(e) })
+	if v == fence.Accepted {
+		w.outage.Succeeded(w.f.cfg.Hooks)
+	}
 }

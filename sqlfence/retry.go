@@ -81,8 +81,9 @@ func (r *retrier) wait(ctx context.Context, err error, retryable bool) error {
 func (r *retrier) report(err error) {
 	r.failures++
 	e := ownership.TroubleEvent{
+		Kind:     ownership.TroubleOutage,
 		Resource: r.w.stamp.Resource, Owner: ownership.ParseOwner(r.w.stamp.Owner),
 		Attempt: r.failures, Waited: time.Since(r.began), Err: fmt.Errorf("%s: %w", r.w.location(), err),
 	}
-	ownership.Each(r.w.f.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+	r.w.outage.Failed(r.w.f.cfg.Hooks, e)
 }

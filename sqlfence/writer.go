@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/writeguard"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -23,6 +24,7 @@ type Func func(ctx context.Context, tx *sql.Tx) error
 type Writer struct {
 	f      *Fence
 	stamp  fence.Stamp
+	outage hookutil.Retries
 	tenure *ownership.Tenure // nil after TakeOverAs
 	name   []byte
 	row    atomic.Pointer[fenceRow] // as of the last known commit

@@ -91,3 +91,15 @@ func Describe(err error, kind string) string {
 	}
 	return ""
 }
+
+// Rejection returns the event of a record that was rejected.
+func Rejection(t *ownership.Tenure, r *kgo.Record, cause error) ownership.TroubleEvent {
+	return ownership.TroubleEvent{
+		Kind:     ownership.TroubleDeadLetter,
+		Resource: t.Resource(),
+		Owner:    t.Owner(),
+		Attempt:  1,
+		Record:   &ownership.TroubleRecord{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset},
+		Err:      fmt.Errorf("%w: %w", ErrRejected, cause),
+	}
+}

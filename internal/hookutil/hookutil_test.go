@@ -153,6 +153,10 @@ func TestSlowCloseNamesTheTenure(t *testing.T) {
 		own, _, tenure := hold(t, nil)
 		closed := make(chan error)
 		go func() { closed <- own.Close(t.Context()) }()
+		time.Sleep(8 * time.Second)
+		if got := text.String(); got != "" {
+			t.Errorf("an ordinary drain logged %q", got)
+		}
 		time.Sleep(2 * time.Second)
 		if got := text.String(); !strings.Contains(got, "waiting in Close for leader (token 1)") {
 			t.Errorf("logged %q", got)

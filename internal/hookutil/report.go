@@ -2,17 +2,18 @@ package hookutil
 
 import (
 	"sync/atomic"
-	"time"
 
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// LongWait is how long a start may wait for a topic or a shard set before it reports that.
-const LongWait = 5 * time.Second
-
 // Report calls OnTrouble.
 func Report(hooks ownership.Hooks, e ownership.TroubleEvent) {
 	ownership.Each(hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+}
+
+// ReportRecovery calls OnRecovery.
+func ReportRecovery(hooks ownership.Hooks, e ownership.RecoveryEvent) {
+	ownership.Each(hooks, func(h ownership.HookRecovery) { h.OnRecovery(e) })
 }
 
 // Retries reports the failures of something that is retried, and then its recovery. The zero value is ready for concurrent use.
@@ -29,6 +30,6 @@ func (r *Retries) Failed(hooks ownership.Hooks, e ownership.TroubleEvent) {
 // Succeeded calls OnRecovery if the last call was Failed. It is cheap enough for each write.
 func (r *Retries) Succeeded(hooks ownership.Hooks) {
 	if e := r.failing.Load(); e != nil && r.failing.CompareAndSwap(e, nil) {
-		ownership.Each(hooks, func(h ownership.HookRecovery) { h.OnRecovery(*e) })
+		ReportRecovery(hooks, *e)
 	}
 }

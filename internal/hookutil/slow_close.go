@@ -10,32 +10,20 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// slowClose is how long Close waits for work before it says so.
-const slowClose = time.Second
-
-// ReportSlowClose tells OnTrouble which tenure a Close is waiting for, if that wait lasts a second. working returns the
-// tenures whose work has not ended. Close must call stop when its wait is over.
-func ReportSlowClose(hooks ownership.Hooks, drain time.Duration, working func() []*ownership.Tenure) (stop func()) {
-	reported := make(chan struct{})
-	delay := min(slowClose, drain/2)
-	timer := time.AfterFunc(delay, func() {
-		defer close(reported)
+// ReportSlowClose tells OnTrouble which tenure a Close is waiting for, when most of Timing.Drain has passed. By then a Worker or
+// sink has cancelled its calls, so a backlog causes no report. working returns the tenures whose work has not ended. Close must call
+// stop when its wait is over.
+func ReportSlowClose(hooks ownership.Hooks, timing ownership.Timing, working func() []*ownership.Tenure) (stop func()) {
+	delay := timing.Drain - min(timing.Drain, timing.TTL)*2/5
+	return usercode.After(delay, func() {
 		tenures := working()
 		if len(tenures) == 0 {
 			return
 		}
-		e := slowCloseEvent(tenures, drain)
+		e := slowCloseEvent(tenures, timing.Drain)
 		e.Waited = delay
-		_ = usercode.Call(func() error { // A hook that panics must not end the program from a timer.
-			ownership.Each(hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
-			return nil
-		})
+		Report(hooks, e)
 	})
-	return func() {
-		if !timer.Stop() {
-			<-reported
-		}
-	}
 }
 
 func slowCloseEvent(tenures []*ownership.Tenure, drain time.Duration) ownership.TroubleEvent {
@@ -44,7 +32,7 @@ func slowCloseEvent(tenures []*ownership.Tenure, drain time.Duration) ownership.
 	if more := len(tenures) - 1; more > 0 {
 		names += fmt.Sprintf(" and %d more", more)
 	}
-	err := fmt.Errorf("waiting in Close for %s, at most Timing.Drain = %v: %w; stop the work when its context ends, and call Release after Acquire",
+	err := fmt.Errorf("waiting in Close for %s, at most Timing.Drain = %v: %w; the work must return when its context ends, and a tenure from Acquire needs Release",
 		names, drain, ownership.ErrDraining)
-	return ownership.TroubleEvent{Resource: first.Resource(), Owner: first.Owner(), Attempt: 1, Err: err}
+	return ownership.TroubleEvent{Kind: ownership.TroubleWaiting, Resource: first.Resource(), Owner: first.Owner(), Attempt: 1, Err: err}
 }

@@ -3,7 +3,6 @@ package partition
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"time"
 
@@ -17,18 +16,26 @@ import (
 
 // Polling records that the Target is done with its last batch.
 func (l *Loop) Polling() {
+	if l.endBatch() {
+		l.succeeded()
+	}
+}
+
+// endBatch reports whether the end of the batch is a success by itself.
+func (l *Loop) endBatch() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.state.begin(polling)
 	if l.batch == 0 {
-		return
+		return false
 	}
 	l.sizer.Succeeded(l.batch, time.Since(l.delivered))
 	l.batch = 0
-	if l.Target.Kind().External { // Such work need not commit.
+	external := l.Target.Kind().External // Such work need not commit.
+	if external {
 		l.failure = nil
-		l.Supervisor.Succeeded(l.Number)
 	}
+	return external
 }
 
 // BatchSize returns the most records that the next batch may have. quota is how many fit a producer's quota.
@@ -94,7 +101,7 @@ func (l *Loop) Stored(input int, to sinkctl.Position) {
 	l.moveTo(input, to)
 	l.mu.Unlock()
 	if from < to.Next && l.Source.Pending(input, from).Any {
-		l.Supervisor.Succeeded(l.Number)
+		l.succeeded()
 	}
 }
 
@@ -106,18 +113,18 @@ func (l *Loop) fail(f supervise.Failure) (giveUp bool) {
 	if f.Final { // The hooks learn of it from the tenure.
 		return false
 	}
+	var found failure
 	if block, ok := errors.AsType[blocked](f.Err); ok {
-		l.update(func() { l.failure = &failure{cause: block.cause, bad: true} })
-	} else if record, bad := l.locate(f); bad || f.Try > 1 { // One failure is often a restart.
-		cause := blame.Describe(f.Err, l.Target.Describe(f.Err))
-		input := l.Source.NextInput()
-		l.update(func() { l.failure = &failure{cause: cause, record: record, input: input, bad: bad} })
+		found = failure{cause: block.cause, bad: true}
+	} else {
+		found.record, found.bad = l.locate(f)
+		found.cause = blame.Describe(f.Err, l.Target.Describe(f.Err))
+		found.input = l.Source.NextInput()
 	}
-	event := f.Trouble(l.Tenure)
-	if l.hasRun {
-		event.Err = fmt.Errorf("processing the partition: %w", f.Err)
+	if found.bad || f.Try > 1 { // One failure is often a restart.
+		l.update(func() { l.failure = &found })
 	}
-	l.Report(event)
+	l.reportFailure(f, found)
 	return l.hasRun && l.OnFailure(f)
 }
 

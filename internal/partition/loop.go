@@ -39,8 +39,9 @@ type Config struct {
 	Number     int // of the partition in Supervisor
 	MaxBatch   int
 	// BatchTime is the Sizer's Target. It is 0 if the Target commits within a batch.
-	BatchTime time.Duration
-	Report    func(ownership.TroubleEvent)
+	BatchTime  time.Duration
+	OnTrouble  func(ownership.TroubleEvent)
+	OnRecovery func()
 	// OnFailure is told when Target.Run has failed. It can give the partition up.
 	OnFailure func(supervise.Failure) (giveUp bool)
 	// Attempts counts the attempts that have not returned.
@@ -54,6 +55,7 @@ type Loop struct {
 
 	requested wake.Signal // an operator has written a message
 	changed   wake.Signal // the status must be published
+	troubled  atomic.Bool // the next success is a recovery
 
 	// Only the attempts use these.
 	admitted bool // by the quarantine
@@ -73,7 +75,7 @@ func NewLoop(cfg Config) *Loop {
 
 // Run returns when the tenure has ended, or the Target has returned nil, or OnFailure has given the partition up.
 func (l *Loop) Run() {
-	l.Supervisor.Run(context.Background(), supervise.Work{Shard: l.Number, Tenure: l.Tenure, Enter: l.enter, Attempt: l.attempt, OnFailure: l.fail})
+	l.Supervisor.Run(context.Background(), supervise.Work{Shard: l.Number, Tenure: l.Tenure, Enter: l.enter, Attempt: l.attempt, OnFailure: l.fail, OnTrouble: l.OnTrouble})
 }
 
 // enter publishes the status while the tenure is held.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/sinkctl"
-	"github.com/tenure-go/tenure/internal/supervise"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 const (
@@ -32,6 +32,7 @@ func (l *Loop) monitor(ctx context.Context) (stop func()) {
 	return Repeat(ctx, l.changed, func(last bool) {
 		current, progress := l.Target.Activity()
 		l.checkHealth(progress)
+		l.reportLongCall(current)
 		for input, name := range l.Inputs {
 			status := l.status(input, current)
 			status.Token = l.Tenure.Token()
@@ -81,7 +82,7 @@ func (l *Loop) checkHealth(progress time.Time) {
 	}
 	l.Retrying(latest(s.since, progress, s.unanswered), errNoResponse)
 	if !s.hasOutage() {
-		l.Report(supervise.Failure{Err: errNoResponse, Try: 1}.Trouble(l.Tenure))
+		l.Report(l.event(ownership.TroubleOutage, errNoResponse))
 	}
 }
 

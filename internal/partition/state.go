@@ -40,6 +40,7 @@ type state struct {
 	restored    *int      // as in sinkctl.Status
 	since       time.Time // when the step began, or last moved the position
 	unanswered  time.Time // when the monitor last found that the database does not respond to the step, or zero
+	reported    time.Time // when the step was last reported as a long call
 	interrupted time.Time // when an operator's orders stopped the attempt, or zero
 }
 

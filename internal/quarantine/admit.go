@@ -68,7 +68,7 @@ func (g *Guard) Admit(ctx context.Context, w Work) error {
 		if waited := time.Since(began); hold.Err() != nil && waited >= time.Duration(reports)*reportInterval {
 			reports++
 			err := fmt.Errorf("%s is %w; %s", w.Tenure.Resource(), hold.Err(), remedy)
-			w.Report(ownership.TroubleEvent{Resource: w.Tenure.Resource(), Owner: w.Tenure.Owner(), Attempt: reports, Waited: waited, Err: err})
+			w.Report(ownership.TroubleEvent{Kind: ownership.TroubleQuarantine, Resource: w.Tenure.Resource(), Owner: w.Tenure.Owner(), Attempt: reports, Waited: waited, Err: err})
 		}
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -146,8 +147,8 @@ func (e *Entry) Close(ended bool) {
 }
 
 func (e *Entry) warn(err error) {
-	event := ownership.TroubleEvent{Resource: Resource, Attempt: 1, Err: err}
-	ownership.Each(e.hooks, func(h ownership.HookTrouble) { h.OnTrouble(event) })
+	event := ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: Resource, Attempt: 1, Err: err}
+	hookutil.Report(e.hooks, event)
 }
 
 // A Provider is a lease.Store whose sessions are listed in a file.

@@ -2,11 +2,11 @@ package sinkrun
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/blame"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -23,7 +23,7 @@ func (s *Sink) Reject(t *ownership.Tenure, r *kgo.Record, cause error, before bl
 		return blame.OnRecord(r, errors.Join(err, cause))
 	}
 	s.Progress(t)
-	s.Report(t, fmt.Errorf("%w: %w", blame.ErrRejected, cause))
+	hookutil.Report(s.Kafka.Hooks, blame.Rejection(t, r, cause))
 	return nil
 }
 
@@ -34,8 +34,8 @@ func (s *Sink) warnOfNoLimit() {
 	}
 	err := errors.New("Config.Reject is set without Config.MaxConsecutiveRejections, so an outage that looks like bad data " +
 		"rejects every record; set the limit to 10, or to math.MaxInt if you want none")
-	e := ownership.TroubleEvent{Resource: s.Kafka.Group, Owner: ownership.Owner{Name: s.Kafka.Owner}, Attempt: 1, Err: err}
-	ownership.Each(s.Kafka.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+	e := ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: s.Kafka.Group, Owner: ownership.Owner{Name: s.Kafka.Owner}, Attempt: 1, Err: err}
+	hookutil.Report(s.Kafka.Hooks, e)
 }
 
 // StoredRejections returns the count in the stored position.

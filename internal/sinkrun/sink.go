@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/kafka"
@@ -88,11 +89,11 @@ func (s *Sink) Run(ctx context.Context) error {
 // NewSizer returns a Sizer with the ceiling of a tenure's partition.
 func (s *Sink) NewSizer(t *ownership.Tenure) *partition.Sizer {
 	ceiling, _ := s.ceilings.LoadOrStore(t.Resource(), partition.NewCeiling(s.MaxBatch))
-	return &partition.Sizer{Ceiling: ceiling.(*partition.Ceiling), Report: func(err error) { s.Report(t, err) }}
+	return &partition.Sizer{Ceiling: ceiling.(*partition.Ceiling), Report: func(err error) { s.Report(t, ownership.TroubleLimit, err) }}
 }
 
 // Report passes an error to the OnTrouble hooks.
-func (s *Sink) Report(t *ownership.Tenure, err error) {
-	e := ownership.TroubleEvent{Resource: t.Resource(), Owner: t.Owner(), Attempt: 1, Err: err}
-	ownership.Each(s.Kafka.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+func (s *Sink) Report(t *ownership.Tenure, kind ownership.TroubleKind, err error) {
+	e := ownership.TroubleEvent{Kind: kind, Resource: t.Resource(), Owner: t.Owner(), Attempt: 1, Err: err}
+	hookutil.Report(s.Kafka.Hooks, e)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // ErrGroupReset is exported and described by packages sink and sqlsink.
@@ -121,7 +122,7 @@ func (t *target) reportReset(stored sinkpos.Position) {
 		return
 	}
 	t.loop.SetReset(&sinkctl.Reset{Offset: offset, Time: time.Now().UTC().Truncate(time.Second)})
-	t.Report(t.p.Tenure(), fmt.Errorf("%w: the group's offset of %s %s, but the sink continues at its stored offset %d; no action is needed, unless you meant to move it with: %s",
+	t.Report(t.p.Tenure(), ownership.TroubleConfig, fmt.Errorf("%w: the group's offset of %s %s, but the sink continues at its stored offset %d; no action is needed, unless you meant to move it with: %s",
 		ErrGroupReset, t.name(), event, stored.Next, sinkctl.SeekCommand(t.Kafka.Group, t.name(), offset)))
 }
 

@@ -16,6 +16,7 @@ type entry struct {
 	working    bool // The tenure is held, and its work has not returned.
 	loading    bool
 	quarantine string // The reason.
+	onRecovery func()
 
 	busy         bool      // The work has input that has not led to a success yet.
 	since        time.Time // The start of the attempt or of that input, or the last success.

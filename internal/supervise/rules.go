@@ -68,6 +68,7 @@ type rules struct {
 	workedAt    time.Time     // When work last began or succeeded.
 	failedAgain bool          // A failing shard has failed since the last advance.
 	recovered   bool          // A failing shard has succeeded since then.
+	recoveries  []func()      // The calls of Work.OnRecovery that are due.
 
 	question    Question
 	askedAt     time.Time
@@ -211,6 +212,9 @@ func (r *rules) unsettle(at time.Time) {
 
 // recover forgets the failures of a shard whose work has succeeded, or has had no reason to fail, since the given time.
 func (r *rules) recover(e *entry, since time.Time) {
+	if e.failures > 0 && e.onRecovery != nil {
+		r.recoveries = append(r.recoveries, e.onRecovery)
+	}
 	if e.failing {
 		r.recovered = true
 		r.unsettle(since)

@@ -22,6 +22,10 @@ type Work struct {
 	Attempt func(ctx context.Context) error
 	// OnFailure receives each failure. It can give the shard up if the failure is an attempt's error.
 	OnFailure func(Failure) (giveUp bool)
+	// OnTrouble is told when the shard leaves the member because it fails. It may be nil.
+	OnTrouble func(ownership.TroubleEvent)
+	// OnRecovery is called by [Supervisor.Follow] when work that has failed runs again. It may be nil.
+	OnRecovery func()
 }
 
 // Failure describes an attempt that has failed.
@@ -35,7 +39,7 @@ type Failure struct {
 
 // Trouble returns the event for the hooks.
 func (f Failure) Trouble(t *ownership.Tenure) ownership.TroubleEvent {
-	return ownership.TroubleEvent{Resource: t.Resource(), Owner: t.Owner(), Attempt: f.Try, Waited: f.Since, Err: f.Err}
+	return ownership.TroubleEvent{Kind: ownership.TroubleWorkFailed, Resource: t.Resource(), Owner: t.Owner(), Attempt: f.Try, Waited: f.Since, Err: f.Err}
 }
 
 // Everywhere marks the error of an attempt that would fail on every member. It is retried with backoff, and moves nothing.
@@ -45,9 +49,12 @@ type everywhere struct{ error }
 
 var errReleasedByWork = fmt.Errorf("%w by the shard's work", ownership.ErrReleased)
 
+var errRefused = errors.New("this member gives the work up because it fails here, so that another member can try it")
+
 // Run attempts the work while its tenure is held, until owned or the tenure ends, or an attempt returns nil. It is the only loop that
 // retries a shard.
 func (s *Supervisor) Run(owned context.Context, w Work) {
+	s.update(w.Shard, func(e *entry, _ time.Time) { e.onRecovery = w.OnRecovery })
 	_ = w.Tenure.Run(owned, func(ctx context.Context, _ *ownership.Tenure) error {
 		s.began(w.Shard)
 		defer s.returned(w.Shard)
@@ -69,6 +76,9 @@ func (s *Supervisor) Run(owned context.Context, w Work) {
 		err = usercode.Recover(func() error { return w.Attempt(ctx) })
 		return nil
 	})
+	if w.OnTrouble != nil && s.Refuses(w.Shard) && w.Tenure.State() != ownership.Lost {
+		w.OnTrouble(Failure{Err: errRefused, Try: 1}.Trouble(w.Tenure))
+	}
 	if cause := errors.Unwrap(w.Tenure.Err()); errors.Is(cause, ownership.ErrExpired) || errors.Is(cause, ownership.ErrRefused) {
 		s.lost(w.Shard, cause)
 	}

@@ -51,6 +51,7 @@ func (s *Supervisor) Follow(ctx context.Context, onChange func()) {
 		if next := s.advance(); !next.IsZero() {
 			due = time.After(time.Until(next))
 		}
+		s.reportRecoveries()
 		onChange()
 		_ = retry.Sleep(ctx, coalesceTime)
 	}
@@ -60,6 +61,16 @@ func (s *Supervisor) advance() (next time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.rules.advance(time.Now())
+}
+
+func (s *Supervisor) reportRecoveries() {
+	s.mu.Lock()
+	due := s.rules.recoveries
+	s.rules.recoveries = nil
+	s.mu.Unlock()
+	for _, report := range due {
+		report()
+	}
 }
 
 // Observe takes the latest reports of the other members of a set of the given size.

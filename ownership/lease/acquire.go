@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/waitline"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -41,8 +42,8 @@ func (o *Ownership) acquireForLine(ctx context.Context, resource string) (*owner
 	defer o.places.remove(p)
 	t, err := o.acquire(ctx, p)
 	if errors.Is(err, ownership.ErrQueueFull) { // ownership.Run retries it, and has no hooks of its own.
-		e := ownership.TroubleEvent{Resource: resource, Owner: o.owner, Attempt: 1, Err: err}
-		ownership.Each(o.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+		e := ownership.TroubleEvent{Kind: ownership.TroubleLimit, Resource: resource, Owner: o.owner, Attempt: 1, Err: err}
+		hookutil.Report(o.hooks, e)
 	}
 	if err != nil {
 		p.leave(0)
@@ -88,8 +89,8 @@ func (o *Ownership) acquire(ctx context.Context, p *place) (*ownership.Tenure, e
 			// Retrying is safe: claim has resolved its request or passed it to the background.
 			failures++
 			p.failure.Store(&err)
-			e := ownership.TroubleEvent{Resource: p.resource, Owner: o.owner, Attempt: failures, Waited: o.clock.Now().Sub(began), Err: err}
-			ownership.Each(o.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+			e := ownership.TroubleEvent{Kind: ownership.TroubleOutage, Resource: p.resource, Owner: o.owner, Attempt: failures, Waited: o.clock.Now().Sub(began), Err: err}
+			p.retries.Failed(o.hooks, e)
 			if backoff.Wait(ctx) != nil {
 				return nil, ctxutil.WithCause(ctx, err)
 			}
@@ -97,6 +98,7 @@ func (o *Ownership) acquire(ctx context.Context, p *place) (*ownership.Tenure, e
 		}
 		backoff.Reset()
 		failures = 0
+		p.retries.Succeeded(o.hooks)
 		next, err = p.await(ctx, row)
 		switch {
 		case ctx.Err() == nil && err == nil:

@@ -49,7 +49,7 @@ func (o *Ownership) close(ctx context.Context) error {
 	defer stop()
 	settled := o.awaitIdle(ctx)
 	grants := o.endTenures() // a claim that was in flight may have been applied
-	stopReport := hookutil.ReportSlowClose(o.hooks, o.timing.Drain, func() []*ownership.Tenure { return workingTenures(grants) })
+	stopReport := hookutil.ReportSlowClose(o.hooks, o.timing, func() []*ownership.Tenure { return workingTenures(grants) })
 	working, releasing := drain(ctx, grants)
 	stopReport()
 	err := unreleasedError(working, releasing, settled)

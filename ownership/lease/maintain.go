@@ -3,6 +3,7 @@ package lease
 import (
 	"context"
 
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -13,14 +14,18 @@ type maintainer interface {
 
 // maintain calls the store's Maintain every AuditEvery while the session lasts.
 func (s *session) maintain(store maintainer) {
+	var retries hookutil.Retries
 	for failures := 0; s.sleep(s.o.cfg.AuditEvery); {
 		err := store.Maintain(s.o.closing)
+		if err == nil {
+			retries.Succeeded(s.o.hooks)
+		}
 		if err == nil || s.o.closing.Err() != nil {
 			failures = 0
 			continue
 		}
 		failures++
-		e := ownership.TroubleEvent{Owner: s.o.owner, Attempt: failures, Err: err}
-		ownership.Each(s.o.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+		e := ownership.TroubleEvent{Kind: ownership.TroubleOutage, Owner: s.o.owner, Attempt: failures, Err: err}
+		retries.Failed(s.o.hooks, e)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -28,8 +29,8 @@ func (o *Ownership) endPermanent(ctx context.Context, id ID, row Session) Result
 	if res.Outcome != ownership.NotApplied && !row.Dead {
 		err := fmt.Errorf("session %s of %q cannot expire, because it was copied or imported without its TTL; this process ends it, and its resources are free %v later",
 			id, row.Owner, wait)
-		e := ownership.TroubleEvent{Owner: o.owner, Attempt: 1, Err: err}
-		ownership.Each(o.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+		e := ownership.TroubleEvent{Kind: ownership.TroubleConfig, Owner: o.owner, Attempt: 1, Err: err}
+		hookutil.Report(o.hooks, e)
 	}
 	return res
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -37,6 +38,7 @@ type place struct {
 	lastToken ownership.Token
 	pace      pace
 	outage    outage
+	retries   hookutil.Retries
 	vacant    time.Time // since when the resource has been vacant and the queue has not moved, or zero
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/hint"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -90,8 +91,8 @@ func (s *ticketStore) reportDown(resource string) {
 		return
 	}
 	err := fmt.Errorf("the queue is unavailable, so waiters are served in no particular order: %w", cause)
-	e := ownership.TroubleEvent{Resource: resource, Owner: s.o.owner, Attempt: 1, Err: err}
-	ownership.Each(s.o.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+	e := ownership.TroubleEvent{Kind: ownership.TroubleOutage, Resource: resource, Owner: s.o.owner, Attempt: 1, Err: err}
+	hookutil.Report(s.o.hooks, e)
 }
 
 // probe writes and reads, because a role can have one permission without the other.

@@ -73,6 +73,7 @@ func (p *place) await(ctx context.Context, row Grant) (*turn, error) {
 			return nil, nil
 		default:
 			p.outage = outage{}
+			p.retries.Succeeded(p.o.hooks)
 			p.failure.Store(nil)
 		}
 		if !w.claimable() {
@@ -104,8 +105,8 @@ func (w *wait) reportFailure(err error) {
 		return
 	}
 	w.outage.reported = now
-	e := ownership.TroubleEvent{Resource: w.resource, Owner: o.owner, Attempt: w.outage.polls, Waited: now.Sub(w.outage.began), Err: err}
-	ownership.Each(o.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+	e := ownership.TroubleEvent{Kind: ownership.TroubleOutage, Resource: w.resource, Owner: o.owner, Attempt: w.outage.polls, Waited: now.Sub(w.outage.began), Err: err}
+	w.retries.Failed(o.hooks, e)
 }
 
 // poll sleeps, and then reads only what can tell this waiter something new.

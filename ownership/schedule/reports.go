@@ -78,21 +78,24 @@ type DueEvent struct {
 
 // Missed implements [jobs.Reporter].
 func (r *runner) Missed(run jobs.Run) {
-	r.Warn(&MissedError{First: run.Missed.First, Before: run.Tick, Count: run.Missed.Count})
+	err := &MissedError{First: run.Missed.First, Before: run.Tick, Count: run.Missed.Count}
+	r.reportTrouble(ownership.TroubleEvent{Kind: ownership.TroubleJob, Attempt: 1, Err: err})
 }
 
 // Incomplete implements [jobs.Reporter].
 func (r *runner) Incomplete(run jobs.Run, err error) {
-	r.reportTrouble(ownership.TroubleEvent{Attempt: max(run.Attempts, 1), Err: &RunError{Tick: run.Tick, Attempt: run.Attempts, Err: err}})
+	r.reportTrouble(ownership.TroubleEvent{Kind: ownership.TroubleJob, Attempt: max(run.Attempts, 1), Err: &RunError{Tick: run.Tick, Attempt: run.Attempts, Err: err}})
 }
 
 // Warn implements [jobs.Reporter].
-func (r *runner) Warn(err error) { r.reportTrouble(ownership.TroubleEvent{Attempt: 1, Err: err}) }
+func (r *runner) Warn(err error) {
+	r.reportTrouble(ownership.TroubleEvent{Kind: ownership.TroubleConfig, Attempt: 1, Err: err})
+}
 
 func (r *runner) reportTrouble(e ownership.TroubleEvent) {
 	e.Resource = r.job.Name
 	e.Owner = r.backend.Owner
-	ownership.Each(r.backend.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+	hookutil.Report(r.backend.Hooks, e)
 }
 
 // reportDue calls HookDue if the due time or the pause has changed.

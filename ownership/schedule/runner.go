@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/jobs"
 	"github.com/tenure-go/tenure/internal/jobstore"
 	"github.com/tenure-go/tenure/internal/retry"
@@ -42,12 +43,14 @@ func (r *runner) loop(ctx context.Context) error {
 	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
 	failures := 0
 	var firstFailure time.Time
+	var retries hookutil.Retries
 	for {
 		err := r.step(ctx)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		if err == nil {
+			retries.Succeeded(r.backend.Hooks)
 			failures = 0
 			backoff.Reset()
 			continue
@@ -61,7 +64,8 @@ func (r *runner) loop(ctx context.Context) error {
 			return fmt.Errorf("job %q: %w", r.job.Name, err)
 		}
 		if !errors.Is(err, ownership.ErrClosed) { // ctx is about to end.
-			r.reportTrouble(ownership.TroubleEvent{Attempt: failures, Waited: waited, Err: err})
+			e := ownership.TroubleEvent{Kind: ownership.TroubleOutage, Resource: r.job.Name, Owner: r.backend.Owner, Attempt: failures, Waited: waited, Err: err}
+			retries.Failed(r.backend.Hooks, e)
 		}
 		if r.client.Unrecorded() { // Another replica waits only briefly for the result.
 			backoff.Reset()

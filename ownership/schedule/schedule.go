@@ -8,7 +8,7 @@
 // [Pause], [Resume], [RunNow] and [Forget] steer a job from any process.
 //
 // A job holds its lock only during a run. Between ticks, all jobs of an Ownership share one read every 2 s. Errors are
-// reported to the Ownership's OnTrouble hook, so add [ownership.NewLogHook].
+// reported to the Ownership's OnTrouble hook, which logs them by default.
 // docs/scheduled-jobs.md in the repository is the guide.
 package schedule
 

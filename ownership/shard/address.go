@@ -16,7 +16,7 @@ func (m *Member) warnOfWildcard(cfg Config) {
 		return
 	}
 	err := fmt.Errorf("shard.Config.Address is %q, which other hosts cannot reach; use this host's name or IP address", cfg.Address)
-	m.report(ownership.TroubleEvent{Resource: cfg.Name, Owner: m.Owner(), Attempt: 1, Err: err})
+	m.report(ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: cfg.Name, Owner: m.Owner(), Attempt: 1, Err: err})
 }
 
 // isWildcard reports whether a host:port or a URL has an unspecified host, as in ":80", "0.0.0.0:80" and "[::]:80".

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/internal/shardset/plan"
@@ -95,22 +96,24 @@ func NewRouter(ctx context.Context, backend Backend, name string) (*Router, erro
 }
 
 // AwaitRouter is [NewRouter] for a process that may start before the set's first member. It waits until the set exists or
-// ctx ends, and calls OnTrouble meanwhile.
+// ctx ends, and calls OnTrouble every 5 s meanwhile.
 func AwaitRouter(ctx context.Context, backend Backend, name string) (*Router, error) {
-	began := time.Now()
+	r, err := NewRouter(ctx, backend, name)
+	if !errors.Is(err, ErrNoSet) {
+		return r, err
+	}
+	hooks, _ := backend.Settings()
+	wait := hookutil.BeginWait(hooks, name)
 	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 2 * time.Second}
-	for attempt := 1; ; attempt++ {
-		r, err := NewRouter(ctx, backend, name)
-		if !errors.Is(err, ErrNoSet) {
-			return r, err
-		}
-		hooks, _ := backend.Settings()
-		e := ownership.TroubleEvent{Resource: name, Attempt: attempt, Waited: time.Since(began), Err: err}
-		ownership.Each(hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+	for errors.Is(err, ErrNoSet) {
+		wait.Continue(err)
 		if backoff.Wait(ctx) != nil {
 			return nil, ctxutil.WithCause(ctx, err)
 		}
+		r, err = NewRouter(ctx, backend, name)
 	}
+	wait.End(err)
+	return r, err
 }
 
 // Name returns the name of the set.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/quarantine"
 	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/ownership"
@@ -49,6 +50,10 @@ func (m *Member) serve(owned context.Context, shard int, t *ownership.Tenure) {
 			m.report(f.Trouble(t))
 			return false
 		},
+		OnTrouble: m.report,
+		OnRecovery: func() {
+			hookutil.ReportRecovery(m.hooks, ownership.RecoveryEvent{Resource: t.Resource(), Owner: t.Owner()})
+		},
 	})
 }
 
@@ -62,9 +67,9 @@ func (m *Member) admit(ctx context.Context, shard int, t *ownership.Tenure) erro
 }
 
 func (m *Member) reportFailure(t *ownership.Tenure, attempt int, err error) {
-	m.report(ownership.TroubleEvent{Resource: t.Resource(), Owner: t.Owner(), Attempt: attempt, Err: err})
+	m.report(ownership.TroubleEvent{Kind: ownership.TroubleWorkFailed, Resource: t.Resource(), Owner: t.Owner(), Attempt: attempt, Err: err})
 }
 
 func (m *Member) report(e ownership.TroubleEvent) {
-	ownership.Each(m.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+	hookutil.Report(m.hooks, e)
 }

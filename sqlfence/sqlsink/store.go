@@ -127,7 +127,7 @@ func (s *store) callApply(ctx context.Context, tx *sql.Tx, records []*kgo.Record
 		return nil
 	}
 	if period := s.serial.observe(err); period > 0 {
-		s.sink.Report(s.tenure, fmt.Errorf("after a deadlock, the sink's batches run one at a time for %v; to avoid that, make Apply update shared rows in a fixed order", period))
+		s.sink.Report(s.tenure, ownership.TroubleLimit, fmt.Errorf("after a deadlock, the sink's batches run one at a time for %v; to avoid that, make Apply update shared rows in a fixed order", period))
 	}
 	return fmt.Errorf("%w", err) // errors.Is cannot find an error whose type is not comparable
 }

@@ -81,24 +81,26 @@ func (b *backend) settleTime(members int) time.Duration {
 
 // failures reports consecutive failures of one operation through OnTrouble.
 type failures struct {
-	hooks ownership.Hooks
-	event ownership.TroubleEvent
-	since time.Time
+	hooks   ownership.Hooks
+	event   ownership.TroubleEvent
+	since   time.Time
+	retries hookutil.Retries
 }
 
 func (b *backend) newFailures(set string, owner ownership.Owner) *failures {
-	return &failures{hooks: b.cfg.Hooks, event: ownership.TroubleEvent{Resource: set, Owner: owner}}
+	return &failures{hooks: b.cfg.Hooks, event: ownership.TroubleEvent{Kind: ownership.TroubleOutage, Resource: set, Owner: owner}}
 }
 
 // record takes the result of one attempt.
 func (f *failures) record(err error) {
 	if err == nil {
 		f.event.Attempt, f.event.Waited = 0, 0
+		f.retries.Succeeded(f.hooks)
 		return
 	}
 	if f.event.Attempt++; f.event.Attempt == 1 {
 		f.since = time.Now()
 	}
 	f.event.Waited, f.event.Err = time.Since(f.since), err
-	ownership.Each(f.hooks, func(h ownership.HookTrouble) { h.OnTrouble(f.event) })
+	f.retries.Failed(f.hooks, f.event)
 }

@@ -105,7 +105,7 @@ func (b *backend) join(ctx context.Context, spec shardset.Spec, serve shardset.S
 		Store: b.store,
 		Scope: "crashes/" + spec.Name,
 		Self:  m.Self(),
-		Warn:  b.newFailures(spec.Name, m.Self()).record,
+		Warn:  m.reportCrash,
 	})
 	m.stopBalancer = background(func(ctx context.Context) {
 		var loops sync.WaitGroup

@@ -4,9 +4,11 @@ import (
 	"context"
 	"slices"
 
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/probation"
 	"github.com/tenure-go/tenure/internal/quarantine"
 	"github.com/tenure-go/tenure/internal/shardset"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // beginProbation must precede the member's first record, to which the others reply.
@@ -19,7 +21,7 @@ func (m *member) beginProbation(ctx context.Context) (err error) {
 		Timing: m.cfg.Timing,
 		Group:  m.group,
 		Admit:  func() { m.update(func() { m.onProbation = false }) },
-		Warn:   m.newFailures(m.set.name, m.Self()).record,
+		Warn:   m.reportCrash,
 	})
 	if err == nil {
 		m.onProbation = m.probation.Waits()
@@ -38,4 +40,8 @@ func (b *balancer) noticeNewMembers(s *snapshot) {
 		b.known = s.members
 		b.probation.Notice()
 	}
+}
+
+func (m *member) reportCrash(err error) {
+	hookutil.Report(m.cfg.Hooks, ownership.TroubleEvent{Kind: ownership.TroubleCrash, Resource: m.set.name, Owner: m.Self(), Attempt: 1, Err: err})
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/shardset"
+	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -103,7 +105,9 @@ func (m *member) handOver(workers []*worker) {
 
 // abandon ends the tenure of work that ignores its context. Package lease frees the grant after the safe deadline.
 func (m *member) abandon(expired context.Context, w *worker) {
-	m.newFailures(w.tenure.Resource(), m.Self()).record(w.tenure.Release(expired))
+	if err := w.tenure.Release(expired); err != nil {
+		hookutil.Report(m.cfg.Hooks, supervise.Failure{Err: err, Try: 1}.Trouble(w.tenure))
+	}
 	m.update(func() {
 		if shard := m.set.shard(w.tenure.Resource()); m.running[shard] == w {
 			m.tokens[shard] = 0

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -31,18 +32,22 @@ const quietPeriod = 5 * time.Second
 // retry repeats an attempt during an outage, until ctx ends. An operator can repair any other failure of the topic.
 func (c Caller) retry(ctx context.Context, attempt func() error) error {
 	backoff := txnclient.Backoff()
+	var retries hookutil.Retries
 	for try := 1; ; try++ {
 		err := attempt()
 		refused := errors.Is(err, ownership.ErrInvalid) && !mayBeDeleted(err) || txnclient.Classify(err) != txnclient.Transient
 		switch {
-		case err == nil, errors.As(err, &writeError{}):
+		case err == nil:
+			retries.Succeeded(c.Hooks)
+			return nil
+		case errors.As(err, &writeError{}):
 			return err
 		case ctx.Err() != nil:
 			return ctxutil.WithCause(ctx, err)
 		case refused:
 			return ownership.Recoverable(err)
 		case errors.Is(err, errChanged), time.Since(c.Began) >= quietPeriod:
-			c.report(try, err)
+			retries.Failed(c.Hooks, c.trouble(ownership.TroubleOutage, try, err))
 		}
 		if backoff.Wait(ctx) != nil {
 			return ctxutil.WithCause(ctx, err)
@@ -50,9 +55,8 @@ func (c Caller) retry(ctx context.Context, attempt func() error) error {
 	}
 }
 
-func (c Caller) report(attempt int, err error) {
-	e := ownership.TroubleEvent{Resource: c.Tenure.Resource(), Owner: c.Tenure.Owner(), Attempt: attempt, Waited: time.Since(c.Began), Err: err}
-	ownership.Each(c.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+func (c Caller) trouble(kind ownership.TroubleKind, attempt int, err error) ownership.TroubleEvent {
+	return ownership.TroubleEvent{Kind: kind, Resource: c.Tenure.Resource(), Owner: c.Tenure.Owner(), Attempt: attempt, Waited: time.Since(c.Began), Err: err}
 }
 
 // reportProgress resets the tenure's watchdog while healthy returns true. Another owner would have to wait just as long. A short

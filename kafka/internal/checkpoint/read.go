@@ -8,7 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/kafka/internal/changelog"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // cache has the last value of each key before the offset next.
@@ -88,7 +90,7 @@ func (t *Topic) readUpTo(ctx context.Context, c *cache, caller Caller, end int64
 		if !waiting {
 			return "", err
 		}
-		caller.report(1, err)
+		hookutil.Report(caller.Hooks, caller.trouble(ownership.TroubleWaiting, 1, err))
 	}
 }
 

@@ -250,9 +250,13 @@ func (f *Fetcher) handleError(topic string, partition int32, err error) {
 	}
 	err = fmt.Errorf("fetching: %w", kclient.WithACL(err, "Read on topic "+topic))
 	_, truncated := errors.AsType[*kgo.ErrDataLoss](err)
+	kind := ownership.TroubleOutage
+	if truncated {
+		kind = ownership.TroubleDataLoss
+	}
 	for key, s := range f.active {
 		if key.Topic == topic && (partition < 0 || key.Partition == partition) {
-			s.cfg.Report(err)
+			s.cfg.Report(kind, err)
 			if f.externalOffsets && (truncated || errors.Is(err, kerr.OffsetOutOfRange)) {
 				// The client keeps fetching, and would deliver the records of a log that has grown back before the error.
 				delete(f.active, key)

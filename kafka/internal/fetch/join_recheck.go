@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // recheckLimit lets a Fetcher recheck one Stream at a time, and pauses after a recheck that has ended no wait. Such a recheck fetches
@@ -49,7 +50,7 @@ func (s *Stream) recheck(ctx context.Context) {
 		return
 	}
 	if err != nil {
-		s.cfg.Report(fmt.Errorf("the join waits for the backlog of %s: %w", s.cfg.Name, err))
+		s.cfg.Report(ownership.TroubleWaiting, fmt.Errorf("the join waits for the backlog of %s: %w", s.cfg.Name, err))
 	}
 	if found || err != nil {
 		limit.next = time.Now().Add(minRecheckPause + rand.N(minRecheckPause)) // The jitter gives other Streams a turn.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // MarkerWait delays the first start after a takeover until the previous owner's output is readable, for Work that restores
@@ -48,6 +49,6 @@ func (m *MarkerWait) check(listEnding func() ([]string, error)) error {
 func (f *Fetcher) warnIfListRefused(s *Stream, err error) {
 	if txnclient.Classify(err) == txnclient.Rejected && !f.listRefused {
 		f.listRefused = true
-		s.cfg.Report(fmt.Errorf("not checked: whether the previous owner's output is readable when Work starts: %w", err))
+		s.cfg.Report(ownership.TroubleConfig, fmt.Errorf("not checked: whether the previous owner's output is readable when Work starts: %w", err))
 	}
 }

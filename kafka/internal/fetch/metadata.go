@@ -15,6 +15,7 @@ import (
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // RefreshInterval is how often a worker checks for recreated topics and added partitions.
@@ -178,7 +179,7 @@ func (f *Fetcher) applyMetadata(topics map[string]Topic) {
 	for key, s := range f.active {
 		switch topic := topics[key.Topic]; {
 		case errors.Is(topic.err, kerr.UnknownTopicOrPartition):
-			s.cfg.Report(topic.err) // deleted, or the broker is still loading its metadata
+			s.cfg.Report(ownership.TroubleOutage, topic.err) // deleted, or the broker is still loading its metadata
 		case topic.err != nil:
 		case differentTopics(topic.ID, s.Topic().ID):
 			f.dropTopic(key.Topic, txnclient.ErrTopicRecreated)

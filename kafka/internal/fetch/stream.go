@@ -9,6 +9,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // ErrRecordsLost is exported and documented by package kafka.
@@ -19,7 +20,7 @@ type StreamConfig struct {
 	Partition txnclient.TopicPartition
 	Name      string // Names the partition in errors.
 	// Report receives the errors that no call returns.
-	Report func(error)
+	Report func(ownership.TroubleKind, error)
 	// Starting is called before each start, and must call [Stream.Pin].
 	Starting func(Topic, Committed)
 	// StartDelayed receives the error of a start that keeps failing.
@@ -161,7 +162,7 @@ func (s *Stream) ReportGap(expected, next int64) {
 	s.reportedGap = expected
 	s.mu.Unlock()
 	if !known {
-		s.cfg.Report(fmt.Errorf("%w: expected offset %d of %s, continuing at %d; check the topic's retention and unclean leader elections",
+		s.cfg.Report(ownership.TroubleDataLoss, fmt.Errorf("%w: expected offset %d of %s, continuing at %d; check the topic's retention and unclean leader elections",
 			ErrRecordsLost, expected, s.cfg.Name, next))
 	}
 }

@@ -56,13 +56,16 @@ func (f *Failures) Since(now time.Time) time.Duration {
 	return now.Sub(f.since)
 }
 
+// Reported reports whether Note has returned an event.
+func (f *Failures) Reported() bool { return f.reported > 0 }
+
 // Note records a failure, and returns the event for it unless it is routine. Attempt counts only the events, because the
-// log hook and the command show the first.
+// command shows the first.
 func (f *Failures) Note(resource string, err error, now time.Time) (_ ownership.TroubleEvent, report bool) {
 	waited := f.Since(now)
 	if IsRoutine(err, waited) {
 		return ownership.TroubleEvent{}, false
 	}
 	f.reported++
-	return ownership.TroubleEvent{Resource: resource, Attempt: f.reported, Waited: waited, Err: err}, true
+	return ownership.TroubleEvent{Kind: ownership.TroubleOutage, Resource: resource, Attempt: f.reported, Waited: waited, Err: err}, true
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -40,7 +41,7 @@ const PropagationTimeout = 2 * time.Minute
 
 // AwaitPropagation waits until no broker reports a new topic as missing, because the next client may ask any of them. It
 // skips a broker that does not answer within timeout, and gives up after PropagationTimeout.
-func AwaitPropagation(ctx context.Context, timeout time.Duration, opts []kgo.Opt, topic string) {
+func AwaitPropagation(ctx context.Context, timeout time.Duration, opts []kgo.Opt, topic string, hooks ownership.Hooks) {
 	ctx, cancel := context.WithTimeout(ctx, PropagationTimeout)
 	defer cancel()
 	cl, err := New(timeout, opts)
@@ -51,15 +52,18 @@ func AwaitPropagation(ctx context.Context, timeout time.Duration, opts []kgo.Opt
 	listing, stop := context.WithTimeout(ctx, 3*timeout)
 	defer stop()
 	brokers, _ := kadm.NewClient(cl).ListBrokers(listing)
+	wait := hookutil.BeginWait(hooks, topic)
 	var all sync.WaitGroup
 	for _, broker := range brokers {
 		all.Go(func() {
 			for ctx.Err() == nil && reportsMissing(ctx, timeout, cl.Broker(int(broker.NodeID)), topic) {
+				wait.Continue(fmt.Errorf("waiting at most %v for broker %d to learn of the new topic %s", PropagationTimeout, broker.NodeID, topic))
 				_ = retry.Sleep(ctx, 50*time.Millisecond)
 			}
 		})
 	}
 	all.Wait()
+	wait.End(ctx.Err())
 }
 
 func reportsMissing(ctx context.Context, timeout time.Duration, broker *kgo.Broker, topic string) bool {

@@ -40,8 +40,11 @@ func (m *Member) acquire(ctx context.Context, resource string) (*ownership.Tenur
 		if ctx.Err() != nil {
 			return nil, ctxutil.WithCause(ctx, err)
 		}
-		// A full queue is reported too, because ownership.Run retries it and has no hooks of its own.
-		m.ReportTrouble(ownership.TroubleEvent{Resource: resource, Attempt: failures, Waited: m.clock.Now().Sub(began), Err: err})
+		kind := ownership.TroubleOutage
+		if errors.Is(err, ownership.ErrQueueFull) { // ownership.Run retries it, and has no hooks of its own.
+			kind = ownership.TroubleLimit
+		}
+		m.ReportTrouble(ownership.TroubleEvent{Kind: kind, Resource: resource, Attempt: failures, Waited: m.clock.Now().Sub(began), Err: err})
 		if errors.Is(err, ownership.ErrQueueFull) || backoff.Wait(ctx) != nil {
 			return nil, ctxutil.WithCause(ctx, err)
 		}

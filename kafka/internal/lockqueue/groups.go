@@ -134,7 +134,7 @@ func (g *Groups) delete(ctx context.Context, session string, at membership.Offse
 func (m *Member) deleteGroup(ctx context.Context, session string, log *claimlog.Log) {
 	err := m.groups.delete(ctx, session, m.offsetIn(log))
 	if errors.Is(err, kerr.GroupAuthorizationFailed) && !m.deleteDenied.Swap(true) {
-		m.ReportTrouble(ownership.TroubleEvent{Resource: m.cfg.Group, Attempt: 1, Err: fmt.Errorf(
+		m.ReportTrouble(ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: m.cfg.Group, Attempt: 1, Err: fmt.Errorf(
 			"group %s could not be deleted, so it shows lag until the brokers expire it; grant the ACL %s", m.groups.Name(session), m.groups.acl("Delete"))})
 	}
 }

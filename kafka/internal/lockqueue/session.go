@@ -75,6 +75,7 @@ func (m *Member) nextSession(ctx context.Context, log *claimlog.Log) *session {
 		s, err := m.openSession(ctx, log)
 		if err == nil {
 			m.startSession(s)
+			failures.Note(nil)
 			return s
 		}
 		m.setDown(err)

@@ -99,6 +99,7 @@ func (b *Base) ReopenLog(ctx context.Context, known ownership.Token, cause error
 	for ctx.Err() == nil {
 		log, err := b.cfg.OpenLog(ctx, known, onChange)
 		if err == nil {
+			failures.Note(nil)
 			return log
 		}
 		failures.Note(errors.Join(err, cause))

@@ -55,7 +55,7 @@ func (b *Base) close(caller context.Context, steps CloseSteps) error {
 	tenures := func() []*ownership.Tenure { return tenuresOf(steps.Working()) }
 	ctx, stop := hookutil.LimitClose(caller, b.cfg.Timing, tenures())
 	defer stop()
-	stopReport := hookutil.ReportSlowClose(b.cfg.Hooks, b.cfg.Timing.Drain, tenures)
+	stopReport := hookutil.ReportSlowClose(b.cfg.Hooks, b.cfg.Timing, tenures)
 	working, err := steps.Drain(ctx)
 	stopReport()
 	err = errors.Join(drainingError(tenuresOf(working)), err)

@@ -1,8 +1,10 @@
 package mode
 
 import (
+	"math"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -10,7 +12,12 @@ import (
 // ReportTrouble calls OnTrouble.
 func (b *Base) ReportTrouble(e ownership.TroubleEvent) {
 	e.Owner = b.cfg.Owner
-	ownership.Each(b.cfg.Hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+	hookutil.Report(b.cfg.Hooks, e)
+}
+
+// ReportRecovery calls OnRecovery.
+func (b *Base) ReportRecovery(resource string) {
+	hookutil.ReportRecovery(b.cfg.Hooks, ownership.RecoveryEvent{Resource: resource, Owner: b.cfg.Owner})
 }
 
 // ReportSession calls OnSession.
@@ -28,6 +35,9 @@ func (b *Base) ReportClaim(e ownership.ClaimEvent) {
 // ReportRenewal calls OnRenewal, unless the renewal has failed in a routine way.
 func (b *Base) ReportRenewal(e ownership.RenewalEvent, failingFor time.Duration) {
 	e.Owner = b.cfg.Owner
+	if e.Remaining == math.MinInt64 { // The session has no deadline before its first renewal.
+		e.Remaining = 0
+	}
 	if !kclient.IsRoutineRenewal(e, failingFor, b.cfg.Timing) {
 		ownership.Each(b.cfg.Hooks, func(h ownership.HookRenewal) { h.OnRenewal(e) })
 	}
@@ -49,6 +59,9 @@ func (b *Base) NewTrouble(resource string, every time.Duration) *Trouble {
 
 // Note records the result of an attempt.
 func (t *Trouble) Note(err error) {
+	if err == nil && t.failures.Reported() {
+		t.base.ReportRecovery(t.resource)
+	}
 	if err == nil || t.base.closing.Err() != nil {
 		t.failures = kclient.Failures{}
 		return

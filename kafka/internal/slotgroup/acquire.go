@@ -154,6 +154,7 @@ func (c *starvationCheck) sample(assigned bool) {
 	}
 	if c.vacant++; c.vacant%starvationSamples == 0 {
 		c.m.ReportTrouble(ownership.TroubleEvent{
+			Kind:     ownership.TroubleWaiting,
 			Resource: c.resource, Attempt: c.vacant / starvationSamples, Waited: c.m.clock.Now().Sub(c.began),
 			Err: fmt.Errorf("%w, and no other member has acquired the resource (slot %s); "+
 				"to own partitions or slots, ask for the same resources in every member", ErrNotAssigned, c.slot),

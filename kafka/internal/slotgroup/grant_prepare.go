@@ -20,7 +20,7 @@ func (m *Member) startPrepare(g *Grant) {
 				m.markPrepared(g)
 				return
 			default:
-				m.ReportTrouble(ownership.TroubleEvent{Resource: g.resource, Attempt: try, Waited: m.clock.Now().Sub(began), Err: err})
+				m.ReportTrouble(ownership.TroubleEvent{Kind: ownership.TroubleOutage, Resource: g.resource, Attempt: try, Waited: m.clock.Now().Sub(began), Err: err})
 				_ = backoff.Wait(g.ctx)
 			}
 		}

@@ -170,6 +170,6 @@ func (m *Member) startQuarantine() (stop func(context.Context)) {
 		Scope:    fmt.Sprintf("crashes-%08x", topics),
 		Self:     m.owner,
 		MinTrial: m.role.MinTrial,
-		Warn:     m.warn,
+		Warn:     m.reportCrash,
 	})
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // groupOptions configure the group member. They override the user's options.
@@ -144,6 +145,9 @@ func (r groupErrorHook) OnGroupManageError(err error) {
 	failure.err = err
 	e, report := failure.Note(m.cfg.Group, err, m.clock.Now())
 	m.mu.Unlock()
+	if errors.Is(err, kerr.InconsistentGroupProtocol) {
+		e.Kind = ownership.TroubleWaiting
+	}
 	if report {
 		m.ReportTrouble(e)
 	}

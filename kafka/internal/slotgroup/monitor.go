@@ -63,7 +63,7 @@ func (m *Member) checkGroup(ctx context.Context, problems *mode.Trouble) (again 
 		problems.Note(nil)
 	}
 	for _, member := range group.ForeignMembers(m.mapping.Slots > 0) {
-		m.ReportTrouble(ownership.TroubleEvent{Resource: m.cfg.Group, Attempt: 1, Err: fmt.Errorf(
+		m.ReportTrouble(ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: m.cfg.Group, Attempt: 1, Err: fmt.Errorf(
 			"%s does not use Tenure, or is an idle older release, so its partitions are not fenced; %s", member, groupinfo.ForeignMemberRemedy(m.mapping.Slots > 0))})
 	}
 	return refused || group.Converted || txnclient.Classify(err) == txnclient.Transient

@@ -31,7 +31,7 @@ func (m *Member) beginProbation(ctx context.Context) (err error) {
 		Timing: m.timing,
 		Group:  m.describeForProbation,
 		Admit:  m.admit,
-		Warn:   m.warn,
+		Warn:   m.reportCrash,
 	})
 	if err != nil {
 		return err
@@ -43,8 +43,8 @@ func (m *Member) beginProbation(ctx context.Context) (err error) {
 	return nil
 }
 
-func (m *Member) warn(err error) {
-	m.ReportTrouble(ownership.TroubleEvent{Resource: m.cfg.Group, Attempt: 1, Err: err})
+func (m *Member) reportCrash(err error) {
+	m.ReportTrouble(ownership.TroubleEvent{Kind: ownership.TroubleCrash, Resource: m.cfg.Group, Attempt: 1, Err: err})
 }
 
 // OnProbation reports whether the process still waits to join the group.

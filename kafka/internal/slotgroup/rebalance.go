@@ -154,6 +154,7 @@ func (m *Member) assign(cl *kgo.Client, meta txnclient.GroupMeta, plan map[strin
 	m.mu.Lock()
 	old := m.session.member
 	fresh := m.setMember(meta.Member)
+	recovered := m.session.joinFailure.Reported()
 	m.session.client, m.session.joinFailure = cl, joinFailure{}
 	m.session.tracker.Joined(m.session.joinSent)
 	var lost []*Grant
@@ -169,6 +170,9 @@ func (m *Member) assign(cl *kgo.Client, meta txnclient.GroupMeta, plan map[strin
 	m.mu.Unlock()
 	for _, g := range lost {
 		m.lose(g, fmt.Errorf("%w: the slot was assigned again, to member %s", ownership.ErrRefused, meta.Member))
+	}
+	if recovered {
+		m.ReportRecovery(m.cfg.Group)
 	}
 	if fresh {
 		if old != "" {

@@ -138,7 +138,7 @@ func (m *Member) claimFailed(batch map[string]claimTask, began time.Time, err er
 		t.resource.failures++
 		t.resource.claimErr = err
 		t.resource.changed.Notify()
-		e := ownership.TroubleEvent{Resource: name, Attempt: t.resource.failures, Waited: m.clock.Now().Sub(began), Err: err}
+		e := ownership.TroubleEvent{Kind: ownership.TroubleOutage, Resource: name, Attempt: t.resource.failures, Waited: m.clock.Now().Sub(began), Err: err}
 		m.mu.Unlock()
 		m.ReportTrouble(e)
 	}

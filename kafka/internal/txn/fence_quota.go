@@ -150,7 +150,7 @@ func (p *pacer) throttle(delay time.Duration) (report bool) {
 // onThrottle handles a Produce response that has a throttle time.
 func (f *Fence) onThrottle(broker int32, delay time.Duration) {
 	if f.pacer.throttle(delay) {
-		f.ReportTrouble(fmt.Errorf("%w: broker %d delays writes by %v, so transactions are smaller and slower; "+
+		f.ReportTrouble(ownership.TroubleLimit, fmt.Errorf("%w: broker %d delays writes by %v, so transactions are smaller and slower; "+
 			"raise producer_byte_rate or request_percentage for this user or client id, or write less", ownership.ErrThrottled, broker, delay))
 	}
 }

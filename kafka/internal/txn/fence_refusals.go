@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // refusalRetry is the time after which a refused topic is described again, so that a new ACL needs no restart.
@@ -68,7 +69,7 @@ func (f *Fence) describeProducer(ctx context.Context, id int64, partitions []txn
 		case txnclient.Transient:
 		default:
 			if f.refused.add(at.Topic) {
-				f.ReportTrouble(fmt.Errorf("not checked: the transaction markers in topic %s, which these brokers can skip (KAFKA-20734); "+
+				f.ReportTrouble(ownership.TroubleConfig, fmt.Errorf("not checked: the transaction markers in topic %s, which these brokers can skip (KAFKA-20734); "+
 					"the check needs the ACL Read on the topic: %w", at.Topic, state.Err))
 			}
 		}

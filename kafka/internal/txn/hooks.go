@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/mode"
@@ -14,10 +15,10 @@ import (
 )
 
 // ReportTrouble passes an error about the group to OnTrouble.
-func (f *Fence) ReportTrouble(err error) {
-	e := ownership.TroubleEvent{Resource: f.group, Attempt: 1, Err: err}
+func (f *Fence) ReportTrouble(kind ownership.TroubleKind, err error) {
+	e := ownership.TroubleEvent{Kind: kind, Resource: f.group, Attempt: 1, Err: err}
 	_ = usercode.Call(func() error { // a hook that panics must not end a transaction's goroutine
-		ownership.Each(f.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+		hookutil.Report(f.hooks, e)
 		return nil
 	})
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/writeguard"
 	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
@@ -26,6 +27,7 @@ type Writer struct {
 	f      *Fence
 	g      mode.Grant
 	stamp  fence.Stamp
+	outage hookutil.Retries
 	tenure *ownership.Tenure
 	txnID  string
 	label  string // Names the Writer in errors.

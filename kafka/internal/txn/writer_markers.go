@@ -191,7 +191,7 @@ func (w *Writer) confirmMarkers(ctx context.Context, id int64, expected markersB
 			missing[outcome] = append(missing[outcome], at)
 			continue
 		}
-		w.reportSkippedMarker(at, whyIrreplaceable(outcome, state.Start))
+		w.reportSkippedMarker(ownership.TroubleDataLoss, at, whyIrreplaceable(outcome, state.Start))
 		p.markers.remove(id, at, expected[at])
 		delete(expected, at)
 	}
@@ -214,8 +214,8 @@ func whyIrreplaceable(outcome ownership.Outcome, start int64) string {
 	return fmt.Sprintf("only a former owner knew the outcome at offset %d", start)
 }
 
-func (w *Writer) reportSkippedMarker(at txnclient.TopicPartition, result string) {
-	w.f.ReportTrouble(fmt.Errorf("%s has no marker for a transaction of %s, and %s; brokers with the bug KAFKA-20734 skip "+
+func (w *Writer) reportSkippedMarker(kind ownership.TroubleKind, at txnclient.TopicPartition, result string) {
+	w.f.ReportTrouble(kind, fmt.Errorf("%s has no marker for a transaction of %s, and %s; brokers with the bug KAFKA-20734 skip "+
 		"partitions that have no leader, so keep a replica of each output partition in sync", at, w.label, result))
 }
 
@@ -235,7 +235,7 @@ func (w *Writer) replaceMarkers(ctx context.Context, partitions []txnclient.Topi
 	p.needsEpoch = true
 	empty := &transaction{timeout: p.timeout}
 	if err == nil { // After an error, the original markers may only be late.
-		defer w.reportSkippedMarker(partitions[0], "this process sends it again")
+		defer w.reportSkippedMarker(ownership.TroubleOutage, partitions[0], "this process sends it again")
 	} else if err := w.retryRequest(ctx, empty, add); err != nil {
 		return err
 	}

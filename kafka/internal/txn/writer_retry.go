@@ -33,6 +33,9 @@ func (w *Writer) submitWithRetry(ctx context.Context, payload write) (fence.Verd
 			c.Value.period = period
 			verdict, err = w.queue.Submit(ctx, c, nil)
 		}
+		if verdict == fence.Accepted {
+			w.outage.Succeeded(w.f.hooks)
+		}
 		if errors.Is(err, errWithdrawn) {
 			return w.abortedVerdict(fmt.Errorf("%w: %w", cmp.Or(context.Cause(ctx), ownership.ErrClosed), err))
 		}
@@ -47,8 +50,8 @@ func (w *Writer) submitWithRetry(ctx context.Context, payload write) (fence.Verd
 			return verdict, err
 		}
 		if !interrupted(ctx, w.tenure) {
-			e := ownership.TroubleEvent{Resource: w.stamp.Resource, Owner: w.tenure.Owner(), Attempt: try, Waited: time.Since(began), Err: err}
-			ownership.Each(w.f.hooks, func(h ownership.HookTrouble) { h.OnTrouble(e) })
+			e := ownership.TroubleEvent{Kind: ownership.TroubleOutage, Resource: w.stamp.Resource, Owner: w.tenure.Owner(), Attempt: try, Waited: time.Since(began), Err: err}
+			w.outage.Failed(w.f.hooks, e)
 		}
 		select {
 		case <-time.After(backoff.Next()):

@@ -1,0 +1,42 @@
+package hookutil
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// longWait is longer than the waits of a healthy start.
+const longWait = 5 * time.Second
+
+// Wait reports a start that keeps waiting, such as for a topic. It is safe for concurrent use.
+type Wait struct {
+	hooks    ownership.Hooks
+	resource string
+	began    time.Time
+	reports  atomic.Int64
+	retries  Retries
+}
+
+// BeginWait reports nothing yet.
+func BeginWait(hooks ownership.Hooks, resource string) *Wait {
+	return &Wait{hooks: Resolve(hooks), resource: resource, began: time.Now()}
+}
+
+// Continue calls OnTrouble at most once in each longWait after the first.
+func (w *Wait) Continue(reason error) {
+	waited := time.Since(w.began)
+	due := int64(waited / longWait)
+	if w.reports.Swap(due) >= due {
+		return
+	}
+	w.retries.Failed(w.hooks, ownership.TroubleEvent{Kind: ownership.TroubleWaiting, Resource: w.resource, Attempt: int(due), Waited: waited, Err: reason})
+}
+
+// End takes the result. It calls OnRecovery if a wait that was reported has succeeded.
+func (w *Wait) End(err error) {
+	if err == nil {
+		w.retries.Succeeded(w.hooks)
+	}
+}

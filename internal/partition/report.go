@@ -1,0 +1,77 @@
+package partition
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"strconv"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/supervise"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// longCall is how long a call for one record may run before it is reported.
+const longCall = time.Minute
+
+// Report calls OnTrouble. If the event stops the partition, the next success calls OnRecovery.
+func (l *Loop) Report(e ownership.TroubleEvent) {
+	l.OnTrouble(e)
+	if e.Kind != ownership.TroubleConfig && e.Kind != ownership.TroubleDataLoss {
+		l.troubled.Store(true)
+	}
+}
+
+// succeeded records that the partition has passed a record.
+func (l *Loop) succeeded() {
+	l.Supervisor.Succeeded(l.Number)
+	if l.troubled.Swap(false) {
+		l.OnRecovery()
+	}
+}
+
+func (l *Loop) reportFailure(f supervise.Failure, found failure) {
+	event := f.Trouble(l.Tenure)
+	switch {
+	case found.bad, l.snapshot().change != nil:
+		event.Kind = ownership.TroubleBlocked
+	case !l.hasRun:
+		event.Kind = ownership.TroubleOutage
+	}
+	if l.hasRun {
+		event.Err = fmt.Errorf("processing the partition: %w", f.Err)
+	}
+	if found.record != nil {
+		event.Record = l.recordAt(found.input, *found.record)
+	}
+	l.Report(event)
+}
+
+// reportLongCall names the record of a call that may hang, before the watchdog ends the tenure. current is as in Target.Activity.
+func (l *Loop) reportLongCall(current *int64) {
+	s := l.snapshot()
+	limit := min(longCall, cmp.Or(l.Timing.Stall*3/4, longCall))
+	if current == nil || s.step != working || time.Since(latest(s.since, s.reported)) < limit {
+		return
+	}
+	l.update(func() { l.reported = time.Now() })
+	input := l.Source.NextInput()
+	err := fmt.Errorf("the call for the record at offset %d of %s has not returned; give it a timeout, or drop the record with: %s",
+		*current, l.Inputs[input], sinkctl.SkipCommand(l.Group, l.Inputs[input], *current))
+	event := l.event(ownership.TroubleWaiting, err)
+	event.Waited = time.Since(s.since)
+	event.Record = l.recordAt(input, *current)
+	l.Report(event)
+}
+
+func (l *Loop) event(kind ownership.TroubleKind, err error) ownership.TroubleEvent {
+	return ownership.TroubleEvent{Kind: kind, Resource: l.Tenure.Resource(), Owner: l.Tenure.Owner(), Attempt: 1, Err: err}
+}
+
+// recordAt relies on the form TOPIC/NUMBER of an input's name.
+func (l *Loop) recordAt(input int, offset int64) *ownership.TroubleRecord {
+	name := l.Inputs[input]
+	number, _ := strconv.ParseInt(path.Base(name), 10, 32)
+	return &ownership.TroubleRecord{Topic: path.Dir(name), Partition: int32(number), Offset: offset}
+}
