@@ -21,6 +21,9 @@ import (
 // aclDelay is the time that a new ACL gets to reach every broker, before its absence fails a start.
 const aclDelay = time.Second
 
+// maxACLChecks limits how long brokers that do not answer can delay a start.
+const maxACLChecks = 5
+
 // A need is a permission that a Worker or Fence uses.
 type need struct {
 	acl.Permission
@@ -96,21 +99,34 @@ func (m missingACLs) hasAll(needs []need) bool {
 	return len(needs) > 0 && !slices.ContainsFunc(needs, func(n need) bool { return !m.has(n) })
 }
 
-func findMissingACLs(ctx context.Context, cl *kgo.Client, cfg Config, needs []need) missingACLs {
+// findMissingACLs repeats a check that a busy broker has not answered, because silence would pass for a permission.
+func findMissingACLs(ctx context.Context, cl *kgo.Client, cfg Config, needs []need) (missing missingACLs) {
+	for range maxACLChecks {
+		var err error
+		missing, err = checkNeeds(ctx, cl, cfg, needs)
+		if err == nil || ctx.Err() != nil {
+			break
+		}
+	}
+	return missing
+}
+
+// checkNeeds can return a part of the missing ACLs with an error.
+func checkNeeds(ctx context.Context, cl *kgo.Client, cfg Config, needs []need) (missingACLs, error) {
 	ctx, cancel := context.WithTimeout(ctx, cfg.adminTimeout())
 	defer cancel()
 	var wanted []acl.Permission
 	for _, n := range needs {
 		wanted = append(wanted, n.Permission)
 	}
-	denied := acl.Denied(ctx, cl, wanted)
-	return slices.DeleteFunc(slices.Clone(needs), func(n need) bool { return !slices.Contains(denied, n.Permission) })
+	denied, err := acl.Denied(ctx, cl, wanted)
+	return slices.DeleteFunc(slices.Clone(needs), func(n need) bool { return !slices.Contains(denied, n.Permission) }), err
 }
 
 // checkACLs warns about the permissions that a Fence lacks. It never fails, because a process may never write.
 func (f *Fence) checkACLs(ctx context.Context, cfg Config) {
 	needs := slices.Concat(cfg.memberNeeds(), cfg.transactionNeeds(), outputNeeds(f.txn.DefaultTopic()))
-	if missing := findMissingACLs(ctx, f.txn.Client().Kgo, cfg, needs); len(missing) > 0 {
+	if missing, _ := checkNeeds(ctx, f.txn.Client().Kgo, cfg, needs); len(missing) > 0 {
 		missing.noteUnreadable(f.txn, f.txn.DefaultTopic())
 		f.txn.ReportTrouble(ownership.TroubleConfig, missing.asError())
 	}

@@ -151,3 +151,23 @@ func TestOnlyNewFenceWarnsAboutTheACLsOfWrites(t *testing.T) {
 		})
 	}
 }
+
+func TestSlowBrokerHidesNoMissingACL(t *testing.T) {
+	for _, slow := range []int{1, 2} { // The second check follows after aclDelay.
+		withDenied(t, []kfake.ACL{denyGroup}, func(s *securedFixture) {
+			var asked int
+			s.cluster.ControlKey(kmsg.Metadata.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+				request := r.(*kmsg.MetadataRequest)
+				isOutput := func(topic kmsg.MetadataRequestTopic) bool { return topic.Topic != nil && *topic.Topic == "out" }
+				if !request.IncludeTopicAuthorizedOperations || !slices.ContainsFunc(request.Topics, isOutput) {
+					return nil, nil, false
+				}
+				asked++
+				return nil, nil, asked == slow // It gets no response.
+			})
+			if err := s.startAndClose(); err == nil || !strings.HasSuffix(err.Error(), aclAdvice+"Read on group g") {
+				s.Errorf("after a timeout of check %d: %v", slow, err)
+			}
+		})
+	}
+}

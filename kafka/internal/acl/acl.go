@@ -2,9 +2,11 @@
 package acl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
+	"math/rand/v2"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -47,24 +49,37 @@ func (p Permission) Refusal() error {
 	return kerr.TopicAuthorizationFailed
 }
 
-// Denied returns the wanted permissions that the brokers deny. It omits any about which they say nothing before ctx ends.
-func Denied(ctx context.Context, cl *kgo.Client, wanted []Permission) (denied []Permission) {
+// Denied returns the wanted permissions that the brokers deny. After an error, such as a timeout, more may be denied.
+func Denied(ctx context.Context, cl *kgo.Client, wanted []Permission) (denied []Permission, _ error) {
 	metadata, err := describeTopics(wanted).RequestWith(ctx, cl)
 	if err != nil || len(metadata.Brokers) == 0 {
-		return nil
+		return nil, err
 	}
-	// Any broker will do, because it checks the ACLs before it checks that it is the coordinator.
-	broker := cl.Broker(int(metadata.Brokers[0].NodeID))
+	// Any broker will do, because it checks the ACLs before it checks that it is the coordinator. A retry may get another one.
+	chosen := metadata.Brokers[rand.N(len(metadata.Brokers))]
+	broker := &requestor{broker: cl.Broker(int(chosen.NodeID))}
 	restricted := slices.ContainsFunc(metadata.Topics, isRestricted) || hasAuthorizer(ctx, broker)
 	if !restricted {
-		return nil
+		return nil, ctx.Err() // A service that does not implement DescribeAcls needs no retry.
 	}
 	for _, p := range wanted {
 		if p.deniedIn(metadata) || p.deniedBy(ctx, broker) {
 			denied = append(denied, p)
 		}
 	}
-	return denied
+	return denied, broker.err
+}
+
+// requestor remembers that a request got no response.
+type requestor struct {
+	broker *kgo.Broker
+	err    error
+}
+
+func (r *requestor) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	resp, err := r.broker.Request(ctx, req)
+	r.err = cmp.Or(r.err, err)
+	return resp, err
 }
 
 func describeTopics(wanted []Permission) *kmsg.MetadataRequest {
