@@ -118,7 +118,7 @@ func TestOnlyAWriteThatTimesOutIsAWarning(t *testing.T) {
 				t.Errorf("got %v, %v", v, err)
 			}
 			settle()
-			if lines := strings.Count(warnings.String(), "\n"); cancelled && lines != 0 || !cancelled && lines != 2 {
+			if text := warnings.String(); cancelled && text != "" || !cancelled && !strings.Contains(text, "fence: unknown") {
 				t.Errorf("cancelled: %v; warnings: %q", cancelled, warnings)
 			}
 		})

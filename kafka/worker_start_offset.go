@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/blame"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/state"
@@ -95,8 +97,10 @@ func (in *input) pin(topic fetch.Topic, offset fetch.Committed) {
 
 // startDelayed reports a start that keeps failing. If this tenure's own open transaction blocks the offset, only the next
 // write would end it, and that write waits for the offset. Taking over the transactional id again breaks the cycle.
-func (p *Partition) startDelayed(err error) {
-	p.report(ownership.TroubleWaiting, fmt.Errorf("reading the committed offset: %w", err))
+func (p *Partition) startDelayed(err error, waited time.Duration) {
+	if waited >= max(hookutil.LongWait, p.loop.Timing.RequestTimeout) {
+		p.report(ownership.TroubleWaiting, fmt.Errorf("reading the committed offset: %w", err))
+	}
 	if w := p.Writer(); errors.Is(err, kerr.UnstableOffsetCommit) && w != nil && w.txn.LeftOpen() {
 		p.g.Revalidate(fmt.Errorf("a transaction of this tenure was left open: %w", err))
 	}

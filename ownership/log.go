@@ -2,6 +2,7 @@ package ownership
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 
@@ -94,7 +95,7 @@ func (h logHook) OnClaim(e ClaimEvent) {
 		slog.Duration(KeyLatency, e.Latency),
 	}
 	attrs = withError(attrs, e.Err)
-	if e.Outcome != Unknown {
+	if e.Outcome != Unknown || isCancellation(e.Err) {
 		h.write(slog.LevelDebug, "claim", attrs...)
 		return
 	}
@@ -141,6 +142,10 @@ func (h logHook) OnUnknown(e UnknownEvent) {
 		slog.String(KeyOutcome, e.Resolved.String()),
 	}
 	attrs = withError(attrs, e.Err)
+	if e.Resolved == Unknown && isCancellation(e.Err) {
+		h.write(slog.LevelInfo, "outcome unknown", attrs...)
+		return
+	}
 	if e.Resolved == Unknown {
 		h.writeOutage("outcome unknown", e.Resource, e.Err, slog.LevelDebug, attrs)
 		return
@@ -164,6 +169,11 @@ func (h logHook) OnRestore(e RestoreEvent) {
 		slog.Int64("bytes", e.Bytes),
 		slog.Duration("elapsed", e.Elapsed),
 	)
+}
+
+// isCancellation reports whether the caller or Close has interrupted a request, as any shutdown can.
+func isCancellation(err error) bool {
+	return errors.Is(err, context.Canceled) || errors.Is(err, ErrClosed)
 }
 
 func withError(attrs []slog.Attr, err error) []slog.Attr {

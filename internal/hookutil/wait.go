@@ -7,8 +7,8 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// longWait is longer than the waits of a healthy start.
-const longWait = 5 * time.Second
+// LongWait is longer than the waits of a healthy start.
+const LongWait = 5 * time.Second
 
 // Wait reports a start that keeps waiting, such as for a topic. It is safe for concurrent use.
 type Wait struct {
@@ -24,10 +24,10 @@ func BeginWait(hooks ownership.Hooks, resource string) *Wait {
 	return &Wait{hooks: Resolve(hooks), resource: resource, began: time.Now()}
 }
 
-// Continue calls OnTrouble at most once in each longWait after the first.
+// Continue calls OnTrouble at most once in each LongWait after the first.
 func (w *Wait) Continue(reason error) {
 	waited := time.Since(w.began)
-	due := int64(waited / longWait)
+	due := int64(waited / LongWait)
 	if w.reports.Swap(due) >= due {
 		return
 	}

@@ -2,6 +2,7 @@ package fence
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 
 	"github.com/tenure-go/tenure/internal/loglimit"
@@ -15,9 +16,8 @@ const (
 	KeyObserved = "observed"
 )
 
-// NewLogHook returns a [ownership.Hook] that writes every verdict to log: stale
-// and unknown ones as warnings, other refusals as information, the rest as debug.
-// Of the unknown verdicts with the same cause, one a minute is a warning.
+// NewLogHook returns a [ownership.Hook] that writes every verdict to log. A stale one is a warning, and so is one a minute of the
+// unknown ones with the same cause. Other refusals and cancelled writes have the level Info, and the rest Debug.
 // A nil log means slog.Default() at the time of the call.
 func NewLogHook(log *slog.Logger) ownership.Hook {
 	if log == nil {
@@ -32,20 +32,7 @@ type logHook struct {
 }
 
 func (h logHook) OnVerdict(e VerdictEvent) {
-	level := slog.LevelDebug
-	var summary []slog.Attr
-	switch e.Verdict {
-	case Stale:
-		level = slog.LevelWarn
-	case Unknown:
-		var allowed bool
-		summary, allowed = h.limiter.Allow(loglimit.Line{Resource: e.Stamp.Resource, Cause: loglimit.Cause(e.Err, e.Stamp.Resource)})
-		if allowed {
-			level = slog.LevelWarn
-		}
-	case NotApplied:
-		level = slog.LevelInfo
-	}
+	level, summary := h.levelOf(e)
 	if !h.log.Enabled(context.Background(), level) {
 		return
 	}
@@ -64,4 +51,26 @@ func (h logHook) OnVerdict(e VerdictEvent) {
 		attrs = append(attrs, slog.String(ownership.KeyError, e.Err.Error()))
 	}
 	h.log.LogAttrs(context.Background(), level, text, append(attrs, summary...)...)
+}
+
+// levelOf also returns the attributes that describe the suppressed warnings.
+func (h logHook) levelOf(e VerdictEvent) (slog.Level, []slog.Attr) {
+	switch {
+	case e.Verdict == Stale:
+		return slog.LevelWarn, nil
+	case e.Verdict == NotApplied, e.Verdict == Unknown && isShutdown(e.Err):
+		return slog.LevelInfo, nil
+	case e.Verdict == Unknown:
+		line := loglimit.Line{Resource: e.Stamp.Resource, Cause: loglimit.Cause(e.Err, e.Stamp.Resource)}
+		if summary, allowed := h.limiter.Allow(line); allowed {
+			return slog.LevelWarn, summary
+		}
+	}
+	return slog.LevelDebug, nil
+}
+
+// isShutdown reports whether the caller or an orderly end of the tenure has interrupted a write. The caller gets the verdict.
+func isShutdown(err error) bool {
+	failed := errors.Is(err, ownership.ErrSuspect) || errors.Is(err, ownership.ErrLost) || errors.Is(err, context.DeadlineExceeded)
+	return !failed && (errors.Is(err, context.Canceled) || errors.Is(err, ownership.ErrReleased))
 }

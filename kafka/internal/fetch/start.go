@@ -20,7 +20,7 @@ import (
 const (
 	// startLinger lets partitions that are claimed together share one OffsetFetch and their first fetch.
 	startLinger = 2 * time.Millisecond
-	// slowStart is how long a transient error may delay a start unreported. Brokers need a moment to end a transaction.
+	// slowStart is the time between two calls of StartDelayed. Brokers need a moment to end a transaction.
 	slowStart = 1500 * time.Millisecond
 )
 
@@ -29,6 +29,7 @@ type startRequest struct {
 	ctx     context.Context
 	stream  *Stream
 	since   time.Time
+	delayed time.Duration    // Before since.
 	result  chan StartResult // buffered
 	markers *MarkerWait      // nil without shared transactions
 }
@@ -60,7 +61,7 @@ func (o Committed) trustedEpoch(topic Topic) int32 {
 // Start asks for a start at the committed offset, which waits for the open transactions that include the offset. markers is
 // optional. There is no result if ctx ends first.
 func (s *Stream) Start(ctx context.Context, markers *MarkerWait) <-chan StartResult {
-	request := startRequest{ctx, s, time.Now(), make(chan StartResult, 1), markers}
+	request := startRequest{ctx: ctx, stream: s, since: time.Now(), result: make(chan StartResult, 1), markers: markers}
 	s.f.requestStart(request)
 	return request.result
 }
@@ -140,8 +141,9 @@ func (f *Fetcher) tryStart(ctx context.Context, requests []startRequest) (failed
 		}
 		if txnclient.Classify(result.Err) == txnclient.Transient {
 			if time.Since(r.since) >= slowStart {
+				r.delayed += time.Since(r.since)
 				r.since = time.Now()
-				r.stream.cfg.StartDelayed(result.Err)
+				r.stream.cfg.StartDelayed(result.Err, r.delayed)
 			}
 			failed = append(failed, r)
 			continue

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -24,7 +25,7 @@ type StreamConfig struct {
 	// Starting is called before each start, and must call [Stream.Pin].
 	Starting func(Topic, Committed)
 	// StartDelayed receives the error of a start that keeps failing.
-	StartDelayed func(error)
+	StartDelayed func(err error, waited time.Duration)
 	// Committing reports whether the consumer waits for a transaction, after which it takes more records.
 	Committing func() bool
 }

@@ -35,8 +35,9 @@ func (b *Base) ReportClaim(e ownership.ClaimEvent) {
 // ReportRenewal calls OnRenewal, unless the renewal has failed in a routine way.
 func (b *Base) ReportRenewal(e ownership.RenewalEvent, failingFor time.Duration) {
 	e.Owner = b.cfg.Owner
-	if e.Remaining == math.MinInt64 { // The session has no deadline before its first renewal.
+	if e.Remaining == math.MinInt64 { // Before its first renewal, a session has no deadline and holds nothing.
 		e.Remaining = 0
+		e.Tenures = 0
 	}
 	if !kclient.IsRoutineRenewal(e, failingFor, b.cfg.Timing) {
 		ownership.Each(b.cfg.Hooks, func(h ownership.HookRenewal) { h.OnRenewal(e) })

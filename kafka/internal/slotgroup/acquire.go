@@ -143,12 +143,20 @@ type starvationCheck struct {
 	m              *Member
 	slot, resource string
 	began          time.Time
-	vacant         int // Consecutive samples without a holder.
+	vacant         int             // Consecutive samples without a holder.
+	fence          ownership.Token // At the last sample. It shows a tenure between two samples.
 }
 
 func (c *starvationCheck) sample(assigned bool) {
 	log, err := c.m.Log()
-	if assigned || err != nil || c.m.ID() == "" || !log.Holder(c.slot, c.resource).Vacant() {
+	if assigned || err != nil || c.m.ID() == "" {
+		c.vacant = 0
+		return
+	}
+	holder := log.Holder(c.slot, c.resource)
+	claimed := c.vacant > 0 && holder.Fence != c.fence
+	c.fence = holder.Fence
+	if claimed || !holder.Vacant() {
 		c.vacant = 0
 		return
 	}

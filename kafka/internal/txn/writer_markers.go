@@ -219,10 +219,21 @@ func (w *Writer) reportSkippedMarker(kind ownership.TroubleKind, at txnclient.To
 		"partitions that have no leader, so keep a replica of each output partition in sync", at, w.label, result))
 }
 
+// isSkipped reports whether a marker is still missing after the coordinator has sent all that it will send. A busy broker's
+// marker can be merely late. Only the report depends on the result.
+func (w *Writer) isSkipped(ctx context.Context, at txnclient.TopicPartition) bool {
+	if w.f.client.IsEnding(ctx, w.txnID) {
+		return false
+	}
+	states := w.f.describeProducer(ctx, w.producer.ID, []txnclient.TopicPartition{at}, txnclient.MetadataMinAge)
+	return states[at].Open
+}
+
 // replaceMarkers runs an empty transaction in the partitions. It fails with CONCURRENT_TRANSACTIONS if the coordinator is
 // still sending the original markers.
 func (w *Writer) replaceMarkers(ctx context.Context, partitions []txnclient.TopicPartition, commit bool) error {
 	p := w.producer
+	skipped := w.isSkipped(ctx, partitions[0])
 	add := func() error { return w.f.client.AddPartitions(ctx, p.ProducerID, partitions) }
 	err := add()
 	if errors.Is(err, kerr.ConcurrentTransactions) {
@@ -234,10 +245,13 @@ func (w *Writer) replaceMarkers(ctx context.Context, partitions []txnclient.Topi
 	p.open = true
 	p.needsEpoch = true
 	empty := &transaction{timeout: p.timeout}
-	if err == nil { // After an error, the original markers may only be late.
+	if err == nil && skipped {
 		defer w.reportSkippedMarker(ownership.TroubleOutage, partitions[0], "this process sends it again")
-	} else if err := w.retryRequest(ctx, empty, add); err != nil {
-		return err
+	}
+	if err != nil {
+		if err := w.retryRequest(ctx, empty, add); err != nil {
+			return err
+		}
 	}
 	return w.retryRequest(ctx, empty, func() error { return w.endTxn(ctx, commit) })
 }

@@ -29,7 +29,7 @@ type markerFixture struct {
 
 	mu     sync.Mutex
 	open   []kmsg.DescribeProducersResponseTopicPartitionActiveProducer
-	late   bool     // The marker arrives while the coordinator handles InitProducerID.
+	late   bool     // The marker arrives while the coordinator handles InitProducerID or DescribeTransactions.
 	events []string // The records, commits and aborts since the partition began to report it.
 }
 
@@ -60,7 +60,7 @@ func (m *markerFixture) observe(request kmsg.Request) (kmsg.Response, error, boo
 		m.open = slices.DeleteFunc(m.open, func(p kmsg.DescribeProducersResponseTopicPartitionActiveProducer) bool {
 			return p.ProducerID == req.ProducerID
 		})
-	case *kmsg.InitProducerIDRequest:
+	case *kmsg.InitProducerIDRequest, *kmsg.DescribeTransactionsRequest:
 		if m.late {
 			m.open = nil
 		}
@@ -320,4 +320,17 @@ func TestRefusedMarkerCheckWarnsOnceAndAsksRarely(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestMarkerThatArrivesBeforeItsReplacementIsNotReported(t *testing.T) {
+	withMarkers(t, func(t *testing.T, m *markerFixture) {
+		m.skip(m.commit())
+		m.mu.Lock()
+		m.late = true
+		m.mu.Unlock()
+		time.Sleep(time.Minute)
+		if m.verdict.Heard("has no marker") > 0 {
+			t.Errorf("reports: %q", m.verdict.Texts)
+		}
+	})
 }

@@ -109,17 +109,27 @@ func (c *Client) EndingTransactions(ctx context.Context, prefix string) (ids []s
 // WithoutTransaction returns the ids that have had no transaction since their last InitProducerID. It leaves out those that the
 // brokers do not describe.
 func (c *Client) WithoutTransaction(ctx context.Context, ids []string) map[string]bool {
+	idle := map[string]bool{}
+	for _, t := range c.describeTransactions(ctx, ids) {
+		idle[t.TransactionalID] = t.ErrorCode == 0 && t.State == "Empty" || t.ErrorCode == kerr.TransactionalIDNotFound.Code
+	}
+	return idle
+}
+
+// IsEnding reports whether the coordinator says that it is still sending the markers of an id's transaction.
+func (c *Client) IsEnding(ctx context.Context, id string) bool {
+	described := c.describeTransactions(ctx, []string{id})
+	return len(described) > 0 && strings.HasPrefix(described[0].State, "Prepare")
+}
+
+// describeTransactions merges the responses of the coordinators that answer.
+func (c *Client) describeTransactions(ctx context.Context, ids []string) []kmsg.DescribeTransactionsResponseTransactionState {
 	if !c.listsTransactions {
 		return nil
 	}
-	// kgo merges the responses of the coordinators that have answered.
 	resp, _ := request[*kmsg.DescribeTransactionsResponse](ctx, c, c.Kgo, &kmsg.DescribeTransactionsRequest{TransactionalIDs: ids})
 	if resp == nil {
 		return nil
 	}
-	idle := map[string]bool{}
-	for _, t := range resp.TransactionStates {
-		idle[t.TransactionalID] = t.ErrorCode == 0 && t.State == "Empty" || t.ErrorCode == kerr.TransactionalIDNotFound.Code
-	}
-	return idle
+	return resp.TransactionStates
 }
