@@ -12,6 +12,12 @@
 // Prefer Open. Its steps are also available separately. [Connect] or [Configure] install a host policy that avoids Paxos
 // contention and frozen nodes. [CreateSchema] creates the tables, and [New] returns an ownership on them.
 //
+// If other code opens your session, give Open a copy of its configuration with a new host policy:
+//
+//	cluster := *existing
+//	cluster.PoolConfig.HostSelectionPolicy = gocql.TokenAwareHostPolicy(gocql.RoundRobinHostPolicy())
+//	db, err := cassandra.Open(ctx, &cluster, cfg)
+//
 // Each process renews one row, however many resources it holds. A claim increments a counter atomically with the
 // grant, so tokens strictly increase. Never edit or truncate these tables. If tokens are lost, fences reject the new
 // ones until Config.TokenFloor is raised.
@@ -43,7 +49,24 @@
 //  4. Convert all writers, with FenceConfig.Observe set, and watch the observed verdicts.
 //  5. Unset Observe.
 //
-// docs/migrations.md in the repository explains each step.
+// docs/migrations.md in the repository explains each step. [fence.NewLogHook] logs an observed verdict as "fence: would have
+// been ...". The write was applied, and the error says why enforcement would have refused it:
+//
+//   - [fence.StaleError]: a previous owner wrote after the takeover.
+//   - [ErrRival]: two writers use one token, or a stale write was applied between two of the owner's writes.
+//   - [ErrFenceGone]: something has deleted the partition, and the fence with it.
+//   - [ownership.NotHeldError]: work has continued after its tenure.
+//
+// # Changes of the replication
+//
+// Locks, shard sets and jobs each record the keyspace's replication. After a change, a process repairs their tables by reading them at
+// ALL. It does not repair your tables or the journal, so follow docs/migrations.md.
+//
+//   - After one step from an odd number, as from 3 to 4 or 2, it repairs in the background, and claims continue.
+//   - If the removed replicas can form a quorum, as from 3 to 1 or from 5 to 2, it stops claiming.
+//   - After any other change, as from 1 to 3, 2 to 3 or 5 to 3, claims wait for the repair, which needs every replica.
+//
+// Steps that no process has repaired add up. Replicas are counted by data centre, so a move to another one removes all of them.
 //
 // # Requests that a driver's observer sees
 //

@@ -46,7 +46,24 @@
 //
 // During a rebalance, Config.RebalanceTimeout also bounds the deadline. A tenure keeps its token through a
 // network or broker outage unless the group evicts the member, Timing.Grace passes, or the session may have
-// expired during a rebalance.
+// expired during a rebalance. A running process follows brokers to new addresses, even if its seeds no longer answer.
+//
+// # Checkpoints of shards
+//
+// A shard's Load or Work continues where the last owner has stopped:
+//
+//	w, err := kafka.TakeOverShard(ctx, backend, t)
+//	if err != nil {
+//		return err
+//	}
+//	position, err := w.Checkpoint(ctx)
+//
+// # Batches and repeated calls
+//
+// With Timing.Stall, a Worker's batches start at one record, and adapt so that each takes about a quarter of that time.
+//
+// After a restart from the committed offset, Handle can see a key's earlier record again after a later one. Only its effects outside
+// Kafka show that.
 //
 // # Client options
 //

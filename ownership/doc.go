@@ -88,9 +88,10 @@
 //
 // # Monitoring
 //
-// [Hooks] receive transitions, claims, renewals, retried errors and unknown outcomes. [NewLogHook] writes them to
-// log/slog, and without hooks the warnings go to slog.Default(). [ExitOnLoss] exits the process, for work that cannot be cancelled. An [Observer] lists owners from
-// another process.
+// [Hooks] receive transitions, claims, renewals, unknown outcomes, and trouble of each [TroubleKind]. [HookRecovery] reports the end
+// of a retried failure. [NewLogHook] writes them to log/slog, and with nil hooks the warnings and errors go to slog.Default().
+// docs/repairs.md in the repository explains the messages. [ExitOnLoss] exits the process, for work that cannot be cancelled.
+// An [Observer] lists owners from another process.
 //
 // # Limits
 //

@@ -1,5 +1,3 @@
-// Command tenure inspects and operates Tenure's locks, shard sets, sinks and journals on Cassandra or Kafka, and runs
-// other programs under a lock. See "tenure help" and docs/cli.md.
 package main
 
 import (
