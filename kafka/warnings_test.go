@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,38 +14,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
 
-// warningLog is the text of a log at level Warn.
-type warningLog struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *warningLog) Write(line []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(line)
-}
-
-func (l *warningLog) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
-
-func (l *warningLog) logger() *slog.Logger {
-	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelWarn}))
-}
-
 // logWarnings collects the warnings of the processes that start from now on.
-func (w *world) logWarnings() *warningLog {
-	log := &warningLog{}
-	w.cfg.Hooks = ownership.Hooks{ownership.NewLogHook(log.logger()), fence.NewLogHook(log.logger())}
+func (w *world) logWarnings() *testutil.Warnings {
+	log := &testutil.Warnings{}
+	w.cfg.Hooks = ownership.Hooks{ownership.NewLogHook(log.Logger()), fence.NewLogHook(log.Logger())}
 	return log
 }
 
@@ -157,9 +135,9 @@ func TestPlainFuncAmongTheHooksIsWarnedAboutOnce(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var warnings warningLog
+			var warnings testutil.Warnings
 			defer slog.SetDefault(slog.Default())
-			slog.SetDefault(warnings.logger())
+			slog.SetDefault(warnings.Logger())
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, 1)
 				w.cfg.Hooks = ownership.Hooks{func(ownership.TroubleEvent) {}}
@@ -187,9 +165,9 @@ func (*brokenPlugin) OnNewClient(*kgo.Client) { panic("duplicate registration") 
 func (*brokenPlugin) OnBrokerE2E(kgo.BrokerMetadata, int16, kgo.BrokerE2E) { panic("no counter") }
 
 func TestBrokenPluginIsLoggedOnceWithItsCause(t *testing.T) {
-	var warnings warningLog
+	var warnings testutil.Warnings
 	defer slog.SetDefault(slog.Default())
-	slog.SetDefault(warnings.logger())
+	slog.SetDefault(warnings.Logger())
 	withOutputs(t, 1, func(t *testing.T, w *world) {
 		w.produce(1, 0, 1)
 		w.startWorker("a", func(c *WorkerConfig) { c.Handle = forward }, kgo.WithHooks(&brokenPlugin{}))

@@ -64,7 +64,7 @@ var kafkaFenceMutants = []mutant{
 		"g.readiness = needsProof", "m.startPrepare(g)",
 	}, "TestProofBeforeTakingOverAgain", ""},
 	{"a transaction that its own tenure has left open is waited for", "kafka/internal/fetch/start.go", []string{
-		"\t\t\t\tr.stream.cfg.StartDelayed(result.Err)\n", "",
+		"\t\t\t\tr.stream.cfg.StartDelayed(result.Err, r.delayed)\n", "",
 	}, "TestTransactionLeftOpen", ""},
 	{"a generation that a deposed coordinator refuses is never tried again", "kafka/internal/txn/writer_verdict.go", []string{
 		">= 2*time.Second", ">= time.Hour",
