@@ -42,7 +42,7 @@ func newRecorder(t testing.TB) recorder {
 
 func (r recorder) attach(c *lease.Config) { c.Hooks = ownership.Hooks{r.Hook} }
 
-// series returns each series' value, or its count for a histogram.
+// series returns each series' value, its count for a histogram, or its milliseconds for a gauge of seconds.
 func (r recorder) series() map[string]int64 {
 	var data metricdata.ResourceMetrics
 	if err := r.reader.Collect(r.t.Context(), &data); err != nil {
@@ -56,6 +56,10 @@ func (r recorder) series() map[string]int64 {
 			points = d.DataPoints
 		case metricdata.Gauge[int64]:
 			points = d.DataPoints
+		case metricdata.Gauge[float64]:
+			for _, p := range d.DataPoints {
+				points = append(points, metricdata.DataPoint[int64]{Attributes: p.Attributes, Value: int64(p.Value * 1000)})
+			}
 		case metricdata.Histogram[float64]:
 			for _, p := range d.DataPoints {
 				points = append(points, metricdata.DataPoint[int64]{Attributes: p.Attributes, Value: int64(p.Count)})
@@ -190,11 +194,24 @@ func TestLabelsAreBounded(t *testing.T) {
 	r.want("shard.not_running{set=other,state=failing}", 1)
 }
 
+func TestTroubleIsCountedByKind(t *testing.T) {
+	r := newRecorder(t)
+	for _, kind := range ownership.TroubleKinds() {
+		series := fmt.Sprintf("troubles{kind=%s}", kind)
+		r.want(series, 0)
+		r.OnTrouble(ownership.TroubleEvent{Kind: kind})
+		r.want(series, 1)
+	}
+	r.want("troubles{kind=other}", 0)
+	r.OnTrouble(ownership.TroubleEvent{})
+	r.OnTrouble(ownership.TroubleEvent{Kind: "of another adapter"})
+	r.want("troubles{kind=other}", 2)
+}
+
 func TestThrottlesAreCounted(t *testing.T) {
 	r := newRecorder(t)
 	r.OnTrouble(ownership.TroubleEvent{Err: errors.New("another error")})
 	r.OnTrouble(ownership.TroubleEvent{Err: fmt.Errorf("broker 1: %w", ownership.ErrThrottled)})
-	r.want("troubles{}", 2)
 	r.want("throttles{}", 1)
 }
 

@@ -49,8 +49,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Requests of {{ $labels.instance }} keep timing out."
+      # An incident can have several kinds, so they are summed. A dead letter is not retried. A quarantine and an overdue job have
+      # their own alerts, but a job with AtMostOnce can fail without becoming overdue.
       - alert: TenureRetrying
-        expr: rate(tenure_troubles_total[2m]) > 0
+        expr: |
+          sum without (kind) (
+            rate(tenure_troubles_total{kind!~"dead_letter|quarantine|job"}[2m])
+            or
+            (rate(tenure_troubles_total{kind="job"}[2m]) unless on (job) min by (job, name) (tenure_job_overdue_seconds) > 300)
+          ) > 0
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -234,7 +234,7 @@ tests:
           - exp_labels: {severity: warning, job: app, instance: a}
             exp_annotations: {summary: "Requests of a keep timing out."}
 
-  - name: one process keeps retrying, and another one recovers
+  - name: in a release without kinds, one process keeps retrying, and another one recovers
     interval: 1m
     input_series:
       - {series: 'tenure_troubles_total{job="app", instance="a"}', values: 0+5x14}
@@ -245,6 +245,35 @@ tests:
         eval_time: 11m
         exp_alerts:
           - exp_labels: {severity: warning, job: app, instance: a}
+            exp_annotations: {summary: "a keeps retrying an error; see its log."}
+
+  - name: trouble of several kinds is one alert, and dead letters and quarantines are not retries
+    interval: 1m
+    input_series:
+      - {series: 'tenure_troubles_total{job="app", instance="a", kind="outage"}', values: 0+5x14}
+      - {series: 'tenure_troubles_total{job="app", instance="a", kind="work_failed"}', values: 0+5x14}
+      - {series: 'tenure_troubles_total{job="app", instance="b", kind="outage"}', values: 0x14}
+      - {series: 'tenure_troubles_total{job="app", instance="b", kind="dead_letter"}', values: 0+5x14}
+      - {series: 'tenure_troubles_total{job="app", instance="b", kind="quarantine"}', values: 0+2x14}
+    alert_rule_test:
+      - alertname: TenureRetrying
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: app, instance: a}
+            exp_annotations: {summary: "a keeps retrying an error; see its log."}
+
+  - name: a failing job is retrying only if it is not overdue
+    interval: 1m
+    input_series:
+      - {series: 'tenure_troubles_total{job="mail", instance="a", kind="job"}', values: 0+1x14}
+      - {series: 'tenure_job_overdue_seconds{job="mail", instance="a", name="digest"}', values: 0x14}
+      - {series: 'tenure_troubles_total{job="billing", instance="b", kind="job"}', values: 0+1x14}
+      - {series: 'tenure_job_overdue_seconds{job="billing", instance="b", name="invoices"}', values: 0+60x14}
+    alert_rule_test:
+      - alertname: TenureRetrying
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: mail, instance: a}
             exp_annotations: {summary: "a keeps retrying an error; see its log."}
 
   - name: the lag of a sink is summed over its processes

@@ -52,6 +52,15 @@ func operationLabel(op string) metric.MeasurementOption {
 	return metric.WithAttributes(label("operation", op))
 }
 
+var troubleKinds = append(ownership.TroubleKinds(), other)
+
+func kindLabel(kind ownership.TroubleKind) metric.MeasurementOption {
+	if !slices.Contains(troubleKinds, kind) {
+		kind = other
+	}
+	return metric.WithAttributes(label("kind", string(kind)))
+}
+
 func outcomeLabel(o ownership.Outcome) metric.MeasurementOption {
 	return metric.WithAttributes(label("outcome", o.String()))
 }

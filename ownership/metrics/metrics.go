@@ -1,9 +1,9 @@
 // Package metrics records Tenure's events with the OpenTelemetry API. Create one [Hook] per process, and add it to the
-// Hooks of every ownership, fence, journal, Worker and sink. docs/operations.md lists the metrics, and alerts.yaml in
-// this directory has Prometheus alert rules.
+// Hooks of every ownership, fence, journal, Worker and sink. docs/operations.md lists the metrics. In this directory,
+// alerts.yaml has Prometheus alert rules, and dashboard.json is a Grafana dashboard.
 //
-// No label contains an owner, token or error text, and only 100 names of sets, groups and jobs and 100 quarantined
-// resources appear, so the number of series is bounded.
+// No label contains an owner, token or error text, and only 100 names of sets, groups and jobs, 100 names of owned
+// resources and 100 quarantined resources appear, so the number of series is bounded.
 package metrics
 
 import (
@@ -39,6 +39,8 @@ type Hook struct {
 	stateBytes  partitionGauge
 	due         map[jobReplica]schedule.DueEvent
 	quarantined map[string]time.Time // The last report, by resource.
+	tenures     map[*ownership.Tenure]liveTenure
+	ownedNames  map[string]time.Time // When each label of tenure.owned was last reported.
 }
 
 var latencyBuckets = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30}
@@ -67,7 +69,7 @@ func New(provider metric.MeterProvider) (*Hook, error) {
 	h := &Hook{
 		transitions: counter("tenure.transitions", "State changes of tenures."),
 		unknown:     counter("tenure.unknown_outcomes", "Requests whose outcome was unknown at first."),
-		troubles:    counter("tenure.troubles", "Retried errors and configuration warnings."),
+		troubles:    counter("tenure.troubles", "Retried errors, warnings and rejected records."),
 		throttles:   counter("tenure.throttles", "Reports that a quota delays writes, at most one a minute for each client."),
 		claims:      latency("tenure.claim.duration", "Latency of claims."),
 		renewals:    latency("tenure.renewal.duration", "Latency of session renewals."),
@@ -79,7 +81,10 @@ func New(provider metric.MeterProvider) (*Hook, error) {
 	}
 	h.quarantined = map[string]time.Time{}
 	h.due = map[jobReplica]schedule.DueEvent{}
+	h.tenures = map[*ownership.Tenure]liveTenure{}
+	h.ownedNames = map[string]time.Time{}
 	gauge("tenure.held", "Tenures in state Held.", h.observeHeld)
+	gauge("tenure.owned", "Tenures in state Held, by lock, shard set or topic.", h.observeOwned)
 	gauge("tenure.shard.imbalance", "Shards that members own beyond their targets.", h.observeSets(func(e shard.BalanceEvent) int { return e.Surplus }))
 	gauge("tenure.shard.unowned", "Shards without a live owner.", h.observeSets(func(e shard.BalanceEvent) int { return e.Unowned }))
 	gauge("tenure.shard.not_running", "Shards whose work does not run, by state.", h.observeNotRunning)
@@ -91,13 +96,18 @@ func New(provider metric.MeterProvider) (*Hook, error) {
 	_, err := meter.Int64ObservableGauge("tenure.job.overdue", metric.WithDescription("How long a scheduled job has been due without completing."),
 		metric.WithUnit("s"), metric.WithInt64Callback(h.observeOverdue))
 	errs = append(errs, err)
+	_, err = meter.Float64ObservableGauge("tenure.lease.margin", metric.WithDescription("Time until the earliest safe deadline of this process's tenures."),
+		metric.WithUnit("s"), metric.WithFloat64Callback(h.observeMargin))
+	errs = append(errs, err)
 	_, err = meter.Int64ObservableCounter("tenure.verdicts", metric.WithDescription("Verdicts of fenced writes and takeovers."), metric.WithInt64Callback(h.observeVerdicts))
 	if err := errors.Join(append(errs, err)...); err != nil {
 		return nil, fmt.Errorf("metrics.New: %w", err)
 	}
 	// Prometheus sees a counter's first increase only if the series already exists.
 	ctx := context.Background()
-	h.troubles.Add(ctx, 0)
+	for _, kind := range troubleKinds {
+		h.troubles.Add(ctx, 0, kindLabel(kind))
+	}
 	h.throttles.Add(ctx, 0)
 	for _, c := range causes {
 		h.transitions.Add(ctx, 0, transitionLabels(ownership.Lost, c.err))
@@ -111,6 +121,7 @@ func New(provider metric.MeterProvider) (*Hook, error) {
 // OnTransition implements [ownership.HookTransition].
 func (h *Hook) OnTransition(e ownership.Transition) {
 	h.transitions.Add(context.Background(), 1, transitionLabels(e.To, e.Cause))
+	h.trackTenure(e)
 	if e.To == ownership.Held {
 		h.held.Add(1)
 	}
@@ -141,7 +152,7 @@ func (h *Hook) OnUnknown(e ownership.UnknownEvent) {
 
 // OnTrouble implements [ownership.HookTrouble].
 func (h *Hook) OnTrouble(e ownership.TroubleEvent) {
-	h.troubles.Add(context.Background(), 1)
+	h.troubles.Add(context.Background(), 1, kindLabel(e.Kind))
 	if errors.Is(e.Err, ownership.ErrQuarantined) {
 		h.noteQuarantined(e.Resource)
 	}

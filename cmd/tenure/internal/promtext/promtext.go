@@ -76,14 +76,20 @@ func (m meter) Float64Histogram(name string, options ...metric.Float64HistogramO
 
 func (m meter) Int64ObservableGauge(name string, options ...metric.Int64ObservableGaugeOption) (metric.Int64ObservableGauge, error) {
 	c := metric.NewInt64ObservableGaugeConfig(options...)
-	m.register("gauge", name, c.Unit(), c.Description()).callbacks = c.Callbacks()
+	m.register("gauge", name, c.Unit(), c.Description()).observeIntegers(c.Callbacks())
 	return noop.Int64ObservableGauge{}, nil
 }
 
 func (m meter) Int64ObservableCounter(name string, options ...metric.Int64ObservableCounterOption) (metric.Int64ObservableCounter, error) {
 	c := metric.NewInt64ObservableCounterConfig(options...)
-	m.register("counter", name, c.Unit(), c.Description()).callbacks = c.Callbacks()
+	m.register("counter", name, c.Unit(), c.Description()).observeIntegers(c.Callbacks())
 	return noop.Int64ObservableCounter{}, nil
+}
+
+func (m meter) Float64ObservableGauge(name string, options ...metric.Float64ObservableGaugeOption) (metric.Float64ObservableGauge, error) {
+	c := metric.NewFloat64ObservableGaugeConfig(options...)
+	m.register("gauge", name, c.Unit(), c.Description()).observeFloats(c.Callbacks())
+	return noop.Float64ObservableGauge{}, nil
 }
 
 type counter struct {
@@ -104,20 +110,44 @@ func (h histogram) Record(_ context.Context, value float64, options ...metric.Re
 	h.family.add(value, metric.NewRecordConfig(options).Attributes())
 }
 
-type observer struct {
+type intObserver struct {
 	noop.Int64Observer
 	family *family
 }
 
-func (o observer) Observe(n int64, options ...metric.ObserveOption) {
+func (o intObserver) Observe(n int64, options ...metric.ObserveOption) {
 	o.family.add(float64(n), metric.NewObserveConfig(options).Attributes())
+}
+
+type floatObserver struct {
+	noop.Float64Observer
+	family *family
+}
+
+func (o floatObserver) Observe(value float64, options ...metric.ObserveOption) {
+	o.family.add(value, metric.NewObserveConfig(options).Attributes())
+}
+
+// A callback adds the current values of an observable instrument to a family.
+type callback func(context.Context, *family) error
+
+func (f *family) observeIntegers(callbacks []metric.Int64Callback) {
+	for _, observe := range callbacks {
+		f.callbacks = append(f.callbacks, func(ctx context.Context, to *family) error { return observe(ctx, intObserver{family: to}) })
+	}
+}
+
+func (f *family) observeFloats(callbacks []metric.Float64Callback) {
+	for _, observe := range callbacks {
+		f.callbacks = append(f.callbacks, func(ctx context.Context, to *family) error { return observe(ctx, floatObserver{family: to}) })
+	}
 }
 
 // family has the series of one instrument.
 type family struct {
 	kind, name, help string
-	bounds           []float64              // of a histogram; the last is infinite
-	callbacks        []metric.Int64Callback // of an observable instrument
+	bounds           []float64  // of a histogram; the last is infinite
+	callbacks        []callback // of an observable instrument
 
 	mu     sync.Mutex
 	series map[string]*series // by the text of their labels
@@ -159,7 +189,7 @@ func (f *family) collect(ctx context.Context) (*family, error) {
 	}
 	current := &family{kind: f.kind, name: f.name, help: f.help, series: map[string]*series{}}
 	for _, observe := range f.callbacks {
-		if err := observe(ctx, observer{family: current}); err != nil {
+		if err := observe(ctx, current); err != nil {
 			return nil, fmt.Errorf("observing %s: %w", f.name, err)
 		}
 	}

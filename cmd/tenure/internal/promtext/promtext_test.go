@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/testutil"
@@ -34,7 +35,7 @@ func TestSamplesHaveThePrometheusFormat(t *testing.T) {
 			"# TYPE tenure_held gauge",
 			"tenure_held 1",
 			"# TYPE tenure_troubles_total counter",
-			"tenure_troubles_total 0",
+			`tenure_troubles_total{kind="outage"} 0`,
 			`tenure_transitions_total{cause="none",state="held"} 1`,
 			`tenure_verdicts_total{verdict="stale"} 0`,
 			"# TYPE tenure_renewal_duration_seconds histogram",
@@ -53,21 +54,38 @@ func TestSamplesHaveThePrometheusFormat(t *testing.T) {
 	}
 }
 
-func TestEveryMetricOfTheAlertsHasItsName(t *testing.T) {
+func TestMarginHasFractionsOfASecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hook, provider := newHook(t)
+		driver := ownership.NewDriver(ownership.DriverConfig{Resource: "leader", Hooks: ownership.Hooks{hook}})
+		deadline := driver.Now().Add(1500 * time.Millisecond)
+		driver.Confirm(deadline, deadline)
+		response := httptest.NewRecorder()
+		provider.ServeHTTP(response, httptest.NewRequest("GET", "/", nil))
+		if !strings.Contains(response.Body.String(), "\ntenure_lease_margin_seconds 1.5\n") {
+			t.Errorf("no margin of 1.5 s in:\n%s", response.Body)
+		}
+	})
+}
+
+func TestEveryMetricOfTheAlertsAndTheDashboardHasItsName(t *testing.T) {
 	_, provider := newHook(t)
 	names := map[string]bool{}
 	for _, f := range provider.families {
 		names[f.name] = true
 	}
-	alerts, err := os.ReadFile("../../../../ownership/metrics/alerts.yaml")
-	testutil.Must(t, err)
-	used := regexp.MustCompile(`[ (](tenure_\w+)`).FindAllStringSubmatch(string(alerts), -1)
-	if len(used) == 0 {
-		t.Fatal("the alerts use no metric")
-	}
-	for _, match := range used {
-		if !names[strings.TrimSuffix(match[1], "_bucket")] {
-			t.Errorf("%s is missing", match[1])
+	metricName := regexp.MustCompile(`[ (](tenure_\w+?)(_bucket|_sum|_count)?\b`)
+	for _, file := range []string{"alerts.yaml", "dashboard.json"} {
+		text, err := os.ReadFile("../../../../ownership/metrics/" + file)
+		testutil.Must(t, err)
+		used := metricName.FindAllStringSubmatch(string(text), -1)
+		if len(used) == 0 {
+			t.Errorf("%s uses no metric", file)
+		}
+		for _, match := range used {
+			if !names[match[1]] {
+				t.Errorf("%s uses %s, which is missing", file, match[1])
+			}
 		}
 	}
 }
