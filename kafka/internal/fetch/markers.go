@@ -19,11 +19,11 @@ type MarkerWait struct {
 	Limit  time.Duration
 	began  time.Time
 	listed bool
-	ending []string // The ids that every list so far has had.
+	ending []txnclient.Transaction // Those that every list so far has had. A busy id is in most lists, with another one each time.
 }
 
 // check returns a transient error while the start must wait. Call it only when the partition's offset is stable.
-func (m *MarkerWait) check(listEnding func() ([]string, error)) error {
+func (m *MarkerWait) check(listEnding func() ([]txnclient.Transaction, error)) error {
 	if m.began.IsZero() {
 		m.began = time.Now()
 	}
@@ -38,9 +38,9 @@ func (m *MarkerWait) check(listEnding func() ([]string, error)) error {
 		m.listed = true
 		m.ending = slices.Clone(ending)
 	}
-	m.ending = slices.DeleteFunc(m.ending, func(id string) bool { return !slices.Contains(ending, id) })
+	m.ending = slices.DeleteFunc(m.ending, func(t txnclient.Transaction) bool { return !slices.ContainsFunc(ending, t.MayBe) })
 	if len(m.ending) > 0 {
-		return fmt.Errorf("waiting up to %v for the brokers to end the transaction of %q; check the leaders of the output topics", m.Limit, m.ending[0])
+		return fmt.Errorf("waiting up to %v for the brokers to end the transaction of %q; check the leaders of the output topics", m.Limit, m.ending[0].ID)
 	}
 	return nil
 }

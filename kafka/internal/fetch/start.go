@@ -127,13 +127,13 @@ func (f *Fetcher) tryStart(ctx context.Context, requests []startRequest) (failed
 	if f.externalOffsets || f.reset != nil {
 		op = fetchAwaitStart
 	}
-	listEnding := sync.OnceValues(func() ([]string, error) { return f.client.EndingTransactions(ctx, f.client.Group+"/") })
+	listEnding := sync.OnceValues(func() ([]txnclient.Transaction, error) { return f.client.EndingTransactions(ctx, f.client.Group+"/") })
 	var starts []command
 	for _, r := range requests {
 		topic, offset := topics[r.stream.cfg.Partition.Topic], offsets[r.stream.cfg.Partition]
 		result := StartResult{Err: cmp.Or(topic.err, fetchErr, offset.err)}
 		if result.Err == nil && r.markers != nil {
-			result.Err = r.markers.check(func() ([]string, error) {
+			result.Err = r.markers.check(func() ([]txnclient.Transaction, error) {
 				ending, err := listEnding()
 				f.warnIfListRefused(r.stream, err)
 				return ending, err

@@ -86,9 +86,20 @@ func (c *Client) AddGroup(ctx context.Context, p ProducerID, meta GroupMeta) err
 	return CodeError("AddOffsetsToTxn", resp.ErrorCode)
 }
 
-// EndingTransactions returns the transactional ids with a prefix whose transaction is committed, but still lacks a marker in
+// Transaction identifies one transaction of an id.
+type Transaction struct {
+	ID    string
+	Start int64 // By the coordinator's clock, or 0 if that is unknown.
+}
+
+// MayBe reports whether two transactions can be the same.
+func (t Transaction) MayBe(other Transaction) bool {
+	return t.ID == other.ID && (t.Start == other.Start || t.Start == 0 || other.Start == 0)
+}
+
+// EndingTransactions returns the transactions of the ids with a prefix that are committed, but still lack a marker in
 // some partition. It returns none if the brokers cannot list transactions.
-func (c *Client) EndingTransactions(ctx context.Context, prefix string) (ids []string, _ error) {
+func (c *Client) EndingTransactions(ctx context.Context, prefix string) (ending []Transaction, _ error) {
 	if !c.listsTransactions {
 		return nil, nil
 	}
@@ -98,12 +109,22 @@ func (c *Client) EndingTransactions(ctx context.Context, prefix string) (ids []s
 	if err != nil {
 		return nil, err
 	}
+	var ids []string
 	for _, t := range resp.TransactionStates {
 		if strings.HasPrefix(t.TransactionalID, prefix) {
 			ids = append(ids, t.TransactionalID)
 		}
 	}
-	return ids, CodeError("ListTransactions", resp.ErrorCode)
+	starts := map[string]int64{}
+	for _, t := range c.describeTransactions(ctx, ids) {
+		if t.ErrorCode == 0 {
+			starts[t.TransactionalID] = t.StartTimestamp
+		}
+	}
+	for _, id := range ids {
+		ending = append(ending, Transaction{ID: id, Start: starts[id]})
+	}
+	return ending, CodeError("ListTransactions", resp.ErrorCode)
 }
 
 // WithoutTransaction returns the ids that have had no transaction since their last InitProducerID. It leaves out those that the
@@ -124,7 +145,7 @@ func (c *Client) IsEnding(ctx context.Context, id string) bool {
 
 // describeTransactions merges the responses of the coordinators that answer.
 func (c *Client) describeTransactions(ctx context.Context, ids []string) []kmsg.DescribeTransactionsResponseTransactionState {
-	if !c.listsTransactions {
+	if !c.listsTransactions || len(ids) == 0 {
 		return nil
 	}
 	resp, _ := request[*kmsg.DescribeTransactionsResponse](ctx, c, c.Kgo, &kmsg.DescribeTransactionsRequest{TransactionalIDs: ids})
