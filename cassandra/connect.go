@@ -30,6 +30,7 @@ const reconnectEvery = 5 * time.Second
 //   - ProtoVersion to 4. It refuses any other version.
 //   - Timeout to at least Timing.RequestTimeout, and WriteTimeout to that value if it is 0.
 //   - ReconnectInterval to at most 5 s.
+//   - Logger, if it is nil, so that gocql repeats a line only once a minute.
 //
 // Keep Timeout close to Timing.RequestTimeout. gocql ignores the context while it prepares a statement, so a lost
 // response blocks that statement on that connection for all of Timeout (11 s by default).
@@ -61,6 +62,10 @@ func configure(cluster *gocql.ClusterConfig, cfg Config) error {
 		event := ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: cfg.Keyspace, Attempt: 1, Err: err}
 		hookutil.Report(cfg.Hooks, event)
 	})
+	if cluster.Logger == nil {
+		//lint:ignore SA1019 gocql uses this logger for a cluster that has none.
+		cluster.Logger = cqlclient.LimitLog(gocql.Logger)
+	}
 	if cluster.Timeout > 0 { // 0 disables the timeout
 		cluster.Timeout = max(cluster.Timeout, cfg.Timing.RequestTimeout)
 	}

@@ -2,11 +2,15 @@ package cassandra
 
 import (
 	"fmt"
+	"log"
 	"slices"
 	"sync"
 	"testing"
 
+	"github.com/gocql/gocql"
+
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -47,4 +51,26 @@ func TestUnknownOutcomesReachHooks(t *testing.T) {
 			s.Errorf("%q, want %q", hook.unknowns, want)
 		}
 	})
+}
+
+func TestWriterLogsTheEndOfAnOutage(t *testing.T) {
+	warnings := &testutil.Warnings{}
+	withFixture(t, func(c *FenceConfig) { c.Hooks = ownership.Hooks{ownership.NewLogHook(warnings.Logger())} }, func(s *fixture) {
+		warnings.Take()
+		s.fail(cqlfake.Fault{Answer: cqlfake.Unavailable, Times: 3})
+		s.want(s.write(s.Context(), put(1, "a")), fence.Accepted, nil)
+		warnings.Want(s, "kind=outage resource=r ", "msg=recovered kind=outage resource=r ")
+	})
+}
+
+func TestDriverDoesNotRepeatALogLine(t *testing.T) {
+	output := &testutil.Warnings{}
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(output)
+	cluster := gocql.NewCluster("node")
+	testutil.Must(t, Configure(cluster, Config{Keyspace: "app"}))
+	for i := range 100 {
+		cluster.Logger.Printf("node %d is down", i%2)
+	}
+	output.Want(t, "node 0 is down", "node 1 is down")
 }

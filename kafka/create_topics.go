@@ -190,7 +190,7 @@ func isNotHosted(err error) bool {
 // TTL.
 func retryNewTopics[T any](ctx context.Context, cfg Config, start func() (T, error)) (T, error) {
 	began := time.Now()
-	wait := hookutil.BeginWait(cfg.Hooks, cfg.Group)
+	wait := hookutil.BeginWait(cfg.Hooks, cfg.Group, cfg.Timing.RequestTimeout)
 	for backoff := txnclient.Backoff(); ; {
 		started, err := start()
 		elapsed := time.Since(began)
@@ -199,6 +199,9 @@ func retryNewTopics[T any](ctx context.Context, cfg Config, start func() (T, err
 		if !notHosted && !transient || backoff.Wait(ctx) != nil {
 			wait.End(err)
 			return started, err
+		}
+		if errors.Is(err, ownership.ErrInvalid) { // Its remedy is to create the topic, which has been done.
+			err = kerr.UnknownTopicOrPartition
 		}
 		wait.Continue(fmt.Errorf("waiting for the brokers to serve the group's topics: %w", err))
 	}

@@ -98,7 +98,7 @@ func (in *input) pin(topic fetch.Topic, offset fetch.Committed) {
 // startDelayed reports a start that keeps failing. If this tenure's own open transaction blocks the offset, only the next
 // write would end it, and that write waits for the offset. Taking over the transactional id again breaks the cycle.
 func (p *Partition) startDelayed(err error, waited time.Duration) {
-	if waited >= max(hookutil.LongWait, p.loop.Timing.RequestTimeout) {
+	if waited >= hookutil.LongWait(p.loop.Timing.RequestTimeout) {
 		p.report(ownership.TroubleWaiting, fmt.Errorf("reading the committed offset: %w", err))
 	}
 	if w := p.Writer(); errors.Is(err, kerr.UnstableOffsetCommit) && w != nil && w.txn.LeftOpen() {

@@ -148,7 +148,7 @@ func TestLogHook(t *testing.T) {
 	var out bytes.Buffer
 	log := slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug,
 		ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
-			if a.Value.Kind() == slog.KindTime {
+			if a.Value.Kind() == slog.KindTime || a.Key == "help" {
 				return slog.Attr{}
 			}
 			return a
@@ -188,20 +188,20 @@ func TestLogHook(t *testing.T) {
 	})
 	const want = `
 level=INFO msg="tenure held" resource=shard-7 owner=worker#01 token=7 from=acquiring to=held remaining=10s in_state=0s
-level=WARN msg="tenure suspect" resource=shard-7 owner=worker#01 token=7 from=held to=suspect remaining=8s in_state=2s cause="no route to the backend"
+level=WARN msg="tenure suspect" resource=shard-7 owner=worker#01 token=7 from=held to=suspect remaining=8s in_state=2s cause="no route to the backend" kind=outage
 level=INFO msg="tenure held" resource=shard-7 owner=worker#01 token=7 from=suspect to=held remaining=10s in_state=1s
-level=WARN msg=recovered kind=outage resource=shard-7 owner=worker#01
+level=WARN msg=recovered kind=outage resource=shard-7 owner=worker#01 after="tenure suspect"
 level=INFO msg="tenure released" resource=shard-7 owner=worker#01 token=7 from=held to=released remaining=10s in_state=0s cause="the tenure was released"
 level=INFO msg="tenure held" resource=shard-7 owner=worker#01 token=7 from=acquiring to=held remaining=10s in_state=0s
 level=WARN msg="tenure lost" resource=shard-7 owner=worker#01 token=7 from=held to=lost remaining=10s in_state=0s cause="the tenure was revoked by an operator"
 level=DEBUG msg=claim resources="[a b]" owner=worker#01 token=8 outcome=applied latency=1ms
 level=WARN msg=claim resources=[a] owner=worker#01 token=0 outcome=unknown latency=1s error="no route to the backend"
 level=DEBUG msg=renewal session=s owner=worker#01 outcome=applied latency=1ms remaining=9s tenures=1000
-level=WARN msg=renewal session=s owner=worker#01 outcome=unknown latency=1ms remaining=9s tenures=1000 error="no route to the backend"
+level=WARN msg=renewal session=s owner=worker#01 outcome=unknown latency=1ms remaining=9s tenures=1000 error="no route to the backend" kind=outage
 level=INFO msg="session opened" session=s owner=worker#01
 level=INFO msg="session ended" session=s owner=worker#01
 level=WARN msg="session ended" session=s owner=worker#01 cause="the backend refused the lease"
-level=WARN msg="outcome unknown" op=claim resource=a outcome=unknown error="no route to the backend"
+level=WARN msg="outcome unknown" op=claim resource=a outcome=unknown error="no route to the backend" kind=outage
 level=INFO msg="unknown outcome resolved" op=claim resource=a outcome="not applied"
 `
 	got := strings.Split(strings.TrimSpace(out.String()), "\n")

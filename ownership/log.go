@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/tenure-go/tenure/internal/loglimit"
 )
@@ -36,6 +37,8 @@ const (
 
 	keyDeadLetterTopic = "dead_letter_topic"
 	keyHelp            = "help"
+	keyAfter           = "after"
+	keyPaused          = "process_paused"
 )
 
 // NewLogHook returns a [Hook] that logs every event: trouble and losses at level Warn or Error, ownership changes and restores at
@@ -70,6 +73,9 @@ func (h logHook) OnTransition(e Transition) {
 	}
 	if e.Cause != nil {
 		attrs = append(attrs, slog.String(KeyCause, e.Cause.Error()))
+	}
+	if e.From == Held && errors.Is(e.Cause, ErrExpired) && e.Remaining < -time.Second { // A running process meets its deadline.
+		attrs = append(attrs, slog.Bool(keyPaused, true))
 	}
 	message := "tenure " + e.To.String()
 	switch e.To {

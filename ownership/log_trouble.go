@@ -3,6 +3,7 @@ package ownership
 import (
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/tenure-go/tenure/internal/loglimit"
 )
@@ -71,8 +72,8 @@ func troubleAttrs(e TroubleEvent, format troubleFormat) []slog.Attr {
 	if format.grouping != ungrouped || e.Attempt > 1 {
 		attrs = append(attrs, slog.Int(KeyAttempt, e.Attempt))
 	}
-	if e.Waited > 0 {
-		attrs = append(attrs, slog.Duration(KeyWaited, e.Waited))
+	if waited := e.Waited.Round(time.Millisecond); waited > 0 {
+		attrs = append(attrs, slog.Duration(KeyWaited, waited))
 	}
 	return withError(attrs, e.Err)
 }
@@ -98,12 +99,13 @@ func (h logHook) writeRecovery(ended *loglimit.Series, resource string, owner Ow
 		return
 	}
 	attrs := append([]slog.Attr{slog.String(KeyKind, ended.Kind)}, subjectAttrs(resource, owner)...)
-	h.write(slog.LevelWarn, "recovered", append(attrs, slog.Time(loglimit.KeySince, ended.Since))...)
+	h.write(slog.LevelWarn, "recovered", append(attrs, slog.String(keyAfter, ended.Message), slog.Time(loglimit.KeySince, ended.Since))...)
 }
 
 // writeOutage logs an event of another hook that an outage causes many times.
 func (h logHook) writeOutage(message, resource string, err error, repeated slog.Level, attrs []slog.Attr) {
 	line := loglimit.Line{Message: message, Kind: string(TroubleOutage), Resource: resource, Cause: loglimit.Cause(err, resource)}
+	attrs = append(attrs, slog.String(KeyKind, line.Kind), slog.String(keyHelp, repairsPage+troubleFormats[TroubleOutage].section))
 	h.writeLimited(line, slog.LevelWarn, repeated, attrs)
 }
 

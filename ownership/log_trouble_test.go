@@ -115,3 +115,17 @@ func TestLeaderLogsTheEndOfARecoverableFailure(t *testing.T) {
 		log.Want(t, "kind=work_failed resource=leader", "msg=recovered kind=work_failed resource=leader")
 	})
 }
+
+func TestLogTellsAPauseFromAnOutage(t *testing.T) {
+	for late, paused := range map[time.Duration]bool{time.Millisecond: false, 10 * time.Second: true} {
+		withLog(t, func(t *testing.T, log *testutil.Warnings, hooks ownership.Hooks) {
+			r := held()
+			defer r.Abandon(ownership.ErrClosed)
+			expiry := ownership.Transition{Tenure: r.tenure, From: ownership.Held, To: ownership.Suspect, Cause: ownership.ErrExpired, Remaining: -late}
+			ownership.Each(hooks, func(h ownership.HookTransition) { h.OnTransition(expiry) })
+			if strings.Contains(log.String(), "process_paused=true") != paused {
+				t.Errorf("%v after the deadline: %s", late, log)
+			}
+		})
+	}
+}

@@ -7,27 +7,28 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// LongWait is longer than the waits of a healthy start.
-const LongWait = 5 * time.Second
+// LongWait returns a time that exceeds the waits of a healthy start.
+func LongWait(requestTimeout time.Duration) time.Duration { return max(5*time.Second, requestTimeout) }
 
 // Wait reports a start that keeps waiting, such as for a topic. It is safe for concurrent use.
 type Wait struct {
 	hooks    ownership.Hooks
 	resource string
 	began    time.Time
+	interval time.Duration
 	reports  atomic.Int64
 	retries  Retries
 }
 
 // BeginWait reports nothing yet.
-func BeginWait(hooks ownership.Hooks, resource string) *Wait {
-	return &Wait{hooks: Resolve(hooks), resource: resource, began: time.Now()}
+func BeginWait(hooks ownership.Hooks, resource string, requestTimeout time.Duration) *Wait {
+	return &Wait{hooks: Resolve(hooks), resource: resource, began: time.Now(), interval: LongWait(requestTimeout)}
 }
 
 // Continue calls OnTrouble at most once in each LongWait after the first.
 func (w *Wait) Continue(reason error) {
 	waited := time.Since(w.began)
-	due := int64(waited / LongWait)
+	due := int64(waited / w.interval)
 	if w.reports.Swap(due) >= due {
 		return
 	}

@@ -36,8 +36,9 @@ type Line struct {
 
 // Series is the lines with one message and cause.
 type Series struct {
-	Kind  string
-	Since time.Time
+	Message string
+	Kind    string
+	Since   time.Time
 
 	logged     time.Time
 	suppressed int             // Since then.
@@ -66,7 +67,7 @@ func (l *Limiter) Allow(line Line) (summary []slog.Attr, allowed bool) {
 	key := seriesKey{line.Message, line.Cause}
 	s := l.series[key]
 	if s == nil || now.Sub(s.logged) > maxIdle {
-		s = &Series{Kind: line.Kind, Since: now, resources: map[string]bool{}}
+		s = &Series{Message: line.Message, Kind: line.Kind, Since: now, resources: map[string]bool{}}
 	}
 	if len(s.resources) < maxResources {
 		s.resources[line.Resource] = true
@@ -79,7 +80,7 @@ func (l *Limiter) Allow(line Line) (summary []slog.Attr, allowed bool) {
 		summary = []slog.Attr{slog.Time(KeySince, s.Since), slog.Int("suppressed", s.suppressed), slog.Int("affected", len(s.resources))}
 	}
 	maps.DeleteFunc(l.series, func(_ seriesKey, old *Series) bool { return now.Sub(old.logged) > maxIdle })
-	l.series[key] = &Series{Kind: s.Kind, Since: s.Since, logged: now, resources: map[string]bool{line.Resource: true}}
+	l.series[key] = &Series{Message: line.Message, Kind: s.Kind, Since: s.Since, logged: now, resources: map[string]bool{line.Resource: true}}
 	return summary, true
 }
 

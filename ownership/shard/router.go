@@ -96,14 +96,14 @@ func NewRouter(ctx context.Context, backend Backend, name string) (*Router, erro
 }
 
 // AwaitRouter is [NewRouter] for a process that may start before the set's first member. It waits until the set exists or
-// ctx ends, and calls OnTrouble every 5 s meanwhile.
+// ctx ends, and calls OnTrouble once that has taken 5 s.
 func AwaitRouter(ctx context.Context, backend Backend, name string) (*Router, error) {
 	r, err := NewRouter(ctx, backend, name)
 	if !errors.Is(err, ErrNoSet) {
 		return r, err
 	}
-	hooks, _ := backend.Settings()
-	wait := hookutil.BeginWait(hooks, name)
+	hooks, timing := backend.Settings()
+	wait := hookutil.BeginWait(hooks, name, timing.RequestTimeout)
 	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 2 * time.Second}
 	for errors.Is(err, ErrNoSet) {
 		wait.Continue(err)

@@ -49,7 +49,8 @@ func (r *recovery) OnNewClient(cl *kgo.Client) {
 }
 
 func (r *recovery) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, conn net.Conn, err error) {
-	r.connected.refusal.note(addressOf(broker), err)
+	r.connected.refusal.note(addressOf(broker), err, refusalRemedy(err) != "")
+	r.connected.unreachable.note(addressOf(broker), err, isFailedDial(err))
 	if conn != nil { // kgo reports its end even if the handshake has failed.
 		r.connected.add(broker, 1)
 	}
@@ -108,7 +109,7 @@ func (r *recovery) replaceSeeds(failed string) {
 // now. It is an option that does nothing, so that it reaches every client that is made from the same options.
 type connectedBrokers struct {
 	kgo.Opt
-	refusal lastRefusal
+	refusal, unreachable lastFailure
 
 	mu     sync.Mutex
 	counts map[string]int

@@ -1,6 +1,7 @@
 package kclient
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -46,20 +47,20 @@ func isCertificateAlert(err error) bool {
 // refusalMemory is how long a refusal explains other errors. A client that still needs the broker tries again sooner.
 const refusalMemory = 10 * time.Second
 
-// lastRefusal is safe for concurrent use.
-type lastRefusal struct {
+// lastFailure is safe for concurrent use.
+type lastFailure struct {
 	mu      sync.Mutex
 	address string
 	err     error
 	at      time.Time
 }
 
-// note records the result of opening a connection.
-func (r *lastRefusal) note(address string, err error) {
+// note records the result of opening a connection. It ignores an error that is not relevant.
+func (r *lastFailure) note(address string, err error, relevant bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case refusalRemedy(err) != "":
+	case relevant:
 		r.address = address
 		r.err = err
 		r.at = time.Now()
@@ -69,7 +70,7 @@ func (r *lastRefusal) note(address string, err error) {
 }
 
 // current returns nil if there is none.
-func (r *lastRefusal) current() error {
+func (r *lastFailure) current() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.err == nil || time.Since(r.at) > refusalMemory {
@@ -93,16 +94,40 @@ func refusalBehind(err error, opts []kgo.Opt) error {
 // IsRefused reports whether [Explain] knows a refusal for err.
 func IsRefused(err error, opts []kgo.Opt) bool { return refusalBehind(err, opts) != nil }
 
-// Explain adds the cause and the remedy of a refusal to err. opts must come from [ShareBrokers]. The result matches only what
-// err matches.
+// Explain adds the cause and the remedy of a refusal to err, or an unreachable broker to a timeout. opts must come from
+// [ShareBrokers]. The result matches only what err matches.
 func Explain(err error, opts []kgo.Opt) error {
 	refusal := refusalBehind(err, opts)
 	remedy := refusalRemedy(refusal)
 	switch {
-	case refusal == nil || strings.Contains(err.Error(), remedy):
+	case refusal == nil:
+		return explainTimeout(err, opts)
+	case strings.Contains(err.Error(), remedy):
 		return err
 	case refusalRemedy(err) != "":
 		return fmt.Errorf("%w; %s", err, remedy)
 	}
 	return fmt.Errorf("%w; %v; %s", err, refusal, remedy)
+}
+
+// explainTimeout adds the latest failed dial, which kgo retries until the request's deadline.
+func explainTimeout(err error, opts []kgo.Opt) error {
+	if !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	shared := connectedBrokersIn(opts)
+	if shared == nil {
+		return err
+	}
+	failure := shared.unreachable.current()
+	if failure == nil || strings.Contains(err.Error(), "dial") {
+		return err
+	}
+	return fmt.Errorf("%w; %v", err, failure)
+}
+
+// isFailedDial is false for a dial that was cancelled.
+func isFailedDial(err error) bool {
+	failure, ok := errors.AsType[*net.OpError](err)
+	return ok && failure.Op == "dial" && !errors.Is(err, context.Canceled)
 }

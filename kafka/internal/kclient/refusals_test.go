@@ -3,6 +3,7 @@ package kclient_test
 import (
 	"context"
 	"errors"
+	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -83,5 +84,24 @@ func TestTimeoutNamesTheRefusedLogin(t *testing.T) {
 	}
 	if again := kclient.Explain(seen.err, opts); again != seen.err {
 		t.Errorf("the cause is repeated: %v", again)
+	}
+}
+
+func TestTimeoutNamesAnUnreachableBroker(t *testing.T) {
+	refuse := func(context.Context, string, string) (net.Conn, error) {
+		return nil, &net.OpError{Op: "dial", Err: errors.New("connection refused")}
+	}
+	opts := kclient.ShareBrokers([]kgo.Opt{kgo.SeedBrokers("broker1:9092"), kgo.Dialer(refuse)})
+	cl, err := kclient.New(time.Second, opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	_ = cl.Ping(t.Context())
+	if err := kclient.Explain(context.DeadlineExceeded, opts); !strings.Contains(err.Error(), "broker1:9092") || kclient.IsRefused(err, opts) {
+		t.Errorf("a timeout became %v", err)
+	}
+	if err := kclient.Explain(context.Canceled, opts); err != context.Canceled {
+		t.Errorf("another error became %v", err)
 	}
 }

@@ -26,8 +26,11 @@ const patience = 5 * time.Second
 
 // IsRoutine reports whether err needs no report, after the request has been failing for some time.
 func IsRoutine(err error, failingFor time.Duration) bool {
-	routine := sharedConnectionEnded(err) || slices.ContainsFunc(routineAnswers, func(answer error) bool { return errors.Is(err, answer) })
-	return failingFor < patience && routine
+	return failingFor < patience && isRoutineAnswer(err)
+}
+
+func isRoutineAnswer(err error) bool {
+	return sharedConnectionEnded(err) || slices.ContainsFunc(routineAnswers, func(answer error) bool { return errors.Is(err, answer) })
 }
 
 // sharedConnectionEnded reports whether another request has ended the connection. That request was cancelled, or has an
@@ -39,7 +42,7 @@ func sharedConnectionEnded(err error) bool {
 // IsRoutineRenewal is IsRoutine for a renewal. A failure is also reported in time before it makes a tenure Suspect.
 func IsRoutineRenewal(e ownership.RenewalEvent, failingFor time.Duration, timing ownership.Timing) bool {
 	urgent := e.Tenures > 0 && e.Remaining < timing.RenewEvery+timing.RequestTimeout
-	return e.Outcome == ownership.Unknown && !urgent && IsRoutine(e.Err, failingFor)
+	return e.Outcome == ownership.Unknown && !urgent && isRoutineAnswer(e.Err) && failingFor < max(patience, timing.RequestTimeout)
 }
 
 // Failures counts the consecutive failures of a repeated request. The zero value has none.

@@ -52,7 +52,7 @@ func AwaitPropagation(ctx context.Context, timeout time.Duration, opts []kgo.Opt
 	listing, stop := context.WithTimeout(ctx, 3*timeout)
 	defer stop()
 	brokers, _ := kadm.NewClient(cl).ListBrokers(listing)
-	wait := hookutil.BeginWait(hooks, topic)
+	wait := hookutil.BeginWait(hooks, topic, timeout)
 	var all sync.WaitGroup
 	for _, broker := range brokers {
 		all.Go(func() {

@@ -22,7 +22,7 @@ import (
 //
 // An id that has had a transaction since its last InitProducerID is not idle either. Its former owner has
 // probably left a transaction open, or opens one with a late request, which would block consumers until its timeout. Safety
-// does not depend on that answer, which a deposed coordinator may give.
+// does not depend on DescribeTransactions, which a deposed coordinator may answer.
 
 // DeferTakeOver returns a Writer that takes over the slot's id at its first transaction. It returns nil if the slot needs
 // TakeOverSlot now, or if the brokers do not say. Concurrent calls share their requests.

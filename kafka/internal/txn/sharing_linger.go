@@ -13,7 +13,7 @@ const (
 //
 // A small transaction delays no other, which keeps the latency of a live stream low. A large one shows a backlog, under which a
 // small transaction beside it would double the brokers' work. So the next one waits until the large one's partitions have
-// returned, unless it is efficient without them.
+// submitted their next batches, unless it is efficient without them.
 func (s *sharedQueue) lingerBehind(calls []*sharedCall) (ended func()) {
 	began := time.Now()
 	bytes := 0
