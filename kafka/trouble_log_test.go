@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -175,4 +177,35 @@ func TestWaitForANewTopicIsLogged(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestLogShowsTheErrorBehindAnAbortThatHangs(t *testing.T) {
+	withOutputs(t, 1, func(t *testing.T, w *world) {
+		log := w.logWarnings()
+		w.startHandler("a", forward)
+		w.produce(1, 0, 1)
+		time.Sleep(5 * time.Second)
+		w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: "out", Err: kerr.MessageTooLarge, Count: -1})
+		transactional := func(r kmsg.Request) bool { return r.(*kmsg.InitProducerIDRequest).TransactionalID != nil }
+		w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.ConcurrentTransactions, Count: -1, When: transactional})
+		w.produce(1, 1, 1)
+		time.Sleep(30 * time.Second)
+		if !regexp.MustCompile(`abort after this error: .*out.*MESSAGE_TOO_LARGE`).MatchString(log.String()) {
+			t.Errorf("the log has %s", log)
+		}
+	})
+}
+
+func TestLogShowsTheEndOfABlockOnTheLastRecord(t *testing.T) {
+	withOutputs(t, 1, func(t *testing.T, w *world) {
+		log := w.logWarnings()
+		w.produce(1, 0, 3)
+		w.startHandler("a", failingFor(time.Hour, errBadRecord), func(c *WorkerConfig) { c.DeadLetterTopic = "" })
+		time.Sleep(10 * time.Second)
+		o := w.operator()
+		status := o.await("the record is named", func(s *sinkctl.Status) bool { return s.Record != nil })
+		o.wantOutcome(o.send(sinkctl.Skip, status, 3), sinkctl.Applied)
+		time.Sleep(10 * time.Second)
+		log.Want(t, "kind=blocked", "msg=recovered kind=blocked")
+	})
 }

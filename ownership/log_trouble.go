@@ -16,7 +16,7 @@ type grouping uint8
 const (
 	ungrouped  grouping = iota
 	byCause             // They have the same cause, on any resource.
-	byResource          // They have the same resource and error.
+	byResource          // They have the same cause, resource and record.
 )
 
 // troubleFormat says how the log hook writes one kind.
@@ -56,7 +56,7 @@ func (h logHook) OnTrouble(e TroubleEvent) {
 	}
 	line := loglimit.Line{Message: format.message, Kind: string(e.Kind), Resource: e.Resource, Cause: loglimit.Cause(e.Err, e.Resource)}
 	if format.grouping == byResource {
-		line.Cause = fmt.Sprint(e.Resource, " ", e.Err)
+		line.Cause = fmt.Sprintln(e.Resource, e.Record, line.Cause)
 	}
 	h.writeLimited(line, format.level, slog.LevelDebug, attrs)
 }

@@ -77,7 +77,8 @@ func (l *Limiter) Allow(line Line) (summary []slog.Attr, allowed bool) {
 		return nil, false
 	}
 	if s.suppressed > 0 {
-		summary = []slog.Attr{slog.Time(KeySince, s.Since), slog.Int("suppressed", s.suppressed), slog.Int("affected", len(s.resources))}
+		delete(s.resources, "")
+		summary = []slog.Attr{slog.Time(KeySince, s.Since), slog.Int("suppressed", s.suppressed), slog.Int("affected", max(1, len(s.resources)))}
 	}
 	maps.DeleteFunc(l.series, func(_ seriesKey, old *Series) bool { return now.Sub(old.logged) > maxIdle })
 	l.series[key] = &Series{Message: line.Message, Kind: s.Kind, Since: s.Since, logged: now, resources: map[string]bool{line.Resource: true}}

@@ -53,9 +53,9 @@ type Loop struct {
 	Config
 	Target Target
 
-	requested wake.Signal // an operator has written a message
-	changed   wake.Signal // the status must be published
-	troubled  atomic.Bool // the next success is a recovery
+	requested wake.Signal                           // an operator has written a message
+	changed   wake.Signal                           // the status must be published
+	troubled  atomic.Pointer[ownership.TroubleKind] // of the last report, until the recovery
 
 	// Only the attempts use these.
 	admitted bool // by the quarantine

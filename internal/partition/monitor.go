@@ -77,6 +77,9 @@ func (l *Loop) checkHealth(progress time.Time) {
 		l.unanswered = time.Now()
 	}
 	l.mu.Unlock()
+	if idle && s.failure == nil {
+		l.reportIdle()
+	}
 	if !outage {
 		return
 	}

@@ -19,14 +19,21 @@ const longCall = time.Minute
 func (l *Loop) Report(e ownership.TroubleEvent) {
 	l.OnTrouble(e)
 	if e.Kind != ownership.TroubleConfig && e.Kind != ownership.TroubleDataLoss {
-		l.troubled.Store(true)
+		l.troubled.Store(&e.Kind)
 	}
 }
 
 // succeeded records that the partition has passed a record.
 func (l *Loop) succeeded() {
 	l.Supervisor.Succeeded(l.Number)
-	if l.troubled.Swap(false) {
+	if l.troubled.Swap(nil) != nil {
+		l.OnRecovery()
+	}
+}
+
+// reportIdle ends a block that no record follows. An outage or a wait can be the reason why a partition is idle.
+func (l *Loop) reportIdle() {
+	if kind := l.troubled.Load(); kind != nil && *kind == ownership.TroubleBlocked && l.troubled.CompareAndSwap(kind, nil) {
 		l.OnRecovery()
 	}
 }

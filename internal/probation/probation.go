@@ -255,7 +255,7 @@ func (p *Probation) checkReplies(ctx context.Context, published bool) {
 	}
 	p.flush(ctx)
 	if p.Waits() && p.wait() > 0 {
-		p.cfg.Warn(fmt.Errorf("an earlier process crashed soon after its start, so this one takes no work for %v, unless it is needed", p.wait()))
+		p.cfg.Warn(fmt.Errorf("an earlier process crashed soon after its start, so this one takes no work for %v, unless the other members leave it undone", p.wait()))
 	}
 }
 

@@ -23,6 +23,7 @@ type producer struct {
 	open        bool                               // A transaction may still be open on the coordinator.
 	needsEpoch  bool                               // The next transaction needs a new epoch.
 	unavailable bool                               // The last transaction did not get that epoch.
+	abortCause  error                              // Why a transaction was aborted, until the next epoch.
 	lastUsed    time.Time                          // When the coordinator last confirmed the epoch.
 	unresolved  *transaction                       // A commit whose outcome is unknown.
 	fencing     *fencingAbort                      // Set if EndTxn must not abort the open transaction.
@@ -128,6 +129,7 @@ func (w *Writer) initProducer(ctx context.Context, from txnclient.ProducerID, ti
 	next, err := w.f.client.InitProducer(ctx, from, timeout)
 	if p := w.producer; err == nil {
 		p.set(next)
+		p.abortCause = nil
 		p.usable, p.needsEpoch, p.timeout = true, false, timeout
 	}
 	return err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/groupcommit"
@@ -157,6 +158,9 @@ func (w *Writer) renewEpoch(ctx context.Context, tx *transaction) error {
 	w.producer.needsEpoch = true
 	err := w.bumpEpoch(ctx, tx)
 	w.producer.unavailable = err != nil
+	if cause := w.producer.abortCause; cause != nil && errors.Is(err, errNoEpoch) { // That fault often blocks the abort too.
+		return fmt.Errorf("%w; they have not finished the abort after this error: %v", err, cause)
+	}
 	return err
 }
 
@@ -188,6 +192,7 @@ func (w *Writer) abort(tx *transaction, cause error) error {
 	if !w.f.client.V2 && tx.writesSent && tx.unanswered.Load() {
 		w.producer.fencing = &fencingAbort{meta: tx.meta}
 	}
+	w.producer.abortCause = cause
 	tx.allowWithdrawal(cause)
 	ctx, cancel := context.WithTimeout(w.f.running, w.f.client.Timeout)
 	defer cancel()

@@ -56,7 +56,7 @@ var codes = map[*kerr.Error]codeInfo{
 	kerr.NotEnoughReplicas:            {Transient, "restore the out-of-sync replicas"},
 	kerr.NotEnoughReplicasAfterAppend: {Transient, "restore the out-of-sync replicas"},
 	kerr.KafkaStorageError:            {Transient, "check the broker's disk"},
-	kerr.ConcurrentTransactions:       {Transient, "if this persists, restore the leaders and in-sync replicas of the output topics"},
+	kerr.ConcurrentTransactions:       {Transient, "if this persists, restore the leaders and in-sync replicas of the output topics, and look for errors about markers in the brokers' logs"},
 	kerr.UnstableOffsetCommit:         {Transient, remedyWait},
 	kerr.ThrottlingQuotaExceeded:      {Transient, "raise the quota, or write less"},
 	kerr.ReassignmentInProgress:       {Transient, remedyWait},
