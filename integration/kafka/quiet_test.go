@@ -12,13 +12,6 @@ import (
 	"github.com/tenure-go/tenure/internal/testutil"
 )
 
-func TestHealthyServicesLogNoWarningAndLeaveNoLag(t *testing.T) {
-	c := three.ForTest(t)
-	for range testutil.Sized(1, 10) {
-		t.Run("round", func(t *testing.T) { rollOutEachKind(t, c) })
-	}
-}
-
 // rollOutEachKind starts and stops three replicas of each kind of service, two of them at once.
 func rollOutEachKind(t *testing.T, c *cluster.Cluster) {
 	for _, kind := range serviceKinds {

@@ -1,0 +1,97 @@
+//go:build linux
+
+package monitoring
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/testutil"
+)
+
+const (
+	scrapeInterval = time.Second
+	job            = "app"
+)
+
+type prometheus struct {
+	address string
+	started time.Time
+}
+
+// startPrometheus scrapes addresses by instance. It does so under two jobs, so a query that ignores $job counts twice.
+func startPrometheus(t *testing.T, addresses map[string]string) prometheus {
+	var targets []string
+	for instance, address := range addresses {
+		targets = append(targets,
+			fmt.Sprintf("{targets: [%q], labels: {instance: %s}}", address, instance),
+			fmt.Sprintf("{targets: [%q], labels: {instance: %s-again, job: another}}", address, instance))
+	}
+	config := fmt.Sprintf(`{global: {scrape_interval: %v}, scrape_configs: [{job_name: %s, static_configs: [%s]}]}`,
+		scrapeInterval, job, strings.Join(targets, ", "))
+	cmd := exec.Command("prometheus", "--config.file=config.yaml", "--storage.tsdb.path=data", "--web.listen-address=127.0.0.1:0")
+	cmd.Dir = t.TempDir()
+	testutil.Must(t, os.WriteFile(filepath.Join(cmd.Dir, "config.yaml"), []byte(config), 0o600))
+	log, err := os.Create(filepath.Join(cmd.Dir, "log"))
+	testutil.Must(t, err)
+	defer log.Close()
+	cmd.Stderr = log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	p := prometheus{started: time.Now()}
+	testutil.Must(t, cmd.Start())
+	t.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+	})
+	listening := regexp.MustCompile(`127\.0\.0\.1:[1-9]\d*`)
+	testutil.Await(t, patience, func() error {
+		text, _ := os.ReadFile(log.Name())
+		if p.address = string(listening.Find(text)); p.address == "" {
+			return fmt.Errorf("prometheus does not listen:\n%s", text)
+		}
+		return nil
+	})
+	return p
+}
+
+type series struct {
+	Metric map[string]string
+	Values [][2]json.Number // Times and values.
+}
+
+// query evaluates an expression now, and at that many earlier steps.
+func (p prometheus) query(expression string, step time.Duration, earlier int) ([]series, error) {
+	end := time.Now().Truncate(time.Millisecond)
+	start := end.Add(-time.Duration(earlier) * step)
+	response, err := http.PostForm("http://"+p.address+"/api/v1/query_range", url.Values{
+		"query": {expression},
+		"start": {start.Format(time.RFC3339Nano)},
+		"end":   {end.Format(time.RFC3339Nano)},
+		"step":  {fmt.Sprint(step.Seconds())},
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	var body struct {
+		Error string
+		Data  struct{ Result []series }
+	}
+	if err := json.NewDecoder(response.Body).Decode(&body); err != nil {
+		return nil, err
+	}
+	if body.Error != "" {
+		return nil, fmt.Errorf("%s: %s", expression, body.Error)
+	}
+	return body.Data.Result, nil
+}
