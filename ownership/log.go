@@ -1,6 +1,7 @@
 package ownership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,17 +79,19 @@ func (h logHook) OnTransition(e Transition) {
 		attrs = append(attrs, slog.Bool(keyPaused, true))
 	}
 	message := "tenure " + e.To.String()
+	tenure := fmt.Sprint(resource, " ", e.Tenure.Token()) // A later tenure is no recovery of this one.
 	switch e.To {
 	case Suspect:
-		h.writeOutage(message, resource, e.Cause, slog.LevelInfo, attrs)
+		h.writeOutage(message, tenure, e.Cause, slog.LevelInfo, attrs)
 	case Lost:
-		line := loglimit.Line{Message: message, Cause: fmt.Sprint(resource, " ", e.Tenure.Token())}
+		line := loglimit.Line{Message: message, Cause: tenure}
 		h.writeLimited(line, slog.LevelWarn, slog.LevelInfo, attrs)
 	default:
 		h.write(slog.LevelInfo, message, attrs...)
 	}
 	if e.To == Held { // That says nothing about failures of the work.
-		h.writeRecovery(h.limiter.End(resource, string(TroubleOutage)), resource, e.Tenure.Owner())
+		ended := cmp.Or(h.limiter.End(tenure), h.limiter.End(resource, string(TroubleOutage)))
+		h.writeRecovery(ended, resource, e.Tenure.Owner())
 	}
 }
 

@@ -116,6 +116,18 @@ func TestLeaderLogsTheEndOfARecoverableFailure(t *testing.T) {
 	})
 }
 
+func TestLaterTenureIsNoRecoveryOfALostOne(t *testing.T) {
+	withLog(t, func(t *testing.T, log *testutil.Warnings, hooks ownership.Hooks) {
+		lost := held(withHooks(hooks...))
+		lost.Doubt(errNetwork)
+		lost.Lose(ownership.ErrRefused)
+		_ = lost.tenure.Release(t.Context())
+		next := held(withHooks(hooks...), func(c *ownership.DriverConfig) { c.Token++ })
+		testutil.Must(t, next.tenure.Release(t.Context()))
+		log.Want(t, "tenure suspect", "tenure lost")
+	})
+}
+
 func TestLogTellsAPauseFromAnOutage(t *testing.T) {
 	for late, paused := range map[time.Duration]bool{time.Millisecond: false, 10 * time.Second: true} {
 		withLog(t, func(t *testing.T, log *testutil.Warnings, hooks ownership.Hooks) {

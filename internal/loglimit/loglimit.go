@@ -1,7 +1,7 @@
 // Package loglimit keeps an outage from filling a log. The lines with the same message and cause form a series.
 //
 //  1. The first line of a series is logged, and then one a minute, which counts the lines and resources since the previous one.
-//  2. A series ends when one of its resources recovers. If another one still fails, that begins a new series.
+//  2. A series ends when one of its resources recovers. A later line begins a new series, as it does after a quiet minute.
 //  3. At most 10 lines a minute have the same message, because errors can have any number of texts.
 package loglimit
 
@@ -40,6 +40,7 @@ type Series struct {
 	Kind    string
 	Since   time.Time
 
+	seen       time.Time // The last line.
 	logged     time.Time
 	suppressed int             // Since then.
 	resources  map[string]bool // Since then.
@@ -66,9 +67,10 @@ func (l *Limiter) Allow(line Line) (summary []slog.Attr, allowed bool) {
 	now := time.Now()
 	key := seriesKey{line.Message, line.Cause}
 	s := l.series[key]
-	if s == nil || now.Sub(s.logged) > maxIdle {
+	if s == nil || now.Sub(s.seen) > interval {
 		s = &Series{Message: line.Message, Kind: line.Kind, Since: now, resources: map[string]bool{}}
 	}
+	s.seen = now
 	if len(s.resources) < maxResources {
 		s.resources[line.Resource] = true
 	}
@@ -81,7 +83,7 @@ func (l *Limiter) Allow(line Line) (summary []slog.Attr, allowed bool) {
 		summary = []slog.Attr{slog.Time(KeySince, s.Since), slog.Int("suppressed", s.suppressed), slog.Int("affected", max(1, len(s.resources)))}
 	}
 	maps.DeleteFunc(l.series, func(_ seriesKey, old *Series) bool { return now.Sub(old.logged) > maxIdle })
-	l.series[key] = &Series{Message: line.Message, Kind: s.Kind, Since: s.Since, logged: now, resources: map[string]bool{line.Resource: true}}
+	l.series[key] = &Series{Message: line.Message, Kind: s.Kind, Since: s.Since, logged: now, seen: now, resources: map[string]bool{line.Resource: true}}
 	return summary, true
 }
 

@@ -59,7 +59,7 @@ func (l *Loop) reportFailure(f supervise.Failure, found failure) {
 func (l *Loop) reportLongCall(current *int64) {
 	s := l.snapshot()
 	limit := min(longCall, cmp.Or(l.Timing.Stall*3/4, longCall))
-	if current == nil || s.step != working || time.Since(latest(s.since, s.reported)) < limit {
+	if current == nil || s.step != working || time.Since(s.since) < limit || time.Since(s.reported) < limit/3 {
 		return
 	}
 	l.update(func() { l.reported = time.Now() })

@@ -119,12 +119,13 @@ func newConnectedBrokers() *connectedBrokers {
 	return &connectedBrokers{Opt: kgo.WithHooks(), counts: map[string]int{}}
 }
 
-// ShareBrokers returns options whose clients learn the brokers' addresses and refusals from each other.
+// ShareBrokers returns options whose clients learn the brokers' addresses and refusals from each other, and do not repeat
+// each other's warnings.
 func ShareBrokers(users []kgo.Opt) []kgo.Opt {
 	if connectedBrokersIn(users) != nil {
 		return users
 	}
-	return slices.Concat(users, []kgo.Opt{newConnectedBrokers()})
+	return slices.Concat(users, []kgo.Opt{newConnectedBrokers(), limitLog(users)})
 }
 
 func connectedBrokersIn(opts []kgo.Opt) *connectedBrokers {

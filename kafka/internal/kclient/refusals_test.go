@@ -87,11 +87,27 @@ func TestTimeoutNamesTheRefusedLogin(t *testing.T) {
 	}
 }
 
-func TestTimeoutNamesAnUnreachableBroker(t *testing.T) {
-	refuse := func(context.Context, string, string) (net.Conn, error) {
-		return nil, &net.OpError{Op: "dial", Err: errors.New("connection refused")}
+func refuseDial(context.Context, string, string) (net.Conn, error) {
+	return nil, &net.OpError{Op: "dial", Err: errors.New("connection refused")}
+}
+
+func TestClientsDoNotRepeatEachOthersWarnings(t *testing.T) {
+	log := &testutil.Warnings{}
+	logger := kgo.BasicLogger(log, kgo.LogLevelWarn, nil)
+	opts := kclient.ShareBrokers([]kgo.Opt{kgo.SeedBrokers("broker1:9092"), kgo.Dialer(refuseDial), kgo.WithLogger(logger)})
+	for range 3 {
+		cl, err := kclient.New(time.Second, opts, kclient.LogWarningsOnly(opts))
+		testutil.Must(t, err)
+		_ = cl.Ping(t.Context())
+		cl.Close()
 	}
-	opts := kclient.ShareBrokers([]kgo.Opt{kgo.SeedBrokers("broker1:9092"), kgo.Dialer(refuse)})
+	if n := strings.Count(log.String(), "connection refused"); n != 1 {
+		t.Errorf("the log has %s", log)
+	}
+}
+
+func TestTimeoutNamesAnUnreachableBroker(t *testing.T) {
+	opts := kclient.ShareBrokers([]kgo.Opt{kgo.SeedBrokers("broker1:9092"), kgo.Dialer(refuseDial)})
 	cl, err := kclient.New(time.Second, opts)
 	if err != nil {
 		t.Fatal(err)
