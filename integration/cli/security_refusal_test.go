@@ -161,6 +161,7 @@ func (s *kafkaService) start(t *testing.T, kind string, ttl time.Duration) func(
 	}
 	current := start(t, cfg, topic)
 	testutil.Until(t, patience, "the service works", func() bool { return current() != nil })
+	cfg.Hooks = s.config(ttl).Hooks // A shared hook would log only the first error with this cause.
 	observer, err := kafka.NewObserver(t.Context(), cfg, s.options()...)
 	testutil.Must(t, err)
 	t.Cleanup(func() { _ = observer.Close(context.Background()) })

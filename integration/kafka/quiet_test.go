@@ -48,9 +48,10 @@ func rollOutEachKind(t *testing.T, c *cluster.Cluster) {
 }
 
 // isSlowness reports whether a warning is true of an overloaded test machine. A request's timeout is the deadline of both its
-// context and its socket, so it has two texts.
+// context and its socket, so it has two texts. A recovery follows another warning, which is judged by itself.
 func isSlowness(warning string) bool {
-	signs := []string{"deadline exceeded", "i/o timeout", "waiting in Close", "reading the committed offset", "connection has died"}
+	signs := []string{"deadline exceeded", "i/o timeout", "connection has died",
+		"kind=waiting", "msg=recovered"}
 	return slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(warning, sign) })
 }
 

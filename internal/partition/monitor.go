@@ -55,7 +55,7 @@ func (p *publisher) publish(ctx context.Context, log sinkctl.Log, name string, s
 	if status.State == "" || p.published != nil && sameStatus(*p.published, status, last) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, MinRequestTimeout)
 	defer cancel()
 	p.published = nil // after an error it is unknown
 	if sinkctl.Publish(ctx, log, name, status) == nil {

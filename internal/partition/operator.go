@@ -12,7 +12,10 @@ import (
 )
 
 // RequestTimeout bounds a request to Kafka that is not part of reading records.
-const RequestTimeout = 5 * time.Second
+func (l *Loop) RequestTimeout() time.Duration { return max(MinRequestTimeout, l.Timing.RequestTimeout) }
+
+// MinRequestTimeout keeps a short TTL from failing those requests.
+const MinRequestTimeout = 5 * time.Second
 
 // Requested takes note of an operator's message. It ends a backoff, or the wait after the partition's release.
 func (l *Loop) Requested() {
@@ -53,7 +56,7 @@ func (l *Loop) knownOrders(ctx context.Context) (all inputOrders, _ error) {
 }
 
 func (l *Loop) readOrders(ctx context.Context) (inputOrders, error) {
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, l.RequestTimeout())
 	defer cancel()
 	orders, err := l.knownOrders(ctx)
 	if orders.request() != nil { // The previous owner may have published a result after this owner's claim.
@@ -84,7 +87,7 @@ func (l *Loop) decide(ctx context.Context, request sinkctl.Request) error {
 
 // PublishResult copies a stored decision to the claims log, unless it is there. It may be that of a previous owner.
 func (l *Loop) PublishResult(ctx context.Context, input int, id string, outcome sinkctl.Outcome, next int64) error {
-	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, l.RequestTimeout())
 	defer cancel()
 	err := l.Log.Sync(ctx)
 	if request := sinkctl.Find(l.Log, l.Inputs[input], id); err == nil && request != nil && request.Result == nil {

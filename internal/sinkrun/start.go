@@ -98,7 +98,7 @@ func loadFirstTopic(ctx context.Context, p *kafka.Partition) (string, error) {
 	if stored := control.Hint(firstTopicScope, p.Topic()); stored != "" {
 		return stored, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, partition.RequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, partition.MinRequestTimeout)
 	defer cancel()
 	// A sink that ran without this record has left group offsets. They are read first: if they come from a process that is
 	// starting beside this one, its record is in the log by then.

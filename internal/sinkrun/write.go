@@ -83,7 +83,7 @@ func (t *target) copyOffsets(ctx context.Context) (stop func()) {
 		if offset == committed {
 			return
 		}
-		ctx, cancel := context.WithTimeout(ctx, max(partition.RequestTimeout, t.loop.Timing.RequestTimeout))
+		ctx, cancel := context.WithTimeout(ctx, t.loop.RequestTimeout())
 		defer cancel()
 		if _, err := t.p.CommitOffset(ctx, offset); err == nil {
 			committed = offset
