@@ -62,6 +62,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} keeps retrying an error; see its log."
+      # The loss is often found at a start, before the first scrape.
+      - alert: TenureDataLoss
+        expr: |
+          increase(tenure_troubles_total{kind="data_loss"}[10m]) > 0
+          or
+          (tenure_troubles_total{kind="data_loss"} > 0 unless tenure_troubles_total{kind="data_loss"} offset 10m > 0)
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has found that the brokers lost records or offsets; see its log."
       - alert: TenureShardsUnowned
         expr: min by (job, set) (tenure_shard_unowned) > 0
         for: 2m

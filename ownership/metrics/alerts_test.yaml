@@ -325,3 +325,17 @@ tests:
           - exp_labels: {severity: critical, job: app, resource: orders/3}
             exp_annotations: {summary: "orders/3 is held back, because it keeps crashing its process."}
       - {alertname: TenureQuarantined, eval_time: 14m, exp_alerts: []}
+
+  - name: a process finds lost records before its first scrape, and again later
+    interval: 1m
+    input_series:
+      - {series: 'tenure_troubles_total{job="app", instance="a", kind="data_loss"}', values: 1x20 2x20}
+      - {series: 'tenure_troubles_total{job="app", instance="b", kind="data_loss"}', values: 0x40}
+    alert_rule_test:
+      - alertname: TenureDataLoss
+        eval_time: 2m
+        exp_alerts: &data_loss
+          - exp_labels: {severity: critical, job: app, instance: a, kind: data_loss}
+            exp_annotations: {summary: "a has found that the brokers lost records or offsets; see its log."}
+      - {alertname: TenureDataLoss, eval_time: 15m, exp_alerts: []}
+      - {alertname: TenureDataLoss, eval_time: 23m, exp_alerts: *data_loss}
