@@ -13,7 +13,7 @@ import (
 //
 //  1. A missing permission ends the wait if the library retries the request, because then the lock depends on it. The library
 //     reports an optional one, such as that of the queue, as a warning, whose Waited is 0.
-//  2. Startup warnings are not shown, because they would repeat with every run. Doctor shows them.
+//  2. Startup warnings are not shown, because they would repeat with every run. Doctor shows them. A long wait is shown.
 //  3. Of consecutive failures, only those that are news are shown.
 //  4. A failed renewal is shown only if the lock is lost.
 type runTrouble struct {
@@ -28,10 +28,11 @@ type runTrouble struct {
 
 // OnTrouble implements [ownership.HookTrouble].
 func (r *runTrouble) OnTrouble(e ownership.TroubleEvent) {
+	shown := r.started.Load() || e.Kind == ownership.TroubleWaiting
 	switch {
 	case isDenied(e.Err) && e.Waited > 0 && r.waiting.Err() == nil:
 		r.endWait(e.Err)
-	case e.Resource == sessionfile.Resource, r.started.Load() && r.remedies.isNews(e.Err, e.Attempt == 1):
+	case e.Resource == sessionfile.Resource, shown && r.remedies.isNews(e.Err, e.Attempt == 1):
 		r.notice("%s", commandTerms.Replace(e.Err.Error()))
 	}
 }
