@@ -63,7 +63,6 @@ func configure(cluster *gocql.ClusterConfig, cfg Config) error {
 		hookutil.Report(cfg.Hooks, event)
 	})
 	if cluster.Logger == nil {
-		//lint:ignore SA1019 gocql uses this logger for a cluster that has none.
 		cluster.Logger = cqlclient.LimitLog(gocql.Logger)
 	}
 	if cluster.Timeout > 0 { // 0 disables the timeout

@@ -172,6 +172,7 @@ func TestCheckpointShowsTheOutcomeOfAnUnknownWrite(t *testing.T) {
 		ctx, cancel := testCancel(w)
 		w.cluster.ControlKey(kmsg.EndTxn.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
 			cancel()
+			time.Sleep(time.Millisecond) // The caller returns first. Otherwise an immediate retry could give it a verdict.
 			return nil, errors.New("lost"), true
 		})
 		v, unknown := a.WriteCheckpoint(ctx, "2")

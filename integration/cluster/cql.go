@@ -116,10 +116,20 @@ func (a access) healthy(ctx context.Context, address string) error {
 }
 
 // replicateLogins copies the logins to every node, so that clients can log in whichever nodes are down. Cassandra keeps
-// them on one node, whatever the size of the cluster.
+// them on one node, whatever the size of the cluster. It adds one replica at a time, because a quorum of new replicas would
+// not know the superuser, and deny the read that repairs them.
 func (a access) replicateLogins(ctx context.Context, address string) error {
+	for replicas := 2; replicas <= a.nodes; replicas++ {
+		if err := a.setLoginReplicas(ctx, address, replicas); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a access) setLoginReplicas(ctx context.Context, address string, replicas int) error {
 	return a.with(ctx, address, func(ctx context.Context, s *gocql.Session) error {
-		err := s.Query(fmt.Sprintf(`ALTER KEYSPACE system_auth WITH replication = {'class': 'SimpleStrategy', 'replication_factor': %d}`, a.nodes)).
+		err := s.Query(fmt.Sprintf(`ALTER KEYSPACE system_auth WITH replication = {'class': 'SimpleStrategy', 'replication_factor': %d}`, replicas)).
 			WithContext(ctx).Exec()
 		if err == nil {
 			// A read from all replicas writes to those that differ, and waits for it (read_repair = BLOCKING).

@@ -83,6 +83,7 @@ func (l *Limiter) Allow(line Line) (summary []slog.Attr, allowed bool) {
 		summary = []slog.Attr{slog.Time(KeySince, s.Since), slog.Int("suppressed", s.suppressed), slog.Int("affected", max(1, len(s.resources)))}
 	}
 	maps.DeleteFunc(l.series, func(_ seriesKey, old *Series) bool { return now.Sub(old.logged) > maxIdle })
+	maps.DeleteFunc(l.recent, func(_ string, logged []time.Time) bool { return now.Sub(logged[len(logged)-1]) >= interval })
 	l.series[key] = &Series{Message: line.Message, Kind: s.Kind, Since: s.Since, logged: now, seen: now, resources: map[string]bool{line.Resource: true}}
 	return summary, true
 }

@@ -34,6 +34,18 @@ func TestDistinctErrorsAreBounded(t *testing.T) {
 	})
 }
 
+func TestOldMessagesAreForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := New()
+		l.Allow(Line{Message: "old"})
+		time.Sleep(time.Hour)
+		l.Allow(Line{Message: "new"})
+		if len(l.recent) != 1 || len(l.series) != 1 {
+			t.Errorf("%d messages and %d series remain", len(l.recent), len(l.series))
+		}
+	})
+}
+
 func TestFloodHidesNoOtherMessage(t *testing.T) {
 	l := New()
 	for i := range 100 {

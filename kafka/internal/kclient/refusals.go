@@ -44,7 +44,7 @@ func isCertificateAlert(err error) bool {
 	return ok && alert.Op == "remote error" && strings.Contains(alert.Err.Error(), "certificate")
 }
 
-// refusalMemory is how long a refusal explains other errors. A client that still needs the broker tries again sooner.
+// refusalMemory is how long a refusal or a failed dial explains other errors. A client that still needs the broker tries again sooner.
 const refusalMemory = 10 * time.Second
 
 // lastFailure is safe for concurrent use.

@@ -27,7 +27,7 @@ type Result struct {
 	Writes []state.Write
 	Bytes  int // Of Output and Writes.
 	Err    error
-	// Attempts counts the calls for a rejected record. It is small, because each record of a window has a Result.
+	// Attempts counts the calls for a rejected record. As an int32 it does not enlarge a Result.
 	Attempts int32
 	// Final means that no later record may start.
 	Final bool
