@@ -12,7 +12,7 @@
 // Prefer Open. Its steps are also available separately. [Connect] or [Configure] install a host policy that avoids Paxos
 // contention and frozen nodes. [CreateSchema] creates the tables, and [New] returns an ownership on them.
 //
-// If other code opens your session, give Open a copy of its configuration with a new host policy:
+// gocql sessions cannot share a host policy. To keep an existing session, give Open a copy of its configuration with a new policy:
 //
 //	cluster := *existing
 //	cluster.PoolConfig.HostSelectionPolicy = gocql.TokenAwareHostPolicy(gocql.RoundRobinHostPolicy())

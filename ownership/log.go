@@ -75,7 +75,7 @@ func (h logHook) OnTransition(e Transition) {
 	if e.Cause != nil {
 		attrs = append(attrs, slog.String(KeyCause, e.Cause.Error()))
 	}
-	if e.From == Held && errors.Is(e.Cause, ErrExpired) && e.Remaining < -time.Second { // A running process meets its deadline.
+	if e.From == Held && errors.Is(e.Cause, ErrExpired) && e.Remaining < -time.Second { // Only a paused process notices the expiry this late.
 		attrs = append(attrs, slog.Bool(keyPaused, true))
 	}
 	message := "tenure " + e.To.String()
@@ -89,7 +89,7 @@ func (h logHook) OnTransition(e Transition) {
 	default:
 		h.write(slog.LevelInfo, message, attrs...)
 	}
-	if e.To == Held { // That says nothing about failures of the work.
+	if e.To == Held { // Held ends an outage, but not a failure of the work.
 		ended := cmp.Or(h.limiter.End(tenure), h.limiter.End(resource, string(TroubleOutage)))
 		h.writeRecovery(ended, resource, e.Tenure.Owner())
 	}

@@ -35,7 +35,7 @@ var troubleFormats = map[TroubleKind]troubleFormat{
 	TroubleDataLoss:   {slog.LevelError, "the brokers have lost data", "log-messages", ungrouped},
 	TroubleCrash:      {slog.LevelWarn, "work starts slowly after a crash", "log-messages", ungrouped},
 	TroubleQuarantine: {slog.LevelError, "work is quarantined", "quarantined-shard", byResource},
-	TroubleJob:        {slog.LevelWarn, "a scheduled job has not completed", "overdue-job", ungrouped},
+	TroubleJob:        {slog.LevelWarn, "a scheduled job needs attention", "overdue-job", ungrouped},
 	TroubleWaiting:    {slog.LevelWarn, "a wait is unusually long", "log-messages", byCause},
 	TroubleLimit:      {slog.LevelWarn, "a limit slows the work", "log-messages", byCause},
 	TroubleConfig:     {slog.LevelWarn, "the configuration needs attention", "log-messages", ungrouped},
@@ -102,7 +102,7 @@ func (h logHook) writeRecovery(ended *loglimit.Series, resource string, owner Ow
 	h.write(slog.LevelWarn, "recovered", append(attrs, slog.String(keyAfter, ended.Message), slog.Time(loglimit.KeySince, ended.Since))...)
 }
 
-// writeOutage logs an event of another hook that an outage causes many times.
+// writeOutage logs a symptom of an outage that is not a TroubleEvent, such as a failed renewal.
 func (h logHook) writeOutage(message, resource string, err error, repeated slog.Level, attrs []slog.Attr) {
 	line := loglimit.Line{Message: message, Kind: string(TroubleOutage), Resource: resource, Cause: loglimit.Cause(err, resource)}
 	attrs = append(attrs, slog.String(KeyKind, line.Kind), slog.String(keyHelp, repairsPage+troubleFormats[TroubleOutage].section))

@@ -51,7 +51,7 @@ const (
 	TroubleCrash TroubleKind = "crash"
 	// TroubleQuarantine means that a partition or shard is held back. Err matches [ErrQuarantined].
 	TroubleQuarantine TroubleKind = "quarantine"
-	// TroubleJob means that a tick of a scheduled job has failed or was skipped.
+	// TroubleJob means that a tick of a scheduled job has failed, was skipped, or has an unknown result.
 	TroubleJob TroubleKind = "job"
 	// TroubleWaiting means that a wait is unusually long, such as that for a topic, an open transaction or a call.
 	TroubleWaiting TroubleKind = "waiting"
@@ -66,6 +66,8 @@ func TroubleKinds() []TroubleKind { return slices.Sorted(maps.Keys(troubleFormat
 
 // HookRecovery is called when a request or work succeeds after OnTrouble has reported its failure. It is not called if the
 // retries end first, as they do with their tenure, or for a claim, whose success goes to OnTransition.
+//
+// The work of a leader or shard reports no successes, so it counts as recovered when it has run for several seconds without an error.
 type HookRecovery interface {
 	OnRecovery(RecoveryEvent)
 }

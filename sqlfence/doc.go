@@ -14,8 +14,9 @@
 //     write whose connection fails three times after its function has started is NotApplied.
 //   - Any other error of the function is NotApplied, as is a commit that a deferred constraint or trigger refuses.
 //   - After any other error of the commit, the fence reads the outcome back.
-//   - The fence closes a read-only connection, and tries others until one reaches the primary. A function that commits leaves its
-//     session read-only, and a proxy that pools by transaction may pass that session to another client.
+//   - The fence closes a read-only connection, and tries others until one reaches the primary.
+//   - Do not commit inside the function. That leaves the database session read-only, and a proxy that pools by transaction may
+//     pass that session to another client.
 //   - A cancelled call can take half a second more to return. On MySQL and MariaDB, the fence kills its session through another
 //     connection. If it cannot, or the server refuses GET_LOCK, that session waits for its locks until innodb_lock_wait_timeout.
 //

@@ -7,7 +7,8 @@
 // password loses only its final line endings. The flags of a single command, such as --session-file, have no variables.
 //
 // The table of "holder" has the first 20 waiters. Its JSON has all of them in "waiters", or sets "waiters_unknown". While a revoked
-// owner may still run, "held" stays true. On Kafka "revoked" is then set. On Cassandra only --force sets it, with "revoked_until".
+// owner may still run, "held" stays true. On Kafka, every revocation also sets "revoked". On Cassandra, only "revoke --force"
+// does, and it adds "revoked_until".
 //
 // If a plain resource named SET/NUMBER is held, "holder" and "revoke" refer to it and not to the shard.
 //

@@ -6,12 +6,12 @@ import (
 	"log"
 	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/hookutil"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -21,32 +21,15 @@ import (
 	"github.com/tenure-go/tenure/ownership/shard"
 )
 
-type logText struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *logText) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *logText) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
-
 // captureDefaultLog makes slog.Default() record every level until the test ends.
-func captureDefaultLog(t *testing.T) *logText {
+func captureDefaultLog(t *testing.T) *testutil.Warnings {
 	previous, output, flags := slog.Default(), log.Writer(), log.Flags()
 	t.Cleanup(func() {
 		slog.SetDefault(previous)
 		log.SetOutput(output)
 		log.SetFlags(flags)
 	})
-	text := &logText{}
+	text := &testutil.Warnings{}
 	slog.SetDefault(slog.New(slog.NewTextHandler(text, &slog.HandlerOptions{Level: slog.LevelDebug})))
 	return text
 }

@@ -20,12 +20,12 @@ type Wait struct {
 	retries  Retries
 }
 
-// BeginWait reports nothing yet.
+// BeginWait starts to time a wait.
 func BeginWait(hooks ownership.Hooks, resource string, requestTimeout time.Duration) *Wait {
 	return &Wait{hooks: Resolve(hooks), resource: resource, began: time.Now(), interval: LongWait(requestTimeout)}
 }
 
-// Continue calls OnTrouble at most once in each LongWait after the first.
+// Continue calls OnTrouble when the wait has lasted LongWait, and again after each further LongWait.
 func (w *Wait) Continue(reason error) {
 	waited := time.Since(w.began)
 	due := int64(waited / w.interval)

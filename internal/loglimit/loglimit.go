@@ -1,6 +1,7 @@
 // Package loglimit keeps an outage from filling a log. The lines with the same message and cause form a series.
 //
-//  1. The first line of a series is logged, and then one a minute, which counts the lines and resources since the previous one.
+//  1. The first line of a series is logged. After that, one line a minute is logged, with the number of suppressed lines and of
+//     affected resources.
 //  2. A series ends when one of its resources recovers. A later line begins a new series, as it does after a quiet minute.
 //  3. At most 10 lines a minute have the same message, because errors can have any number of texts.
 package loglimit

@@ -9,13 +9,13 @@ import (
 	"testing"
 )
 
-// Warnings is the text of a log at level Warn. It is safe for concurrent use.
+// Warnings collects the text of a log. It is safe for concurrent use.
 type Warnings struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-// Logger returns a logger that writes to w.
+// Logger returns a logger at level Warn that writes to w.
 func (w *Warnings) Logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelWarn}))
 }

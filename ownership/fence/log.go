@@ -16,8 +16,8 @@ const (
 	KeyObserved = "observed"
 )
 
-// NewLogHook returns a [ownership.Hook] that writes every verdict to log. A stale one is a warning, and so is one a minute of the
-// unknown ones with the same cause. Other refusals and cancelled writes have the level Info, and the rest Debug.
+// NewLogHook returns a [ownership.Hook] that writes every verdict to log. Stale and Unknown are warnings, but Unknown
+// only once a minute for each cause. Other refusals and cancelled writes have the level Info, and the rest Debug.
 // A nil log means slog.Default() at the time of the call.
 func NewLogHook(log *slog.Logger) ownership.Hook {
 	if log == nil {
