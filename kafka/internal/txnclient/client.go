@@ -3,21 +3,16 @@
 package txnclient
 
 import (
-	"cmp"
 	"context"
-	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
-	"github.com/tenure-go/tenure/ownership"
 )
 
 // Client sends requests for all transactional ids of one consumer group. Each method makes one
@@ -43,95 +38,6 @@ type Client struct {
 
 	// Coordinators, if set, routes the requests of transactional ids. Set it if their number has no bound.
 	Coordinators *kclient.Coordinators
-}
-
-// Open connects and negotiates the transaction version.
-func Open(ctx context.Context, group string, timeout time.Duration, opts []kgo.Opt) (*Client, error) {
-	probe, err := kclient.New(timeout, opts)
-	if err != nil {
-		return nil, err
-	}
-	defer probe.Close()
-	c := &Client{Kgo: probe, Group: group, Timeout: timeout, History: new(History)}
-	resp, err := c.apiVersions(ctx)
-	if err != nil {
-		return nil, err
-	}
-	limit, _ := probe.OptValue(kgo.MaxVersions).(*kversion.Versions)
-	versions, err := c.negotiate(resp, cmp.Or(limit, kversion.Stable()))
-	if err != nil {
-		return nil, err
-	}
-	c.Kgo, err = kclient.New(timeout, opts, kgo.MaxVersions(versions), kgo.RetryTimeoutFn(func(key int16) time.Duration {
-		switch kmsg.Key(key) {
-		case kmsg.EndTxn, kmsg.TxnOffsetCommit, kmsg.AddPartitionsToTxn, kmsg.AddOffsetsToTxn, kmsg.InitProducerID, kmsg.OffsetCommit:
-			return time.Nanosecond // No hidden retries: the caller must know of every attempt.
-		}
-		return timeout
-	}))
-	return c, err
-}
-
-// Versions returns the option that gives another client the same request versions.
-func (c *Client) Versions() kgo.Opt {
-	versions, _ := c.Kgo.OptValue(kgo.MaxVersions).(*kversion.Versions)
-	return kgo.MaxVersions(versions)
-}
-
-func (c *Client) apiVersions(ctx context.Context) (*kmsg.ApiVersionsResponse, error) {
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "kgo", "1"
-	for backoff := Backoff(); ; {
-		resp, err := request[*kmsg.ApiVersionsResponse](ctx, c, c.Kgo, req)
-		if err == nil {
-			err = CodeError("ApiVersions", resp.ErrorCode)
-		}
-		if Classify(err) != Transient {
-			return resp, err
-		}
-		if cancelled := backoff.Wait(ctx); cancelled != nil {
-			return nil, fmt.Errorf("%w: %w", cancelled, err)
-		}
-	}
-}
-
-// negotiate sets V2 and returns the request versions to use, within the user's limit.
-func (c *Client) negotiate(resp *kmsg.ApiVersionsResponse, limit *kversion.Versions) (*kversion.Versions, error) {
-	brokers := kversion.FromApiVersionsResponse(resp)
-	supported := func(key kmsg.Key) int16 {
-		theirs, _ := brokers.LookupMaxKeyVersion(key.Int16())
-		ours, _ := limit.LookupMaxKeyVersion(key.Int16())
-		return min(theirs, ours)
-	}
-	// Fencing needs conditional epoch bumps (KIP-360) and generation checks on offsets (KIP-447).
-	for _, key := range []kmsg.Key{kmsg.InitProducerID, kmsg.TxnOffsetCommit} {
-		if supported(key) < 3 {
-			return nil, ownership.Invalid("the version of "+key.Name(), supported(key), "must be at least 3", "upgrade the brokers, or raise kgo.MaxVersions")
-		}
-	}
-	c.V2 = supported(kmsg.Produce) >= 12 && supported(kmsg.TxnOffsetCommit) >= 5 && supported(kmsg.EndTxn) >= 5 &&
-		slices.ContainsFunc(resp.FinalizedFeatures, func(f kmsg.ApiVersionsResponseFinalizedFeature) bool {
-			return f.Name == "transaction.version" && f.MaxVersionLevel >= 2
-		})
-	c.listsTransactions = brokers.HasKey(kmsg.ListTransactions.Int16()) && limit.HasKey(kmsg.ListTransactions.Int16())
-	logDirs, _ := brokers.LookupMaxKeyVersion(kmsg.DescribeLogDirs.Int16()) // Its version 5 identifies Kafka 4.3.
-	c.SkipsMarkers = logDirs >= 5 && brokers.HasKey(kmsg.DescribeProducers.Int16()) && limit.HasKey(kmsg.DescribeProducers.Int16())
-	// Later versions identify topics by id, or imply version 2 even if the cluster has not enabled it.
-	caps := map[kmsg.Key]int16{
-		kmsg.Produce: 11, kmsg.TxnOffsetCommit: 4, kmsg.EndTxn: 4, kmsg.AddPartitionsToTxn: 3, kmsg.OffsetCommit: 9, kmsg.OffsetFetch: 9, kmsg.Fetch: 12,
-	}
-	if c.V2 {
-		caps[kmsg.Produce], caps[kmsg.TxnOffsetCommit], caps[kmsg.EndTxn] = 12, 5, 5
-	}
-	versions := kversion.Stable()
-	versions.EachMaxKeyVersion(func(key, highest int16) {
-		highest = cmp.Or(caps[kmsg.Key(key)], highest)
-		if ours, ok := limit.LookupMaxKeyVersion(key); ok {
-			highest = min(highest, ours)
-		}
-		versions.SetMaxKeyVersion(key, highest)
-	})
-	return versions, nil
 }
 
 func request[R kmsg.Response](ctx context.Context, c *Client, to kmsg.Requestor, req kmsg.Request) (R, error) {
