@@ -19,10 +19,9 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(cluster.Run(m)) }
 
-// server is the cluster that the tests of this package share. The environment
-// chooses another: TENURE_TEST_VERSION, _NODES and _PAXOS.
+// server is the cluster that the tests of this package share. TENURE_TEST_NODES=1 reduces it to one node.
 func server() cluster.Cassandra {
-	c := cluster.Cassandra{Version: os.Getenv("TENURE_TEST_VERSION"), Paxos: os.Getenv("TENURE_TEST_PAXOS")}
+	var c cluster.Cassandra
 	_, _ = fmt.Sscan(os.Getenv("TENURE_TEST_NODES"), &c.Nodes)
 	return c
 }

@@ -173,7 +173,7 @@ func TestNoStartIsLostToAFrozenNode(t *testing.T) {
 }
 
 func TestOpenNeedsOnlyAnOwnersGrants(t *testing.T) {
-	servers := cluster.Cassandra{Version: server().Version, Paxos: server().Paxos, Nodes: 1, Auth: true}.ForTest(t)
+	servers := cluster.Cassandra{Nodes: 1, Auth: true}.ForTest(t)
 	cfg := cassandra.Config{Keyspace: fresh("granted"), Owner: "tester", AllowSingleReplica: true}
 	if err := startService(t.Context(), plain(servers), cfg, createStarts(cfg)); err != nil {
 		t.Fatal(err)

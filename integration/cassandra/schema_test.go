@@ -190,7 +190,7 @@ func TestConnectErrors(t *testing.T) {
 
 // Logins and permissions: what is missing is named, with what to grant.
 func TestPermissions(t *testing.T) {
-	secured := cluster.Cassandra{Version: server().Version, Paxos: server().Paxos, Nodes: 1, Auth: true}
+	secured := cluster.Cassandra{Nodes: 1, Auth: true}
 	c := secured.ForTest(t)
 	cfg := cassandra.Config{
 		Keyspace: fresh("secured"), Owner: "tester", Replication: map[string]int{dataCenter: 1}, AllowSingleReplica: true,

@@ -11,16 +11,16 @@ import (
 	"time"
 )
 
-// Cassandra describes the Cassandra servers that a test wants. The zero value is a three-node cluster of version 5.0.9
-// with Paxos v2 and no login. A cluster from the environment is taken as it is: only Auth is compared with it.
+// Cassandra describes the Cassandra servers that a test wants. The zero value is a three-node cluster of the selected
+// profile, without login. A cluster from the environment is taken as it is: only Auth is compared with it.
 type Cassandra struct {
-	// Version is a release 4.0.x, 4.1.x or 5.0.x; default 5.0.9.
+	// Version is a release 4.0.x, 4.1.x or 5.0.x; the default is the profile's.
 	Version string
 	// Nodes is 1 or 3; default 3. One node takes about 830 MB.
 	Nodes int
 	// DataCenters names the data centre of each node; default datacenter1. It needs JVM processes.
 	DataCenters [3]string
-	// Paxos is the server's paxos_variant: v1 or v2; default v2 (Cassandra's own is v1). 4.0 always uses v1.
+	// Paxos is the server's paxos_variant: v1 or v2; the default is the profile's. 4.0 always uses v1.
 	Paxos string
 	// Auth turns on PasswordAuthenticator and CassandraAuthorizer, with no cache in front of them: a GRANT holds from
 	// the next statement on. The superuser is cassandra, its password cassandra; logins are replicated to every node.
@@ -49,14 +49,18 @@ var release = regexp.MustCompile(`^(4\.[01]|5\.0)\.[0-9]+$`)
 
 // resolve returns cfg with its defaults filled in, or all its faults.
 func (cfg Cassandra) resolve() (Cassandra, error) {
+	defaults, err := selectedProfile()
+	if err != nil {
+		return cfg, err
+	}
 	if cfg.Version == "" {
-		cfg.Version = "5.0.9"
+		cfg.Version = defaults.cassandra
 	}
 	if cfg.Nodes == 0 {
 		cfg.Nodes = 3
 	}
 	if cfg.Paxos == "" {
-		cfg.Paxos = "v2"
+		cfg.Paxos = defaults.paxos
 	}
 	if cfg.CommitLogSync == "" {
 		cfg.CommitLogSync = "periodic"

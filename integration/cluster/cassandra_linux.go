@@ -67,7 +67,7 @@ func (cfg Cassandra) processes(ctx context.Context, say func(string, ...any)) (*
 		return servers, nil
 	}, say)
 	if err == nil && cfg.canMaintain() {
-		c.installer = newJVMInstaller(machine, cfg.Version, commonCassandra.Version, cfg.install)
+		c.installer = newJVMInstaller(machine, cfg.Version, profiles[defaultProfile].cassandra, cfg.install)
 	}
 	return c, err
 }

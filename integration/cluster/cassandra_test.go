@@ -83,8 +83,8 @@ func TestCassandraSurvivesFaults(t *testing.T) {
 			t.Errorf("node %d forgot another while it joined, and will never ask it for a change of the schema", i)
 		}
 	}
-	if v := setting(t, c, "paxos_variant"); v != "v2" {
-		t.Errorf("paxos_variant is %q, want v2", v)
+	if v := setting(t, c, "paxos_variant"); v != commonCassandra.Paxos {
+		t.Errorf("paxos_variant is %q, want %s", v, commonCassandra.Paxos)
 	}
 	if v := setting(t, c, "cas_contention_timeout"); v != "1500ms" {
 		t.Errorf("cas_contention_timeout is %q, want 1500ms", v)
@@ -164,7 +164,7 @@ func TestCassandra41(t *testing.T) {
 func TestCassandraLogin(t *testing.T) {
 	FullOnly(t)
 	for name, cfg := range map[string]Cassandra{
-		"5.0.9":  {Nodes: 1, Auth: true},
+		"5.0.9":  {Version: "5.0.9", Nodes: 1, Auth: true},
 		"4.1.10": {Version: "4.1.10", Nodes: 1, Auth: true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -5,7 +5,7 @@
 //	func TestMain(m *testing.M) { os.Exit(cluster.Run(m)) }
 //
 //	func TestTakeover(t *testing.T) {
-//		c := cluster.Cassandra{}.ForTest(t) // three nodes of 5.0.9, Paxos v2
+//		c := cluster.Cassandra{}.ForTest(t) // three nodes
 //		config := gocql.NewCluster(c.Addresses()...)
 //		...
 //		if c.CanFault() {
@@ -25,6 +25,13 @@
 //
 // With goleak: what this package runs is one goroutine from the first cluster to the last Close, however many nodes there
 // are. A check in one test begins with goleak.IgnoreCurrent() after ForTest; a check of the whole process comes after Run.
+//
+// # Profiles
+//
+// TENURE_PROFILE selects the servers of every test that names no version itself:
+//
+//	current   Kafka 4.4.0, Cassandra 5.0.9 and Paxos v2; the default
+//	older     Kafka 3.9.1, Cassandra 4.1.10 and Paxos v1, which is Cassandra's default
 //
 // # Where the servers come from
 //

@@ -14,6 +14,7 @@ import (
 )
 
 func TestResolve(t *testing.T) {
+	t.Setenv(profileVariable, "")
 	cfg, err := Cassandra{}.resolve()
 	testutil.Must(t, err)
 	if want := (Cassandra{Version: "5.0.9", Nodes: 3, Paxos: "v2", CommitLogSync: "periodic", HeapMiB: 512}); cfg != want {

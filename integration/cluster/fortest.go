@@ -29,6 +29,10 @@ type startOnce struct {
 //
 //	func TestMain(m *testing.M) { os.Exit(cluster.Run(m)) }
 func Run(m interface{ Run() int }) int {
+	if _, err := selectedProfile(); err != nil {
+		fmt.Println(err)
+		return 2
+	}
 	unsetClientVariables()
 	shared.mu.Lock()
 	shared.running, shared.clusters = true, map[any]*startOnce{}

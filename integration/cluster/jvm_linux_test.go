@@ -41,6 +41,7 @@ func fakes(t *testing.T, java, mvn string) (cache string) {
 		testutil.Must(t, os.Symlink(filepath.Join(filepath.Dir(sh), tool), filepath.Join(top, "bin", tool)))
 	}
 	t.Setenv(cassandraVariables.addresses, "")
+	t.Setenv(profileVariable, "")
 	t.Setenv(serversVariable, byJVM)
 	t.Setenv("JAVA_HOME", filepath.Join(top, "jdk"))
 	t.Setenv("PATH", filepath.Join(top, "bin"))

@@ -11,12 +11,13 @@ import (
 	"time"
 )
 
-// Kafka describes the Kafka brokers that a test wants. The zero value is three brokers of version 4.4.0, each a controller
+// Kafka describes the Kafka brokers that a test wants. The zero value is three brokers of the selected profile, each a controller
 // too (KRaft), without login. Topics are not created by themselves, groups begin without a delay, and accept sessions from
 // one second on. The node id of broker i is i. A cluster from the environment is taken as it is: only Auth is compared with
 // it.
 type Kafka struct {
-	// Version is a release 4.x.y or 3.9.y; default 4.4.0. A release 2.8.y starts as JVM processes with ZooKeeper, and without Auth.
+	// Version is a release 4.x.y or 3.9.y; the default is the profile's.
+	// A release 2.8.y starts as JVM processes with ZooKeeper, and without Auth.
 	Version string
 	// Brokers is 1 or 3; default 3. One takes about 450 MB. With three, topics have three replicas by default, and need
 	// two in sync.
@@ -47,8 +48,12 @@ func (cfg Kafka) usesZooKeeper() bool { return strings.HasPrefix(cfg.Version, "2
 
 // resolve returns cfg with its defaults filled in, or all its faults.
 func (cfg Kafka) resolve() (Kafka, error) {
+	defaults, err := selectedProfile()
+	if err != nil {
+		return cfg, err
+	}
 	if cfg.Version == "" {
-		cfg.Version = "4.4.0"
+		cfg.Version = defaults.kafka
 	}
 	if cfg.Brokers == 0 {
 		cfg.Brokers = 3

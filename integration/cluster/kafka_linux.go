@@ -49,7 +49,7 @@ func (cfg Kafka) processes(ctx context.Context, say func(string, ...any)) (*Clus
 	}, say)
 	if err == nil && cfg.canMaintain() {
 		brokers := kafkaInstaller{cfg: cfg, clusterID: id, controllers: machine.addresses()}
-		c.installer = newJVMInstaller(machine, cfg.Version, commonKafka.Version, brokers.install)
+		c.installer = newJVMInstaller(machine, cfg.Version, profiles[defaultProfile].kafka, brokers.install)
 	}
 	return c, err
 }

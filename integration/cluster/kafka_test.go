@@ -17,6 +17,7 @@ import (
 )
 
 func TestResolveKafka(t *testing.T) {
+	t.Setenv(profileVariable, "")
 	cfg, err := Kafka{}.resolve()
 	testutil.Must(t, err)
 	if want := (Kafka{Version: "4.4.0", Brokers: 3, HeapMiB: 384}); cfg != want {
@@ -131,7 +132,7 @@ func TestKafkaSurvivesFaults(t *testing.T) {
 	c := startKafka(t, Kafka{BrokerSession: 3 * time.Second})
 	c.StartedOnly(t, "freezes and kills servers")
 	t.Logf("started in %.1fs", time.Since(began).Seconds())
-	if want := ", Kafka 4.4.0, 3 nodes on "; !strings.Contains(c.Chosen(), want) {
+	if want := ", Kafka " + commonKafka.Version + ", 3 nodes on "; !strings.Contains(c.Chosen(), want) {
 		t.Errorf("chosen: %s, want ...%s...", c.Chosen(), want)
 	}
 	admin := client(t, c, "", "")

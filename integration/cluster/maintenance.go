@@ -13,7 +13,7 @@ type Change struct {
 	// NewAddress gives the node an address that no node has had. A KRaft controller keeps listening on its first address,
 	// because the voters are static.
 	NewAddress bool
-	// Upgrade runs the default version of [Cassandra] or [Kafka]. It does not raise Kafka's feature levels.
+	// Upgrade runs the version of the profile "current". It does not raise Kafka's feature levels.
 	Upgrade bool
 	// EmptyDisk deletes the node's data. A broker keeps its id. A Cassandra node replaces its former self with
 	// replace_address_first_boot, which the other nodes refuse until they see it down.

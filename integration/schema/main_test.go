@@ -32,7 +32,7 @@ type fixture struct {
 
 func newFixture(t *testing.T, schema ...string) *fixture {
 	testutil.EverySecondShare(t, testutil.Even)
-	node := cluster.Cassandra{Version: os.Getenv("TENURE_TEST_VERSION"), Nodes: 1, Auth: true}
+	node := cluster.Cassandra{Nodes: 1, Auth: true}
 	f := &fixture{T: t, cluster: node.ForTest(t), keyspace: fmt.Sprint("schema_", time.Now().UnixMicro())}
 	f.db = f.connect(f.cluster.Credentials())
 	f.exec("CREATE KEYSPACE "+f.keyspace+" WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}", cassandra.CreateJournalTable(f.keyspace))

@@ -1,0 +1,29 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+)
+
+// profileVariable selects the servers of every test that names no version itself.
+const profileVariable = "TENURE_PROFILE"
+
+const defaultProfile = "current"
+
+// A profile holds the defaults of [Kafka.Version], [Cassandra.Version] and [Cassandra.Paxos].
+type profile struct{ kafka, cassandra, paxos string }
+
+var profiles = map[string]profile{
+	defaultProfile: {kafka: "4.4.0", cassandra: "5.0.9", paxos: "v2"},
+	"older":        {kafka: "3.9.1", cassandra: "4.1.10", paxos: "v1"},
+}
+
+func selectedProfile() (profile, error) {
+	name := cmp.Or(os.Getenv(profileVariable), defaultProfile)
+	selected, ok := profiles[name]
+	if !ok {
+		return profile{}, fmt.Errorf("cluster: %s is %q: it must be current or older", profileVariable, name)
+	}
+	return selected, nil
+}
