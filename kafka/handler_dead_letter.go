@@ -42,13 +42,14 @@ const (
 	maxErrorHeader    = 1000 // In characters.
 )
 
-// checkDeadLetterTopic finds a missing topic or ACL before the first bad record does. A topic that was just created may
-// need a moment to reach every broker.
+// checkDeadLetterTopic names the topic to the fence, and finds a missing topic or ACL before the first bad record does. A topic
+// that was just created may need a moment to reach every broker.
 func (w *Worker) checkDeadLetterTopic(ctx context.Context) error {
 	topic := w.cfg.DeadLetterTopic
 	if topic == "" {
 		return nil
 	}
+	w.fence.SetDeadLetterTopic(topic)
 	deadline := time.Now().Add(w.client.Timeout / 2)
 	for backoff := txnclient.Backoff(); ; {
 		_, err := w.client.Partitions(ctx, topic, 0)

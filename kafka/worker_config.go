@@ -44,7 +44,8 @@ type WorkerConfig struct {
 	MaxAttempts int
 	// DeadLetterTopic receives a record that has failed MaxAttempts times or whose output is invalid, in the transaction
 	// that commits its offset. The errors that [ErrRetry] describes never send a record there. The topic must exist, and
-	// must not be compacted. Default: none.
+	// must not be compacted. If the partitioner fails on a dead letter, the default one places it. If a dead letter makes a
+	// produce hook panic, it is written as that hook has left it. Default: none.
 	DeadLetterTopic string
 	// MaxConsecutiveRejections limits the dead letters of an outage that looks like bad records. In each partition, a dead letter
 	// without [ErrBadRecord] adds one to a count, and three successes take one off. At the limit, the next failing record blocks

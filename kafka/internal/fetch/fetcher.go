@@ -115,8 +115,12 @@ func New(client *txnclient.Client, cfg Config, opts []kgo.Opt) (*Fetcher, error)
 	if cfg.ExternalOffsets {
 		overrides = append(overrides, kgo.ConsumeResetOffset(kgo.NoResetOffset()))
 	}
-	start, _ := client.Kgo.OptValue(kgo.ConsumeStartOffset).(kgo.Offset)
-	pools, _ := client.Kgo.OptValue(kgo.WithPools).([]kgo.Pool)
+	settings, err := kclient.SettingsOf(opts)
+	if err != nil {
+		return nil, err
+	}
+	start, _ := settings.OptValue(kgo.ConsumeStartOffset).(kgo.Offset)
+	pools, _ := settings.OptValue(kgo.WithPools).([]kgo.Pool)
 	f := &Fetcher{
 		client: client, topics: slices.Clone(cfg.Topics), externalOffsets: cfg.ExternalOffsets, startOffset: parseStartOffset(start),
 		needsOffsets:   cfg.NeedsOffsets,
@@ -126,21 +130,20 @@ func New(client *txnclient.Client, cfg Config, opts []kgo.Opt) (*Fetcher, error)
 		pooled:         len(pools) > 0,
 		copyAll:        len(pools) > 0 && cfg.CannotRecycle,
 		maxBuffered:    cfg.MaxBuffered,
-		keepMarkers:    client.Kgo.OptValue(kgo.KeepControlRecords) == true,
+		keepMarkers:    settings.OptValue(kgo.KeepControlRecords) == true,
 		startRequested: make(chan struct{}, 1), refreshed: make(chan map[string]Topic, 1),
 		firstSeen: map[string]Topic{}, active: map[txnclient.TopicPartition]*Stream{},
 	}
 	if !cfg.ExternalOffsets {
-		f.reset = skippingReset(client.Kgo)
+		f.reset = skippingReset(settings)
 	}
 	if f.reset != nil {
 		overrides = append(overrides, kgo.ConsumeResetOffset(defaultReset))
 	}
 	f.budget.total = cfg.MaxBufferedBytes
-	f.meter = newMeter(f.budget.forFetches(), client.Kgo)
-	f.opts = slices.Concat(defaults, opts, overrides)
+	f.meter = newMeter(f.budget.forFetches(), settings)
+	f.opts = slices.Concat(defaults, kclient.InputOptions(opts), overrides)
 	metered := []kgo.Opt{kclient.Main(), kgo.WithHooks(f.meter, &f.hooks), kgo.WithDecompressor(f.meter), kclient.Recovery(client.Timeout, opts)}
-	var err error
 	if f.cl, err = kclient.NewSharing(f.opts, metered...); err != nil {
 		return nil, ownership.Invalid("opts", "refused by kgo", "must be valid kgo options", err.Error())
 	}

@@ -2,16 +2,19 @@ package kclient
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/usercode"
 )
 
 // Producer has the producer options that a user has set. A field is zero if its option is not set.
 type Producer struct {
-	Topic         string
-	Partitioner   kgo.Partitioner
-	Compressor    kgo.Compressor
-	MaxBatchBytes int
+	Topic       string
+	Partitioner kgo.Partitioner
+	Compressor  kgo.Compressor
+	BatchLimits *BatchLimits
 }
 
 // CompressByDefault makes kgo's default compression explicit, so that ProducerOf finds it. The user's options override it.
@@ -19,22 +22,45 @@ func CompressByDefault(users []kgo.Opt) []kgo.Opt {
 	return slices.Concat([]kgo.Opt{kgo.ProducerBatchCompression(kgo.SnappyCompression())}, users)
 }
 
-// ProducerOf reads the options from a client that was made from them. It leaves out kgo's defaults.
-func ProducerOf(cl *kgo.Client, users []kgo.Opt) (p Producer) {
-	has := func(option kgo.Opt) bool {
-		wanted := sourceOf(option)
-		return wanted != source{} && slices.ContainsFunc(users, func(opt kgo.Opt) bool { return sourceOf(opt) == wanted })
+// ProducerOf reads options that [CheckOptions] has accepted. It leaves out kgo's defaults.
+func ProducerOf(_ *kgo.Client, users []kgo.Opt) (p Producer) {
+	settings, err := SettingsOf(users)
+	if err != nil {
+		return p
 	}
-	p.Topic, _ = cl.OptValue(kgo.DefaultProduceTopic).(string)
-	if has(kgo.RecordPartitioner(nil)) {
-		p.Partitioner, _ = cl.OptValue(kgo.RecordPartitioner).(kgo.Partitioner)
+	p.Topic, _ = settings.OptValue(kgo.DefaultProduceTopic).(string)
+	if slices.ContainsFunc(users, oneOf(kgo.RecordPartitioner(nil))) {
+		p.Partitioner, _ = settings.OptValue(kgo.RecordPartitioner).(kgo.Partitioner)
 	}
-	if has(kgo.ProducerBatchCompression()) || has(kgo.WithCompressor(nil)) {
-		p.Compressor, _ = cl.OptValue(kgo.WithCompressor).(kgo.Compressor) // kgo makes one from the codecs.
+	if slices.ContainsFunc(users, oneOf(kgo.ProducerBatchCompression(), kgo.WithCompressor(nil))) {
+		p.Compressor, _ = settings.OptValue(kgo.WithCompressor).(kgo.Compressor) // kgo makes one from the codecs.
 	}
-	if has(kgo.ProducerBatchMaxBytes(0)) {
-		bytes, _ := cl.OptValue(kgo.ProducerBatchMaxBytes).(int32)
-		p.MaxBatchBytes = int(bytes)
+	if slices.ContainsFunc(users, isBatchLimit) {
+		limitOf, _ := settings.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32)
+		p.BatchLimits = &BatchLimits{limitOf: limitOf, byTopic: map[string]int{}}
 	}
 	return p
+}
+
+// BatchLimits calls the function of kgo.ProducerBatchMaxBytesFn once for each topic, and never concurrently.
+type BatchLimits struct {
+	mu      sync.Mutex
+	limitOf func(topic string) int32
+	byTopic map[string]int
+}
+
+// Of returns a topic's limit. It returns 0 if l is nil, or if the function panics.
+func (l *BatchLimits) Of(topic string) int {
+	if l == nil {
+		return 0
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, known := l.byTopic[topic]; !known {
+		_ = usercode.Recover(func() error {
+			l.byTopic[topic] = int(l.limitOf(topic))
+			return nil
+		})
+	}
+	return l.byTopic[topic]
 }

@@ -48,9 +48,9 @@ var refusedOptions = []struct {
 	{"RebalanceTimeout", differs(60 * time.Second), "must not be set: Tenure manages it", "set Config.RebalanceTimeout"},
 	{"HeartbeatInterval", differs(3 * time.Second), "must not be set: Tenure manages it", "set Config.Timing.RenewEvery"},
 	{"DisableIdempotentWrite", isSet, "must not be used: retries could duplicate and reorder claims", "remove it"},
-	{"DefaultProduceTopicAlways", isSet, "must not be used: claims would go to that topic", "remove it"},
-	{"ManualFlushing", isSet, "must not be used: claims would never be sent", "remove it"},
-	{"StopProducerOnDataLossDetected", isSet, "must not be used: one data loss would block all later claims", "remove it"},
+	{"DefaultProduceTopicAlways", isSet, "must not be used: dead letters would go to that topic", "remove it"},
+	{"ManualFlushing", isSet, "must not be used: Tenure sends each write itself", "remove it"},
+	{"StopProducerOnDataLossDetected", isSet, "must not be used: Tenure handles lost records itself", "remove it"},
 	{"WithContext", isSet, "must not be used: a context that ends would stop the client without ending tenures first", "call Close"},
 }
 
@@ -86,6 +86,11 @@ func foreignBalancers(value []any) bool {
 		balancers[0].ProtocolName() != kgo.CooperativeStickyBalancer().ProtocolName()
 }
 
+// offline keeps a client from connecting.
+var offline = []kgo.Opt{kgo.WithLogger(nil), kgo.DisableClientMetrics(), kgo.DialTLSConfig(nil), kgo.Dialer(func(context.Context, string, string) (net.Conn, error) {
+	return nil, errors.New("this client only validates options")
+})}
+
 // CheckOptions reports every refused option, and the first that kgo itself rejects. It reads them from a
 // short-lived client that never connects.
 func CheckOptions(opts []kgo.Opt) error { return checkOptions(opts, false) }
@@ -99,9 +104,6 @@ func checkOptions(opts []kgo.Opt, worker bool) error {
 			return ownership.Invalid(fmt.Sprintf("opts[%d]", i), "nil", "must not be nil", "remove it")
 		}
 	}
-	offline := []kgo.Opt{kgo.WithLogger(nil), kgo.DisableClientMetrics(), kgo.DialTLSConfig(nil), kgo.Dialer(func(context.Context, string, string) (net.Conn, error) {
-		return nil, errors.New("this client only validates options")
-	})}
 	// kgo rejects group options without a group, so try with one too.
 	for _, extra := range [][]kgo.Opt{nil, {kgo.ConsumerGroup("probe")}} {
 		reader := &optionReader{grouped: extra != nil, worker: worker}
@@ -117,9 +119,13 @@ func checkOptions(opts []kgo.Opt, worker bool) error {
 
 func validateOptions(opts, extra []kgo.Opt) error {
 	if err := kgo.ValidateOpts(slices.Concat(opts, extra)...); err != nil {
-		return ownership.Invalid("opts", "refused by kgo", "must be valid kgo options", err.Error())
+		return refusalOfKgo(err)
 	}
 	return nil
+}
+
+func refusalOfKgo(err error) error {
+	return ownership.Invalid("opts", "refused by kgo", "must be valid kgo options", err.Error())
 }
 
 // optionReader reads the options in OnNewClient, before kgo fills in its default callbacks.

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/kafka/internal/checkpoint"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
@@ -48,7 +49,7 @@ func (c Config) withOptions(p kclient.Producer) Config {
 		c.Partitioner = p.Partitioner
 	}
 	if c.MaxBatchBytes == 0 { // A lower limit would refuse records that earlier releases have accepted.
-		c.MaxBatchBytes = max(p.MaxBatchBytes, defaultMaxBatchBytes)
+		c.MaxBatchBytes = max(p.BatchLimits.Of(""), defaultMaxBatchBytes)
 	}
 	return c
 }
@@ -59,9 +60,6 @@ func (c Config) withDefaults(ttl time.Duration) Config {
 	}
 	if c.MaxBatchBytes == 0 {
 		c.MaxBatchBytes = defaultMaxBatchBytes
-	}
-	if c.Partitioner == nil {
-		c.Partitioner = kgo.StickyKeyPartitioner(nil)
 	}
 	return c
 }
@@ -108,6 +106,12 @@ type Fence struct {
 	shared         *sharedQueue               // Nil unless the Writers share transactions.
 	idleQueries    *groupcommit.Queue[string] // Set with shared.
 
+	batchLimits     *kclient.BatchLimits // They can raise cfg.MaxBatchBytes for single records, unless the user has set that.
+	deadLetterTopic string
+
+	partitioning sync.Mutex // Guards partitioners. It is locked before a Writer's mu.
+	partitioners map[string]*userPartitioner
+
 	mu        sync.Mutex // Orders additions to senders before Close waits.
 	closeOnce sync.Once
 }
@@ -130,7 +134,11 @@ func Open(ctx context.Context, group Group, cfg Config, opts ...kgo.Opt) (*Fence
 	}
 	options := kclient.ProducerOf(f.client.Kgo, opts)
 	f.cfg = cfg.withOptions(options).withDefaults(group.Timing.TTL)
-	f.recordHooks = newProduceHooks(f.client)
+	if cfg.MaxBatchBytes == 0 {
+		f.batchLimits = options.BatchLimits
+	}
+	f.partitioners = map[string]*userPartitioner{}
+	f.recordHooks = newProduceHooks(f.client, f.isDeadLetterTopic)
 	f.defaultTopic = options.Topic
 	f.compressor = options.Compressor
 	if len(cfg.Compression) > 0 {
@@ -141,7 +149,18 @@ func Open(ctx context.Context, group Group, cfg Config, opts ...kgo.Opt) (*Fence
 	f.checkpoints = checkpoint.NewTopic(group.Checkpoints, f.client, opts)
 	f.formerSlots.lookup = newSharedRequest()
 	f.running, f.stop = context.WithCancelCause(context.Background())
+	if warning := kclient.IgnoredOptions(opts); warning != nil {
+		hookutil.Report(f.hooks, ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: group.Name, Attempt: 1, Err: warning})
+	}
 	return f, nil
+}
+
+// SetDeadLetterTopic names the topic whose records are written even if they make the user's partitioner or hooks fail. Call it
+// before the first takeover.
+func (f *Fence) SetDeadLetterTopic(topic string) { f.deadLetterTopic = topic }
+
+func (f *Fence) isDeadLetterTopic(topic string) bool {
+	return topic != "" && topic == f.deadLetterTopic
 }
 
 // ShareTransactions lets commits with an offset share transactions; see sharedQueue. Call it before the first takeover.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
@@ -19,10 +20,12 @@ type produceHooks struct {
 	plugins  *kclient.Plugins
 	buffered []kgo.HookProduceRecordBuffered
 	exist    bool
+
+	isDeadLetterTopic func(string) bool
 }
 
-func newProduceHooks(client *txnclient.Client) produceHooks {
-	p := produceHooks{client: client, plugins: kclient.PluginsOf(client.Kgo)}
+func newProduceHooks(client *txnclient.Client, isDeadLetterTopic func(string) bool) produceHooks {
+	p := produceHooks{client: client, plugins: kclient.PluginsOf(client.Kgo), isDeadLetterTopic: isDeadLetterTopic}
 	p.buffered = kclient.Hooks[kgo.HookProduceRecordBuffered](p.plugins)
 	partitioned := kclient.Hooks[kgo.HookProduceRecordPartitioned](p.plugins)
 	unbuffered := kclient.Hooks[kgo.HookProduceRecordUnbuffered](p.plugins)
@@ -62,7 +65,11 @@ func (p produceHooks) before(ctx context.Context, records []*kgo.Record) ([]kgo.
 				r.Context = ctx
 			}
 			for _, h := range p.buffered {
-				h.OnProduceRecordBuffered(r)
+				if !p.isDeadLetterTopic(r.Topic) {
+					h.OnProduceRecordBuffered(r)
+				} else if err := bufferDeadLetter(h, r); err != nil {
+					return err
+				}
 			}
 			snapshots = append(snapshots, *r)
 		}
@@ -72,6 +79,18 @@ func (p produceHooks) before(ctx context.Context, records []*kgo.Record) ([]kgo.
 		err = fmt.Errorf("a kgo hook: %w", err)
 	}
 	return snapshots, err
+}
+
+// bufferDeadLetter ignores a panic that the bad record has caused, because it would recur forever.
+func bufferDeadLetter(h kgo.HookProduceRecordBuffered, r *kgo.Record) error {
+	err := usercode.Recover(func() error {
+		h.OnProduceRecordBuffered(r)
+		return nil
+	})
+	if blame.Classify(err, nil) != blame.Outage {
+		return nil
+	}
+	return err
 }
 
 func (p produceHooks) after(ctx context.Context, r *kgo.Record, err error) {

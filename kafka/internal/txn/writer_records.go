@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -61,7 +62,7 @@ func (f *Fence) checkRecords(records []*kgo.Record) (errs []error) {
 				validTopic = r.Topic
 			}
 		}
-		if n := txnclient.RecordSize(r) + txnclient.BatchHeaderSize; n > f.cfg.MaxBatchBytes {
+		if n := txnclient.RecordSize(r) + txnclient.BatchHeaderSize; n > f.cfg.MaxBatchBytes && n > f.batchLimits.Of(r.Topic) {
 			errs = append(errs, f.tooLarge(field(""), n))
 		}
 		if !r.Timestamp.IsZero() && (r.Timestamp.Before(noTimestamp) || r.Timestamp.Year() > 9999) {
@@ -74,7 +75,7 @@ func (f *Fence) checkRecords(records []*kgo.Record) (errs []error) {
 // checkInternal validates the size of records whose content is the user's.
 func (f *Fence) checkInternal(records []*kgo.Record) error {
 	for _, r := range records {
-		if n := txnclient.RecordSize(r) + txnclient.BatchHeaderSize; n > f.cfg.MaxBatchBytes {
+		if n := txnclient.RecordSize(r) + txnclient.BatchHeaderSize; n > f.cfg.MaxBatchBytes && n > f.batchLimits.Of(r.Topic) {
 			return f.tooLarge("an entry of topic "+r.Topic, n)
 		}
 	}
@@ -90,7 +91,7 @@ func (f *Fence) tooLarge(field string, bytes int) error {
 func (w *Writer) newCall(ctx context.Context, payload write, maxAge time.Duration) (*writeCall, error) {
 	c := &writeCall{Value: payload, Size: groupcommit.Size{Rows: len(payload.records)}}
 	var errs []error
-	topics := map[string][]txnclient.Replicas{}
+	topics := map[string]topicLayout{}
 	for i, r := range payload.records {
 		c.Bytes += txnclient.RecordSize(r)
 		if !startsTopic(payload.records, i) {
@@ -99,8 +100,9 @@ func (w *Writer) newCall(ctx context.Context, payload write, maxAge time.Duratio
 		if _, seen := topics[r.Topic]; seen || len(errs) >= maxErrors {
 			continue
 		}
-		var err error
-		if topics[r.Topic], err = w.f.client.Partitions(ctx, r.Topic, maxAge); errors.Is(err, ownership.ErrInvalid) || txnclient.Classify(err) == txnclient.Rejected {
+		replicas, err := w.f.client.Partitions(ctx, r.Topic, maxAge)
+		topics[r.Topic] = layoutOf(replicas)
+		if errors.Is(err, ownership.ErrInvalid) || txnclient.Classify(err) == txnclient.Rejected {
 			errs = append(errs, err)
 		} else if err != nil {
 			return nil, outageError{err}
@@ -112,18 +114,48 @@ func (w *Writer) newCall(ctx context.Context, payload write, maxAge time.Duratio
 	return c, usercode.Recover(func() error { return w.partition(&c.Value, topics) })
 }
 
+type topicLayout struct {
+	replicas []txnclient.Replicas
+	writable []int // The partitions with a leader, or nil if all or none have one.
+}
+
+func layoutOf(replicas []txnclient.Replicas) topicLayout {
+	layout := topicLayout{replicas: replicas}
+	if slices.ContainsFunc(replicas, func(r txnclient.Replicas) bool { return r.Leader < 0 }) {
+		for at, r := range replicas {
+			if r.Leader >= 0 {
+				layout.writable = append(layout.writable, at)
+			}
+		}
+	}
+	return layout
+}
+
+// chooseWritable passes on a choice beyond the writable partitions, which the caller then checks.
+func (l topicLayout) chooseWritable(p kgo.TopicPartitioner, r *kgo.Record) int {
+	i := p.Partition(r, len(l.writable))
+	if i < 0 || i >= len(l.writable) {
+		return i
+	}
+	return l.writable[i]
+}
+
 // startsTopic reports whether a record has another topic than the one before it.
 func startsTopic(records []*kgo.Record, i int) bool {
 	return i == 0 || records[i].Topic != records[i-1].Topic
 }
 
 // partition sets the timestamp and chooses the partition of each record.
-func (w *Writer) partition(call *write, topics map[string][]txnclient.Replicas) error {
+func (w *Writer) partition(call *write, topics map[string]topicLayout) error {
 	var errs []error
-	var replicas []txnclient.Replicas
+	var topic topicLayout
 	var partitioner kgo.TopicPartitioner
 	now := time.UnixMilli(time.Now().UnixMilli())
 	call.partitions = make([]txnclient.TopicPartition, len(call.records))
+	if w.f.cfg.Partitioner != nil && len(call.records) > call.internal {
+		w.f.partitioning.Lock()
+		defer w.f.partitioning.Unlock()
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i, r := range call.records {
@@ -134,15 +166,19 @@ func (w *Writer) partition(call *write, topics map[string][]txnclient.Replicas) 
 		}
 		newTopic := startsTopic(call.records, i)
 		if newTopic {
-			replicas = topics[r.Topic]
+			topic = topics[r.Topic]
 		}
-		n := len(replicas)
+		n := len(topic.replicas)
 		at := int(r.Partition)
 		if i < len(call.records)-call.internal {
 			if newTopic {
 				partitioner = w.partitionerOf(r.Topic)
 			}
-			at = choosePartition(partitioner, r, n)
+			if topic.writable == nil || partitioner.RequiresConsistency(r) {
+				at = partitioner.Partition(r, n)
+			} else {
+				at = topic.chooseWritable(partitioner, r)
+			}
 		}
 		if at < 0 || at >= n {
 			err := ownership.Invalid(fmt.Sprintf("records[%d].Partition", i), at,
@@ -158,7 +194,7 @@ func (w *Writer) partition(call *write, topics map[string][]txnclient.Replicas) 
 			}
 			continue
 		}
-		if replicas[at].Leader < 0 { // Wait outside the queue, so that other writes go on.
+		if topic.replicas[at].Leader < 0 { // Wait outside the queue, so that other writes go on.
 			return outageError{fmt.Errorf("%s: %w", slotname.Join(r.Topic, int32(at)), kerr.LeaderNotAvailable)}
 		}
 		call.partitions[i] = txnclient.TopicPartition{Topic: r.Topic, Partition: int32(at)}
@@ -169,27 +205,9 @@ func (w *Writer) partition(call *write, topics map[string][]txnclient.Replicas) 
 // partitionerOf requires mu.
 func (w *Writer) partitionerOf(topic string) kgo.TopicPartitioner {
 	if w.partitioners[topic] == nil {
-		w.partitioners[topic] = w.f.cfg.Partitioner.ForTopic(topic)
+		w.partitioners[topic] = w.f.partitionerOf(topic)
 	}
 	return w.partitioners[topic]
-}
-
-// choosePartition asks a partitioner for one of n partitions.
-func choosePartition(p kgo.TopicPartitioner, r *kgo.Record, n int) int {
-	if by, ok := p.(kgo.TopicBackupPartitioner); ok { // Its Partition method panics.
-		return by.PartitionByBackup(r, n, &noBackup{left: n})
-	}
-	return p.Partition(r, n)
-}
-
-// noBackup tells load-aware partitioners that no records are buffered.
-type noBackup struct{ left int }
-
-func (b *noBackup) Rem() int { return b.left }
-
-func (b *noBackup) Next() (partition int, waiting int64) {
-	b.left--
-	return b.left, 0
 }
 
 // rotatePartitioners tells sticky partitioners that later records go into new batches.
