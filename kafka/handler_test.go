@@ -2,6 +2,8 @@ package kafka
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -150,6 +152,7 @@ func TestOutageMakesNoDeadLetter(t *testing.T) {
 		"MySQL":         fail(errors.New("Error 1040 (08004): Too many connections")),
 		"missing topic": func() ([]*kgo.Record, error) { return []*kgo.Record{{Topic: "missing"}}, nil },
 		"closed gocql":  fail(errors.New("session has been closed")),
+		"certificate":   fail(&tls.CertificateVerificationError{Err: x509.CertificateInvalidError{Reason: x509.Expired}}),
 		"proxy":         fail(io.EOF),
 		"Goexit":        func() ([]*kgo.Record, error) { runtime.Goexit(); return nil, nil },
 	} {

@@ -7,7 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/testutil"
 )
@@ -37,6 +40,57 @@ func TestTuningDoesNotReachTheClaimsLog(t *testing.T) {
 				if took := time.Since(began); took > 500*time.Millisecond {
 					t.Errorf("five locks took %v", took)
 				}
+			})
+		})
+	}
+}
+
+func TestVerifyDoesNotWaitForFetchMinBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.produce(1, 0, 10)
+		testutil.Must(t, w.cluster.MoveTopicPartition("work", 0, 0))
+		testutil.Must(t, w.cluster.MoveTopicPartition("work", 0, 1))
+		w.produce(1, 10, 10)
+		owned := make(chan *Partition, 1)
+		w.startWorker("a", func(c *WorkerConfig) {
+			c.ExternalOffsets = true
+			c.Work = func(ctx context.Context, p *Partition) error {
+				owned <- p
+				<-ctx.Done()
+				return nil
+			}
+		}, kgo.FetchMinBytes(1<<20), kgo.FetchMaxWait(30*time.Second))
+		w.wantVerified(<-owned, "0@4 1@8", "2@4")
+	})
+}
+
+func TestRetriableFetchErrorDoesNotFailTheWork(t *testing.T) {
+	withOutputs(t, 1, func(t *testing.T, w *world) {
+		w.produce(1, 0, 3)
+		w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Topic: "work", Err: kerr.UnknownTopicID, Count: 1})
+		a := w.startWorker("a", handling(forward), kgo.KeepRetryableFetchErrors())
+		w.untilCommitted(1, 3)
+		if n := a.node.heard("fetching"); n > 0 {
+			t.Errorf("%d failures", n)
+		}
+	})
+}
+
+func TestConsumerOptionsLeaveTheOutputExact(t *testing.T) {
+	for name, opts := range map[string][]kgo.Opt{
+		"no prefetch":   {kgo.MaxConcurrentFetches(0)},
+		"small fetches": {kgo.MaxConcurrentFetches(1), kgo.FetchMaxBytes(1), kgo.FetchMaxPartitionBytes(1), kgo.BrokerMaxReadBytes(64 << 10)},
+		"large fetches": {kgo.FetchMinBytes(1 << 20), kgo.FetchMaxWait(20 * time.Second), kgo.FetchMaxBytes(200 << 20), kgo.BrokerMaxReadBytes(300 << 20)},
+		"no retries":    {kgo.RequestRetries(0), kgo.RetryTimeout(time.Millisecond), kgo.ConnIdleTimeout(time.Second)},
+		"placement":     {kgo.Rack("r"), kgo.BalanceRacks(), kgo.DisableFetchSessions(), kgo.ConsumePreferringLagFn(kgo.PreferLagAt(1))},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOutputs(t, 3, func(t *testing.T, w *world) {
+				w.produce(3, 0, 10)
+				w.startWorker("a", handling(forward), opts...)
+				w.untilCommitted(3, 10)
+				w.wantCopies("out", offsetsBelow(10)...)
 			})
 		})
 	}

@@ -61,11 +61,14 @@ func ClassifyWrite(err error, r *kgo.Record) Cause {
 // classify applies the first rule that fits. Types come before texts, because a text can quote the record.
 func classify(err error, r *kgo.Record) Cause {
 	if panicked, ok := errors.AsType[*usercode.PanicError](err); ok && !errors.Is(err, ErrBadRecord) {
+		if panicked.Cause == nil { // The value is no error, but log.Panic passes the text of one.
+			return recordIf(!isConnectionFailure(panicked))
+		}
 		err = panicked.Cause
 	}
 	tree := flatten(err)
 	switch {
-	case err == nil: // The value of a panic is no error.
+	case err == nil:
 		return Record
 	case errors.Is(err, ErrBadRecord):
 		return Marked
@@ -85,7 +88,7 @@ func classify(err error, r *kgo.Record) Cause {
 	switch {
 	case matchesText(tree, invalidArgumentText):
 		return Record
-	case matchesText(tree, outageText):
+	case matchesText(tree, outageText), slices.ContainsFunc(tree, isConnectionFailure):
 		return Outage
 	case isEOF(err) && hasContent(r):
 		return Outage

@@ -2,12 +2,14 @@ package blame
 
 import (
 	"context"
+	"crypto/tls"
 	"database/sql"
 	"database/sql/driver"
 	"io"
 	"io/fs"
 	"net"
 	"net/http"
+	"net/textproto"
 	"net/url"
 	"reflect"
 	"regexp"
@@ -77,6 +79,10 @@ func isOutageType(err error) bool {
 	switch e := err.(type) {
 	case *url.Error, *net.OpError, *net.DNSError, *fs.PathError, syscall.Errno:
 		return true
+	case *tls.CertificateVerificationError, tls.RecordHeaderError, tls.AlertError, *kgo.ErrFirstReadEOF:
+		return true
+	case *textproto.Error: // SMTP and FTP: the service is closing or has a local error, or the login has failed.
+		return slices.Contains([]int{421, 451, 454, 530, 535}, e.Code)
 	case *kerr.Error:
 		return !isRefusedByKafka(e)
 	}
@@ -100,6 +106,8 @@ func isRefusedByKafka(err error) bool {
 // outageStatuses omits 500, 401 and 403, with which many services answer one particular request.
 var outageStatuses = []int{
 	http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout,
+	http.StatusProxyAuthRequired, http.StatusInsufficientStorage, http.StatusNetworkAuthenticationRequired,
+	521, 522, 523, 524, 525, 526, // Cloudflare cannot reach or trust the server.
 }
 
 // httpStatus returns the status that an error of a cloud SDK carries, or 0.
@@ -130,11 +138,7 @@ var awsOutageCode = regexp.MustCompile(`^(` + awsOutageCodes + `)$`)
 // outageText matches the errors that have no exported type, and those that a callback has wrapped with %v instead of %w.
 var outageText = anyPrefix(
 	// The standard library
-	`(dial|read|write) (tcp|udp|unix)[46]?[ :]`,
 	`context (canceled|deadline exceeded)`,
-	`http: server closed idle connection`,
-	`net/http: (HTTP/1\.x transport connection broken|request canceled|TLS handshake timeout|timeout awaiting response headers)`,
-	`http2: (client conn|server sent GOAWAY|timeout awaiting response headers)`,
 	`sql: (expected \d+|converting argument .*unsupported type|Scan called|Rows are closed|statement is closed|database is closed|driver does not)`,
 	`sql: (connection is already closed|transaction has already been|unknown driver)`,
 	`driver: `,
@@ -151,12 +155,12 @@ var outageText = anyPrefix(
 	`(failed to get rate limit token|failed to refresh cached credentials)`,
 	`googleapi: (Error|got HTTP response code) (408|429|50[234])`,
 	// Redis and its clients
-	`(LOADING|BUSY|READONLY|MASTERDOWN|CLUSTERDOWN|TRYAGAIN|NOREPLICAS|MISCONF|OOM|NOAUTH|WRONGPASS|NOPERM|NOSCRIPT|MOVED|ERR max number of clients) `,
+	`(LOADING|BUSY|READONLY|MASTERDOWN|CLUSTERDOWN|TRYAGAIN|NOREPLICAS|MISCONF|OOM|NOAUTH|WRONGPASS|NOPERM|NOSCRIPT|MOVED|DENIED Redis|ERR max number of clients) `,
 	`redis: (connection pool|client is closed|cluster has no nodes|cluster topology|all sentinels|all ring shards|transaction failed|multidb)`,
 	`redigo: (connection pool exhausted|get on closed pool|connection closed|closed)`,
 )
 
 // anyPrefix matches a text that starts with one of the patterns, also after the prefixes that wrapping has added.
 func anyPrefix(patterns ...string) *regexp.Regexp {
-	return regexp.MustCompile(`(^|: )(` + strings.Join(patterns, "|") + `)`)
+	return regexp.MustCompile(`(^|: |code = Unknown desc = )(` + strings.Join(patterns, "|") + `)`)
 }

@@ -65,11 +65,19 @@ func recordIf(aboutData bool) Cause {
 	return Outage
 }
 
+// postgresConditionText matches a server's exhausted counters and queues, and a setting that it refuses at the login. They have the
+// codes of an oversized or invalid value.
+var postgresConditionText = anyPrefix(
+	`database is not accepting commands`, `multixact "" limit exceeded`, `too many notifications in the NOTIFY queue`, `FATAL: `,
+)
+
 // postgresBlamesData reports whether an error of PostgreSQL is about data.
 func postgresBlamesData(state, text string) bool {
 	switch {
 	case state == "2200H": // a sequence is exhausted
 		return false
+	case state == "54000", state == "22023":
+		return !postgresConditionText.MatchString(quoted.ReplaceAllString(text, `""`))
 	case state == "23514": // the code of a check constraint also reports a partition that has not been created yet
 		return !strings.Contains(text, "no partition of relation")
 	case state == "42601": // the code of a syntax error also reports the text of a full-text search
