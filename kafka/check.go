@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -122,22 +123,44 @@ const (
 )
 
 func inspect(ctx context.Context, cfg Config, opts []kgo.Opt, depth checkDepth) (r Report, err error) {
-	err = withAdmin(ctx, cfg, cfg.validate(), opts, func(admin *kadm.Client) error {
-		if _, err := r.inspectClaimsTopic(ctx, admin, cfg); err != nil {
-			return err
-		}
-		if cfg.queueMode() {
-			return r.inspectBrokers(ctx, admin, cfg, depth)
-		}
-		r.checkDrain(cfg)
-		topics, err := admin.ListTopicsWithInternal(ctx, cfg.Topics...)
-		if err != nil {
-			return fmt.Errorf("describing the topics: %w", kclient.WithACL(err, cfg.ownedTopicsACL()))
-		}
-		return errors.Join(r.checkOwnedTopics(cfg, topics), r.inspectBrokers(ctx, admin, cfg, depth))
+	err = withAdmin(ctx, cfg, cfg.validate(), opts, func(admin *kadm.Client) (err error) {
+		r, err = inspectWith(ctx, admin, cfg, depth)
+		return err
 	})
-	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	return r, err
+}
+
+// inspectWith runs the checks concurrently, once a first request has shown that the client can connect.
+func inspectWith(ctx context.Context, admin *kadm.Client, cfg Config, depth checkDepth) (Report, error) {
+	listed, err := admin.ListBrokers(ctx)
+	if err != nil {
+		return Report{}, fmt.Errorf("listing the brokers: %w", kclient.WithRemedy(err))
+	}
+	var claims, topics, brokers Report
+	var claimsErr, topicsErr error
+	var checks sync.WaitGroup
+	checks.Go(func() { _, claimsErr = claims.inspectClaimsTopic(ctx, admin, cfg) })
+	checks.Go(func() { topicsErr = topics.inspectOwnedTopics(ctx, admin, cfg) })
+	checks.Go(func() { brokers.inspectBrokers(ctx, admin, cfg, listed.NodeIDs(), depth) })
+	checks.Wait()
+	r := Report{
+		Findings:  slices.Concat(claims.Findings, topics.Findings, brokers.Findings),
+		Unchecked: slices.Concat(claims.Unchecked, topics.Unchecked, brokers.Unchecked),
+	}
+	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
+	return r, cmp.Or(claimsErr, topicsErr, context.Cause(ctx))
+}
+
+func (r *Report) inspectOwnedTopics(ctx context.Context, admin *kadm.Client, cfg Config) error {
+	if cfg.queueMode() {
+		return nil
+	}
+	r.checkDrain(cfg)
+	topics, err := admin.ListTopicsWithInternal(ctx, cfg.Topics...)
+	if err != nil {
+		return fmt.Errorf("describing the topics: %w", kclient.WithACL(err, cfg.ownedTopicsACL()))
+	}
+	return r.checkOwnedTopics(cfg, topics)
 }
 
 func (r *Report) checkDrain(cfg Config) {

@@ -104,7 +104,7 @@ func findMissingACLs(ctx context.Context, cl *kgo.Client, cfg Config, needs []ne
 	for range maxACLChecks {
 		var err error
 		missing, err = checkNeeds(ctx, cl, cfg, needs)
-		if err == nil || ctx.Err() != nil {
+		if err == nil || retry.Sleep(ctx, checkBackoff) != nil {
 			break
 		}
 	}

@@ -6,23 +6,25 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 )
 
 // inspectBrokers checks Timing.TTL against each broker that reveals its configuration, and the internal topics. A process must
 // be able to start while a broker is down, and on a cluster that hides its configuration.
-func (r *Report) inspectBrokers(ctx context.Context, admin *kadm.Client, cfg Config, depth checkDepth) error {
-	brokers, err := admin.ListBrokers(ctx)
-	if err != nil {
-		return fmt.Errorf("listing the brokers: %w", kclient.WithRemedy(err))
+func (r *Report) inspectBrokers(ctx context.Context, admin *kadm.Client, cfg Config, brokers []int32, depth checkDepth) {
+	var internal []describedInternalTopic
+	var describing sync.WaitGroup
+	if depth > onlyErrors {
+		describing.Go(func() { internal = describeInternalTopics(ctx, admin, cfg) })
 	}
-	rctx, cancel := context.WithTimeout(ctx, cfg.adminTimeout())
-	defer cancel()
-	configs, err := admin.DescribeBrokerConfigs(rctx, brokers.NodeIDs()...)
+	configs, err := describeBrokers(ctx, admin, cfg, brokers)
+	describing.Wait()
 	var defaults map[string]string
 	for _, c := range configs {
 		settings := settingsOf(c.Configs)
@@ -37,11 +39,23 @@ func (r *Report) inspectBrokers(ctx context.Context, admin *kadm.Client, cfg Con
 	if err != nil {
 		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the brokers' session timeouts: %v", kclient.WithACL(err, "DescribeConfigs on the cluster")))
 	}
-	if depth > onlyErrors {
-		r.inspectInternalTopics(ctx, admin, cfg, defaults, depth)
-	}
-	return context.Cause(ctx)
+	r.checkInternalTopics(cfg, internal, defaults, depth)
 }
+
+// describeBrokers repeats its request while no broker has answered, so that a refused connection does not skip the check.
+func describeBrokers(ctx context.Context, admin *kadm.Client, cfg Config, brokers []int32) (kadm.ResourceConfigs, error) {
+	ctx, cancel := context.WithTimeout(ctx, cfg.adminTimeout())
+	defer cancel()
+	for {
+		configs, err := admin.DescribeBrokerConfigs(ctx, brokers...)
+		if len(configs) > 0 || !kclient.IsUnanswered(kclient.FirstShardError(err)) || retry.Sleep(ctx, checkBackoff) != nil {
+			return configs, err
+		}
+	}
+}
+
+// checkBackoff is the pause before an unanswered check is repeated.
+const checkBackoff = 250 * time.Millisecond
 
 var errNotReported = errors.New("not reported by DescribeConfigs")
 

@@ -48,29 +48,41 @@ func (r *Report) inspectGroup(ctx context.Context, cfg Config, opts []kgo.Opt) e
 // checkNoConsumers refuses a group that has members although Tenure has never used it. A group that Tenure has used only
 // gets a warning, so that a stray consumer cannot keep its processes from starting. So does one that cannot be read.
 func checkNoConsumers(ctx context.Context, admin *kadm.Client, cfg Config, opts []kgo.Opt) error {
-	if cfg.queueMode() || !isUnused(ctx, admin, cfg.ClaimsTopic) { // The queue mode never joins the group.
+	if cfg.queueMode() { // It never joins the group.
 		return nil
+	}
+	if unused, err := isUnused(ctx, admin, cfg.ClaimsTopic); !unused {
+		return err
 	}
 	cl, err := kclient.New(cfg.adminTimeout(), opts)
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
-	group, _ := cfg.groupInfo(cl).Describe(ctx)
+	group, err := cfg.groupInfo(cl).Describe(ctx)
+	if kclient.IsUnanswered(err) && !errors.Is(err, context.DeadlineExceeded) { // A new cluster has no coordinator yet.
+		return err
+	}
 	consumers := group.MemberNames(func(m groupinfo.Member) bool { return m.Owner == "" })
-	// Another process may be starting. It writes to the claims topic before it joins.
-	if len(consumers) == 0 || len(consumers) < len(group.Members) || !isUnused(ctx, admin, cfg.ClaimsTopic) {
+	if len(consumers) == 0 || len(consumers) < len(group.Members) {
 		return nil
+	}
+	// Another process may be starting. It writes to the claims topic before it joins.
+	if unused, err := isUnused(ctx, admin, cfg.ClaimsTopic); !unused {
+		return err
 	}
 	return ownership.Invalid("Group", fmt.Sprintf("%.60q", cfg.Group),
 		fmt.Sprintf("must not have other consumers, such as %s, because Open would take their partitions and read none", consumers[0]),
 		"give Tenure a Group of its own; to replace the consumers, use NewWorker, or New if the program reads the partitions itself")
 }
 
-// isUnused reports whether a claims topic is missing or empty.
-func isUnused(ctx context.Context, admin *kadm.Client, topic string) bool {
+// isUnused reports whether a claims topic is missing or empty. It fails only if no broker answers.
+func isUnused(ctx context.Context, admin *kadm.Client, topic string) (bool, error) {
 	ends, err := admin.ListEndOffsets(ctx, topic)
 	end, _ := ends.Lookup(topic, 0)
-	err = cmp.Or(err, ends.Error())
-	return errors.Is(err, kerr.UnknownTopicOrPartition) || err == nil && end.Offset == 0
+	err = cmp.Or(kclient.FirstShardError(err), ends.Error())
+	if kclient.IsUnanswered(err) {
+		return false, fmt.Errorf("listing the end of topic %s: %w", topic, err)
+	}
+	return errors.Is(err, kerr.UnknownTopicOrPartition) || err == nil && end.Offset == 0, nil
 }

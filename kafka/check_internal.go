@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -40,19 +41,37 @@ var internalTopics = []internalTopic{
 	},
 }
 
-func (r *Report) inspectInternalTopics(ctx context.Context, admin *kadm.Client, cfg Config, broker map[string]string, depth checkDepth) {
+type describedInternalTopic struct {
+	internalTopic
+	settings map[string]string
+	err      error
+}
+
+func describeInternalTopics(ctx context.Context, admin *kadm.Client, cfg Config) []describedInternalTopic {
 	ctx, cancel := context.WithTimeout(ctx, 2*cfg.adminTimeout())
 	defer cancel()
+	described := make([]describedInternalTopic, len(internalTopics))
+	var all sync.WaitGroup
+	for i, topic := range internalTopics {
+		all.Go(func() {
+			settings, err := topic.describe(ctx, admin)
+			described[i] = describedInternalTopic{topic, settings, err}
+		})
+	}
+	all.Wait()
+	return described
+}
+
+func (r *Report) checkInternalTopics(cfg Config, topics []describedInternalTopic, broker map[string]string, depth checkDepth) {
 	var unread error
-	for _, topic := range internalTopics {
-		settings, err := topic.describe(ctx, admin)
+	for _, topic := range topics {
 		switch {
-		case errors.Is(err, kerr.UnknownTopicOrPartition): // It is not needed yet, or the vendor hides it.
-			r.checkInternalTopic(cfg, topic, topic.expected(broker), depth)
-		case err != nil:
-			unread = cmp.Or(unread, err)
+		case errors.Is(topic.err, kerr.UnknownTopicOrPartition): // It is not needed yet, or the vendor hides it.
+			r.checkInternalTopic(cfg, topic.internalTopic, topic.expected(broker), depth)
+		case topic.err != nil:
+			unread = cmp.Or(unread, topic.err)
 		default:
-			r.checkInternalTopic(cfg, topic, settings, depth)
+			r.checkInternalTopic(cfg, topic.internalTopic, topic.settings, depth)
 		}
 	}
 	if unread != nil && depth == everything {

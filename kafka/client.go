@@ -40,17 +40,13 @@ func Open(ctx context.Context, cfg Config, opts ...kgo.Opt) (*Client, error) {
 }
 
 func createAndOpen(ctx context.Context, cfg Config, opts []kgo.Opt) (own *Ownership, _ error) {
+	opts = kclient.ShareBrokers(opts)
 	err := withAdmin(ctx, cfg, cfg.validate(), opts, func(admin *kadm.Client) (err error) {
-		if cfg.Slots == 0 {
-			if err := checkTopicsExist(ctx, admin, cfg.Topics); err != nil {
-				return err
-			}
-		}
-		if err := checkNoConsumers(ctx, admin, cfg, opts); err != nil {
+		if err := outlast(ctx, cfg, opts, func() error { return checkBeforeCreation(ctx, admin, cfg, opts) }); err != nil {
 			return err
 		}
 		own, err = retryNewTopics(ctx, cfg, func() (*Ownership, error) {
-			if err := createMissingTopics(ctx, admin, cfg); err != nil {
+			if err := outlast(ctx, cfg, opts, func() error { return createMissingTopics(ctx, admin, cfg) }); err != nil {
 				return nil, err
 			}
 			return open(ctx, cfg, opts)
@@ -58,6 +54,15 @@ func createAndOpen(ctx context.Context, cfg Config, opts []kgo.Opt) (own *Owners
 		return err
 	})
 	return own, err
+}
+
+func checkBeforeCreation(ctx context.Context, admin *kadm.Client, cfg Config, opts []kgo.Opt) error {
+	if cfg.Slots == 0 {
+		if err := checkTopicsExist(ctx, admin, cfg.Topics); err != nil {
+			return err
+		}
+	}
+	return checkNoConsumers(ctx, admin, cfg, opts)
 }
 
 // CreateTopic creates a topic for the application's records unless it exists, and waits until its partitions have leaders.
@@ -69,7 +74,10 @@ func (c *Client) CreateTopic(ctx context.Context, topic string, partitions int) 
 		invalid = errors.Join(invalid, ownership.Invalid("partitions", partitions, fmt.Sprintf("must be from 1 to %d", maxSlots), "use 1 for a single ordered log"))
 	}
 	return withAdmin(ctx, c.cfg, invalid, c.opts, func(admin *kadm.Client) error {
-		spec := newTopicSpec(ctx, admin, c.cfg, topic, partitions)
+		spec, err := newTopicSpec(ctx, admin, c.cfg, topic, partitions)
+		if err != nil {
+			return err
+		}
 		spec.optional = []optionalSetting{majorityInSync(spec.replicas)}
 		created, err := createTopic(ctx, admin, spec)
 		c.history.Saw(topic, len(created.Partitions))

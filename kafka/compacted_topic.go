@@ -17,10 +17,14 @@ import (
 // ensureCompactedTopic creates a topic for state or checkpoints unless it exists, and refuses one that could lose entries. It accepts
 // a topic whose settings an ACL hides. cfg has its defaults.
 func ensureCompactedTopic(ctx context.Context, cfg Config, opts []kgo.Opt, topic string, partitions int, settings ...optionalSetting) error {
-	return withAdmin(ctx, cfg, nil, opts, func(admin *kadm.Client) error {
+	return startWithAdmin(ctx, cfg, nil, opts, func(admin *kadm.Client) error {
 		detail, _, err := kclient.DescribeTopic(ctx, admin, topic)
 		if needsCreation(detail, err) {
-			created, err := createCompactedTopic(ctx, admin, newTopicSpec(ctx, admin, cfg, topic, partitions), settings)
+			spec, err := newTopicSpec(ctx, admin, cfg, topic, partitions)
+			if err != nil {
+				return err
+			}
+			created, err := createCompactedTopic(ctx, admin, spec, settings)
 			if err != nil {
 				return err
 			}

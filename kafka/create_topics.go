@@ -35,7 +35,7 @@ import (
 // [NewWorker], or in a separate setup step.
 func CreateClaimsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 	cfg = cfg.withDefaults()
-	err := withAdmin(ctx, cfg, cfg.validateClaims(), opts, func(admin *kadm.Client) error {
+	err := startWithAdmin(ctx, cfg, cfg.validateClaims(), opts, func(admin *kadm.Client) error {
 		detail, err := createClaimsTopic(ctx, admin, cfg)
 		if err != nil {
 			return err
@@ -66,7 +66,11 @@ func createClaimsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (kad
 	if cfg.queueMode() {
 		settings = queueSettings
 	}
-	created, err := createCompactedTopic(ctx, admin, newTopicSpec(ctx, admin, cfg, cfg.ClaimsTopic, 1), settings)
+	spec, err := newTopicSpec(ctx, admin, cfg, cfg.ClaimsTopic, 1)
+	if err != nil {
+		return kadm.TopicDetail{}, err
+	}
+	created, err := createCompactedTopic(ctx, admin, spec, settings)
 	if err != nil || created.refusal == nil {
 		return created.TopicDetail, err
 	}
@@ -77,8 +81,9 @@ func createClaimsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (kad
 	return created.TopicDetail, err
 }
 
-func newTopicSpec(ctx context.Context, admin *kadm.Client, cfg Config, topic string, partitions int) topicSpec {
-	return topicSpec{name: topic, partitions: partitions, replicas: replicationFactor(ctx, admin, cfg, topic)}
+func newTopicSpec(ctx context.Context, admin *kadm.Client, cfg Config, topic string, partitions int) (topicSpec, error) {
+	replicas, err := replicationFactor(ctx, admin, cfg, topic)
+	return topicSpec{name: topic, partitions: partitions, replicas: replicas}, err
 }
 
 func majorityInSync(replicas int) optionalSetting {
@@ -87,15 +92,18 @@ func majorityInSync(replicas int) optionalSetting {
 
 // replicationFactor returns the number of replicas for a new topic. It asks the controller, because a list of the brokers
 // would omit those that are down.
-func replicationFactor(ctx context.Context, admin *kadm.Client, cfg Config, topic string) int {
+func replicationFactor(ctx context.Context, admin *kadm.Client, cfg Config, topic string) (int, error) {
 	if !cfg.fitReplicas {
-		return cfg.Replicas
+		return cfg.Replicas, nil
 	}
-	responses, _ := admin.ValidateCreateTopics(ctx, 1, int16(cfg.Replicas), nil, topic) // The creation reports other errors.
+	responses, err := admin.ValidateCreateTopics(ctx, 1, int16(cfg.Replicas), nil, topic)
+	if kclient.IsUnanswered(err) { // The creation reports other errors.
+		return 0, fmt.Errorf("creating the topic %s: %w", topic, err)
+	}
 	if errors.Is(responses[topic].Err, kerr.InvalidReplicationFactor) {
-		return 1
+		return 1, nil
 	}
-	return cfg.Replicas
+	return cfg.Replicas, nil
 }
 
 // CreateSlotsTopic creates the slots topic unless it exists, and checks that it has Config.Slots
@@ -111,7 +119,7 @@ func CreateSlotsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 	} else {
 		errs = errors.Join(errs, cfg.validateSlots())
 	}
-	err := withAdmin(ctx, cfg, errs, opts, func(admin *kadm.Client) error {
+	err := startWithAdmin(ctx, cfg, errs, opts, func(admin *kadm.Client) error {
 		detail, err := createSlotsTopic(ctx, admin, cfg)
 		if err != nil {
 			return err
@@ -128,7 +136,11 @@ func CreateSlotsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 }
 
 func createSlotsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (kadm.TopicDetail, error) {
-	created, err := createTopic(ctx, admin, newTopicSpec(ctx, admin, cfg, cfg.slotsTopic(), cfg.Slots))
+	spec, err := newTopicSpec(ctx, admin, cfg, cfg.slotsTopic(), cfg.Slots)
+	if err != nil {
+		return kadm.TopicDetail{}, err
+	}
+	created, err := createTopic(ctx, admin, spec)
 	return created.TopicDetail, err
 }
 
@@ -222,13 +234,33 @@ func withAdmin(ctx context.Context, cfg Config, errs error, opts []kgo.Opt, do f
 		return err
 	}
 	defer cl.Close()
-	err = do(kadm.NewClient(cl))
+	return explainStart(do(kadm.NewClient(cl)), opts)
+}
+
+// startWithAdmin is withAdmin for a step of a start, which must be safe to repeat.
+func startWithAdmin(ctx context.Context, cfg Config, errs error, opts []kgo.Opt, do func(*kadm.Client) error) error {
+	opts = kclient.ShareBrokers(opts)
+	return withAdmin(ctx, cfg, errs, opts, func(admin *kadm.Client) error {
+		return outlast(ctx, cfg, opts, func() error { return do(admin) })
+	})
+}
+
+// outlast lets a step of a start survive the outages that a tenure would survive. opts share their brokers.
+func outlast(ctx context.Context, cfg Config, opts []kgo.Opt, step func() error) error {
+	wait := hookutil.BeginWait(cfg.Hooks, cfg.Group, cfg.Timing.RequestTimeout)
+	err := kclient.Outlast(ctx, cfg.Timing.TTL, opts, wait.Continue, step)
+	wait.End(err)
+	return err
+}
+
+// explainStart adds the remedy for a failed connection.
+func explainStart(err error, opts []kgo.Opt) error {
 	if kclient.IsRefused(err, opts) {
 		return kclient.Explain(err, opts)
 	}
 	var dial *net.OpError
 	if errors.As(err, &dial) && dial.Op == "dial" || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
-		return fmt.Errorf("%w; check that Kafka is up and the seed brokers are right", err)
+		return fmt.Errorf("%w; check that Kafka is up and the seed brokers are right", kclient.Explain(err, opts))
 	}
 	return err
 }

@@ -29,6 +29,7 @@ func TestProofFromBeforeTheClaim(t *testing.T) {
 		commits.close()
 		a.probe().Renew()
 		w.until("a proof is under way", func() bool { return commits.waiting() == 1 })
+		time.Sleep(time.Millisecond) // Otherwise the proof and the claim can have the same virtual time.
 		got := make(chan *ownership.Tenure, 1)
 		go func() { got <- a.acquire("work/0") }()
 		var g *slotgroup.Grant

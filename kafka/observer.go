@@ -61,13 +61,13 @@ func NewObserver(ctx context.Context, cfg Config, opts ...kgo.Opt) (*Observer, e
 func observe(ctx context.Context, cfg Config, opts []kgo.Opt) (*Observer, error) {
 	opts = kclient.ShareBrokers(opts)
 	invalid := errors.Join(cfg.validateGroup(), cfg.validateClaims(), cfg.validateSlots(), cfg.Timing.Validate())
-	err := withAdmin(ctx, cfg, invalid, opts, func(admin *kadm.Client) error {
+	err := startWithAdmin(ctx, cfg, invalid, opts, func(admin *kadm.Client) error {
 		if _, err := claimsTopicID(ctx, admin, cfg.ClaimsTopic); err != nil || len(cfg.Topics) > 0 {
 			return err
 		}
 		detail, _, err := kclient.DescribeTopic(ctx, admin, cfg.slotsTopic())
 		cfg.Slots = len(detail.Partitions)
-		if txnclient.Unanswered(err) {
+		if kclient.IsUnanswered(err) {
 			return err
 		}
 		return nil
@@ -102,7 +102,7 @@ func (o *Observer) refreshFirst(ctx context.Context) error {
 			return err
 		}
 		// kgo has no error types for a coordinator that is being replaced.
-		outage := txnclient.Unanswered(err) && !errors.Is(err, ownership.ErrInvalid) && !errors.Is(err, claimlog.ErrLogInvalid)
+		outage := kclient.IsUnanswered(err) && !errors.Is(err, ownership.ErrInvalid) && !errors.Is(err, claimlog.ErrLogInvalid)
 		if !outage && !kerr.IsRetriable(err) {
 			return err
 		}

@@ -49,6 +49,8 @@ var _ ownership.Ownership = (*Ownership)(nil)
 // ctx bounds only the startup. In the queue mode that includes opening a session, which takes the brokers'
 // group.initial.rebalance.delay.ms, by default 3 s. Otherwise New does not wait for the first assignment.
 //
+// New retries failed connections for one Timing.TTL, and a login or certificate that no broker accepts for 3 s.
+//
 // opts configure the connection; the package documentation lists those that are refused. Call Close at shutdown, or
 // the other members wait for the session timeout.
 //
@@ -91,8 +93,11 @@ func newOwnership(ctx context.Context, cfg Config, opts []kgo.Opt) (*Ownership, 
 }
 
 // checkStartup runs the checks of New. If they pass, the report has only warnings.
-func checkStartup(ctx context.Context, cfg Config, opts []kgo.Opt) (Report, error) {
-	report, err := inspect(ctx, cfg, opts, startupWarnings)
+func checkStartup(ctx context.Context, cfg Config, opts []kgo.Opt) (report Report, _ error) {
+	err := startWithAdmin(ctx, cfg, cfg.validate(), opts, func(admin *kadm.Client) (err error) {
+		report, err = inspectWith(ctx, admin, cfg, startupWarnings)
+		return err
+	})
 	return report, errors.Join(report.Err(), err)
 }
 
@@ -128,9 +133,12 @@ func (o *Ownership) openLog(ctx context.Context, known ownership.Token, onChange
 	return claimlog.Open(ctx, claimlog.Config{
 		Topic: cfg.ClaimsTopic, Group: cfg.Group, Timing: cfg.Timing, Client: o.opts, Floor: max(known, cfg.TokenFloor), OnChange: onChange,
 		Queue: cfg.queueMode(),
-		CheckTopic: func(ctx context.Context, admin *kadm.Client) (string, error) {
+		CheckTopic: func(ctx context.Context, admin *kadm.Client) (id string, _ error) {
 			var r Report
-			id, err := r.inspectClaimsTopic(ctx, admin, cfg)
+			err := outlast(ctx, cfg, o.opts, func() (err error) {
+				id, err = r.inspectClaimsTopic(ctx, admin, cfg)
+				return err
+			})
 			return id, errors.Join(err, r.Err())
 		},
 	})

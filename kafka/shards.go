@@ -121,7 +121,7 @@ func validateSpec(spec shardset.Spec) error {
 
 // create creates the set's topics, unless invalid is set. The slots topic stores the size, so it comes first.
 func (b shardBackend) create(ctx context.Context, cfg Config, invalid error) error {
-	return withAdmin(ctx, cfg, invalid, b.opts, func(admin *kadm.Client) error {
+	return startWithAdmin(ctx, cfg, invalid, b.opts, func(admin *kadm.Client) error {
 		detail, err := ensureSlotsTopic(ctx, admin, cfg)
 		if err != nil {
 			return err

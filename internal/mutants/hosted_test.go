@@ -28,7 +28,7 @@ var hostedMutants = []mutant{
 	{"one node behind a proxy confirms a table for all", "cassandra/internal/sysschema/agreement.go", []string{", Direct: true", ""}, "TestProxiedNodeDoesNotAnswer", ""},
 	{"a filter that lists the proxy removes every node", "cassandra/internal/cqlclient/proxy_filter.go", []string{"d.filterListsProxy = true", ""}, "TestSessionReconnectsThroughAProxy", ""},
 	{"a silent connection through a proxy stays open", "cassandra/internal/cqlclient/proxy_silence.go", []string{"silent > maxSilentSeconds", "false"}, "TestConnectionsThatAProxyHasForgotten", ""},
-	{"Tenure closes the user's SASL mechanism", "kafka/internal/kclient/sasl.go", []string{"withoutClose{m}", "m"}, "TestTheUsersSASLMechanismStaysOpen", "kafka"},
+	{"Tenure closes the user's SASL mechanism", "kafka/internal/kclient/sasl.go", []string{"mechanisms[i] = mechanism{", "mechanisms[i], _ = m, mechanism{"}, "TestTheUsersSASLMechanismStaysOpen", "kafka"},
 	{"the session does not reconnect through a proxy", "cassandra/internal/cqlclient/proxy.go", []string{"len(d.substitutes(host)) == 0", "true"}, "TestSessionReconnectsThroughAProxy", ""},
 	{"TLS that is set after Configure is ignored", "cassandra/internal/cqlclient/topology.go", []string{"p.dialer.base.adopt(s)", "_ = p.dialer.base.adopt"}, "TestTLSThatIsSetAfterConfigure", ""},
 	{"Run returns a recoverable error", "ownership/run_retry.go", []string{"!finished || !errors.Is(err, ErrRecoverable)", "true"}, "TestRunRetriesARecoverableError", "ownership"},

@@ -148,8 +148,8 @@ func (l *Log) produce(ctx context.Context, list []*kgo.Record) error {
 
 // Permanent reports whether a retry cannot help.
 func Permanent(err error) bool {
-	var k *kerr.Error
-	return errors.Is(err, ErrLogInvalid) || errors.Is(err, ownership.ErrClosed) || errors.As(err, &k) && !k.Retriable || errors.Is(err, kerr.UnknownTopicID)
+	refused := err != nil && !kclient.IsOutage(err)
+	return refused || errors.Is(err, ErrLogInvalid) || errors.Is(err, ownership.ErrClosed) || errors.Is(err, kerr.UnknownTopicID)
 }
 
 func (l *Log) writeACL() string { return "Write on topic " + l.topic }

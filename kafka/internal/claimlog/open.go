@@ -108,17 +108,26 @@ func (l *Log) catchUp(ctx context.Context, cfg Config) error {
 	for until := time.Now().Add(cfg.Timing.TTL); ; {
 		err := l.Sync(ctx)
 		if err == nil {
+			err = l.checkPinnedID(ctx)
+		}
+		if err == nil {
 			break
 		}
 		if Permanent(err) || time.Now().After(until) || retry.Sleep(ctx, 100*time.Millisecond) != nil {
 			return err
 		}
 	}
-	// kgo pinned the topic id some time after the check. If the id is unchanged, it pinned that one.
-	if _, id, err := kclient.DescribeTopic(ctx, l.admin, l.topic); err != nil || id != l.TopicID {
-		return errors.Join(fmt.Errorf("%w: the topic's id was %s and is %s", ErrLogInvalid, l.TopicID, id), err)
-	}
 	return l.writeHeader(ctx, cfg)
+}
+
+// checkPinnedID is for a reader that has started. kgo pinned the topic id some time after CheckTopic. If the id is unchanged, it
+// pinned that one.
+func (l *Log) checkPinnedID(ctx context.Context) error {
+	_, id, err := kclient.DescribeTopic(ctx, l.admin, l.topic)
+	if kclient.IsUnanswered(err) || err == nil && id == l.TopicID {
+		return err
+	}
+	return errors.Join(fmt.Errorf("%w: the topic's id was %s and is %s", ErrLogInvalid, l.TopicID, id), err)
 }
 
 // writeHeader makes sure that the log names its group and has a base above every known token.
@@ -157,6 +166,9 @@ func (l *Log) writeHeader(ctx context.Context, cfg Config) error {
 		cancel()
 		if Permanent(err) {
 			return err
+		}
+		if err != nil {
+			_ = retry.Sleep(ctx, 100*time.Millisecond)
 		}
 		if ctx.Err() != nil {
 			return errors.Join(context.Cause(ctx), err)

@@ -1,10 +1,10 @@
 package claimlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -42,10 +42,10 @@ func (l *Log) poll(ctx context.Context, cl *kgo.Client) ([]*kgo.Record, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	for _, e := range fetches.Errors() {
-		if !retriableFetch(e.Err) {
-			return nil, fmt.Errorf("%w: %w", ErrLogInvalid, kclient.WithACL(e.Err, "Read on topic "+l.topic))
-		}
+	var failure error
+	fetches.EachPartition(func(p kgo.FetchTopicPartition) { failure = cmp.Or(failure, kclient.FetchFailure(p.FetchPartition)) })
+	if failure != nil {
+		return nil, fmt.Errorf("%w: %w", ErrLogInvalid, kclient.WithACL(failure, "Read on topic "+l.topic))
 	}
 	if fetches.Err() != nil {
 		if err := l.checkTopicID(ctx); err != nil {
@@ -56,10 +56,7 @@ func (l *Log) poll(ctx context.Context, cl *kgo.Client) ([]*kgo.Record, error) {
 }
 
 // retriableFetch reports whether a fetch error leaves the reader's position valid.
-func retriableFetch(err error) bool {
-	var network *net.OpError
-	return kerr.IsRetriable(err) || kgo.IsRetryableBrokerErr(err) || errors.As(err, &network)
-}
+func retriableFetch(err error) bool { return kclient.IsOutage(err) }
 
 // checkTopicID returns an error if the topic was deleted or recreated, which kgo needs over ten seconds to
 // tell from a leader election. It retries a missing topic, because a restarted broker may not know it yet.

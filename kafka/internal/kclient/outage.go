@@ -11,7 +11,7 @@ import (
 )
 
 // OutageOptions returns the options of a client that must survive a broker outage. kgo treats a refused connection, a
-// failed DNS lookup, an immediate EOF or a rejected login or certificate as misconfiguration and drops its group assignment.
+// failed DNS lookup, an immediate EOF or a rejected login or certificate as misconfiguration and joins its group again.
 // The startup check has already connected with the same options, so these options make kgo retry.
 func OutageOptions(timeout time.Duration, users []kgo.Opt) ([]kgo.Opt, error) {
 	probe, err := New(timeout, users)

@@ -3,11 +3,13 @@ package kclient
 import (
 	"context"
 	"errors"
+	"io"
 	"maps"
 	"net"
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -50,7 +52,10 @@ func (r *recovery) OnNewClient(cl *kgo.Client) {
 
 func (r *recovery) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, conn net.Conn, err error) {
 	r.connected.refusal.note(addressOf(broker), err, refusalRemedy(err) != "")
-	r.connected.unreachable.note(addressOf(broker), err, isFailedDial(err))
+	r.connected.unreachable.note(addressOf(broker), err, isUnreachable(err))
+	if err == nil {
+		r.connected.accepted.Store(true)
+	}
 	if conn != nil { // kgo reports its end even if the handshake has failed.
 		r.connected.add(broker, 1)
 	}
@@ -65,7 +70,10 @@ func (r *recovery) OnBrokerDisconnect(broker kgo.BrokerMetadata, _ net.Conn) {
 	r.connected.add(broker, -1)
 }
 
-func (r *recovery) OnBrokerE2E(_ kgo.BrokerMetadata, _ int16, request kgo.BrokerE2E) {
+func (r *recovery) OnBrokerE2E(broker kgo.BrokerMetadata, key int16, request kgo.BrokerE2E) {
+	if kmsg.Key(key) == kmsg.SASLAuthenticate && errors.Is(request.ReadErr, io.EOF) {
+		r.connected.refusal.note(addressOf(broker), errClosedAtLogin, true)
+	}
 	if r.isFailure(request.Err()) {
 		r.cl.ForceMetadataRefresh() // It does not block, and kgo coalesces the refreshes.
 	}
@@ -110,6 +118,7 @@ func (r *recovery) replaceSeeds(failed string) {
 type connectedBrokers struct {
 	kgo.Opt
 	refusal, unreachable lastFailure
+	accepted             atomic.Bool // A connection has succeeded, with its login.
 
 	mu     sync.Mutex
 	counts map[string]int

@@ -20,6 +20,9 @@ import (
 // RemedyLogin is for SASL_AUTHENTICATION_FAILED.
 const RemedyLogin = "check user and password"
 
+// errClosedAtLogin is how some servers refuse a password.
+var errClosedAtLogin = errors.New("the broker closed the connection during the login")
+
 // refusalRemedy returns "" unless err is a refusal.
 func refusalRemedy(err error) string {
 	if hidden, ok := errors.AsType[temporaryError](err); ok {
@@ -27,7 +30,7 @@ func refusalRemedy(err error) string {
 	}
 	_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
 	switch {
-	case errors.Is(err, kerr.SaslAuthenticationFailed):
+	case errors.Is(err, kerr.SaslAuthenticationFailed), errors.Is(err, errClosedAtLogin):
 		return RemedyLogin
 	case unverified:
 		return "check the broker's certificate: its dates, its names and that the client trusts its CA"
@@ -126,8 +129,11 @@ func explainTimeout(err error, opts []kgo.Opt) error {
 	return fmt.Errorf("%w; %v", err, failure)
 }
 
-// isFailedDial is false for a dial that was cancelled.
-func isFailedDial(err error) bool {
+// isUnreachable reports whether a dial or the source of the credentials has failed. It is false for a dial that was cancelled.
+func isUnreachable(err error) bool {
+	if _, ok := errors.AsType[mechanismError](err); ok {
+		return true
+	}
 	failure, ok := errors.AsType[*net.OpError](err)
 	return ok && failure.Op == "dial" && !errors.Is(err, context.Canceled)
 }

@@ -45,9 +45,8 @@ func (m *Member) groupOptions() []kgo.Opt {
 		kgo.HeartbeatInterval(min(m.timing.RenewEvery, heartbeat)),
 		kgo.DisableAutoCommit(),
 		kgo.OnPartitionsAssigned(func(_ context.Context, cl *kgo.Client, _ map[string][]int32) { m.rebalanced(cl) }),
-		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) { m.evicted(m.unassignExcept(nil)) }),
 		kgo.WithHooks(groupErrorHook{m}),
-		// If kgo gave up before our own deadlines, it would end tenures that can still be confirmed.
+		// When kgo gives up, it joins again, which can make the whole group rebalance.
 		kgo.RetryTimeout(m.timing.TTL + m.timing.Grace),
 		kgo.RequestRetries(math.MaxInt32),
 	}
@@ -127,11 +126,16 @@ type joinFailure struct {
 	kclient.Failures
 }
 
-// groupErrorHook reports evictions and failed joins to OnTrouble.
+// groupErrorHook ends the tenures if the coordinator has refused the member, and reports failed joins to OnTrouble. kgo joins again
+// when it returns. After an outage that is an ordinary rebalance, in which the member lists the slots that it still owns.
+// OnPartitionsLost could not tell the two apart.
 type groupErrorHook struct{ m *Member }
 
 func (r groupErrorHook) OnGroupManageError(err error) {
 	m := r.m
+	if !kclient.IsOutage(err) {
+		m.evicted(m.unassignExcept(nil))
+	}
 	err = fmt.Errorf("not in the group: %w", kclient.WithACL(err, "Read on group "+m.cfg.Group))
 	if errors.Is(err, kerr.InconsistentGroupProtocol) && m.role.Protocol != "" {
 		err = fmt.Errorf("this Worker waits until the members with other Topics, StateTopic or CoPartitioned have left: %w", kerr.InconsistentGroupProtocol)

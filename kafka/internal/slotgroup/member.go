@@ -38,7 +38,7 @@
 //
 // # Moving a slot
 //
-// Returning from kgo's callback for revoked or lost partitions permits the transfer. So the callback follows rule 3.
+// Returning from kgo's callback for an assignment or a group error permits the transfer. So the callback follows rule 3.
 //
 // To revoke a tenure, an operator appends a versioned record that names its token. The owner ends that tenure and yields
 // the slot in its next JoinGroup, and the assignor gives it to another member. No member is removed from the group.

@@ -56,7 +56,7 @@ func (c *Client) apiVersions(ctx context.Context) (*kmsg.ApiVersionsResponse, er
 		if err == nil {
 			err = CodeError("ApiVersions", resp.ErrorCode)
 		}
-		if Classify(err) != Transient {
+		if Classify(err) != Transient && !kclient.IsOutage(err) {
 			return resp, err
 		}
 		if cancelled := backoff.Wait(ctx); cancelled != nil {

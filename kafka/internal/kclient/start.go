@@ -1,0 +1,42 @@
+package kclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// refusalPatience is how long a start repeats a login or certificate that no broker has accepted yet. Amazon MSK limits the rate of
+// new connections with the error of a wrong password.
+const refusalPatience = 3 * time.Second
+
+// Outlast repeats a step of a start while it gets no answer, for at most patience. It calls waiting before each repetition. opts
+// must come from [ShareBrokers].
+func Outlast(ctx context.Context, patience time.Duration, opts []kgo.Opt, waiting func(error), step func() error) error {
+	began := time.Now()
+	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 500 * time.Millisecond}
+	for {
+		err := step()
+		if !IsUnanswered(err) || errors.Is(err, ownership.ErrInvalid) || ctx.Err() != nil {
+			return err
+		}
+		elapsed := time.Since(began)
+		if elapsed >= patience || elapsed >= refusalPatience && isAlwaysRefused(err, opts) {
+			return err
+		}
+		waiting(fmt.Errorf("waiting for the brokers: %w", Explain(err, opts)))
+		if cancelled := backoff.Wait(ctx); cancelled != nil {
+			return fmt.Errorf("%w: %w", cancelled, err)
+		}
+	}
+}
+
+func isAlwaysRefused(err error, opts []kgo.Opt) bool {
+	return (isLoginAnswer(err) || IsRefused(err, opts)) && !connectedBrokersIn(opts).accepted.Load()
+}

@@ -1,0 +1,363 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
+	"github.com/tenure-go/tenure/ownership/shard"
+)
+
+// A connectFault makes new connections fail. One of its fields is set.
+type connectFault struct {
+	dial   func() (net.Conn, error)
+	issuer func(ctx, test context.Context) error // The source of the credentials.
+	login  *kerr.Error                           // The broker's answer.
+}
+
+var errIssuer = errors.New("the issuer answers 503")
+
+func refusedDial() error {
+	return &net.OpError{Op: "dial", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}
+}
+
+// closedAtOnce is what a broker does above its connection limit.
+func closedAtOnce() (net.Conn, error) {
+	client, server := net.Pipe()
+	go func() {
+		_, _ = server.Read(make([]byte, 4096))
+		_ = server.Close()
+	}()
+	return client, nil
+}
+
+var connectFaults = map[string]connectFault{
+	"refused":            {dial: func() (net.Conn, error) { return nil, refusedDial() }},
+	"proxy error":        {dial: func() (net.Conn, error) { return nil, errors.New("no upstream") }},
+	"connection limit":   {dial: closedAtOnce},
+	"issuer fails":       {issuer: func(_, _ context.Context) error { return errIssuer }},
+	"issuer unreachable": {issuer: func(_, _ context.Context) error { return refusedDial() }},
+	"issuer cancels":     {issuer: func(_, _ context.Context) error { return context.Canceled }},
+	"issuer hangs":       {issuer: func(ctx, _ context.Context) error { return retry.Sleep(ctx, time.Hour) }},
+	"issuer ignores ctx": {issuer: func(_, test context.Context) error { return retry.Sleep(test, time.Hour) }},
+	"login refused":      {login: kerr.SaslAuthenticationFailed},
+	"login out of step":  {login: kerr.IllegalSaslState},
+}
+
+// loginWorld has one broker, which asks for a new login every five seconds.
+type loginWorld struct {
+	*world
+	fault    connectFault
+	password string
+	link     link
+	joins    atomic.Int64
+
+	mu      sync.Mutex
+	failing func() bool
+	changes []string // The transitions to other states than Held.
+}
+
+func newLoginWorld(t *testing.T, fault connectFault) *loginWorld {
+	w := &loginWorld{world: &world{t: t}, fault: fault, password: "secret"}
+	w.cfg = Config{Group: "g", Topics: []string{"work"}, Owner: "o", AllowSingleReplica: true, Hooks: ownership.Hooks{w}}
+	var err error
+	w.cluster, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(9001), kfake.ListenFn(w.net.Listen), kfake.SeedTopics(1, "work", "out"),
+		kfake.EnableSASL(), kfake.Superuser("PLAIN", "app", "secret"), kfake.BrokerConfigs(map[string]string{"connections.max.reauth.ms": "5000"}))
+	testutil.Must(t, err)
+	t.Cleanup(w.cluster.Close)
+	w.cluster.Control(w.control)
+	testutil.Must(t, CreateClaimsTopic(w.ctx(), w.cfg, w.options()...))
+	return w
+}
+
+func (w *loginWorld) control(req kmsg.Request) (kmsg.Response, error, bool) {
+	w.cluster.KeepControl()
+	switch resp := req.ResponseKind().(type) {
+	case *kmsg.JoinGroupResponse:
+		w.joins.Add(1)
+	case *kmsg.SASLAuthenticateResponse:
+		if w.fault.login != nil && w.fails() {
+			resp.ErrorCode = w.fault.login.Code
+			return resp, nil, true
+		}
+	}
+	return nil, nil, false
+}
+
+func (w *loginWorld) options() []kgo.Opt {
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		if w.fault.dial != nil && w.fails() {
+			return w.fault.dial()
+		}
+		return w.net.DialContext(ctx, network, address)
+	}
+	auth := plain.Auth{User: "app", Pass: w.password}
+	login := plain.Plain(func(ctx context.Context) (plain.Auth, error) {
+		if w.fault.issuer != nil && w.fails() {
+			return auth, w.fault.issuer(ctx, w.t.Context())
+		}
+		return auth, nil
+	})
+	return append(w.opts(w.link.dialer(dial)), kgo.SASL(login))
+}
+
+func (w *loginWorld) fails() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.failing != nil && w.failing()
+}
+
+func (w *loginWorld) failWhile(failing func() bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.failing = failing
+}
+
+// failFor begins the fault after some successful attempts.
+func (w *loginWorld) failFor(length time.Duration, after int) {
+	end := sync.OnceValue(func() time.Time { return time.Now().Add(length) })
+	w.failWhile(func() bool {
+		after--
+		return after < 0 && time.Now().Before(end())
+	})
+}
+
+func (w *loginWorld) OnTransition(e ownership.Transition) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if e.To != ownership.Held {
+		w.changes = append(w.changes, fmt.Sprint(e.To, ": ", e.Cause))
+	}
+}
+
+func (w *loginWorld) wantNoChange() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.changes) > 0 {
+		w.t.Errorf("tenures went through %q", w.changes)
+	}
+}
+
+func (w *loginWorld) closeAtEnd(closer func(context.Context) error) {
+	w.t.Cleanup(func() { _ = closer(context.Background()) })
+}
+
+// features start one use of Kafka each, and return a function that proves that it works.
+var features = map[string]func(*loginWorld) (use func(), _ error){
+	"slot":     func(w *loginWorld) (func(), error) { return w.startLock(w.cfg.Topics) },
+	"queue":    func(w *loginWorld) (func(), error) { return w.startLock(nil) },
+	"worker":   (*loginWorld).startWorker,
+	"shards":   (*loginWorld).startShards,
+	"observer": (*loginWorld).startObserver,
+}
+
+func (w *loginWorld) startLock(topics []string) (func(), error) {
+	cfg := w.cfg
+	cfg.Topics = topics
+	client, err := Open(w.ctx(), cfg, w.options()...)
+	if err != nil {
+		return nil, err
+	}
+	w.closeAtEnd(client.Close)
+	tenure, err := client.Acquire(w.ctx(), "work/0")
+	if err != nil {
+		return nil, err
+	}
+	w.closeAtEnd(tenure.Release)
+	writer, err := client.TakeOver(w.ctx(), tenure)
+	return func() { w.wantWrite(writer, fence.Accepted) }, err
+}
+
+func (w *loginWorld) startWorker() (func(), error) {
+	var calls, commits atomic.Int64
+	work := func(ctx context.Context, p *Partition) error {
+		if calls.Add(1) > 1 {
+			w.t.Error("Work was called again")
+		}
+		for {
+			batch, err := p.Next(ctx)
+			if err == nil {
+				_, err = p.CommitWith(ctx, batch[len(batch)-1], &kgo.Record{Topic: "out"})
+			}
+			if err != nil {
+				return err
+			}
+			commits.Add(1)
+		}
+	}
+	worker, err := NewWorker(w.ctx(), WorkerConfig{Config: w.cfg, Transactions: &FenceConfig{}, Work: work}, w.options()...)
+	w.closeAtEnd(worker.Close)
+	return func() {
+		before := commits.Load()
+		w.produceInput()
+		w.until("the record is committed", func() bool { return commits.Load() > before })
+	}, err
+}
+
+func (w *loginWorld) produceInput() {
+	cl, err := kgo.NewClient(append(w.opts(w.net.DialContext), kgo.SASL(plain.Auth{User: "app", Pass: "secret"}.AsMechanism()))...)
+	testutil.Must(w.t, err)
+	defer cl.Close()
+	w.until("the input is written", func() bool { return cl.ProduceSync(w.ctx(), &kgo.Record{Topic: "work"}).FirstErr() == nil })
+}
+
+func (w *loginWorld) startShards() (func(), error) {
+	cfg := w.cfg
+	cfg.Topics = nil
+	backend, err := Shards(cfg, w.options()...)
+	testutil.Must(w.t, err)
+	var calls atomic.Int64
+	member, err := shard.Join(w.ctx(), backend, shard.Config{Name: "set", Size: 1}, func(ctx context.Context, _ int, _ *ownership.Tenure) error {
+		calls.Add(1)
+		<-ctx.Done()
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	w.closeAtEnd(member.Close)
+	return func() { w.until("the shard has started once", func() bool { return calls.Load() == 1 }) }, nil
+}
+
+func (w *loginWorld) startObserver() (func(), error) {
+	observer, err := NewObserver(w.ctx(), w.cfg, w.options()...)
+	if err != nil {
+		return nil, err
+	}
+	w.closeAtEnd(observer.Close)
+	log := observer.view.Load().log
+	return func() {
+		w.until("the observer answers", func() bool {
+			_, err := observer.Holder(w.ctx(), "work/0")
+			return err == nil
+		})
+		_, invalid := log.Failure()
+		testutil.Must(w.t, invalid)
+	}, nil
+}
+
+// forEachFeature runs a test of each feature in a new world.
+func forEachFeature(t *testing.T, name string, fault connectFault, test func(w *loginWorld, start func() (func(), error))) {
+	for feature, start := range features {
+		t.Run(name+"/"+feature, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newLoginWorld(t, fault)
+				test(w, func() (func(), error) { return start(w) })
+			})
+		})
+	}
+}
+
+func TestFailedConnectionsEndNoTenure(t *testing.T) {
+	for name, fault := range connectFaults {
+		forEachFeature(t, name, fault, func(w *loginWorld, start func() (func(), error)) {
+			use, err := start()
+			testutil.Must(w.t, err)
+			use()
+			joins := w.joins.Load()
+			for _, reset := range []bool{true, false} { // Without a reset, the fault meets a re-authentication.
+				w.failFor(6*time.Second, 0)
+				if reset {
+					w.link.cut()
+					w.link.heal()
+				}
+				time.Sleep(5 * time.Second)
+				if fault.login != kerr.IllegalSaslState { // A Writer returns that error at once.
+					use()
+				}
+				time.Sleep(15 * time.Second)
+			}
+			use()
+			w.wantNoChange()
+			if w.joins.Load() > joins && fault.login != kerr.IllegalSaslState { // kgo rejoins after that error.
+				w.t.Error("the group has rebalanced")
+			}
+		})
+	}
+}
+
+func TestStartOutlastsFailedConnections(t *testing.T) {
+	for name, fault := range connectFaults {
+		for after := range 12 {
+			if after > 0 && (testing.Short() || !slices.Contains([]string{"proxy error", "connection limit", "issuer fails", "login refused"}, name)) {
+				break
+			}
+			length := 6 * time.Second
+			if fault.login != nil && after == 0 { // A longer refusal of every login is a wrong password.
+				length = 2 * time.Second
+			}
+			forEachFeature(t, fmt.Sprint(name, " after ", after), fault, func(w *loginWorld, start func() (func(), error)) {
+				w.failFor(length, after)
+				use, err := start()
+				testutil.Must(w.t, err)
+				use()
+			})
+		}
+	}
+}
+
+func TestSlowIssuerIsAwaited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newLoginWorld(t, connectFault{issuer: func(ctx, _ context.Context) error { return retry.Sleep(ctx, 3*time.Second) }})
+		w.failFor(time.Hour, 0)
+		testutil.Must(t, Check(w.ctx(), w.cfg, w.options()...))
+	})
+}
+
+func TestStartGivesUp(t *testing.T) {
+	for name, c := range map[string]struct {
+		fault    connectFault
+		password string
+		within   time.Duration
+		says     string
+	}{
+		"wrong password":               {connectFaults["login refused"], "secret", 5 * time.Second, kclient.RemedyLogin},
+		"wrong password without reply": {connectFault{}, "wrong", 5 * time.Second, kclient.RemedyLogin},
+		"wrong address":                {connectFaults["refused"], "secret", 20 * time.Second, "the seed brokers are right"},
+		"broken issuer":                {connectFaults["issuer fails"], "secret", 20 * time.Second, errIssuer.Error()},
+		"silent issuer":                {connectFaults["issuer hangs"], "secret", 2 * time.Minute, "SASL mechanism"},
+	} {
+		forEachFeature(t, name, c.fault, func(w *loginWorld, start func() (func(), error)) {
+			w.password = c.password
+			w.failFor(time.Hour, 0)
+			began := time.Now()
+			_, err := start()
+			if took := time.Since(began); took > c.within || !strings.Contains(fmt.Sprint(err), c.says) {
+				w.t.Errorf("after %v: %v", took, err)
+			}
+		})
+	}
+}
+
+func TestFailedConnectionsSkipNoCheck(t *testing.T) {
+	for after := range 3 {
+		synctest.Test(t, func(t *testing.T) {
+			w := newLoginWorld(t, connectFaults["proxy error"])
+			w.cfg.Timing.TTL = 3 * time.Second
+			w.failFor(time.Second, after)
+			_, err := w.startWorker()
+			wantFaults(t, err, "group.min.session.timeout.ms")
+		})
+	}
+}
