@@ -2,17 +2,14 @@ package kafka
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka/internal/acl"
-	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/slotname"
 	"github.com/tenure-go/tenure/kafka/internal/txn"
 	"github.com/tenure-go/tenure/ownership"
@@ -173,30 +170,6 @@ func (c WorkerConfig) needs(group Config, defaultTopic string) workerNeeds {
 		return workerNeeds{member: slices.Concat(n.member, n.input, n.transactions), output: n.output}
 	}
 	return n
-}
-
-// checkWorker runs the checks of New, and returns the missing ACLs of a Worker that can work without them.
-func checkWorker(ctx context.Context, cfg WorkerConfig, opts []kgo.Opt) (report Report, missing missingACLs, _ error) {
-	group := cfg.Config.withDefaults()
-	report, checkErr := checkStartup(ctx, group, opts)
-	denied := errors.Is(checkErr, kerr.TopicAuthorizationFailed) // That error names only one of the missing ACLs.
-	if checkErr != nil && !denied {
-		return report, nil, checkErr
-	}
-	cl, err := kclient.New(group.adminTimeout(), opts)
-	if err != nil {
-		return report, nil, err
-	}
-	defer cl.Close()
-	needs := cfg.needs(group, kclient.ProducerOf(cl, opts).Topic)
-	missing = findMissingACLs(ctx, cl, group, needs.all())
-	if needs.cannotWork(missing) && retry.Sleep(ctx, aclDelay) == nil {
-		missing = findMissingACLs(ctx, cl, group, needs.all())
-	}
-	if needs.cannotWork(missing) || denied && len(missing) > 0 {
-		return report, nil, missing.asError()
-	}
-	return report, missing, checkErr
 }
 
 // warnAbout reports the ACLs without which the Worker has started.

@@ -51,6 +51,7 @@ type Worker struct {
 	fence       *txn.Fence        // nil without transactions
 	client      *txnclient.Client // reads and commits offsets
 	disconnect  func()
+	seed        *kclient.Seed
 	fetcher     *fetch.Fetcher
 	changelog   *changelog.Reader // nil without state
 	stateBudget state.Budget
@@ -90,44 +91,50 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 		return fail(errors.Join(err, cfg.Config.withDefaults().validate()))
 	}
 	// Validate the user's options before any client is built from them.
-	if err := kclient.CheckWorkerOptions(opts); err != nil {
-		return fail(errors.Join(cfg.Config.withDefaults().validate(), err))
-	}
-	opts = kclient.ShareBrokers(opts)
-	report, missing, err := checkWorker(ctx, cfg, opts)
-	if err != nil {
+	if err := errors.Join(cfg.Config.withDefaults().validate(), kclient.CheckWorkerOptions(opts)); err != nil {
 		return fail(err)
 	}
 	if cfg.Handle != nil {
 		opts = kclient.CompressByDefault(opts)
 	}
 	w := newWorker(cfg, newTarget)
-	if err := w.connect(ctx, opts); err != nil {
-		return fail(err)
-	}
-	if err = w.checkDeadLetterTopic(ctx); err == nil {
-		w.fetcher, err = fetch.New(w.client, cfg.fetchConfig(), opts)
-	} else if len(missing) > 0 {
-		err = errors.Join(err, missing.asError())
-	}
-	if err != nil {
-		w.disconnect()
-		return fail(err)
-	}
-	if err = w.alignTopics(ctx, opts); err == nil {
-		group := cfg.Config.withDefaults()
-		group.Topics, _ = cfg.splitTopics()
-		w.own, err = newCheckedOwnership(ctx, group, opts, report)
-	}
-	if err == nil {
-		w.warnAbout(missing)
-		err = w.join(ctx)
-	}
-	if err != nil {
+	if err := w.start(ctx, kclient.ShareBrokers(opts)); err != nil {
 		w.closeClients()
 		return fail(err)
 	}
 	return w, nil
+}
+
+// start opens ten connections to a broker that has every role. One is the shared seed. The claims log has three, and the group, the
+// transactions and the fetcher have two each.
+func (w *Worker) start(ctx context.Context, opts []kgo.Opt) (err error) {
+	group := w.cfg.Config.withDefaults()
+	if w.seed, err = kclient.NewSeed(group.adminTimeout(), group.Timing.RequestTimeout, opts); err != nil {
+		return err
+	}
+	if err := outlast(ctx, group, opts, func() error { return w.seed.Connect(ctx) }); err != nil {
+		return explainStart(err, opts)
+	}
+	opts = w.seed.Options()
+	if err := w.connect(ctx, opts); err != nil {
+		return err
+	}
+	report, missing, err := w.check(ctx, group, opts)
+	if err != nil {
+		return err
+	}
+	if w.fetcher, err = fetch.New(w.client, w.cfg.fetchConfig(), opts); err != nil {
+		return err
+	}
+	if err := w.alignTopics(ctx, opts); err != nil {
+		return err
+	}
+	group.Topics, _ = w.cfg.splitTopics()
+	if w.own, err = newCheckedOwnership(ctx, group, opts, report); err != nil {
+		return err
+	}
+	w.warnAbout(missing)
+	return w.join(ctx)
 }
 
 func newWorker(cfg WorkerConfig, newTarget partition.NewTarget[*Partition]) *Worker {
@@ -164,6 +171,7 @@ func (w *Worker) join(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	w.background.Go(func() { w.fetcher.Connect(member.Closing()) })
 	w.background.Go(member.FollowHealth)
 	w.background.Go(func() { w.watchLag(member.Closing()) })
 	return nil
@@ -209,12 +217,20 @@ func (w *Worker) Close(ctx context.Context) error {
 	return err
 }
 
+// closeClients also follows a start that has failed halfway.
 func (w *Worker) closeClients() {
-	w.fetcher.Close()
+	if w.fetcher != nil {
+		w.fetcher.Close()
+	}
 	if w.changelog != nil {
 		w.changelog.Close()
 	}
-	w.disconnect()
+	if w.disconnect != nil {
+		w.disconnect()
+	}
+	if w.seed != nil {
+		w.seed.Close()
+	}
 }
 
 // partition returns the Partition of a grant, replacing that of the slot's previous grant.

@@ -28,7 +28,7 @@ var sessionFileMutants = []mutant{
 	{"a job waits for the result of an exited process", "internal/jobs/attempt.go", []string{"c.backend.Hints, c.record.Run.Owner)", `c.backend.Hints, "")`}, "TestJobDoesNotWaitForTheResult", "cassandra"},
 	{"a queue's waiters ignore an exit", "kafka/internal/lockqueue/follow.go", []string{"m.monitorNow.Notify()", ""}, "TestOthersLearnOfAnEndedSession", "kafka"},
 	{"a group's members are not told of an exit", "kafka/session_file.go", []string{"s.Generation > 0", "false"}, "TestOthersLearnOfAnEndedSession", ""},
-	{"a member is listed only after its first assignment", "kafka/internal/slotgroup/join.go", []string{"b.m.listMember(b.m.groupClient.Load())", ""}, "TestMemberIsListed", "kafka"},
+	{"a member is listed only after its first assignment", "kafka/internal/slotgroup/join.go", []string{"b.m.listMember(b.m.cl)", ""}, "TestMemberIsListed", "kafka"},
 	{"the supervisor does not hold the file's lock", "cmd/tenure/run_session_file.go", []string{"job.SessionLock = o.locked.Descriptor()", ""}, "TestFileIsLocked/supervisor", ""},
 	{"the supervisor does not wait for a daemon before it unlocks the file", "cmd/tenure/internal/supervisor/supervisor.go", []string{"hasChildren() && now()", "false && now()"}, "TestSurvivorKeeps", ""},
 	{"a restart does not wait for a run that is stopping", "cmd/tenure/run_session_file.go", []string{"job.OnStop = o.locked.MarkStopping", ""}, "TestRestartWaitsFor", ""},

@@ -159,10 +159,7 @@ func (l *Log) writeHeader(ctx context.Context, cfg Config) error {
 		}
 		// The next iteration resolves an unknown outcome by reading. Duplicates are harmless.
 		rctx, cancel := context.WithTimeout(ctx, cfg.Timing.RequestTimeout)
-		_, err := l.append(rctx, missing...)
-		if err == nil {
-			err = l.Sync(rctx)
-		}
+		err := l.Publish(rctx, missing...)
 		cancel()
 		if Permanent(err) {
 			return err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -118,20 +119,14 @@ const markDelay = time.Second
 
 // Sync waits until every record that was in the log at the time of the call has been read.
 func (l *Log) Sync(ctx context.Context) error {
-	// An empty log need not start at offset 0, so both ends are needed.
-	ends, err := l.admin.ListEndOffsets(ctx, l.topic)
-	if err == nil {
-		err = ends.Error()
+	end, err := l.listOffset(ctx, l.admin.ListEndOffsets)
+	var start int64
+	if err == nil && l.Position() < end { // An empty log need not start at offset 0.
+		start, err = l.listOffset(ctx, l.admin.ListStartOffsets)
 	}
-	starts, err2 := l.admin.ListStartOffsets(ctx, l.topic)
-	if err2 == nil {
-		err2 = starts.Error()
-	}
-	if err := errors.Join(err, err2); err != nil {
+	if err != nil {
 		return fmt.Errorf("listing the offsets of the claims log: %w", kclient.WithRemedy(err))
 	}
-	end, _ := ends.Lookup(l.topic, 0)
-	start, _ := starts.Lookup(l.topic, 0)
 	// The last offsets are empty if compaction removed foreign tombstones. A mark gives the reader a record to
 	// reach.
 	stuck := time.NewTimer(markDelay)
@@ -139,8 +134,8 @@ func (l *Log) Sync(ctx context.Context) error {
 	if l.readOnly {
 		stuck.Stop()
 	}
-	for end.Offset > start.Offset {
-		changed, err := l.progress(end.Offset)
+	for end > start {
+		changed, err := l.progress(end)
 		if err != nil || changed == nil {
 			return err
 		}
@@ -151,10 +146,16 @@ func (l *Log) Sync(ctx context.Context) error {
 				return err
 			}
 		case <-ctx.Done():
-			return fmt.Errorf("reading the claims log to offset %d, now at %d: %w", end.Offset, l.Position(), context.Cause(ctx))
+			return fmt.Errorf("reading the claims log to offset %d, now at %d: %w", end, l.Position(), context.Cause(ctx))
 		}
 	}
 	return nil
+}
+
+func (l *Log) listOffset(ctx context.Context, list func(context.Context, ...string) (kadm.ListedOffsets, error)) (int64, error) {
+	offsets, err := list(ctx, l.topic)
+	listed, _ := offsets.Lookup(l.topic, 0)
+	return listed.Offset, cmp.Or(err, offsets.Error())
 }
 
 // progress returns nil if the reader has reached offset, or else a channel that is closed when it

@@ -19,7 +19,7 @@ func OutageOptions(timeout time.Duration, users []kgo.Opt) ([]kgo.Opt, error) {
 		return nil, err
 	}
 	defer probe.Close()
-	dial := probe.OptValue(kgo.Dialer).(func(context.Context, string, string) (net.Conn, error))
+	dial := probe.OptValue(kgo.Dialer).(dialFunc)
 	opts := []kgo.Opt{
 		kgo.AlwaysRetryEOF(),
 		kgo.RetryBackoffFn(func(int) time.Duration { return retry.Jitter(250 * time.Millisecond) }),
@@ -38,6 +38,8 @@ func OutageOptions(timeout time.Duration, users []kgo.Opt) ([]kgo.Opt, error) {
 	}
 	return opts, nil
 }
+
+type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
 // temporaryError makes kgo retry an error. It has no Unwrap, because kgo would classify the cause.
 type temporaryError struct{ error }

@@ -28,16 +28,12 @@ func (m *Member) groupOptions() []kgo.Opt {
 	if m.role.Shards {
 		heartbeat = time.Second // A moving shard is unowned until every member has noticed the rebalance.
 	}
-	topics := m.mapping.Topics
-	if m.onProbation.Load() {
-		topics = nil // See admit.
-	}
 	return []kgo.Opt{
 		// A client whose context has ended sends no LeaveGroup, so Close decides whether to leave.
 		kgo.WithContext(ctx),
 		kclient.Main(),
 		kgo.ConsumerGroup(m.cfg.Group),
-		kgo.ConsumeTopics(topics...),
+		kgo.ConsumeTopics(), // See admit.
 		kgo.Balancers(balancer{kgo.CooperativeStickyBalancer(), m}),
 		kgo.SessionTimeout(m.timing.TTL),
 		kgo.RebalanceTimeout(m.cfg.RebalanceTimeout),
@@ -66,7 +62,7 @@ type balancer struct {
 // a slot, the assignor gives it to the newer generation, or to either on a tie, without waiting for
 // a revoke. Even the member's old generation is unsafe, because a deleted group restarts at 1.
 func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, generation int32) []byte {
-	b.m.listMember(b.m.groupClient.Load()) // A member that crashes during its first join delays the others too.
+	b.m.listMember(b.m.cl) // A member that crashes during its first join delays the others too.
 	b.m.mu.Lock()
 	defer b.m.mu.Unlock()
 	s := &b.m.session

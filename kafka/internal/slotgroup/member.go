@@ -55,6 +55,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/probation"
@@ -113,8 +114,7 @@ type Member struct {
 	numbers     numbering
 	role        Role
 
-	cl             *kgo.Client                // The group member.
-	groupClient    atomic.Pointer[kgo.Client] // The same, for callbacks that can run before cl is set.
+	cl             *kgo.Client // The group member.
 	stopClient     context.CancelCauseFunc
 	clientStopped  chan struct{} // Closed once cl can no longer rejoin.
 	stopHeartbeats context.CancelFunc
@@ -187,6 +187,10 @@ func New(base *mode.Base, mapping slotname.Mapping, role Role) *Member {
 func (m *Member) Start(ctx context.Context) error {
 	if err := m.connect(ctx); err != nil {
 		m.Cancel()
+		if m.cl != nil {
+			m.stopClient(ownership.ErrClosed)
+			m.cl.Close()
+		}
 		m.disconnect()
 		return err
 	}
@@ -213,6 +217,11 @@ func (m *Member) connect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	m.cl, err = kclient.New(m.timing.RequestTimeout, m.cfg.Client, append(resilient, m.groupOptions()...)...)
+	if err != nil {
+		return err
+	}
+	m.Go(m.findCoordinator)
 	log, err := m.cfg.OpenLog(ctx, 0, m.onLogRecord)
 	if err != nil {
 		return err
@@ -223,9 +232,17 @@ func (m *Member) connect(ctx context.Context) error {
 	if err := m.beginProbation(ctx); err != nil {
 		return err
 	}
-	m.cl, err = kclient.New(m.timing.RequestTimeout, m.cfg.Client, append(resilient, m.groupOptions()...)...)
-	m.groupClient.Store(m.cl)
-	return err
+	if !m.onProbation.Load() {
+		m.admit()
+	}
+	return nil
+}
+
+// findCoordinator connects to the coordinator while the claims log is being read. The join reports any failure.
+func (m *Member) findCoordinator() {
+	ctx, cancel := context.WithTimeout(m.Closing(), m.timing.RequestTimeout)
+	defer cancel()
+	_, _ = m.cl.Request(ctx, &kmsg.DescribeGroupsRequest{Groups: []string{m.cfg.Group}})
 }
 
 // ID returns the member id that the coordinator has assigned, or "" while the process is not in the group.

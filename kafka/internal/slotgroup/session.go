@@ -50,11 +50,8 @@ func (m *Member) setMember(member string) (fresh bool) {
 	return true
 }
 
-// listMember lists the client's member id in the session file. cl may be nil.
+// listMember lists the client's member id in the session file.
 func (m *Member) listMember(cl *kgo.Client) {
-	if cl == nil {
-		return
-	}
 	if member, generation := cl.GroupMetadata(); member != "" {
 		m.ListMember(membership.Member{Group: m.cfg.Group, ID: member, Generation: generation})
 	}

@@ -23,7 +23,7 @@ func Open(ctx context.Context, group string, timeout time.Duration, opts []kgo.O
 	}
 	defer probe.Close()
 	c := &Client{Kgo: probe, Group: group, Timeout: timeout, History: new(History)}
-	resp, err := c.apiVersions(ctx)
+	resp, err := c.apiVersions(ctx, opts)
 	if err != nil {
 		return nil, err
 	}
@@ -48,9 +48,11 @@ func (c *Client) Versions() kgo.Opt {
 	return kgo.MaxVersions(versions)
 }
 
-func (c *Client) apiVersions(ctx context.Context) (*kmsg.ApiVersionsResponse, error) {
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "kgo", "1"
+func (c *Client) apiVersions(ctx context.Context, opts []kgo.Opt) (*kmsg.ApiVersionsResponse, error) {
+	if known := kclient.SeedVersions(opts); known != nil {
+		return known, nil
+	}
+	req := kclient.APIVersionsRequest()
 	for backoff := Backoff(); ; {
 		resp, err := request[*kmsg.ApiVersionsResponse](ctx, c, c.Kgo, req)
 		if err == nil {

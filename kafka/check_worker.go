@@ -1,0 +1,67 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka/internal/kclient"
+)
+
+// workerChecks has the results of the checks of a Worker.
+type workerChecks struct {
+	report        Report
+	inspectErr    error
+	missing       missingACLs
+	aclErr        error
+	deadLetterErr error
+}
+
+// check runs the checks of New and of a Worker. It returns the missing ACLs of a Worker that can work without them.
+func (w *Worker) check(ctx context.Context, group Config, opts []kgo.Opt) (Report, missingACLs, error) {
+	cl := w.client.Kgo
+	needs := w.cfg.needs(group, kclient.ProducerOf(cl, opts).Topic)
+	c := w.checkOnce(ctx, group, needs)
+	checkErr := errors.Join(c.report.Err(), c.inspectErr)
+	// The Worker's client has short timeouts, and an unanswered check must not pass.
+	unanswered := kclient.IsUnanswered(c.inspectErr) || c.aclErr != nil
+	if unanswered {
+		c.report, checkErr = checkStartup(ctx, group, opts)
+	}
+	denied := errors.Is(checkErr, kerr.TopicAuthorizationFailed) // That error names only one of the missing ACLs.
+	if checkErr != nil && !denied {
+		return Report{}, nil, checkErr
+	}
+	if unanswered {
+		c.missing = findMissingACLs(ctx, cl, group, needs.all())
+		c.deadLetterErr = w.checkDeadLetterTopic(ctx)
+	}
+	if needs.cannotWork(c.missing) && retry.Sleep(ctx, aclDelay) == nil {
+		c.missing = findMissingACLs(ctx, cl, group, needs.all())
+		c.deadLetterErr = w.checkDeadLetterTopic(ctx)
+	}
+	switch {
+	case needs.cannotWork(c.missing), denied && len(c.missing) > 0:
+		return Report{}, nil, c.missing.asError()
+	case c.deadLetterErr != nil && len(c.missing) > 0:
+		return Report{}, nil, errors.Join(c.deadLetterErr, c.missing.asError())
+	}
+	return c.report, c.missing, errors.Join(checkErr, c.deadLetterErr)
+}
+
+// checkOnce runs all checks concurrently, on connections that the Worker needs anyway.
+func (w *Worker) checkOnce(ctx context.Context, group Config, needs workerNeeds) (c workerChecks) {
+	var all sync.WaitGroup
+	all.Go(func() {
+		c.report, c.inspectErr = inspectWith(ctx, kadm.NewClient(w.client.Kgo), group, startupWarnings)
+	})
+	all.Go(func() { c.missing, c.aclErr = checkNeeds(ctx, w.client.Kgo, group, needs.all()) })
+	all.Go(func() { c.deadLetterErr = w.checkDeadLetterTopic(ctx) })
+	all.Wait()
+	return c
+}

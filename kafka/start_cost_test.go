@@ -1,0 +1,82 @@
+package kafka
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/slowlink"
+	"github.com/tenure-go/tenure/internal/testutil"
+)
+
+// oneBroker is a world with one broker, and one record in the topic work.
+func oneBroker(t *testing.T) *world {
+	w := &world{t: t, cfg: Config{Group: "g", Topics: []string{"work"}, Owner: "o", AllowSingleReplica: true}}
+	w.dial = w.net.DialContext
+	var err error
+	w.cluster, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(9001), kfake.ListenFn(w.net.Listen), kfake.SeedTopics(1, "work", "out", "dead"))
+	testutil.Must(t, err)
+	t.Cleanup(w.cluster.Close)
+	testutil.Must(t, CreateClaimsTopic(w.ctx(), w.cfg, w.opts(w.dial)...))
+	cl, err := kgo.NewClient(w.opts(w.dial)...)
+	testutil.Must(t, err)
+	defer cl.Close()
+	testutil.Must(t, cl.ProduceSync(w.ctx(), &kgo.Record{Topic: "work"}).FirstErr())
+	return w
+}
+
+// firstCommitOfWorker returns when a new Worker has committed one output.
+func firstCommitOfWorker(w *world, opts []kgo.Opt) {
+	committed := make(chan error, 1)
+	work := func(ctx context.Context, p *Partition) error {
+		batch, err := p.Next(ctx)
+		if err == nil {
+			_, err = p.CommitWith(ctx, batch[0], &kgo.Record{Topic: "out"})
+		}
+		committed <- err
+		<-ctx.Done()
+		return nil
+	}
+	worker, err := NewWorker(w.ctx(), WorkerConfig{Config: w.cfg, Transactions: &FenceConfig{}, Work: work}, opts...)
+	testutil.Must(w.t, err)
+	w.t.Cleanup(func() { testutil.Must(w.t, worker.Close(context.Background())) })
+	testutil.Must(w.t, <-committed)
+}
+
+// firstCommitOfSession does the same with plain franz-go.
+func firstCommitOfSession(w *world, opts []kgo.Opt) {
+	s, err := kgo.NewGroupTransactSession(append(opts, kgo.ConsumerGroup("plain"), kgo.ConsumeTopics("work"), kgo.TransactionalID("plain"))...)
+	testutil.Must(w.t, err)
+	w.t.Cleanup(s.Close)
+	testutil.Must(w.t, s.PollFetches(w.ctx()).Err())
+	testutil.Must(w.t, s.Begin())
+	testutil.Must(w.t, s.ProduceSync(w.ctx(), &kgo.Record{Topic: "out"}).FirstErr())
+	_, err = s.End(w.ctx(), kgo.TryCommit)
+	testutil.Must(w.t, err)
+}
+
+func TestStartNeedsFewConnectionsAndRoundTrips(t *testing.T) {
+	const roundTrip = 30 * time.Millisecond
+	measure := func(firstCommit func(*world, []kgo.Opt)) (connections, roundTrips int) {
+		synctest.Test(t, func(t *testing.T) {
+			w := oneBroker(t)
+			link := slowlink.New(t, slowlink.Config{RoundTrip: roundTrip})
+			began := time.Now()
+			firstCommit(w, []kgo.Opt{kgo.SeedBrokers(w.cluster.ListenAddrs()...), kgo.Dialer(traced(link.Dialer(w.dial)))})
+			roundTrips = int(time.Since(began) / roundTrip)
+			time.Sleep(15 * time.Second) // A connection that is only postponed counts too.
+			connections = link.Connections()
+		})
+		return connections, roundTrips
+	}
+	plainConnections, plainRoundTrips := measure(firstCommitOfSession)
+	connections, roundTrips := measure(firstCommitOfWorker)
+	t.Logf("%d connections and %d round trips; franz-go needs %d and %d", connections, roundTrips, plainConnections, plainRoundTrips)
+	if connections > 10 || roundTrips > 2*plainRoundTrips {
+		t.Error("want at most 10 connections, and twice the round trips of franz-go")
+	}
+}
