@@ -137,18 +137,18 @@ func inspectWith(ctx context.Context, admin *kadm.Client, cfg Config, depth chec
 		return Report{}, fmt.Errorf("listing the brokers: %w", kclient.WithRemedy(err))
 	}
 	var claims, topics, brokers Report
-	var claimsErr, topicsErr error
+	var claimsErr, topicsErr, brokersErr error
 	var checks sync.WaitGroup
 	checks.Go(func() { _, claimsErr = claims.inspectClaimsTopic(ctx, admin, cfg) })
 	checks.Go(func() { topicsErr = topics.inspectOwnedTopics(ctx, admin, cfg) })
-	checks.Go(func() { brokers.inspectBrokers(ctx, admin, cfg, listed.NodeIDs(), depth) })
+	checks.Go(func() { brokersErr = brokers.inspectBrokers(ctx, admin, cfg, listed.NodeIDs(), depth) })
 	checks.Wait()
 	r := Report{
 		Findings:  slices.Concat(claims.Findings, topics.Findings, brokers.Findings),
 		Unchecked: slices.Concat(claims.Unchecked, topics.Unchecked, brokers.Unchecked),
 	}
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
-	return r, cmp.Or(claimsErr, topicsErr, context.Cause(ctx))
+	return r, cmp.Or(claimsErr, topicsErr, brokersErr, context.Cause(ctx))
 }
 
 func (r *Report) inspectOwnedTopics(ctx context.Context, admin *kadm.Client, cfg Config) error {

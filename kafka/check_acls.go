@@ -101,7 +101,7 @@ func findMissingACLs(ctx context.Context, cl *kgo.Client, cfg Config, needs []ne
 	for range maxACLChecks {
 		var err error
 		missing, err = checkNeeds(ctx, cl, cfg, needs)
-		if err == nil || retry.Sleep(ctx, checkBackoff) != nil {
+		if err == nil || retry.Sleep(ctx, aclDelay/4) != nil {
 			break
 		}
 	}

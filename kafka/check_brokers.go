@@ -11,13 +11,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 )
 
 // inspectBrokers checks Timing.TTL against each broker that reveals its configuration, and the internal topics. A process must
 // be able to start while a broker is down, and on a cluster that hides its configuration.
-func (r *Report) inspectBrokers(ctx context.Context, admin *kadm.Client, cfg Config, brokers []int32, depth checkDepth) {
+func (r *Report) inspectBrokers(ctx context.Context, admin *kadm.Client, cfg Config, brokers []int32, depth checkDepth) error {
 	var internal []describedInternalTopic
 	var describing sync.WaitGroup
 	if depth > onlyErrors {
@@ -25,6 +24,12 @@ func (r *Report) inspectBrokers(ctx context.Context, admin *kadm.Client, cfg Con
 	}
 	configs, err := describeBrokers(ctx, admin, cfg, brokers)
 	describing.Wait()
+	if len(configs) == 0 && kclient.IsUnanswered(kclient.FirstShardError(err)) {
+		if err := reachAnyBroker(ctx, admin); err != nil {
+			return fmt.Errorf("connecting to the brokers: %w", err)
+		}
+		configs, err = describeBrokers(ctx, admin, cfg, brokers)
+	}
 	var defaults map[string]string
 	for _, c := range configs {
 		settings := settingsOf(c.Configs)
@@ -40,22 +45,26 @@ func (r *Report) inspectBrokers(ctx context.Context, admin *kadm.Client, cfg Con
 		r.Unchecked = append(r.Unchecked, fmt.Sprintf("the brokers' session timeouts: %v", kclient.WithACL(err, "DescribeConfigs on the cluster")))
 	}
 	r.checkInternalTopics(cfg, internal, defaults, depth)
+	return nil
 }
 
-// describeBrokers repeats its request while no broker has answered, so that a refused connection does not skip the check.
 func describeBrokers(ctx context.Context, admin *kadm.Client, cfg Config, brokers []int32) (kadm.ResourceConfigs, error) {
 	ctx, cancel := context.WithTimeout(ctx, cfg.adminTimeout())
 	defer cancel()
-	for {
-		configs, err := admin.DescribeBrokerConfigs(ctx, brokers...)
-		if len(configs) > 0 || !kclient.IsUnanswered(kclient.FirstShardError(err)) || retry.Sleep(ctx, checkBackoff) != nil {
-			return configs, err
-		}
-	}
+	return admin.DescribeBrokerConfigs(ctx, brokers...)
 }
 
-// checkBackoff is the pause before an unanswered check is repeated.
-const checkBackoff = 250 * time.Millisecond
+// reachAnyBroker tells failed connections, which must not skip a check, from a cluster that ignores DescribeConfigs.
+func reachAnyBroker(ctx context.Context, admin *kadm.Client) error {
+	brokers, err := admin.ApiVersions(ctx)
+	for _, broker := range brokers {
+		if !kclient.IsUnanswered(broker.Err) {
+			return nil
+		}
+		err = broker.Err
+	}
+	return err
+}
 
 var errNotReported = errors.New("not reported by DescribeConfigs")
 

@@ -168,7 +168,10 @@ func TestCreateTopicRefusesBadInput(t *testing.T) {
 
 func TestOpenRecreatesATopicThatIsDeletedMeanwhile(t *testing.T) {
 	onEmptyCluster(t, 3, func(t *testing.T, brokers *kfake.Cluster, opts []kgo.Opt) {
-		brokers.ControlKey(kmsg.DescribeConfigs.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+		brokers.ControlKey(kmsg.DescribeConfigs.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			if req.(*kmsg.DescribeConfigsRequest).Resources[0].ResourceName != "g-claims" {
+				return nil, nil, false
+			}
 			brokers.DropControl()
 			brokers.SleepControl(func() {
 				if _, err := admin(t, opts).DeleteTopic(t.Context(), "g-claims"); err != nil {

@@ -351,11 +351,11 @@ func TestStartGivesUp(t *testing.T) {
 }
 
 func TestFailedConnectionsSkipNoCheck(t *testing.T) {
-	for after := range 3 {
+	for i := range 20 { // Only the connection to the seed works, and kgo chooses which requests use it.
 		synctest.Test(t, func(t *testing.T) {
-			w := newLoginWorld(t, connectFaults["proxy error"])
-			w.cfg.Timing.TTL = 3 * time.Second
-			w.failFor(time.Second, after)
+			w := newLoginWorld(t, connectFaults["refused"])
+			w.cfg.Timing.TTL = 5 * time.Second
+			w.failFor(time.Duration(i+1)*200*time.Millisecond, 1)
 			_, err := w.startWorker()
 			wantFaults(t, err, "group.min.session.timeout.ms")
 		})

@@ -2,6 +2,8 @@ package kafka
 
 import (
 	"context"
+	"net"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/slowlink"
 	"github.com/tenure-go/tenure/internal/testutil"
 )
@@ -18,7 +21,7 @@ func oneBroker(t *testing.T) *world {
 	w := &world{t: t, cfg: Config{Group: "g", Topics: []string{"work"}, Owner: "o", AllowSingleReplica: true}}
 	w.dial = w.net.DialContext
 	var err error
-	w.cluster, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(9001), kfake.ListenFn(w.net.Listen), kfake.SeedTopics(1, "work", "out", "dead"))
+	w.cluster, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(9001), kfake.ListenFn(w.net.Listen), kfake.SeedTopics(1, "work", "out"))
 	testutil.Must(t, err)
 	t.Cleanup(w.cluster.Close)
 	testutil.Must(t, CreateClaimsTopic(w.ctx(), w.cfg, w.opts(w.dial)...))
@@ -66,7 +69,7 @@ func TestStartNeedsFewConnectionsAndRoundTrips(t *testing.T) {
 			w := oneBroker(t)
 			link := slowlink.New(t, slowlink.Config{RoundTrip: roundTrip})
 			began := time.Now()
-			firstCommit(w, []kgo.Opt{kgo.SeedBrokers(w.cluster.ListenAddrs()...), kgo.Dialer(traced(link.Dialer(w.dial)))})
+			firstCommit(w, []kgo.Opt{kgo.SeedBrokers(w.cluster.ListenAddrs()...), kgo.Dialer(link.Dialer(w.dial))})
 			roundTrips = int(time.Since(began) / roundTrip)
 			time.Sleep(15 * time.Second) // A connection that is only postponed counts too.
 			connections = link.Connections()
@@ -78,5 +81,26 @@ func TestStartNeedsFewConnectionsAndRoundTrips(t *testing.T) {
 	t.Logf("%d connections and %d round trips; franz-go needs %d and %d", connections, roundTrips, plainConnections, plainRoundTrips)
 	if connections > 10 || roundTrips > 2*plainRoundTrips {
 		t.Error("want at most 10 connections, and twice the round trips of franz-go")
+	}
+}
+
+func TestStartSkipsDeadSeeds(t *testing.T) {
+	for range 5 { // kgo begins with a random seed.
+		synctest.Test(t, func(t *testing.T) {
+			w := oneBroker(t)
+			dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+				switch host, _, _ := strings.Cut(address, ":"); host {
+				case "refusing":
+					return nil, refusedDial()
+				case "closing":
+					return closedAtOnce()
+				case "silent":
+					_ = retry.Sleep(ctx, 2*time.Second)
+					return nil, &net.OpError{Op: "dial", Err: context.DeadlineExceeded}
+				}
+				return w.dial(ctx, network, address)
+			}
+			firstCommitOfWorker(w, append(w.opts(dial), kgo.SeedBrokers("refusing", "closing", "silent", w.cluster.ListenAddrs()[0])))
+		})
 	}
 }

@@ -119,9 +119,15 @@ var kafkaMutants = []mutant{
 	{"static membership is accepted", "kafka/internal/kclient/refused_options.go", []string{
 		"{\"InstanceID\", isSet,", "{\"InstanceID\", func([]any) bool { return false },",
 	}, "TestOptionsThatAreRefused", ""},
-	{"a refused connection drops the assignment", "kafka/internal/kclient/outage.go", []string{
+	{"a failed connection makes the group rebalance", "kafka/internal/kclient/outage.go", []string{
 		"&net.OpError{Op: \"dial\", Err: temporaryError{err}}", "err",
-	}, "TestShortOutage", ""},
+	}, "TestFailedConnectionsEndNoTenure/proxy", ""},
+	{"an outage evicts the member", "kafka/internal/slotgroup/join.go", []string{"if !kclient.IsOutage(err) {", "if true {"}, "TestFailedConnectionsEndNoTenure/login", ""},
+	{"the coordinator's refusal ends no tenure", "kafka/internal/slotgroup/join.go", []string{"if !kclient.IsOutage(err) {", "if false {"}, "TestClientForgets", ""},
+	{"a truncated log is an outage", "kafka/internal/kclient/answers.go", []string{"!truncated", "(truncated || true)"}, "TestOnlyAnAnswerFailsAFetch", "kafka/internal/kclient"},
+	{"a batch that cannot be decoded is an outage", "kafka/internal/kclient/answers.go", []string{"p.HighWatermark > 0", "false"}, "TestOnlyAnAnswerFailsAFetch", "kafka/internal/kclient"},
+	{"a token request that hangs is not repeated", "kafka/internal/kclient/sasl.go", []string{"time.After(m.hedgeDelay)", "time.After(time.Hour)"}, "TestFailedConnectionsEndNoTenure/hangs", ""},
+	{"a refused connection skips the check of the TTL", "kafka/check_brokers.go", []string{"len(configs) == 0 &&", "false &&"}, "TestFailedConnectionsSkipNoCheck", ""},
 	{"a name's takeover fences the other names in its slot", "kafka/internal/txn/producer_epoch.go", []string{
 		"len(u.writers) > 0", "false",
 	}, "TestNamesInOneSlotAreIndependent", ""},
