@@ -4,13 +4,11 @@ import (
 	"context"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/slotname"
-	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
 // SinkControl is for Tenure's own sinks, which publish their status and receive requests through the claims log. Programs
@@ -36,16 +34,17 @@ func (c partitionControl) StartIsForeign() bool {
 }
 
 func (c partitionControl) StartedPartitions(ctx context.Context) (count int, _ error) {
-	offsets, err := kadm.NewClient(c.p.w.client.Kgo).FetchOffsets(ctx, c.p.w.client.Group)
+	offsets, err := c.p.w.fetcher.AllOffsets(ctx)
 	if err != nil {
-		return 0, txnclient.WrapError("OffsetFetch", err)
+		return 0, err
 	}
-	for id, offset := range offsets[c.p.Topic()] {
-		if offset.Err != nil {
-			return 0, txnclient.WrapError("OffsetFetch", offset.Err)
-		}
-		if offset.At >= 0 && !sinkctl.IsForeignOffset(offset.Metadata, c.p.TopicID()) {
-			count = max(count, int(id)+1)
+	for at, offset := range offsets {
+		switch {
+		case at.Topic != c.p.Topic():
+		case offset.Err != nil:
+			return 0, offset.Err
+		case offset.Offset >= 0 && !sinkctl.IsForeignOffset(offset.Metadata, c.p.TopicID()):
+			count = max(count, int(at.Partition)+1)
 		}
 	}
 	return count, nil

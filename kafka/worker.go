@@ -157,6 +157,7 @@ func newWorker(cfg WorkerConfig, newTarget partition.NewTarget[*Partition]) *Wor
 
 func (w *Worker) join(ctx context.Context) error {
 	_, joined := w.cfg.splitTopics()
+	w.client.SetProof(func(ctx context.Context) (int32, error) { return w.own.member.(slotMember).ProveCoordinator(ctx) })
 	member, err := w.own.startSlots(ctx, slotgroup.Role{
 		ClaimAll: true,
 		Protocol: w.cfg.protocol(),

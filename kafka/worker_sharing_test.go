@@ -71,7 +71,7 @@ func TestWorkWaitsForAnotherCarriersTransaction(t *testing.T) {
 
 			started := w.startIdleWorker(external)
 			time.Sleep(time.Minute)
-			_, err = client.EndTxn(w.ctx(), carrier, true)
+			_, _, err = client.EndTxn(w.ctx(), carrier, true)
 			testutil.Must(t, err)
 			if start := <-started; start != 7 {
 				t.Errorf("with ExternalOffsets %v, Work starts at %d, want 7", external, start)

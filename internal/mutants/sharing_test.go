@@ -14,7 +14,7 @@ var sharingMutants = []mutant{
 		"if len(s.carriers) < maxCarriers {", "if true {",
 	}, "TestWorkerSharesUnlessOffsetsAreExternal", ""},
 	{"work starts at an offset that an open transaction includes", "kafka/internal/fetch/start.go", []string{
-		"partitions, true)", "partitions, false)",
+		"coordinator, true,", "coordinator, false,",
 	}, "TestWorkWaitsForAnotherCarriersTransaction", ""},
 	{"work starts before the previous owner's markers are written", "kafka/internal/fetch/markers.go", []string{
 		"if len(m.ending) > 0 {", "if false {",

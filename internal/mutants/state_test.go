@@ -12,7 +12,7 @@ var stateMutants = []mutant{
 	{"a restore ends at the last stable offset", "kafka/internal/changelog/reader.go", []string{"return from, ErrOpenTransaction", "return response.HighWatermark, nil"}, "TestRestoreWaitsForAnOpenTransaction", ""},
 	{"a restore reads aborted changes", "kafka/internal/changelog/reader.go", []string{"kgo.ReadCommitted()", "kgo.ReadUncommitted()"}, "TestRestoreWaitsForAnOpenTransaction", ""},
 	{"a restore has no barrier", stateRestore, []string{"changelog.Barrier(s.at, log.Commit)", "int64(1), ctx.Err()"}, "TestLongRestore", ""},
-	{"a restore begins before its offset is stable", "kafka/internal/fetch/start.go", []string{"req.RequireStable = stable", ""}, "TestRestoreIncludesALateChange", ""},
+	{"a restore begins before its offset is stable", "kafka/internal/txnclient/offsets.go", []string{", RequireStable: stable", ""}, "TestRestoreIncludesALateChange", ""},
 	{"a takeover leaves the transaction of a joined topic open", "kafka/worker_takeover.go", []string{"p.inputs[1:]", "p.inputs[:0]"}, "TestTakeoverAbortsTheTransactions", ""},
 	{"a restore that has missed a tombstone is not repeated", stateRestore, []string{"s.current || repeated", "true || repeated"}, "TestRestoreThatMisses", ""},
 	{"a restore ignores tombstones", stateRestore, []string{"newWrite(r.Key, r.Value)", "newWrite(r.Key, append([]byte{}, r.Value...))"}, "TestStateSurvivesARestart", ""},

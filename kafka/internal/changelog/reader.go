@@ -128,7 +128,7 @@ func (r *Reader) readOnce(ctx context.Context, at txnclient.TopicPartition, from
 	defer permits.Unlock()
 	response, err := r.fetch(ctx, leader, at, from)
 	if errors.Is(err, kerr.OffsetOutOfRange) {
-		start, err := r.client.ListOffset(ctx, at, -2, 0)
+		start, err := r.client.LogStart(ctx, at)
 		if err != nil || start <= from {
 			return from, cmp.Or(err, errShortLog)
 		}

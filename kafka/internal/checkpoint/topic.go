@@ -116,7 +116,7 @@ func (t *Topic) identify(ctx context.Context) (identity, error) {
 	if err != nil {
 		return identity{}, err
 	}
-	start, err := t.client.ListOffset(ctx, t.at, -2, 0)
+	start, err := t.client.LogStart(ctx, t.at)
 	if err != nil {
 		return identity{}, err
 	}

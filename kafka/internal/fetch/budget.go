@@ -148,7 +148,12 @@ func (f *Fetcher) evict(partitions []*Stream) {
 		return
 	}
 	f.cl.PauseFetchPartitions(byTopic(rewind))
-	f.cl.RemoveConsumePartitions(byTopic(rewind))
-	f.addPartitions(rewind, nil)
+	f.refetch(rewind)
+}
+
+// refetch moves the client to other positions of active partitions.
+func (f *Fetcher) refetch(positions map[txnclient.TopicPartition]kgo.EpochOffset) {
+	f.cl.RemoveConsumePartitions(byTopic(positions))
+	f.addPartitions(positions, nil)
 	f.nextResume = time.Now().Add(resumeAfterRewind)
 }

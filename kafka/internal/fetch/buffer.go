@@ -196,14 +196,19 @@ func (b *recordBuffer) truncate(maxMemory int) (resume kgo.EpochOffset, dropped 
 	if n == len(b.segments) {
 		return resume, false
 	}
-	resume = b.Position
-	if n > 0 {
-		resume = b.segments[n-1].end
-	}
+	resume = b.endOf(n)
 	b.dropFrom(n)
 	b.fetched = resume.Offset
 	b.continues = false
 	return resume, true
+}
+
+// endOf returns the position after the first n segments.
+func (b *recordBuffer) endOf(n int) kgo.EpochOffset {
+	if n == 0 {
+		return b.Position
+	}
+	return b.segments[n-1].end
 }
 
 func (b *recordBuffer) dropFrom(n int) {

@@ -231,6 +231,9 @@ func (f *Fetcher) deliver(ctx context.Context, fetches kgo.Fetches) (full []*Str
 					f.dropTopic(topic.Topic, err)
 					break
 				}
+				if f.refuseRewind(ctx, s, fetched.Records[0].Offset) {
+					continue
+				}
 				f.meter.sampleHeaders(len(fetched.Records[0].Headers))
 				f.budget.used += int64(s.put(fetched))
 				topic.Partitions[i].Records = nil // if they were copied, they are garbage now

@@ -37,7 +37,7 @@ func NewJoin(streams []*Stream) *Join {
 // Start follows each start of the Streams.
 func (j *Join) Start(ctx context.Context) error {
 	for _, s := range j.streams {
-		end, err := s.f.client.ListOffset(ctx, s.cfg.Partition, -1, s.f.Isolation())
+		end, err := s.listOffsets(ctx, s.f.Isolation())(-1)
 		if err != nil {
 			return err
 		}

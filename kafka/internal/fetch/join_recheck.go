@@ -66,7 +66,7 @@ func (s *Stream) recheck(ctx context.Context) {
 // hasRecords asks the leader whether a consumer gets a record or marker between two offsets.
 func (s *Stream) hasRecords(ctx context.Context, from, end int64) (bool, error) {
 	at := s.cfg.Partition
-	start, err := s.f.client.ListOffset(ctx, at, -2, 0)
+	start, err := s.f.client.LogStart(ctx, at)
 	if err != nil {
 		return false, err
 	}

@@ -53,13 +53,11 @@ func retryTransient[T any](ctx context.Context, action string, try func() (T, er
 }
 
 func (s *Stream) describeLog(ctx context.Context) (l Log, err error) {
-	f := s.f.client
-	ctx, cancel := context.WithTimeout(ctx, f.Timeout)
-	defer cancel()
-	if l.Start, err = f.ListOffset(ctx, s.cfg.Partition, -2, 0); err != nil {
+	list := s.listOffsets(ctx, 0)
+	if l.Start, err = list(-2); err != nil {
 		return l, err
 	}
-	if l.End, err = f.ListOffset(ctx, s.cfg.Partition, -1, 0); err != nil {
+	if l.End, err = list(-1); err != nil {
 		return l, err
 	}
 	// The id is read last, so that the offsets of a new topic never appear under the old id.
@@ -185,6 +183,7 @@ func (f *Fetcher) applyMetadata(topics map[string]Topic) {
 			f.dropTopic(key.Topic, txnclient.ErrTopicRecreated)
 		default:
 			s.setPartitionCount(topic.Partitions)
+			f.followLeader(key, topic)
 		}
 	}
 }

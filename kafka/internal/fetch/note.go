@@ -41,8 +41,15 @@ func (n Note) AddTo(metadata string) string {
 // LastNote returns the note of any partition. It does not wait for open transactions.
 func (f *Fetcher) LastNote(ctx context.Context, at txnclient.TopicPartition) (Note, error) {
 	return retryTransient(ctx, "reading the offset of "+at.String(), func() (Note, error) {
-		offsets, err := f.fetchOffsets(ctx, []txnclient.TopicPartition{at}, false)
-		return offsets[at].Note, cmp.Or(err, offsets[at].err)
+		offsets, err := f.client.ReadOffsets(ctx, false, at)
+		return committedOf(offsets[at]).Note, cmp.Or(err, offsets[at].Err)
+	})
+}
+
+// AllOffsets returns the offsets of the group. It does not wait for open transactions.
+func (f *Fetcher) AllOffsets(ctx context.Context) (map[txnclient.TopicPartition]txnclient.GroupOffset, error) {
+	return retryTransient(ctx, "reading the group's offsets", func() (map[txnclient.TopicPartition]txnclient.GroupOffset, error) {
+		return f.client.ReadOffsets(ctx, false)
 	})
 }
 

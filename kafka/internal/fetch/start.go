@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/sinkctl"
@@ -49,6 +47,11 @@ type Committed struct {
 	err             error
 }
 
+func committedOf(offset txnclient.GroupOffset) Committed {
+	note, metadata := cutNote(offset.Metadata)
+	return Committed{EpochOffset: offset.EpochOffset, Metadata: metadata, Note: note, err: offset.Err}
+}
+
 // trustedEpoch returns -1 unless a worker has committed the offset on this cluster. sarama keeps committing the epoch that it
 // read at its start, which looks like a truncation after a change of leader.
 func (o Committed) trustedEpoch(topic Topic) int32 {
@@ -73,10 +76,7 @@ func (s *Stream) ResolveWithRetry(ctx context.Context, start kgo.Offset) (int64,
 
 // Resolve returns the offset that start stands for now.
 func (s *Stream) Resolve(ctx context.Context, start kgo.Offset) (int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.f.client.Timeout)
-	defer cancel()
-	isolation := s.f.Isolation()
-	return parseStartOffset(start).resolve(func(which int64) (int64, error) { return s.f.client.ListOffset(ctx, s.cfg.Partition, which, isolation) })
+	return parseStartOffset(start).resolve(s.listOffsets(ctx, s.f.Isolation()))
 }
 
 // Isolation returns the isolation level of the fetches: 1 for read_committed, or 0.
@@ -116,13 +116,11 @@ func (f *Fetcher) startLoop(ctx context.Context) {
 
 // tryStart answers requests, and returns those that failed with a transient error.
 func (f *Fetcher) tryStart(ctx context.Context, requests []startRequest) (failed []startRequest) {
-	// Topic ids are read before offsets: if a topic is recreated in between, the first fetch detects it.
-	topics := f.describe(ctx, f.topicAuthority(), f.topics...)
 	var partitions []txnclient.TopicPartition
 	for _, r := range requests {
 		partitions = append(partitions, r.stream.cfg.Partition)
 	}
-	offsets, fetchErr := f.fetchOffsets(ctx, partitions, true)
+	topics, offsets, fetchErr := f.readStarts(ctx, partitions)
 	op := fetchStart
 	if f.externalOffsets || f.reset != nil {
 		op = fetchAwaitStart
@@ -130,7 +128,7 @@ func (f *Fetcher) tryStart(ctx context.Context, requests []startRequest) (failed
 	listEnding := sync.OnceValues(func() ([]txnclient.Transaction, error) { return f.client.EndingTransactions(ctx, f.client.Group+"/") })
 	var starts []command
 	for _, r := range requests {
-		topic, offset := topics[r.stream.cfg.Partition.Topic], offsets[r.stream.cfg.Partition]
+		topic, offset := topics[r.stream.cfg.Partition.Topic], committedOf(offsets[r.stream.cfg.Partition])
 		result := StartResult{Err: cmp.Or(topic.err, fetchErr, offset.err)}
 		if result.Err == nil && r.markers != nil {
 			result.Err = r.markers.check(func() ([]txnclient.Transaction, error) {
@@ -186,39 +184,17 @@ func (f *Fetcher) initialOffset(s *Stream, topic Topic, offset Committed, restar
 	return &f.startOffset.offset
 }
 
-func (f *Fetcher) fetchOffsets(ctx context.Context, wanted []txnclient.TopicPartition, stable bool) (map[txnclient.TopicPartition]Committed, error) {
-	ctx, cancel := context.WithTimeout(ctx, f.client.Timeout)
-	defer cancel()
-	offsets, byTopic := map[txnclient.TopicPartition]Committed{}, map[string][]int32{}
-	for _, at := range wanted {
-		offsets[at] = Committed{err: errors.New("OffsetFetch: the response omits the partition")}
-		byTopic[at.Topic] = append(byTopic[at.Topic], at.Partition)
-	}
-	group := kmsg.NewOffsetFetchRequestGroup()
-	group.Group = f.client.Group
-	for topic, partitions := range byTopic {
-		group.Topics = append(group.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: topic, Partitions: partitions})
-	}
-	req := kmsg.NewPtrOffsetFetchRequest()
-	req.RequireStable = stable
-	req.Groups = append(req.Groups, group)
-	resp, err := req.RequestWith(ctx, f.client.Kgo)
+// readStarts reads the topics and the stable offsets from a proven coordinator. The topic ids come first: if a topic is recreated
+// in between, the first fetch detects it.
+func (f *Fetcher) readStarts(ctx context.Context, wanted []txnclient.TopicPartition) (map[string]Topic, map[txnclient.TopicPartition]txnclient.GroupOffset, error) {
+	coordinator, err := f.client.ProvenCoordinator(ctx)
 	if err != nil {
-		return nil, txnclient.WrapError("OffsetFetch", err)
+		return nil, nil, err
 	}
-	if len(resp.Groups) != 1 {
-		return nil, errors.New("OffsetFetch: the response omits the group")
-	}
-	for _, t := range resp.Groups[0].Topics {
-		for _, p := range t.Partitions {
-			offset := Committed{EpochOffset: kgo.EpochOffset{Epoch: p.LeaderEpoch, Offset: p.Offset}, err: txnclient.CodeError("OffsetFetch", p.ErrorCode)}
-			if p.Metadata != nil {
-				offset.Note, offset.Metadata = cutNote(*p.Metadata)
-			}
-			offsets[txnclient.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = offset
-		}
-	}
-	return offsets, txnclient.CodeError("OffsetFetch", resp.Groups[0].ErrorCode)
+	f.coordinator.Store(coordinator)
+	topics := f.describe(ctx, coordinator, f.topics...)
+	offsets, err := f.client.FetchOffsets(ctx, coordinator, true, wanted...)
+	return topics, offsets, err
 }
 
 // startOffset is the configured start of a partition that has no committed offset.

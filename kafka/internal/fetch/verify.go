@@ -125,21 +125,7 @@ func (l leaderLog) commonOffset(ctx context.Context, read []kgo.EpochOffset) (of
 
 // listOffset returns the start of the log (-2) or its high watermark (-1).
 func (l leaderLog) listOffset(ctx context.Context, which int64) (int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, l.s.f.client.Timeout)
-	defer cancel()
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: l.s.cfg.Partition.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{
-		{Partition: l.s.cfg.Partition.Partition, CurrentLeaderEpoch: l.epoch, Timestamp: which},
-	}}}
-	resp, err := req.RequestWith(ctx, l.s.f.client.Kgo)
-	if err != nil {
-		return 0, txnclient.WrapError("ListOffsets", err)
-	}
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return 0, errors.New("ListOffsets: the response omits the partition")
-	}
-	result := resp.Topics[0].Partitions[0]
-	return result.Offset, txnclient.CodeError("ListOffsets", result.ErrorCode)
+	return l.s.f.client.ListOffset(ctx, l.s.cfg.Partition, l.epoch, which, 0)
 }
 
 // epochEnd returns the leader's highest epoch up to the given one, and the offset at which it ends. Both are -1 if the

@@ -87,15 +87,21 @@ type coordinator struct {
 }
 
 func (c coordinator) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	node, err := c.cache.Find(ctx, c.keys[0])
-	if err != nil {
-		return nil, err
-	}
-	resp, err := c.cache.cl.Broker(int(node)).Request(ctx, req)
-	if err != nil || slices.ContainsFunc(errorCodes(resp), isStaleCoordinator) {
-		c.cache.Forget(c.keys...)
-	}
+	resp, _, err := c.cache.Send(ctx, req, c.keys...)
 	return resp, err
+}
+
+// Send is a request to [Coordinators.Of] that also returns the broker's id.
+func (c *Coordinators) Send(ctx context.Context, req kmsg.Request, keys ...string) (kmsg.Response, int32, error) {
+	node, err := c.Find(ctx, keys[0])
+	if err != nil {
+		return nil, -1, err
+	}
+	resp, err := c.cl.Broker(int(node)).Request(ctx, req)
+	if err != nil || slices.ContainsFunc(errorCodes(resp), isStaleCoordinator) {
+		c.Forget(keys...)
+	}
+	return resp, node, err
 }
 
 func isStaleCoordinator(code int16) bool {

@@ -47,17 +47,24 @@ func Prove(ctx context.Context, cl *kgo.Client, now clock.Clock, m Member, at Of
 	}
 
 	p.CommitSent = now.Now()
-	shard = cl.RequestSharded(ctx, commitRequest(m, at))[0]
-	code, err := commitCode(shard.Resp, shard.Err)
+	var err error
+	p.CommitBroker, p.CommitCode, err = Commit(ctx, cl, m, at)
+	return p, err
+}
+
+// Commit sends the OffsetCommit of a proof. It returns the broker that has responded, or -1, and its error code.
+func Commit(ctx context.Context, cl *kgo.Client, m Member, at Offset) (broker int32, code int16, err error) {
+	broker = -1
+	shard := cl.RequestSharded(ctx, commitRequest(m, at))[0]
+	code, err = commitCode(shard.Resp, shard.Err)
 	if err == nil {
-		p.CommitBroker = shard.Meta.NodeID
-		p.CommitCode = code
+		broker = shard.Meta.NodeID
 		err = kerr.ErrorForCode(code)
 	}
 	if err != nil {
-		return p, fmt.Errorf("offset commit: %w", kclient.WithRemedy(err))
+		err = fmt.Errorf("offset commit: %w", kclient.WithRemedy(err))
 	}
-	return p, nil
+	return broker, code, err
 }
 
 // ProveEmpty reports whether a group had no member at some moment during the call. It commits an offset without a

@@ -27,7 +27,7 @@ func (w *Writer) abortOnce(ctx context.Context) error {
 		return w.endTxn(ctx, false)
 	}
 	// InitProducerID would abort a newer owner's transaction too. AddOffsetsToTxn checks the epoch first.
-	err := w.f.client.AddGroup(ctx, p.ProducerID, abort.meta)
+	_, err := w.f.client.AddGroup(ctx, p.ProducerID, abort.meta)
 	class := txnclient.Classify(err)
 	if class == txnclient.Fenced && abort.requested {
 		// The coordinator gives the markers' epoch to no producer. After a takeover, it refuses that epoch as well.

@@ -31,12 +31,13 @@ func TestFencingAbortKeepsTheSuccessorsTransaction(t *testing.T) {
 
 		id, err := successor.InitProducer(s.ctx(), txnclient.ProducerID{TxnID: w.txnID, ID: -1, Epoch: -1}, time.Minute)
 		testutil.Must(t, err)
-		testutil.Must(t, successor.AddGroup(s.ctx(), id, s.live()))
+		_, err = successor.AddGroup(s.ctx(), id, s.live())
+		testutil.Must(t, err)
 		g.lose(ownership.ErrExpired)
 		if v := <-verdict; v != fence.Stale {
 			t.Errorf("the former owner's write is %v, want stale", v)
 		}
-		_, err = successor.EndTxn(s.ctx(), id, true)
+		_, _, err = successor.EndTxn(s.ctx(), id, true)
 		testutil.Must(t, err)
 	})
 }

@@ -2,6 +2,7 @@ package txn
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -137,11 +138,28 @@ func (w *Writer) initProducer(ctx context.Context, from txnclient.ProducerID, ti
 
 // endTxn sends one EndTxn and adopts the epoch that follows it.
 func (w *Writer) endTxn(ctx context.Context, commit bool) error {
-	next, err := w.f.client.EndTxn(ctx, w.producer.ProducerID, commit)
+	next, _, err := w.f.client.EndTxn(ctx, w.producer.ProducerID, commit)
 	if err == nil {
 		w.producer.set(next)
 	}
 	return err
+}
+
+var errOtherCoordinator = errors.New("EndTxn: the transaction's coordinator has changed, so only the log can confirm the commit")
+
+// commitTxn is endTxn for the commit of tx. With version 1, a deposed coordinator reports success for a transaction that it has
+// never seen, so only the coordinator that has opened tx is believed.
+func (w *Writer) commitTxn(ctx context.Context, tx *transaction) error {
+	next, broker, err := w.f.client.EndTxn(ctx, w.producer.ProducerID, true)
+	if err != nil {
+		return err
+	}
+	if !w.f.client.V2 && broker != tx.coordinator {
+		w.f.client.DoubtCoordinator(w.txnID)
+		return errOtherCoordinator
+	}
+	w.producer.set(next)
+	return nil
 }
 
 // mayHaveExpired reports whether the brokers may have removed the transactional id (transactional.id.expiration.ms). That

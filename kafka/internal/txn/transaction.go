@@ -26,7 +26,8 @@ type transaction struct {
 	offsets     []txnclient.Commit // Those of all parts.
 	position    int64              // In the claims log. It is the offset of a part in which no call has one.
 	producer    txnclient.ProducerID
-	writesSent  bool // A Produce or TxnOffsetCommit may have been sent.
+	coordinator int32 // The broker that has opened it, with version 1.
+	writesSent  bool  // A Produce or TxnOffsetCommit may have been sent.
 	commitSent  time.Time
 	unanswered  atomic.Bool                // A request went unanswered.
 	unavailable []txnclient.TopicPartition // The partitions that did not accept their batch.

@@ -119,7 +119,7 @@ func (w *Writer) transact(ctx context.Context, tx *transaction) (ownership.Outco
 		return ownership.NotApplied, w.abort(tx, err)
 	}
 	tx.commitSent = time.Now()
-	err = w.endTxn(ctx, true)
+	err = w.commitTxn(ctx, tx)
 	for _, part := range tx.parts {
 		part.writer.queue.RecordBatch(len(part.calls), time.Since(began))
 	}

@@ -122,7 +122,10 @@ func (w *Writer) produceWithOffset(ctx context.Context, tx *transaction) error {
 			})
 		}
 		if err == nil {
-			err = w.retryRequest(ctx, tx, func() error { return w.f.client.AddGroup(ctx, tx.producer, tx.meta) })
+			err = w.retryRequest(ctx, tx, func() (err error) {
+				tx.coordinator, err = w.f.client.AddGroup(ctx, tx.producer, tx.meta)
+				return err
+			})
 		}
 		if err != nil {
 			return err

@@ -53,16 +53,21 @@ func (w *Writer) resolve(ctx context.Context) error {
 
 // resolveOnce sends EndTxn again under the same epoch: as a commit while the transaction's tenures are
 // held, and as an abort afterwards. The coordinator either repeats its first answer or ends the
-// transaction now. If it rejects the request, the log shows whether the transaction was aborted.
+// transaction now. If it rejects the request or has changed, the log shows whether the transaction was aborted.
 func (w *Writer) resolveOnce(ctx context.Context, tx *transaction) (_ ownership.Outcome, final bool, _ error) {
 	tx.abortCause = cmp.Or(tx.abortCause, tx.canSend())
-	err := w.endTxn(ctx, tx.abortCause == nil)
+	var err error
+	if tx.abortCause == nil {
+		err = w.commitTxn(ctx, tx)
+	} else {
+		err = w.endTxn(ctx, false)
+	}
 	switch {
 	case err == nil && tx.abortCause == nil:
 		return ownership.Applied, true, nil
 	case err == nil:
 		return ownership.NotApplied, true, fmt.Errorf("%w: %w", tx.abortCause, tx.err)
-	case !txnclient.NotExecuted(err):
+	case !txnclient.NotExecuted(err) && !errors.Is(err, errOtherCoordinator):
 		return ownership.Unknown, false, err
 	}
 	status, readErr := txnclient.Missing, error(nil)

@@ -35,6 +35,7 @@ type Client struct {
 	throttledUntil sync.Map // Broker id to time.Time.
 
 	lastSlowResponse atomic.Pointer[time.Time]
+	proofs           *coordinatorProofs // Nil unless the Client reads offsets.
 
 	// Coordinators, if set, routes the requests of transactional ids. Set it if their number has no bound.
 	Coordinators *kclient.Coordinators

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -91,26 +92,91 @@ func (c *Client) CommitOffset(ctx context.Context, meta GroupMeta, at Commit) er
 	return CodeError("OffsetCommit", resp.Topics[0].Partitions[0].ErrorCode)
 }
 
-// IsStable reports whether the group confirms that no open transaction has an offset of the partition.
-func (c *Client) IsStable(ctx context.Context, at TopicPartition) bool {
-	group := kmsg.NewOffsetFetchRequestGroup()
-	group.Group = c.Group
-	group.Topics = []kmsg.OffsetFetchRequestGroupTopic{{Topic: at.Topic, Partitions: []int32{at.Partition}}}
-	req := &kmsg.OffsetFetchRequest{RequireStable: true, Groups: []kmsg.OffsetFetchRequestGroup{group}}
-	resp, err := request[*kmsg.OffsetFetchResponse](ctx, c, c.Kgo, req)
-	if err != nil || len(resp.Groups) != 1 || resp.Groups[0].ErrorCode != 0 {
-		return false
-	}
-	topics := resp.Groups[0].Topics
-	return len(topics) == 1 && len(topics[0].Partitions) == 1 && topics[0].Partitions[0].ErrorCode == 0
+// GroupOffset is the group's offset of a partition.
+type GroupOffset struct {
+	kgo.EpochOffset // Offset -1 if there is none.
+	Metadata        string
+	Err             error
 }
 
-// ListOffset returns the offset at a timestamp. The timestamp -2 is the start of the log and -1 its end.
-func (c *Client) ListOffset(ctx context.Context, at TopicPartition, timestamp int64, isolation int8) (int64, error) {
+// FetchOffsets reads offsets from a result of [Client.ProvenCoordinator]. It returns all that the group has if wanted is empty.
+// With stable, the offset of an open transaction is an error.
+func (c *Client) FetchOffsets(ctx context.Context, coordinator *kgo.Broker, stable bool, wanted ...TopicPartition) (map[TopicPartition]GroupOffset, error) {
+	// The request has both forms, because kgo converts to the form before version 8 only if it chooses the broker.
+	req := &kmsg.OffsetFetchRequest{Group: c.Group, RequireStable: stable}
+	group := kmsg.NewOffsetFetchRequestGroup()
+	group.Group = c.Group
+	for topic, numbers := range byTopic(wanted) {
+		req.Topics = append(req.Topics, kmsg.OffsetFetchRequestTopic{Topic: topic, Partitions: numbers})
+		group.Topics = append(group.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: topic, Partitions: numbers})
+	}
+	req.Groups = append(req.Groups, group)
+	resp, err := request[*kmsg.OffsetFetchResponse](ctx, c, coordinator, req)
+	if err != nil {
+		return nil, err
+	}
+	offsets := map[TopicPartition]GroupOffset{}
+	for _, at := range wanted {
+		offsets[at] = GroupOffset{Err: WrapError("OffsetFetch", errIncomplete)}
+	}
+	fetched := fetchedGroup(resp)
+	for _, t := range fetched.Topics {
+		for _, p := range t.Partitions {
+			offsets[TopicPartition{t.Topic, p.Partition}] = GroupOffset{
+				EpochOffset: kgo.EpochOffset{Epoch: p.LeaderEpoch, Offset: p.Offset},
+				Metadata:    *cmp.Or(p.Metadata, new(string)),
+				Err:         CodeError("OffsetFetch", p.ErrorCode),
+			}
+		}
+	}
+	return offsets, CodeError("OffsetFetch", fetched.ErrorCode)
+}
+
+// fetchedGroup returns a response about one group in the form of version 8.
+func fetchedGroup(resp *kmsg.OffsetFetchResponse) kmsg.OffsetFetchResponseGroup {
+	if len(resp.Groups) > 0 {
+		return resp.Groups[0]
+	}
+	group := kmsg.OffsetFetchResponseGroup{ErrorCode: resp.ErrorCode}
+	for _, t := range resp.Topics {
+		topic := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic}
+		for _, p := range t.Partitions {
+			topic.Partitions = append(topic.Partitions, kmsg.OffsetFetchResponseGroupTopicPartition{
+				Partition: p.Partition, Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Metadata: p.Metadata, ErrorCode: p.ErrorCode,
+			})
+		}
+		group.Topics = append(group.Topics, topic)
+	}
+	return group
+}
+
+// ReadOffsets proves the coordinator, and calls FetchOffsets.
+func (c *Client) ReadOffsets(ctx context.Context, stable bool, wanted ...TopicPartition) (map[TopicPartition]GroupOffset, error) {
+	coordinator, err := c.ProvenCoordinator(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return c.FetchOffsets(ctx, coordinator, stable, wanted...)
+}
+
+// IsStable reports whether the group confirms that no open transaction has an offset of the partition.
+func (c *Client) IsStable(ctx context.Context, at TopicPartition) bool {
+	offsets, err := c.ReadOffsets(ctx, true, at)
+	return err == nil && offsets[at].Err == nil
+}
+
+// LogStart returns the first offset of a partition.
+func (c *Client) LogStart(ctx context.Context, at TopicPartition) (int64, error) {
+	return c.ListOffset(ctx, at, -1, -2, 0)
+}
+
+// ListOffset returns the offset at a timestamp. The timestamp -2 is the start of the log and -1 its end. A leader in another
+// epoch refuses the request, unless leaderEpoch is -1.
+func (c *Client) ListOffset(ctx context.Context, at TopicPartition, leaderEpoch int32, timestamp int64, isolation int8) (int64, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID, req.IsolationLevel = -1, isolation
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: at.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{
-		{Partition: at.Partition, CurrentLeaderEpoch: -1, Timestamp: timestamp},
+		{Partition: at.Partition, CurrentLeaderEpoch: leaderEpoch, Timestamp: timestamp},
 	}}}
 	resp, err := request[*kmsg.ListOffsetsResponse](ctx, c, c.Kgo, req)
 	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {

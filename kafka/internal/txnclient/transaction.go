@@ -21,11 +21,33 @@ type ProducerID struct {
 // AnyEpoch returns the argument of an unconditional InitProducer.
 func AnyEpoch(txnID string) ProducerID { return ProducerID{TxnID: txnID, ID: -1, Epoch: -1} }
 
-func (c *Client) coordinatorOf(p ProducerID) kmsg.Requestor {
-	if c.Coordinators != nil {
-		return c.Coordinators.Of(p.TxnID)
+// txnCoordinator sends one request to the coordinator of a transactional id.
+type txnCoordinator struct {
+	c      *Client
+	txnID  string
+	broker int32 // The one that has responded.
+}
+
+func (c *Client) coordinatorOf(p ProducerID) *txnCoordinator {
+	return &txnCoordinator{c: c, txnID: p.TxnID}
+}
+
+func (t *txnCoordinator) Request(ctx context.Context, req kmsg.Request) (resp kmsg.Response, err error) {
+	if t.c.Coordinators != nil {
+		resp, t.broker, err = t.c.Coordinators.Send(ctx, req, t.txnID)
+		return resp, err
 	}
-	return c.Kgo
+	shard := t.c.Kgo.RequestSharded(ctx, req)[0] // A request about one id has one shard.
+	t.broker = shard.Meta.NodeID
+	return shard.Resp, shard.Err
+}
+
+// DoubtCoordinator makes later requests of an id leave a coordinator that is no longer in the cluster.
+func (c *Client) DoubtCoordinator(txnID string) {
+	if c.Coordinators != nil {
+		c.Coordinators.Forget(txnID)
+	}
+	c.Kgo.ForceMetadataRefresh()
 }
 
 // InitProducer returns the next epoch and fences all earlier ones, after ending any open transaction.
@@ -40,18 +62,19 @@ func (c *Client) InitProducer(ctx context.Context, p ProducerID, txnTimeout time
 	return ProducerID{p.TxnID, resp.ProducerID, resp.ProducerEpoch}, CodeError("InitProducerID", resp.ErrorCode)
 }
 
-// EndTxn commits or aborts the open transaction and returns the epoch for the next one.
-func (c *Client) EndTxn(ctx context.Context, p ProducerID, commit bool) (ProducerID, error) {
-	resp, err := request[*kmsg.EndTxnResponse](ctx, c, c.coordinatorOf(p), &kmsg.EndTxnRequest{
+// EndTxn commits or aborts the open transaction and returns the epoch for the next one, and the broker that has responded.
+func (c *Client) EndTxn(ctx context.Context, p ProducerID, commit bool) (_ ProducerID, broker int32, _ error) {
+	coordinator := c.coordinatorOf(p)
+	resp, err := request[*kmsg.EndTxnResponse](ctx, c, coordinator, &kmsg.EndTxnRequest{
 		TransactionalID: p.TxnID, ProducerID: p.ID, ProducerEpoch: p.Epoch, Commit: commit,
 	})
 	if err != nil {
-		return p, err
+		return p, -1, err
 	}
 	if c.V2 && resp.ProducerID >= 0 {
 		p.ID, p.Epoch = resp.ProducerID, resp.ProducerEpoch
 	}
-	return p, CodeError("EndTxn", resp.ErrorCode)
+	return p, coordinator.broker, CodeError("EndTxn", resp.ErrorCode)
 }
 
 // AddPartitions adds partitions to the transaction. With version 2, a Produce request does that too.
@@ -75,15 +98,16 @@ func (c *Client) AddPartitions(ctx context.Context, p ProducerID, partitions []T
 	return err
 }
 
-// AddGroup adds the group's offsets to the transaction. Only version 1 needs it.
-func (c *Client) AddGroup(ctx context.Context, p ProducerID, meta GroupMeta) error {
-	resp, err := request[*kmsg.AddOffsetsToTxnResponse](ctx, c, c.coordinatorOf(p), &kmsg.AddOffsetsToTxnRequest{
+// AddGroup adds the group's offsets to the transaction, and returns the broker that has responded. Only version 1 needs it.
+func (c *Client) AddGroup(ctx context.Context, p ProducerID, meta GroupMeta) (broker int32, _ error) {
+	coordinator := c.coordinatorOf(p)
+	resp, err := request[*kmsg.AddOffsetsToTxnResponse](ctx, c, coordinator, &kmsg.AddOffsetsToTxnRequest{
 		TransactionalID: p.TxnID, ProducerID: p.ID, ProducerEpoch: p.Epoch, Group: cmp.Or(meta.Group, c.Group),
 	})
 	if err != nil {
-		return err
+		return -1, err
 	}
-	return CodeError("AddOffsetsToTxn", resp.ErrorCode)
+	return coordinator.broker, CodeError("AddOffsetsToTxn", resp.ErrorCode)
 }
 
 // Transaction identifies one transaction of an id.

@@ -1,0 +1,23 @@
+package mutants
+
+// deposedMutants believe a broker that the cluster has replaced.
+var deposedMutants = []mutant{
+	{"offsets are read from any coordinator", "kafka/internal/txnclient/offsets.go", []string{
+		"c, coordinator, req)", "c, c.Kgo, req)",
+	}, "TestNewOwnerIgnoresDeposedCoordinator", ""},
+	{"an earlier proof of the coordinator counts for a read", "kafka/internal/txnclient/deposed.go", []string{
+		"p.succeeded <= earlier", "earlier == 0",
+	}, "TestRestartedWorkIgnoresDeposedCoordinator", ""},
+	{"any coordinator confirms a commit", "kafka/internal/txn/producer_epoch.go", []string{
+		"broker != tx.coordinator", "broker < 0",
+	}, "TestDeposedCoordinatorConfirmsNoCommit", "kafka/internal/txn"},
+	{"any leader can rewind a partition", "kafka/internal/fetch/leader.go", []string{
+		"common < expected.Offset", "common <= expected.Offset",
+	}, "TestDeposedLeaderRewindsNothing", ""},
+	{"any leader's end offset resets a position", "kafka/internal/fetch/leader.go", []string{
+		"topics[at.Topic].leaderEpochs[at.Partition]", "-1",
+	}, "TestDeposedLeaderResetsNoOffset", ""},
+	{"a worker keeps fetching from a deposed leader", "kafka/internal/fetch/metadata.go", []string{
+		"f.followLeader(key, topic)", "",
+	}, "TestWorkerLeavesDeposedLeader", ""},
+}
