@@ -122,9 +122,12 @@ func TestUnreportedOperationsAreNotDenied(t *testing.T) {
 				s.cluster.KeepControl()
 				resp := req.ResponseKind().(*kmsg.MetadataResponse)
 				resp.Brokers = []kmsg.MetadataResponseBroker{{Host: "127.0.0.1", Port: 9001}}
-				onePartition := []kmsg.MetadataResponseTopicPartition{{Replicas: []int32{0, 1, 2}}} // The other checks can see this response too.
-				for _, topic := range req.Topics {
-					resp.Topics = append(resp.Topics, kmsg.MetadataResponseTopic{Topic: topic.Topic, Partitions: onePartition, AuthorizedOperations: operations})
+				for i, topic := range req.Topics {
+					resp.Topics = append(resp.Topics, kmsg.MetadataResponseTopic{
+						Topic: topic.Topic, AuthorizedOperations: operations,
+						// The other checks can see this response too.
+						TopicID: [16]byte{1, byte(i)}, Partitions: []kmsg.MetadataResponseTopicPartition{{Replicas: []int32{0, 1, 2}}},
+					})
 				}
 				return resp, nil, true
 			})
