@@ -52,6 +52,8 @@ record_part() {
 # so that a fix does not keep the run from reaching the others.
 run_full() {
   local part code wanted pending unfinished=() left_out=() results=()
+  [ "${TENURE_PROFILE:-current}" = current ] ||
+    refuse "TENURE_PROFILE is '$TENURE_PROFILE'; unset it, because a full run selects the profile of each part"
   mkdir -p "$records" || return
   [ "$(git -C "$records" rev-parse --show-toplevel 2>/dev/null)" != "$(git rev-parse --show-toplevel)" ] ||
     refuse "TENURE_RECORDS is '$records'; it must be outside the work tree, whose changes outdate the records"

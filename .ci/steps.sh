@@ -4,14 +4,28 @@ readonly skipped=77 # exit status of a step that did not run
 
 skip() { echo "left out: $1"; exit $skipped; }
 retry() { "$@" || { sleep 5; "$@"; } || { sleep 30; "$@"; }; }
+module_folders() { git ls-files '*go.mod' | xargs dirname; }
 
 # in_workspace COMMAND...: runs a command on all modules together. They then share one version of each dependency, which is
 # compiled and analysed once.
 in_workspace() (
   export GOWORK=$logs/go.work
-  [ -e "$GOWORK" ] || go work init $(git ls-files '*go.mod' | xargs dirname) || exit
+  [ -e "$GOWORK" ] || go work init $(module_folders) || exit
   "$@"
 )
+
+# use_newest MODULE...: gives the rest of the step the latest versions, and prints them. A temporary module requires them in a
+# workspace, so no go.mod changes.
+use_newest() {
+  local folder requirements
+  folder=$(mktemp -d -p "$logs") || return
+  requirements=$(go list -m -f '-require={{.Path}}@{{.Version}}' "${@/%/@latest}") || return
+  go -C "$folder" mod init newest 2>/dev/null || return
+  go -C "$folder" mod edit $requirements || return
+  export GOWORK=$folder/go.work
+  go work init "$folder" $(module_folders) || return
+  go list -m "$@"
+}
 
 # install_packages PACKAGE...: installs missing Debian packages, one lane at a time.
 install_packages() (
@@ -140,6 +154,7 @@ check_input() {
   [ "$shares" -ge "$needed" ] || refuse "there are $shares shares; the rotating parts and race turns need $needed; raise testutil.Shares"
   is_one_of "$TENURE_SHARE" all none $(seq 0 $((shares - 1))) ||
     refuse "TENURE_SHARE is '$TENURE_SHARE'; it must be a number from 0 to $((shares - 1)), all or none"
+  is_one_of "${TENURE_PROFILE:-current}" current older || refuse "TENURE_PROFILE is '$TENURE_PROFILE'; it must be current or older"
   [[ ${TENURE_MINUTES:-1} =~ ^[1-9][0-9]*$ ]] || refuse "TENURE_MINUTES is '$TENURE_MINUTES'; it must be a whole number above 0"
   [ "$*" != list ] || return 0
   for step; do
@@ -167,7 +182,7 @@ main() {
     return
   fi
 
-  echo "=== share $TENURE_SHARE; to repeat it: TENURE_SHARE=$TENURE_SHARE .ci/run $*"
+  echo "=== share $TENURE_SHARE; to repeat it: ${TENURE_PROFILE:+TENURE_PROFILE=$TENURE_PROFILE }TENURE_SHARE=$TENURE_SHARE .ci/run $*"
   if [ $# -gt 0 ]; then run_steps "$@"; else run_lanes || rc=1; fi
   for step in "${all[@]}"; do
     compgen -G "$logs/$step[.:]*" >/dev/null || { left_out+=("$step"); count "$step" skip; }

@@ -153,6 +153,17 @@ func TestRecordsInTheWorkTreeAreRefused(t *testing.T) {
 	newProject(t).check(call{variables: "TENURE_RECORDS=records", arguments: "full", status: 2, prints: "outside the work tree"})
 }
 
+func TestProfileMustBeKnown(t *testing.T) {
+	newProject(t).check(
+		call{variables: "TENURE_PROFILE=3.9", arguments: "ci unit", status: 2, prints: "current or older"},
+		call{variables: "TENURE_PROFILE=older", arguments: "ci unit", ran: "unit", prints: "repeat it: TENURE_PROFILE=older "},
+	)
+}
+
+func TestFullRunRecordsNoPassOnAnotherProfile(t *testing.T) {
+	newProject(t).check(call{variables: "TENURE_PROFILE=older", arguments: "full", status: 2, prints: "unset it"})
+}
+
 func TestShareFollowsTheHistory(t *testing.T) {
 	p := newProject(t)
 	p.check(call{variables: "TENURE_SHARE=", arguments: "ci unit", ran: "unit", prints: "share 1;"})
