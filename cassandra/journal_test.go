@@ -116,6 +116,31 @@ func TestJournalKeepsStatementOrder(t *testing.T) {
 	})
 }
 
+func TestJournalLimitsTheWholeClusteringKey(t *testing.T) {
+	withJournal(t, func(s journalFixture) {
+		execute(s.T, s.session, "CREATE TABLE app.wide (k int, c text, d text, v text, PRIMARY KEY (k, c, d))")
+		var err error
+		s.j, err = NewJournal(s.Context(), s.session, JournalConfig{Keyspace: "app", Tables: []string{"wide"}})
+		if err != nil {
+			s.Fatal(err)
+		}
+		w := s.own(1)
+		const insert = "INSERT INTO wide (k, c, d, v) VALUES (0, ?, ?, ?)"
+		half := strings.Repeat("x", 1<<15)
+		for _, stmt := range []Statement{
+			CQL(insert, half, half, ""),
+			CQL("UPDATE wide SET v = '' WHERE k = 0 AND c = ? AND d = '"+half+"'", half),
+			CQL("DELETE FROM wide WHERE k = 0 AND c = ? AND d = ?", half, half),
+		} {
+			got := s.send(w, stmt)
+			s.want(got, fence.NotApplied, ErrStatement)
+			wantFaults(s.T, got.err, "clustering key is 65536")
+		}
+		s.want(s.send(w, CQL(insert, half, half[1:], half)), fence.Accepted, nil)
+		s.want(s.send(w, CQL("DELETE FROM wide WHERE k = 0 AND c = 'c' AND d IN (?, ?)", half, half+"y")), fence.Accepted, nil)
+	})
+}
+
 func TestJournalRefusesStaleOwner(t *testing.T) {
 	withJournal(t, func(s journalFixture) {
 		old := s.own(1)

@@ -166,6 +166,7 @@ func TestInvalidWritesDoNotBlock(t *testing.T) {
 		cassandra.CQL("DELETE FROM k WHERE a = 'a' AND b = 'b' AND c > ?", long), cassandra.CQL("DELETE FROM t WHERE p = 'p' AND c = ?", nil),
 		cassandra.CQL("DELETE FROM t WHERE p = 'p' AND c IN (0, ?)", nil), cassandra.CQL("DELETE FROM t WHERE p = 'p' AND c > ?", gocql.UnsetValue),
 		ttl(-1), ttl(700_000_000),
+		cassandra.CQL("INSERT INTO k JSON ?", fmt.Sprintf(`{"a": "a", "b": "b", "c": %q, "d": %[1]q}`, long[:40_000])),
 	} {
 		if v, err := w.Write(ctx, valid, stmt); v != fence.NotApplied || !errors.Is(err, cassandra.ErrStatement) || len(err.Error()) > 2000 {
 			t.Errorf("case %d: %v, %.500v", i, v, err)

@@ -66,6 +66,9 @@ func (s *Statement) bind(ctx context.Context, args []any) (Bound, error) {
 	if err := b.check(ctx); err != nil {
 		return b, err
 	}
+	if err := b.checkRowKey(ctx); err != nil {
+		return b, err
+	}
 	return b, b.checkNullElements()
 }
 
@@ -131,7 +134,7 @@ func (b Bound) checkClustering() error {
 		}
 	}
 	if b.schema.cache.cfg.Replayed {
-		return nil // the coordinator checks the size for a plain write
+		return nil // see checkRowKey
 	}
 	size := b.clusteringLiteralBytes
 	for _, i := range b.clusteringMarkers {
