@@ -8,10 +8,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func testConvertedGroup(t *testing.T, f *fixture) {
+	if cluster.OnKafka3() {
+		t.Skip("not applicable: Kafka 3 converts no group")
+	}
 	t.Parallel()
 	group, topic := f.name+"-mixed", f.name+"-orders"
 	tenure := f.commands["kafka"].with("--group", group)

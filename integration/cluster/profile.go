@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"strings"
 )
 
 // profileVariable selects the servers of every test that names no version itself.
@@ -27,3 +28,6 @@ func selectedProfile() (profile, error) {
 	}
 	return selected, nil
 }
+
+// OnKafka3 reports whether the profile selects Kafka 3, which has neither the KIP-848 group protocol nor transactions of version 2.
+func OnKafka3() bool { return strings.HasPrefix(commonKafka.Version, "3.") }

@@ -76,6 +76,10 @@ func testDocumentedACLsAreEnough(t *testing.T, c *cluster.Cluster) {
 		r := newRestrictedWorker(t, c)
 		r.grantRole("Read topic receipts")
 		r.startAndAwaitCheck("")
+		if cluster.OnKafka3() {
+			r.wantWarnings(0) // Only the marker check needs that ACL.
+			return
+		}
 		testutil.Until(t, time.Minute, "the Worker warns", func() bool { return len(r.warnings()) > 0 })
 		r.awaitProgress()
 		r.wantWarnings(1)
@@ -159,8 +163,25 @@ func (r *restrictedWorker) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, _ kgo.Br
 func (r *restrictedWorker) startAndAwaitCheck(deadLetters string) {
 	err := r.start(deadLetters)
 	testutil.Must(r.t, err)
+	if cluster.OnKafka3() {
+		r.wantNoCheck()
+		return
+	}
 	testutil.Until(r.t, time.Minute, "the Worker checks a marker", func() bool { return r.describes.Load() > 0 })
 	r.awaitProgress()
+}
+
+// wantNoCheck is for brokers that skip no markers.
+func (r *restrictedWorker) wantNoCheck() {
+	testutil.Until(r.t, time.Minute, "the Worker commits", func() bool {
+		offsets, _ := r.admin.FetchOffsets(minute(r.t), r.group)
+		return offsets[r.input][0].At > 0
+	})
+	time.Sleep(3 * time.Second) // A check would begin one second after the commit.
+	r.awaitProgress()
+	if n := r.describes.Load(); n > 0 {
+		r.t.Errorf("the Worker sent %d requests to check markers, want none", n)
+	}
 }
 
 // warnings returns those about the ACLs of a role. The role does not include the optional DescribeConfigs.

@@ -16,7 +16,7 @@ import (
 	"github.com/tenure-go/tenure/kafka"
 )
 
-// The documented ACLs of an observer do not allow ConsumerGroupDescribe.
+// The documented ACLs of an observer do not allow ConsumerGroupDescribe. On Kafka 3 the group stays classic, so they are enough.
 func TestConvertedGroupWithObserverACLs(t *testing.T) {
 	cluster.FullOnly(t)
 	g := newMixedGroup(t, cluster.Kafka{Brokers: 1, Auth: true}, "Topics")
@@ -31,7 +31,11 @@ func TestConvertedGroupWithObserverACLs(t *testing.T) {
 	}
 	network := g.proxies(t)
 	g.followForeignLeader(kgo.Dialer(network.DialContext))
-	g.convert()
+	if cluster.OnKafka3() {
+		g.consumer(kgo.ServerSideBalancer())
+	} else {
+		g.convert()
+	}
 	g.awaitHeld(mixedSlots / 3)
 
 	o, err := kafka.NewObserver(minute(t), kafka.Config{Group: g.name}, kgo.SeedBrokers(g.cluster.Addresses()...), login(user, user))
@@ -40,7 +44,11 @@ func TestConvertedGroupWithObserverACLs(t *testing.T) {
 	testutil.Until(t, time.Minute, "the observer shows the holders", func() bool { return len(g.listed(o)) == mixedSlots/3 })
 	for _, err = range o.Members(t.Context()) {
 	}
-	tells(t, err, "grant the ACL Describe on every topic")
+	if cluster.OnKafka3() {
+		testutil.Must(t, err)
+	} else {
+		tells(t, err, "grant the ACL Describe on every topic")
+	}
 	network.Add(faultproxy.Rule{Ops: "*", Times: -1, Fate: faultproxy.Withhold, Reply: faultproxy.Cut})
 	testutil.Until(t, time.Minute, "the observer shows the eviction", func() bool { return len(g.listed(o)) == 0 })
 }

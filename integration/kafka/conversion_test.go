@@ -4,6 +4,7 @@ package kafka_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -153,6 +154,10 @@ func (l *troubleList) OnGroupManageError(err error) { l.add(err) }
 // The scenarios mostly wait, so they all run at once, whatever -parallel says.
 func TestKIP848(t *testing.T) {
 	t.Parallel()
+	if cluster.OnKafka3() {
+		fallBackToClassicProtocol(newMixedGroup(t, three, "Topics"))
+		return
+	}
 	var scenarios sync.WaitGroup
 	run := func(name, kind string, scenario func(*mixedGroup)) {
 		scenarios.Go(func() { t.Run(name, func(t *testing.T) { scenario(newMixedGroup(t, three, kind)) }) })
@@ -165,6 +170,21 @@ func TestKIP848(t *testing.T) {
 	run("foreign leader", "Topics", convertUnderForeignLeader)
 	run("readmitted", "Topics", rejoinAfterEviction)
 	scenarios.Wait()
+}
+
+// Kafka 3 converts no group. The consumer joins with the classic protocol, so slots still move.
+func fallBackToClassicProtocol(g *mixedGroup) {
+	stranger := g.consumer(kgo.ServerSideBalancer())
+	g.awaitState("Stable")
+	g.join("owner")
+	g.awaitHeld(mixedSlots / 2)
+	g.awaitTrouble(`"stranger"`)
+	g.awaitObserver()
+	stranger.Close()
+	g.judge.shared(g.t, mixedSlots, 1)
+	if err := errors.Join(g.troubles.all()...); errors.Is(err, kafka.ErrGroupConverted) {
+		g.t.Errorf("a classic group is reported as converted: %v", err)
+	}
 }
 
 func convertWhileOwnerIsCutOff(g *mixedGroup) {

@@ -9,10 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
@@ -20,6 +22,7 @@ import (
 )
 
 // Transactions end while their output partition has no leader, so Kafka 4.4 skips their markers (KAFKA-20734).
+// Kafka 3 keeps the markers until the partition returns. The output must be the same.
 func TestSkippedMarkers(t *testing.T) {
 	b := needsProxies(t)
 	b.cluster.StartedOnly(t, "kills a broker")
@@ -44,7 +47,14 @@ func TestSkippedMarkers(t *testing.T) {
 		c.end(t)
 	}
 	for _, c := range cases {
-		c.writeElsewhere(t)
+		if cluster.OnKafka3() {
+			c.wantMarkerPending(t)
+		} else {
+			c.writeElsewhere(t)
+		}
+		if c.writesAgain {
+			c.write(t, "second")
+		}
 	}
 	testutil.Must(t, b.cluster.Heal(minute(t)))
 	for _, c := range cases {
@@ -124,9 +134,20 @@ func (c *skippedMarker) writeElsewhere(t *testing.T) {
 	if _, err := c.w.Write(minute(t), &kgo.Record{Topic: c.out, Partition: 1}); err != nil {
 		t.Fatalf("%s: the coordinator has not skipped the marker: %v", c.name, err)
 	}
-	if c.writesAgain {
-		c.write(t, "second")
+}
+
+// wantMarkerPending proves that the coordinator has decided the transaction, and still owes the partition its marker.
+func (c *skippedMarker) wantMarkerPending(t *testing.T) {
+	want := "PrepareAbort"
+	if c.verdict == fence.Accepted {
+		want = "PrepareCommit"
 	}
+	testutil.Until(t, time.Minute, c.name+": the transaction is in "+want, func() bool {
+		described, _ := c.admin.DescribeTransactions(minute(t))
+		return slices.ContainsFunc(described.Sorted(), func(d kadm.DescribedTransaction) bool {
+			return d.State == want && d.Topics.Lookup(c.out, 0)
+		})
+	})
 }
 
 func (c *skippedMarker) check(t *testing.T) {

@@ -4,11 +4,15 @@ package kafka_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 )
@@ -59,9 +63,12 @@ func TestTokensThroughRebalances(t *testing.T) {
 
 	// All members gone, the group deleted: its generations begin anew, tokens do not.
 	testutil.Must(t, a.Close(minute(t)))
-	testutil.Until(t, time.Minute, "the group is deleted", func() bool {
-		r, err := b.admin.DeleteGroups(minute(t), b.cfg.Group)
-		return err == nil && r[b.cfg.Group].Err == nil
+	testutil.Await(t, time.Minute, func() error {
+		_, err := b.admin.DeleteGroup(minute(t), b.cfg.Group)
+		if cluster.OnKafka3() && errors.Is(err, kerr.GroupIDNotFound) {
+			return nil // Kafka 3 removes an empty group together with its last offset, which Close has deleted.
+		}
+		return err
 	})
 	e := b.process(t, "e", j, nil)
 	e.serve()

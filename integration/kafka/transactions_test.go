@@ -418,6 +418,25 @@ func TestLateEndOfTransaction(t *testing.T) {
 	testutil.Figure(t, "transactions opened before anything is read: %d late ends were refused, every record copied once", rounds)
 }
 
+// useTransactionVersion lowers the feature transaction.version, which exists since Kafka 4.
+func useTransactionVersion(t *testing.T, cl *kgo.Client, version int16) {
+	req := kmsg.NewPtrUpdateFeaturesRequest()
+	feature := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
+	feature.Feature, feature.MaxVersionLevel, feature.UpgradeType = "transaction.version", version, 2
+	req.FeatureUpdates = append(req.FeatureUpdates, feature)
+	if version < 2 { // what it begins with
+		resp, err := req.RequestWith(minute(t), cl)
+		testutil.Must(t, err)
+		testutil.Must(t, kerr.ErrorForCode(resp.ErrorCode))
+	}
+	testutil.Until(t, time.Minute, "the brokers have that version", func() bool {
+		resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(minute(t), cl)
+		return err == nil && slices.ContainsFunc(resp.FinalizedFeatures, func(f kmsg.ApiVersionsResponseFinalizedFeature) bool {
+			return f.Name == "transaction.version" && f.MaxVersionLevel == version
+		})
+	})
+}
+
 // Brokers refuse a record, with transactions of either version: 1 is that of all before 4.0. The
 // writer undoes that transaction, and goes on: it does not fence itself.
 func TestRefusedRecord(t *testing.T) {
@@ -434,22 +453,14 @@ func TestRefusedRecord(t *testing.T) {
 	tenure, err := own.Acquire(minute(t), b.topic()+"/0")
 	testutil.Must(t, err)
 	defer tenure.Release(minute(t))
-	for _, version := range []int16{2, 1} {
-		req := kmsg.NewPtrUpdateFeaturesRequest()
-		feature := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
-		feature.Feature, feature.MaxVersionLevel, feature.UpgradeType = "transaction.version", version, 2
-		req.FeatureUpdates = append(req.FeatureUpdates, feature)
-		if version < 2 { // what it begins with
-			resp, err := req.RequestWith(minute(t), cl)
-			testutil.Must(t, err)
-			testutil.Must(t, kerr.ErrorForCode(resp.ErrorCode))
+	versions := []int16{2, 1}
+	if cluster.OnKafka3() {
+		versions = []int16{1}
+	}
+	for _, version := range versions {
+		if !cluster.OnKafka3() {
+			useTransactionVersion(t, cl, version)
 		}
-		testutil.Until(t, time.Minute, "the brokers have that version", func() bool {
-			resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(minute(t), cl)
-			return err == nil && slices.ContainsFunc(resp.FinalizedFeatures, func(f kmsg.ApiVersionsResponseFinalizedFeature) bool {
-				return f.Name == "transaction.version" && f.MaxVersionLevel == version
-			})
-		})
 		f, err := kafka.NewFence(minute(t), own, kafka.FenceConfig{})
 		testutil.Must(t, err)
 		defer f.Close()
@@ -465,7 +476,7 @@ func TestRefusedRecord(t *testing.T) {
 			}
 		}
 	}
-	if got := b.visible(t, "small", 0); got["fits"] != 6 || len(got) != 1 {
+	if got := b.visible(t, "small", 0); got["fits"] != 3*len(versions) || len(got) != 1 {
 		t.Errorf("in the log is %v", got)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/tenure-go/tenure/internal/testutil"
 )
 
-// joinWithKIP848 starts a consumer that joins a group with the KIP-848 protocol.
+// joinWithKIP848 starts a consumer that joins a group with the KIP-848 protocol. On Kafka 3 it falls back to the classic one.
 func (g *group) joinWithKIP848(name string) *kgo.Client {
 	return g.newClient(kgo.ConsumerGroup(name), kgo.ConsumeTopics(g.cfg.ClaimsTopic), kgo.ServerSideBalancer(), kgo.DisableAutoCommit())
 }
@@ -22,12 +22,20 @@ func (g *group) joinWithKIP848(name string) *kgo.Client {
 func (g *group) awaitKIP848Member(name string) {
 	g.t.Helper()
 	testutil.Await(g.t, patience, func() error {
-		groups, err := g.admin.DescribeConsumerGroups(bounded(g.t), name)
-		if len(groups[name].Members) == 0 {
-			return fmt.Errorf("%s has no KIP-848 member: %v", name, err)
+		if count, err := g.countConsumers(name); count == 0 {
+			return fmt.Errorf("the consumer has not joined %s: %v", name, err)
 		}
 		return nil
 	})
+}
+
+func (g *group) countConsumers(name string) (int, error) {
+	if cluster.OnKafka3() {
+		groups, err := g.admin.DescribeGroups(bounded(g.t), name)
+		return len(groups[name].Members), err
+	}
+	groups, err := g.admin.DescribeConsumerGroups(bounded(g.t), name)
+	return len(groups[name].Members), err
 }
 
 // Once the claims log is marked, the members of the group named Group have no effect on locks.
