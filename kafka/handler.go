@@ -35,7 +35,7 @@ var ErrBadRecord = blame.ErrBadRecord
 
 const (
 	// maxCommitBytes is the output at which a handler commits, even if its batch continues.
-	maxCommitBytes = 4 << 20
+	maxCommitBytes = 16 << 20
 	// outagePatience is how long a concurrent batch must start no further record before an outage fails it. A failure discards
 	// the results behind the failing record, and their repetition would add to the load of a service that is already overloaded.
 	outagePatience = 3 * time.Second

@@ -192,7 +192,11 @@ func (in *input) commitPastMarkers(ctx context.Context) error {
 // commit could rewind the offset of a later transaction.
 func (in *input) autoCommit(ctx context.Context, at txnclient.Commit) (err error) {
 	p := in.p
-	ctx, cancel := context.WithTimeout(ctx, p.w.client.Timeout)
+	timeout := p.w.client.Timeout
+	if p.w.fence != nil {
+		timeout = p.w.fence.CommitTimeout()
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if w := p.Writer(); w == nil {
 		_, err = p.commitPlain(ctx, at)

@@ -46,11 +46,13 @@ func (b *quotaBed) OnTrouble(e ownership.TroubleEvent) {
 }
 
 // setQuota sets producer_byte_rate, or removes it if rate is 0.
-func (b *quotaBed) setQuota(t *testing.T, rate int) {
+func (b *quotaBed) setQuota(t *testing.T, rate int) { b.setRate(t, "producer_byte_rate", rate) }
+
+func (b *quotaBed) setRate(t *testing.T, key string, rate int) {
 	t.Helper()
 	results, err := b.admin.AlterClientQuotas(minute(t), []kadm.AlterClientQuotaEntry{{
 		Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: &b.clientID}},
-		Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: float64(rate), Remove: rate == 0}},
+		Ops:    []kadm.AlterClientQuotaOp{{Key: key, Value: float64(rate), Remove: rate == 0}},
 	}})
 	testutil.Must(t, err)
 	testutil.Must(t, results[0].Err)

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -87,10 +88,20 @@ type job struct {
 	newKeys   bool          // Each input partition then writes to all output partitions.
 	working   *atomic.Int64 // The partitions whose Work has been called.
 	committed func(records int)
+	output    []byte    // If set, it replaces each value.
+	opts      []kgo.Opt // Of the copier.
+	hooks     ownership.Hooks
+}
+
+func (j job) options(more ...kgo.Opt) []kgo.Opt {
+	return slices.Concat([]kgo.Opt{j.seeds, uncompressed}, j.opts, more)
 }
 
 func (j job) copyOf(r *kgo.Record) *kgo.Record {
 	out := &kgo.Record{Topic: j.out, Key: r.Key, Value: r.Value}
+	if j.output != nil {
+		out.Value = j.output
+	}
 	if j.newKeys {
 		out.Key = r.Value[:len(r.Key)]
 	}
@@ -170,11 +181,11 @@ func (c *commitCounter) run(ctx context.Context) {
 }
 
 func (j job) runWorker(ctx context.Context, group string, cfg kafka.WorkerConfig) error {
-	cfg.Config = kafka.Config{Group: group, Topics: []string{j.in}, Owner: "benchmark", AllowSingleReplica: true, Hooks: cfg.Hooks}
+	cfg.Config = kafka.Config{Group: group, Topics: []string{j.in}, Owner: "benchmark", AllowSingleReplica: true, Hooks: append(cfg.Hooks, j.hooks...)}
 	if err := kafka.CreateClaimsTopic(ctx, cfg.Config, j.seeds); err != nil {
 		return err
 	}
-	w, err := kafka.NewWorker(ctx, cfg, j.seeds, uncompressed)
+	w, err := kafka.NewWorker(ctx, cfg, j.options()...)
 	if err != nil {
 		return err
 	}
@@ -207,8 +218,8 @@ func session(maxPoll int) copier {
 }
 
 func (j job) transact(ctx context.Context, group string, maxPoll int) error {
-	s, err := kgo.NewGroupTransactSession(j.seeds, uncompressed, kgo.ConsumerGroup(group), kgo.ConsumeTopics(j.in), kgo.TransactionalID(group),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	s, err := kgo.NewGroupTransactSession(j.options(kgo.ConsumerGroup(group), kgo.ConsumeTopics(j.in), kgo.TransactionalID(group),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
 	if err != nil {
 		return err
 	}

@@ -22,9 +22,11 @@ import (
 
 var backlogMiB = flag.Int("backlog", 2000, "the input of BenchmarkRate in MiB; a round must not exhaust it")
 
-// BenchmarkRate copies a backlog of incompressible records on three brokers. Each iteration is one round of each side.
+var brokerCount = flag.Int("brokers", 3, "the brokers of BenchmarkRate: 1 or 3")
+
+// BenchmarkRate copies a backlog of incompressible records. Each iteration is one round of each side.
 func BenchmarkRate(b *testing.B) {
-	s := startBrokers(b, 3)
+	s := startBrokers(b, *brokerCount)
 	for _, c := range []struct{ partitions, size int }{{120, 1000}, {120, 100}, {120, 10_000}, {12, 1000}} {
 		b.Run(fmt.Sprintf("partitions=%d,bytes=%d", c.partitions, c.size), func(b *testing.B) {
 			l := load{job: job{brokers: s, in: s.createTopic(b, c.partitions, 1), newKeys: true}, partitions: c.partitions, size: c.size}

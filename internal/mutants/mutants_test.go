@@ -38,7 +38,7 @@ var groups = []struct {
 	{"queue", "The queue mode on Kafka", "kafka", queueMutants},
 	{"worker", "Transactions under a tenure, and the worker", "kafka", kafkaFenceMutants},
 	{"sharing", "Transactions that a worker's partitions share", "kafka", sharingMutants},
-	{"deposed", "Answers of deposed brokers", "kafka", deposedMutants},
+	{"brokers", "Deposed brokers and slow links", "kafka", append(deposedMutants, flowMutants...)},
 	{"handler", "A worker's offsets, dead letters, requests and healing", "kafka", handlerMutants},
 	{"state", "A worker's state and joins", "kafka", stateMutants},
 	{"sink", "Kafka into Cassandra, exactly once", "sink", sinkMutants},

@@ -83,14 +83,8 @@ var sharingMutants = []mutant{
 		" || w.mayHaveExpired()", "",
 	}, "TestIdleTransactionalIDIsRenewed", "kafka/internal/txn"},
 	{"a shared transaction exceeds the quota's window", "kafka/internal/txn/sharing.go", []string{
-		" || bytes+c.Bytes > limit", "",
+		"bytes+c.Bytes > limit", "limit < 0",
 	}, "TestSharedTransactionFitsQuotaAndNetwork", "kafka/internal/txn"},
-	{"shared transactions keep their size after a timeout", "kafka/internal/txn/sharing.go", []string{
-		"tx.unanswered.Load() || ", "",
-	}, "TestSharedTransactionFitsQuotaAndNetwork", "kafka/internal/txn"},
-	{"one slow response shrinks many shared transactions", "kafka/internal/txn/sharing.go", []string{
-		"CongestedSince(began)", "Congested()",
-	}, "TestSlowResponseShrinksTransactionsOnce", "kafka/internal/txn"},
 	{"partitions that wait for a commit drop their records", "kafka/internal/fetch/budget.go", []string{
 		"s.cfg.Committing()", "false",
 	}, "TestCommittingPartitionsKeepTheirRecords", ""},

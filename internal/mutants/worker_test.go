@@ -21,7 +21,7 @@ var kafkaFenceMutants = []mutant{
 		"tx.meta, tx.offsets)", "func() txnclient.GroupMeta { m, _ := w.g.GroupMeta(); return m }(), tx.offsets)",
 	}, "TestMetadataOfTheStart", "kafka/internal/txn"},
 	{"a transaction commits no offset", "kafka/internal/txn/writer_produce.go", []string{
-		"offsetErr = w.retryRequest(ctx, tx, func() error {", "offsetErr = w.retryRequest(ctx, tx, func() error { if tx != nil { return nil };",
+		"deleted, err :=", "if tx != nil { return nil }; deleted, err :=",
 	}, "TestLateTakeOver", "kafka/internal/txn"},
 	{"an offset is committed without a member id", "kafka/internal/txnclient/offsets.go", []string{
 		"m.Member == \"\" || m.Generation < 0", "false",
@@ -124,10 +124,10 @@ var kafkaFenceMutants = []mutant{
 	{"an eviction drops the report of a gap", "kafka/internal/fetch/buffer.go", []string{"s.started || s.gap", "s.started"}, "TestTruncateKeepsWhatCannotBeFetchedAgain", "kafka/internal/fetch"},
 	{"a response is decompressed without a limit", "kafka/internal/fetch/meter.go", []string{"held < m.limit", "held >= 0"}, "TestMeterRefusesBatchesAboveItsLimit", "kafka/internal/fetch"},
 	{"a refused batch fails its partition", "kafka/internal/fetch/fetcher.go", []string{"errors.Is(err, errFetchLimit)", "false"}, "TestRefusedBatchesAreFetchedAgain", ""},
-	{"a transaction starts while the client is throttled", "kafka/internal/txn/fence_quota.go", []string{"if p.throttledUntil.After(now) {", "if false {"}, "TestThrottledWritesAreSentOnce", "kafka/internal/txn"},
-	{"throttling does not shrink transactions", "kafka/internal/txn/fence_quota.go", []string{"p.window /= 2", "p.window *= 2"}, "TestBatchesFollowTheQuota", ""},
-	{"transactions stay small after a quota is lifted", "kafka/internal/txn/fence_quota.go", []string{"p.window+f.bytes/2", "p.window"}, "TestBatchesFollowTheQuota", ""},
-	{"throttling overrides the user's transaction timeout", "kafka/internal/txn/fence_quota.go", []string{"f.defaultTimeout && ", ""}, "TestLargeThrottledWrite", "kafka/internal/txn"},
+	{"a transaction starts while the client is throttled", "kafka/internal/txn/fence_pacer.go", []string{"if p.throttledUntil.After(now) {", "if false {"}, "TestThrottledWritesAreSentOnce", "kafka/internal/txn"},
+	{"throttling does not shrink transactions", "kafka/internal/txn/fence_pacer.go", []string{"p.window /= 2", "p.window *= 2"}, "TestBatchesFollowTheQuota", ""},
+	{"transactions stay small after a quota is lifted", "kafka/internal/txn/fence_pacer.go", []string{"p.window+f.bytes/2", "p.window"}, "TestBatchesFollowTheQuota", ""},
+	{"throttling overrides the user's transaction timeout", "kafka/internal/txn/fence_pacer.go", []string{"f.defaultTimeout && ", ""}, "TestLargeThrottledWrite", "kafka/internal/txn"},
 	{"a refusal that an operator can repair ends Run", "kafka/internal/txnclient/errors.go", []string{
 		"return target == ownership.ErrRecoverable && lookup(e.kerr).class != Transient", "return false",
 	}, "TestLeaderLoopOutlastsRefusals", ""},
@@ -179,7 +179,7 @@ var kafkaFenceMutants = []mutant{
 	{"a former owner takes an epoch to replace a marker", "kafka/internal/txn/writer_markers.go", []string{
 		"err := w.canSend(); err != nil", "err := w.canSend(); false",
 	}, "TestFormerOwnerReplacesNoMarker", "kafka/internal/txn"},
-	{"a batch that is too large for its topic is not split", "kafka/internal/txnclient/produce.go", []string{
+	{"a batch that is too large for its topic is not split", "kafka/internal/txnclient/produce_request.go", []string{
 		"case tooLarge && len(b.Records) > 1:", "case false:",
 	}, "TestBatchesAreSplitToFitTheTopic", "kafka/internal/txn"},
 	{"batches stay small after a topic's limit is raised", "kafka/internal/txnclient/history.go", []string{

@@ -19,8 +19,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/kafka/internal/flow"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // BarrierKey is reserved. It has the version of the format.
@@ -53,6 +55,7 @@ type Reader struct {
 	client       *txnclient.Client // For metadata.
 	fetches      *kgo.Client
 	decompressor kgo.Decompressor
+	window       *flow.Window
 	closeOnce    sync.Once
 
 	mu      sync.Mutex
@@ -66,7 +69,7 @@ func NewReader(client *txnclient.Client, opts []kgo.Opt) (*Reader, error) {
 		return nil, err
 	}
 	decompressor, _ := fetches.OptValue(kgo.WithDecompressor).(kgo.Decompressor)
-	return &Reader{client: client, fetches: fetches, decompressor: decompressor, permits: map[int32]ctxutil.Mutex{}}, nil
+	return &Reader{client: client, fetches: fetches, decompressor: decompressor, window: flow.NewWindow(client.Timeout/2, 0), permits: map[int32]ctxutil.Mutex{}}, nil
 }
 
 // Close closes the connections. It may be called again.
@@ -163,9 +166,23 @@ func (r *Reader) permitsOf(broker int32) ctxutil.Mutex {
 
 // fetch does not let the broker wait for records, because that would delay the other fetches of the connection.
 func (r *Reader) fetch(ctx context.Context, leader int32, at txnclient.TopicPartition, from int64) (*kmsg.FetchResponseTopicPartition, error) {
-	response, err := txnclient.FetchCommitted(at, from, fetchBytes).RequestWith(ctx, r.fetches.Broker(int(leader)))
+	size := min(r.window.Size(), fetchBytes)
+	transfer, err := r.window.Start(ctx, size)
+	if err != nil {
+		return nil, err
+	}
+	defer transfer.End()
+	broker := r.fetches.Broker(int(leader))
+	sent := time.Now()
+	response, err := txnclient.FetchCommitted(at, from, int32(size)).RequestWith(ctx, broker)
 	if err != nil {
 		return nil, txnclient.WrapError("Fetch", err)
 	}
-	return txnclient.FetchedPartition(at, response)
+	fetched, err := txnclient.FetchedPartition(at, response)
+	if err == nil {
+		transfer.Delivered(len(fetched.RecordBatches), time.Since(sent))
+	} else if errors.Is(err, ownership.ErrThrottled) { // A broker sends nothing if the response would exceed the quota.
+		r.window.Refuse(size)
+	}
+	return fetched, err
 }

@@ -6,21 +6,24 @@ import (
 	"runtime"
 	"testing"
 	"testing/synctest"
+	"time"
 	"weak"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tenure-go/tenure/kafka/internal/flow"
 )
 
 func TestMeterRefusesBatchesAboveItsLimit(t *testing.T) {
-	cl, err := kgo.NewClient(kgo.Dialer(new(kfake.VirtualNetwork).DialContext))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cl.Close()
 	synctest.Test(t, func(t *testing.T) {
-		m := newMeter(1<<20, cl)
+		cl, err := kgo.NewClient(kgo.Dialer(new(kfake.VirtualNetwork).DialContext))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cl.Close()
+		m := newMeter(1<<20, cl, flow.NewWindow(time.Second, 0))
 		m.OnNewClient(cl)
 		decodeResponse := func(broker int32) (batches int) {
 			from := kgo.BrokerMetadata{NodeID: broker}

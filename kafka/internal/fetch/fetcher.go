@@ -16,6 +16,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/kafka/internal/flow"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -141,7 +142,7 @@ func New(client *txnclient.Client, cfg Config, opts []kgo.Opt) (*Fetcher, error)
 		overrides = append(overrides, kgo.ConsumeResetOffset(defaultReset))
 	}
 	f.budget.total = cfg.MaxBufferedBytes
-	f.meter = newMeter(f.budget.forFetches(), settings)
+	f.meter = newMeter(f.budget.forFetches(), settings, flow.NewWindow(client.Timeout/2, 0))
 	f.opts = slices.Concat(defaults, kclient.InputOptions(opts), overrides)
 	metered := []kgo.Opt{kclient.Main(), kgo.WithHooks(f.meter, &f.hooks), kgo.WithDecompressor(f.meter), kclient.Recovery(client.Timeout, opts)}
 	if f.cl, err = kclient.NewSharing(f.opts, metered...); err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/kafka/internal/flow"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
@@ -19,10 +20,12 @@ import (
 //  2. If responses reach the limit anyway, it refuses to decompress more. kgo then returns the batches before the refused
 //     one, and fetches the rest again.
 //
-// It is the client's decompressor and one of its hooks.
+// It also applies the limits of the pacer. It is the client's decompressor and one of its hooks.
 type meter struct {
 	limit        int64
 	decompressor kgo.Decompressor
+	pacer        pacer
+	minBytes     int64 // The user's kgo.FetchMinBytes. A broker that waits for them looks like a slow link.
 	// The user's kgo.FetchMaxBytes and kgo.FetchMaxPartitionBytes, which the meter only lowers.
 	maxBytes, maxPartitionBytes int64
 
@@ -54,22 +57,25 @@ const (
 var errFetchLimit = errors.New("the fetched records have reached their memory limit")
 
 // newMeter takes the user's settings from a client that has the user's options.
-func newMeter(limit int64, user *kgo.Client) *meter {
+func newMeter(limit int64, user *kgo.Client, window *flow.Window) *meter {
+	minBytes, _ := user.OptValue(kgo.FetchMinBytes).(int32)
 	decompressor, _ := user.OptValue(kgo.WithDecompressor).(kgo.Decompressor)
 	maxBytes, _ := user.OptValue(kgo.FetchMaxBytes).(int32)
 	maxPartitionBytes, _ := user.OptValue(kgo.FetchMaxPartitionBytes).(int32)
 	return &meter{
 		limit: limit, decompressor: decompressor, maxBytes: int64(maxBytes), maxPartitionBytes: int64(maxPartitionBytes),
+		pacer: pacer{window: window, expected: map[int32]*flow.Transfer{}}, minBytes: int64(minBytes),
 		responses: map[int32]*fetchResponse{}, expansion: initialExpansion, perRecord: int64(recordOverhead),
 	}
 }
 
 func (m *meter) OnNewClient(cl *kgo.Client) { m.cl = cl }
 
-func (m *meter) OnBrokerRead(broker kgo.BrokerMetadata, key int16, size int, _, _ time.Duration, err error) {
+func (m *meter) OnBrokerRead(broker kgo.BrokerMetadata, key int16, size int, _, took time.Duration, err error) {
 	if key != kmsg.Fetch.Int16() || err != nil {
 		return
 	}
+	m.pacer.received(m.cl.Context(), broker.NodeID, size, took)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	next := &fetchResponse{size: size, updated: time.Now()}
@@ -143,7 +149,7 @@ func (m *meter) resize() {
 	brokers := float64(max(1, len(m.responses)))
 	// Uncompressed batches cannot be refused, so leave room for records that suddenly get smaller.
 	total := int64(float64(m.limit/2) / max(2, m.expansion) / brokers)
-	total = max(1, min(total, m.maxBytes))
+	total = max(1, min(total, m.maxBytes, max(m.minBytes, m.pacer.responseBytes(m.largestBatch))))
 	// A broker skips a partition whose next batch exceeds this size, unless it is the first in the response. Its fetch
 	// session keeps the size until the partition has returned records, so a guess must not be too low.
 	partition := m.maxPartitionBytes

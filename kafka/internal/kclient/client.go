@@ -26,6 +26,10 @@ func New(timeout time.Duration, users []kgo.Opt, ours ...kgo.Opt) (*kgo.Client, 
 
 // NewSharing creates a client that shares the user's hooks and SASL mechanisms with other clients.
 func NewSharing(users []kgo.Opt, ours ...kgo.Opt) (*kgo.Client, error) {
-	ours = append(pipeOptions(users), ours...)
+	progress, err := progressOptions(users)
+	if err != nil {
+		return nil, err
+	}
+	ours = slices.Concat(progress, pipeOptions(users), ours)
 	return kgo.NewClient(append(withPlugins(users, ours), kgo.WithHooks(wrapMechanisms{}))...)
 }

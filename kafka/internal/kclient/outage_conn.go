@@ -52,7 +52,10 @@ func loginRefusal(response *kmsg.SASLAuthenticateResponse, frame []byte) error {
 // dialedConn returns the connection of the user's dialer, whose type a hook may expect.
 func dialedConn(conn net.Conn) net.Conn {
 	if retried, ok := conn.(*retriedConn); ok {
-		return retried.Conn
+		conn = retried.Conn
+	}
+	if progress, ok := conn.(*progressConn); ok {
+		conn = progress.Conn
 	}
 	return conn
 }

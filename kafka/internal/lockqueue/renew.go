@@ -62,12 +62,12 @@ func (m *Member) renewUntilEnd(ctx context.Context, s *session) {
 }
 
 func (m *Member) sendRenewal(ctx context.Context, s *session) renewal {
-	ctx, cancel := context.WithTimeout(ctx, m.timing.RequestTimeout)
+	checking, cancel := context.WithTimeout(ctx, m.timing.RequestTimeout)
 	defer cancel()
 	r := renewal{sent: m.clock.Now()}
 	var check sync.WaitGroup
-	check.Go(func() { r.logErr = s.log.CheckCurrent(ctx) })
-	r.proof, r.proofErr = membership.Prove(ctx, m.cl, m.clock, s.member, m.offsetIn(s.log))
+	check.Go(func() { r.logErr = s.log.CheckCurrent(checking) })
+	r.proof, r.proofErr = membership.Prove(ctx, m.cl, m.clock, m.timing.RequestTimeout, s.member, m.offsetIn(s.log))
 	check.Wait()
 	return r
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -29,14 +30,17 @@ type Offset struct {
 }
 
 // Prove sends a Heartbeat and an OffsetCommit. The error says why the proof may not count; a [Tracker] decides.
-func Prove(ctx context.Context, cl *kgo.Client, now clock.Clock, m Member, at Offset) (Proof, error) {
+// Each request has the whole timeout, because each can wait behind data in the queue of a slow link.
+func Prove(ctx context.Context, cl *kgo.Client, now clock.Clock, timeout time.Duration, m Member, at Offset) (Proof, error) {
 	p := Proof{HeartbeatBroker: -1, CommitBroker: -1}
 	heartbeat := kmsg.NewPtrHeartbeatRequest()
 	heartbeat.Group = m.Group
 	heartbeat.MemberID = m.ID
 	heartbeat.Generation = m.Generation
 	p.HeartbeatSent = now.Now()
-	shard := cl.RequestSharded(ctx, heartbeat)[0]
+	first, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	shard := cl.RequestSharded(first, heartbeat)[0]
 	if shard.Err != nil {
 		return p, fmt.Errorf("heartbeat: %w", kclient.WithRemedy(shard.Err))
 	}
@@ -47,8 +51,10 @@ func Prove(ctx context.Context, cl *kgo.Client, now clock.Clock, m Member, at Of
 	}
 
 	p.CommitSent = now.Now()
+	second, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	var err error
-	p.CommitBroker, p.CommitCode, err = Commit(ctx, cl, m, at)
+	p.CommitBroker, p.CommitCode, err = Commit(second, cl, m, at)
 	return p, err
 }
 

@@ -54,8 +54,6 @@ func (m *Member) renew(ctx context.Context) time.Duration {
 // that retained tenures survive a rebalance. That is safe because the group moves a slot only after this
 // process has revoked it or been evicted.
 func (m *Member) sendProof(ctx context.Context, member string) (membership.Proof, error) {
-	ctx, cancel := context.WithTimeout(ctx, m.timing.RequestTimeout)
-	defer cancel()
 	p := membership.Proof{HeartbeatBroker: -1, CommitBroker: -1}
 	live, generation := m.cl.GroupMetadata()
 	if live != member { // A JoinGroup failed with UNKNOWN_MEMBER_ID.
@@ -63,7 +61,7 @@ func (m *Member) sendProof(ctx context.Context, member string) (membership.Proof
 		return p, errors.New("the coordinator no longer knows the member id")
 	}
 	self := membership.Member{Group: m.cfg.Group, ID: member, Generation: generation}
-	return membership.Prove(ctx, m.cl, m.clock, self, m.claimsOffset())
+	return membership.Prove(ctx, m.cl, m.clock, m.timing.RequestTimeout, self, m.claimsOffset())
 }
 
 // claimsOffset returns the offset that proofs commit. It is the reader's position, so that the group shows no lag.

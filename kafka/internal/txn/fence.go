@@ -8,6 +8,7 @@ import (
 	"errors"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -87,6 +88,7 @@ type Fence struct {
 	group          string
 	slotsTopic     string
 	pacer          *pacer
+	commits        atomic.Int32             // Those in progress.
 	defaultCommit  txnclient.TopicPartition // Committed by transactions without an offset of their own.
 	hooks          ownership.Hooks
 	client         *txnclient.Client
@@ -125,7 +127,7 @@ func Open(ctx context.Context, group Group, cfg Config, opts ...kgo.Opt) (*Fence
 		defaultCommit: txnclient.TopicPartition{Topic: group.ClaimsTopic, Partition: 0},
 		producers:     cmp.Or(group.Producers, &Producers{}), slotsTopic: group.SlotsTopic,
 		hooks:          kclient.ExplainTo(group.Hooks, opts),
-		defaultTimeout: cfg.TransactionTimeout == 0, group: group.Name, pacer: newPacer(group.Timing.RequestTimeout),
+		defaultTimeout: cfg.TransactionTimeout == 0, group: group.Name,
 		claims: group.Claims, stall: group.Timing.Stall,
 	}
 	var err error
@@ -144,6 +146,7 @@ func Open(ctx context.Context, group Group, cfg Config, opts ...kgo.Opt) (*Fence
 	if len(cfg.Compression) > 0 {
 		f.compressor, _ = kgo.DefaultCompressor(cfg.Compression...)
 	}
+	f.pacer = newPacer(f.client, f.cfg.TransactionTimeout)
 	f.client.OnThrottle = f.onThrottle
 	f.admission = newAdmission(f.client)
 	f.checkpoints = checkpoint.NewTopic(group.Checkpoints, f.client, opts)
@@ -177,9 +180,6 @@ func (f *Fence) Client() *txnclient.Client { return f.client }
 
 // DefaultTopic returns the topic of records that name none, or "".
 func (f *Fence) DefaultTopic() string { return f.defaultTopic }
-
-// MaxBytes returns the size that a transaction should not exceed under the brokers' quota.
-func (f *Fence) MaxBytes() int { return f.pacer.maxBytes() }
 
 // HasRecordHooks reports whether the user's kgo hooks see the records of a write, and so may change them.
 func (f *Fence) HasRecordHooks() bool { return f.recordHooks.exist }

@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/groupcommit"
@@ -36,9 +35,8 @@ type sharedQueue struct {
 	permits  ctxutil.Mutex
 	carriers []*Writer // Least recently used first. Owned by the queue's sender.
 
-	mu          sync.Mutex
-	targetBytes int // The size at which a transaction takes no further part.
-	large       int // The transactions in flight that have at least minSharedBytes.
+	mu    sync.Mutex
+	large int // The transactions in flight that have at least largeBytes.
 }
 
 type sharedCall = groupcommit.Call[*part]
@@ -51,21 +49,15 @@ const (
 	maxCarriers = 2 * maxSharedInFlight
 	// maxSharedParts keeps the offsets within one record batch of __consumer_offsets.
 	maxSharedParts = 1000
-
-	// The usual range of targetBytes.
-	minSharedBytes = 1 << 20
+	// maxSharedBytes bounds the memory of the encoded records.
 	maxSharedBytes = 32 << 20
-	// With many output partitions, the brokers' work depends on their number, so smaller transactions would add to the load.
-	// targetBytes then allows minBytesPerBatch for each, up to maxFanOutBytes.
-	minBytesPerBatch = 32 << 10
-	maxFanOutBytes   = 64 << 20
 )
 
 func newSharedQueue(f *Fence) *sharedQueue {
-	s := &sharedQueue{f: f, permits: make(ctxutil.Mutex, maxSharedInFlight), targetBytes: minSharedBytes}
+	s := &sharedQueue{f: f, permits: make(ctxutil.Mutex, maxSharedInFlight)}
 	s.queue = groupcommit.New(groupcommit.Config[*part]{
 		MaxQueued: groupcommit.Size{Rows: math.MaxInt, Bytes: math.MaxInt}, // Each Writer queues at most one part.
-		MaxBatch:  groupcommit.Size{Rows: maxSharedParts, Bytes: maxFanOutBytes},
+		MaxBatch:  groupcommit.Size{Rows: maxSharedParts, Bytes: maxSharedBytes},
 		Lifetime:  f.running,
 		Spawn:     f.spawn,
 		Commit:    s.start,
@@ -102,16 +94,10 @@ func (s *sharedQueue) start(ctx context.Context, calls []*sharedCall) {
 
 // fit returns the calls for one transaction, at least one, and requeues the rest.
 func (s *sharedQueue) fit(calls []*sharedCall) []*sharedCall {
-	s.mu.Lock()
-	target := s.targetBytes
-	s.mu.Unlock()
-	limit := s.f.pacer.maxBytes()
-	if s.f.pacer.recentlyThrottled() { // A larger transaction would get the long timeout.
-		limit = min(limit, s.f.cfg.MaxBatchBytes)
-	}
+	limit := s.maxBytes()
 	bytes := 0
 	for i, c := range calls {
-		if i > 0 && (bytes >= target || bytes+c.Bytes > limit) {
+		if i > 0 && bytes+c.Bytes > limit {
 			s.queue.Requeue(calls[i:], 0)
 			return calls[:i]
 		}
@@ -120,18 +106,13 @@ func (s *sharedQueue) fit(calls []*sharedCall) []*sharedCall {
 	return calls
 }
 
-// resize adapts the size of transactions to what the network and the brokers deliver within a request's timeout. Only
-// responses since the transaction began count. Otherwise one slow response would halve the size many times.
-func (s *sharedQueue) resize(tx *transaction, began time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	bytes := min(tx.bytes(), maxSharedBytes)
-	if tx.unanswered.Load() || s.f.client.CongestedSince(began) {
-		s.targetBytes = min(s.targetBytes, bytes/2)
-	} else if tx.outcome == ownership.Applied {
-		s.targetBytes = max(s.targetBytes, bytes+bytes/2)
+// maxBytes returns the size that a transaction with several parts does not exceed.
+func (s *sharedQueue) maxBytes() int {
+	limit := s.f.pacer.maxBytes(maxSharedInFlight)
+	if s.f.pacer.recentlyThrottled() { // A larger transaction would get the long timeout.
+		limit = min(limit, s.f.cfg.MaxBatchBytes)
 	}
-	s.targetBytes = max(min(s.targetBytes, maxSharedBytes), minSharedBytes, len(txnclient.PartitionsOf(tx.batches))*minBytesPerBatch)
+	return limit
 }
 
 // lockCarrier returns a Writer whose producer is ready for a transaction, with its turn taken, or nil. It rotates through
@@ -182,9 +163,7 @@ func (s *sharedQueue) run(carrier *Writer, calls []*sharedCall, ended func()) {
 	tx.shared = true
 	defer carrier.producer.unlock(tx)
 
-	began := time.Now()
 	carrier.send(s.f.running, tx)
-	s.resize(tx, began)
 	ended()
 	// Resolving an unknown outcome has no time limit, so it must not block the other partitions.
 	s.permits.Unlock()

@@ -3,6 +3,8 @@ package txn
 import "time"
 
 const (
+	// largeBytes is the size from which a transaction shows a backlog.
+	largeBytes = 1 << 20
 	// efficientBytes is the size from which the records cost the brokers more than their transaction.
 	efficientBytes = 8 << 20
 	// maxSharedLinger keeps a blocked transaction from delaying the others for long.
@@ -20,12 +22,12 @@ func (s *sharedQueue) lingerBehind(calls []*sharedCall) (ended func()) {
 	for _, c := range calls {
 		bytes += c.Bytes
 	}
-	isLarge := bytes >= minSharedBytes
+	isLarge := bytes >= largeBytes
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if isLarge {
 		s.large++
-		s.queue.Linger(maxSharedParts, min(s.targetBytes, efficientBytes), maxSharedLinger)
+		s.queue.Linger(maxSharedParts, min(s.maxBytes(), efficientBytes), maxSharedLinger)
 	}
 	return func() {
 		s.mu.Lock()
@@ -36,7 +38,7 @@ func (s *sharedQueue) lingerBehind(calls []*sharedCall) (ended func()) {
 		switch latency := time.Since(began); {
 		case s.large > 0:
 		case isLarge:
-			s.queue.Linger(len(calls), min(s.targetBytes, efficientBytes), min(latency/4, maxSharedLinger))
+			s.queue.Linger(len(calls), min(s.maxBytes(), efficientBytes), min(latency/4, maxSharedLinger))
 		default:
 			s.queue.RecordBatch(len(calls), latency)
 		}

@@ -13,9 +13,10 @@ import (
 )
 
 func TestOnlyALargeTransactionDelaysTheNext(t *testing.T) {
-	for size, wantDelay := range map[int]bool{1000: false, minSharedBytes: true} {
+	for size, wantDelay := range map[int]bool{1000: false, largeBytes: true} {
 		withSharing(t, func(t *testing.T, s *sharingFixture) {
 			s.fence.pacer.window = maxWindow
+			s.fence.client.Window.Observe(maxSharedBytes, 0)
 			var commits sync.WaitGroup
 			defer commits.Wait()
 			commit := func(i int32, records ...*kgo.Record) {

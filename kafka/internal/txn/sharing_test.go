@@ -13,6 +13,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/groupcommit"
 	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/kafka/internal/flow"
 	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
@@ -337,7 +338,8 @@ func TestWaitForAnEpochIsReported(t *testing.T) {
 
 func TestSharedTransactionFitsQuotaAndNetwork(t *testing.T) {
 	const partBytes = 256 << 10
-	f := &Fence{cfg: Config{}.withDefaults(0), client: &txnclient.Client{}, pacer: newPacer(time.Second)}
+	client := &txnclient.Client{Timeout: 2 * time.Second, Window: flow.NewWindow(time.Second/2, 0)}
+	f := &Fence{cfg: Config{}.withDefaults(0), client: client, pacer: newPacer(client, 12*time.Second)}
 	s := newSharedQueue(f)
 	want := func(when string, parts int) {
 		t.Helper()
@@ -346,46 +348,15 @@ func TestSharedTransactionFitsQuotaAndNetwork(t *testing.T) {
 			t.Errorf("%s: %d parts, want %d", when, got, parts)
 		}
 	}
+	want("before the first response", 1)
+	client.Window.Observe(2*partBytes, 100*time.Millisecond)
 	want("within the first window", initialWindow/partBytes)
 	f.pacer.window = maxWindow
-	want("before the first commit", minSharedBytes/partBytes)
-	tx := newTxn(&part{bytes: 20 * partBytes})
-	tx.outcome = ownership.Applied
-	s.resize(tx, time.Now())
-	want("after a commit", 30)
-	tx.unanswered.Store(true)
-	s.resize(tx, time.Now())
-	want("after a timeout", 10)
-	tx.batches = slices.Repeat([]*txnclient.Batch{{}}, 400)
-	s.resize(tx, time.Now())
-	want("after a timeout with many batches for one partition", 10)
-	for i := range tx.batches {
-		tx.batches[i] = txnclient.NewBatch(txnclient.TopicPartition{Partition: int32(i)})
-	}
-	s.resize(tx, time.Now())
-	want("after a timeout with many output partitions", 50)
+	want("at 20 parts a second", 30)
+	client.Window.Refuse(10 * partBytes)
+	want("after a timeout", 15)
 	f.pacer.throttledUntil = time.Now()
 	want("after throttling", f.cfg.MaxBatchBytes/partBytes)
-}
-
-func TestSlowResponseShrinksTransactionsOnce(t *testing.T) {
-	withSharing(t, func(t *testing.T, s *sharingFixture) {
-		queue := s.fence.shared
-		queue.targetBytes = maxSharedBytes
-		produce := s.hold(kmsg.Produce)
-		commits := s.startAll()
-		time.Sleep(s.fence.client.Timeout * 6 / 10)
-		produce.open()
-		s.want(fence.Accepted, commits...)
-		if queue.targetBytes != minSharedBytes {
-			t.Errorf("after a slow response, the size is %d, want %d", queue.targetBytes, minSharedBytes)
-		}
-		queue.targetBytes = maxSharedBytes
-		s.wantShared(0, 1, 2, 3)
-		if queue.targetBytes != maxSharedBytes {
-			t.Errorf("a quick transaction has lowered the size to %d", queue.targetBytes)
-		}
-	})
 }
 
 // Whatever a broker answers once, every part gets a definite verdict that agrees with the output.

@@ -53,7 +53,7 @@ func (w *Writer) commit(ctx context.Context, calls []*writeCall) {
 
 // fitWindow returns the first calls that fit the pacer's window, at least one, and requeues the rest.
 func (w *Writer) fitWindow(calls []*writeCall) []*writeCall {
-	room := w.f.pacer.maxBytes()
+	room := w.f.pacer.maxBytes(1)
 	for i, c := range calls {
 		room -= c.Bytes
 		if i > 0 && room < 0 {
@@ -135,14 +135,17 @@ func (w *Writer) transact(ctx context.Context, tx *transaction) (ownership.Outco
 	return ownership.Unknown, err
 }
 
-var errNoEpoch = outageError{errors.New("the brokers have not renewed the producer epoch")}
+var (
+	errNoEpoch = outageError{errors.New("the brokers have not renewed the producer epoch")}
+	errBusyID  = fmt.Errorf("an earlier transaction is still being sent, or %w", errNoEpoch)
+)
 
 // lockProducerFor is lockProducer, except that a part that can use another id does not wait long for a blocked one.
 func (w *Writer) lockProducerFor(ctx context.Context, tx *transaction) error {
 	if !tx.fallback {
 		return w.lockProducer(ctx)
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, w.f.client.Timeout, errNoEpoch)
+	ctx, cancel := context.WithTimeoutCause(ctx, w.f.CommitTimeout(), errBusyID)
 	defer cancel()
 	return w.lockProducer(ctx)
 }

@@ -81,8 +81,28 @@ func (tx *transaction) planBatches(limitOf func(topic string) int) (batches []*t
 	return batches, batchOf
 }
 
-func (f *Fence) batchLimit(topic string) int {
-	return f.client.History.BatchLimit(topic, f.cfg.MaxBatchBytes)
+// maxChangelogBatch keeps a changelog readable under a low quota. A broker never returns a batch that exceeds ten seconds of
+// consumer_byte_rate.
+const maxChangelogBatch = 256 << 10
+
+func (f *Fence) batchLimit(tx *transaction, topic string) int {
+	limit := f.client.BatchLimit(topic, f.cfg.MaxBatchBytes)
+	if tx.isChangelog(topic) {
+		limit = min(limit, maxChangelogBatch)
+	}
+	return limit
+}
+
+// isChangelog reports whether a topic has the internal records of a call.
+func (tx *transaction) isChangelog(topic string) bool {
+	for _, p := range tx.parts {
+		for _, c := range p.calls {
+			if records := c.Value.records; c.Value.internal > 0 && records[len(records)-1].Topic == topic {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // encode collects the offsets, and encodes the records under the producer's current epoch.
@@ -94,7 +114,7 @@ func (w *Writer) encode(tx *transaction) {
 			tx.offsets = append(tx.offsets, at.Raised())
 		}
 	}
-	tx.batches = tx.groupRecords(w.f.batchLimit)
+	tx.batches = tx.groupRecords(func(topic string) int { return w.f.batchLimit(tx, topic) })
 	for _, b := range tx.batches {
 		sequence := w.producer.sequences[b.TopicPartition]
 		w.producer.sequences[b.TopicPartition] = int32((int64(sequence) + int64(len(b.Records))) & (1<<31 - 1))
@@ -110,26 +130,8 @@ func (w *Writer) produceWithOffset(ctx context.Context, tx *transaction) error {
 	// Leave time for EndTxn: the coordinator fences a producer whose transaction times out.
 	ctx, cancel := context.WithTimeoutCause(ctx, tx.timeout*3/4, fmt.Errorf("%w = %v", ErrTimeout, tx.timeout))
 	defer cancel()
-	if !w.f.client.V2 {
-		var err error
-		if len(tx.batches) > 0 {
-			err = w.retryRequest(ctx, tx, func() error {
-				err := w.f.client.AddPartitions(ctx, tx.producer, txnclient.PartitionsOf(tx.batches))
-				if errors.Is(err, kerr.UnknownTopicOrPartition) {
-					return outageError{err} // The retry checks whether the topic still exists.
-				}
-				return err
-			})
-		}
-		if err == nil {
-			err = w.retryRequest(ctx, tx, func() (err error) {
-				tx.coordinator, err = w.f.client.AddGroup(ctx, tx.producer, tx.meta)
-				return err
-			})
-		}
-		if err != nil {
-			return err
-		}
+	if err := w.addPartitions(ctx, tx); err != nil {
+		return err
 	}
 	tx.writesSent = true
 	ctx, stop := context.WithCancelCause(ctx)
@@ -137,17 +139,7 @@ func (w *Writer) produceWithOffset(ctx context.Context, tx *transaction) error {
 	var both sync.WaitGroup
 	var offsetErr error
 	both.Go(func() {
-		offsetErr = w.retryRequest(ctx, tx, func() error {
-			deleted, err := w.f.client.TxnCommitOffsets(ctx, tx.producer, tx.meta, tx.offsets)
-			if len(deleted) > 0 && deleted[0] != w.f.defaultCommit {
-				tx.deleted = deleted
-				return txnclient.ErrTopicRecreated // A retry could reach a recreated topic.
-			}
-			if !w.f.client.V2 && txnclient.Unanswered(err) && ctx.Err() == nil {
-				return outageError{err} // Offsets have no sequence number, so only a fencingAbort stops the late request.
-			}
-			return err
-		})
+		offsetErr = w.sendOffsets(ctx, tx)
 		if offsetErr != nil {
 			stop(offsetErr)
 		}
@@ -164,12 +156,50 @@ func (w *Writer) produceWithOffset(ctx context.Context, tx *transaction) error {
 	return err
 }
 
+// addPartitions must precede the batches with version 1.
+func (w *Writer) addPartitions(ctx context.Context, tx *transaction) error {
+	if w.f.client.V2 || len(tx.batches) == 0 {
+		return nil
+	}
+	return w.retryRequest(ctx, tx, func() error {
+		err := w.f.client.AddPartitions(ctx, tx.producer, txnclient.PartitionsOf(tx.batches))
+		if errors.Is(err, kerr.UnknownTopicOrPartition) {
+			return outageError{err} // The retry checks whether the topic still exists.
+		}
+		return err
+	})
+}
+
+// sendOffsets adds the offsets to the transaction.
+func (w *Writer) sendOffsets(ctx context.Context, tx *transaction) error {
+	if !w.f.client.V2 {
+		err := w.retryRequest(ctx, tx, func() (err error) {
+			tx.coordinator, err = w.f.client.AddGroup(ctx, tx.producer, tx.meta)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return w.retryRequest(ctx, tx, func() error {
+		deleted, err := w.f.client.TxnCommitOffsets(ctx, tx.producer, tx.meta, tx.offsets)
+		if len(deleted) > 0 && deleted[0] != w.f.defaultCommit {
+			tx.deleted = deleted
+			return txnclient.ErrTopicRecreated // A retry could reach a recreated topic.
+		}
+		if !w.f.client.V2 && txnclient.Unanswered(err) && ctx.Err() == nil {
+			return outageError{err} // Offsets have no sequence number, so only a fencingAbort stops the late request.
+		}
+		return err
+	})
+}
+
 // produceAll produces the batches, retrying transient errors.
 func (w *Writer) produceAll(ctx context.Context, tx *transaction) error {
 	backoff := newRequestBackoff()
 	maxAge := txnclient.MetadataMaxAge
 	for left := slices.Clone(tx.batches); len(left) > 0; {
-		results := w.f.client.ProduceNext(ctx, w.txnID, left, maxAge)
+		results := w.f.client.Produce(ctx, w.txnID, left, maxAge)
 		for _, err := range results {
 			if txnclient.Unanswered(err) {
 				tx.unanswered.Store(true)

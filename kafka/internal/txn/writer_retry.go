@@ -23,6 +23,8 @@ func (e outageError) Unwrap() error { return e.error }
 // submitWithRetry submits a write again after each outageError, until ctx ends or the tenure is no
 // longer held. It reports each failed attempt to OnTrouble.
 func (w *Writer) submitWithRetry(ctx context.Context, payload write) (fence.Verdict, error) {
+	w.f.commits.Add(1)
+	defer w.f.commits.Add(-1)
 	period, began := w.tenure.CommitContext(), time.Now()
 	backoff := retry.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 	for try, maxAge := 1, txnclient.MetadataMaxAge; ; try, maxAge = try+1, txnclient.MetadataMinAge {
@@ -44,7 +46,7 @@ func (w *Writer) submitWithRetry(ctx context.Context, payload write) (fence.Verd
 		}
 		if errors.Is(err, ErrTimeout) && w.f.tooLargeToRetry(c.Size, try) {
 			err = fmt.Errorf("%w; split this write of %d bytes, or raise the timeout", err, c.Bytes)
-			if w.f.pacer.recentlyThrottled() { // An operator can raise the quota.
+			if w.f.isOversized(c.Bytes) { // An operator can raise the quota or the bandwidth.
 				err = ownership.Recoverable(err)
 			}
 			return verdict, err
@@ -67,7 +69,7 @@ func (w *Writer) submitWithRetry(ctx context.Context, payload write) (fence.Verd
 
 // tooLargeToRetry reports whether a write that timed out would only time out again.
 func (f *Fence) tooLargeToRetry(size groupcommit.Size, try int) bool {
-	if size.Bytes > f.cfg.MaxBatchBytes && f.pacer.recentlyThrottled() {
+	if f.isOversized(size.Bytes) {
 		return !f.defaultTimeout || try > 1 // The second attempt has the longer timeout.
 	}
 	return size.Rows > MaxQueuedRecords || size.Bytes > MaxQueuedBytes

@@ -2,10 +2,7 @@ package txnclient
 
 import (
 	"math/bits"
-	"slices"
 	"sync"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // buffers has the memory of encoded batches. The pool at index i has capacities of 2^i bytes. Larger batches are not pooled.
@@ -30,20 +27,4 @@ func putBuffer(buffer []byte) {
 	if class := sizeClass(cap(buffer)); class < len(buffers) {
 		buffers[class].Put(&buffer)
 	}
-}
-
-// sizedRequest grows the client's write buffer once. kmsg would grow it in many steps, each of which copies it.
-type sizedRequest struct {
-	*kmsg.ProduceRequest
-	size int
-}
-
-// requestOverheadPerBatch exceeds what a request needs for a topic's name and a partition's header.
-const requestOverheadPerBatch = 512
-
-func (r sizedRequest) AppendTo(dst []byte) []byte {
-	if cap(dst)-len(dst) < r.size {
-		dst = slices.Grow(dst, r.size+r.size/4) // The client reuses the buffer, and the next request may be a little larger.
-	}
-	return r.ProduceRequest.AppendTo(dst)
 }

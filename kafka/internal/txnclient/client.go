@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/kafka/internal/flow"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 )
 
@@ -30,6 +31,10 @@ type Client struct {
 	// History is the process's, if several Clients share it.
 	History *History
 
+	// Window limits the Produce requests in flight.
+	Window      *flow.Window
+	compression atomic.Pointer[float64] // The ratio of the last batches.
+
 	// OnThrottle, if set, is called for each Produce response that has a throttle time.
 	OnThrottle     func(broker int32, delay time.Duration)
 	throttledUntil sync.Map // Broker id to time.Time.
@@ -46,23 +51,24 @@ func request[R kmsg.Response](ctx context.Context, c *Client, to kmsg.Requestor,
 	defer cancel()
 	sent := time.Now()
 	resp, err := to.Request(ctx, req)
-	if err == nil && time.Since(sent) > c.Timeout/2 {
-		c.lastSlowResponse.Store(new(time.Now()))
+	if err == nil {
+		c.noteResponse(sent)
 	}
 	typed, _ := resp.(R)
 	return typed, WrapError(kmsg.NameForKey(req.Key()), err)
 }
 
+func (c *Client) noteResponse(sent time.Time) {
+	if time.Since(sent) > c.Timeout/2 {
+		c.lastSlowResponse.Store(new(time.Now()))
+	}
+}
+
 // Congested reports whether a response has recently taken more than half of Timeout. A broker that does not respond at all,
 // or that refuses requests quickly, is not congested.
 func (c *Client) Congested() bool {
-	return c.CongestedSince(time.Now().Add(-2 * c.Timeout))
-}
-
-// CongestedSince reports whether such a slow response has arrived after t.
-func (c *Client) CongestedSince(t time.Time) bool {
 	last := c.lastSlowResponse.Load()
-	return last != nil && last.After(t)
+	return last != nil && time.Since(*last) < 2*c.Timeout
 }
 
 // Backoff returns the backoff between attempts at one request.

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/tenure-go/tenure/kafka/internal/flow"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -22,7 +23,7 @@ func Open(ctx context.Context, group string, timeout time.Duration, opts []kgo.O
 		return nil, err
 	}
 	defer probe.Close()
-	c := &Client{Kgo: probe, Group: group, Timeout: timeout, History: new(History)}
+	c := &Client{Kgo: probe, Group: group, Timeout: timeout, History: new(History), Window: flow.NewWindow(timeout/4, timeout/2)}
 	resp, err := c.apiVersions(ctx, opts)
 	if err != nil {
 		return nil, err

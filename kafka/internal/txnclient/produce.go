@@ -1,20 +1,17 @@
 package txnclient
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
-	"github.com/tenure-go/tenure/ownership"
 )
 
 // maxRequestBytes keeps a Produce request well below the brokers' default socket.request.max.bytes.
@@ -23,38 +20,124 @@ const maxRequestBytes = 16 << 20
 // maxRequestBatches keeps a request to many partitions within its timeout.
 const maxRequestBatches = 128
 
-// ProduceNext sends the first batch of each partition, to all leaders in parallel, and returns the
-// result for each batch that it tried.
-func (c *Client) ProduceNext(ctx context.Context, txnID string, batches []*Batch, maxAge time.Duration) map[*Batch]error {
-	results := map[*Batch]error{}
-	byLeader, size := map[int32][]*Batch{}, map[int32]int{}
-	for _, b := range firstPerPartition(batches) {
-		var err error
-		b.Replicas, err = c.Replicas(ctx, b.TopicPartition, maxAge)
-		if leader := b.Replicas.Leader; err != nil {
-			results[b] = err
-		} else if size[leader] < maxRequestBytes && len(byLeader[leader]) < maxRequestBatches {
-			byLeader[leader], size[leader] = append(byLeader[leader], b), size[leader]+len(b.raw)
-		}
-	}
-	var mu sync.Mutex
-	var all sync.WaitGroup
+// maxPipelined is the number of a transaction's requests in flight to one leader. A leader recognizes the retries of only a
+// producer's last five batches.
+const maxPipelined = 4
+
+// Produce sends batches to all leaders in parallel, and returns the result for each batch that it tried. It starts no request
+// after an error.
+func (c *Client) Produce(ctx context.Context, txnID string, batches []*Batch, maxAge time.Duration) map[*Batch]error {
+	c.measureCompression(batches)
+	round := &produceRound{c: c, txnID: txnID, results: make(map[*Batch]error, len(batches))}
+	byLeader := round.findLeaders(ctx, batches, maxAge)
 	for leader, batches := range byLeader {
-		send := func() {
-			errs := c.produce(ctx, leader, txnID, batches)
-			mu.Lock()
-			defer mu.Unlock()
-			maps.Copy(results, errs)
+		round.running.Go(func() { round.sendAll(ctx, leader, batches) })
+	}
+	round.running.Wait()
+	round.dropFollowingErrors(batches)
+	c.reportWritten(round.results)
+	return round.results
+}
+
+// produceRound is one call of Produce.
+type produceRound struct {
+	c       *Client
+	txnID   string
+	running sync.WaitGroup
+	failed  atomic.Bool
+
+	mu      sync.Mutex
+	results map[*Batch]error
+}
+
+// findLeaders looks each partition up once, so that all its batches go to one broker.
+func (r *produceRound) findLeaders(ctx context.Context, batches []*Batch, maxAge time.Duration) map[int32][]*Batch {
+	replicas := map[TopicPartition]Replicas{}
+	byLeader := map[int32][]*Batch{}
+	for _, b := range batches {
+		var found bool
+		if b.Replicas, found = replicas[b.TopicPartition]; !found {
+			var err error
+			if b.Replicas, err = r.c.Replicas(ctx, b.TopicPartition, maxAge); err != nil {
+				r.results[b] = err
+			}
+			replicas[b.TopicPartition] = b.Replicas
 		}
-		if len(byLeader) == 1 {
-			send()
-		} else {
-			all.Go(send)
+		if b.Replicas != noLeader {
+			byLeader[b.Replicas.Leader] = append(byLeader[b.Replicas.Leader], b)
 		}
 	}
-	all.Wait()
-	c.reportWritten(results)
-	return results
+	return byLeader
+}
+
+// sendAll starts the requests to one leader in order. Under a quota it sends one at a time, because more would only wait.
+func (r *produceRound) sendAll(ctx context.Context, leader int32, batches []*Batch) {
+	var inFlight []<-chan struct{}
+	for len(batches) > 0 {
+		for len(inFlight) >= maxPipelined || len(inFlight) > 0 && r.c.hasQuota(leader) {
+			<-inFlight[0]
+			inFlight = inFlight[1:]
+		}
+		if r.failed.Load() {
+			return
+		}
+		var next []*Batch
+		next, batches = cutRequest(batches, min(r.c.Window.Size()/maxPipelined, maxRequestBytes))
+		inFlight = append(inFlight, r.start(ctx, leader, next))
+	}
+}
+
+// cutRequest returns the batches of the next request. It has at least one, and at most the first of each partition.
+func cutRequest(batches []*Batch, maxBytes int) (next, rest []*Batch) {
+	seen := map[TopicPartition]bool{}
+	bytes := 0
+	for _, b := range batches {
+		fits := len(next) < maxRequestBatches && bytes+len(b.raw) <= maxBytes
+		if len(next) == 0 || fits && !seen[b.TopicPartition] {
+			next = append(next, b)
+			bytes += len(b.raw)
+		} else {
+			rest = append(rest, b)
+		}
+		seen[b.TopicPartition] = true
+	}
+	return next, rest
+}
+
+// start returns when no later request can overtake this one. The channel is closed when the request has its results.
+func (r *produceRound) start(ctx context.Context, leader int32, batches []*Batch) <-chan struct{} {
+	encoded := wake.NewSignal()
+	done := make(chan struct{})
+	r.running.Go(func() {
+		defer close(done)
+		results := r.c.produce(ctx, leader, r.txnID, batches, encoded)
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		for b, err := range results {
+			r.results[b] = err
+			if err != nil {
+				r.failed.Store(true)
+			}
+		}
+	})
+	select {
+	case <-encoded:
+	case <-done:
+	}
+	return done
+}
+
+// dropFollowingErrors treats a batch as not tried if the leader has refused it only because an earlier one has failed.
+func (r *produceRound) dropFollowingErrors(batches []*Batch) {
+	failed := map[TopicPartition]bool{}
+	for _, b := range batches {
+		err := r.results[b]
+		if failed[b.TopicPartition] && errors.Is(err, kerr.OutOfOrderSequenceNumber) {
+			delete(r.results, b)
+		} else if err != nil {
+			failed[b.TopicPartition] = true
+		}
+	}
 }
 
 // reportWritten passes the appended batches to the user's kgo hooks.
@@ -71,80 +154,12 @@ func (c *Client) reportWritten(results map[*Batch]error) {
 
 // PartitionsOf returns the distinct partitions of batches.
 func PartitionsOf(batches []*Batch) (partitions []TopicPartition) {
-	for _, b := range firstPerPartition(batches) {
-		partitions = append(partitions, b.TopicPartition)
-	}
-	return partitions
-}
-
-func firstPerPartition(batches []*Batch) (first []*Batch) {
 	seen := map[TopicPartition]bool{}
 	for _, b := range batches {
 		if !seen[b.TopicPartition] {
-			seen[b.TopicPartition], first = true, append(first, b)
+			seen[b.TopicPartition] = true
+			partitions = append(partitions, b.TopicPartition)
 		}
 	}
-	return first
+	return partitions
 }
-
-// produce sends one Produce request and sets the offset of each appended batch.
-func (c *Client) produce(ctx context.Context, leader int32, txnID string, batches []*Batch) map[*Batch]error {
-	byTopic, sent := map[string][]kmsg.ProduceRequestTopicPartition{}, map[TopicPartition]*Batch{}
-	size := len(txnID)
-	for _, b := range batches {
-		b.attempts++
-		size += len(b.raw) + requestOverheadPerBatch
-		byTopic[b.Topic] = append(byTopic[b.Topic], kmsg.ProduceRequestTopicPartition{Partition: b.Partition, Records: b.raw})
-		sent[b.TopicPartition] = b
-	}
-	req := &kmsg.ProduceRequest{TransactionID: &txnID, Acks: -1, TimeoutMillis: int32(c.Timeout.Milliseconds())}
-	for topic, partitions := range byTopic {
-		req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{Topic: topic, Partitions: partitions})
-	}
-	var resp *kmsg.ProduceResponse
-	err := c.awaitThrottle(ctx, leader)
-	if err == nil {
-		resp, err = request[*kmsg.ProduceResponse](ctx, c, c.Kgo.Broker(int(leader)), sizedRequest{req, size})
-	}
-	results := make(map[*Batch]error, len(batches))
-	for _, b := range batches {
-		results[b] = cmp.Or(err, errIncomplete)
-	}
-	if err != nil {
-		return results
-	}
-	c.recordThrottle(leader, resp.ThrottleMillis)
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			if b := sent[TopicPartition{t.Topic, p.Partition}]; b != nil {
-				b.Offset, results[b] = p.BaseOffset, c.batchError(b, p)
-			}
-		}
-	}
-	for _, b := range batches {
-		if results[b] == nil && b.attempts == 1 { // The client may still hold an unanswered attempt.
-			putBuffer(b.raw)
-			b.raw = nil
-		}
-	}
-	return results
-}
-
-// batchError returns the error in a batch's response, and adds the response to the history.
-func (c *Client) batchError(b *Batch, p kmsg.ProduceResponseTopicPartition) error {
-	err := partitionError("Produce", b.TopicPartition, p.ErrorCode, p.ErrorMessage)
-	tooLarge := errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.RecordListTooLarge)
-	switch {
-	case err == nil:
-		c.History.accept(b.Topic, len(b.raw))
-	case tooLarge && len(b.Records) > 1:
-		c.History.split(b.Topic, b.Bytes)
-		return fmt.Errorf("%w: %w", ErrSplit, err)
-	case tooLarge && c.History.refuse(b.Topic, len(b.raw)):
-		return ownership.Recoverable(err)
-	}
-	return err
-}
-
-// ErrSplit marks the refusal of a batch whose records may fit into smaller ones. See [History.BatchLimit].
-var ErrSplit = errors.New("the batch must be split")

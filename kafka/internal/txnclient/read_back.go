@@ -79,7 +79,7 @@ func FetchedPartition(at TopicPartition, resp *kmsg.FetchResponse) (*kmsg.FetchR
 		return nil, err
 	}
 	if resp.ThrottleMillis > 0 && len(resp.Topics) == 0 {
-		return nil, fmt.Errorf("%w; raise consumer_byte_rate", ownership.ErrThrottled)
+		return nil, fmt.Errorf("%w; raise consumer_byte_rate, which must exceed a tenth of the largest record batch", ownership.ErrThrottled)
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return nil, WrapError("Fetch", errIncomplete)

@@ -1,0 +1,194 @@
+package txn
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// pacer fits the transactions of a Fence to what the link and the brokers' quota deliver in a few seconds. A larger transaction
+// times out, and its aborted records take the bandwidth of its retry.
+//
+//  1. The transactions in flight have at most maxBytes together. A larger one runs alone, with a longer timeout. Writers and
+//     Partitions form their transactions to fit.
+//  2. The link's share of that limit is measured by the client; see package flow.
+//  3. A quota cannot be measured in advance, because brokers allow a burst of ten seconds' quota. So a commit without
+//     throttling widens window by only half of its bytes, and throttling shrinks it.
+//  4. No transaction starts while a broker throttles the client.
+type pacer struct {
+	client   *txnclient.Client
+	sending  time.Duration // How long the link may need for the transactions in flight.
+	slow     time.Duration // How long a transaction counts as in flight, unless a quota or the link delays it.
+	head     ctxutil.Mutex // Held by the transaction that starts next.
+	finished wake.Signal
+
+	mu             sync.Mutex
+	window         int
+	flights        map[*flight]struct{}
+	throttledUntil time.Time
+	reported       time.Time
+}
+
+// flight is a transaction that the pacer has admitted.
+type flight struct {
+	bytes int
+	began time.Time
+}
+
+const (
+	minWindow     = 16 << 10
+	initialWindow = 768 << 10 // One Produce request, which a broker accepts under any quota.
+	maxWindow     = 1 << 30
+	// longThrottle halves the window. A shorter one only stops its growth.
+	longThrottle = 500 * time.Millisecond
+	// longTransactionTimeout is below the brokers' default transaction.max.timeout.ms.
+	longTransactionTimeout = 5 * time.Minute
+)
+
+// newPacer gives the records of a transaction a quarter of its timeout, but no more than a shutdown can wait for.
+func newPacer(client *txnclient.Client, txnTimeout time.Duration) *pacer {
+	return &pacer{
+		client: client, sending: min(txnTimeout/4, 2*client.Timeout), slow: client.Timeout,
+		head: make(ctxutil.Mutex, 1), finished: make(wake.Signal, 1), window: initialWindow, flights: map[*flight]struct{}{},
+	}
+}
+
+// maxBytes returns the size that a transaction should not exceed, if so many share the link.
+func (p *pacer) maxBytes(transactions int) int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return min(p.window, max(minWindow, p.linkBytes()/transactions))
+}
+
+func (p *pacer) linkBytes() int { return p.client.Capacity(p.sending) }
+
+func (p *pacer) recentlyThrottled() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Since(p.throttledUntil) < txnclient.QuotaMemory
+}
+
+// start waits until a transaction may start, in order of arrival. One without records uses no quota.
+func (p *pacer) start(ctx context.Context, bytes int) (*flight, error) {
+	f := &flight{bytes: bytes}
+	if bytes == 0 {
+		return f, nil
+	}
+	if err := p.head.Lock(ctx); err != nil {
+		return nil, err
+	}
+	defer p.head.Unlock()
+	for {
+		wait := p.tryStart(f)
+		if wait == 0 {
+			return f, nil
+		}
+		select {
+		case <-p.finished:
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// tryStart admits f, or returns when to try again.
+func (p *pacer) tryStart(f *flight) (wait time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	if p.throttledUntil.After(now) {
+		return p.throttledUntil.Sub(now)
+	}
+	if bytes := p.inFlight(now); bytes > 0 && bytes+f.bytes > min(p.window, p.linkBytes()) {
+		return p.slow / 4
+	}
+	f.began = now
+	p.flights[f] = struct{}{}
+	return 0
+}
+
+// inFlight leaves out slow transactions, so that an unavailable partition does not block the writes to others.
+func (p *pacer) inFlight(now time.Time) (bytes int) {
+	limited := now.Sub(p.throttledUntil) < p.slow || p.client.Window.FullSince(now.Add(-p.slow))
+	for f := range p.flights {
+		if limited || now.Sub(f.began) < p.slow {
+			bytes += f.bytes
+		}
+	}
+	return bytes
+}
+
+func (p *pacer) finish(f *flight, committed bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.flights, f)
+	if committed && !p.throttledUntil.After(f.began) {
+		p.window = min(p.window+f.bytes/2, maxWindow)
+	}
+	p.finished.Notify()
+}
+
+// throttle records a broker's delay, and returns whether it is time to report it.
+func (p *pacer) throttle(delay time.Duration) (report bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	if until := now.Add(delay); until.After(p.throttledUntil) {
+		p.throttledUntil = until
+	}
+	p.window = min(p.window, p.inFlight(now))
+	if delay >= longThrottle {
+		p.window /= 2
+	}
+	p.window = max(p.window, minWindow)
+	if now.Sub(p.reported) < txnclient.QuotaMemory {
+		return false
+	}
+	p.reported = now
+	return true
+}
+
+// onThrottle handles a Produce response that has a throttle time.
+func (f *Fence) onThrottle(broker int32, delay time.Duration) {
+	if f.pacer.throttle(delay) {
+		f.ReportTrouble(ownership.TroubleLimit, fmt.Errorf("%w: broker %d delays writes by %v, so transactions are smaller and slower; "+
+			"raise producer_byte_rate or request_percentage for this user or client id, or write less", ownership.ErrThrottled, broker, delay))
+	}
+}
+
+// isOversized reports whether a quota or a slow link may keep a transaction open for most of its timeout. Under a quota, that takes
+// several Produce requests.
+func (f *Fence) isOversized(bytes int) bool {
+	exceedsQuota := f.pacer.recentlyThrottled() && bytes > f.cfg.MaxBatchBytes
+	exceedsLink := f.client.Window.Slow() && bytes/2 > f.pacer.linkBytes()
+	return exceedsQuota || exceedsLink
+}
+
+// timeoutFor returns the timeout of a transaction. A write is atomic, so an oversized one cannot be made smaller. It gets more
+// time, unless the user has chosen the timeout.
+func (f *Fence) timeoutFor(bytes int) time.Duration {
+	if f.defaultTimeout && f.isOversized(bytes) {
+		return max(f.cfg.TransactionTimeout, longTransactionTimeout)
+	}
+	return f.cfg.TransactionTimeout
+}
+
+// MaxBytes returns the size that a commit should not exceed. The commits that wait together share the link, so that all of them
+// can end within a drain.
+func (f *Fence) MaxBytes() int { return f.pacer.maxBytes(1 + int(f.commits.Load())) }
+
+// CommitTimeout returns the time after which a commit without records has met an outage. Under a quota or on a slow link, it
+// waits for the records of other commits.
+func (f *Fence) CommitTimeout() time.Duration {
+	if f.client.Window.Slow() || f.pacer.recentlyThrottled() {
+		return f.client.Timeout + f.cfg.TransactionTimeout
+	}
+	return f.client.Timeout
+}

@@ -1,0 +1,55 @@
+package txn
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tenure-go/tenure/internal/slowlink"
+	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// A write has 20 batches for one partition, and the leader refuses one while later ones are on their way.
+func TestPipelinedBatchesKeepTheirOrder(t *testing.T) {
+	const roundTrip = 100 * time.Millisecond
+	for _, refused := range []int{1, 2, 7} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := Config{MaxBatchBytes: 2000}
+			s := newTxnFixture(t, cfg)
+			link := slowlink.New(t, slowlink.Config{RoundTrip: roundTrip})
+			var err error
+			s.fence, err = Open(s.ctx(), testGroup(ownership.Hooks{}), cfg, append(s.opts, kgo.Dialer(link.Dialer(s.net.dial)))...)
+			testutil.Must(t, err)
+			t.Cleanup(s.fence.Close)
+			w, _ := s.writer(1)
+			seen := map[kmsg.Request]bool{}
+			s.c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.NotEnoughReplicas, Count: 1, When: func(r kmsg.Request) bool {
+				seen[r] = true
+				return len(seen) == refused
+			}})
+
+			records := kafkatest.Kilobytes(20)
+			began := time.Now()
+			_, err = w.Write(s.ctx(), records...)
+			testutil.Must(t, err)
+			if took := time.Since(began); refused > 1 && took >= 20*roundTrip {
+				t.Errorf("20 batches took %v", took)
+			}
+			for i, r := range records {
+				if r.Offset != records[0].Offset+int64(i) {
+					t.Errorf("batch %d refused: record %d has offset %d, and the first has %d", refused, i, r.Offset, records[0].Offset)
+				}
+			}
+			if n := kafkatest.Committed(t, s.opts, "out")[string(records[0].Value)]; n != len(records) {
+				t.Errorf("batch %d refused: %d records are committed", refused, n)
+			}
+		})
+	}
+}
