@@ -73,7 +73,8 @@
 // cooperative-sticky. For a KIP-848 consumer of another program, see [ErrGroupConverted].
 //
 // Of the producer options, fenced writes use only kgo.DefaultProduceTopic and those that [FenceConfig] names. Hooks such as
-// kprom and kotel see one client, and only the records of a [Worker] and of fenced writes.
+// kprom and kotel see one client, and only the records of a [Worker] and of fenced writes. docs/kafka-reference.md lists
+// the effect of each option.
 //
 // A hook gets OnNewClient with the process's first Worker, sink, ownership or observer that has it, and OnClientClosed with the
 // last. The hooks for fetched records run when the work receives its batch. A produced record without a Context gets that of the

@@ -20,13 +20,14 @@ type FenceConfig struct {
 	TransactionTimeout time.Duration
 	// MaxBatchBytes limits one uncompressed record batch, and therefore one record. A topic with a lower max.message.bytes
 	// gets smaller batches after its first refusal. From 1,024 to 1 GiB. Default: 1,000,012, just below the brokers'
-	// default, or the client option kgo.ProducerBatchMaxBytes if that is more.
+	// default, or the client option kgo.ProducerBatchMaxBytes or kgo.ProducerBatchMaxBytesFn if that is more.
 	MaxBatchBytes int
 	// Compression lists codecs in order of preference. Default: the client option kgo.ProducerBatchCompression or
 	// kgo.WithCompressor, or else none. With WorkerConfig.Handle it is kgo's default, snappy.
 	Compression []kgo.CompressionCodec
 	// Partitioner chooses each record's partition. Default: the client option kgo.RecordPartitioner, or else
 	// kgo.StickyKeyPartitioner(nil), which hashes keys like the Java client. kgo.ManualPartitioner() uses Record.Partition.
+	// One Ownership or Worker never calls it concurrently.
 	Partitioner kgo.Partitioner
 }
 

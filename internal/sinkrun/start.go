@@ -49,7 +49,8 @@ func configuredStart(opts []kgo.Opt) kgo.Offset {
 		_, ok := o.(kgo.ConsumerOpt)
 		return !ok
 	})
-	cl, err := kgo.NewClient(append(consumerOpts, kgo.DisableClientMetrics())...)
+	// kgo would refuse a large fetch size without the user's kgo.BrokerMaxReadBytes.
+	cl, err := kgo.NewClient(append(consumerOpts, kgo.FetchMaxBytes(1), kgo.DisableClientMetrics())...)
 	if err != nil {
 		return logStart
 	}

@@ -110,9 +110,7 @@ type Fence struct {
 
 	batchLimits     *kclient.BatchLimits // They can raise cfg.MaxBatchBytes for single records, unless the user has set that.
 	deadLetterTopic string
-
-	partitioning sync.Mutex // Guards partitioners. It is locked before a Writer's mu.
-	partitioners map[string]*userPartitioner
+	partitioners    map[string]*userPartitioner // Guarded by producers.partitioning.
 
 	mu        sync.Mutex // Orders additions to senders before Close waits.
 	closeOnce sync.Once

@@ -11,7 +11,7 @@ import (
 // A user's partitioner gets what kgo promises it:
 //
 //  1. Each topic has one TopicPartitioner, which all Writers of the Fence share.
-//  2. It needs no lock. Fence.partitioning covers all topics, because kgo's partitioners use one hasher for all of them.
+//  2. It needs no lock. Producers.partitioning covers all topics and Fences, because kgo's partitioners use one hasher for all of them.
 //  3. OnNewBatch precedes the first record, the first after a transaction was sent, and one that would overfill a batch.
 //  4. A TopicBackupPartitioner sees how many records it has placed since a transaction was sent.
 //  5. A record that requires no consistency avoids the partitions without a leader; see Writer.partition.
@@ -21,7 +21,7 @@ import (
 
 var defaultPartitioner = kgo.StickyKeyPartitioner(nil)
 
-// partitionerOf requires partitioning if the user has set a partitioner.
+// partitionerOf requires producers.partitioning if the user has set a partitioner.
 func (f *Fence) partitionerOf(topic string) kgo.TopicPartitioner {
 	if f.cfg.Partitioner == nil {
 		return defaultPartitioner.ForTopic(topic)

@@ -18,6 +18,7 @@ func BenchmarkPartition(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			w := &Writer{f: &Fence{cfg: Config{Partitioner: partitioner}.withDefaults(0)}, partitioners: map[string]kgo.TopicPartitioner{}}
 			w.f.partitioners = map[string]*userPartitioner{}
+			w.f.producers = new(Producers)
 			var call write
 			for i := range 1000 {
 				call.records = append(call.records, &kgo.Record{Topic: "out", Key: fmt.Append(nil, "account-", i)})

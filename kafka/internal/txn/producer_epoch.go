@@ -47,6 +47,8 @@ func (p *producer) set(next txnclient.ProducerID) {
 // Producers tracks the Writers of each transactional id, across all Fences of an Ownership. In the queue
 // mode its key is the request, which lasts only as long as one tenure.
 type Producers struct {
+	partitioning sync.Mutex // Guards the user's partitioners in all Fences. It is locked before a Writer's mu.
+
 	mu  sync.Mutex
 	ids map[string]*producerUsers
 }

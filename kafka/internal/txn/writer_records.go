@@ -153,8 +153,8 @@ func (w *Writer) partition(call *write, topics map[string]topicLayout) error {
 	now := time.UnixMilli(time.Now().UnixMilli())
 	call.partitions = make([]txnclient.TopicPartition, len(call.records))
 	if w.f.cfg.Partitioner != nil && len(call.records) > call.internal {
-		w.f.partitioning.Lock()
-		defer w.f.partitioning.Unlock()
+		w.f.producers.partitioning.Lock()
+		defer w.f.producers.partitioning.Unlock()
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
