@@ -9,8 +9,8 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
-// measureOutput lets quotaLimit predict how much Work writes for a batch. CommitWith cannot split a transaction, so the only way
-// to fit it to a producer quota is a smaller batch.
+// measureOutput lets commitLimit predict how much Work writes for a batch. CommitWith cannot split a transaction, so the only way
+// to fit it to a quota or a slow link is a smaller batch.
 func (p *Partition) measureOutput(records []*kgo.Record, stateBytes int) {
 	bytes := stateBytes
 	for _, r := range records {
@@ -27,8 +27,8 @@ func (p *Partition) measureOutput(records []*kgo.Record, stateBytes int) {
 	}
 }
 
-// quotaLimit returns the records whose output fits a producer quota.
-func (p *Partition) quotaLimit(read fetch.State) int {
+// commitLimit returns the records whose output fits the quota and the link.
+func (p *Partition) commitLimit(read fetch.State) int {
 	if p.w.fence == nil || p.w.cfg.Handle != nil { // A handler splits its commits itself.
 		return math.MaxInt
 	}

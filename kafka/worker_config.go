@@ -85,7 +85,7 @@ type WorkerConfig struct {
 	// that exceeds it is still delivered. At least 1 MiB; default 256 MiB.
 	MaxBufferedBytes int64
 	// MaxBatch limits the records that Next returns at once. From 1 to MaxBuffered; default 500, or 5,000 with Handle, or
-	// MaxBuffered if that is less. Batches are smaller if MaxBufferedBytes or a producer quota requires it, and while the
+	// MaxBuffered if that is less. Batches are smaller if MaxBufferedBytes, a quota or a slow link requires it, and while the
 	// worker looks for the record that fails. With Handle, it limits the uncommitted records of a partition.
 	MaxBatch int
 	// OnFailure decides what happens after a [Failure]. It must not block. Default, and if it panics: Retry.
