@@ -67,7 +67,12 @@ func TestClientForgets(t *testing.T) {
 		x := c.u.held[slot]
 		c.u.mu.Unlock()
 		fault := w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Heartbeat}, Err: kerr.UnknownServerError, Count: -1})
-		<-x.Done()
+		select {
+		case <-x.Done():
+		case <-time.After(5 * time.Second): // The deadline is later.
+			t.Error("the tenure outlasts the refusal")
+			<-x.Done()
+		}
 		fault.Remove()
 		if !errors.Is(x.Err(), ownership.ErrRefused) || !strings.Contains(x.Err().Error(), "no longer a member") {
 			t.Errorf("%v", x.Err())

@@ -1,6 +1,6 @@
 //go:build linux
 
-package secured
+package kafka_test
 
 import (
 	"context"
@@ -39,6 +39,9 @@ func TestWorkerOutlastsItsTokenIssuer(t *testing.T) {
 	cluster.FullOnly(t)
 	ctx := t.Context()
 	brokers, err := cluster.Kafka{Brokers: 1, Auth: true, Settings: tokenSettings}.Start(ctx)
+	if errors.Is(err, cluster.ErrNoServer) {
+		t.Skip("left out: ", err)
+	}
 	testutil.Must(t, err)
 	defer func() { testutil.Must(t, brokers.Close()) }()
 	seeds := kgo.SeedBrokers(brokers.Addresses()...)
