@@ -361,3 +361,22 @@ func TestFailedConnectionsSkipNoCheck(t *testing.T) {
 		})
 	}
 }
+
+// kgo returns the errors of ListOffsets from a poll, although it repeats the request.
+func TestFailedLookUpOfTheStartFailsNoPartition(t *testing.T) {
+	for _, name := range []string{"proxy error", "connection limit", "login refused"} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newLoginWorld(t, connectFaults[name])
+			w.cluster.ControlKey(kmsg.ListOffsets.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				if req.(*kmsg.ListOffsetsRequest).Topics[0].Topic != "work" {
+					return nil, nil, false
+				}
+				w.failFor(7*time.Second, 0)
+				return nil, net.ErrClosed, true
+			})
+			use, err := w.startWorker()
+			testutil.Must(t, err)
+			use()
+		})
+	}
+}

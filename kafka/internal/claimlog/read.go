@@ -56,9 +56,6 @@ func (l *Log) poll(ctx context.Context, cl *kgo.Client) ([]*kgo.Record, error) {
 	return fetches.Records(), nil
 }
 
-// retriableFetch reports whether a fetch error leaves the reader's position valid.
-func retriableFetch(err error) bool { return kclient.IsOutage(err) }
-
 // checkTopicID returns an error if the topic was deleted or recreated, which kgo needs over ten seconds to
 // tell from a leader election. It retries a missing topic, because a restarted broker may not know it yet.
 func (l *Log) checkTopicID(ctx context.Context) error {

@@ -141,7 +141,7 @@ func (s *Scan) apply(p kgo.FetchTopicPartition) error {
 	if log == nil {
 		return nil
 	}
-	if p.Err != nil && !retriableFetch(p.Err) {
+	if kclient.FetchFailure(p.FetchPartition) != nil {
 		return fmt.Errorf("reading topic %s: %w", p.Topic, kclient.WithACL(p.Err, "Read on topic "+p.Topic))
 	}
 	for _, r := range p.Records {

@@ -212,7 +212,7 @@ func (f *Fetcher) pollLoop(ctx context.Context) {
 		fetches := f.cl.PollFetches(poll)
 		cancel()
 		// One poll can return a truncation together with the records after it, which must not be delivered first.
-		fetches.EachError(f.handleError)
+		fetches.EachPartition(f.handleError)
 		full := f.deliver(ctx, fetches)
 		f.enforceBudget(ctx)
 		f.pauseSlow(ctx, full)
@@ -248,8 +248,9 @@ func (f *Fetcher) deliver(ctx context.Context, fetches kgo.Fetches) (full []*Str
 }
 
 // handleError reports a fetch error, and fails the affected partitions unless the client recovers by itself.
-func (f *Fetcher) handleError(topic string, partition int32, err error) {
-	if topic == "" { // the poll was interrupted
+func (f *Fetcher) handleError(fetched kgo.FetchTopicPartition) {
+	topic, partition, err := fetched.Topic, fetched.Partition, fetched.Err
+	if err == nil || topic == "" { // without a topic, the poll was interrupted or the client cannot connect
 		return
 	}
 	if errors.Is(err, errFetchLimit) { // the client fetches the refused batch again
@@ -269,7 +270,7 @@ func (f *Fetcher) handleError(topic string, partition int32, err error) {
 				delete(f.active, key)
 				f.cl.RemoveConsumePartitions(map[string][]int32{topic: {key.Partition}})
 				s.fail(err)
-			} else if !kerr.IsRetriable(err) && !truncated {
+			} else if kclient.FetchFailure(fetched.FetchPartition) != nil && !truncated {
 				s.fail(err)
 			}
 		}

@@ -93,3 +93,18 @@ func TestClientsOutliveTheirSharedSeed(t *testing.T) {
 		})
 	}
 }
+
+type connectCount struct{ atomic.Int64 }
+
+func (c *connectCount) OnBrokerConnect(kgo.BrokerMetadata, time.Duration, net.Conn, error) { c.Add(1) }
+
+func TestHooksSeeOnlyRealConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var connects connectCount
+		s := newSharedSeed(t, kgo.WithHooks(&connects))
+		wantMetadata(t, s.clients[0], "topic")
+		if connects.Load() != s.dials.Load() {
+			t.Errorf("the hook saw %d of %d connections", connects.Load(), s.dials.Load())
+		}
+	})
+}
