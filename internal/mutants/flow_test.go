@@ -12,7 +12,7 @@ var flowMutants = []mutant{
 		" + int(f.commits.Load())", "",
 	}, "TestCloseDrainsOnASlowLink", ""},
 	{"the brokers' fetches fill the link's queue together", "kafka/internal/fetch/pacer.go", []string{
-		"bytes < backlogBytes", "bytes >= 0",
+		"bytes >= backlogBytes", "false",
 	}, "TestInputDelaysNoRenewal", ""},
 	{"a response that is arriving times out", "kafka/internal/kclient/progress_conn.go", []string{
 		"n > 0 && c.readTimeout > 0", "false",
