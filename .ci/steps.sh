@@ -42,9 +42,9 @@ install_packages() (
 # tests DIR ARGUMENT...: runs go test, keeps its events for the total, and prints failures and figures. The tests run with the
 # garbage collector's defaults.
 tests() {
-  local dir=$1
+  local dir=$1 limit=${time_limit:-$(sized 30m 90m)}
   shift
-  (cd "$dir" && ${wrapper:-} go test -json -exec "env -u GOGC -u GOMEMLIMIT" -timeout "$(sized 30m 90m)" "$@") | tee -a "$logs/$step.json" | "$logs/report" "$step"
+  (cd "$dir" && ${wrapper:-} go test -json -exec "env -u GOGC -u GOMEMLIMIT" -timeout "$limit" "$@") | tee -a "$logs/$step.json" | "$logs/report" "$step"
 }
 
 install_java() {
