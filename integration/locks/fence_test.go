@@ -110,8 +110,7 @@ func TestFenceRefusesFrozenHolder(t *testing.T) {
 func testFrozenWriter(g *group, freezeAt string) {
 	t := g.t
 	topic := newName("output")
-	_, err := g.admin.CreateTopic(bounded(t), 1, 3, nil, topic)
-	testutil.Must(t, err)
+	g.createOutput(topic)
 	reports := make(chan writerReport, 1)
 	spec := writerSpec{Brokers: g.cluster.Addresses(), Group: g.cfg.Group, Topic: topic, FreezeAt: freezeAt}
 	former := child.Start(t, "former holder", writerVariable, spec, func(line []byte) {
@@ -168,8 +167,7 @@ func TestFenceWithManyNamesAtOnce(t *testing.T) {
 	cluster.FullOnly(t)
 	g := newGroup(t, threeBrokers.ForTest(t), func(c *kafka.Config) { c.Timing = ownership.Timing{} })
 	topic := newName("output")
-	_, err := g.admin.CreateTopic(bounded(t), 1, 3, nil, topic)
-	testutil.Must(t, err)
+	g.createOutput(topic)
 	p := g.start("writer")
 	f, err := kafka.NewFence(bounded(t), p.Ownership, kafka.FenceConfig{})
 	testutil.Must(t, err)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
@@ -73,6 +74,20 @@ func (g *group) newClient(opts ...kgo.Opt) *kgo.Client {
 	testutil.Must(g.t, err)
 	g.t.Cleanup(client.Close)
 	return client
+}
+
+// createOutput waits until every broker knows the new topic, because a Writer refuses a topic that a broker reports as missing.
+func (g *group) createOutput(topic string) {
+	g.t.Helper()
+	_, err := g.admin.CreateTopic(bounded(g.t), 1, 3, nil, topic)
+	testutil.Must(g.t, err)
+	for _, broker := range g.client.SeedBrokers() {
+		testutil.Until(g.t, patience, "every broker knows "+topic, func() bool {
+			req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
+			resp, err := req.RequestWith(bounded(g.t), broker)
+			return err == nil && resp.Topics[0].ErrorCode == 0
+		})
+	}
 }
 
 // newProxy returns a proxy before each broker.

@@ -39,8 +39,7 @@ func TestHeapAfterManyNames(t *testing.T) {
 	c.fence, err = kafka.NewFence(bounded(t), c.own, kafka.FenceConfig{})
 	testutil.Must(t, err)
 	defer c.fence.Close()
-	_, err = g.admin.CreateTopic(bounded(t), 1, 3, nil, c.topic)
-	testutil.Must(t, err)
+	g.createOutput(c.topic)
 
 	heapAfter := func(from, to int) int64 {
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
