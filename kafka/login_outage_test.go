@@ -283,9 +283,7 @@ func TestFailedConnectionsEndNoTenure(t *testing.T) {
 					w.link.heal()
 				}
 				time.Sleep(5 * time.Second)
-				if fault.login != kerr.IllegalSaslState { // A Writer returns that error at once.
-					use()
-				}
+				use()
 				time.Sleep(15 * time.Second)
 			}
 			use()

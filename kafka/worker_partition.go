@@ -234,7 +234,9 @@ func (p *Partition) noteTaken() {
 }
 
 func (p *Partition) takeFromInputs() (_ fetch.Batch, changed bool, _ error) {
-	limit := func(read fetch.State) int { return p.loop.BatchSize(min(p.commitLimit(read), p.w.fetcher.MaxRecords())) }
+	limit := func(read fetch.State) int {
+		return p.loop.BatchSize(min(p.commitLimit(read), p.w.fetcher.MaxRecords()))
+	}
 	if p.join == nil {
 		return p.stream.Take(limit)
 	}

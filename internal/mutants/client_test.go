@@ -16,5 +16,5 @@ var clientMutants = []mutant{
 	{"a second Close closes the session under the work", "cassandra/client.go", []string{" && !c.closeCalled.Swap(true)", ""}, "TestWorkCommitsWhileTheClientCloses", ""},
 	{"a second Close closes the fence under the work", "kafka/client.go", []string{" && !c.closeCalled.Swap(true)", ""}, "TestWorkCommitsWhileTheClientCloses", ""},
 	{"Open creates an unreplicated topic unasked", "kafka/config.go", []string{"c.fitReplicas = c.AllowSingleReplica", "c.fitReplicas = true"}, "TestRefusedOpenCreatesNothing", ""},
-	{"the brokers create the claims topic with their defaults", "kafka/internal/kclient/client.go", []string{"withoutAutoCreation(users)", "users"}, "TestAutoCreationIsNotUsedForOwnTopics", "kafka"},
+	{"the brokers create the claims topic with their defaults", "kafka/internal/kclient/client.go", []string{"forOwnClient(users)", "users"}, "TestAutoCreationIsNotUsedForOwnTopics", "kafka"},
 }

@@ -17,7 +17,7 @@ func New(timeout time.Duration, users []kgo.Opt, ours ...kgo.Opt) (*kgo.Client, 
 	timeout = max(timeout, 100*time.Millisecond) // kgo's minimum.
 	// Hooks are added to the user's; other options replace theirs.
 	ours = append([]kgo.Opt{kgo.RequestTimeoutOverhead(timeout), Recovery(timeout, users)}, ours...)
-	cl, err := NewSharing(slices.Concat([]kgo.Opt{kgo.DialTimeout(timeout)}, withoutAutoCreation(users)), ours...)
+	cl, err := NewSharing(slices.Concat([]kgo.Opt{kgo.DialTimeout(timeout)}, forOwnClient(users)), ours...)
 	if err != nil {
 		return nil, ownership.Invalid("opts", "refused by kgo", "must be valid kgo options", err.Error())
 	}

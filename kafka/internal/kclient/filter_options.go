@@ -38,8 +38,8 @@ func isAboutRecords(opt kgo.Opt) bool {
 	return isWriteLimit(opt) || isReadLimit(opt) || isAboutMemory(opt)
 }
 
-// withoutAutoCreation applies rule 3. It keeps a raised size limit, which a large output or state entry needs.
-func withoutAutoCreation(users []kgo.Opt) []kgo.Opt {
+// forOwnClient applies rule 3. It keeps a raised size limit, which a large output or state entry needs.
+func forOwnClient(users []kgo.Opt) []kgo.Opt {
 	return slices.DeleteFunc(slices.Clone(users), func(opt kgo.Opt) bool {
 		if isWriteLimit(opt) || isReadLimit(opt) {
 			return lowersWriteLimit(opt) || lowersReadLimit(opt)

@@ -23,7 +23,7 @@ func CompressByDefault(users []kgo.Opt) []kgo.Opt {
 }
 
 // ProducerOf reads options that [CheckOptions] has accepted. It leaves out kgo's defaults.
-func ProducerOf(_ *kgo.Client, users []kgo.Opt) (p Producer) {
+func ProducerOf(users []kgo.Opt) (p Producer) {
 	settings, err := SettingsOf(users)
 	if err != nil {
 		return p

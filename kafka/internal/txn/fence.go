@@ -132,7 +132,7 @@ func Open(ctx context.Context, group Group, cfg Config, opts ...kgo.Opt) (*Fence
 	if f.client, err = txnclient.Open(ctx, group.Name, group.Timing.RequestTimeout, opts); err != nil {
 		return nil, err
 	}
-	options := kclient.ProducerOf(f.client.Kgo, opts)
+	options := kclient.ProducerOf(opts)
 	f.cfg = cfg.withOptions(options).withDefaults(group.Timing.TTL)
 	if cfg.MaxBatchBytes == 0 {
 		f.batchLimits = options.BatchLimits

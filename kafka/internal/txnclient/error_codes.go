@@ -102,8 +102,8 @@ var codes = map[*kerr.Error]codeInfo{
 	kerr.ClusterAuthorizationFailed:         {Rejected, "grant the ACL IdempotentWrite on the cluster"},
 	kerr.TransactionalIDAuthorizationFailed: {Rejected, "grant the ACLs Write and Describe on transactional ids with the prefix <group>/"},
 	kerr.SaslAuthenticationFailed:           {Transient, kclient.RemedyLogin}, // A rotated password may be on its way.
-	kerr.UnsupportedSaslMechanism:           {Rejected, "use a SASL mechanism that the brokers enable"},
-	kerr.IllegalSaslState:                   {Rejected, "check the SASL settings"},
+	kerr.UnsupportedSaslMechanism:           {Transient, "use a SASL mechanism that the brokers enable"},
+	kerr.IllegalSaslState:                   {Transient, "check the SASL settings"},
 	kerr.SecurityDisabled:                   {Rejected, "check the SASL settings"},
 	kerr.UnsupportedVersion:                 {Rejected, "upgrade the brokers to Kafka 2.8 or later"},
 	kerr.InvalidRequest:                     {Rejected, "check the broker's log"},
