@@ -3,6 +3,7 @@ package claimlog
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"strings"
 	"time"
 
@@ -97,7 +98,12 @@ func (l *Log) PutHint(ctx context.Context, h hint.Hint) error {
 		key, value := Record{Kind: kindMark, nonce: newNonce()}.encode()
 		records = append(records, &kgo.Record{Topic: l.topic, Key: key, Value: value})
 	}
-	return l.produce(ctx, records)
+	err := l.produce(ctx, records)
+	if errors.Is(err, context.Canceled) && ctx.Err() == nil {
+		// kgo fails all buffered records of a partition when the first one's caller cancels. A duplicate hint is harmless.
+		err = l.produce(ctx, records)
+	}
+	return err
 }
 
 func hintRecord(topic string, h hint.Hint) *kgo.Record {
