@@ -14,6 +14,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/slowlink"
 	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 )
 
 var uncompressed = kgo.ProducerBatchCompression(kgo.NoCompression())
@@ -29,10 +30,7 @@ func (l linkLoad) outputBytes() int { return l.partitions * l.records * l.output
 
 func (l linkLoad) newWorld(t *testing.T) *world {
 	w := newWorld(t, l.partitions, kfake.SeedTopics(int32(l.partitions), "out"))
-	w.cluster.ControlKey(kmsg.InitProducerID.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
-		r.(*kmsg.InitProducerIDRequest).TransactionTimeoutMillis = 300_000 // Unlike a broker, kfake never raises the timeout of an id.
-		return nil, nil, false
-	})
+	kafkatest.AllowLongTransactions(w.cluster)
 	cl, err := kgo.NewClient(append(w.opts(w.dial), uncompressed, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(int32(l.input+16<<10)))...)
 	testutil.Must(t, err)
 	defer cl.Close()

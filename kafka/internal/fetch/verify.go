@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -181,7 +182,7 @@ func (l leaderLog) firstRecordEpoch(ctx context.Context, from, to int64) (int32,
 	}
 	defer cl.Close()
 	for {
-		poll, cancel := context.WithTimeout(ctx, l.s.f.client.Timeout)
+		poll, cancel := context.WithTimeout(ctx, time.Minute) // A slow link needs that long for a fetch.
 		fetches := cl.PollFetches(poll)
 		cancel()
 		for r := range fetches.RecordsAll() {

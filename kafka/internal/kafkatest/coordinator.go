@@ -27,3 +27,11 @@ func MisleadLookup(c *kfake.Cluster, key string, deposed int32, ready func() boo
 		return resp, nil, true
 	})
 }
+
+// AllowLongTransactions gives every transactional id five minutes. Unlike a broker, kfake never raises the timeout of an id.
+func AllowLongTransactions(c *kfake.Cluster) {
+	c.ControlKey(kmsg.InitProducerID.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		r.(*kmsg.InitProducerIDRequest).TransactionTimeoutMillis = 300_000
+		return nil, nil, false
+	})
+}

@@ -187,7 +187,8 @@ func (f *Fence) MaxBytes() int { return f.pacer.maxBytes(1 + int(f.commits.Load(
 // CommitTimeout returns the time after which a commit without records has met an outage. Under a quota or on a slow link, it
 // waits for the records of other commits.
 func (f *Fence) CommitTimeout() time.Duration {
-	if f.client.Window.Slow() || f.pacer.recentlyThrottled() {
+	link := f.client.Window
+	if link.Slow() || link.FullSince(time.Now().Add(-f.client.Timeout)) || f.pacer.recentlyThrottled() {
 		return f.client.Timeout + f.cfg.TransactionTimeout
 	}
 	return f.client.Timeout

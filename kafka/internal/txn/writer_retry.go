@@ -67,9 +67,9 @@ func (w *Writer) submitWithRetry(ctx context.Context, payload write) (fence.Verd
 	}
 }
 
-// tooLargeToRetry reports whether a write that timed out would only time out again.
+// tooLargeToRetry reports whether a write that timed out would only time out again. After an outage, the link seems slow too.
 func (f *Fence) tooLargeToRetry(size groupcommit.Size, try int) bool {
-	if f.isOversized(size.Bytes) {
+	if f.isOversized(size.Bytes) && (f.pacer.recentlyThrottled() || f.client.IsProducing()) {
 		return !f.defaultTimeout || try > 1 // The second attempt has the longer timeout.
 	}
 	return size.Rows > MaxQueuedRecords || size.Bytes > MaxQueuedBytes

@@ -32,8 +32,9 @@ type Client struct {
 	History *History
 
 	// Window limits the Produce requests in flight.
-	Window      *flow.Window
-	compression atomic.Pointer[float64] // The ratio of the last batches.
+	Window       *flow.Window
+	compression  atomic.Pointer[float64] // The ratio of the last batches.
+	lastProduced atomic.Pointer[time.Time]
 
 	// OnThrottle, if set, is called for each Produce response that has a throttle time.
 	OnThrottle     func(broker int32, delay time.Duration)

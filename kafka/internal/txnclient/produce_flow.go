@@ -48,12 +48,19 @@ func (c *Client) sendData(ctx context.Context, broker int32, req produceRequest,
 		return nil, WrapError("Produce", err)
 	}
 	resp := response.(*kmsg.ProduceResponse)
+	c.lastProduced.Store(new(time.Now()))
 	if !c.throttleEnd(broker).After(sent) {
 		transfer.Delivered(bytes, time.Since(sent))
 		c.noteResponse(sent)
 	}
 	c.recordThrottle(broker, resp.ThrottleMillis)
 	return resp, nil
+}
+
+// IsProducing reports whether a broker has recently answered a Produce request. That tells a slow link from an outage.
+func (c *Client) IsProducing() bool {
+	last := c.lastProduced.Load()
+	return last != nil && time.Since(*last) < 2*c.Timeout
 }
 
 // Capacity returns the uncompressed size of the records that the link delivers in the given time.

@@ -51,9 +51,10 @@ func (c *Client) FetchBatch(ctx context.Context, at TopicPartition, offset int64
 		return nil, err
 	}
 	// One byte is enough, because brokers always return the first batch whole.
-	resp, err := request[*kmsg.FetchResponse](ctx, c, c.Kgo.Broker(int(leader)), FetchCommitted(at, offset, 1))
+	// That can take long, so only the connection has a timeout, which counts from the last byte.
+	resp, err := FetchCommitted(at, offset, 1).RequestWith(ctx, c.Kgo.Broker(int(leader)))
 	if err != nil {
-		return nil, err
+		return nil, WrapError("Fetch", err)
 	}
 	return FetchedPartition(at, resp)
 }

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,21 +15,49 @@ import (
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
 )
+
+func linkedWriter(t *testing.T, cfg Config, link slowlink.Config) (*txnFixture, *Writer) {
+	s := newTxnFixture(t, cfg)
+	kafkatest.AllowLongTransactions(s.c)
+	var err error
+	s.fence, err = Open(s.ctx(), testGroup(ownership.Hooks{}), cfg, append(s.opts, kgo.Dialer(slowlink.New(t, link).Dialer(s.net.dial)))...)
+	testutil.Must(t, err)
+	t.Cleanup(s.fence.Close)
+	w, _ := s.writer(1)
+	return s, w
+}
+
+func TestLargeWriteOnASlowLink(t *testing.T) {
+	for timeout, want := range map[time.Duration]fence.Verdict{0: fence.Accepted, 15 * time.Second: fence.NotApplied} {
+		synctest.Test(t, func(t *testing.T) {
+			s, w := linkedWriter(t, Config{TransactionTimeout: timeout}, slowlink.Config{Rate: 500_000})
+			v, err := w.Write(s.ctx(), kafkatest.Kilobytes(10_000)...)
+			if v != want || v == fence.NotApplied && !strings.Contains(err.Error(), "split this write") {
+				t.Errorf("timeout %v: got %v, %v; want %v", timeout, v, err, want)
+			}
+		})
+	}
+}
+
+func TestOutageIsNotTakenForASlowLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, w := linkedWriter(t, Config{TransactionTimeout: 15 * time.Second}, slowlink.Config{})
+		frozen := newGate(s.c, nil, kmsg.Produce)
+		frozen.close()
+		time.AfterFunc(30*time.Second, frozen.open)
+		_, err := w.Write(s.ctx(), kafkatest.Kilobytes(500)...)
+		testutil.Must(t, err)
+	})
+}
 
 // A write has 20 batches for one partition, and the leader refuses one while later ones are on their way.
 func TestPipelinedBatchesKeepTheirOrder(t *testing.T) {
 	const roundTrip = 100 * time.Millisecond
 	for _, refused := range []int{1, 2, 7} {
 		synctest.Test(t, func(t *testing.T) {
-			cfg := Config{MaxBatchBytes: 2000}
-			s := newTxnFixture(t, cfg)
-			link := slowlink.New(t, slowlink.Config{RoundTrip: roundTrip})
-			var err error
-			s.fence, err = Open(s.ctx(), testGroup(ownership.Hooks{}), cfg, append(s.opts, kgo.Dialer(link.Dialer(s.net.dial)))...)
-			testutil.Must(t, err)
-			t.Cleanup(s.fence.Close)
-			w, _ := s.writer(1)
+			s, w := linkedWriter(t, Config{MaxBatchBytes: 2000}, slowlink.Config{RoundTrip: roundTrip})
 			seen := map[kmsg.Request]bool{}
 			s.c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.NotEnoughReplicas, Count: 1, When: func(r kmsg.Request) bool {
 				seen[r] = true
@@ -37,7 +66,7 @@ func TestPipelinedBatchesKeepTheirOrder(t *testing.T) {
 
 			records := kafkatest.Kilobytes(20)
 			began := time.Now()
-			_, err = w.Write(s.ctx(), records...)
+			_, err := w.Write(s.ctx(), records...)
 			testutil.Must(t, err)
 			if took := time.Since(began); refused > 1 && took >= 20*roundTrip {
 				t.Errorf("20 batches took %v", took)
