@@ -36,7 +36,7 @@ import (
 func CreateClaimsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 	cfg = cfg.withDefaults()
 	err := startWithAdmin(ctx, cfg, cfg.validateClaims(), opts, func(admin *kadm.Client) error {
-		detail, err := createClaimsTopic(ctx, admin, cfg)
+		detail, err := createOrConfirm(ctx, admin, cfg, cfg.ClaimsTopic, createClaimsTopic)
 		if err != nil {
 			return err
 		}
@@ -49,6 +49,27 @@ func CreateClaimsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 	}
 	kclient.AwaitPropagation(ctx, cfg.Timing.RequestTimeout, opts, cfg.ClaimsTopic, cfg.Hooks)
 	return nil
+}
+
+type topicCreator func(context.Context, *kadm.Client, Config) (kadm.TopicDetail, error)
+
+// createOrConfirm also asks the controller for a topic that a broker lists, because it may just have been deleted. But it does not wait
+// long then, because a broker that is cut off from the controller holds the request.
+func createOrConfirm(ctx context.Context, admin *kadm.Client, cfg Config, topic string, create topicCreator) (kadm.TopicDetail, error) {
+	listed, _, err := kclient.DescribeTopic(ctx, admin, topic)
+	if kclient.IsUnanswered(err) {
+		return listed, err
+	}
+	if err != nil || needsCreation(listed, nil) {
+		return create(ctx, admin, cfg)
+	}
+	confirming, cancel := context.WithTimeout(ctx, cfg.adminTimeout())
+	defer cancel()
+	detail, err := create(confirming, admin, cfg)
+	if err != nil && confirming.Err() != nil {
+		return listed, context.Cause(ctx)
+	}
+	return detail, err
 }
 
 const queueSegmentBytes = 16 << 20
@@ -120,7 +141,7 @@ func CreateSlotsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 		errs = errors.Join(errs, cfg.validateSlots())
 	}
 	err := startWithAdmin(ctx, cfg, errs, opts, func(admin *kadm.Client) error {
-		detail, err := createSlotsTopic(ctx, admin, cfg)
+		detail, err := createOrConfirm(ctx, admin, cfg, cfg.slotsTopic(), createSlotsTopic)
 		if err != nil {
 			return err
 		}

@@ -23,6 +23,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -377,4 +378,30 @@ func TestFailedLookUpOfTheStartFailsNoPartition(t *testing.T) {
 			use()
 		})
 	}
+}
+
+// renewalErrors is a hook.
+type renewalErrors struct{ kafkatest.Troubles }
+
+func (r *renewalErrors) OnRenewal(e ownership.RenewalEvent) {
+	if e.Err != nil {
+		r.OnTrouble(ownership.TroubleEvent{Err: e.Err})
+	}
+}
+
+func TestFailedRenewalNamesAHungIssuer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newLoginWorld(t, connectFaults["issuer hangs"])
+		reported := new(renewalErrors)
+		w.cfg.Hooks = ownership.Hooks{reported}
+		own, err := New(w.ctx(), w.cfg, w.options()...)
+		testutil.Must(t, err)
+		defer own.Close(w.ctx())
+		time.Sleep(time.Second)
+		w.failFor(13*time.Second, 0)
+		time.Sleep(13 * time.Second)
+		if reported.Heard("credentials of the SASL mechanism PLAIN: no result") == 0 {
+			t.Errorf("the reports are %q", reported.Texts)
+		}
+	})
 }

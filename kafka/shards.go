@@ -129,7 +129,7 @@ func (b shardBackend) create(ctx context.Context, cfg Config, invalid error) err
 		if size := len(detail.Partitions); size != cfg.Slots {
 			return ownership.Invalid("Size", cfg.Slots, fmt.Sprintf("must be %d, the size of the existing set", size), "use that size, or a new Name")
 		}
-		_, err = createClaimsTopic(ctx, admin, cfg)
+		_, err = createOrConfirm(ctx, admin, cfg, cfg.ClaimsTopic, createClaimsTopic)
 		return err
 	})
 }

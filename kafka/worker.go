@@ -185,12 +185,13 @@ func (w *Worker) connect(ctx context.Context, opts []kgo.Opt) (err error) {
 		group.Claims = func() (*claimlog.Log, error) { return w.own.member.Log() } // w.own is set before any tenure.
 		if w.fence, err = txn.Open(ctx, group, txn.Config(*w.cfg.Transactions), opts...); err == nil {
 			w.client, w.disconnect = w.fence.Client(), w.fence.Close
+			w.client.FindBrokers()      // That saves the first commit a round trip.
 			if !w.cfg.ExternalOffsets { // Such work may read its position from its output, which only a takeover makes final.
 				w.fence.ShareTransactions()
 			}
 		}
 	} else if w.client, err = txnclient.Open(ctx, cfg.Group, cfg.Timing.RequestTimeout, opts); err == nil {
-		w.disconnect = sync.OnceFunc(w.client.Kgo.Close)
+		w.disconnect = sync.OnceFunc(w.client.Close)
 	}
 	return err
 }

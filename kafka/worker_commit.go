@@ -192,18 +192,22 @@ func (in *input) commitPastMarkers(ctx context.Context) error {
 // commit could rewind the offset of a later transaction.
 func (in *input) autoCommit(ctx context.Context, at txnclient.Commit) (err error) {
 	p := in.p
-	timeout := p.w.client.Timeout
-	if p.w.fence != nil {
-		timeout = p.w.fence.CommitTimeout()
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	if w := p.Writer(); w == nil {
+	w := p.Writer()
+	if w == nil {
+		ctx, cancel := context.WithTimeout(ctx, p.w.client.Timeout)
+		defer cancel()
 		_, err = p.commitPlain(ctx, at)
-	} else if _, err = w.txn.Commit(ctx, nil, &at); err == nil {
-		in.setCommitted(at)
+		return err
 	}
-	return err
+	ctx, cancel := context.WithTimeout(ctx, p.w.fence.CommitTimeout())
+	defer cancel()
+	return p.withProgress(func() error {
+		_, err := w.txn.Commit(ctx, nil, &at)
+		if err == nil {
+			in.setCommitted(at)
+		}
+		return err
+	})
 }
 
 // commitPlain commits an offset without a transaction. It sends one commit at a time, so that a lower one cannot arrive later.

@@ -151,3 +151,17 @@ func TestOffsetsAreReadBeforeOffsetFetch8(t *testing.T) {
 		w.startWorker("b", withLongTransactions(copying), kgo.MaxVersions(kversion.V2_8_0()))
 	})
 }
+
+func TestExistingTopicNeedsNoController(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		controller := newGate(w, nil, kmsg.CreateTopics)
+		controller.close()
+		defer controller.open()
+		began := time.Now()
+		testutil.Must(t, CreateClaimsTopic(w.ctx(), w.cfg, w.opts(w.dial)...))
+		if took := time.Since(began); took > 10*time.Second {
+			t.Errorf("CreateClaimsTopic took %v", took)
+		}
+	})
+}

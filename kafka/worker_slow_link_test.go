@@ -191,3 +191,15 @@ func TestRestoreCrossesASlowLink(t *testing.T) {
 		}
 	})
 }
+
+func TestStateStartsQuietlyOnADistantLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		load := linkLoad{slowlink.Config{RoundTrip: 300 * time.Millisecond}, 6, 10, 10, 10}
+		w := load.newWorld(t)
+		worker := load.start(w, slowlink.New(t, load.link), stateful)
+		load.wantCopied(w, worker)
+		if n := worker.node.heard("initial offset"); n > 0 {
+			t.Errorf("%d commits of an initial offset have failed", n)
+		}
+	})
+}

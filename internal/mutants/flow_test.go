@@ -5,6 +5,9 @@ var flowMutants = []mutant{
 	{"a request that has timed out is repeated unchanged", "kafka/internal/txnclient/produce_flow.go", []string{
 		"c.Window.Refuse(bytes)", "",
 	}, "TestLargeRecordsCrossAVerySlowLink", ""},
+	{"other requests wait behind records", "kafka/internal/txnclient/produce_flow.go", []string{
+		"c.producer.Broker", "c.Kgo.Broker",
+	}, "TestTakeoverDoesNotWaitBehindARecord", "kafka/internal/txn"},
 	{"transactions ignore the link", "kafka/internal/txn/fence_pacer.go", []string{
 		"p.client.Capacity(p.sending)", "maxWindow",
 	}, "TestWorkerFillsASlowLink|TestCloseDrainsOnASlowLink", ""},

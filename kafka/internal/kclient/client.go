@@ -31,5 +31,5 @@ func NewSharing(users []kgo.Opt, ours ...kgo.Opt) (*kgo.Client, error) {
 		return nil, err
 	}
 	ours = slices.Concat(progress, pipeOptions(users), ours)
-	return kgo.NewClient(append(withPlugins(users, ours), kgo.WithHooks(wrapMechanisms{}))...)
+	return kgo.NewClient(append(withPlugins(users, ours), kgo.WithHooks(wrapMechanisms{connectedBrokersIn(users)}))...)
 }

@@ -18,7 +18,7 @@ import (
 // then ends with a bare timeout. So the clients of a process note their refusals, and Explain adds the latest to an error.
 
 // RemedyLogin is for SASL_AUTHENTICATION_FAILED.
-const RemedyLogin = "check user and password"
+const RemedyLogin = "check user and password, or the token and its expiry"
 
 // errClosedAtLogin is how some servers refuse a password.
 var errClosedAtLogin = errors.New("the broker closed the connection during the login")

@@ -1,6 +1,7 @@
 package kclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,14 +12,16 @@ import (
 )
 
 // wrapMechanisms is the hook that adapts the user's SASL mechanisms to one client.
-type wrapMechanisms struct{}
+type wrapMechanisms struct {
+	shared *connectedBrokers // It may be nil.
+}
 
 // OnNewClient changes the client's own slice before the client uses it. An option can only add mechanisms.
-func (wrapMechanisms) OnNewClient(cl *kgo.Client) {
+func (w wrapMechanisms) OnNewClient(cl *kgo.Client) {
 	mechanisms, _ := cl.OptValue(kgo.SASL).([]sasl.Mechanism)
 	timeout, _ := cl.OptValue(kgo.RequestTimeoutOverhead).(time.Duration)
 	for i, m := range mechanisms {
-		mechanisms[i] = mechanism{m, min(timeout, maxHedgeDelay), make(chan struct{}, maxMechanismCalls)}
+		mechanisms[i] = mechanism{m, min(timeout, maxHedgeDelay), make(chan struct{}, maxMechanismCalls), cmp.Or(w.shared, newConnectedBrokers())}
 	}
 }
 
@@ -37,6 +40,7 @@ type mechanism struct {
 	sasl.Mechanism
 	hedgeDelay time.Duration
 	calls      chan struct{} // A semaphore.
+	shared     *connectedBrokers
 }
 
 // credentials is the result of one call of the user's Authenticate.
@@ -62,7 +66,8 @@ func (m mechanism) Authenticate(client context.Context, host string) (sasl.Sessi
 		default:
 		}
 		select {
-		case <-time.After(m.hedgeDelay):
+		case <-time.After(m.hedgeDelay): // The requests that wait for this login only time out.
+			m.shared.unreachable.note(host, mechanismError{m.Name(), fmt.Errorf("no result within %v", m.hedgeDelay)}, true)
 		case <-waiting.Done():
 			return nil, nil, mechanismError{m.Name(), context.Cause(waiting)}
 		case c := <-results:

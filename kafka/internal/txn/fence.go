@@ -190,7 +190,7 @@ func (f *Fence) Close() {
 		f.mu.Unlock()
 		f.senders.Wait()
 		f.checkpoints.Close()
-		f.client.Kgo.Close()
+		f.client.Close()
 	})
 }
 

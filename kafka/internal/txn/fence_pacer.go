@@ -184,12 +184,16 @@ func (f *Fence) timeoutFor(bytes int) time.Duration {
 // can end within a drain.
 func (f *Fence) MaxBytes() int { return f.pacer.maxBytes(1 + int(f.commits.Load())) }
 
-// CommitTimeout returns the time after which a commit without records has met an outage. Under a quota or on a slow link, it
-// waits for the records of other commits.
+// CommitTimeout returns the time after which a commit without records has met an outage. It takes several round trips, and
+// can wait for the records of other commits.
 func (f *Fence) CommitTimeout() time.Duration {
-	link := f.client.Window
-	if link.Slow() || link.FullSince(time.Now().Add(-f.client.Timeout)) || f.pacer.recentlyThrottled() {
-		return f.client.Timeout + f.cfg.TransactionTimeout
+	return f.client.Timeout + min(f.cfg.TransactionTimeout, 8*f.client.Timeout)
+}
+
+// turnTimeout returns the time after which the transaction of a busy id seems blocked.
+func (f *Fence) turnTimeout() time.Duration {
+	if f.client.Window.Slow() || f.pacer.recentlyThrottled() {
+		return f.CommitTimeout()
 	}
 	return f.client.Timeout
 }

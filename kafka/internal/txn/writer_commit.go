@@ -145,7 +145,7 @@ func (w *Writer) lockProducerFor(ctx context.Context, tx *transaction) error {
 	if !tx.fallback {
 		return w.lockProducer(ctx)
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, w.f.CommitTimeout(), errBusyID)
+	ctx, cancel := context.WithTimeoutCause(ctx, w.f.turnTimeout(), errBusyID)
 	defer cancel()
 	return w.lockProducer(ctx)
 }

@@ -1,7 +1,9 @@
 package txn
 
 import (
+	"context"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,12 +35,32 @@ func TestLargeWriteOnASlowLink(t *testing.T) {
 	for timeout, want := range map[time.Duration]fence.Verdict{0: fence.Accepted, 15 * time.Second: fence.NotApplied} {
 		synctest.Test(t, func(t *testing.T) {
 			s, w := linkedWriter(t, Config{TransactionTimeout: timeout}, slowlink.Config{Rate: 500_000})
+			s.c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.TxnOffsetCommit}, Err: kerr.TransactionAbortable, Count: 1}) // This attempt does not count.
 			v, err := w.Write(s.ctx(), kafkatest.Kilobytes(10_000)...)
 			if v != want || v == fence.NotApplied && !strings.Contains(err.Error(), "split this write") {
 				t.Errorf("timeout %v: got %v, %v; want %v", timeout, v, err, want)
 			}
 		})
 	}
+}
+
+// The record exceeds the socket's buffer, so its write blocks.
+func TestTakeoverDoesNotWaitBehindARecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, w := linkedWriter(t, Config{MaxBatchBytes: 10 << 20}, slowlink.Config{Rate: 500_000})
+		testutil.Must(t, s.c.MoveTopicPartition("payments", 0, s.c.CoordinatorFor(s.fence.transactionalID("other"))))
+		var writing sync.WaitGroup
+		defer writing.Wait()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		writing.Go(func() { _, _ = w.Write(ctx, &kgo.Record{Topic: "payments", Value: make([]byte, 9<<20)}) })
+		time.Sleep(time.Second)
+		began := time.Now()
+		s.writerOf("other")
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("the takeover took %v", took)
+		}
+	})
 }
 
 func TestOutageIsNotTakenForASlowLink(t *testing.T) {

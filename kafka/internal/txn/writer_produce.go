@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -125,10 +126,17 @@ func (w *Writer) encode(tx *transaction) {
 // ErrTimeout is the cause of a transaction that was aborted because it took too long.
 var ErrTimeout = errors.New("the transaction exceeded three quarters of FenceConfig.TransactionTimeout")
 
+// timeoutError is ErrTimeout with the transaction's timeout.
+type timeoutError struct{ timeout time.Duration }
+
+func (e timeoutError) Error() string { return fmt.Sprintf("%v = %v", ErrTimeout, e.timeout) }
+
+func (timeoutError) Unwrap() error { return ErrTimeout }
+
 // produceWithOffset adds the batches and the offsets to the transaction, in parallel.
 func (w *Writer) produceWithOffset(ctx context.Context, tx *transaction) error {
 	// Leave time for EndTxn: the coordinator fences a producer whose transaction times out.
-	ctx, cancel := context.WithTimeoutCause(ctx, tx.timeout*3/4, fmt.Errorf("%w = %v", ErrTimeout, tx.timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, tx.timeout*3/4, timeoutError{tx.timeout})
 	defer cancel()
 	if err := w.addPartitions(ctx, tx); err != nil {
 		return err

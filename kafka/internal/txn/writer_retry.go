@@ -44,7 +44,7 @@ func (w *Writer) submitWithRetry(ctx context.Context, payload write) (fence.Verd
 		if verdict != fence.NotApplied || !errors.As(err, &outageError{}) {
 			return verdict, err
 		}
-		if errors.Is(err, ErrTimeout) && w.f.tooLargeToRetry(c.Size, try) {
+		if expired, ok := errors.AsType[timeoutError](err); ok && w.f.tooLargeToRetry(c.Size, expired.timeout) {
 			err = fmt.Errorf("%w; split this write of %d bytes, or raise the timeout", err, c.Bytes)
 			if w.f.isOversized(c.Bytes) { // An operator can raise the quota or the bandwidth.
 				err = ownership.Recoverable(err)
@@ -68,9 +68,12 @@ func (w *Writer) submitWithRetry(ctx context.Context, payload write) (fence.Verd
 }
 
 // tooLargeToRetry reports whether a write that timed out would only time out again. After an outage, the link seems slow too.
-func (f *Fence) tooLargeToRetry(size groupcommit.Size, try int) bool {
+func (f *Fence) tooLargeToRetry(size groupcommit.Size, timeout time.Duration) bool {
+	if f.timeoutFor(size.Bytes) > timeout {
+		return false
+	}
 	if f.isOversized(size.Bytes) && (f.pacer.recentlyThrottled() || f.client.IsProducing()) {
-		return !f.defaultTimeout || try > 1 // The second attempt has the longer timeout.
+		return true
 	}
 	return size.Rows > MaxQueuedRecords || size.Bytes > MaxQueuedBytes
 }

@@ -1,4 +1,4 @@
-// Package txnclient sends transaction and offset requests for many transactional ids over one client.
+// Package txnclient sends transaction and offset requests for many transactional ids over shared clients.
 // kgo's own transactions need a client for each id, and hide retries that the caller must know about.
 package txnclient
 
@@ -31,6 +31,8 @@ type Client struct {
 	// History is the process's, if several Clients share it.
 	History *History
 
+	// producer sends only Produce requests. kgo writes to a broker one request at a time, so others would wait behind them.
+	producer *kgo.Client
 	// Window limits the Produce requests in flight.
 	Window       *flow.Window
 	compression  atomic.Pointer[float64] // The ratio of the last batches.

@@ -28,6 +28,7 @@ type codeInfo struct {
 
 const (
 	remedyWait       = "check the brokers if this persists"
+	remedyFenced     = "the brokers also say that after a transaction has timed out; take over again, if the tenure is held"
 	remedyRetry      = "retry the write"
 	remedyUnexpected = "unexpected for this request; check the logs of the brokers and of any proxy"
 )
@@ -64,8 +65,8 @@ var codes = map[*kerr.Error]codeInfo{
 	kerr.RebootstrapRequired:          {Transient, remedyWait},
 	kerr.CorruptMessage:               {Transient, "records of a compacted topic need keys; otherwise check the network for corruption"},
 
-	kerr.InvalidProducerEpoch:         {Fenced, "take over again, if the tenure is held"},
-	kerr.ProducerFenced:               {Fenced, "take over again, if the tenure is held"},
+	kerr.InvalidProducerEpoch:         {Fenced, remedyFenced},
+	kerr.ProducerFenced:               {Fenced, remedyFenced},
 	kerr.InvalidProducerIDMapping:     {Fenced, "the transactional id was taken over, or has expired: take over again, if the tenure is held"},
 	kerr.TransactionalIDNotFound:      {Fenced, "the transactional id has expired: take over again, if the tenure is held"},
 	kerr.TransactionCoordinatorFenced: {Transient, remedyWait},

@@ -40,8 +40,25 @@ func Open(ctx context.Context, group string, timeout time.Duration, opts []kgo.O
 		}
 		return timeout
 	}))
-	return c, err
+	if err != nil {
+		return nil, err
+	}
+	c.producer, err = kclient.New(timeout, opts, kgo.MaxVersions(versions), kgo.DisableClientMetrics())
+	if err != nil {
+		c.Kgo.Close()
+		return nil, err
+	}
+	return c, nil
 }
+
+// Close closes the connections.
+func (c *Client) Close() {
+	c.producer.Close()
+	c.Kgo.Close()
+}
+
+// FindBrokers refreshes the addresses to which Produce requests go. It does not wait.
+func (c *Client) FindBrokers() { c.producer.ForceMetadataRefresh() }
 
 // Versions returns the option that gives another client the same request versions.
 func (c *Client) Versions() kgo.Opt {

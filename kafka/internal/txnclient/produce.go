@@ -34,7 +34,10 @@ func (c *Client) Produce(ctx context.Context, txnID string, batches []*Batch, ma
 		round.running.Go(func() { round.sendAll(ctx, leader, batches) })
 	}
 	round.running.Wait()
-	round.dropFollowingErrors(batches)
+	if round.failed.Load() {
+		round.dropFollowingErrors(batches)
+		c.FindBrokers() // Another broker may have taken a leader's address.
+	}
 	c.reportWritten(round.results)
 	return round.results
 }
@@ -142,7 +145,7 @@ func (r *produceRound) dropFollowingErrors(batches []*Batch) {
 
 // reportWritten passes the appended batches to the user's kgo hooks.
 func (c *Client) reportWritten(results map[*Batch]error) {
-	plugins := kclient.PluginsOf(c.Kgo)
+	plugins := kclient.PluginsOf(c.producer)
 	kclient.Notify(plugins, func(h kgo.HookProduceBatchWritten) {
 		for b, err := range results {
 			if err == nil {

@@ -37,10 +37,10 @@ func (c *Client) sendData(ctx context.Context, broker int32, req produceRequest,
 	defer timer.Stop()
 
 	sent := time.Now()
-	response, err := c.Kgo.Broker(int(broker)).Request(attempt, req)
+	response, err := c.producer.Broker(int(broker)).Request(attempt, req)
 	if err != nil && attempt.Err() != nil && !errors.Is(ctx.Err(), context.Canceled) {
 		c.Window.Refuse(bytes)
-		c.Kgo.ForceMetadataRefresh()
+		c.Kgo.ForceMetadataRefresh() // The broker may be a coordinator too.
 		err = fmt.Errorf("no response to %d bytes within %v; check broker %d, and the bandwidth of the link to it: %w",
 			bytes, time.Since(sent).Round(time.Millisecond), broker, context.DeadlineExceeded)
 	}
