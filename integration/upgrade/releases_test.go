@@ -23,6 +23,8 @@ const (
 	sqlRelease = "9e5bb56"
 	// queueRelease added lock queues, job records, probation, health reports, sink requests, stored blocks and s3fence.
 	queueRelease = "b1cf6ea"
+	// stateRelease added changelogs, Kafka checkpoints, and the build in probation hints.
+	stateRelease = "33095a9"
 )
 
 // builds has the sources of the releases and all binaries, so that the tests share them.

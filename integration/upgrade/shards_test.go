@@ -19,14 +19,16 @@ type shardSet struct {
 
 // version is the binaries of one library.
 type version struct {
-	member   string
-	operator command
+	member      string
+	operator    command
+	knowsBuilds bool // It records its build, and does not wait after the crash of another.
 }
 
 func onMixedSets(t *testing.T, test func(s shardSet, first, second version)) {
 	onBothBackends(t, func(t *testing.T, commit string, b backend) {
 		released, current := build(t, commit, "member")
-		inBothOrders(t, version{released, b.released}, version{current, b.current}, func(t *testing.T, first, second version) {
+		older := version{released, b.released, includes(t, commit, stateRelease)}
+		inBothOrders(t, older, version{current, b.current, true}, func(t *testing.T, first, second version) {
 			test(shardSet{&deployment{T: t, name: uniqueName()}, b}, first, second)
 		})
 	})
@@ -48,7 +50,11 @@ func TestCrashPutsTheOtherVersionOnProbation(t *testing.T) {
 	onMixedSets(t, func(s shardSet, first, second version) {
 		steady := s.join(first, "steady")
 		s.awaitEvent(steady, "working")
-		crashing := s.join(first, "restarted")
+		crashed := first
+		if first.knowsBuilds && second.knowsBuilds {
+			crashed = second
+		}
+		crashing := s.join(crashed, "restarted")
 		s.awaitEvent(crashing, "working")
 		crashing.signal(syscall.SIGKILL)
 
