@@ -33,8 +33,6 @@ type Window struct {
 	mu        sync.Mutex
 	size      int
 	latency   time.Duration // Of a request without data. Less data cannot lower it.
-	delivered int64         // All bytes so far.
-	counted   time.Time     // When the last of them arrived, or when the path was last idle.
 	transfers map[*Transfer]struct{}
 	shrunk    time.Time
 	waited    time.Time
@@ -118,11 +116,10 @@ type Transfer struct {
 	// Expected is how long its data should take. That is the Window's target, or longer if the request exceeds the Window.
 	Expected time.Duration
 
-	w               *Window
-	bytes           int
-	began           time.Time
-	deliveredBefore int64
-	countedBefore   time.Time
+	w      *Window
+	bytes  int
+	began  time.Time
+	shared int64 // The bytes of other transfers that the path has delivered since then.
 }
 
 // Start waits for room, in order of arrival. A request that exceeds the Window runs alone. The caller must call End.
@@ -148,14 +145,12 @@ func (w *Window) tryStart(bytes int) *Transfer {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := time.Now()
-	if used := w.inFlight(now); used == 0 {
-		w.counted = now
-	} else if used+bytes > w.size {
+	if used := w.inFlight(now); used > 0 && used+bytes > w.size {
 		w.waited = now
 		return nil
 	}
 	windows := max(1, float64(bytes)/float64(w.size))
-	t := &Transfer{Expected: time.Duration(windows * float64(w.target)), w: w, bytes: bytes, began: now, deliveredBefore: w.delivered, countedBefore: w.counted}
+	t := &Transfer{Expected: time.Duration(windows * float64(w.target)), w: w, bytes: bytes, began: now}
 	w.transfers[t] = struct{}{}
 	return t
 }
@@ -172,18 +167,16 @@ func (w *Window) inFlight(now time.Time) (bytes int) {
 	return bytes
 }
 
-// Delivered records the response. The transfers that have ended meanwhile count too, because they have shared the path.
+// Delivered records the response. Transfers share the path, so each counts the others for the time of their overlap.
 func (t *Transfer) Delivered(bytes int, took time.Duration) {
 	w := t.w
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.delivered += int64(bytes)
-	w.counted = time.Now()
-	total := w.delivered - t.deliveredBefore
-	if interval := w.counted.Sub(t.countedBefore); interval > took { // Some of their bytes were sent before this request.
-		total = int64(float64(total) * float64(took) / float64(interval))
+	w.observe(int64(bytes)+t.shared, took)
+	for other := range w.transfers {
+		overlap := float64(time.Since(other.began)) / float64(max(1, took))
+		other.shared += int64(float64(bytes) * min(1, overlap))
 	}
-	w.observe(max(total, int64(bytes)), took)
 }
 
 // End makes room for other transfers.

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"github.com/tenure-go/tenure/internal/slowlink"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -103,4 +105,19 @@ func TestPipelinedBatchesKeepTheirOrder(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestLeadersOfATopicNeedOneRoundTrip(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := linkedWriter(t, Config{}, slowlink.Config{RoundTrip: 2 * txnclient.MetadataMinAge})
+		var afterFirst time.Time
+		for partition := range int32(4) {
+			_, err := s.fence.client.Leader(s.ctx(), txnclient.TopicPartition{Topic: "out", Partition: partition}, txnclient.MetadataMinAge)
+			testutil.Must(t, err)
+			afterFirst = cmp.Or(afterFirst, time.Now())
+		}
+		if took := time.Since(afterFirst); took > 0 {
+			t.Errorf("the other partitions took %v", took)
+		}
+	})
 }

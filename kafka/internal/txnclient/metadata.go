@@ -22,7 +22,7 @@ type Replicas struct {
 
 type topicMetadata struct {
 	partitions []Replicas
-	fetched    time.Time
+	fetched    time.Time // When it arrived. With the send time, a long round trip would cost a request for each partition.
 }
 
 // Limits on the age of cached metadata. kgo has a cache too, but copies every partition on each lookup.
@@ -33,9 +33,8 @@ const (
 
 // Partitions returns the replicas of each partition of a topic, from metadata at most maxAge old.
 func (c *Client) Partitions(ctx context.Context, topic string, maxAge time.Duration) ([]Replicas, error) {
-	now := time.Now()
 	entry, _ := c.topics.Load(topic)
-	if cached, ok := entry.(topicMetadata); ok && now.Sub(cached.fetched) < maxAge {
+	if cached, ok := entry.(topicMetadata); ok && time.Since(cached.fetched) < maxAge {
 		return cached.partitions, nil
 	}
 	resp, err := request[*kmsg.MetadataResponse](ctx, c, c.Kgo, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}})
@@ -61,7 +60,7 @@ func (c *Client) Partitions(ctx context.Context, topic string, maxAge time.Durat
 		}
 	}
 	c.History.Saw(topic, len(partitions))
-	c.topics.Store(topic, topicMetadata{partitions, now})
+	c.topics.Store(topic, topicMetadata{partitions, time.Now()})
 	return partitions, nil
 }
 
