@@ -6,6 +6,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -50,10 +51,11 @@ func TestSkippedMarkers(t *testing.T) {
 		if cluster.OnKafka3() {
 			c.wantMarkerPending(t)
 		} else {
+			c.wantVerdict(t)
 			c.writeElsewhere(t)
 		}
 		if c.writesAgain {
-			c.write(t, "second")
+			c.second = c.write(t, "second")
 		}
 	}
 	testutil.Must(t, b.cluster.Heal(minute(t)))
@@ -72,13 +74,14 @@ type skippedMarker struct {
 	w      *kafka.Writer
 	fault  *faultproxy.Fault
 	cancel context.CancelFunc
-	result chan fence.Verdict
+
+	first, second func() fence.Verdict // They wait for the writes.
 }
 
 func newSkippedMarker(t *testing.T, b *bed, broker int32, opts []kgo.Opt) *skippedMarker {
 	out := unique("out")
 	b.createTopicOn(t, out, broker, 0)
-	c := &skippedMarker{writing: newWriting(t, newBehind(t, *b), out, 0, opts...), result: make(chan fence.Verdict, 1)}
+	c := &skippedMarker{writing: newWriting(t, newBehind(t, *b), out, 0, opts...)}
 	c.w = c.takeOver(t)
 	return c
 }
@@ -90,7 +93,7 @@ func (c *skippedMarker) begin(t *testing.T) {
 		rule = faultproxy.Rule{Ops: "EndTxn", Fate: faultproxy.Withhold, Reply: faultproxy.Cut, Times: -1}
 	}
 	c.fault = c.net.Add(rule)
-	c.write(t, "first")
+	c.first = c.write(t, "first")
 	_, err := c.fault.Next(minute(t))
 	testutil.Must(t, err)
 	testutil.Until(t, time.Minute, "the partition has the record", func() bool {
@@ -100,13 +103,15 @@ func (c *skippedMarker) begin(t *testing.T) {
 	})
 }
 
-func (c *skippedMarker) write(t *testing.T, value string) {
+func (c *skippedMarker) write(t *testing.T, value string) func() fence.Verdict {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	c.cancel = cancel
+	result := make(chan fence.Verdict, 1)
 	go func() {
 		verdict, _ := c.w.Write(ctx, &kgo.Record{Topic: c.out, Value: []byte(value)})
-		c.result <- verdict
+		result <- verdict
 	}()
+	return sync.OnceValue(func() fence.Verdict { return <-result })
 }
 
 // end lets the transaction end when every running broker knows that the partition has no leader.
@@ -123,8 +128,13 @@ func (c *skippedMarker) end(t *testing.T) {
 	c.fault.Remove()
 	if c.verdict == fence.NotApplied {
 		c.cancel()
+		c.wantVerdict(t)
 	}
-	if verdict := <-c.result; verdict != c.verdict {
+}
+
+// wantVerdict waits for the first write. A new coordinator of Kafka 3 can confirm a commit only after the markers.
+func (c *skippedMarker) wantVerdict(t *testing.T) {
+	if verdict := c.first(); verdict != c.verdict {
 		t.Fatalf("%s: the write was %v, want %v", c.name, verdict, c.verdict)
 	}
 }
@@ -151,11 +161,12 @@ func (c *skippedMarker) wantMarkerPending(t *testing.T) {
 }
 
 func (c *skippedMarker) check(t *testing.T) {
+	c.wantVerdict(t)
 	want := map[string]int{}
 	if c.verdict == fence.Accepted {
 		want["first"] = 1
 	}
-	if c.writesAgain && <-c.result == fence.Accepted {
+	if c.writesAgain && c.second() == fence.Accepted {
 		want["second"] = 1
 	} else if c.writesAgain {
 		t.Errorf("%s: the write after the outage failed", c.name)

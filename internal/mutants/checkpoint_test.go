@@ -24,7 +24,7 @@ var checkpointMutants = []mutant{
 		"if found {\n\t\t\tw.noteCheckpoint(ctx)", "if found {",
 	}, "TestCheckpointThatWasOnlyReadCanBeLost", ""},
 	{"checkpoints are read up to the last stable offset", checkpointRead, []string{
-		"value, err := t.readUpTo(", "end, _ = t.client.ListOffset(ctx, t.at, -1, 1)\nvalue, err := t.readUpTo(",
+		"value, err := t.readUpTo(", "end, _ = t.client.ListOffset(ctx, t.at, -1, -1, 1)\nvalue, err := t.readUpTo(",
 	}, "TestCheckpointWaitsForAnOpenTransaction", ""},
 	{"a cached checkpoint needs no barrier", checkpointRead, []string{
 		"cached := c.next.Load()", "cached := c.next.Load()\nif cached > 0 { return t.readUpTo(ctx, c, caller, cached) }",

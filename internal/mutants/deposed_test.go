@@ -11,6 +11,9 @@ var deposedMutants = []mutant{
 	{"any coordinator confirms a commit", "kafka/internal/txn/producer_epoch.go", []string{
 		"broker != tx.coordinator", "broker < 0",
 	}, "TestDeposedCoordinatorConfirmsNoCommit", "kafka/internal/txn"},
+	{"the abort of a reopened transaction counts for the first", "kafka/internal/txn/writer_resolve.go", []string{
+		"err == nil && tx.reopen", "false",
+	}, "TestAbortOfReopenedTransactionDeniesNoCommit", "kafka/internal/txn"},
 	{"any leader can rewind a partition", "kafka/internal/fetch/leader.go", []string{
 		"common < expected.Offset", "common <= expected.Offset",
 	}, "TestDeposedLeaderRewindsNothing", ""},

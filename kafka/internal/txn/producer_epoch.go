@@ -147,17 +147,28 @@ func (w *Writer) endTxn(ctx context.Context, commit bool) error {
 	return err
 }
 
-var errOtherCoordinator = errors.New("EndTxn: the transaction's coordinator has changed, so only the log can confirm the commit")
+var errOtherCoordinator = errors.New("EndTxn: the transaction's coordinator has changed, and has yet to confirm the commit")
 
 // commitTxn is endTxn for the commit of tx. With version 1, a deposed coordinator reports success for a transaction that it has
 // never seen, so only the coordinator that has opened tx is believed.
+//
+// After a success from another broker, the next attempt first opens a transaction there: tx if that is still open, or else an
+// empty one. Only the real coordinator can replicate its commit, and an abort of tx would have ended the epoch.
 func (w *Writer) commitTxn(ctx context.Context, tx *transaction) error {
+	if tx.reopen {
+		broker, err := w.f.client.AddGroup(ctx, tx.producer, tx.meta)
+		if err != nil {
+			w.f.client.DoubtCoordinator(w.txnID)
+			return err
+		}
+		tx.coordinator = broker
+	}
 	next, broker, err := w.f.client.EndTxn(ctx, w.producer.ProducerID, true)
 	if err != nil {
 		return err
 	}
 	if !w.f.client.V2 && broker != tx.coordinator {
-		w.f.client.DoubtCoordinator(w.txnID)
+		tx.reopen = true
 		return errOtherCoordinator
 	}
 	w.producer.set(next)

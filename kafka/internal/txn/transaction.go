@@ -27,6 +27,7 @@ type transaction struct {
 	position    int64              // In the claims log. It is the offset of a part in which no call has one.
 	producer    txnclient.ProducerID
 	coordinator int32 // The broker that has opened it, with version 1.
+	reopen      bool  // Another broker has reported its commit. See commitTxn.
 	writesSent  bool  // A Produce or TxnOffsetCommit may have been sent.
 	commitSent  time.Time
 	unanswered  atomic.Bool                // A request went unanswered.

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
+	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -28,15 +30,48 @@ func TestDeposedCoordinatorConfirmsNoCommit(t *testing.T) {
 	})
 }
 
+// A producer may lack the ACL to read its output, so the verdict must not need the log.
 func TestCommitAtTheNextCoordinatorIsAccepted(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, s *txnFixture) {
 		w, _ := s.writer(1)
-		s.c.ControlKey(kmsg.EndTxn.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
-			s.c.DropControl()
-			s.c.SleepControl(func() { kafkatest.MoveCoordinator(s.c, w.txnID) })
+		s.moveCoordinatorAtCommit(w)
+		denied := s.c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Err: kerr.TopicAuthorizationFailed, Count: -1})
+		verdict, err := w.Write(s.ctx(), &kgo.Record{Topic: "out", Value: []byte("v")})
+		denied.Remove()
+		s.wantOneCopy(verdict, err)
+	})
+}
+
+// The tenure ends when the next coordinator has committed the write and opened the empty transaction.
+func TestAbortOfReopenedTransactionDeniesNoCommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTxnFixture(t, Config{}, kfake.MaxVersions(kafkatest.Protocols["version 1"]))
+		w, g := s.writer(1)
+		s.moveCoordinatorAtCommit(w)
+		var opened atomic.Int32
+		s.c.ControlKey(kmsg.AddOffsetsToTxn.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+			opened.Add(1)
 			return nil, nil, false
 		})
+		s.c.ControlKey(kmsg.EndTxn.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+			if opened.Load() < 2 || !r.(*kmsg.EndTxnRequest).Commit {
+				return nil, nil, false
+			}
+			s.c.KeepControl()
+			g.lose(ownership.ErrClosed)
+			resp := r.ResponseKind().(*kmsg.EndTxnResponse)
+			resp.ErrorCode = kerr.ConcurrentTransactions.Code
+			return resp, nil, true
+		})
 		s.wantCommitted(w)
+	})
+}
+
+func (s *txnFixture) moveCoordinatorAtCommit(w *Writer) {
+	s.c.ControlKey(kmsg.EndTxn.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+		s.c.DropControl()
+		s.c.SleepControl(func() { kafkatest.MoveCoordinator(s.c, w.txnID) })
+		return nil, nil, false
 	})
 }
 
@@ -44,6 +79,11 @@ func TestCommitAtTheNextCoordinatorIsAccepted(t *testing.T) {
 func (s *txnFixture) wantCommitted(w *Writer) {
 	s.t.Helper()
 	verdict, err := w.Write(s.ctx(), &kgo.Record{Topic: "out", Value: []byte("v")})
+	s.wantOneCopy(verdict, err)
+}
+
+func (s *txnFixture) wantOneCopy(verdict fence.Verdict, err error) {
+	s.t.Helper()
 	s.writer(2)
 	if copies := kafkatest.Committed(s.t, s.opts, "out")["v"]; verdict != fence.Accepted || copies != 1 {
 		s.t.Errorf("the verdict is %v (%v), and %d copies are committed", verdict, err, copies)

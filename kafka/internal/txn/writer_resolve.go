@@ -53,7 +53,7 @@ func (w *Writer) resolve(ctx context.Context) error {
 
 // resolveOnce sends EndTxn again under the same epoch: as a commit while the transaction's tenures are
 // held, and as an abort afterwards. The coordinator either repeats its first answer or ends the
-// transaction now. If it rejects the request or has changed, the log shows whether the transaction was aborted.
+// transaction now. If it rejects the request, the log shows whether the transaction was aborted.
 func (w *Writer) resolveOnce(ctx context.Context, tx *transaction) (_ ownership.Outcome, final bool, _ error) {
 	tx.abortCause = cmp.Or(tx.abortCause, tx.canSend())
 	var err error
@@ -65,9 +65,11 @@ func (w *Writer) resolveOnce(ctx context.Context, tx *transaction) (_ ownership.
 	switch {
 	case err == nil && tx.abortCause == nil:
 		return ownership.Applied, true, nil
+	case err == nil && tx.reopen: // The abort may have ended only the empty transaction.
+		err = tx.abortCause
 	case err == nil:
 		return ownership.NotApplied, true, fmt.Errorf("%w: %w", tx.abortCause, tx.err)
-	case !txnclient.NotExecuted(err) && !errors.Is(err, errOtherCoordinator):
+	case !txnclient.NotExecuted(err):
 		return ownership.Unknown, false, err
 	}
 	status, readErr := txnclient.Missing, error(nil)

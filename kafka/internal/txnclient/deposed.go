@@ -20,9 +20,9 @@ import (
 //   - Heartbeat. It counts only with the commit that follows it (membership.Tracker).
 //   - EndTxn. With transaction version 1, successive transactions share an epoch, so a deposed coordinator takes a commit for a
 //     retry of the last one that it has seen, and reports success. A success therefore counts only from the broker that opened
-//     the transaction. Otherwise the log decides (txn.Writer.commitTxn). With version 2, the epoch names the transaction.
+//     the transaction. Another must first open one (txn.Writer.commitTxn). With version 2, the epoch names the transaction.
 //   - Refusals by either coordinator. The refused request was not applied, and the worst result is a needless abort or the end
-//     of a tenure. The refusal of a repeated EndTxn says nothing about the first, so the log decides then too.
+//     of a tenure. The refusal of a repeated EndTxn says nothing about the first, so the log decides then.
 //   - DescribeTransactions and ListTransactions. They decide whether a takeover is deferred, and how long a start waits for
 //     markers. The stable offset fences the former owner in either case, and a restore ends at its own barrier.
 //   - DescribeProducers. A stale answer repeats a marker, which changes nothing, or misses one that Kafka 4.3 or 4.4 has
