@@ -13,22 +13,24 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  core:
+    uses: ./.github/workflows/run.yaml
+
+  changed:
+    if: github.event_name == 'pull_request'
+    uses: ./.github/workflows/run.yaml
+    with:
+      # The checkout merges the pull request into its target, which is the first parent.
+      mode: changed HEAD^1
+
+  # Branch protection can require this job. The names of the others depend on the change.
   tests:
+    if: always()
+    needs: [core, changed]
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    container:
-      # .ci/run installs Debian's packages as root.
-      image: golang:1.26-bookworm
-      # The tests create network namespaces and firewall rules, and orphan processes that an init process must reap.
-      options: --privileged --init
     steps:
-      - uses: actions/checkout@v5
-        with:
-          fetch-depth: 0 # The upgrade tests build the released commits.
-          persist-credentials: false
-      - name: Let root use the runner's checkout
-        run: git config --system --add safe.directory '*'
-      - run: .ci/run
+      - if: needs.core.result != 'success' || (github.event_name == 'pull_request' && needs.changed.result != 'success')
+        run: exit 1
 
   # Unlike the step of .ci/run, this job fails if the database is unreachable.
   vulnerabilities:

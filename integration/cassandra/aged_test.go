@@ -40,7 +40,7 @@ func TestAgedCluster(t *testing.T) {
 	settings += "\nroles_validity: 2s\npermissions_validity: 2s" // Without these caches, every row of a batch costs reads of system_auth.
 	servers, err := cluster.Cassandra{Nodes: 1, Auth: true, Settings: settings}.Start(t.Context())
 	if errors.Is(err, cluster.ErrNoServer) {
-		t.Skip("left out: ", err)
+		t.Skip(err)
 	}
 	testutil.Must(t, err)
 	t.Cleanup(func() { _ = servers.Close() })

@@ -27,7 +27,7 @@ type restricted struct {
 func openRestricted(t *testing.T, settings string) *restricted {
 	servers, err := cluster.Cassandra{Nodes: 1, Auth: true, Settings: settings}.Start(t.Context())
 	if errors.Is(err, cluster.ErrNoServer) {
-		t.Skip("left out: ", err)
+		t.Skip(err)
 	}
 	if err != nil {
 		t.Fatal(err)

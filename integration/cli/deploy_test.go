@@ -177,7 +177,6 @@ func testDeployment(t *testing.T, f *fixture, r recipe, d deployment) {
 }
 
 func TestGracePeriodsCoverTheShutdown(t *testing.T) {
-	testutil.EverySecondShare(t, testutil.Odd) // The other shares do not build the command.
 	help := command{}.start(t, "help", "run")
 	testutil.Must(t, help.result())
 	killAfter, err := time.ParseDuration(regexp.MustCompile(`--kill-after duration .*\(default (\w+)\)`).FindStringSubmatch(help.output())[1])
@@ -190,12 +189,12 @@ func TestGracePeriodsCoverTheShutdown(t *testing.T) {
 	}
 }
 
-// needTools skips the test unless the programs are installed, as the step "installable" of .ci/run does.
+// needTools skips the test unless the programs are installed. .ci/run installs them for the long tests.
 func needTools(t *testing.T, names ...string) {
-	testutil.EverySecondShare(t, testutil.Odd)
+	testutil.FullOnly(t)
 	for _, name := range names {
 		if _, err := exec.LookPath(name); err != nil {
-			t.Skip("left out:", err)
+			t.Skip(err)
 		}
 	}
 }

@@ -53,7 +53,6 @@ func fullFixture(t testing.TB) *fixture {
 }
 
 func newFixture(t testing.TB, c cluster.Cassandra, k cluster.Kafka) *fixture {
-	testutil.EverySecondShare(t, testutil.Odd)
 	f := &fixture{name: fmt.Sprint("cli", time.Now().UnixMilli()), hosts: map[string][]string{
 		"cassandra": c.ForTest(t).Addresses(), "kafka": k.ForTest(t).Addresses(),
 	}}

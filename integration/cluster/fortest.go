@@ -135,7 +135,7 @@ func share(key any, start func() (*Cluster, error)) (*Cluster, error) {
 	return s.cluster, s.err
 }
 
-// FullOnly skips a long test unless TENURE_SIZE is full or TENURE_SHARE names its share.
+// FullOnly skips a long test unless TENURE_SIZE is long or full.
 func FullOnly(t testing.TB) {
 	t.Helper()
 	testutil.FullOnly(t)

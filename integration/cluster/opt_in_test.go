@@ -88,7 +88,6 @@ func TestSuitesIgnoreTheServersOfTheCommand(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			exportUserServers(t)
 			t.Setenv("TENURE_SIZE", "")
-			t.Setenv("TENURE_SHARE", "")
 			cmd := exec.CommandContext(t.Context(), "go", strings.Fields("test "+args+" -count=1")...)
 			out, err := cmd.CombinedOutput()
 			if err != nil || strings.Contains(string(out), "no tests to run") {

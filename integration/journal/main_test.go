@@ -38,7 +38,6 @@ type fixture struct {
 }
 
 func newFixture(t testing.TB, schema ...string) *fixture {
-	testutil.EverySecondShare(t, testutil.Odd)
 	f := &fixture{TB: t, cluster: cluster.Cassandra{}.ForTest(t), keyspace: fmt.Sprint("journal_", time.Now().UnixMilli())}
 	var err error
 	f.db, err = connect(f.cluster.Addresses(), f.keyspace, nil)

@@ -58,7 +58,7 @@ func startHosted(t *testing.T) *cluster.Cluster {
 	settings := "create.topic.policy.class.name=TopicPolicy\noffsets.retention.check.interval.ms=1000\noffsets.topic.num.partitions=50"
 	c, err := cluster.Kafka{Brokers: 1, Auth: true, BrokerSession: 3 * time.Second, Settings: settings, ClassPath: classes, Log: t.Output()}.Start(t.Context())
 	if errors.Is(err, cluster.ErrNoServer) {
-		t.Skip("left out: ", err)
+		t.Skip(err)
 	}
 	testutil.Must(t, err)
 	t.Cleanup(func() { testutil.Must(t, c.Close()) })

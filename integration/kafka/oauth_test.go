@@ -40,7 +40,7 @@ func TestWorkerOutlastsItsTokenIssuer(t *testing.T) {
 	ctx := t.Context()
 	brokers, err := cluster.Kafka{Brokers: 1, Auth: true, Settings: tokenSettings}.Start(ctx)
 	if errors.Is(err, cluster.ErrNoServer) {
-		t.Skip("left out: ", err)
+		t.Skip(err)
 	}
 	testutil.Must(t, err)
 	defer func() { testutil.Must(t, brokers.Close()) }()

@@ -20,7 +20,7 @@ import (
 // generous keeps an overloaded machine from causing a timeout, which would deserve its warning.
 var generous = ownership.Timing{TTL: time.Minute, RequestTimeout: 20 * time.Second, RenewEvery: 2 * time.Second}
 
-// All features at once would overload a small machine. Each share has one application.
+// All features at once would overload a small machine.
 var applications = map[string][]string{
 	"cassandra": {"cassandra-leader", "cassandra-lock", "cassandra-job", "cassandra-shards", "capped-shards"},
 	"queue":     {"queue-leader", "queue-lock", "queue-job"},
@@ -30,10 +30,10 @@ var applications = map[string][]string{
 }
 
 func TestHealthyServicesLogNoWarningAndLeaveNoLag(t *testing.T) {
-	for i, name := range slices.Sorted(maps.Keys(applications)) {
+	for _, name := range slices.Sorted(maps.Keys(applications)) {
 		t.Run(name, func(t *testing.T) {
-			if share := testutil.CurrentShare(t); share >= 0 && !share.HasItem(i, len(applications)) {
-				t.Skipf("left out: set TENURE_SHARE=%d to run this application", i)
+			if name != "sinks" { // It uses both backends.
+				testutil.FullOnly(t)
 			}
 			deploy(t, newFleet(t, generous, applications[name]...))
 		})

@@ -24,7 +24,6 @@ import (
 
 func TestRelayPublishesEachRowOnce(t *testing.T) {
 	t.Run("queue", func(t *testing.T) {
-		testutil.EverySecondShare(t, testutil.Odd)
 		testRelay(t, 0)
 	})
 	t.Run("slots", func(t *testing.T) {

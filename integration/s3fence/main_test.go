@@ -68,7 +68,6 @@ var shared struct {
 }
 
 func sharedEndpoint(t testing.TB) string {
-	testutil.EverySecondShare(t, testutil.Even)
 	shared.Lock()
 	defer shared.Unlock()
 	if shared.endpoint == "" {

@@ -86,11 +86,9 @@ func onBoth(t *testing.T, test func(*testing.T, backend)) {
 // onEach runs test on one backend after the other.
 func onEach(t *testing.T, test func(*testing.T, backend)) {
 	t.Run("kafka", func(t *testing.T) {
-		testutil.EverySecondShare(t, testutil.Odd)
 		test(t, onKafka(t, 0))
 	})
 	t.Run("cassandra", func(t *testing.T) {
-		testutil.EverySecondShare(t, testutil.Even)
 		test(t, onCassandra(t))
 	})
 }

@@ -83,7 +83,6 @@ func testSteering(t *testing.T, b backend) {
 
 func TestForgetLeavesNoResultInTheLog(t *testing.T) {
 	t.Parallel()
-	testutil.EverySecondShare(t, testutil.Odd)
 	b := onKafka(t, 0)
 	name := unique("job")
 	r := b.replica(t)

@@ -31,7 +31,6 @@ type fixture struct {
 }
 
 func newFixture(t *testing.T, schema ...string) *fixture {
-	testutil.EverySecondShare(t, testutil.Even)
 	node := cluster.Cassandra{Nodes: 1, Auth: true}
 	f := &fixture{T: t, cluster: node.ForTest(t), keyspace: fmt.Sprint("schema_", time.Now().UnixMicro())}
 	f.db = f.connect(f.cluster.Credentials())

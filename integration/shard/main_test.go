@@ -78,12 +78,10 @@ func onBoth(t *testing.T, test func(*testing.T, servers)) {
 // onEach runs a test on one backend after the other.
 func onEach(t *testing.T, test func(*testing.T, servers)) {
 	t.Run("cassandra", func(t *testing.T) {
-		testutil.EverySecondShare(t, testutil.Odd)
 		s := cassandraServers(t)
 		test(t, s)
 	})
 	t.Run("kafka", func(t *testing.T) {
-		testutil.EverySecondShare(t, testutil.Even)
 		s := servers{Brokers: cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t).Addresses()}
 		test(t, s)
 	})

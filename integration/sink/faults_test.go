@@ -53,7 +53,7 @@ func TestEveryPaymentOnce(t *testing.T) {
 	}
 }
 
-// The full size of TestEveryPaymentOnce includes faults of the servers. This shorter run brings them into one of CI's shares.
+// The full size of TestEveryPaymentOnce includes faults of the servers. This shorter run brings them into the long tests.
 func TestEveryPaymentOnceWhileServersFail(t *testing.T) {
 	cluster.FullOnly(t)
 	checkNoDamage(t, journaled, plan{seed: testutil.Seed(t, rand.Uint64()), payments: 15_000, length: time.Minute, faults: 5, servers: 1})

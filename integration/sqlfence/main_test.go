@@ -147,7 +147,6 @@ func (d *database) with(t testing.TB, change func(*location)) *database {
 func onEach(t *testing.T, dialects []sqlfence.Dialect, test func(*testing.T, *database)) {
 	for _, dialect := range dialects {
 		t.Run(string(dialect), func(t *testing.T) {
-			alternateServers(t, dialect)
 			t.Parallel()
 			test(t, newDatabase(t, dialect))
 		})
@@ -157,20 +156,9 @@ func onEach(t *testing.T, dialects []sqlfence.Dialect, test func(*testing.T, *da
 func onEachServerDriver(t *testing.T, test func(*testing.T, *database)) {
 	for name, dialect := range map[string]sqlfence.Dialect{"pgx": sqlfence.PostgreSQL, "postgres": sqlfence.PostgreSQL, "mysql": sqlfence.MySQL} {
 		t.Run(name, func(t *testing.T) {
-			alternateServers(t, dialect)
 			t.Parallel()
 			test(t, newDatabase(t, dialect).with(t, func(l *location) { l.Driver = name }))
 		})
-	}
-}
-
-// alternateServers gives each of CI's shares one of the two servers. SQLite runs in all shares.
-func alternateServers(t *testing.T, dialect sqlfence.Dialect) {
-	switch dialect {
-	case sqlfence.PostgreSQL:
-		testutil.EverySecondShare(t, testutil.Even)
-	case sqlfence.MySQL:
-		testutil.EverySecondShare(t, testutil.Odd)
 	}
 }
 

@@ -16,7 +16,6 @@ import (
 var threeBrokers = cluster.Kafka{BrokerSession: 3 * time.Second}
 
 func TestLedgerIsExactWithHandle(t *testing.T) {
-	testutil.EverySecondShare(t, testutil.Even)
 	newFleet(t, threeBrokers.ForTest(t)).testLedger()
 }
 

@@ -142,12 +142,10 @@ func onBothBackends(t *testing.T, test func(t *testing.T, commit string, b backe
 	t.Parallel()
 	forEachRelease(t, queueRelease, func(t *testing.T, commit string) {
 		t.Run("cassandra", func(t *testing.T) {
-			testutil.EverySecondShare(t, testutil.Even)
 			t.Parallel()
 			test(t, commit, newCassandra(t, commit))
 		})
 		t.Run("kafka", func(t *testing.T) {
-			testutil.EverySecondShare(t, testutil.Odd)
 			t.Parallel()
 			test(t, commit, newKafka(t, commit))
 		})

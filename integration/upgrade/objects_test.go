@@ -24,7 +24,7 @@ const bucket = "upgrade"
 
 func TestVersionsShareAnObjectStoreFence(t *testing.T) {
 	if _, err := exec.LookPath("weed"); err != nil {
-		t.Skip("left out: this test needs weed from SeaweedFS")
+		t.Skip("this test needs weed from SeaweedFS")
 	}
 	t.Parallel()
 	endpoint := createBucket(t)

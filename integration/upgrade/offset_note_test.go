@@ -20,7 +20,6 @@ import (
 
 // After a dead letter, the offset's metadata has format 2. A release that took it for another topic would start over.
 func TestReleaseContinuesAfterADeadLetter(t *testing.T) {
-	testutil.EverySecondShare(t, testutil.Odd)
 	t.Parallel()
 	c := newCopiers(t, queueRelease, kafkaBrokers(t))
 	c.stopInput()

@@ -20,7 +20,6 @@ import (
 // Up to queueRelease, each partition of a Worker had its own transactions. These tests mix such members with current ones.
 
 func TestFreezeInSharedTransaction(t *testing.T) {
-	testutil.EverySecondShare(t, testutil.Odd)
 	t.Parallel()
 	testFreezes(t, kafkaBrokers(t))
 }

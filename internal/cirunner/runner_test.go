@@ -15,19 +15,15 @@ import (
 
 // script replaces .ci/run. A part fails, skips, stops the runner, removes a file or uses up a minute if a variable names the part.
 const script = `set -uo pipefail
-export TENURE_SIZE=$1; shift
-shares=${SHARES:-6}
 cache=$PWD/.git/cache
 first=(unit)
 lanes=(suite)
 background=()
-rotating=(old)
-race_turns=(suite unit)
 all=(unit suite old)
 declare -A pieces=([suite]="a b" [old]="x y")
 work() {
   echo "$1" >>.git/ran
-  echo "ran $1 with [$race]"
+  echo "ran $1 with [$race] at size $TENURE_SIZE"
   [ "$1" != "${STOP:-}" ] || kill -TERM $$
   [ "$1" != "${EDIT:-}" ] || rm fix.txt
   [ "$1" != "${SKIP:-}" ] || skip "for the test"
@@ -37,7 +33,10 @@ step_unit() { work unit; }
 step_suite() { for piece; do work "suite:$piece" || return; done; }
 step_old() { for piece; do work "old:$piece" || return; done; }
 source .ci/steps.sh
-source .ci/full.sh
+source .ci/records.sh
+source .ci/changed.sh
+with_clusters() { "$@"; }
+changed_pieces() { :; }
 eval "real_$(declare -f record_part)"
 record_part() {
   real_record_part "$1" || return
@@ -59,11 +58,17 @@ func newProject(t *testing.T) project {
 	testutil.Must(t, os.CopyFS(filepath.Join(p.dir, ".ci"), os.DirFS("../../.ci")))
 	p.write(".ci/run", script)
 	p.write("go.mod", "module project\n\ngo 1.26\n")
-	const commit = "git init -q && git add -A && git -c user.name=test -c user.email=test@example.com commit -qm start"
-	if output, err := p.command("bash", "-c", commit).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, output)
-	}
+	p.shell("git init -q -b main; commit")
 	return p
+}
+
+// shell runs commands that must succeed. The command "commit" commits all files.
+func (p project) shell(commands string) {
+	p.t.Helper()
+	const commit = "commit() { git add -A; git -c user.name=test -c user.email=test@example.com commit -q --allow-empty -m change; }\n"
+	if output, err := p.command("bash", "-ec", commit+commands).CombinedOutput(); err != nil {
+		p.t.Fatalf("%v: %s", err, output)
+	}
 }
 
 func (p project) write(name, text string) {
@@ -95,7 +100,7 @@ func (p project) check(calls ...call) {
 	for _, c := range calls {
 		p.write(".git/ran", "")
 		cmd := p.command("bash", strings.Fields(".ci/run "+c.arguments)...)
-		cmd.Env = append(cmd.Env, strings.Fields("TENURE_SHARE=all "+c.variables)...)
+		cmd.Env = append(cmd.Env, strings.Fields(c.variables)...)
 		output, _ := cmd.CombinedOutput()
 		log, err := os.ReadFile(filepath.Join(p.dir, ".git/ran"))
 		testutil.Must(p.t, err)
@@ -156,7 +161,7 @@ func TestRecordsInTheWorkTreeAreRefused(t *testing.T) {
 func TestProfileMustBeKnown(t *testing.T) {
 	newProject(t).check(
 		call{variables: "TENURE_PROFILE=3.9", arguments: "ci unit", status: 2, prints: "current or older"},
-		call{variables: "TENURE_PROFILE=older", arguments: "ci unit", ran: "unit", prints: "repeat it: TENURE_PROFILE=older "},
+		call{variables: "TENURE_PROFILE=older", arguments: "ci unit", ran: "unit"},
 	)
 }
 
@@ -164,11 +169,10 @@ func TestFullRunRecordsNoPassOnAnotherProfile(t *testing.T) {
 	newProject(t).check(call{variables: "TENURE_PROFILE=older", arguments: "full", status: 2, prints: "unset it"})
 }
 
-func TestShareFollowsTheHistory(t *testing.T) {
+func TestShallowCloneGetsAWarning(t *testing.T) {
 	p := newProject(t)
-	p.check(call{variables: "TENURE_SHARE=", arguments: "ci unit", ran: "unit", prints: "share 1;"})
-	testutil.Must(t, p.command("bash", "-c", "git rev-parse HEAD >.git/shallow").Run())
-	p.check(call{variables: "TENURE_SHARE=", arguments: "ci unit", ran: "unit", prints: "--unshallow"})
+	p.shell("git rev-parse HEAD >.git/shallow")
+	p.check(call{arguments: "unit", ran: "unit", prints: "--unshallow"})
 }
 
 func TestNamedPartThatIsNotStartedHasNoResult(t *testing.T) {
@@ -178,31 +182,21 @@ func TestNamedPartThatIsNotStartedHasNoResult(t *testing.T) {
 	)
 }
 
-func TestEachRotatingPartIsInOneShare(t *testing.T) {
-	newProject(t).check(
-		call{variables: "TENURE_SHARE=0", arguments: "ci", ran: "unit suite:a suite:b old:x", prints: "TENURE_SHARE=0 .ci/run"},
-		call{variables: "TENURE_SHARE=1", arguments: "ci", ran: "unit suite:a suite:b old:y"},
-		call{variables: "TENURE_SHARE=2", arguments: "ci", ran: "unit suite:a suite:b"},
-		call{variables: "TENURE_SHARE=6", arguments: "ci", status: 2, prints: "from 0 to 5"},
-		call{variables: "SHARES=5", arguments: "ci", status: 2, prints: "race turns need 6"},
-	)
+func TestCoreIsTheSameForEveryCommit(t *testing.T) {
+	p := newProject(t)
+	for range 3 {
+		p.check(call{variables: "TENURE_SIZE=full", ran: "unit suite:a suite:b", prints: "suite:b with [] at size ci"})
+		p.shell("commit")
+	}
 }
 
-func TestStepsTakeTurnsWithTheRaceDetector(t *testing.T) {
-	const both = "suite:a suite:b"
-	newProject(t).check(
-		call{variables: "TENURE_SHARE=1", arguments: "ci suite", ran: both, prints: "suite:b with []"},
-		call{variables: "TENURE_SHARE=2", arguments: "ci suite", ran: both, prints: "suite:b with [-race]"},
-		call{variables: "TENURE_SHARE=3", arguments: "ci suite", ran: both, prints: "suite:b with [-race]"},
-		call{variables: "TENURE_SHARE=4", arguments: "ci suite", ran: both, prints: "suite:b with []"},
-		call{variables: "TENURE_SHARE=4", arguments: "ci unit", ran: "unit", prints: "unit with [-race]"},
-		call{arguments: "full unit", ran: "unit", prints: "unit with [-race]"},
-	)
+func TestFullRunHasTheRaceDetector(t *testing.T) {
+	newProject(t).check(call{arguments: "full suite:a", ran: "suite:a", prints: "with [-race] at size full"})
 }
 
 func TestFailedStepFailsTheRun(t *testing.T) {
 	newProject(t).check(
-		call{variables: "TENURE_SHARE=none FAIL=suite:b", arguments: "ci", ran: "unit suite:a suite:b", status: 1, prints: "1 failed"},
-		call{variables: "TENURE_SHARE=0 FAIL=old:x", arguments: "ci", ran: "unit suite:a suite:b old:x", status: 1, prints: "1 failed"},
+		call{variables: "FAIL=suite:b", ran: "unit suite:a suite:b", status: 1, prints: "1 failed"},
+		call{variables: "FAIL=unit", ran: "unit suite:a suite:b", status: 1, prints: "1 failed"},
 	)
 }

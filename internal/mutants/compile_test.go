@@ -24,7 +24,7 @@ import (
 	"github.com/tenure-go/tenure/internal/testutil"
 )
 
-// A run builds only its share of the mutants, so a renamed identifier would otherwise fail a later, unrelated commit.
+// A run builds only the mutants of the changed files, so a renamed identifier would otherwise fail a later, unrelated commit.
 func TestEveryMutantTypeChecks(t *testing.T) {
 	byFolder := map[string][]mutant{}
 	for _, g := range groups {
@@ -89,7 +89,7 @@ func newChecker(t *testing.T, folder string, withTests bool) *checker {
 
 // listPackages returns the package in dir and its dependencies, by import path.
 func listPackages(t *testing.T, dir string, withTests bool) map[string]listedPackage {
-	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "-export", "-json=Dir,ImportPath,Export,GoFiles,ImportMap", quickCompilation)
+	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "-export", "-json=Dir,ImportPath,Export,GoFiles,ImportMap")
 	if withTests {
 		cmd.Args = append(cmd.Args, "-test")
 	}

@@ -99,7 +99,8 @@ func TestTable(t *testing.T) {
 	var b bytes.Buffer
 	b.WriteString("# Mutation tests\n\n" +
 		"Each line is a variant of the library with one rule taken out, and the tests that must fail on it.\n" +
-		"Each CI run has a share of every group. `.ci/run full mutants` runs all, and `.ci/run full mutants:lease` runs one group.\n" +
+		"`.ci/run changed BASE` runs those whose code, definition or tests have changed.\n" +
+		"`.ci/run full mutants` runs all, and `.ci/run full mutants:lease` runs one group.\n" +
 		"A build error or a timeout does not count as caught.\n" +
 		"This page is generated: `go test ./internal/mutants -run TestTable -update`.\n")
 	for _, g := range groups {

@@ -3,15 +3,11 @@
 package mutants
 
 import (
-	"cmp"
 	"encoding/json"
 	"os"
 	"os/exec"
-	"path"
 	"path/filepath"
-	"regexp"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -19,18 +15,12 @@ import (
 )
 
 // TestMutants builds each mutant and requires one of its tests to fail. A build error or a timeout does not count.
-// It runs the mutants of TENURE_SHARE, or all if the variable is not set.
 func TestMutants(t *testing.T) {
-	all := testutil.Full() || os.Getenv("TENURE_SHARE") == ""
-	share := testutil.CurrentShare(t)
 	for _, g := range groups {
-		for i, m := range g.mutants {
+		for _, m := range selected(t, g.mutants, g.pkg) {
 			t.Run(g.name+"/"+m.rule, func(t *testing.T) {
-				if !all && !share.HasItem(i, len(g.mutants)) {
-					t.Skip("left out: the mutant is in another share")
-				}
 				t.Parallel()
-				m.run(t, cmp.Or(m.pkg, g.pkg, path.Dir(m.file)))
+				m.run(t, m.testPackage(g.pkg))
 			})
 		}
 	}
@@ -43,7 +33,7 @@ func (m mutant) run(t *testing.T, pkg string) {
 	cmd := exec.CommandContext(t.Context(), binary, "-test.run", m.tests, "-test.count=20", "-test.failfast", "-test.timeout=10m")
 	cmd.Dir = filepath.Join(root, pkg)
 	// The tests have the same size in every run, and include the long cases and all fault pairs.
-	cmd.Env = append(os.Environ(), "TENURE_SIZE=", "TENURE_SHARE=all", "TENURE_FAULT_PAIRS=1")
+	cmd.Env = append(os.Environ(), "TENURE_SIZE=long", "TENURE_FAULT_PAIRS=1")
 	start := time.Now()
 	out, _ := cmd.CombinedOutput()
 	if err := caught(string(out)); err != nil {
@@ -75,11 +65,6 @@ func (m mutant) build(t *testing.T, pkg string) string {
 	return binary
 }
 
-var (
-	testFunction = regexp.MustCompile(`(?m)^func Test\w+\(t `)
-	word         = regexp.MustCompile(`\w+`)
-)
-
 // testSources returns the test files of pkg by path. The tests that the mutant does not name become blank functions, for
 // which the compiler generates no code.
 func (m mutant) testSources(t *testing.T, pkg string) map[string]string {
@@ -87,7 +72,7 @@ func (m mutant) testSources(t *testing.T, pkg string) map[string]string {
 	testutil.Must(t, err)
 	paths, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
 	testutil.Must(t, err)
-	named := regexp.MustCompile(strings.Join(word.FindAllString(m.tests, -1), "|"))
+	named := m.namedTests()
 	sources := map[string]string{}
 	for _, path := range paths {
 		source, err := os.ReadFile(path)

@@ -2,11 +2,12 @@ package testutil
 
 import (
 	"os"
+	"slices"
 	"testing"
 )
 
 // Full reports whether TENURE_SIZE is full. Use it for the number of repetitions. Use [Long] for a case that other runs
-// lack, so that CI reaches the case.
+// lack, so that .ci/run changed reaches the case.
 func Full() bool { return os.Getenv("TENURE_SIZE") == "full" }
 
 // Sized returns full in a full run, and usual in any other.
@@ -17,21 +18,25 @@ func Sized[T any](usual, full T) T {
 	return usual
 }
 
-// Long reports whether a test runs its long cases. It does in a full run, and in one of CI's shares.
+// Long reports whether a test runs its long cases. It does if TENURE_SIZE is long or full.
 func Long(t testing.TB) bool {
 	t.Helper()
-	return Full() || CurrentShare(t).hasTest(t.Name())
+	size := os.Getenv("TENURE_SIZE")
+	if !slices.Contains([]string{"", "ci", "long", "full"}, size) {
+		t.Fatalf("TENURE_SIZE is %q; it must be ci, long or full", size)
+	}
+	return size == "long" || size == "full"
 }
 
 // FullOnly skips a test unless [Long] reports true.
 func FullOnly(t testing.TB) {
 	t.Helper()
 	if !Long(t) {
-		t.Skipf("left out: set TENURE_SIZE=full or TENURE_SHARE=%d to run this long test", shareOf(t.Name()))
+		t.Skip("left out: set TENURE_SIZE=long to run this long test")
 	}
 }
 
-// Soak skips a test that is too long for a share, except in a full run. CONTRIBUTING.md lists these tests.
+// Soak skips a test that is too long to run for every change to its feature, except in a full run.
 func Soak(t testing.TB) {
 	t.Helper()
 	if !Full() {

@@ -18,6 +18,7 @@ func main() {
 		log.Fatal("usage: share COMMAND [ARGUMENT...]")
 	}
 	cmd := exec.Command(os.Args[1], os.Args[2:]...)
+	cmd.Stdin = os.Stdin
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	os.Exit(cluster.Share(cmd))
 }

@@ -1,13 +1,11 @@
-# .ci/run full: runs the steps in parts, and records each finished part so that a later call continues the run.
+# .ci/run full and .ci/run changed: runs the steps in parts, and records each finished part so that a later call continues the run.
 #
-# A record has the result, the code's fingerprint, the commit and the duration. A pass counts only for the same code.
+# A record has the result, the code's fingerprint, the commit and the duration. A pass counts only for the same code and base.
 
-records=${TENURE_RECORDS:-$(git rev-parse --absolute-git-dir)/tenure-full}
-
-# fingerprint: prints a hash of the work tree, uncommitted and new files included.
+# fingerprint: prints the base and a hash of the work tree, uncommitted and new files included.
 fingerprint() (
   export GIT_INDEX_FILE=$logs/index
-  git read-tree HEAD && git add -A && git write-tree
+  git read-tree HEAD && git add -A && printf %s "$base" && git write-tree
 )
 
 # state_of PART: prints new, fail, skip, pass, or outdated for a pass on other code.
@@ -22,7 +20,7 @@ state_of() {
 parts_in() {
   local state part
   for state; do
-    for part in $(parts_of "${all[@]}"); do
+    for part in $wanted; do
       [ "$(state_of "$part")" != "$state" ] || echo "$part"
     done
   done
@@ -31,7 +29,7 @@ parts_in() {
 list_records() {
   local part code
   code=$(fingerprint) || return
-  for part in $(parts_of "${all[@]}"); do
+  for part in $wanted; do
     printf '%-28s %-9s %s\n' "$part" "$(state_of "$part")" "$(cut -d ' ' -f 3- "$records/$part" 2>/dev/null)"
   done
 }
@@ -48,22 +46,27 @@ record_part() {
   echo "$result $code $commit $((SECONDS - start))s" >"$records/$1"
 }
 
-# run_full [STEP|PART...]: runs the named parts, or else those that have not passed on this code. Outdated parts come last,
-# so that a fix does not keep the run from reaching the others.
-run_full() {
-  local part code wanted pending unfinished=() left_out=() results=()
+# run_recorded PARTS [list|STEP|PART...]: runs the named parts, or else those of PARTS that have not passed on this code.
+# Outdated parts come last, so that a fix does not keep the run from reaching the others.
+run_recorded() {
+  local part code wanted=$1 pending unfinished=() left_out=() results=()
+  local records=${TENURE_RECORDS:-$(git rev-parse --absolute-git-dir)}/tenure-$mode
+  shift
+  if [ "$*" = list ]; then
+    list_records
+    return
+  fi
   [ "${TENURE_PROFILE:-current}" = current ] ||
-    refuse "TENURE_PROFILE is '$TENURE_PROFILE'; unset it, because a full run selects the profile of each part"
+    refuse "TENURE_PROFILE is '$TENURE_PROFILE'; unset it, because this run selects the profile of each part"
   mkdir -p "$records" || return
   [ "$(git -C "$records" rev-parse --show-toplevel 2>/dev/null)" != "$(git rev-parse --show-toplevel)" ] ||
-    refuse "TENURE_RECORDS is '$records'; it must be outside the work tree, whose changes outdate the records"
+    refuse "TENURE_RECORDS is '$TENURE_RECORDS'; it must be outside the work tree, whose changes outdate the records"
   code=$(fingerprint) || return
   if [ $# -gt 0 ]; then
     wanted=$(parts_of "$@")
     pending=$wanted
     for part in $pending; do rm -f "$records/$part"; done # so that a part that is not started has no result
   else
-    wanted=$(parts_of "${all[@]}")
     pending=$(parts_in new fail skip outdated)
   fi
 

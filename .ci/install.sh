@@ -1,0 +1,83 @@
+# Installs what the steps of .ci/run need.
+
+# install_for SUITE: installs the servers and tools of a folder in integration, except Cassandra and Kafka.
+install_for() {
+  install_packages nftables libfaketime || return
+  case $1 in
+    endtoend) install_packages chromium && { command -v npm >/dev/null || install_packages nodejs npm; } ;;
+    blame) install_sql && install_redis && install_seaweedfs ;;
+    cli) install_sql && install_packages python3-cassandra python3-psycopg && install_manifest_tools ;;
+    monitoring) install_sql && install_prometheus prometheus ;;
+    cluster | s3fence | upgrade) install_sql && install_seaweedfs ;;
+    *) install_sql ;;
+  esac
+}
+
+install_java() {
+  ls /usr/lib/jvm/*17*/bin/java >/dev/null 2>&1 || install_packages openjdk-17-jre-headless || return
+  command -v mvn >/dev/null || install_packages maven
+}
+install_sql() { install_packages postgresql mariadb-server-core util-linux; }
+install_seaweedfs() { install_conda weed seaweedfs-4.18 seaweedfs=4.18; }
+
+# Long tests check the systemd unit and the Kubernetes manifest with their own tools.
+install_manifest_tools() {
+  [ "$TENURE_SIZE" != ci ] || return 0
+  install_packages systemd && install_conda kube-apiserver kubernetes-1.34.3 kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd
+}
+
+# Only installs the program of the package redis-server, whose installation would start a server.
+install_redis() {
+  PATH=$PATH:$logs/redis
+  ! command -v redis-server >/dev/null || return 0
+  install_packages redis-tools && mkdir -p "$logs/redis" && ln -sf "$(command -v redis-check-rdb)" "$logs/redis/redis-server"
+}
+
+# A test compares cron expressions with crontab -n, which needs root. The package is only unpacked, because its installation
+# would start the daemon.
+install_crontab() {
+  PATH=$PATH:$logs/cron/usr/bin
+  ! command -v crontab >/dev/null && command -v apt-get >/dev/null && [ "$(id -u)" = 0 ] || return 0
+  mkdir -p /var/spool/cron/crontabs && unpack_package crontab "$logs/cron" cron
+}
+
+# install_prometheus promtool|prometheus: only unpacks the package, because its installation would start a server.
+install_prometheus() {
+  PATH=$PATH:$logs/prometheus/usr/bin
+  command -v "$1" >/dev/null || ! command -v apt-get >/dev/null || unpack_package "$1" "$logs/prometheus" prometheus
+}
+
+# unpack_package PROGRAM FOLDER PACKAGE: unpacks the package that has the program's name, or else PACKAGE.
+unpack_package() (
+  program=$1 folder=$2 package=$3
+  download() { apt-get download -qq "$program" 2>/dev/null || apt-get download -qq "$package"; }
+  flock 9
+  ! command -v "$program" >/dev/null || exit 0 # another lane has unpacked it
+  cd "$(mktemp -d -p "$logs")" || exit
+  download || { retry apt-get update -qq && retry download; } || exit
+  dpkg-deb -x ./*.deb "$folder"
+) 9>"$cache/apt.lock"
+
+# install_packages PACKAGE...: installs missing Debian packages, one lane at a time.
+install_packages() (
+  command -v apt-get >/dev/null || exit 0 # the tests name what is missing
+  flock 9
+  missing=()
+  for package; do
+    [ "$(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || missing+=("$package")
+  done
+  [ ${#missing[@]} -gt 0 ] || exit 0
+  retry apt-get update -qq && DEBIAN_FRONTEND=noninteractive retry apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
+) 9>"$cache/apt.lock"
+
+# install_conda PROGRAM FOLDER PACKAGE...: installs a program that Debian lacks from conda-forge, into a folder of the cache.
+install_conda() {
+  local program=$1 folder=$cache/$2
+  PATH=$PATH:$folder/bin
+  (
+    flock 9
+    ! command -v "$program" >/dev/null || exit 0
+    command -v micromamba >/dev/null || refuse "the tests need $program ($3); put it on the PATH, or install micromamba"
+    retry micromamba create -q -y -p "$folder" -c conda-forge "${@:3}" >/dev/null
+  ) 9>"$cache/conda.lock"
+}

@@ -1,0 +1,15 @@
+name: Full run
+
+on:
+  schedule:
+    - cron: "17 2 * * 0"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  full:
+    uses: ./.github/workflows/run.yaml
+    with:
+      mode: full
