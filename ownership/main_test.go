@@ -1,20 +1,20 @@
 package ownership_test
 
 import (
-	"flag"
 	"math/rand/v2"
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
-// seed replays a run of the random tests: go test -run Stress -seed N.
-var seed = flag.Uint64("seed", 0, "seed of the random tests; 0: a fresh one, printed on failure")
+// seedOf returns the seed of a randomized test. Only a full run tries a new one.
+func seedOf(t *testing.T) uint64 {
+	t.Helper()
+	return testutil.Seed(t, testutil.Sized(1, rand.Uint64()))
+}
 
 func TestMain(m *testing.M) {
-	flag.Parse()
-	if *seed == 0 {
-		*seed = rand.Uint64()
-	}
 	goleak.VerifyTestMain(m)
 }

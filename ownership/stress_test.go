@@ -18,13 +18,17 @@ import (
 // driver's proofs and doubts, queries, releases, suspends of the machine, and the
 // tenure's own timer. Run it with -race. To go over one choice of events again:
 //
-//	go test -race -run TestStress -seed N ./ownership
+//	TENURE_SEED=N go test -race -run TestStress ./ownership
 func TestStress(t *testing.T) {
 	const tenures, actors, steps = 200, 4, 60
-	t.Logf("seed %d", *seed)
-	random := rand.New(rand.NewPCG(*seed, 3))
+	seed := seedOf(t)
+	random := rand.New(rand.NewPCG(seed, 3))
 	periods, lived := 0, 0
-	for i := range tenures {
+	// The clock is real, so that timers fire in the middle of calls. On a slow machine, more proofs expire before they
+	// arrive, and more tenures make up for that.
+	enough := func() bool { return periods >= 2*tenures && lived >= tenures }
+	i := 0
+	for ; i < tenures || !enough() && i < 20*tenures; i++ {
 		s := &stress{T: t, id: i, told: make(chan struct{})}
 		s.rig = newRig(
 			withHooks(hookFunc(s.onTransition)),
@@ -48,12 +52,12 @@ func TestStress(t *testing.T) {
 		lived += s.finish()
 		periods += s.periods
 		if t.Failed() {
-			t.Fatalf("tenure %d of seed %d", i, *seed)
+			t.Fatalf("tenure %d of seed %d", i, seed)
 		}
 	}
-	t.Logf("%d tenures, %d periods of Held, %d contexts seen alive", tenures, periods, lived)
-	if periods < 2*tenures || lived < tenures {
-		t.Errorf("seed %d: so few periods that this proves little", *seed)
+	t.Logf("%d tenures, %d periods of Held, %d contexts seen alive", i, periods, lived)
+	if !enough() {
+		t.Errorf("seed %d: so few periods that this proves little", seed)
 	}
 }
 

@@ -166,13 +166,14 @@ func TestTimingDefaults(t *testing.T) {
 
 // The defaults of every TTL that is allowed are consistent.
 func TestTimingDefaultsValidate(t *testing.T) {
-	random := rand.New(rand.NewPCG(*seed, 1))
+	seed := seedOf(t)
+	random := rand.New(rand.NewPCG(seed, 1))
 	for _, granularity := range []time.Duration{0, time.Millisecond, time.Second, time.Minute} {
 		least := granularity + ownership.MinTTL
 		try := func(ttl time.Duration) {
 			timing := ownership.Timing{TTL: ttl, Granularity: granularity}.WithDefaults()
 			if err := timing.Validate(); err != nil {
-				t.Fatalf("seed %d, TTL %v, granularity %v: %v", *seed, ttl, granularity, err)
+				t.Fatalf("seed %d, TTL %v, granularity %v: %v", seed, ttl, granularity, err)
 			}
 		}
 		try(least)
@@ -229,7 +230,8 @@ func checkTiming(t *testing.T, timing ownership.Timing) {
 
 // The same over random values near the limits, without a fuzzing engine.
 func TestTimingRandom(t *testing.T) {
-	random := rand.New(rand.NewPCG(*seed, 2))
+	seed := seedOf(t)
+	random := rand.New(rand.NewPCG(seed, 2))
 	pick := func() time.Duration {
 		switch random.IntN(12) {
 		case 0:
@@ -250,10 +252,10 @@ func TestTimingRandom(t *testing.T) {
 			valid++
 		}
 		if t.Failed() {
-			t.Fatalf("seed %d", *seed)
+			t.Fatalf("seed %d", seed)
 		}
 	}
 	if valid < 500 {
-		t.Errorf("seed %d: only %d of the random ones were valid: this proves little", *seed, valid)
+		t.Errorf("seed %d: only %d of the random ones were valid: this proves little", seed, valid)
 	}
 }

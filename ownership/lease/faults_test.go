@@ -348,6 +348,7 @@ func sample(t *testing.T) (share int, seed uint64) {
 	if testutil.Full() {
 		seed = rand.Uint64()
 	}
+	seed = testutil.Seed(t, seed)
 	if n, err := strconv.Atoi(os.Getenv("TENURE_FAULT_PAIRS")); err == nil {
 		share = n
 	}

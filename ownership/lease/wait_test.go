@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/memory"
@@ -241,6 +242,7 @@ func TestWatch(t *testing.T) {
 // A watcher that is slow gets the latest and never an older one after a newer, even
 // though it looks by plain reads that may be old.
 func TestWatchNeverGoesBack(t *testing.T) {
+	random := rand.New(rand.NewPCG(testutil.Seed(t, 1), 0))
 	scenario(t, func(w *world) {
 		p := w.process("p")
 		var past []lease.Bucket
@@ -249,7 +251,7 @@ func TestWatchNeverGoesBack(t *testing.T) {
 			a.peek = func(ctx context.Context, bucket string, resources []string) (lease.Bucket, error) {
 				now, err := next.Grants(ctx, bucket, resources)
 				past = append(past, now)
-				return past[rand.IntN(len(past))], err // any state there ever was
+				return past[random.IntN(len(past))], err // any state there ever was
 			}
 		})
 		ctx, cancel := context.WithCancel(context.Background())
