@@ -126,3 +126,49 @@ func TestWaitingAcquireReportsAnOutage(t *testing.T) {
 		}
 	})
 }
+
+// A slow claim looks like a dead waiter. The patience is a second, or 4 · PollEvery if that is longer.
+func TestLiveWaiterIsSkippedOnlyAfterItsPatience(t *testing.T) {
+	for name, test := range map[string]struct {
+		pollEvery, claim time.Duration
+		want             []string
+	}{
+		"within a second":   {200 * time.Millisecond, 700 * time.Millisecond, []string{"first", "second"}},
+		"after a second":    {200 * time.Millisecond, 1500 * time.Millisecond, []string{"second", "first"}},
+		"within four polls": {750 * time.Millisecond, 1500 * time.Millisecond, []string{"first", "second"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			scenario(t, func(w *world) {
+				polling := func(c *lease.Config) { c.PollEvery = test.pollEvery }
+				_, held := w.hold()
+				c := w.contest()
+				first := c.join("first", polling)
+				c.join("second", polling)
+				first.view.Inject(memory.Fault{Op: memory.OpClaim, Mode: memory.Slow, Delay: test.claim})
+				w.release(held)
+				c.wantOrder(5*time.Second, test.want...)
+			})
+		})
+	}
+}
+
+// A claim waits 250 ms for its read of the queue, and then treats the queue as unavailable.
+func TestLastHolderOvertakesOnlyIfItsReadOfTheQueueIsLate(t *testing.T) {
+	for read, want := range map[time.Duration][]string{
+		200 * time.Millisecond: {"first", "holder"},
+		300 * time.Millisecond: {"holder", "first"},
+	} {
+		t.Run(read.String(), func(t *testing.T) {
+			scenario(t, func(w *world) {
+				holder, held := w.hold()
+				c := w.contest()
+				first := c.join("first")
+				first.view.Inject(memory.Fault{Op: memory.OpClaim, Mode: memory.Slow, Delay: 400 * time.Millisecond})
+				holder.view.Inject(memory.Fault{Op: memory.OpHints, Mode: memory.Slow, Delay: read})
+				w.release(held)
+				c.call(holder, "holder")
+				c.wantOrder(5*time.Second, want...)
+			})
+		})
+	}
+}

@@ -425,6 +425,17 @@ func (h *history) note(tr ownership.Transition) {
 	}
 }
 
+// describeHolder tells a waiter that was overtaken from a handover that is late.
+func (h *history) describeHolder(resource string) string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	t := h.held[resource]
+	if t == nil {
+		return "nobody holds the resource"
+	}
+	return t.Owner().Name + " holds the resource"
+}
+
 // giveAwayEarly permits what [history].early says.
 func (h *history) giveAwayEarly() {
 	h.mu.Lock()

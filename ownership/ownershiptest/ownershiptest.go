@@ -40,6 +40,9 @@ type Queue struct {
 	// Handover is the longest time from the return of Release until the next waiter holds the resource, even if
 	// waiters ahead of it were cancelled. An adapter that is no [ownership.WaiterLister] must also queue a new
 	// Acquire within this time.
+	//
+	// The adapter must not take a waiter for dead within this time. Package lease does so after a second, or after
+	// 4 · PollEvery if that is longer. So in real time, give [OverStore] a PollEvery of a quarter of Handover.
 	Handover time.Duration
 	// DeadWaiters replaces Handover when up to four waiters at the head of the queue were cut off just before the
 	// Release.

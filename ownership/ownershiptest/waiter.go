@@ -11,8 +11,9 @@ import (
 
 // waiter is a call of Acquire that runs in the background.
 type waiter struct {
-	p      *proc
-	cancel context.CancelFunc
+	p        *proc
+	resource string
+	cancel   context.CancelFunc
 
 	done   chan struct{} // closed when the fields below are set
 	tenure *ownership.Tenure
@@ -22,7 +23,7 @@ type waiter struct {
 // ask starts an Acquire and returns at once.
 func (p *proc) ask(resource string) *waiter {
 	ctx, cancel := context.WithCancel(context.Background())
-	w := &waiter{p: p, cancel: cancel, done: make(chan struct{})}
+	w := &waiter{p: p, resource: resource, cancel: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(w.done)
 		w.tenure, w.err = p.Acquire(ctx, resource)
@@ -97,7 +98,7 @@ func (w *waiter) grantedWithin(limit time.Duration) *ownership.Tenure {
 	select {
 	case <-w.done:
 	case <-time.After(limit):
-		w.p.e.Fatalf("%s is next in turn, and still waits after %v", w.p.owner, limit)
+		w.p.e.Fatalf("%s is next in turn, and still waits after %v; %s", w.p.owner, limit, w.p.e.history.describeHolder(w.resource))
 	}
 	if w.err != nil {
 		w.p.e.Fatalf("%s: Acquire: %v", w.p.owner, w.err)
