@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // Who disagrees with the tables is refused, and both sides are named.
@@ -25,13 +27,15 @@ func TestAgreement(t *testing.T) {
 }
 
 func TestMigrate(t *testing.T) {
-	cfg := testConfig()
-	s := fakeSession(t, 3, cfg)
-	if err := errors.Join(CreateSchema(t.Context(), s, cfg), Migrate(t.Context(), s, cfg)); err != nil {
-		t.Fatal(err)
-	}
-	for _, format := range []string{"0", "2"} {
-		execute(t, s, "UPDATE app.tenure_meta SET format = "+format+" WHERE id = 'tenure' IF EXISTS")
-		wantFaults(t, Migrate(t.Context(), s, cfg), "format of the tables is "+format)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		cfg := testConfig()
+		s := fakeSession(t, 3, cfg)
+		if err := errors.Join(CreateSchema(t.Context(), s, cfg), Migrate(t.Context(), s, cfg)); err != nil {
+			t.Fatal(err)
+		}
+		for _, format := range []string{"0", "2"} {
+			execute(t, s, "UPDATE app.tenure_meta SET format = "+format+" WHERE id = 'tenure' IF EXISTS")
+			wantFaults(t, Migrate(t.Context(), s, cfg), "format of the tables is "+format)
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -85,32 +86,34 @@ func TestOrdering(t *testing.T) {
 // A late write of an older token loses, and only against what was written to the
 // same cell: that is why it is no fence.
 func TestOrderingOfWrites(t *testing.T) {
-	c := cqlfake.Start(t, cqlfake.Options{})
-	s := session(t, c, Config{Keyspace: "app"})
-	execute(t, s, "CREATE KEYSPACE app WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
-	execute(t, s, "CREATE TABLE app.plain (id int PRIMARY KEY, v text, w text)")
-	older, _ := NewOrdering(fence.Stamp{Token: 1}, 40)
-	newer, _ := NewOrdering(fence.Stamp{Token: 2}, 40)
-	write := func(o *Ordering, cql string, args ...any) {
-		t.Helper()
-		ts, err := o.Next()
-		if err != nil {
-			t.Fatal(err)
+	testutil.Bubble(t, func(t *testing.T) {
+		c := cqlfake.Start(t, cqlfake.Options{})
+		s := session(t, c, Config{Keyspace: "app"})
+		execute(t, s, "CREATE KEYSPACE app WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+		execute(t, s, "CREATE TABLE app.plain (id int PRIMARY KEY, v text, w text)")
+		older, _ := NewOrdering(fence.Stamp{Token: 1}, 40)
+		newer, _ := NewOrdering(fence.Stamp{Token: 2}, 40)
+		write := func(o *Ordering, cql string, args ...any) {
+			t.Helper()
+			ts, err := o.Next()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := s.Query(cql, args...).WithTimestamp(ts).Exec(); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if err := s.Query(cql, args...).WithTimestamp(ts).Exec(); err != nil {
-			t.Fatal(err)
+		write(older, "UPDATE app.plain SET v = ? WHERE id = 1", "first")
+		write(newer, "UPDATE app.plain SET v = ? WHERE id = 1", "newer")
+		write(older, "UPDATE app.plain SET v = ?, w = ? WHERE id = 1", "late", "late")
+		var v, w string
+		if err := s.Query("SELECT v, w FROM app.plain WHERE id = 1").Scan(&v, &w); err != nil || v != "newer" || w != "late" {
+			t.Errorf("v is %q, w is %q, %v; want newer, and late where nobody newer wrote", v, w, err)
 		}
-	}
-	write(older, "UPDATE app.plain SET v = ? WHERE id = 1", "first")
-	write(newer, "UPDATE app.plain SET v = ? WHERE id = 1", "newer")
-	write(older, "UPDATE app.plain SET v = ?, w = ? WHERE id = 1", "late", "late")
-	var v, w string
-	if err := s.Query("SELECT v, w FROM app.plain WHERE id = 1").Scan(&v, &w); err != nil || v != "newer" || w != "late" {
-		t.Errorf("v is %q, w is %q, %v; want newer, and late where nobody newer wrote", v, w, err)
-	}
-	write(newer, "DELETE FROM app.plain WHERE id = 1")
-	write(older, "INSERT INTO app.plain (id, v) VALUES (1, 'late')")
-	if err := s.Query("SELECT v FROM app.plain WHERE id = 1").Scan(&v); err == nil {
-		t.Errorf("a late write came back as %q after the deletion", v)
-	}
+		write(newer, "DELETE FROM app.plain WHERE id = 1")
+		write(older, "INSERT INTO app.plain (id, v) VALUES (1, 'late')")
+		if err := s.Query("SELECT v FROM app.plain WHERE id = 1").Scan(&v); err == nil {
+			t.Errorf("a late write came back as %q after the deletion", v)
+		}
+	})
 }

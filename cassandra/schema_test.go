@@ -12,85 +12,94 @@ import (
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // A lost table of tokens is not made again unawares, for they would start from 1
 // (DESIGN 8.1).
 func TestCreateSchemaKeepsTokens(t *testing.T) {
-	cfg := testConfig()
-	s := fakeSession(t, 3, cfg)
-	if err := CreateSchema(t.Context(), s, cfg); err != nil {
-		t.Fatal(err)
-	}
-	execute(t, s, "DROP TABLE app.tenure_ownership")
-	for range 2 {
-		wantFaults(t, CreateSchema(t.Context(), s, cfg), "table app.tenure_ownership: it does not exist, though the keyspace was set up before; "+
-			"its tokens are lost and would start again from 1; set TokenFloor above the highest token of any fenced table, or restore it")
-	}
-	cfg.TokenFloor = 1000
-	if err := CreateSchema(t.Context(), s, cfg); err != nil {
-		t.Fatal(err)
-	}
-	// Where the other tables are missing, or nothing was agreed on yet, it goes on.
-	cfg.TokenFloor = 0
-	execute(t, s, "DROP TABLE app.tenure_session")
-	if err := CreateSchema(t.Context(), s, cfg); err != nil {
-		t.Fatal(err)
-	}
-	execute(t, s, "DROP TABLE app.tenure_ownership")
-	execute(t, s, "TRUNCATE app.tenure_meta")
-	if err := CreateSchema(t.Context(), s, cfg); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		cfg := testConfig()
+		s := fakeSession(t, 3, cfg)
+		if err := CreateSchema(t.Context(), s, cfg); err != nil {
+			t.Fatal(err)
+		}
+		execute(t, s, "DROP TABLE app.tenure_ownership")
+		for range 2 {
+			wantFaults(t, CreateSchema(t.Context(), s, cfg), "table app.tenure_ownership: it does not exist, though the keyspace was set up before; "+
+				"its tokens are lost and would start again from 1; set TokenFloor above the highest token of any fenced table, or restore it")
+		}
+		cfg.TokenFloor = 1000
+		if err := CreateSchema(t.Context(), s, cfg); err != nil {
+			t.Fatal(err)
+		}
+		// Where the other tables are missing, or nothing was agreed on yet, it goes on.
+		cfg.TokenFloor = 0
+		execute(t, s, "DROP TABLE app.tenure_session")
+		if err := CreateSchema(t.Context(), s, cfg); err != nil {
+			t.Fatal(err)
+		}
+		execute(t, s, "DROP TABLE app.tenure_ownership")
+		execute(t, s, "TRUNCATE app.tenure_meta")
+		if err := CreateSchema(t.Context(), s, cfg); err != nil {
+			t.Fatal(err)
+		}
+	})
 }
 
 // CreateSchema does not look at Timing: a wrong one is for New to refuse, by its name.
 func TestCreateSchemaUnderAnyTiming(t *testing.T) {
-	cfg := testConfig()
-	s := fakeSession(t, 3, cfg)
-	cfg.Timing.TTL = 15 // of nothing
-	if err := CreateSchema(t.Context(), s, cfg); err != nil {
-		t.Error(err)
-	}
-	_, err := New(t.Context(), s, cfg)
-	wantFaults(t, err, "Timing.TTL is 15ns")
+	testutil.Bubble(t, func(t *testing.T) {
+		cfg := testConfig()
+		s := fakeSession(t, 3, cfg)
+		cfg.Timing.TTL = 15 // of nothing
+		if err := CreateSchema(t.Context(), s, cfg); err != nil {
+			t.Error(err)
+		}
+		_, err := New(t.Context(), s, cfg)
+		wantFaults(t, err, "Timing.TTL is 15ns")
+	})
 }
 
 // Many create the schema for the first time at once: none takes the tables of
 // another, half made, for lost ones.
 func TestCreateSchemaAtOnce(t *testing.T) {
-	cfg := testConfig()
-	s := fakeSession(t, 3, cfg)
-	var wg sync.WaitGroup
-	errs := make([]error, 8)
-	for i := range errs {
-		wg.Go(func() { errs[i] = CreateSchema(t.Context(), s, cfg) })
-	}
-	wg.Wait()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		cfg := testConfig()
+		s := fakeSession(t, 3, cfg)
+		var wg sync.WaitGroup
+		errs := make([]error, 8)
+		for i := range errs {
+			wg.Go(func() { errs[i] = CreateSchema(t.Context(), s, cfg) })
+		}
+		wg.Wait()
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+	})
 }
 
 // A look that began before another process made everything sees the row of the
 // meta table, and no table of tokens.
 func TestCheckTokensLooksAgain(t *testing.T) {
-	cfg := testConfig().withDefaults()
-	c := cqlfake.Start(t, cqlfake.Options{Nodes: 3})
-	s := session(t, c, cfg)
-	if err := CreateSchema(t.Context(), s, cfg); err != nil {
-		t.Fatal(err)
-	}
-	// A server lists a table a moment before it can read it.
-	early := c.Inject(cqlfake.Fault{Table: "app.tenure_meta", Times: 2, Err: &cqlfake.Error{
-		Code: gocql.ErrCodeInvalid, Message: "table tenure_meta does not exist"}})
-	old := clusterInfo{keyspace: sysschema.Keyspace{Found: true}, tables: map[string]sysschema.Table{MetaTable: {}}}
-	if err := newAdmin(s, cfg).checkTokensNotLost(t.Context(), old, OwnershipTable, metaID); err != nil {
-		t.Errorf("%v; want the table to be found", err)
-	}
-	if early.Hits() != 2 {
-		t.Errorf("the server refused %d reads, want 2", early.Hits())
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		cfg := testConfig().withDefaults()
+		c := cqlfake.Start(t, cqlfake.Options{Nodes: 3})
+		s := session(t, c, cfg)
+		if err := CreateSchema(t.Context(), s, cfg); err != nil {
+			t.Fatal(err)
+		}
+		// A server lists a table a moment before it can read it.
+		early := c.Inject(cqlfake.Fault{Table: "app.tenure_meta", Times: 2, Err: &cqlfake.Error{
+			Code: gocql.ErrCodeInvalid, Message: "table tenure_meta does not exist"}})
+		old := clusterInfo{keyspace: sysschema.Keyspace{Found: true}, tables: map[string]sysschema.Table{MetaTable: {}}}
+		if err := newAdmin(s, cfg).checkTokensNotLost(t.Context(), old, OwnershipTable, metaID); err != nil {
+			t.Errorf("%v; want the table to be found", err)
+		}
+		if early.Hits() != 2 {
+			t.Errorf("the server refused %d reads, want 2", early.Hits())
+		}
+	})
 }
 
 // A replica that has not heard of a new table yet is waited for, but not for ever.
@@ -113,17 +122,19 @@ func TestReplicaBehindTheSchema(t *testing.T) {
 
 // The keyspace is made when its replication fits the nodes, and not before.
 func TestCreateSchemaReplication(t *testing.T) {
-	cfg := testConfig()
-	s := fakeSession(t, 2, cfg)
-	wantFaults(t, CreateSchema(t.Context(), s, cfg), `Replication is "datacenter1": 3: it must be at most 2, the number of nodes there; lower it, or add nodes first`)
-	wantFaults(t, CreateSchema(t.Context(), fakeSession(t, 1, cfg), cfg), "use 1 and set AllowSingleReplica in the Config of every process")
-	cfg.Replication = map[string]int{"datacenter1": 2, "elsewhere": 1}
-	wantFaults(t, CreateSchema(t.Context(), s, cfg), `Replication is "elsewhere": 1: it must name data centres that have nodes; use datacenter1`)
-	_, err := New(t.Context(), s, cfg)
-	wantFaults(t, err, "keyspace app: it does not exist") // nothing is half done
-	if err := checker(func(c *Config) { c.Replication = cfg.Replication }).checkReplication(nil); err != nil {
-		t.Errorf("%v, with no node known", err)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		cfg := testConfig()
+		s := fakeSession(t, 2, cfg)
+		wantFaults(t, CreateSchema(t.Context(), s, cfg), `Replication is "datacenter1": 3: it must be at most 2, the number of nodes there; lower it, or add nodes first`)
+		wantFaults(t, CreateSchema(t.Context(), fakeSession(t, 1, cfg), cfg), "use 1 and set AllowSingleReplica in the Config of every process")
+		cfg.Replication = map[string]int{"datacenter1": 2, "elsewhere": 1}
+		wantFaults(t, CreateSchema(t.Context(), s, cfg), `Replication is "elsewhere": 1: it must name data centres that have nodes; use datacenter1`)
+		_, err := New(t.Context(), s, cfg)
+		wantFaults(t, err, "keyspace app: it does not exist") // nothing is half done
+		if err := checker(func(c *Config) { c.Replication = cfg.Replication }).checkReplication(nil); err != nil {
+			t.Errorf("%v, with no node known", err)
+		}
+	})
 }
 
 func TestCreateSchemaWaitsForALaggingCoordinator(t *testing.T) {

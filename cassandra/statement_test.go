@@ -13,6 +13,7 @@ import (
 	"github.com/scylladb/gocqlx/v2"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -211,47 +212,48 @@ func TestOneRowTwiceInACall(t *testing.T) {
 
 // Bad input of a fence is ErrInvalid, whoever notices it, and changes nothing.
 func TestFenceInput(t *testing.T) {
-	cfg := testConfig()
-	s := fakeSession(t, 3, cfg)
-	_, err := NewFence(t.Context(), s, FenceConfig{Keyspace: "app", Table: "ledger"})
-	wantFaults(t, err, "keyspace app is missing: it must exist")
-	if err := CreateSchema(t.Context(), s, cfg); err != nil {
-		t.Fatal(err)
-	}
-	_, err = NewFence(t.Context(), s, FenceConfig{Keyspace: "app", Table: "ledger"})
-	wantFaults(t, err, "table app.ledger is missing: it must exist")
-	execute(t, s, "CREATE TABLE app.ledger (id text, k int, v text, PRIMARY KEY (id, k))")
-	execute(t, s, AddColumns("app", "ledger"))
-	f, err := NewFence(t.Context(), s, FenceConfig{Keyspace: "app", Table: "ledger"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	stamp := fence.Stamp{Resource: "r", Owner: "o", Token: 1}
-	_, err = f.TakeOverAs(t.Context(), stamp, "")
-	wantFaults(t, err, "id is empty: it must not be empty")
-	_, err = f.TakeOverAs(t.Context(), stamp)
-	wantFaults(t, err, "must have 1 value: id")
-	_, err = f.TakeOverAs(t.Context(), stamp, 5.5)
-	wantFaults(t, err, "id is 5.5")
-	w, err := f.TakeOverAs(t.Context(), stamp, "a")
-	if err != nil {
-		t.Fatal(err)
-	}
-	const insert = "INSERT INTO app.ledger (id, k, v) VALUES (?, ?, ?)"
-	for name, c := range map[string]struct {
-		s    Statement
-		want string
-	}{
-		"missing table":     {CQL("INSERT INTO app.other (id, k) VALUES ('a', 1)"), "table is app.other: it must be app.ledger"},
-		"missing keyspace":  {CQL("INSERT INTO nowhere.ledger (id, k) VALUES ('a', 1)"), "table is nowhere.ledger: it must be app.ledger"},
-		"syntax":            {CQL("INSERT INTO app.ledger (id, k VALUES (1)"), "statement 1"},
-		"unknown column":    {CQL("UPDATE app.ledger SET w = ? WHERE id = ? AND k = ?", "x", "a", 1), "w"},
-		"another partition": {CQL(insert, "b", 1, "x"), "partition"},
-		"wrong type":        {CQL(insert, "a", "one", "x"), "value of k"},
-		"too few values":    {CQL(insert, "a"), "statement 1: it has 3 markers and got 1 value; give one value for each marker"},
-		"failed binding":    {Statement{err: errors.New("no field v")}, "no field v"},
-	} {
-		t.Run(name, func(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		cfg := testConfig()
+		s := fakeSession(t, 3, cfg)
+		_, err := NewFence(t.Context(), s, FenceConfig{Keyspace: "app", Table: "ledger"})
+		wantFaults(t, err, "keyspace app is missing: it must exist")
+		if err := CreateSchema(t.Context(), s, cfg); err != nil {
+			t.Fatal(err)
+		}
+		_, err = NewFence(t.Context(), s, FenceConfig{Keyspace: "app", Table: "ledger"})
+		wantFaults(t, err, "table app.ledger is missing: it must exist")
+		execute(t, s, "CREATE TABLE app.ledger (id text, k int, v text, PRIMARY KEY (id, k))")
+		execute(t, s, AddColumns("app", "ledger"))
+		f, err := NewFence(t.Context(), s, FenceConfig{Keyspace: "app", Table: "ledger"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		stamp := fence.Stamp{Resource: "r", Owner: "o", Token: 1}
+		_, err = f.TakeOverAs(t.Context(), stamp, "")
+		wantFaults(t, err, "id is empty: it must not be empty")
+		_, err = f.TakeOverAs(t.Context(), stamp)
+		wantFaults(t, err, "must have 1 value: id")
+		_, err = f.TakeOverAs(t.Context(), stamp, 5.5)
+		wantFaults(t, err, "id is 5.5")
+		w, err := f.TakeOverAs(t.Context(), stamp, "a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		const insert = "INSERT INTO app.ledger (id, k, v) VALUES (?, ?, ?)"
+		for name, c := range map[string]struct {
+			s    Statement
+			want string
+		}{
+			"missing table":     {CQL("INSERT INTO app.other (id, k) VALUES ('a', 1)"), "table is app.other: it must be app.ledger"},
+			"missing keyspace":  {CQL("INSERT INTO nowhere.ledger (id, k) VALUES ('a', 1)"), "table is nowhere.ledger: it must be app.ledger"},
+			"syntax":            {CQL("INSERT INTO app.ledger (id, k VALUES (1)"), "statement 1"},
+			"unknown column":    {CQL("UPDATE app.ledger SET w = ? WHERE id = ? AND k = ?", "x", "a", 1), "w"},
+			"another partition": {CQL(insert, "b", 1, "x"), "partition"},
+			"wrong type":        {CQL(insert, "a", "one", "x"), "value of k"},
+			"too few values":    {CQL(insert, "a"), "statement 1: it has 3 markers and got 1 value; give one value for each marker"},
+			"failed binding":    {Statement{err: errors.New("no field v")}, "no field v"},
+		} {
+			t.Log(name)
 			v, err := w.Write(t.Context(), c.s)
 			if v != fence.NotApplied {
 				t.Errorf("verdict %v", v)
@@ -260,11 +262,11 @@ func TestFenceInput(t *testing.T) {
 			if strings.Contains(err.Error(), "CreateSchema") {
 				t.Errorf("%v; CreateSchema does not help", err)
 			}
-		})
-	}
-	if v, err := w.Write(t.Context(), CQL(insert, "a", 1, "x")); v != fence.Accepted {
-		t.Fatalf("%v, %v; want the writer to go on", v, err)
-	}
+		}
+		if v, err := w.Write(t.Context(), CQL(insert, "a", 1, "x")); v != fence.Accepted {
+			t.Fatalf("%v, %v; want the writer to go on", v, err)
+		}
+	})
 }
 
 func TestClusteringKeyLimit(t *testing.T) {

@@ -44,11 +44,10 @@ func withDenied(t *testing.T, denied []kfake.ACL, test func(*securedFixture)) {
 		acls = append(acls, kfake.ACL{Resource: kind, Name: "*", Pattern: kmsg.ACLResourcePatternTypeLiteral, Operation: kmsg.ACLOperationAll, Allow: true})
 	}
 	synctest.Test(t, func(t *testing.T) {
-		var network kfake.VirtualNetwork
 		s := &securedFixture{T: t}
-		s.cluster, s.opts = fakeBrokers(t, 3, kfake.Ports(9001, 9002, 9003), kfake.ListenFn(network.Listen), kfake.SeedTopics(1, "a", "b", "dead", "out"),
+		s.cluster, s.opts = fakeBrokers(t, 3, kfake.SeedTopics(1, "a", "b", "dead", "out"),
 			kfake.EnableSASL(), kfake.EnableACLs(), kfake.Superuser("PLAIN", "admin", "admin"), kfake.User("PLAIN", "user", "user", acls...))
-		s.opts = slices.Clip(append(s.opts, kgo.Dialer(network.DialContext), kgo.DisableClientMetrics(), kgo.DefaultProduceTopic("out")))
+		s.opts = slices.Clip(append(s.opts, kgo.DefaultProduceTopic("out")))
 		s.cfg = Config{Group: "g", Topics: []string{"a", "b"}, Owner: "o", Hooks: ownership.Hooks{&s.reported}}
 		testutil.Must(t, CreateClaimsTopic(t.Context(), s.cfg, s.login("admin")...))
 		if slices.Contains(denied, denyGroup) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"os"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -16,25 +17,28 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka/internal/membership"
 	"github.com/tenure-go/tenure/ownership"
 )
 
 func TestClaimsTopicOfAnotherKind(t *testing.T) {
-	_, opts := fakeBrokers(t, 3)
-	ctx := testContext(t)
-	unclean, isr := "true", "1"
-	if _, err := admin(t, opts).CreateTopic(ctx, 2, 1, map[string]*string{uncleanEnabled: &unclean, minInSync: &isr}, "payments-claims"); err != nil {
-		t.Fatal(err)
-	}
-	for name, err := range map[string]error{
-		"Create": CreateClaimsTopic(ctx, validConfig(), opts...),
-		"Check":  Check(ctx, validConfig(), opts...),
-	} {
-		t.Log(name)
-		wantFaults(t, err, "topic payments-claims: partitions is 2: it must be 1", `cleanup.policy is "delete": it must be "compact"`,
-			`unclean.leader.election.enable is "true"`, "replicas is 1: it must be at least 3", "min.insync.replicas is 1: it must be at least 2")
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		_, opts := fakeBrokers(t, 3)
+		ctx := testContext(t)
+		unclean, isr := "true", "1"
+		if _, err := admin(t, opts).CreateTopic(ctx, 2, 1, map[string]*string{uncleanEnabled: &unclean, minInSync: &isr}, "payments-claims"); err != nil {
+			t.Fatal(err)
+		}
+		for name, err := range map[string]error{
+			"Create": CreateClaimsTopic(ctx, validConfig(), opts...),
+			"Check":  Check(ctx, validConfig(), opts...),
+		} {
+			t.Log(name)
+			wantFaults(t, err, "topic payments-claims: partitions is 2: it must be 1", `cleanup.policy is "delete": it must be "compact"`,
+				`unclean.leader.election.enable is "true"`, "replicas is 1: it must be at least 3", "min.insync.replicas is 1: it must be at least 2")
+		}
+	})
 }
 
 func TestTopicFaults(t *testing.T) {
@@ -100,25 +104,31 @@ func TestBrokerFaults(t *testing.T) {
 }
 
 func TestCheckNamesFaultsOfEveryKind(t *testing.T) {
-	_, opts := fakeBrokers(t, 3)
-	cfg := validConfig()
-	cfg.Timing.TTL = 3 * time.Second // kfake allows 6 s and more
-	cfg.Topics = append(cfg.Topics, "a b")
-	wantFaults(t, Check(testContext(t), cfg, append(opts, kgo.InstanceID("i"))...), `Topics[1] is "a b"`, "option kgo.InstanceID is set")
-	cfg.Topics = []string{"payments", "paymnets"}
-	wantFaults(t, Check(testContext(t), cfg, opts...), "topic payments-claims is missing", "topic paymnets is missing: it must exist", "on broker 0", "on broker 1", "on broker 2")
+	testutil.Bubble(t, func(t *testing.T) {
+		_, opts := fakeBrokers(t, 3)
+		cfg := validConfig()
+		cfg.Timing.TTL = 3 * time.Second // kfake allows 6 s and more
+		cfg.Topics = append(cfg.Topics, "a b")
+		wantFaults(t, Check(testContext(t), cfg, append(opts, kgo.InstanceID("i"))...), `Topics[1] is "a b"`, "option kgo.InstanceID is set")
+		cfg.Topics = []string{"payments", "paymnets"}
+		wantFaults(t, Check(testContext(t), cfg, opts...), "topic payments-claims is missing", "topic paymnets is missing: it must exist", "on broker 0", "on broker 1", "on broker 2")
+	})
 }
 
 func TestUnreachableBrokers(t *testing.T) {
-	c, opts := fakeBrokers(t, 1)
-	c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-	defer cancel()
-	for _, err := range []error{Check(ctx, validConfig(), opts...), CreateClaimsTopic(ctx, validConfig(), opts...)} {
-		if err == nil || errors.Is(err, ownership.ErrInvalid) || !strings.Contains(err.Error(), "check that Kafka is up") {
-			t.Errorf("%v", err)
+	testutil.Bubble(t, func(t *testing.T) {
+		refuse := func(_ context.Context, network, _ string) (net.Conn, error) {
+			return nil, &net.OpError{Op: "dial", Net: network, Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}
 		}
-	}
+		opts := []kgo.Opt{kgo.SeedBrokers("localhost:9001"), kgo.Dialer(refuse)}
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		defer cancel()
+		for _, err := range []error{Check(ctx, validConfig(), opts...), CreateClaimsTopic(ctx, validConfig(), opts...)} {
+			if err == nil || errors.Is(err, ownership.ErrInvalid) || !strings.Contains(err.Error(), "check that Kafka is up") {
+				t.Errorf("%v", err)
+			}
+		}
+	})
 }
 
 // A process starts while one of the brokers refuses connections, or is silent; and while

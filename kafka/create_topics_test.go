@@ -20,58 +20,64 @@ import (
 )
 
 func TestCreateClaimsTopic(t *testing.T) {
-	_, opts := fakeBrokers(t, 3)
-	ctx := testContext(t)
-	// Processes that start at once.
-	var all sync.WaitGroup
-	for range 8 {
-		all.Go(func() {
-			if err := CreateClaimsTopic(ctx, validConfig(), opts...); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	all.Wait()
-	a := admin(t, opts)
-	detail, _, err := kclient.DescribeTopic(ctx, a, "payments-claims")
-	if err != nil || len(detail.Partitions) != 1 || len(detail.Partitions[0].Replicas) != 3 {
-		t.Fatalf("%+v, %v", detail, err)
-	}
-	configs, err := a.DescribeTopicConfigs(ctx, "payments-claims")
-	if err != nil {
-		t.Fatal(err)
-	}
-	is := settingsOf(configs[0].Configs)
-	if is[cleanupPolicy] != "compact" || is[minInSync] != "2" || is[uncleanEnabled] != "false" {
-		t.Errorf("created with %v", is)
-	}
-	if err := Check(ctx, validConfig(), opts...); err != nil {
-		t.Error(err)
-	}
-	for replicas := 1; replicas <= 2; replicas++ { // what it creates it accepts
-		cfg := validConfig()
-		cfg.ClaimsTopic, cfg.Replicas, cfg.AllowSingleReplica = fmt.Sprint("claims-", replicas), replicas, true
-		if err := CreateClaimsTopic(ctx, cfg, opts...); err != nil {
+	testutil.Bubble(t, func(t *testing.T) {
+		_, opts := fakeBrokers(t, 3)
+		ctx := testContext(t)
+		// Processes that start at once.
+		var all sync.WaitGroup
+		for range 8 {
+			all.Go(func() {
+				if err := CreateClaimsTopic(ctx, validConfig(), opts...); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		all.Wait()
+		a := admin(t, opts)
+		detail, _, err := kclient.DescribeTopic(ctx, a, "payments-claims")
+		if err != nil || len(detail.Partitions) != 1 || len(detail.Partitions[0].Replicas) != 3 {
+			t.Fatalf("%+v, %v", detail, err)
+		}
+		configs, err := a.DescribeTopicConfigs(ctx, "payments-claims")
+		if err != nil {
+			t.Fatal(err)
+		}
+		is := settingsOf(configs[0].Configs)
+		if is[cleanupPolicy] != "compact" || is[minInSync] != "2" || is[uncleanEnabled] != "false" {
+			t.Errorf("created with %v", is)
+		}
+		if err := Check(ctx, validConfig(), opts...); err != nil {
 			t.Error(err)
 		}
-	}
+		for replicas := 1; replicas <= 2; replicas++ { // what it creates it accepts
+			cfg := validConfig()
+			cfg.ClaimsTopic, cfg.Replicas, cfg.AllowSingleReplica = fmt.Sprint("claims-", replicas), replicas, true
+			if err := CreateClaimsTopic(ctx, cfg, opts...); err != nil {
+				t.Error(err)
+			}
+		}
+	})
 }
 
 func TestCreateWithLostAnswer(t *testing.T) {
-	c, opts := fakeBrokers(t, 3)
-	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Err: kerr.RequestTimedOut})
-	if err := CreateClaimsTopic(testContext(t), validConfig(), opts...); err != nil {
-		t.Error(err)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		c, opts := fakeBrokers(t, 3)
+		c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Err: kerr.RequestTimedOut})
+		if err := CreateClaimsTopic(testContext(t), validConfig(), opts...); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // Brokers hear of a topic one after the other.
 func TestCreateWhereABrokerLags(t *testing.T) {
-	c, opts := fakeBrokers(t, 3)
-	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeConfigs}, Err: kerr.UnknownTopicOrPartition, Count: 2})
-	if err := CreateClaimsTopic(testContext(t), validConfig(), opts...); err != nil {
-		t.Error(err)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		c, opts := fakeBrokers(t, 3)
+		c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeConfigs}, Err: kerr.UnknownTopicOrPartition, Count: 2})
+		if err := CreateClaimsTopic(testContext(t), validConfig(), opts...); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestEveryBrokerKnowsACreatedTopic(t *testing.T) {
@@ -93,30 +99,36 @@ func TestEveryBrokerKnowsACreatedTopic(t *testing.T) {
 }
 
 func TestNoPermission(t *testing.T) {
-	c, opts := fakeBrokers(t, 3)
-	h := c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Err: kerr.TopicAuthorizationFailed, Count: -1})
-	err := CreateClaimsTopic(testContext(t), validConfig(), opts...)
-	if !errors.Is(err, kerr.TopicAuthorizationFailed) || !strings.Contains(err.Error(), "grant the ACL") {
-		t.Errorf("%v", err)
-	}
-	h.Remove()
+	testutil.Bubble(t, func(t *testing.T) {
+		c, opts := fakeBrokers(t, 3)
+		h := c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Err: kerr.TopicAuthorizationFailed, Count: -1})
+		err := CreateClaimsTopic(testContext(t), validConfig(), opts...)
+		if !errors.Is(err, kerr.TopicAuthorizationFailed) || !strings.Contains(err.Error(), "grant the ACL") {
+			t.Errorf("%v", err)
+		}
+		h.Remove()
+	})
 }
 
 func TestTooFewBrokers(t *testing.T) {
-	c, opts := fakeBrokers(t, 1)
-	// kfake creates it all the same; brokers do not.
-	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Err: kerr.InvalidReplicationFactor, Count: -1})
-	wantFaults(t, CreateClaimsTopic(testContext(t), validConfig(), opts...), "Replicas is 3: it must be at most the number of brokers; "+
-		"add brokers, or, for development, leave Replicas 0 and set AllowSingleReplica in the Config of every process")
+	testutil.Bubble(t, func(t *testing.T) {
+		c, opts := fakeBrokers(t, 1)
+		// kfake creates it all the same; brokers do not.
+		c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Err: kerr.InvalidReplicationFactor, Count: -1})
+		wantFaults(t, CreateClaimsTopic(testContext(t), validConfig(), opts...), "Replicas is 3: it must be at most the number of brokers; "+
+			"add brokers, or, for development, leave Replicas 0 and set AllowSingleReplica in the Config of every process")
+	})
 }
 
 // Kafka 4.1 rejects a request for 10,000 partitions in the same way.
 func TestCreateLargestSlotsTopic(t *testing.T) {
-	c, opts := fakeBrokers(t, 3)
-	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Err: kerr.PolicyViolation, Count: -1, When: func(r kmsg.Request) bool {
-		return r.(*kmsg.CreateTopicsRequest).Topics[0].NumPartitions >= 10_000
-	}})
-	if err := CreateSlotsTopic(testContext(t), Config{Group: "g", Slots: maxSlots}, opts...); err != nil {
-		t.Error(err)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		c, opts := fakeBrokers(t, 3)
+		c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.CreateTopics}, Err: kerr.PolicyViolation, Count: -1, When: func(r kmsg.Request) bool {
+			return r.(*kmsg.CreateTopicsRequest).Topics[0].NumPartitions >= 10_000
+		}})
+		if err := CreateSlotsTopic(testContext(t), Config{Group: "g", Slots: maxSlots}, opts...); err != nil {
+			t.Error(err)
+		}
+	})
 }

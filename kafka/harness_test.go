@@ -351,16 +351,19 @@ func (l *link) isDead() bool {
 	return l.dead || l.deaf
 }
 
-// fakeBrokers starts kfake. It is more lenient than brokers: it has no in-sync
+// fakeBrokers starts kfake without sockets, for a bubble. It is more lenient than brokers: it has no in-sync
 // replicas, no unclean elections, keeps no setting of them, and loses no tail.
 func fakeBrokers(t *testing.T, brokers int, opts ...kfake.Opt) (*kfake.Cluster, []kgo.Opt) {
 	t.Helper()
-	c, err := kfake.NewCluster(append([]kfake.Opt{kfake.NumBrokers(brokers), kfake.SeedTopics(1, "payments")}, opts...)...)
+	var network kfake.VirtualNetwork
+	ports := []int{9001, 9002, 9003}[:brokers]
+	defaults := []kfake.Opt{kfake.Ports(ports...), kfake.ListenFn(network.Listen), kfake.SeedTopics(1, "payments")}
+	c, err := kfake.NewCluster(append(defaults, opts...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	return c, []kgo.Opt{kgo.SeedBrokers(c.ListenAddrs()...)}
+	return c, []kgo.Opt{kgo.SeedBrokers(c.ListenAddrs()...), kgo.Dialer(network.DialContext), kgo.DisableClientMetrics()}
 }
 
 func testContext(t *testing.T) context.Context {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -29,40 +30,46 @@ func refuseSettings(c *kfake.Cluster, code *kerr.Error, refused func(name, value
 }
 
 func TestClaimsTopicKeepsTheAcceptedSettings(t *testing.T) {
-	for _, code := range []*kerr.Error{kerr.PolicyViolation, kerr.InvalidConfig, kerr.InvalidRequest, kerr.UnknownServerError} {
-		c, opts := fakeBrokers(t, 3)
-		refuseSettings(c, code, func(name, value string) bool { return name == "segment.ms" || value == "16777216" })
-		if err := CreateClaimsTopic(testContext(t), Config{Group: "g"}, opts...); err != nil {
-			t.Fatal(err)
+	testutil.Bubble(t, func(t *testing.T) {
+		for _, code := range []*kerr.Error{kerr.PolicyViolation, kerr.InvalidConfig, kerr.InvalidRequest, kerr.UnknownServerError} {
+			c, opts := fakeBrokers(t, 3)
+			refuseSettings(c, code, func(name, value string) bool { return name == "segment.ms" || value == "16777216" })
+			if err := CreateClaimsTopic(testContext(t), Config{Group: "g"}, opts...); err != nil {
+				t.Fatal(err)
+			}
+			is, err := describeSettings(testContext(t), admin(t, opts), "g-claims")
+			if err != nil || is[segmentBytes] != "67108864" || is["delete.retention.ms"] != "600000" || is[minInSync] != "2" {
+				t.Errorf("%s: created with %v, %v", code.Message, is, err)
+			}
 		}
-		is, err := describeSettings(testContext(t), admin(t, opts), "g-claims")
-		if err != nil || is[segmentBytes] != "67108864" || is["delete.retention.ms"] != "600000" || is[minInSync] != "2" {
-			t.Errorf("%s: created with %v, %v", code.Message, is, err)
-		}
-	}
+	})
 }
 
 func TestClaimsTopicIsNeverCreatedWithoutCompaction(t *testing.T) {
-	c, opts := fakeBrokers(t, 3)
-	refuseSettings(c, kerr.PolicyViolation, func(name, _ string) bool { return name == cleanupPolicy })
-	err := CreateClaimsTopic(testContext(t), Config{Group: "g"}, opts...)
-	if !errors.Is(err, kerr.PolicyViolation) || !strings.Contains(err.Error(), "we forbid cleanup.policy") {
-		t.Errorf("got %v", err)
-	}
-	if topicExists(testContext(t), admin(t, opts), "g-claims") {
-		t.Error("the topic was created")
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		c, opts := fakeBrokers(t, 3)
+		refuseSettings(c, kerr.PolicyViolation, func(name, _ string) bool { return name == cleanupPolicy })
+		err := CreateClaimsTopic(testContext(t), Config{Group: "g"}, opts...)
+		if !errors.Is(err, kerr.PolicyViolation) || !strings.Contains(err.Error(), "we forbid cleanup.policy") {
+			t.Errorf("got %v", err)
+		}
+		if topicExists(testContext(t), admin(t, opts), "g-claims") {
+			t.Error("the topic was created")
+		}
+	})
 }
 
 func TestTopicThatAPolicyMakesUnsafeIsRefused(t *testing.T) {
-	c, opts := fakeBrokers(t, 3)
-	refuseSettings(c, kerr.PolicyViolation, func(name, _ string) bool { return name == minInSync })
-	for _, want := range []string{"we forbid min.insync.replicas", "min.insync.replicas is 1"} { // The second start finds the topic.
-		_, err := Open(testContext(t), Config{Group: "g", Owner: "a"}, opts...)
-		if !errors.Is(err, ownership.ErrInvalid) || !strings.Contains(err.Error(), want) {
-			t.Errorf("got %v, want %q", err, want)
+	testutil.Bubble(t, func(t *testing.T) {
+		c, opts := fakeBrokers(t, 3)
+		refuseSettings(c, kerr.PolicyViolation, func(name, _ string) bool { return name == minInSync })
+		for _, want := range []string{"we forbid min.insync.replicas", "min.insync.replicas is 1"} { // The second start finds the topic.
+			_, err := Open(testContext(t), Config{Group: "g", Owner: "a"}, opts...)
+			if !errors.Is(err, ownership.ErrInvalid) || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want %q", err, want)
+			}
 		}
-	}
+	})
 }
 
 func TestLimitOnGroupsIsExplained(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/testutil"
@@ -181,12 +182,14 @@ func TestFrozenProcessKeepsItsFile(t *testing.T) {
 }
 
 func TestStartWaitsForAReader(t *testing.T) {
-	path, _ := crashed(t)
-	reader, err := os.Open(path)
-	testutil.Must(t, err)
-	testutil.Must(t, lockShared(reader))
-	time.AfterFunc(20*time.Millisecond, func() { reader.Close() })
-	new(client).start(t, path).Close(true)
+	synctest.Test(t, func(t *testing.T) {
+		path, _ := crashed(t)
+		reader, err := os.Open(path)
+		testutil.Must(t, err)
+		testutil.Must(t, lockShared(reader))
+		time.AfterFunc(20*time.Millisecond, func() { reader.Close() })
+		new(client).start(t, path).Close(true)
+	})
 }
 
 // wantNoProof also checks that the process warns once, and that its own record is valid.

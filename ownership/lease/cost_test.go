@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tenure-go/tenure/ownership"
@@ -136,35 +137,37 @@ func TestMemoryOfAThousandTenures(t *testing.T) {
 	const n, limit = 1000, 4 << 10
 	for name, opts := range stores {
 		t.Run(name, func(t *testing.T) {
-			own, err := memory.New("p", func(c *lease.Config) { c.Store = heapless{memory.NewStore(opts)} })
-			if err != nil {
-				t.Fatal(err)
-			}
-			names := numbered("r", n)
-			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-			defer cancel()
-			before := heap()
-			tenures, err := own.TryAcquireMany(ctx, names)
-			if err != nil || len(tenures) != n {
-				t.Fatal(len(tenures), err)
-			}
-			for _, tenure := range tenures {
-				_ = tenure.Context() // as work would ask for
-			}
-			each := (heap() - before) / n
-			t.Logf("%d bytes for each tenure", each)
-			if each > limit {
-				t.Errorf("%d bytes for each tenure, want at most %d", each, limit)
-			}
-			for _, tenure := range tenures {
-				if err := tenure.Release(ctx); err != nil {
+			synctest.Test(t, func(t *testing.T) {
+				own, err := memory.New("p", func(c *lease.Config) { c.Store = heapless{memory.NewStore(opts)} })
+				if err != nil {
 					t.Fatal(err)
 				}
-			}
-			if err := own.Close(ctx); err != nil {
-				t.Error(err)
-			}
-			runtime.KeepAlive(own)
+				names := numbered("r", n)
+				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+				defer cancel()
+				before := heap()
+				tenures, err := own.TryAcquireMany(ctx, names)
+				if err != nil || len(tenures) != n {
+					t.Fatal(len(tenures), err)
+				}
+				for _, tenure := range tenures {
+					_ = tenure.Context() // as work would ask for
+				}
+				each := (heap() - before) / n
+				t.Logf("%d bytes for each tenure", each)
+				if each > limit {
+					t.Errorf("%d bytes for each tenure, want at most %d", each, limit)
+				}
+				for _, tenure := range tenures {
+					if err := tenure.Release(ctx); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if err := own.Close(ctx); err != nil {
+					t.Error(err)
+				}
+				runtime.KeepAlive(own)
+			})
 		})
 	}
 }

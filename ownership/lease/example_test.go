@@ -55,7 +55,7 @@ func ExampleOwnership_TryAcquireMany() {
 func ExampleOwnership_Revoke() {
 	ctx := context.Background()
 	store := memory.NewStore(memory.StoreOptions{})
-	timing := ownership.Timing{TTL: 2 * time.Second} // renewed every 500 ms
+	timing := ownership.Timing{TTL: time.Minute, RenewEvery: 500 * time.Millisecond}
 	worker, err := lease.New(lease.Config{Store: store, Owner: "worker", Timing: timing})
 	if err != nil {
 		log.Fatal(err)

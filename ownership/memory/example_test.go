@@ -41,7 +41,8 @@ func ExampleNew() {
 // takes the resource, then the rival leaves.
 func ExampleControl() {
 	own, control, err := memory.NewControlled("worker-1", func(c *lease.Config) {
-		c.Timing.TTL = 4 * time.Second // renewed every second
+		c.Timing.TTL = time.Minute
+		c.Timing.RenewEvery = time.Second
 	})
 	if err != nil {
 		fmt.Println(err)

@@ -23,7 +23,8 @@ import (
 
 // refusingBroker returns the options of a user whose logins fail while refusals is positive. Each failure decrements it.
 func refusingBroker(t *testing.T, refusals *atomic.Int64) []kgo.Opt {
-	fake, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.EnableSASL(), kfake.Superuser("PLAIN", "app", "secret"))
+	var network kfake.VirtualNetwork
+	fake, err := kfake.NewCluster(kfake.Ports(9001), kfake.ListenFn(network.Listen), kfake.EnableSASL(), kfake.Superuser("PLAIN", "app", "secret"))
 	testutil.Must(t, err)
 	t.Cleanup(fake.Close)
 	fake.ControlKey(kmsg.SASLAuthenticate.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -35,7 +36,8 @@ func refusingBroker(t *testing.T, refusals *atomic.Int64) []kgo.Opt {
 		resp.ErrorCode = kerr.SaslAuthenticationFailed.Code
 		return resp, nil, true
 	})
-	return kclient.ShareBrokers([]kgo.Opt{kgo.SeedBrokers(fake.ListenAddrs()...), kgo.SASL(plain.Auth{User: "app", Pass: "secret"}.AsMechanism())})
+	login := plain.Auth{User: "app", Pass: "secret"}.AsMechanism()
+	return kclient.ShareBrokers([]kgo.Opt{kgo.SeedBrokers(fake.ListenAddrs()...), kgo.Dialer(network.DialContext), kgo.SASL(login)})
 }
 
 func outageClient(t *testing.T, opts []kgo.Opt) *kgo.Client {
@@ -48,14 +50,16 @@ func outageClient(t *testing.T, opts []kgo.Opt) *kgo.Client {
 }
 
 func TestRefusedLoginIsRetried(t *testing.T) {
-	var refusals atomic.Int64
-	refusals.Store(4)
-	opts := refusingBroker(t, &refusals)
-	_, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), outageClient(t, opts))
-	testutil.Must(t, err)
-	if kclient.IsRefused(context.DeadlineExceeded, opts) {
-		t.Error("a refusal is remembered after a successful login")
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		var refusals atomic.Int64
+		refusals.Store(4)
+		opts := refusingBroker(t, &refusals)
+		_, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), outageClient(t, opts))
+		testutil.Must(t, err)
+		if kclient.IsRefused(context.DeadlineExceeded, opts) {
+			t.Error("a refusal is remembered after a successful login")
+		}
+	})
 }
 
 type lastTrouble struct{ err error }
@@ -63,28 +67,30 @@ type lastTrouble struct{ err error }
 func (l *lastTrouble) OnTrouble(e ownership.TroubleEvent) { l.err = e.Err }
 
 func TestTimeoutNamesTheRefusedLogin(t *testing.T) {
-	var refusals atomic.Int64
-	refusals.Store(1 << 30)
-	opts := refusingBroker(t, &refusals)
-	cl := outageClient(t, opts)
-	var request sync.WaitGroup
-	t.Cleanup(request.Wait)
-	request.Go(func() { _, _ = kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), cl) })
-	testutil.Until(t, time.Minute, "a login has failed", func() bool { return kclient.IsRefused(context.DeadlineExceeded, opts) })
+	testutil.Bubble(t, func(t *testing.T) {
+		var refusals atomic.Int64
+		refusals.Store(1 << 30)
+		opts := refusingBroker(t, &refusals)
+		cl := outageClient(t, opts)
+		var request sync.WaitGroup
+		t.Cleanup(request.Wait)
+		request.Go(func() { _, _ = kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), cl) })
+		testutil.Until(t, time.Minute, "a login has failed", func() bool { return kclient.IsRefused(context.DeadlineExceeded, opts) })
 
-	seen := new(lastTrouble)
-	ownership.Each(kclient.ExplainTo(ownership.Hooks{seen}, opts), func(h ownership.HookTrouble) {
-		h.OnTrouble(ownership.TroubleEvent{Err: context.DeadlineExceeded})
+		seen := new(lastTrouble)
+		ownership.Each(kclient.ExplainTo(ownership.Hooks{seen}, opts), func(h ownership.HookTrouble) {
+			h.OnTrouble(ownership.TroubleEvent{Err: context.DeadlineExceeded})
+		})
+		if !strings.HasSuffix(seen.err.Error(), kclient.RemedyLogin) || !errors.Is(seen.err, context.DeadlineExceeded) {
+			t.Errorf("the hook got %v", seen.err)
+		}
+		if errors.Is(seen.err, kerr.SaslAuthenticationFailed) {
+			t.Error("a request without an answer looks answered")
+		}
+		if again := kclient.Explain(seen.err, opts); again != seen.err {
+			t.Errorf("the cause is repeated: %v", again)
+		}
 	})
-	if !strings.HasSuffix(seen.err.Error(), kclient.RemedyLogin) || !errors.Is(seen.err, context.DeadlineExceeded) {
-		t.Errorf("the hook got %v", seen.err)
-	}
-	if errors.Is(seen.err, kerr.SaslAuthenticationFailed) {
-		t.Error("a request without an answer looks answered")
-	}
-	if again := kclient.Explain(seen.err, opts); again != seen.err {
-		t.Errorf("the cause is repeated: %v", again)
-	}
 }
 
 func refuseDial(context.Context, string, string) (net.Conn, error) {
