@@ -82,7 +82,7 @@ func TestDescendantsGetSIGTERMBeforeSIGKILL(t *testing.T) {
 	t.Parallel()
 	c, _, _ := onCassandra(t)
 	log := file(t, "")
-	j := c.startWork(`setsid sh -c 'trap "echo cleaned >`+log+`; exit" TERM; sleep 60 & echo $IDS $$; wait'; echo done`, "--kill-after=1m")
+	j := c.startWork(`setsid sh -c 'trap "echo cleaned >`+log+`; exit" TERM; sleep 60 & echo $IDS $$; wait'; echo done`, "--kill-after=1m", longTTL)
 	testutil.Must(t, j.Process.Signal(syscall.SIGTERM))
 	j.wantStatus(t, 143)
 	if text, _ := os.ReadFile(log); string(text) != "cleaned\n" {
@@ -114,7 +114,7 @@ func TestDaemonOfAFinishedCommandSurvives(t *testing.T) {
 	}, func(t *testing.T, e ending) {
 		script, status := e.script, e.status
 		c, _, _ := onCassandra(t)
-		j := c.startWork(script, "--kill-after=0")
+		j := c.startWork(script, "--kill-after=0", longTTL)
 		testutil.Until(t, patience, "tenure has exited", func() bool { return !running(j.Process.Pid) })
 		if j.Wait(); shellStatus(j.ProcessState) != status || !j.running() {
 			t.Errorf("%v, want %d; the daemon runs: %v", j.ProcessState, status, j.running())

@@ -50,7 +50,7 @@ func TestRunKeepsTheLockForBackgroundProcesses(t *testing.T) {
 		{`trap "exit 0" INT; read -r _ _ _ tenure _ </proc/$PPID/stat; kill -INT $tenure; wait`, 0},
 	} {
 		gate := file(t, "")
-		j := c.startScript(fmt.Sprintf(`trap "" INT; (while [ -e %s ]; do sleep 0.05; done; : >%[1]s) & %s; %s`, gate, printIDs, test.end), "--kill-after=0")
+		j := c.startScript(fmt.Sprintf(`trap "" INT; (while [ -e %s ]; do sleep 0.05; done; : >%[1]s) & %s; %s`, gate, printIDs, test.end), "--kill-after=0", longTTL)
 		j.awaitCommandExit(t)
 		c.want(exitNotAcquired, "is held by", "run", "--no-wait", "job", "--", "true")
 		testutil.Must(t, os.Remove(gate))
@@ -65,12 +65,12 @@ func TestRunSignalsBackgroundProcesses(t *testing.T) {
 	c, _, _ := onCassandra(t)
 	const stubborn = `trap "" TERM; sleep 60 & ` + printIDs
 	for _, s := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGUSR1} {
-		j := c.startScript(stubborn, "--kill-after=100ms")
+		j := c.startScript(stubborn, "--kill-after=100ms", longTTL)
 		j.awaitCommandExit(t)
 		testutil.Must(t, j.Process.Signal(s))
 		j.wantStatus(t, 128+int(s))
 	}
-	j := c.startScript("ulimit -c 0; "+stubborn+"; exec sleep 60", "--kill-after=100ms")
+	j := c.startScript("ulimit -c 0; "+stubborn+"; exec sleep 60", "--kill-after=100ms", longTTL)
 	testutil.Must(t, syscall.Kill(j.command, syscall.SIGQUIT)) // as from a terminal, which bypasses tenure
 	j.wantStatus(t, 128+int(syscall.SIGQUIT))
 }
@@ -92,7 +92,7 @@ func TestRunLosesTheLockAfterTheCommand(t *testing.T) {
 func TestRunDoesNotWaitForZombies(t *testing.T) {
 	c, _, _ := onCassandra(t)
 	// The short sleep stays in the group. Its parent leaves the group and never collects it.
-	j := c.startScript("(sleep 0.3 & exec setsid sleep 60) >/dev/null & " + printIDs)
+	j := c.startScript("(sleep 0.3 & exec setsid sleep 60) >/dev/null & "+printIDs, longTTL)
 	defer syscall.Kill(j.grandchild, syscall.SIGKILL)
 	testutil.Until(t, patience, "tenure has exited", func() bool { return !running(j.Process.Pid) })
 	testutil.Must(t, j.Wait())

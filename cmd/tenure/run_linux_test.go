@@ -22,8 +22,11 @@ type job struct {
 
 const printIDs = "echo $PPID $$ $!"
 
-func (c cli) startJob(trap string) job {
-	return c.startScript(trap + "; sleep 60 & " + printIDs + "; wait")
+// longTTL outlasts a stall of the machine. It suits every test that waits for no renewal and no expiry.
+const longTTL = "--ttl=5m"
+
+func (c cli) startJob(trap string, flags ...string) job {
+	return c.startScript(trap+"; sleep 60 & "+printIDs+"; wait", flags...)
 }
 
 // startScript runs a script that starts a background process and then runs printIDs.
@@ -59,7 +62,7 @@ func TestRun(t *testing.T) {
 		j := c.startJob(`trap "exit 9" INT TERM`)
 		c.want(0, "job", "list")
 		c.want(exitNotAcquired, "is held by", "run", "--no-wait", "job", "--", "true")
-		c.want(exitNotAcquired, "held by", "run", "--timeout=4s", "job", "--", "true")
+		c.wantTimeout(exitNotAcquired, "held by", "run", "job", "--", "true")
 		c.want(7, "late", "run", "--no-wait", "other", "--", "sh", "-c", "(sleep 0.2; echo late) & exit 7")
 		testutil.Must(t, j.Process.Signal(syscall.SIGTERM))
 		if j.Wait(); j.ProcessState.ExitCode() != 9 || j.running() {

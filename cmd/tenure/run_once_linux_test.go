@@ -119,7 +119,7 @@ func TestOncePerAfterASignal(t *testing.T) {
 	t.Parallel()
 	c, _, _ := onCassandra(t)
 	flag, _ := daily()
-	j := c.startScript(`trap "exit 0" TERM; sleep 60 & `+printIDs+"; wait", flag)
+	j := c.startScript(`trap "exit 0" TERM; sleep 60 & `+printIDs+"; wait", flag, longTTL)
 	testutil.Must(t, j.Process.Signal(syscall.SIGTERM))
 	testutil.Must(t, j.Wait())
 	c.want(0, "interrupted", "status", "jobs")

@@ -22,7 +22,7 @@ func TestRunInTheQueue(t *testing.T) {
 
 	hold(t, member(t, fake, kafka.Config{Group: "app"}), "job")
 	c.want(exitNotAcquired, "held by worker#", "run", "--queue", "--no-wait", "job", "--", "true")
-	c.want(exitNotAcquired, "held by worker#", "run", "--queue", "--timeout=3s", "job", "--", "true")
+	c.wantTimeout(exitNotAcquired, "held by worker#", "run", "--queue", "job", "--", "true")
 	c.want(exitRunFailed, "pass --queue", "run", "job", "--", "true")
 	order := file(t, "")
 	for i, name := range []string{"a", "b", "c"} {

@@ -90,7 +90,7 @@ func (l *signalLog) endScript() { testutil.Must(l.T, os.Remove(l.path)) }
 func startRecorder(t *testing.T) (job, *signalLog) {
 	c, _, _ := onCassandra(t)
 	log := newSignalLog(t)
-	j := c.startScript("true & " + printIDs + "; " + log.recorder())
+	j := c.startScript("true & "+printIDs+"; "+log.recorder(), longTTL)
 	log.expect(0)
 	return j, log
 }
@@ -149,7 +149,7 @@ func TestRunDoesNotRepeatABroadcastAfterAWrapperEnds(t *testing.T) {
 	for trap, status := range map[string]int{"true": 143, `trap "exit 0" TERM`: 0} {
 		c, _, _ := onCassandra(t)
 		log := newSignalLog(t)
-		j := c.startScript(fmt.Sprintf("%s; (%s) & %s; wait", trap, log.recorder(), printIDs), "--kill-after=1m")
+		j := c.startScript(fmt.Sprintf("%s; (%s) & %s; wait", trap, log.recorder(), printIDs), "--kill-after=1m", longTTL)
 		log.expect(0)
 		signalEach(t, syscall.SIGTERM, j.witness(t), j.Process.Pid, j.supervisor, j.grandchild, j.command)
 		log.expect(syscall.SIGTERM)
@@ -167,7 +167,7 @@ func TestRunIsInterruptedIfTheCommandEndsBeforeTheSignalIsForwarded(t *testing.T
 	c, _, _ := onCassandra(t)
 	testutil.Until(t, patience, "a command has finished in time, and its run is interrupted", func() bool {
 		unfinished := file(t, "")
-		j := c.startScript("true & " + printIDs + "; read -r _ _ _ tenure _ </proc/$PPID/stat; kill $tenure; sleep 0.05; rm " + unfinished)
+		j := c.startScript("true & "+printIDs+"; read -r _ _ _ tenure _ </proc/$PPID/stat; kill $tenure; sleep 0.05; rm "+unfinished, longTTL)
 		j.Wait()
 		_, err := os.Stat(unfinished)
 		return err != nil && shellStatus(j.ProcessState) == 143
@@ -177,7 +177,7 @@ func TestRunIsInterruptedIfTheCommandEndsBeforeTheSignalIsForwarded(t *testing.T
 func TestRunEndsWhileSignalsKeepArriving(t *testing.T) {
 	t.Parallel()
 	c, _, _ := onCassandra(t)
-	j := c.startJob(`trap "exit 0" TERM`)
+	j := c.startJob(`trap "exit 0" TERM`, longTTL)
 	witness := j.witness(t)
 	testutil.Until(t, patience, "tenure has exited", func() bool {
 		time.Sleep(20 * time.Millisecond)
