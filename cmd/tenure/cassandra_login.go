@@ -35,8 +35,8 @@ func (l cassandraLogin) newCluster() *gocql.ClusterConfig {
 
 // DialHost implements [gocql.HostDialer].
 func (l cassandraLogin) DialHost(ctx context.Context, host *gocql.HostInfo) (*gocql.DialedHost, error) {
-	dialer := net.Dialer{Timeout: cassandraConnectTimeout}
-	conn, err := dialer.DialContext(ctx, "tcp", host.ConnectAddressAndPort())
+	dial := l.endpoint.dialer(cassandraConnectTimeout)
+	conn, err := dial(ctx, "tcp", host.ConnectAddressAndPort())
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -48,92 +49,105 @@ func testReadAndRevoke(c cli, own ownership.Ownership, widest ...string) {
 
 func TestCommandsOnCassandra(t *testing.T) {
 	t.Parallel()
-	c, fake, _ := onCassandra(t, "--buckets=4", "--datacenter=datacenter1")
-	c.want(0, "ready", "schema", "apply")
-	c.want(0, "--replication is ignored", "schema", "apply", "--replication=datacenter1=3")
-	c.want(1, "Buckets", "schema", "apply", "--buckets=5")
-	c.want(1, "error", "doctor", "--allow-single-replica=false")
-	cfg := cassandra.Config{Keyspace: "app", Owner: "worker", AllowSingleReplica: true, Buckets: 4, Serial: gocql.LocalSerial, DataCenter: "datacenter1"}
-	db, err := cassandra.Connect(t.Context(), fake.ClusterConfig(), cfg)
-	testutil.Must(t, err)
-	t.Cleanup(db.Close)
-	own, err := cassandra.New(t.Context(), db, cfg)
-	testutil.Must(t, err)
-	testReadAndRevoke(c, own, "revoke", "--force")
+	testutil.Bubble(t, func(t *testing.T) {
+		c, fake, _ := onVirtualCassandra(t, "--buckets=4", "--datacenter=datacenter1")
+		c.want(0, "ready", "schema", "apply")
+		c.want(0, "--replication is ignored", "schema", "apply", "--replication=datacenter1=3")
+		c.want(1, "Buckets", "schema", "apply", "--buckets=5")
+		c.want(1, "error", "doctor", "--allow-single-replica=false")
+		cfg := cassandra.Config{Keyspace: "app", Owner: "worker", AllowSingleReplica: true, Buckets: 4, Serial: gocql.LocalSerial, DataCenter: "datacenter1"}
+		db, err := cassandra.Connect(t.Context(), fake.ClusterConfig(), cfg)
+		testutil.Must(t, err)
+		t.Cleanup(db.Close)
+		own, err := cassandra.New(t.Context(), db, cfg)
+		testutil.Must(t, err)
+		testReadAndRevoke(c, own, "revoke", "--force")
+	})
 }
 
 func TestCommandsOnKafka(t *testing.T) {
 	t.Parallel()
-	c, fake := onKafka(t)
-	c.want(exitUnchecked, "not checked", "doctor")
-	c.want(1, "must exist", "doctor", "--group=app")
-	c.want(0, "ready", "schema", "apply", "--group=app", "--slots=1")
-	own, err := kafka.New(t.Context(), kafka.Config{Group: "app", Slots: 1, Owner: "worker", AllowSingleReplica: true}, kgo.SeedBrokers(fake.ListenAddrs()...))
-	testutil.Must(t, err)
-	testReadAndRevoke(c, own, "revoke")
-	c.want(1, "not a sink", "status", "sink", "app")
-	c.want(0, "ready", "schema", "apply", "--group=other", "--slots=1")
-	other, err := kafka.New(t.Context(), kafka.Config{Group: "other", Slots: 1, Owner: "worker", AllowSingleReplica: true}, kgo.SeedBrokers(fake.ListenAddrs()...))
-	testutil.Must(t, err)
-	hold(t, other, "job")
-	if out := c.want(1, "--ttl", "doctor", "--ttl=2h"); strings.Count(out, "2h0m0s") != 1 {
-		t.Errorf("want one finding about the TTL:\n%s", out)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		c, fake := onVirtualKafka(t)
+		c.want(exitUnchecked, "not checked", "doctor")
+		c.want(1, "must exist", "doctor", "--group=app")
+		c.want(0, "ready", "schema", "apply", "--group=app", "--slots=1")
+		own, err := kafka.New(t.Context(), kafka.Config{Group: "app", Slots: 1, Owner: "worker", AllowSingleReplica: true}, fake.options()...)
+		testutil.Must(t, err)
+		testReadAndRevoke(c, own, "revoke")
+		c.want(1, "not a sink", "status", "sink", "app")
+		c.want(0, "ready", "schema", "apply", "--group=other", "--slots=1")
+		other, err := kafka.New(t.Context(), kafka.Config{Group: "other", Slots: 1, Owner: "worker", AllowSingleReplica: true}, fake.options()...)
+		testutil.Must(t, err)
+		hold(t, other, "job")
+		if out := c.want(1, "--ttl", "doctor", "--ttl=2h"); strings.Count(out, "2h0m0s") != 1 {
+			t.Errorf("want one finding about the TTL:\n%s", out)
+		}
+	})
 }
 
 func TestSinkStatus(t *testing.T) {
-	c, fake := onKafka(t)
-	c.want(0, "ready", "schema", "apply", "--group=app")
-	seeds := kgo.SeedBrokers(fake.ListenAddrs()...)
-	client, err := kgo.NewClient(seeds, kgo.DefaultProduceTopic("orders"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	testutil.Must(t, err)
-	defer client.Close()
-	_, err = kadm.NewClient(client).CreateTopic(t.Context(), 2, 1, nil, "orders")
-	testutil.Must(t, err)
-	testutil.Must(t, client.ProduceSync(t.Context(), &kgo.Record{}, &kgo.Record{}, &kgo.Record{}).FirstErr())
-	testutil.Must(t, kadm.NewClient(client).CommitAllOffsets(t.Context(), "app", kadm.Offsets{"orders": {0: {Topic: "orders", At: 1}}}))
-	own, err := kafka.New(t.Context(), kafka.Config{Group: "app", Topics: []string{"orders"}, Owner: "worker", AllowSingleReplica: true}, seeds)
-	testutil.Must(t, err)
-	hold(t, own, "orders/0")
-	c.want(0, `"offset":1,"end":3,"lag":2,"state":"behind"`, "status", "sink", "app", "--json")
-	c.want(0, "unowned", "status", "sink", "app")
-	slow, err := own.Acquire(t.Context(), "orders/1")
-	testutil.Must(t, err)
-	defer slow.Release(t.Context())
-	testutil.Must(t, kafka.Revoke(t.Context(), kafka.Config{Group: "app"}, ownership.Holder{Resource: "orders/1", Token: slow.Token()}, seeds))
-	c.want(0, `"state":"revoked"`, "status", "sink", "app", "--json")
+	testutil.Bubble(t, func(t *testing.T) {
+		c, fake := onVirtualKafka(t)
+		c.want(0, "ready", "schema", "apply", "--group=app")
+		client, err := kgo.NewClient(fake.options(kgo.DefaultProduceTopic("orders"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+		testutil.Must(t, err)
+		defer client.Close()
+		_, err = kadm.NewClient(client).CreateTopic(t.Context(), 2, 1, nil, "orders")
+		testutil.Must(t, err)
+		testutil.Must(t, client.ProduceSync(t.Context(), &kgo.Record{}, &kgo.Record{}, &kgo.Record{}).FirstErr())
+		testutil.Must(t, kadm.NewClient(client).CommitAllOffsets(t.Context(), "app", kadm.Offsets{"orders": {0: {Topic: "orders", At: 1}}}))
+		own, err := kafka.New(t.Context(), kafka.Config{Group: "app", Topics: []string{"orders"}, Owner: "worker", AllowSingleReplica: true}, fake.options()...)
+		testutil.Must(t, err)
+		hold(t, own, "orders/0")
+		c.want(0, `"offset":1,"end":3,"lag":2,"state":"behind"`, "status", "sink", "app", "--json")
+		c.want(0, "unowned", "status", "sink", "app")
+		slow, err := own.Acquire(t.Context(), "orders/1")
+		testutil.Must(t, err)
+		defer slow.Release(t.Context())
+		testutil.Must(t, kafka.Revoke(t.Context(), kafka.Config{Group: "app"}, ownership.Holder{Resource: "orders/1", Token: slow.Token()}, fake.options()...))
+		c.want(0, `"state":"revoked"`, "status", "sink", "app", "--json")
 
-	// The offsets fit the log again, so only the checkpoint shows the block.
-	tables, _, db := onCassandra(t, "--journal")
-	c.flags = slices.Concat(c.flags, tables.flags)
-	for checkpoint, want := range map[string]string{
-		"sink/1 offset 1 of orders/0 of 2, topic id ab [v2 epochs=0@1]":                               `"lag":2,"state":"behind"`,
-		"sink/1 offset 1 of orders/-1 of 2, topic id ab [v2 epochs=0@1 blocked=truncated diverged=0]": `"lag":2,"state":"blocked","reason":"the input has changed (truncated)`,
-	} {
-		testutil.Must(t, db.Query("INSERT INTO app.tenure_journal (journal, item, checkpoint) VALUES ('app/orders/0', 'entry', ?)", checkpoint).Exec())
-		c.want(0, want, "status", "sink", "app", "--json")
-	}
+		// The offsets fit the log again, so only the checkpoint shows the block.
+		tables, nodes, db := onVirtualCassandra(t, "--journal")
+		c.flags = slices.Concat(c.flags, tables.flags)
+		c.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			if slices.Contains(nodes.Addresses(), address) {
+				return nodes.DialContext(ctx, network, address)
+			}
+			return fake.dial(ctx, network, address)
+		}
+		for checkpoint, want := range map[string]string{
+			"sink/1 offset 1 of orders/0 of 2, topic id ab [v2 epochs=0@1]":                               `"lag":2,"state":"behind"`,
+			"sink/1 offset 1 of orders/-1 of 2, topic id ab [v2 epochs=0@1 blocked=truncated diverged=0]": `"lag":2,"state":"blocked","reason":"the input has changed (truncated)`,
+		} {
+			testutil.Must(t, db.Query("INSERT INTO app.tenure_journal (journal, item, checkpoint) VALUES ('app/orders/0', 'entry', ?)", checkpoint).Exec())
+			c.want(0, want, "status", "sink", "app", "--json")
+		}
+	})
 }
 
 func TestDiscard(t *testing.T) {
-	c, fake, db := onCassandra(t, "--journal")
-	testutil.Must(t, db.Query("CREATE TABLE app.t (k int PRIMARY KEY, v int)").Exec())
-	journal, err := cassandra.NewJournal(t.Context(), db, cassandra.JournalConfig{Keyspace: "app", Tables: []string{"t"}})
-	testutil.Must(t, err)
-	w, err := journal.TakeOverAs(t.Context(), fence.Stamp{Token: 1}, "j")
-	testutil.Must(t, err)
-	fake.Inject(cqlfake.Fault{Kind: cqlfake.KindExecute, Table: "t", Times: -1, Err: &cqlfake.Error{Code: gocql.ErrCodeUnauthorized, Message: "no MODIFY permission"},
-		If: func(r cqlfake.Request) bool { return strings.HasPrefix(r.Statements[0].Text, "UPDATE") }})
-	_, _ = w.Write(t.Context(), cassandra.CQL("UPDATE t SET v = 1 WHERE k = ?", 1))
-	var status journalRow
-	testutil.Until(t, patience, "the journal is blocked", func() bool {
-		return json.Unmarshal([]byte(c.want(0, "", "status", "journal", "--json")), &status) == nil && status.State == "blocked"
+	testutil.Bubble(t, func(t *testing.T) {
+		c, fake, db := onVirtualCassandra(t, "--journal")
+		testutil.Must(t, db.Query("CREATE TABLE app.t (k int PRIMARY KEY, v int)").Exec())
+		journal, err := cassandra.NewJournal(t.Context(), db, cassandra.JournalConfig{Keyspace: "app", Tables: []string{"t"}})
+		testutil.Must(t, err)
+		w, err := journal.TakeOverAs(t.Context(), fence.Stamp{Token: 1}, "j")
+		testutil.Must(t, err)
+		fake.Inject(cqlfake.Fault{Kind: cqlfake.KindExecute, Table: "t", Times: -1, Err: &cqlfake.Error{Code: gocql.ErrCodeUnauthorized, Message: "no MODIFY permission"},
+			If: func(r cqlfake.Request) bool { return strings.HasPrefix(r.Statements[0].Text, "UPDATE") }})
+		_, _ = w.Write(t.Context(), cassandra.CQL("UPDATE t SET v = 1 WHERE k = ?", 1))
+		var status journalRow
+		testutil.Until(t, patience, "the journal is blocked", func() bool {
+			return json.Unmarshal([]byte(c.want(0, "", "status", "journal", "--json")), &status) == nil && status.State == "blocked"
+		})
+		c.want(1, "does not block", "discard", "--yes", "j", "1")
+		c.want(1, "nothing was changed", "discard", "j", fmt.Sprint(status.Entry))
+		c.want(0, "no MODIFY permission", "discard", "--yes", "j", fmt.Sprint(status.Entry))
+		c.want(0, " ok ", "status", "journal", "j")
+		c.want(1, "no journal", "status", "journal", "other")
 	})
-	c.want(1, "does not block", "discard", "--yes", "j", "1")
-	c.want(1, "nothing was changed", "discard", "j", fmt.Sprint(status.Entry))
-	c.want(0, "no MODIFY permission", "discard", "--yes", "j", fmt.Sprint(status.Entry))
-	c.want(0, " ok ", "status", "journal", "j")
-	c.want(1, "no journal", "status", "journal", "other")
 }
 
 func TestJobGroupIsStable(t *testing.T) {
@@ -143,18 +157,22 @@ func TestJobGroupIsStable(t *testing.T) {
 }
 
 func TestDoctorChecksEveryTable(t *testing.T) {
-	c, _, db := onCassandra(t, "--journal")
-	testutil.Must(t, db.Query("CREATE TABLE app.u (k int PRIMARY KEY)").Exec())
-	c.want(0, "cassandra", "doctor", "--tables=app.tenure_journal")
-	for _, text := range []string{"cassandra.Journal", "app.nope"} {
-		c.want(1, text, "doctor", "--tables=u,nope")
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		c, _, db := onVirtualCassandra(t, "--journal")
+		testutil.Must(t, db.Query("CREATE TABLE app.u (k int PRIMARY KEY)").Exec())
+		c.want(0, "cassandra", "doctor", "--tables=app.tenure_journal")
+		for _, text := range []string{"cassandra.Journal", "app.nope"} {
+			c.want(1, text, "doctor", "--tables=u,nope")
+		}
+	})
 }
 
 func TestDoctorAllowsASingleReplicaForTables(t *testing.T) {
-	c, _, db := onCassandra(t)
-	testutil.Must(t, db.Query("CREATE KEYSPACE dev WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 1}").Exec())
-	testutil.Must(t, db.Query(cassandra.CreateJournalTable("dev")).Exec())
-	c.want(1, "one replica", "doctor", "--tables=dev.tenure_journal", "--allow-single-replica=false")
-	c.want(0, "passed", "doctor", "--tables=dev.tenure_journal", "--allow-single-replica", "--strict")
+	testutil.Bubble(t, func(t *testing.T) {
+		c, _, db := onVirtualCassandra(t)
+		testutil.Must(t, db.Query("CREATE KEYSPACE dev WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 1}").Exec())
+		testutil.Must(t, db.Query(cassandra.CreateJournalTable("dev")).Exec())
+		c.want(1, "one replica", "doctor", "--tables=dev.tenure_journal", "--allow-single-replica=false")
+		c.want(0, "passed", "doctor", "--tables=dev.tenure_journal", "--allow-single-replica", "--strict")
+	})
 }

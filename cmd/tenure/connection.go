@@ -13,6 +13,17 @@ import (
 	"time"
 )
 
+type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
+
+// dialer returns the function that opens a connection without TLS. A timeout of 0 sets no limit.
+func (e *endpoint) dialer(timeout time.Duration) dialFunc {
+	if e.dial != nil {
+		return e.dial
+	}
+	tcp := &net.Dialer{Timeout: timeout}
+	return tcp.DialContext
+}
+
 // connection is an endpoint whose files have been read.
 type connection struct {
 	addresses []string
@@ -69,7 +80,8 @@ func withPasswordNote(err error, password string) error {
 
 // diagnose returns the network or TLS problem of one address, if it has one. It sends no password.
 func (e *endpoint) diagnose(ctx context.Context, address string, secure *tls.Config) error {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	dial := e.dialer(0)
+	conn, err := dial(ctx, "tcp", address)
 	if err != nil {
 		return fmt.Errorf("cannot reach %s: %w; check the address in --%s", address, err, e.name)
 	}

@@ -46,7 +46,7 @@ func TestPasswords(t *testing.T) {
 	t.Setenv("TENURE_CASSANDRA", fake.Addresses()[0])
 	t.Setenv("TENURE_CASSANDRA_USER", "root")
 	t.Setenv("TENURE_CASSANDRA_PASSWORD", " s3cret ")
-	c := cli{t, []string{"--keyspace=app", "--allow-single-replica"}}
+	c := cli{T: t, flags: []string{"--keyspace=app", "--allow-single-replica"}}
 	c.want(0, "ready", "schema", "apply", "--replication=datacenter1=1")
 	c.want(exitUnchecked, "not checked", "doctor", "--cassandra-user=reader")
 	t.Setenv("TENURE_CASSANDRA_PASSWORD", "s3cret2")
@@ -81,7 +81,7 @@ func TestByteOrderMarks(t *testing.T) {
 	t.Setenv("TENURE_CASSANDRA", hosts)
 	t.Setenv("TENURE_CASSANDRA_USER", bom+"root")
 	t.Setenv("TENURE_CASSANDRA_PASSWORD", bom+"s3cret")
-	c := cli{t, []string{"--keyspace=app", "--allow-single-replica"}}
+	c := cli{T: t, flags: []string{"--keyspace=app", "--allow-single-replica"}}
 	c.want(0, "ready", "schema", "apply", "--replication=datacenter1=1")
 	c.want(0, "RESOURCE", "list", "--cassandra", hosts+hosts, "--cassandra-password-file", file(t, bom+"s3cret\r\n"))
 
@@ -102,7 +102,7 @@ func TestConnectionErrors(t *testing.T) {
 	defer server.Close()
 	ca := file(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
 	for _, flag := range []string{"--cassandra", "--kafka"} {
-		c := cli{t, []string{"list", "--keyspace=app", flag, server.Listener.Addr().String()}}
+		c := cli{T: t, flags: []string{"list", "--keyspace=app", flag, server.Listener.Addr().String()}}
 		c.want(1, "uses TLS")
 		c.want(1, "unknown authority", flag+"-tls")
 		c.want(1, "requires a client certificate", flag+"-ca", ca)

@@ -14,15 +14,17 @@ import (
 
 func TestDoctorReportsGroupsThatWereNotDeleted(t *testing.T) {
 	t.Parallel()
-	c, fake := onKafka(t)
-	c.want(0, "ready", "schema", "apply", "--group=app")
-	cfg := kafka.Config{Group: "app", Hooks: ownership.Hooks{}}
-	testutil.Must(t, member(t, fake, cfg).Close(t.Context()))
-	c.want(0, "passed", "doctor", "--group=app")
+	testutil.Bubble(t, func(t *testing.T) {
+		c, fake := onVirtualKafka(t)
+		c.want(0, "ready", "schema", "apply", "--group=app")
+		cfg := kafka.Config{Group: "app", Hooks: ownership.Hooks{}}
+		testutil.Must(t, member(t, fake, cfg).Close(t.Context()))
+		c.want(0, "passed", "doctor", "--group=app")
 
-	fake.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DeleteGroups}, Err: kerr.GroupAuthorizationFailed, Count: -1})
-	testutil.Must(t, member(t, fake, cfg).Close(t.Context()))
-	const remedy = "ACL Delete on groups with the prefix app-session-"
-	c.want(0, remedy, "doctor", "--group=app")
-	c.want(exitUnchecked, remedy, "doctor")
+		fake.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DeleteGroups}, Err: kerr.GroupAuthorizationFailed, Count: -1})
+		testutil.Must(t, member(t, fake, cfg).Close(t.Context()))
+		const remedy = "ACL Delete on groups with the prefix app-session-"
+		c.want(0, remedy, "doctor", "--group=app")
+		c.want(exitUnchecked, remedy, "doctor")
+	})
 }

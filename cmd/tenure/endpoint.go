@@ -26,6 +26,7 @@ type endpoint struct {
 	sources                   sources
 
 	notice      func(format string, args ...any)
+	dial        dialFunc          // See settings.dial.
 	credentials *credentials      // Nil before the first connection.
 	streams     map[string][]byte // The files that can be read only once, by path. It is constant once credentials is set.
 }

@@ -145,7 +145,7 @@ func TestWhiteSpaceAroundVariablesIsIgnored(t *testing.T) {
 
 func TestAPasswordLosesOnlyItsLineEnding(t *testing.T) {
 	fake := cqlfake.Start(t, cqlfake.Options{Listen: "127.0.0.1:0", Users: map[string]string{"root": "s3cret"}})
-	c := cli{t, []string{"--cassandra", fake.Addresses()[0], "--cassandra-user=root", "--keyspace=app", "--allow-single-replica"}}
+	c := cli{T: t, flags: []string{"--cassandra", fake.Addresses()[0], "--cassandra-user=root", "--keyspace=app", "--allow-single-replica"}}
 	t.Setenv("TENURE_CASSANDRA_PASSWORD", "s3cret\r\n")
 	c.want(0, "ready", "schema", "apply", "--replication=datacenter1=1")
 	t.Setenv("TENURE_CASSANDRA_PASSWORD", "s3cret \n")

@@ -11,8 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/internal/jobs"
@@ -102,7 +100,7 @@ func serve(t *testing.T, own ownership.Ownership, work func(context.Context, *ow
 func (c cli) awaitJob(name string) {
 	testutil.Until(c.T, patience, "the job is stored", func() bool {
 		var out transcript
-		return execute(c.Context(), slices.Concat(c.flags, []string{"status", "jobs", name}), strings.NewReader(""), &out, &out) == 0
+		return c.execute(c.Context(), []string{"status", "jobs", name}, strings.NewReader(""), &out, &out) == 0
 	})
 }
 
@@ -131,13 +129,13 @@ func TestJobRunOnKafka(t *testing.T) {
 	c, fake := onKafka(t)
 	ran := make(chan string, 10)
 	for _, group := range []string{"app", "other"} {
-		own, err := kafka.Open(t.Context(), kafka.Config{Group: group, Owner: group, AllowSingleReplica: true, Hooks: ownership.Hooks{}}, kgo.SeedBrokers(fake.ListenAddrs()...))
+		own, err := kafka.Open(t.Context(), kafka.Config{Group: group, Owner: group, AllowSingleReplica: true, Hooks: ownership.Hooks{}}, fake.options()...)
 		testutil.Must(t, err)
 		serve(t, own, func(_ context.Context, _ *ownership.Tenure, id time.Time) error {
 			ran <- group + " " + jobs.Format(id)
 			return nil
 		}, "job")
-		cli{t, append([]string{"--group", group}, c.flags...)}.awaitJob("job")
+		cli{T: t, flags: append([]string{"--group", group}, c.flags...)}.awaitJob("job")
 	}
 	c.want(exitUsage, "choose one with --group: app, other", "job", "run", "job")
 	out := c.want(0, "manual", "--group=app", "job", "run", "job")

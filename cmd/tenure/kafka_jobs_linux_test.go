@@ -17,7 +17,7 @@ import (
 func TestJobStaysListedAfterItsGroupIsRemoved(t *testing.T) {
 	t.Parallel()
 	c, fake := onKafka(t)
-	client, err := kgo.NewClient(kgo.SeedBrokers(fake.ListenAddrs()...))
+	client, err := kgo.NewClient(fake.options()...)
 	testutil.Must(t, err)
 	defer client.Close()
 	admin := kadm.NewClient(client)

@@ -34,6 +34,8 @@ func (l kafkaLogin) optionsWith(dialTimeout time.Duration, password func() strin
 			dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: l.tlsConfig()}
 			return dialer.DialContext(ctx, network, address)
 		}))
+	} else if l.endpoint.dial != nil {
+		opts = append(opts, kgo.Dialer(l.endpoint.dial))
 	}
 	if l.endpoint.user != "" {
 		opts = append(opts, kgo.SASL(l.mechanism(password)))

@@ -51,7 +51,7 @@ func followAdvice(t *testing.T, e endpoint, format string) {
 	t.Helper()
 	e.name = "kafka"
 	flags := map[string]*string{"--kafka-ca": &e.ca, "--kafka-cert": &e.cert, "--kafka-key": &e.key}
-	c := cli{t, []string{"list", "--kafka=127.0.0.1:1"}} // The files are read first.
+	c := cli{T: t, flags: []string{"list", "--kafka=127.0.0.1:1"}} // The files are read first.
 	out := c.want(exitFailed, format, "--kafka-ca="+e.ca, "--kafka-cert="+e.cert, "--kafka-key="+e.key)
 	for _, advice := range conversion.FindAllStringSubmatch(out, -1) {
 		shell(t, advice[4])

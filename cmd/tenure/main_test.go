@@ -14,6 +14,7 @@ import (
 
 	"github.com/gocql/gocql"
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
@@ -34,7 +35,15 @@ func TestMain(m *testing.M) {
 	if signal.Ignored(os.Interrupt) {        // as in a background job; child processes would inherit that
 		signal.Notify(make(chan os.Signal, 1), os.Interrupt)
 	}
+	startSignalHandling()
 	os.Exit(m.Run())
+}
+
+// startSignalHandling starts the goroutines of os/signal. They never end, so a command in a bubble must not be the first to need them.
+func startSignalHandling() {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt)
+	signal.Stop(signals)
 }
 
 type transcript struct {
@@ -55,20 +64,26 @@ func (o *transcript) String() string {
 }
 
 func execute(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	a := &app{stdin: stdin, stdout: stdout, stderr: stderr}
-	return a.execute(ctx, args)
+	return cli{}.execute(ctx, args, stdin, stdout, stderr)
 }
 
 // cli runs the command in this process, with fixed flags.
 type cli struct {
 	*testing.T
 	flags []string
+	dial  dialFunc // nil: TCP
+}
+
+func (c cli) execute(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	a := &app{stdin: stdin, stdout: stdout, stderr: stderr}
+	a.dial = c.dial
+	return a.execute(ctx, slices.Concat(c.flags, args))
 }
 
 func (c cli) want(status int, text string, args ...string) string {
 	c.Helper()
 	var out transcript
-	if got := execute(c.Context(), slices.Concat(c.flags, args), strings.NewReader(""), &out, &out); got != status || !strings.Contains(out.String(), text) {
+	if got := c.execute(c.Context(), args, strings.NewReader(""), &out, &out); got != status || !strings.Contains(out.String(), text) {
 		c.Errorf("%q: status %d, want %d and %q in:\n%s", args, got, status, text, &out)
 	}
 	return out.String()
@@ -84,7 +99,7 @@ func (c cli) wantTimeout(status int, text string, args ...string) {
 	timeout := time.Second
 	for ; timeout < 16*time.Second; timeout *= 2 {
 		var out transcript
-		got := execute(c.Context(), slices.Concat(c.flags, with(timeout)), strings.NewReader(""), &out, &out)
+		got := c.execute(c.Context(), with(timeout), strings.NewReader(""), &out, &out)
 		if got == status && strings.Contains(out.String(), text) {
 			return
 		}
@@ -95,9 +110,20 @@ func (c cli) wantTimeout(status int, text string, args ...string) {
 	c.want(status, text, with(timeout)...)
 }
 
+// onCassandra starts a fake that other processes can reach. A test that starts none uses onVirtualCassandra.
 func onCassandra(t *testing.T, schema ...string) (cli, *cqlfake.Cluster, *gocql.Session) {
 	fake := cqlfake.Start(t, cqlfake.Options{Listen: "127.0.0.1:0"})
-	c := cli{t, []string{"--cassandra", fake.Addresses()[0], "--keyspace=app", "--allow-single-replica"}}
+	return setUpCassandra(t, fake, nil, schema)
+}
+
+// onVirtualCassandra starts a fake without sockets, for [testutil.Bubble].
+func onVirtualCassandra(t *testing.T, schema ...string) (cli, *cqlfake.Cluster, *gocql.Session) {
+	fake := cqlfake.Start(t, cqlfake.Options{})
+	return setUpCassandra(t, fake, fake.DialContext, schema)
+}
+
+func setUpCassandra(t *testing.T, fake *cqlfake.Cluster, dial dialFunc, schema []string) (cli, *cqlfake.Cluster, *gocql.Session) {
+	c := cli{T: t, dial: dial, flags: []string{"--cassandra", fake.Addresses()[0], "--keyspace=app", "--allow-single-replica"}}
 	c.want(1, "tenure schema apply", "list")
 	c.want(0, "ready", append([]string{"schema", "apply", "--replication=datacenter1=1"}, schema...)...)
 	db, err := cassandra.Connect(t.Context(), fake.ClusterConfig(), cassandra.Config{Keyspace: "app"})
@@ -106,11 +132,35 @@ func onCassandra(t *testing.T, schema ...string) (cli, *cqlfake.Cluster, *gocql.
 	return c, fake, db
 }
 
-func onKafka(t *testing.T) (cli, *kfake.Cluster) {
-	fake, err := kfake.NewCluster(kfake.NumBrokers(1))
+type fakeKafka struct {
+	*kfake.Cluster
+	dial dialFunc // nil: TCP
+}
+
+// options returns the options that reach the fake, followed by more.
+func (f fakeKafka) options(more ...kgo.Opt) []kgo.Opt {
+	opts := []kgo.Opt{kgo.SeedBrokers(f.ListenAddrs()...)}
+	if f.dial != nil {
+		opts = append(opts, kgo.Dialer(f.dial), kgo.DisableClientMetrics())
+	}
+	return append(opts, more...)
+}
+
+// onKafka starts a fake that other processes can reach. A test that starts none uses onVirtualKafka.
+func onKafka(t *testing.T) (cli, fakeKafka) { return startKafka(t, nil, kfake.NumBrokers(1)) }
+
+// onVirtualKafka starts a fake without sockets, for [testutil.Bubble].
+func onVirtualKafka(t *testing.T) (cli, fakeKafka) {
+	var network kfake.VirtualNetwork
+	return startKafka(t, network.DialContext, kfake.Ports(9001), kfake.ListenFn(network.Listen))
+}
+
+func startKafka(t *testing.T, dial dialFunc, opts ...kfake.Opt) (cli, fakeKafka) {
+	fake, err := kfake.NewCluster(opts...)
 	testutil.Must(t, err)
 	t.Cleanup(fake.Close)
-	return cli{t, []string{"--kafka", fake.ListenAddrs()[0], "--allow-single-replica"}}, fake
+	c := cli{T: t, dial: dial, flags: []string{"--kafka", fake.ListenAddrs()[0], "--allow-single-replica"}}
+	return c, fakeKafka{fake, dial}
 }
 
 func TestWithoutACluster(t *testing.T) {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/gocql/gocql"
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -24,17 +23,17 @@ import (
 )
 
 // member starts a process of the library. Without Slots and Topics it is in the queue mode.
-func member(t *testing.T, fake *kfake.Cluster, cfg kafka.Config) *kafka.Ownership {
+func member(t *testing.T, fake fakeKafka, cfg kafka.Config) *kafka.Ownership {
 	cfg.Owner = "worker"
 	cfg.AllowSingleReplica = true
-	own, err := kafka.New(t.Context(), cfg, kgo.SeedBrokers(fake.ListenAddrs()...))
+	own, err := kafka.New(t.Context(), cfg, fake.options()...)
 	testutil.Must(t, err)
 	t.Cleanup(func() { own.Close(context.Background()) })
 	return own
 }
 
-func adminOf(t *testing.T, fake *kfake.Cluster) *kadm.Client {
-	client, err := kgo.NewClient(kgo.SeedBrokers(fake.ListenAddrs()...))
+func adminOf(t *testing.T, fake fakeKafka) *kadm.Client {
+	client, err := kgo.NewClient(fake.options()...)
 	testutil.Must(t, err)
 	t.Cleanup(client.Close)
 	return kadm.NewClient(client)
@@ -84,36 +83,40 @@ func testWaiters(c cli, open func() ownership.Ownership) {
 
 func TestWaitersOnCassandra(t *testing.T) {
 	t.Parallel()
-	c, fake, db := onCassandra(t)
-	testWaiters(c, func() ownership.Ownership {
-		own, err := cassandra.New(t.Context(), db, cassandra.Config{Keyspace: "app", Owner: "worker", AllowSingleReplica: true})
-		testutil.Must(t, err)
-		t.Cleanup(func() { own.Close(context.Background()) })
-		return own
+	testutil.Bubble(t, func(t *testing.T) {
+		c, fake, db := onVirtualCassandra(t)
+		testWaiters(c, func() ownership.Ownership {
+			own, err := cassandra.New(t.Context(), db, cassandra.Config{Keyspace: "app", Owner: "worker", AllowSingleReplica: true})
+			testutil.Must(t, err)
+			t.Cleanup(func() { own.Close(context.Background()) })
+			return own
+		})
+		fake.Inject(cqlfake.Fault{Kind: cqlfake.KindExecute, Table: cassandra.HintTable, Times: -1, Err: &cqlfake.Error{Code: gocql.ErrCodeUnauthorized, Message: "no SELECT permission"}})
+		for _, text := range []string{"job       worker#", "the waiters are not shown"} {
+			c.want(0, text, "holder", "job")
+		}
+		for _, text := range []string{`"held":true`, `"waiters_unknown":true`} {
+			c.want(0, text, "holder", "job", "--json")
+		}
 	})
-	fake.Inject(cqlfake.Fault{Kind: cqlfake.KindExecute, Table: cassandra.HintTable, Times: -1, Err: &cqlfake.Error{Code: gocql.ErrCodeUnauthorized, Message: "no SELECT permission"}})
-	for _, text := range []string{"job       worker#", "the waiters are not shown"} {
-		c.want(0, text, "holder", "job")
-	}
-	for _, text := range []string{`"held":true`, `"waiters_unknown":true`} {
-		c.want(0, text, "holder", "job", "--json")
-	}
 }
 
 func TestWaitersOnKafka(t *testing.T) {
 	t.Parallel()
-	c, fake := onKafka(t)
-	c.want(0, "ready", "schema", "apply", "--group=app")
-	open := func() ownership.Ownership { return member(t, fake, kafka.Config{Group: "app"}) }
-	testWaiters(c, open)
-	own := open()
-	for range maxWaitersShown {
-		enqueue(t, own)
-	}
-	testutil.Until(t, patience, "JSON has all waiters", func() bool { return len(c.queue("job").Waiters) == maxWaitersShown+3 })
-	if out := c.want(0, "\nand 3 more", "holder", "job"); strings.Count(out, "worker#") != 1+maxWaitersShown {
-		t.Error(out)
-	}
+	testutil.Bubble(t, func(t *testing.T) {
+		c, fake := onVirtualKafka(t)
+		c.want(0, "ready", "schema", "apply", "--group=app")
+		open := func() ownership.Ownership { return member(t, fake, kafka.Config{Group: "app"}) }
+		testWaiters(c, open)
+		own := open()
+		for range maxWaitersShown {
+			enqueue(t, own)
+		}
+		testutil.Until(t, patience, "JSON has all waiters", func() bool { return len(c.queue("job").Waiters) == maxWaitersShown+3 })
+		if out := c.want(0, "\nand 3 more", "holder", "job"); strings.Count(out, "worker#") != 1+maxWaitersShown {
+			t.Error(out)
+		}
+	})
 }
 
 func TestWaitersAreEscaped(t *testing.T) {
@@ -130,30 +133,32 @@ func TestCommandsInTheQueueMode(t *testing.T) {
 	for name, flags := range map[string][]string{"search": nil, "group": {"--group=app"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c, fake := onKafka(t)
-			for _, group := range []string{"app", "other"} {
-				c.want(0, "ready", "schema", "apply", "--group", group)
-			}
-			hold(t, member(t, fake, kafka.Config{Group: "other"}), "elsewhere")
-			own := member(t, fake, kafka.Config{Group: "app"})
-			c.flags = append(c.flags, flags...)
-			watch := c.background("watch", "job")
-			watch("(vacant)")
-			hold(t, own, "job", "second")
-			watch("worker#")
-			for _, args := range []string{"list", "holder job", "members"} {
-				c.want(0, `"group":"app"}`, strings.Fields(args+" --json")...)
-			}
-			c.want(0, "(vacant)", "holder", "unused")
-			c.want(0, "passed", "doctor")
-			c.want(1, "queue mode", "status", "sink", "app")
-			if out := c.want(0, "no other resource", "revoke", "--yes", "job"); strings.Contains(out, "slot") || !strings.Contains(out, "(vacant)") {
-				t.Error(out)
-			}
-			c.want(0, "worker#", "holder", "second")
-			for _, event := range []string{"claimed", "held", "revoked", "ended"} {
-				c.want(0, event, "history", "job")
-			}
+			testutil.Bubble(t, func(t *testing.T) {
+				c, fake := onVirtualKafka(t)
+				for _, group := range []string{"app", "other"} {
+					c.want(0, "ready", "schema", "apply", "--group", group)
+				}
+				hold(t, member(t, fake, kafka.Config{Group: "other"}), "elsewhere")
+				own := member(t, fake, kafka.Config{Group: "app"})
+				c.flags = append(c.flags, flags...)
+				watch := c.background("watch", "job")
+				watch("(vacant)")
+				hold(t, own, "job", "second")
+				watch("worker#")
+				for _, args := range []string{"list", "holder job", "members"} {
+					c.want(0, `"group":"app"}`, strings.Fields(args+" --json")...)
+				}
+				c.want(0, "(vacant)", "holder", "unused")
+				c.want(0, "passed", "doctor")
+				c.want(1, "queue mode", "status", "sink", "app")
+				if out := c.want(0, "no other resource", "revoke", "--yes", "job"); strings.Contains(out, "slot") || !strings.Contains(out, "(vacant)") {
+					t.Error(out)
+				}
+				c.want(0, "worker#", "holder", "second")
+				for _, event := range []string{"claimed", "held", "revoked", "ended"} {
+					c.want(0, event, "history", "job")
+				}
+			})
 		})
 	}
 }
@@ -173,54 +178,58 @@ func TestSessionGroupsAreFolded(t *testing.T) {
 
 func TestDoctorTellsTheModesApart(t *testing.T) {
 	t.Parallel()
-	c, fake := onKafka(t)
-	c.want(0, "ready", "schema", "apply", "--group=new")
-	c.want(exitUnchecked, "start a process first", "doctor", "--group=new")
+	testutil.Bubble(t, func(t *testing.T) {
+		c, fake := onVirtualKafka(t)
+		c.want(0, "ready", "schema", "apply", "--group=new")
+		c.want(exitUnchecked, "start a process first", "doctor", "--group=new")
 
-	// A topic for slots has large segments, which only the queue mode warns of.
-	c.want(0, "ready", "schema", "apply", "--group=app", "--slots=1")
-	large := "1073741824"
-	_, err := adminOf(t, fake).AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "segment.bytes", Value: &large}}, "app-claims")
-	testutil.Must(t, err)
-	slots := member(t, fake, kafka.Config{Group: "app", Slots: 1})
-	hold(t, slots, "job")
-	c.want(0, "passed", "doctor", "--group=app")
-	testutil.Must(t, slots.Close(t.Context()))
-	c.want(0, "passed", "doctor", "--group=app")
+		// A topic for slots has large segments, which only the queue mode warns of.
+		c.want(0, "ready", "schema", "apply", "--group=app", "--slots=1")
+		large := "1073741824"
+		_, err := adminOf(t, fake).AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "segment.bytes", Value: &large}}, "app-claims")
+		testutil.Must(t, err)
+		slots := member(t, fake, kafka.Config{Group: "app", Slots: 1})
+		hold(t, slots, "job")
+		c.want(0, "passed", "doctor", "--group=app")
+		testutil.Must(t, slots.Close(t.Context()))
+		c.want(0, "passed", "doctor", "--group=app")
 
-	queue := member(t, fake, kafka.Config{Group: "app"})
-	c.want(0, "segment.bytes", "doctor")
-	testutil.Must(t, queue.Close(t.Context()))
-	c.want(0, "segment.bytes", "doctor", "--group=app")
-	c.want(1, "cannot own topics", "doctor", "--group=app", "--topics=orders")
+		queue := member(t, fake, kafka.Config{Group: "app"})
+		c.want(0, "segment.bytes", "doctor")
+		testutil.Must(t, queue.Close(t.Context()))
+		c.want(0, "segment.bytes", "doctor", "--group=app")
+		c.want(1, "cannot own topics", "doctor", "--group=app", "--topics=orders")
+	})
 }
 
 func TestPrintedTopicSettingsAreThoseOfTheLibrary(t *testing.T) {
 	t.Parallel()
-	c, fake := onKafka(t)
-	created := make(chan []string, 1)
-	fake.ControlKey(kmsg.CreateTopics.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		topic := req.(*kmsg.CreateTopicsRequest).Topics[0]
-		var settings []string
-		for _, setting := range topic.Configs {
-			settings = append(settings, "--config "+setting.Name+"="+*setting.Value)
+	testutil.Bubble(t, func(t *testing.T) {
+		c, fake := onVirtualKafka(t)
+		created := make(chan []string, 1)
+		fake.ControlKey(kmsg.CreateTopics.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			topic := req.(*kmsg.CreateTopicsRequest).Topics[0]
+			var settings []string
+			for _, setting := range topic.Configs {
+				settings = append(settings, "--config "+setting.Name+"="+*setting.Value)
+			}
+			if strings.HasSuffix(topic.Topic, claimsSuffix) {
+				created <- settings
+			}
+			return nil, nil, false
+		})
+		for _, flags := range [][]string{{"--group=queue"}, {"--group=slots", "--slots=2"}, {"--job=report"}} {
+			c.want(0, "ready", append([]string{"schema", "apply"}, flags...)...)
+			if t.Failed() {
+				return
+			}
+			want := <-created
+			got := regexp.MustCompile(`--config [^ ;]+`).FindAllString(c.want(0, "", append([]string{"schema", "print"}, flags...)...), -1)
+			slices.Sort(got)
+			slices.Sort(want)
+			if !slices.Equal(got, want) {
+				t.Errorf("%v: printed %v, want %v", flags, got, want)
+			}
 		}
-		if strings.HasSuffix(topic.Topic, claimsSuffix) {
-			created <- settings
-		}
-		return nil, nil, false
 	})
-	for _, flags := range [][]string{{"--group=queue"}, {"--group=slots", "--slots=2"}, {"--job=report"}} {
-		c.want(0, "ready", append([]string{"schema", "apply"}, flags...)...)
-		if t.Failed() {
-			return
-		}
-		want := <-created
-		got := regexp.MustCompile(`--config [^ ;]+`).FindAllString(c.want(0, "", append([]string{"schema", "print"}, flags...)...), -1)
-		slices.Sort(got)
-		slices.Sort(want)
-		if !slices.Equal(got, want) {
-			t.Errorf("%v: printed %v, want %v", flags, got, want)
-		}
-	}
 }

@@ -137,7 +137,7 @@ func (v secretVolume) publish(t *testing.T, id identity, password string) {
 }
 
 func securedCLI(t *testing.T, backend string, l *tlsListener, path func(flag string) string) cli {
-	c := cli{t, []string{"--" + backend, l.Addr().String(), "--" + backend + "-user=app", "--keyspace=app", "--group=app", "--allow-single-replica"}}
+	c := cli{T: t, flags: []string{"--" + backend, l.Addr().String(), "--" + backend + "-user=app", "--keyspace=app", "--group=app", "--allow-single-replica"}}
 	for _, flag := range []string{"ca", "cert", "key", "password-file"} {
 		c.flags = append(c.flags, "--"+backend+"-"+flag, path(flag))
 	}
@@ -159,7 +159,7 @@ func (c cli) start(args ...string) *invocation {
 	testutil.Must(c.T, err)
 	status := make(chan int, 1)
 	i := &invocation{t: c.T, stop: stop, input: input, status: sync.OnceValue(func() int { return <-status })}
-	go func() { status <- execute(ctx, slices.Concat(c.flags, args), stdin, i, i) }()
+	go func() { status <- c.execute(ctx, args, stdin, i, i) }()
 	c.Cleanup(func() {
 		input.Close()
 		i.status()
@@ -293,7 +293,7 @@ func TestDoctorNamesTheBrokerWithABadCertificate(t *testing.T) {
 	}))
 	testutil.Must(t, err)
 	defer fake.Close()
-	c := cli{t, []string{"--kafka", good.Addr().String(), "--kafka-ca", file(t, id.cert), "--kafka-cert", file(t, id.cert+id.key)}}
+	c := cli{T: t, flags: []string{"--kafka", good.Addr().String(), "--kafka-ca", file(t, id.cert), "--kafka-cert", file(t, id.cert+id.key)}}
 	c.want(exitFailed, "broker 1: the server certificate of "+bad.Addr().String()+" is not trusted", "doctor")
 }
 

@@ -18,7 +18,7 @@ import (
 )
 
 // inGroupApp returns the command with --group=app.
-func inGroupApp(t *testing.T) (cli, *kfake.Cluster) {
+func inGroupApp(t *testing.T) (cli, fakeKafka) {
 	t.Parallel()
 	c, fake := onKafka(t)
 	c.flags = append(c.flags, "--group=app")

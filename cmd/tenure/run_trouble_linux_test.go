@@ -20,7 +20,7 @@ import (
 func asOwner(t *testing.T) (root, owner cli, exec func(statement string)) {
 	fake := cqlfake.Start(t, cqlfake.Options{Listen: "127.0.0.1:0", Users: map[string]string{"root": "root"}})
 	as := func(user string) cli {
-		return cli{t, []string{"--cassandra", fake.Addresses()[0], "--keyspace=app", "--allow-single-replica",
+		return cli{T: t, flags: []string{"--cassandra", fake.Addresses()[0], "--keyspace=app", "--allow-single-replica",
 			"--cassandra-user", user, "--cassandra-password-file", file(t, user)}}
 	}
 	as("root").want(0, "ready", "schema", "apply", "--replication=datacenter1=1")

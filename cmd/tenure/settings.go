@@ -21,12 +21,15 @@ type settings struct {
 	tokenFloor               int64
 	json, allowSingleReplica bool
 	sources                  sources
+
+	// dial replaces TCP, so that tests can run in virtual time. It is nil outside tests, and Kafka's TLS does not use it.
+	dial dialFunc
 }
 
 func (s *settings) register(f *pflag.FlagSet, notice func(format string, args ...any)) {
 	s.sources = sources{}
-	s.cassandra = endpoint{name: "cassandra", defaultPort: "9042", sources: s.sources, notice: notice}
-	s.kafka = endpoint{name: "kafka", defaultPort: "9092", sources: s.sources, notice: notice}
+	s.cassandra = endpoint{name: "cassandra", defaultPort: "9042", sources: s.sources, notice: notice, dial: s.dial}
+	s.kafka = endpoint{name: "kafka", defaultPort: "9092", sources: s.sources, notice: notice, dial: s.dial}
 	s.cassandra.register(f)
 	s.kafka.register(f)
 	f.StringVar(&s.backend, "backend", "", "cassandra or kafka, if both have addresses")

@@ -23,16 +23,14 @@ func (c shardCLI) awaitBalance(members int) {
 func TestShardRequests(t *testing.T) {
 	testutil.SkipIfShort(t)
 	t.Parallel()
-	concurrently(t, map[string]func(*testing.T){
-		"Move":                      testMove,
-		"Revoke":                    testRevoke,
-		"LoneMember":                testLoneMember,
-		"DrainMember":               testDrainMember,
-		"FailingMemberIsNoReceiver": testFailingMemberIsNoReceiver,
-		"FullMemberIsNoReceiver":    testFullMemberIsNoReceiver,
-		"RequestTimesOut":           testRequestTimesOut,
-		"RequestFails":              testRequestFails,
-	})
+	t.Run("Move", testMove)
+	t.Run("Revoke", testRevoke)
+	t.Run("LoneMember", testLoneMember)
+	t.Run("DrainMember", testDrainMember)
+	t.Run("FailingMemberIsNoReceiver", inBubble(testFailingMemberIsNoReceiver))
+	t.Run("FullMemberIsNoReceiver", inBubble(testFullMemberIsNoReceiver))
+	t.Run("RequestTimesOut", testRequestTimesOut)
+	t.Run("RequestFails", inBubble(testRequestFails))
 }
 
 func testMove(t *testing.T) { testMoveWith(t, "move") }
@@ -108,7 +106,7 @@ func testFullMemberIsNoReceiver(t *testing.T) {
 // Each request has its own set. Hung work delays a move only until its safe deadline, so an earlier request could take effect.
 func testRequestTimesOut(t *testing.T) {
 	for _, command := range []string{"move", "drain"} {
-		t.Run(command, func(t *testing.T) { testCommandTimesOut(t, command) })
+		t.Run(command, inBubble(func(t *testing.T) { testCommandTimesOut(t, command) }))
 	}
 }
 

@@ -7,12 +7,10 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/gocql/gocql"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
@@ -32,40 +30,33 @@ type shardCLI struct {
 var shardTiming = ownership.Timing{TTL: 7 * time.Second}
 
 func shardsOnCassandra(t *testing.T) (shardCLI, *cqlfake.Cluster, *gocql.Session) {
-	c, fake, db := onCassandra(t)
+	c, fake, db := onVirtualCassandra(t)
 	return shardCLI{c, func(owner string) (shard.Backend, error) {
 		return cassandra.Shards(t.Context(), db, cassandra.Config{Keyspace: "app", Owner: owner, AllowSingleReplica: true, Timing: shardTiming})
 	}}, fake, db
 }
 
 // shardsOnKafka puts the sets under a prefix.
-func shardsOnKafka(c cli, prefix string) shardCLI {
+func shardsOnKafka(c cli, fake fakeKafka, prefix string) shardCLI {
 	return shardCLI{c, func(owner string) (shard.Backend, error) {
 		cfg := kafka.Config{Group: prefix, Owner: owner, Replicas: 1, AllowSingleReplica: true, AllowShortSession: true, Timing: shardTiming}
-		return kafka.Shards(cfg, kgo.SeedBrokers(c.flags[1]))
+		return kafka.Shards(cfg, fake.options()...)
 	}}
 }
 
-// concurrently runs subtests side by side. They mostly wait, and t.Parallel would run only one for each CPU.
-func concurrently(t *testing.T, tests map[string]func(*testing.T)) {
-	var running sync.WaitGroup
-	for name, test := range tests {
-		running.Go(func() { t.Run(name, test) })
-	}
-	running.Wait()
+func inBubble(test func(*testing.T)) func(*testing.T) {
+	return func(t *testing.T) { testutil.Bubble(t, test) }
 }
 
 func onBothBackends(t *testing.T, test func(shardCLI)) {
-	concurrently(t, map[string]func(*testing.T){
-		"cassandra": func(t *testing.T) {
-			c, _, _ := shardsOnCassandra(t)
-			test(c)
-		},
-		"kafka": func(t *testing.T) {
-			c, _ := onKafka(t)
-			test(shardsOnKafka(c, ""))
-		},
-	})
+	t.Run("cassandra", inBubble(func(t *testing.T) {
+		c, _, _ := shardsOnCassandra(t)
+		test(c)
+	}))
+	t.Run("kafka", inBubble(func(t *testing.T) {
+		c, fake := onVirtualKafka(t)
+		test(shardsOnKafka(c, fake, ""))
+	}))
 }
 
 func idle(ctx context.Context, _ int, _ *ownership.Tenure) error {
@@ -104,14 +95,12 @@ var orders = shard.Config{Name: "orders", Size: 2}
 func TestShardInspection(t *testing.T) {
 	testutil.SkipIfShort(t)
 	t.Parallel()
-	concurrently(t, map[string]func(*testing.T){
-		"ShardNames":                testShardNames,
-		"ShardSetsUnderEveryPrefix": testShardSetsUnderEveryPrefix,
-		"ShardStatesAreShownAsText": testShardStatesAreShownAsText,
-		"StalledShard":              testStalledShard,
-		"Probation":                 testProbation,
-		"ListHasShardsOnCassandra":  testListHasShardsOnCassandra,
-	})
+	t.Run("ShardNames", testShardNames)
+	t.Run("ShardSetsUnderEveryPrefix", inBubble(testShardSetsUnderEveryPrefix))
+	t.Run("ShardStatesAreShownAsText", testShardStatesAreShownAsText)
+	t.Run("StalledShard", inBubble(testStalledShard))
+	t.Run("Probation", inBubble(testProbation))
+	t.Run("ListHasShardsOnCassandra", inBubble(testListHasShardsOnCassandra))
 }
 
 func testShardNames(t *testing.T) {
@@ -136,11 +125,11 @@ func testShardNames(t *testing.T) {
 }
 
 func testShardSetsUnderEveryPrefix(t *testing.T) {
-	c, _ := onKafka(t)
+	c, fake := onVirtualKafka(t)
 	c.want(0, "ready", "schema", "apply", "--group=plain", "--slots=1")
-	shardsOnKafka(c, "").join("a", orders, idle)
-	shardsOnKafka(c, "app").join("b", orders, idle)
-	stopped := shardsOnKafka(c, "app").join("b", shard.Config{Name: "users", Size: 1}, idle)
+	shardsOnKafka(c, fake, "").join("a", orders, idle)
+	shardsOnKafka(c, fake, "app").join("b", orders, idle)
+	stopped := shardsOnKafka(c, fake, "app").join("b", shard.Config{Name: "users", Size: 1}, idle)
 	c.await(`^SET.*GROUP\norders +2 +1 +2 .*app-shards-orders\norders +2 +1 +2 .*tenure-shards-orders\nusers +1 +1 +1 .*app-shards-users\n$`, "status", "shards")
 	c.await(`^SET.*\norders .*app-shards-orders\nusers .*\n$`, "status", "shards", "--group=app")
 	c.await(`^SET.*\nusers .*\n$`, "status", "shards", "--group=app-shards-users")

@@ -30,19 +30,18 @@ type numberSink struct {
 }
 
 func newNumberSink(t *testing.T) (numberSink, sink.Config) {
-	c, fake := onKafka(t)
-	_, _, db := onCassandra(t, "--journal")
+	c, fake := onVirtualKafka(t)
+	_, _, db := onVirtualCassandra(t, "--journal")
 	testutil.Must(t, db.Query("CREATE TABLE app.numbers (id uuid PRIMARY KEY, n int)").Exec())
 	c.want(0, "ready", "schema", "apply", "--group=app")
-	seeds := kgo.SeedBrokers(fake.ListenAddrs()...)
-	client, err := kgo.NewClient(seeds, kgo.DefaultProduceTopic("orders"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	client, err := kgo.NewClient(fake.options(kgo.DefaultProduceTopic("orders"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	testutil.Must(t, err)
 	t.Cleanup(client.Close)
 	_, err = kadm.NewClient(client).CreateTopic(t.Context(), 2, 1, nil, "orders")
 	testutil.Must(t, err)
 	cfg := sink.Config{
 		Kafka:   kafka.Config{Group: "app", Topics: []string{"orders"}, Owner: "worker", AllowSingleReplica: true},
-		Client:  []kgo.Opt{seeds, kgo.FetchMaxWait(50 * time.Millisecond)},
+		Client:  fake.options(kgo.FetchMaxWait(50 * time.Millisecond)),
 		Session: db,
 		Journal: cassandra.JournalConfig{Keyspace: "app", Tables: []string{"numbers"}},
 	}
@@ -74,7 +73,8 @@ func (s numberSink) send(partition int32, values ...string) {
 	}
 }
 
-var testStart = time.Now().Add(-time.Hour).Truncate(time.Second)
+// testStart is an hour before the time at which a bubble starts.
+var testStart = time.Date(1999, 12, 31, 23, 0, 0, 0, time.UTC)
 
 func recordTime(second int) time.Time { return testStart.Add(time.Duration(second) * time.Second) }
 
@@ -96,7 +96,7 @@ func (s numberSink) awaitStatus(text string, args ...string) string {
 	var out *transcript
 	testutil.Until(s.T, patience, "the status has "+text, func() bool {
 		out = new(transcript)
-		execute(s.Context(), slices.Concat(s.flags, []string{"status", "sink"}, args), nil, out, out)
+		s.execute(s.Context(), slices.Concat([]string{"status", "sink"}, args), nil, out, out)
 		return strings.Contains(out.String(), text)
 	})
 	return out.String()
@@ -107,7 +107,7 @@ func (s numberSink) ask(ctx context.Context, args ...string) (answer func(string
 	stdin, answers := io.Pipe()
 	var out transcript
 	status := make(chan int, 1)
-	go func() { status <- execute(ctx, slices.Concat(s.flags, args), stdin, &out, &out) }()
+	go func() { status <- s.execute(ctx, args, stdin, &out, &out) }()
 	testutil.Until(s.T, patience, "the command asks", func() bool { return strings.Contains(out.String(), "Continue?") })
 	return func(text string) (int, string) {
 		defer answers.Close()
@@ -120,93 +120,101 @@ func (s numberSink) ask(ctx context.Context, args ...string) (answer func(string
 
 func TestSinkSkip(t *testing.T) {
 	t.Parallel()
-	s := startNumberSink(t)
-	s.send(0, "1", "2", "oops", "4", "5")
-	if list := s.awaitStatus("orders/0: the record at offset 2 cannot be written"); !strings.Contains(list, "tenure sink skip app orders/0 2") || strings.Contains(list, "oops") {
-		t.Errorf("the list must name the command and no record:\n%s", list)
-	}
-	s.awaitStatus(`"offset":0,"end":0,"lag":0,"state":"ok"`, "app", "--json")
-	s.want(1, "no record blocks orders/1", "sink", "skip", "app", "orders/1", "--yes")
-	s.want(1, "at offset 2, not 3", "sink", "skip", "app", "orders/0", "3", "--yes")
-	s.want(1, "no change of the input blocks", "sink", "accept", "app", "orders", "--yes")
-	s.want(1, "such as orders/0", "sink", "skip", "app", "orders/7", "--yes")
+	testutil.Bubble(t, func(t *testing.T) {
+		s := startNumberSink(t)
+		s.send(0, "1", "2", "oops", "4", "5")
+		if list := s.awaitStatus("orders/0: the record at offset 2 cannot be written"); !strings.Contains(list, "tenure sink skip app orders/0 2") || strings.Contains(list, "oops") {
+			t.Errorf("the list must name the command and no record:\n%s", list)
+		}
+		s.awaitStatus(`"offset":0,"end":0,"lag":0,"state":"ok"`, "app", "--json")
+		s.want(1, "no record blocks orders/1", "sink", "skip", "app", "orders/1", "--yes")
+		s.want(1, "at offset 2, not 3", "sink", "skip", "app", "orders/0", "3", "--yes")
+		s.want(1, "no change of the input blocks", "sink", "accept", "app", "orders", "--yes")
+		s.want(1, "such as orders/0", "sink", "skip", "app", "orders/7", "--yes")
 
-	late := s.ask(t.Context(), "sink", "skip", "app", "orders/0")
-	s.want(0, `"from":2,"to":3,"result":"applied"`, "sink", "skip", "app", "orders/0", "--yes", "--json", "--owner=alice")
-	s.send(0, "oops", "7")
-	s.awaitStatus("the record at offset 5", "app")
-	if status, out := late("y"); status != 1 || !strings.Contains(out, "refused") {
-		t.Errorf("a second operator got status %d:\n%s", status, out)
-	}
-	s.awaitStored(1, 2, 4, 5)
-	s.want(0, "applied: from offset 2 to 3, requested by alice", "history", "orders/0", "--group=app")
+		late := s.ask(t.Context(), "sink", "skip", "app", "orders/0")
+		s.want(0, `"from":2,"to":3,"result":"applied"`, "sink", "skip", "app", "orders/0", "--yes", "--json", "--owner=alice")
+		s.send(0, "oops", "7")
+		s.awaitStatus("the record at offset 5", "app")
+		if status, out := late("y"); status != 1 || !strings.Contains(out, "refused") {
+			t.Errorf("a second operator got status %d:\n%s", status, out)
+		}
+		s.awaitStored(1, 2, 4, 5)
+		s.want(0, "applied: from offset 2 to 3, requested by alice", "history", "orders/0", "--group=app")
+	})
 }
 
 func TestSinkSeek(t *testing.T) {
 	t.Parallel()
-	s := startNumberSink(t)
-	s.send(0, "1", "2", "3")
-	s.send(1, "4", "5")
-	s.awaitStored(1, 2, 3, 4, 5)
-	s.want(0, "already there", "sink", "seek", "app", "orders", "--end", "--yes")
-	s.want(1, "from 0 to 3", "sink", "seek", "app", "orders/0", "--offset=4", "--yes")
-	s.want(0, "offsets 2 to 2 will be applied again", "sink", "seek", "app", "orders", "--time", recordTime(3).Format(time.RFC3339), "--yes")
-	s.awaitStored(1, 2, 3, 3, 4, 4, 5, 5)
+	testutil.Bubble(t, func(t *testing.T) {
+		s := startNumberSink(t)
+		s.send(0, "1", "2", "3")
+		s.send(1, "4", "5")
+		s.awaitStored(1, 2, 3, 4, 5)
+		s.want(0, "already there", "sink", "seek", "app", "orders", "--end", "--yes")
+		s.want(1, "from 0 to 3", "sink", "seek", "app", "orders/0", "--offset=4", "--yes")
+		s.want(0, "offsets 2 to 2 will be applied again", "sink", "seek", "app", "orders", "--time", recordTime(3).Format(time.RFC3339), "--yes")
+		s.awaitStored(1, 2, 3, 3, 4, 4, 5, 5)
 
-	// The partition stays where the operator saw it, although records arrive.
-	answer := s.ask(t.Context(), "sink", "seek", "app", "orders/1", "--start")
-	s.send(1, "6")
-	s.awaitStatus("paused", "app")
-	if status, out := answer("y"); status != 0 {
-		t.Errorf("status %d:\n%s", status, out)
-	}
-	s.awaitStored(1, 2, 3, 3, 4, 4, 4, 5, 5, 5, 6)
+		// The partition stays where the operator saw it, although records arrive.
+		answer := s.ask(t.Context(), "sink", "seek", "app", "orders/1", "--start")
+		s.send(1, "6")
+		s.awaitStatus("paused", "app")
+		if status, out := answer("y"); status != 0 {
+			t.Errorf("status %d:\n%s", status, out)
+		}
+		s.awaitStored(1, 2, 3, 3, 4, 4, 4, 5, 5, 5, 6)
 
-	ctx, interrupt := context.WithCancel(t.Context())
-	answer = s.ask(ctx, "sink", "seek", "app", "orders", "--start")
-	s.send(0, "7")
-	interrupt()
-	if status, out := answer(""); status != 1 || !strings.Contains(out, "nothing was changed") {
-		t.Errorf("status %d:\n%s", status, out)
-	}
-	s.awaitStored(1, 2, 3, 3, 4, 4, 4, 5, 5, 5, 6, 7)
+		ctx, interrupt := context.WithCancel(t.Context())
+		answer = s.ask(ctx, "sink", "seek", "app", "orders", "--start")
+		s.send(0, "7")
+		interrupt()
+		if status, out := answer(""); status != 1 || !strings.Contains(out, "nothing was changed") {
+			t.Errorf("status %d:\n%s", status, out)
+		}
+		s.awaitStored(1, 2, 3, 3, 4, 4, 4, 5, 5, 5, 6, 7)
+	})
 }
 
 func TestSinkPause(t *testing.T) {
 	t.Parallel()
-	s := startNumberSink(t)
-	s.send(0, "1")
-	s.awaitStored(1)
-	s.want(0, "alice paused it", "sink", "pause", "app", "orders/0", "--owner=alice")
-	s.send(0, "2", "3")
-	s.send(1, "4")
-	s.awaitStored(1, 4)
-	s.want(0, "applied", "sink", "seek", "app", "orders/0", "--offset=2", "--yes")
-	s.awaitStatus(`"offset":2,"end":3,"lag":1,"state":"paused"`, "app", "--json")
-	s.want(0, "orders/1", "sink", "resume", "app", "orders")
-	s.awaitStored(1, 3, 4)
+	testutil.Bubble(t, func(t *testing.T) {
+		s := startNumberSink(t)
+		s.send(0, "1")
+		s.awaitStored(1)
+		s.want(0, "alice paused it", "sink", "pause", "app", "orders/0", "--owner=alice")
+		s.send(0, "2", "3")
+		s.send(1, "4")
+		s.awaitStored(1, 4)
+		s.want(0, "applied", "sink", "seek", "app", "orders/0", "--offset=2", "--yes")
+		s.awaitStatus(`"offset":2,"end":3,"lag":1,"state":"paused"`, "app", "--json")
+		s.want(0, "orders/1", "sink", "resume", "app", "orders")
+		s.awaitStored(1, 3, 4)
+	})
 }
 
 func TestWorkerSkipAndSeek(t *testing.T) {
 	t.Parallel()
-	s, cfg := newNumberSink(t)
-	store := func(_ context.Context, r *kgo.Record) ([]*kgo.Record, error) {
-		n, err := strconv.Atoi(string(r.Value))
-		if err != nil {
-			return nil, err
+	testutil.Bubble(t, func(t *testing.T) {
+		s, cfg := newNumberSink(t)
+		store := func(_ context.Context, r *kgo.Record) ([]*kgo.Record, error) {
+			n, err := strconv.Atoi(string(r.Value))
+			if err != nil {
+				return nil, err
+			}
+			return nil, s.db.Query("INSERT INTO app.numbers (id, n) VALUES (?, ?)", gocql.MustRandomUUID(), n).Exec()
 		}
-		return nil, s.db.Query("INSERT INTO app.numbers (id, n) VALUES (?, ?)", gocql.MustRandomUUID(), n).Exec()
-	}
-	worker, err := kafka.NewWorker(t.Context(), kafka.WorkerConfig{Config: cfg.Kafka, Handle: store}, cfg.Client...)
-	testutil.Must(t, err)
-	defer worker.Close(t.Context())
-	s.send(0, "1", "oops", "3")
-	s.awaitStatus("tenure sink skip app orders/0 1")
-	s.want(0, "applied", "sink", "skip", "app", "orders/0", "1", "--yes")
-	s.awaitStored(1, 3)
-	s.want(0, "applied", "sink", "seek", "app", "orders/0", "--offset=2", "--yes")
-	s.awaitStored(1, 3, 3)
-	s.awaitStatus(`"offset":3,"end":3,"lag":0,"state":"ok"`, "app", "--json")
+		worker, err := kafka.NewWorker(t.Context(), kafka.WorkerConfig{Config: cfg.Kafka, Handle: store}, cfg.Client...)
+		testutil.Must(t, err)
+		defer worker.Close(t.Context())
+		s.send(0, "1", "oops", "3")
+		s.awaitStatus("tenure sink skip app orders/0 1")
+		s.want(0, "applied", "sink", "skip", "app", "orders/0", "1", "--yes")
+		s.awaitStored(1, 3)
+		s.want(0, "applied", "sink", "seek", "app", "orders/0", "--offset=2", "--yes")
+		s.awaitStored(1, 3, 3)
+		s.awaitStatus(`"offset":3,"end":3,"lag":0,"state":"ok"`, "app", "--json")
+	})
 }
 
 func TestSinkUsage(t *testing.T) {
