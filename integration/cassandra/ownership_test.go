@@ -16,10 +16,12 @@ func TestOwnership(t *testing.T) {
 		t.Run(v.name, func(t *testing.T) {
 			cfg := base(t, v)
 			s := connect(t, cfg)
+			// A waiter is skipped after four polls, which must cover Handover.
+			patient := func(c *lease.Config) { c.PollEvery = 750 * time.Millisecond }
 			ownershiptest.Run(t, ownershiptest.Harness{
-				New:      ownershiptest.OverStore(func(t *testing.T) lease.Store { return newStore(t, s, cfg) }),
+				New:      ownershiptest.OverStore(func(t *testing.T) lease.Store { return newStore(t, s, cfg) }, patient),
 				Timing:   ownership.Timing{TTL: 8 * time.Second, Granularity: time.Second},
-				Queue:    &ownershiptest.Queue{Handover: 3 * time.Second, DeadWaiters: 8 * time.Second},
+				Queue:    &ownershiptest.Queue{Handover: 3 * time.Second, DeadWaiters: 12 * time.Second},
 				Packages: []string{"github.com/tenure-go/tenure/cassandra"},
 			})
 		})
