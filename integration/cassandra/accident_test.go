@@ -31,6 +31,7 @@ func awaitRefused(t *testing.T, tenure *ownership.Tenure, limit time.Duration) t
 
 // After the truncation both owners have token 1, so only the audit tells them apart.
 func TestTruncatedLock(t *testing.T) {
+	testutil.FullOnly(t)
 	const auditEvery = 7 * time.Second
 	s := newSite(t, func(c *cassandra.Config) {
 		c.AuditEvery = auditEvery

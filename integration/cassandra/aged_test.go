@@ -36,6 +36,7 @@ type aged struct {
 func (s aged) Context() context.Context { return s.ctx }
 
 func TestAgedCluster(t *testing.T) {
+	testutil.FullOnly(t)
 	settings := fmt.Sprintf("tombstone_failure_threshold: %d\npage_size_fail_threshold: %d", tombstoneThreshold, maxPageSize)
 	settings += "\nroles_validity: 2s\npermissions_validity: 2s" // Without these caches, every row of a batch costs reads of system_auth.
 	servers, err := cluster.Cassandra{Nodes: 1, Auth: true, Settings: settings}.Start(t.Context())

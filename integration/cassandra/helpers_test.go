@@ -20,11 +20,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(cluster.Run(m)) }
 
 // server is the cluster that the tests of this package share. TENURE_TEST_NODES=1 reduces it to one node.
-func server() cluster.Cassandra {
-	var c cluster.Cassandra
-	_, _ = fmt.Sscan(os.Getenv("TENURE_TEST_NODES"), &c.Nodes)
-	return c
-}
+func server() cluster.Cassandra { return cluster.Cassandra{} }
 
 // plain is a gocql configuration for the cluster.
 func plain(c *cluster.Cluster) *gocql.ClusterConfig {
@@ -107,9 +103,9 @@ var variants = []variant{
 	{"hashed", func(c *cassandra.Config) { c.Buckets = 4 }},
 }
 
-// share returns the variants that a long suite takes: the first n on several nodes, the
-// last one on a single node, and all of them with TENURE_SIZE=full.
-func share(t testing.TB, n int) []variant {
+// variantsOfRun returns the variants that a long suite takes: the first on several nodes, the
+// last one on a single node, and all of them with the long tests.
+func variantsOfRun(t testing.TB) []variant {
 	t.Helper()
 	switch {
 	case testutil.Long(t):
@@ -117,7 +113,7 @@ func share(t testing.TB, n int) []variant {
 	case len(server().ForTest(t).Addresses()) == 1:
 		return variants[len(variants)-1:]
 	}
-	return variants[:n]
+	return variants[:1]
 }
 
 type variant struct {

@@ -12,7 +12,7 @@ import (
 // The suite that every Ownership passes. Cassandra declines nothing. It waits for
 // real leases, two minutes in all. On cqlfake every variant runs, in virtual time.
 func TestOwnership(t *testing.T) {
-	for _, v := range share(t, 1) {
+	for _, v := range variantsOfRun(t) {
 		t.Run(v.name, func(t *testing.T) {
 			cfg := base(t, v)
 			s := connect(t, cfg)

@@ -60,6 +60,7 @@ func (s *restricted) operate(statements ...string) {
 const createLedger = "CREATE TABLE app.ledger (shard text, n int, PRIMARY KEY (shard, n))"
 
 func TestRestrictedCluster(t *testing.T) {
+	testutil.FullOnly(t)
 	s := openRestricted(t, "user_timestamps_enabled: false\ntable_properties_ignored: [gc_grace_seconds, caching]\ntable_properties_disallowed: [compaction]")
 	s.operate(createLedger, cassandra.AddColumns("app", "ledger"))
 	t.Run("journals are refused at the start", func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -29,6 +30,7 @@ func refused(t *testing.T, s *gocql.Session, cfg cassandra.Config, parts ...stri
 
 // Many processes create the schema at once, and once more later.
 func TestCreateSchemaConcurrently(t *testing.T) {
+	testutil.FullOnly(t)
 	cfg := blank(t)
 	const processes = 6
 	var wg sync.WaitGroup

@@ -10,7 +10,7 @@ import (
 // The suite that every lease.Store passes, on both bucket rules and both serial
 // consistencies.
 func TestStore(t *testing.T) {
-	for _, v := range share(t, 2) {
+	for _, v := range variantsOfRun(t) {
 		t.Run(v.name, func(t *testing.T) {
 			cfg := base(t, v)
 			first, second := connect(t, cfg), connect(t, cfg)

@@ -57,7 +57,7 @@ func (cfg Cassandra) resolve() (Cassandra, error) {
 		cfg.Version = defaults.cassandra
 	}
 	if cfg.Nodes == 0 {
-		cfg.Nodes = 3
+		cfg.Nodes = defaultNodes()
 	}
 	if cfg.Paxos == "" {
 		cfg.Paxos = defaults.paxos

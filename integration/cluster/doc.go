@@ -33,6 +33,8 @@
 //	current   Kafka 4.4.0, Cassandra 5.0.9 and Paxos v2; the default
 //	older     Kafka 3.9.1, Cassandra 4.1.10 and Paxos v1, which is Cassandra's default
 //
+// TENURE_TEST_NODES=1 reduces every cluster that names no size to one node. Not every suite supports that.
+//
 // # Where the servers come from
 //
 //  1. TENURE_TEST_CASSANDRA names an existing cluster, as addresses separated by commas. Tests use it whatever they

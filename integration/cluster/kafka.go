@@ -56,7 +56,10 @@ func (cfg Kafka) resolve() (Kafka, error) {
 		cfg.Version = defaults.kafka
 	}
 	if cfg.Brokers == 0 {
-		cfg.Brokers = 3
+		cfg.Brokers = defaultNodes()
+		if cfg.Brokers == 1 { // A short session only serves failovers, and a stall would fence the only broker.
+			cfg.BrokerSession = 0
+		}
 	}
 	if cfg.HeapMiB == 0 {
 		cfg.HeapMiB = 384

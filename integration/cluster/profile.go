@@ -31,3 +31,11 @@ func selectedProfile() (profile, error) {
 
 // OnKafka3 reports whether the profile selects Kafka 3, which has neither the KIP-848 group protocol nor transactions of version 2.
 func OnKafka3() bool { return strings.HasPrefix(commonKafka.Version, "3.") }
+
+// defaultNodes is the size of a cluster whose description names none.
+func defaultNodes() int {
+	if os.Getenv("TENURE_TEST_NODES") == "1" {
+		return 1
+	}
+	return 3
+}

@@ -63,9 +63,9 @@ func (s sharedCommand) serve() error {
 // The messages are aliases of unnamed types, because net/rpc refuses unexported named ones.
 type (
 	shareRequest = struct {
-		Kafka       bool
-		Op          string
-		Node, Lines int
+		Kafka, Single bool
+		Op            string
+		Node, Lines   int
 	}
 	shareReply = struct {
 		Addresses   []string
@@ -82,8 +82,13 @@ func (shareService) Do(req shareRequest, reply *shareReply) error {
 	var description interface {
 		Start(context.Context) (*Cluster, error)
 	} = commonCassandra
-	if req.Kafka {
+	switch {
+	case req.Kafka && req.Single:
+		description = Kafka{Brokers: 1}
+	case req.Kafka:
 		description = commonKafka
+	case req.Single:
+		description = Cassandra{Nodes: 1}
 	}
 	c, err := share(description, func() (*Cluster, error) { return description.Start(context.Background()) })
 	if err != nil {
@@ -147,6 +152,7 @@ func (s remoteServer) call(ctx context.Context, op string) (reply shareReply, er
 	defer client.Close()
 	defer context.AfterFunc(ctx, func() { client.Close() })()
 	s.Op = op
+	s.Single = defaultNodes() == 1
 	if err := client.Call("Clusters.Do", shareRequest(s), &reply); err != nil {
 		return reply, errors.Join(context.Cause(ctx), err)
 	}

@@ -98,6 +98,7 @@ func (b *bed) deleteEverywhere(t *testing.T, topic string) {
 
 // Each owner of a shard continues its count, with one write at the start and one during the drain.
 func TestCheckpointsOfShards(t *testing.T) {
+	testutil.FullOnly(t)
 	b := newBed(t, 1)
 	size := testutil.Sized(8, 100)
 	var started, written atomic.Int64

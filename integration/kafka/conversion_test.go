@@ -153,6 +153,7 @@ func (l *troubleList) OnGroupManageError(err error) { l.add(err) }
 
 // The scenarios mostly wait, so they all run at once, whatever -parallel says.
 func TestKIP848(t *testing.T) {
+	testutil.FullOnly(t)
 	t.Parallel()
 	if cluster.OnKafka3() {
 		fallBackToClassicProtocol(newMixedGroup(t, three, "Topics"))

@@ -30,6 +30,7 @@ const (
 
 // TestHostedCluster runs on one broker that has logins, ACLs and the policy in testdata. Its parts share that broker.
 func TestHostedCluster(t *testing.T) {
+	testutil.FullOnly(t)
 	c := startHosted(t)
 	for _, part := range []struct {
 		name string

@@ -23,6 +23,7 @@ import (
 
 // Kafka 2.8 does not verify that a write belongs to an open transaction.
 func TestLateRequestsOnOldestKafka(t *testing.T) {
+	testutil.FullOnly(t)
 	testLateRequests(t, newBedOn(t, cluster.Kafka{Version: "2.8.2", Brokers: 1}.ForTest(t), 1))
 }
 

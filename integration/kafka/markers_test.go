@@ -25,6 +25,7 @@ import (
 // Transactions end while their output partition has no leader, so Kafka 4.4 skips their markers (KAFKA-20734).
 // Kafka 3 keeps the markers until the partition returns. The output must be the same.
 func TestSkippedMarkers(t *testing.T) {
+	testutil.FullOnly(t)
 	b := needsProxies(t)
 	b.cluster.StartedOnly(t, "kills a broker")
 	const broker = 2

@@ -97,6 +97,7 @@ func scrape(metrics *kprom.Metrics) string {
 }
 
 func TestPluginsDescribeOnlyTheUsersRecords(t *testing.T) {
+	testutil.FullOnly(t)
 	t.Parallel()
 	for _, ownClient := range []bool{false, true} {
 		b := newBed(t, 1)

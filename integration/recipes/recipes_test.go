@@ -12,7 +12,6 @@ import (
 func TestMain(m *testing.M) { os.Exit(cluster.Run(m)) }
 
 func TestRecipesOnCassandra(t *testing.T) {
-	cluster.FullOnly(t)
 	hosts := cluster.Cassandra{}.ForTest(t).Addresses()
 	test := exec.CommandContext(t.Context(), "go", "test", "-C", "../../examples/recipes", "-count=1", "-v", ".")
 	test.Env = append(os.Environ(), "TENURE_TEST_CASSANDRA="+strings.Join(hosts, ","))

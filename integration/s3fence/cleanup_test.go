@@ -149,6 +149,7 @@ func TestCleanUpSparesWhatARestoredHeadHas(t *testing.T) {
 
 // A listing and a delete have at most 1,000 keys.
 func TestCleanUpOfManyObjects(t *testing.T) {
+	testutil.FullOnly(t)
 	t.Parallel()
 	s := newSite(t, shortGrace)
 	former := s.takeOver(1)

@@ -42,7 +42,7 @@ type consumerSpec struct {
 
 func (s consumerSpec) config() sqlsink.Config {
 	return sqlsink.Config{
-		Kafka:  kafka.Config{Group: s.Topic, Topics: []string{s.Topic}, Owner: "consumer", Timing: ownership.Timing{TTL: 6 * time.Second}, AllowShortSession: true},
+		Kafka:  kafka.Config{Group: s.Topic, Topics: []string{s.Topic}, Owner: "consumer", Timing: ownership.Timing{TTL: 6 * time.Second}, AllowShortSession: true, AllowSingleReplica: true},
 		Client: []kgo.Opt{kgo.SeedBrokers(s.Brokers...)},
 	}
 }
@@ -128,7 +128,7 @@ func newPipeline(d *database, partitions int32) *pipeline {
 }
 
 func (p *pipeline) createTopic(partitions int32) {
-	_, err := p.admin.CreateTopic(p.Context(), partitions, 3, nil, p.spec.Topic)
+	_, err := p.admin.CreateTopic(p.Context(), partitions, -1, nil, p.spec.Topic)
 	testutil.Must(p.TB, err)
 }
 

@@ -134,7 +134,7 @@ func newDeployment(t *testing.T, commit string) *deployment {
 		postgres = d.createDatabase()
 	}
 	if includes(t, commit, queueRelease) {
-		d.repairs = buildCommands(t, commit, "--kafka", strings.Join(brokers, ","))
+		d.repairs = buildCommands(t, commit, "--kafka", strings.Join(brokers, ","), singleReplicaFlag(brokers))
 	}
 	d.args = []string{d.name, strings.Join(nodes, ","), strings.Join(brokers, ","), postgres}
 	var err error
@@ -144,7 +144,7 @@ func newDeployment(t *testing.T, commit string) *deployment {
 	d.producer, err = kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.DefaultProduceTopic(d.name+"-in"))
 	testutil.Must(d, err)
 	t.Cleanup(d.producer.Close)
-	created, err := kadm.NewClient(d.producer).CreateTopics(t.Context(), 4, 3, nil, d.name+"-in", d.name+"-out")
+	created, err := kadm.NewClient(d.producer).CreateTopics(t.Context(), 4, -1, nil, d.name+"-in", d.name+"-out")
 	testutil.Must(d, cmp.Or(err, created.Error()))
 	return d
 }

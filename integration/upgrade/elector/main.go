@@ -37,7 +37,7 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cfg := kafka.Config{Group: os.Args[1], Slots: slots, Owner: "elector", Timing: ownership.Timing{TTL: 6 * time.Second}}
+	cfg := kafka.Config{Group: os.Args[1], AllowSingleReplica: true, Slots: slots, Owner: "elector", Timing: ownership.Timing{TTL: 6 * time.Second}}
 	own, err := kafka.New(ctx, cfg, kgo.SeedBrokers(strings.Split(os.Args[3], ",")...))
 	if err != nil {
 		return err

@@ -74,11 +74,11 @@ func connect(ctx context.Context) (shard.Backend, error) {
 	timing := ownership.Timing{TTL: 8 * time.Second}
 	hooks := ownership.Hooks{ownership.NewLogHook(nil)}
 	if os.Args[1] == "kafka" {
-		cfg := kafka.Config{Group: name, Owner: owner, Timing: timing, Hooks: hooks}
+		cfg := kafka.Config{Group: name, AllowSingleReplica: true, Owner: owner, Timing: timing, Hooks: hooks}
 		setting.SessionFile(&cfg)
 		return kafka.Shards(cfg, kgo.SeedBrokers(hosts...))
 	}
-	cfg := cassandra.Config{Keyspace: name, Owner: owner, Timing: timing, Hooks: hooks}
+	cfg := cassandra.Config{Keyspace: name, AllowSingleReplica: true, Owner: owner, Timing: timing, Hooks: hooks}
 	setting.SessionFile(&cfg)
 	session, err := cassandra.Connect(ctx, gocql.NewCluster(hosts...), cfg)
 	if err != nil {

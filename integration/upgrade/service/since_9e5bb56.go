@@ -104,7 +104,7 @@ func (s service) cassandraShards(ctx context.Context) error {
 }
 
 func (s service) kafkaShards(ctx context.Context) error {
-	backend, err := kafka.Shards(kafka.Config{Group: s.name, Owner: "service", Timing: timing, Hooks: hooks("kafka-shards")}, s.brokers...)
+	backend, err := kafka.Shards(kafka.Config{Group: s.name, AllowSingleReplica: true, Owner: "service", Timing: timing, Hooks: hooks("kafka-shards")}, s.brokers...)
 	if err != nil {
 		return err
 	}
