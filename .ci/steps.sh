@@ -138,7 +138,10 @@ check_input() {
   [ "$shallow" = false ] || echo "warning: a shallow clone has no released versions; run 'git fetch --unshallow'" >&2
   is_one_of "${TENURE_PROFILE:-current}" current older || refuse "TENURE_PROFILE is '$TENURE_PROFILE'; it must be current or older"
   [[ ${TENURE_MINUTES:-1} =~ ^[1-9][0-9]*$ ]] || refuse "TENURE_MINUTES is '$TENURE_MINUTES'; it must be a whole number above 0"
+  [[ ! " ${GOFLAGS:-} " =~ \ --?(test\.)?(short|run|skip|json)[\ =] ]] ||
+    refuse "GOFLAGS has -${BASH_REMATCH[2]}, which would hide tests or their results; remove it"
   [ "$*" != list ] || return 0
+  ! is_one_of list "$@" || refuse "list must stand alone; remove the other names from '$*'"
   for step; do
     is_one_of "$step" "${all[@]}" $(parts_of "${all[@]}") ||
       refuse "unknown step '$step'; '.ci/run full list' prints the parts, and the steps are: ${all[*]}"

@@ -26,10 +26,10 @@ jobs:
   # Branch protection can require this job. The names of the others depend on the change.
   tests:
     if: always()
-    needs: [core, changed]
+    needs: [core, changed, vulnerabilities]
     runs-on: ubuntu-24.04
     steps:
-      - if: needs.core.result != 'success' || (github.event_name == 'pull_request' && needs.changed.result != 'success')
+      - if: contains(needs.*.result, 'failure') || contains(needs.*.result, 'cancelled')
         run: exit 1
 
   # Unlike the step of .ci/run, this job fails if the database is unreachable.

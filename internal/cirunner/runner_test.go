@@ -200,3 +200,10 @@ func TestFailedStepFailsTheRun(t *testing.T) {
 		call{variables: "FAIL=unit", ran: "unit suite:a suite:b", status: 1, prints: "1 failed"},
 	)
 }
+
+func TestFlagsThatHideTestsAreRefused(t *testing.T) {
+	newProject(t).check(
+		call{variables: "GOFLAGS=-short", arguments: "full", status: 2, prints: "GOFLAGS has -short"},
+		call{variables: "GOFLAGS=--skip=TestOne", status: 2, prints: "GOFLAGS has -skip"},
+	)
+}

@@ -69,6 +69,7 @@ func TestEveryPackageSelectsAPart(t *testing.T) {
 	testutil.Must(t, err)
 	parts, err := readParts(tree)
 	testutil.Must(t, err)
+	parts = slices.DeleteFunc(parts, func(p part) bool { return p.name == "ports:builds" }) // It runs no test.
 	withoutServers := []string{ // Tools, benchmarks, helpers of unit tests, and examples that their own tests run on fakes.
 		"integration", "integration/throughput", "internal/cirunner", "internal/cirunner/affected", "internal/mutants",
 		"internal/sessionfile/sessionfiletest", "internal/slowlink", "kafka/internal/kafkatest",
