@@ -159,7 +159,7 @@ func (p sinkProcess) runCassandra(ctx context.Context, cfg sink.Config) (err err
 	place := func(r *kgo.Record) string { return p.Name + " " + string(r.Key) }
 	switch p.Layout {
 	case "journal":
-		cfg.Journal = cassandra.JournalConfig{Keyspace: p.Keyspace, Tables: []string{"journaled"}}
+		cfg.Journal = cassandra.JournalConfig{Keyspace: p.Keyspace, AllowSingleReplica: true, Tables: []string{"journaled"}}
 	case "keyed":
 		cfg.Table = cassandra.FenceConfig{Keyspace: p.Keyspace, Table: "numbers"}
 		cfg.Key = func(r *kgo.Record) []any { return []any{place(r)} }

@@ -57,9 +57,6 @@ func (cfg Kafka) resolve() (Kafka, error) {
 	}
 	if cfg.Brokers == 0 {
 		cfg.Brokers = defaultNodes()
-		if cfg.Brokers == 1 { // A short session only serves failovers, and a stall would fence the only broker.
-			cfg.BrokerSession = 0
-		}
 	}
 	if cfg.HeapMiB == 0 {
 		cfg.HeapMiB = 384

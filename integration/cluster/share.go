@@ -84,7 +84,7 @@ func (shareService) Do(req shareRequest, reply *shareReply) error {
 	} = commonCassandra
 	switch {
 	case req.Kafka && req.Single:
-		description = Kafka{Brokers: 1}
+		description = Kafka{Brokers: 1, BrokerSession: commonKafka.BrokerSession}
 	case req.Kafka:
 		description = commonKafka
 	case req.Single:

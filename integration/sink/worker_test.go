@@ -141,7 +141,7 @@ func (s workerSpec) serve(ctx context.Context, l *line, tell teller) error {
 		cfg.Partition, cfg.Key = nil, func(r *kgo.Record) []any { return []any{s.place(r)} }
 	}
 	if s.Layout == journaled || s.Layout == migrating {
-		cfg.Journal = cassandra.JournalConfig{Keyspace: s.Keyspace, Tables: []string{"ledger"}, Hooks: cfg.Table.Hooks}
+		cfg.Journal = cassandra.JournalConfig{Keyspace: s.Keyspace, AllowSingleReplica: true, Tables: []string{"ledger"}, Hooks: cfg.Table.Hooks}
 	}
 	if s.Layout == journaled {
 		cfg.Table = cassandra.FenceConfig{}

@@ -54,7 +54,7 @@ func (s service) setupJournalAndSQL(ctx context.Context) error {
 }
 
 func (s service) journal() cassandra.JournalConfig {
-	return cassandra.JournalConfig{Keyspace: s.name, Tables: []string{"journal_totals"}}
+	return cassandra.JournalConfig{Keyspace: s.name, AllowSingleReplica: true, Tables: []string{"journal_totals"}}
 }
 
 func (s service) sumInJournal(ctx context.Context) error {
