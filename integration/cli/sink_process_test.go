@@ -129,7 +129,7 @@ func runSinkProcess(text string) {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		stop()
 	}()
-	group := kafka.Config{Group: p.Name, Topics: []string{p.Name}, Owner: p.Owner, Timing: ownership.Timing{TTL: 6 * time.Second}, AllowShortSession: true}
+	group := kafka.Config{Group: p.Name, Topics: []string{p.Name}, Owner: p.Owner, Timing: ownership.Timing{TTL: 6 * time.Second}, AllowShortSession: true, AllowSingleReplica: true}
 	client := append(p.KillAt.options(), kgo.SeedBrokers(p.Brokers...), kgo.DisableClientMetrics())
 	if p.Layout == "PostgreSQL" {
 		exitOn(p.runSQL(ctx, sqlsink.Config{Kafka: group, Client: client}))
