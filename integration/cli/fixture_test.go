@@ -173,7 +173,7 @@ func (f *fixture) sinkConfig(group kafka.Config, layout sinkLayout) sink.Config 
 		cfg.Key = func(*kgo.Record) []any { return []any{0} }
 	}
 	if layout == journaled {
-		cfg.Journal = cassandra.JournalConfig{Keyspace: f.name, AllowSingleReplica: true, Tables: []string{"ledger"}}
+		cfg.Journal = cassandra.JournalConfig{Keyspace: f.name, Tables: []string{"ledger"}}
 	} else {
 		cfg.Table = cassandra.FenceConfig{Keyspace: f.name, Table: "ledger"}
 	}

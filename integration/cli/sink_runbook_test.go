@@ -78,7 +78,8 @@ func (r *runbook) follow() {
 	t, name := r.t, r.spec.Name
 	partition := name + "/0"
 	r.f.createTopics(t, name)
-	testutil.Must(t, r.tenure.start(t, "schema", "apply", "--group", name).result())
+	singleReplica := fmt.Sprint("--allow-single-replica=", len(r.spec.Brokers) == 1)
+	testutil.Must(t, r.tenure.start(t, "schema", "apply", "--group", name, singleReplica).result())
 	r.send("1", "2", "oops", "4", "5")
 	r.startOwner(r.spec.KillAt)
 	status := r.awaitStatus(`"offset":2,"end":5,"lag":3,"state":"blocked"`)
