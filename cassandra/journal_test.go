@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/cassandra/internal/journalentry"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/memory"
@@ -104,6 +105,25 @@ func (s journalFixture) block(w *JournalWriter, v int) *cqlfake.Injection {
 	s.want(s.setBoth(w, v), fence.Accepted, ErrNotVisible)
 	time.Sleep(time.Second) // the background attempt has failed too
 	return denied
+}
+
+func TestRepeatedDiscardSparesALaterEntry(t *testing.T) {
+	withJournal(t, func(s journalFixture) {
+		denied := s.block(s.own(1), 1)
+		_, err := s.tryOwn(2)
+		blocked, ok := errors.AsType[*BlockedError](err)
+		if !ok {
+			s.Fatal(err)
+		}
+		testutil.Must(s, s.j.Discard(s.Context(), "r", blocked.Entry))
+		denied.Remove()
+
+		denied = s.block(s.own(3), 2)
+		testutil.Must(s, s.j.Discard(s.Context(), "r", blocked.Entry))
+		denied.Remove()
+		s.own(4)
+		s.wantValues(2, 2)
+	})
 }
 
 func TestJournalKeepsStatementOrder(t *testing.T) {

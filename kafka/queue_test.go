@@ -290,6 +290,27 @@ func TestQueueSickProcessGivesUpItsSession(t *testing.T) {
 	}
 }
 
+// The heartbeats keep the session, but no commit proves it, and the log is unavailable too.
+func TestQueueWaiterKeepsItsPlaceInAnOutageOfLogAndCoordinator(t *testing.T) {
+	inQueueWorld(t, func(t *testing.T, w *world) {
+		a, b, c := w.start("a"), w.start("b"), w.start("c")
+		held := a.acquire("x")
+		first := b.wait("x")
+		c.wait("x")
+		left := w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.LeaveGroup}, Observe: true, Count: -1})
+		commits := w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.OffsetCommit}, Err: kerr.RequestTimedOut, Count: -1})
+		log := w.cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets}, Err: kerr.LeaderNotAvailable, Count: -1})
+		time.Sleep(3 * a.timing.TTL)
+		commits.Remove()
+		log.Remove()
+		if left.Hits() > 0 {
+			t.Fatal("a process gave up its session")
+		}
+		_ = held.Release(w.ctx()) // The tenure has expired.
+		first.granted()
+	})
+}
+
 // A leader has no reason to stop while nobody waits for a request that it cannot remove.
 func TestQueueKeepsTenuresWhileAppendsFail(t *testing.T) {
 	inQueueWorld(t, func(t *testing.T, w *world) {

@@ -3,9 +3,11 @@ package sink_test
 import (
 	"context"
 	"errors"
+	"io"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -226,6 +228,28 @@ func TestRejectedStateIsLoadedAnew(t *testing.T) {
 		w.send(poison, &kgo.Record{Topic: topic, Key: []byte("a1"), Value: []byte("1000")})
 		w.sent[w.place(poison)+" balance a0"] = 500
 		w.settled()
+		w.pay(accounts)
+		w.settled()
+	})
+}
+
+func TestRetriedRecordChangesTheStateOnce(t *testing.T) {
+	layouts(t, func(w *world) {
+		var failNext atomic.Bool
+		load := func(ctx context.Context, s *sink.State) (sink.Apply, error) {
+			apply, err := w.load(ctx, s)
+			return func(r *kgo.Record) ([]cassandra.Statement, error) {
+				stmts, err := apply(r) // It changes the balance in memory.
+				if failNext.Swap(false) {
+					return nil, io.ErrUnexpectedEOF // It may come from a closed connection, so the sink retries.
+				}
+				return stmts, err
+			}, err
+		}
+		w.run("a", load, func(cfg *sink.Config) {
+			cfg.Reject = func(*kgo.Record, error) ([]cassandra.Statement, error) { return nil, nil }
+		})
+		failNext.Store(true)
 		w.pay(accounts)
 		w.settled()
 	})

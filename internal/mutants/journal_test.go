@@ -1,6 +1,8 @@
 package mutants
 
 var journalMutants = []mutant{
+	{"a repeated Discard gives up the newest entry", "cassandra/journal_log.go", []string{"j.markApplied(ctx, name, entry)", "j.markApplied(ctx, name, s.id)"},
+		"TestRepeatedDiscardSparesALaterEntry", ""},
 	{"a takeover does not replay", "cassandra/journal_takeover.go", []string{"if state.id <= state.applied {", "if true {"}, "TestJournalReplays$", ""},
 	{"a replay uses new timestamps", "cassandra/journal_schema.go", []string{"e.stored.Timestamp+int64(i)", "w.nextTimestamp()+int64(i)"}, "TestJournalReplays$", ""},
 	{"an entry is applied before its commit", "cassandra/journal_commit.go", []string{

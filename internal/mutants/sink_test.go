@@ -2,6 +2,8 @@ package mutants
 
 // sinkMutants break the sink's exactly-once rules.
 var sinkMutants = []mutant{
+	{"a record is retried on the state that it has changed", "sink/apply.go", []string{
+		"a.state.invalidate()\n\t\tif blamed", "if blamed", "b.cause = cause\n", "a.state.invalidate()\nb.cause = cause\n"}, "TestRetriedRecordChangesTheStateOnce", ""},
 	{"the offset is not in the condition", "sink/table.go", []string{
 		` IF %[2]s = ? AND %[3]s = ?"`, `"`, "	args = append(args, s.stored.source, s.stored.next)\n", ""}, "TestOffsetSetByHand", ""},
 	{"the offset is read before the token is installed", "sink/table.go", []string{

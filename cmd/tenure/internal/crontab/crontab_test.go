@@ -225,6 +225,15 @@ func TestWildcardTicksFollowTheClock(t *testing.T) {
 	}
 }
 
+func TestHourWithAStepIsAWildcard(t *testing.T) {
+	ticks, err := Parse("CRON_TZ=Europe/Berlin 30 */2 * * *", time.UTC)
+	testutil.Must(t, err)
+	first := time.Date(2026, 10, 25, 0, 30, 0, 0, time.UTC) // It is 02:30 there, and that hour repeats.
+	if tick := ticks.Next(first); !tick.Equal(first.Add(time.Hour)) {
+		t.Errorf("the tick after %v is %v, want the second 02:30", first, tick)
+	}
+}
+
 func TestRarestDateIsFound(t *testing.T) {
 	ticks, err := Parse("0 0 29 2 */7", time.UTC)
 	testutil.Must(t, err)
