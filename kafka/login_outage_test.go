@@ -299,7 +299,7 @@ func TestFailedConnectionsEndNoTenure(t *testing.T) {
 func TestStartOutlastsFailedConnections(t *testing.T) {
 	for name, fault := range connectFaults {
 		for after := range 12 {
-			if after > 0 && (testing.Short() || !slices.Contains([]string{"proxy error", "connection limit", "issuer fails", "login refused"}, name)) {
+			if after > 0 && (!testutil.Long(t) || !slices.Contains([]string{"proxy error", "connection limit", "issuer fails", "login refused"}, name)) {
 				break
 			}
 			length := 6 * time.Second

@@ -21,7 +21,7 @@ import (
 )
 
 func TestLeaderLoopOutlastsRefusals(t *testing.T) {
-	testutil.SkipIfShort(t)
+	testutil.FullOnly(t)
 	for _, c := range []struct {
 		request kmsg.Key
 		code    *kerr.Error

@@ -191,7 +191,7 @@ type claimCounter struct{ atomic.Int32 }
 func (c *claimCounter) OnClaim(ownership.ClaimEvent) { c.Add(1) }
 
 func TestRecordThatFailsEverywhereStopsMoving(t *testing.T) {
-	testutil.SkipIfShort(t)
+	testutil.FullOnly(t)
 	for name, form := range bothForms(failAt(33)) {
 		t.Run(name, func(t *testing.T) {
 			withOutputs(t, 6, func(t *testing.T, w *world) {

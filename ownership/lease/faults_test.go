@@ -367,7 +367,7 @@ func (dr drill) requests(t *testing.T, opts memory.StoreOptions) int {
 // So it is with any two faults, the second at any request after the first, and be
 // it one that the first has brought about.
 func TestTwoFaultsAnywhere(t *testing.T) {
-	testutil.SkipIfShort(t)
+	testutil.FullOnly(t)
 	share, seed := sample(t)
 	var ran atomic.Int64
 	t.Cleanup(func() { t.Logf("%d pairs of faults", ran.Load()) })

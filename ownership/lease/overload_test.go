@@ -6,12 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/internal/testutil/overload"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
 
 func TestOverloadedLockKeepsItsRate(t *testing.T) {
+	testutil.FullOnly(t)
 	for _, load := range overload.Loads {
 		t.Run(load.Name, func(t *testing.T) {
 			scenario(t, func(w *world) {

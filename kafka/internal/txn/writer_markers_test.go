@@ -264,7 +264,7 @@ func (m *markerFixture) lastOfItsID() *kgo.Record {
 }
 
 func TestMarkerOfAFormerProducerIDIsChecked(t *testing.T) {
-	testutil.SkipIfShort(t)
+	testutil.FullOnly(t)
 	withMarkers(t, func(t *testing.T, m *markerFixture) {
 		skipped := m.lastOfItsID()
 		m.skip(skipped)
