@@ -70,7 +70,7 @@ func TestEveryPackageSelectsAPart(t *testing.T) {
 	parts, err := readParts(tree)
 	testutil.Must(t, err)
 	parts = slices.DeleteFunc(parts, func(p part) bool { return p.name == "ports:builds" }) // It runs no test.
-	withoutServers := []string{ // Tools, benchmarks, helpers of unit tests, and examples that their own tests run on fakes.
+	withoutServers := []string{                                                             // Tools, benchmarks, helpers of unit tests, and examples that their own tests run on fakes.
 		"integration", "integration/throughput", "internal/cirunner", "internal/cirunner/affected", "internal/mutants",
 		"internal/sessionfile/sessionfiletest", "internal/slowlink", "kafka/internal/kafkatest",
 		"examples/journal", "examples/leader", "examples/schedule", "examples/sink", "examples/worker",
