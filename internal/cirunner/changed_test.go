@@ -29,6 +29,7 @@ func TestChangedRunsThePartsOfTheChangedFiles(t *testing.T) {
 		"git mv a/one b/one; commit": "suite:a suite:b",
 		"git checkout -q main; touch b/later; commit; git checkout -q work": "",
 	} {
+		p.shell("rm -rf .git/tenure-changed") // The records of another case would change the order of the parts.
 		p.shell("git reset -q --hard main; git clean -qf; " + change)
 		p.check(call{arguments: "changed main", ran: parts})
 	}
