@@ -10,6 +10,9 @@ var sharingMutants = []mutant{
 	{"work with external offsets shares transactions", "kafka/worker.go", []string{
 		"if !w.cfg.ExternalOffsets {", "if true {",
 	}, "TestWorkerSharesUnlessOffsetsAreExternal", ""},
+	{"an idle partition carries no transaction", "kafka/internal/txn/sharing.go", []string{
+		"s.writers[w.txnID] = w", "",
+	}, "TestIdleWriterCarriesForAnUnavailableID", "kafka/internal/txn"},
 	{"every partition becomes a carrier", "kafka/internal/txn/sharing.go", []string{
 		"if len(s.carriers) < maxCarriers {", "if true {",
 	}, "TestWorkerSharesUnlessOffsetsAreExternal", ""},

@@ -2,6 +2,8 @@ package txn
 
 import (
 	"context"
+	"iter"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -30,10 +32,13 @@ import (
 // without an offset has no such fence, so it keeps its own id. Work with ExternalOffsets may read its position from its
 // output, so it shares nothing. For other Work that reads its output, see markerWait.
 type sharedQueue struct {
-	f        *Fence
-	queue    *groupcommit.Queue[*part]
-	permits  ctxutil.Mutex
-	carriers []*Writer // Least recently used first. Owned by the queue's sender.
+	f       *Fence
+	queue   *groupcommit.Queue[*part]
+	permits ctxutil.Mutex
+
+	// Owned by the queue's sender.
+	carriers []*Writer          // Least recently used first.
+	writers  map[string]*Writer // For each transactional id, the last Writer that has submitted a part.
 
 	mu    sync.Mutex
 	large int // The transactions in flight that have at least largeBytes.
@@ -54,7 +59,7 @@ const (
 )
 
 func newSharedQueue(f *Fence) *sharedQueue {
-	s := &sharedQueue{f: f, permits: make(ctxutil.Mutex, maxSharedInFlight)}
+	s := &sharedQueue{f: f, permits: make(ctxutil.Mutex, maxSharedInFlight), writers: map[string]*Writer{}}
 	s.queue = groupcommit.New(groupcommit.Config[*part]{
 		MaxQueued: groupcommit.Size{Rows: math.MaxInt, Bytes: math.MaxInt}, // Each Writer queues at most one part.
 		MaxBatch:  groupcommit.Size{Rows: maxSharedParts, Bytes: maxSharedBytes},
@@ -116,12 +121,15 @@ func (s *sharedQueue) maxBytes() int {
 }
 
 // lockCarrier returns a Writer whose producer is ready for a transaction, with its turn taken, or nil. It rotates through
-// the recent carriers, and adds Writers of the calls while there are too few.
+// the recent carriers, and adds Writers of the calls while there are too few. If none of those is ready, it uses an idle
+// Writer, because the calls would otherwise wait for their own ids, whose coordinators may be unavailable.
 func (s *sharedQueue) lockCarrier(calls []*sharedCall) *Writer {
 	s.carriers = slices.DeleteFunc(s.carriers, func(w *Writer) bool { return w.canSend() != nil })
 	var others []*Writer
 	for _, c := range calls {
-		if w := c.Value.writer; !slices.Contains(s.carriers, w) {
+		w := c.Value.writer
+		s.writers[w.txnID] = w
+		if !slices.Contains(s.carriers, w) {
 			others = append(others, w)
 		}
 	}
@@ -129,7 +137,15 @@ func (s *sharedQueue) lockCarrier(calls []*sharedCall) *Writer {
 	if len(s.carriers) < maxCarriers {
 		candidates = slices.Concat(others, s.carriers)
 	}
-	for _, w := range candidates {
+	if w := s.lockFirstReady(slices.Values(candidates)); w != nil {
+		return w
+	}
+	return s.lockFirstReady(maps.Values(s.writers))
+}
+
+// lockFirstReady makes the first ready candidate the most recent carrier, and returns it with its turn taken, or nil.
+func (s *sharedQueue) lockFirstReady(candidates iter.Seq[*Writer]) *Writer {
+	for w := range candidates {
 		if w.tryLockAsCarrier() {
 			s.carriers = slices.DeleteFunc(s.carriers, func(other *Writer) bool { return other == w })
 			s.carriers = append(s.carriers, w)

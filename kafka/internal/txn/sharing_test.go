@@ -293,6 +293,18 @@ func TestBlockedCarrierSharesAgain(t *testing.T) {
 	})
 }
 
+// Writer 2 has never been a carrier, and has nothing to commit when the only carrier's id becomes unavailable.
+func TestIdleWriterCarriesForAnUnavailableID(t *testing.T) {
+	withSharing(t, func(t *testing.T, s *sharingFixture) {
+		s.wantShared(0, 2)
+		time.Sleep(s.fence.cfg.TransactionTimeout + time.Second) // The next transaction needs a new epoch.
+		s.fail(kfake.Fault{TxnID: s.writers[0].txnID, Err: kerr.CoordinatorNotAvailable}, kmsg.InitProducerID)
+		commit := s.start(0)[0]
+		time.AfterFunc(2*s.fence.client.Timeout, commit.cancel)
+		s.want(fence.Accepted, commit)
+	})
+}
+
 func TestStuckSharedTransactionsDoNotBlockOthers(t *testing.T) {
 	withSharing(t, func(t *testing.T, s *sharingFixture) {
 		var stuck []*testCommit
