@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/sink"
@@ -129,7 +130,7 @@ func runSinkProcess(text string) {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		stop()
 	}()
-	group := kafka.Config{Group: p.Name, Topics: []string{p.Name}, Owner: p.Owner, Timing: ownership.Timing{TTL: 6 * time.Second}, AllowShortSession: true, AllowSingleReplica: true}
+	group := kafka.Config{Group: p.Name, Topics: []string{p.Name}, Owner: p.Owner, Timing: ownership.Timing{TTL: 6 * time.Second}, AllowShortSession: true, AllowSingleReplica: cluster.OnOneNode()}
 	client := append(p.KillAt.options(), kgo.SeedBrokers(p.Brokers...), kgo.DisableClientMetrics())
 	if p.Layout == "PostgreSQL" {
 		exitOn(p.runSQL(ctx, sqlsink.Config{Kafka: group, Client: client}))
@@ -159,7 +160,7 @@ func (p sinkProcess) runCassandra(ctx context.Context, cfg sink.Config) (err err
 	place := func(r *kgo.Record) string { return p.Name + " " + string(r.Key) }
 	switch p.Layout {
 	case "journal":
-		cfg.Journal = cassandra.JournalConfig{Keyspace: p.Keyspace, AllowSingleReplica: true, Tables: []string{"journaled"}}
+		cfg.Journal = cassandra.JournalConfig{Keyspace: p.Keyspace, AllowSingleReplica: cluster.OnOneNode(), Tables: []string{"journaled"}}
 	case "keyed":
 		cfg.Table = cassandra.FenceConfig{Keyspace: p.Keyspace, Table: "numbers"}
 		cfg.Key = func(r *kgo.Record) []any { return []any{place(r)} }

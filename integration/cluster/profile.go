@@ -32,9 +32,12 @@ func selectedProfile() (profile, error) {
 // OnKafka3 reports whether the profile selects Kafka 3, which has neither the KIP-848 group protocol nor transactions of version 2.
 func OnKafka3() bool { return strings.HasPrefix(commonKafka.Version, "3.") }
 
+// OnOneNode reports whether TENURE_TEST_NODES reduces the default clusters to one node.
+func OnOneNode() bool { return os.Getenv("TENURE_TEST_NODES") == "1" }
+
 // defaultNodes is the size of a cluster whose description names none.
 func defaultNodes() int {
-	if os.Getenv("TENURE_TEST_NODES") == "1" {
+	if OnOneNode() {
 		return 1
 	}
 	return 3

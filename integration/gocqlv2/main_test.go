@@ -131,7 +131,7 @@ func (f *fixture) targets(t *testing.T, fencedTable, plainTable string) []*targe
 	t.Helper()
 	fenced, err := cassandra.NewFence(t.Context(), f.session, cassandra.FenceConfig{Keyspace: keyspace, Table: fencedTable, RequestTimeout: patience})
 	testutil.Must(t, err)
-	journal, err := cassandra.NewJournal(t.Context(), f.session, cassandra.JournalConfig{Keyspace: keyspace, AllowSingleReplica: true, Tables: []string{plainTable}, RequestTimeout: patience})
+	journal, err := cassandra.NewJournal(t.Context(), f.session, cassandra.JournalConfig{Keyspace: keyspace, AllowSingleReplica: cluster.OnOneNode(), Tables: []string{plainTable}, RequestTimeout: patience})
 	testutil.Must(t, err)
 	partition := v2.MustRandomUUID()
 	targets := []*target{

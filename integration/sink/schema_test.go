@@ -109,7 +109,7 @@ func (m *migrations) deploy(journal bool) sink.Config {
 	cfg.Kafka.Timing = ownership.Timing{}
 	if journal {
 		m.exec(cassandra.CreateJournalTable(keyspace))
-		cfg.Journal = cassandra.JournalConfig{Keyspace: keyspace, AllowSingleReplica: true, Tables: []string{"fenced"}}
+		cfg.Journal = cassandra.JournalConfig{Keyspace: keyspace, AllowSingleReplica: cluster.OnOneNode(), Tables: []string{"fenced"}}
 	} else {
 		m.exec(sink.CreateOffsetTable(keyspace))
 		cfg.Table = cassandra.FenceConfig{Keyspace: keyspace, Table: "fenced"}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/child"
+	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -141,7 +142,7 @@ func (s workerSpec) serve(ctx context.Context, l *line, tell teller) error {
 		cfg.Partition, cfg.Key = nil, func(r *kgo.Record) []any { return []any{s.place(r)} }
 	}
 	if s.Layout == journaled || s.Layout == migrating {
-		cfg.Journal = cassandra.JournalConfig{Keyspace: s.Keyspace, AllowSingleReplica: true, Tables: []string{"ledger"}, Hooks: cfg.Table.Hooks}
+		cfg.Journal = cassandra.JournalConfig{Keyspace: s.Keyspace, AllowSingleReplica: cluster.OnOneNode(), Tables: []string{"ledger"}, Hooks: cfg.Table.Hooks}
 	}
 	if s.Layout == journaled {
 		cfg.Table = cassandra.FenceConfig{}

@@ -42,7 +42,7 @@ type consumerSpec struct {
 
 func (s consumerSpec) config() sqlsink.Config {
 	return sqlsink.Config{
-		Kafka:  kafka.Config{Group: s.Topic, Topics: []string{s.Topic}, Owner: "consumer", Timing: ownership.Timing{TTL: 6 * time.Second}, AllowShortSession: true, AllowSingleReplica: true},
+		Kafka:  kafka.Config{Group: s.Topic, Topics: []string{s.Topic}, Owner: "consumer", Timing: ownership.Timing{TTL: 6 * time.Second}, AllowShortSession: true, AllowSingleReplica: cluster.OnOneNode()},
 		Client: []kgo.Opt{kgo.SeedBrokers(s.Brokers...)},
 	}
 }

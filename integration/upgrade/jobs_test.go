@@ -99,7 +99,7 @@ func testJobRecords(t *testing.T, commit string) {
 	t.Parallel()
 	d := &deployment{T: t, name: fmt.Sprint("jobs-", commit, "-", time.Now().Unix())}
 	seeds := kgo.SeedBrokers(brokers...)
-	cfg := kafka.Config{Group: d.name, AllowSingleReplica: true, Slots: 1, Owner: "scheduler", Timing: ownership.Timing{TTL: 6 * time.Second}} // as in the elector
+	cfg := kafka.Config{Group: d.name, AllowSingleReplica: cluster.OnOneNode(), Slots: 1, Owner: "scheduler", Timing: ownership.Timing{TTL: 6 * time.Second}} // as in the elector
 	testutil.Await(d, patience, func() error { return kafka.CreateClaimsTopic(t.Context(), cfg, seeds) })
 	testutil.Await(d, patience, func() error { return kafka.CreateSlotsTopic(t.Context(), cfg, seeds) })
 	job := &tickLog{d: d}

@@ -30,7 +30,7 @@ func testMoveToQueue(t *testing.T, commit string) {
 	brokers := kafkaBrokers(t)
 	t.Parallel()
 	d := &deployment{T: t, name: fmt.Sprint("move-", commit, "-", time.Now().Unix())}
-	cfg := kafka.Config{Group: d.name, AllowSingleReplica: true, Slots: 1}
+	cfg := kafka.Config{Group: d.name, AllowSingleReplica: cluster.OnOneNode(), Slots: 1}
 	testutil.Must(d, kafka.CreateClaimsTopic(t.Context(), cfg, kgo.SeedBrokers(brokers...)))
 	testutil.Must(d, kafka.CreateSlotsTopic(t.Context(), cfg, kgo.SeedBrokers(brokers...)))
 	start := func(binary, slots string) *process {

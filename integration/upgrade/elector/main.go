@@ -24,6 +24,9 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
+// onOneNode repeats cluster.OnOneNode, which the released versions lack.
+var onOneNode = os.Getenv("TENURE_TEST_NODES") == "1"
+
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -37,7 +40,7 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cfg := kafka.Config{Group: os.Args[1], AllowSingleReplica: true, Slots: slots, Owner: "elector", Timing: ownership.Timing{TTL: 6 * time.Second}}
+	cfg := kafka.Config{Group: os.Args[1], AllowSingleReplica: onOneNode, Slots: slots, Owner: "elector", Timing: ownership.Timing{TTL: 6 * time.Second}}
 	own, err := kafka.New(ctx, cfg, kgo.SeedBrokers(strings.Split(os.Args[3], ",")...))
 	if err != nil {
 		return err

@@ -54,7 +54,7 @@ func (s service) setupJournalAndSQL(ctx context.Context) error {
 }
 
 func (s service) journal() cassandra.JournalConfig {
-	return cassandra.JournalConfig{Keyspace: s.name, AllowSingleReplica: true, Tables: []string{"journal_totals"}}
+	return cassandra.JournalConfig{Keyspace: s.name, AllowSingleReplica: onOneNode, Tables: []string{"journal_totals"}}
 }
 
 func (s service) sumInJournal(ctx context.Context) error {
@@ -104,7 +104,7 @@ func (s service) cassandraShards(ctx context.Context) error {
 }
 
 func (s service) kafkaShards(ctx context.Context) error {
-	backend, err := kafka.Shards(kafka.Config{Group: s.name, AllowSingleReplica: true, Owner: "service", Timing: timing, Hooks: hooks("kafka-shards")}, s.brokers...)
+	backend, err := kafka.Shards(kafka.Config{Group: s.name, AllowSingleReplica: onOneNode, Owner: "service", Timing: timing, Hooks: hooks("kafka-shards")}, s.brokers...)
 	if err != nil {
 		return err
 	}
