@@ -87,7 +87,7 @@ run_steps() {
     echo "$heading" >>"$logs/summary"
     [ $result != fail ] || grep -A 15 '^FAIL ' "$logs/$step.log" | head -n 50 | cut -c -500 >>"$logs/summary"
   done
-  return 0
+  return 0 # grep fails if the step has no failed test; the total has the verdict
 }
 
 # run_lanes: runs the core.

@@ -351,8 +351,8 @@ func (l *link) isDead() bool {
 	return l.dead || l.deaf
 }
 
-// fakeBrokers starts kfake without sockets, for a bubble. It is more lenient than brokers: it has no in-sync
-// replicas, no unclean elections, keeps no setting of them, and loses no tail.
+// fakeBrokers starts kfake without sockets, for tests in virtual time. Unlike real brokers, kfake has no in-sync
+// replicas or unclean elections, ignores their settings, and never truncates a log.
 func fakeBrokers(t *testing.T, brokers int, opts ...kfake.Opt) (*kfake.Cluster, []kgo.Opt) {
 	t.Helper()
 	var network kfake.VirtualNetwork

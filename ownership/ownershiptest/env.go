@@ -425,7 +425,7 @@ func (h *history) note(tr ownership.Transition) {
 	}
 }
 
-// describeHolder tells a waiter that was overtaken from a handover that is late.
+// describeHolder names the holder, so that a failure shows whether a waiter was skipped or the handover was late.
 func (h *history) describeHolder(resource string) string {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -41,8 +41,8 @@ type Queue struct {
 	// waiters ahead of it were cancelled. An adapter that is no [ownership.WaiterLister] must also queue a new
 	// Acquire within this time.
 	//
-	// The adapter must not take a waiter for dead within this time. Package lease does so after a second, or after
-	// 4 · PollEvery if that is longer. So in real time, give [OverStore] a PollEvery of a quarter of Handover.
+	// The adapter must not skip a slow waiter within this time. Package lease skips one after a second, or after
+	// 4 · PollEvery if that is longer. For a test in real time, set the PollEvery of [OverStore] to Handover / 4.
 	Handover time.Duration
 	// DeadWaiters replaces Handover when up to four waiters at the head of the queue were cut off just before the
 	// Release.
