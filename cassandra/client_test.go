@@ -296,3 +296,16 @@ func TestSchemaChangeWithoutAResponseIsUnknown(t *testing.T) {
 		}
 	})
 }
+
+// synctest fails the test if gocql's heartbeat goroutine remains.
+func TestSessionThatClosesAtOnceLeavesNoGoroutine(t *testing.T) {
+	onEmptyCluster(t, 1, func(t *testing.T, cluster *gocql.ClusterConfig) {
+		for range 200 {
+			session, err := Connect(t.Context(), cluster, developmentConfig())
+			if err != nil {
+				t.Fatal(err)
+			}
+			session.Close()
+		}
+	})
+}

@@ -51,6 +51,9 @@ func (p *Policy) KeyspaceChanged(e gocql.KeyspaceUpdateEvent) {
 
 // AddHosts passes the initial hosts on in one call. A token-aware policy can panic on a partial ring.
 func (p *Policy) AddHosts(hosts []*gocql.HostInfo) {
+	// gocql has just created its heartbeat goroutine, and Session.Close stops it only if it has begun to run. Connections in
+	// memory never wait, so the scheduler may not have run it. In virtual time, any sleep guarantees that it has.
+	time.Sleep(time.Millisecond)
 	user := p.user()
 	if p.userPanic != nil {
 		p.refused = true
