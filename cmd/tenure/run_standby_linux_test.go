@@ -112,10 +112,14 @@ func TestStandbyIsReadyAndDoesNotLead(t *testing.T) {
 		if status := <-leader.status; status != 0 {
 			c.Errorf("the leader's status is %d:\n%s", status, leader.stderr)
 		}
-		if connection, err := net.Dial("tcp", leader.address); err == nil {
-			connection.Close()
-			c.Error("the address is still open after the run")
-		}
+		// Both runs are in this process, so the standby's child has a copy of the socket between its fork and its exec.
+		testutil.Until(c.T, patience, "the leader's address is closed", func() bool {
+			connection, err := net.Dial("tcp", leader.address)
+			if err == nil {
+				connection.Close()
+			}
+			return err != nil
+		})
 	})
 }
 

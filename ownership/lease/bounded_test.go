@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -34,6 +35,7 @@ func TestMemoryOfManyNames(t *testing.T) {
 							_ = tenure.Release(ctx)
 						}
 					}
+					time.Sleep(time.Minute) // The runtime can keep a stopped timer, and what it refers to, until it is due.
 				}
 				use(0, 12_000)
 				before := heap()
