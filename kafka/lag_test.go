@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -58,6 +59,7 @@ func TestFencedWriteCommitsTheReadersPosition(t *testing.T) {
 		a := w.start("a")
 		held := a.acquire("work/0")
 		defer w.release(held)
+		time.Sleep(time.Second) // The member appends to the claims log in the background, and then reads that record.
 		if _, err := w.writerOf(w.fence(a), held).Write(w.ctx(), &kgo.Record{Topic: "work"}); err != nil {
 			t.Fatal(err)
 		}
