@@ -20,12 +20,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/integration/upgrade/setting"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
-
-// onOneNode repeats cluster.OnOneNode, which the released versions lack.
-var onOneNode = os.Getenv("TENURE_TEST_NODES") == "1"
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
@@ -40,7 +38,7 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cfg := kafka.Config{Group: os.Args[1], AllowSingleReplica: onOneNode, Slots: slots, Owner: "elector", Timing: ownership.Timing{TTL: 6 * time.Second}}
+	cfg := kafka.Config{Group: os.Args[1], AllowSingleReplica: setting.OnOneNode(), Slots: slots, Owner: "elector", Timing: ownership.Timing{TTL: 6 * time.Second}}
 	own, err := kafka.New(ctx, cfg, kgo.SeedBrokers(strings.Split(os.Args[3], ",")...))
 	if err != nil {
 		return err

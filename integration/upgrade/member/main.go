@@ -28,9 +28,6 @@ import (
 	"github.com/tenure-go/tenure/ownership/shard"
 )
 
-// onOneNode repeats cluster.OnOneNode, which the released versions lack.
-var onOneNode = os.Getenv("TENURE_TEST_NODES") == "1"
-
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -77,11 +74,11 @@ func connect(ctx context.Context) (shard.Backend, error) {
 	timing := ownership.Timing{TTL: 8 * time.Second}
 	hooks := ownership.Hooks{ownership.NewLogHook(nil)}
 	if os.Args[1] == "kafka" {
-		cfg := kafka.Config{Group: name, AllowSingleReplica: onOneNode, Owner: owner, Timing: timing, Hooks: hooks}
+		cfg := kafka.Config{Group: name, AllowSingleReplica: setting.OnOneNode(), Owner: owner, Timing: timing, Hooks: hooks}
 		setting.SessionFile(&cfg)
 		return kafka.Shards(cfg, kgo.SeedBrokers(hosts...))
 	}
-	cfg := cassandra.Config{Keyspace: name, AllowSingleReplica: onOneNode, Owner: owner, Timing: timing, Hooks: hooks}
+	cfg := cassandra.Config{Keyspace: name, AllowSingleReplica: setting.OnOneNode(), Owner: owner, Timing: timing, Hooks: hooks}
 	setting.SessionFile(&cfg)
 	session, err := cassandra.Connect(ctx, gocql.NewCluster(hosts...), cfg)
 	if err != nil {

@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/integration/upgrade/setting"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/sink"
@@ -60,16 +61,13 @@ type service struct {
 	brokers  []kgo.Opt
 }
 
-// onOneNode repeats cluster.OnOneNode, which the released versions lack.
-var onOneNode = os.Getenv("TENURE_TEST_NODES") == "1"
-
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	s := service{name: os.Args[2], brokers: []kgo.Opt{kgo.SeedBrokers(strings.Split(os.Args[4], ",")...), kgo.FetchIsolationLevel(kgo.ReadCommitted())}}
 	s.nodes = strings.Split(os.Args[3], ",")
 	s.postgres = os.Args[5]
-	s.cfg = cassandra.Config{Keyspace: s.name, AllowSingleReplica: onOneNode, Owner: "service", Timing: timing, Hooks: hooks("lock")}
+	s.cfg = cassandra.Config{Keyspace: s.name, AllowSingleReplica: setting.OnOneNode(), Owner: "service", Timing: timing, Hooks: hooks("lock")}
 	s.cfg.Replication = map[string]int{"datacenter1": min(3, len(s.nodes))}
 	var err error
 	if s.db, err = cassandra.Connect(ctx, gocql.NewCluster(s.nodes...), s.cfg); err != nil {
@@ -100,7 +98,7 @@ func (s service) outlastTimeouts(ctx context.Context, job job) error {
 }
 
 func (s service) group(job, topic string) kafka.Config {
-	return kafka.Config{Group: s.name + "-" + job, AllowSingleReplica: onOneNode, Topics: []string{s.name + topic}, Owner: "service", Timing: timing, Hooks: hooks(job)}
+	return kafka.Config{Group: s.name + "-" + job, AllowSingleReplica: setting.OnOneNode(), Topics: []string{s.name + topic}, Owner: "service", Timing: timing, Hooks: hooks(job)}
 }
 
 func (s service) setup(ctx context.Context) error {
@@ -125,7 +123,7 @@ func (s service) setupTablesAndTopics(ctx context.Context) error {
 }
 
 func (s service) election() kafka.Config {
-	return kafka.Config{Group: s.name + "-election", AllowSingleReplica: onOneNode, Slots: 1, Owner: "service", Timing: timing, Hooks: hooks("election")}
+	return kafka.Config{Group: s.name + "-election", AllowSingleReplica: setting.OnOneNode(), Slots: 1, Owner: "service", Timing: timing, Hooks: hooks("election")}
 }
 
 // lead takes part in a leader election on Kafka.

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/integration/upgrade/setting"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -54,7 +55,7 @@ func (s service) setupJournalAndSQL(ctx context.Context) error {
 }
 
 func (s service) journal() cassandra.JournalConfig {
-	return cassandra.JournalConfig{Keyspace: s.name, AllowSingleReplica: onOneNode, Tables: []string{"journal_totals"}}
+	return cassandra.JournalConfig{Keyspace: s.name, AllowSingleReplica: setting.OnOneNode(), Tables: []string{"journal_totals"}}
 }
 
 func (s service) sumInJournal(ctx context.Context) error {
@@ -104,7 +105,7 @@ func (s service) cassandraShards(ctx context.Context) error {
 }
 
 func (s service) kafkaShards(ctx context.Context) error {
-	backend, err := kafka.Shards(kafka.Config{Group: s.name, AllowSingleReplica: onOneNode, Owner: "service", Timing: timing, Hooks: hooks("kafka-shards")}, s.brokers...)
+	backend, err := kafka.Shards(kafka.Config{Group: s.name, AllowSingleReplica: setting.OnOneNode(), Owner: "service", Timing: timing, Hooks: hooks("kafka-shards")}, s.brokers...)
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-// Package setting sets fields that a release lacks, in programs that are also built against that release.
+// Package setting reads the test settings of programs that are also built against a release, whose packages may lack them.
 package setting
 
 import (
@@ -18,3 +18,6 @@ func SessionFile[Config cassandra.Config | kafka.Config](cfg *Config) {
 		reflect.ValueOf(cfg).Elem().FieldByName("SessionFile").SetString(path)
 	}
 }
+
+// OnOneNode reports whether the test clusters have a single node. Released versions of package cluster have no such function.
+func OnOneNode() bool { return os.Getenv("TENURE_TEST_NODES") == "1" }
