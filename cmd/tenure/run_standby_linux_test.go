@@ -112,7 +112,8 @@ func TestStandbyIsReadyAndDoesNotLead(t *testing.T) {
 		if status := <-leader.status; status != 0 {
 			c.Errorf("the leader's status is %d:\n%s", status, leader.stderr)
 		}
-		// Both runs are in this process, so the standby's child has a copy of the socket between its fork and its exec.
+		// The leader and the standby share this process. When the standby forks its command, the child inherits the leader's
+		// listening socket and keeps it open until exec.
 		testutil.Until(c.T, patience, "the leader's address is closed", func() bool {
 			connection, err := net.Dial("tcp", leader.address)
 			if err == nil {

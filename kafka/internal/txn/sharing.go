@@ -120,9 +120,11 @@ func (s *sharedQueue) maxBytes() int {
 	return limit
 }
 
-// lockCarrier returns a Writer whose producer is ready for a transaction, with its turn taken, or nil. It rotates through
-// the recent carriers, and adds Writers of the calls while there are too few. If none of those is ready, it uses an idle
-// Writer, because the calls would otherwise wait for their own ids, whose coordinators may be unavailable.
+// lockCarrier selects the Writer whose transactional id the next shared transaction uses, and locks its producer. It returns
+// nil if no producer is ready.
+//
+// It rotates through up to maxCarriers recent carriers, and fills that list from the Writers that are committing. If none of
+// those is ready, it tries the idle Writers, whose ids may have another transaction coordinator.
 func (s *sharedQueue) lockCarrier(calls []*sharedCall) *Writer {
 	s.carriers = slices.DeleteFunc(s.carriers, func(w *Writer) bool { return w.canSend() != nil })
 	var others []*Writer
@@ -143,7 +145,8 @@ func (s *sharedQueue) lockCarrier(calls []*sharedCall) *Writer {
 	return s.lockFirstReady(maps.Values(s.writers))
 }
 
-// lockFirstReady makes the first ready candidate the most recent carrier, and returns it with its turn taken, or nil.
+// lockFirstReady returns the first candidate that can start a transaction, or nil. It locks that Writer's producer, and moves
+// the Writer to the end of s.carriers.
 func (s *sharedQueue) lockFirstReady(candidates iter.Seq[*Writer]) *Writer {
 	for w := range candidates {
 		if w.tryLockAsCarrier() {
