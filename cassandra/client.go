@@ -87,6 +87,7 @@ func (c *Client) Session() *gocql.Session { return c.session }
 
 // ChangeSchema executes DDL statements in order, and after each waits up to 10 s for all nodes to agree on the schema. Unlike with a
 // plain query, every process may execute the same CREATE TABLE IF NOT EXISTS at its start. Name each table with its keyspace.
+// ALTER TABLE ... ADD IF NOT EXISTS also works on Cassandra 4.0.
 //
 // CREATE TABLE is not sent while a node is down. If the table exists, the statement waits or fails as [NewFence] does for a
 // new table. Do not use the table after an error.

@@ -9,12 +9,16 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/cqldriver"
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
 // reconnectEvery replaces gocql's reconnect interval of a minute, which is longer than a lease.
 const reconnectEvery = 5 * time.Second
+
+// connectTimeout is the default of gocql. With the fork's default, a frozen contact point would delay a start by a minute.
+const connectTimeout = 11 * time.Second
 
 // Configure prepares a gocql configuration for this package, in place. It uses Keyspace, Serial, DataCenter, Hooks and
 // Timing of cfg, and sets:
@@ -28,22 +32,24 @@ const reconnectEvery = 5 * time.Second
 //   - AuthProvider, if there is one, so that the session reconnects when it names a new user and the former one is refused.
 //   - DisableSkipMetadata. Otherwise a prepared SELECT * reads values into the wrong columns after [AddColumns].
 //   - ProtoVersion to 4. It refuses any other version.
-//   - Timeout to at least Timing.RequestTimeout, and WriteTimeout to that value if it is 0.
+//   - Timeout to at least Timing.RequestTimeout, and WriteTimeout to that value if it is 0 or the driver's default.
+//   - ConnectTimeout to 11 s, if it is the driver's default.
+//   - DisableInitialHostLookup to false with ScyllaDB's fork of gocql from v1.17.1, which would use only one of the contact points.
 //   - ReconnectInterval to at most 5 s.
-//   - Logger, if it is nil, so that gocql repeats a line only once a minute.
+//   - Logger, if it is nil or the driver's default, so that gocql repeats a line only once a minute.
 //
 // Keep Timeout close to Timing.RequestTimeout. gocql ignores the context while it prepares a statement, so a lost
 // response blocks that statement on that connection for all of Timeout (11 s by default).
 //
 // A host policy cannot be shared, so use the configuration for one session only.
 func Configure(cluster *gocql.ClusterConfig, cfg Config) error {
-	if err := configure(cluster, cfg); err != nil {
+	if err := configure(cluster, cfg, cqldriver.Detect()); err != nil {
 		return fmt.Errorf("cassandra.Configure: %w", err)
 	}
 	return nil
 }
 
-func configure(cluster *gocql.ClusterConfig, cfg Config) error {
+func configure(cluster *gocql.ClusterConfig, cfg Config, driver cqldriver.Traits) error {
 	cfg = cfg.withDefaults()
 	errs := []error{cfg.validateLayout(), cfg.Timing.Validate()}
 	if cluster == nil {
@@ -57,18 +63,20 @@ func configure(cluster *gocql.ClusterConfig, cfg Config) error {
 	cluster.ProtoVersion = 4
 	cluster.DisableSkipMetadata = true
 	policy := cqlclient.NewPolicy(cfg.DataCenter, cluster.PoolConfig.HostSelectionPolicy)
-	policy.NoHostLookup = cluster.DisableInitialHostLookup
-	policy.Install(cluster, func(err error) {
+	policy.Install(cluster, driver, func(err error) {
 		event := ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: cfg.Keyspace, Attempt: 1, Err: err}
 		hookutil.Report(cfg.Hooks, event)
 	})
-	if cluster.Logger == nil {
-		cluster.Logger = cqlclient.LimitLog(gocql.Logger)
+	if driver.IsDefaultLogger(cluster.Logger) {
+		cluster.Logger = cqlclient.LimitLog(cqldriver.DefaultLogger())
 	}
 	if cluster.Timeout > 0 { // 0 disables the timeout
 		cluster.Timeout = max(cluster.Timeout, cfg.Timing.RequestTimeout)
 	}
-	if cluster.WriteTimeout == 0 {
+	if cluster.ConnectTimeout == driver.Defaults.ConnectTimeout {
+		cluster.ConnectTimeout = connectTimeout
+	}
+	if cluster.WriteTimeout == 0 || cluster.WriteTimeout == driver.Defaults.WriteTimeout {
 		cluster.WriteTimeout = cfg.Timing.RequestTimeout
 	}
 	if cluster.ReconnectInterval <= 0 || cluster.ReconnectInterval > reconnectEvery {
@@ -88,7 +96,7 @@ func Connect(ctx context.Context, cluster *gocql.ClusterConfig, cfg Config) (*go
 	if cluster != nil {
 		cluster = new(*cluster)
 	}
-	if err := joinContextError(ctx, configure(cluster, cfg)); err != nil {
+	if err := joinContextError(ctx, configure(cluster, cfg, cqldriver.Detect())); err != nil {
 		return nil, fmt.Errorf("cassandra.Connect: %w", err)
 	}
 	return cqlclient.Open(ctx, cluster)

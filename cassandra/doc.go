@@ -1,7 +1,7 @@
 // Package cassandra provides leader election, distributed locks and shard ownership on Apache Cassandra, and fences
 // the tables that owners write to. Both use lightweight transactions.
 //
-// It supports Cassandra 4.1 and 5.0, and 4.0 with the change noted at [AddColumns]. Use three or more replicas, NTP and
+// It supports Cassandra 4.0, 4.1 and 5.0. Use three or more replicas, NTP and
 // preferably paxos_variant v2. [Check] verifies all of these. ScyllaDB is refused.
 //
 // # Ownership

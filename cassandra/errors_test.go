@@ -19,7 +19,7 @@ func TestExplainInput(t *testing.T) {
 	for _, err := range []error{
 		requestError{gocql.ErrCodeInvalid, "unconfigured table ledger"},
 		requestError{gocql.ErrCodeSyntax, "line 1"},
-		gocql.MarshalError("no"),
+		*new(gocql.MarshalError),
 	} {
 		if got := explainInput(err); !errors.Is(got, ownership.ErrInvalid) || !errors.Is(got, err) || strings.Contains(got.Error(), "CreateSchema") {
 			t.Errorf("%v; want bad input", got)

@@ -19,7 +19,7 @@ import (
 //
 // Each commit is one conditional batch on one partition. It has the callers' statements, and this update:
 //
-//	SET fence_seq = n+1, fence_batch = id IF fence = T AND fence_seq = n
+//	SET fence_seq = n+1, fence_batch = id IF fence = T AND fence_seq = n AND fence_batch != id
 //
 // Package cqlcheck refuses a caller's statement that could change these columns.
 
@@ -48,8 +48,9 @@ func newFenceStatements(table string, keys, clustering []string, p probe) fenceS
 		raiseToken: build(qb.Update(table).TTL(0).Set(FenceColumn).Where(where...).If(qb.LtNamed(FenceColumn, "above"))),
 		// fence < ? is false for null, so the first takeover needs its own statement.
 		initToken: build(qb.Update(table).TTL(0).Set(FenceColumn).SetLit(FenceSeqColumn, "0").Where(where...).If(qb.EqLit(FenceColumn, "null"))),
+		// The last condition makes a refusal return the batch id. It is the writer's own if a proxy has delivered the batch twice.
 		advance: build(qb.Update(table).TTL(0).SetNamed(FenceSeqColumn, "next").Set(FenceBatchColumn).Where(where...).
-			If(qb.EqNamed(FenceColumn, "expected"), qb.EqNamed(FenceSeqColumn, "last"))),
+			If(qb.EqNamed(FenceColumn, "expected"), qb.EqNamed(FenceSeqColumn, "last"), qb.Ne(FenceBatchColumn))),
 		recordOperation: cqlclient.Build(record.Columns(OpTokenColumn, OpBatchColumn).Unique().TTLNamed(cqlclient.TTLParam)),
 		selectFence:     cqlclient.Build(qb.Select(table).Columns(FenceColumn, FenceSeqColumn, FenceBatchColumn).Where(where...).Limit(1)),
 		// No token is negative. A refusal returns the columns of the conditions.

@@ -25,8 +25,8 @@ const (
 // clustering column. Names are as in [FenceConfig]. On a live table, first replace SELECT * in all readers; see the
 // package documentation.
 //
-// The statement is idempotent. On Cassandra 4.0, remove IF NOT EXISTS from it and from that of
-// [AddOperationColumns].
+// The statement is idempotent. Cassandra 4.0 lacks its IF NOT EXISTS, which [Client.ChangeSchema] emulates there. Remove those
+// words for any other tool, also from the statement of [AddOperationColumns].
 func AddColumns(keyspace, table string) string {
 	return fmt.Sprintf("ALTER TABLE %s.%s ADD IF NOT EXISTS (%s bigint STATIC, %s bigint STATIC, %s uuid STATIC)",
 		cqlclient.Quote(keyspace), cqlclient.Quote(table), FenceColumn, FenceSeqColumn, FenceBatchColumn)

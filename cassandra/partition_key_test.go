@@ -8,24 +8,25 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/cqldriver"
 )
 
 // What is sent, however often, is what the caller gave at first.
 func TestValuesAreCopied(t *testing.T) {
 	b := []byte("before")
-	m, err := gocql.Marshal(gocql.NewNativeType(4, gocql.TypeBlob, ""), b)
+	m, err := gocql.Marshal(cqldriver.Native(gocql.TypeBlob), b)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if &m[0] != &b[0] {
 		t.Log("gocql copies by itself")
 	}
-	key, err := fenceWithKey(gocql.NewNativeType(4, gocql.TypeBlob, "")).table.Load().EncodeKey([]any{b})
+	key, err := fenceWithKey(cqldriver.Native(gocql.TypeBlob)).table.Load().EncodeKey([]any{b})
 	if err != nil {
 		t.Fatal(err)
 	}
 	copy(b, "after!")
-	sent, err := gocql.Marshal(gocql.NewNativeType(4, gocql.TypeBlob, ""), key[0])
+	sent, err := gocql.Marshal(cqldriver.Native(gocql.TypeBlob), key[0])
 	if err != nil || string(sent) != "before" {
 		t.Errorf("the key that is sent is %q, %v; want the one that was given", sent, err)
 	}
@@ -33,7 +34,7 @@ func TestValuesAreCopied(t *testing.T) {
 
 // A key that the server would refuse later is refused at once.
 func TestPartitionKeyTheServerRefuses(t *testing.T) {
-	f := fenceWithKey(gocql.NewNativeType(4, gocql.TypeVarchar, ""))
+	f := fenceWithKey(cqldriver.Native(gocql.TypeVarchar))
 	for key, want := range map[string]string{strings.Repeat("x", 65536): "65536 bytes long: it must have at most 65535", "\xff": "must be valid UTF-8", "": "must not be empty"} {
 		_, err := f.PartitionKey(key)
 		wantFaults(t, err, want)

@@ -15,11 +15,12 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/cqldriver"
 	"github.com/tenure-go/tenure/internal/cqlvalue"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Statement is an INSERT, UPDATE or DELETE on a fenced table. Create one with [CQL] or [Bound].
+// Statement is an INSERT, UPDATE or DELETE on a fenced table. Create one with [CQL] or [BoundQuery].
 type Statement struct {
 	text string
 	args []any
@@ -29,14 +30,24 @@ type Statement struct {
 // CQL returns a statement with one value per bind marker, in order.
 func CQL(text string, args ...any) Statement { return Statement{text: text, args: args} }
 
-// Bound returns the statement and values of a gocqlx query, after BindStruct or BindMap for example. The query is
+// Bound is [BoundQuery] for gocqlx v2.
+func Bound(q *gocqlx.Queryx) Statement { return BoundQuery(q) }
+
+// Queryx is the *Queryx of any version of gocqlx, or a type that embeds one.
+type Queryx interface {
+	Statement() string
+	Values() []any
+	Err() error
+}
+
+// BoundQuery returns the statement and values of a query of gocqlx v2 or v3, after BindStruct or BindMap for example. The query is
 // not executed, and options such as its consistency are ignored.
-func Bound(q *gocqlx.Queryx) Statement {
-	if q == nil || q.Query == nil {
-		return Statement{err: ownership.Invalid("query", "nil", "must not be nil", "")}
+func BoundQuery(q Queryx) Statement {
+	if !cqldriver.HasQuery(q) {
+		return Statement{err: ownership.Invalid("query", "nil", "must not be nil", "pass a query of a gocqlx session")}
 	}
 	err := q.Err()
-	if cqlclient.HasTimestamp(q.Query) {
+	if cqldriver.Timestamp(q) != 0 {
 		err = errors.Join(err, ownership.Invalid("query", "WithTimestamp", "must not set a timestamp", "remove it, because the fence orders the writes"))
 	}
 	return Statement{text: q.Statement(), args: q.Values(), err: err}

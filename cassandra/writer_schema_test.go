@@ -11,6 +11,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqldriver"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -174,7 +175,7 @@ func TestForeignValuesAreRefusedEverywhere(t *testing.T) {
 }
 
 func TestSetKeysAreEqualInAnyOrder(t *testing.T) {
-	f := fenceWithKey(gocql.CollectionType{NativeType: gocql.NewNativeType(4, gocql.TypeSet, ""), Elem: gocql.NewNativeType(4, gocql.TypeInt, "")})
+	f := fenceWithKey(gocql.CollectionType{NativeType: cqldriver.Native(gocql.TypeSet), Elem: cqldriver.Native(gocql.TypeInt)})
 	a, _ := f.PartitionKey([]int{1, 2})
 	b, err := f.PartitionKey([]int{2, 1, 2})
 	if err != nil || string(a) != string(b) {

@@ -17,13 +17,14 @@ func isInvalidKey(err error) bool {
 		return false
 	}
 	cause := blame.Classify(err, nil)
-	fromQuery := errors.Is(err, cassandra.ErrStatement) || hasType[gocql.MarshalError](err) || hasType[gocql.RequestError](err)
+	_, responded := cqlerror.AsServer(err)
+	fromQuery := errors.Is(err, cassandra.ErrStatement) || hasType[gocql.MarshalError](err) || responded
 	return cause == blame.Marked || fromQuery && cause != blame.Outage
 }
 
 // describe names the kind of a Cassandra error for the published status, or returns "".
 func describe(err error) string {
-	var request gocql.RequestError
+	request, responded := cqlerror.AsServer(err)
 	switch {
 	case hasType[*cassandra.BlockedError](err):
 		return "a journal entry is blocked, which 'tenure status journal' shows"
@@ -33,11 +34,11 @@ func describe(err error) string {
 		return "an IF condition is false"
 	case errors.Is(err, cassandra.ErrStatement):
 		return "a key or value is invalid or too large"
-	case errors.As(err, &request) && cqlerror.IsAuthLookupFailure(request.Message()):
+	case responded && cqlerror.IsAuthLookupFailure(request.Message()):
 		return "a Cassandra node cannot read system_auth"
-	case errors.As(err, &request) && request.Code() == gocql.ErrCodeUnauthorized:
+	case responded && request.Code() == gocql.ErrCodeUnauthorized:
 		return "a Cassandra permission is missing"
-	case errors.As(err, &request):
+	case responded:
 		return fmt.Sprintf("Cassandra error 0x%04x", request.Code())
 	}
 	return ""

@@ -9,6 +9,8 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/cqldriver"
+	"github.com/tenure-go/tenure/internal/cqlerror"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -69,7 +71,7 @@ func (t *table) readSource(ctx context.Context, key []any) (text string, err err
 	if t.s.cfg.Table.Serial == gocql.LocalSerial {
 		level = gocql.LocalQuorum
 	}
-	err = t.s.cfg.Session.Query(t.texts.Load().selectSource, key...).WithContext(ctx).Consistency(level).RetryPolicy(nil).Scan(&text)
+	err = t.s.cfg.Session.Query(t.texts.Load().selectSource, key...).WithContext(ctx).Consistency(level).RetryPolicy(cqldriver.NoRetry).Scan(&text)
 	if err != nil && !errors.Is(err, gocql.ErrNotFound) {
 		return "", fmt.Errorf("reading the stored source: %w", err)
 	}
@@ -92,7 +94,7 @@ func (t *table) takeOver(ctx context.Context, tenure *ownership.Tenure, key []an
 	}
 	s := &tableStore{Writer: w, table: t, tenure: tenure, key: key}
 	s.stored, err = s.readPosition(ctx)
-	if request := gocql.RequestError(nil); errors.As(err, &request) && request.Code() == gocql.ErrCodeInvalid {
+	if request, ok := cqlerror.AsServer(err); ok && request.Code() == gocql.ErrCodeInvalid {
 		err = errors.Join(err, t.inspect(ctx)) // a key column may have been renamed
 	}
 	return s, err

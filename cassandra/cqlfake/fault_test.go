@@ -11,6 +11,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqlerror"
 )
 
 func isA[E error](err error) bool {
@@ -97,8 +98,8 @@ func isCASTimeout(err error) bool {
 
 func hasCode(code int) func(error) bool {
 	return func(err error) bool {
-		var e gocql.RequestError
-		return errors.As(err, &e) && e.Code() == code
+		e, responded := cqlerror.AsServer(err)
+		return responded && e.Code() == code
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/scylladb/gocqlx/v2/table"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqlerror"
 )
 
 func TestStatements(t *testing.T) {
@@ -234,8 +235,9 @@ func TestErrors(t *testing.T) {
 	s := schema(t, cqlfake.Start(t, cqlfake.Options{}))
 	code := func(text string) int {
 		t.Helper()
-		var e gocql.RequestError
-		if err := s.Query(text).Exec(); !errors.As(err, &e) {
+		err := s.Query(text).Exec()
+		e, responded := cqlerror.AsServer(err)
+		if !responded {
 			t.Fatalf("%s: %v", text, err)
 		}
 		return e.Code()

@@ -1,7 +1,6 @@
 package cqlfake_test
 
 import (
-	"errors"
 	"strings"
 	"testing"
 
@@ -9,6 +8,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqlerror"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
@@ -24,10 +24,10 @@ func as(t testing.TB, c *cqlfake.Cluster, user, password string) *gocql.Session 
 // wantCode wants an error of a code, with a part of its message; code 0: none.
 func wantCode(t testing.TB, what string, err error, code cqlfake.Code, part string) {
 	t.Helper()
-	var e gocql.RequestError
+	e, responded := cqlerror.AsServer(err)
 	switch {
 	case code == 0 && err == nil:
-	case code == 0 || !errors.As(err, &e) || cqlfake.Code(e.Code()) != code || !strings.Contains(e.Message(), part):
+	case code == 0 || !responded || cqlfake.Code(e.Code()) != code || !strings.Contains(e.Message(), part):
 		t.Errorf("%s: %v, want %#x %q", what, err, int(code), part)
 	}
 }

@@ -16,6 +16,7 @@ func adaptCallbacks(from *v2.ClusterConfig, to *gocql.ClusterConfig) {
 	if from.ConvictionPolicy != nil {
 		to.ConvictionPolicy = convictionPolicy{from.ConvictionPolicy}
 	}
+	to.RetryPolicy = &gocql.SimpleRetryPolicy{} // In ScyllaDB's fork, nil means three retries.
 	if from.RetryPolicy != nil {
 		to.RetryPolicy = retryPolicy{from.RetryPolicy}
 	}
@@ -76,8 +77,12 @@ func (q retryableQuery) SetConsistency(level v2.Consistency) {
 
 // forPolicy is [Error] without the wrapper where that is possible, because policies use type switches and ==.
 func forPolicy(err error) error {
-	if request, ok := err.(gocql.RequestError); ok {
-		return convertRequestError(request)
+	err = withoutForkWrapper(err)
+	switch response := err.(type) {
+	case gocql.RequestError:
+		return convertRequestError(response)
+	case forkResponse:
+		return convertRequestError(adaptedResponse{response})
 	}
 	for _, pair := range sentinels {
 		if err == pair.gocql {

@@ -51,7 +51,7 @@ func isFromGocql(err error) bool {
 			return true
 		}
 	}
-	return hasType[gocql.RequestError](err) || hasType[gocql.MarshalError](err) || hasType[gocql.UnmarshalError](err)
+	return len(requestErrors(err)) > 0 || hasType[gocql.MarshalError](err) || hasType[gocql.UnmarshalError](err)
 }
 
 func hasType[E error](err error) bool {
@@ -76,15 +76,24 @@ func (e *convertedError) Is(target error) bool {
 func (e *convertedError) As(target any) bool {
 	switch target := target.(type) {
 	case *v2.MarshalError:
-		return errors.As(e.error, (*gocql.MarshalError)(target))
+		return copyText[gocql.MarshalError](e.error, target)
 	case *v2.UnmarshalError:
-		return errors.As(e.error, (*gocql.UnmarshalError)(target))
+		return copyText[gocql.UnmarshalError](e.error, target)
 	case *v2.RequestError:
-		request, ok := errors.AsType[gocql.RequestError](e.error)
-		if ok {
-			*target = convertRequestError(request)
+		found := requestErrors(e.error)
+		if len(found) > 0 {
+			*target = convertRequestError(found[0])
 		}
-		return ok
+		return len(found) > 0
 	}
 	return asRequestError(e.error, target)
+}
+
+// copyText finds an E in the tree of err, and stores its text in target.
+func copyText[E error, T ~string](err error, target *T) bool {
+	found, ok := errors.AsType[E](err)
+	if ok {
+		*target = T(found.Error())
+	}
+	return ok
 }

@@ -65,6 +65,8 @@ func requestErrors(err error) (found []gocql.RequestError) {
 	switch err := err.(type) {
 	case gocql.RequestError:
 		return []gocql.RequestError{err}
+	case forkResponse:
+		return []gocql.RequestError{adaptedResponse{err}}
 	case interface{ Unwrap() error }:
 		return requestErrors(err.Unwrap())
 	case interface{ Unwrap() []error }:
@@ -81,6 +83,9 @@ func newRequestError(t reflect.Type, request gocql.RequestError) reflect.Value {
 	setField(converted.Elem(), "code", reflect.ValueOf(request.Code()))
 	setField(converted.Elem(), "message", reflect.ValueOf(request.Message()))
 	source := reflect.Indirect(reflect.ValueOf(request))
+	if adapted, ok := request.(adaptedResponse); ok {
+		source = reflect.Indirect(reflect.ValueOf(adapted.forkResponse))
+	}
 	if source.Kind() != reflect.Struct {
 		return converted
 	}

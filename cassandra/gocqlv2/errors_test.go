@@ -54,7 +54,7 @@ func TestScanErrors(t *testing.T) {
 	if !hasType[v2.MarshalError](err) || !hasType[gocql.MarshalError](err) {
 		t.Errorf("wrong argument: %v", err)
 	}
-	if !hasType[v2.MarshalError](Error(gocql.MarshalError("a"))) || !hasType[v2.UnmarshalError](Error(gocql.UnmarshalError("a"))) {
+	if !hasType[v2.MarshalError](Error(newCodecError[gocql.MarshalError]("a"))) || !hasType[v2.UnmarshalError](Error(newCodecError[gocql.UnmarshalError]("a"))) {
 		t.Error("the errors of gocql's codec are not converted")
 	}
 }
@@ -89,7 +89,7 @@ func TestRequestErrorsEqualThoseOfDriverV2(t *testing.T) {
 		want, _ := errors.AsType[v2.RequestError](plain.Query(query).Exec())
 		converted := Error(errors.Join(context.Canceled, fmt.Errorf("reading: %w", f.session.Query(query).Exec())))
 		got, ok := errors.AsType[v2.RequestError](converted)
-		if !ok || got.Code() != int(code) || !hasType[gocql.RequestError](converted) {
+		if !ok || got.Code() != int(code) || len(requestErrors(converted)) == 0 {
 			t.Fatalf("code %#x: %v", code, converted)
 		}
 		if hasType[*v2.RequestErrUnavailable](converted) != (code == cqlfake.CodeUnavailable) {

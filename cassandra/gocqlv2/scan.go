@@ -54,7 +54,7 @@ func (destination) MarshalUDT(string, v2.TypeInfo) ([]byte, error) {
 func (d destination) UnmarshalCQL(info gocql.TypeInfo, data []byte) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = gocql.UnmarshalError(fmt.Sprintf("unmarshaling into a %T panicked: %v", d.pointer, p))
+			err = newCodecError[gocql.UnmarshalError](fmt.Sprintf("unmarshaling into a %T panicked: %v", d.pointer, p))
 		}
 	}()
 	t, err := convertType(info)
@@ -63,7 +63,7 @@ func (d destination) UnmarshalCQL(info gocql.TypeInfo, data []byte) (err error) 
 	}
 	err = v2.Unmarshal(t, data, d.pointer)
 	if unmarshal, ok := errors.AsType[v2.UnmarshalError](err); ok {
-		return codecError{err, gocql.UnmarshalError(unmarshal)}
+		return codecError{err, newCodecError[gocql.UnmarshalError](string(unmarshal))}
 	}
 	return err
 }

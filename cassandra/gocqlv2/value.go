@@ -67,7 +67,7 @@ func (v value) Format(f fmt.State, verb rune) { fmt.Fprintf(f, fmt.FormatString(
 func (v value) MarshalCQL(info gocql.TypeInfo) (encoded []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = gocql.MarshalError(fmt.Sprintf("marshaling a %T panicked: %v", v.original, p))
+			err = newCodecError[gocql.MarshalError](fmt.Sprintf("marshaling a %T panicked: %v", v.original, p))
 		}
 	}()
 	t, err := convertType(info)
@@ -85,7 +85,7 @@ func (v value) MarshalCQL(info gocql.TypeInfo) (encoded []byte, err error) {
 		return nil, programError{fmt.Errorf("%w; %w", err, remedy)}
 	}
 	if marshal, ok := errors.AsType[v2.MarshalError](err); ok {
-		return nil, codecError{err, gocql.MarshalError(marshal)}
+		return nil, codecError{err, newCodecError[gocql.MarshalError](string(marshal))}
 	}
 	return nil, err
 }

@@ -3,6 +3,7 @@ package gocqlv2
 import (
 	"bytes"
 	"errors"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/cqldriver"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -159,14 +161,14 @@ func TestUnwrap(t *testing.T) {
 
 const marshalPackage = "org.apache.cassandra.db.marshal."
 
-var text = gocql.NewNativeType(protocolVersion, gocql.TypeVarchar, "")
+var text = cqldriver.Native(gocql.TypeVarchar)
 
 func collectionOf(kind gocql.Type, element gocql.TypeInfo) gocql.TypeInfo {
-	return gocql.CollectionType{NativeType: gocql.NewNativeType(protocolVersion, kind, ""), Key: text, Elem: element}
+	return gocql.CollectionType{NativeType: cqldriver.Native(kind), Key: text, Elem: element}
 }
 
 func userType(fields ...string) gocql.TypeInfo {
-	udt := gocql.UDTTypeInfo{NativeType: gocql.NewNativeType(protocolVersion, gocql.TypeUDT, "")}
+	udt := gocql.UDTTypeInfo{NativeType: cqldriver.Native(gocql.TypeUDT)}
 	for _, name := range fields {
 		udt.Elements = append(udt.Elements, gocql.UDTField{Name: name, Type: text})
 	}
@@ -174,7 +176,9 @@ func userType(fields ...string) gocql.TypeInfo {
 }
 
 func customType(class string) gocql.TypeInfo {
-	return gocql.NewNativeType(protocolVersion, gocql.TypeCustom, class)
+	t := cqldriver.Native(gocql.TypeCustom)
+	setField(reflect.ValueOf(&t).Elem(), "custom", reflect.ValueOf(class))
+	return t
 }
 
 func TestNestedValuesForGocqlAreRefused(t *testing.T) {
@@ -182,7 +186,7 @@ func TestNestedValuesForGocqlAreRefused(t *testing.T) {
 	type tagged struct {
 		Field any `cql:"a"`
 	}
-	tuple := gocql.TupleTypeInfo{NativeType: gocql.NewNativeType(protocolVersion, gocql.TypeTuple, ""), Elems: []gocql.TypeInfo{text}}
+	tuple := gocql.TupleTypeInfo{NativeType: cqldriver.Native(gocql.TypeTuple), Elems: []gocql.TypeInfo{text}}
 	for _, c := range []struct {
 		column gocql.TypeInfo
 		value  any
@@ -236,7 +240,7 @@ func TestUnknownColumnType(t *testing.T) {
 
 func TestPanicsBecomeErrors(t *testing.T) {
 	for _, v := range []any{[]any{panicking{}}, []any{nil}} { // driver v2 itself panics on a nil tuple
-		tuple := gocql.TupleTypeInfo{NativeType: gocql.NewNativeType(protocolVersion, gocql.TypeTuple, "")}
+		tuple := gocql.TupleTypeInfo{NativeType: cqldriver.Native(gocql.TypeTuple)}
 		if _, err := gocql.Marshal(collectionOf(gocql.TypeList, tuple), Value(v)); !hasType[gocql.MarshalError](err) {
 			t.Errorf("%v: %v", v, err)
 		}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -11,6 +10,9 @@ import (
 	"time"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/internal/cqldriver"
+	"github.com/tenure-go/tenure/internal/cqlerror"
 )
 
 const cassandraConnectTimeout = 4 * time.Second
@@ -36,11 +38,11 @@ func (l cassandraLogin) newCluster() *gocql.ClusterConfig {
 // DialHost implements [gocql.HostDialer].
 func (l cassandraLogin) DialHost(ctx context.Context, host *gocql.HostInfo) (*gocql.DialedHost, error) {
 	dial := l.endpoint.dialer(cassandraConnectTimeout)
-	conn, err := dial(ctx, "tcp", host.ConnectAddressAndPort())
+	conn, err := dial(ctx, "tcp", cqldriver.Address(host))
 	if err != nil {
 		return nil, err
 	}
-	return gocql.WrapTLS(ctx, conn, host.HostnameAndPort(), l.tlsConfig())
+	return gocql.WrapTLS(ctx, conn, cqldriver.TLSAddress(host), l.tlsConfig())
 }
 
 func (l cassandraLogin) authenticator(*gocql.HostInfo) (gocql.Authenticator, error) {
@@ -76,7 +78,7 @@ type loginResult chan error
 
 // ObserveConnect implements [gocql.ConnectObserver].
 func (r loginResult) ObserveConnect(c gocql.ObservedConnect) {
-	switch refusal, answered := errors.AsType[gocql.RequestError](c.Err); {
+	switch refusal, answered := cqlerror.AsServer(c.Err); {
 	case c.Err == nil:
 		r.offer(nil)
 	case answered && refusal.Code() == gocql.ErrCodeCredentials:

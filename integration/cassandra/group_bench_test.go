@@ -14,6 +14,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/cqldriver"
 )
 
 // BenchmarkGroupCommit compares fenced writes with what a program would do
@@ -153,7 +154,7 @@ func (g *groupBench) lwt(ctx context.Context, partition int) error {
 	g.turns[partition].Lock()
 	defer g.turns[partition].Unlock()
 	_, err := g.session.Query("INSERT INTO "+g.lwts+" (id, k, v) VALUES (?, ?, ?) IF NOT EXISTS", partitionName(partition), g.row.Add(1), g.value).
-		WithContext(ctx).RetryPolicy(nil).Consistency(gocql.Quorum).SerialConsistency(gocql.Serial).MapScanCAS(map[string]any{})
+		WithContext(ctx).RetryPolicy(cqldriver.NoRetry).Consistency(gocql.Quorum).SerialConsistency(gocql.Serial).MapScanCAS(map[string]any{})
 	return baseline(err)
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/cqldriver"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
@@ -39,7 +40,7 @@ func BenchmarkClaim(b *testing.B) {
 		n++
 		name := fmt.Sprintf("r-%d", n)
 		q := session.Query(insert, name, name, int64(1), gocql.MustRandomUUID(), gocql.MustRandomUUID(), "owner").
-			WithContext(ctx).RetryPolicy(nil).SerialConsistency(gocql.Serial).Consistency(gocql.Quorum)
+			WithContext(ctx).RetryPolicy(cqldriver.NoRetry).SerialConsistency(gocql.Serial).Consistency(gocql.Quorum)
 		defer q.Release()
 		sink := map[string]any{}
 		start := time.Now()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/cqldriver"
 )
 
 func TestMain(m *testing.M) {
@@ -83,7 +84,7 @@ func (b *bed) connect(t testing.TB, through *faultproxy.Network) *gocql.Session 
 // insert is the request of most tests: a compare-and-set.
 func (b *bed) insert(ctx context.Context, p int, v string) (applied bool, err error) {
 	return b.client.Query("INSERT INTO k.t (p, c, v) VALUES (?, 1, ?) IF NOT EXISTS", p, v).
-		WithContext(ctx).RetryPolicy(nil).MapScanCAS(map[string]any{})
+		WithContext(ctx).RetryPolicy(cqldriver.NoRetry).MapScanCAS(map[string]any{})
 }
 
 // stored returns what is in the table, read past the proxies.

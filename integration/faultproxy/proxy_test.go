@@ -14,6 +14,8 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/cqldriver"
+	"github.com/tenure-go/tenure/internal/cqlerror"
 	"github.com/tenure-go/tenure/internal/testutil"
 )
 
@@ -119,8 +121,8 @@ func TestFailures(t *testing.T) {
 			return errors.As(err, &e) && e.WriteType == "SIMPLE"
 		},
 		faultproxy.Overloaded: func(err error) bool {
-			var e gocql.RequestError
-			return errors.As(err, &e) && e.Code() == gocql.ErrCodeOverloaded
+			e, responded := cqlerror.AsServer(err)
+			return responded && e.Code() == gocql.ErrCodeOverloaded
 		},
 		faultproxy.Unavailable: func(err error) bool {
 			var e *gocql.RequestErrUnavailable
@@ -136,7 +138,7 @@ func TestFailures(t *testing.T) {
 	fault := b.net.Add(faultproxy.Rule{Table: "t", Reply: faultproxy.Fail})
 	defer fault.Remove()
 	var e *gocql.RequestErrReadTimeout
-	if err := b.client.Query("SELECT v FROM k.t WHERE p = 1").RetryPolicy(nil).Exec(); !errors.As(err, &e) {
+	if err := b.client.Query("SELECT v FROM k.t WHERE p = 1").RetryPolicy(cqldriver.NoRetry).Exec(); !errors.As(err, &e) {
 		t.Errorf("a read that times out: %v", err)
 	}
 }

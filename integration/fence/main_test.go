@@ -18,6 +18,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/cqldriver"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -70,7 +71,7 @@ func newYard(t testing.TB) *yard {
 	}
 	insert := fmt.Sprintf("INSERT INTO %s.%s (id, mark) VALUES (?, 'x') IF NOT EXISTS", y.keyspace, table)
 	requestTimeout = cluster.Patience(700*time.Millisecond, 2*time.Second, func() {
-		_ = y.direct.Query(insert, gocql.TimeUUID().String()).RetryPolicy(nil).Exec()
+		_ = y.direct.Query(insert, gocql.TimeUUID().String()).RetryPolicy(cqldriver.NoRetry).Exec()
 	})
 	t.Logf("requests may take %v", requestTimeout)
 	return y
@@ -215,7 +216,7 @@ func (y *yard) read() string {
 func (y *yard) truth(ctx context.Context, id string) (m map[string]int, err error) {
 	for range 20 {
 		try, cancel := context.WithTimeout(ctx, 10*time.Second)
-		m, err = marks(y.direct.Query(y.read(), id).WithContext(try).Consistency(gocql.Consistency(gocql.Serial)).RetryPolicy(nil))
+		m, err = marks(y.direct.Query(y.read(), id).WithContext(try).Consistency(gocql.Consistency(gocql.Serial)).RetryPolicy(cqldriver.NoRetry))
 		cancel()
 		if err == nil || ctx.Err() != nil {
 			return m, err

@@ -25,6 +25,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/cqldriver"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
@@ -101,7 +102,7 @@ func newBed(t testing.TB) *bed {
 	keyspaces = base
 	insert := fmt.Sprintf("INSERT INTO %s.%s (id, item) VALUES (?, 0) IF NOT EXISTS", b.single.Keyspace, userTable)
 	requestTimeout = cluster.Patience(500*time.Millisecond, 1800*time.Millisecond, func() {
-		_ = b.direct.Query(insert, gocql.TimeUUID().String()).RetryPolicy(nil).Exec()
+		_ = b.direct.Query(insert, gocql.TimeUUID().String()).RetryPolicy(cqldriver.NoRetry).Exec()
 	})
 	t.Logf("requests may take %v", requestTimeout)
 	return b

@@ -9,6 +9,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/cqldriver"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
 
@@ -45,7 +46,7 @@ type fenceRow struct {
 func (b *bed) serial(ctx context.Context, cql string, args []any, into ...any) (found bool, err error) {
 	for range 20 {
 		try, cancel := context.WithTimeout(ctx, 10*time.Second)
-		err = b.direct.Query(cql, args...).WithContext(try).Consistency(gocql.Consistency(gocql.Serial)).RetryPolicy(nil).Scan(into...)
+		err = b.direct.Query(cql, args...).WithContext(try).Consistency(gocql.Consistency(gocql.Serial)).RetryPolicy(cqldriver.NoRetry).Scan(into...)
 		cancel()
 		switch {
 		case err == nil:

@@ -10,20 +10,13 @@ import (
 	"github.com/tenure-go/tenure/internal/sqlcode"
 )
 
-// cassandraError is the RequestError of gocql and of driver v2.
-type cassandraError interface {
-	error
-	Code() int
-	Message() string
-}
-
 // invalidCassandraValue matches the server's errors for a key or a value. Other invalid requests are faults of the query's text.
 var invalidCassandraValue = regexp.MustCompile(`(?i)^(key may not be empty|key length of|invalid (null|unset) value|invalid byte for ascii` +
 	`|invalid version for timeuuid|string didn't validate|rejected an oversized mutation|mutation of .* is too large)`)
 
 func classifyCassandra(err error, tree []error) (_ Cause, found bool) {
 	examined := errors.Is(err, cqlerror.ErrStatement) // Package cassandra has already blamed the data.
-	if refusal, ok := errors.AsType[cassandraError](err); ok {
+	if refusal, ok := cqlerror.AsServer(err); ok {
 		return recordIf(examined || invalidCassandraValue.MatchString(refusal.Message())), true
 	}
 	for _, e := range tree {

@@ -18,11 +18,16 @@ var (
 var (
 	cannotMarshal = regexp.MustCompile(`^can ?not marshal .+ into `)
 	badValue      = regexp.MustCompile(`^can ?not marshal (string to |\[\]byte \d+ bytes|<nil> |tuple into slice|string into (date|smallint|tinyint))`)
+	// ScyllaDB's fork has its own messages from v1.14.5.
+	forkWrongType = regexp.MustCompile(`^(marshal error: )?failed to marshal \w+: (unsupported|timeuuid) value type `)
 )
 
 // IsWrongType reports whether an error message of gocql.Marshal is about a Go type that the column can never take.
 func IsWrongType(message string) bool {
-	return cannotMarshal.MatchString(message) && !badValue.MatchString(message) || strings.Contains(message, "UnsetValue is unsupported")
+	if cannotMarshal.MatchString(message) && !badValue.MatchString(message) {
+		return true
+	}
+	return forkWrongType.MatchString(message) || strings.Contains(message, "UnsetValue is unsupported")
 }
 
 var authLookupFailure = regexp.MustCompile(`(^|: )Unable to perform auth(orization|entication)`)

@@ -12,6 +12,8 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/scylladb/gocqlx/v2"
+
+	"github.com/tenure-go/tenure/internal/cqldriver"
 	"github.com/tenure-go/tenure/internal/cqlerror"
 )
 
@@ -25,24 +27,24 @@ var (
 )
 
 func setOf(element gocql.TypeInfo) gocql.TypeInfo {
-	return gocql.CollectionType{NativeType: gocql.NewNativeType(4, gocql.TypeSet, ""), Elem: element}
+	return gocql.CollectionType{NativeType: cqldriver.Native(gocql.TypeSet), Elem: element}
 }
 
 func listOf(element gocql.TypeInfo) gocql.TypeInfo {
-	return gocql.CollectionType{NativeType: gocql.NewNativeType(4, gocql.TypeList, ""), Elem: element}
+	return gocql.CollectionType{NativeType: cqldriver.Native(gocql.TypeList), Elem: element}
 }
 
 func mapOf(key, value gocql.TypeInfo) gocql.TypeInfo {
-	return gocql.CollectionType{NativeType: gocql.NewNativeType(4, gocql.TypeMap, ""), Key: key, Elem: value}
+	return gocql.CollectionType{NativeType: cqldriver.Native(gocql.TypeMap), Key: key, Elem: value}
 }
 
 func tupleOf(elements ...gocql.TypeInfo) gocql.TypeInfo {
-	return gocql.TupleTypeInfo{NativeType: gocql.NewNativeType(4, gocql.TypeTuple, ""), Elems: elements}
+	return gocql.TupleTypeInfo{NativeType: cqldriver.Native(gocql.TypeTuple), Elems: elements}
 }
 
 // userType has a text field for each name.
 func userType(names ...string) gocql.TypeInfo {
-	t := gocql.UDTTypeInfo{NativeType: gocql.NewNativeType(4, gocql.TypeUDT, "")}
+	t := gocql.UDTTypeInfo{NativeType: cqldriver.Native(gocql.TypeUDT)}
 	for _, name := range names {
 		t.Elements = append(t.Elements, gocql.UDTField{Name: name, Type: text})
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/internal/cqldriver"
 )
 
 // Type describes the encoding of a CQL type. Journal entries store its JSON form, which therefore must not change.
@@ -42,7 +44,7 @@ func TypeOf(info gocql.TypeInfo) Type {
 	return t
 }
 
-func native(id gocql.Type) gocql.TypeInfo { return gocql.NewNativeType(4, id, "") }
+func native(id gocql.Type) gocql.TypeInfo { return cqldriver.Native(id) }
 
 // Equal reports whether every Go value has the same encoding in both types.
 func (t Type) Equal(o Type) bool { return reflect.DeepEqual(t, o) }

@@ -2,6 +2,7 @@ package cqlvalue
 
 import (
 	"reflect"
+	"strings"
 
 	"github.com/gocql/gocql"
 )
@@ -93,7 +94,11 @@ func udtField(v reflect.Value, name string) reflect.Value {
 // isGocqlxUDT reports whether t is the wrapper in which gocqlx binds a struct that embeds gocqlx.UDT. Its MarshalUDT only passes
 // the struct's fields to gocql.
 func isGocqlxUDT(t reflect.Type) bool {
-	return t.Name() == "udt" && t.PkgPath() == "github.com/scylladb/gocqlx/v2"
+	return t.Name() == "udt" && isGocqlx(t.PkgPath())
+}
+
+func isGocqlx(importPath string) bool {
+	return strings.HasPrefix(importPath, "github.com/scylladb/gocqlx/v")
 }
 
 // gocqlxFields returns the fields of such a wrapper by their CQL names. gocqlx has no accessor for them.
@@ -104,5 +109,9 @@ func gocqlxFields(wrapper reflect.Value) map[string]reflect.Value {
 	addressable := reflect.New(wrapper.Type()).Elem()
 	addressable.Set(wrapper)
 	field := addressable.FieldByName("field")
-	return reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem().Interface().(map[string]reflect.Value)
+	if !field.IsValid() { // A later version may differ.
+		return nil
+	}
+	fields, _ := reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem().Interface().(map[string]reflect.Value)
+	return fields
 }

@@ -48,12 +48,12 @@ var cassandraMutants = []mutant{
 
 	// The driver, and what its errors mean.
 	{"a lightweight transaction is retried blindly", "cassandra/internal/cqlclient/client.go", []string{
-		"		RetryPolicy(nil). // a retry would hide that the first attempt was applied\n", "		RetryPolicy(&gocql.SimpleRetryPolicy{NumRetries: 3}).\n",
+		"		RetryPolicy(cqldriver.NoRetry). // a retry would hide that the first attempt was applied\n", "		RetryPolicy(&gocql.SimpleRetryPolicy{NumRetries: 3}).\n",
 		"		Idempotent(false).\n", "		Idempotent(true).\n"}, "TestDriverRepeatsNothing", ""},
 	{"the session's retry policy is left on", "cassandra/internal/cqlclient/client.go", []string{
-		"		RetryPolicy(nil). // a retry would hide that the first attempt was applied\n", ""}, "TestDriverRepeatsNothing", ""},
+		"		RetryPolicy(cqldriver.NoRetry). // a retry would hide that the first attempt was applied\n", ""}, "TestDriverRepeatsNothing", ""},
 	{"the session's retry policy is left on for batches", "cassandra/internal/cqlclient/client.go", []string{
-		"		RetryPolicy(nil).\n		SpeculativeExecutionPolicy", "		SpeculativeExecutionPolicy"}, "TestDriverRepeatsNothing", ""},
+		"		RetryPolicy(cqldriver.NoRetry).\n		SpeculativeExecutionPolicy", "		SpeculativeExecutionPolicy"}, "TestDriverRepeatsNothing", ""},
 	{"a write timeout counts as refused", "cassandra/internal/cqlclient/outcome.go", []string{
 		"			gocql.ErrCodeBootstrapping:\n			return ownership.NotApplied\n", "			gocql.ErrCodeBootstrapping, gocql.ErrCodeWriteTimeout:\n			return ownership.NotApplied\n"},
 		"TestClassify", clientTests},

@@ -1,12 +1,12 @@
 package binder
 
 import (
-	"errors"
 	"fmt"
 	"regexp"
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/internal/cqlerror"
 	"github.com/tenure-go/tenure/internal/cqlvalue"
 )
 
@@ -36,8 +36,8 @@ var unknownJSONField = regexp.MustCompile(`Unknown field '(.+)' in value of user
 // BlameSchema changes the blame for a refused write if its JSON has a field that has existed. That field was renamed, so the
 // data is not at fault.
 func (b *Binder) BlameSchema(err error) error {
-	var request gocql.RequestError
-	if !errors.As(err, &request) {
+	request, responded := cqlerror.AsServer(err)
+	if !responded {
 		return err
 	}
 	match := unknownJSONField.FindStringSubmatch(request.Message())

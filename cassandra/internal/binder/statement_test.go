@@ -8,6 +8,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/cqldriver"
 )
 
 // What a text tells about the rows that a statement changes. Where it is in doubt,
@@ -44,11 +45,11 @@ func TestShapeOf(t *testing.T) {
 	} {
 		info := gocql.QueryInfo{}
 		for _, name := range strings.Fields(c.args) {
-			info.Args = append(info.Args, gocql.ColumnInfo{Name: name, TypeInfo: gocql.NewNativeType(4, types[name], "")})
+			info.Args = append(info.Args, gocql.ColumnInfo{Name: name, TypeInfo: cqldriver.Native(types[name])})
 		}
 		for i, a := range info.Args {
 			if types[a.Name] == 0 {
-				info.Args[i].TypeInfo = gocql.NewNativeType(4, gocql.TypeInt, "")
+				info.Args[i].TypeInfo = cqldriver.Native(gocql.TypeInt)
 			}
 		}
 		sh := analyze(parse(t, c.cql), info.Args)
@@ -69,7 +70,7 @@ func TestShapeOf(t *testing.T) {
 	// 1.0 and 1.00 are one row, of different bytes.
 	table.Clustering = []string{"d"}
 	info := gocql.QueryInfo{Args: []gocql.ColumnInfo{
-		{Name: "id", TypeInfo: gocql.NewNativeType(4, gocql.TypeText, "")}, {Name: "d", TypeInfo: gocql.NewNativeType(4, gocql.TypeDecimal, "")}}}
+		{Name: "id", TypeInfo: cqldriver.Native(gocql.TypeText)}, {Name: "d", TypeInfo: cqldriver.Native(gocql.TypeDecimal)}}}
 	if !analyze(parse(t, "INSERT INTO t (id, d) VALUES (?, ?)"), info.Args).Unbatchable {
 		t.Error("a row under a decimal is told by its bytes")
 	}

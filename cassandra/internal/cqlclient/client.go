@@ -10,11 +10,14 @@ import (
 	"sync/atomic"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/internal/cqldriver"
 )
 
 // Client sends statements on a gocql session. It adds these guarantees to the driver's:
 //
 //   - A conditional statement is executed at most once, whatever the session's retry, idempotence and speculation settings.
+//     If the driver repeats it nevertheless, its outcome is unknown.
 //   - Columns are matched by name, and null differs from zero.
 //   - Every call returns when its context ends, even if gocql is blocked on a socket or on a PREPARE.
 //   - A panic in the driver or in a marshaler becomes an error.
@@ -56,20 +59,21 @@ func CAS[R any](ctx context.Context, c *Client, r Route, to Destinations[R], stm
 	}
 	return send(ctx, r, func(ctx context.Context) (Result[R], error) {
 		if len(stmts) == 1 {
-			return scanRows(c.executeCAS(ctx, stmts[0]), to, true)
+			return executeCAS(ctx, c, stmts[0], to)
 		}
 		undecodable := &c.keysUndecodable
 		if slices.ContainsFunc(stmts, func(s Statement) bool { return s.ReturnsRows }) {
 			undecodable = &c.rowsUndecodable
 		}
 		if undecodable.Load() {
-			return scanRows(c.executeCAS(ctx, joinBatch(stmts)), to, true)
+			return executeCAS(ctx, c, joinBatch(stmts), to)
 		}
-		a, err := executeBatch(c.session, c.newBatch(ctx, stmts), to)
+		batch := c.newBatch(ctx, stmts)
+		a, err := executeBatch(c.session, batch, to)
 		if errors.Is(err, errUndecodable) {
 			undecodable.Store(true)
 		}
-		return a, err
+		return a, unlessRepeated(batch.Attempts(), err)
 	})
 }
 
@@ -78,8 +82,8 @@ func Read[R any](ctx context.Context, c *Client, r Route, level gocql.Consistenc
 	return send(ctx, r, func(ctx context.Context) (Result[R], error) {
 		q := c.session.Query(s.CQL, s.Args...).WithContext(ctx).
 			Consistency(level).
-			RetryPolicy(nil). // a retry policy could downgrade the consistency
-			PageSize(0).      // pages of a SERIAL read are not one snapshot
+			RetryPolicy(cqldriver.NoRetry). // a retry policy could downgrade the consistency
+			PageSize(0).                    // pages of a SERIAL read are not one snapshot
 			NoSkipMetadata()
 		if s.Timestamp != 0 {
 			q.WithTimestamp(s.Timestamp)
@@ -92,22 +96,23 @@ func Read[R any](ctx context.Context, c *Client, r Route, level gocql.Consistenc
 	})
 }
 
-func (c *Client) executeCAS(ctx context.Context, s Statement) *gocql.Iter {
-	return c.session.Query(s.CQL, s.Args...).WithContext(ctx).
+func executeCAS[R any](ctx context.Context, c *Client, s Statement, to Destinations[R]) (Result[R], error) {
+	q := c.session.Query(s.CQL, s.Args...).WithContext(ctx).
 		Consistency(c.Quorum).
 		SerialConsistency(c.serial).
-		RetryPolicy(nil). // a retry would hide that the first attempt was applied
+		RetryPolicy(cqldriver.NoRetry). // a retry would hide that the first attempt was applied
 		Idempotent(false).
 		SetSpeculativeExecutionPolicy(&gocql.NonSpeculativeExecution{}).
 		DefaultTimestamp(false). // the ballot is the timestamp
-		NoSkipMetadata().        // the prepared metadata of a CAS has no columns
-		Iter()
+		NoSkipMetadata()         // the prepared metadata of a CAS has no columns
+	a, err := scanRows(q.Iter(), to, true)
+	return a, unlessRepeated(q.Attempts(), err)
 }
 
 func (c *Client) newBatch(ctx context.Context, stmts []Statement) *gocql.Batch {
 	b := c.session.NewBatch(gocql.UnloggedBatch).WithContext(ctx).
 		SerialConsistency(c.serial).
-		RetryPolicy(nil).
+		RetryPolicy(cqldriver.NoRetry).
 		SpeculativeExecutionPolicy(&gocql.NonSpeculativeExecution{}).
 		DefaultTimestamp(false)
 	b.Cons = c.Quorum
@@ -163,6 +168,7 @@ func interruptible[T any](ctx context.Context, f func(context.Context) (T, error
 			done <- o
 		}()
 		o.v, o.err = f(ctx)
+		o.err = plainError(o.err)
 	}()
 	ended := func(o outcome) (T, error) {
 		if o.err != nil && o.err == ctx.Err() { // the driver omits the cause

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/internal/cqldriver"
 	"github.com/tenure-go/tenure/internal/cqlerror"
 )
 
@@ -41,7 +42,7 @@ func (f *connectFailures) ObserveConnect(attempt gocql.ObservedConnect) {
 	if f.user != nil {
 		f.user.ObserveConnect(attempt)
 	}
-	if refusal := f.record(attempt.Host.ConnectAddressAndPort(), attempt.Err); refusal != nil {
+	if refusal := f.record(cqldriver.Address(attempt.Host), attempt.Err); refusal != nil {
 		f.onRefusal(refusal)
 	}
 }
@@ -88,7 +89,7 @@ func (p *Policy) failureFor(r Route) (found error) {
 	p.failures.mu.Lock()
 	defer p.failures.mu.Unlock()
 	for _, h := range p.hosts {
-		failure, failed := p.failures.latest[h.ConnectAddressAndPort()]
+		failure, failed := p.failures.latest[cqldriver.Address(h)]
 		if !failed || !p.eligible(h, r) {
 			continue
 		}
@@ -107,7 +108,7 @@ func explainRefusal(err error) error {
 	}
 	text := strings.ToLower(err.Error())
 	switch {
-	case strings.Contains(err.Error(), badTLSFiles):
+	case strings.Contains(err.Error(), badTLSFiles), strings.Contains(text, "failed to initialize ssl configuration"):
 		return fmt.Errorf("%w; check CaPath, CertPath and KeyPath, which must name PEM files", err)
 	case cqlerror.IsAuthLookupFailure(err.Error()):
 		return explainAuthOutage(err)

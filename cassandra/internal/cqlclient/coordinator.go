@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/internal/cqldriver"
 )
 
 // Policy chooses the coordinator. Every process sends the requests for a partition to the same replica, because
@@ -17,13 +19,13 @@ type Policy struct {
 	gocql.HostSelectionPolicy
 	DataCenter   string // the only data centre that may coordinate; empty for any
 	NoHostLookup bool   // the session has DisableInitialHostLookup
+	forcedLookup bool   // the user has set DisableInitialHostLookup, and Install has cleared it
 	now          func() time.Time
 	session      *gocql.Session
 	dialer       *proxyDialer // set by Install
 	failures     connectFailures
 	userInit     sync.Once
-	userPanic    any  // what the Init of the user's policy panicked with
-	refused      bool // AddHosts has passed that panic on
+	userPanic    any // what the Init of the user's policy panicked with
 
 	mu          sync.Mutex
 	partitioner string
@@ -35,10 +37,10 @@ type Policy struct {
 	penalties   map[string]*hostPenalty // by gocql's host id
 }
 
-// NewPolicy wraps the user's policy, or gocql's default if user is nil.
+// NewPolicy wraps the user's policy, or the driver's default if user is nil.
 func NewPolicy(dc string, user gocql.HostSelectionPolicy) *Policy {
 	if user == nil {
-		user = gocql.RoundRobinHostPolicy()
+		user = cqldriver.Detect().DefaultPolicy()
 	}
 	return &Policy{
 		HostSelectionPolicy: user, DataCenter: dc, now: time.Now, up: map[string]bool{}, upChanged: make(chan struct{}),
@@ -50,7 +52,7 @@ func NewPolicy(dc string, user gocql.HostSelectionPolicy) *Policy {
 // Pick implements [gocql.HostSelectionPolicy].
 func (p *Policy) Pick(q gocql.ExecutableQuery) gocql.NextHost {
 	if q == nil || requestOf(q.Context()) == nil {
-		return p.HostSelectionPolicy.Pick(q)
+		return p.pickForUser(q)
 	}
 	t := requestOf(q.Context())
 	t.setHost(p, "")
@@ -75,6 +77,31 @@ func (p *Policy) Pick(q gocql.ExecutableQuery) gocql.NextHost {
 		attempt.setHost(p, h.HostID())
 		// gocql marks a host with nil when the context has ended.
 		return selectHost(h, func(err error) { attempt.report(cmp.Or(err, q.Context().Err())) })
+	}
+}
+
+// pickForUser routes a query of the user. A user who has disabled the host lookup expects LOCAL_QUORUM to mean the data centre of
+// the contact point, so the nodes of other data centres then come last.
+func (p *Policy) pickForUser(q gocql.ExecutableQuery) gocql.NextHost {
+	next := p.HostSelectionPolicy.Pick(q)
+	if !p.forcedLookup {
+		return next
+	}
+	local := p.dialer.firstDataCenter()
+	var remote []gocql.SelectedHost
+	return func() gocql.SelectedHost {
+		for h := next(); h != nil; h = next() {
+			if h.Info().DataCenter() == local {
+				return h
+			}
+			remote = append(remote, h)
+		}
+		if len(remote) == 0 {
+			return nil
+		}
+		h := remote[0]
+		remote = remote[1:]
+		return h
 	}
 }
 

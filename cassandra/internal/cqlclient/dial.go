@@ -13,6 +13,8 @@ import (
 	"sync"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/internal/cqldriver"
 )
 
 // baseDialer is the user's HostDialer, or else an equivalent of gocql's own, which is not exported.
@@ -56,11 +58,11 @@ func (d *baseDialer) DialHost(ctx context.Context, host *gocql.HostInfo) (*gocql
 	if dialer == nil {
 		dialer = &net.Dialer{Timeout: cluster.ConnectTimeout, KeepAlive: max(cluster.SocketKeepalive, 0)}
 	}
-	conn, err := dialer.DialContext(ctx, "tcp", host.ConnectAddressAndPort())
+	conn, err := dialer.DialContext(ctx, "tcp", cqldriver.Address(host))
 	if err != nil {
 		return nil, err
 	}
-	return gocql.WrapTLS(ctx, conn, host.HostnameAndPort(), tlsConfig)
+	return gocql.WrapTLS(ctx, conn, cqldriver.TLSAddress(host), tlsConfig)
 }
 
 // tlsConfig reads the files of SslOpts, which a rotation may have changed since the last dial. It returns nil if the session does not use TLS.

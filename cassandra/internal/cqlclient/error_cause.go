@@ -48,7 +48,7 @@ var (
 
 // isAuthOutage reports whether a node could not look up the user's role or permissions. Another node may be able to.
 func isAuthOutage(err error) bool {
-	request, ok := errors.AsType[gocql.RequestError](err)
+	request, ok := cqlerror.AsServer(err)
 	if !ok || request.Code() != gocql.ErrCodeUnauthorized && request.Code() != gocql.ErrCodeCredentials {
 		return false
 	}
@@ -64,7 +64,7 @@ func IsTimeout(err error) bool {
 // CauseOf classifies an error of the driver or the server.
 func CauseOf(err error) Cause {
 	var marshal gocql.MarshalError
-	var request gocql.RequestError
+	request, responded := cqlerror.AsServer(err)
 	switch {
 	case err == nil:
 		return CauseNone
@@ -76,7 +76,7 @@ func CauseOf(err error) Cause {
 		return CauseUnknownName
 	case errors.Is(err, errPanic):
 		return CauseServerFailure
-	case !errors.As(err, &request), isAuthOutage(err):
+	case !responded, isAuthOutage(err):
 		return CauseOutage
 	}
 	switch message := request.Message(); request.Code() {
@@ -121,6 +121,6 @@ var malformed = regexp.MustCompile(`(?i)^(no keyspace has been specified|some (p
 
 // IsMalformed reports whether the server refused a statement for its syntax or structure, whatever its values are.
 func IsMalformed(err error) bool {
-	var request gocql.RequestError
-	return errors.As(err, &request) && (request.Code() == gocql.ErrCodeSyntax || malformed.MatchString(request.Message()))
+	request, responded := cqlerror.AsServer(err)
+	return responded && (request.Code() == gocql.ErrCodeSyntax || malformed.MatchString(request.Message()))
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/internal/cqlerror"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -14,7 +15,7 @@ import (
 func Explain(err error) error {
 	var unavailable *gocql.RequestErrUnavailable
 	var failure connectFailure
-	var request gocql.RequestError
+	request, responded := cqlerror.AsServer(err)
 	switch {
 	case err == nil:
 		return nil
@@ -31,7 +32,7 @@ func Explain(err error) error {
 	case errors.As(err, &unavailable):
 		return fmt.Errorf("too few replicas are up: %d of the %d that %v needs: %w",
 			unavailable.Alive, unavailable.Required, levelName(unavailable.Consistency), err)
-	case !errors.As(err, &request):
+	case !responded:
 		return err
 	}
 	switch request.Code() {

@@ -90,7 +90,7 @@ func (p *Policy) report(host string, err error) {
 
 // isUnavailable reports whether a failed host did not respond, or refuses all requests.
 func isUnavailable(err error) bool {
-	request, responded := errors.AsType[gocql.RequestError](err)
+	request, responded := cqlerror.AsServer(err)
 	if !responded {
 		return !errors.Is(err, errBehind)
 	}
@@ -109,7 +109,7 @@ const (
 func healthAfter(err error) hostHealth {
 	var notSent *notSentError
 	var marshal gocql.MarshalError
-	var request gocql.RequestError
+	request, responded := cqlerror.AsServer(err)
 	switch {
 	case err == nil,
 		errors.As(err, &notSent),
@@ -128,7 +128,7 @@ func healthAfter(err error) hostHealth {
 		return hostFailed // this node may have missed a schema change
 	case isAuthOutage(err):
 		return hostFailed
-	case errors.As(err, &request):
+	case responded:
 		switch request.Code() {
 		case gocql.ErrCodeUnavailable, gocql.ErrCodeWriteTimeout, gocql.ErrCodeReadTimeout, gocql.ErrCodeWriteFailure,
 			gocql.ErrCodeReadFailure, gocql.ErrCodeCASWriteUnknown:

@@ -17,8 +17,7 @@ func Open(ctx context.Context, cluster *gocql.ClusterConfig) (*gocql.Session, er
 	opened := make(chan *gocql.Session, 1)
 	session, err := interruptible(ctx, func(context.Context) (*gocql.Session, error) {
 		defer close(opened)
-		defer closeAfterPanic(cluster)
-		s, err := cluster.CreateSession()
+		s, err := createSession(cluster, cluster.CreateSession)
 		opened <- s
 		return s, err
 	})
@@ -35,12 +34,17 @@ func Open(ctx context.Context, cluster *gocql.ClusterConfig) (*gocql.Session, er
 	return session, nil
 }
 
-// closeAfterPanic closes the half-open session that gocql leaves behind if the user's host policy refuses it.
-func closeAfterPanic(cluster *gocql.ClusterConfig) {
-	if p, ok := cluster.PoolConfig.HostSelectionPolicy.(*Policy); ok && p.refused {
-		time.Sleep(50 * time.Millisecond) // Close misses gocql's heartbeat goroutine unless that has started.
-		p.session.Close()
-	}
+// createSession closes the half-open session that the driver can leave behind. gocql leaves one if the user's host policy refuses
+// it with a panic, and the fork after any error.
+func createSession(cluster *gocql.ClusterConfig, create func() (*gocql.Session, error)) (session *gocql.Session, _ error) {
+	defer func() {
+		p, ok := cluster.PoolConfig.HostSelectionPolicy.(*Policy)
+		if session == nil && ok && p.session != nil && !p.session.Closed() {
+			time.Sleep(50 * time.Millisecond) // Close misses gocql's heartbeat goroutine unless that has started.
+			p.session.Close()
+		}
+	}()
+	return create()
 }
 
 // explainConnect is Explain for connection errors, which gocql flattens to text.
@@ -54,7 +58,7 @@ func explainConnect(err error) error {
 		return fmt.Errorf("the server refuses the driver's page size: %w; lower ClusterConfig.PageSize to page_size_fail_threshold", err)
 	case strings.Contains(text, "sharing token aware"):
 		return ownership.Invalid("PoolConfig.HostSelectionPolicy", "a policy that has served a session", "must be new", "make a new policy, or a new configuration, for each call")
-	case errors.Is(err, gocql.ErrNoHosts):
+	case strings.Contains(text, gocql.ErrNoHosts.Error()):
 		return fmt.Errorf("no address was given: %w; pass some to gocql.NewCluster", err)
 	case refused != nil:
 		return refused

@@ -2,9 +2,12 @@ package cqlclient
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/internal/cqlerror"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -13,6 +16,47 @@ type notSentError struct{ err error }
 
 func (e *notSentError) Error() string { return e.err.Error() }
 func (e *notSentError) Unwrap() error { return e.err }
+
+var errRepeated = errors.New("the driver has repeated a conditional statement despite its retry policy")
+
+// unlessRepeated returns the error of a conditional statement that the driver has executed at most once. Otherwise the last
+// response proves nothing, even a success: an earlier attempt may have been applied, or may still arrive. So the error that
+// replaces it does not wrap err.
+func unlessRepeated(attempts int, err error) error {
+	switch {
+	case attempts <= 1:
+		return err
+	case err == nil:
+		return errRepeated
+	}
+	return fmt.Errorf("%w, and the last attempt failed: %v", errRepeated, err)
+}
+
+// forkError is the wrapper that ScyllaDB's fork puts around every error of a request.
+type forkError interface {
+	PotentiallyExecuted() bool
+	Unwrap() error
+}
+
+// forkNoConnection has the texts of the fork's errors for a host that it skips. gocql does not export these errors.
+var forkNoConnection = []string{
+	"gocql: host is nil or down",
+	"gocql: host does not have a pool",
+	"gocql: host pool does not have connections",
+}
+
+// plainError converts an error of the fork to the one that gocql returns. It drops the wrapper, whose text says "potentially
+// executed: false" even for a write timeout.
+func plainError(err error) error {
+	wrapper, ok := err.(forkError)
+	if !ok || wrapper.Unwrap() == nil {
+		return err
+	}
+	if slices.Contains(forkNoConnection, wrapper.Unwrap().Error()) && !wrapper.PotentiallyExecuted() {
+		return gocql.ErrNoConnections
+	}
+	return wrapper.Unwrap()
+}
 
 // OutcomeOf classifies the error of a conditional statement that was sent once. Only the listed errors prove
 // NotApplied. In particular, these are Unknown:
@@ -28,7 +72,7 @@ func OutcomeOf(err error) ownership.Outcome {
 	var notSent *notSentError
 	var marshal gocql.MarshalError
 	var unavailable *gocql.RequestErrUnavailable
-	var request gocql.RequestError
+	request, responded := cqlerror.AsServer(err)
 	switch {
 	case errors.As(err, &notSent),
 		errors.As(err, &marshal), // gocql marshals before it sends
@@ -43,7 +87,7 @@ func OutcomeOf(err error) ownership.Outcome {
 			return ownership.NotApplied // Paxos did not start
 		}
 		return ownership.Unknown
-	case errors.As(err, &request):
+	case responded:
 		switch request.Code() {
 		case gocql.ErrCodeSyntax, gocql.ErrCodeInvalid, gocql.ErrCodeUnauthorized, gocql.ErrCodeConfig,
 			gocql.ErrCodeBootstrapping:

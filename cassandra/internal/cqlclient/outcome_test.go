@@ -39,7 +39,7 @@ func TestClassify(t *testing.T) {
 	}{
 		{&notSentError{context.Canceled}, no},
 		{&notSentError{errors.New("any")}, no},
-		{gocql.MarshalError("no"), no},
+		{*new(gocql.MarshalError), no},
 		{gocql.ErrNoConnections, no},
 		{gocql.ErrNoStreams, no},
 		{gocql.ErrSessionClosed, no},
@@ -120,7 +120,7 @@ func TestBlame(t *testing.T) {
 		{&notSentError{context.DeadlineExceeded}, hostOK},
 		{context.Canceled, hostOK},
 		{gocql.ErrNoConnections, hostOK},
-		{gocql.MarshalError("x"), hostOK},
+		{*new(gocql.MarshalError), hostOK},
 		{serverError{code: gocql.ErrCodeInvalid}, hostOK},
 		{serverError{gocql.ErrCodeInvalid, "table tenure_session does not exist"}, hostFailed},
 		{serverError{code: gocql.ErrCodeUnauthorized}, hostOK},

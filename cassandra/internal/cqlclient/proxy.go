@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/internal/cqldriver"
 )
 
 // gocql keeps a contact point only until it next reads the ring, as after a lost connection. It then dials the addresses
@@ -38,12 +40,15 @@ type proxyDialer struct {
 	userChange *userChange      // nil without an AuthProvider
 	// partialRing is set if the driver may not have listed all data centres, and requests must stay in one.
 	partialRing bool
+	heartbeat   time.Duration // the driver's interval
 
-	mu          sync.Mutex
-	contacts    []contact // those that have been reached, the latest first
-	dataCenters map[string]bool
-	direct      bool                  // a node has been reached at its own address
-	redirected  map[string][]net.Conn // by host id
+	mu           sync.Mutex
+	contacts     []contact       // those that have been reached, the latest first
+	firstNode    *gocql.HostInfo // the node behind the contact point that the session was opened with
+	severalNodes bool            // the cluster may have another node
+	dataCenters  map[string]bool
+	direct       bool                  // a node has been reached at its own address
+	redirected   map[string][]net.Conn // by host id
 
 	passedAtProxy    string // the id of the last node that the filter has accepted at another address than its own
 	filterListsProxy bool   // the filter has then rejected that node
@@ -56,13 +61,23 @@ type contact struct {
 
 // Install makes p the host policy of cluster, and lets the session reconnect through a proxy. onRefusal is called when a node begins
 // to refuse the login or TLS.
-func (p *Policy) Install(cluster *gocql.ClusterConfig, onRefusal func(error)) {
+func (p *Policy) Install(cluster *gocql.ClusterConfig, driver cqldriver.Traits, onRefusal func(error)) {
+	if cluster.DisableInitialHostLookup && driver.NeedsHostLookup {
+		cluster.DisableInitialHostLookup = false // The dialer copes with nodes that cannot be reached at their own addresses.
+		p.forcedLookup = true
+	}
+	if earlier, ok := p.HostSelectionPolicy.(*Policy); ok && earlier.forcedLookup {
+		p.forcedLookup = true
+	}
+	p.NoHostLookup = cluster.DisableInitialHostLookup
 	d := &proxyDialer{
-		base:        &baseDialer{cluster: cluster, user: cluster.HostDialer},
-		filter:      cluster.HostFilter,
-		partialRing: p.NoHostLookup && p.DataCenter != "",
-		dataCenters: map[string]bool{},
-		redirected:  map[string][]net.Conn{},
+		heartbeat:    driver.Heartbeat,
+		severalNodes: p.NoHostLookup,
+		base:         &baseDialer{cluster: cluster, user: cluster.HostDialer},
+		filter:       cluster.HostFilter,
+		partialRing:  p.NoHostLookup && p.DataCenter != "",
+		dataCenters:  map[string]bool{},
+		redirected:   map[string][]net.Conn{},
 	}
 	if earlier, ok := cluster.HostDialer.(*proxyDialer); ok {
 		d.base.user = earlier.base.user
@@ -97,8 +112,15 @@ func hasOwnAddress(node *gocql.HostInfo) bool {
 
 func (d *proxyDialer) noteNode(node *gocql.HostInfo) {
 	d.mu.Lock()
+	if d.firstNode == nil {
+		d.firstNode = node
+		if len(d.contacts) > 0 { // The fork knows even this node only by its own address.
+			d.contacts[0].dataCenter = node.DataCenter()
+		}
+	}
+	d.severalNodes = d.severalNodes || node.HostID() != d.firstNode.HostID()
 	d.dataCenters[node.DataCenter()] = true
-	i := d.contactAt(node.ConnectAddressAndPort())
+	i := d.contactAt(cqldriver.Address(node))
 	if i >= 0 {
 		d.contacts[i].dataCenter = node.DataCenter()
 	}
@@ -108,9 +130,18 @@ func (d *proxyDialer) noteNode(node *gocql.HostInfo) {
 	}
 }
 
+func (d *proxyDialer) firstDataCenter() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.firstNode == nil {
+		return ""
+	}
+	return d.firstNode.DataCenter()
+}
+
 // contactAt returns the index of a contact point, or -1. The caller holds d.mu.
 func (d *proxyDialer) contactAt(address string) int {
-	return slices.IndexFunc(d.contacts, func(c contact) bool { return c.host.ConnectAddressAndPort() == address })
+	return slices.IndexFunc(d.contacts, func(c contact) bool { return cqldriver.Address(c.host) == address })
 }
 
 // noteReached records that a host's address has accepted a connection.
@@ -120,7 +151,7 @@ func (d *proxyDialer) noteReached(host *gocql.HostInfo) {
 	switch {
 	case isContactPoint(host):
 		reached := contact{host: host}
-		if i := d.contactAt(host.ConnectAddressAndPort()); i >= 0 {
+		if i := d.contactAt(cqldriver.Address(host)); i >= 0 {
 			reached = d.contacts[i]
 			d.contacts = slices.Delete(d.contacts, i, i+1)
 		}
@@ -150,7 +181,7 @@ func (d *proxyDialer) substitutes(host *gocql.HostInfo) (hosts []*gocql.HostInfo
 	oneDataCenter := len(d.dataCenters) == 1 && !d.partialRing
 	for _, c := range d.contacts {
 		sameDataCenter := oneDataCenter || c.dataCenter == host.DataCenter()
-		if sameDataCenter && c.host.ConnectAddressAndPort() != host.ConnectAddressAndPort() {
+		if sameDataCenter && cqldriver.Address(c.host) != cqldriver.Address(host) {
 			hosts = append(hosts, c.host)
 		}
 	}
@@ -212,7 +243,8 @@ func (d *proxyDialer) dial(ctx context.Context, host *gocql.HostInfo) (*gocql.Di
 	d.noteReached(host)
 	d.userChange.noteConn(host, dialed.Conn)
 	if d.isProxied() {
-		dialed.Conn = watch(dialed.Conn, d.base.config().ConnectTimeout, d.isProxied)
+		cluster := d.base.config()
+		dialed.Conn = watch(dialed.Conn, cluster.ConnectTimeout, maxSilence(d.heartbeat, cluster.Timeout), d.isProxied)
 	}
 	return dialed, nil
 }
@@ -257,5 +289,5 @@ func (d *proxyDialer) isRedirected(hostID string) bool {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return len(d.redirected[hostID]) > 0
+	return d.severalNodes && len(d.redirected[hostID]) > 0
 }

@@ -7,14 +7,22 @@ import (
 	"time"
 )
 
-// maxSilentSeconds is how long a connection through a proxy may receive nothing after a write. A slow query does not reach
-// this limit, because the server also answers the heartbeat that gocql sends every 5 s.
-const maxSilentSeconds = 7
+// maxSilence returns how long a connection through a proxy may receive nothing after a write. A slow query does not reach this
+// limit: the server answers the driver's heartbeat first, or the query has timed out. The defaults give 7 s, or 13 s with the fork.
+func maxSilence(heartbeat, queryTimeout time.Duration) time.Duration {
+	const shortest, margin = 5 * time.Second, 2 * time.Second
+	expected := heartbeat
+	if queryTimeout > 0 {
+		expected = min(heartbeat, queryTimeout)
+	}
+	return max(expected, shortest) + margin
+}
 
 // watchedConn closes a half-open connection, such as one that a load balancer has dropped without a reset. gocql closes it
 // only after six failed heartbeats, which take 96 s by default. Behind a proxy, all connections can fail at once.
 type watchedConn struct {
 	net.Conn
+	limit   time.Duration
 	proxied func() bool // false once the session has reached a node directly
 	// silent is 0 if the last write was followed by a read. Otherwise it is 1 plus the checks since that write. A pause of
 	// this process counts as one check.
@@ -26,8 +34,8 @@ type watchedConn struct {
 
 // watch wraps conn. The checks start after connectTimeout, because gocql sends no heartbeat during the handshake and
 // authentication.
-func watch(conn net.Conn, connectTimeout time.Duration, proxied func() bool) net.Conn {
-	c := &watchedConn{Conn: conn, proxied: proxied}
+func watch(conn net.Conn, connectTimeout, limit time.Duration, proxied func() bool) net.Conn {
+	c := &watchedConn{Conn: conn, limit: limit, proxied: proxied}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.timer = time.AfterFunc(connectTimeout, c.check)
@@ -62,7 +70,7 @@ func (c *watchedConn) check() {
 		return
 	}
 	silent := c.silent.Load()
-	if silent > maxSilentSeconds {
+	if time.Duration(silent)*time.Second > c.limit {
 		_ = c.Close() // gocql dials again.
 		return
 	}

@@ -3,9 +3,10 @@ package cqlclient
 import (
 	"context"
 	"errors"
-	"reflect"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/internal/cqldriver"
 )
 
 // errPrepared stops gocql between preparing a statement and executing it.
@@ -17,7 +18,7 @@ type Prepared struct{ Markers, Results []Column }
 // Prepare has the server validate a statement without executing it. The driver caches the result by host and text.
 func (c *Client) Prepare(ctx context.Context, r Route, cql string) (Prepared, error) {
 	return send(ctx, r, func(ctx context.Context) (prepared Prepared, _ error) {
-		b := c.session.NewBatch(gocql.UnloggedBatch).WithContext(ctx).RetryPolicy(nil)
+		b := c.session.NewBatch(gocql.UnloggedBatch).WithContext(ctx).RetryPolicy(cqldriver.NoRetry)
 		b.Bind(cql, func(q *gocql.QueryInfo) ([]any, error) {
 			prepared = Prepared{Markers: q.Args, Results: q.Rval}
 			return nil, errPrepared
@@ -33,14 +34,14 @@ func (c *Client) Prepare(ctx context.Context, r Route, cql string) (Prepared, er
 func (c *Client) Query(ctx context.Context, r Route, cql string, args []any) *gocql.Query {
 	return c.session.Query(cql, args...).WithContext(context.WithValue(ctx, requestKey{}, &requestState{route: r, userExecuted: true})).
 		Consistency(c.Serial()).
-		RetryPolicy(&gocql.SimpleRetryPolicy{NumRetries: Attempts - 1}). // the session's policy could downgrade the consistency
-		NoSkipMetadata()                                                 // cached metadata is wrong after ALTER TABLE
+		RetryPolicy(cqldriver.Retries(Attempts - 1)). // the session's policy could downgrade the consistency
+		NoSkipMetadata()                              // cached metadata is wrong after ALTER TABLE
 }
 
 // FailingQuery returns a query whose execution returns err.
 func (c *Client) FailingQuery(ctx context.Context, r Route, err error) *gocql.Query {
 	return c.session.Bind("SELECT key FROM system.local", func(*gocql.QueryInfo) ([]any, error) { return nil, err }).
-		WithContext(context.WithValue(ctx, requestKey{}, &requestState{route: r})).RetryPolicy(nil)
+		WithContext(context.WithValue(ctx, requestKey{}, &requestState{route: r})).RetryPolicy(cqldriver.NoRetry)
 }
 
 // Policy returns the session's host policy, or nil if the session did not go through Configure. gocql does not
@@ -48,15 +49,9 @@ func (c *Client) FailingQuery(ctx context.Context, r Route, err error) *gocql.Qu
 func (c *Client) Policy(ctx context.Context) *Policy {
 	t := &requestState{}
 	_, _ = interruptible(context.WithValue(ctx, requestKey{}, t), func(ctx context.Context) (struct{}, error) {
-		return struct{}{}, c.session.Query("SELECT key FROM system.local").WithContext(ctx).Exec()
+		return struct{}{}, c.session.Query("SELECT key FROM system.local").WithContext(ctx).RetryPolicy(cqldriver.NoRetry).Exec()
 	})
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.policy
-}
-
-// HasTimestamp reports whether WithTimestamp was called. gocql has no accessor for it.
-func HasTimestamp(q *gocql.Query) bool {
-	f := reflect.ValueOf(q).Elem().FieldByName("defaultTimestampValue")
-	return f.IsValid() && f.CanInt() && f.Int() != 0
 }

@@ -1,13 +1,21 @@
 package cqlclient
 
-import "github.com/gocql/gocql"
+import (
+	"time"
+
+	"github.com/gocql/gocql"
+)
 
 // ring maps the partitions of one keyspace to their replicas, using gocql's token-aware policy. That policy can panic
 // or deadlock under its lock during an update, so each change builds a new one in the background.
 type ring struct {
 	policy            gocql.HostSelectionPolicy // nil until built
 	current, building bool
+	failedAt          time.Time // when the keyspace's metadata last could not be read
 }
+
+// ringRetryDelay limits the reads of metadata that keep failing. The fork cannot read that of a keyspace with an upper-case letter.
+const ringRetryDelay = 5 * time.Second
 
 // invalidateRings schedules a rebuild of every ring. The caller holds p.mu.
 func (p *Policy) invalidateRings() {
@@ -57,7 +65,8 @@ func (p *Policy) ringOf(keyspace string) gocql.HostSelectionPolicy {
 		r = &ring{}
 		p.rings[keyspace] = r
 	}
-	if !r.current && !r.building {
+	retryDue := !r.failedAt.IsZero() && p.now().Sub(r.failedAt) >= ringRetryDelay
+	if (!r.current || retryDue) && !r.building {
 		r.current, r.building = true, true
 		go p.buildRing(r, keyspace, p.partitioner, p.hosts)
 	}
@@ -70,7 +79,12 @@ func (p *Policy) buildRing(r *ring, keyspace, partitioner string, hosts []*gocql
 	defer func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		r.policy, r.building, r.current = policy, false, r.current && err == nil
+		r.policy = policy
+		r.building = false
+		r.failedAt = time.Time{}
+		if err != nil {
+			r.failedAt = p.now()
+		}
 	}()
 	defer ignorePanic()
 	policy.Init(p.session)
@@ -100,3 +114,6 @@ type routedQuery struct {
 
 func (q routedQuery) GetRoutingKey() ([]byte, error) { return q.route.Key, nil }
 func (q routedQuery) Keyspace() string               { return q.route.Keyspace }
+
+// IsLWT keeps ScyllaDB's fork from shuffling the replicas. Only a ScyllaDB server tells it which statements are conditional.
+func (routedQuery) IsLWT() bool { return true }

@@ -75,21 +75,33 @@ func scanRows[R any](iter *gocql.Iter, to Destinations[R], conditional bool) (Re
 	return a, nil
 }
 
+type batchSession interface {
+	MapExecuteBatchCAS(*gocql.Batch, map[string]any) (bool, *gocql.Iter, error)
+}
+
 // executeBatch sends a batch. gocql returns the iterator only after decoding the whole first row into a map.
-func executeBatch[R any](session *gocql.Session, b *gocql.Batch, to Destinations[R]) (_ Result[R], err error) {
+func executeBatch[R any](session batchSession, b *gocql.Batch, to Destinations[R]) (_ Result[R], err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%w: %v", errUndecodable, p)
 		}
 	}()
 	var first R
-	applied, iter, err := session.MapExecuteBatchCAS(b, to(&first)) // panics when the scan fails
+	applied, iter, err := session.MapExecuteBatchCAS(b, to(&first))
+	if err != nil && iter != nil { // The scan has failed. gocql panics instead.
+		_ = iter.Close()
+		return Result[R]{}, fmt.Errorf("%w: %v", errUndecodable, err)
+	}
 	if err != nil {
 		return Result[R]{}, err
 	}
 	columns := make(map[string]bool)
 	for _, c := range iter.Columns() {
 		columns[c.Name] = true
+	}
+	if !columns[appliedColumn] { // The fork reports that as not applied.
+		_ = iter.Close()
+		return Result[R]{}, errNoApplied
 	}
 	if applied {
 		return Result[R]{Applied: true, Columns: columns}, iter.Close()

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/internal/cqldriver"
 )
 
 const scanPageSize = 1000
@@ -85,7 +87,7 @@ func readPage[R any](ctx context.Context, c *Client, s Statement, at *Cursor, re
 			size = min(size, limit)
 		}
 		part := at.restrict(s)
-		p, err := read(ctx, c.session.Query(part.CQL, part.Args...).RetryPolicy(nil).PageSize(size).PageState(at.page))
+		p, err := read(ctx, c.session.Query(part.CQL, part.Args...).RetryPolicy(cqldriver.NoRetry).PageSize(size).PageState(at.page))
 		switch {
 		case size > 1 && RefusesPageSize(err):
 			c.maxPageSize.Store(int64(size / 2))

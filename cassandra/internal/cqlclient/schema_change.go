@@ -10,6 +10,8 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/internal/cqldriver"
+	"github.com/tenure-go/tenure/internal/cqlerror"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -19,7 +21,10 @@ var ErrNoAgreement = errors.New("the nodes do not agree on the schema")
 // ChangeSchema executes DDL. Every process uses the same coordinator, because two nodes that create a table
 // concurrently give it different ids.
 func (c *Client) ChangeSchema(ctx context.Context, cql string) error {
-	_, err := c.sendSchemaChange(ctx, Route{changesSchema: true}, cql)
+	err := withAddIfNotExists(cql, func(cql string) error {
+		_, err := c.sendSchemaChange(ctx, Route{changesSchema: true}, cql)
+		return err
+	})
 	return describeSchemaChange(cql, err)
 }
 
@@ -85,7 +90,7 @@ func (c *Client) sendSchemaChange(ctx context.Context, r Route, cql string) (coo
 		ctx, cancel := context.WithTimeout(ctx, SchemaTimeout)
 		defer cancel()
 		// After a change gocql waits for all nodes to agree, and reports success also if ctx ends first.
-		err := c.session.Query(cql).WithContext(ctx).RetryPolicy(nil).Consistency(gocql.Quorum).Exec()
+		err := c.session.Query(cql).WithContext(ctx).RetryPolicy(cqldriver.NoRetry).Consistency(gocql.Quorum).Exec()
 		return ctx.Err() == nil, err
 	})
 	if err == nil && !agreed {
@@ -112,7 +117,7 @@ func describeSchemaChange(cql string, err error) error {
 // RefusesTableOptions reports whether a guardrail refused the options of a CREATE TABLE. If table_properties_ignored names one,
 // the server fails while it removes that option.
 func RefusesTableOptions(err error) bool {
-	request, ok := errors.AsType[gocql.RequestError](err)
+	request, ok := cqlerror.AsServer(err)
 	return ok && (strings.Contains(request.Message(), "table_properties") || strings.Contains(request.Message(), "ConcurrentModificationException"))
 }
 

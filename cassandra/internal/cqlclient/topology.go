@@ -56,7 +56,6 @@ func (p *Policy) AddHosts(hosts []*gocql.HostInfo) {
 	time.Sleep(time.Millisecond)
 	user := p.user()
 	if p.userPanic != nil {
-		p.refused = true
 		panic(p.userPanic) // gocql calls this method from CreateSession, so its caller gets the panic as without this policy.
 	}
 	for _, h := range hosts {

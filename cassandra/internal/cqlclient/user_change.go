@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/internal/cqldriver"
+	"github.com/tenure-go/tenure/internal/cqlerror"
 )
 
 // A secrets manager can issue a new user, and then drop the former one. The open connections of that user stay logged in without
@@ -37,7 +40,7 @@ func (u *userChange) noteConn(host *gocql.HostInfo, conn net.Conn) {
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	address := host.ConnectAddressAndPort()
+	address := cqldriver.Address(host)
 	u.conns[address] = prepend(u.conns[address], conn)
 }
 
@@ -122,7 +125,7 @@ func (u *userChange) currentUser(host *gocql.HostInfo, challenge []byte) (string
 
 // afterDenial turns the denial of a former user into an outage, which callers retry. It returns any other error unchanged.
 func (t *requestState) afterDenial(ctx context.Context, err error) error {
-	denial, ok := errors.AsType[gocql.RequestError](err)
+	denial, ok := cqlerror.AsServer(err)
 	if !ok || denial.Code() != gocql.ErrCodeUnauthorized || isAuthOutage(err) {
 		return err
 	}
@@ -136,7 +139,7 @@ func (t *requestState) afterDenial(ctx context.Context, err error) error {
 	if host == nil || !p.dialer.userChange.reconnected(ctx, host, sent) {
 		return err
 	}
-	return userChanged(host.ConnectAddressAndPort())
+	return userChanged(cqldriver.Address(host))
 }
 
 func userChanged(address string) connectFailure {

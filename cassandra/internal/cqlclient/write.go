@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/internal/cqldriver"
 )
 
 // Unset is the value that leaves its column unchanged.
@@ -15,7 +17,7 @@ func (c *Client) Write(ctx context.Context, r Route, stmts ...Statement) error {
 		if len(stmts) > 1 {
 			return struct{}{}, c.session.ExecuteBatch(c.newBatch(ctx, stmts))
 		}
-		return struct{}{}, c.session.Query(stmts[0].CQL, stmts[0].Args...).WithContext(ctx).Consistency(c.Quorum).RetryPolicy(nil).Exec()
+		return struct{}{}, c.session.Query(stmts[0].CQL, stmts[0].Args...).WithContext(ctx).Consistency(c.Quorum).RetryPolicy(cqldriver.NoRetry).Exec()
 	})
 	return err
 }

@@ -13,6 +13,9 @@ import (
 	"time"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/internal/cqldriver"
+	"github.com/tenure-go/tenure/internal/cqlerror"
 )
 
 // recordFrom, the address of a real server, makes the golden test write down what
@@ -142,7 +145,7 @@ func (r *raw) UnmarshalCQL(_ gocql.TypeInfo, b []byte) error {
 }
 
 func showReal(s *gocql.Session, cql string) []string {
-	iter := s.Query(cql).NoSkipMetadata().RetryPolicy(nil).Iter()
+	iter := s.Query(cql).NoSkipMetadata().RetryPolicy(cqldriver.NoRetry).Iter()
 	var rows [][][]byte
 	for {
 		dest := make([]any, 0, len(iter.Columns()))
@@ -168,8 +171,8 @@ func showReal(s *gocql.Session, cql string) []string {
 	}
 	columns := iter.Columns()
 	if err := iter.Close(); err != nil {
-		var re gocql.RequestError
-		if errors.As(err, &re) {
+		re, responded := cqlerror.AsServer(err)
+		if responded {
 			return []string{fmt.Sprintf("error 0x%04x: %s", re.Code(), strings.ReplaceAll(re.Message(), "\n", " "))}
 		}
 		return []string{"error " + err.Error()}
