@@ -35,6 +35,7 @@ const connectTimeout = 11 * time.Second
 //   - Timeout to at least Timing.RequestTimeout, and WriteTimeout to that value if it is 0 or the driver's default.
 //   - ConnectTimeout to 11 s, if it is the driver's default.
 //   - DisableInitialHostLookup to false with ScyllaDB's fork of gocql from v1.17.1, which would use only one of the contact points.
+//   - ConvictionPolicy with that fork, so that a node that refuses new connections keeps its open ones. It calls the policy that was set before.
 //   - ReconnectInterval to at most 5 s.
 //   - Logger, if it is nil or the driver's default, so that gocql repeats a line only once a minute.
 //

@@ -99,7 +99,7 @@ func TestConnectionBreaksWhileReplicasAreLookedUp(t *testing.T) {
 }
 
 // brittle is a network on which the first request for a keyspace's replicas breaks its
-// connection. It is the driver's, by its line break.
+// connection. It is the driver's, by its spacing.
 type brittle struct {
 	*cqlfake.Cluster
 	once   sync.Once
@@ -117,7 +117,7 @@ type brittleConn struct {
 }
 
 func (c *brittleConn) Write(p []byte) (n int, err error) {
-	if bytes.Contains(p, []byte("durable_writes, replication\n")) {
+	if bytes.Contains(p, []byte("SELECT durable_writes, replication")) {
 		c.b.once.Do(func() {
 			close(c.b.broken)
 			err = &net.OpError{Op: "write", Err: syscall.ECONNRESET}

@@ -91,10 +91,10 @@ func ExampleCheck() {
 }
 
 // Queries that gocqlx has bound are taken as they are.
-func ExampleBound() {
+func ExampleBoundQuery() {
 	write := func(ctx context.Context, session gocqlx.Session, w *cassandra.Writer, row any) error {
 		insert := qb.Insert("app.shard").Columns("id", "item", "value").Query(session)
-		verdict, err := w.Write(ctx, cassandra.Bound(insert.BindStruct(row)))
+		verdict, err := w.Write(ctx, cassandra.BoundQuery(insert.BindStruct(row)))
 		switch {
 		case errors.Is(err, fence.ErrStale):
 			return err // somebody newer owns it: stop

@@ -18,6 +18,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/cqldriver"
 )
 
 const proxyAddress = "203.0.113.9:9042"
@@ -115,6 +116,9 @@ func behindProxy(t *testing.T, options cqlfake.Options, test func(*testing.T, *p
 	})
 }
 
+// knowsNodeAtProxy reports whether the driver gives the first node the address of the contact point. The fork does not.
+func knowsNodeAtProxy() bool { return !cqldriver.Detect().ConvictsEarly }
+
 func TestSessionReconnectsThroughAProxy(t *testing.T) {
 	for name, c := range map[string]struct {
 		nodes                                int
@@ -132,6 +136,9 @@ func TestSessionReconnectsThroughAProxy(t *testing.T) {
 		"filter, load balancer":      {nodes: 3, filtered: true, balanced: true, noLookup: true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if c.filtered && !knowsNodeAtProxy() {
+				t.Skip("not applicable: the driver itself refuses a filter that allows only the proxy")
+			}
 			behindProxy(t, cqlfake.Options{Nodes: c.nodes}, func(t *testing.T, network *proxiedNetwork) {
 				network.silent = c.silent
 				if c.balanced {
@@ -180,7 +187,8 @@ func TestConnectionsThatAProxyHasForgottenAreReplaced(t *testing.T) {
 					conn.forgotten.Store(true)
 				}
 			})
-			time.Sleep(14 * time.Second) // An idle connection writes only its heartbeat.
+			heartbeat := cqldriver.Detect().Heartbeat
+			time.Sleep(2*heartbeat + 4*time.Second) // An idle connection writes only its heartbeat.
 			for range 20 {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				_, err := db.Holder(ctx, "leader")
@@ -218,8 +226,12 @@ func TestProxiedNodeDoesNotAnswerForOthers(t *testing.T) {
 			t.Errorf("one node has confirmed a table for all three: %v", err)
 		}
 		report, err := Check(t.Context(), db, cfg)
-		if unchecked := strings.Count(report.String(), "not checked: clock of node"); err != nil || unchecked != 2 {
-			t.Errorf("want two unchecked clocks, got %v, %v", report, err)
+		want := 2
+		if !knowsNodeAtProxy() {
+			want = 3
+		}
+		if unchecked := strings.Count(report.String(), "not checked: clock of node"); err != nil || unchecked != want {
+			t.Errorf("want %d unchecked clocks, got %v, %v", want, report, err)
 		}
 	})
 }

@@ -102,7 +102,7 @@ func TestMistakesInTheProgramAreNotRejected(t *testing.T) {
 	layouts(t, func(w *world) {
 		w.pay(3)
 		for cause, values := range map[string][]any{
-			"float64 into int": {"x", 1.5}, "3 markers and got 2": {"x"}, "NamedValue": {"x", gocql.NamedValue("amount", 1)}, "Post": {"x", unreachable{}},
+			"bind a Go type": {"x", 1.5}, "3 markers and got 2": {"x"}, "NamedValue": {"x", gocql.NamedValue("amount", 1)}, "Post": {"x", unreachable{}},
 		} {
 			w.blocksWith(cause, func(context.Context, *sink.State) (sink.Apply, error) {
 				return func(r *kgo.Record) ([]cassandra.Statement, error) {

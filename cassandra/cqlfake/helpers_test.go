@@ -11,6 +11,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqldriver"
 )
 
 // quiet keeps gocql's remarks about lost connections out of the tests' output.
@@ -22,6 +23,9 @@ func quiet(cfg *gocql.ClusterConfig) *gocql.ClusterConfig {
 // open opens a session that is closed before the cluster is.
 func open(t testing.TB, cfg *gocql.ClusterConfig) *gocql.Session {
 	t.Helper()
+	if cfg.RetryPolicy == nil {
+		cfg.RetryPolicy = cqldriver.NoRetry
+	}
 	s, err := quiet(cfg).CreateSession()
 	if err != nil {
 		t.Fatal(err)

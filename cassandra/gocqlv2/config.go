@@ -38,12 +38,13 @@ func convertConfig(from *v2.ClusterConfig) (*gocql.ClusterConfig, error) {
 	adaptCallbacks(from, to)
 	adaptAuthentication(from, to)
 	adaptObservers(from, to)
-	return to, errors.Join(
+	err := errors.Join(
 		refuseFields("", reflect.ValueOf(from).Elem()),
 		refuseValues(from),
 		convertTransport(from, to),
 		convertHostPolicy(from, to),
 	)
+	return to, errors.Join(err, refuseHiddenPort(to))
 }
 
 // copySettings copies the settings that mean the same in both drivers.

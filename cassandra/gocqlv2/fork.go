@@ -5,6 +5,8 @@ import (
 	"reflect"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // A program that is moving to driver v2 can still replace gocql by ScyllaDB's fork. This module has its own code for that,
@@ -41,8 +43,12 @@ func withoutForkWrapper(err error) error {
 	return err
 }
 
-// hidesTranslatedPort reports whether a dialer gets a node's own port, whatever an AddressTranslator has returned.
-func hidesTranslatedPort() bool {
-	_, found := reflect.TypeFor[gocql.HostInfo]().FieldByName("translatedAddresses")
-	return found
+// refuseHiddenPort refuses an AddressTranslator whose port this module's dialers cannot see, as in the fork from v1.17.1.
+func refuseHiddenPort(cluster *gocql.ClusterConfig) error {
+	_, hidden := reflect.TypeFor[gocql.HostInfo]().FieldByName("translatedAddresses")
+	if !hidden || cluster.AddressTranslator == nil || cluster.HostDialer == nil {
+		return nil
+	}
+	return ownership.Invalid("AddressTranslator", "set", "must not be combined with HostDialer or SslOpts while scylladb/gocql replaces gocql",
+		"give Tenure a configuration from gocql.NewCluster")
 }

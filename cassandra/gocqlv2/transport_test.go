@@ -16,9 +16,9 @@ import (
 	"time"
 
 	v2 "github.com/apache/cassandra-gocql-driver/v2"
-	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqldriver/drivertest"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -164,7 +164,7 @@ func TestTLSFilesAreReadForEachConnection(t *testing.T) {
 	cluster.SslOpts = &v2.SslOptions{CaPath: former.certPath, Config: &tls.Config{ServerName: "cassandra"}}
 	dialer := convert(t, cluster).HostDialer
 	dial := func() error {
-		dialed, err := dialer.DialHost(t.Context(), new(gocql.HostInfo).SetConnectAddress(net.IPv4(127, 0, 0, 1)))
+		dialed, err := dialer.DialHost(t.Context(), drivertest.Host(1))
 		if err == nil {
 			dialed.Conn.Close()
 		}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -72,16 +71,13 @@ func (s servers) createSinks(t *testing.T) map[string]sink.Config {
 	for table, cfg := range sinks {
 		cfg.Kafka, cfg.Client, cfg.Session = s.group(t, table, "output"), []kgo.Opt{s.brokers}, s.db
 		sinks[table] = cfg
-		schema = append(schema, `CREATE TABLE app.`+table+` (part int, delivery uuid, n int, PRIMARY KEY (part, delivery))`)
+		schema = append(schema, `CREATE TABLE IF NOT EXISTS app.`+table+` (part int, delivery uuid, n int, PRIMARY KEY (part, delivery))`)
 		if table != "journaled" {
 			schema = append(schema, cassandra.AddColumns("app", table), sink.AddColumns("app", table))
 		}
 	}
-	for _, statement := range schema {
-		if strings.HasPrefix(s.version, "4.0.") { // as docs/cassandra-reference.md says
-			statement = strings.Replace(statement, "ADD IF NOT EXISTS", "ADD", 1)
-		}
-		testutil.Must(t, s.db.Query(statement).Exec())
+	for range 2 { // Cassandra 4.0 lacks the IF NOT EXISTS of AddColumns.
+		testutil.Must(t, s.client.ChangeSchema(t.Context(), schema...))
 	}
 	return sinks
 }

@@ -36,14 +36,14 @@ func TestVersions(t *testing.T) {
 		t.Run("cassandra-"+v.cassandra+",kafka-"+v.kafka, func(t *testing.T) {
 			nodes := start(t, cluster.Cassandra{Version: v.cassandra, Paxos: v.paxos, Nodes: 1}.Start)
 			brokers := start(t, cluster.Kafka{Version: v.kafka, Brokers: 1}.Start)
-			s := servers{version: v.cassandra, broker: brokers[0], brokers: kgo.SeedBrokers(brokers...)}
+			s := servers{broker: brokers[0], brokers: kgo.SeedBrokers(brokers...)}
 			config := gocql.NewCluster(nodes...)
 			config.Timeout = time.Minute
 			var err error
-			s.db, err = cassandra.Connect(t.Context(), config, cassandraConfig("", nil))
+			s.client, err = cassandra.Open(t.Context(), config, cassandraConfig("schema", nil))
 			testutil.Must(t, err)
-			t.Cleanup(s.db.Close)
-			testutil.Must(t, cassandra.CreateSchema(t.Context(), s.db, cassandraConfig("", nil)))
+			defer s.client.Close(t.Context())
+			s.db = s.client.Session()
 
 			// The suites mostly wait, so they run together whatever -parallel says.
 			var suites sync.WaitGroup
@@ -60,7 +60,7 @@ func TestVersions(t *testing.T) {
 
 type servers struct {
 	db      *gocql.Session
-	version string // Cassandra's
+	client  *cassandra.Client
 	broker  string // the only broker's host
 	brokers kgo.Opt
 }

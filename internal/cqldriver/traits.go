@@ -22,6 +22,8 @@ type Traits struct {
 	// NeedsHostLookup is set if DisableInitialHostLookup gives all contact points the empty host id. The session then keeps only
 	// the last one, and has no failover.
 	NeedsHostLookup bool
+	// ConvictsEarly is set if one failed attempt of the control connection marks a host as down, and closes its working connections.
+	ConvictsEarly bool
 }
 
 // Detect describes the driver that the program was built with. It recognizes a version by the methods of HostInfo, because the
@@ -35,6 +37,7 @@ func Detect() Traits {
 	}
 	if hostImplements[interface{ UntranslatedConnectAddress() net.IP }]() { // Any version of the fork.
 		t.Heartbeat = 30 * time.Second
+		t.ConvictsEarly = true
 	}
 	return t
 }

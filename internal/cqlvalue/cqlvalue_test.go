@@ -140,10 +140,9 @@ func TestBlame(t *testing.T) {
 			{native(gocql.TypeCustom), []float32{1}}, {setOf(text), "x"}, {setOf(text), []int{1}}, {mapOf(text, integer), map[string]bool{"": true}},
 			{userType("a"), map[string]string{}}, {userType("a"), map[string]any{"a": 1}}, {tupleOf(text), struct{}{}}, {text, gocql.NamedValue("a", "")},
 			{setOf(userType("a", "added")), []*strictUDT{{a: "x"}}}, {userType("renamed"), bindWithGocqlx(gocqlxUDT{})},
-			{bigint, big.NewInt(5)}, {setOf(native(gocql.TypeDuration)), []timeout{5}},
 		},
 		false: {
-			{integer, "x into y"}, {integer, int64(1) << 40}, {bigint, ""}, {native(gocql.TypeSmallInt), "x"}, {native(gocql.TypeTinyInt), "300"},
+			{integer, "x into y"}, {integer, int64(1) << 40}, {bigint, " "}, {native(gocql.TypeSmallInt), "x"}, {native(gocql.TypeTinyInt), "300"},
 			{native(gocql.TypeVarint), "x"}, {uuid, "x"}, {uuid, []byte{1}}, {inet, "x into y"}, {date, "x"}, {native(gocql.TypeDuration), "x"},
 			{setOf(integer), []string{"x"}}, {tupleOf(text), []string{}}, {tupleOf(text), []any{}}, {setOf(userType("a")), []any{nil}},
 			{userType("a", "b"), strictUDT{}}, {userType("a", "b"), strictUDT{invalid: true}},
@@ -154,6 +153,45 @@ func TestBlame(t *testing.T) {
 				t.Errorf("%#v as %v: %v, want cqlerror.ErrStatementText: %v", c.v, c.t, err, program)
 			}
 		}
+	}
+}
+
+// gocql gives these values the wrong bytes, and the fork the right ones.
+func TestWrongEncodingsAreRefused(t *testing.T) {
+	durations := setOf(native(gocql.TypeDuration))
+	for _, c := range []struct{ value, same typed }{
+		{typed{bigint, big.NewInt(5)}, typed{bigint, 5}},
+		{typed{durations, []timeout{5}}, typed{durations, []time.Duration{5}}},
+	} {
+		want, err := Encode(c.same.t, c.same.v)
+		if err != nil {
+			t.Fatal(err)
+		}
+		plain, _ := gocql.Marshal(c.value.t, c.value.v)
+		_, err = Encode(c.value.t, c.value.v)
+		if wrong := !bytes.Equal(plain, want); errors.Is(err, cqlerror.ErrStatementText) != wrong {
+			t.Errorf("%#v is encoded as %x, and should be %x: %v", c.value.v, plain, want, err)
+		}
+	}
+}
+
+func TestForkMessagesBlameTheProgramOnlyForAType(t *testing.T) {
+	for message, program := range map[string]bool{
+		"marshal error: failed to marshal int: unsupported value type (float64)(1.5)":                           true,
+		"marshal error: failed to marshal uuid: timeuuid value type (int)(1)":                                   true,
+		"marshal error: failed to marshal int: value 1099511627776 out of range":                                false,
+		"marshal error: failed to marshal int: can not marshal (string)(x into y)":                              false,
+		"marshal error: failed to marshal inet: invalid IP string failed to marshal a: unsupported value type ": false,
+	} {
+		if got := errors.Is(Blame(errors.New(message)), cqlerror.ErrStatementText); got != program {
+			t.Errorf("%s: the program is blamed: %v", message, got)
+		}
+	}
+}
+
+func TestEveryVersionOfGocqlxIsRecognized(t *testing.T) {
+	if !isGocqlx("github.com/scylladb/gocqlx/v2") || !isGocqlx("github.com/scylladb/gocqlx/v3") || isGocqlx("example.com/gocqlx/v3") {
+		t.Error("only the versions of gocqlx must match")
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"math/big"
 	"reflect"
 	"strings"
-	"time"
 
 	"github.com/gocql/gocql"
 )
@@ -20,8 +19,9 @@ func checkEncoding(t gocql.TypeInfo, v reflect.Value) error {
 			return fmt.Errorf("gocql cannot encode a big.Int as %v; bind an int64", t)
 		}
 	case t.Type() == gocql.TypeDuration && v.Kind() == reflect.Int64 && encoderOf(v.Type()) == driverEncoder:
-		// gocql encodes other types than these two as a bigint, which the server stores as another duration.
-		if v.Type() != reflect.TypeFor[int64]() && v.Type() != reflect.TypeFor[time.Duration]() {
+		// gocql encodes other types than int64 and time.Duration as a bigint, which the server stores as another duration.
+		const zeroDuration = "\x00\x00\x00" // months, days and nanoseconds
+		if encoded, _ := gocql.Marshal(t, reflect.Zero(v.Type()).Interface()); string(encoded) != zeroDuration {
 			return fmt.Errorf("gocql cannot encode a %v as %v; bind a time.Duration", v.Type(), t)
 		}
 	}

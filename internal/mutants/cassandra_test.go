@@ -54,6 +54,12 @@ var cassandraMutants = []mutant{
 		"		RetryPolicy(cqldriver.NoRetry). // a retry would hide that the first attempt was applied\n", ""}, "TestDriverRepeatsNothing", ""},
 	{"the session's retry policy is left on for batches", "cassandra/internal/cqlclient/client.go", []string{
 		"		RetryPolicy(cqldriver.NoRetry).\n		SpeculativeExecutionPolicy", "		SpeculativeExecutionPolicy"}, "TestDriverRepeatsNothing", ""},
+	{"the last response to a repeated batch counts", "cassandra/internal/cqlclient/client.go", []string{
+		"unlessRepeated(batch.Attempts(), err)", "err"}, "TestRepeatedWriteIsNotStaleAfterATakeover", ""},
+	{"the last response to a repeated statement counts", "cassandra/internal/cqlclient/client.go", []string{
+		"unlessRepeated(q.Attempts(), err)", "err"}, "TestRepeatedLeaseRequestIsUnknown", ""},
+	{"a batch that a proxy has repeated counts as a rival's", "cassandra/fence_lwt.go", []string{
+		", qb.Ne(FenceBatchColumn))", ")"}, "TestRepeatedWriteHasATrueVerdict", ""},
 	{"a write timeout counts as refused", "cassandra/internal/cqlclient/outcome.go", []string{
 		"			gocql.ErrCodeBootstrapping:\n			return ownership.NotApplied\n", "			gocql.ErrCodeBootstrapping, gocql.ErrCodeWriteTimeout:\n			return ownership.NotApplied\n"},
 		"TestClassify", clientTests},

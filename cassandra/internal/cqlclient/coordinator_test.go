@@ -3,23 +3,20 @@ package cqlclient
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/internal/cqldriver/drivertest"
 )
 
-func host(i int) *gocql.HostInfo {
-	h := (&gocql.HostInfo{}).SetConnectAddress(net.IPv4(127, 0, 0, byte(i)))
-	h.SetHostID(fmt.Sprintf("host-%d", i))
-	return h
-}
+func host(i int) *gocql.HostInfo { return drivertest.Host(byte(i)) }
 
 // testPolicy is a policy that knows hosts 1 to n and no ring, and a clock.
 func testPolicy(n int) (*Policy, *time.Time) {
-	p := NewPolicy("", nil)
+	p := NewPolicy("", gocql.RoundRobinHostPolicy())
 	now := time.Unix(0, 0)
 	p.now = func() time.Time { return now }
 	p.Init(&gocql.Session{})
@@ -120,7 +117,7 @@ func TestPolicyGoesRoundTheSilent(t *testing.T) {
 	p, now := testPolicy(3)
 	r := key("x")
 	for range 3 { // one is to be avoided for longer than the others
-		p.report("host-1", context.DeadlineExceeded)
+		p.report(host(1).HostID(), context.DeadlineExceeded)
 	}
 	var asked []string
 	for range 12 {
@@ -197,11 +194,11 @@ func TestPolicyPatienceEnds(t *testing.T) {
 
 func TestPolicyOnly(t *testing.T) {
 	p, _ := testPolicy(3)
-	p.report("host-2", context.DeadlineExceeded)
-	if got := pick(p, Route{Host: "host-2"}, 3); !slices.Equal(got, []string{"host-2"}) {
+	p.report(host(2).HostID(), context.DeadlineExceeded)
+	if got := pick(p, Route{Host: host(2).HostID()}, 3); !slices.Equal(got, []string{host(2).HostID()}) {
 		t.Errorf("only host-2: %v", got)
 	}
-	if got := pick(p, Route{Host: "host-9"}, 3); got != nil {
+	if got := pick(p, Route{Host: host(9).HostID()}, 3); got != nil {
 		t.Errorf("only a host that is not there: %v", got)
 	}
 }
@@ -231,9 +228,9 @@ func TestPolicyLeavesOthersAlone(t *testing.T) {
 	if !p.Ready() {
 		t.Error("the rest is ready, and yet it is not")
 	}
-	p.report("host-1", context.DeadlineExceeded)
+	p.report(host(1).HostID(), context.DeadlineExceeded)
 	for _, q := range []gocql.ExecutableQuery{nil, &gocql.Query{}} {
-		if h := p.Pick(q)(); h == nil || h.Info().HostID() != "host-1" {
+		if h := p.Pick(q)(); h == nil || h.Info().HostID() != host(1).HostID() {
 			t.Errorf("a foreign query goes to %v", h)
 		}
 	}

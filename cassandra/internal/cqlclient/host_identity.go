@@ -45,9 +45,7 @@ func (p *Policy) identifyHosts(ctx context.Context, r Route) {
 func (p *Policy) identify(host string) {
 	ctx, cancel := context.WithTimeout(context.Background(), identifyTimeout)
 	defer cancel()
-	columns := func(i *identity) map[string]any { return map[string]any{"host_id": &i.id, "data_center": &i.dc} }
-	a, err := Read(ctx, New(p.session, gocql.Serial), Route{Host: host, identifying: true}, gocql.One, columns,
-		Statement{CQL: "SELECT host_id, data_center FROM system.local"})
+	a, err := p.readIdentity(ctx, Route{Host: host})
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.identities, host) // after a failure, the next request asks again
@@ -56,4 +54,10 @@ func (p *Policy) identify(host string) {
 	}
 	close(p.upChanged)
 	p.upChanged = make(chan struct{})
+}
+
+func (p *Policy) readIdentity(ctx context.Context, r Route) (Result[identity], error) {
+	r.identifying = true
+	columns := func(i *identity) map[string]any { return map[string]any{"host_id": &i.id, "data_center": &i.dc} }
+	return Read(ctx, New(p.session, gocql.Serial), r, gocql.One, columns, Statement{CQL: "SELECT host_id, data_center FROM system.local"})
 }

@@ -59,7 +59,7 @@ func explainConnect(err error) error {
 	case strings.Contains(text, "sharing token aware"):
 		return ownership.Invalid("PoolConfig.HostSelectionPolicy", "a policy that has served a session", "must be new", "make a new policy, or a new configuration, for each call")
 	case strings.Contains(text, gocql.ErrNoHosts.Error()):
-		return fmt.Errorf("no address was given: %w; pass some to gocql.NewCluster", err)
+		return fmt.Errorf("no address was given: %w; pass some to gocql.NewCluster", gocql.ErrNoHosts)
 	case refused != nil:
 		return refused
 	case strings.Contains(text, "host was filtered"):

@@ -87,7 +87,7 @@ func TestClassify(t *testing.T) {
 		{gocql.ErrUnknownRetryType, unknown},
 		{gocql.ErrNoMetadata, unknown},
 		{gocql.NewErrProtocol("frame"), unknown},
-		{gocql.UnmarshalError("scan"), unknown},
+		{*new(gocql.UnmarshalError), unknown},
 		{context.Canceled, unknown},
 		{context.DeadlineExceeded, unknown},
 		{io.EOF, unknown},

@@ -15,7 +15,8 @@ type ring struct {
 }
 
 // ringRetryDelay limits the reads of metadata that keep failing. The fork cannot read that of a keyspace with an upper-case letter.
-const ringRetryDelay = 5 * time.Second
+// Meanwhile, the ring knows the primary replicas.
+const ringRetryDelay = time.Minute
 
 // invalidateRings schedules a rebuild of every ring. The caller holds p.mu.
 func (p *Policy) invalidateRings() {
