@@ -2,10 +2,11 @@ package cqlclient
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/internal/cqldriver"
 )
 
 // verifiedConviction keeps a host up while its open connections work. After a rotation of the password or the certificate, all
@@ -23,11 +24,24 @@ func (c verifiedConviction) AddFailure(err error, host *gocql.HostInfo) bool {
 }
 
 func (c verifiedConviction) responds(host *gocql.HostInfo) bool {
-	if !slices.Contains(c.policy.Connected(), host.HostID()) {
+	id := c.connectedAt(cqldriver.Address(host)) // A contact point has no id, and the fork convicts the node at its address.
+	if id == "" {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), convictionProbeTimeout)
 	defer cancel()
-	_, err := c.policy.readIdentity(ctx, Route{Host: host.HostID(), Local: true})
+	_, err := c.policy.readIdentity(ctx, Route{Host: id, Local: true})
 	return err == nil
+}
+
+func (c verifiedConviction) connectedAt(address string) (hostID string) {
+	p := c.policy
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, h := range p.hosts {
+		if p.up[h.HostID()] && cqldriver.Address(h) == address {
+			return h.HostID()
+		}
+	}
+	return ""
 }
