@@ -211,6 +211,19 @@ func TestOnlyNodeIsCheckedThroughAProxy(t *testing.T) {
 	})
 }
 
+func TestForcedHostLookupNeedsNoTranslationOfNodes(t *testing.T) {
+	behindProxy(t, cqlfake.Options{Nodes: 3}, func(t *testing.T, network *proxiedNetwork) {
+		cluster := network.clusterConfig()
+		cluster.DisableInitialHostLookup = true
+		cluster.AddressTranslator = gocql.IdentityTranslator()
+		testutil.Must(t, configure(cluster, testConfig(), forkTraits()))
+		db := createSession(t, cluster)
+		network.outage(time.Second)
+		time.Sleep(time.Minute)
+		execute(t, db, "SELECT key FROM system.local")
+	})
+}
+
 func TestHostWithWorkingConnectionsIsNotConvicted(t *testing.T) {
 	withFixture(t, nil, func(s *fixture) {
 		cluster := s.c.ClusterConfig()

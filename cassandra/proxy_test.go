@@ -19,6 +19,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/cqldriver"
+	"github.com/tenure-go/tenure/internal/cqldriver/drivertest"
 )
 
 const proxyAddress = "203.0.113.9:9042"
@@ -117,7 +118,7 @@ func behindProxy(t *testing.T, options cqlfake.Options, test func(*testing.T, *p
 }
 
 // knowsNodeAtProxy reports whether the driver gives the first node the address of the contact point. The fork does not.
-func knowsNodeAtProxy() bool { return !cqldriver.Detect().ConvictsEarly }
+func knowsNodeAtProxy() bool { return !drivertest.IsFork() }
 
 func TestSessionReconnectsThroughAProxy(t *testing.T) {
 	for name, c := range map[string]struct {

@@ -20,6 +20,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/cqldriver/drivertest"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -230,6 +231,9 @@ func (y *tally) print(t testing.TB, seed uint64, took time.Duration) {
 // network's and of the server's: what they are told is linearizable (DESIGN 8.2,
 // 8.4). In virtual time, against cqlfake.
 func TestHistoriesInVirtualTime(t *testing.T) {
+	if drivertest.IsFork() {
+		t.Skip("not applicable: the fork of gocql sleeps while it holds a mutex, which stops virtual time")
+	}
 	n, rounds := testutil.Seed(t, rand.Uint64()>>1), 15
 	if testutil.Full() {
 		rounds = 3000

@@ -189,6 +189,20 @@ func TestForkMessagesBlameTheProgramOnlyForAType(t *testing.T) {
 	}
 }
 
+func TestNestedGocqlxStructNeedsTags(t *testing.T) {
+	type tagged struct {
+		gocqlx.UDT
+		A string `cql:"a"`
+	}
+	column := mapOf(text, userType("a"))
+	if _, err := Encode(column, bindWithGocqlx(map[string]gocqlxUDT{"k": {A: "value"}})); !errors.Is(err, cqlerror.ErrStatementText) {
+		t.Errorf("a struct without tags: %v", err)
+	}
+	if encoded, err := Encode(column, bindWithGocqlx(map[string]tagged{"k": {A: "value"}})); !bytes.Contains(encoded, []byte("value")) {
+		t.Errorf("a struct with tags: %x, %v", encoded, err)
+	}
+}
+
 func TestEveryVersionOfGocqlxIsRecognized(t *testing.T) {
 	if !isGocqlx("github.com/scylladb/gocqlx/v2") || !isGocqlx("github.com/scylladb/gocqlx/v3") || isGocqlx("example.com/gocqlx/v3") {
 		t.Error("only the versions of gocqlx must match")

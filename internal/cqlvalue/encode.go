@@ -41,7 +41,7 @@ func Encode(t gocql.TypeInfo, v any) (encoded []byte, err error) {
 }
 
 func checkType(t gocql.TypeInfo, v reflect.Value) error {
-	return cmp.Or(checkDriver(v), checkEncoding(t, v))
+	return cmp.Or(checkDriver(v), checkEncoding(t, v), checkNestedUDT(t, v))
 }
 
 // Blame decides whether the program or the data caused an error of gocql.Marshal.

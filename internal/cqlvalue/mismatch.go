@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/big"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/gocql/gocql"
@@ -26,6 +27,21 @@ func checkEncoding(t gocql.TypeInfo, v reflect.Value) error {
 		}
 	}
 	return nil
+}
+
+// checkNestedUDT refuses a struct that relies on gocqlx to name its fields, where gocqlx has not wrapped it: inside a collection or
+// another struct. gocql would find no field, and store only nulls.
+func checkNestedUDT(t gocql.TypeInfo, v reflect.Value) error {
+	udt, ok := t.(gocql.UDTTypeInfo)
+	if !ok || v.Kind() != reflect.Struct || encoderOf(v.Type()) != driverEncoder {
+		return nil
+	}
+	marker, embeds := v.Type().FieldByName("UDT")
+	isFound := func(field gocql.UDTField) bool { return udtField(v, field.Name).IsValid() }
+	if !embeds || !isGocqlx(marker.Type.PkgPath()) || slices.ContainsFunc(udt.Elements, isFound) {
+		return nil
+	}
+	return fmt.Errorf("gocql would store a %v with only null fields, because gocqlx maps the names of top-level values only; give each field a cql tag", v.Type())
 }
 
 // unknownField is a name that no MarshalUDT knows.

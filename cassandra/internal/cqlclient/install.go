@@ -20,6 +20,7 @@ func (p *Policy) Install(cluster *gocql.ClusterConfig, driver cqldriver.Traits, 
 	}
 	p.NoHostLookup = cluster.DisableInitialHostLookup
 	d := &proxyDialer{
+		forcedLookup: p.forcedLookup,
 		heartbeat:    driver.Heartbeat,
 		severalNodes: p.NoHostLookup,
 		base:         &baseDialer{cluster: cluster, user: cluster.HostDialer},

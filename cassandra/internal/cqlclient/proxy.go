@@ -19,7 +19,8 @@ import (
 //
 //  1. No node has ever been reached at its own address. Once one is, the redirected connections are closed.
 //  2. The contact point leads to the node's data centre, because LOCAL_SERIAL and LOCAL_QUORUM depend on the coordinator.
-//  3. The user has no AddressTranslator.
+//  3. The user has no AddressTranslator. One that was written for DisableInitialHostLookup need not know the nodes, so it
+//     does not count for those that it leaves unchanged.
 //
 // A redirected connection can lead to any node, so a request with Route.Direct does not use it.
 //
@@ -39,8 +40,9 @@ type proxyDialer struct {
 	filter     gocql.HostFilter // the user's; may be nil
 	userChange *userChange      // nil without an AuthProvider
 	// partialRing is set if the driver may not have listed all data centres, and requests must stay in one.
-	partialRing bool
-	heartbeat   time.Duration // the driver's interval
+	partialRing  bool
+	forcedLookup bool          // see Policy
+	heartbeat    time.Duration // the driver's interval
 
 	mu           sync.Mutex
 	contacts     []contact       // those that have been reached, the latest first
@@ -133,7 +135,8 @@ func prepend[T any](list []T, latest T) []T {
 func (d *proxyDialer) substitutes(host *gocql.HostInfo) (hosts []*gocql.HostInfo) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.direct || isContactPoint(host) || d.base.config().AddressTranslator != nil {
+	translated := d.base.config().AddressTranslator != nil && !(d.forcedLookup && hasOwnAddress(host))
+	if d.direct || isContactPoint(host) || translated {
 		return nil
 	}
 	oneDataCenter := len(d.dataCenters) == 1 && !d.partialRing

@@ -25,3 +25,9 @@ func field(host *gocql.HostInfo, name string) reflect.Value {
 	f := reflect.ValueOf(host).Elem().FieldByName(name)
 	return reflect.NewAt(f.Type(), f.Addr().UnsafePointer()).Elem()
 }
+
+// IsFork reports whether ScyllaDB's fork replaces gocql.
+func IsFork() bool {
+	_, found := reflect.TypeFor[*gocql.Query]().MethodByName("IsLWT")
+	return found
+}
