@@ -16,6 +16,18 @@ type Hint struct {
 	TTL     time.Duration
 }
 
+// removalTTL outlasts any delayed write of the removed value.
+const removalTTL = time.Minute
+
+// TTLOf returns the TTL for a value of a hint that is usually kept for long. An empty value removes the hint, but every read of
+// the scope returns its key until it expires.
+func TTLOf(value string, usual time.Duration) time.Duration {
+	if value == "" {
+		return removalTTL
+	}
+	return usual
+}
+
 // Store is an optional extension of lease.Store. It uses plain reads and writes.
 type Store interface {
 	PutHint(ctx context.Context, h Hint) error

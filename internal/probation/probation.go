@@ -301,7 +301,7 @@ func (p *Probation) flush(ctx context.Context) bool {
 	defer cancel()
 	for owner, value := range p.unwritten {
 		p.lastVersion = max(p.lastVersion+1, time.Now().UnixMicro())
-		h := hint.Hint{Scope: p.cfg.Scope, Key: owner.String(), Value: value, Version: p.lastVersion, TTL: hintTTL}
+		h := hint.Hint{Scope: p.cfg.Scope, Key: owner.String(), Value: value, Version: p.lastVersion, TTL: hint.TTLOf(value, hintTTL)}
 		if p.cfg.Store.PutHint(ctx, h) == nil {
 			delete(p.unwritten, owner)
 		}

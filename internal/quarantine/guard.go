@@ -95,7 +95,7 @@ func (g *Guard) Start(cfg Config) (stop func(context.Context)) {
 
 // End stores a clean exit, which applies rule 5. It is the last Step.
 func (g *Guard) End(ctx context.Context) {
-	hints, _ := g.read(ctx)
+	hints, err := g.read(ctx)
 	g.mu.Lock()
 	newest := g.newest(hints)
 	doubtful := convictionsAreDoubtful(newest)
@@ -105,8 +105,25 @@ func (g *Guard) End(ctx context.Context) {
 			g.shards[shard] = &entry{evidence: v.withCrashes(0)}
 		}
 	}
+	if err == nil {
+		g.forgetCleared(hints)
+	}
 	g.mu.Unlock()
 	g.sync(ctx)
+}
+
+// forgetCleared drops the evidence of no crash, unless it overrides a crash in another hint. Otherwise every start of a shard would
+// read the hints of all processes that have left in the last 20 minutes. The caller holds mu.
+func (g *Guard) forgetCleared(hints map[string]string) {
+	overrides := map[int]bool{}
+	for key, value := range hints {
+		for shard, v := range decode(map[string]string{key: value}, time.Now()) {
+			if e := g.shards[shard]; e != nil && v.Crashes != 0 && v.Seq <= e.Seq {
+				overrides[shard] = true
+			}
+		}
+	}
+	maps.DeleteFunc(g.shards, func(shard int, e *entry) bool { return e.phase == stopped && e.Crashes == 0 && !overrides[shard] })
 }
 
 // convictionsAreDoubtful reports whether the other shards keep crashing too. The hint of a live owner does not show its shard as
@@ -276,7 +293,7 @@ func (g *Guard) put(ctx context.Context, value string) {
 	ctx, cancel := ctxutil.WithRequestTimeout(ctx, g.timing.RequestTimeout)
 	defer cancel()
 	g.lastVersion = max(g.lastVersion+1, time.Now().UnixMicro())
-	h := hint.Hint{Scope: g.cfg.Scope, Key: g.cfg.Self.String(), Value: value, Version: g.lastVersion, TTL: memory + refreshInterval}
+	h := hint.Hint{Scope: g.cfg.Scope, Key: g.cfg.Self.String(), Value: value, Version: g.lastVersion, TTL: hint.TTLOf(value, memory+refreshInterval)}
 	g.stored = value
 	if g.cfg.Store.PutHint(ctx, h) != nil {
 		g.stored = unknownValue
