@@ -90,7 +90,7 @@ func (c *consumer) runCassandraSink(ctx context.Context, db *cassandra.Client) e
 	return sink.Run(ctx, cfg, func(r *kgo.Record) ([]cassandra.Statement, error) { return nil, c.call(r) })
 }
 
-func openCassandra(t *testing.T) *cassandra.Client {
+func openCassandra(t testing.TB) *cassandra.Client {
 	keyspace := cluster.RunName("blame")
 	config := gocql.NewCluster(cluster.Cassandra{}.ForTest(t).Addresses()...)
 	config.Timeout, config.ConnectTimeout = cassandraTimeout, cassandraTimeout

@@ -25,7 +25,7 @@ func postgresURL(user, address, sslMode string) string {
 	return fmt.Sprintf("postgres://%s@%s/postgres?sslmode=%s", user, address, sslMode)
 }
 
-func openSQL(t *testing.T, driver, source string) *sql.DB {
+func openSQL(t testing.TB, driver, source string) *sql.DB {
 	db, err := sql.Open(driver, source)
 	testutil.Must(t, err)
 	t.Cleanup(func() { db.Close() })

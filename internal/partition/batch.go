@@ -147,6 +147,8 @@ func (l *Loop) locate(f supervise.Failure) (record *int64, bad bool) {
 	}
 	if f.Try > 1 || l.sizer.IsSearching() { // One failure is often a restart.
 		l.sizer.Failed(pending.Records, f.Err)
+	} else {
+		l.sizer.Interrupted(pending.Records)
 	}
 	if pending.Records > 1 {
 		return nil, false

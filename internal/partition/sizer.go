@@ -20,6 +20,9 @@ const factor = 8
 //  2. After a batch has failed, an eighth of it, until its records have passed or one has failed alone.
 //  3. A size that follows Target, and that grows by at most eight times after a restart.
 //  4. The Ceiling, after a batch has failed as a whole.
+//  5. For eight batches after a passing error, half of the size before it, so that the next one wastes less work.
+//
+// A passing error says nothing about the size or the records. So Commit first repeats the batch, without rules 2 and 4.
 //
 // The zero value is ready to use. A Sizer is for one goroutine.
 type Sizer struct {
@@ -33,6 +36,7 @@ type Sizer struct {
 	size   float64 // 0 at the start
 	fixed  time.Duration
 	search search
+	halved struct{ size, batches int } // Rule 5.
 }
 
 // search describes the last batch that has failed.
@@ -48,6 +52,9 @@ func (s *Sizer) Next(limits ...int) int {
 	if s.IsSearching() {
 		n = min(n, s.search.records/factor, s.search.left)
 	}
+	if s.halved.batches > 0 {
+		n = min(n, s.halved.size)
+	}
 	if s.size > 0 || s.Target > 0 {
 		n = min(n, int(s.size))
 	}
@@ -60,6 +67,20 @@ func (s *Sizer) IsSearching() bool { return s.search.left > 0 }
 // Failed starts or narrows the search within the next n records.
 func (s *Sizer) Failed(n int, err error) { s.search = search{records: n, left: n, err: err} }
 
+// Interrupted applies rule 5 to a batch of n records. Further errors extend that time, and do not halve the size again.
+func (s *Sizer) Interrupted(n int) {
+	if n < minHalved {
+		return
+	}
+	if s.halved.batches == 0 {
+		s.halved.size = (n + 1) / 2
+	}
+	s.halved.batches = factor
+}
+
+// minHalved is the smallest batch for rule 5. A smaller one wastes little.
+const minHalved = factor * factor
+
 // Restart continues with batches of n records. Otherwise each of many bad records would cost a pass over all the remaining ones.
 func (s *Sizer) Restart(n int) {
 	s.search = search{}
@@ -69,8 +90,9 @@ func (s *Sizer) Restart(n int) {
 // Succeeded takes a batch that has passed, and its time in the user's code.
 func (s *Sizer) Succeeded(n int, took time.Duration) {
 	s.resize(n, took)
+	s.halved.batches = max(0, s.halved.batches-1)
 	if !s.IsSearching() {
-		s.Ceiling.grow()
+		s.Ceiling.grow(n)
 		return
 	}
 	s.search.left -= n
@@ -118,13 +140,30 @@ type Attempt struct {
 	Divisible bool
 	// TooLarge means that the size is the probable cause of a failure or a delay. It needs a Ceiling.
 	TooLarge bool
+	// Outage means that the environment has caused the error, so the same records may succeed at once.
+	Outage bool
 }
+
+// These bound the repeats in one Commit. With one error in 1,000 records, two of five full batches fail, and one of 40 fails four times.
+const (
+	maxRepeats = 3
+	repeatTime = 3 * BatchTime
+)
 
 // Commit commits the first records of those that are pending. try gets their number, and is called again with fewer while it
 // fails. Commit returns the last attempt, so the error of a divisible one is that of the first record.
 func (s *Sizer) Commit(pending int, try func(n int) Attempt) Attempt {
-	for {
+	began := time.Now()
+	for repeats := 0; ; {
+		tried := time.Now()
 		a := try(s.Next(pending))
+		if s.mayPass(a) && repeats < maxRepeats && time.Since(began) < repeatTime {
+			if overhead := time.Since(tried) - a.Took + s.fixed; a.Took > 4*overhead { // Otherwise more commits cost more than they save.
+				s.Interrupted(a.Records)
+			}
+			repeats++
+			continue
+		}
 		if a.TooLarge {
 			s.shrink(a.Records, a.Err)
 		}
@@ -136,11 +175,20 @@ func (s *Sizer) Commit(pending int, try func(n int) Attempt) Attempt {
 			return a
 		case a.Records <= 1:
 			s.Restart(1)
+			s.Ceiling.foundRecord()
 			return a
 		case !a.TooLarge:
 			s.Failed(a.Records, a.Err)
 		}
 	}
+}
+
+// mayPass reports whether a batch has failed, and may succeed unchanged. The caller retries a single record with backoff.
+func (s *Sizer) mayPass(a Attempt) bool {
+	if a.Err == nil || !a.Divisible || a.Records <= 1 {
+		return false
+	}
+	return a.Outage && !a.TooLarge || s.Ceiling.failsByChance()
 }
 
 // These bound the number of commits that must succeed before a lowered Ceiling doubles.
@@ -152,7 +200,7 @@ const (
 // Ceiling remembers that large batches have failed. The Sizers of one partition share it, also across restarts.
 //
 // A batch that is too large cannot be told from an outage, so the ceiling rises quickly at first. It rises more slowly each
-// time that this has led to another failure.
+// time that this has led to another failure. A batch that fails although one of its size has passed has failed by chance.
 type Ceiling struct {
 	mu        sync.Mutex
 	max       int
@@ -160,6 +208,8 @@ type Ceiling struct {
 	raised    bool
 	successes int
 	patience  int
+	passed    int  // The largest batch that has passed since the ceiling last fell.
+	byChance  bool // The last failure.
 }
 
 // NewCeiling takes the size of the largest batch.
@@ -179,20 +229,43 @@ func (c *Ceiling) limit() int {
 func (c *Ceiling) shrink(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.raised {
+	c.byChance = n <= c.passed
+	if c.byChance {
+		c.patience = minPatience
+	} else if c.raised {
 		c.patience = min(4*c.patience, maxPatience)
 	}
+	c.passed = 0
 	c.records = max(1, n/4)
 	c.raised = false
 	c.successes = 0
 }
 
-func (c *Ceiling) grow() {
+func (c *Ceiling) failsByChance() bool {
+	if c == nil {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.byChance
+}
+
+func (c *Ceiling) foundRecord() {
 	if c == nil {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.byChance = false
+}
+
+func (c *Ceiling) grow(passed int) {
+	if c == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.passed = max(c.passed, passed)
 	c.successes++
 	if c.successes < c.patience {
 		return

@@ -65,6 +65,7 @@ func (s *store) Write(ctx context.Context, records []*kgo.Record, end sinkpos.Po
 	var cause blame.Cause
 	last := s.sizer.Commit(len(records), func(n int) (a partition.Attempt) {
 		a, cause = s.commit(ctx, records[:n], after(n))
+		a.Outage = cause == blame.Outage || cause == blame.Doubtful
 		return a
 	})
 	switch first := records[0]; {
