@@ -7,6 +7,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/internal/storewatch"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -35,6 +36,7 @@ func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Te
 		_, keyErr := f.PartitionKey(key...)
 		return nil, fmt.Errorf("taking over a partition of %s: %w", f.name(), errors.Join(err, keyErr))
 	}
+	defer storewatch.Wait(ctx)()
 	w := &Writer{f: f, stamp: stamp, tenure: t, location: fmt.Sprintf("%s partition %s", f.name(), formatKey(key))}
 	w.queue = groupcommit.New(w.queueConfig())
 	verdict := fence.NotApplied
@@ -54,6 +56,7 @@ func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Te
 	if err != nil {
 		return nil, fmt.Errorf("taking over %s: %w", w.location, markRecoverable(err))
 	}
+	storewatch.Answered(ctx)
 	return w, nil
 }
 

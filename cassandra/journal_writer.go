@@ -15,6 +15,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/cqlvalue"
 	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/internal/storewatch"
 	"github.com/tenure-go/tenure/internal/writeguard"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -93,6 +94,7 @@ func (w *JournalWriter) WriteCheckpoint(ctx context.Context, checkpoint string, 
 func (w *JournalWriter) Checkpoint() string { return *w.checkpoint.Load() }
 
 func (w *JournalWriter) write(ctx context.Context, id, checkpoint *string, stmts []Statement) (fence.Verdict, error) {
+	defer storewatch.Wait(ctx)()
 	if err := cmp.Or(checkContext(ctx), w.log.queue.Err(), w.log.checkHeld()); err != nil {
 		return groupcommit.Unsent(err), err
 	}

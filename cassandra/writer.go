@@ -16,6 +16,7 @@ import (
 	"github.com/tenure-go/tenure/internal/cqlvalue"
 	"github.com/tenure-go/tenure/internal/groupcommit"
 	"github.com/tenure-go/tenure/internal/hookutil"
+	"github.com/tenure-go/tenure/internal/storewatch"
 	"github.com/tenure-go/tenure/internal/writeguard"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -81,6 +82,7 @@ func (w *Writer) Write(ctx context.Context, stmts ...Statement) (fence.Verdict, 
 }
 
 func (w *Writer) write(ctx context.Context, id *string, stmts []Statement) (fence.Verdict, error) {
+	defer storewatch.Wait(ctx)()
 	if err := checkContext(ctx); err != nil {
 		return fence.NotApplied, err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/storewatch"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -35,6 +36,7 @@ func (w *Writer) newRetrier(ctx context.Context) *retrier {
 			Err:      fmt.Errorf("%s: %w", w.location(), err),
 		}
 		w.outage.Failed(w.f.cfg.Hooks, e)
+		storewatch.Unanswered(ctx)
 	}
 	return r
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/storewatch"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -46,6 +47,7 @@ func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Te
 	if err != nil {
 		return nil, fmt.Errorf("taking over %s: %w", w.location(), markRecoverable(err))
 	}
+	storewatch.Answered(ctx)
 	return w, nil
 }
 

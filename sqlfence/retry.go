@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/storewatch"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -72,6 +73,7 @@ func (r *retrier) wait(ctx context.Context, err error, retryable bool) error {
 		r.suspects = r.w.f.db.Stats().Idle
 	}
 	r.report(err)
+	storewatch.Unanswered(ctx)
 	if r.backoff.Wait(ctx) != nil {
 		return errors.Join(context.Cause(ctx), r.last)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tenure-go/tenure/internal/storewatch"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -41,6 +42,7 @@ func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Te
 	if err != nil {
 		return nil, fmt.Errorf("taking over %s: %w", w.location(), markRecoverable(err))
 	}
+	storewatch.Answered(ctx)
 	return w, nil
 }
 

@@ -58,7 +58,7 @@ func (r *rules) advance(now time.Time) time.Time {
 
 func (r *rules) advanceShard(shard int, e *entry, d *deadlines) {
 	if d.expired(&e.runsAt) {
-		e.runs = true
+		e.runs = !e.loading
 		e.progressed = e.progressed || r.kind == Shards
 		r.recover(e, e.since)
 	}
@@ -71,7 +71,9 @@ func (r *rules) advanceShard(shard int, e *entry, d *deadlines) {
 	d.expired(&e.claimAt)
 	d.expired(&e.blockedUntil)
 	d.expired(&e.avoidUntil)
-	if !r.peers.starting[shard] && d.expired(&e.provedAt) {
+	if r.peers.starting[shard] {
+		r.extendBackoff(e, d.now)
+	} else if d.expired(&e.provedAt) {
 		e.ranElsewhere = e.refused && !r.peers.failing[shard]
 	}
 	if e.tenures == 0 && e.failures > 0 && r.mayReturn(shard, e, d) {
@@ -97,6 +99,7 @@ func (r *rules) summarize(d *deadlines) {
 	var took time.Duration
 	owned := 0
 	r.retrying = 0
+	r.question.Hung = noCall
 	for _, e := range r.shards {
 		if e.tenures > 0 && !e.stalled {
 			owned++
@@ -109,12 +112,13 @@ func (r *rules) summarize(d *deadlines) {
 		r.retrying++
 		failing = failing || e.failing
 		took = max(took, e.took)
+		r.question.Hung = max(r.question.Hung, e.hung)
 		if r.recovered {
 			e.retryNow.Notify()
 		}
 	}
 	r.recovered = false
-	r.idle = r.peers.asking && !busy && r.retrying == 0 && d.reached(r.workedAt.Add(r.settle))
+	r.idle = r.peers.asking && (!busy || r.lacksCalls(d)) && r.retrying == 0 && d.reached(r.workedAt.Add(r.settle))
 	r.question.Seconds = int(took / time.Second)
 	if !failing || r.question.ID == 0 {
 		r.question = Question{}

@@ -14,10 +14,10 @@
 //     reply that they are idle. The rest follow by rule 3, or if the next owner does not report the probe as failing. A shard that
 //     another member refuses is no probe.
 //  5. After a refusal the member gets no shards for 30 s, and then one. Any success ends that, and another refusal doubles it, up
-//     to 2 minutes.
+//     to 2 minutes. That time begins when the next owners have loaded the refused shards.
 //
 // A partition succeeds with each commit or write. A shard's work succeeds when it returns nil, or has run for 6 s plus 1.5 times as
-// long as its last failure took.
+// long as its last failure took. It also fails while its calls hang; see calls.go.
 //
 // A member also refuses a shard at once if its work gives the shard up, or ignores its cancellation, or if the member's session
 // keeps expiring while those of the others do not. Package plan moves the refused shards.

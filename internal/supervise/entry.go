@@ -16,7 +16,11 @@ type entry struct {
 	working    bool // The tenure is held, and its work has not returned.
 	loading    bool
 	quarantine string // The reason.
+	loads      bool   // See Work.Loads.
 	onRecovery func()
+	onHang     func(error)
+	silences   [callKinds]silence
+	hung       Call // The kind of call that has caused a failure.
 
 	busy         bool      // The work has input that has not led to a success yet.
 	since        time.Time // The start of the attempt or of that input, or the last success.
@@ -31,6 +35,7 @@ type entry struct {
 	err          string
 	failing      bool // Rule 2.
 	refused      bool
+	refusedAt    time.Time
 	isProbe      bool      // It was refused during the current question.
 	provedAt     time.Time // By then its next owner has reported a failure, if there is one.
 	ranElsewhere bool
@@ -73,6 +78,9 @@ func (e *entry) condition(kind Kind) Condition {
 	return c
 }
 
+// isActive reports whether the work is expected to make progress.
+func (e *entry) isActive() bool { return e.working && !e.cancelled && e.quarantine == "" }
+
 // retries reports whether the shard has failed, and this member will try it again.
 func (e *entry) retries() bool {
 	return e.failures > 0 && !e.stalled && (e.tenures > 0 || !e.refused)
@@ -94,6 +102,7 @@ func (e *entry) awaitStop(deadline time.Time) {
 
 func (e *entry) forgetFailures() {
 	e.failures = 0
+	e.hung = noCall
 	e.failing = false
 	e.refused = false
 	e.isProbe = false

@@ -167,6 +167,52 @@ func fatalRecord(m *mix) {
 	m.line("want settled <= 180")
 }
 
+// slowCallbacks adds loads and flushes, and returns the time of each.
+func (m *mix) slowCallbacks() (load, unload time.Duration) {
+	load = pick[time.Duration](m, 1, 3, 10, 60) * time.Second
+	unload = pick[time.Duration](m, 0, 3, 14) * time.Second
+	m.line("loading %v unloading %v", load, unload)
+	return load, unload
+}
+
+// slowDeploy changes the members of a healthy group whose moves are slow.
+func slowDeploy(m *mix) {
+	m.fleet(1, 1)
+	m.slowCallbacks()
+	m.changes(60)
+	m.line("run 4m")
+	m.line("want refusals <= 0")
+	m.line("want spread <= plain")
+	m.line("want settled <= plain + 3")
+}
+
+// slowSickMember is sickMember with slow moves.
+func slowSickMember(m *mix) {
+	m.fleet(2, 1)
+	load, unload := m.slowCallbacks()
+	attempt := m.attempt()
+	m.line("at 40s fail on %s after %v", m.untouched[m.IntN(min(m.size, m.shards))], attempt)
+	if m.kind == "shards" {
+		attempt += load
+	}
+	bound := 30*time.Second + 2*attempt + unload + load
+	m.line("run %v", 45*time.Second+bound)
+	m.line("want healed <= %v", bound.Seconds())
+}
+
+// rareErrors makes single calls fail on all members.
+func rareErrors(m *mix) {
+	m.fleet(1, 1)
+	if m.IntN(2) == 0 {
+		m.slowCallbacks()
+	}
+	m.line("errors-one-in %d", pick(m, 1000, 10_000))
+	m.changes(60)
+	m.line("run 4m")
+	m.line("want refusals <= 0")
+	m.line("want spread <= plain")
+}
+
 func TestRandomScenarios(t *testing.T) {
 	seeds := uint64(10)
 	if testutil.Full() {
@@ -174,12 +220,15 @@ func TestRandomScenarios(t *testing.T) {
 	}
 	first := testutil.Seed(t, 1)
 	mixes := map[string]func(*mix){
-		"SharedOutage":  sharedOutage,
-		"BriefFault":    briefFault,
-		"PartialOutage": partialOutage,
-		"SickMember":    sickMember,
-		"BadRelease":    badRelease,
-		"FatalRecord":   fatalRecord,
+		"SharedOutage":   sharedOutage,
+		"BriefFault":     briefFault,
+		"PartialOutage":  partialOutage,
+		"SickMember":     sickMember,
+		"BadRelease":     badRelease,
+		"FatalRecord":    fatalRecord,
+		"SlowDeploy":     slowDeploy,
+		"SlowSickMember": slowSickMember,
+		"RareErrors":     rareErrors,
 	}
 	for name, write := range mixes {
 		t.Run(name, func(t *testing.T) {

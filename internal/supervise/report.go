@@ -49,6 +49,7 @@ type Report struct {
 type Question struct {
 	ID      int64 `json:"id"`                // It exceeds that of every question and answer that the member has seen.
 	Seconds int   `json:"seconds,omitempty"` // How long the member's attempts take to fail.
+	Hung    Call  `json:"hung,omitempty"`    // Only the success of such a call is an answer. Earlier releases ignore it.
 }
 
 // Group lists the shards that have the same Condition.

@@ -32,12 +32,13 @@ const (
 
 // durations are those of the rules. They shrink with a TTL below the default.
 type durations struct {
-	patience             time.Duration // Rule 2.
-	settle               time.Duration // A shorter fault costs less than a move. Members may also enter or leave a shared outage this far apart.
-	minPeriod, maxPeriod time.Duration // Rule 5.
-	memory               time.Duration // Of a backoff, an expired session and an operator's move.
-	longAttempt          time.Duration // Shards that have run for longer are assumed to have succeeded before that.
-	stop                 time.Duration // How long cancelled work may take to return.
+	patience             time.Duration            // Rule 2.
+	settle               time.Duration            // A shorter fault costs less than a move. Members may also enter or leave a shared outage this far apart.
+	minPeriod, maxPeriod time.Duration            // Rule 5.
+	memory               time.Duration            // Of a backoff, an expired session and an operator's move.
+	longAttempt          time.Duration            // Shards that have run for longer are assumed to have succeeded before that.
+	stop                 time.Duration            // How long cancelled work may take to return.
+	maxSilence           [callKinds]time.Duration // See calls.go.
 }
 
 func newDurations(timing ownership.Timing) durations {
@@ -49,6 +50,7 @@ func newDurations(timing ownership.Timing) durations {
 		maxPeriod:   8 * unit,
 		memory:      40 * unit,
 		longAttempt: max(2*unit, timing.Stall),
+		maxSilence:  [callKinds]time.Duration{StorageCall: 7 * unit / 15, Request: timing.Stall},
 		stop:        timing.Drain + unit/15, // The contexts of requests end after Drain.
 	}
 }
@@ -68,7 +70,10 @@ type rules struct {
 	workedAt    time.Time     // When work last began or succeeded.
 	failedAgain bool          // A failing shard has failed since the last advance.
 	recovered   bool          // A failing shard has succeeded since then.
-	recoveries  []func()      // The calls of Work.OnRecovery that are due.
+	callbacks   []func()      // The reports of recoveries and of hung calls that are due.
+
+	silences [callKinds]silence
+	answered [callKinds]int64 // The newest question at the last success of such a call.
 
 	question    Question
 	askedAt     time.Time
@@ -88,14 +93,15 @@ type rules struct {
 
 // peers sums up the reports of the other members.
 type peers struct {
-	seen          int64         // The newest question that this member knows of, including its own.
-	asking        bool          // Some member has a question.
-	outage        bool          // One bad record cannot explain that.
-	took          time.Duration // The longest of those questions.
-	answer        int64         // The newest.
-	healthyAnswer int64         // The newest of a member without a question.
-	idle          bool          // Some member is idle.
-	losses        int           // The most that another member has reported since this member's first one.
+	seen          int64           // The newest question that this member knows of, including its own.
+	asking        bool            // Some member has a question.
+	outage        bool            // One bad record cannot explain that.
+	took          time.Duration   // The longest of those questions.
+	answer        int64           // The newest.
+	healthyAnswer int64           // The newest of a member without a question.
+	idle          bool            // Some member is idle.
+	losses        int             // The most that another member has reported since this member's first one.
+	hung          [callKinds]bool // The kinds of call that the questions name.
 	refused       map[int]bool
 	failing       map[int]bool // On a member that keeps the shard.
 	starting      map[int]bool
@@ -116,6 +122,9 @@ func (r *rules) observe(reports []Report, size int, now time.Time) {
 			report.Answer = math.MaxInt64
 		}
 		p.asking = p.asking || report.Question.ID != 0
+		if call := report.Question.Hung; call > noCall && call < callKinds {
+			p.hung[call] = true
+		}
 		p.idle = p.idle || report.Idle
 		p.took = max(p.took, time.Duration(report.Question.Seconds)*time.Second)
 		p.answer = max(p.answer, report.Answer)
@@ -138,6 +147,7 @@ func (r *rules) observe(reports []Report, size int, now time.Time) {
 	for shard := range r.peers.starting { // A probe has shown nothing while it has loaded its state.
 		if e := r.shards[shard]; e != nil && !e.provedAt.IsZero() {
 			e.provedAt = now.Add(r.margin(e.took))
+			r.extendBackoff(e, now)
 		}
 	}
 	r.peers = p
@@ -213,7 +223,7 @@ func (r *rules) unsettle(at time.Time) {
 // recover forgets the failures of a shard whose work has succeeded, or has had no reason to fail, since the given time.
 func (r *rules) recover(e *entry, since time.Time) {
 	if e.failures > 0 && e.onRecovery != nil {
-		r.recoveries = append(r.recoveries, e.onRecovery)
+		r.callbacks = append(r.callbacks, e.onRecovery)
 	}
 	if e.failing {
 		r.recovered = true
@@ -235,7 +245,7 @@ func (r *rules) succeed(seen int64, began, now time.Time) {
 	r.backoff = false
 	r.slowStartCap = 0
 	if r.peers.asking && !now.Before(r.answersAt()) {
-		r.answer = seen
+		r.answer = r.answerable(seen)
 	}
 }
 
@@ -303,13 +313,25 @@ func (r *rules) refuse(e *entry, now time.Time) {
 	r.backoff = true
 	r.slowStartCap = 0
 	e.refused = true
+	e.refusedAt = now
 	e.failing = true
 	e.keepUntil = r.backoffUntil.Add(2 * e.took) // By then the next owner reports whether the shard fails there too.
+}
+
+// extendBackoff is for a shard that its next owner is loading. If the backoff ended meanwhile, the shard could return before it has
+// ever run.
+func (r *rules) extendBackoff(e *entry, now time.Time) {
+	if r.backoff && e.refused && now.Sub(e.refusedAt) < r.memory {
+		r.backoffUntil = now.Add(r.period)
+		e.keepUntil = r.backoffUntil.Add(2 * e.took)
+	}
 }
 
 // claim records a new tenure.
 func (r *rules) claim(e *entry, now time.Time) {
 	e.tenures++
+	e.loading = r.kind == Shards // A move lasts until the shard runs.
+	e.silences = [callKinds]silence{}
 	e.provedAt = time.Time{}
 	e.avoidUntil = time.Time{}
 	r.workedAt = now
@@ -319,6 +341,7 @@ func (r *rules) claim(e *entry, now time.Time) {
 // release records the end of a tenure.
 func (r *rules) release(e *entry, now time.Time) {
 	e.tenures--
+	e.loading = e.loading && e.tenures > 0
 	e.provedAt = now.Add(r.margin(e.took)) // A stall ends the tenure before the shard is refused.
 	if e.moving {
 		e.moving = false

@@ -16,6 +16,8 @@ import (
 type Work struct {
 	Shard  int
 	Tenure *ownership.Tenure
+	// Loads is set if each attempt begins by loading a state, and then calls [Supervisor.Loaded].
+	Loads bool
 	// Enter is called whenever the tenure becomes held, before the first attempt. If it succeeds, leave is called after the last one.
 	Enter func(ctx context.Context) (leave func(), err error)
 	// Attempt works until it fails or ctx ends. If it returns nil, there is no further attempt.
@@ -54,7 +56,11 @@ var errRefused = errors.New("this member gives the work up because it fails here
 // Run attempts the work while its tenure is held, until owned or the tenure ends, or an attempt returns nil. It is the only loop that
 // retries a shard.
 func (s *Supervisor) Run(owned context.Context, w Work) {
-	s.update(w.Shard, func(e *entry, _ time.Time) { e.onRecovery = w.OnRecovery })
+	s.update(w.Shard, func(e *entry, _ time.Time) {
+		e.loads = w.Loads
+		e.onRecovery = w.OnRecovery
+		e.onHang = func(err error) { w.OnFailure(Failure{Err: err, Try: 1}) }
+	})
 	_ = w.Tenure.Run(owned, func(ctx context.Context, _ *ownership.Tenure) error {
 		s.began(w.Shard)
 		defer s.returned(w.Shard)
@@ -161,6 +167,7 @@ func (s *Supervisor) attempting(shard int) {
 		e.retryNow.Clear()
 		e.progressed = false
 		s.rules.start(e, now)
+		e.loading = e.loads
 	})
 }
 

@@ -52,6 +52,8 @@ const (
 	waitingForInput
 	calling
 	sleeping
+	loading
+	unloading
 )
 
 // task is the work of one shard.
@@ -61,6 +63,7 @@ type task struct {
 	fault    *fault  // Of the call.
 	records  float64 // That the call has processed.
 	try      int
+	loaded   bool
 	retryNow wake.Signal
 }
 
@@ -213,6 +216,14 @@ func (p *process) stepTask(shard int, capacity float64) {
 		}
 	case t.phase == sleeping && (due || received(t.retryNow)):
 		p.attempt(shard, t)
+	case t.phase == loading && due:
+		t.phase = waitingForInput
+		t.loaded = true
+		if !g.plain {
+			p.supervisor.Loaded(shard)
+		}
+	case t.phase == unloading && due:
+		g.revoke(shard)
 	case t.phase == calling && due:
 		p.endCall(shard, t)
 	}
@@ -223,7 +234,8 @@ func (p *process) stepTask(shard int, capacity float64) {
 
 func (p *process) startTask(shard int) {
 	if p.g.plain {
-		p.tasks[shard] = &task{phase: waitingForInput}
+		p.tasks[shard] = new(task)
+		p.attempt(shard, p.tasks[shard])
 		return
 	}
 	if s := p.supervisor; s.MayClaim(shard) {
@@ -253,6 +265,38 @@ func (p *process) attempt(shard int, t *task) {
 	if !p.g.plain {
 		p.supervisor.attempting(shard)
 	}
+	// A shard loads at each attempt, and a partition restores its state once.
+	if p.g.loadTime == 0 || t.loaded && p.g.kind == Partitions {
+		return
+	}
+	t.phase = loading
+	t.until = time.Now().Add(p.g.loadTime)
+	if !p.g.plain {
+		p.supervisor.Loading(shard)
+	}
+}
+
+// beginUnload reports whether the shard stays until its state is flushed.
+func (p *process) beginUnload(shard int) bool {
+	t := p.tasks[shard]
+	if t == nil || p.g.unloadTime == 0 || t.phase == admitting || t.phase == loading {
+		return false
+	}
+	t.phase = unloading
+	t.until = time.Now().Add(p.g.unloadTime)
+	if !p.g.plain {
+		p.supervisor.cancelled(shard)
+	}
+	return true
+}
+
+func (p *process) isUnloading() bool {
+	for _, t := range p.tasks {
+		if t.phase == unloading {
+			return true
+		}
+	}
+	return false
 }
 
 func (p *process) beginCall(shard int, t *task) {

@@ -14,14 +14,16 @@ import (
 
 // scenario is a parsed script. testdata/README describes the language.
 type scenario struct {
-	kind         Kind
-	size, shards int
-	load         int // In percent of the first members' capacity.
-	busy         shardRange
-	record       time.Duration // How long a successful call takes.
-	stall        time.Duration
-	restartGap   time.Duration // Between a crash and the next process.
-	length       time.Duration
+	kind                 Kind
+	size, shards         int
+	load                 int // In percent of the first members' capacity.
+	busy                 shardRange
+	record               time.Duration // How long a successful call takes.
+	stall                time.Duration
+	loadTime, unloadTime time.Duration // Of the state of a shard, in each tenure.
+	rareErrors           int           // In one of this many calls. 0 means never.
+	restartGap           time.Duration // Between a crash and the next process.
+	length               time.Duration
 
 	faults []fault
 	events []event
@@ -139,6 +141,12 @@ func (s *scenario) parseCommand(w *words) {
 		s.record = w.duration()
 	case "stall":
 		s.stall = w.duration()
+	case "loading":
+		s.loadTime = w.duration()
+	case "unloading":
+		s.unloadTime = w.duration()
+	case "errors-one-in":
+		s.rareErrors = w.number()
 	case "restart":
 		s.restartGap = w.duration()
 	case "at":

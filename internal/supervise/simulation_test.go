@@ -46,6 +46,8 @@ type group struct {
 	roundAt  time.Time // The end of the next round, or zero.
 	reports  map[*process]Report
 
+	sparedUntil []time.Duration // By shard: the earliest time of the next rare error.
+
 	result
 }
 
@@ -73,6 +75,7 @@ func newGroup(s *scenario, plain bool) *group {
 		backlog:  make([]float64, s.shards),
 		reports:  map[*process]Report{},
 	}
+	g.sparedUntil = make([]time.Duration, s.shards)
 	g.stoppedTo = make([]time.Duration, s.shards)
 	g.succeededAt = make([]time.Duration, s.shards)
 	g.resumedAt = make([]time.Duration, s.shards)
@@ -159,14 +162,14 @@ func (g *group) requestRound(delay time.Duration) {
 	g.roundAt = cmp.Or(g.roundAt, time.Now().Add(delay))
 }
 
-// coordinate expires sessions and completes a round. A round waits for crashed members.
+// coordinate expires sessions and completes a round. A round waits for crashed members, and for flushes.
 func (g *group) coordinate() {
 	for _, p := range slices.Clone(g.members) {
 		if p.crashed && time.Since(p.crashedAt) >= sessionTTL {
 			g.remove(p)
 		}
 	}
-	if g.roundAt.IsZero() || time.Now().Before(g.roundAt) || len(g.live()) < len(g.members) {
+	if g.roundAt.IsZero() || time.Now().Before(g.roundAt) || len(g.live()) < len(g.members) || slices.ContainsFunc(g.members, (*process).isUnloading) {
 		return
 	}
 	g.roundAt = time.Time{}
@@ -185,9 +188,9 @@ func (g *group) coordinate() {
 	assigned := map[*process][]int{}
 	for _, move := range plan.New(candidates, owners).Moves {
 		if from := g.owners[move.Shard]; from != nil {
-			from.stopTask(move.Shard)
-			g.owners[move.Shard] = nil
-			g.requestRound(roundGap + roundTime)
+			if !from.beginUnload(move.Shard) {
+				g.revoke(move.Shard)
+			}
 			continue
 		}
 		to := g.members[move.To]
@@ -200,6 +203,12 @@ func (g *group) coordinate() {
 			g.note("%s gets %s", p.name, strings.Trim(fmt.Sprint(shards), "[]"))
 		}
 	}
+}
+
+func (g *group) revoke(shard int) {
+	g.owners[shard].stopTask(shard)
+	g.owners[shard] = nil
+	g.requestRound(roundGap + roundTime)
 }
 
 func (g *group) remove(p *process) {
@@ -262,6 +271,12 @@ func (g *group) faultOf(p *process, shard int) *fault {
 			g.failingSince[shard] = now
 		}
 		return f
+	}
+	if g.rareErrors > 0 && now >= g.sparedUntil[shard] && g.random.IntN(g.rareErrors) == 0 {
+		if g.kind == Shards { // Work that fails twice within a minute of running cannot be told from work that fails slowly.
+			g.sparedUntil[shard] = now + g.loadTime + time.Minute
+		}
+		return &fault{takes: tick}
 	}
 	return nil
 }

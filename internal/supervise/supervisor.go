@@ -51,7 +51,7 @@ func (s *Supervisor) Follow(ctx context.Context, onChange func()) {
 		if next := s.advance(); !next.IsZero() {
 			due = time.After(time.Until(next))
 		}
-		s.reportRecoveries()
+		s.runCallbacks()
 		onChange()
 		_ = retry.Sleep(ctx, coalesceTime)
 	}
@@ -63,10 +63,10 @@ func (s *Supervisor) advance() (next time.Time) {
 	return s.rules.advance(time.Now())
 }
 
-func (s *Supervisor) reportRecoveries() {
+func (s *Supervisor) runCallbacks() {
 	s.mu.Lock()
-	due := s.rules.recoveries
-	s.rules.recoveries = nil
+	due := s.rules.callbacks
+	s.rules.callbacks = nil
 	s.mu.Unlock()
 	for _, report := range due {
 		report()

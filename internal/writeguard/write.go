@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/tenure-go/tenure/internal/storewatch"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -21,11 +22,20 @@ type doubtError struct {
 
 func (e *doubtError) Unwrap() error { return e.error }
 
-// Write calls write under the guard of the request in ctx, if there is one. ctx may be nil.
+// Write calls write under the guard of the request in ctx, if there is one. ctx may be nil. It reports a success to
+// package storewatch.
 func Write(ctx context.Context, operation Operation, write func() (fence.Verdict, error)) (fence.Verdict, error) {
 	if ctx == nil {
 		return write()
 	}
+	verdict, err := guardWrite(ctx, operation, write)
+	if err == nil {
+		storewatch.Answered(ctx)
+	}
+	return verdict, err
+}
+
+func guardWrite(ctx context.Context, operation Operation, write func() (fence.Verdict, error)) (fence.Verdict, error) {
 	r, ok := ctx.Value(requestKey{}).(*Request)
 	if !ok {
 		return write()

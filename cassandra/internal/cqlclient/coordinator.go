@@ -2,6 +2,8 @@ package cqlclient
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"hash/fnv"
 	"slices"
 	"sync"
@@ -10,6 +12,8 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/internal/cqldriver"
+	"github.com/tenure-go/tenure/internal/cqlerror"
+	"github.com/tenure-go/tenure/internal/storewatch"
 )
 
 // Policy chooses the coordinator. Every process sends the requests for a partition to the same replica, because
@@ -62,6 +66,9 @@ func (p *Policy) Pick(q gocql.ExecutableQuery) gocql.NextHost {
 	hosts := p.healthyFirst(p.candidates(t.route, p.replicas(q, t.route)), t.route)
 	return func() gocql.SelectedHost {
 		if len(hosts) == 0 {
+			if t.userExecuted {
+				watchRead(q.Context(), gocql.ErrNoConnections)
+			}
 			return nil
 		}
 		h := hosts[0]
@@ -75,8 +82,21 @@ func (p *Policy) Pick(q gocql.ExecutableQuery) gocql.NextHost {
 		}
 		attempt := &requestState{} // a retry policy can make several
 		attempt.setHost(p, h.HostID())
-		// gocql marks a host with nil when the context has ended.
-		return selectHost(h, func(err error) { attempt.report(cmp.Or(err, q.Context().Err())) })
+		return selectHost(h, func(err error) {
+			err = cmp.Or(err, q.Context().Err()) // gocql marks a host with nil when the context has ended.
+			attempt.report(err)
+			watchRead(q.Context(), err)
+		})
+	}
+}
+
+// watchRead reports an attempt of a writer's query. A request that reads before it writes gets no further during an outage.
+func watchRead(ctx context.Context, err error) {
+	switch {
+	case err == nil:
+		storewatch.Answered(ctx)
+	case CauseOf(err) == CauseOutage && !errors.Is(err, cqlerror.ErrStatement):
+		storewatch.Unanswered(ctx)
 	}
 }
 

@@ -1,0 +1,150 @@
+package supervise
+
+import (
+	"cmp"
+	"errors"
+	"time"
+)
+
+// A shard whose calls hang still runs, so it would count as a success. These rules turn such calls into failures:
+//
+//  1. A shard fails while its calls go unanswered for too long: those to its storage for 7 s, and its requests for Timing.Stall.
+//  2. If no such call of the member is answered for that long, all its shards fail. Otherwise those without calls would hide
+//     that the member is sick.
+//  3. The member's question then names the kind of call. Another member answers it only when such a call has succeeded. Without
+//     calls, it replies that it is idle, because it may share the outage.
+
+// Call is a kind of call that can hang. The values are stored.
+type Call uint8
+
+const (
+	noCall Call = iota
+	// StorageCall is a takeover, write or read through a fence.
+	StorageCall
+	// Request is a function that was passed to Do or DoKey.
+	Request
+	callKinds
+)
+
+var hangErrors = [callKinds]error{
+	StorageCall: errors.New("the database does not respond"),
+	Request:     errors.New("requests hang or time out for longer than Timing.Stall; if one is a stream, run it under shard.UntilMove"),
+}
+
+// silence is a series of unanswered calls.
+type silence struct {
+	answeredAt  time.Time
+	first, last time.Time // Zero after an answer.
+	failedAt    time.Time // When it last counted as a failure.
+}
+
+// extend adds a call that has waited since began. A series ends after a gap.
+func (s *silence) extend(began, now time.Time, gap time.Duration) {
+	if now.Sub(s.last) > gap {
+		s.first = began
+		s.failedAt = time.Time{}
+		if s.answeredAt.After(began) {
+			s.first = s.answeredAt
+		}
+	}
+	s.last = now
+}
+
+// nextFailure counts at most one failure in each outageDelay, and returns the time since the last one.
+func (s *silence) nextFailure(now time.Time) (took time.Duration, due bool) {
+	if now.Sub(s.failedAt) < outageDelay {
+		return 0, false
+	}
+	took = now.Sub(cmp.Or(s.failedAt, now))
+	s.failedAt = now
+	return took, true
+}
+
+// Answered records that a call has succeeded. It is cheap enough for each one.
+func (s *Supervisor) Answered(shard int, call Call) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := &s.rules
+	r.silences[call] = silence{answeredAt: time.Now()}
+	if e := r.shards[shard]; e != nil {
+		e.silences[call] = r.silences[call]
+	}
+	if r.answered[call] < r.peers.seen {
+		r.answered[call] = r.peers.seen
+		s.changed.Notify()
+	}
+}
+
+// Unanswered records that a call has had no result since began.
+func (s *Supervisor) Unanswered(shard int, call Call, began time.Time) {
+	s.update(shard, func(e *entry, now time.Time) {
+		if e.isActive() {
+			s.rules.unanswered(e, call, began, now)
+		}
+	})
+}
+
+// Hangs reports whether the member gives a shard up because its calls hang. To wait for them would only delay the move.
+func (s *Supervisor) Hangs(shard int) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := s.rules.shards[shard]
+	return e != nil && e.refused && e.hung != noCall
+}
+
+// unanswered applies rules 1 and 2.
+func (r *rules) unanswered(e *entry, call Call, began, now time.Time) {
+	limit := r.maxSilence[call]
+	own, all := &e.silences[call], &r.silences[call]
+	own.extend(began, now, r.longAttempt)
+	all.extend(began, now, r.longAttempt)
+	switch {
+	case now.Sub(all.first) >= limit:
+		if took, due := all.nextFailure(now); due {
+			for _, e := range r.shards {
+				r.failHung(e, call, took, now)
+			}
+		}
+	case now.Sub(own.first) >= limit, now.Sub(began) >= limit:
+		if took, due := own.nextFailure(now); due {
+			r.failHung(e, call, took, now)
+		}
+	}
+}
+
+// failHung records a failure that does not end the attempt.
+func (r *rules) failHung(e *entry, call Call, took time.Duration, now time.Time) {
+	if !e.isActive() {
+		return
+	}
+	if report := e.onHang; e.hung == noCall && report != nil {
+		r.callbacks = append(r.callbacks, func() { report(hangErrors[call]) })
+	}
+	if e.hung != StorageCall { // That explains the requests too.
+		e.hung = call
+	}
+	loading := e.loading
+	r.fail(e, now.Add(-max(took, e.took, r.patience)), now, hangErrors[e.hung])
+	e.loading = loading
+	r.awaitRecovery(e, now)
+}
+
+// answerable applies rule 3 to the newest question that running work would answer.
+func (r *rules) answerable(seen int64) int64 {
+	for call, asked := range r.peers.hung {
+		if asked {
+			seen = min(seen, r.answered[call])
+		}
+	}
+	return seen
+}
+
+// lacksCalls reports whether the member has made no call that could answer a question by rule 3.
+func (r *rules) lacksCalls(d *deadlines) bool {
+	for call, asked := range r.peers.hung {
+		if asked && r.answered[call] < r.peers.seen && d.reached(r.silences[call].last.Add(r.longAttempt)) {
+			return true
+		}
+	}
+	return false
+}
