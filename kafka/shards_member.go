@@ -30,7 +30,7 @@ type shardMember struct {
 	background sync.WaitGroup // Its goroutines end when member begins to close.
 
 	leaveOnce   sync.Once
-	preparing   context.Context // Bounds PrepareToLeave. Close ends it.
+	preparing   context.Context // Bounds PrepareToLeave. Hurry and Close end it.
 	hurry       context.CancelFunc
 	cancelLeave context.CancelFunc
 }
@@ -99,6 +99,8 @@ func (m *shardMember) Drain() <-chan struct{} {
 	})
 	return m.member.Closed()
 }
+
+func (m *shardMember) Hurry() { m.hurry() }
 
 func (m *shardMember) DrainError() error {
 	if errors.Is(m.member.CloseError(), ownership.ErrUnknown) {

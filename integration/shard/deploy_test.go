@@ -75,12 +75,17 @@ func dropExampleCounters(t *testing.T, nodes []string) {
 
 func testRollingDeploy(t *testing.T, command []string) {
 	balancer := new(rotation)
-	var old []*service
 	for i := range deployReplicas {
-		r := startService(t, command, fmt.Sprint("old-", i), "127.0.0.1:0")
-		old = append(old, r)
-		balancer.add(r)
+		balancer.add(startService(t, command, fmt.Sprint("old-", i), "127.0.0.1:0"))
 	}
+	for _, r := range replaceUnderLoad(t, command, balancer) {
+		r.stop(t)
+	}
+}
+
+// replaceUnderLoad replaces the processes one by one, checks all requests, and returns the new processes.
+func replaceUnderLoad(t *testing.T, command []string, balancer *rotation) []*service {
+	old := slices.Clone(balancer.replicas)
 	load := startDeployLoad(t, balancer)
 	load.awaitOwners(t, old)
 	time.Sleep(15 * time.Second) // New servers are slow.
@@ -117,9 +122,7 @@ func testRollingDeploy(t *testing.T, command []string) {
 	reportLatency(t, "in 10 s before the deploy", load.between(steady, began))
 	reportLatency(t, fmt.Sprintf("in %.0f s of deploy", ended.Sub(began).Seconds()), load.between(began, ended))
 	checkIncrements(t, load.between(time.Time{}, ended))
-	for _, r := range current {
-		r.stop(t)
-	}
+	return current
 }
 
 // service is one process of the example.

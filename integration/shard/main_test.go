@@ -141,7 +141,7 @@ func (s servers) backend(t testing.TB, owner string, hooks ownership.Hooks, requ
 func TestConformance(t *testing.T) {
 	onBoth(t, func(t *testing.T, s servers) {
 		shardtest.Run(t, func(t *testing.T, test func(*testing.T, shardtest.Open)) {
-			if slices.Contains([]string{"OutageEverywhere", "BriefFailure", "DrainErrors"}, path.Base(t.Name())) {
+			if slices.Contains([]string{"OutageEverywhere", "BriefFailure", "DrainErrors", "SilentStorageMovesTheShards", "SlowFlushesMeetTheDeadline", "HungRequestLeavesTimeToFlush"}, path.Base(t.Name())) {
 				cluster.FullOnly(t) // They wait long.
 			}
 			t.Parallel()

@@ -5,14 +5,14 @@ package mutants
 var fenceMutants = []mutant{
 	// Statements.
 	{"a write's condition does not look at the token", "cassandra/fence_lwt.go", []string{
-		`If(qb.EqNamed(FenceColumn, "expected"), qb.EqNamed(FenceSeqColumn, "last"))`, `If(qb.NeLit(FenceColumn, "-1"), qb.EqNamed(FenceSeqColumn, "last"))`},
+		`If(qb.EqNamed(FenceColumn, "expected"), qb.EqNamed(FenceSeqColumn, "last"), qb.Ne(FenceBatchColumn))`, `If(qb.NeLit(FenceColumn, "-1"), qb.EqNamed(FenceSeqColumn, "last"))`},
 		contract + "/LowerTokenRefused", fakeTests},
 	{"a write's condition does not look at fence_seq", "cassandra/fence_lwt.go", []string{
-		`If(qb.EqNamed(FenceColumn, "expected"), qb.EqNamed(FenceSeqColumn, "last"))`, `If(qb.EqNamed(FenceColumn, "expected"), qb.GtOrEqLit(FenceSeqColumn, "0"))`},
+		`If(qb.EqNamed(FenceColumn, "expected"), qb.EqNamed(FenceSeqColumn, "last"), qb.Ne(FenceBatchColumn))`, `If(qb.EqNamed(FenceColumn, "expected"), qb.GtOrEqLit(FenceSeqColumn, "0"))`},
 		contract + "/UnknownIsSettled", fakeTests},
 	{"the token check is separate from the write", "cassandra/fence_lwt.go", []string{
 		"guard := s.table.Load().stmts.advance", "if now, err := s.readFence(ctx); err == nil && (now.token() != token || cqlclient.OrZero(now.seq) != cqlclient.OrZero(last)) {\nreturn casResult{outcome: ownership.NotApplied, state: now} }\nguard := s.table.Load().stmts.advance",
-		"If(qb.EqNamed(FenceColumn, \"expected\"), qb.EqNamed(FenceSeqColumn, \"last\"))", "If(qb.NeLit(FenceColumn, \"-1\"))"},
+		"If(qb.EqNamed(FenceColumn, \"expected\"), qb.EqNamed(FenceSeqColumn, \"last\"), qb.Ne(FenceBatchColumn))", "If(qb.NeLit(FenceColumn, \"-1\"))"},
 		contract + "/TakeOverAtEveryPoint", fakeTests},
 	{"a takeover needs a token as high, not higher", "cassandra/fence_lwt.go", []string{
 		`If(qb.LtNamed(FenceColumn, "above"))`, `If(qb.LtOrEqNamed(FenceColumn, "above"))`}, "TestAdapterFenceSameToken", fakeTests},
@@ -100,7 +100,7 @@ var fenceMutants = []mutant{
 	// Tables, sessions and errors.
 	{"a read after ALTER TABLE uses the old column metadata", "cassandra/internal/cqlclient/query.go", []string{
 		"NoSkipMetadata()", "PageSize(0)"}, "TestQueryAfterAlterTable", ""},
-	{"Query inherits the session's retry policy", "cassandra/internal/cqlclient/query.go", []string{"RetryPolicy(&gocql.SimpleRetryPolicy{NumRetries: Attempts - 1}).", ""}, "TestQueryIsNeverDowngraded", ""},
+	{"Query inherits the session's retry policy", "cassandra/internal/cqlclient/query.go", []string{"RetryPolicy(cqldriver.Retries(Attempts - 1)).", ""}, "TestQueryIsNeverDowngraded", ""},
 	{"a configured session caches result metadata", "cassandra/connect.go", []string{"DisableSkipMetadata = true", "DisableSkipMetadata = false"}, "TestQueryAfterAlterTable", ""},
 	{"the fence expires under a default TTL", "cassandra/fence_lwt.go", []string{".TTL(0).Set(FenceColumn).Where", ".Set(FenceColumn).Where"}, "TestFenceSurvivesDefaultTTL", ""},
 	{"a partition delete is accepted", "cassandra/internal/cqlcheck/rules.go", []string{"return slices.Contains(t.Clustering, r.Column)", "return true"}, "TestCheckStatement", "cassandra/internal/cqlcheck"},

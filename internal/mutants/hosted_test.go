@@ -3,7 +3,7 @@ package mutants
 // hostedMutants are of the rules for clusters that others configure and maintain.
 var hostedMutants = []mutant{
 	{"a denial closes the connections of the current user", "cassandra/internal/cqlclient/user_change.go", []string{"return user != current", "return true"}, "TestSessionFollowsANewUser", ""},
-	{"an unreadable system_auth counts as a missing permission", "cassandra/internal/cqlclient/error_cause.go", []string{"&request), isAuthOutage(err):", "&request):"}, "TestUnreadableSystemAuthDoesNotBlock", ""},
+	{"an unreadable system_auth counts as a missing permission", "cassandra/internal/cqlclient/error_cause.go", []string{"!responded, isAuthOutage(err):", "!responded:"}, "TestUnreadableSystemAuthDoesNotBlock", ""},
 	{"a node that cannot read system_auth stays the coordinator", "cassandra/internal/cqlclient/host_health.go", []string{"case isAuthOutage(err):", "case false:"}, "TestNodeThatCannotReadSystemAuth", ""},
 	{"a keyspace is created in another letter case", "cassandra/schema_names.go", []string{`otherCase(names, keyspace); stored != ""`, `otherCase(names, keyspace); false`}, "TestNoKeyspaceIsCreatedInAnotherLetterCase", ""},
 	{"the ownership tables are created under a second spelling", "cassandra/schema.go", []string{`other != "" {`, `other != "" && false {`}, "TestOwnershipTablesAreNotCreatedUnder", ""},
@@ -27,7 +27,7 @@ var hostedMutants = []mutant{
 	{"a proxy stands in for nodes that can be reached", "cassandra/internal/cqlclient/proxy.go", []string{"case hasOwnAddress(host):", "case false:"}, "TestProxyIsNotUsedFor", ""},
 	{"one node behind a proxy confirms a table for all", "cassandra/internal/sysschema/agreement.go", []string{", Direct: true", ""}, "TestProxiedNodeDoesNotAnswer", ""},
 	{"a filter that lists the proxy removes every node", "cassandra/internal/cqlclient/proxy_filter.go", []string{"d.filterListsProxy = true", ""}, "TestSessionReconnectsThroughAProxy", ""},
-	{"a silent connection through a proxy stays open", "cassandra/internal/cqlclient/proxy_silence.go", []string{"silent > maxSilentSeconds", "false"}, "TestConnectionsThatAProxyHasForgotten", ""},
+	{"a silent connection through a proxy stays open", "cassandra/internal/cqlclient/proxy_silence.go", []string{"time.Duration(silent)*time.Second > c.limit", "false"}, "TestConnectionsThatAProxyHasForgotten", ""},
 	{"Tenure closes the user's SASL mechanism", "kafka/internal/kclient/sasl.go", []string{"mechanisms[i] = mechanism{", "mechanisms[i], _ = m, mechanism{"}, "TestTheUsersSASLMechanismStaysOpen", "kafka"},
 	{"the session does not reconnect through a proxy", "cassandra/internal/cqlclient/proxy.go", []string{"len(d.substitutes(host)) == 0", "true"}, "TestSessionReconnectsThroughAProxy", ""},
 	{"TLS that is set after Configure is ignored", "cassandra/internal/cqlclient/topology.go", []string{"p.dialer.base.adopt(s)", "_ = p.dialer.base.adopt"}, "TestTLSThatIsSetAfterConfigure", ""},

@@ -92,6 +92,8 @@ type Membership interface {
 	// Drain starts to hand over all shards and accepts no more. The View stays up to date. The channel is closed when the
 	// member has no tenure left and has published that, or has given up.
 	Drain() <-chan struct{}
+	// Hurry makes a drain stop all remaining work at once, whether or not other members are ready for it.
+	Hurry()
 	// DrainError returns an ErrUnknown if a finished drain could not confirm its releases.
 	DrainError() error
 	// RouteDelay is how long the other processes need to see a published change.

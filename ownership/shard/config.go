@@ -38,8 +38,9 @@ type Config struct {
 	// MaxShards caps the shards that this member owns. If all members are at their cap, the other shards stay unowned.
 	// Default: no cap. Kafka refuses it.
 	MaxShards int
-	// MaxMoves limits how many shards this member hands over at once, and how many it receives at once. It does not limit
-	// claims of unowned shards. Default: Size/32, within 8 to 128. Kafka refuses it.
+	// MaxMoves limits how many shards this member hands over at once, and how many it receives at once. A move lasts until
+	// Load has returned. The limit does not apply to unowned or failing shards, nor to the end of a [Member.Drain].
+	// Default: Size/32, within 8 to 128. Kafka refuses it.
 	MaxMoves int
 }
 

@@ -16,6 +16,12 @@ import (
 // returns nil when all work and all calls of Do have returned and the shards are released. If the member has an Address,
 // Drain then waits about a second, within ctx, for the other processes to refresh their routes.
 //
+// Drain first lets the other members get ready, within Config.MaxMoves. It stops all remaining shards at once after an eighth of the
+// time until the deadline of ctx, or when twice Timing.Drain is left if that is later. Without a deadline, it does so after Timing.Drain.
+//
+// Requests that wait for a shard must not hold up the server's shutdown. They end with [ErrUnavailable] in the last fifth of that time,
+// at most 5 s before the deadline. They also end soon after Drain has returned, if no member is left to take their shard.
+//
 // After an error the handover continues, and Drain may be called again. The error matches:
 //
 //   - [ownership.ErrDraining] if ctx ended, or if some work has not returned within Timing.Drain of its cancellation;
@@ -25,7 +31,9 @@ func (m *Member) Drain(ctx context.Context) error {
 	if ctx == nil {
 		return ctxutil.ErrNil
 	}
+	m.closing.shutdown.begin(ctx)
 	err := m.awaitHandover(ctx)
+	m.closing.shutdown.handedOver(m.timing.TTL / 5)
 	if m.routable && m.tenures.everOpened() && m.closing.Err() == nil {
 		_ = retry.Sleep(ctx, m.membership.RouteDelay())
 	}
@@ -39,6 +47,7 @@ func (m *Member) Drain(ctx context.Context) error {
 // for longer than a receiver needs to fail and the work needs to stop, because the backend is then unreachable.
 func (m *Member) awaitHandover(ctx context.Context) error {
 	finished := m.membership.Drain()
+	hurry := time.After(m.pacedTime(ctx))
 	for expired := false; ; {
 		a := m.health.Activity()
 		if expired || finished == nil && a.Working == a.Stalled {
@@ -47,15 +56,30 @@ func (m *Member) awaitHandover(ctx context.Context) error {
 		select {
 		case <-finished:
 		case <-a.Changed:
+		case <-hurry:
+			hurry = nil
+			m.membership.Hurry()
 		case <-ctx.Done():
 			expired = true
 		case <-time.After(m.timing.TTL + m.timing.Drain):
-			expired = true
+			expired = hurry == nil || a.Working == a.Stalled // Otherwise the receivers may still be loading.
 		}
 		if wake.IsClosed(finished) { // It may have finished although another case was selected.
 			finished = nil
+			hurry = nil
 		}
 	}
+}
+
+// pacedTime returns how long shards may wait for their receivers. The rest of the time is for their requests and flushes, whose
+// length is unknown. A shutdown without a deadline is usually killed too.
+func (m *Member) pacedTime(ctx context.Context) time.Duration {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return m.timing.Drain
+	}
+	left := time.Until(deadline)
+	return max(left/8, left-2*m.timing.Drain)
 }
 
 var errUnconfirmed = fmt.Errorf("the backend has not confirmed that the shards are released: %w", ownership.ErrUnknown)

@@ -16,6 +16,7 @@ type Member struct {
 	membership shardset.Membership
 	routable   bool // The member has an address.
 	work       Work
+	loads      bool            // The work loads a state first.
 	values     context.Context // supplies the values of the work's context
 	hooks      ownership.Hooks
 	timing     ownership.Timing
@@ -86,8 +87,9 @@ func Run(ctx context.Context, backend Backend, cfg Config, work Work) error {
 func (m *Member) Owner() ownership.Owner { return m.membership.Self() }
 
 // Do calls f with the tenure of a shard that this member owns, and returns f's error. A move waits for f, for up to
-// Timing.Drain. The context of f ends with ctx, or when the tenure can no longer commit. f may run concurrently with other
-// calls, and before [Work] has started. If requests need state that is loaded for each tenure, use [JoinStateful].
+// Timing.Drain. The context of f ends with ctx, or when the tenure can no longer commit. A stream must end sooner, so run it
+// under [UntilMove]. f may run concurrently with other calls,
+// and before [Work] has started. If requests need state that is loaded for each tenure, use [JoinStateful].
 //
 // If this member does not own the shard, or is handing it over, Do returns a *[NotOwnerError] at once, without calling f.
 // [Router.Await] waits for the next owner.
@@ -99,7 +101,7 @@ func (m *Member) Do(ctx context.Context, shard int, f func(ctx context.Context, 
 		return errNilRequest
 	}
 	if s := m.tenures.enter(shard); s != nil {
-		return s.run(ctx, f)
+		return s.run(ctx, nil, f)
 	}
 	return &NotOwnerError{Set: m.name, Shard: shard, Route: m.otherOwner(shard)}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -17,35 +16,35 @@ type requestTable[S any] struct {
 	opened wake.Broadcast
 }
 
-// openShard is a shard that accepts requests until ctx ends.
+// openShard is a shard that accepts requests.
 type openShard[S any] struct {
-	ctx      context.Context
-	tenure   *ownership.Tenure
+	*requestScope
 	state    S
 	requests sync.WaitGroup
 }
 
 // open makes a shard accept requests.
-func (t *requestTable[S]) open(ctx context.Context, shard int, tenure *ownership.Tenure, state S) *openShard[S] {
-	s := &openShard[S]{ctx: ctx, tenure: tenure, state: state}
+func (t *requestTable[S]) open(scope *requestScope, state S) *openShard[S] {
+	s := &openShard[S]{requestScope: scope, state: state}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.shards == nil {
 		t.shards = map[int]*openShard[S]{}
 		t.tokens = map[int]ownership.Token{}
 	}
-	t.shards[shard] = s
-	t.tokens[shard] = tenure.Token()
+	t.shards[s.shard] = s
+	t.tokens[s.shard] = s.tenure.Token()
 	t.opened.Notify()
 	return s
 }
 
 // close refuses new requests and waits for the running ones.
-func (t *requestTable[S]) close(shard int, s *openShard[S]) {
+func (t *requestTable[S]) close(s *openShard[S]) {
 	t.mu.Lock()
-	delete(t.shards, shard)
+	delete(t.shards, s.shard)
 	t.mu.Unlock()
 	s.requests.Wait()
+	s.end()
 }
 
 // enter admits one request, or returns nil. The caller must call run on the result.
@@ -63,11 +62,10 @@ func (t *requestTable[S]) enter(shard int) *openShard[S] {
 	return s
 }
 
-func (s *openShard[S]) run(ctx context.Context, f func(context.Context, S) error) error {
+// run calls f. key is nil unless the request has a key's turn.
+func (s *openShard[S]) run(ctx context.Context, key *string, f func(context.Context, S) error) error {
 	defer s.requests.Done()
-	ctx, stop := ctxutil.CancelWith(ctx, s.tenure.CommitContext())
-	defer stop()
-	return f(ctx, s.state)
+	return s.supervise(ctx, key, func(ctx context.Context) error { return f(ctx, s.state) })
 }
 
 // nextOpen returns a channel that is closed when any shard opens.

@@ -63,12 +63,13 @@ type Router struct {
 // closing is a context that ends when Close begins.
 type closing struct {
 	context.Context
-	begin context.CancelFunc
+	begin    context.CancelFunc
+	shutdown shutdown
 }
 
 func newRouter(name string, view shardset.View) Router {
 	ctx, cancel := context.WithCancel(context.Background())
-	return Router{name: name, view: view, closing: &closing{ctx, cancel}}
+	return Router{name: name, view: view, closing: &closing{Context: ctx, begin: cancel}}
 }
 
 // ErrNoSet is matched by the error of [NewRouter] for a set that no member has created. That error is also an
@@ -159,18 +160,30 @@ func (r *Router) Await(ctx context.Context, shard int, after ownership.Token) (r
 
 // awaitChange waits for either channel.
 func (r *Router) awaitChange(ctx context.Context, shard int, routes, local <-chan struct{}) error {
-	var cause error
-	select {
-	case <-routes:
+	cause := r.wait(ctx, shard, routes, local)
+	if cause == nil {
 		return nil
-	case <-local:
-		return nil
-	case <-ctx.Done():
-		cause = context.Cause(ctx)
-	case <-r.closing.Done():
-		cause = ownership.ErrClosed
 	}
 	return fmt.Errorf("%w: shard %d of %s is %v: %w", ErrUnavailable, shard, r.name, r.status(shard), cause)
+}
+
+// wait returns nil if the caller should look again, and otherwise why the wait has ended.
+func (r *Router) wait(ctx context.Context, shard int, routes, local <-chan struct{}) error {
+	draining, due, err := r.closing.shutdown.check(r.view, shard)
+	if err != nil {
+		return err
+	}
+	select {
+	case <-routes:
+	case <-local:
+	case <-draining:
+	case <-due:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-r.closing.Done():
+		return ownership.ErrClosed
+	}
+	return nil
 }
 
 func (r *Router) checkCall(ctx context.Context, shard int) error {

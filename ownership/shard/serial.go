@@ -48,7 +48,7 @@ func (m *Stateful[S]) DoKey(ctx context.Context, key string, f func(ctx context.
 	returned := make(chan struct{})
 	defer close(returned)
 	ctx = context.WithValue(ctx, turnKey{&m.turns}, returned)
-	return runRequest(context.WithoutCancel(ctx), s, f)
+	return runRequest(context.WithoutCancel(ctx), s, &key, f)
 }
 
 // awaitTurn returns an error if ctx has ended, even if the turn has come, because f could not see that. It also ends when

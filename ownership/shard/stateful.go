@@ -25,6 +25,8 @@ type Lifecycle[S any] struct {
 	Work func(ctx context.Context, shard int, state S) error
 	// Unload is optional. It is called once for each loaded state, after its requests and Work have returned. ctx is alive
 	// while the tenure can commit, so Unload can flush during a planned move. Its error goes to OnTrouble.
+	//
+	// The running requests and Unload share Timing.Drain. Requests are cancelled after two thirds of it, which leaves Unload at least 5 s by default.
 	Unload func(ctx context.Context, shard int, state S) error
 }
 
@@ -49,9 +51,8 @@ type Stateful[S any] struct {
 }
 
 type loaded[S any] struct {
-	state   S
-	guard   *writeguard.Guard
-	expired context.Context // Ends Timing.Drain after the state was discarded.
+	state S
+	guard *writeguard.Guard
 }
 
 // JoinStateful is [Join] for shards that load state before they serve requests.
@@ -65,6 +66,7 @@ func JoinStateful[S any](ctx context.Context, backend Backend, cfg Config, lifec
 	}
 	m := &Stateful[S]{Member: newMember(ctx, backend), lifecycle: lifecycle}
 	m.work = m.keepLoaded
+	m.loads = true
 	if err := m.join(ctx, backend, cfg); err != nil {
 		return nil, err
 	}
@@ -97,12 +99,13 @@ func (m *Stateful[S]) serveState(held context.Context, shard int, t *ownership.T
 	if err != nil {
 		return nil, fmt.Errorf("loading: %w", err)
 	}
-	expired, unloaded := m.limitUnloading(held, ctx, shard)
+	unloaded := m.limitUnloading(held, ctx, shard)
 	defer unloaded()
 	defer m.unload(shard, t, state)
 	m.health.Loaded(shard)
 	guard := writeguard.New(m.timing.Drain, discard)
-	defer m.states.close(shard, m.states.open(ctx, shard, t, loaded[S]{state, guard, expired}))
+	scope := m.newRequestScope(held, ctx, shard, t, m.lifecycle.Unload != nil)
+	defer m.states.close(m.states.open(scope, loaded[S]{state, guard}))
 	defer discard(nil)
 	if m.lifecycle.Work != nil {
 		err = m.lifecycle.Work(ctx, shard, state)
@@ -118,23 +121,16 @@ func (m *Stateful[S]) serveState(held context.Context, shard int, t *ownership.T
 }
 
 // limitUnloading bounds the wait for a state that is discarded while its tenure continues, as a move would. After
-// Timing.Drain the result ends, and work that still runs counts as stalled.
-func (m *Stateful[S]) limitUnloading(held, state context.Context, shard int) (expired context.Context, unloaded func()) {
-	expired, expire := context.WithCancelCause(context.Background())
-	var timer *time.Timer
+// Timing.Drain, work that still runs counts as stalled.
+func (m *Stateful[S]) limitUnloading(held, state context.Context, shard int) (unloaded func()) {
 	discarded := sync.OnceFunc(func() {
 		if held.Err() == nil {
 			m.health.Discarded(shard)
-			timer = time.AfterFunc(m.timing.Drain, func() { expire(ErrReload) })
 		}
 	})
 	context.AfterFunc(state, discarded)
-	return expired, func() {
+	return func() {
 		discarded()
-		if timer != nil {
-			timer.Stop()
-		}
-		expire(nil)
 		m.health.Unloaded(shard)
 	}
 }
@@ -151,6 +147,7 @@ func (m *Stateful[S]) unload(shard int, t *ownership.Tenure, state S) {
 
 // Do calls f with the state of a shard that this member owns, and returns f's error. Calls for one shard run concurrently.
 // A move waits for f, for up to Timing.Drain. The context of f ends with ctx, or when the tenure can no longer commit.
+// A stream must end sooner, so run it under [UntilMove]. Any other f counts as a failure of the shard once it has run for Timing.Stall, if that is set.
 //
 // While the shard is loading, failing, moving or unowned, Do waits. Without calling f, it returns a *[NotOwnerError] once
 // another member owns the shard, and an [ErrUnavailable] if ctx ends or the member closes first.
@@ -177,14 +174,12 @@ func (m *Stateful[S]) Do(ctx context.Context, shard int, f func(ctx context.Cont
 	if err != nil {
 		return err
 	}
-	return runRequest(ctx, s, f)
+	return runRequest(ctx, s, nil, f)
 }
 
 // runRequest runs a request that was admitted, and discards the state if the request leaves it in doubt.
-func runRequest[S any](ctx context.Context, s *openShard[loaded[S]], f func(context.Context, S) error) error {
-	return s.run(ctx, func(ctx context.Context, l loaded[S]) (err error) {
-		ctx, stop := ctxutil.CancelWith(ctx, l.expired)
-		defer stop()
+func runRequest[S any](ctx context.Context, s *openShard[loaded[S]], key *string, f func(context.Context, S) error) error {
+	return s.run(ctx, key, func(ctx context.Context, l loaded[S]) (err error) {
 		ctx, request := l.guard.Begin(ctx)
 		defer request.End()
 		returned := false

@@ -143,7 +143,8 @@ func TestStateIsLoadedAgainAfterDoubt(t *testing.T) {
 func TestCloseEndsWaits(t *testing.T) {
 	withLoader(t, nil, func(l *loader) {
 		l.wantState(1)
-		testutil.Must(l, l.Drain(l.Context()))
+		testutil.Must(l, l.RequestDrain(l.Context(), l.Owner())) // Unlike Drain, it is no shutdown, so requests keep waiting.
+		time.Sleep(5 * time.Second)
 		waits := make(chan error)
 		go func() { waits <- l.Do(l.Context(), 0, func(context.Context, int32) error { return nil }) }()
 		go func() {

@@ -19,22 +19,26 @@ import (
 //     unaffected.
 //   - If Work keeps failing or stalling (see Timing.Stall) while work on another member runs, the shard moves. If Work releases
 //     its tenure, the shard moves at once. If no member can run the shard, Work is retried with backoff.
+//   - Work also counts as failing while a fence that it calls under ctx has had no answer from its storage for 7 s.
 //   - If Work keeps crashing its process, the shard is held back; see [ownership.ErrQuarantined].
 //   - If Work returns nil, the member keeps the shard for [Member.Do].
 type Work func(ctx context.Context, shard int, t *ownership.Tenure) error
 
 // serve implements shardset.Serve.
 func (m *Member) serve(owned context.Context, shard int, t *ownership.Tenure) {
-	m.health.Run(ctxutil.WithValues(owned, m.values), supervise.Work{
+	owned = m.watchStorage(ctxutil.WithValues(owned, m.values), shard)
+	m.health.Run(owned, supervise.Work{
+		Loads:  m.loads,
 		Shard:  shard,
 		Tenure: t,
 		Enter: func(ctx context.Context) (leave func(), err error) {
 			if err := m.admit(ctx, shard, t); err != nil {
 				return nil, err
 			}
-			open := m.tenures.open(ctx, shard, t, t)
+			scope := m.newRequestScope(ctx, ctx, shard, t, false)
+			open := m.tenures.open(scope, t)
 			return func() {
-				m.tenures.close(shard, open)
+				m.tenures.close(open)
 				m.health.Quarantine.Leave(t.CommitContext(), shard)
 			}, nil
 		},

@@ -24,6 +24,8 @@ type balancer struct {
 	wantedAt              time.Time // when the wanted shards last changed
 	progressAt            time.Time // when this member last had no shard waiting for a receiver
 	skipHandshake         bool
+	loads                 loads
+	given                 map[int]time.Time // the shards that are moving away, and when this member last held each
 
 	known     []ownership.Owner // all members
 	receivers map[ownership.Owner]receiverWatch
@@ -32,7 +34,8 @@ type balancer struct {
 }
 
 func newBalancer(m *member) *balancer {
-	return &balancer{member: m, reads: m.newFailures(m.set.name, m.Self()), claims: m.newFailures(m.set.name, m.Self()), published: m.encodeRecord(), auditedAt: time.Now()}
+	return &balancer{member: m, reads: m.newFailures(m.set.name, m.Self()), claims: m.newFailures(m.set.name, m.Self()), published: m.encodeRecord(), auditedAt: time.Now(),
+		loads: loads{}, given: map[int]time.Time{}}
 }
 
 // round is what a member does after one read of the records.
@@ -122,13 +125,15 @@ func (b *balancer) decide(s *snapshot) (r round) {
 	}
 	b.watchReceivers(s, due)
 	b.noticeNewMembers(s)
+	b.loads.observe(s)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.obey(s)
 	b.beat(s, slices.ContainsFunc(due, func(move plan.Move) bool { return move.To == self }))
-	var outgoing []plan.Move
+	var outgoing, incoming []plan.Move
 	for _, move := range due {
 		switch {
+		case s.isForBalance(move) && b.loads.rests(move.Shard):
 		case move.From == self:
 			outgoing = append(outgoing, move)
 		case move.To != self || b.record.Draining:
@@ -139,10 +144,11 @@ func (b *balancer) decide(s *snapshot) (r round) {
 		case !b.health.MayClaim(move.Shard):
 		case move.From == plan.None:
 			r.claim = append(r.claim, move.Shard)
-		case len(r.want) < b.maxMoves:
-			r.want = append(r.want, move.Shard)
+		default:
+			incoming = append(incoming, move)
 		}
 	}
+	r.want = b.want(s, self, incoming, r.claim)
 	if b.claims.event.Attempt > 0 { // a member that cannot claim must not make others stop their work
 		r.want = nil
 	}
@@ -152,38 +158,6 @@ func (b *balancer) decide(s *snapshot) (r round) {
 	r.giving = b.give(s, outgoing)
 	r.drained = b.record.Draining && !slices.ContainsFunc(b.tokens, ownership.Token.Valid)
 	return r
-}
-
-// give hands over the shards whose receiver is ready, within maxMoves. It reports whether to expect more requests soon.
-// The caller holds mu.
-func (b *balancer) give(s *snapshot, moves []plan.Move) bool {
-	moving := 0
-	for shard, w := range b.running {
-		if w.batch != nil && b.tokens[shard] != 0 {
-			moving++
-		}
-	}
-	var workers []*worker
-	for _, move := range moves {
-		w := b.running[move.Shard]
-		if w == nil || w.batch != nil {
-			continue
-		}
-		if move.To == plan.None || moving < b.maxMoves && (b.skipHandshake || slices.Contains(s.records[move.To].Wants, move.Shard)) {
-			workers = append(workers, w)
-			moving++
-		}
-	}
-	if len(workers) > 0 {
-		b.handOver(workers)
-	}
-	if moving > 0 || len(moves) == 0 {
-		b.progressAt = time.Now()
-	}
-	// A frozen receiver must not block a shutdown.
-	stalled := time.Since(b.progressAt) > 2*b.settleTime(len(s.members))
-	b.skipHandshake = b.skipHandshake || stalled && b.record.Draining
-	return len(moves) > 0 && !stalled
 }
 
 // claimUnowned claims the round's unowned shards. If claims keep failing, the member pauses for a TTL, so that the plan

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -44,7 +46,10 @@ type member struct {
 	suspects    int // tenures in state Suspect
 	pausedUntil time.Time
 	onProbation bool
+	hurried     bool
+	closing     bool
 	left        bool
+	reported    supervise.Report // in the record that was encoded last
 
 	drained     chan struct{} // closed when a draining member owns nothing
 	markDrained func()
@@ -121,7 +126,10 @@ func (b *backend) join(ctx context.Context, spec shardset.Spec, serve shardset.S
 func (m *member) followHealth(ctx context.Context) {
 	last := m.health.Report()
 	m.health.Follow(ctx, func() {
-		if report := m.health.Report(); !reflect.DeepEqual(report, last) {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		// The record can show a start that was too brief to be seen here.
+		if report := m.health.Report(); !reflect.DeepEqual(report, last) || !reflect.DeepEqual(report, m.reported) {
 			last = report
 			m.wake.Notify()
 		}
@@ -138,7 +146,8 @@ func (m *member) encodeRecord() string {
 	}
 	r := m.record
 	r.Holds, r.Paused = runsOf(m.tokens), m.suspects > 0 || time.Now().Before(m.pausedUntil)
-	r.Health = m.health.Report()
+	m.reported = m.health.Report()
+	r.Health = m.reported
 	r.Health.Probation = m.onProbation && !r.Draining
 	r.Draining = r.Draining || m.onProbation
 	return r.encode()
@@ -157,6 +166,17 @@ func (m *member) Drain() <-chan struct{} {
 	return m.drained
 }
 
+// Hurry does not wait for the balancer, whose read of the records may hang.
+func (m *member) Hurry() {
+	m.update(func() {
+		if m.closing {
+			return
+		}
+		m.hurried = true
+		m.handOver(slices.DeleteFunc(slices.Collect(maps.Values(m.running)), (*worker).isMoving))
+	})
+}
+
 // DrainError can fail only after Close, because the balancer finishes a drain when the releases are stored.
 func (m *member) DrainError() error {
 	m.mu.Lock()
@@ -173,7 +193,11 @@ func (m *member) RouteDelay() time.Duration { return 2 * m.idlePoll(len(m.latest
 func (m *member) Close(ctx context.Context) error {
 	m.closeOnce.Do(func() {
 		m.stopBalancer()
-		m.update(func() { m.record.Draining, m.record.Wants = true, nil })
+		m.update(func() {
+			m.closing = true
+			m.record.Draining = true
+			m.record.Wants = nil
+		})
 		m.publisher.Changed()
 		limit, cancel := context.WithTimeout(ctx, m.cfg.Timing.Drain)
 		defer cancel()

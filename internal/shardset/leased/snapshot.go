@@ -18,6 +18,7 @@ type snapshot struct {
 	candidates []plan.Member     // by member
 	owners     []int             // by shard: an index in members, or plan.None
 	tokens     []ownership.Token // by shard
+	loading    map[int]bool      // the shards that their owners report as starting
 	requests   []shardset.Request
 	plan       plan.Plan
 	// mixed is set if a member sends no report. All members must reach the same plan, so refusals are then ignored.
@@ -31,6 +32,14 @@ func newSnapshot(size int, source map[string]string) *snapshot {
 			s.add(ownership.ParseOwner(key), r)
 		} else if request, ok := shardset.DecodeRequest(source[key], size); ok {
 			s.requests = append(s.requests, request)
+		}
+	}
+	s.loading = map[int]bool{}
+	for i, r := range s.records {
+		for shard, c := range r.Health.Conditions(size) {
+			if c.State == supervise.Starting && s.owners[shard] == i {
+				s.loading[shard] = true
+			}
 		}
 	}
 	if !s.mixed {

@@ -19,6 +19,8 @@ type worker struct {
 	batch chan struct{}
 }
 
+func (w *worker) isMoving() bool { return w.batch != nil }
+
 // start runs the work of a claimed shard.
 func (m *member) start(t *ownership.Tenure) {
 	shard := m.set.shard(t.Resource())
@@ -76,6 +78,9 @@ const releaseLinger = 10 * time.Millisecond
 // handOver stops the work of some shards and releases them. The tenures stay Held until their work returns, so the work
 // can commit. The caller holds mu.
 func (m *member) handOver(workers []*worker) {
+	if len(workers) == 0 {
+		return
+	}
 	batch := make(chan struct{})
 	for _, w := range workers {
 		w.batch = batch

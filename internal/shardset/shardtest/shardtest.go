@@ -29,6 +29,9 @@ func Run(t *testing.T, setup func(t *testing.T, test func(*testing.T, Open))) {
 		"RequestsWaitForState": requestsWaitForState, "DrainOutlastsRoutes": drainOutlastsRoutes, "DrainErrors": drainErrors,
 		"RouterWaitsForItsSet": routerWaitsForItsSet, "Statuses": statuses, "OperatorRequests": operatorRequests,
 		"BriefFailure": briefFailure, "OutageEverywhere": outageEverywhere,
+		"SlowFlushesMeetTheDeadline": slowFlushesMeetTheDeadline, "StreamsEndWithTheMove": streamsEndWithTheMove,
+		"HungRequestLeavesTimeToFlush": hungRequestLeavesTimeToFlush, "LastMemberRefusesRequests": lastMemberRefusesRequests,
+		"SilentStorageMovesTheShards": silentStorageMovesTheShards,
 	} {
 		t.Run(name, func(t *testing.T) {
 			setup(t, func(t *testing.T, open Open) {

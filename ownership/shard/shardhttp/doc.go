@@ -38,10 +38,22 @@
 // body is streamed once the owner starts to read it. If it cannot be sent again after a refusal, the answer is 503.
 // [Config].Serial has other rules for bodies and responses.
 //
+// # Streams
+//
+// A move waits for the shard's running requests, so the handler ends a stream when its shard moves or reloads. The client must reconnect.
+//
+//   - Server-sent events and hijacked connections, such as WebSockets, have their context cancelled at once. A hijacked connection is
+//     wrapped, and its method NetConn returns the original.
+//   - Any other response that was flushed without a Content-Length gets a second to finish, and is then cancelled and aborted.
+//   - Half a second after the cancellation, reads and writes fail. Middleware must provide Unwrap for that; see [http.ResponseController].
+//
+// A long poll looks like a slow request, so it must wait under [shard.UntilMove].
+//
 // # Shutdown
 //
 // Call Drain on the member, then Shutdown on the server, then Close on the member. Drain waits about a second for the other
-// processes to stop forwarding to this one, so that Shutdown closes no connection that they are about to use.
+// processes to stop forwarding to this one, so that Shutdown closes no connection that they are about to use. Shutdown ends the
+// streams that this process forwards. A request that cannot get its shard before the deadline of Drain gets a 503.
 //
 // The handler does not limit how many requests run or wait. A move waits for the running ones for only Timing.Drain, so
 // bound any queue inside the function.

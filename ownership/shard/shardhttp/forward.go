@@ -34,6 +34,7 @@ type forward struct {
 
 	dialing   atomic.Bool
 	connected atomic.Bool
+	unsized   atomic.Bool // The response is known to have no length.
 	silence   silence
 }
 
@@ -57,7 +58,9 @@ func (f *forward) send() error {
 	defer cancel(nil)
 	defer f.x.body.recall()
 	f.silence.begin()
+	f.unsized.Store(asksForEvents(f.x.r))
 	go f.watch(ctx, cancel)
+	defer context.AfterFunc(f.x.shutdown, func() { f.endForShutdown(ctx, cancel) })()
 
 	var err error
 	proxy := httputil.ReverseProxy{
@@ -79,6 +82,10 @@ func (f *forward) send() error {
 		return err
 	}
 	f.x.ran = true
+	if context.Cause(ctx) == errShutdown && asksForEvents(f.x.r) {
+		sendNoEvents(f.x.w)
+		return nil
+	}
 	status := http.StatusBadGateway
 	if ctx.Err() != nil {
 		status = http.StatusGatewayTimeout
@@ -127,7 +134,8 @@ func (f *forward) accept(response *http.Response) error {
 	}
 	if response.StatusCode != http.StatusSwitchingProtocols { // ReverseProxy needs that body's Write method.
 		f.silence.end()
-		response.Body = watchedBody{response.Body, &f.silence}
+		f.unsized.Store(response.ContentLength < 0)
+		response.Body = watchedBody{response.Body, &f.silence, isEventStream(response.Header)}
 	}
 	return nil
 }

@@ -23,6 +23,7 @@ type Member[S any] interface {
 //
 // serve runs inside the member's Do: calls for one shard are concurrent, a move waits for them, and the request's context
 // also ends when the tenure can no longer commit. Its error is returned to Do, so it can wrap [shard.ErrReload].
+// A stream ends when a move begins; see the package documentation.
 // With [Config].Serial, serve runs inside [shard.Stateful.DoKey] instead.
 //
 // If serve returns an error, the handler answers 500 or 502. If serve has already written an error status, that response
@@ -75,8 +76,9 @@ type routes interface {
 }
 
 type handler struct {
-	cfg    Config
-	routes routes
+	cfg       Config
+	routes    routes
+	shutdowns shutdowns
 	// serveOrLocate runs the request in this process, or returns its owner's route, which is zero if none is known.
 	// An error means that the request did not run and cannot wait any longer.
 	serveOrLocate func(*exchange) (shard.Route, error)
@@ -87,6 +89,7 @@ type exchange struct {
 	w        http.ResponseWriter
 	r        *http.Request // a shallow copy, whose fields may be replaced
 	cfg      *Config
+	shutdown context.Context // ends when the server begins to shut down
 	key      string
 	shard    int
 	deadline time.Time    // of the wait for the shard
@@ -98,7 +101,7 @@ type exchange struct {
 }
 
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	x := &exchange{w: w, r: r.WithContext(r.Context()), cfg: &h.cfg}
+	x := &exchange{w: w, r: r.WithContext(r.Context()), cfg: &h.cfg, shutdown: h.shutdowns.of(r)}
 	nonce := takeNonce(x.r)
 	x.key = h.cfg.Key(x.r)
 	x.shard = h.routes.ShardOf(x.key)

@@ -41,14 +41,28 @@ func (l local[S]) serveOrLocate(x *exchange) (shard.Route, error) {
 		if !limit.Stop() {
 			return fmt.Errorf("%w: %w", shard.ErrUnavailable, errMaxWait)
 		}
+		ctx, w.stream = newStream(ctx, x.w)
+		defer w.stream.close()
+		if asksForEvents(x.r) {
+			w.stream.begin(true)
+		}
 		return l.serve.run(ctx, x, w, state)
 	})
 	// The function may have called another shard, so the type of its error says nothing about this request.
-	if x.ran {
-		x.finish(w.status, err)
-		return shard.Route{}, nil
+	if !x.ran {
+		return routeOf(err)
 	}
-	return routeOf(err)
+	if w.stream.explains(err) {
+		err = nil
+	}
+	x.finish(w.status, err)
+	if w.stream.isCutOff() {
+		panic(http.ErrAbortHandler)
+	}
+	if w.stream.ended.Load() && w.status == 0 && err == nil {
+		sendNoEvents(x.w)
+	}
+	return shard.Route{}, nil
 }
 
 // routeOf returns the result of serveOrLocate for a request that the member did not run.
@@ -82,15 +96,20 @@ func (x *exchange) finish(written int, err error) {
 	}
 }
 
-// statusWriter records the status of a response that has begun.
+// statusWriter records the status of a response that has begun, and recognizes a stream.
 type statusWriter struct {
 	http.ResponseWriter
 	status int
+	stream *stream
 }
 
 func (w *statusWriter) begin(status int) {
-	if w.status == 0 {
-		w.status = status
+	if w.status != 0 {
+		return
+	}
+	w.status = status
+	if isEventStream(w.Header()) {
+		w.stream.begin(true)
 	}
 }
 
@@ -110,6 +129,9 @@ func (w *statusWriter) Flush() { _ = w.FlushError() }
 
 func (w *statusWriter) FlushError() error {
 	w.begin(http.StatusOK)
+	if w.Header().Get("Content-Length") == "" {
+		w.stream.begin(false)
+	}
 	return http.NewResponseController(w.ResponseWriter).Flush()
 }
 
@@ -117,6 +139,7 @@ func (w *statusWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, buffer, err := http.NewResponseController(w.ResponseWriter).Hijack()
 	if err == nil {
 		w.begin(http.StatusSwitchingProtocols)
+		conn = w.stream.hijack(conn)
 	}
 	return conn, buffer, err
 }

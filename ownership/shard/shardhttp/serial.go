@@ -2,6 +2,7 @@ package shardhttp
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -61,14 +62,17 @@ func (s serial[S]) runInTurn(x *exchange, response *bufferedResponse) error {
 	})
 }
 
+// errProbed keeps a probe from counting as a request that has succeeded.
+var errProbed = errors.New("the member serves the shard")
+
 // probe returns when ctx ends, or when this member has not served the shard for receiverWait. The sender must then get its
 // refusal, before it takes this process for a frozen one.
 func (s serial[S]) probe(ctx context.Context, n int) {
 	for retry.Sleep(ctx, probeInterval) == nil {
 		limited, cancel := context.WithTimeout(ctx, receiverWait)
-		err := s.member.Do(limited, n, func(context.Context, S) error { return nil })
+		err := s.member.Do(limited, n, func(context.Context, S) error { return errProbed })
 		cancel()
-		if err != nil {
+		if !errors.Is(err, errProbed) {
 			return
 		}
 	}

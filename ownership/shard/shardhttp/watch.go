@@ -54,6 +54,8 @@ func (s *silence) begin() { s.since.Store(new(time.Now())) }
 
 func (s *silence) end() { s.since.Store(nil) }
 
+func (s *silence) isWaiting() bool { return s.since.Load() != nil }
+
 func (s *silence) length() time.Duration {
 	since := s.since.Load()
 	if since == nil {
@@ -66,10 +68,18 @@ func (s *silence) length() time.Duration {
 type watchedBody struct {
 	io.ReadCloser
 	silence *silence
+	events  bool
 }
 
 func (b watchedBody) Read(p []byte) (int, error) {
 	b.silence.begin()
 	defer b.silence.end()
-	return b.ReadCloser.Read(p)
+	n, err := b.ReadCloser.Read(p)
+	switch {
+	case !errors.Is(err, errShutdown):
+		return n, err
+	case b.events:
+		return n, io.EOF
+	}
+	return n, context.Canceled // ReverseProxy aborts the response, and would log any other error.
 }

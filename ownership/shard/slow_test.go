@@ -1,0 +1,301 @@
+package shard_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/storewatch"
+	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/lease"
+	"github.com/tenure-go/tenure/ownership/memory"
+	"github.com/tenure-go/tenure/ownership/shard"
+)
+
+// service is a member whose shards count as running once they have loaded.
+type service struct {
+	*shard.Stateful[*ownership.Tenure]
+	store *memory.Store
+}
+
+type callback func(context.Context) error
+
+func takes(d time.Duration) callback {
+	return func(ctx context.Context) error { return retry.Sleep(ctx, d) }
+}
+
+func (f *fleet) serve(name string, load, unload callback, opts ...memory.Option) service {
+	s := service{store: f.store.Client(name)}
+	backend, err := memory.Shards(s.store, name, opts...)
+	testutil.Must(f, err)
+	s.Stateful, err = shard.JoinStateful(f.Context(), backend, shard.Config{Name: "set", Size: f.size}, shard.Lifecycle[*ownership.Tenure]{
+		Load: func(ctx context.Context, _ int, t *ownership.Tenure) (*ownership.Tenure, error) { return t, load(ctx) },
+		Work: func(ctx context.Context, n int, t *ownership.Tenure) error {
+			if len(opts) > 0 { // They may set Timing.Stall.
+				defer wake.Every(0, 3*time.Second, t.Progress)()
+			}
+			return f.Work(ctx, n, t)
+		},
+		Unload: func(ctx context.Context, _ int, _ *ownership.Tenure) error { return unload(ctx) },
+	})
+	testutil.Must(f, err)
+	f.Cleanup(func() {
+		s.store.Heal()
+		_ = s.Close(context.Background())
+	})
+	return s
+}
+
+// outages returns the most shards that are down at once during d, and the longest time that one is down.
+func (f *fleet) outages(d time.Duration) (most int, longest time.Duration) {
+	const step = 250 * time.Millisecond
+	down := make([]time.Duration, f.size)
+	for range d / step {
+		time.Sleep(step)
+		n := 0
+		for shard := range down {
+			down[shard] += step
+			if f.Running(shard) != nil {
+				down[shard] = 0
+			} else {
+				n++
+			}
+			longest = max(longest, down[shard])
+		}
+		most = max(most, n)
+	}
+	return most, longest
+}
+
+func TestMaxMovesCoversLoads(t *testing.T) {
+	for _, c := range []struct {
+		givers, receivers int
+		load, unload      time.Duration
+	}{{1, 1, time.Minute, 0}, {1, 3, 3 * time.Second, 3 * time.Second}, {3, 1, 10 * time.Second, time.Second}} {
+		withFleet(t, 64, func(f *fleet) {
+			want := counts{}
+			for i := range c.givers + c.receivers {
+				load := c.load
+				if i < c.givers {
+					load = 0
+				} else if i == c.givers {
+					time.Sleep(30 * time.Second)
+				}
+				f.serve(fmt.Sprint(i), takes(load), takes(c.unload))
+				want[fmt.Sprint(i)] = 64 / (c.givers + c.receivers)
+			}
+			if most, longest := f.outages(7 * (c.load + c.unload)); most != 8 || longest > c.load+c.unload+time.Second {
+				f.Errorf("%+v: %d shards were down at once, and one for %v", c, most, longest)
+			}
+			f.want(0, want)
+		})
+	}
+}
+
+func TestLoadingShardsAreNotMovedForBalance(t *testing.T) {
+	withFleet(t, 16, func(f *fleet) {
+		f.serve("a", takes(time.Minute), takes(0))
+		time.Sleep(30 * time.Second)
+		f.serve("b", takes(time.Minute), takes(0))
+		f.want(31*time.Second, counts{"a": 16})
+		f.want(50*time.Second, counts{"a": 16})
+		f.want(75*time.Second, counts{"a": 8, "b": 8})
+	})
+}
+
+func TestLongDrainWaitsForLoads(t *testing.T) {
+	withFleet(t, 24, func(f *fleet) {
+		a := f.serve("a", takes(0), takes(0))
+		time.Sleep(time.Second)
+		f.serve("b", takes(40*time.Second), takes(0))
+		ctx, cancel := context.WithTimeout(f.Context(), 5*time.Minute)
+		defer cancel()
+		drained := make(chan error, 1)
+		go func() { drained <- a.Drain(ctx) }()
+		if most, _ := f.outages(130 * time.Second); most != 8 {
+			f.Errorf("%d shards were down at once", most)
+		}
+		testutil.Must(f, <-drained)
+		f.want(0, counts{"b": 24})
+	})
+}
+
+func TestHungLoadsStopNoFailover(t *testing.T) {
+	for name, leave := range map[string]func(*fleet, service){
+		"crash": func(_ *fleet, a service) { a.store.Cut() },
+		"drain": func(f *fleet, a service) { go a.Drain(f.Context()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, 64, func(f *fleet) {
+				a := f.serve("a", takes(0), takes(0))
+				time.Sleep(time.Second)
+				var loads atomic.Int32
+				f.serve("b", func(ctx context.Context) error {
+					if loads.Add(1) <= 8 {
+						<-ctx.Done()
+					}
+					return ctx.Err()
+				}, takes(0))
+				f.want(10*time.Second, counts{"a": 56})
+				leave(f, a)
+				f.want(ttl+2*time.Second, counts{"b": 56})
+			})
+		})
+	}
+}
+
+func TestFlushMayTakeAllOfDrain(t *testing.T) {
+	withFleet(t, 64, func(f *fleet) {
+		var flushes atomic.Int32
+		a := f.serve("a", takes(0), func(ctx context.Context) error {
+			if retry.Sleep(ctx, 14*time.Second) == nil {
+				flushes.Add(1)
+			}
+			return nil
+		})
+		time.Sleep(time.Second)
+		f.serve("b", takes(time.Minute), takes(0))
+		ctx, cancel := context.WithTimeout(f.Context(), 20*time.Second)
+		defer cancel()
+		if err := errors.Join(a.Drain(ctx), a.Close(ctx)); err != nil || flushes.Load() != 64 {
+			f.Errorf("%d flushes, %v", flushes.Load(), err)
+		}
+	})
+}
+
+// send starts a request on one of the member's shards at each interval, until the test ends.
+func (f *fleet) send(to service, interval time.Duration, request callback) {
+	var requests sync.WaitGroup
+	f.Cleanup(requests.Wait)
+	requests.Go(func() {
+		for n := 0; retry.Sleep(f.Context(), interval) == nil; {
+			for range f.size {
+				n = (n + 1) % f.size
+				if route, _ := to.Lookup(n); route.Owner == to.Owner() {
+					break
+				}
+			}
+			shard := n
+			requests.Go(func() {
+				_ = to.Do(f.Context(), shard, func(ctx context.Context, _ *ownership.Tenure) error { return request(ctx) })
+			})
+		}
+	})
+}
+
+// hangsBetween returns a call that hangs between two times from now, as a fenced write does in an outage.
+func hangsBetween(from, to time.Duration) callback {
+	began := time.Now()
+	return func(ctx context.Context) error {
+		defer storewatch.Wait(ctx)()
+		if now := time.Since(began); now >= from && retry.Sleep(ctx, to-now) != nil {
+			return ctx.Err()
+		}
+		storewatch.Answered(ctx)
+		return nil
+	}
+}
+
+func withTimeout(d time.Duration, call callback) callback {
+	return func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, d)
+		defer cancel()
+		return call(ctx)
+	}
+}
+
+func TestShardsLeaveASilentStorageAndReturn(t *testing.T) {
+	for _, timeout := range []time.Duration{time.Hour, 500 * time.Millisecond} {
+		withFleet(t, 64, func(f *fleet) {
+			cut, healthy := hangsBetween(30*time.Second, 150*time.Second), hangsBetween(0, 0)
+			f.send(f.serve("a", cut, takes(0)), time.Second, withTimeout(timeout, cut))
+			f.send(f.serve("b", healthy, takes(0)), time.Second, healthy)
+			f.want(30*time.Second, counts{"a": 32, "b": 32})
+			f.want(23*time.Second, counts{"b": 64})
+			if most, longest := f.outages(95 * time.Second); most > 1 || longest > 23*time.Second {
+				f.Errorf("the member got %d shards back, and one was down for %v", most, longest)
+			}
+			f.want(2*time.Minute, counts{"a": 32, "b": 32})
+		})
+	}
+}
+
+func TestSharedSilenceMovesAtMostAProbe(t *testing.T) {
+	for interval, want := range map[time.Duration]int{time.Second: 0, time.Hour: 1} {
+		withFleet(t, 16, func(f *fleet) {
+			outage := hangsBetween(30*time.Second, 150*time.Second)
+			a := f.serve("a", outage, takes(0))
+			f.send(a, time.Second, outage)
+			f.send(f.serve("b", outage, takes(0)), interval, outage)
+			f.want(29*time.Second, counts{"a": 8, "b": 8})
+			before := f.Grants()
+			if most, _ := f.outages(5 * time.Minute); most > want || f.Grants()-before > 2*want {
+				f.Errorf("b has a request every %v: %d shards were down, and %d have moved", interval, most, f.Grants()-before)
+			}
+			for n, status := range a.Statuses() {
+				if status.State != shard.Running {
+					f.Errorf("shard %d is %v after the outage", n, status)
+				}
+			}
+		})
+	}
+}
+
+func TestStallCoversRequests(t *testing.T) {
+	stream := func(ctx context.Context) error {
+		ctx, cancel := shard.UntilMove(ctx)
+		defer cancel()
+		return retry.Sleep(ctx, time.Hour)
+	}
+	stay, move := counts{"a": 8, "b": 8}, counts{"b": 16}
+	for name, c := range map[string]struct {
+		stall   time.Duration
+		request callback
+		want    counts
+	}{
+		"hung":          {10 * time.Second, takes(time.Hour), move},
+		"timed out":     {10 * time.Second, withTimeout(time.Second, takes(time.Hour)), move},
+		"slow":          {10 * time.Second, takes(9 * time.Second), stay},
+		"stream":        {10 * time.Second, stream, stay},
+		"invalid":       {10 * time.Second, func(context.Context) error { return errors.New("invalid") }, stay},
+		"without Stall": {0, takes(time.Hour), stay},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, 16, func(f *fleet) {
+				stall := func(cfg *lease.Config) { cfg.Timing.Stall = c.stall }
+				a, b := f.serve("a", takes(0), takes(0), stall), f.serve("b", takes(0), takes(0), stall)
+				f.want(30*time.Second, stay)
+				f.send(a, time.Second, c.request)
+				f.send(b, time.Second, takes(0))
+				f.want(25*time.Second, c.want)
+			})
+		})
+	}
+}
+
+type troubles chan ownership.TroubleEvent
+
+func (w troubles) OnTrouble(e ownership.TroubleEvent) { w <- e }
+
+func TestHungKeyIsReported(t *testing.T) {
+	withFleet(t, 1, func(f *fleet) {
+		reported := make(troubles, 100)
+		a := f.serve("a", takes(0), takes(0), func(c *lease.Config) { c.Hooks = ownership.Hooks{reported} })
+		testutil.Must(f, a.DoKey(f.Context(), "alice\n", func(ctx context.Context, _ *ownership.Tenure) error { return retry.Sleep(ctx, 100*time.Second) }))
+		time.Sleep(time.Minute)
+		if len(reported) != 1 {
+			f.Fatalf("%d reports, want 1", len(reported))
+		}
+		if e := <-reported; e.Kind != ownership.TroubleWaiting || e.Waited != time.Minute || !strings.Contains(e.Err.Error(), `key "alice\n"`) {
+			f.Errorf("got %+v", e)
+		}
+	})
+}
