@@ -78,15 +78,15 @@ func testRollingDeploy(t *testing.T, command []string) {
 	for i := range deployReplicas {
 		balancer.add(startService(t, command, fmt.Sprint("old-", i), "127.0.0.1:0"))
 	}
-	for _, r := range replaceUnderLoad(t, command, balancer) {
+	for _, r := range replaceUnderLoad(t, command, balancer, deployMaxInFlight) {
 		r.stop(t)
 	}
 }
 
 // replaceUnderLoad replaces the processes one by one, checks all requests, and returns the new processes.
-func replaceUnderLoad(t *testing.T, command []string, balancer *rotation) []*service {
+func replaceUnderLoad(t *testing.T, command []string, balancer *rotation, maxInFlight int) []*service {
 	old := slices.Clone(balancer.replicas)
-	load := startDeployLoad(t, balancer)
+	load := startDeployLoad(t, balancer, maxInFlight)
 	load.awaitOwners(t, old)
 	time.Sleep(15 * time.Second) // New servers are slow.
 	steady := time.Now()
@@ -225,8 +225,8 @@ type deployLoad struct {
 	results []increment
 }
 
-func startDeployLoad(t *testing.T, balancer *rotation) *deployLoad {
-	transport := &http.Transport{MaxIdleConnsPerHost: deployMaxInFlight, IdleConnTimeout: 2 * time.Second}
+func startDeployLoad(t *testing.T, balancer *rotation, maxInFlight int) *deployLoad {
+	transport := &http.Transport{MaxIdleConnsPerHost: maxInFlight, IdleConnTimeout: 2 * time.Second}
 	l := &deployLoad{client: &http.Client{Transport: transport, Timeout: time.Minute}}
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	var running sync.WaitGroup
@@ -237,7 +237,7 @@ func startDeployLoad(t *testing.T, balancer *rotation) *deployLoad {
 	}
 	t.Cleanup(l.stop)
 	prefix := newName()
-	inFlight := make(chan struct{}, deployMaxInFlight)
+	inFlight := make(chan struct{}, maxInFlight)
 	running.Go(func() {
 		for range time.Tick(deployInterval) {
 			if ctx.Err() != nil {

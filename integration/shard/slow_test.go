@@ -21,6 +21,9 @@ import (
 	"github.com/tenure-go/tenure/ownership/shard"
 )
 
+// slowMaxInFlight keeps the rate up while many requests wait for their shards.
+const slowMaxInFlight = 2000
+
 // slowService returns the command that starts a process of a new set.
 func slowService(t *testing.T, s servers, set string, flags ...string) []string {
 	binary := filepath.Join(t.TempDir(), "slowservice")
@@ -66,7 +69,7 @@ func TestRollingDeployWithSlowCallbacks(t *testing.T) {
 		command := slowService(t, s, set)
 		balancer, router := startBalanced(t, s, set, command, deployReplicas)
 		unsubscribe := subscribeToAll(t, balancer, router.Size())
-		current := replaceUnderLoad(t, command, balancer)
+		current := replaceUnderLoad(t, command, balancer, slowMaxInFlight)
 		testutil.Figure(t, "%d streams were opened", unsubscribe())
 		for _, r := range current {
 			r.stop(t)
@@ -126,7 +129,7 @@ func TestShardsLeaveAMemberThatIsCutOffFromCassandra(t *testing.T) {
 		set := newName()
 		balancer, router := startBalanced(t, s, set, slowService(t, s, set, "-size", "32", "-delay", "0", "-write-through"), 2)
 		sick, healthy := balancer.replicas[0], balancer.replicas[1]
-		load := startDeployLoad(t, balancer)
+		load := startDeployLoad(t, balancer, slowMaxInFlight)
 		load.awaitOwners(t, balancer.replicas)
 		balancer.remove(sick)
 		began := time.Now()
