@@ -32,6 +32,9 @@ func Jitter(d time.Duration) time.Duration { return d/2 + rand.N(max(d, 0)+1) }
 
 // Sleep waits for d. It returns the cause of ctx if ctx ends first.
 func Sleep(ctx context.Context, d time.Duration) error {
+	if d <= 0 { // An expired timer can crash the race detector in virtual time (golang/go#78156).
+		return context.Cause(ctx)
+	}
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

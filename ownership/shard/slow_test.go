@@ -40,7 +40,7 @@ func (f *fleet) serve(name string, load, unload callback, opts ...memory.Option)
 		Load: func(ctx context.Context, _ int, t *ownership.Tenure) (*ownership.Tenure, error) { return t, load(ctx) },
 		Work: func(ctx context.Context, n int, t *ownership.Tenure) error {
 			if len(opts) > 0 { // They may set Timing.Stall.
-				defer wake.Every(0, 3*time.Second, t.Progress)()
+				defer wake.Every(time.Second, 3*time.Second, t.Progress)()
 			}
 			return f.Work(ctx, n, t)
 		},
