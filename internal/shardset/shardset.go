@@ -19,6 +19,9 @@ const MaxWeight = 1000
 // ErrMoved is the cause with which a backend cancels work for a planned move.
 var ErrMoved = errors.New("the shard is moving to another member")
 
+// ErrShuttingDown is matched by the error of a wait for a shard shortly before the deadline of a drain.
+var ErrShuttingDown = errors.New("this member is shutting down")
+
 // ErrNoSet is matched by the error of Observe for a set that does not exist.
 var ErrNoSet = errors.New("the shard set does not exist")
 

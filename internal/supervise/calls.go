@@ -28,7 +28,7 @@ const (
 
 var hangErrors = [callKinds]error{
 	StorageCall: errors.New("the database does not respond"),
-	Request:     errors.New("requests hang or time out for longer than Timing.Stall; if one is a stream, run it under shard.UntilMove"),
+	Request:     errors.New("requests on this member hang or time out for longer than Timing.Stall; if one is a stream, run it under shard.UntilMove"),
 }
 
 // silence is a series of unanswered calls.

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/tenure-go/tenure/internal/storewatch"
+	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -22,15 +23,18 @@ type doubtError struct {
 
 func (e *doubtError) Unwrap() error { return e.error }
 
-// Write calls write under the guard of the request in ctx, if there is one. ctx may be nil. It reports a success to
+// Write calls write under the guard of the request in ctx, if there is one. ctx may be nil. It reports a success or a timeout to
 // package storewatch.
 func Write(ctx context.Context, operation Operation, write func() (fence.Verdict, error)) (fence.Verdict, error) {
 	if ctx == nil {
 		return write()
 	}
+	alive := !wake.IsClosed(ctx.Done())
 	verdict, err := guardWrite(ctx, operation, write)
 	if err == nil {
 		storewatch.Answered(ctx)
+	} else if alive && ctx.Err() != nil { // The caller's timeout has come before the fence's own.
+		storewatch.Unanswered(ctx)
 	}
 	return verdict, err
 }

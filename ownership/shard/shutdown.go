@@ -2,7 +2,6 @@ package shard
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -16,8 +15,9 @@ import (
 // shutdown limits the waits for a shard once Drain has been called. The zero value limits nothing.
 type shutdown struct {
 	mu sync.Mutex
-	// No request waits from cutoff until deadline. A process that is still alive after that is only a router.
-	cutoff, deadline time.Time
+	// No request waits from cutoff until the context of Drain has ended. A process that is still alive after that is only a router.
+	cutoff time.Time
+	ended  <-chan struct{}
 	// From settledAt on, the list of members shows who can take the shards.
 	settledAt time.Time
 	changed   wake.Broadcast
@@ -26,10 +26,7 @@ type shutdown struct {
 // maxExitTime is enough to answer the waiting requests, stop the server and close the member.
 const maxExitTime = 5 * time.Second
 
-var (
-	errShuttingDown = errors.New("this member is shutting down")
-	errNoMemberLeft = fmt.Errorf("%w: this member has drained, and no other one can take the shard", ownership.ErrClosed)
-)
+var errNoMemberLeft = fmt.Errorf("%w: this member has drained, and no other one can take the shard", ownership.ErrClosed)
 
 // begin takes the context of Drain.
 func (s *shutdown) begin(ctx context.Context) {
@@ -39,7 +36,7 @@ func (s *shutdown) begin(ctx context.Context) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.deadline = deadline
+	s.ended = ctx.Done()
 	s.cutoff = deadline.Add(-min(time.Until(deadline)/5, maxExitTime))
 	s.changed.Notify()
 }
@@ -55,15 +52,15 @@ func (s *shutdown) handedOver(delay time.Duration) {
 // check returns why a request must not wait for a shard any longer. Otherwise it must check again when either channel is ready.
 func (s *shutdown) check(routes shardset.Routes, shard int) (changed <-chan struct{}, due <-chan time.Time, _ error) {
 	s.mu.Lock()
-	cutoff, deadline, settledAt := s.cutoff, s.deadline, s.settledAt
+	cutoff, ended, settledAt := s.cutoff, s.ended, s.settledAt
 	changed = s.changed.Next()
 	s.mu.Unlock()
 	now := time.Now()
 	switch {
-	case deadline.IsZero() && settledAt.IsZero():
+	case cutoff.IsZero() && settledAt.IsZero():
 		return changed, nil, nil
-	case !now.Before(cutoff) && now.Before(deadline):
-		return nil, nil, errShuttingDown
+	case !cutoff.IsZero() && !now.Before(cutoff) && !wake.IsClosed(ended):
+		return nil, nil, shardset.ErrShuttingDown
 	case !settledAt.IsZero() && !now.Before(settledAt) && isAbandoned(routes, shard):
 		return nil, nil, errNoMemberLeft
 	}

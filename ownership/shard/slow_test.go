@@ -14,7 +14,9 @@ import (
 	"github.com/tenure-go/tenure/internal/storewatch"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/internal/writeguard"
 	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/memory"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -226,6 +228,23 @@ func TestShardsLeaveASilentStorageAndReturn(t *testing.T) {
 			f.want(2*time.Minute, counts{"a": 32, "b": 32})
 		})
 	}
+}
+
+// A SQL fence reports no attempt if the caller's timeout ends the first one.
+func TestWritesThatTimeOutMoveTheShards(t *testing.T) {
+	withFleet(t, 16, func(f *fleet) {
+		fenced := func(took time.Duration) callback {
+			return withTimeout(2*time.Second, func(ctx context.Context) error {
+				_, err := writeguard.Write(ctx, writeguard.Operation{}, func() (fence.Verdict, error) { return fence.NotApplied, retry.Sleep(ctx, took) })
+				return err
+			})
+		}
+		a, b := f.serve("a", takes(0), takes(0)), f.serve("b", takes(0), takes(0))
+		f.want(30*time.Second, counts{"a": 8, "b": 8})
+		f.send(a, time.Second, fenced(time.Hour))
+		f.send(b, time.Second, fenced(0))
+		f.want(25*time.Second, counts{"b": 16})
+	})
 }
 
 func TestSharedSilenceMovesAtMostAProbe(t *testing.T) {

@@ -45,15 +45,19 @@
 //   - Server-sent events and hijacked connections, such as WebSockets, have their context cancelled at once. A hijacked connection is
 //     wrapped, and its method NetConn returns the original.
 //   - Any other response that was flushed without a Content-Length gets a second to finish, and is then cancelled and aborted.
-//   - Half a second after the cancellation, reads and writes fail. Middleware must provide Unwrap for that; see [http.ResponseController].
+//   - Half a second after the cancellation, reads and writes fail. Close a WebSocket before that, or its client sees the code 1006.
 //
 // A long poll looks like a slow request, so it must wait under [shard.UntilMove].
+//
+// When the member cancels any other request, its blocked reads and writes fail too. All this needs the connection's deadlines, so
+// the ResponseWriter of a middleware must embed the original or have Unwrap; see [http.ResponseController].
 //
 // # Shutdown
 //
 // Call Drain on the member, then Shutdown on the server, then Close on the member. Drain waits about a second for the other
 // processes to stop forwarding to this one, so that Shutdown closes no connection that they are about to use. Shutdown ends the
-// streams that this process forwards. A request that cannot get its shard before the deadline of Drain gets a 503.
+// streams that this process forwards. A request that cannot get its shard before the deadline of Drain gets a 503, and any other
+// that is still open shortly before it is ended. A proxy has no Drain, so keep long polls shorter than the deadline of its Shutdown.
 //
 // The handler does not limit how many requests run or wait. A move waits for the running ones for only Timing.Drain, so
 // bound any queue inside the function.

@@ -35,6 +35,7 @@ type forward struct {
 	dialing   atomic.Bool
 	connected atomic.Bool
 	unsized   atomic.Bool // The response is known to have no length.
+	events    atomic.Bool // It is a stream of server-sent events.
 	silence   silence
 }
 
@@ -58,9 +59,9 @@ func (f *forward) send() error {
 	defer cancel(nil)
 	defer f.x.body.recall()
 	f.silence.begin()
-	f.unsized.Store(asksForEvents(f.x.r))
+	f.events.Store(asksForEvents(f.x.r))
 	go f.watch(ctx, cancel)
-	defer context.AfterFunc(f.x.shutdown, func() { f.endForShutdown(ctx, cancel) })()
+	defer after(f.x.shutdown, func(running context.Context) { f.endStream(running, cancel) })()
 
 	var err error
 	proxy := httputil.ReverseProxy{
@@ -134,8 +135,9 @@ func (f *forward) accept(response *http.Response) error {
 	}
 	if response.StatusCode != http.StatusSwitchingProtocols { // ReverseProxy needs that body's Write method.
 		f.silence.end()
+		f.events.Store(isEventStream(response.Header))
 		f.unsized.Store(response.ContentLength < 0)
-		response.Body = watchedBody{response.Body, &f.silence, isEventStream(response.Header)}
+		response.Body = watchedBody{response.Body, &f.silence, f.events.Load()}
 	}
 	return nil
 }

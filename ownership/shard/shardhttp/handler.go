@@ -101,10 +101,13 @@ type exchange struct {
 }
 
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	x := &exchange{w: w, r: r.WithContext(r.Context()), cfg: &h.cfg, shutdown: h.shutdowns.of(r)}
+	ctx, cancel := context.WithCancelCause(r.Context())
+	defer cancel(nil)
+	x := &exchange{w: w, r: r.WithContext(ctx), cfg: &h.cfg, shutdown: h.shutdowns.of(r)}
 	nonce := takeNonce(x.r)
 	x.key = h.cfg.Key(x.r)
 	x.shard = h.routes.ShardOf(x.key)
+	defer after(x.shutdown, func(running context.Context) { h.endAtDeadline(running, x, cancel) })()
 	if h.cfg.Serial {
 		if err := x.readWholeBody(); err != nil {
 			x.fail(statusOfUndelivered(err), err)

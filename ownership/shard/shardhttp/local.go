@@ -41,12 +41,7 @@ func (l local[S]) serveOrLocate(x *exchange) (shard.Route, error) {
 		if !limit.Stop() {
 			return fmt.Errorf("%w: %w", shard.ErrUnavailable, errMaxWait)
 		}
-		ctx, w.stream = newStream(ctx, x.w)
-		defer w.stream.close()
-		if asksForEvents(x.r) {
-			w.stream.begin(true)
-		}
-		return l.serve.run(ctx, x, w, state)
+		return l.run(ctx, x, w, state)
 	})
 	// The function may have called another shard, so the type of its error says nothing about this request.
 	if !x.ran {
@@ -63,6 +58,24 @@ func (l local[S]) serveOrLocate(x *exchange) (shard.Route, error) {
 		sendNoEvents(x.w)
 	}
 	return shard.Route{}, nil
+}
+
+// run calls the function, and keeps its client from holding up a move. ctx is that of Do.
+func (l local[S]) run(ctx context.Context, x *exchange, w *statusWriter, state S) error {
+	if x.r.Body != nil && x.r.Body != http.NoBody {
+		x.r.Body = countedBody{x.r.Body, &w.transfers}
+	}
+	defer after(ctx, func(running context.Context) {
+		if x.r.Context().Err() == nil { // The member has cancelled the request.
+			w.transfers.failWhenBlocked(running, x.w)
+		}
+	})()
+	ctx, w.stream = newStream(ctx, x.w)
+	defer w.stream.close()
+	if asksForEvents(x.r) {
+		w.stream.begin(true)
+	}
+	return l.serve.run(ctx, x, w, state)
 }
 
 // routeOf returns the result of serveOrLocate for a request that the member did not run.
@@ -99,8 +112,9 @@ func (x *exchange) finish(written int, err error) {
 // statusWriter records the status of a response that has begun, and recognizes a stream.
 type statusWriter struct {
 	http.ResponseWriter
-	status int
-	stream *stream
+	status    int
+	stream    *stream
+	transfers transfers
 }
 
 func (w *statusWriter) begin(status int) {
@@ -122,6 +136,8 @@ func (w *statusWriter) WriteHeader(status int) {
 
 func (w *statusWriter) Write(p []byte) (int, error) {
 	w.begin(http.StatusOK)
+	w.transfers.begin()
+	defer w.transfers.end()
 	return w.ResponseWriter.Write(p)
 }
 
@@ -132,6 +148,8 @@ func (w *statusWriter) FlushError() error {
 	if w.Header().Get("Content-Length") == "" {
 		w.stream.begin(false)
 	}
+	w.transfers.begin()
+	defer w.transfers.end()
 	return http.NewResponseController(w.ResponseWriter).Flush()
 }
 

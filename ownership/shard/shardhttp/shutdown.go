@@ -8,15 +8,16 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/retry"
-	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/internal/shardset"
 )
 
 // A server's Shutdown waits for the requests that it forwards to other owners, and no move ends those. So during Shutdown:
 //
-//  1. A forwarded response without a length ends once it has waited for its owner for flushedGrace in all. The time that a slow
-//     client takes does not count.
-//  2. Any other forward ends when the member stops waiting for shards, shortly before the deadline of its Drain.
+//  1. Forwarded server-sent events end after flushedGrace. Any other response without a length may be finite, so only the time
+//     counts in which it waits for its owner.
+//  2. All other requests end shortly before the deadline of the member's Drain.
 
 var errShutdown = errors.New("this server is shutting down")
 
@@ -40,30 +41,37 @@ func (s *shutdowns) of(r *http.Request) context.Context {
 	return register.(func() context.Context)()
 }
 
-// endForShutdown applies the rules until ctx ends.
-func (f *forward) endForShutdown(ctx context.Context, cancel context.CancelCauseFunc) {
+// endStream applies rule 1 until ctx ends.
+func (f *forward) endStream(ctx context.Context, cancel context.CancelCauseFunc) {
 	for waited := time.Duration(0); waited < flushedGrace; {
 		if retry.Sleep(ctx, watchInterval) != nil {
 			return
 		}
-		if f.unsized.Load() && f.silence.isWaiting() {
+		if f.events.Load() || f.unsized.Load() && f.silence.isWaiting() {
 			waited += watchInterval
 		}
-		if f.isOutOfTime(ctx) {
-			break
-		}
 	}
-	cancel(errShutdown)
+	f.x.interrupt(ctx, cancel)
 }
 
-// isOutOfTime asks for a route that never comes. A receiver that will refuse the request gets the time for that, because the
-// client may then repeat the request.
-func (f *forward) isOutOfTime(ctx context.Context) bool {
-	brief, cancel := context.WithTimeout(ctx, time.Millisecond)
-	defer cancel()
-	_, err := f.routes.Await(brief, f.x.shard, math.MaxInt64)
-	if brief.Err() != nil || errors.Is(err, ownership.ErrClosed) {
-		return false
+// endAtDeadline applies rule 2 until ctx ends. It starts to count when the member stops waiting for shards. A receiver then still
+// gets the time to refuse the request, so that the client can repeat it.
+func (h *handler) endAtDeadline(ctx context.Context, x *exchange, cancel context.CancelCauseFunc) {
+	for late := time.Duration(0); late < answerGrace; {
+		if retry.Sleep(ctx, watchInterval) != nil {
+			return
+		}
+		if _, err := h.routes.Await(ctxutil.Cancelled, x.shard, math.MaxInt64); errors.Is(err, shardset.ErrShuttingDown) {
+			late += watchInterval
+		}
 	}
-	return retry.Sleep(ctx, answerGrace) == nil
+	x.interrupt(ctx, cancel)
+}
+
+// interrupt cancels a request, and then stops waiting for its client.
+func (x *exchange) interrupt(ctx context.Context, cancel context.CancelCauseFunc) {
+	cancel(errShutdown)
+	if retry.Sleep(ctx, closeGrace) == nil {
+		failIO(x.w)
+	}
 }

@@ -49,7 +49,7 @@ func sendNoEvents(w http.ResponseWriter) {
 type stream struct {
 	request  context.Context // from Do
 	cancel   context.CancelCauseFunc
-	response *http.ResponseController
+	response http.ResponseWriter
 
 	once     sync.Once
 	events   bool
@@ -61,7 +61,7 @@ type stream struct {
 // newStream returns the context for the user's function. Call close when that function has returned.
 func newStream(request context.Context, w http.ResponseWriter) (context.Context, *stream) {
 	ctx, cancel := context.WithCancelCause(request)
-	return ctx, &stream{request: request, cancel: cancel, response: http.NewResponseController(w)}
+	return ctx, &stream{request: request, cancel: cancel, response: w}
 }
 
 // begin records that the response is a stream.
@@ -78,19 +78,15 @@ func (s *stream) begin(events bool) {
 
 func (s *stream) failIO() {
 	if !s.hijacked.Load() {
-		_ = s.response.SetWriteDeadline(time.Now()) // Middleware can hide the deadlines.
-		_ = s.response.SetReadDeadline(time.Now())
+		failIO(s.response)
 	}
 }
 
 // watch applies rules 1 and 2.
 func (s *stream) watch(grace time.Duration, force func()) (stop func()) {
 	moving, unlink := shard.UntilMove(context.WithoutCancel(s.request))
-	open, closed := context.WithCancel(context.Background())
-	var watcher sync.WaitGroup
-	watcher.Go(func() {
-		<-moving.Done()
-		if open.Err() != nil || retry.Sleep(open, grace) != nil {
+	stopWatcher := after(moving, func(open context.Context) {
+		if retry.Sleep(open, grace) != nil {
 			return
 		}
 		s.ended.Store(true)
@@ -100,9 +96,8 @@ func (s *stream) watch(grace time.Duration, force func()) (stop func()) {
 		}
 	})
 	return func() {
-		closed()
+		stopWatcher()
 		unlink()
-		watcher.Wait()
 	}
 }
 

@@ -214,3 +214,47 @@ func TestWaitingRequestsDoNotHoldUpAShutdown(t *testing.T) {
 		}
 	}
 }
+
+// logged is the ResponseWriter of a middleware without Unwrap.
+type logged struct {
+	http.ResponseWriter
+	http.Flusher
+}
+
+func TestStalledClientsDoNotHoldUpAShutdown(t *testing.T) {
+	const get = "GET /key HTTP/1.1\r\nHost: any\r\n\r\n"
+	for name, c := range map[string]struct {
+		request string
+		serve   func(http.ResponseWriter, *http.Request, string) error
+	}{
+		"upload": {"POST /key HTTP/1.1\r\nHost: any\r\nContent-Length: 10\r\n\r\nhalf", echo},
+		"download": {get, func(w http.ResponseWriter, _ *http.Request, _ string) error {
+			_, _ = w.Write(make([]byte, 1<<14))
+			time.Sleep(500 * time.Millisecond)
+			_, err := w.Write(make([]byte, 1<<20))
+			return err
+		}},
+		"events": {get, func(w http.ResponseWriter, r *http.Request, _ string) error { return streamKinds["events"].serve(w, r) }},
+	} {
+		for _, host := range []string{"owner", "other"} {
+			t.Run(name+" through "+host, func(t *testing.T) {
+				simulate(t, func(w *world) {
+					w.serve = c.serve
+					n := map[string]*node{"owner": w.join("owner"), "other": w.join("other")}[host]
+					n.server = w.listen(host, http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+						n.handler.ServeHTTP(&logged{rw, rw.(http.Flusher)}, r)
+					}))
+					conn, err := w.dial(w.Context(), "tcp", host+":80")
+					testutil.Must(w, err)
+					defer conn.Close()
+					fmt.Fprint(conn, c.request)
+					// The client reads the start. ReverseProxy's first flush would otherwise wait for a mutex, which stops virtual time.
+					testutil.Must(w, conn.SetReadDeadline(time.Now().Add(200*time.Millisecond)))
+					_, _ = io.Copy(io.Discard, conn)
+					time.Sleep(time.Second)
+					w.shutDown(n)
+				})
+			})
+		}
+	}
+}
