@@ -22,6 +22,9 @@ var ErrMoved = errors.New("the shard is moving to another member")
 // ErrShuttingDown is matched by the error of a wait for a shard shortly before the deadline of a drain.
 var ErrShuttingDown = errors.New("this member is shutting down")
 
+// ForwardedKey marks the context of a request that another process has routed to this one.
+type ForwardedKey struct{}
+
 // ErrNoSet is matched by the error of Observe for a set that does not exist.
 var ErrNoSet = errors.New("the shard set does not exist")
 

@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 
 // Drain gives up this member's shards. The member gets no more, but it can still route requests until Close. Drain
 // returns nil when all work and all calls of Do have returned and the shards are released. If the member has an Address,
-// Drain then waits about a second, within ctx, for the other processes to refresh their routes.
+// Drain then waits about a second, within ctx, for the other processes to refresh their routes. It waits up to a third of
+// Timing.TTL longer while their shardhttp handlers still forward requests to it.
 //
 // Drain first lets the other members get ready, within Config.MaxMoves. It stops all remaining shards at once after an eighth of the
 // time until the deadline of ctx, or when twice Timing.Drain is left if that is later. Without a deadline, it does so after Timing.Drain.
@@ -35,12 +35,34 @@ func (m *Member) Drain(ctx context.Context) error {
 	err := m.awaitHandover(ctx)
 	m.closing.shutdown.handedOver(m.timing.TTL / 5)
 	if m.routable && m.tenures.everOpened() && m.closing.Err() == nil {
-		_ = retry.Sleep(ctx, m.membership.RouteDelay())
+		m.awaitFreshRoutes(ctx)
 	}
 	if err != nil {
 		return fmt.Errorf("draining shard set %s: %w", m.name, err)
 	}
 	return nil
+}
+
+// awaitFreshRoutes waits until no request has been misrouted for RouteDelay. A request that arrives while the server closes its
+// connections has an unknown outcome, and slow reads or claims delay a process's routes. The extension is limited, because a process
+// that cannot reach the backend never gets new routes.
+func (m *Member) awaitFreshRoutes(ctx context.Context) {
+	delay := m.membership.RouteDelay()
+	extension := m.timing.TTL / 3
+	if deadline, ok := ctx.Deadline(); ok {
+		extension = min(extension, max(0, time.Until(deadline)-delay)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, delay+extension)
+	defer cancel()
+	for {
+		select {
+		case <-m.misrouted:
+		case <-time.After(delay):
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // awaitHandover waits until the backend has finished, and all work has returned or stalled. It gives up if no work returns

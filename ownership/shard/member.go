@@ -7,6 +7,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/internal/supervise"
+	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -22,6 +23,7 @@ type Member struct {
 	timing     ownership.Timing
 	health     *supervise.Supervisor
 	tenures    requestTable[*ownership.Tenure]
+	misrouted  wake.Signal // Another process has forwarded a request that this member cannot run.
 }
 
 // Join joins a set, and creates it if it does not exist. Shards are assigned in the background, so work may start before
@@ -47,7 +49,7 @@ func Join(ctx context.Context, backend Backend, cfg Config, work Work) (*Member,
 
 func newMember(ctx context.Context, backend Backend) *Member {
 	hooks, timing := backend.Settings()
-	return &Member{values: context.WithoutCancel(ctx), hooks: hooks, timing: timing, health: supervise.New(supervise.Shards, timing)}
+	return &Member{values: context.WithoutCancel(ctx), hooks: hooks, timing: timing, health: supervise.New(supervise.Shards, timing), misrouted: wake.NewSignal()}
 }
 
 func (m *Member) join(ctx context.Context, backend Backend, cfg Config) (err error) {
@@ -103,13 +105,17 @@ func (m *Member) Do(ctx context.Context, shard int, f func(ctx context.Context, 
 	if s := m.tenures.enter(shard); s != nil {
 		return s.run(ctx, nil, f)
 	}
-	return &NotOwnerError{Set: m.name, Shard: shard, Route: m.otherOwner(shard)}
+	return &NotOwnerError{Set: m.name, Shard: shard, Route: m.otherOwner(ctx, shard)}
 }
 
 var errNilRequest = ownership.Invalid("f", "nil", "must be a function", "pass the request to run")
 
-// otherOwner returns the cached route, unless it is this member's or older than this member's last tenure.
-func (m *Member) otherOwner(shard int) Route {
+// otherOwner returns the cached route, unless it is this member's or older than this member's last tenure. ctx is that of a
+// request that this member cannot run.
+func (m *Member) otherOwner(ctx context.Context, shard int) Route {
+	if ctx.Value(shardset.ForwardedKey{}) != nil {
+		m.misrouted.Notify()
+	}
 	route, _ := m.Lookup(shard)
 	if route.Owner == m.Owner() || route.Token < m.tenures.lastToken(shard) {
 		return Route{}

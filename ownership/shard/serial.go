@@ -59,7 +59,7 @@ func (m *Stateful[S]) awaitTurn(ctx context.Context, shard int, key string, turn
 		changed, open := m.states.nextChange(shard)
 		if !open { // A subscription makes the view poll sooner, so the calls of an open shard make none.
 			routes = m.view.NextChange()
-			if route := m.otherOwner(shard); route.Token.Valid() {
+			if route := m.otherOwner(ctx, shard); route.Token.Valid() {
 				return &NotOwnerError{Set: m.name, Shard: shard, Route: route}
 			}
 		}

@@ -203,7 +203,7 @@ func (m *Stateful[S]) await(ctx context.Context, shard int) (*openShard[loaded[S
 		if s := m.states.enter(shard); s != nil {
 			return s, nil
 		}
-		if route := m.otherOwner(shard); route.Token.Valid() {
+		if route := m.otherOwner(ctx, shard); route.Token.Valid() {
 			return nil, &NotOwnerError{Set: m.name, Shard: shard, Route: route}
 		}
 		if opened != nil {

@@ -1,6 +1,7 @@
 package shardhttp
 
 import (
+	"context"
 	"crypto/rand"
 	"fmt"
 	"io"
@@ -8,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/shardset"
 )
 
 // The protocol between a sender and a receiver:
@@ -45,6 +48,7 @@ func takeNonce(r *http.Request) string {
 
 // receive runs or refuses a forwarded request.
 func (h *handler) receive(x *exchange, nonce string) {
+	x.r = x.r.WithContext(context.WithValue(x.r.Context(), shardset.ForwardedKey{}, true))
 	x.deadline = time.Now().Add(receiverWait)
 	x.senderDeadline = time.Now().Add(min(waitLeft(nonce), h.cfg.MaxWait))
 	_, _ = h.serveOrLocate(x) // The sender finds the owner itself.
