@@ -18,7 +18,7 @@ var (
 var (
 	cannotMarshal = regexp.MustCompile(`^can ?not marshal .+ into `)
 	badValue      = regexp.MustCompile(`^can ?not marshal (string to |\[\]byte \d+ bytes|<nil> |tuple into slice|string into (date|smallint|tinyint))`)
-	// ScyllaDB's fork has its own messages from v1.14.5.
+	// ScyllaDB's fork has gocql's messages in v1.14.4, and these in v1.15.3 and later.
 	forkWrongType = regexp.MustCompile(`^(marshal error: )?failed to marshal \w+: (unsupported|timeuuid) value type `)
 )
 

@@ -2,13 +2,13 @@ package partition
 
 import (
 	"context"
-	"errors"
 	"reflect"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -21,8 +21,6 @@ const (
 	// returning, so a member that cannot reach its database would otherwise keep its partitions.
 	outageAfter = 7 * time.Second
 )
-
-var errNoResponse = errors.New("the database does not respond")
 
 // monitor publishes the status until ctx ends, and a last time when stop is called. Only that last one shows the progress of a
 // running partition. Correctness does not depend on the status, so monitor runs in the background and leaves failures to its
@@ -83,9 +81,9 @@ func (l *Loop) checkHealth(progress time.Time) {
 	if !outage {
 		return
 	}
-	l.Retrying(latest(s.since, progress, s.unanswered), errNoResponse)
+	l.Retrying(latest(s.since, progress, s.unanswered), supervise.ErrNoResponse)
 	if !s.hasOutage() {
-		l.Report(l.event(ownership.TroubleOutage, errNoResponse))
+		l.Report(l.event(ownership.TroubleOutage, supervise.ErrNoResponse))
 	}
 }
 

@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"cmp"
 	"fmt"
 	"path"
 	"strconv"
@@ -11,9 +10,6 @@ import (
 	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/ownership"
 )
-
-// longCall is how long a call for one record may run before it is reported.
-const longCall = time.Minute
 
 // Report calls OnTrouble. If the event stops the partition, the next success calls OnRecovery.
 func (l *Loop) Report(e ownership.TroubleEvent) {
@@ -58,7 +54,7 @@ func (l *Loop) reportFailure(f supervise.Failure, found failure) {
 // reportLongCall names the record of a call that may hang, before the watchdog ends the tenure. current is as in Target.Activity.
 func (l *Loop) reportLongCall(current *int64) {
 	s := l.snapshot()
-	limit := min(longCall, cmp.Or(l.Timing.Stall*3/4, longCall))
+	limit := supervise.LongCall(l.Timing)
 	if current == nil || s.step != working || time.Since(s.since) < limit || time.Since(s.reported) < limit/3 {
 		return
 	}

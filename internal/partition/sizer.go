@@ -20,9 +20,9 @@ const factor = 8
 //  2. After a batch has failed, an eighth of it, until its records have passed or one has failed alone.
 //  3. A size that follows Target, and that grows by at most eight times after a restart.
 //  4. The Ceiling, after a batch has failed as a whole.
-//  5. For eight batches after a passing error, half of the size before it, so that the next one wastes less work.
+//  5. For eight batches after a transient error, half of the size before it, so that the next one wastes less work.
 //
-// A passing error says nothing about the size or the records. So Commit first repeats the batch, without rules 2 and 4.
+// A transient error says nothing about the size or the records. So Commit first repeats the batch, without rules 2 and 4.
 //
 // The zero value is ready to use. A Sizer is for one goroutine.
 type Sizer struct {
@@ -157,7 +157,7 @@ func (s *Sizer) Commit(pending int, try func(n int) Attempt) Attempt {
 	for repeats := 0; ; {
 		tried := time.Now()
 		a := try(s.Next(pending))
-		if s.mayPass(a) && repeats < maxRepeats && time.Since(began) < repeatTime {
+		if s.isTransient(a) && repeats < maxRepeats && time.Since(began) < repeatTime {
 			if overhead := time.Since(tried) - a.Took + s.fixed; a.Took > 4*overhead { // Otherwise more commits cost more than they save.
 				s.Interrupted(a.Records)
 			}
@@ -183,8 +183,8 @@ func (s *Sizer) Commit(pending int, try func(n int) Attempt) Attempt {
 	}
 }
 
-// mayPass reports whether a batch has failed, and may succeed unchanged. The caller retries a single record with backoff.
-func (s *Sizer) mayPass(a Attempt) bool {
+// isTransient reports whether a batch has failed, and may succeed unchanged. The caller retries a single record with backoff.
+func (s *Sizer) isTransient(a Attempt) bool {
 	if a.Err == nil || !a.Divisible || a.Records <= 1 {
 		return false
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/quarantine"
 	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/supervise"
 )
 
 // slowAfter is how long a call may run before the status says since when. An operator's request then interrupts it.
@@ -208,7 +209,7 @@ func (l *Loop) sharedStatus(s state, current *int64) (status sinkctl.Status, rec
 		status.State = sinkctl.Stalled
 	case s.hasOutage():
 		status.State = sinkctl.Failing
-		status.Cause = errNoResponse.Error()
+		status.Cause = supervise.ErrNoResponse.Error()
 	case s.change != nil:
 		status.State = sinkctl.Blocked
 	case s.failure != nil:

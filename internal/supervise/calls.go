@@ -4,13 +4,15 @@ import (
 	"cmp"
 	"errors"
 	"time"
+
+	"github.com/tenure-go/tenure/ownership"
 )
 
-// A shard whose calls hang still runs, so it would count as a success. These rules turn such calls into failures:
+// A call that hangs returns no error, so its shard would count as healthy. These rules turn such calls into failures:
 //
 //  1. A shard fails while its calls go unanswered for too long: those to its storage for 7 s, and its requests for Timing.Stall.
-//  2. If no such call of the member is answered for that long, all its shards fail. Otherwise those without calls would hide
-//     that the member is sick.
+//  2. If no such call of the member is answered for that long, all its shards fail. Otherwise its idle shards would count
+//     as proof that the member is healthy.
 //  3. The member's question then names the kind of call. Another member answers it only when such a call has succeeded. Without
 //     calls, it replies that it is idle, because it may share the outage.
 
@@ -26,8 +28,16 @@ const (
 	callKinds
 )
 
+// ErrNoResponse is the failure of a shard or partition whose calls to its storage hang.
+var ErrNoResponse = errors.New("the database does not respond")
+
+// LongCall is how long a call of the user's code may run before it is reported. The report precedes the end of Timing.Stall.
+func LongCall(timing ownership.Timing) time.Duration {
+	return min(time.Minute, cmp.Or(timing.Stall*3/4, time.Minute))
+}
+
 var hangErrors = [callKinds]error{
-	StorageCall: errors.New("the database does not respond"),
+	StorageCall: ErrNoResponse,
 	Request:     errors.New("requests on this member hang or time out for longer than Timing.Stall; if one is a stream, run it under shard.UntilMove"),
 }
 

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Every calls f after first, and then at each interval. It needs no goroutine in between. stop waits for a running call, and may
+// Every calls f from a timer: after the delay first, and then at each interval. stop waits for a running call, and may
 // be called more than once.
 func Every(first, interval time.Duration, f func()) (stop func()) {
 	var mu sync.Mutex

@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,9 +86,6 @@ type request struct {
 
 type requestKey struct{}
 
-// longRequest is how long a request may run before it is reported, as for a Worker's Handle.
-const longRequest = time.Minute
-
 // supervise runs a request, and tells the supervisor and the hooks if it hangs.
 func (s *requestScope) supervise(ctx context.Context, key *string, f func(context.Context) error) error {
 	ctx, stop := ctxutil.CancelWith(ctx, s.tenure.CommitContext())
@@ -98,7 +94,7 @@ func (s *requestScope) supervise(ctx context.Context, key *string, f func(contex
 	defer stop()
 	m := s.member
 	r := &request{scope: s, key: key, began: time.Now()}
-	defer wake.Every(m.warnAfter(), time.Second, r.check)()
+	defer wake.Every(supervise.LongCall(m.timing), time.Second, r.check)()
 
 	err := f(m.watchStorage(context.WithValue(ctx, requestKey{}, r), s.shard))
 	switch {
@@ -109,10 +105,6 @@ func (s *requestScope) supervise(ctx context.Context, key *string, f func(contex
 		m.health.Unanswered(s.shard, supervise.Request, r.began)
 	}
 	return err
-}
-
-func (m *Member) warnAfter() time.Duration {
-	return min(longRequest, cmp.Or(m.timing.Stall*3/4, longRequest))
 }
 
 // check is called each second once the request has run for long.
@@ -128,7 +120,7 @@ func (r *request) check() {
 	if time.Now().Before(r.warnAt) {
 		return
 	}
-	r.warnAt = time.Now().Add(m.warnAfter())
+	r.warnAt = time.Now().Add(supervise.LongCall(m.timing))
 	err := errors.New("a request has not returned; give its calls a timeout or, if it is a stream, run it under shard.UntilMove")
 	if r.key != nil {
 		err = fmt.Errorf("the request for key %.80q has not returned, and blocks that key; give its calls a timeout", *r.key)

@@ -146,7 +146,8 @@ func (m *Stateful[S]) unload(shard int, t *ownership.Tenure, state S) {
 }
 
 // Do calls f with the state of a shard that this member owns, and returns f's error. Calls for one shard run concurrently.
-// A move waits for f, for up to Timing.Drain. The context of f ends with ctx, or when the tenure can no longer commit.
+// A move waits for f, for up to Timing.Drain. With Lifecycle.Unload, it cancels f after two thirds of that, to leave time for the flush.
+// The context of f also ends with ctx, or when the tenure can no longer commit.
 // A stream must end sooner, so run it under [UntilMove]. Any other f counts as a failure of the shard once it has run for Timing.Stall, if that is set.
 //
 // While the shard is loading, failing, moving or unowned, Do waits. Without calling f, it returns a *[NotOwnerError] once

@@ -133,7 +133,7 @@ func (b *balancer) decide(s *snapshot) (r round) {
 	var outgoing, incoming []plan.Move
 	for _, move := range due {
 		switch {
-		case s.isForBalance(move) && b.loads.rests(move.Shard):
+		case s.isForBalance(move) && b.loads.inCooldown(move.Shard):
 		case move.From == self:
 			outgoing = append(outgoing, move)
 		case move.To != self || b.record.Draining:

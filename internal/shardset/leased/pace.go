@@ -37,7 +37,7 @@ func (l loads) observe(s *snapshot) {
 		case known.ended.IsZero() && !s.loading[shard]:
 			known.ended = now
 			l[shard] = known
-		case !known.ended.IsZero() && !l.rests(shard):
+		case !known.ended.IsZero() && !l.inCooldown(shard):
 			delete(l, shard)
 		}
 	}
@@ -53,8 +53,8 @@ func (l loads) isLoading(shard int) bool {
 	return found && known.ended.IsZero() && time.Since(known.began) < maxLoadTime
 }
 
-// rests applies rule 2.
-func (l loads) rests(shard int) bool {
+// inCooldown applies rule 2.
+func (l loads) inCooldown(shard int) bool {
 	known := l[shard]
 	if known.ended.IsZero() {
 		return l.isLoading(shard)
@@ -75,7 +75,8 @@ func (b *balancer) hasRoom(s *snapshot, move plan.Move, moving int) bool {
 	return moving < b.maxMoves || s.isRefused(move)
 }
 
-// want returns the shards to ask for. It keeps those that it has asked for, because their work may be stopping. The caller holds mu.
+// want returns the shards to ask for. It withdraws no request for the sake of maxMoves, because the owner may already be
+// stopping that shard. The caller holds mu.
 func (b *balancer) want(s *snapshot, self int, incoming []plan.Move, claims []int) (wanted []int) {
 	asked := func(shard int) bool {
 		_, found := slices.BinarySearch(b.record.Wants, shard)

@@ -121,7 +121,7 @@ func (s *stream) isCutOff() bool { return s.ended.Load() && !s.events && !s.hija
 
 // explains reports whether the function's error only says that its stream was ended.
 func (s *stream) explains(err error) bool {
-	if !s.ended.Load() || writeguard.NeedsReload(err) {
+	if !s.ended.Load() || errors.Is(err, shard.ErrReload) || writeguard.NeedsReload(err) {
 		return false
 	}
 	for _, ended := range []error{errStreamEnded, context.Canceled, os.ErrDeadlineExceeded, net.ErrClosed} {
