@@ -115,7 +115,7 @@ func (p *Partition) readChangelog(ctx context.Context, expected state.Content) e
 	progress := restoreProgress{p: p, began: time.Now()}
 	log := state.Changelog{
 		TopicID:  p.layout.changelog,
-		Reader:   p.w.changelog,
+		Read:     p.w.changelog.Read,
 		Commit:   func(barrier *kgo.Record) error { return p.commitBarrier(ctx, barrier) },
 		Progress: progress.advance,
 	}

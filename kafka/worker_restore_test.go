@@ -277,3 +277,28 @@ func TestPartitionThatWasAddedDuringAStopIsReadFromItsStart(t *testing.T) {
 		w.wantOutput(builtOutput + "c=1")
 	})
 }
+
+// Each partition has peaked while the others were small.
+func TestStatesThatWereSweptInTurnRestart(t *testing.T) {
+	withState(t, 4, func(t *testing.T, w *world) {
+		large := "b=" + strings.Repeat("x", 1000)
+		a := w.startHandler("a", concatenate, stateful, limitState(2200), func(c *WorkerConfig) { c.MaxBatch = 1 })
+		var output string
+		for partition := range int32(4) {
+			w.send("work", partition, "a=1 "+large+" b=- c=1 d=1")
+			output += "a=1 " + large + " b= c=1 d=1 "
+			w.wantOutput(output)
+		}
+		a.stop()
+		w.onChangelogFetch(func(*kmsg.FetchRequestTopicPartition) {})
+		b := w.startHandler("b", concatenate, stateful, limitState(2200))
+		for partition := range int32(4) {
+			w.send("work", partition, "a=2")
+			output += "a=12 "
+			w.wantOutput(output)
+		}
+		if b.node.heard("MaxStateBytes") > 0 {
+			t.Error("a restore has exceeded the limit")
+		}
+	})
+}

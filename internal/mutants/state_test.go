@@ -2,6 +2,7 @@ package mutants
 
 const (
 	stateRestore  = "kafka/internal/state/restore.go"
+	stateReplay   = "kafka/internal/state/replay.go"
 	stateStore    = "kafka/internal/state/store.go"
 	workerRestore = "kafka/worker_restore.go"
 	alignedCommit = "kafka/worker_aligned_commit.go"
@@ -15,7 +16,9 @@ var stateMutants = []mutant{
 	{"a restore begins before its offset is stable", "kafka/internal/txnclient/offsets.go", []string{", RequireStable: stable", ""}, "TestRestoreIncludesALateChange", ""},
 	{"a takeover leaves the transaction of a joined topic open", "kafka/worker_takeover.go", []string{"p.inputs[1:]", "p.inputs[:0]"}, "TestTakeoverAbortsTheTransactions", ""},
 	{"a restore that has missed a tombstone is not repeated", stateRestore, []string{"s.current || repeated", "true || repeated"}, "TestRestoreThatMisses", ""},
-	{"a restore ignores tombstones", stateRestore, []string{"newWrite(r.Key, r.Value)", "newWrite(r.Key, append([]byte{}, r.Value...))"}, "TestStateSurvivesARestart", ""},
+	{"a restore ignores tombstones", stateReplay, []string{"newWrite(r.Key, r.Value)", "newWrite(r.Key, append([]byte{}, r.Value...))"}, "TestStateSurvivesARestart", ""},
+	{"a replay has no limit", stateReplay, []string{"total > b.Max/2", "false"}, "TestStateThatFitsIsRestored", "kafka/internal/state"},
+	{"a replay forgets the keys that it has dropped", stateReplay, []string{"s.pass.deferred == 0", "true"}, "TestStateThatFitsIsRestored", "kafka/internal/state"},
 	{"a restore is a stall", "kafka/worker_partition.go", []string{"err, _ := receive(context.Background(), p, done)", "err := <-done"}, "TestLongRestore", ""},
 	{"a restart does not read an unknown commit", stateRestore, []string{"s.current && s.content == expected", "s.next > 0"}, "TestUnknownCommitIsRead", ""},
 	{"a restart keeps the state of a recreated changelog", stateRestore, []string{"s.topicID != log.TopicID", "false"}, "TestChangelogThatIsRecreated", ""},

@@ -6,20 +6,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/kafka/internal/changelog"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
 // cursor relates a Store to its changelog.
 type cursor struct {
 	topicID  [16]byte
-	next     int64    // The Store has all changes before this offset.
-	current  bool     // It has matched its offsets, and no commit since then has had an unknown outcome.
-	mismatch *Content // The result of the last read, if it was not the expected one.
+	next     int64     // The Store has all changes before this offset.
+	pass     hashRange // The keys that next applies to. Earlier passes have restored the lower hashes.
+	current  bool      // It has matched its offsets, and no commit since then has had an unknown outcome.
+	mismatch *Content  // The result of the last read, if it was not the expected one.
 }
 
 // Changelog connects a restore to Kafka.
 type Changelog struct {
 	TopicID [16]byte
-	Reader  *changelog.Reader
+	// Read is that of a changelog.Reader.
+	Read func(ctx context.Context, at txnclient.TopicPartition, from, end int64, apply changelog.Apply) error
 	// Commit commits one record under the partition's tenure.
 	Commit func(*kgo.Record) error
 	// Progress is called before the first fetch, and after each one.
@@ -42,7 +45,7 @@ func (s *Store) Restore(ctx context.Context, log Changelog, expected Content) er
 	}
 	s.current = false
 	// Reserving the whole size first keeps a state that cannot fit from taking the memory of the other partitions.
-	if err := s.reserve(max(s.content.Bytes, expected.Bytes)); err != nil {
+	if err := s.reserve(max(s.reserved, expected.Bytes)); err != nil {
 		return err
 	}
 	end, err := changelog.Barrier(s.at, log.Commit)
@@ -62,32 +65,5 @@ func (s *Store) Restore(ctx context.Context, log Changelog, expected Content) er
 		// Compaction may have removed a tombstone after this read had passed its key. Another read does not see that key.
 		s.mismatch = new(s.content)
 		s.next = 0
-	}
-}
-
-func (s *Store) read(ctx context.Context, log Changelog, end int64, expected Content) error {
-	if s.next == 0 {
-		s.reset(min(expected.Keys, int(s.reserved/keyOverhead)))
-	}
-	log.Progress(s.next, end)
-	return log.Reader.Read(ctx, s.at, s.next, end, func(records []*kgo.Record, next int64) error {
-		s.replay(records)
-		s.next = next
-		if err := s.reserve(max(s.content.Bytes, expected.Bytes)); err != nil {
-			s.Clear()
-			return err
-		}
-		log.Progress(next, end)
-		return nil
-	})
-}
-
-func (s *Store) replay(records []*kgo.Record) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, r := range records {
-		w := newWrite(r.Key, r.Value)
-		s.content = s.after(s.content, w)
-		s.apply(w)
 	}
 }

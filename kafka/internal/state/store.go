@@ -29,8 +29,9 @@ var ErrFull = errors.New("the state exceeds WorkerConfig.MaxStateBytes")
 type Budget struct {
 	Max int64
 
-	mu   sync.Mutex
-	used int64
+	mu       sync.Mutex
+	used     int64
+	borrowed int64 // By replays, in addition.
 }
 
 func (b *Budget) resize(from, to int64) error {
@@ -49,6 +50,7 @@ type Store struct {
 	at       txnclient.TopicPartition // The changelog.
 	budget   *Budget
 	reserved int64
+	borrowed int64
 	content  Content // Of committed.
 	peakKeys int     // For which committed has room.
 	cursor
@@ -72,6 +74,7 @@ func (s *Store) Content() Content { return s.content }
 func (s *Store) Clear() {
 	s.reset(0)
 	s.cursor = cursor{}
+	s.borrow(0)
 	_ = s.reserve(0) // Shrinking cannot fail.
 }
 
