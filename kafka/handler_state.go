@@ -17,9 +17,10 @@ func (h *handler) attempt(ctx context.Context, r *kgo.Record) keyorder.Result {
 	if h.p.store == nil {
 		return h.call(ctx, r)
 	}
-	withState := &stateContext{ctx, State{state.Buffer{Store: h.p.store, Restricted: h.cfg.Concurrency > 1, Key: r.Key}}}
+	withState := &stateContext{ctx, State{p: h.p, buffer: state.Buffer{Store: h.p.store, Restricted: h.cfg.Concurrency > 1, Key: r.Key}}}
 	buffer := &withState.state.buffer
 	result := h.call(withState, r)
+	withState.state.ended.Store(true)
 	if err := buffer.Misuse(); err != nil {
 		return keyorder.Result{Err: blame.OnRecord(r, &RecordError{Record: r, Err: err}), Final: true}
 	}

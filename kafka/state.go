@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"sync/atomic"
 
 	"github.com/tenure-go/tenure/kafka/internal/state"
 	"github.com/tenure-go/tenure/ownership"
@@ -14,7 +15,7 @@ import (
 var ErrStateFull = state.ErrFull
 
 // State is the keys and values of one partition; see WorkerConfig.StateTopic. It is safe for concurrent use, until the call of
-// Handle or Work returns. Its methods copy their arguments and results. A nil key is the empty key.
+// Handle or Work returns. A later use is reported to OnTrouble, and stores nothing. Its methods copy their arguments and results. A nil key is the empty key.
 //
 // In Handle, the writes are committed with the record's output if the call returns no error, and are dropped otherwise. With
 // WorkerConfig.Concurrency above 1, a call may use only its record's key. Any other key blocks the partition.
@@ -23,7 +24,11 @@ var ErrStateFull = state.ErrFull
 // must return, and is called again with the committed state.
 //
 // The zero value is an empty State that is not stored, for unit tests.
-type State struct{ buffer state.Buffer }
+type State struct {
+	buffer state.Buffer
+	p      *Partition  // nil in the zero value
+	ended  atomic.Bool // The call has returned.
+}
 
 type stateKey struct{}
 
@@ -53,10 +58,16 @@ func StateOf(ctx context.Context) *State {
 var errNilState = fmt.Errorf("%w: %w", ErrRetry,
 	ownership.Invalid("kafka.State", "nil", "must come from StateOf with the context of Handle or Work", "set WorkerConfig.StateTopic, or use new(kafka.State) in a test"))
 
-// open explains the panic of a nil pointer.
+var errLateUse = ownership.Invalid("kafka.State", "used after its call of Handle or Work has returned",
+	"must be used within that call, because a later Put is not stored and a later Get can be wrong", "call StateOf in each call, and wait there for your goroutines")
+
+// open explains the panic of a nil pointer, and reports a late use.
 func (s *State) open() *state.Buffer {
 	if s == nil {
 		panic(errNilState)
+	}
+	if s.ended.Load() {
+		s.p.w.report(ownership.TroubleEvent{Kind: ownership.TroubleWorkFailed, Resource: s.p.name(), Attempt: 1, Err: errLateUse})
 	}
 	return &s.buffer
 }

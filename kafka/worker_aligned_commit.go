@@ -128,17 +128,20 @@ func (p *Partition) committedPositions() (positions []kgo.EpochOffset) {
 	return positions
 }
 
-// positionsAfter returns the position of each input after a delivered record. merged is for Join.Committed.
+// positionsAfter returns the position of each input after a delivered record, or the committed ones for nil. merged is for Join.Committed.
 func (p *Partition) positionsAfter(through *kgo.Record) (positions []kgo.EpochOffset, merged int, _ error) {
-	in := p.inputOf(through)
-	after, err := in.positionAfter(in.stream.State().Cursor, through)
-	if err != nil {
-		return nil, 0, err
-	}
-	positions = []kgo.EpochOffset{after}
-	if p.join != nil {
-		positions = p.committedPositions()
-		merged = p.join.Advance(positions, in.index, after.Offset)
+	positions = p.committedPositions()
+	if through != nil {
+		in := p.inputOf(through)
+		after, err := in.positionAfter(in.stream.State().Cursor, through)
+		if err != nil {
+			return nil, 0, err
+		}
+		if p.join == nil {
+			positions[0] = after
+		} else {
+			merged = p.join.Advance(positions, in.index, after.Offset)
+		}
 	}
 	for i, in := range p.inputs {
 		read := in.stream.State()
@@ -157,7 +160,7 @@ func (p *Partition) inputOf(r *kgo.Record) *input {
 		if _, delivered := in.stream.State().InLastBatch(r); delivered {
 			return in
 		}
-		if r != nil && r.Topic == in.key.Topic {
+		if r.Topic == in.key.Topic {
 			found = in
 		}
 	}

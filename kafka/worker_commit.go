@@ -58,6 +58,8 @@ func (p *Partition) CommitOffset(ctx context.Context, next int64) (fence.Verdict
 // With WorkerConfig.CoPartitioned, it commits the records of all topics that Next returned before through. With WorkerConfig.StateTopic,
 // it also commits all writes to the [State] so far, so through must be the last record that has changed it.
 //
+// If through is nil, the offsets stay where they are. Use that for writes that no record has caused, such as a periodic clean-up.
+//
 // The calls of different partitions share transactions, unless WorkerConfig.ExternalOffsets is set. One call's refused
 // record does not fail another call.
 func (p *Partition) CommitWith(ctx context.Context, through *kgo.Record, records ...*kgo.Record) (fence.Verdict, error) {
@@ -67,6 +69,9 @@ func (p *Partition) CommitWith(ctx context.Context, through *kgo.Record, records
 	}
 	if p.w.cfg.aligned() {
 		return p.commitWork(ctx, through, records)
+	}
+	if through == nil {
+		return w.Write(ctx, records...)
 	}
 	at, err := p.offsetAfter(through)
 	if err != nil {

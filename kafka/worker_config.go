@@ -57,7 +57,7 @@ type WorkerConfig struct {
 	// one group, and NewWorker creates it if it is missing. Several Topics also need CoPartitioned. Default: no state.
 	StateTopic string
 	// MaxStateBytes limits the state of all partitions of this Worker; see [ErrStateFull]. It counts the keys, the values, and 100
-	// bytes for each key. Default 1 GiB.
+	// bytes for each key. Restores can use half as much again, plus 1 MiB for each partition. Default 1 GiB.
 	MaxStateBytes int64
 	// CoPartitioned gives partition N of all Topics one owner, one State and one commit. Their records are merged by timestamp. The
 	// topics must have the same number of partitions, and their producers the same partitioner. Default: each partition of each

@@ -111,7 +111,8 @@ func (t *groupTarget) Run(stop, writing context.Context) error {
 		}
 	}
 	if p.store != nil && p.w.cfg.Work != nil {
-		withState := &stateContext{stop, State{state.Buffer{Store: p.store}}}
+		withState := &stateContext{stop, State{p: p, buffer: state.Buffer{Store: p.store}}}
+		defer withState.state.ended.Store(true)
 		p.workState = &withState.state.buffer
 		stop = withState
 	}
