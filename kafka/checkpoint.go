@@ -36,7 +36,7 @@ func (w *Writer) WriteCheckpoint(ctx context.Context, checkpoint string, records
 // Each call commits a transaction and can fail like [Writer.Write], so call it once after the takeover, and never during a
 // WriteCheckpoint. It waits for all earlier transactions in the checkpoints topic, including that of another resource's crashed
 // owner. That wait counts as progress for Timing.Stall. Outages are retried while ctx and the tenure last.
-// See also [ErrCheckpointLost].
+// A checkpoint that was mirrored from another cluster is also reported to OnTrouble. See also [ErrCheckpointLost].
 func (w *Writer) Checkpoint(ctx context.Context) (string, error) { return w.txn.Checkpoint(ctx) }
 
 // checkpointsTopic has the queue mode's small segments, because a process reads all of it for its first checkpoint.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/internal/writeguard/guardtest"
+	"github.com/tenure-go/tenure/kafka/internal/changelog"
 	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -386,4 +387,24 @@ func checkOwnName(ctx context.Context, w *Writer) error {
 		return fmt.Errorf("the checkpoint of %s is %q", w.Stamp().Resource, got)
 	}
 	return err
+}
+
+func TestCheckpointFromAnotherClusterIsReported(t *testing.T) {
+	withState(t, 1, func(t *testing.T, w *world) {
+		a := w.checkpointOwner("a")
+		a.store("7")
+		a.want("7")
+		stored := w.committedRecords(checkpointsOfG)[0]
+		if string(stored.Value) != "1:7" || changelog.OriginOf(stored).Cluster == "" {
+			t.Fatalf("the record must have format 1, and name its cluster: %+v", stored)
+		}
+		changelog.Origin{Cluster: "east"}.Set(stored)
+		testutil.Must(t, w.client().ProduceSync(w.ctx(), stored).FirstErr())
+		a.want("7")
+		a.store("8")
+		a.want("8")
+		if n := a.node.heard("comes from another cluster"); n != 1 {
+			t.Errorf("got %d warnings, want 1", n)
+		}
+	})
 }

@@ -61,8 +61,8 @@ type Config struct {
 
 	// Hooks receive events, including those of Fences and Workers. Default: warnings go to slog.Default().
 	Hooks ownership.Hooks
-	// TokenFloor makes every new token exceed it. Set it after restoring the cluster from a snapshot. At most
-	// [MaxTokenFloor].
+	// TokenFloor makes every new token exceed it. Set it after restoring the cluster from a snapshot, or after a return from
+	// another cluster. At most [MaxTokenFloor].
 	TokenFloor ownership.Token
 
 	// SessionFile is the path of a local file that makes failover quick when the process crashes and its host does not. The

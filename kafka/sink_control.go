@@ -33,6 +33,12 @@ func (c partitionControl) StartIsForeign() bool {
 	return c.p.startIsForeign
 }
 
+func (c partitionControl) Cluster() (id string, startIsMirrored bool) {
+	c.p.mu.Lock()
+	defer c.p.mu.Unlock()
+	return c.p.stream.Topic().Cluster, c.p.mirrored != ""
+}
+
 func (c partitionControl) StartedPartitions(ctx context.Context) (count int, _ error) {
 	offsets, err := c.p.w.fetcher.AllOffsets(ctx)
 	if err != nil {

@@ -172,7 +172,7 @@ type alignedCommit struct {
 	positions       []kgo.EpochOffset
 	summary         state.Summary
 	output, changes []*kgo.Record
-	// decided is the input whose note has the decision on an operator's request, or nil. Only its offset can move backwards.
+	// decided is the input whose note has the decision on an operator's request, or nil. Only then can offsets move backwards.
 	decided  *input
 	decision fetch.Note
 }
@@ -182,14 +182,14 @@ func (p *Partition) commitInputs(ctx context.Context, c alignedCommit) (fence.Ve
 	p.mu.Lock()
 	for i, in := range p.inputs {
 		note := fetch.Note{Count: p.rejections, State: c.summary}
-		floor := in.committed
 		if in == c.decided {
 			note.Request = c.decision.Request
 			note.Outcome = c.decision.Outcome
-			floor = nil
 		}
-		offsets[i] = in.commitWithNote(c.positions[i], note)
-		offsets[i].Floor = floor
+		offsets[i] = in.localCommit(c.positions[i], note)
+		if c.decided == nil {
+			offsets[i].Floor = in.committed
+		}
 	}
 	p.mu.Unlock()
 	at := offsets[0]

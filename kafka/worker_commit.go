@@ -153,7 +153,16 @@ func (in *input) newCommit(at kgo.EpochOffset) txnclient.Commit {
 	return in.commitWithNote(at, fetch.Note{Count: in.p.rejections, State: in.summary})
 }
 
+// commitWithNote keeps the other cluster in a mirrored offset that blocks the partition, so that the block outlasts this commit.
 func (in *input) commitWithNote(at kgo.EpochOffset, note fetch.Note) txnclient.Commit {
+	commit := in.localCommit(at, note)
+	if in.hasMirroredState() {
+		commit.Metadata = note.AddTo(in.mirrored)
+	}
+	return commit
+}
+
+func (in *input) localCommit(at kgo.EpochOffset, note fetch.Note) txnclient.Commit {
 	metadata := note.AddTo(in.stream.Topic().OffsetMetadata())
 	return txnclient.Commit{TopicPartition: in.key, Offset: at.Offset, Epoch: at.Epoch, Metadata: metadata}
 }

@@ -17,12 +17,13 @@ type input struct {
 	key    txnclient.TopicPartition
 	stream *fetch.Stream // Its lock is taken after p.mu.
 
-	reportedExpiry atomic.Bool
+	reportedExpiry, reportedMove atomic.Bool
 
 	// Guarded by p.mu.
-	start          int64 // the committed offset when Work was called, or -1
-	startEpoch     int32 // the leader epoch of start, or -1
-	startIsForeign bool  // no worker committed start
+	start          int64  // the committed offset when Work was called, or -1
+	startEpoch     int32  // the leader epoch of start, or -1
+	startIsForeign bool   // no worker committed start
+	mirrored       string // the metadata of start, if a worker on another cluster committed it
 	startNote      fetch.Note
 	committed      *txnclient.Floor
 	summary        state.Summary // of the committed offset
@@ -48,3 +49,8 @@ func (p *Partition) addInput(topic string) *input {
 }
 
 func (in *input) name() string { return in.key.String() }
+
+// hasMirroredState reports whether the offset blocks the partition: a mirror keeps its summary, but rounds the offset down.
+func (in *input) hasMirroredState() bool {
+	return in.mirrored != "" && in.startNote.State.Version > 0 && in.p.store != nil
+}

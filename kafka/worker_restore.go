@@ -18,53 +18,90 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// stateBlock is a state that does not belong to the partition's offsets. Only an operator can decide to use it.
-type stateBlock struct {
-	kind string // Of a sinkctl.Change.
-	err  error
-}
-
-// restore reads the state, and compares it with the offsets that Begin has read.
-func (p *Partition) restore(ctx context.Context) (*stateBlock, error) {
+// restore reads the state, and compares it with the offsets that Begin has read. It returns the difference, or nil.
+func (p *Partition) restore(ctx context.Context) (*sinkctl.Change, error) {
 	summaries := p.summaries()
-	expected, agreed := state.Expected(summaries)
+	expected, _ := state.Expected(summaries)
 	if expected.Version > state.Version {
 		err := ownership.Invalid("the format of the state", expected.Version, fmt.Sprint("must be ", state.Version), "run the later release of Tenure that wrote it")
 		return nil, partition.Blocked("a later release has written the state", err)
 	}
-	err := p.readChangelog(ctx, expected.Content)
-	if err != nil {
+	if err := p.readChangelog(ctx, expected.Content); err != nil {
 		return nil, fmt.Errorf("restoring the state: %w", markBlock(err))
 	}
-	restored := p.summarize(p.store.Content())
-	if restored.Partitions, err = p.formerPartitions(ctx, expected); err != nil {
+	restored, err := p.describeRestore(ctx, expected)
+	if err != nil {
 		return nil, err
 	}
-	matches := agreed && restored.Content == expected.Content
-	if matches && slices.ContainsFunc(summaries, func(s state.Summary) bool { return s != restored }) { // The first start with these topics.
-		if _, err := p.commitInputs(ctx, alignedCommit{positions: p.committedPositions(), summary: restored}); err != nil {
+	change := restored.Diagnose()
+	summary := p.summarize(restored.Content)
+	summary.Partitions = restored.BuiltFor
+	// An added partition must store the former count, because an operator may accept partition 0 first.
+	added := int(p.ID()) >= restored.BuiltFor && expected.Version == 0 && restored.Keys == 0
+	if (change == nil || added) && slices.ContainsFunc(summaries, func(s state.Summary) bool { return s != summary }) {
+		if _, err := p.commitInputs(ctx, alignedCommit{positions: p.committedPositions(), summary: summary}); err != nil {
 			return nil, err
 		}
 	}
-	switch {
-	case restored.Partitions != p.layout.partitions:
-		cause := fmt.Sprintf("the topics had %d partitions and now have %d, so keys have moved away from their state", restored.Partitions, p.layout.partitions)
-		return p.block(sinkctl.Repartitioned, cause), nil
-	case matches:
-		return nil, nil
-	case !agreed || expected.Version == 0:
-		changed := p.inputs[max(0, slices.Index(summaries, state.Summary{}))]
-		cause := fmt.Sprintf("the changelog has %d keys, but the offset of %s is new, has expired, or was committed by another program", restored.Keys, changed.name())
-		return p.block(sinkctl.StateMismatch, cause), nil
+	if change == nil {
+		p.store.Adopt()
+		p.noteState(p.committedPositions(), true)
 	}
-	cause := fmt.Sprintf("the changelog has %v instead of %v, so it was replaced, has lost records or has another writer", restored.Content, expected.Content)
-	return p.block(sinkctl.StateMismatch, cause), nil
+	return change, nil
 }
 
-func (p *Partition) block(kind, cause string) *stateBlock {
-	accept := sinkctl.Command("accept", p.w.cfg.Group, p.name())
-	return &stateBlock{kind, fmt.Errorf("the state of %s in topic %s does not match its offsets: %s; see \"Blocked state\" in docs/state-reference.md, "+
-		"or continue with that state at offset %d: %s", p.name(), p.w.cfg.StateTopic, cause, p.Start(), accept)}
+func (p *Partition) describeRestore(ctx context.Context, expected state.Summary) (r state.Restored, err error) {
+	r = state.Restored{
+		Content:     p.store.Content(),
+		Changelog:   p.w.cfg.StateTopic,
+		ChangelogID: formatTopicID(p.layout.changelog),
+		Partitions:  p.layout.partitions,
+		Here:        p.origin(),
+		Origin:      p.store.Origin(),
+	}
+	for _, in := range p.inputs {
+		described, err := in.describe(ctx)
+		if err != nil {
+			return r, err
+		}
+		r.Inputs = append(r.Inputs, described)
+	}
+	r.BuiltFor, err = p.formerPartitions(ctx, expected)
+	return r, err
+}
+
+func (in *input) describe(ctx context.Context) (state.Input, error) {
+	d := state.Input{Name: in.name(), TopicID: formatTopicID(in.stream.Topic().ID), Last: in.p.loop.LastState(in.index), LastInLog: true}
+	in.p.mu.Lock()
+	d.Offset = in.start
+	d.Summary = in.summary
+	d.Mirrored = in.hasMirroredState()
+	in.p.mu.Unlock()
+	if d.Summary.Version > 0 || d.Last.TopicID != d.TopicID {
+		return d, nil
+	}
+	log, err := in.stream.Log(ctx)
+	d.LastInLog = log.Start <= d.Last.Next && d.Last.Next <= log.End
+	return d, err
+}
+
+func (p *Partition) origin() changelog.Origin {
+	return changelog.Origin{Cluster: p.stream.Topic().Cluster, Group: p.w.cfg.Group}
+}
+
+// noteState puts the offsets of the state into the status. settled is as in Loop.SetLastStates.
+func (p *Partition) noteState(positions []kgo.EpochOffset, settled bool) {
+	var states []sinkctl.LastState
+	for i, in := range p.inputs {
+		states = append(states, sinkctl.LastState{
+			TopicID:     formatTopicID(in.stream.Topic().ID),
+			Next:        positions[i].Offset,
+			Changelog:   p.w.cfg.StateTopic,
+			ChangelogID: formatTopicID(p.layout.changelog),
+			Checksum:    p.store.Content().Checksum,
+		})
+	}
+	p.loop.SetLastStates(states, settled)
 }
 
 // markBlock keeps a full state on its member, because a move could fill the next one.
@@ -135,6 +172,7 @@ func (p *Partition) readChangelog(ctx context.Context, expected state.Content) e
 
 // commitBarrier repeats the committed offset, because that lets the barriers of many partitions share a transaction.
 func (p *Partition) commitBarrier(ctx context.Context, barrier *kgo.Record) error {
+	p.origin().Set(barrier)
 	p.mu.Lock()
 	at := p.newCommit(p.committed.Position())
 	p.mu.Unlock()

@@ -1,6 +1,8 @@
 package kafka
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 func fetchesChangelog(r kmsg.Request) bool {
@@ -154,7 +157,10 @@ func TestStateThatDoesNotMatchBlocksUntilItIsAccepted(t *testing.T) {
 		"recreated changelog": {func(w *world) { w.deleteTopic("state") }, "a=3"},
 		"another writer":      {func(w *world) { w.send("state", 0, "a=xy") }, "a=xy3"},
 		"reset offset":        {func(w *world) { w.commitOffset("work", 2, "") }, "a=122 a=1223"},
-		"reset joined offset": {func(w *world) { w.commitOffset("xtra", 0, "") }, "a=123"},
+		"reset joined offset": {func(w *world) {
+			w.send("xtra", 0, "a=x")
+			w.commitOffset("xtra", 1, "")
+		}, "a=123"},
 		"expired offsets": {func(w *world) {
 			_, err := w.admin().DeleteGroup(w.ctx(), w.cfg.Group)
 			testutil.Must(w.t, err)
@@ -171,7 +177,7 @@ func TestStateThatDoesNotMatchBlocksUntilItIsAccepted(t *testing.T) {
 				w.send("work", 0, "a=3")
 				o := w.operator()
 				a := w.startHandler("a", concatenate, stateful, joined)
-				a.awaitReport("tenure sink accept g work/0")
+				a.awaitReport("does not match")
 				o.wantOutcome(o.send(sinkctl.Cancel, o.awaitChange(sinkctl.StateMismatch), 0), sinkctl.Applied)
 				a.stop()
 				b := w.startHandler("b", concatenate, stateful, joined)
@@ -299,6 +305,39 @@ func TestStatesThatWereSweptInTurnRestart(t *testing.T) {
 		}
 		if b.node.heard("MaxStateBytes") > 0 {
 			t.Error("a restore has exceeded the limit")
+		}
+	})
+}
+
+// The commit is applied, but its owner does not learn that. It does not change the state, so the checksum cannot reveal it.
+func TestOffsetBeforeAnUnknownCommitIsNotFinal(t *testing.T) {
+	withState(t, 1, func(t *testing.T, w *world) {
+		w.buildState()
+		w.send("work", 0, "a=")
+		endTxn := newGate(w, nil, kmsg.EndTxn)
+		failed := make(chan error, 1)
+		a := w.startHandler("a", concatenate, stateful, inWork, func(c *WorkerConfig) {
+			usual := c.Work
+			c.Work = func(ctx context.Context, p *Partition) error {
+				limited, cancel := context.WithTimeout(ctx, time.Second)
+				defer cancel()
+				endTxn.close()
+				err := usual(limited, p)
+				endTxn.open()
+				failed <- err
+				<-ctx.Done()
+				return err
+			}
+		})
+		if err := <-failed; !errors.Is(err, ownership.ErrUnknown) {
+			t.Fatalf("the commit returned %v", err)
+		}
+		w.wantOutput(builtOutput + "a=12")
+		a.stop()
+		w.commitOffset("work", 0, "")
+		w.startHandler("b", concatenate, stateful)
+		if change := w.operator().awaitChange(sinkctl.StateMismatch).Change; change.Remedy != (sinkctl.Remedy{}) {
+			t.Errorf("the remedy would repeat an output: %+v", change)
 		}
 	})
 }

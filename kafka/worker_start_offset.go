@@ -87,11 +87,20 @@ func (in *input) pin(topic fetch.Topic, offset fetch.Committed) {
 	in.committed = txnclient.NewFloor(offset.EpochOffset)
 	in.startEpoch = offset.Epoch
 	in.startIsForeign = offset.Offset >= 0 && sinkctl.IsForeignOffset(offset.Metadata, topic.ID)
+	in.mirrored = ""
+	if topic.Mirrored(offset.Metadata) {
+		in.mirrored = offset.Metadata
+	}
+	mayRepeat := in.mirrored != "" && !in.hasMirroredState() && !p.w.external.Load()
 	p.mu.Unlock()
-	if recreated {
+	switch {
+	case recreated:
 		p.report(ownership.TroubleDataLoss, fmt.Errorf("starting %s: %w", in.name(), txnclient.ErrTopicRecreated))
-	} else if offset.Offset < 0 || p.store != nil && offset.Note.State.Version == 0 {
-		in.reportExpiredOffset(topic, offset.Offset)
+	case offset.Offset < 0:
+		in.reportExpiredOffset(topic)
+	case mayRepeat && !in.reportedMove.Swap(true):
+		p.report(ownership.TroubleConfig, fmt.Errorf("the group has moved from another cluster: %s continues at the translated offset %d, "+
+			"and may repeat output, because a mirror rounds offsets down; see docs/moving.md", in.name(), offset.Offset))
 	}
 }
 

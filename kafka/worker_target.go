@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"fmt"
@@ -21,7 +22,7 @@ import (
 // operator's request as a note in that offset's metadata.
 type groupTarget struct {
 	p     *Partition
-	block *stateBlock // Of the last restore, or nil.
+	block *sinkctl.Change // Of the last restore, or nil.
 }
 
 func newGroupTarget(p *Partition, _ *partition.Loop) partition.Target { return &groupTarget{p: p} }
@@ -41,7 +42,7 @@ func (t *groupTarget) Load(ctx context.Context) error {
 		}
 		positions = append(positions, at)
 	}
-	p.loop.Loaded(t.change(), positions...)
+	p.loop.Loaded(t.block, positions...)
 	if p.store == nil {
 		return nil
 	}
@@ -49,15 +50,8 @@ func (t *groupTarget) Load(ctx context.Context) error {
 		t.block, err = p.restore(ctx)
 		return err
 	})
-	p.loop.Loaded(t.change(), positions...)
+	p.loop.Loaded(t.block, positions...)
 	return err
-}
-
-func (t *groupTarget) change() *sinkctl.Change {
-	if t.block == nil {
-		return nil
-	}
-	return &sinkctl.Change{Kind: t.block.kind, Next: t.p.Start()}
 }
 
 // loadPosition also publishes the decision that is stored with the offset.
@@ -90,20 +84,45 @@ func (t *groupTarget) Decide(ctx context.Context, request sinkctl.Request, outco
 	case to.Offset < 0:
 		to.Offset = logStart
 	}
+	if p.store != nil && t.block == nil {
+		p.noteState(p.committedPositions(), false) // The next Load reads the outcome.
+	}
 	if t.block == nil || outcome != sinkctl.Applied || request.Action == sinkctl.Cancel {
 		return in.autoCommit(ctx, in.commitWithNote(to, note))
 	}
+	return t.unblock(ctx, request, in, to, note)
+}
+
+// unblock commits the restored state with new offsets. An accept and the exact remedy cover all inputs. Any other seek covers only its
+// own, so a join stays blocked while another offset is still wrong.
+func (t *groupTarget) unblock(ctx context.Context, request sinkctl.Request, in *input, to kgo.EpochOffset, note fetch.Note) error {
+	p := t.p
+	seeks := request.Action == sinkctl.Seek
+	exact := t.block.IsRemedy(request)
 	t.block = nil
+	note.State = p.summarize(p.store.Content())
 	positions := p.committedPositions()
 	positions[in.index] = to
-	_, err := p.commitInputs(ctx, alignedCommit{positions: positions, summary: p.summarize(p.store.Content()), decided: in, decision: note})
+	for i, summary := range p.summaries() {
+		switch other := p.inputs[i]; {
+		case other == in || !seeks:
+		case exact:
+			positions[i] = kgo.EpochOffset{Epoch: -1, Offset: p.loop.LastState(i).Next}
+		case summary != note.State || other.hasMirroredState():
+			return in.autoCommit(ctx, in.localCommit(to, note))
+		}
+	}
+	_, err := p.commitInputs(ctx, alignedCommit{positions: positions, summary: note.State, decided: in, decision: note})
+	if err == nil {
+		p.noteState(positions, false)
+	}
 	return err
 }
 
 func (t *groupTarget) Run(stop, writing context.Context) error {
 	p := t.p
 	if t.block != nil {
-		return t.block.err
+		return fmt.Errorf("%s: %s", t.block.Cause(), t.block.Instructions(p.w.cfg.Group, cmp.Or(t.block.Remedy.Partition, p.name())))
 	}
 	if p.join != nil {
 		if err := p.join.Start(stop); err != nil {
@@ -115,6 +134,9 @@ func (t *groupTarget) Run(stop, writing context.Context) error {
 		defer withState.state.ended.Store(true)
 		p.workState = &withState.state.buffer
 		stop = withState
+	}
+	if p.store != nil {
+		defer func() { p.noteState(p.committedPositions(), p.store.IsCurrent()) }()
 	}
 	if p.w.cfg.aligned() {
 		p.idleSince = time.Now()
@@ -152,8 +174,8 @@ func (in *input) noteCommit(at txnclient.Commit) {
 	}
 }
 
-// reportExpiredOffset tells where a partition was whose offset is gone, or no longer describes its state. A sink does that itself.
-func (in *input) reportExpiredOffset(topic fetch.Topic, offset int64) {
+// reportExpiredOffset tells where a partition was whose offset is gone. A sink does that itself.
+func (in *input) reportExpiredOffset(topic fetch.Topic) {
 	p := in.p
 	previous := sinkctl.StatusOf(p.loop.Log, in.name())
 	if p.w.external.Load() || previous == nil || previous.Position == nil {
@@ -162,12 +184,13 @@ func (in *input) reportExpiredOffset(topic fetch.Topic, offset int64) {
 	if at := previous.Position; at.Next == 0 || at.TopicID != formatTopicID(topic.ID) || in.reportedExpiry.Swap(true) {
 		return
 	}
-	switch last := previous.Position.Next; {
-	case previous.Change != nil: // That owner was blocked already, so its position is not that of the state.
+	switch {
+	case previous.Change != nil: // That owner was blocked already.
 	case previous.Stateful && p.store != nil:
-		p.report(ownership.TroubleDataLoss, fmt.Errorf("the offset of %s has expired or was reset; its state belongs to offset %d, or to a later one if its last owner did not close", in.name(), last))
-	case offset < 0:
+		p.report(ownership.TroubleDataLoss, fmt.Errorf("the offset of %s was at least %d, and has expired or was deleted, so the partition blocks or, if its state is empty, "+
+			"may start over; raise the brokers' offsets.retention.minutes", in.name(), previous.Position.Next))
+	default:
 		p.report(ownership.TroubleDataLoss, fmt.Errorf("%s starts over at kgo.ConsumeStartOffset, which repeats or skips records: the group's offset was at least %d, and has expired "+
-			"or was deleted; raise the brokers' offsets.retention.minutes, and use 'tenure sink seek' to move the partition", in.name(), last))
+			"or was deleted; raise the brokers' offsets.retention.minutes", in.name(), previous.Position.Next))
 	}
 }

@@ -36,15 +36,18 @@ const (
 	// Repartitioned means that the partition count has changed. Keys have moved between partitions, but their stored state
 	// has not. It applies to the added partitions too.
 	Repartitioned ChangeKind = "the number of partitions has changed"
+	// OtherCluster means that the stored offset belongs to another Kafka cluster. Change.Next is the group's offset if a mirror has
+	// translated it, and otherwise the start of the log. Both can repeat records, so leave this change to an operator.
+	OtherCluster ChangeKind = "the sink has moved from another cluster"
 )
 
 func (c *Change) Error() string {
-	return fmt.Sprintf("%s/%d has changed: %s; stored: offset %d of %s; current: %s; to continue at offset %d, run 'tenure sink accept' or set Config.Accept",
-		c.Topic, c.Partition, c.Kind, c.Stored, c.Was, c.Is, c.Next)
+	return fmt.Sprintf("%s/%d has changed: %s; stored: offset %d of %s; current: %s", c.Topic, c.Partition, c.Kind, c.Stored, c.Was, c.Is)
 }
 
 var changeKinds = map[sinkpos.Kind]ChangeKind{
 	sinkpos.Expired: Expired, sinkpos.Truncated: Truncated, sinkpos.Recreated: Recreated, sinkpos.Repartitioned: Repartitioned,
+	sinkpos.OtherCluster: OtherCluster,
 }
 
 // decide returns the change as an error, unless Config.Accept accepts it.

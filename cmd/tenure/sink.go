@@ -47,7 +47,7 @@ func (a *app) skipCommand() *cobra.Command {
 func (r *repair) planSkip(p sinkPartition, expected int64) (*step, error) {
 	switch {
 	case p.change() != nil:
-		return nil, fmt.Errorf("%s is not blocked by a record: %s; use 'tenure sink accept' or 'tenure sink seek'", p.name, changeText(*p.change()))
+		return nil, fmt.Errorf("%s is not blocked by a record: %s; %s", p.name, p.change().Cause(), p.change().Instructions(r.view.group, p.name))
 	case p.status.Record == nil:
 		return nil, fmt.Errorf("no record blocks %s, which is at offset %d; to move it anyway, use 'tenure sink seek'", p.name, p.offset())
 	case expected >= 0 && expected != *p.status.Record:
@@ -64,7 +64,7 @@ func (r *repair) planSkip(p sinkPartition, expected int64) (*step, error) {
 func (a *app) acceptCommand() *cobra.Command {
 	r := &repair{app: a, action: sinkctl.Accept}
 	cmd := &cobra.Command{
-		Use: "accept GROUP TOPIC[/PARTITION]", Short: "Continue after expired records, a truncated or recreated topic, added partitions, or a state that does not match", Args: cobra.ExactArgs(2),
+		Use: "accept GROUP TOPIC[/PARTITION]", Short: "Continue after expired records, a truncated or recreated topic, added partitions, another cluster, or a state that does not match", Args: cobra.ExactArgs(2),
 	}
 	addYesFlag(cmd, &r.yes)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -74,21 +74,13 @@ func (a *app) acceptCommand() *cobra.Command {
 	return cmd
 }
 
-var acceptEffects = map[sinkpos.Kind]string{
-	sinkpos.Expired:       "the deleted records will not be stored",
-	sinkpos.Truncated:     "the effects of the removed records stay, and every record that is now in the log from there is applied",
-	sinkpos.Recreated:     "the old topic's unread records are lost, and every record of the new topic is applied",
-	sinkpos.Repartitioned: "keys may have moved to other partitions, and their stored state does not follow them",
-	sinkctl.StateMismatch: "the Worker continues with the state that the changelog has now, which may lack records or include later ones",
-}
-
 func (r *repair) planAccept(_ context.Context, p sinkPartition) (*step, error) {
 	change := p.change()
 	if change == nil {
 		return nil, nil
 	}
 	s := r.newStep(p, change.Next)
-	s.effect = changeText(*change) + "; " + acceptEffects[sinkpos.Kind(change.Kind)]
+	s.effect = change.Cause() + "; " + change.Choices()
 	return s, nil
 }
 
@@ -175,7 +167,11 @@ func (r *repair) planSeek(ctx context.Context, p sinkPartition, target seekTarge
 	from := p.stored().Next
 	if change := p.change(); change != nil && change.Kind != string(sinkpos.Repartitioned) {
 		from = change.Next
-		s.effect = changeText(*change) + "; "
+		s.effect = change.Cause() + "; "
+		if change.IsRemedy(s.request) {
+			s.effect += "the state belongs to the new offset, so nothing is lost or repeated"
+			return s, nil
+		}
 	} else if to == from {
 		return nil, nil
 	}

@@ -43,7 +43,7 @@ func TestJoinedTopicWithStateIsSteered(t *testing.T) {
 		testutil.Must(t, first.Close(t.Context()))
 
 		start("misspelt")
-		s.awaitStatus("to continue with that state at offset 2", "app")
+		s.awaitStatus("set StateTopic back", "app")
 		s.want(0, "applied", "sink", "accept", "app", "orders/0", "--yes")
 		s.want(0, "the state stays as it is", "sink", "seek", "app", "orders/0", "--start", "--yes")
 		s.awaitStatus("tenure sink skip app orders/0 1", "app")

@@ -25,6 +25,7 @@ type partitionRow struct {
 	Record    *int64 `json:"record,omitempty"`
 	Paused    bool   `json:"paused,omitempty"`
 	Change    string `json:"change,omitempty"`
+	Remedy    string `json:"remedy,omitempty"` // The exact command for Change, if there is one.
 	revocation
 }
 
@@ -87,6 +88,7 @@ func (v *sinkView) row(ctx context.Context, p sinkPartition) partitionRow {
 	r.Paused = p.pause.Paused
 	if change := p.change(); change != nil {
 		r.Change = change.Kind
+		r.Remedy = change.Command(v.group, p.name)
 		r.Lag = max(0, p.end-change.Next)
 	} else if p.status != nil {
 		r.Record = p.status.Record
@@ -106,10 +108,8 @@ func (v *sinkView) diagnose(p sinkPartition) (state, reason string) {
 	switch offset, change := p.offset(), p.change(); {
 	case p.topicID == "":
 		return "blocked", "the topic does not exist"
-	case change != nil && status.Stateful:
-		return "blocked", fmt.Sprintf("%s; see the owner's log; to continue with that state at offset %d, run: %s", changeText(*change), change.Next, sinkctl.Command("accept", v.group, p.name))
 	case change != nil:
-		return "blocked", fmt.Sprintf("%s; to continue at offset %d, run: %s", changeText(*change), change.Next, sinkctl.Command("accept", v.group, p.name))
+		return "blocked", change.Cause() + "; " + change.Instructions(v.group, p.name)
 	case status.ObeysPause && !p.holder.Vacant():
 		return "paused", ""
 	case !status.Quarantine.IsZero():
@@ -144,16 +144,6 @@ func (v *sinkView) diagnose(p sinkPartition) (state, reason string) {
 	return "behind", ""
 }
 
-var changeTexts = map[sinkpos.Kind]string{
-	sinkpos.Expired:       "unread records were deleted",
-	sinkpos.Truncated:     "the log was truncated before the stored offset",
-	sinkpos.Recreated:     "the topic was recreated",
-	sinkpos.Repartitioned: "the number of partitions has changed",
-	sinkctl.StateMismatch: "the state does not match the offsets",
-}
-
-func changeText(c sinkctl.Change) string { return cmp.Or(changeTexts[sinkpos.Kind(c.Kind)], c.Kind) }
-
 func restoreText(s sinkctl.Status) string {
 	return fmt.Sprintf("the owner has read %d%% of the changelog", *s.Restored)
 }
@@ -161,7 +151,7 @@ func restoreText(s sinkctl.Status) string {
 func (v *sinkView) failureText(p sinkPartition) string {
 	text := failureCause(*p.status) + "; see the owner's log"
 	if p.status.State == sinkctl.Blocked && p.status.Record != nil {
-		text += " and fix the cause, or run: " + sinkctl.SkipCommand(v.group, p.name, *p.status.Record)
+		text += " and fix the cause, or drop the record with: " + sinkctl.SkipCommand(v.group, p.name, *p.status.Record)
 	}
 	return text
 }
@@ -208,7 +198,7 @@ func (v *sinkView) pauseNote(p sinkPartition) string {
 func (v *sinkView) resetNote(p sinkPartition) string {
 	offset := p.groupOffset
 	switch {
-	case p.stored() == nil, p.isWorker():
+	case p.stored() == nil, p.isWorker(), p.change() != nil:
 		return ""
 	case p.foreign && offset != p.offset():
 	case p.status.Reset.IsRecent():

@@ -53,10 +53,7 @@ func startNumberSink(t *testing.T) numberSink {
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	running.Go(func() {
-		err := sink.Run(t.Context(), cfg, func(r *kgo.Record) ([]cassandra.Statement, error) {
-			n, err := strconv.Atoi(string(r.Value))
-			return []cassandra.Statement{cassandra.CQL("INSERT INTO numbers (id, n) VALUES (?, ?)", gocql.MustRandomUUID(), n)}, err
-		})
+		err := sink.Run(t.Context(), cfg, insertNumber)
 		if err != nil {
 			t.Error(err)
 		}

@@ -244,17 +244,21 @@ func (p sinkPartition) offset() int64 {
 
 // change returns the change that blocks the partition, including one that no owner has seen yet, or nil.
 func (p sinkPartition) change() *sinkctl.Change {
-	switch stored := p.stored(); {
-	case stored == nil || p.topicID == "":
+	stored := p.stored()
+	if stored == nil || p.topicID == "" {
 		return nil
-	case p.isWorker():
-		return p.status.Change
-	case stored.TopicID != p.topicID:
-		return &sinkctl.Change{Kind: string(sinkpos.Recreated), Next: p.start}
-	case p.status.Change != nil && p.status.Change.Kind != string(sinkpos.Expired):
-		return p.status.Change
-	case p.status.Change != nil, !p.isMoving() && stored.Next < p.start:
-		return &sinkctl.Change{Kind: string(sinkpos.Expired), Next: max(stored.Next, p.start)}
 	}
-	return nil
+	seen := cmp.Or(p.status.Change, &sinkctl.Change{})
+	accept := sinkctl.Remedy{Action: sinkctl.Accept, Partition: p.name}
+	switch {
+	case p.isWorker(), seen.Kind == sinkctl.OtherCluster:
+		return p.status.Change
+	case seen.Kind == sinkctl.Recreated:
+		return &sinkctl.Change{Kind: seen.Kind, Next: p.start, Remedy: seen.Remedy}
+	case stored.TopicID != p.topicID: // Only an owner can tell that from a move to another cluster.
+		return &sinkctl.Change{Kind: sinkctl.Recreated, Next: p.start}
+	case seen.Kind == sinkctl.Expired, seen.Kind == "" && !p.isMoving() && stored.Next < p.start:
+		return &sinkctl.Change{Kind: sinkctl.Expired, Next: max(stored.Next, p.start), Remedy: accept}
+	}
+	return p.status.Change
 }

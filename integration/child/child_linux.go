@@ -40,12 +40,18 @@ type Process struct {
 // ended.
 func Start(t testing.TB, name, variable string, spec any, listen func(line []byte)) *Process {
 	t.Helper()
+	return StartBinary(t, os.Args[0], name, variable, spec, listen)
+}
+
+// StartBinary is Start for another build of this binary.
+func StartBinary(t testing.TB, binary, name, variable string, spec any, listen func(line []byte)) *Process {
+	t.Helper()
 	text, err := json.Marshal(spec)
 	if err != nil {
 		t.Fatal(err)
 	}
 	p := &Process{t: t, name: name, ended: make(chan struct{})}
-	p.cmd = exec.Command(os.Args[0])
+	p.cmd = exec.Command(binary)
 	p.cmd.Env = append(os.Environ(), variable+"="+string(text))
 	p.cmd.Stderr = os.Stderr
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

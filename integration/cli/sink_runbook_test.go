@@ -33,13 +33,7 @@ func TestSinkRunbook(t *testing.T) {
 	f.exec(t, "%s", cassandra.AddColumns(f.name, "numbers"))
 	f.exec(t, "%s", sink.AddColumns(f.name, "numbers"))
 	f.exec(t, "%s", sink.CreateOffsetTable(f.name))
-	source := "postgres://root@" + cluster.PostgreSQL.ForTest(t).Addresses()[0] + ":5432/postgres?sslmode=disable"
-	db, err := sql.Open("pgx", source)
-	testutil.Must(t, err)
-	t.Cleanup(func() { db.Close() })
-	testutil.Until(t, patience, "PostgreSQL answers", func() bool { return db.Ping() == nil })
-	_, err = db.Exec("CREATE TABLE IF NOT EXISTS numbers (sink text, n int)")
-	testutil.Must(t, cmp.Or(err, sqlfence.CreateSchema(t.Context(), db, sqlfence.PostgreSQL)))
+	db, source := openPostgreSQL(t, "CREATE TABLE IF NOT EXISTS numbers (sink text, n int)")
 
 	points := []killPoint{beforeResult}
 	if testutil.Long(t) {
@@ -60,6 +54,17 @@ func TestSinkRunbook(t *testing.T) {
 			}
 		})
 	}
+}
+
+func openPostgreSQL(t *testing.T, createTable string) (*sql.DB, string) {
+	source := "postgres://root@" + cluster.PostgreSQL.ForTest(t).Addresses()[0] + ":5432/postgres?sslmode=disable"
+	db, err := sql.Open("pgx", source)
+	testutil.Must(t, err)
+	t.Cleanup(func() { db.Close() })
+	testutil.Until(t, patience, "PostgreSQL answers", func() bool { return db.Ping() == nil })
+	_, err = db.Exec(createTable)
+	testutil.Must(t, cmp.Or(err, sqlfence.CreateSchema(t.Context(), db, sqlfence.PostgreSQL)))
+	return db, source
 }
 
 type runbook struct {

@@ -27,6 +27,16 @@ func KafkaStreams(t testing.TB) (java, classPath string) {
 	return artifact{group: "org.apache.kafka", name: "kafka-streams", version: commonKafka.Version}.forTest(t)
 }
 
+// MirrorMaker returns the command of MirrorMaker 2. Append a properties file to run it. It skips or fails the test as [JavaClient] does.
+func MirrorMaker(t testing.TB) []string {
+	t.Helper()
+	mirror := Kafka{Version: "3.9.1"}.artifact()
+	mirror.name = "connect-mirror"
+	java, classPath := mirror.forTest(t)
+	return []string{java, "-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error",
+		"-cp", classPath, "org.apache.kafka.connect.mirror.MirrorMaker"}
+}
+
 func (a artifact) forTest(t testing.TB) (java, classPath string) {
 	t.Helper()
 	java, err := findJava(t.Context(), javaMajor, javaCandidates())

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -33,14 +34,15 @@ const (
 
 // fleet runs the processes of one group.
 type fleet struct {
-	t       *testing.T
-	cluster *cluster.Cluster
-	client  *kgo.Client
-	admin   *kadm.Client
-	spec    childSpec
-	members []*member // Those that run, the oldest first.
-	started int
-	events  tally
+	t        *testing.T
+	cluster  *cluster.Cluster
+	client   *kgo.Client
+	admin    *kadm.Client
+	spec     childSpec
+	members  []*member // Those that run, the oldest first.
+	started  int
+	binaries []string // The members use them in turn.
+	events   tally
 
 	rareFlawsAllowed atomic.Int32
 	rareFlawsSent    int
@@ -89,7 +91,7 @@ func newFleet(t *testing.T, c *cluster.Cluster) *fleet {
 	c.StartedOnly(t, "moves leaders and reads the requests")
 	fleets++
 	group := fmt.Sprint(cluster.RunName("ledger"), "-", fleets)
-	f := &fleet{t: t, cluster: c}
+	f := &fleet{t: t, cluster: c, binaries: []string{os.Args[0]}}
 	f.client = f.newClient(kgo.UnknownTopicRetries(-1))
 	t.Cleanup(f.client.Close)
 	f.admin = kadm.NewClient(f.client)
@@ -160,7 +162,7 @@ func (f *fleet) start(network *faultproxy.Network) *member {
 	spec := f.spec
 	spec.Config.Owner = m.name
 	spec.Proxies = network.Proxies()
-	m.Process = child.Start(f.t, m.name, childVariable, spec, func(line []byte) { f.receive(m, line) })
+	m.Process = child.StartBinary(f.t, f.binaries[f.started%len(f.binaries)], m.name, childVariable, spec, func(line []byte) { f.receive(m, line) })
 	f.members = append(f.members, m)
 	return m
 }

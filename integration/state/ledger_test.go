@@ -4,6 +4,8 @@ package state_test
 
 import (
 	"math/rand/v2"
+	"os/exec"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -30,6 +32,19 @@ func TestLedgerIsExactOnKafka28(t *testing.T) {
 	cluster.FullOnly(t)
 	brokers := cluster.Kafka{Version: "2.8.2", Settings: "zookeeper.session.timeout.ms=6000"}
 	newFleet(t, brokers.ForTest(t)).testLedger()
+}
+
+// Every second member is of the first release with state.
+func TestLedgerIsExactBesideReleasedMembers(t *testing.T) {
+	cluster.FullOnly(t)
+	tree := t.TempDir()
+	const script = `git -C ../.. archive 33095a9b43e8 | tar -x -C "$0" && go test -C "$0/integration" -c -o "$0/member" ./state`
+	if out, err := exec.CommandContext(t.Context(), "bash", "-c", script, tree).CombinedOutput(); err != nil {
+		t.Fatalf("building the release, which needs a clone with its history: %v\n%s", err, out)
+	}
+	f := newFleet(t, threeBrokers.ForTest(t))
+	f.binaries = append(f.binaries, filepath.Join(tree, "member"))
+	f.testLedger()
 }
 
 func (f *fleet) testLedger() {

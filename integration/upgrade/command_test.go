@@ -59,6 +59,9 @@ func (d *deployment) rows(c command) (rows []row, _ error) {
 			return nil, err
 		}
 		delete(r, "overdue_seconds") // It depends on the time of the call.
+		if r["state"] == "blocked" {
+			delete(r, "reason") // Earlier releases suggest commands that are not exact.
+		}
 		rows = append(rows, r)
 	}
 	return rows, nil

@@ -31,7 +31,7 @@ func (d *deployment) checkAccept(first string, operator command, second string) 
 	blockedAt := d.storeBlock(first)
 	partition := d.name + "-out/0"
 	p := d.launch(second)
-	d.awaitLogged(p, "set Config.Accept", "set Config.Accept")
+	d.awaitLogged(p, "before the stored offset", "before the stored offset")
 	d.checkOffsets(blockedAt)
 	for _, group := range d.sinkGroups() {
 		block := row{"partition": partition, "state": "blocked", "change": "truncated", "offset": blockedAt}

@@ -51,7 +51,7 @@ func (d *deployment) storeBlock(binary string) int64 {
 	beyond := d.logEnd() + 20
 	d.moveOffsets(beyond)
 	p := d.launch(binary)
-	d.awaitLogged(p, "set Config.Accept", "set Config.Accept")
+	d.awaitLogged(p, "before the stored offset", "before the stored offset")
 	testutil.Await(d, patience, func() error {
 		if d.logEnd() > beyond+20 {
 			return nil

@@ -3,6 +3,7 @@ package mutants
 const (
 	stateRestore  = "kafka/internal/state/restore.go"
 	stateReplay   = "kafka/internal/state/replay.go"
+	diagnosis     = "kafka/internal/state/diagnosis.go"
 	stateStore    = "kafka/internal/state/store.go"
 	workerRestore = "kafka/worker_restore.go"
 	alignedCommit = "kafka/worker_aligned_commit.go"
@@ -25,12 +26,25 @@ var stateMutants = []mutant{
 	{"a restart keeps the state of a recreated changelog", stateRestore, []string{"s.topicID != log.TopicID", "false"}, "TestChangelogThatIsRecreated", ""},
 	{"a commit goes to a recreated changelog", "kafka/worker_layout.go", []string{"is != p.layout", "is.partitions != p.layout.partitions"}, "TestChangelogThatIsRecreated", ""},
 	{"a commit uses metadata that is older than its records", "kafka/internal/fetch/fresh_topics.go", []string{"After(t)", "After(t.Add(-5 * time.Second)) && f.fresh.topics[f.stateTopic].Partitions > 0"}, "TestAddedPartitionsBlock", ""},
-	{"a restored state is not compared with its offsets", workerRestore, []string{" && restored.Content == expected.Content", ""}, "TestStateThatDoesNotMatch/recreated", ""},
-	{"only the keys of a restored state are counted", workerRestore, []string{"restored.Content == expected.Content", "restored.Keys == expected.Keys"}, "TestStateThatDoesNotMatch/another", ""},
-	{"state without an offset is used", workerRestore, []string{"matches := ", "matches := expected.Version == 0 || "}, "TestStateThatDoesNotMatch/expired", ""},
-	{"the reset of one joined offset goes unnoticed", workerRestore, []string{"agreed && ", ""}, "TestStateThatDoesNotMatch/reset_joined", ""},
+	{"a restored state is not compared with its offsets", diagnosis, []string{"case r.Content == expected:", "case true:"}, "TestStateThatDoesNotMatch/recreated", ""},
+	{"only the keys of a restored state are counted", diagnosis, []string{"r.Content == expected:", "r.Keys == expected.Keys:"}, "TestStateThatDoesNotMatch/another", ""},
+	{"state without an offset is used", diagnosis, []string{"moved == nil && (final", "(final"}, "TestStateThatDoesNotMatch/expired", ""},
+	{"the reset of one joined offset goes unnoticed", diagnosis, []string{"case agreed && ", "case "}, "TestStateThatDoesNotMatch/reset_joined", ""},
+	{"a restart forgets the offset of a blocked state", "internal/sinkctl/status.go", []string{"return s.LastState", "return map[bool]LastState{true: s.LastState}[s.Change == nil]"}, "TestPrintedCommandRepairsAState/deleted", "cmd/tenure"},
+	{"the offset of a crashed owner counts as exact", "internal/partition/last_state.go", []string{" && s.step == stopped", ""}, "TestStateWithoutAnExactRemedy/crash", "cmd/tenure"},
+	{"the offset before an unknown commit counts as exact", "kafka/worker_target.go", []string{"p.store.IsCurrent()", "true"}, "TestOffsetBeforeAnUnknownCommit", ""},
+	{"a seek is printed for another state", diagnosis, []string{"final := intact && ", "final := "}, "TestStateWithoutAnExactRemedy/changed", "cmd/tenure"},
+	{"a seek is printed after a release without state", "internal/partition/last_state.go", []string{"last.Final = false", ""}, "TestStateWithoutAnExactRemedy/release", "cmd/tenure"},
+	{"the printed seek leaves a joined topic behind", "kafka/worker_target.go", []string{"other == in || !seeks", "other == in || !seeks || exact"}, "TestPrintedCommandRepairsAState/^join", "cmd/tenure"},
+	{"one seek unblocks a whole join", "kafka/worker_target.go", []string{" || other.hasMirroredState()", ""}, "TestWorkerNamesAMove/translated", "cmd/tenure"},
+	{"a group starts on another group's changelog", diagnosis, []string{"known && r.Origin.Group != r.Here.Group", "false"}, "TestPrintedSetting/empty_shared", "cmd/tenure"},
+	{"an empty state runs on a misspelt changelog", diagnosis, []string{"(r.Content != expected || r.Keys == 0)", "r.Content != expected"}, "TestPrintedSetting/empty_misspelt", "cmd/tenure"},
+	{"a translated offset keeps its state", diagnosis, []string{"case mirrored != nil:", "case false:"}, "TestWorkerNamesAMove/translated", "cmd/tenure"},
+	{"a barrier ends the block of a translated offset", "kafka/worker_commit.go", []string{"if in.hasMirroredState() {", "if false {"}, "TestWorkerNamesAMove/translated", "cmd/tenure"},
+	{"a sink takes a move for a recreated topic", "internal/sinkpos/change.go", []string{"case p.Cluster == log.cluster,", "case true,"}, "TestSinkWithoutAnExactRemedy/move", "cmd/tenure"},
+	{"a mirrored checkpoint is not reported", "kafka/internal/checkpoint/read.go", []string{"last.cluster != c.identity.cluster", "false"}, "TestCheckpointFromAnotherCluster", ""},
 	{"a cancel accepts a state", "kafka/worker_target.go", []string{" || request.Action == sinkctl.Cancel", ""}, "TestStateThatDoesNotMatch/another", ""},
-	{"state ignores added partitions", workerRestore, []string{"case restored.Partitions != p.layout.partitions:", "case false:"}, "TestAddedPartitionsBlock", ""},
+	{"state ignores added partitions", diagnosis, []string{"case r.BuiltFor != r.Partitions:", "case false:"}, "TestAddedPartitionsBlock", ""},
 	{"an added partition starts with an empty state", workerRestore, []string{"count = note.State.Partitions", "_ = note"}, "TestAddedPartitionsBlock", ""},
 	{"state of a later format is used", workerRestore, []string{"expected.Version > state.Version", "false"}, "TestStateOfALaterFormat", ""},
 	{"a restore exceeds the limit", stateReplay, []string{"s.Clear()\n\t\t\treturn err", ""}, "TestRestoreStopsAtTheLimit", ""},

@@ -81,6 +81,7 @@ func (l *Loop) Run() {
 // enter publishes the status while the tenure is held.
 func (l *Loop) enter(ctx context.Context) (leave func(), _ error) {
 	draining, release := l.drain(ctx, func() bool { return false })
+	l.inheritLastStates()
 	stopMonitor := l.monitor(draining)
 	return func() {
 		l.begin(stopped)

@@ -27,12 +27,14 @@ const (
 // state is what the status describes. It outlives the attempts, so that a partition that keeps failing has one status, instead
 // of one per attempt.
 type state struct {
-	positions []sinkctl.Position // by input; nil until they have been read. Snapshots share it.
-	change    *sinkctl.Change
-	reset     *sinkctl.Reset
-	orders    inputOrders // that the Loop obeys
-	hold      quarantine.Hold
-	failure   *failure
+	positions  []sinkctl.Position // by input; nil until they have been read. Snapshots share it.
+	change     *sinkctl.Change
+	lastStates []sinkctl.LastState // by input. Snapshots share it.
+	settled    bool                // lastStates become final when the work stops.
+	reset      *sinkctl.Reset
+	orders     inputOrders // that the Loop obeys
+	hold       quarantine.Hold
+	failure    *failure
 	// active is set once this tenure has started the Target, obeyed a pause or decided a request. Until then the previous owner's
 	// status stays published, so that a quarantine remains visible.
 	active bool
@@ -93,7 +95,9 @@ func (s state) changeOf(input int) *sinkctl.Change {
 	if s.change == nil || input == 0 {
 		return s.change
 	}
-	return &sinkctl.Change{Kind: s.change.Kind, Next: s.positions[input].Next}
+	change := *s.change
+	change.Next = s.positions[input].Next
+	return &change
 }
 
 func (l *Loop) snapshot() state {
@@ -167,6 +171,7 @@ func (l *Loop) status(input int, current *int64) sinkctl.Status {
 	status, recordInput := l.sharedStatus(s, current)
 	status.Position = s.position(input)
 	status.Change = s.changeOf(input)
+	status.LastState = s.lastState(input)
 	if input > 0 {
 		status.JoinedTo = l.Inputs[0]
 	}

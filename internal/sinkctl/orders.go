@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	pauseScope = "pause"
-	pauseTTL   = 100 * 365 * 24 * time.Hour
+	pauseScope   = "pause"
+	unlimitedTTL = 100 * 365 * 24 * time.Hour
 )
 
 // Pause is an operator's last "tenure sink pause" or "tenure sink resume" for a partition. Unlike the action SeekPause, it
@@ -28,7 +28,7 @@ type Pause struct {
 func PutPause(ctx context.Context, log Log, partition string, s Pause) error {
 	s.Version = version
 	value, _ := json.Marshal(s) // strings and numbers always encode
-	return log.PutHint(ctx, hint.Hint{Scope: pauseScope, Key: partition, Value: string(value), TTL: pauseTTL})
+	return log.PutHint(ctx, hint.Hint{Scope: pauseScope, Key: partition, Value: string(value), TTL: unlimitedTTL})
 }
 
 // PauseOf returns a partition's Pause, or the zero value if there is none. It fails while the claims log is being reopened.

@@ -47,6 +47,8 @@ type Partition interface {
 	Log
 	// StartIsForeign reports whether something other than a kafka.Worker committed the group's offset.
 	StartIsForeign() bool
+	// Cluster returns the id of the cluster, and whether a kafka.Worker committed the group's offset on another one.
+	Cluster() (id string, startIsMirrored bool)
 	// StartedPartitions returns how many partitions the topic had for earlier workers, judging by the group's offsets, or 0.
 	StartedPartitions(ctx context.Context) (int, error)
 	// Resolve returns the offset within the log that a start offset stands for now.

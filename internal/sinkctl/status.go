@@ -1,6 +1,7 @@
 package sinkctl
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -41,7 +42,8 @@ type Status struct {
 	// Restored is the percentage of the changelog that a running restore has read, rounded down to a multiple of 10.
 	Restored *int `json:"restored,omitempty"`
 	// JoinedTo names the partition whose tenure covers this one, if it has none of its own.
-	JoinedTo string `json:"joined_to,omitempty"`
+	JoinedTo  string    `json:"joined_to,omitempty"`
+	LastState LastState `json:"last_state,omitzero"`
 	Kind
 }
 
@@ -78,19 +80,29 @@ type Position struct {
 	Request string `json:"request,omitempty"`
 }
 
-// Change is a change of the input that has not been accepted.
-type Change struct {
-	Kind string `json:"kind"`
-	// Next is where the sink continues if the change is accepted.
-	Next int64 `json:"next"`
+// LastState is the offset that a Worker's state belonged to when an owner last used that state. Each owner copies it from the previous
+// status, so it outlasts the group's offsets.
+type LastState struct {
+	TopicID string `json:"topic_id"`
+	Next    int64  `json:"next"`
+	// These describe the state. They are zero if that owner was of an earlier release.
+	Changelog   string `json:"changelog,omitempty"`
+	ChangelogID string `json:"changelog_id,omitempty"`
+	Checksum    uint64 `json:"sum,string"`
+	// Final means that nothing was committed after Next: the owner has stopped, and knew the outcome of each of its commits.
+	Final bool `json:"final,omitempty"`
+	// Bypassed means that a Worker without state has owned the partition since.
+	Bypassed bool `json:"bypassed,omitempty"`
 }
 
-// Some values of Change.Kind.
-const (
-	Truncated     = "truncated" // The log was cut at Next.
-	Repartitioned = "repartitioned"
-	StateMismatch = "state" // A Worker's state does not belong to its offsets.
-)
+// LastStateOf returns that of a partition's last status, or the zero value.
+func LastStateOf(log Log, partition string) LastState {
+	s := cmp.Or(StatusOf(log, partition), &Status{})
+	if s.LastState == (LastState{}) && s.Stateful && s.Position != nil && s.Change == nil {
+		return LastState{TopicID: s.Position.TopicID, Next: s.Position.Next}
+	}
+	return s.LastState
+}
 
 // Reset is a change of the group's offset that the sink has ignored.
 type Reset struct {
@@ -105,7 +117,11 @@ func (r *Reset) IsRecent() bool { return r != nil && time.Since(r.Time) < 24*tim
 func Publish(ctx context.Context, log Log, partition string, s Status) error {
 	s.Version = version
 	value, _ := json.Marshal(s) // strings and numbers always encode
-	return log.PutHint(ctx, hint.Hint{Scope: statusScope, Key: partition, Value: string(value), TTL: statusTTL})
+	h := hint.Hint{Scope: statusScope, Key: partition, Value: string(value), TTL: statusTTL}
+	if s.Stateful { // The changelog does not expire either.
+		h.TTL = unlimitedTTL
+	}
+	return log.PutHint(ctx, h)
 }
 
 // StatusOf returns the last status of a partition, which may be that of a former owner, or nil.

@@ -11,26 +11,33 @@ type Kind string
 
 // The kinds of changes. Package sink describes them.
 const (
-	Expired       Kind = "expired"
+	Expired       Kind = sinkctl.Expired
 	Truncated     Kind = sinkctl.Truncated
-	Recreated     Kind = "recreated"
+	Recreated     Kind = sinkctl.Recreated
 	Repartitioned Kind = sinkctl.Repartitioned
+	OtherCluster  Kind = sinkctl.OtherCluster // Earlier releases do not know it, so a position stores it as Recreated.
 )
 
 // Change is one difference between a position and the log.
 type Change struct {
-	Kind    Kind
-	Was, Is Source
-	Stored  int64
-	Next    int64 // where the sink continues if the change is accepted
+	Kind       Kind
+	Was, Is    Source
+	Stored     int64
+	Next       int64 // where the sink continues if the change is accepted
+	Translated bool  // Next is the group's offset, which came from the other cluster.
+	// Exact means that accepting applies each record in the log once.
+	Exact bool
 }
 
 // observation is what the brokers say about a position.
 type observation struct {
-	source     Source
-	start, end int64
-	common     int64 // the log agrees with Position.Epochs up to this offset
-	epoch      int32 // a leader epoch that the brokers confirm for common, or -1
+	source      Source
+	start, end  int64
+	common      int64  // the log agrees with Position.Epochs up to this offset
+	epoch       int32  // a leader epoch that the brokers confirm for common, or -1
+	cluster     string // as in Position
+	groupOffset int64  // -1 if there is none
+	mirrored    bool   // groupOffset was committed on another cluster
 }
 
 // note adds an observation to the facts in p.Block.
@@ -38,6 +45,7 @@ func (p *Position) note(log observation) {
 	if p.TopicID != log.source.TopicID {
 		return
 	}
+	p.Cluster = log.cluster
 	read := p.lastRead().Offset
 	located := log.common < read
 	if located {
@@ -80,11 +88,11 @@ func (p *Position) acceptDivergence() {
 // firstChange returns the change to decide next, or nil. The observation must have been noted.
 func (p Position) firstChange(log observation) *Change {
 	change := func(kind Kind, next int64) *Change {
-		return &Change{Kind: kind, Was: p.Source, Is: log.source, Stored: p.Next, Next: next}
+		return &Change{Kind: kind, Was: p.Source, Is: log.source, Stored: p.Next, Next: next, Exact: kind == Expired}
 	}
 	switch {
 	case p.TopicID != log.source.TopicID:
-		return change(Recreated, log.start)
+		return p.topicChange(log)
 	case p.Block.Diverged != nil:
 		return change(Truncated, *p.Block.Diverged)
 	case p.Next < log.start || p.Block.Kind == Expired:
@@ -96,11 +104,26 @@ func (p Position) firstChange(log observation) *Change {
 	return nil
 }
 
+// topicChange tells a recreated topic from a copy on another cluster. The positions of earlier releases name no cluster.
+func (p Position) topicChange(log observation) *Change {
+	c := &Change{Kind: OtherCluster, Was: p.Source, Is: log.source, Stored: p.Next, Next: log.start}
+	switch {
+	case p.Cluster == log.cluster, p.Cluster == "" && !log.mirrored:
+		c.Kind = Recreated
+		c.Exact = p.Cluster != ""
+	case log.start <= log.groupOffset && log.groupOffset <= log.end:
+		c.Next = log.groupOffset
+		c.Translated = true
+		c.Exact = log.mirrored && c.Next == p.Next // The mirror has kept the offsets.
+	}
+	return c
+}
+
 // accept removes one change. Others may remain. epoch is that of the observation.
 func (p *Position) accept(c Change, epoch int32) {
 	p.Block.Kind = ""
 	switch c.Kind {
-	case Recreated:
+	case Recreated, OtherCluster:
 		*p = Position{Source: p.Source, Decision: p.Decision}
 		p.TopicID = c.Is.TopicID
 		p.Truncations = nil

@@ -18,7 +18,7 @@ import (
 
 // Cassandra stores a position as an offset and a text, and SQL databases store it as JSON:
 //
-//	payments/3 of 12, topic id 1f… [v2 epochs=0@0,0@4,1@9], cut at 2
+//	payments/3 of 12, topic id 1f… [v2 epochs=0@0,0@4,1@9 cluster=5c…], cut at 2
 //	payments/-4 of 12, topic id 1f… [v2 epochs=0@0,0@9 blocked=truncated diverged=6 partitions=12]
 //	payments/-4 of 12, topic id 1f… [v2 epochs=-1@5 request=K3M… outcome=applied]
 //	{"format":1,"topic_id":"1f…","next":9,"state":"v2 epochs=0@0,0@4,1@9"}
@@ -142,6 +142,9 @@ func (p Position) state() string {
 	if p.Block.Partitions != 0 {
 		text += fmt.Sprint(" partitions=", p.Block.Partitions)
 	}
+	if p.Cluster != "" {
+		text += " cluster=" + p.Cluster
+	}
 	text += rejectionsText(p.Rejections)
 	if p.Decision.Request != "" {
 		text += " request=" + p.Decision.Request
@@ -212,6 +215,8 @@ func (p *Position) parseField(name, value string) (ok bool) {
 		seconds, err := strconv.ParseInt(value, 10, 64)
 		p.Rejections.Recovered = seconds
 		return err == nil
+	case "cluster":
+		p.Cluster = value
 	case "request":
 		p.Decision.Request = value
 	case "outcome":

@@ -33,6 +33,8 @@ func (s Source) SamePartition(o Source) bool { return s.Topic == o.Topic && s.Pa
 // Position is what a sink stores with its effects. Copies share memory, so its slices and pointers are never written to.
 type Position struct {
 	Source
+	// Cluster is a hash of the cluster's id. It is "" in the positions of earlier releases.
+	Cluster string
 	// Next is the offset of the next record.
 	Next int64
 	// Epochs says how far the sink has read in each recent leader epoch, as kafka.Partition.Verify expects it. The last
@@ -66,10 +68,11 @@ func (p Position) Before(offset int64) Position {
 	return p
 }
 
-// Short drops the decision, and all but the last epoch and its start, for a position that is stored once per key.
+// Short drops the cluster, the decision, and all but the last epoch and its start, for a position that is stored once per key.
 func (p Position) Short() Position {
 	p.Epochs = p.Epochs[max(0, len(p.Epochs)-2):]
 	p.Decision = Decision{}
+	p.Cluster = ""
 	return p
 }
 

@@ -2,6 +2,7 @@ package sinkpos
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/tenure-go/tenure/internal/sinkctl"
@@ -29,7 +30,21 @@ func (c *Change) Summary() *sinkctl.Change {
 	if c == nil {
 		return nil
 	}
-	return &sinkctl.Change{Kind: string(c.Kind), Next: c.Next}
+	partition := fmt.Sprint(c.Is.Topic, "/", c.Is.Partition)
+	summary := &sinkctl.Change{Kind: string(c.Kind), Next: c.Next}
+	if c.Exact {
+		summary.Remedy = sinkctl.Remedy{Action: sinkctl.Accept, Partition: partition}
+	}
+	switch {
+	case c.Kind != OtherCluster:
+	case c.Exact:
+		summary.Advice = fmt.Sprintf("the group's translated offset, %d, equals the stored one", c.Next)
+	case c.Translated:
+		summary.Advice = sinkctl.MoveAdvice(partition, c.Next)
+	default:
+		summary.Advice = sinkctl.MoveAdvice(partition, -1)
+	}
+	return summary
 }
 
 // Decide stores the outcome of a request. change is the result of the last Inspect.

@@ -3,6 +3,7 @@ package sinkpos
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -116,6 +117,9 @@ func (r *Reader) Inspect(ctx context.Context) (change *Change, err error) {
 		r.at.Block = Block{}
 	} else {
 		r.at.Block.Kind = change.Kind
+		if change.Kind == OtherCluster {
+			r.at.Block.Kind = Recreated
+		}
 		r.remember()
 	}
 	if r.at.identity() != r.stored {
@@ -166,7 +170,9 @@ func (r *Reader) describe(ctx context.Context) (observation, error) {
 		source.Partitions = log.Partitions
 		r.t.firstCounts.LoadOrStore(source.Topic, log.Partitions)
 	}
-	return observation{source: source, start: log.Start, end: log.End}, nil
+	cluster, mirrored := r.p.SinkControl().Cluster()
+	hash := fmt.Sprintf("%.6x", sha256.Sum256([]byte(cluster))) // The id can be any text.
+	return observation{source: source, start: log.Start, end: log.End, cluster: hash, groupOffset: r.p.Start(), mirrored: mirrored}, nil
 }
 
 // FormatID returns a topic id as positions store it.

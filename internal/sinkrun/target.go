@@ -98,7 +98,7 @@ func (t *target) Decide(ctx context.Context, request sinkctl.Request, outcome si
 func (t *target) startReading(ctx context.Context) error {
 	for t.change != nil {
 		if err := t.Accept(*t.change); err != nil {
-			return err
+			return fmt.Errorf("%w; %s", err, t.change.Summary().Instructions(t.Kafka.Group, t.name()))
 		}
 		t.reader.Accept(*t.change)
 		if err := t.inspect(ctx); err != nil {
@@ -113,9 +113,11 @@ func (t *target) reportReset(stored sinkpos.Position) {
 	offset := t.p.Start()
 	var event string
 	switch {
+	case stored.TopicID != sinkpos.FormatID(t.p.TopicID()): // That blocks the partition.
+		return
 	case t.control.StartIsForeign() && offset != stored.Next:
 		event = fmt.Sprint("was reset to ", offset)
-	case offset < 0 && stored.Next > 0 && stored.TopicID == sinkpos.FormatID(t.p.TopicID()):
+	case offset < 0 && stored.Next > 0:
 		event = "was deleted or has expired"
 	default:
 		t.keepReset(stored)

@@ -96,7 +96,8 @@ func (e *StaleError) Error() string {
 	if e.Ahead {
 		text = fmt.Sprintf("%s refused token %d, whose tenure is held: it has accepted %s; "+
 			"if clocks differ by more than Timing.Skew, a newer owner has taken over: synchronize the clocks; "+
-			"otherwise a backup was restored, the tokens were truncated or edited, or two resources share this fence: "+
+			"if two resources or services share this fence, separate them; "+
+			"otherwise a backup was restored, the tokens were truncated or edited, or the service has returned from another cluster: "+
 			"set the backend's TokenFloor above the accepted token", e.Resource, e.Token, current)
 	}
 	if e.Applied != ownership.Unknown {

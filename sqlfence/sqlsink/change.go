@@ -25,13 +25,16 @@ const (
 	Expired   ChangeKind = "unread records were deleted"
 	Truncated ChangeKind = "the log was truncated before the stored offset"
 	Recreated ChangeKind = "the topic was recreated"
+	// OtherCluster means that the stored offset belongs to another Kafka cluster. Change.Next is the group's offset if a mirror has
+	// translated it, and otherwise the start of the log. Both can repeat records, so leave this change to an operator.
+	OtherCluster ChangeKind = "the sink has moved from another cluster"
 )
 
 func (c *Change) Error() string {
-	return fmt.Sprintf("%s/%d at offset %d: %s; to continue at offset %d, run 'tenure sink accept' or set Config.Accept", c.Topic, c.Partition, c.Stored, c.Kind, c.Next)
+	return fmt.Sprintf("%s/%d at offset %d: %s", c.Topic, c.Partition, c.Stored, c.Kind)
 }
 
-var changeKinds = map[sinkpos.Kind]ChangeKind{sinkpos.Expired: Expired, sinkpos.Truncated: Truncated, sinkpos.Recreated: Recreated}
+var changeKinds = map[sinkpos.Kind]ChangeKind{sinkpos.Expired: Expired, sinkpos.Truncated: Truncated, sinkpos.Recreated: Recreated, sinkpos.OtherCluster: OtherCluster}
 
 // decide returns the change as an error, unless Config.Accept accepts it.
 func (c Config) decide(found sinkpos.Change) error {

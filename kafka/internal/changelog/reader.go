@@ -10,7 +10,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -75,7 +74,7 @@ func NewReader(client *txnclient.Client, opts []kgo.Opt) (*Reader, error) {
 // Close closes the connections. It may be called again.
 func (r *Reader) Close() { r.closeOnce.Do(r.fetches.Close) }
 
-// Apply receives the committed records of one fetch, without barriers, and the offset after that fetch. The records share their
+// Apply receives the committed records of one fetch, including barriers, and the offset after that fetch. The records share their
 // memory, so it should copy what it keeps.
 type Apply func(records []*kgo.Record, next int64) error
 
@@ -146,14 +145,12 @@ func (r *Reader) readOnce(ctx context.Context, at txnclient.TopicPartition, from
 	case fetched.Err != nil:
 		return from, fetched.Err
 	case next > from:
-		return next, apply(slices.DeleteFunc(fetched.Records, isBarrier), next)
+		return next, apply(fetched.Records, next)
 	case response.LastStableOffset < response.HighWatermark:
 		return from, ErrOpenTransaction
 	}
 	return from, errShortLog
 }
-
-func isBarrier(r *kgo.Record) bool { return string(r.Key) == BarrierKey }
 
 func (r *Reader) permitsOf(broker int32) ctxutil.Mutex {
 	r.mu.Lock()

@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -20,7 +21,13 @@ type cache struct {
 	failing  atomic.Bool // The last fetches have failed, so waiting for them is not progress.
 
 	reading ctxutil.Mutex
-	values  map[string]string
+	values  map[string]entry
+}
+
+// entry is the last record of a resource.
+type entry struct {
+	value   string
+	cluster string // On which it was written, or "" if that is unknown.
 }
 
 var errChanged = errors.New("the checkpoints topic was recreated or has lost records, and is read again")
@@ -32,49 +39,57 @@ func (t *Topic) Read(ctx context.Context, caller Caller, commit func(*kgo.Record
 		if err != nil {
 			return err
 		}
-		value, err := t.readOnce(ctx, c, caller, commit)
+		last, err := t.readOnce(ctx, c, caller, commit)
 		if errors.Is(err, errChanged) || mayBeDeleted(err) {
 			t.current.CompareAndSwap(c, nil)
 			return errChanged
 		}
-		if found = value != ""; found {
-			checkpoint, err = t.decode(value)
+		if found = last.value != ""; found {
+			checkpoint, err = t.decode(last.value)
+		}
+		if last.cluster != "" && last.cluster != c.identity.cluster {
+			hookutil.Report(caller.Hooks, caller.trouble(ownership.TroubleConfig, 1, mirroredWarning(last.cluster)))
 		}
 		return err
 	})
 	return checkpoint, found, err
 }
 
-// readOnce returns the value of the caller's record, or "".
-func (t *Topic) readOnce(ctx context.Context, c *cache, caller Caller, commit func(*kgo.Record) error) (string, error) {
+func mirroredWarning(cluster string) error {
+	return fmt.Errorf("the checkpoint comes from another cluster, %.40q; a mirror copies it apart from its records, so unless the mirror had caught up, "+
+		"continuing there skips or repeats records; compare the output with its source, and see docs/moving.md", cluster)
+}
+
+// readOnce returns the zero value if the caller has no record.
+func (t *Topic) readOnce(ctx context.Context, c *cache, caller Caller, commit func(*kgo.Record) error) (entry, error) {
 	cached := c.next.Load()
 	end, err := changelog.Barrier(t.at, commit)
 	if err != nil {
-		return "", writeError{err}
+		return entry{}, writeError{err}
 	}
 	if end <= cached { // Rule 2.
-		return "", errChanged
+		return entry{}, errChanged
 	}
 	value, err := t.readUpTo(ctx, c, caller, end)
 	if err != nil {
-		return "", err
+		return entry{}, err
 	}
 	now, err := t.identify(ctx)
 	if err != nil {
-		return "", err
+		return entry{}, err
 	}
 	if now != c.identity { // Rule 3.
-		return "", errChanged
+		return entry{}, errChanged
 	}
 	return value, nil
 }
 
 // readUpTo lets one caller fetch at a time. The others then usually find their barriers read.
-func (t *Topic) readUpTo(ctx context.Context, c *cache, caller Caller, end int64) (string, error) {
+func (t *Topic) readUpTo(ctx context.Context, c *cache, caller Caller, end int64) (entry, error) {
 	stop := caller.reportProgress(func() bool { return !c.failing.Load() })
 	defer stop()
 	if err := c.reading.Lock(ctx); err != nil {
-		return "", err
+		return entry{}, err
 	}
 	defer c.reading.Unlock()
 	for {
@@ -83,12 +98,12 @@ func (t *Topic) readUpTo(ctx context.Context, c *cache, caller Caller, end int64
 			return c.values[caller.Tenure.Resource()], nil
 		}
 		if ctx.Err() != nil {
-			return "", err
+			return entry{}, err
 		}
 		waiting := errors.Is(err, changelog.ErrOpenTransaction)
 		c.failing.Store(!waiting)
 		if !waiting {
-			return "", err
+			return entry{}, err
 		}
 		hookutil.Report(caller.Hooks, caller.trouble(ownership.TroubleWaiting, 1, err))
 	}
@@ -96,7 +111,7 @@ func (t *Topic) readUpTo(ctx context.Context, c *cache, caller Caller, end int64
 
 func (c *cache) apply(records []*kgo.Record, next int64) error {
 	for _, r := range records {
-		c.values[string(r.Key)] = string(r.Value)
+		c.values[string(r.Key)] = entry{string(r.Value), changelog.OriginOf(r).Cluster}
 	}
 	c.next.Store(next)
 	c.failing.Store(false)

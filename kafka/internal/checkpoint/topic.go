@@ -11,6 +11,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,6 +47,7 @@ type Topic struct {
 
 // identity changes when records are removed other than by compaction.
 type identity struct {
+	cluster string
 	topicID [16]byte
 	start   int64
 }
@@ -65,10 +67,13 @@ func (t *Topic) Close() {
 // Name returns the topic's name.
 func (t *Topic) Name() string { return t.at.Topic }
 
-// Prepare creates and checks the topic at its first use, and after Forget.
-func (t *Topic) Prepare(ctx context.Context, caller Caller) error {
+// Prepare creates and checks the topic at its first use, and after Forget. It adds the cluster to the result of Record.
+func (t *Topic) Prepare(ctx context.Context, caller Caller, record *kgo.Record) error {
 	return caller.retry(ctx, func() error {
-		_, err := t.open(ctx)
+		c, err := t.open(ctx)
+		if err == nil {
+			changelog.Origin{Cluster: c.identity.cluster}.Set(record)
+		}
 		return err
 	})
 }
@@ -102,7 +107,7 @@ func (t *Topic) open(ctx context.Context) (_ *cache, err error) {
 			return nil, err
 		}
 	}
-	c := &cache{reading: make(ctxutil.Mutex, 1), values: map[string]string{}}
+	c := &cache{reading: make(ctxutil.Mutex, 1), values: map[string]entry{}}
 	if c.identity, err = t.identify(ctx); err != nil {
 		return nil, err
 	}
@@ -130,5 +135,5 @@ func (t *Topic) identify(ctx context.Context) (identity, error) {
 	if len(response.Topics) != 1 {
 		return identity{}, fmt.Errorf("the metadata omits topic %s", t.at.Topic)
 	}
-	return identity{response.Topics[0].TopicID, start}, txnclient.CodeError("Metadata", response.Topics[0].ErrorCode)
+	return identity{*cmp.Or(response.ClusterID, new("")), response.Topics[0].TopicID, start}, txnclient.CodeError("Metadata", response.Topics[0].ErrorCode)
 }

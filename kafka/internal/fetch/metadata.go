@@ -68,7 +68,7 @@ func (s *Stream) describeLog(ctx context.Context) (l Log, err error) {
 
 // Topic is what a broker has reported about a topic.
 type Topic struct {
-	cluster      string
+	Cluster      string
 	ID           [16]byte // zero if the brokers assign no topic ids
 	Partitions   int
 	leaderEpochs map[int32]int32 // by partition
@@ -88,15 +88,15 @@ func (t Topic) OffsetMetadata() string {
 
 const offsetMetadataFormat = "tenure/1 cluster="
 
-func (t Topic) offsetMetadataPrefix() string { return offsetMetadataFormat + t.cluster + " topic=" }
+func (t Topic) offsetMetadataPrefix() string { return offsetMetadataFormat + t.Cluster + " topic=" }
 
-// mirrored reports whether an offset with this metadata was committed on another cluster.
-func (t Topic) mirrored(metadata string) bool {
+// Mirrored reports whether an offset with this metadata was committed on another cluster.
+func (t Topic) Mirrored(metadata string) bool {
 	return strings.HasPrefix(metadata, offsetMetadataFormat) && !strings.HasPrefix(metadata, t.offsetMetadataPrefix())
 }
 
-// RecreatedSince reports whether an offset with this metadata belongs to an earlier topic of the same name. Offsets from
-// other consumers, from tools and from mirrored clusters are trusted.
+// RecreatedSince reports whether an offset with this metadata belongs to an earlier topic of the same name. It is false for offsets
+// from other consumers, from tools and from other clusters.
 func (t Topic) RecreatedSince(metadata string) bool {
 	return t.ID != [16]byte{} && strings.HasPrefix(metadata, t.offsetMetadataPrefix()) && metadata != t.OffsetMetadata()
 }
@@ -142,7 +142,7 @@ func (f *Fetcher) describe(ctx context.Context, broker kmsg.Requestor, topics ..
 			info.leaderEpochs[p.Partition] = p.LeaderEpoch
 		}
 		if resp.ClusterID != nil {
-			info.cluster = *resp.ClusterID
+			info.Cluster = *resp.ClusterID
 		}
 		found[*t.Topic] = info
 		if _, seen := f.firstSeen[*t.Topic]; !seen && info.err == nil {

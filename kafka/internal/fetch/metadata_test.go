@@ -5,7 +5,7 @@ import (
 )
 
 func TestOffsetMetadata(t *testing.T) {
-	topic := Topic{cluster: "c", ID: [16]byte{1}}
+	topic := Topic{Cluster: "c", ID: [16]byte{1}}
 	for metadata, want := range map[string]bool{
 		"tenure/1 cluster=c topic=01000000000000000000000000000000":      false,
 		"tenure/1 cluster=c topic=02000000000000000000000000000000":      true,

@@ -55,7 +55,7 @@ func committedOf(offset txnclient.GroupOffset) Committed {
 // trustedEpoch returns -1 unless a worker has committed the offset on this cluster. sarama keeps committing the epoch that it
 // read at its start, which looks like a truncation after a change of leader.
 func (o Committed) trustedEpoch(topic Topic) int32 {
-	if o.Offset < 0 || sinkctl.IsForeignOffset(o.Metadata, topic.ID) || topic.mirrored(o.Metadata) {
+	if o.Offset < 0 || sinkctl.IsForeignOffset(o.Metadata, topic.ID) || topic.Mirrored(o.Metadata) {
 		return -1
 	}
 	return o.Epoch

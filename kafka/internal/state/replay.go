@@ -1,11 +1,14 @@
 package state
 
 import (
+	"cmp"
 	"context"
 	"hash/maphash"
 	"math"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/kafka/internal/changelog"
 )
 
 // Until it is compacted, a changelog passes through every size that its state has had. These rules restore any state that fits now:
@@ -75,6 +78,10 @@ func (s *Store) replay(records []*kgo.Record) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range records {
+		if string(r.Key) == changelog.BarrierKey {
+			s.origin = cmp.Or(s.origin, changelog.OriginOf(r))
+			continue
+		}
 		if !s.pass.contains(r.Key) {
 			continue
 		}

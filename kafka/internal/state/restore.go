@@ -16,7 +16,17 @@ type cursor struct {
 	pass     hashRange // The keys that next applies to. Earlier passes have restored the lower hashes.
 	current  bool      // It has matched its offsets, and no commit since then has had an unknown outcome.
 	mismatch *Content  // The result of the last read, if it was not the expected one.
+	origin   changelog.Origin
 }
+
+// Origin returns that of the first barrier in the changelog that has one.
+func (s *Store) Origin() changelog.Origin { return s.origin }
+
+// IsCurrent reports whether Content is known to belong to the committed offsets.
+func (s *Store) IsCurrent() bool { return s.current }
+
+// Adopt records that Content has been committed with the offsets.
+func (s *Store) Adopt() { s.current = true }
 
 // Changelog connects a restore to Kafka.
 type Changelog struct {

@@ -31,7 +31,9 @@ func (w *Writer) WriteCheckpoint(ctx context.Context, text string, records ...*k
 func (w *Writer) commitCheckpoint(ctx context.Context, text string, records []*kgo.Record) (fence.Verdict, error) {
 	record, err := w.f.checkpoints.Record(w.stamp.Resource, text)
 	if err == nil {
-		err = w.whileOwner(ctx, w.f.checkpoints.Prepare)
+		err = w.whileOwner(ctx, func(ctx context.Context, caller checkpoint.Caller) error {
+			return w.f.checkpoints.Prepare(ctx, caller, record)
+		})
 	}
 	if err != nil {
 		return groupcommit.Unsent(err), err

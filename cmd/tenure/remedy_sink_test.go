@@ -1,0 +1,135 @@
+package main
+
+import (
+	"context"
+	"regexp"
+	"strconv"
+	"sync"
+	"testing"
+
+	"github.com/gocql/gocql"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/sink"
+)
+
+// storeNumbers runs a sink until it has stored the site's input.
+func (s *site) storeNumbers() numberSink {
+	_, _, db := onVirtualCassandra(s.T, "--journal")
+	testutil.Must(s.T, db.Query("CREATE TABLE app.numbers (id uuid PRIMARY KEY, n int)").Exec())
+	table := numberSink{cli: s.cli, db: db}
+	stop := s.startSink(table, 0)
+	stop()
+	return table
+}
+
+func (s *site) startSink(table numberSink, floor ownership.Token) (stop func()) {
+	cfg := sink.Config{Kafka: s.group("app"), Client: s.fake.options(), Session: table.db}
+	cfg.Kafka.TokenFloor = floor
+	cfg.Journal = cassandra.JournalConfig{Keyspace: "app", Tables: []string{"numbers"}}
+	ctx, cancel := context.WithCancel(s.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := sink.Run(ctx, cfg, insertNumber); err != nil {
+			s.Error(err)
+		}
+	})
+	s.Cleanup(running.Wait)
+	settle()
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+func insertNumber(r *kgo.Record) ([]cassandra.Statement, error) {
+	n, err := strconv.Atoi(string(r.Value))
+	return []cassandra.Statement{cassandra.CQL("INSERT INTO numbers (id, n) VALUES (?, ?)", gocql.MustRandomUUID(), n)}, err
+}
+
+func TestPrintedCommandRepairsASinkExactly(t *testing.T) {
+	onEachSite(t, map[string]func(*site){
+		"expired records": func(s *site) {
+			table := s.storeNumbers()
+			s.send("orders", "5 8")
+			s.expire(4)
+			s.startSink(table, 0)
+			s.obey(s.blocked("app", "loses only those"))
+			table.awaitStored(1, 2, 4, 8)
+		},
+		"recreated topic": func(s *site) {
+			table := s.storeNumbers()
+			s.recreateInput()
+			s.send("orders", "8")
+			s.startSink(table, 0)
+			s.obey(s.blocked("app", "applies all of the new topic"))
+			table.awaitStored(1, 2, 4, 8)
+		},
+		"move that keeps the offsets": func(s *site) {
+			table := s.storeNumbers()
+			s.send("orders", "8")
+			west := s.mirror("orders")
+			s.translate(west, "orders", 3)
+			west.startSink(table, 0)
+			west.obey(west.blocked("app", "has moved from another cluster"))
+			table.awaitStored(1, 2, 4, 8)
+		},
+		"bad record": func(s *site) {
+			table := s.storeNumbers()
+			s.send("orders", "bad 8")
+			s.startSink(table, 0)
+			s.obey(printedCommand.FindString(s.want(0, "fix the cause, or drop the record", "status", "sink", "app")))
+			table.awaitStored(1, 2, 4, 8)
+		},
+		"pause": func(s *site) {
+			table := s.storeNumbers()
+			s.startSink(table, 0)
+			s.obey("tenure sink pause app orders")
+			s.send("orders", "8")
+			s.obey(printedCommand.FindString(s.want(0, "paused", "status", "sink", "app")))
+			table.awaitStored(1, 2, 4, 8)
+		},
+	})
+}
+
+func TestSinkWithoutAnExactRemedyHasNoCommand(t *testing.T) {
+	onEachSite(t, map[string]func(*site){
+		"move": func(s *site) {
+			table := s.storeNumbers()
+			s.send("orders", "8")
+			west := s.mirror("orders")
+			s.translate(west, "orders", 2)
+			west.startSink(table, 0)()
+			west.startSink(table, 0)
+			west.wantNoCommand("app", "translated offset of orders/0 is 2, and accepting it can repeat records")
+			west.obey("tenure sink accept app orders")
+			table.awaitStored(1, 2, 4, 4, 8)
+		},
+		"wrong cluster": func(s *site) {
+			table := s.storeNumbers()
+			staging := newSite(s.T, "staging")
+			staging.send("orders", "100")
+			stop := staging.startSink(table, 0)
+			staging.wantNoCommand("app", "correct the brokers' addresses")
+			stop()
+			s.send("orders", "8")
+			s.startSink(table, 0)()
+			named := regexp.MustCompile(`it has accepted token (\d+);.*returned from another cluster: set the backend's TokenFloor`).FindStringSubmatch(s.log.String())
+			if named == nil {
+				s.Fatalf("the log names no TokenFloor:\n%s", s.log)
+			}
+			accepted, _ := strconv.ParseInt(named[1], 10, 64)
+			s.startSink(table, ownership.Token(accepted+1))
+			table.awaitStored(1, 2, 4, 8)
+		},
+		"added partitions": func(s *site) {
+			table := s.storeNumbers()
+			s.must(s.admin.UpdatePartitions(s.Context(), 2, "orders"))
+			s.startSink(table, 0)
+			s.wantNoCommand("app", "lose their state")
+		},
+	})
+}

@@ -1,0 +1,40 @@
+package partition
+
+import "github.com/tenure-go/tenure/internal/sinkctl"
+
+// inheritLastStates must precede this tenure's first status, which replaces the previous owner's.
+func (l *Loop) inheritLastStates() {
+	if l.snapshot().lastStates != nil {
+		return
+	}
+	var states []sinkctl.LastState
+	for _, name := range l.Inputs {
+		last := sinkctl.LastStateOf(l.Log, name)
+		if last != (sinkctl.LastState{}) && !l.Target.Kind().Stateful {
+			last.Final = false
+			last.Bypassed = true
+		}
+		states = append(states, last)
+	}
+	l.SetLastStates(states, false)
+}
+
+// SetLastStates takes one for each input. settled means that the outcome of each commit is known. A Target that commits again must
+// call it again before it returns.
+func (l *Loop) SetLastStates(states []sinkctl.LastState, settled bool) {
+	l.update(func() {
+		l.lastStates = states
+		l.settled = settled
+	})
+}
+
+// LastState returns that of an input, or the zero value.
+func (l *Loop) LastState(input int) sinkctl.LastState { return l.snapshot().lastState(input) }
+
+func (s state) lastState(input int) (last sinkctl.LastState) {
+	if s.lastStates != nil {
+		last = s.lastStates[input]
+		last.Final = last.Final || s.settled && s.step == stopped
+	}
+	return last
+}

@@ -1,0 +1,95 @@
+package sinkctl
+
+import (
+	"cmp"
+	"fmt"
+)
+
+// Change is a change of the input or the state that has not been accepted.
+//
+// An operator will run any command that is printed for it. So a Change has a command only if that command is exact: it applies each
+// record that Kafka still has once, and damages no other service. Otherwise its text says what each choice loses or repeats.
+type Change struct {
+	Kind string `json:"kind"`
+	// Next is where the sink continues if the change is accepted.
+	Next int64 `json:"next"`
+	// Advice replaces the usual choices for Kind. It has no command.
+	Advice string `json:"advice,omitempty"`
+	Remedy Remedy `json:"remedy,omitzero"`
+}
+
+// Remedy is an exact command. The zero value means that there is none.
+type Remedy struct {
+	Action    Action `json:"action"` // Accept or Seek
+	Partition string `json:"partition"`
+	To        int64  `json:"to,omitempty"`
+}
+
+// The values of Change.Kind.
+const (
+	Expired       = "expired"
+	Truncated     = "truncated" // The log was cut at Next.
+	Recreated     = "recreated"
+	Repartitioned = "repartitioned"
+	OtherCluster  = "cluster"
+	StateMismatch = "state" // A Worker's state does not belong to its offsets.
+)
+
+var changeTexts = map[string]struct{ cause, accepting string }{
+	Expired:       {"unread records were deleted", "loses only those"},
+	Truncated:     {"the log was truncated before the stored offset", "keeps the effects of the removed records, and repeats any that are in the log again; a seek beyond it loses those that it passes"},
+	Recreated:     {"the topic was recreated", "loses the old topic's unread records, and applies all of the new topic, even copies of old ones"},
+	Repartitioned: {"the number of partitions has changed", "repeats no record, but keys that have moved to another partition lose their state"},
+	OtherCluster:  {"the group has moved from another cluster", "can repeat records"},
+	StateMismatch: {"the state does not match the offsets", "uses the changelog as it is, which may lack records or include later ones"},
+}
+
+// Cause says what has changed.
+func (c Change) Cause() string { return cmp.Or(changeTexts[c.Kind].cause, c.Kind) }
+
+// Choices says what an operator can do, and what that loses or repeats.
+func (c Change) Choices() string {
+	effect := cmp.Or(changeTexts[c.Kind].accepting, "can lose or repeat records")
+	return cmp.Or(c.Advice, fmt.Sprintf("accepting offset %d %s", c.Next, effect))
+}
+
+// Command returns the exact remedy, or "". Only one partition of a join has it, because a second seek would repeat records.
+func (c Change) Command(group, partition string) string {
+	if c.Remedy.Partition != partition {
+		return ""
+	}
+	switch c.Remedy.Action {
+	case Accept:
+		return Command("accept", group, partition)
+	case Seek:
+		return SeekCommand(group, partition, c.Remedy.To)
+	}
+	return ""
+}
+
+// IsRemedy reports whether a request is the exact remedy.
+func (c Change) IsRemedy(r Request) bool {
+	return c.Remedy.Action == r.Action && c.Remedy.Partition == r.Partition && (r.Action == Accept || c.Remedy.To == r.To)
+}
+
+// Instructions returns the choices, followed by the command or by the page of the manual.
+func (c Change) Instructions(group, partition string) string {
+	switch command := c.Command(group, partition); {
+	case command != "":
+		return c.Choices() + "; to continue, run: " + command
+	case c.Remedy.Partition != "":
+		return "the repair of " + c.Remedy.Partition + " covers this partition too"
+	case c.Kind == OtherCluster:
+		return c.Choices() + "; see docs/moving.md"
+	}
+	return c.Choices() + `; see "Blocked sink" in docs/repairs.md`
+}
+
+// MoveAdvice is the Advice for OtherCluster. translated is the group's offset, or -1 if there is none.
+func MoveAdvice(partition string, translated int64) string {
+	accepting := fmt.Sprintf("the group's translated offset of %s is %d, and accepting it can repeat records, because a mirror rounds offsets down", partition, translated)
+	if translated < 0 {
+		accepting = "no offset of " + partition + " came with the group, so accepting can repeat all its records"
+	}
+	return "if you did not plan that, correct the brokers' addresses; " + accepting + "; a seek to the end repeats none, but loses any that are unprocessed"
+}
