@@ -31,7 +31,7 @@ func (r *Report) inspectGroup(ctx context.Context, cfg Config, opts []kgo.Opt) e
 	if cfg.queueMode() {
 		if len(group.Members) > 0 || group.Hidden {
 			r.add(Warning, "group "+cfg.Group, "in use by consumers or by members with Slots or Topics", "must be empty before the queue mode can start",
-				"stop them, or give the locks a Group of their own")
+				"finish the deploy that replaces them; if they belong to another service, give the locks a Group of their own")
 		}
 		return context.Cause(ctx)
 	}

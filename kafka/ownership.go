@@ -118,6 +118,7 @@ func newCheckedOwnership(ctx context.Context, cfg Config, opts []kgo.Opt, report
 		Timing:           cfg.Timing,
 		RebalanceTimeout: cfg.RebalanceTimeout,
 		Hooks:            kclient.ExplainTo(cfg.Hooks, opts),
+		Probes:           cfg.Hooks,
 		Clock:            cfg.clock,
 		Client:           opts,
 		Entry:            entry,

@@ -13,6 +13,13 @@ var kafkaMutants = []mutant{
 	{"a readmitted member lists its slots as current", "kafka/internal/slotgroup/join.go", []string{" || s.lapsed", ""}, "TestSessionThatMayHaveExpired", ""},
 	{"refused slots are not asked for again", "kafka/internal/slotgroup/monitor.go", []string{"m.cl.ForceRebalance()", ""}, "TestConvertedGroupGivesNoNewSlots", ""},
 
+	// Rolling updates.
+	{"a process that waits for the old members is unready", "kafka/internal/slotgroup/rollout.go", []string{"if e.successor {", "if false {"}, "TestRolloutFinishes", ""},
+	{"a process that waits for another service is ready", "kafka/internal/slotgroup/rollout.go", []string{"len(unrelated) > 0", "false"}, "TestReleaseWithTheGroupOfAnotherService", ""},
+	{"one related member makes a waiting process ready", "kafka/internal/slotgroup/rollout.go", []string{"len(unrelated) > 0", "len(unrelated) == len(group.Members)"}, "TestRolloutDoesNotWaitForAnotherService", ""},
+	{"a waiting process stays ready without Kafka", "kafka/internal/slotgroup/rollout.go", []string{"refused.Add(m.timing.TTL)", "refused.Add(time.Hour)"}, "TestWaitingPodIsReadyOnly", ""},
+	{"a member without its claims log is ready", "kafka/internal/slotgroup/rollout.go", []string{"m.Log(); err != nil", "m.Log(); err != nil && false"}, "TestMemberWithoutItsClaimsLog", ""},
+
 	// Tokens.
 	{"a bare offset is the token", "kafka/internal/claimlog/token.go", []string{
 		"if t := ownership.Token(base) + ownership.Token(p.epoch)*epochStep; p", "if t := ownership.Token(0); p",

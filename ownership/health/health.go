@@ -11,20 +11,29 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/readyprobe"
 	"github.com/tenure-go/tenure/ownership"
 )
 
 // Readiness is both an [ownership.Hook] and an [http.Handler]. Add a pointer to it to the Hooks of an ownership, shard
 // backend, Worker or sink. It is ready while all their sessions are within their safe deadlines.
 //
+// On Kafka, a process is also ready while it waits for members with other settings to leave its group, as after a change of
+// StateTopic. Each of those members must share a topic with it.
+//
 // On Cassandra a standby has no session, so also call [Readiness.Probe]. The zero value is ready to use, and it is safe
 // for concurrent use.
 type Readiness struct {
+	conditions
+
 	mu       sync.Mutex
 	sessions map[ownership.Owner]session
 	probe    Reader
 	stopped  bool
 }
+
+// conditions keeps the embedded field unexported.
+type conditions = readyprobe.Conditions
 
 type session struct {
 	id       string
@@ -89,6 +98,7 @@ func (r *Readiness) Check(ctx context.Context) error {
 	}
 	stopped, probe := r.stopped, r.probe
 	r.mu.Unlock()
+	waiting, unready := readyprobe.Check(&r.conditions)
 	switch {
 	case ctx == nil:
 		return ctxutil.ErrNil
@@ -96,7 +106,9 @@ func (r *Readiness) Check(ctx context.Context) error {
 		return errors.New("the process is shutting down")
 	case expired:
 		return errors.New("a session is past its safe deadline")
-	case renewed:
+	case unready != nil:
+		return unready
+	case renewed, waiting:
 		return nil
 	case probe == nil:
 		return errors.New("no session is confirmed")

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -24,6 +25,7 @@ import (
 // Description is a group as its coordinator shows it. The zero value is a group that does not exist.
 type Description struct {
 	Members   map[string]Member // By member id.
+	Protocol  string            // The assignor of a stable group.
 	Stable    bool              // The group is classic and is not rebalancing.
 	Converted bool              // The group has members and uses the KIP-848 protocol.
 	Hidden    bool              // The coordinator withholds the member list, for lack of HiddenMembersACL.
@@ -32,11 +34,12 @@ type Description struct {
 // HiddenMembersACL is the ACL that lists the members of a converted group.
 const HiddenMembersACL = "Describe on every topic that the group's members consume"
 
-// Member has an identity, assigned slots and owned slots only while its group is stable.
+// Member has an identity, topics, assigned slots and owned slots only while its group is stable.
 type Member struct {
 	Identity
 	client   string
 	Host     string
+	Topics   []string // Its subscription, sorted.
 	kip848   bool
 	assigned map[string]bool
 	owned    []kmsg.ConsumerMemberMetadataOwnedPartition // As listed in its last JoinGroup.
@@ -90,11 +93,12 @@ func describeClassicGroup(ctx context.Context, cl *kgo.Client, name string) (Des
 }
 
 func classicDescription(classic kadm.DescribedGroup) Description {
-	group := Description{Members: map[string]Member{}, Stable: classic.State == "Stable"}
+	group := Description{Members: map[string]Member{}, Protocol: classic.Protocol, Stable: classic.State == "Stable"}
 	for _, described := range classic.Members {
 		m := Member{client: described.ClientID, Host: strings.TrimPrefix(described.ClientHost, "/")}
 		if join, ok := described.Join.AsConsumer(); ok {
 			m.Identity = IdentityOf(join)
+			m.Topics = slices.Sorted(slices.Values(join.Topics))
 			m.owned = join.OwnedPartitions
 		}
 		if assignment, ok := described.Assigned.AsConsumer(); ok {

@@ -44,10 +44,6 @@ func WithRemedy(err error) error {
 			"to check the brokers, grant DescribeConfigs on the cluster", err)
 	case errors.Is(err, kerr.GroupAuthorizationFailed):
 		return fmt.Errorf("%w; grant the ACL Read on the group", err)
-	case errors.Is(err, kerr.InconsistentGroupProtocol):
-		// A new coordinator loads only the chosen assignor. It learns the members' other assignors in the next rebalance.
-		return fmt.Errorf("%w; the group's other consumers use another assignor: let them also offer cooperative-sticky "+
-			"(partition.assignment.strategy in Java), or stop them; if they already offer it, restart one of them", err)
 	case errors.Is(err, kerr.CoordinatorNotAvailable):
 		return fmt.Errorf("%w; %s", err, RemedyNoCoordinator)
 	case errors.Is(err, kerr.GroupMaxSizeReached):

@@ -11,10 +11,11 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/membership"
+	"github.com/tenure-go/tenure/kafka/internal/mode"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-var errSlotsRunning = errors.New("the group still has consumers or members with Slots or Topics; the queue mode starts when they have stopped, so if they must stay, give the locks a Group of their own")
+const errSlotsRunning = mode.WaitError("the group still has consumers or members with Slots or Topics; the queue mode starts when they have stopped, so if they belong to another service, give the locks a Group of their own")
 
 // startQueueMode switches the log to the queue mode unless it is in it. Members with slots, of any release, must never
 // hold a name beside a request:

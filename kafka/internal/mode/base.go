@@ -27,6 +27,7 @@ type Config struct {
 	Timing           ownership.Timing
 	RebalanceTimeout time.Duration
 	Hooks            ownership.Hooks
+	Probes           ownership.Hooks // The user's hooks without a wrapper, for package readyprobe.
 	Clock            clock.Clock
 	Client           []kgo.Opt
 	Entry            *sessionfile.Entry // Nil without a session file. Cancel or Close closes it.

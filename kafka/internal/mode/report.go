@@ -1,6 +1,7 @@
 package mode
 
 import (
+	"errors"
 	"math"
 	"time"
 
@@ -44,6 +45,11 @@ func (b *Base) ReportRenewal(e ownership.RenewalEvent, failingFor time.Duration)
 	}
 }
 
+// A WaitError says what a task waits for. Trouble does not report it as an outage.
+type WaitError string
+
+func (e WaitError) Error() string { return string(e) }
+
 // Trouble reports the consecutive failures of one background task.
 type Trouble struct {
 	base     *Base
@@ -69,6 +75,9 @@ func (t *Trouble) Note(err error) {
 	}
 	now := t.base.cfg.Clock.Now()
 	e, report := t.failures.Note(t.resource, err, now)
+	if _, waits := errors.AsType[WaitError](err); waits {
+		e.Kind = ownership.TroubleWaiting
+	}
 	if report && (e.Attempt == 1 || now.Sub(t.reported) >= t.every) {
 		t.reported = now
 		t.base.ReportTrouble(e)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/readyprobe"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
@@ -71,6 +72,7 @@ func (m *Member) endLastSession(ctx context.Context, workEnded bool, err error) 
 	m.stopClient(ownership.ErrClosed)
 	close(m.clientStopped)
 	m.cl.Close()
+	readyprobe.Set(m.cfg.Probes, m.owner, readyprobe.Condition{})
 	member, generation := m.cl.GroupMetadata()
 	if workEnded && member != "" {
 		m.expireOffset(ctx, membership.Member{Group: m.cfg.Group, ID: member, Generation: generation})
@@ -100,7 +102,7 @@ func (m *Member) endLastSession(ctx context.Context, workEnded bool, err error) 
 func (m *Member) stopJoining(ctx context.Context) {
 	m.mu.Lock()
 	m.session.stopping = true
-	joining := m.session.syncing
+	joining := m.session.syncing && !m.session.excluded
 	left := m.clock.Until(m.session.joinSent.Add(m.timing.RequestTimeout))
 	m.mu.Unlock()
 	if !joining {

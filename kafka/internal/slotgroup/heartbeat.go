@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/tenure-go/tenure/internal/readyprobe"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/membership"
 	"github.com/tenure-go/tenure/ownership"
@@ -135,6 +136,9 @@ func (m *Member) applyProof(member string, p membership.Proof, err error, began 
 	}
 	e := ownership.RenewalEvent{Session: member, Outcome: outcome, Latency: m.clock.Now().Sub(began), Remaining: left, Tenures: tenures, Err: err}
 	m.ReportRenewal(e, failingFor)
+	if v == membership.Proven {
+		m.setReadiness(readyprobe.Condition{}) // The session decides from now on.
+	}
 	m.reconcileNow.Notify()
 	if v != membership.Proven || recovering {
 		m.wakeWatchers()

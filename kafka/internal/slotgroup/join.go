@@ -73,6 +73,7 @@ func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, ge
 	}
 	s.joinSent, s.syncing = b.m.clock.Now(), true
 	s.refused = false
+	s.excluded = false
 	b.m.shards.rejoin = false
 	b.m.rebalanceBegan.Clear()
 	b.m.shards.sentLeaving = b.m.shards.leaving != nil
@@ -132,9 +133,10 @@ func (r groupErrorHook) OnGroupManageError(err error) {
 	if !kclient.IsOutage(err) {
 		m.evicted(m.unassignExcept(nil))
 	}
-	err = fmt.Errorf("not in the group: %w", kclient.WithACL(err, "Read on group "+m.cfg.Group))
-	if errors.Is(err, kerr.InconsistentGroupProtocol) && m.role.Protocol != "" {
-		err = fmt.Errorf("this Worker waits until the members with other Topics, StateTopic or CoPartitioned have left: %w", kerr.InconsistentGroupProtocol)
+	if errors.Is(err, kerr.InconsistentGroupProtocol) {
+		err = m.excluded()
+	} else {
+		err = fmt.Errorf("not in the group: %w", kclient.WithACL(err, "Read on group "+m.cfg.Group))
 	}
 	m.mu.Lock()
 	if errors.Is(err, os.ErrDeadlineExceeded) && m.session.syncing && m.clock.Now().Sub(m.session.joinSent) >= m.cfg.RebalanceTimeout {

@@ -94,6 +94,8 @@ type Role struct {
 	MinTrial time.Duration
 	// Protocol replaces the name of the assignor.
 	Protocol string
+	// SameState reports whether a member with that Protocol and those topics uses this process's changelog.
+	SameState func(protocol string, topics []string) bool
 	// Joined are further topics, whose partition N goes to the owner of slot N. They need a Protocol.
 	Joined []string
 	// Shards makes the process a member of a shard set, which spends requests on quick moves.
