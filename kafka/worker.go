@@ -168,6 +168,8 @@ func (w *Worker) join(ctx context.Context) error {
 		Hint:     w.onHint,
 		Health:   w.health,
 		MinTrial: w.fetcher.MaxWait() + time.Second,
+
+		SameState: w.cfg.sameState,
 	})
 	if err != nil {
 		return err
