@@ -63,10 +63,10 @@ var checkpointMutants = []mutant{
 		"DELETE FROM outbox WHERE id = ANY", "DELETE FROM outbox WHERE id <= ANY",
 	}, "TestLateCommitIsNeitherLostNorAwaited", "integration/outbox"},
 	{"a former relay deletes an unpublished batch", outboxRelay, []string{
-		"number = $1)::bigint[])`", "number <> $1 + 1)::bigint[])`",
+		"number = %d)::bigint[])`", "number <> %d + 1)::bigint[])`",
 	}, "TestWrongCheckpointChangesNothing", "integration/outbox"},
 	{"a former relay replaces the batch", outboxRelay, []string{
-		"number = $1 AND EXISTS", "number <> $1 + 1 AND EXISTS",
+		"number = %d AND EXISTS", "number <> %d + 1 AND EXISTS",
 	}, "TestWrongCheckpointChangesNothing", "integration/outbox"},
 	{"the relay accepts a checkpoint of another database", outboxRelay, []string{
 		"if number != published+1 {", "if false {",

@@ -63,13 +63,17 @@ func (r Relay) lead(ctx context.Context, t *ownership.Tenure) error {
 }
 
 const (
-	deleteBatch = `DELETE FROM outbox WHERE id = ANY ((SELECT ids FROM outbox_batch WHERE number = $1)::bigint[])`
+	// An outbox is usually almost empty. With the plans and statistics from that time, each statement would scan a whole backlog.
+	// These settings leave PostgreSQL only the primary key. They also inflate its estimates, which would start the JIT compiler.
+	useIndex = `SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL enable_sort = off; SET LOCAL jit = off;`
+
+	deleteBatch = `DELETE FROM outbox WHERE id = ANY ((SELECT ids FROM outbox_batch WHERE number = %d)::bigint[])`
 	// A batch has at most 1,000 rows and 2 MB. Its commit waits for the WAL, so that a crash cannot undo a published batch or row.
 	chooseBatch = `
 		UPDATE outbox_batch SET number = number + 1, ids = ARRAY(
 			SELECT id FROM (SELECT id, sum(size) OVER (ORDER BY id) AS total FROM outbox ORDER BY id LIMIT 1000) AS oldest
 			WHERE total <= 2000000)
-		WHERE number = $1 AND EXISTS (SELECT FROM outbox)
+		WHERE number = %d AND EXISTS (SELECT FROM outbox)
 		RETURNING set_config('synchronous_commit', 'on', true)`
 	readBatch = `SELECT id, key, value FROM outbox WHERE id = ANY ((SELECT ids FROM outbox_batch WHERE number = $1)::bigint[]) ORDER BY id`
 )
@@ -79,7 +83,8 @@ func (r Relay) NextBatch(ctx context.Context, published int64) (number int64, _ 
 	ctx, cancel := context.WithTimeout(ctx, sqlTimeout)
 	defer cancel()
 	for _, statement := range []string{deleteBatch, chooseBatch} {
-		if _, err := r.DB.ExecContext(ctx, statement, published); err != nil {
+		// Without parameters, this is one message and one transaction, so a frozen relay holds no row lock.
+		if _, err := r.DB.ExecContext(ctx, useIndex+fmt.Sprintf(statement, published)); err != nil {
 			return 0, nil, err
 		}
 	}
@@ -96,7 +101,15 @@ func (r Relay) NextBatch(ctx context.Context, published int64) (number int64, _ 
 }
 
 func (r Relay) read(ctx context.Context, number int64) (records []*kgo.Record, _ error) {
-	rows, err := r.DB.QueryContext(ctx, readBatch, number)
+	tx, err := r.DB.BeginTx(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer tx.Rollback()
+	if _, err := tx.ExecContext(ctx, useIndex); err != nil {
+		return nil, err
+	}
+	rows, err := tx.QueryContext(ctx, readBatch, number)
 	if err != nil {
 		return nil, err
 	}
@@ -108,5 +121,8 @@ func (r Relay) read(ctx context.Context, number int64) (records []*kgo.Record, _
 		}
 		records = append(records, record)
 	}
-	return records, rows.Err()
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return records, tx.Commit()
 }
