@@ -59,6 +59,8 @@ func (d Dialect) statements(timeout time.Duration, server mysqlServer) statement
 		s.readToken = readTokenWithoutPredicateLock
 		// The lock timeout ends a wait whose cancellation was lost.
 		s.configureInternal = fmt.Sprintf("SELECT %s, set_config('lock_timeout', '%ds', true); %s", idleTimeout(timeout), seconds(timeout)+1, obeyReadOnlyDefault)
+		s.configureInternal += "; " + useIndexes
+		s.countRecord = countRecordByPrimaryKey
 		for _, text := range []*string{&s.lock, &s.read, &s.install, &s.insertRecord, &s.countRecord, &s.deleteRecord} {
 			for n := 1; strings.Contains(*text, "?"); n++ {
 				*text = strings.Replace(*text, "?", fmt.Sprint("$", n), 1)
@@ -95,6 +97,14 @@ func (d Dialect) statements(timeout time.Duration, server mysqlServer) statement
 func idleTimeout(timeout time.Duration) string {
 	return fmt.Sprintf("set_config('idle_in_transaction_session_timeout', '%d', true)", timeout.Milliseconds())
 }
+
+// useIndexes leaves PostgreSQL only the index that has a statement's order. With the plans or statistics of a small table, it would
+// otherwise scan all records of a fence. These settings inflate its estimates, which must not start the JIT compiler.
+const useIndexes = "SET LOCAL enable_seqscan = off; SET LOCAL enable_sort = off; SET LOCAL jit = off"
+
+// countRecordByPrimaryKey has a range, because PostgreSQL ignores the order of a column that equals a constant.
+const countRecordByPrimaryKey = `SELECT count(*) FROM (
+	SELECT FROM tenure_operation WHERE name = $1 AND id BETWEEN $2 AND $2 AND expires > 0 ORDER BY id LIMIT 1) AS found`
 
 // obeyReadOnlyDefault undoes lib/pq's BEGIN READ WRITE, which overrides the setting with which operators demote a primary.
 const obeyReadOnlyDefault = "SELECT set_config('transaction_read_only', 'on', true) WHERE current_setting('default_transaction_read_only')::bool"

@@ -49,9 +49,17 @@ func (w *Writer) purgeAfter(ctx context.Context, req request) bool {
 
 // deleteRecords deletes up to purgeLimit of the fence's records that meet the condition.
 func (w *Writer) deleteRecords(tx *transaction, condition string) (int64, error) {
-	where := fmt.Sprintf("WHERE name = %s AND %s", w.f.cfg.Dialect.literal(w.name), condition)
+	matches := fmt.Sprintf("name = %s AND %s", w.f.cfg.Dialect.literal(w.name), condition)
+	if w.f.cfg.Dialect == PostgreSQL {
+		// With outdated statistics, a join would repeat the subquery for each record. The outer condition spares a record that has
+		// changed meanwhile, and IS TRUE keeps it from selecting an index.
+		const byAddress = `DELETE FROM tenure_operation WHERE (%s) IS TRUE AND ctid = ANY (ARRAY(
+			SELECT ctid FROM tenure_operation WHERE %[1]s ORDER BY expires LIMIT %d))`
+		return tx.exec(fmt.Sprintf(byAddress, matches, purgeLimit))
+	}
+	where := "WHERE " + matches
 	selectIDs := fmt.Sprintf("SELECT id FROM tenure_operation %s LIMIT %d", where, purgeLimit)
-	if w.f.cfg.Dialect != MySQL {
+	if w.f.cfg.Dialect == SQLite {
 		return tx.exec(fmt.Sprintf("DELETE FROM tenure_operation %s AND id IN (%s)", where, selectIDs))
 	}
 	// InnoDB locks the records that a DELETE scans. With a range or a table scan, those may be another fence's.
