@@ -105,6 +105,13 @@ func TestJoinDoesNotWaitForExpiredRecords(t *testing.T) {
 		w.deleteRecords(1, -1)
 		w.startHandler("a", concatenate, stateful, joined)
 		w.wantOutput(builtOutput + "a=121 a=1214")
+
+		began := time.Now()
+		w.send("xtra", 0, "c=1")
+		w.wantOutput(builtOutput + "a=121 a=1214 c=1")
+		if took := time.Since(began); took > 2*time.Second {
+			t.Errorf("a later record has waited %v for the same offsets", took)
+		}
 	})
 }
 

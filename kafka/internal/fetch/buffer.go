@@ -3,6 +3,7 @@ package fetch
 import (
 	"slices"
 	"sort"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -143,12 +144,13 @@ func (b *recordBuffer) skipMarkers() {
 	}
 }
 
-// peek returns the records that extend would return, or take after releaseBatch. It must follow skipMarkers.
-func (b *recordBuffer) peek(limit, maxMemory int) (records []*kgo.Record) {
+// peek returns the records that extend would return, or take after releaseBatch, if they have arrived by a given time. It must
+// follow skipMarkers.
+func (b *recordBuffer) peek(limit, maxMemory int, arrivedBy time.Time) (records []*kgo.Record) {
 	memory := b.held
 	for i, s := range b.segments {
 		memory += s.memory
-		if len(records) == limit || i+len(b.LastBatch) > 0 && (s.gap || memory > maxMemory) {
+		if len(records) == limit || s.arrived.After(arrivedBy) || i+len(b.LastBatch) > 0 && (s.gap || memory > maxMemory) {
 			break
 		}
 		records = append(records, s.records[:min(len(s.records), limit-len(records))]...)

@@ -50,6 +50,7 @@ type Fetcher struct {
 	stateTopic      string
 	fresh           freshTopics
 	rechecks        recheckLimit
+	ends            *endLister
 	reset           *kgo.Offset // see skippingReset
 	pooled          bool        // the user set kgo.WithPools
 	copyAll         bool        // Handle gets copies, which it could not recycle
@@ -141,6 +142,7 @@ func New(client *txnclient.Client, cfg Config, opts []kgo.Opt) (*Fetcher, error)
 	if f.reset != nil {
 		overrides = append(overrides, kgo.ConsumeResetOffset(defaultReset))
 	}
+	f.ends = newEndLister(f)
 	f.budget.total = cfg.MaxBufferedBytes
 	f.meter = newMeter(f.budget.forFetches(), settings, flow.NewWindow(client.Timeout/2, 0))
 	f.opts = slices.Concat(defaults, kclient.InputOptions(opts), overrides)
@@ -159,6 +161,7 @@ func (f *Fetcher) run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { f.startLoop(ctx) })
 	loops.Go(func() { f.watchTopics(ctx) })
+	loops.Go(func() { f.ends.run(ctx) })
 	f.pollLoop(ctx)
 	loops.Wait()
 	f.cl.Close()

@@ -11,8 +11,11 @@ import (
 
 // Join merges the Streams of co-partitioned topics. Of their next records it takes the one with the earliest timestamp.
 //
-// It never waits for a record that has not been produced. But it waits for one that the brokers are known to have, as in KIP-695.
+// It never waits for a record that has not been produced. But it waits for one that the brokers have, as in KIP-695.
 // Otherwise the order of a backlog would depend on which fetch returns first.
+//
+// Fetches cannot show that a partition is idle, because it may be paused, missing from a long poll, or behind a slow link. So a
+// record is merged only once the end of each Stream has been listed, at most maxEndAge before that record was fetched.
 type Join struct {
 	streams []*Stream
 
@@ -30,6 +33,7 @@ type merged struct {
 func NewJoin(streams []*Stream) *Join {
 	for _, s := range streams {
 		s.changed = streams[0].changed
+		s.joined = true
 	}
 	return &Join{streams: streams}
 }
@@ -37,13 +41,13 @@ func NewJoin(streams []*Stream) *Join {
 // Start follows each start of the Streams.
 func (j *Join) Start(ctx context.Context) error {
 	for _, s := range j.streams {
+		sent := time.Now()
 		end, err := s.listOffsets(ctx, s.f.Isolation())(-1)
 		if err != nil {
 			return err
 		}
-		s.mu.Lock()
-		s.knownEnd = end
-		s.mu.Unlock()
+		s.setEnd(end, sent)
+		s.f.ends.add(s)
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -71,6 +75,7 @@ func (j *Join) merge(limit int, extend bool) (batch Batch, _ error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	share := j.streams[0].f.Share()
+	validUntil := j.endsListedAt().Add(maxEndAge)
 	heads := make([]head, len(j.streams))
 	for i, s := range j.streams {
 		s.mu.Lock()
@@ -84,8 +89,8 @@ func (j *Join) merge(limit int, extend bool) (batch Batch, _ error) {
 		if s.buffer.empty() && s.fetchErr != nil {
 			return Batch{}, s.fetchErr
 		}
-		records := s.buffer.peek(limit, share)
-		heads[i] = head{records: records, more: len(records) < s.buffer.records || s.buffer.fetched < s.knownEnd}
+		records := s.buffer.peek(limit, share, validUntil)
+		heads[i] = head{records: records, more: len(records) < s.buffer.records || s.hasBacklog()}
 	}
 	for i := earliest(heads); i >= 0 && len(batch.Records) < limit; i = earliest(heads) {
 		r := heads[i].records[heads[i].taken]
@@ -101,6 +106,21 @@ func (j *Join) merge(limit int, extend bool) (batch Batch, _ error) {
 		}
 	}
 	return batch, nil
+}
+
+// endsListedAt returns the time of the oldest end.
+func (j *Join) endsListedAt() (oldest time.Time) {
+	for i, s := range j.streams {
+		if at := s.endListedAt(); i == 0 || at.Before(oldest) {
+			oldest = at
+		}
+	}
+	return oldest
+}
+
+// hasBacklog reports whether the brokers have records to fetch. The caller holds mu.
+func (s *Stream) hasBacklog() bool {
+	return s.buffer.fetched < s.knownEnd && s.emptyRange != offsetRange{s.buffer.fetched, s.knownEnd}
 }
 
 // earliest returns the head that has the next record, or -1 if there is none or an earlier one may follow.

@@ -21,11 +21,14 @@ type recheckLimit struct {
 	next time.Time
 }
 
+type offsetRange struct{ from, end int64 }
+
 const minRecheckPause = 30 * time.Second
 
 // Recheck ends the wait for offsets that no fetch will return, because they have expired, were compacted or were aborted. It
 // reports a partition that it cannot read. Call it when Take has returned nothing for a while.
 func (j *Join) Recheck(ctx context.Context) {
+	j.reportUnlistedEnds()
 	for _, s := range j.streams {
 		s.recheck(ctx)
 	}
@@ -35,7 +38,7 @@ func (s *Stream) recheck(ctx context.Context) {
 	s.mu.Lock()
 	from := s.buffer.fetched
 	end := s.knownEnd
-	awaited := s.buffer.empty() && from < end
+	awaited := s.buffer.empty() && s.hasBacklog()
 	s.mu.Unlock()
 	limit := &s.f.rechecks
 	if !awaited || limit.mu.Lock(ctx) != nil {
@@ -45,7 +48,8 @@ func (s *Stream) recheck(ctx context.Context) {
 	if time.Now().Before(limit.next) {
 		return
 	}
-	found, err := s.hasRecords(ctx, from, end)
+	first, err := s.firstRecord(ctx, from, end)
+	found := first != nil
 	if ctx.Err() != nil {
 		return
 	}
@@ -58,32 +62,33 @@ func (s *Stream) recheck(ctx context.Context) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.knownEnd == end {
-		s.knownEnd = 0
-	}
+	s.emptyRange = offsetRange{from, end}
 }
 
-// hasRecords asks the leader whether a consumer gets a record or marker between two offsets.
-func (s *Stream) hasRecords(ctx context.Context, from, end int64) (bool, error) {
+// firstRecord asks the leader for the first record or marker that a consumer gets between two offsets. It is nil if there is none.
+func (s *Stream) firstRecord(ctx context.Context, from, end int64) (*kgo.Record, error) {
 	at := s.cfg.Partition
 	start, err := s.f.client.LogStart(ctx, at)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	options := kgo.ProcessFetchPartitionOpts{Offset: max(from, start), IsolationLevel: kgo.ReadCommitted(), KeepControlRecords: true}
 	for options.Offset < end {
 		response, err := s.f.client.FetchBatch(ctx, at, options.Offset)
 		if errors.Is(err, kerr.OffsetOutOfRange) { // The log was truncated.
-			return false, nil
+			return nil, nil
 		}
 		if err != nil {
-			return false, err
+			return nil, err
 		}
 		fetched, next := kgo.ProcessFetchPartition(options, response, s.f.meter.decompressor, nil)
-		if len(fetched.Records) > 0 || next == options.Offset {
-			return len(fetched.Records) > 0, fetched.Err
+		if len(fetched.Records) > 0 {
+			return fetched.Records[0], fetched.Err
+		}
+		if next == options.Offset {
+			return nil, fetched.Err
 		}
 		options.Offset = next
 	}
-	return false, nil
+	return nil, nil
 }

@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"time"
 	"unsafe"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -12,6 +13,7 @@ type segment struct {
 	bytes      int             // the size of records
 	memory     int             // what the segment keeps alive
 	end        kgo.EpochOffset // after the last record or marker
+	arrived    time.Time       // when it was fetched; set only for a Join
 	gap        bool            // see Batch.Gap
 	inResponse bool            // some records were not compressed, and so point into the broker's response
 	started    bool            // Work has received some of its records

@@ -32,8 +32,9 @@ type StreamConfig struct {
 
 // Stream is the input of one partition under one tenure. It is safe for concurrent use.
 type Stream struct {
-	f   *Fetcher
-	cfg StreamConfig
+	f      *Fetcher
+	cfg    StreamConfig
+	joined bool
 
 	changed wake.Signal // wakes the consumer
 	taken   wake.Signal // wakes a poll loop that waits for buffer space
@@ -44,8 +45,13 @@ type Stream struct {
 	fetchErr    error // why fetching has stopped
 	topic       Topic // of the last start
 	announced   int   // the partition count that the consumer last saw
-	knownEnd    int64 // the offset up to which the brokers have records to fetch
 	reportedGap int64 // the expected offset of the last reported gap
+
+	// For a Join, and also guarded by mu.
+	knownEnd   int64       // the offset up to which the brokers have records to fetch
+	endListed  time.Time   // knownEnd includes all records that were readable at this time
+	emptyRange offsetRange // what Recheck has found to have no record
+	firstStart bool        // see TakeFirstStart
 }
 
 // NewStream returns a Stream that fetches nothing until it is started.
@@ -96,6 +102,8 @@ func (s *Stream) Pin(topic Topic, offset Committed) (recreated bool) {
 	recreated = differentTopics(s.topic.ID, topic.ID) || topic.RecreatedSince(offset.Metadata)
 	s.topic = topic
 	s.announced = topic.Partitions
+	s.emptyRange = offsetRange{}
+	s.firstStart = s.firstStart || offset.Offset < 0
 	return recreated
 }
 
@@ -108,6 +116,7 @@ func (s *Stream) StartAt(at kgo.EpochOffset) <-chan struct{} {
 
 // Stop stops fetching and drops the buffered records. The channel is closed when that is done.
 func (s *Stream) Stop() <-chan struct{} {
+	s.f.ends.remove(s)
 	stop := command{stream: s, op: fetchStop, done: make(chan struct{})}
 	s.f.submit(stop)
 	return stop.done
@@ -212,12 +221,18 @@ func (s *Stream) put(fetch kgo.FetchPartition) (memory int) {
 		s.ReportGap(expected, first)
 	}
 	segments := s.f.isolate(newSegment(fetch.Records, gap, s.f.keepMarkers), afterSeek)
-	s.mu.Lock()
-	s.knownEnd = fetch.LastStableOffset
+	end := fetch.LastStableOffset
 	if s.f.isolation == 0 {
-		s.knownEnd = fetch.HighWatermark
+		end = fetch.HighWatermark
 	}
+	var arrived time.Time
+	if s.joined {
+		arrived = s.f.ends.noteFetch()
+	}
+	s.mu.Lock()
+	s.knownEnd = max(s.knownEnd, end) // A slow fetch can be older than the listed end.
 	for _, part := range segments {
+		part.arrived = arrived
 		s.buffer.put(part)
 		memory += part.memory
 	}
