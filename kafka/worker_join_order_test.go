@@ -106,8 +106,9 @@ func TestSilentLeaderStopsOnlyItsOwnJoins(t *testing.T) {
 		if handled[0].Load() != 0 || handled[1].Load() != 1 {
 			t.Errorf("the partitions have handled %d and %d records, want 0 and 1", handled[0].Load(), handled[1].Load())
 		}
-		worker.awaitReport("the join waits for the end offset of xtra/0")
+		time.Sleep(15 * time.Second)
 		ends.open()
+		worker.awaitReport("the join waits for the end offset of xtra/0")
 		w.until("the join continues", func() bool { return handled[0].Load() > 0 })
 	})
 }
