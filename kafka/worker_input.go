@@ -25,6 +25,7 @@ type input struct {
 	startIsForeign bool   // no worker committed start
 	mirrored       string // the metadata of start, if a worker on another cluster committed it
 	startNote      fetch.Note
+	newToState     bool // the last restore has found no sign that the state includes this topic
 	committed      *txnclient.Floor
 	summary        state.Summary // of the committed offset
 }

@@ -62,7 +62,7 @@ func (in *input) describeStart() *joinedInput {
 	defer in.p.mu.Unlock()
 	isNew := in.stream.TakeFirstStart()
 	if in.p.store != nil {
-		isNew = in.startNote.State.Version == 0
+		isNew = in.newToState
 	}
 	return &joinedInput{input: in, from: in.start, isNew: isNew}
 }
@@ -82,7 +82,7 @@ func (in *joinedInput) checkTable(ctx context.Context, inputs []*joinedInput) er
 	if _, skipsRows := in.stream.FirstTimestamp(ctx, 0, in.from); skipsRows {
 		seek := sinkctl.Command("seek --start", in.p.w.cfg.Group, in.key.Topic)
 		return fmt.Errorf("the join starts the compacted table %s at offset %d, so it misses the earlier rows; see %s, "+
-			"or load them now, for new records only: %s", in.name(), in.from, loadTableSection, seek)
+			"or load them now, for new records only, and handle the later rows again: %s", in.name(), in.from, loadTableSection, seek)
 	}
 	for _, events := range inputs {
 		if events.isTable || !in.mayLackRowsFor(ctx, events) {

@@ -85,7 +85,8 @@ func commonPartitions(topics map[string]fetch.Topic) (int, error) {
 			return 0, ownership.Invalid("topic "+name, missingTopic, "must exist", "create it again; for a changelog, restarting a Worker does that")
 		case n != want:
 			rule := fmt.Sprintf("must be %d, as in topic %s, so that a key has the same partition in both", want, largest)
-			return 0, ownership.Invalid("topic "+name+": partitions", n, rule, "use topics of equal size; docs/state-reference.md says how to add partitions")
+			return 0, ownership.Invalid("topic "+name+": partitions", n, rule,
+				`check the names in Topics and StateTopic, and enlarge a topic only as in "Add partitions" in docs/state-reference.md, because that moves its keys`)
 		}
 	}
 	return want, nil

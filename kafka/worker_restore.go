@@ -75,6 +75,7 @@ func (in *input) describe(ctx context.Context) (state.Input, error) {
 	in.p.mu.Lock()
 	d.Offset = in.start
 	d.Summary = in.summary
+	in.newToState = d.Summary.Version == 0 && (d.Last.TopicID != d.TopicID || d.Last.ChangelogID != formatTopicID(in.p.layout.changelog))
 	d.Mirrored = in.hasMirroredState()
 	in.p.mu.Unlock()
 	if d.Summary.Version > 0 || d.Last.TopicID != d.TopicID {

@@ -128,6 +128,7 @@ func (t *groupTarget) Run(stop, writing context.Context) error {
 		if err := p.join.Start(stop); err != nil {
 			return fmt.Errorf("reading the ends of the joined partitions: %w", err)
 		}
+		p.warnOfMissedRows(stop)
 	}
 	if p.store != nil && p.w.cfg.Work != nil {
 		withState := &stateContext{stop, State{p: p, buffer: state.Buffer{Store: p.store}}}
