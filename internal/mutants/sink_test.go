@@ -40,7 +40,7 @@ var sinkMutants = []mutant{
 	{"a batch mixes leader epochs", "internal/sinkpos/reader.go", []string{"\trecords, end := r.takeEpoch()\n", "\trecords, end := r.pending.Records, kgo.EpochOffset{Epoch: r.pending.Epoch, Offset: r.pending.Next}\n\tr.pending = nil\n"}, "TestBatchWithTwoEpochs", ""},
 	{"a position within a batch looks like a manual move", "sink/position.go", []string{"encodePosition(end.Before(offset))", "at(end.Text(), offset)"}, "TestPositionWithinBatchHasEpoch", ""},
 	{"the epoch of the group's offset is ignored", "internal/sinkpos/tracker.go", []string{"r.p.StartEpoch()", "-1"}, "TestEpochOfGroupOffset", ""},
-	{"the epoch of a mirrored offset is trusted", "kafka/internal/fetch/start.go", []string{" || topic.mirrored(o.Metadata)", ""}, "TestEpochOfGroupOffset", ""},
+	{"the epoch of a mirrored offset is trusted", "kafka/internal/fetch/start.go", []string{" || topic.Mirrored(o.Metadata)", ""}, "TestEpochOfGroupOffset", ""},
 	{"records of a new epoch are written unverified", "internal/sinkpos/reader.go", []string{"if end.Epoch != r.at.lastRead().Epoch {", "if false {"}, "TestNewEpochIsVerified", ""},
 	{"a truncation that cannot be located is ignored", "internal/sinkpos/change.go", []string{" || !located)", ")"}, "TestUnlocatedTruncationBlocks", ""},
 	{"keys skip new records after a manual move", "internal/sinkpos/change.go", []string{"p.acceptDivergence()\n\t}", "p.Block.Diverged = nil\n\t}"}, "TestMovedOffsetEndsBlock/keyed", ""},
