@@ -56,8 +56,8 @@ func (p *Partition) describeRestore(ctx context.Context, expected state.Summary)
 		Changelog:   p.w.cfg.StateTopic,
 		ChangelogID: formatTopicID(p.layout.changelog),
 		Partitions:  p.layout.partitions,
-		Here:        p.origin(),
-		Origin:      p.store.Origin(),
+		Group:       p.w.cfg.Group,
+		Users:       p.store.Users(),
 	}
 	for _, in := range p.inputs {
 		described, err := in.describe(ctx)
@@ -84,10 +84,6 @@ func (in *input) describe(ctx context.Context) (state.Input, error) {
 	log, err := in.stream.Log(ctx)
 	d.LastInLog = log.Start <= d.Last.Next && d.Last.Next <= log.End
 	return d, err
-}
-
-func (p *Partition) origin() changelog.Origin {
-	return changelog.Origin{Cluster: p.stream.Topic().Cluster, Group: p.w.cfg.Group}
 }
 
 // noteState puts the offsets of the state into the status. settled is as in Loop.SetLastStates.
@@ -173,7 +169,7 @@ func (p *Partition) readChangelog(ctx context.Context, expected state.Content) e
 
 // commitBarrier repeats the committed offset, because that lets the barriers of many partitions share a transaction.
 func (p *Partition) commitBarrier(ctx context.Context, barrier *kgo.Record) error {
-	p.origin().Set(barrier)
+	changelog.Origin{Cluster: p.stream.Topic().Cluster, Group: p.w.cfg.Group}.Set(barrier)
 	p.mu.Lock()
 	at := p.newCommit(p.committed.Position())
 	p.mu.Unlock()

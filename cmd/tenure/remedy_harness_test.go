@@ -116,7 +116,10 @@ func (s *site) recreateInput() {
 
 // mirror copies the committed records of topics to a new cluster.
 func (s *site) mirror(topics ...string) *site {
-	to := newSite(s.T, "west")
+	return s.copyTo(newSite(s.T, "west"), topics...)
+}
+
+func (s *site) copyTo(to *site, topics ...string) *site {
 	for _, topic := range topics {
 		_, _ = to.admin.CreateTopic(s.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact")}, topic) // The inputs exist.
 		testutil.Must(s.T, to.client.ProduceSync(s.Context(), s.read(topic)...).FirstErr())

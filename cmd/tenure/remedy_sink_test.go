@@ -104,7 +104,7 @@ func TestSinkWithoutAnExactRemedyHasNoCommand(t *testing.T) {
 			s.translate(west, "orders", 2)
 			west.startSink(table, 0)()
 			west.startSink(table, 0)
-			west.wantNoCommand("app", "translated offset of orders/0 is 2, and accepting it can repeat records")
+			west.wantNoCommand("app", "translated offset is 2, and accepting it can repeat records")
 			west.obey("tenure sink accept app orders")
 			table.awaitStored(1, 2, 4, 4, 8)
 		},

@@ -205,13 +205,32 @@ func TestWorkerNamesAMove(t *testing.T) {
 			west.wantNoCommand("app", advice)
 			west.obey("tenure sink seek --offset 3 app orders/0")
 			west.wantOutput("app", "")
+			west.wantNoCommand("app", "choose the offset of refunds/0")
 			west.obey("tenure sink seek --end app refunds")
 			west.wantOutput("app", "13")
 		}
 	}
 	onEachSite(t, map[string]func(*site){
-		"translated offsets": join(true, "translated offset of orders/0 is 1"),
-		"no offsets":         join(false, "no offset of orders/0 came"),
+		"translated offsets": join(true, "translated offset is 1"),
+		"no offsets":         join(false, "accepting offset 0 repeats"),
+		"the way back": func(s *site) {
+			s.startAdder("app").stop()
+			west := s.mirror("orders", "app-state")
+			a := west.startAdder("app")
+			west.obey("tenure sink seek --end app orders")
+			west.send("orders", "8")
+			west.wantOutput("app", "15")
+			a.stop()
+			s.must(s.admin.DeleteTopic(s.Context(), "app-state"))
+			s.deleteGroup()
+			s.recreateInput()
+			west.copyTo(s, "orders", "app-state")
+			s.startAdder("app")
+			s.wantNoCommand("app", "has moved from another cluster")
+			s.obey("tenure sink seek --end app orders")
+			s.send("orders", "16")
+			s.wantOutput("app", "1 3 7 31")
+		},
 		"no changelog": func(s *site) {
 			s.startAdder("app").stop()
 			west := s.mirror("orders")

@@ -135,7 +135,7 @@ func mirror(east, west *site, topics []string, groups ...string) {
 	testutil.Must(t, err)
 	properties := regexp.MustCompile("(?s)```properties(.*?)```").FindStringSubmatch(string(page))[1]
 	properties = strings.NewReplacer("east:", east.brokers[0]+":", "west:", west.brokers[0]+":").Replace(properties)
-	properties += "emit.heartbeats.enabled=false\noffset-syncs.topic.replication.factor=1\n" // The east has one broker.
+	properties += "offset-syncs.topic.replication.factor=1\n" // The east has one broker.
 	properties += "emit.checkpoints.interval.seconds=2\nsync.group.offsets.interval.seconds=2\n"
 	file := filepath.Join(t.TempDir(), "mirror.properties")
 	testutil.Must(t, os.WriteFile(file, []byte(properties), 0o600))

@@ -37,7 +37,7 @@ var stateMutants = []mutant{
 	{"a seek is printed after a release without state", "internal/partition/last_state.go", []string{"last.Final = false", ""}, "TestStateWithoutAnExactRemedy/release", "cmd/tenure"},
 	{"the printed seek leaves a joined topic behind", "kafka/worker_target.go", []string{"other == in || !seeks", "other == in || !seeks || exact"}, "TestPrintedCommandRepairsAState/^join", "cmd/tenure"},
 	{"one seek unblocks a whole join", "kafka/worker_target.go", []string{" || other.hasMirroredState()", ""}, "TestWorkerNamesAMove/translated", "cmd/tenure"},
-	{"a group starts on another group's changelog", diagnosis, []string{"known && r.Origin.Group != r.Here.Group", "false"}, "TestPrintedSetting/empty_shared", "cmd/tenure"},
+	{"a group starts on another group's changelog", diagnosis, []string{"known && r.FirstGroup != r.Group", "false"}, "TestPrintedSetting/empty_shared", "cmd/tenure"},
 	{"an empty state runs on a misspelt changelog", diagnosis, []string{"(r.Content != expected || r.Keys == 0)", "r.Content != expected"}, "TestPrintedSetting/empty_misspelt", "cmd/tenure"},
 	{"a translated offset keeps its state", diagnosis, []string{"case mirrored != nil:", "case false:"}, "TestWorkerNamesAMove/translated", "cmd/tenure"},
 	{"a barrier ends the block of a translated offset", "kafka/worker_commit.go", []string{"if in.hasMirroredState() {", "if false {"}, "TestWorkerNamesAMove/translated", "cmd/tenure"},

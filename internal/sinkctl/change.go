@@ -85,11 +85,12 @@ func (c Change) Instructions(group, partition string) string {
 	return c.Choices() + `; see "Blocked sink" in docs/repairs.md`
 }
 
-// MoveAdvice is the Advice for OtherCluster. translated is the group's offset, or -1 if there is none.
-func MoveAdvice(partition string, translated int64) string {
-	accepting := fmt.Sprintf("the group's translated offset of %s is %d, and accepting it can repeat records, because a mirror rounds offsets down", partition, translated)
-	if translated < 0 {
-		accepting = "no offset of " + partition + " came with the group, so accepting can repeat all its records"
+// MoveAdvice is the Advice for OtherCluster. translated means that a mirror has set the offset that an accept would use.
+func MoveAdvice(partition string, offset int64, translated bool) string {
+	accepting := fmt.Sprintf("accepting offset %d repeats any later records that were processed there", offset)
+	if translated {
+		accepting = fmt.Sprintf("the group's translated offset is %d, and accepting it can repeat records, because a mirror rounds offsets down", offset)
 	}
-	return "if you did not plan that, correct the brokers' addresses; " + accepting + "; a seek to the end repeats none, but loses any that are unprocessed"
+	return fmt.Sprintf("if you did not plan that, correct the brokers' addresses; otherwise choose the offset of %s: %s; "+
+		"a seek to the end repeats none, but loses any that are unprocessed", partition, accepting)
 }

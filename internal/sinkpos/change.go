@@ -113,7 +113,7 @@ func (p Position) topicChange(log observation) *Change {
 		c.Exact = p.Cluster != ""
 	case log.start <= log.groupOffset && log.groupOffset <= log.end:
 		c.Next = log.groupOffset
-		c.Translated = true
+		c.Translated = log.mirrored
 		c.Exact = log.mirrored && c.Next == p.Next // The mirror has kept the offsets.
 	}
 	return c

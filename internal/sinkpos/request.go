@@ -39,10 +39,8 @@ func (c *Change) Summary() *sinkctl.Change {
 	case c.Kind != OtherCluster:
 	case c.Exact:
 		summary.Advice = fmt.Sprintf("the group's translated offset, %d, equals the stored one", c.Next)
-	case c.Translated:
-		summary.Advice = sinkctl.MoveAdvice(partition, c.Next)
 	default:
-		summary.Advice = sinkctl.MoveAdvice(partition, -1)
+		summary.Advice = sinkctl.MoveAdvice(partition, c.Next, c.Translated)
 	}
 	return summary
 }

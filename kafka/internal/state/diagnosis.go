@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/tenure-go/tenure/internal/sinkctl"
-	"github.com/tenure-go/tenure/kafka/internal/changelog"
 )
 
 // Restored is what an owner knows after a restore.
@@ -15,9 +14,9 @@ type Restored struct {
 	Changelog, ChangelogID string
 	// Partitions is the count of the topics, and BuiltFor the count for which the state was built.
 	Partitions, BuiltFor int
-	// Here is this Worker, and Origin the changelog's first known user.
-	Here, Origin changelog.Origin
-	Inputs       []Input
+	Group                string
+	Users
+	Inputs []Input
 }
 
 // Input is the partition of one topic.
@@ -72,7 +71,7 @@ func (r Restored) Diagnose() *sinkctl.Change {
 }
 
 func (r Restored) mirroredOffset(in Input) *sinkctl.Change {
-	advice := sinkctl.MoveAdvice(in.Name, in.Offset)
+	advice := sinkctl.MoveAdvice(in.Name, in.Offset, true)
 	if r.Content != in.Summary.Content {
 		advice += fmt.Sprintf("; the changelog has %v instead of that offset's %v, so the offset is outdated, or the copy is incomplete or has aborted records", r.Content, in.Summary.Content)
 	}
@@ -122,12 +121,12 @@ func (r Restored) checkLostOffsets(empty bool) *sinkctl.Change {
 func (r Restored) checkFirstUse(empty bool) *sinkctl.Change {
 	in := r.undescribed()
 	adopted := r.first(func(in Input) bool { return in.Last.ChangelogID == r.ChangelogID }) != nil
-	switch known := r.Origin != (changelog.Origin{}) && !adopted; {
-	case known && r.Origin.Cluster != r.Here.Cluster:
-		return r.block(sinkctl.OtherCluster, sinkctl.MoveAdvice(in.Name, -1))
-	case known && r.Origin.Group != r.Here.Group:
+	switch known := r.FirstGroup != "" && !adopted; {
+	case known && r.FirstGroup != r.Group:
 		return r.block(sinkctl.StateMismatch, fmt.Sprintf("topic %s is the changelog of group %.100q; give this group its own StateTopic or, if you renamed the group, "+
-			"set Group back; accepting corrupts the state of both", r.Changelog, r.Origin.Group))
+			"set Group back; accepting corrupts the state of both", r.Changelog, r.FirstGroup))
+	case known && r.Copied:
+		return r.block(sinkctl.OtherCluster, sinkctl.MoveAdvice(in.Name, in.Offset, false))
 	case empty:
 		return nil
 	case in.hasHistory() && !in.isRecreated():

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"context"
 	"hash/maphash"
 	"math"
@@ -79,7 +78,7 @@ func (s *Store) replay(records []*kgo.Record) {
 	defer s.mu.Unlock()
 	for _, r := range records {
 		if string(r.Key) == changelog.BarrierKey {
-			s.origin = cmp.Or(s.origin, changelog.OriginOf(r))
+			s.users.add(changelog.OriginOf(r))
 			continue
 		}
 		if !s.pass.contains(r.Key) {

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -16,11 +17,24 @@ type cursor struct {
 	pass     hashRange // The keys that next applies to. Earlier passes have restored the lower hashes.
 	current  bool      // It has matched its offsets, and no commit since then has had an unknown outcome.
 	mismatch *Content  // The result of the last read, if it was not the expected one.
-	origin   changelog.Origin
+	users    Users
 }
 
-// Origin returns that of the first barrier in the changelog that has one.
-func (s *Store) Origin() changelog.Origin { return s.origin }
+// Users is what the barriers of a changelog say about its users. Compaction removes old barriers, so it can be incomplete.
+type Users struct {
+	FirstGroup string
+	Copied     bool // The barriers name more than one cluster.
+	cluster    string
+}
+
+func (u *Users) add(o changelog.Origin) {
+	u.FirstGroup = cmp.Or(u.FirstGroup, o.Group)
+	u.cluster = cmp.Or(u.cluster, o.Cluster)
+	u.Copied = u.Copied || o.Cluster != "" && o.Cluster != u.cluster
+}
+
+// Users includes the barrier of the last restore.
+func (s *Store) Users() Users { return s.users }
 
 // IsCurrent reports whether Content is known to belong to the committed offsets.
 func (s *Store) IsCurrent() bool { return s.current }
