@@ -82,7 +82,7 @@ func commonPartitions(topics map[string]fetch.Topic) (int, error) {
 	for _, name := range names {
 		switch n := topics[name].Partitions; {
 		case n == 0:
-			return 0, ownership.Invalid("topic "+name, missingTopic, "must exist", "create it again; for a changelog, restarting a Worker does that")
+			return 0, ownership.Invalid("topic "+name, missingTopic, "must exist", "create it again; for a changelog, restarting a Worker does that, and the state must then be copied back or rebuilt")
 		case n != want:
 			rule := fmt.Sprintf("must be %d, as in topic %s, so that a key has the same partition in both", want, largest)
 			return 0, ownership.Invalid("topic "+name+": partitions", n, rule,

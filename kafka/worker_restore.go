@@ -66,6 +66,13 @@ func (p *Partition) describeRestore(ctx context.Context, expected state.Summary)
 		}
 		r.Inputs = append(r.Inputs, described)
 	}
+	if expected.Version == 0 && p.ID() != 0 {
+		first, err := p.w.changelog.FirstOrigin(ctx, p.w.cfg.StateTopic, func(barrier *kgo.Record) error { return p.commitBarrier(ctx, barrier) })
+		if err != nil {
+			return r, fmt.Errorf("checking which group uses the changelog: %w", err)
+		}
+		r.FirstGroup = cmp.Or(first.Group, r.FirstGroup)
+	}
 	r.BuiltFor, err = p.formerPartitions(ctx, expected)
 	return r, err
 }
@@ -169,7 +176,11 @@ func (p *Partition) readChangelog(ctx context.Context, expected state.Content) e
 
 // commitBarrier repeats the committed offset, because that lets the barriers of many partitions share a transaction.
 func (p *Partition) commitBarrier(ctx context.Context, barrier *kgo.Record) error {
-	changelog.Origin{Cluster: p.stream.Topic().Cluster, Group: p.w.cfg.Group}.Set(barrier)
+	origin := changelog.Origin{Cluster: p.stream.Topic().Cluster}
+	if former := p.loop.LastState(0).Changelog; former == "" || former == p.w.cfg.StateTopic { // Otherwise Group or StateTopic may be wrong.
+		origin.Group = p.w.cfg.Group
+	}
+	origin.Set(barrier)
 	p.mu.Lock()
 	at := p.newCommit(p.committed.Position())
 	p.mu.Unlock()

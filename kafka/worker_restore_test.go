@@ -15,6 +15,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/kafka/internal/changelog"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -340,4 +341,20 @@ func TestOffsetBeforeAnUnknownCommitIsNotFinal(t *testing.T) {
 			t.Errorf("the remedy would repeat an output: %+v", change)
 		}
 	})
+}
+
+// Another group has started at the same time, and has written the first barrier of one partition.
+func TestPartitionZeroDecidesWhichGroupUsesAChangelog(t *testing.T) {
+	for partition, output := range []string{"", "a=1"} {
+		withState(t, 2, func(t *testing.T, w *world) {
+			testutil.Must(t, ensureCompactedTopic(w.ctx(), w.cfg.withDefaults(), w.opts(w.dial), "state", 2))
+			barrier := &kgo.Record{Topic: "state", Partition: int32(partition), Key: []byte(changelog.BarrierKey)}
+			changelog.Origin{Group: "other"}.Set(barrier)
+			testutil.Must(t, w.client(kgo.RecordPartitioner(kgo.ManualPartitioner())).ProduceSync(w.ctx(), barrier).FirstErr())
+			w.send("work", 1, "a=1")
+			w.startHandler("a", concatenate, stateful)
+			time.Sleep(time.Minute)
+			w.wantOutput(output)
+		})
+	}
 }

@@ -99,8 +99,7 @@ func (in *input) pin(topic fetch.Topic, offset fetch.Committed) {
 	case offset.Offset < 0:
 		in.reportExpiredOffset(topic)
 	case mayRepeat && !in.reportedMove.Swap(true):
-		p.report(ownership.TroubleConfig, fmt.Errorf("the group has moved from another cluster: %s continues at the translated offset %d, "+
-			"and may repeat output, because a mirror rounds offsets down; see docs/moving.md", in.name(), offset.Offset))
+		p.report(ownership.TroubleConfig, sinkctl.MoveWarning(in.name(), offset.Offset))
 	}
 }
 

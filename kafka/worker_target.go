@@ -187,7 +187,7 @@ func (in *input) reportExpiredOffset(topic fetch.Topic) {
 	}
 	switch {
 	case previous.Change != nil: // That owner was blocked already.
-	case previous.Stateful && p.store != nil:
+	case p.store != nil:
 		p.report(ownership.TroubleDataLoss, fmt.Errorf("the offset of %s was at least %d, and has expired or was deleted, so the partition blocks or, if its state is empty, "+
 			"may start over; raise the brokers' offsets.retention.minutes", in.name(), previous.Position.Next))
 	default:

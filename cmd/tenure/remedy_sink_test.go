@@ -4,6 +4,7 @@ import (
 	"context"
 	"regexp"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 
@@ -52,22 +53,6 @@ func insertNumber(r *kgo.Record) ([]cassandra.Statement, error) {
 
 func TestPrintedCommandRepairsASinkExactly(t *testing.T) {
 	onEachSite(t, map[string]func(*site){
-		"expired records": func(s *site) {
-			table := s.storeNumbers()
-			s.send("orders", "5 8")
-			s.expire(4)
-			s.startSink(table, 0)
-			s.obey(s.blocked("app", "loses only those"))
-			table.awaitStored(1, 2, 4, 8)
-		},
-		"recreated topic": func(s *site) {
-			table := s.storeNumbers()
-			s.recreateInput()
-			s.send("orders", "8")
-			s.startSink(table, 0)
-			s.obey(s.blocked("app", "applies all of the new topic"))
-			table.awaitStored(1, 2, 4, 8)
-		},
 		"move that keeps the offsets": func(s *site) {
 			table := s.storeNumbers()
 			s.send("orders", "8")
@@ -108,6 +93,15 @@ func TestSinkWithoutAnExactRemedyHasNoCommand(t *testing.T) {
 			west.obey("tenure sink accept app orders")
 			table.awaitStored(1, 2, 4, 4, 8)
 		},
+		"move without a position": func(s *site) {
+			s.storeNumbers()
+			west := s.mirror("orders")
+			s.translate(west, "orders", 2)
+			west.storeNumbers().awaitStored(4)
+			if !strings.Contains(west.log.String(), "may repeat output") {
+				s.Errorf("a sink without a position must warn of a translated offset:\n%s", west.log)
+			}
+		},
 		"wrong cluster": func(s *site) {
 			table := s.storeNumbers()
 			staging := newSite(s.T, "staging")
@@ -123,6 +117,24 @@ func TestSinkWithoutAnExactRemedyHasNoCommand(t *testing.T) {
 			}
 			accepted, _ := strconv.ParseInt(named[1], 10, 64)
 			s.startSink(table, ownership.Token(accepted+1))
+			table.awaitStored(1, 2, 4, 8)
+		},
+		"expired records": func(s *site) {
+			table := s.storeNumbers()
+			s.send("orders", "5 8")
+			s.expire(4)
+			s.startSink(table, 0)
+			s.wantNoCommand("app", "loses only those")
+			s.obey("tenure sink accept app orders")
+			table.awaitStored(1, 2, 4, 8)
+		},
+		"recreated topic": func(s *site) {
+			table := s.storeNumbers()
+			s.recreateInput()
+			s.send("orders", "8")
+			s.startSink(table, 0)
+			s.wantNoCommand("app", "applies all of the new topic")
+			s.obey("tenure sink accept app orders")
 			table.awaitStored(1, 2, 4, 8)
 		},
 		"added partitions": func(s *site) {

@@ -58,13 +58,6 @@ func TestPrintedCommandRepairsAStateExactly(t *testing.T) {
 			s.obey(s.blocked("app", "its state belongs to offset 4"))
 			s.wantOutput("app", "1 3 7 0 8")
 		},
-		"recreated input": func(s *site) {
-			s.startAdder("app")
-			s.recreateInput()
-			s.send("orders", "8")
-			s.obey(s.blocked("app", "was recreated"))
-			s.wantOutput("app", "1 3 7 15")
-		},
 		"offset that is right again": func(s *site) {
 			s.startAdder("app").stop()
 			s.send("orders", "8")
@@ -96,7 +89,7 @@ func TestPrintedSettingRepairsAWorkerExactly(t *testing.T) {
 			s.send("orders", last)
 			first := s.startAdder("app")
 			second := s.startAdder("other", stateIn("app-state"))
-			s.wantNoCommand("other", `is the changelog of group "app"; give this group its own StateTopic`)
+			s.wantNoCommand("other", "if this is another service, give it its own StateTopic")
 			first.stop()
 			second.stop()
 			s.send("orders", "8")
@@ -118,6 +111,11 @@ func TestPrintedSettingRepairsAWorkerExactly(t *testing.T) {
 		}, "change the state with State.Put"),
 		"renamed group": func(s *site) {
 			mistake(func(c *kafka.WorkerConfig) { c.Config = s.group("ap") }, "set Group back")(s)
+		},
+		"copied group": func(s *site) {
+			mistake(stateIn("other-state"), "if this service has the Group of another, give it its own")(s)
+			s.startAdder("other")
+			s.wantOutput("other", "1 3 7 15")
 		},
 		"shared changelog":       sharedChangelog("", "1 3 7 15"),
 		"empty shared changelog": sharedChangelog("-7", "1 3 7 0 8"),
@@ -178,6 +176,14 @@ func TestStateWithoutAnExactRemedyHasNoCommand(t *testing.T) {
 			s.wantNoCommand("app", "offset 3 and a seek there keeps it exact, but repeats any later output")
 			s.obey("tenure sink seek --offset 3 app orders/0")
 			s.wantOutput("app", "1 3 7 8 15")
+		},
+		"recreated input": func(s *site) {
+			s.startAdder("app")
+			s.recreateInput()
+			s.send("orders", "8")
+			s.wantNoCommand("app", "was recreated")
+			s.obey("tenure sink accept app orders")
+			s.wantOutput("app", "1 3 7 15")
 		},
 		"added partitions": func(s *site) {
 			s.startAdder("app").stop()

@@ -169,7 +169,7 @@ func (r *repair) planSeek(ctx context.Context, p sinkPartition, target seekTarge
 		from = change.Next
 		s.effect = change.Cause() + "; "
 		if change.IsRemedy(s.request) {
-			s.effect += "the state belongs to the new offset, so nothing is lost or repeated"
+			s.effect += "nothing is lost or repeated"
 			return s, nil
 		}
 	} else if to == from {

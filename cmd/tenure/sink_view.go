@@ -249,16 +249,13 @@ func (p sinkPartition) change() *sinkctl.Change {
 		return nil
 	}
 	seen := cmp.Or(p.status.Change, &sinkctl.Change{})
-	accept := sinkctl.Remedy{Action: sinkctl.Accept, Partition: p.name}
 	switch {
 	case p.isWorker(), seen.Kind == sinkctl.OtherCluster:
 		return p.status.Change
-	case seen.Kind == sinkctl.Recreated:
-		return &sinkctl.Change{Kind: seen.Kind, Next: p.start, Remedy: seen.Remedy}
 	case stored.TopicID != p.topicID: // Only an owner can tell that from a move to another cluster.
 		return &sinkctl.Change{Kind: sinkctl.Recreated, Next: p.start}
 	case seen.Kind == sinkctl.Expired, seen.Kind == "" && !p.isMoving() && stored.Next < p.start:
-		return &sinkctl.Change{Kind: sinkctl.Expired, Next: max(stored.Next, p.start), Remedy: accept}
+		return &sinkctl.Change{Kind: sinkctl.Expired, Next: max(stored.Next, p.start)}
 	}
 	return p.status.Change
 }

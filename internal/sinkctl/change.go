@@ -8,7 +8,7 @@ import (
 // Change is a change of the input or the state that has not been accepted.
 //
 // An operator will run any command that is printed for it. So a Change has a command only if that command is exact: it applies each
-// record that Kafka still has once, and damages no other service. Otherwise its text says what each choice loses or repeats.
+// record once, and damages no other service. Otherwise its text says what each choice loses or repeats.
 type Change struct {
 	Kind string `json:"kind"`
 	// Next is where the sink continues if the change is accepted.
@@ -18,9 +18,8 @@ type Change struct {
 	Remedy Remedy `json:"remedy,omitzero"`
 }
 
-// Remedy is an exact command. The zero value means that there is none.
+// Remedy is an exact seek. The zero value means that there is none.
 type Remedy struct {
-	Action    Action `json:"action"` // Accept or Seek
 	Partition string `json:"partition"`
 	To        int64  `json:"to,omitempty"`
 }
@@ -38,7 +37,7 @@ const (
 var changeTexts = map[string]struct{ cause, accepting string }{
 	Expired:       {"unread records were deleted", "loses only those"},
 	Truncated:     {"the log was truncated before the stored offset", "keeps the effects of the removed records, and repeats any that are in the log again; a seek beyond it loses those that it passes"},
-	Recreated:     {"the topic was recreated", "loses the old topic's unread records, and applies all of the new topic, even copies of old ones"},
+	Recreated:     {"the topic was recreated", "loses the old topic's unread records, and applies all of the new topic, even copies of old ones; a seek beyond it loses those that it passes"},
 	Repartitioned: {"the number of partitions has changed", "repeats no record, but keys that have moved to another partition lose their state"},
 	OtherCluster:  {"the group has moved from another cluster", "can repeat records"},
 	StateMismatch: {"the state does not match the offsets", "uses the changelog as it is, which may lack records or include later ones"},
@@ -58,18 +57,12 @@ func (c Change) Command(group, partition string) string {
 	if c.Remedy.Partition != partition {
 		return ""
 	}
-	switch c.Remedy.Action {
-	case Accept:
-		return Command("accept", group, partition)
-	case Seek:
-		return SeekCommand(group, partition, c.Remedy.To)
-	}
-	return ""
+	return SeekCommand(group, partition, c.Remedy.To)
 }
 
 // IsRemedy reports whether a request is the exact remedy.
 func (c Change) IsRemedy(r Request) bool {
-	return c.Remedy.Action == r.Action && c.Remedy.Partition == r.Partition && (r.Action == Accept || c.Remedy.To == r.To)
+	return r.Action == Seek && c.Remedy == Remedy{Partition: r.Partition, To: r.To}
 }
 
 // Instructions returns the choices, followed by the command or by the page of the manual.
@@ -93,4 +86,10 @@ func MoveAdvice(partition string, offset int64, translated bool) string {
 	}
 	return fmt.Sprintf("if you did not plan that, correct the brokers' addresses; otherwise choose the offset of %s: %s; "+
 		"a seek to the end repeats none, but loses any that are unprocessed", partition, accepting)
+}
+
+// MoveWarning is for a partition that has nothing but a translated offset, and so does not block.
+func MoveWarning(partition string, offset int64) error {
+	return fmt.Errorf("the group has moved from another cluster: %s continues at the translated offset %d, "+
+		"and may repeat output, because a mirror rounds offsets down; see docs/moving.md", partition, offset)
 }

@@ -25,8 +25,6 @@ type Change struct {
 	Stored     int64
 	Next       int64 // where the sink continues if the change is accepted
 	Translated bool  // Next is the group's offset, which came from the other cluster.
-	// Exact means that accepting applies each record in the log once.
-	Exact bool
 }
 
 // observation is what the brokers say about a position.
@@ -88,7 +86,7 @@ func (p *Position) acceptDivergence() {
 // firstChange returns the change to decide next, or nil. The observation must have been noted.
 func (p Position) firstChange(log observation) *Change {
 	change := func(kind Kind, next int64) *Change {
-		return &Change{Kind: kind, Was: p.Source, Is: log.source, Stored: p.Next, Next: next, Exact: kind == Expired}
+		return &Change{Kind: kind, Was: p.Source, Is: log.source, Stored: p.Next, Next: next}
 	}
 	switch {
 	case p.TopicID != log.source.TopicID:
@@ -110,11 +108,9 @@ func (p Position) topicChange(log observation) *Change {
 	switch {
 	case p.Cluster == log.cluster, p.Cluster == "" && !log.mirrored:
 		c.Kind = Recreated
-		c.Exact = p.Cluster != ""
 	case log.start <= log.groupOffset && log.groupOffset <= log.end:
 		c.Next = log.groupOffset
 		c.Translated = log.mirrored
-		c.Exact = log.mirrored && c.Next == p.Next // The mirror has kept the offsets.
 	}
 	return c
 }

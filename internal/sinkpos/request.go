@@ -32,12 +32,10 @@ func (c *Change) Summary() *sinkctl.Change {
 	}
 	partition := fmt.Sprint(c.Is.Topic, "/", c.Is.Partition)
 	summary := &sinkctl.Change{Kind: string(c.Kind), Next: c.Next}
-	if c.Exact {
-		summary.Remedy = sinkctl.Remedy{Action: sinkctl.Accept, Partition: partition}
-	}
 	switch {
 	case c.Kind != OtherCluster:
-	case c.Exact:
+	case c.Translated && c.Next == c.Stored: // The mirror has kept the offsets.
+		summary.Remedy = sinkctl.Remedy{Partition: partition, To: c.Next}
 		summary.Advice = fmt.Sprintf("the group's translated offset, %d, equals the stored one", c.Next)
 	default:
 		summary.Advice = sinkctl.MoveAdvice(partition, c.Next, c.Translated)

@@ -52,6 +52,9 @@ func (t *target) Load(ctx context.Context) (err error) {
 		}
 		t.loop.Loaded(t.change.Summary(), stored.Summary()) // for the status, if the next steps fail
 	}
+	if _, mirrored := t.control.Cluster(); mirrored && stored == nil && !t.loaded { // A mirror can rename the topic.
+		t.Report(t.p.Tenure(), ownership.TroubleConfig, sinkctl.MoveWarning(t.name(), t.p.Start()))
+	}
 	t.loaded = true
 	if _, err := t.start.firstTopic(ctx, t.p); err != nil { // it must be known before partitions are added
 		return err

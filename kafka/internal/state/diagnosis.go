@@ -84,8 +84,8 @@ func (r Restored) checkChangelog(expected Content) *sinkctl.Change {
 	former := r.Inputs[0].Last.Changelog
 	switch renamed := former != "" && former != r.Changelog; {
 	case renamed && (r.Content != expected || r.Keys == 0):
-		return r.block(sinkctl.StateMismatch, fmt.Sprintf("set StateTopic back to %q, which has the state; accepting replaces it with the %d keys of %s, "+
-			"and corrupts any other group that uses that topic", former, r.Keys, r.Changelog))
+		return r.block(sinkctl.StateMismatch, fmt.Sprintf("if this service has the Group of another, give it its own; otherwise set StateTopic back to %q, which has the state; "+
+			"accepting replaces that with the %d keys of %s, and corrupts any other group that uses that topic", former, r.Keys, r.Changelog))
 	case r.Content == expected:
 		return nil
 	}
@@ -103,15 +103,12 @@ func (r Restored) checkLostOffsets(empty bool) *sinkctl.Change {
 	case moved == nil && (final || empty), empty && (recreated != nil || moved.Last.Bypassed):
 		return nil
 	case recreated != nil:
-		c := r.block(sinkctl.StateMismatch, fmt.Sprintf("the topic of %s was recreated; accepting keeps the state, and applies the new topic from offset %d, even copies of old records", recreated.Name, recreated.Offset))
-		if intact && r.all(func(in Input) bool { return in.isRecreated() && in.Offset == 0 || !in.hasMoved() }) {
-			c.Remedy = sinkctl.Remedy{Action: sinkctl.Accept, Partition: recreated.Name}
-		}
-		return c
+		return r.block(sinkctl.StateMismatch, fmt.Sprintf("the topic of %s was recreated; accepting keeps the state, and applies the new topic from offset %d, "+
+			"even copies of old records; a seek beyond it loses those that it passes", recreated.Name, recreated.Offset))
 	case final && r.all(func(in Input) bool { return in.LastInLog }):
 		c := r.block(sinkctl.StateMismatch, fmt.Sprintf("the offset of %s has expired or was reset to %d, but its state belongs to offset %d, "+
 			"so accepting repeats or loses the records in between", moved.Name, moved.Offset, moved.Last.Next))
-		c.Remedy = sinkctl.Remedy{Action: sinkctl.Seek, Partition: moved.Name, To: moved.Last.Next}
+		c.Remedy = sinkctl.Remedy{Partition: moved.Name, To: moved.Last.Next}
 		return c
 	}
 	return r.inexact(intact)
@@ -121,11 +118,11 @@ func (r Restored) checkLostOffsets(empty bool) *sinkctl.Change {
 func (r Restored) checkFirstUse(empty bool) *sinkctl.Change {
 	in := r.undescribed()
 	adopted := r.first(func(in Input) bool { return in.Last.ChangelogID == r.ChangelogID }) != nil
-	switch known := r.FirstGroup != "" && !adopted; {
-	case known && r.FirstGroup != r.Group:
-		return r.block(sinkctl.StateMismatch, fmt.Sprintf("topic %s is the changelog of group %.100q; give this group its own StateTopic or, if you renamed the group, "+
-			"set Group back; accepting corrupts the state of both", r.Changelog, r.FirstGroup))
-	case known && r.Copied:
+	switch {
+	case !adopted && r.FirstGroup != "" && r.FirstGroup != r.Group:
+		return r.block(sinkctl.StateMismatch, fmt.Sprintf("topic %s is the changelog of group %.100q; if you renamed that group, set Group back; "+
+			"if this is another service, give it its own StateTopic; accepting corrupts the state of both", r.Changelog, r.FirstGroup))
+	case !adopted && r.Copied:
 		return r.block(sinkctl.OtherCluster, sinkctl.MoveAdvice(in.Name, in.Offset, false))
 	case empty:
 		return nil
