@@ -242,7 +242,7 @@ func TestBrokenReleaseReplacesNoPod(t *testing.T) {
 			return stateRelease.runWorker(ctx, cfg, append(opts, refused))
 		}},
 		"topic typo":                 groupSettings{topics: "work typo", joined: true}.template(),
-		"topics of equal size":       groupSettings{topics: "work dead", joined: true}.template(),
+		"check the names in Topics":  groupSettings{topics: "work dead", joined: true}.template(),
 		"GROUP_AUTHORIZATION_FAILED": stateRelease.template(),
 	} {
 		t.Run(reason, func(t *testing.T) {
