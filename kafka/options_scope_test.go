@@ -61,7 +61,12 @@ func TestVerifyDoesNotWaitForFetchMinBytes(t *testing.T) {
 				return nil
 			}
 		}, kgo.FetchMinBytes(1<<20), kgo.FetchMaxWait(30*time.Second))
-		w.wantVerified(<-owned, "0@4 1@8", "2@4")
+		p := <-owned
+		began := time.Now()
+		w.wantVerified(p, "0@4 1@8", "2@4")
+		if took := time.Since(began); took > 10*time.Second {
+			t.Errorf("Verify took %v", took)
+		}
 	})
 }
 

@@ -29,9 +29,9 @@ type Input struct {
 	LastInLog     bool // The log still has Last.Next.
 }
 
-func (in Input) hasHistory() bool  { return in.Last != sinkctl.LastState{} }
-func (in Input) isRecreated() bool { return in.hasHistory() && in.Last.TopicID != in.TopicID }
-func (in Input) hasMoved() bool    { return in.isRecreated() || in.Offset != in.Last.Next }
+func (in Input) hasHistory() bool     { return in.Last != sinkctl.LastState{} }
+func (in Input) isRecreated() bool    { return in.hasHistory() && in.Last.TopicID != in.TopicID }
+func (in Input) hasOtherOffset() bool { return in.isRecreated() || in.Offset != in.Last.Next }
 
 // first returns the first input that matches, or nil.
 func (r Restored) first(matches func(Input) bool) *Input {
@@ -97,18 +97,20 @@ func (r Restored) checkChangelog(expected Content) *sinkctl.Change {
 func (r Restored) checkLostOffsets(empty bool) *sinkctl.Change {
 	intact := r.all(func(in Input) bool { return in.Last.Checksum == r.Checksum })
 	final := intact && r.all(func(in Input) bool { return in.Last.Final })
-	moved := r.first(Input.hasMoved)
+	changed := r.first(Input.hasOtherOffset)
 	recreated := r.first(Input.isRecreated)
 	switch {
-	case moved == nil && (final || empty), empty && (recreated != nil || moved.Last.Bypassed):
+	case changed == nil && (final || empty):
+		return nil
+	case empty && (recreated != nil || changed.Last.Bypassed): // The former offset no longer applies, and no state depends on it.
 		return nil
 	case recreated != nil:
 		return r.block(sinkctl.StateMismatch, fmt.Sprintf("the topic of %s was recreated; accepting keeps the state, and applies the new topic from offset %d, "+
 			"even copies of old records; a seek beyond it loses those that it passes", recreated.Name, recreated.Offset))
 	case final && r.all(func(in Input) bool { return in.LastInLog }):
 		c := r.block(sinkctl.StateMismatch, fmt.Sprintf("the offset of %s has expired or was reset to %d, but its state belongs to offset %d, "+
-			"so accepting repeats or loses the records in between", moved.Name, moved.Offset, moved.Last.Next))
-		c.Remedy = sinkctl.Remedy{Partition: moved.Name, To: moved.Last.Next}
+			"so accepting repeats or loses the records in between", changed.Name, changed.Offset, changed.Last.Next))
+		c.Remedy = sinkctl.Remedy{Partition: changed.Name, To: changed.Last.Next}
 		return c
 	}
 	return r.inexact(intact)
