@@ -162,6 +162,7 @@ func (in *input) commitWithNote(at kgo.EpochOffset, note fetch.Note) txnclient.C
 	return commit
 }
 
+// localCommit names this cluster, and so ends the block of a mirrored offset.
 func (in *input) localCommit(at kgo.EpochOffset, note fetch.Note) txnclient.Commit {
 	metadata := note.AddTo(in.stream.Topic().OffsetMetadata())
 	return txnclient.Commit{TopicPartition: in.key, Offset: at.Offset, Epoch: at.Epoch, Metadata: metadata}

@@ -36,8 +36,8 @@ const (
 	// Repartitioned means that the partition count has changed. Keys have moved between partitions, but their stored state
 	// has not. It applies to the added partitions too.
 	Repartitioned ChangeKind = "the number of partitions has changed"
-	// OtherCluster means that the stored offset belongs to another Kafka cluster. Change.Next is the group's offset if a mirror has
-	// translated it, and otherwise the start of the log. Both can repeat records, so leave this change to an operator.
+	// OtherCluster means that the stored offset belongs to another Kafka cluster. Change.Next is the group's offset if the log has
+	// it, and otherwise the start of the log. That can repeat or skip records, so leave this change to an operator.
 	OtherCluster ChangeKind = "the sink has moved from another cluster"
 )
 

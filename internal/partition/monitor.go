@@ -23,8 +23,8 @@ const (
 )
 
 // monitor publishes the status until ctx ends, and a last time when stop is called. Only that last one shows the progress of a
-// running partition. Correctness does not depend on the status, so monitor runs in the background and leaves failures to its
-// next attempt.
+// running partition. No commit depends on the status, so monitor runs in the background and leaves failures to its
+// next attempt. A repair does use its LastState, after comparing that checksum with the restored state.
 func (l *Loop) monitor(ctx context.Context) (stop func()) {
 	publishers := make([]publisher, len(l.Inputs))
 	return Repeat(ctx, l.changed, func(last bool) {

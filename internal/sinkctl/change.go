@@ -80,7 +80,7 @@ func (c Change) Instructions(group, partition string) string {
 
 // MoveAdvice is the Advice for OtherCluster. translated means that a mirror has set the offset that an accept would use.
 func MoveAdvice(partition string, offset int64, translated bool) string {
-	accepting := fmt.Sprintf("accepting offset %d repeats any later records that were processed there", offset)
+	accepting := fmt.Sprintf("accepting offset %d repeats any later records that were already processed, and loses any earlier ones that were not", offset)
 	if translated {
 		accepting = fmt.Sprintf("the group's translated offset is %d, and accepting it can repeat records, because a mirror rounds offsets down", offset)
 	}

@@ -25,8 +25,8 @@ const (
 	Expired   ChangeKind = "unread records were deleted"
 	Truncated ChangeKind = "the log was truncated before the stored offset"
 	Recreated ChangeKind = "the topic was recreated"
-	// OtherCluster means that the stored offset belongs to another Kafka cluster. Change.Next is the group's offset if a mirror has
-	// translated it, and otherwise the start of the log. Both can repeat records, so leave this change to an operator.
+	// OtherCluster means that the stored offset belongs to another Kafka cluster. Change.Next is the group's offset if the log has
+	// it, and otherwise the start of the log. That can repeat or skip records, so leave this change to an operator.
 	OtherCluster ChangeKind = "the sink has moved from another cluster"
 )
 

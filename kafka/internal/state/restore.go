@@ -20,7 +20,7 @@ type cursor struct {
 	users    Users
 }
 
-// Users is what the barriers of a changelog say about its users. Compaction removes old barriers, so it can be incomplete.
+// Users describes the groups and clusters that a changelog's barriers name. Compaction removes old barriers, so it can be incomplete.
 type Users struct {
 	FirstGroup string
 	Copied     bool // The barriers name more than one cluster.
