@@ -12,7 +12,7 @@ func TestPinMustHaveTheLastRelease(t *testing.T) {
 	const check = `commit() { git -c user.name=test -c user.email=test@example.com commit -q --allow-empty -m "$1"; }
 [ -d nested ] || { commit release && git rev-parse HEAD >.ci/released && commit later && mkdir nested; }
 echo "require github.com/tenure-go/tenure v0.0.0-20260101000000-$(git rev-parse --short=12 "$0")" >nested/go.mod
-git add nested && .ci/pin check`
+git add nested && .ci/release check`
 	for pinned, want := range map[string]string{
 		"HEAD": "", "HEAD~1": "", "HEAD~2": "precedes the last release", strings.Repeat("1", 40): "is not in the history",
 	} {

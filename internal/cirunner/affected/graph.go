@@ -100,7 +100,7 @@ func (g graph) affectsCode(files, folders []string, follow func(string) bool) bo
 }
 
 // belongsTo assigns a file to the nearest package above it, which may embed or read it. A module's requirements belong to all
-// of its packages. In a nested module only go.sum counts, because .ci/pin changes go.mod without changing a build.
+// of its packages. In a nested module only go.sum counts, because .ci/release changes go.mod without changing a build.
 func (g graph) belongsTo(file, folder string) bool {
 	owner := path.Dir(file)
 	switch {
