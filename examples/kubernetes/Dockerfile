@@ -1,10 +1,13 @@
 # The image of ledger.yaml: a Python program and the tenure command.
 # In this folder: docker build -f Dockerfile -t registry.example.com/ledger:1 ../python
-FROM golang:1.26 AS build
-RUN CGO_ENABLED=0 go install github.com/tenure-go/tenure/cmd/tenure@latest
+#
+# To take the command from this clone instead of a release, add --build-arg TENURE_IMAGE=tenure after this step:
+#   docker build -f ../../compose/Dockerfile -t tenure ../..
+ARG TENURE_IMAGE=ghcr.io/tenure-go/tenure:v0.1.0
+FROM ${TENURE_IMAGE} AS command
 
 FROM debian:12-slim
-RUN apt-get update && apt-get install -y --no-install-recommends python3-cassandra && rm -rf /var/lib/apt/lists/*
-COPY --from=build /go/bin/tenure /usr/local/bin/tenure
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates python3-cassandra && rm -rf /var/lib/apt/lists/*
+COPY --from=command /bin/tenure /usr/local/bin/tenure
 COPY cql_fence.py /opt/ledger/cql_fence.py
 USER 65534:65534
