@@ -23,7 +23,7 @@ type Join struct {
 	uncommitted []merged   // In the order of delivery.
 }
 
-// merged is a delivered record.
+// merged is a delivered record. It takes 24 bytes, outside the memory budget, until the record is committed.
 type merged struct {
 	stream int
 	after  kgo.EpochOffset
