@@ -46,6 +46,8 @@ import (
 //   - An operator's pause, skip or seek cancels the context of Work, as a rebalance does. Work is then called again.
 //   - Uncommitted records are delivered again. Effects outside Kafka must be idempotent, or carry the tenure's token and
 //     the record's offset (package fence).
+//
+// The example of [NewWorker] uses Handle. Prefer that to Work, unless you need whole batches or the fencing token.
 type Worker struct {
 	cfg         WorkerConfig
 	own         *Ownership
