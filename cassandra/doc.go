@@ -14,9 +14,11 @@
 //
 // gocql sessions cannot share a host policy. To keep an existing session, give Open a copy of its configuration with a new policy:
 //
-//	cluster := *existing
-//	cluster.PoolConfig.HostSelectionPolicy = gocql.TokenAwareHostPolicy(gocql.RoundRobinHostPolicy())
-//	db, err := cassandra.Open(ctx, &cluster, cfg)
+//	func open(ctx context.Context, existing *gocql.ClusterConfig, cfg cassandra.Config) (*cassandra.Client, error) {
+//		cluster := *existing
+//		cluster.PoolConfig.HostSelectionPolicy = gocql.TokenAwareHostPolicy(gocql.RoundRobinHostPolicy())
+//		return cassandra.Open(ctx, &cluster, cfg)
+//	}
 //
 // Each process renews one row, however many resources it holds. A claim increments a counter atomically with the
 // grant, so tokens strictly increase. Never edit or truncate these tables. If tokens are lost, fences reject the new

@@ -1,15 +1,9 @@
 // Package containertest starts one real Cassandra node or Kafka broker in a container, for a service's tests. It
 // creates Tenure's tables or topics, and the service's keyspace or topics.
 //
-//	cfg := cassandra.Config{Keyspace: "app", Owner: "test"}
-//	server, err := containertest.StartCassandra(ctx, cfg)
-//	if err != nil {
-//		return err
-//	}
-//	defer server.Close()
-//	db, err := cassandra.Connect(ctx, server.Cluster(), server.Config)
+// The examples of [StartCassandra] and [StartKafka] show complete tests.
 //
-// It needs an engine that testcontainers-go supports, such as Docker or Podman. It runs the images cassandra:5.0.9
+// The package needs an engine that testcontainers-go supports, such as Docker or Podman. It runs the images cassandra:5.0.9
 // and apache/kafka:4.4.0 with shorter start-up delays. A start takes seconds, so start one server in TestMain and
 // give each test its own resource names.
 //
@@ -19,9 +13,8 @@
 //
 // # Settings
 //
-// Each Start function takes testcontainers-go options, and applies them last:
-//
-//	containertest.StartCassandra(ctx, cfg, testcontainers.WithImage("cassandra:4.1"))
+// Each Start function takes testcontainers-go options, and applies them last. The Image example of [StartCassandra]
+// selects another version.
 //
 // Ports are published on 127.0.0.1 only. For a remote engine, change the binding with
 // testcontainers.WithHostConfigModifier.

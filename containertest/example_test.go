@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"log"
 
+	"github.com/testcontainers/testcontainers-go"
+
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/containertest"
 	"github.com/tenure-go/tenure/kafka"
@@ -75,4 +77,26 @@ func ExampleStartKafka() {
 	defer tenure.Release(ctx)
 	fmt.Println(tenure.State() == ownership.Held, tenure.Token() > 0)
 	// Output: true true
+}
+
+// An option selects another version of Cassandra.
+func ExampleStartCassandra_image() {
+	cfg := cassandra.Config{Keyspace: "app", Owner: "test"}
+	image := testcontainers.WithImage("cassandra:4.1")
+	server, err := containertest.StartCassandra(context.Background(), cfg, image)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer server.Close()
+}
+
+// An option gives each topic 12 partitions.
+func ExampleStartKafka_partitions() {
+	cfg := kafka.Config{Group: "billing", Topics: []string{"payments"}, Owner: "test"}
+	partitions := testcontainers.WithEnv(map[string]string{"KAFKA_NUM_PARTITIONS": "12"})
+	broker, err := containertest.StartKafka(context.Background(), cfg, partitions)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer broker.Close()
 }

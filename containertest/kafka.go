@@ -26,9 +26,8 @@ type Kafka struct {
 const addressFile = "/tmp/address"
 
 // StartKafka starts a broker. It creates the claims topic of cfg, and the slots topic or cfg.Topics, each with one
-// replica. Each topic in cfg.Topics gets the broker's num.partitions, which is 3 unless an option sets it:
-//
-//	testcontainers.WithEnv(map[string]string{"KAFKA_NUM_PARTITIONS": "12"})
+// replica. Each topic in cfg.Topics gets the broker's num.partitions, which is 3 unless an option sets it, as in
+// the Partitions example.
 //
 // The caller must Close the broker. A failed start removes the container, and its error includes the end of the
 // broker's log.

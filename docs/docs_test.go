@@ -1,4 +1,4 @@
-// Package docs_test checks the manual's links and compiles its Go code.
+// Package docs_test checks the manual's links and compiles the Go code in the manual and in doc comments.
 package docs_test
 
 import (
@@ -56,10 +56,10 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// imports lists the packages that the manual's code may use. A leading slash stands for this module.
+// imports lists the packages that the manual and doc comments may use. A leading slash stands for this module.
 const imports = `context errors fmt iter log os os/signal syscall flag strconv strings time crypto/tls database/sql encoding/json log/slog net/http sync sync/atomic /ownership/shard/shardhttp
 	github.com/gocql/gocql github.com/twmb/franz-go/pkg/kgo github.com/twmb/franz-go/pkg/sasl/scram
-	/cassandra /cassandra/gocqlv2 /kafka /sink /sqlfence /sqlfence/sqlsink /ownership /ownership/fence /ownership/memory /ownership/shard
+	/cassandra /cassandra/cqlfake /cassandra/gocqlv2 /kafka /sink /sqlfence /sqlfence/sqlsink /ownership /ownership/fence /ownership/memory /ownership/shard
 	/ownership/schedule github.com/robfig/cron/v3 io /s3fence github.com/aws/aws-sdk-go-v2/service/s3
 	/ownership/health /ownership/metrics go.opentelemetry.io/otel/metric testing testing/synctest github.com/twmb/franz-go/pkg/kfake`
 
@@ -145,17 +145,23 @@ func TestCodeCompiles(t *testing.T) {
 			if module != ".." && !testutil.Long(t) { // It would download and compile another driver.
 				continue
 			}
-			file := filepath.Join(t.TempDir(), "page.go")
-			if err := os.WriteFile(file, []byte(source), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", module, file).CombinedOutput(); err != nil {
-				t.Errorf("%s: %v\n%s", name, err, out)
-			}
+			compile(t, name, module, source)
 			compiled++
 		}
 	}
 	if compiled == 0 {
 		t.Error("no page has Go code")
+	}
+}
+
+// compile builds source in the module that contains folder. A failure names origin, the file that has the sample.
+func compile(t *testing.T, origin, folder, source string) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "page.go")
+	if err := os.WriteFile(file, []byte(source), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", folder, file).CombinedOutput(); err != nil {
+		t.Errorf("%s: %v\n%s", origin, err, out)
 	}
 }

@@ -1,10 +1,8 @@
 // Package kafka provides leader election, locks and partition ownership with fencing tokens on Apache
 // Kafka 2.8 or later. Group membership shows which processes are alive, and a log of claims provides the tokens.
 //
-//	cfg := kafka.Config{Group: "scheduler", Owner: "web-1"}
-//	client, err := kafka.Open(ctx, cfg, seeds)
-//	defer client.Close(context.WithoutCancel(ctx))
-//	err = ownership.Run(ctx, client, "leader", lead)
+// The example of [Open] elects a leader. The example of [NewWorker] processes records exactly once, and the example of
+// [State.SetTimer] adds state and timers.
 //
 // [Worker] consumes each owned partition under its tenure. [Fence] writes to Kafka so that a former
 // owner's writes are refused. [Inspect] checks a cluster. The guide is docs/kafka.md in the repository.
@@ -52,11 +50,14 @@
 //
 // A shard's Load or Work continues where the last owner has stopped:
 //
-//	w, err := kafka.TakeOverShard(ctx, backend, t)
-//	if err != nil {
-//		return err
+//	func resume(ctx context.Context, backend shard.Backend, t *ownership.Tenure) (*kafka.Writer, string, error) {
+//		w, err := kafka.TakeOverShard(ctx, backend, t)
+//		if err != nil {
+//			return nil, "", err
+//		}
+//		position, err := w.Checkpoint(ctx)
+//		return w, position, err
 //	}
-//	position, err := w.Checkpoint(ctx)
 //
 // # Batches and repeated calls
 //

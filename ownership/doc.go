@@ -1,19 +1,23 @@
 // Package ownership provides leader election and distributed locks with fencing tokens. One process at a time owns
 // a named resource. An adapter, such as package cassandra or kafka, stores the ownership.
 //
-//	err := ownership.Run(ctx, own, "leader", func(ctx context.Context, t *ownership.Tenure) error {
-//		return serve(ctx, t) // until ctx is cancelled; every write carries t.Token()
-//	})
+//	func lead(ctx context.Context, own ownership.Ownership, serve func(context.Context, ownership.Token) error) error {
+//		return ownership.Run(ctx, own, "leader", func(ctx context.Context, t *ownership.Tenure) error {
+//			return serve(ctx, t.Token()) // until ctx is cancelled; every write carries the token
+//		})
+//	}
 //
 // [Run] acquires the resource, cancels the work when ownership is in doubt, and acquires it again after a loss.
 // For a single critical section, use Acquire and Release:
 //
-//	t, err := own.Acquire(ctx, "migration")
-//	if err != nil {
-//		return err
+//	func migrate(ctx context.Context, own ownership.Ownership, work func(context.Context, *ownership.Tenure) error) error {
+//		t, err := own.Acquire(ctx, "migration")
+//		if err != nil {
+//			return err
+//		}
+//		defer t.Release(context.WithoutCancel(ctx)) // also after a loss: it reports that the work has ended
+//		return work(t.Context(), t)
 //	}
-//	defer t.Release(context.WithoutCancel(ctx)) // also after a loss: it reports that the work has ended
-//	return work(t.Context(), t)
 //
 // Package shard balances many resources over the replicas of a service, and package schedule runs periodic jobs.
 //

@@ -1,15 +1,19 @@
 // Package sink writes the records of Kafka topics to Cassandra exactly once, through crashes, pauses, network partitions
 // and rebalances.
 //
-//	err := sink.Run(ctx, sink.Config{
-//		Kafka:   kafka.Config{Group: "ledger", Topics: []string{"payments"}, Owner: hostname},
-//		Client:  []kgo.Opt{kgo.SeedBrokers("10.0.0.1:9092")},
-//		Session: db, // from cassandra.Connect
-//		Journal: cassandra.JournalConfig{Keyspace: "app", Tables: []string{"ledger"}},
-//	}, func(r *kgo.Record) ([]cassandra.Statement, error) {
-//		return []cassandra.Statement{cassandra.CQL(
-//			"INSERT INTO app.ledger (part, entry, amount) VALUES (?, ?, ?)", r.Partition, r.Offset, string(r.Value))}, nil
-//	})
+//	func consume(ctx context.Context, session *gocql.Session, hostname string) error {
+//		cfg := sink.Config{
+//			Kafka:   kafka.Config{Group: "ledger", Topics: []string{"payments"}, Owner: hostname},
+//			Client:  []kgo.Opt{kgo.SeedBrokers("10.0.0.1:9092")},
+//			Session: session, // from cassandra.Connect
+//			Journal: cassandra.JournalConfig{Keyspace: "app", Tables: []string{"ledger"}},
+//		}
+//		return sink.Run(ctx, cfg, func(r *kgo.Record) ([]cassandra.Statement, error) {
+//			const text = "INSERT INTO app.ledger (part, entry, amount) VALUES (?, ?, ?)"
+//			insert := cassandra.CQL(text, r.Partition, r.Offset, string(r.Value))
+//			return []cassandra.Statement{insert}, nil
+//		})
+//	}
 //
 // The one-time setup is [kafka.CreateClaimsTopic] and [cassandra.CreateJournalTable].
 // [RunStateful] is for writes that depend on stored state, such as

@@ -19,13 +19,7 @@ func Scan(q *gocql.Query, dest ...any) error {
 	return Error(q.Scan(Into(dest...)...))
 }
 
-// Into returns scan destinations that driver v2 decodes. They can be reused for every row:
-//
-//	rows := w.Query(ctx, cql, gocqlv2.Values(account)...).Iter()
-//	for dest := gocqlv2.Into(&id, &amount); rows.Scan(dest...); {
-//		...
-//	}
-//	return gocqlv2.Error(rows.Close())
+// Into returns scan destinations that driver v2 decodes. They can be reused for every row, as the package's example shows.
 //
 // As in driver v2, nil skips a column, and a tuple takes one destination for each element. A [gocql.Unmarshaler] is returned
 // unchanged.
