@@ -17,8 +17,10 @@ import (
 // tables and the settings stored with them. It changes nothing, and ignores Owner and Hooks. It needs SELECT on the
 // keyspace. Without SELECT on system_views.settings, it lists the settings as unchecked.
 //
-// The error reports an invalid cfg or a failed request. Problems with the cluster are in the report. Only a session
-// from [Connect] or [Configure] can address each node; with another session, some nodes may be left unchecked.
+// Unlike kafka.Check, Check returns a nil error for an unsafe cluster. Its error reports only an invalid cfg or a failed request.
+// The caller must also test [Report.Err], and must not use the cluster if that returns an error.
+//
+// Only a session from [Connect] or [Configure] can address each node; with another session, some nodes may be left unchecked.
 func Check(ctx context.Context, session *gocql.Session, cfg Config) (Report, error) {
 	cfg = cfg.withDefaults()
 	whole := cfg

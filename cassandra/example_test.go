@@ -85,8 +85,10 @@ func ExampleCheck() {
 		log.Fatal(err)
 	}
 	fmt.Print(report) // one line each
-	if report.Err() != nil {
-		log.Fatal("not safe to use")
+
+	// Check returns no error for an unsafe cluster, so test the report too.
+	if err := report.Err(); err != nil {
+		log.Fatal(err)
 	}
 }
 

@@ -97,6 +97,7 @@ func (r *Report) add(s Severity, field string, value any, rule, remedy string) {
 //
 // Settings that the brokers withhold, for example for lack of a DescribeConfigs ACL, are
 // listed as unchecked. An error means that cfg or opts are invalid or that the cluster did not answer.
+// An unsafe cluster causes no error, so the caller must also test [Report.Err].
 func Inspect(ctx context.Context, cfg Config, opts ...kgo.Opt) (Report, error) {
 	cfg = cfg.withDefaults()
 	r, err := inspect(ctx, cfg, opts, everything)
@@ -109,7 +110,9 @@ func Inspect(ctx context.Context, cfg Config, opts ...kgo.Opt) (Report, error) {
 	return r, nil
 }
 
-// Check returns the findings of [Inspect] that would make [New] fail.
+// Check returns an error if the cluster is unsafe for cfg, that is, if [Inspect] has a finding that would make [New] fail.
+// It also returns an error for invalid arguments or a failed request. So the caller needs to test only this error, unlike with
+// cassandra.Check, which reports an unsafe cluster only in its report.
 //
 // Prefer Inspect, which also reports the warnings and the settings that it could not check.
 func Check(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
