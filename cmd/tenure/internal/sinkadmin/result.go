@@ -29,7 +29,11 @@ type resultRow struct {
 	To        int64          `json:"to"`
 	Result    string         `json:"result"`
 	Reason    string         `json:"reason,omitempty"`
+
+	pending bool // An owner can still apply the request.
 }
+
+func (r resultRow) isPending() bool { return r.pending }
 
 func (r resultRow) Cells() []string {
 	return []string{r.Partition, string(r.Action), fmt.Sprint(r.From), fmt.Sprint(r.To), r.Result, r.Reason}
@@ -47,6 +51,7 @@ func newResultRow(r sinkctl.Request) resultRow {
 	switch {
 	case r.Result == nil:
 		row.Result = resultUnknown
+		row.pending = true
 		row.Reason = "an owner can apply the request until " + console.FormatTime(r.Deadline())
 	case r.Result.Outcome == sinkctl.Applied:
 		row.Result = resultApplied
@@ -58,6 +63,10 @@ func newResultRow(r sinkctl.Request) resultRow {
 	case r.Result.Outcome == sinkctl.Moved && r.Timer != "":
 		row.Result = resultRefused
 		row.Reason = r.Timer.Describe() + " no longer exists, or another request was decided first"
+	case r.Action == sinkctl.Accept && r.Change != nil && r.Change.Kind == sinkctl.Timers:
+		// An owner removes the timers in several commits, and stores its decision only with the last one.
+		row.Result = resultUnknown
+		row.Reason = "the request expired or was replaced before it was complete; some timers may have been removed"
 	default:
 		row.Result = resultRefused
 		row.Reason = fmt.Sprintf("%s; the partition was at offset %d", cmp.Or(refusals[r.Result.Outcome], string(r.Result.Outcome)), r.Result.Next)
@@ -76,7 +85,7 @@ func (r *repair) send(ctx context.Context, steps []*step) error {
 	}
 	r.endSeekPauses(ctx) // The requests precede this in the log, so an owner sees them first.
 	rows := r.results(steps, sent)
-	for slices.ContainsFunc(rows, hasResult(resultUnknown)) && retry.Sleep(ctx, decisionPoll) == nil {
+	for slices.ContainsFunc(rows, resultRow.isPending) && retry.Sleep(ctx, decisionPoll) == nil {
 		rows = r.results(steps, sent)
 	}
 	r.awaitStatuses(ctx, steps[:sent])
@@ -84,11 +93,13 @@ func (r *repair) send(ctx context.Context, steps []*step) error {
 		return err
 	}
 	switch {
-	case slices.ContainsFunc(rows, hasResult(resultUnknown)):
+	case slices.ContainsFunc(rows, resultRow.isPending):
 		return errors.Join(sendErr, fmt.Errorf("%w: a request has no result yet and can still take effect; before you repeat the command, see 'tenure history --group %s %s'",
-			context.Cause(ctx), r.view.group, rows[slices.IndexFunc(rows, hasResult(resultUnknown))].Partition))
+			context.Cause(ctx), r.view.group, rows[slices.IndexFunc(rows, resultRow.isPending)].Partition))
 	case slices.ContainsFunc(rows, hasResult(resultNotSent)):
 		return sendErr
+	case slices.ContainsFunc(rows, hasResult(resultUnknown)):
+		return fmt.Errorf("a request may have been applied in part; see 'tenure status sink %s', and repeat the command for that partition", r.view.group)
 	case slices.ContainsFunc(rows, hasResult(resultRefused)):
 		return fmt.Errorf("a request was refused and changed nothing; see 'tenure status sink %s', and repeat the command for that partition", r.view.group)
 	}
@@ -136,6 +147,7 @@ func (r *repair) results(steps []*step, sent int) (rows []resultRow) {
 		if i >= sent {
 			row.Result = resultNotSent
 			row.Reason = ""
+			row.pending = false
 		}
 		rows = append(rows, row)
 	}
