@@ -58,6 +58,9 @@ var queueMutants = []mutant{
 	{"a process that cannot use the log keeps its session", "kafka/internal/lockqueue/renew.go", []string{
 		"case now.Sub(s.stuckSince) >= m.timing.TTL:", "case false:",
 	}, "TestQueueSickProcessGivesUpItsSession", ""},
+	{"a process that cannot renew keeps its session", "kafka/internal/lockqueue/renew.go", []string{
+		"case now.Sub(s.unprovenSince) >= limit:", "case false:",
+	}, "TestWaiterThatCannotRenewLeavesTheQueue", ""},
 	{"a request below a raised base stays valid", "kafka/internal/lockqueue/follow.go", []string{
 		"if c.Raised {", "if false {",
 	}, "TestQueueTokenFloor", ""},
