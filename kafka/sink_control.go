@@ -39,22 +39,7 @@ func (c partitionControl) Cluster() (id string, startIsMirrored bool) {
 	return c.p.stream.Topic().Cluster, c.p.mirrored != ""
 }
 
-func (c partitionControl) StartedPartitions(ctx context.Context) (count int, _ error) {
-	offsets, err := c.p.w.fetcher.AllOffsets(ctx)
-	if err != nil {
-		return 0, err
-	}
-	for at, offset := range offsets {
-		switch {
-		case at.Topic != c.p.Topic():
-		case offset.Err != nil:
-			return 0, offset.Err
-		case offset.Offset >= 0 && !sinkctl.IsForeignOffset(offset.Metadata, c.p.TopicID()):
-			count = max(count, int(at.Partition)+1)
-		}
-	}
-	return count, nil
-}
+func (c partitionControl) IsAdded(ctx context.Context) (bool, error) { return c.p.isAdded(ctx) }
 
 func (c partitionControl) Resolve(ctx context.Context, start kgo.Offset) (int64, error) {
 	return c.p.stream.ResolveWithRetry(ctx, start)

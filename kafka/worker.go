@@ -65,6 +65,7 @@ type Worker struct {
 	newTarget   partition.NewTarget[*Partition]
 	external    atomic.Bool   // Work stores its own offsets
 	takeovers   ctxutil.Mutex // a semaphore; see takeOver
+	firstTopics ctxutil.Mutex // keeps the partitions from all storing their firstTopic at once
 	sampleLag   wake.Signal
 	background  sync.WaitGroup // its goroutines end when own begins to close
 
@@ -82,7 +83,7 @@ type Worker struct {
 // A partition without a committed offset starts at kgo.ConsumeStartOffset, or at kgo.ConsumeResetOffset if only that is
 // set. The default is the start of the log. Any other position is committed at once, so a restart cannot skip records.
 // The start of the log is committed when the partition fails or is paused, so that records cannot expire unreported.
-// Partitions that are added or recreated while the worker runs are always read from their first record.
+// Partitions that are added or recreated after the group's first start are read from their first record.
 func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker, error) {
 	fail := func(err error) (*Worker, error) { return nil, fmt.Errorf("kafka.NewWorker: %w", err) }
 	if ctx == nil {
@@ -154,6 +155,7 @@ func newWorker(cfg WorkerConfig, newTarget partition.NewTarget[*Partition]) *Wor
 		limit:       blame.Limit{Group: cfg.Group, Config: "WorkerConfig", Field: "DeadLetterTopic", Enabled: cfg.DeadLetterTopic != "", Max: cfg.MaxConsecutiveRejections},
 		partitions:  map[string]*Partition{},
 		health:      supervise.New(supervise.Partitions, cfg.Config.withDefaults().Timing),
+		firstTopics: make(ctxutil.Mutex, 1),
 		takeovers:   make(ctxutil.Mutex, maxConcurrentTakeovers),
 		sampleLag:   wake.NewSignal(),
 	}

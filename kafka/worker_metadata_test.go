@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
@@ -298,6 +299,39 @@ func TestWorkerConsumesAddedPartitions(t *testing.T) {
 			w.produce(3, 0, 5)
 			time.Sleep(30 * time.Second)
 			y.wantOnce(t, 15)
+		})
+	}
+}
+
+func TestStartAtTheEndSkipsNothingInAPartitionAddedDuringAStop(t *testing.T) {
+	for name, first := range map[string]kgo.Offset{"new group": kgo.NewOffset().AtEnd(), "option added later": kgo.NewOffset().AtStart()} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, y := newWorld(t, 1), newDeliveries()
+				work := func(c *WorkerConfig) { c.Work = y.each }
+				a := w.startWorker("a", work, kgo.ConsumeStartOffset(first))
+				time.Sleep(5 * time.Second)
+				w.produce(1, 0, 2)
+				time.Sleep(5 * time.Second)
+				a.stop()
+
+				_, err := w.admin().UpdatePartitions(w.ctx(), 3, "work")
+				testutil.Must(t, err)
+				w.produce(3, 2, 5)
+				b := w.startWorker("b", work, startAtTheEnd)
+				time.Sleep(10 * time.Second)
+				y.wantOnce(t, 17)
+				b.stop()
+
+				// Without its offsets, the group starts at the end again. It must not repeat the added partitions.
+				_, err = w.admin().DeleteGroup(w.ctx(), w.cfg.Group)
+				testutil.Must(t, err)
+				w.startWorker("c", work, startAtTheEnd)
+				time.Sleep(10 * time.Second)
+				w.produce(3, 7, 1)
+				time.Sleep(5 * time.Second)
+				y.wantOnce(t, 20)
+			})
 		})
 	}
 }

@@ -30,6 +30,10 @@ func (in *input) begin(ctx context.Context) error {
 		if err := cmp.Or(err, result.Err); err != nil {
 			return fmt.Errorf("reading the committed offset: %w", err)
 		}
+		isNew, err := in.isNew(ctx) // This records the topic even if the partition has an offset.
+		if err != nil {
+			return err
+		}
 		if result.Initial == nil {
 			if _, err := receive(ctx, p, result.Started); err != nil || p.w.fetcher.Reset() == nil {
 				return err
@@ -39,24 +43,28 @@ func (in *input) begin(ctx context.Context) error {
 		if initialized {
 			return errors.New("the initial offset was deleted right after its commit")
 		}
-		if err := in.commitInitial(ctx, *result.Initial); err != nil {
+		start := *result.Initial
+		if isNew {
+			start = kgo.NewOffset().AtStart()
+		}
+		if err := in.commitInitial(ctx, start); err != nil {
 			return fmt.Errorf("committing the initial offset: %w", err)
 		}
 	}
 }
 
+// isNew reports whether kgo.ConsumeStartOffset would skip the records of an added partition that the group has never read.
+func (in *input) isNew(ctx context.Context) (bool, error) {
+	if !in.p.w.fetcher.SkipsAtStart() {
+		return false, nil
+	}
+	added, err := in.isAdded(ctx)
+	return added && in.statusAfterReading(in.stream.Topic()) == nil, err
+}
+
 // commitInitial resolves a start offset and commits it. Otherwise "the end of the log" would move with each restart, and
 // the records in between would be skipped.
 func (in *input) commitInitial(ctx context.Context, start kgo.Offset) error {
-	if in.p.store != nil {
-		former, err := in.p.formerPartitions(ctx, state.Summary{})
-		if err != nil {
-			return err
-		}
-		if int(in.key.Partition) >= former { // The partition was added, so all its records are newer than the group.
-			start = kgo.NewOffset().AtStart()
-		}
-	}
 	offset, err := in.stream.Resolve(ctx, start)
 	if err != nil {
 		return err

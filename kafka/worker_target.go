@@ -187,14 +187,20 @@ func (in *input) noteCommit(at txnclient.Commit) {
 	}
 }
 
+// statusAfterReading returns the partition's last status, or nil unless that has an offset above 0 in this topic.
+func (in *input) statusAfterReading(topic fetch.Topic) *sinkctl.Status {
+	status := sinkctl.StatusOf(in.p.loop.Log, in.name())
+	if status == nil || status.Position == nil || status.Position.Next == 0 || status.Position.TopicID != formatTopicID(topic.ID) {
+		return nil
+	}
+	return status
+}
+
 // reportExpiredOffset tells where a partition was whose offset is gone. A sink does that itself.
 func (in *input) reportExpiredOffset(topic fetch.Topic) {
 	p := in.p
-	previous := sinkctl.StatusOf(p.loop.Log, in.name())
-	if p.w.external.Load() || previous == nil || previous.Position == nil {
-		return
-	}
-	if at := previous.Position; at.Next == 0 || at.TopicID != formatTopicID(topic.ID) || in.reportedExpiry.Swap(true) {
+	previous := in.statusAfterReading(topic)
+	if p.w.external.Load() || previous == nil || in.reportedExpiry.Swap(true) {
 		return
 	}
 	switch {

@@ -85,7 +85,7 @@ var sinkMutants = []mutant{
 	{"a keyed sink stops before the start of a batch with a bad record", "sink/keyed.go", []string{"blame.IsAtRecord(err) && i > 0", "false"}, "TestSkip/blocked/keyed", ""},
 	{"the status has the text of an error", "internal/partition/batch.go", []string{"l.Target.Describe(f.Err)", "f.Err.Error()"}, "TestSkip", ""},
 	{"a sink starts an added partition at the end of its log", "internal/sinkrun/start.go", []string{
-		"if added || first.ID != sinkpos.FormatID(p.TopicID()) || int(p.ID()) >= first.Partitions {", "if first.ID != sinkpos.FormatID(p.TopicID()) {"}, "TestNewSinkHonoursStartOffset", ""},
+		"if added || !applies {", "if !applies && false {"}, "TestNewSinkHonoursStartOffset", ""},
 	{"a SQL sink rejects a record for a mistake in the program", "sqlfence/sqlsink/store.go", []string{"blame.Classify(applyErr, records[0])", "blame.Record"}, "TestSinkDoesNotRejectForTheDeployment", "integration/sqlfence"},
 	{"the first record of a failed batch is rejected", "internal/partition/sizer.go", []string{"case a.Records <= 1:", "case true:"}, "TestSearchStopsAtTheFailingRecord", "internal/partition"},
 

@@ -65,7 +65,7 @@ var stateMutants = []mutant{
 	{"a join does not wait for a backlog", fetchJoin, []string{" || s.hasBacklog()", ""}, "TestBacklogIsMerged", ""},
 	{"a join stops waiting for a slow backlog", "kafka/internal/fetch/join_recheck.go", []string{"found || err != nil", "found && false"}, "TestBacklogIsMerged", ""},
 	{"a join waits for expired records", "kafka/internal/fetch/join_recheck.go", []string{"s.emptyRange = offsetRange{from, end}", ""}, "TestJoinDoesNotWaitForExpired", ""},
-	{"an added partition starts at its end", "kafka/worker_start_offset.go", []string{">= former", "> former"}, "TestPartitionThatWasAdded", ""},
+	{"an added partition starts at its end", "kafka/worker_start_offset.go", []string{"if isNew {", "if isNew && false {"}, "TestPartitionThatWasAdded", ""},
 	{"members with other topics share a group", "kafka/worker.go", []string{"w.cfg.protocol()", `""`}, "TestMemberWithOtherTopics", ""},
 	{"a record is named in the wrong topic", "internal/partition/state.go", []string{"recordInput != input", "false"}, "TestRecordOfAJoinedTopic", ""},
 }

@@ -49,8 +49,8 @@ type Partition interface {
 	StartIsForeign() bool
 	// Cluster returns the id of the cluster, and whether a kafka.Worker committed the group's offset on another one.
 	Cluster() (id string, startIsMirrored bool)
-	// StartedPartitions returns how many partitions the topic had for earlier workers, judging by the group's offsets, or 0.
-	StartedPartitions(ctx context.Context) (int, error)
+	// IsAdded reports whether the partition has appeared since the group first read the topic. The group's first call records the topic.
+	IsAdded(ctx context.Context) (bool, error)
 	// Resolve returns the offset within the log that a start offset stands for now.
 	Resolve(ctx context.Context, start kgo.Offset) (int64, error)
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/blame"
-	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/sinkpos"
@@ -71,7 +70,7 @@ func (s *Sink) Run(ctx context.Context) error {
 	s.Limit.Group = s.Kafka.Group
 	s.Limit.Config = "Config"
 	s.Limit.Field = "Reject"
-	s.start = startRule{offset: configuredStart(s.Client), turn: make(ctxutil.Mutex, 1)}
+	s.start = startRule{offset: configuredStart(s.Client)}
 	s.positions.Start = s.start.resolve
 	s.positions.StoredCount = s.StoredCount
 	// With another start offset, the worker would commit it to the group, even for a partition that has a position.

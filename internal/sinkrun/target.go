@@ -56,7 +56,7 @@ func (t *target) Load(ctx context.Context) (err error) {
 		t.Report(t.p.Tenure(), ownership.TroubleConfig, sinkctl.MoveWarning(t.name(), t.p.Start()))
 	}
 	t.loaded = true
-	if _, err := t.start.firstTopic(ctx, t.p); err != nil { // it must be known before partitions are added
+	if _, err := t.start.appliesTo(ctx, t.p); err != nil { // the topic must be recorded before partitions are added
 		return err
 	}
 	if t.reader, err = t.positions.Load(ctx, t.p, stored, t.save); err != nil {

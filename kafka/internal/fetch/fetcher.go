@@ -71,7 +71,6 @@ type Fetcher struct {
 	commands   []command
 	cancelPoll context.CancelFunc
 	starts     []startRequest
-	firstSeen  map[string]Topic
 
 	listRefused bool // Owned by startLoop. The brokers have refused ListTransactions.
 
@@ -136,7 +135,7 @@ func New(client *txnclient.Client, cfg Config, opts []kgo.Opt) (*Fetcher, error)
 		maxBuffered:    cfg.MaxBuffered,
 		keepMarkers:    settings.OptValue(kgo.KeepControlRecords) == true,
 		startRequested: make(chan struct{}, 1), refreshed: make(chan map[string]Topic, 1),
-		firstSeen: map[string]Topic{}, active: map[txnclient.TopicPartition]*Stream{},
+		active: map[txnclient.TopicPartition]*Stream{},
 	}
 	if !cfg.ExternalOffsets {
 		f.reset = skippingReset(settings)

@@ -130,8 +130,6 @@ func (f *Fetcher) describe(ctx context.Context, broker kmsg.Requestor, topics ..
 	if err != nil {
 		return found
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
 	for _, t := range resp.Topics {
 		if t.Topic == nil {
 			continue
@@ -147,9 +145,6 @@ func (f *Fetcher) describe(ctx context.Context, broker kmsg.Requestor, topics ..
 		found[*t.Topic] = info
 		if info.err == nil {
 			f.partitionCounts.Store(*t.Topic, info.Partitions)
-		}
-		if _, seen := f.firstSeen[*t.Topic]; !seen && info.err == nil {
-			f.firstSeen[*t.Topic] = info
 		}
 	}
 	return found

@@ -79,6 +79,9 @@ func (s *Stream) Resolve(ctx context.Context, start kgo.Offset) (int64, error) {
 	return parseStartOffset(start).resolve(s.listOffsets(ctx, s.f.Isolation()))
 }
 
+// SkipsAtStart reports whether kgo.ConsumeStartOffset is something other than the start of the log.
+func (f *Fetcher) SkipsAtStart() bool { return f.startOffset.dependsOnTime() }
+
 // Isolation returns the isolation level of the fetches: 1 for read_committed, or 0.
 func (f *Fetcher) Isolation() int8 { return f.isolation }
 
@@ -150,7 +153,7 @@ func (f *Fetcher) tryStart(ctx context.Context, requests []startRequest) (failed
 			offset.Epoch = offset.trustedEpoch(topic)
 			restarted := r.stream.Topic().Partitions > 0
 			r.stream.cfg.Starting(topic, offset)
-			if result.Initial = f.initialOffset(r.stream, topic, offset, restarted); result.Initial == nil {
+			if result.Initial = f.initialOffset(topic, offset, restarted); result.Initial == nil {
 				result.Started = make(chan struct{})
 				starts = append(starts, command{stream: r.stream, op: op, at: offset.EpochOffset, done: result.Started, cancelled: r.ctx.Done()})
 			}
@@ -162,10 +165,7 @@ func (f *Fetcher) tryStart(ctx context.Context, requests []startRequest) (failed
 }
 
 // initialOffset returns the offset to commit before the partition starts, or nil if none is needed.
-func (f *Fetcher) initialOffset(s *Stream, topic Topic, offset Committed, restarted bool) *kgo.Offset {
-	f.mu.Lock()
-	first := f.firstSeen[s.cfg.Partition.Topic]
-	f.mu.Unlock()
+func (f *Fetcher) initialOffset(topic Topic, offset Committed, restarted bool) *kgo.Offset {
 	logStart := kgo.NewOffset().AtStart()
 	switch {
 	case topic.RecreatedSince(offset.Metadata):
@@ -178,8 +178,6 @@ func (f *Fetcher) initialOffset(s *Stream, topic Topic, offset Committed, restar
 		return &logStart
 	case !f.startOffset.dependsOnTime():
 		return nil
-	case differentTopics(first.ID, topic.ID) || int(s.cfg.Partition.Partition) >= first.Partitions:
-		return &logStart // every record of the partition is newer than the worker
 	}
 	return &f.startOffset.offset
 }

@@ -1,0 +1,91 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/hint"
+	"github.com/tenure-go/tenure/internal/sinkctl"
+)
+
+const (
+	firstTopicScope   = "sink-topic"
+	firstTopicVersion = 1
+	firstTopicTTL     = 100 * 365 * 24 * time.Hour
+)
+
+// firstTopic is a topic as the group first read it. kgo.ConsumeStartOffset applies only to its partitions. A partition that
+// appears later starts at its first record, or "the end of the log" would skip what was produced to it meanwhile.
+//
+// The claims log stores it, so that the rule also holds for partitions that are added while no Worker or sink runs:
+//
+//	hint/sink-topic/<topic>   {"v":1,"topic_id":"1f…","partitions":12}
+type firstTopic struct {
+	Version    int    `json:"v"`
+	ID         string `json:"topic_id"`
+	Partitions int    `json:"partitions"`
+}
+
+// isAdded reports whether the firstTopic lacks the partition. It stores the current topic if there is none.
+func (in *input) isAdded(ctx context.Context) (bool, error) {
+	stored, err := in.loadFirstTopic(ctx)
+	if err != nil {
+		return false, fmt.Errorf("recording the partition count for kgo.ConsumeStartOffset: %w", err)
+	}
+	var first firstTopic
+	if json.Unmarshal([]byte(stored), &first) != nil || first.Version != firstTopicVersion {
+		return true, nil // This skips no record.
+	}
+	return first.ID != formatTopicID(in.stream.Topic().ID) || int(in.key.Partition) >= first.Partitions, nil
+}
+
+func (in *input) loadFirstTopic(ctx context.Context) (string, error) {
+	p := in.p
+	if err := p.w.firstTopics.Lock(ctx); err != nil {
+		return "", err
+	}
+	defer p.w.firstTopics.Unlock()
+	log := p.loop.Log
+	if stored := log.Hint(firstTopicScope, in.key.Topic); stored != "" {
+		return stored, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.loop.RequestTimeout())
+	defer cancel()
+	// A process that ran without this record has left group offsets. They are read first: if they come from a process that is
+	// starting beside this one, its record is in the log by then.
+	started, err := in.partitionsWithOffsets(ctx)
+	if err != nil {
+		return "", err
+	}
+	if err := log.Sync(ctx); err != nil {
+		return "", err
+	}
+	if stored := log.Hint(firstTopicScope, in.key.Topic); stored != "" {
+		return stored, nil
+	}
+	topic := in.stream.Topic()
+	first := firstTopic{Version: firstTopicVersion, ID: formatTopicID(topic.ID), Partitions: cmp.Or(started, topic.Partitions)}
+	value, _ := json.Marshal(first) // strings and numbers always encode
+	return string(value), log.PutHint(ctx, hint.Hint{Scope: firstTopicScope, Key: in.key.Topic, Value: string(value), TTL: firstTopicTTL})
+}
+
+// partitionsWithOffsets returns how many partitions the topic had for earlier workers, judging by the group's offsets, or 0.
+func (in *input) partitionsWithOffsets(ctx context.Context) (count int, _ error) {
+	offsets, err := in.p.w.fetcher.AllOffsets(ctx)
+	if err != nil {
+		return 0, err
+	}
+	for at, offset := range offsets {
+		switch {
+		case at.Topic != in.key.Topic:
+		case offset.Err != nil:
+			return 0, offset.Err
+		case offset.Offset >= 0 && !sinkctl.IsForeignOffset(offset.Metadata, in.stream.Topic().ID):
+			count = max(count, int(at.Partition)+1)
+		}
+	}
+	return count, nil
+}
