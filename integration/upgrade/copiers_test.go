@@ -34,7 +34,11 @@ type copiers struct {
 	admin             *kadm.Client
 	stopInput         func()
 	releasedPIDs      []int
-	unverified        bool // The brokers accept a write outside an open transaction.
+
+	// The first releases can commit a late request with their next transaction, if the brokers accept a write outside an open one.
+	commitsLateRequests bool
+	// The audit excuses that only for records from after this time, so that it still checks those that a test has delayed.
+	excusedAfter time.Time
 }
 
 func newCopiers(t *testing.T, commit string, seeds []string) *copiers {
@@ -53,7 +57,10 @@ func newCopiers(t *testing.T, commit string, seeds []string) *copiers {
 	settings, err := c.admin.DescribeBrokerConfigs(t.Context(), brokers[0].NodeID)
 	testutil.Must(t, err)
 	testutil.Must(t, settings[0].Err)
-	c.unverified = !slices.ContainsFunc(settings[0].Configs, func(s kadm.Config) bool { return s.Key == "transaction.partition.verification.enable" })
+	verified := slices.ContainsFunc(settings[0].Configs, func(s kadm.Config) bool {
+		return s.Key == "transaction.partition.verification.enable" && s.MaybeValue() == "true"
+	})
+	c.commitsLateRequests = !verified && !includes(t, commit, lateRequestRelease)
 	_, err = c.admin.CreateTopic(t.Context(), 3, -1, nil, c.name+"-out")
 	testutil.Must(t, err)
 	_, err = c.admin.CreateTopic(t.Context(), copiedPartitions, 1, nil, c.name+"-in")
@@ -168,12 +175,14 @@ func (c *copiers) audit() {
 		_, err := fmt.Sscan(string(r.Value), &partition, &offset, &write, &pid)
 		testutil.Must(c, err)
 		// The release has the fault that TestLateRequestsOnOldestKafka rules out for current members.
-		if c.unverified && slices.Contains(c.releasedPIDs, pid) && committedByLaterEpoch(r, output[i:]) {
+		excused := c.commitsLateRequests && slices.Contains(c.releasedPIDs, pid) && r.Timestamp.After(c.excusedAfter)
+		if excused && committedByLaterEpoch(r, output[i:]) {
 			testutil.Figure(c, "a released member's late request added offset %d of partition %d", offset, partition)
 			continue
 		}
 		if offset != next[partition] {
-			c.Errorf("partition %d: the output has offset %d where %d is due", partition, offset, next[partition])
+			c.Errorf("partition %d: the output has offset %d where %d is due; process %d wrote it at %s with epoch %d",
+				partition, offset, next[partition], pid, r.Timestamp.Format(time.StampMilli), r.ProducerEpoch)
 		}
 		next[partition] = offset + 1
 		written[write] = true

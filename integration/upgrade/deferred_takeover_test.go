@@ -84,6 +84,7 @@ func testLateFirstTransaction(c *copiers, binary string) (deferred bool) {
 		fetch.Release()
 	}
 	c.awaitCommits(successor)
+	c.excusedAfter = time.Now()
 	testutil.Must(c, owner.cmd.Process.Signal(syscall.SIGCONT))
 	c.awaitCommits(owner, successor)
 	if binary == c.released { // After an eviction, a release leaves its transaction to the timeout or the next takeover.

@@ -23,6 +23,8 @@ const (
 	sqlRelease = "9e5bb56"
 	// queueRelease added lock queues, job records, probation, health reports, sink requests, stored blocks and s3fence.
 	queueRelease = "b1cf6ea"
+	// lateRequestRelease stopped late requests from joining the next transaction.
+	lateRequestRelease = "dcfad77"
 	// stateRelease added changelogs, Kafka checkpoints, and the build in probation hints.
 	stateRelease = "33095a9"
 )
