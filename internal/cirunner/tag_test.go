@@ -74,6 +74,9 @@ func TestReleaseGivesAllModulesOneVersion(t *testing.T) {
 	p.wantOutput("git tag --points-at HEAD", "examples/app/v0.10.0\nnested/v0.10.0\nv0.10.0")
 	p.wantOutput(requiredVersions, "v0.10.0")
 	p.wantOutput("cat examples/Dockerfile", "FROM ghcr.io/tenure-go/tenure:v0.10.0")
+
+	p.shell("git tag -d nested/v0.10.0")
+	p.wantRefusal("does not have the tag nested/v0.10.0", "verify", "v0.10.0")
 }
 
 func TestPrintedCommandsDiscardOrPublishARelease(t *testing.T) {
