@@ -21,8 +21,12 @@ builds:
 archives:
   # The name has no version, so that a link to the latest release stays valid.
   - name_template: "tenure_{{ .Os }}_{{ .Arch }}"
+    # With fixed attributes, another build with the same Go version has the same checksums.
+    builds_info: {owner: root, group: root}
     files:
-      - {src: bin/licenses, dst: licenses}
+      - src: bin/licenses
+        dst: licenses
+        info: {owner: root, group: root, mtime: "{{ .CommitDate }}"}
 
 checksum:
   name_template: checksums.txt
