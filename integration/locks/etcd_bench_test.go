@@ -75,22 +75,40 @@ func compareWithEtcd(b *testing.B, servers backend) {
 }
 
 // BenchmarkNewNamesBesideEtcd locks new names, makes one fenced write under each and releases it, with 32 names in flight.
-// Each iteration is one round on etcd and one on Tenure. It reports medians.
+// The cases named plain make no write. Each iteration is one round on etcd and one on Tenure. It reports medians.
 //
 //	TENURE_TEST_ETCD=host:2379,host:2379,host:2379 go test -tags etcd ./locks -run '^$' -bench NewNamesBesideEtcd -benchtime 5x
 func BenchmarkNewNamesBesideEtcd(b *testing.B) {
 	needEtcd(b)
 	b.Run("cassandra", func(b *testing.B) {
 		fenced, journaled := cassandraCycles(b, nil)
-		b.Run("fence", func(b *testing.B) { compareCycles(b, fenced) })
-		b.Run("journal", func(b *testing.B) { compareCycles(b, journaled) })
+		b.Run("fence", func(b *testing.B) { compareCycles(b, fenced, etcdCycle(b)) })
+		b.Run("journal", func(b *testing.B) { compareCycles(b, journaled, etcdCycle(b)) })
 	})
-	b.Run("kafka", func(b *testing.B) { compareCycles(b, kafkaCycle(b)) })
+	b.Run("kafka", func(b *testing.B) { compareCycles(b, kafkaCycle(b), etcdCycle(b)) })
+	for _, kind := range backends {
+		b.Run("plain/"+kind.name, func(b *testing.B) {
+			own, stop, err := kind.start(b).open(b.Context(), "client")
+			testutil.Must(b, err)
+			b.Cleanup(stop)
+			compareCycles(b, plainCycle(lockerOf(own)), plainCycle(etcdLocker(b)))
+		})
+	}
 }
 
-func compareCycles(b *testing.B, ours cycle) {
+// plainCycle makes no write.
+func plainCycle(lock locker) cycle {
+	return func(ctx context.Context, name string) error {
+		unlock, err := lock(ctx, name)
+		if err != nil {
+			return err
+		}
+		return unlock(ctx)
+	}
+}
+
+func compareCycles(b *testing.B, ours, theirs cycle) {
 	const cycles = 20 * inFlight
-	theirs := etcdCycle(b)
 	for range 2 { // warm up
 		runCycles(b, theirs, cycles, inFlight)
 		runCycles(b, ours, cycles, inFlight)
