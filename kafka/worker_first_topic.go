@@ -54,8 +54,8 @@ func (in *input) loadFirstTopic(ctx context.Context) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.loop.RequestTimeout())
 	defer cancel()
-	// A process that ran without this record has left group offsets. They are read first: if they come from a process that is
-	// starting beside this one, its record is in the log by then.
+	// If the group has run without storing a firstTopic, its offsets show which partitions it had. A member that is starting now
+	// stores the firstTopic before it commits an offset. So if this read sees such an offset, the Sync below sees the firstTopic.
 	started, err := in.partitionsWithOffsets(ctx)
 	if err != nil {
 		return "", err

@@ -46,7 +46,8 @@ func (r *startRule) resolve(ctx context.Context, p *kafka.Partition, added bool)
 	return p.SinkControl().Resolve(ctx, r.offset)
 }
 
-// appliesTo records the topic's partitions, unless the sink always starts at the start of the log.
+// appliesTo reports whether p starts at the configured offset. It also stores the topic's partition count if that is missing,
+// unless the sink always starts at the start of the log.
 func (r *startRule) appliesTo(ctx context.Context, p *kafka.Partition) (bool, error) {
 	if r.offset == logStart {
 		return true, nil

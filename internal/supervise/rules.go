@@ -171,8 +171,8 @@ func (r *rules) start(e *entry, now time.Time) {
 	}
 }
 
-// awaitRecovery sets when a running attempt counts as healthy. For Shards, longAttempt caps took, so by default that is after at
-// most 51 s. Work that needs longer to fail therefore recovers in each attempt.
+// awaitRecovery sets when a running attempt counts as healthy: it must outlast the last failed attempt by a margin. In a shard set,
+// that takes at most 51 s by default, so work that fails more slowly counts as healthy in each attempt.
 func (r *rules) awaitRecovery(e *entry, now time.Time) {
 	e.runsAt = now.Add(3*max(e.took, r.took)/2 + 2*r.patience)
 }

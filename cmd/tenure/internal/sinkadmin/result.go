@@ -14,7 +14,8 @@ import (
 	"github.com/tenure-go/tenure/internal/sinkctl"
 )
 
-// The results of a request. It is unknown until an owner has published its decision.
+// The results of a request. It is unknown until an owner has published its decision, and stays unknown if the request may have
+// been applied in part.
 const (
 	resultApplied = "applied"
 	resultRefused = "refused"
