@@ -25,15 +25,17 @@ type ledger struct {
 func newLedger(t testing.TB) *ledger { return &ledger{t: t, runs: map[string][]time.Time{}} }
 
 // job returns a job that notes its ticks. An interrupted run is not noted, because its tick must run again.
+// A test can stop the job as soon as it sees a tick, so the grace lets that run return first.
 func (l *ledger) job(name string, ticks schedule.Schedule) schedule.Job {
-	return schedule.Job{Name: name, Schedule: ticks, Run: func(ctx context.Context, _ *ownership.Tenure, tick time.Time) error {
+	note := func(ctx context.Context, _ *ownership.Tenure, tick time.Time) error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if ctx.Err() == nil {
 			l.runs[name] = append(l.runs[name], tick)
 		}
 		return nil
-	}}
+	}
+	return schedule.Job{Name: name, Schedule: ticks, Run: note, ShutdownGrace: patience}
 }
 
 func (l *ledger) ticks(name string) []time.Time {

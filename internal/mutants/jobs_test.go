@@ -15,6 +15,7 @@ var jobMutants = []mutant{
 	{"an at-most-once tick is retried", "internal/jobs/plan.go", []string{"j.AtMostOnce || run.AtMostOnce", "j.AtMostOnce"}, "TestAtMostOnce", ""},
 	{"an at-most-once tick that never ran is given up", "internal/jobs/attempt.go", []string{"a.run.Attempts--", ""}, "TestAShutdownDuringTheStart", ""},
 	{"a cancelled run counts as completed", "ownership/schedule/attempt.go", []string{"case cancelled:", "case cancelled && err != nil:"}, "TestAnInterruptedTick", ""},
+	{"a shutdown just after a run repeats it", "ownership/schedule/attempt.go", []string{"result, cause := resultOf(", "stopFollowing()\n\tresult, cause := resultOf("}, "TestAShutdownAfterARun", ""},
 	{"a crash loses the report of missed ticks", "internal/jobs/attempt.go", []string{"Crashes++\n\tif record.Run.Attempts == 1 && ", "Crashes++\n\tif false && "}, "TestMissedTicksAreReported", ""},
 	{"a failing replica keeps winning a job", "ownership/schedule/yield.go", []string{"return min(maxYield, period/2)", "return 0"}, "TestASickReplica", ""},
 	{"a clock that is ahead cancels runs", "internal/jobs/spans.go", []string{"i >= 0 && (!skipped || position.Sub(spans[i].To) <= MaxSkew)", "i >= 0"}, "TestAClockAYearAhead", ""},

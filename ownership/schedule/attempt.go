@@ -58,8 +58,8 @@ func (r *runner) attempt(ctx, work context.Context, t *ownership.Tenure, started
 	r.reportDue()
 	stopFollowing := r.followPause(work)
 	err = usercode.Call(func() error { return r.job.Run(work, t, run.Tick) })
-	stopFollowing()
 	result, cause := resultOf(work, t, err)
+	stopFollowing() // This waits, and a cancellation meanwhile must not repeat a finished run.
 	lostTenure := errors.Is(cause, ownership.ErrNotHeld) && !errors.Is(cause, ownership.ErrClosed)
 	r.yield.since = time.Time{}
 	if result == jobs.Failed || lostTenure {

@@ -26,6 +26,8 @@ type fleet struct {
 	store *memory.Store
 	job   schedule.Job
 	stall time.Duration
+	// pauseHookDelay is how long OnDue takes to report a pause.
+	pauseHookDelay time.Duration
 	// work is called by each attempt. Nil succeeds at once.
 	work func(ctx context.Context, a attempt) error
 
@@ -61,6 +63,9 @@ func (f *fleet) OnTrouble(e ownership.TroubleEvent) {
 }
 
 func (f *fleet) OnDue(e schedule.DueEvent) {
+	if e.Paused {
+		time.Sleep(f.pauseHookDelay)
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.due[e.Owner.Name] = e

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/jobs"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/memory"
 	"github.com/tenure-go/tenure/ownership/schedule"
@@ -42,6 +43,27 @@ func TestAnInterruptedTickRunsAgainAtOnce(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The slow hook keeps the replica busy between the function's return and the write of the result.
+func TestAShutdownAfterARunDoesNotRepeatIt(t *testing.T) {
+	bubble(t, time.Hour, func(t *testing.T, f *fleet) {
+		f.work = workFor(30 * time.Second)
+		f.pauseHookDelay = time.Minute
+		a := f.start("a")
+		until(time.Hour + 10*time.Second)
+		f.do(schedule.Pause)
+		until(time.Hour + 20*time.Second)
+		f.do(schedule.Resume)
+		until(time.Hour + 31*time.Second)
+		a.stop()
+		if result := f.record().Run.Result; result != jobs.Completed {
+			t.Errorf("the result is %q, want %q", result, jobs.Completed)
+		}
+		f.start("b")
+		until(time.Hour + 30*time.Minute)
+		f.wantTicks(time.Hour, 1)
+	})
 }
 
 // Later ticks are due when the crash is detected. The tick may have had effects, so it must not be skipped.
