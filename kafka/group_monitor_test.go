@@ -27,6 +27,9 @@ func TestForeignConsumerIsReported(t *testing.T) {
 		if a.heard("expected while Workers replace") == 0 || a.heard("another group") > 0 {
 			t.Error("the report does not allow for a roll-out")
 		}
+		if a.heard("copy the offsets first") == 0 {
+			t.Error("the remedy loses the consumer's offsets")
+		}
 		r, err := Inspect(w.ctx(), w.cfg, w.opts(w.dial)...)
 		if err != nil || len(r.Findings) != 1 || !strings.Contains(r.String(), `warning: member "plain-`) {
 			t.Errorf("Inspect: %v, %v", r, err)

@@ -16,13 +16,16 @@ import (
 // ErrConverted is exported and documented as kafka.ErrGroupConverted.
 var ErrConverted = errors.New("the group uses the KIP-848 protocol, so Tenure's members take no new slots")
 
+// copyOffsets follows each remedy that moves a consumer to a new group.
+const copyOffsets = "copy the offsets first, or the new group repeats or skips records"
+
 // ForeignMemberRemedy says what to do about a member that does not use Tenure. In another group, a consumer that is
 // being replaced would process every record a second time. hasSlots means that Config.Slots is set.
 func ForeignMemberRemedy(hasSlots bool) string {
 	if hasSlots {
-		return "stop it or give it another group"
+		return "stop it or give it another group (" + copyOffsets + ")"
 	}
-	return "this is expected while Workers replace the group's consumers; otherwise it misses the partitions that Tenure's members have, so give them a Group of their own, or stop it"
+	return "this is expected while Workers replace the group's consumers; otherwise it misses the partitions that Tenure's members have, so stop it or give the newer service its own group (" + copyOffsets + ")"
 }
 
 // ForeignMembers names the members of a stable classic group that have no known owner.
@@ -53,7 +56,8 @@ func (g Description) ConversionError() error {
 
 // ConversionRemedy says how to make a converted group classic again.
 func (g Description) ConversionRemedy() string {
-	const remedy, maxNamed = "stop the KIP-848 consumers or give them another group", 3
+	const remedy = "stop the KIP-848 consumers or give them another group (" + copyOffsets + ")"
+	const maxNamed = 3
 	names := g.MemberNames(func(m Member) bool { return m.kip848 })
 	switch {
 	case g.Hidden:
