@@ -2,6 +2,7 @@ package streams
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -22,6 +23,9 @@ func Orders(group kafka.Config) kafka.WorkerConfig {
 
 // match stores whichever of the order and its payment comes first.
 func match(ctx context.Context, r *kgo.Record) ([]*kgo.Record, error) {
+	if len(r.Key) == 0 { // Otherwise any such payment would pay for any such order.
+		return nil, fmt.Errorf("%w: it has no order id", kafka.ErrBadRecord)
+	}
 	state := kafka.StateOf(ctx)
 	switch string(state.Get(r.Key)) {
 	case "":

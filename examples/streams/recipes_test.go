@@ -173,3 +173,10 @@ func TestManualShowsTheTestedCode(t *testing.T) {
 		}
 	}
 }
+
+func TestPaymentWithoutAnOrderIDIsRejected(t *testing.T) {
+	_, err := match(t.Context(), &kgo.Record{Topic: "payments"})
+	if !errors.Is(err, kafka.ErrBadRecord) {
+		t.Errorf("got %v, want ErrBadRecord", err)
+	}
+}
