@@ -6,7 +6,7 @@ install_for() {
   case $1 in
     endtoend) install_packages chromium && { command -v npm >/dev/null || install_packages nodejs npm; } ;;
     blame) install_sql && install_redis && install_seaweedfs ;;
-    cli) install_sql && install_packages python3-cassandra python3-psycopg && install_manifest_tools ;;
+    cli) install_sql && install_packages python3-cassandra python3-psycopg && install_deployment_tools ;;
     monitoring) install_sql && install_prometheus prometheus ;;
     cluster | s3fence | upgrade) install_sql && install_seaweedfs ;;
     *) install_sql ;;
@@ -20,9 +20,10 @@ install_java() {
 install_sql() { install_packages postgresql mariadb-server-core util-linux; }
 install_seaweedfs() { install_conda weed seaweedfs-4.18 seaweedfs=4.18; }
 
-# Long tests check the systemd unit and the Kubernetes manifest with their own tools.
-install_manifest_tools() {
+# Long tests check the systemd unit, the Kubernetes manifest and the alerts with their own tools.
+install_deployment_tools() {
   [ "$TENURE_SIZE" != ci ] || return 0
+  install_prometheus prometheus || return
   install_packages systemd && install_conda kube-apiserver kubernetes-1.34.3 kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd
 }
 
