@@ -20,6 +20,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/endpoint"
+	"github.com/tenure-go/tenure/cmd/tenure/internal/endpoint/endpointtest"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/supervisor"
 	"github.com/tenure-go/tenure/internal/testutil"
 )
@@ -28,11 +29,7 @@ func TestMain(m *testing.M) {
 	if supervisor.Main(); os.Args[0] == "tenure" {
 		main()
 	}
-	for _, v := range os.Environ() {
-		if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, "TENURE_") {
-			os.Unsetenv(name)
-		}
-	}
+	endpointtest.UnsetVariables()
 	os.Setenv("GORACE", "atexit_sleep_ms=0") // for child processes
 	if signal.Ignored(os.Interrupt) {        // as in a background job; child processes would inherit that
 		signal.Notify(make(chan os.Signal, 1), os.Interrupt)
