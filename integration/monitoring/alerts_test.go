@@ -24,12 +24,11 @@ const (
 type alertBed struct {
 	*fleet
 	prometheus
-	addresses map[string]string
 }
 
 func TestAlertsFireOnlyWhilePartitionsAreNotProcessed(t *testing.T) {
 	testutil.FullOnly(t)
-	b := alertBed{fleet: newFleet(t, brisk, "work", "cassandra-sink", "sql-sink"), addresses: map[string]string{}}
+	b := alertBed{fleet: newFleet(t, brisk, "work", "cassandra-sink", "sql-sink")}
 	b.kafka.StartedOnly(t, "freezes the brokers")
 	for _, owner := range []string{"a", "b"} {
 		b.start(owner)
@@ -40,9 +39,8 @@ func TestAlertsFireOnlyWhilePartitionsAreNotProcessed(t *testing.T) {
 	b.awaitWork()
 	b.prometheus = startPrometheus(t, b.addresses)
 
-	for owner, address := range b.addresses {
+	for owner := range b.addresses {
 		b.stop(owner)
-		b.spec.Listen = address
 		b.start(owner)
 		b.awaitWork()
 	}

@@ -26,7 +26,6 @@ type incident struct {
 	t *testing.T
 	*fleet
 	*viewer
-	addresses       map[string]string
 	group           string
 	leader, standby string // Before the failover.
 }
@@ -220,7 +219,6 @@ func (in *incident) restartInPlace() {
 	clear(in.replicas)
 	testutil.Must(in.t, in.send(1, badValue))
 	testutil.Must(in.t, in.send(1, "good"))
-	in.spec.Listen = in.addresses["a"]
 	in.spec.Features = []string{workerName}
 	restarted := time.Now()
 	in.start("a")

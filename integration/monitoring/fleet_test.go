@@ -3,6 +3,7 @@
 package monitoring
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"database/sql"
@@ -39,6 +40,7 @@ type fleet struct {
 	producer  *kgo.Client
 	folder    string
 	replicas  map[string]*child.Process // The running ones, by owner.
+	addresses map[string]string         // Of the metrics, by owner. A replica that is listed here keeps its address when it restarts.
 
 	mu  sync.Mutex
 	log []entry
@@ -56,7 +58,7 @@ type entry struct {
 }
 
 func newFleet(t *testing.T, timing ownership.Timing, features ...string) *fleet {
-	f := &fleet{t: t, folder: t.TempDir(), replicas: map[string]*child.Process{}}
+	f := &fleet{t: t, folder: t.TempDir(), replicas: map[string]*child.Process{}, addresses: map[string]string{}}
 	f.kafka = cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t)
 	f.spec = serviceSpec{
 		App:      "app" + strings.ToLower(rand.Text()[:8]),
@@ -134,6 +136,7 @@ func (f *fleet) start(owners ...string) {
 	for _, owner := range owners {
 		spec := f.spec
 		spec.Owner = owner
+		spec.Listen = cmp.Or(f.addresses[owner], spec.Listen)
 		spec.SessionFile = filepath.Join(f.folder, owner)
 		f.replicas[owner] = child.Start(f.t, owner, serviceVariable, spec, func(line []byte) {
 			e := entry{replica: owner, text: string(line)}
