@@ -53,7 +53,8 @@ func concurrently(c *WorkerConfig) { c.Concurrency = 16 }
 
 // committedRecords returns the records of a topic in order.
 func (w *world) committedRecords(topic string) (records []*kgo.Record) {
-	cl, err := kgo.NewClient(append(w.opts(w.net.DialContext), kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
+	shortWait := kgo.FetchMaxWait(250 * time.Millisecond) // A fetch can start without some partitions, which then wait for it.
+	cl, err := kgo.NewClient(append(w.opts(w.net.DialContext), kgo.ConsumeTopics(topic), shortWait, kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
 	testutil.Must(w.t, err)
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(w.ctx(), time.Second)

@@ -75,7 +75,8 @@ func (s *site) send(topic, values string) {
 }
 
 func (s *site) read(topic string) (records []*kgo.Record) {
-	consumer, err := kgo.NewClient(s.fake.options(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
+	shortWait := kgo.FetchMaxWait(250 * time.Millisecond) // A fetch can start without some partitions, which then wait for it.
+	consumer, err := kgo.NewClient(s.fake.options(kgo.ConsumeTopics(topic), shortWait, kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
 	testutil.Must(s.T, err)
 	defer consumer.Close()
 	ctx, cancel := context.WithTimeout(s.Context(), time.Second)
