@@ -148,7 +148,7 @@ func (w *wire) ObserveQuery(_ context.Context, q gocql.ObservedQuery) {
 		w.replicationReads.Add(1)
 		return
 	}
-	if strings.HasPrefix(q.Statement, "SELECT owner FROM") {
+	if strings.HasPrefix(q.Statement, "SELECT owner, revoked FROM") {
 		w.recordReads.Add(1)
 		return
 	}
