@@ -70,7 +70,8 @@ func timeStatus(t *testing.T, backend string, hosts []string, mark string, want 
 // Each job has a group and two topics of its own, as under tenure run. That costs more than the jobs of a service.
 func TestStatusIsQuickOnKafka(t *testing.T) {
 	cluster.FullOnly(t)
-	hosts := cluster.Kafka{Brokers: 1}.ForTest(t).Addresses()
+	// The command reads every group, and other tests leave up to 100,000 claims on the shared broker.
+	hosts := cluster.Kafka{Brokers: 1, Settings: "# Not shared with other tests."}.ForTest(t).Addresses()
 	name := fmt.Sprint("status", time.Now().UnixMilli())
 	opts := []kgo.Opt{kgo.SeedBrokers(hosts...), kgo.DisableClientMetrics()}
 	client, err := kgo.NewClient(append(opts, kgo.RequestTimeoutOverhead(time.Minute))...)
