@@ -113,7 +113,7 @@ func (l *Log) IsSlotTenure(slot string, token ownership.Token) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.state.resources[slot]
-	return s != nil && s.status.Token == token && !s.status.IsSummary()
+	return s != nil && s.status.Token == token && !s.status.isSummary()
 }
 
 // HeldByOthers returns the status records of the tenures that other processes hold.
@@ -121,9 +121,9 @@ func (l *Log) HeldByOthers(self ownership.Owner) (held []Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	owner := self.String()
-	for _, s := range l.state.resources {
+	for name, s := range l.state.resources {
 		if s.status.Held && s.status.Owner != owner {
-			held = append(held, s.status)
+			held = append(held, s.status.record(name))
 		}
 	}
 	return held
@@ -142,7 +142,7 @@ func (l *Log) Held(prefix string) (names []string) {
 		return names
 	}
 	for name, s := range l.state.resources {
-		if s.status.Held && !s.status.IsSummary() && strings.HasPrefix(name, prefix) {
+		if s.status.Held && !s.status.isSummary() && strings.HasPrefix(name, prefix) {
 			names = append(names, name)
 		}
 	}

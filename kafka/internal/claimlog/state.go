@@ -27,11 +27,24 @@ type logState struct {
 // resourceState is what the log says about one resource.
 type resourceState struct {
 	claim   lastClaim
-	status  Record // The status record with the highest token, if any.
-	member  string // The member id that claimed that token, unless compaction removed the claim.
-	offset  int64  // The offset of status.
+	status  lastStatus // The status record with the highest token, if any.
+	member  string     // The member id that claimed that token, unless compaction removed the claim.
+	offset  int64      // The offset of status.
 	address address
 	revoked ownership.Token // The highest token that a revocation has named.
+}
+
+// lastStatus has the fields of a status record. A whole Record would double the memory of each resource.
+type lastStatus struct {
+	Attempt, Owner string
+	Token          ownership.Token
+	Held           bool
+}
+
+func (s lastStatus) isSummary() bool { return s.Attempt == summaryAttempt }
+
+func (s lastStatus) record(resource string) Record {
+	return Record{Kind: KindStatus, Resource: resource, Attempt: s.Attempt, Owner: s.Owner, Token: s.Token, Held: s.Held}
 }
 
 type lastClaim struct {
@@ -120,7 +133,8 @@ func (l *logState) apply(at position, key, value []byte) (Change, error) {
 			} else if r.Token != s.status.Token {
 				s.member = ""
 			}
-			s.status, s.offset = r, at.offset
+			s.status = lastStatus{Attempt: r.Attempt, Owner: r.Owner, Token: r.Token, Held: r.Held}
+			s.offset = at.offset
 		}
 	case KindAddress:
 		if s := l.resource(r.Resource); r.Token >= s.address.token {
@@ -169,7 +183,7 @@ func (l *logState) nextTokenExceeds(t ownership.Token) bool {
 func (l *logState) holder(slot, resource string) Holding {
 	own, whole := cmp.Or(l.resources[resource], &resourceState{}), cmp.Or(l.resources[slot], &resourceState{})
 	s, sameOwner := own, own.status.Held && own.status.Owner == whole.status.Owner
-	if !whole.status.IsSummary() && whole.status.Token > own.status.Token && !sameOwner {
+	if !whole.status.isSummary() && whole.status.Token > own.status.Token && !sameOwner {
 		s = whole
 	}
 	h := Holding{Holder: ownership.Holder{Resource: resource, Fence: max(own.claim.token, s.status.Token)}}
