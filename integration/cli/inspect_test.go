@@ -146,7 +146,7 @@ func TestListStreams(t *testing.T) {
 		own, err := kafka.New(t.Context(), cfg, f.opts...)
 		testutil.Must(t, err)
 		defer own.Close(t.Context())
-		const callers = 20_000
+		const callers = 2_000 // The race detector needs much memory for each goroutine.
 		results := make(chan error, resources)
 		for first := range callers {
 			go func() {
