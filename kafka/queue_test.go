@@ -278,6 +278,7 @@ func TestQueueSickProcessGivesUpItsSession(t *testing.T) {
 				time.Sleep(2 * time.Second) // The fetch in flight ends.
 				if key == kmsg.Produce {
 					doomed.cancel()
+					<-doomed.done // Otherwise the call can still get the lock, and nobody would release it.
 				}
 				began := time.Now()
 				w.release(first)
