@@ -11,6 +11,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka/internal/fetch"
 )
 
@@ -112,9 +113,10 @@ func TestTimerOutlastsAnOutage(t *testing.T) {
 			return cancelOrder(ctx, r)
 		}))
 		w.wantOutput("a:cancelled")
-		if status := sinkctl.StatusOf(w.operator().log, steered); status.State != sinkctl.Running {
-			t.Errorf("the status is %+v", status)
-		}
+		o := w.operator()
+		testutil.Until(t, 2*time.Second, "the next status shows that the partition runs", func() bool {
+			return sinkctl.StatusOf(o.log, steered).State == sinkctl.Running
+		})
 	})
 }
 
