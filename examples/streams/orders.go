@@ -18,7 +18,14 @@ const (
 // Orders reports each order as paid or cancelled. The key of both topics is the order's id.
 func Orders(group kafka.Config) kafka.WorkerConfig {
 	group.Topics = []string{"orders", "payments"}
-	return kafka.WorkerConfig{Config: group, CoPartitioned: true, StateTopic: "orders-state", Handle: match, OnTimer: giveUp}
+	return kafka.WorkerConfig{
+		Config:          group,
+		CoPartitioned:   true,
+		StateTopic:      "orders-state",
+		DeadLetterTopic: "orders-dead",
+		Handle:          match,
+		OnTimer:         giveUp,
+	}
 }
 
 // match stores whichever of the order and its payment comes first.

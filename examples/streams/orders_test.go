@@ -14,7 +14,7 @@ import (
 
 func TestUnpaidOrderIsCancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		opts := fakeKafka(t, "orders", "payments", "results")
+		opts := fakeKafka(t, "orders", "payments", "results", "orders-dead")
 		startWorker(t, Orders(kafka.Config{Group: "shop", Owner: "test"}), opts)
 		client, err := kgo.NewClient(append(opts, kgo.ConsumeTopics("results"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
 		must(t, err)

@@ -58,7 +58,7 @@ func wantResults(t *testing.T, opts []kgo.Opt, want string) {
 
 func TestOrdersInABacklogAndTheirReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		opts := fakeKafka(t, "orders", "payments", "results")
+		opts := fakeKafka(t, "orders", "payments", "results", "orders-dead")
 		produce(t, opts, past("payments", "early", "", 0), past("orders", "late", "", 0), past("orders", "timely", "", 0), past("orders", "early", "", time.Second),
 			past("payments", "timely", "", 14*time.Minute), past("payments", "late", "", 20*time.Minute), &kgo.Record{Topic: "orders", Key: []byte("open")})
 		handler, err := Reads(startWorker(t, Orders(groupOf("orders")), opts))
@@ -71,6 +71,17 @@ func TestOrdersInABacklogAndTheirReads(t *testing.T) {
 				t.Errorf("%s has the value %q", key, got)
 			}
 		}
+	})
+}
+
+func TestOrdersWithoutKeysAreNotMatchedAndBlockNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		opts := fakeKafka(t, "orders", "payments", "results", "orders-dead")
+		onePartition := append(slices.Clone(opts), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		produce(t, onePartition, past("orders", "", "", 0), past("payments", "", "", 0))
+		produce(t, onePartition, past("orders", "a", "", time.Minute), past("payments", "a", "", 2*time.Minute))
+		startWorker(t, Orders(groupOf("orders")), opts)
+		wantResults(t, opts, "a=paid@2")
 	})
 }
 
@@ -139,7 +150,7 @@ func TestFlusherSharesInsertsAndIsolatesABadRecord(t *testing.T) {
 
 func TestViewOfAChangelogCatchesUpAndFollows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		opts := fakeKafka(t, "orders", "payments", "results")
+		opts := fakeKafka(t, "orders", "payments", "results", "orders-dead")
 		produce(t, opts, &kgo.Record{Topic: "orders", Key: []byte("a")})
 		startWorker(t, Orders(groupOf("orders")), opts)
 		time.Sleep(10 * time.Second)
