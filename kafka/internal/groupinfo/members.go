@@ -16,8 +16,8 @@ import (
 // ErrConverted is exported and documented as kafka.ErrGroupConverted.
 var ErrConverted = errors.New("the group uses the KIP-848 protocol, so Tenure's members take no new slots")
 
-// copyOffsets follows each remedy that moves a consumer to a new group.
-const copyOffsets = "copy the offsets first, or the new group repeats or skips records"
+// copyOffsets is part of each remedy that moves a consumer to a new group, which would otherwise repeat or skip records.
+const copyOffsets = `copy the offsets first; see "Two services in one group" in docs/migrations.md`
 
 // ForeignMemberRemedy says what to do about a member that does not use Tenure. In another group, a consumer that is
 // being replaced would process every record a second time. hasSlots means that Config.Slots is set.
