@@ -53,7 +53,8 @@ func concurrently(c *WorkerConfig) { c.Concurrency = 16 }
 
 // committedRecords returns the records of a topic in order.
 func (w *world) committedRecords(topic string) (records []*kgo.Record) {
-	shortWait := kgo.FetchMaxWait(250 * time.Millisecond) // A fetch can start without some partitions, which then wait for it.
+	// The client's first fetch can omit partitions. It must end in time for a second fetch to read them.
+	shortWait := kgo.FetchMaxWait(250 * time.Millisecond)
 	cl, err := kgo.NewClient(append(w.opts(w.net.DialContext), kgo.ConsumeTopics(topic), shortWait, kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
 	testutil.Must(w.t, err)
 	defer cl.Close()

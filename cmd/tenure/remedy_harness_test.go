@@ -75,7 +75,8 @@ func (s *site) send(topic, values string) {
 }
 
 func (s *site) read(topic string) (records []*kgo.Record) {
-	shortWait := kgo.FetchMaxWait(250 * time.Millisecond) // A fetch can start without some partitions, which then wait for it.
+	// The client's first fetch can omit partitions. It must end in time for a second fetch to read them.
+	shortWait := kgo.FetchMaxWait(250 * time.Millisecond)
 	consumer, err := kgo.NewClient(s.fake.options(kgo.ConsumeTopics(topic), shortWait, kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
 	testutil.Must(s.T, err)
 	defer consumer.Close()

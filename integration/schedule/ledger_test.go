@@ -25,7 +25,7 @@ type ledger struct {
 func newLedger(t testing.TB) *ledger { return &ledger{t: t, runs: map[string][]time.Time{}} }
 
 // job returns a job that notes its ticks. An interrupted run is not noted, because its tick must run again.
-// A test can stop the job as soon as it sees a tick, so the grace lets that run return first.
+// A test can stop the job after a run has noted its tick and before it returns. Without ShutdownGrace, that tick would run again.
 func (l *ledger) job(name string, ticks schedule.Schedule) schedule.Job {
 	note := func(ctx context.Context, _ *ownership.Tenure, tick time.Time) error {
 		l.mu.Lock()
