@@ -2,6 +2,7 @@ package kclient
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -53,10 +54,9 @@ func TestEveryOptionIsClassified(t *testing.T) {
 	for _, o := range refusedOptions {
 		known = append(known, o.option)
 	}
-	config := sourceOf(kgo.ClientID("")).file
-	if !filepath.IsAbs(config) {
-		t.Skip("-trimpath hides kgo's source")
-	}
+	folder, err := exec.CommandContext(t.Context(), "go", "list", "-f", "{{.Dir}}", "github.com/twmb/franz-go/pkg/kgo").Output()
+	testutil.Must(t, err)
+	config := filepath.Join(strings.TrimSpace(string(folder)), "config.go")
 	report := t.Errorf
 	// This module keeps the pinned version when a newer driver is tried in the main one.
 	pinned := regexp.MustCompile(`twmb/franz-go (v\S+)`).FindStringSubmatch(readText(t, "../../../containertest/go.mod"))[1]
