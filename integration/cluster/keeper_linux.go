@@ -93,8 +93,8 @@ func (k *keeper) start(cmd *exec.Cmd) (p *process, err error) {
 func (k *keeper) forget(p *process) { k.do(func() { delete(k.children, p) }) }
 
 func (k *keeper) run() {
-	// Never unlocked: the thread ends with this goroutine, and with it whatever child should be left against the rules.
 	runtime.LockOSThread()
+	defer runtime.UnlockOSThread() // Otherwise the thread would end, which kills the children that tests started on it earlier.
 	defer close(k.stopped)
 	signals := make(chan os.Signal, 1)
 	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP} {

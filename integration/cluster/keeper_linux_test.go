@@ -150,6 +150,28 @@ func TestChildrenOutliveTheirCallersThread(t *testing.T) {
 	}
 }
 
+// Tests also start children without a keeper, possibly on the thread that a keeper locks later.
+func TestKeeperDoesNotKillOtherChildren(t *testing.T) {
+	var others []*process
+	for range 50 {
+		cmd := exec.Command("sleep", "1000")
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+		testutil.Must(t, cmd.Start())
+		other := &process{cmd: cmd}
+		defer other.kill()
+		others = append(others, other)
+
+		var k keeper
+		k.hold("", nil)
+		k.drop("")
+	}
+	for _, other := range others {
+		if s := other.state(); s != Running {
+			t.Fatalf("process %d is %s", other.pid(), s)
+		}
+	}
+}
+
 func TestProcess(t *testing.T) {
 	keep.hold("", nil)
 	defer keep.drop("")
