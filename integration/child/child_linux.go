@@ -111,7 +111,7 @@ func (p *Process) state() string {
 func (p *Process) Freeze() {
 	p.t.Helper()
 	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
-		p.t.Errorf("freezing %s: %v", p.name, err)
+		p.t.Errorf("freezing %s: %v", p.name, p.withExitStatus(err))
 		return
 	}
 	p.Stopped()
@@ -121,8 +121,16 @@ func (p *Process) Freeze() {
 func (p *Process) Thaw() {
 	p.t.Helper()
 	if err := p.cmd.Process.Signal(syscall.SIGCONT); err != nil {
-		p.t.Errorf("thawing %s: %v", p.name, err)
+		p.t.Errorf("thawing %s: %v", p.name, p.withExitStatus(err))
 	}
+}
+
+// withExitStatus adds how the process has ended, if it has.
+func (p *Process) withExitStatus(err error) error {
+	if !p.Ended() {
+		return err
+	}
+	return fmt.Errorf("%w (%s)", err, p.cmd.ProcessState)
 }
 
 // Kill ends the process as a crash would.
