@@ -125,7 +125,7 @@ func (p *Process) Thaw() {
 	}
 }
 
-// withExitStatus adds how the process has ended, if it has.
+// withExitStatus appends the exit code or the fatal signal to err if the process has exited.
 func (p *Process) withExitStatus(err error) error {
 	if !p.Ended() {
 		return err

@@ -150,7 +150,8 @@ func TestChildrenOutliveTheirCallersThread(t *testing.T) {
 	}
 }
 
-// Tests also start children without a keeper, possibly on the thread that a keeper locks later.
+// Linux sends Pdeathsig when the thread that started a process exits. A keeper can run on a thread that has started a test's own
+// processes, so that thread must outlive the keeper.
 func TestKeeperDoesNotKillOtherChildren(t *testing.T) {
 	var others []*process
 	for range 50 {
