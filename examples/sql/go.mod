@@ -6,7 +6,7 @@ replace github.com/tenure-go/tenure => ../..
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/tenure-go/tenure v0.0.0-20270102035652-1b69a14e6350
+	github.com/tenure-go/tenure v0.0.0-20270103025620-6046d96de828
 	github.com/twmb/franz-go v1.22.4
 	modernc.org/sqlite v1.63.0
 )
