@@ -148,7 +148,7 @@ func (a *admin) checkPolicy(r *Report, p *cqlclient.Policy) {
 		r.add(Error, "session", "it was not opened through Connect or Configure", "LOCAL_SERIAL is local to the coordinator, so two data centres could accept conflicting writes", "open it with Connect")
 	case p == nil:
 		r.add(Warning, "session", "it was not opened through Connect or Configure",
-			"coordinators contend with each other, and one frozen node can end tenures", "open it with Connect")
+			"coordinators contend with each other, and one frozen node can end tenures or corrupt large writes", "open it with Connect")
 	case a.cfg.Serial == gocql.LocalSerial && p.DataCenter != a.cfg.DataCenter:
 		r.add(Error, "session", fmt.Sprintf("it was configured for data centre %q", p.DataCenter), fmt.Sprintf("DataCenter is %q, so the wrong data centre would coordinate", a.cfg.DataCenter), "pass the same Config to Connect")
 	}

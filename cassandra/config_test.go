@@ -147,7 +147,7 @@ func TestConfigure(t *testing.T) {
 	if !ok || p.HostSelectionPolicy != mine {
 		t.Errorf("the policy is %T", cluster.PoolConfig.HostSelectionPolicy)
 	}
-	if cluster.ProtoVersion != 4 || cluster.Timeout != 2*time.Second || cluster.WriteTimeout != 2*time.Second || cluster.ReconnectInterval != 5*time.Second {
+	if cluster.ProtoVersion != 4 || cluster.Timeout != 2*time.Second || cluster.WriteTimeout != gocql.NewCluster().WriteTimeout || cluster.ReconnectInterval != 5*time.Second {
 		t.Errorf("protocol %d, timeouts %v and %v, reconnect %v", cluster.ProtoVersion, cluster.Timeout, cluster.WriteTimeout, cluster.ReconnectInterval)
 	}
 	if cluster.RetryPolicy != nil || cluster.Keyspace != "" || cluster.Consistency != gocql.Quorum {

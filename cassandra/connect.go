@@ -28,11 +28,14 @@ const connectTimeout = 11 * time.Second
 //   - HostDialer and HostFilter, so that a session that reaches the cluster only through a port-forward or load balancer
 //     reconnects through it, also if a connection goes silent. They call the dialers and the filter that were set before,
 //     and obey SslOpts, whose files they read again for each connection.
+//     HostDialer also closes a connection at its first failed write. Otherwise gocql sends further requests behind half
+//     a frame, and the server stores their bytes as the values of the first. That turns WriteCoalesceWaitTime off.
+//     Do not replace HostDialer afterwards.
 //   - ConnectObserver, so that errors and OnTrouble name a node that refuses the login or TLS. It calls the observer that was set before.
 //   - AuthProvider, if there is one, so that the session reconnects when it names a new user and the former one is refused.
 //   - DisableSkipMetadata. Otherwise a prepared SELECT * reads values into the wrong columns after [AddColumns].
 //   - ProtoVersion to 4. It refuses any other version.
-//   - Timeout to at least Timing.RequestTimeout, and WriteTimeout to that value if it is 0 or the driver's default.
+//   - Timeout to at least Timing.RequestTimeout.
 //   - ConnectTimeout to 11 s, if it is the driver's default.
 //   - DisableInitialHostLookup to false with ScyllaDB's fork of gocql from v1.17.1, which would use only one of the contact points.
 //   - ConvictionPolicy with that fork, so that a node that refuses new connections keeps its open ones. It calls the policy that was set before.
@@ -76,9 +79,6 @@ func configure(cluster *gocql.ClusterConfig, cfg Config, driver cqldriver.Traits
 	}
 	if cluster.ConnectTimeout == driver.Defaults.ConnectTimeout {
 		cluster.ConnectTimeout = connectTimeout
-	}
-	if cluster.WriteTimeout == 0 || cluster.WriteTimeout == driver.Defaults.WriteTimeout {
-		cluster.WriteTimeout = cfg.Timing.RequestTimeout
 	}
 	if cluster.ReconnectInterval <= 0 || cluster.ReconnectInterval > reconnectEvery {
 		cluster.ReconnectInterval = reconnectEvery

@@ -163,7 +163,7 @@ func forkTraits() cqldriver.Traits {
 func TestOnlyDefaultsOfTheForkAreReplaced(t *testing.T) {
 	cluster := forkTraits().Defaults
 	testutil.Must(t, configure(cluster, testConfig(), forkTraits()))
-	if cluster.ConnectTimeout != 11*time.Second || cluster.WriteTimeout != 2*time.Second || cluster.Logger == (forkLogger{}) {
+	if cluster.ConnectTimeout != 11*time.Second || cluster.WriteTimeout != 11*time.Second || cluster.Logger == (forkLogger{}) {
 		t.Errorf("the defaults became %v, %v and a %T", cluster.ConnectTimeout, cluster.WriteTimeout, cluster.Logger)
 	}
 	cluster = &gocql.ClusterConfig{ConnectTimeout: time.Hour, WriteTimeout: time.Hour, Logger: log.Default()}

@@ -201,6 +201,8 @@ func (d *proxyDialer) dial(ctx context.Context, host *gocql.HostInfo) (*gocql.Di
 	if err != nil {
 		return nil, err
 	}
+	dialed.Conn = &wholeFrameConn{Conn: dialed.Conn}
+	dialed.DisableCoalesce = true // A wrapped connection has no writev, so coalescing would only add its wait.
 	d.noteReached(host)
 	d.userChange.noteConn(host, dialed.Conn)
 	if d.isProxied() {
