@@ -65,7 +65,7 @@ func (w *Writer) resolveOnce(ctx context.Context, tx *transaction) (_ ownership.
 	switch {
 	case err == nil && tx.abortCause == nil:
 		return ownership.Applied, true, nil
-	case err == nil && tx.reopen: // The abort may have ended only the empty transaction.
+	case err == nil && tx.mayBeReopened():
 		err = tx.abortCause
 	case err == nil:
 		return ownership.NotApplied, true, fmt.Errorf("%w: %w", tx.abortCause, tx.err)
@@ -86,5 +86,9 @@ func (w *Writer) resolveOnce(ctx context.Context, tx *transaction) (_ ownership.
 	}
 	return ownership.Unknown, false, cmp.Or(readErr, err)
 }
+
+// mayBeReopened reports whether an empty transaction can follow the commit of tx under the same epoch. With version 1, a late
+// AddPartitionsToTxn or AddOffsetsToTxn opens one, and so does commitTxn. A successful abort may have ended only that one.
+func (tx *transaction) mayBeReopened() bool { return tx.reopen || tx.unanswered.Load() }
 
 var errNotInLog = errors.New("the log has no record of the transaction that could show its outcome")

@@ -8,10 +8,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -100,6 +104,32 @@ func TestUnknownEnd(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// With version 1, a late request opens an empty transaction after the commit. Its abort says nothing about the commit.
+func TestAbortAfterLateRequestDeniesNoCommit(t *testing.T) {
+	for _, key := range []kmsg.Key{kmsg.AddPartitionsToTxn, kmsg.AddOffsetsToTxn} {
+		t.Run(key.Name(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newTxnFixture(t, Config{}, kfake.MaxVersions(kafkatest.Protocols["version 1"]))
+				w, g := s.writer(1)
+				producer := w.producer.ProducerID
+				s.net.next(key, loseAnswer)
+				s.net.next(kmsg.EndTxn, append([]loss{loseAnswer}, slices.Repeat([]loss{loseRequest}, 200)...)...)
+				ctx, cancel := context.WithTimeout(testContext(t), time.Second)
+				defer cancel()
+				verdict, unknown := w.Write(ctx, text("v")...)
+				if verdict != fence.Unknown {
+					t.Fatal(verdict, unknown)
+				}
+				_, err := s.newFence(Config{}).client.AddGroup(s.ctx(), producer, s.live()) // It stands for the late request.
+				testutil.Must(t, err)
+				g.lose(ownership.ErrClosed)
+				s.net.next(kmsg.EndTxn)
+				s.wantOneCopy(w.Settle(testContext(t), unknown))
+			})
+		})
 	}
 }
 
