@@ -56,6 +56,7 @@ type handler struct {
 	checked    atomic.Pointer[time.Time]
 	advanced   atomic.Pointer[time.Time] // When a record last had its first attempt.
 	overdue    atomic.Int32              // The records that an outage keeps failing beyond MaxAttempts.
+	batchBegan time.Time                 // No output of the batch was made earlier.
 	chunks     *recordChunks             // nil between batches, and with concurrent calls.
 }
 
@@ -89,6 +90,7 @@ func handleRecords(ctx, writing context.Context, p *Partition) error {
 // begun, until writing ends. It returns the records that must be handled again, because they may have read state that was not
 // committed, or must follow a timer.
 func (h *handler) handleBatch(ctx, writing context.Context, records []*kgo.Record) (again []*kgo.Record, _ error) {
+	h.batchBegan = time.Now()
 	ofTimers := isTimer(records[0])
 	if h.cfg.Concurrency == 1 {
 		h.chunks = new(recordChunks)
@@ -274,7 +276,7 @@ func (h *handler) commit(ctx context.Context, results []keyorder.Result) (undone
 			return nil, blame.AtRecord(first.Input, fmt.Errorf("%w; %w: %w", first.Err, blame.ErrDeadLetterRefused, err))
 		case h.hasOwnTimer(first.Input):
 			return nil, timersFirst{first.Input}
-		case !isRefusedContent(err):
+		case !h.isRefusedContent(err, first.Input):
 			return nil, blame.AtRecord(first.Input, &RecordError{Record: first.Input, Err: err})
 		default:
 			results[0] = h.reject(first.Input, err, 1)
@@ -349,12 +351,15 @@ func mayBeAboutOneRecord(err error) bool {
 		errors.Is(err, txn.ErrTimeout) || txnclient.Classify(err) == txnclient.Rejected
 }
 
-// isRefusedContent reports whether an output would be refused again, whatever an operator does. A missing topic, partition or
-// ACL would fail good records too, and so would a size limit that has been lowered.
-func isRefusedContent(err error) bool {
+// isRefusedContent reports whether an input's output would be refused again, whatever an operator does. A missing topic, partition or
+// ACL would fail good records too, and so would a size limit that has been lowered. A timestamp is at fault only if the topic would
+// have refused it without any delay since the input's own time.
+func (h *handler) isRefusedContent(err error, input *kgo.Record) bool {
 	switch {
 	case errors.Is(err, ownership.ErrRecoverable):
 		return false
+	case errors.Is(err, kerr.InvalidTimestamp):
+		return txnclient.TimestampWasInvalidAt(err, input.Timestamp) && txnclient.TimestampWasInvalidAt(err, h.batchBegan)
 	case errors.Is(err, ErrPanicked): // In a hook or the partitioner.
 		return blame.Classify(err, nil) != blame.Outage
 	}

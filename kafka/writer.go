@@ -26,8 +26,8 @@ func (w *Writer) Stamp() fence.Stamp { return w.txn.Stamp() }
 // Write appends records atomically if the tenure is held or draining. read_committed consumers see them
 // once all earlier transactions in their partitions have ended, which can be after the next owner's TakeOver. To tell
 // that owner where to resume, use [Writer.WriteCheckpoint]. Do not modify the records
-// until the verdict is known; Accepted sets their Partition, Offset and Timestamp. One caller's invalid
-// records never fail another's write.
+// until the verdict is known; Accepted sets their Partition, Offset and Timestamp. A record without a Timestamp gets the
+// time of the attempt that commits it. One caller's invalid records never fail another's write.
 //
 // The error is nil only for Accepted. The other verdicts are:
 //

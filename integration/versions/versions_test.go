@@ -30,13 +30,14 @@ func TestVersions(t *testing.T) {
 	for _, v := range []struct{ cassandra, paxos, kafka string }{
 		{"4.0.17", "v1", "2.8.2"},
 		{"4.1.10", "v1", "3.9.1"},
+		{"4.1.10", "v2", "4.0.0"},
 		{"5.0.6", "v2", "4.1.1"},
 		{"5.0.9", "v2", "4.4.0"},
 	} {
 		t.Run("cassandra-"+v.cassandra+",kafka-"+v.kafka, func(t *testing.T) {
 			nodes := start(t, cluster.Cassandra{Version: v.cassandra, Paxos: v.paxos, Nodes: 1}.Start)
 			brokers := start(t, cluster.Kafka{Version: v.kafka, Brokers: 1}.Start)
-			s := servers{broker: brokers[0], brokers: kgo.SeedBrokers(brokers...)}
+			s := servers{kafkaVersion: v.kafka, broker: brokers[0], brokers: kgo.SeedBrokers(brokers...)}
 			config := gocql.NewCluster(nodes...)
 			config.Timeout = time.Minute
 			var err error
@@ -49,7 +50,7 @@ func TestVersions(t *testing.T) {
 			var suites sync.WaitGroup
 			for name, suite := range map[string]func(*testing.T){
 				"store": s.testStore, "cassandra-shards": s.testCassandraShards, "kafka-shards": s.testKafkaShards, "pipeline": s.testPipeline,
-				"kafka-locks": s.testKafkaLocks,
+				"kafka-locks": s.testKafkaLocks, "refused-output": s.testRefusedOutput, "late-commit": s.testCommitAfterTakeOver,
 			} {
 				suites.Go(func() { t.Run(name, suite) })
 			}
@@ -63,6 +64,8 @@ type servers struct {
 	client  *cassandra.Client
 	broker  string // the only broker's host
 	brokers kgo.Opt
+
+	kafkaVersion string
 }
 
 func start(t *testing.T, launch func(context.Context) (*cluster.Cluster, error)) []string {

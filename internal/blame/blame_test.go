@@ -52,7 +52,7 @@ func TestClassify(t *testing.T) {
 			&net.DNSError{Name: "users.default.svc", IsNotFound: true},
 			errorOf(os.Open(folder + "/schema.avsc")),
 			&statusError{503}, &statusError{429},
-			kerr.TopicAuthorizationFailed, kerr.NotLeaderForPartition,
+			kerr.TopicAuthorizationFailed, kerr.NotLeaderForPartition, kerr.InvalidTimestamp,
 			errors.New("calling: rpc error: code = Unavailable desc = down"),
 			errors.New(`Get "http://users": dial tcp 127.0.0.1:80: connect: connection refused`),
 			errors.New("googleapi: Error 503: try again"),

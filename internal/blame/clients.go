@@ -98,9 +98,10 @@ func isOutageType(err error) bool {
 	return slices.Contains(outageStatuses, httpStatus(err))
 }
 
-// isRefusedByKafka reports whether brokers have refused a record's size, key, timestamp or topic name.
+// isRefusedByKafka reports whether brokers have refused a record's size, key or topic name. A refused timestamp may only have
+// expired during an outage.
 func isRefusedByKafka(err error) bool {
-	return isOneOf(err, []error{kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.InvalidTimestamp, kerr.InvalidTopicException})
+	return isOneOf(err, []error{kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.InvalidTopicException})
 }
 
 // outageStatuses omits 500, 401 and 403, with which many services answer one particular request.

@@ -12,8 +12,23 @@ var deposedMutants = []mutant{
 		"broker != tx.coordinator", "broker < 0",
 	}, "TestDeposedCoordinatorConfirmsNoCommit", "kafka/internal/txn"},
 	{"the abort of a reopened transaction counts for the first", "kafka/internal/txn/writer_resolve.go", []string{
-		"err == nil && tx.reopen", "false",
+		"tx.reopen || ", "",
 	}, "TestAbortOfReopenedTransactionDeniesNoCommit", "kafka/internal/txn"},
+	{"the abort of a transaction that a late request has opened counts for the first", "kafka/internal/txn/writer_resolve.go", []string{
+		" || tx.unanswered.Load()", "",
+	}, "TestAbortAfterLateRequestDeniesNoCommit", "kafka/internal/txn"},
+	{"a Worker repeats the outputs of a commit that a late request has followed", "kafka/internal/txn/writer_resolve.go", []string{
+		" || tx.unanswered.Load()", "",
+	}, "TestAbortOfEmptyTransactionRepeatsNoOutput", "integration/kafka"},
+	{"version 2 aborts by InitProducerID alone", "kafka/internal/txn/producer_epoch.go", []string{
+		"if p.open {", "if p.open && !w.f.client.V2 {",
+	}, "TestOnlyALoweredSizeLimitIsWaitedFor", "kafka/internal/txn"},
+	{"any coordinator adds partitions to a transaction", "kafka/internal/txn/writer_produce.go", []string{
+		"return w.producer.checkCoordinator(broker)", "_ = broker\n\treturn nil",
+	}, "TestDeposedCoordinatorAddsNothingToATransaction", "kafka/internal/txn"},
+	{"any coordinator adds offsets to a transaction", "kafka/internal/txn/writer_produce.go", []string{
+		"checkCoordinator(tx.coordinator); err != nil", "checkCoordinator(tx.coordinator); false",
+	}, "TestDeposedCoordinatorAddsNothingToATransaction", "kafka/internal/txn"},
 	{"any leader can rewind a partition", "kafka/internal/fetch/leader.go", []string{
 		"common < expected.Offset", "common <= expected.Offset",
 	}, "TestDeposedLeaderRewindsNothing", ""},

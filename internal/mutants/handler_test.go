@@ -1,6 +1,8 @@
 package mutants
 
 var handlerMutants = []mutant{
+	{"a timestamp that an outage has expired makes a dead letter", "kafka/handler.go", []string{"txnclient.TimestampWasInvalidAt(err, input.Timestamp) && ", ""}, "TestOutageExpiresNoTimestampIntoADeadLetter/input", "integration/kafka"},
+	{"the timestamp of a first attempt is kept for its retries", "kafka/internal/txn/writer_records.go", []string{"r.Timestamp = time.Time{}", ""}, "TestRefusedTimestampMayHaveExpired", "kafka/internal/txn"},
 	{"a transaction lowers the offset", "kafka/internal/txn/writer_produce.go", []string{"at.Raised()", "at"}, "TestCommitsNeverLowerTheOffset", ""},
 	{"a plain commit lowers the offset", "kafka/worker_commit.go", []string{"at.Raised()", "at"}, "TestCommitsNeverLowerTheOffset", ""},
 	{"a commit lowers an offset whose outcome is unknown", "kafka/worker_commit.go", []string{"p.unknownCommit = at", "_ = at"}, "TestCommitRepeatsAHigherUnknownCommit", ""},
@@ -36,7 +38,7 @@ var handlerMutants = []mutant{
 	{"a commit drops a later write", "kafka/internal/state/store.go", []string{"s.uncommitted[w.key].serial == w.serial", "s.uncommitted[w.key].value == w.value"}, "TestCommitForgetsOnly", "kafka/internal/state"},
 	{"committed writes stay in memory twice", "kafka/internal/state/store.go", []string{"delete(s.uncommitted, w.key)", ""}, "TestCommitForgetsOnly", "kafka/internal/state"},
 	{"an outage makes dead letters", "kafka/handler.go", []string{"case blame.Marked:", "case blame.Marked, blame.Outage:", "case blame.Outage:", "case 99:"}, "TestOutageMakesNoDeadLetter", ""},
-	{"a missing output topic makes dead letters", "kafka/handler.go", []string{"case !isRefusedContent(err):", "case false:"}, "TestOutageMakesNoDeadLetter", ""},
+	{"a missing output topic makes dead letters", "kafka/handler.go", []string{"case !h.isRefusedContent(err, first.Input):", "case false:"}, "TestOutageMakesNoDeadLetter", ""},
 	{"a shutdown makes a dead letter", "kafka/handler.go", []string{"for ctx.Err() == nil {", "for {"}, "TestCloseCommitsTheResultsBeforeAFaultyCall", ""},
 	{"a shutdown cancels the running calls", "kafka/handler.go", []string{"h.attempt(calls, c)\n\tif", "h.attempt(ctx, c)\n\tif"}, "TestCloseLetsRunningCallsFinish", ""},
 	{"a hung call uses the whole drain", "internal/partition/loop.go", []string{" - DrainReserve(l.Timing)", " * 2"}, "TestCloseCommitsTheResultsBeforeAFaultyCall/hangs", ""},

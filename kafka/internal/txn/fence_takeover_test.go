@@ -51,6 +51,10 @@ func TestTakeOverEndsWhatIsOpen(t *testing.T) {
 		if found := s.committed("out"); len(found) != 0 { // nothing is open: this read would not end
 			t.Fatalf("the new owner reads %v", found)
 		}
+		// A takeover of an open transaction raises the epoch twice on brokers, but once on kfake. So only kfake would take the old
+		// owner's abort for a retry, and give it the new epoch. The versions suite has this test on brokers.
+		isAbort := func(r kmsg.Request) bool { return !r.(*kmsg.EndTxnRequest).Commit }
+		s.c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.EndTxn}, Err: kerr.ProducerFenced, Count: -1, When: isAbort})
 		close(release)
 		a := <-got
 		var stale *fence.StaleError

@@ -19,6 +19,7 @@ type producer struct {
 
 	txnclient.ProducerID
 	sequences   map[txnclient.TopicPartition]int32 // Next sequence numbers in this epoch.
+	committedBy *int32                             // The broker that has confirmed this epoch's last commit, if there is one.
 	timeout     time.Duration                      // The transaction timeout that the coordinator has.
 	usable      bool                               // Initialized or deferred, and not known to be fenced.
 	open        bool                               // A transaction may still be open on the coordinator.
@@ -37,6 +38,7 @@ type producer struct {
 func (p *producer) set(next txnclient.ProducerID) {
 	if next != p.ProducerID {
 		p.ProducerID, p.sequences = next, map[txnclient.TopicPartition]int32{}
+		p.committedBy = nil
 	}
 	p.open = false
 	p.unavailable = false
@@ -171,7 +173,21 @@ func (w *Writer) commitTxn(ctx context.Context, tx *transaction) error {
 		tx.reopen = true
 		return errOtherCoordinator
 	}
+	w.producer.committedBy = &broker
 	w.producer.set(next)
+	return nil
+}
+
+var errCoordinatorMoved = errors.New("the transactional id has another coordinator than at its last commit")
+
+// checkCoordinator takes the broker that has added partitions or offsets to a transaction of version 1. A deposed coordinator that
+// remembers an earlier transaction of the same epoch as open confirms them from memory. They would get no marker, and
+// brokers without transaction verification would not notice. The broker that has committed the last transaction knows that it has
+// ended, so only that one is believed. The abort that follows an error starts a new epoch, for which any broker is believed.
+func (p *producer) checkCoordinator(broker int32) error {
+	if p.committedBy != nil && *p.committedBy != broker {
+		return errCoordinatorMoved
+	}
 	return nil
 }
 
@@ -187,8 +203,9 @@ func (w *Writer) bumpEpoch(ctx context.Context, tx *transaction) error {
 	backoff := newRequestBackoff()
 	for {
 		var err error
-		// With transaction version 1, InitProducerID inside a transaction fences the producer itself.
-		if p.open && !w.f.client.V2 {
+		// InitProducerID inside a transaction fences the producer itself with transaction version 1, and on Kafka 4.0.0, which
+		// raises the epoch twice (KAFKA-19367).
+		if p.open {
 			err = w.abortOnce(ctx)
 			if m := txnclient.Classify(err); m != txnclient.Transient && m != txnclient.Fenced {
 				p.open, err = false, nil

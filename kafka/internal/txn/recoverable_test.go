@@ -3,6 +3,7 @@ package txn
 import (
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -36,9 +37,26 @@ func TestErrorsOfTheCallerAreFinal(t *testing.T) {
 		w, _ := s.writer(2)
 		wantRefusal(t, replaced, &kgo.Record{Topic: "out"}, false)
 		wantRefusal(t, w, &kgo.Record{Topic: "no such name"}, false)
-		for _, code := range []*kerr.Error{kerr.InvalidRecord, kerr.InvalidTimestamp, kerr.InvalidTopicException} {
+		for _, code := range []*kerr.Error{kerr.InvalidRecord, kerr.InvalidTopicException} {
 			s.c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: code})
 			wantRefusal(t, w, &kgo.Record{Topic: "out"}, false)
+		}
+	})
+}
+
+func TestRefusedTimestampMayHaveExpired(t *testing.T) {
+	eachProtocol(t, func(t *testing.T, s *txnFixture) {
+		w, _ := s.writer(1)
+		refuseOnce := kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.InvalidTimestamp}
+		s.c.Fault(refuseOnce)
+		wantRefusal(t, w, &kgo.Record{Topic: "out", Timestamp: time.Now()}, true)
+
+		s.c.Fault(refuseOnce)
+		began := time.Now()
+		r := &kgo.Record{Topic: "out"}
+		wantAccepted(t, w, r)
+		if !r.Timestamp.After(began) {
+			t.Errorf("the retry of a write at %v has the timestamp %v", began, r.Timestamp)
 		}
 	})
 }

@@ -26,9 +26,10 @@ type transaction struct {
 	offsets     []txnclient.Commit // Those of all parts.
 	position    int64              // In the claims log. It is the offset of a part in which no call has one.
 	producer    txnclient.ProducerID
-	coordinator int32 // The broker that has opened it, with version 1.
-	reopen      bool  // Another broker has reported its commit. See commitTxn.
-	writesSent  bool  // A Produce or TxnOffsetCommit may have been sent.
+	encoded     time.Time // The timestamp of the records that have none.
+	coordinator int32     // The broker that has opened it, with version 1.
+	reopen      bool      // Another broker has reported its commit. See commitTxn.
+	writesSent  bool      // A Produce or TxnOffsetCommit may have been sent.
 	commitSent  time.Time
 	unanswered  atomic.Bool                // A request went unanswered.
 	unavailable []txnclient.TopicPartition // The partitions that did not accept their batch.

@@ -63,6 +63,7 @@ type write struct {
 	internal   int                        // How many of the last records keep their Partition.
 	partitions []txnclient.TopicPartition // One for each record.
 	offset     *txnclient.Commit          // Optional.
+	began      time.Time
 	caller     context.Context
 	period     context.Context // The tenure's CommitContext when the call began.
 

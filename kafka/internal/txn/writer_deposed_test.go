@@ -67,6 +67,40 @@ func TestAbortOfReopenedTransactionDeniesNoCommit(t *testing.T) {
 	})
 }
 
+// The deposed coordinator remembers the previous transaction as open, so it confirms the next one's requests without a write.
+func TestDeposedCoordinatorAddsNothingToATransaction(t *testing.T) {
+	for _, key := range []kmsg.Key{kmsg.AddPartitionsToTxn, kmsg.AddOffsetsToTxn} {
+		t.Run(key.Name(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newTxnFixture(t, Config{}, kfake.MaxVersions(kafkatest.Protocols["version 1"]))
+				w, _ := s.writer(1)
+				earlier := &kgo.Record{Topic: "out"}
+				wantAccepted(t, w, earlier)
+				deposed := (s.c.CoordinatorFor(w.txnID) + 1) % 3
+				s.c.Fault(kfake.Fault{Keys: []kmsg.Key{key}, Err: kerr.NotCoordinator, Count: 1})
+				kafkatest.MisleadLookup(s.c, w.txnID, deposed, func() bool { return true })
+				s.c.ControlKey(key.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+					return r.ResponseKind(), nil, s.c.CurrentNode() == deposed
+				})
+				var commitsOfThatEpoch atomic.Int32
+				s.c.ControlKey(kmsg.EndTxn.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+					if end := r.(*kmsg.EndTxnRequest); end.Commit && end.ProducerEpoch == earlier.ProducerEpoch {
+						commitsOfThatEpoch.Add(1)
+					}
+					return nil, nil, false
+				})
+				s.wantCommitted(w)
+				if commitsOfThatEpoch.Load() > 0 {
+					t.Error("the transaction was committed, although its coordinator lacks a part of it")
+				}
+				if len(s.verdict.Texts) > 0 {
+					t.Errorf("a move of the coordinator is routine, but was reported: %q", s.verdict.Texts)
+				}
+			})
+		})
+	}
+}
+
 func (s *txnFixture) moveCoordinatorAtCommit(w *Writer) {
 	s.c.ControlKey(kmsg.EndTxn.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
 		s.c.DropControl()

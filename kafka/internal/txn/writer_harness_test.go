@@ -324,8 +324,8 @@ func (s *txnFixture) strictEpochs() {
 				now = found[*req.TransactionalID]
 			}
 		})
-		// In version 1 a producer fences itself, too, by asking within its transaction.
-		within := now.State == "Ongoing" && !s.fence.client.V2
+		// A producer fences itself, too, by asking within its transaction: with version 1, and on Kafka 4.0.0.
+		within := now.State == "Ongoing"
 		if now.ProducerID == req.ProducerID && now.ProducerEpoch == req.ProducerEpoch && !within {
 			return nil, nil, false
 		}

@@ -234,7 +234,10 @@ func (w *Writer) isSkipped(ctx context.Context, at txnclient.TopicPartition) boo
 func (w *Writer) replaceMarkers(ctx context.Context, partitions []txnclient.TopicPartition, commit bool) error {
 	p := w.producer
 	skipped := w.isSkipped(ctx, partitions[0])
-	add := func() error { return w.f.client.AddPartitions(ctx, p.ProducerID, partitions) }
+	add := func() error {
+		_, err := w.f.client.AddPartitions(ctx, p.ProducerID, partitions)
+		return err
+	}
 	err := add()
 	if errors.Is(err, kerr.ConcurrentTransactions) {
 		return err

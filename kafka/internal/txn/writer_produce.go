@@ -46,7 +46,7 @@ func (tx *transaction) groupRecords(limitOf func(topic string) int) []*txnclient
 	batches, batchOf := tx.planBatches(limitOf)
 	i := 0
 	for r := range tx.records {
-		batches[batchOf[i]].Append(r)
+		batches[batchOf[i]].Append(r, tx.encoded)
 		i++
 	}
 	return batches
@@ -109,6 +109,7 @@ func (tx *transaction) isChangelog(topic string) bool {
 // encode collects the offsets, and encodes the records under the producer's current epoch.
 func (w *Writer) encode(tx *transaction) {
 	tx.producer = w.producer.ProducerID
+	tx.encoded = time.UnixMilli(time.Now().UnixMilli())
 	inClaimsLog := &txnclient.Commit{TopicPartition: w.f.defaultCommit, Offset: tx.position, Epoch: -1}
 	for _, p := range tx.parts {
 		for _, at := range cmp.Or(p.offset(), inClaimsLog).WithJoined() {
@@ -169,13 +170,18 @@ func (w *Writer) addPartitions(ctx context.Context, tx *transaction) error {
 	if w.f.client.V2 || len(tx.batches) == 0 {
 		return nil
 	}
-	return w.retryRequest(ctx, tx, func() error {
-		err := w.f.client.AddPartitions(ctx, tx.producer, txnclient.PartitionsOf(tx.batches))
+	var broker int32
+	err := w.retryRequest(ctx, tx, func() (err error) {
+		broker, err = w.f.client.AddPartitions(ctx, tx.producer, txnclient.PartitionsOf(tx.batches))
 		if errors.Is(err, kerr.UnknownTopicOrPartition) {
 			return outageError{err} // The retry checks whether the topic still exists.
 		}
 		return err
 	})
+	if err != nil {
+		return err
+	}
+	return w.producer.checkCoordinator(broker)
 }
 
 // sendOffsets adds the offsets to the transaction.
@@ -186,6 +192,9 @@ func (w *Writer) sendOffsets(ctx context.Context, tx *transaction) error {
 			return err
 		})
 		if err != nil {
+			return err
+		}
+		if err := w.producer.checkCoordinator(tx.coordinator); err != nil {
 			return err
 		}
 	}
@@ -220,6 +229,9 @@ func (w *Writer) produceAll(ctx context.Context, tx *transaction) error {
 			switch {
 			case err == nil:
 				continue
+			case errors.Is(err, kerr.InvalidTimestamp) && !b.HasOwnTimestamp: // The retry has the current time.
+				tx.unavailable = []txnclient.TopicPartition{b.TopicPartition}
+				return outageError{err}
 			case txnclient.Classify(err) != txnclient.Transient:
 				return err
 			case txnclient.Deleted(err), w.mayLackMarker(b, err): // The retry checks the partition again.

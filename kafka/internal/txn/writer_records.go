@@ -145,7 +145,8 @@ func startsTopic(records []*kgo.Record, i int) bool {
 	return i == 0 || records[i].Topic != records[i-1].Topic
 }
 
-// partition sets the timestamp and chooses the partition of each record.
+// partition chooses the partition of each record. A record without a timestamp has one only for the partitioner, because it must not
+// age while the write is retried.
 func (w *Writer) partition(call *write, topics map[string]topicLayout) error {
 	var errs []error
 	var topic topicLayout
@@ -159,7 +160,8 @@ func (w *Writer) partition(call *write, topics map[string]topicLayout) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i, r := range call.records {
-		if r.Timestamp.IsZero() {
+		lacksTimestamp := r.Timestamp.IsZero()
+		if lacksTimestamp {
 			r.Timestamp = now
 		} else {
 			r.Timestamp = time.UnixMilli(r.Timestamp.UnixMilli())
@@ -179,6 +181,9 @@ func (w *Writer) partition(call *write, topics map[string]topicLayout) error {
 			} else {
 				at = topic.chooseWritable(partitioner, r)
 			}
+		}
+		if lacksTimestamp {
+			r.Timestamp = time.Time{}
 		}
 		if at < 0 || at >= n {
 			err := ownership.Invalid(fmt.Sprintf("records[%d].Partition", i), at,

@@ -31,6 +31,7 @@ func (w *Writer) submitWithRetry(ctx context.Context, payload write) (fence.Verd
 		verdict := fence.NotApplied
 		c, err := w.newCall(ctx, payload, maxAge)
 		if err == nil {
+			c.Value.began = began
 			c.Value.caller = ctx
 			c.Value.period = period
 			verdict, err = w.queue.Submit(ctx, c, nil)

@@ -118,7 +118,7 @@ func (w *Writer) deliverShared(ctx context.Context, p *part) {
 		w.queue.Finish(p.calls, verdict, err)
 	case len(p.calls) > 0 && slices.ContainsFunc(p.offset().WithJoined(), tx.isDeleted):
 		w.deliverAborted(ctx, p, txnclient.ErrTopicRecreated)
-	case errors.Is(tx.err, txnclient.ErrSplit):
+	case needsOnlyRetry(tx.err):
 		w.queue.Requeue(p.calls, 0)
 	case errors.Is(tx.err, errShared) && !p.callerLeft: // Another tenure or caller has ended, so the next attempt lacks it.
 		w.queue.Requeue(p.calls, 0)

@@ -48,13 +48,16 @@ func (w *Writer) deliver(ctx context.Context, p *part) {
 	}
 }
 
-// setRecordPositions stores in each record where the brokers have appended it.
+// setRecordPositions stores in each record where the brokers have appended it, and with which timestamp.
 func (tx *transaction) setRecordPositions() {
 	for _, b := range tx.batches {
 		for i, r := range b.Records {
 			r.Partition, r.Offset, r.ProducerID, r.ProducerEpoch = b.Partition, -1, tx.producer.ID, tx.producer.Epoch
 			if b.Offset >= 0 {
 				r.Offset = b.Offset + int64(i)
+			}
+			if r.Timestamp.IsZero() {
+				r.Timestamp = tx.encoded
 			}
 		}
 	}
@@ -66,7 +69,7 @@ func (w *Writer) deliverAborted(ctx context.Context, p *part, cause error) {
 	var response *txnclient.ResponseError
 	errors.As(cause, &response)
 	switch class := txnclient.Classify(cause); {
-	case errors.Is(cause, errCallerLeft), errors.Is(cause, txnclient.ErrSplit):
+	case errors.Is(cause, errCallerLeft), needsOnlyRetry(cause):
 		w.queue.Requeue(p.calls, 0)
 	case errors.Is(cause, txnclient.ErrTopicRecreated):
 		w.queue.Finish(slices.DeleteFunc(slices.Clone(p.calls), func(c *writeCall) bool { return c.Value.offset == nil }), fence.NotApplied, cause)
@@ -103,12 +106,20 @@ func (w *Writer) deliverAborted(ctx context.Context, p *part, cause error) {
 	}
 }
 
+// needsOnlyRetry reports whether the next transaction avoids the cause of an abort: it has smaller batches, or a new epoch.
+func needsOnlyRetry(cause error) bool {
+	return errors.Is(cause, txnclient.ErrSplit) || errors.Is(cause, errCoordinatorMoved)
+}
+
 // deliverRejected fails the call that a broker rejected. If several may be the cause, it bisects.
 func (w *Writer) deliverRejected(p *part, at txnclient.TopicPartition, err error) {
 	switch suspects := p.callsIn(at); len(suspects) {
 	case 0: // The error is not about a partition.
 		w.queue.Finish(p.calls, fence.NotApplied, err)
 	case 1:
+		if errors.Is(err, kerr.InvalidTimestamp) && !txnclient.TimestampWasInvalidAt(err, suspects[0].Value.began) {
+			err = ownership.Recoverable(err) // The timestamp may have expired during the write.
+		}
 		w.queue.Finish(suspects, fence.NotApplied, err)
 		w.queue.Requeue(p.calls, 0)
 	default:

@@ -19,6 +19,9 @@ import (
 //     because this process may have committed at the broker's successor since. Only the report of the group's lag
 //     reads them without that proof.
 //   - Heartbeat. It counts only with the commit that follows it (membership.Tracker).
+//   - AddPartitionsToTxn and AddOffsetsToTxn, which only transaction version 1 needs. A deposed coordinator confirms what an earlier
+//     transaction of the same epoch has added. A success therefore counts only from the broker that has committed that transaction,
+//     or in a new epoch (txn.producer.checkCoordinator).
 //   - EndTxn. With transaction version 1, successive transactions share an epoch, so a deposed coordinator takes a commit for a
 //     retry of the last one that it has seen, and reports success. A success therefore counts only from the broker that opened
 //     the transaction. Another must first open one (txn.Writer.commitTxn). With version 2, the epoch names the transaction.

@@ -89,7 +89,7 @@ var codes = map[*kerr.Error]codeInfo{
 	kerr.MessageTooLarge:                    {Rejected, "write smaller records, compress them with kgo.ProducerBatchCompression, or raise max.message.bytes of the topic"},
 	kerr.RecordListTooLarge:                 {Rejected, "write smaller records, or raise segment.bytes of the topic"},
 	kerr.InvalidRecord:                      {Rejected, "set a key if the topic is compacted, and use a current timestamp"},
-	kerr.InvalidTimestamp:                   {Rejected, "use a current timestamp"},
+	kerr.InvalidTimestamp:                   {Rejected, "leave the record's Timestamp zero, correct the clocks, or raise message.timestamp.before.max.ms or message.timestamp.after.max.ms of the topic"},
 	kerr.InvalidTopicException:              {Rejected, "use another topic: this one is internal or has an invalid name"},
 	kerr.InvalidRequiredAcks:                {Rejected, remedyUnexpected},
 	kerr.UnsupportedForMessageFormat:        {Rejected, "raise the topic's message format: transactions need 0.11"},

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -88,6 +89,8 @@ func (c *Client) batchError(b *Batch, p kmsg.ProduceResponseTopicPartition) erro
 		return fmt.Errorf("%w: %w", ErrSplit, err)
 	case tooLarge && c.History.refuse(b.Topic, len(b.raw)):
 		return ownership.Recoverable(err)
+	case errors.Is(err, kerr.InvalidTimestamp):
+		return explainTimestamps(err, p.ErrorRecords, time.Now())
 	}
 	return err
 }

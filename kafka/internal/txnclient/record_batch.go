@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -32,6 +33,7 @@ type Batch struct {
 	Offset   int64    // Base offset once appended; -1 if unknown.
 	Replicas Replicas // At the last attempt.
 
+	HasOwnTimestamp              bool // One of the records has a Timestamp.
 	firstTimestamp, maxTimestamp int64
 }
 
@@ -60,9 +62,14 @@ const transactional = 0x10
 
 var compressionBuffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
-// Append encodes a record in message format 2. Bytes and Count must already describe the whole batch.
-func (b *Batch) Append(r *kgo.Record) {
-	timestamp := r.Timestamp.UnixMilli()
+// Append encodes a record in message format 2. Bytes and Count must already describe the whole batch. A record without a Timestamp
+// is encoded with now.
+func (b *Batch) Append(r *kgo.Record, now time.Time) {
+	timestamp := now.UnixMilli()
+	if !r.Timestamp.IsZero() {
+		timestamp = r.Timestamp.UnixMilli()
+		b.HasOwnTimestamp = true
+	}
 	if b.Records == nil {
 		b.Records = make([]*kgo.Record, 0, b.Count)
 		b.raw = getBuffer(b.Bytes)[:BatchHeaderSize]

@@ -77,15 +77,17 @@ func (c *Client) EndTxn(ctx context.Context, p ProducerID, commit bool) (_ Produ
 	return p, coordinator.broker, CodeError("EndTxn", resp.ErrorCode)
 }
 
-// AddPartitions adds partitions to the transaction. With version 2, a Produce request does that too.
-func (c *Client) AddPartitions(ctx context.Context, p ProducerID, partitions []TopicPartition) error {
+// AddPartitions adds partitions to the transaction, and returns the broker that has responded. With version 2, a Produce request
+// adds its partitions too.
+func (c *Client) AddPartitions(ctx context.Context, p ProducerID, partitions []TopicPartition) (broker int32, _ error) {
 	req := &kmsg.AddPartitionsToTxnRequest{TransactionalID: p.TxnID, ProducerID: p.ID, ProducerEpoch: p.Epoch}
 	for topic, numbers := range byTopic(partitions) {
 		req.Topics = append(req.Topics, kmsg.AddPartitionsToTxnRequestTopic{Topic: topic, Partitions: numbers})
 	}
-	resp, err := request[*kmsg.AddPartitionsToTxnResponse](ctx, c, c.coordinatorOf(p), req)
+	coordinator := c.coordinatorOf(p)
+	resp, err := request[*kmsg.AddPartitionsToTxnResponse](ctx, c, coordinator, req)
 	if err != nil {
-		return err
+		return -1, err
 	}
 	for _, t := range resp.Topics {
 		for _, result := range t.Partitions {
@@ -95,7 +97,7 @@ func (c *Client) AddPartitions(ctx context.Context, p ProducerID, partitions []T
 			}
 		}
 	}
-	return err
+	return coordinator.broker, err
 }
 
 // AddGroup adds the group's offsets to the transaction, and returns the broker that has responded. Only version 1 needs it.
