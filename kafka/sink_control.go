@@ -8,7 +8,10 @@ import (
 
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/slotname"
+	"github.com/tenure-go/tenure/kafka/internal/txnclient"
+	"github.com/tenure-go/tenure/ownership/fence"
 )
 
 // SinkControl is for Tenure's own sinks, which publish their status and receive requests through the claims log. Programs
@@ -31,6 +34,28 @@ func (c partitionControl) StartIsForeign() bool {
 	c.p.mu.Lock()
 	defer c.p.mu.Unlock()
 	return c.p.startIsForeign
+}
+
+func (c partitionControl) StartMark() sinkctl.Position {
+	c.p.mu.Lock()
+	defer c.p.mu.Unlock()
+	return c.p.startNote.Sink.At(c.p.start)
+}
+
+func (c partitionControl) ReadMark(ctx context.Context, topic string, partition int32) (sinkctl.Position, error) {
+	last, err := c.p.w.fetcher.LastCommit(ctx, txnclient.TopicPartition{Topic: topic, Partition: partition})
+	return last.Note.Sink.At(last.Offset), err
+}
+
+func (c partitionControl) CommitMark(ctx context.Context, stored sinkctl.Position) error {
+	at, err := c.p.offsetAt(stored.Next)
+	verdict := fence.NotApplied
+	if err == nil {
+		at.Metadata = fetch.Note{Sink: sinkctl.NewMark(stored)}.AddTo(c.p.stream.Topic().OffsetMetadata())
+		verdict, err = c.p.commitPlain(ctx, at)
+	}
+	_, err = c.p.reportCommit(ctx, verdict, err)
+	return err
 }
 
 func (c partitionControl) Cluster() (id string, startIsMirrored bool) {

@@ -145,11 +145,11 @@ func (p *Partition) formerPartitions(ctx context.Context, own state.Summary) (in
 		if count > 0 {
 			break
 		}
-		note, err := p.w.fetcher.LastNote(ctx, txnclient.TopicPartition{Topic: in.key.Topic})
+		last, err := p.w.fetcher.LastCommit(ctx, txnclient.TopicPartition{Topic: in.key.Topic})
 		if err != nil {
 			return 0, err
 		}
-		count = note.State.Partitions
+		count = last.Note.State.Partitions
 	}
 	return cmp.Or(count, p.layout.partitions), nil
 }

@@ -16,8 +16,8 @@ func (l colocatedLayout) takeOver(ctx context.Context, p *kafka.Partition) (stor
 	return to, l.data.s.newApplier(to, p.Tenure(), key).write, err
 }
 
-func (l colocatedLayout) storedSource(ctx context.Context, topic string, partition int32) (string, error) {
-	return l.data.readSource(ctx, l.data.s.cfg.Partition(topic, partition))
+func (l colocatedLayout) read(ctx context.Context, topic string, partition int32) (position, error) {
+	return l.data.readAtQuorum(ctx, l.data.s.cfg.Partition(topic, partition))
 }
 
 func (l colocatedLayout) check(ctx context.Context) (cassandra.Report, error) {

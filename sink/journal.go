@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -43,13 +44,39 @@ func (l journalLayout) takeOver(ctx context.Context, p *kafka.Partition) (store,
 	return to, a.write, err
 }
 
-func (l journalLayout) storedSource(ctx context.Context, topic string, partition int32) (string, error) {
+func (l journalLayout) read(ctx context.Context, topic string, partition int32) (position, error) {
 	checkpoint, err := l.journal.Checkpoint(ctx, l.name(topic, partition))
 	if err != nil {
-		return "", err
+		return position{}, err
 	}
-	stored, err := parseCheckpoint(checkpoint)
-	return orZero(stored.source), err
+	return parseCheckpoint(checkpoint)
+}
+
+// listJournals is sinkrun.Sink.List.
+func (s *runner) listJournals(ctx context.Context, isWanted func(name string) bool) (map[string]sinkpos.Position, error) {
+	admin, err := cassandra.NewJournalAdmin(ctx, s.cfg.Session, s.cfg.Journal)
+	if err != nil {
+		return nil, err
+	}
+	names, err := admin.Names(ctx)
+	if err != nil {
+		return nil, err
+	}
+	positions := map[string]sinkpos.Position{}
+	for _, name := range names {
+		if !isWanted(name) {
+			continue
+		}
+		status, err := admin.Status(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		cells, _ := parseCheckpoint(status.Checkpoint) // A journal need not belong to a sink.
+		if stored, err := cells.decode(); err == nil {
+			positions[name] = stored
+		}
+	}
+	return positions, nil
 }
 
 func (l journalLayout) check(ctx context.Context) (cassandra.Report, error) {

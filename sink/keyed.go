@@ -35,8 +35,8 @@ func (l keyedLayout) takeOver(ctx context.Context, p *kafka.Partition) (store, w
 	return offsets, w.write, err
 }
 
-func (l keyedLayout) storedSource(ctx context.Context, topic string, partition int32) (string, error) {
-	return l.offsets.readSource(ctx, l.offsetKey(topic, partition))
+func (l keyedLayout) read(ctx context.Context, topic string, partition int32) (position, error) {
+	return l.offsets.readAtQuorum(ctx, l.offsetKey(topic, partition))
 }
 
 func (l keyedLayout) check(ctx context.Context) (cassandra.Report, error) {

@@ -65,12 +65,15 @@ func (m migration) takeOver(ctx context.Context, p *kafka.Partition) (store, wri
 	return journal, write, journal.commit(ctx, at(strings.TrimPrefix(*sealed.source, sealPrefix), orZero(sealed.next)))
 }
 
-func (m migration) storedSource(ctx context.Context, topic string, partition int32) (string, error) {
-	text, err := m.journalLayout.storedSource(ctx, topic, partition)
-	if text == "" && err == nil {
-		text, err = m.from.storedSource(ctx, topic, partition)
+func (m migration) read(ctx context.Context, topic string, partition int32) (position, error) {
+	stored, err := m.journalLayout.read(ctx, topic, partition)
+	if stored.next == nil && err == nil {
+		stored, err = m.from.read(ctx, topic, partition)
 	}
-	return strings.TrimPrefix(text, sealPrefix), err
+	if stored.source != nil {
+		stored.source = new(strings.TrimPrefix(*stored.source, sealPrefix))
+	}
+	return stored, err
 }
 
 // catchUp writes in the old layout until it has passed a number of records or the end of the log.

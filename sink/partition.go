@@ -72,9 +72,19 @@ func (s *runner) settle(ctx context.Context, t *ownership.Tenure, settle func(co
 
 // storedCount is sinkpos.Tracker.StoredCount.
 func (s *runner) storedCount(ctx context.Context, topic string) (int, error) {
-	text, err := s.layout.storedSource(ctx, topic, 0)
-	if zero, invalid := sinkpos.ParseText(text, 0); invalid == nil && zero.Topic == topic {
+	cells, err := s.layout.read(ctx, topic, 0)
+	if zero, invalid := sinkpos.ParseText(orZero(cells.source), 0); invalid == nil && zero.Topic == topic {
 		return zero.Partitions, err
 	}
 	return 0, err
+}
+
+// readPosition is sinkrun.Sink.Read.
+func (s *runner) readPosition(ctx context.Context, topic string, partition int32) (*sinkpos.Position, error) {
+	cells, err := s.layout.read(ctx, topic, partition)
+	if err != nil || cells.next == nil {
+		return nil, err
+	}
+	stored, err := cells.decode()
+	return &stored, err
 }

@@ -109,8 +109,8 @@ type layout interface {
 	// takeOver fences out the previous owner of a Kafka partition. It returns the store of the partition's position and
 	// the function that writes its records.
 	takeOver(ctx context.Context, p *kafka.Partition) (store, writeFunc, error)
-	// storedSource reads the source text of any Kafka partition without taking it over. It is "" if there is none.
-	storedSource(ctx context.Context, topic string, partition int32) (string, error)
+	// read returns the position of any Kafka partition without taking it over.
+	read(ctx context.Context, topic string, partition int32) (position, error)
 	check(ctx context.Context) (cassandra.Report, error)
 }
 
@@ -133,7 +133,11 @@ func open(ctx context.Context, cfg Config) (s *runner, err error) {
 		TakeOver:         s.takeOver,
 		Accept:           s.decide,
 		StoredCount:      s.storedCount,
+		Read:             s.readPosition,
 		Describe:         describe,
+	}
+	if cfg.hasJournal() {
+		s.sink.List = s.listJournals
 	}
 	s.layout, err = s.openLayout(ctx)
 	return s, errors.Join(cfg.validate(), s.sink.Validate(), err, kafka.Check(ctx, cfg.Kafka, cfg.Client...))

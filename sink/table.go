@@ -24,7 +24,7 @@ type table struct {
 }
 
 // positionTexts are the statements that depend on the names of the partition key's columns.
-type positionTexts struct{ selectPosition, selectSource, updatePosition string }
+type positionTexts struct{ selectPosition, updatePosition string }
 
 func (s *runner) openTableLayout(ctx context.Context) (layout, error) {
 	data, err := s.openTable(ctx, s.cfg.Table)
@@ -58,24 +58,23 @@ func (t *table) inspect(ctx context.Context) error {
 	name := quote(t.cfg.Keyspace) + "." + quote(t.cfg.Table)
 	t.texts.Store(&positionTexts{
 		selectPosition: fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s LIMIT 1", SourceColumn, OffsetColumn, name, where),
-		selectSource:   fmt.Sprintf("SELECT %s FROM %s WHERE %s LIMIT 1", quote(SourceColumn), name, where),
 		// TTL 0 overrides the table's default TTL. The condition detects an offset that an operator has moved.
 		updatePosition: fmt.Sprintf("UPDATE %s USING TTL 0 SET %s = ?, %s = ? WHERE %s IF %[2]s = ? AND %[3]s = ?", name, SourceColumn, OffsetColumn, where),
 	})
 	return nil
 }
 
-// readSource uses a quorum read, because a serial read would contend with the writes of the partition's owner.
-func (t *table) readSource(ctx context.Context, key []any) (text string, err error) {
+// readAtQuorum reads a position without a takeover. A serial read would contend with the writes of the partition's owner.
+func (t *table) readAtQuorum(ctx context.Context, key []any) (p position, err error) {
 	level := gocql.Quorum
 	if t.s.cfg.Table.Serial == gocql.LocalSerial {
 		level = gocql.LocalQuorum
 	}
-	err = t.s.cfg.Session.Query(t.texts.Load().selectSource, key...).WithContext(ctx).Consistency(level).RetryPolicy(cqldriver.NoRetry).Scan(&text)
+	err = t.s.cfg.Session.Query(t.texts.Load().selectPosition, key...).WithContext(ctx).Consistency(level).RetryPolicy(cqldriver.NoRetry).Scan(&p.source, &p.next)
 	if err != nil && !errors.Is(err, gocql.ErrNotFound) {
-		return "", fmt.Errorf("reading the stored source: %w", err)
+		return position{}, fmt.Errorf("reading the stored offset: %w", err)
 	}
-	return text, nil
+	return p, nil
 }
 
 // tableStore is the store of one partition of a table.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/hookutil"
+	"github.com/tenure-go/tenure/internal/sqlcheckpoint"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -47,6 +48,7 @@ type Fence struct {
 	db  *sql.DB
 	cfg Config
 	sql statements
+	checkpointAccess
 
 	semiSyncDisabled atomic.Pointer[time.Time] // when the server last said so
 }
@@ -69,7 +71,9 @@ func New(ctx context.Context, db *sql.DB, cfg Config) (*Fence, error) {
 	if cfg.Dialect == SQLite {
 		cfg.Isolation = sql.LevelDefault
 	}
-	return &Fence{db: db, cfg: cfg, sql: cfg.Dialect.statements(cfg.Timeout, server)}, nil
+	f := &Fence{db: db, cfg: cfg, sql: cfg.Dialect.statements(cfg.Timeout, server)}
+	f.checkpointAccess = sqlcheckpoint.NewAccess(checkpointReader{f})
+	return f, nil
 }
 
 func (c Config) validate() error {

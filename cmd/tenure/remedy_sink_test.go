@@ -2,26 +2,34 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/gocql/gocql"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/sink"
 )
 
-// storeNumbers runs a sink until it has stored the site's input.
-func (s *site) storeNumbers() numberSink {
+// newTable returns one in a new database.
+func (s *site) newTable() numberSink {
 	_, _, db := onVirtualCassandra(s.T, "--journal")
 	testutil.Must(s.T, db.Query("CREATE TABLE app.numbers (id uuid PRIMARY KEY, n int)").Exec())
-	table := numberSink{cli: s.cli, db: db}
+	return numberSink{cli: s.cli, db: db}
+}
+
+// storeNumbers runs a sink until it has stored the site's input.
+func (s *site) storeNumbers() numberSink {
+	table := s.newTable()
 	stop := s.startSink(table, 0)
 	stop()
 	return table
@@ -137,11 +145,61 @@ func TestSinkWithoutAnExactRemedyHasNoCommand(t *testing.T) {
 			s.obey("tenure sink accept app orders")
 			table.awaitStored(1, 2, 4, 8)
 		},
+		"missing position and a seek": func(s *site) {
+			s.storeNumbers()
+			s.send("orders", "8")
+			empty := s.newTable()
+			s.startSink(empty, 0)
+			s.wantNoCommand("app", "a seek to the start applies all records that Kafka still has")
+			s.want(1, "BLOCKED partition orders/0", "status")
+			s.want(0, "the records from offset 0 on will be applied, even if the database has them", "sink", "seek", "app", "orders", "--start", "--yes")
+			empty.awaitStored(1, 2, 4, 8)
+			settle()
+			s.want(0, "No problems found", "status")
+		},
+		"missing position and an accept": func(s *site) {
+			s.storeNumbers()
+			s.send("orders", "8")
+			empty := s.newTable()
+			s.startSink(empty, 0)
+			s.want(0, "accepting offset 3 repeats none before it, but loses those that the database lacks", "sink", "accept", "app", "orders", "--yes")
+			empty.awaitStored(8)
+		},
 		"added partitions": func(s *site) {
 			table := s.storeNumbers()
 			s.must(s.admin.UpdatePartitions(s.Context(), 2, "orders"))
 			s.startSink(table, 0)
 			s.wantNoCommand("app", "lose their state")
+		},
+	})
+}
+
+func TestStatusShowsADisagreementThatRecurs(t *testing.T) {
+	onEachSite(t, map[string]func(*site){
+		"two databases": func(s *site) {
+			production := s.storeNumbers()
+			staging := s.newTable()
+			stop := s.startSink(staging, 0)
+			s.obey("tenure sink seek app orders --start")
+			staging.awaitStored(1, 2, 4)
+			for turn := range sinkctl.RecurringCount {
+				s.want(0, "No problems found", "status")
+				stop()
+				stop = s.startSink(staging, 0)
+				s.send("orders", "16")
+				settle()
+				stop()
+				stop = s.startSink(production, 0)
+				s.want(0, fmt.Sprintf("of orders/0 after a sink had committed offset %d", turn+4), "status", "sink", "app")
+			}
+			s.want(1, "DISAGREES partition orders/0", "status")
+			s.want(1, "two deployments share the Group but not the database", "status")
+			time.Sleep(sinkctl.RecurringFor)
+			s.want(0, "No problems found", "status")
+		},
+		"renamed group": func(s *site) {
+			s.storeNumbers()
+			s.want(1, "if the work was renamed or retired, do not start it", "status")
 		},
 	})
 }

@@ -57,6 +57,7 @@ func (p *pipeline) runSink(cfg sqlsink.Config, apply sqlsink.Apply) *runningSink
 	s := new(runningSink)
 	defaults := p.spec.config()
 	defaults.Kafka.Timing = cmp.Or(cfg.Kafka.Timing, defaults.Kafka.Timing)
+	defaults.Kafka.Group = cmp.Or(cfg.Kafka.Group, defaults.Kafka.Group)
 	cfg.Kafka = defaults.Kafka
 	cfg.Kafka.Hooks = ownership.Hooks{s}
 	cfg.Client = append(defaults.Client, cfg.Client...)

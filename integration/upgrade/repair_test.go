@@ -54,3 +54,27 @@ func (d *deployment) repair(operator command, action, group, partition string, a
 	}
 	d.awaitShown(d.repairs, isResult, "history", "--group", group, partition)
 }
+
+// checkNoDisagreement takes a current process that has shared its groups with released ones, through crashes and repairs.
+func (d *deployment) checkNoDisagreement(p *process) {
+	for _, line := range p.log.lines() {
+		if strings.Contains(line, "Database and group disagree") {
+			d.Errorf("false alarm: %s", line)
+		}
+	}
+}
+
+// checkMissingPosition hides the positions of a released sink, which has left a status but no marks.
+func (d *deployment) checkMissingPosition(current string) {
+	for _, statement := range []string{"CREATE TABLE hidden AS SELECT * FROM tenure_fence", "UPDATE tenure_fence SET checkpoint = ''"} {
+		_, err := d.sql.Exec(statement)
+		testutil.Must(d, err)
+	}
+	p := d.launch(current)
+	block := row{"partition": d.name + "-out/0", "state": "blocked", "change": "missing"}
+	d.awaitShown(d.repairs, having(block), "status", "sink", d.name+"-sql")
+	p.signal(syscall.SIGTERM)
+	testutil.Must(d, d.compareTotals())
+	_, err := d.sql.Exec("UPDATE tenure_fence SET checkpoint = hidden.checkpoint FROM hidden WHERE hidden.name = tenure_fence.name")
+	testutil.Must(d, err)
+}

@@ -55,7 +55,9 @@ func testUpgrade(t *testing.T, commit string) {
 	d.awaitTotals()
 	old.signal(syscall.SIGTERM)
 	testutil.Must(d, d.compareTotals())
+	d.checkNoDisagreement(next)
 	if d.repairs != nil {
+		d.checkMissingPosition(current)
 		d.checkAccept(current, d.repairs.current, released)
 		d.checkAccept(released, d.repairs.released, current)
 	} else {

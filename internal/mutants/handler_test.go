@@ -43,7 +43,7 @@ var handlerMutants = []mutant{
 	{"a shutdown cancels the running calls", "kafka/handler.go", []string{"h.attempt(calls, c)\n\tif", "h.attempt(ctx, c)\n\tif"}, "TestCloseLetsRunningCallsFinish", ""},
 	{"a hung call uses the whole drain", "internal/partition/loop.go", []string{" - DrainReserve(l.Timing)", " * 2"}, "TestCloseCommitsTheResultsBeforeAFaultyCall/hangs", ""},
 	{"calls outlive a Suspect tenure", "internal/partition/loop.go", []string{"l.Tenure.CommitContext()", "context.Background()"}, "TestSuspectTenureCancelsRunningCalls", ""},
-	{"a skip waits for a hung call", "internal/partition/loop.go", []string{"context.Cause(stop) == errRestart", "false"}, "TestSkipInterruptsAHungCall", ""},
+	{"a skip waits for a hung call", "internal/partition/loop.go", []string{"context.Cause(stop) == ErrRestart", "false"}, "TestSkipInterruptsAHungCall", ""},
 	{"dead letters have no limit", "internal/blame/limit.go", []string{"case c.Rejected >= l.Max:", "case false:"}, "TestLimitOfDeadLetters", ""},
 	{"a restart forgets the consecutive dead letters", "kafka/worker_start_offset.go", []string{"p.rejections = offset.Note.Count", ""}, "TestLimitOfDeadLetters", ""},
 	{"a success resets the count of rejections", "internal/blame/limit.go", []string{"c.Thirds-n)", "c.Thirds-100*n)"}, "TestLimitOfDeadLettersHoldsThroughAFilter", ""},

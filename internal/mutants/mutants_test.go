@@ -42,7 +42,7 @@ var groups = []struct {
 	{"handler", "A worker's offsets, dead letters, requests and healing", "kafka", handlerMutants},
 	{"state", "A worker's state and joins", "kafka", append(stateMutants, joinMutants...)},
 	{"timers", "Timers and reads of a worker's state", "kafka", timerMutants},
-	{"sink", "Kafka into Cassandra, exactly once", "sink", sinkMutants},
+	{"sink", "Kafka into Cassandra, exactly once", "sink", append(sinkMutants, disagreementMutants...)},
 	{"client", "Open and its clients", "", clientMutants},
 	{"hosted", "Cassandra clusters that others maintain", "cassandra", hostedMutants},
 	{"operations", "Observers, revocation and the command", "", operationsMutants},

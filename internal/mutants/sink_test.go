@@ -27,7 +27,7 @@ var sinkMutants = []mutant{
 	{"a new partition count is not detected", "internal/sinkpos/change.go", []string{"case p.Partitions != p.Block.Partitions:", "case false:"}, "TestChanges/repartitioned", ""},
 	{"an added partition is written without Accept", "sink/partition.go", []string{"return zero.Partitions, err", "return 0, err"}, "TestAddedPartitionStaysBlockedAlone", ""},
 	{"changes are accepted by default", "sink/change.go", []string{"s.cfg.Accept == nil ||", "s.cfg.Accept != nil &&"}, "TestChanges$", ""},
-	{"the first start ignores the group's offset", "internal/sinkpos/tracker.go", []string{"Next: r.p.Start()", "Next: -1"}, "TestGroupOffset", ""},
+	{"the first start ignores the group's offset", "internal/sinkpos/tracker.go", []string{"r.initial(ctx, r.p.Start())", "r.initial(ctx, -1)"}, "TestGroupOffset", ""},
 	{"a block is not stored", "internal/sinkpos/tracker.go", []string{"if r.at.identity() != r.stored {", "if change == nil && r.at.identity() != r.stored {"}, "TestBlockOutlastsRegrowth", ""},
 	{"a block is forgotten if its write fails", "internal/sinkpos/tracker.go", []string{"\t\tr.remember()\n", ""}, "TestBlockOutlastsFailedWrite", ""},
 	{"the point of a truncation rises as the log grows", "internal/sinkpos/change.go", []string{"offset < *p.Block.Diverged", "true"}, "TestStoredBlockOutlastsItsCause", "internal/sinkpos"},
@@ -76,7 +76,7 @@ var sinkMutants = []mutant{
 	{"the pause of a seek never expires", "internal/partition/operator.go", []string{"poll = time.Tick(time.Second)", "poll = nil"}, "TestPauseExpires", ""},
 	{"a request never expires", "internal/sinkctl/request.go", []string{"time.Now().After(r.Deadline())", "time.Now().IsZero()"}, "TestRefusedRequests", ""},
 	{"a seek leaves the log", "internal/sinkctl/request.go", []string{"to < is.Log.Start || to > is.Log.End", "to < is.Log.Start"}, "TestRefusedRequests", ""},
-	{"keys skip the records of a backward seek", "internal/sinkpos/request.go", []string{"if to < p.Next {", "if false {"}, "TestSeekIsAppliedOnce/keyed", ""},
+	{"keys skip the records of a backward seek", "internal/sinkpos/request.go", []string{"if to < p.Next && ", "if false && "}, "TestSeekIsAppliedOnce/keyed", ""},
 	{"a result is published before its decision is stored", "internal/sinkpos/request.go", []string{
 		"Outcome: outcome}\n	return r.store(ctx)", "Outcome: outcome}\n	return nil"}, "TestDecisionWithLostResponse", ""},
 	{"a successor does not publish a stored decision", "internal/sinkpos/format.go", []string{

@@ -46,7 +46,7 @@ var stateMutants = []mutant{
 	{"two groups split a new changelog", workerRestore, []string{"first.Group, r.FirstGroup", "r.FirstGroup, first.Group"}, "TestPartitionZeroDecides", ""},
 	{"a cancel accepts a state", "kafka/worker_target.go", []string{" || request.Action == sinkctl.Cancel", ""}, "TestStateThatDoesNotMatch/another", ""},
 	{"state ignores added partitions", diagnosis, []string{"case r.BuiltFor != r.Partitions:", "case false:"}, "TestAddedPartitionsBlock", ""},
-	{"an added partition starts with an empty state", workerRestore, []string{"count = note.State.Partitions", "_ = note"}, "TestAddedPartitionsBlock", ""},
+	{"an added partition starts with an empty state", workerRestore, []string{"count = last.Note.State.Partitions", "_ = last"}, "TestAddedPartitionsBlock", ""},
 	{"state of a later format is used", workerRestore, []string{"expected.Version > state.LatestVersion", "false"}, "TestStateOfALaterFormat", ""},
 	{"a restore exceeds the limit", stateReplay, []string{"s.Clear()\n\t\t\treturn err", ""}, "TestRestoreStopsAtTheLimit", ""},
 	{"a commit exceeds the limit", stateStore, []string{"max(s.content.Bytes, result.Bytes)", "s.content.Bytes"}, "TestFullStateBlocks", ""},

@@ -86,6 +86,7 @@ func (l *Loop) Run() {
 func (l *Loop) enter(ctx context.Context) (leave func(), _ error) {
 	draining, release := l.drain(ctx, func() bool { return false })
 	l.inheritLastStates()
+	l.inheritPosition()
 	stopMonitor := l.monitor(draining)
 	return func() {
 		l.begin(stopped)
@@ -95,8 +96,9 @@ func (l *Loop) enter(ctx context.Context) (leave func(), _ error) {
 	}, nil
 }
 
-// errRestart makes attempt call runOnce again after an operator's pause, resume, skip or seek. It does not count as a failure.
-var errRestart = errors.New("restarting for an operator's request")
+// ErrRestart starts an attempt over, and does not count as a failure. It follows an operator's pause, resume, skip or seek, or a
+// sink's finding that the database has lost its position.
+var ErrRestart = errors.New("restarting at the stored position")
 
 func (l *Loop) attempt(ctx context.Context) error {
 	l.Attempts.Add(1)
@@ -107,7 +109,7 @@ func (l *Loop) attempt(ctx context.Context) error {
 		switch {
 		case err == nil, ctx.Err() != nil:
 			return nil
-		case errors.Is(err, errRestart):
+		case errors.Is(err, ErrRestart):
 		case l.snapshot().change != nil, IsBlocked(err):
 			return supervise.Everywhere(err)
 		default:
@@ -160,7 +162,7 @@ func (l *Loop) endSteps() {
 // if an operator's request interrupts a slow call, or if the partition moves because it fails.
 func (l *Loop) abandonsCalls(stop context.Context) bool {
 	s := l.snapshot()
-	mayBeSkipped := context.Cause(stop) == errRestart && l.isSlow(s)
+	mayBeSkipped := context.Cause(stop) == ErrRestart && l.isSlow(s)
 	return s.hasOutage() || mayBeSkipped || l.Supervisor.Refuses(l.Number)
 }
 

@@ -70,7 +70,7 @@ func (l *Loop) readOrders(ctx context.Context) (inputOrders, error) {
 	return orders, nil
 }
 
-// decide stores the decision on a request, even a refusal. It then returns errRestart, so that Load publishes the result.
+// decide stores the decision on a request, even a refusal. It then returns ErrRestart, so that Load publishes the result.
 func (l *Loop) decide(ctx context.Context, request sinkctl.Request) error {
 	input := slices.Index(l.Inputs, request.Partition)
 	log, err := l.Source.Bounds(ctx, input)
@@ -82,7 +82,7 @@ func (l *Loop) decide(ctx context.Context, request sinkctl.Request) error {
 	if err != nil {
 		return fmt.Errorf("deciding an operator's request: %w", err)
 	}
-	return errRestart
+	return ErrRestart
 }
 
 // PublishResult copies a stored decision to the claims log, unless it is there. It may be that of a previous owner.
@@ -106,7 +106,7 @@ func (l *Loop) PublishResult(ctx context.Context, input int, id string, outcome 
 	return nil
 }
 
-// untilChanged returns a context that ends with errRestart when the orders change.
+// untilChanged returns a context that ends with ErrRestart when the orders change.
 func (l *Loop) untilChanged(ctx context.Context, was inputOrders) (_ context.Context, release func()) {
 	var poll <-chan time.Time
 	if !slices.Equal(was, was.withoutSeekPauses()) { // Such a pause expires without a message.
@@ -122,7 +122,7 @@ func (l *Loop) untilChanged(ctx context.Context, was inputOrders) (_ context.Con
 			}
 			if is, err := l.knownOrders(ctx); err != nil || !slices.Equal(is, was) {
 				l.update(func() { l.interrupted = time.Now() })
-				return errRestart
+				return ErrRestart
 			}
 		}
 	})

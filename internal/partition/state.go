@@ -29,6 +29,7 @@ const (
 // of one per attempt.
 type state struct {
 	positions  []sinkctl.Position // by input; nil until they have been read. Snapshots share it.
+	inherited  *sinkctl.Position  // of a sink's previous owner, or nil
 	change     *sinkctl.Change
 	lastStates []sinkctl.LastState // by input. Snapshots share it.
 	settled    bool                // lastStates become final when the work stops.
@@ -149,6 +150,20 @@ func (l *Loop) Position(input int) sinkctl.Position {
 	return *cmp.Or(l.snapshot().position(input), &sinkctl.Position{})
 }
 
+// inheritPosition must precede this tenure's first status, which replaces the previous owner's.
+func (l *Loop) inheritPosition() {
+	previous := sinkctl.StatusOf(l.Log, l.Inputs[0])
+	if previous != nil && !previous.Worker && !l.Target.Kind().Worker {
+		l.update(func() { l.inherited = cmp.Or(previous.Position, previous.LastPosition) })
+	}
+}
+
+// LastPosition returns the last position that this or an earlier owner of a sink's partition has known, or the zero value.
+func (l *Loop) LastPosition() sinkctl.Position {
+	s := l.snapshot()
+	return *cmp.Or(s.position(0), s.inherited, &sinkctl.Position{})
+}
+
 // NextToRead returns the offset from which lag is counted. The stored offset of a recreated topic would hide the lag.
 func (l *Loop) NextToRead(input int, fallback int64) int64 {
 	switch s := l.snapshot(); {
@@ -184,6 +199,9 @@ func (l *Loop) status(input int, current call) sinkctl.Status {
 	s := l.snapshot()
 	status, recordInput := l.sharedStatus(s, current)
 	status.Position = s.position(input)
+	if status.Position == nil {
+		status.LastPosition = s.inherited
+	}
 	status.Change = s.changeOf(input)
 	status.LongTransaction = s.longTransactions[input]
 	status.LastState = s.lastState(input)

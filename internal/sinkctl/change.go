@@ -31,8 +31,9 @@ const (
 	Recreated     = "recreated"
 	Repartitioned = "repartitioned"
 	OtherCluster  = "cluster"
-	StateMismatch = "state"  // A Worker's state does not belong to its offsets.
-	Timers        = "timers" // A Worker's state has timers, and the Worker has no OnTimer.
+	Missing       = "missing" // The database has no position, although a sink has committed Next.
+	StateMismatch = "state"   // A Worker's state does not belong to its offsets.
+	Timers        = "timers"  // A Worker's state has timers, and the Worker has no OnTimer.
 )
 
 var changeTexts = map[string]struct{ cause, accepting string }{
@@ -41,6 +42,7 @@ var changeTexts = map[string]struct{ cause, accepting string }{
 	Recreated:     {"the topic was recreated", "loses the old topic's unread records, and applies all of the new topic, even copies of old ones; a seek beyond it loses those that it passes"},
 	Repartitioned: {"the number of partitions has changed", "repeats no record, but keys that have moved to another partition lose their state"},
 	OtherCluster:  {"the group has moved from another cluster", "can repeat records"},
+	Missing:       {"the database has no position, although a sink has committed one", ""},
 	StateMismatch: {"the state does not match the offsets", "uses the changelog as it is, which may lack records or include later ones"},
 	Timers:        {"the state has timers, and the Worker has no OnTimer", "removes them, so they never fire, and keeps the values; to fire them, deploy with OnTimer instead"},
 }
@@ -76,6 +78,8 @@ func (c Change) Instructions(group, partition string) string {
 		return "the repair of " + c.Remedy.Partition + " covers this partition too"
 	case c.Kind == OtherCluster:
 		return c.Choices() + "; see docs/moving.md"
+	case c.Kind == Missing:
+		return c.Choices() + disagreementManual
 	}
 	return c.Choices() + `; see "Blocked sink" in docs/repairs.md`
 }
@@ -88,6 +92,13 @@ func MoveAdvice(partition string, offset int64, translated bool) string {
 	}
 	return fmt.Sprintf("if you did not plan that, correct the brokers' addresses; otherwise choose the offset of %s: %s; "+
 		"a seek to the end repeats none, but loses any that are unprocessed", partition, accepting)
+}
+
+// MissingAdvice is the Advice for Missing.
+func MissingAdvice(offset int64) string {
+	return fmt.Sprintf("if another deployment uses this Group with another database, stop one of them; otherwise choose: "+
+		"a seek to the start applies all records that Kafka still has, and repeats any that the database already has; "+
+		"accepting offset %d repeats none before it, but loses those that the database lacks", offset)
 }
 
 // MoveWarning is for a partition that has nothing but a translated offset, and so does not block.

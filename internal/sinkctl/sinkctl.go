@@ -4,6 +4,7 @@
 //	hint/sink/<topic>/<partition>          a Status, written by the owner
 //	hint/repair/<topic>/<partition>/<id>   a Request, written by an operator and replaced by the owner with its result
 //	hint/pause/<topic>/<partition>         a Pause, written by an operator
+//	hint/disagreement/<topic>/<partition>  a Disagreement, written by any member of a sink
 //
 // Each value is JSON with a version. A reader ignores other versions. No message contains any part of a record.
 //
@@ -47,6 +48,12 @@ type Partition interface {
 	Log
 	// StartIsForeign reports whether something other than a kafka.Worker committed the group's offset.
 	StartIsForeign() bool
+	// StartMark returns the position that a sink has committed as the group's offset, or the zero value.
+	StartMark() Position
+	// ReadMark is StartMark for the current offset of any partition.
+	ReadMark(ctx context.Context, topic string, partition int32) (Position, error)
+	// CommitMark commits a stored position as the group's offset, with its [Mark].
+	CommitMark(ctx context.Context, stored Position) error
 	// Cluster returns the id of the cluster, and whether a kafka.Worker committed the group's offset on another one.
 	Cluster() (id string, startIsMirrored bool)
 	// IsAdded reports whether the partition has appeared since the group first read the topic. The group's first call records the topic.

@@ -25,6 +25,8 @@ type Status struct {
 	State   State           `json:"state"`
 	// Position is nil if the owner could not read it.
 	Position *Position `json:"position,omitempty"`
+	// LastPosition is set instead, if an earlier owner of a sink's partition has published one.
+	LastPosition *Position `json:"last_position,omitempty"`
 	// Record is the offset of the next record, if that record keeps failing or is slow.
 	Record *int64 `json:"record,omitempty"`
 	// Timer replaces Record if the call is that of a timer.

@@ -15,6 +15,7 @@ const (
 	Truncated     Kind = sinkctl.Truncated
 	Recreated     Kind = sinkctl.Recreated
 	Repartitioned Kind = sinkctl.Repartitioned
+	Missing       Kind = sinkctl.Missing      // Only an operator can accept it.
 	OtherCluster  Kind = sinkctl.OtherCluster // Earlier releases do not know it, so a position stores it as Recreated.
 )
 
@@ -66,8 +67,8 @@ func (p *Position) noteDivergence(offset int64) {
 	}
 }
 
-// moved reports whether an operator has changed the offset.
-func (p Position) moved() bool { return p.lastRead().Offset != p.Next }
+// Moved reports whether an operator has changed the offset in the database.
+func (p Position) Moved() bool { return len(p.Epochs) > 0 && p.lastRead().Offset != p.Next }
 
 // followMove adopts an offset that an operator has set. An offset within the log answers an expiry or a truncation.
 func (p *Position) followMove(log observation) {
@@ -91,6 +92,8 @@ func (p Position) firstChange(log observation) *Change {
 	switch {
 	case p.TopicID != log.source.TopicID:
 		return p.topicChange(log)
+	case p.Block.Kind == Missing:
+		return change(Missing, max(p.Next, log.start))
 	case p.Block.Diverged != nil:
 		return change(Truncated, *p.Block.Diverged)
 	case p.Next < log.start || p.Block.Kind == Expired:
@@ -125,6 +128,9 @@ func (p *Position) accept(c Change, epoch int32) {
 		p.Truncations = nil
 		p.seek(c.Next)
 	case Expired:
+		p.seek(c.Next)
+	case Missing:
+		p.Block.Diverged = nil // The database has nothing that could have diverged.
 		p.seek(c.Next)
 	case Truncated:
 		p.acceptDivergence()

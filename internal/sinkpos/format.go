@@ -196,7 +196,7 @@ func (p *Position) parseField(name, value string) (ok bool) {
 		return slices.IsSortedFunc(p.Epochs, func(a, b kgo.EpochOffset) int { return cmp.Compare(a.Offset, b.Offset) })
 	case "blocked":
 		p.Block.Kind = Kind(value)
-		return slices.Contains([]Kind{Expired, Truncated, Recreated, Repartitioned}, p.Block.Kind)
+		return slices.Contains([]Kind{Expired, Truncated, Recreated, Repartitioned, Missing}, p.Block.Kind)
 	case "diverged":
 		offset, err := strconv.ParseInt(value, 10, 64)
 		p.Block.Diverged = &offset

@@ -33,6 +33,8 @@ func (c *Change) Summary() *sinkctl.Change {
 	partition := fmt.Sprint(c.Is.Topic, "/", c.Is.Partition)
 	summary := &sinkctl.Change{Kind: string(c.Kind), Next: c.Next}
 	switch {
+	case c.Kind == Missing:
+		summary.Advice = sinkctl.MissingAdvice(c.Next)
 	case c.Kind != OtherCluster:
 	case c.Translated && c.Next == c.Stored: // The mirror has kept the offsets.
 		summary.Remedy = sinkctl.Remedy{Partition: partition, To: c.Next}
@@ -70,7 +72,8 @@ func (p *Position) apply(request sinkctl.Request, change *Change, log observatio
 		p.accept(*change, log.epoch)
 	}
 	to := request.Target(log.start)
-	if to < p.Next { // keys that store their own position must not take the replayed records for duplicates
+	// Keys that store their own position must not take the replayed records for duplicates, unless the seek only fills a gap.
+	if to < p.Next && (change == nil || change.Kind != Missing) {
 		p.Truncations = append(slices.Clip(p.Truncations), to)
 	}
 	p.seek(to)

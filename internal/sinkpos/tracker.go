@@ -19,6 +19,9 @@ import (
 //  1. A block is stored before anyone is asked about it, because a truncated log can look intact a moment later.
 //  2. A block ends when the program or an operator accepts it, or when an operator moves the offset.
 //  3. No record is read until the position without the block is stored.
+//
+// The block for a missing position is stored only with an operator's decision. The group and the status keep its evidence, and on
+// Cassandra a new position would hide the older one of a snapshot that is still being loaded.
 type Tracker struct {
 	// Start returns the first offset of a partition that has no position and no group offset. added means that StoredCount
 	// shows the partition to be newer than the sink.
@@ -47,6 +50,16 @@ func (t *Tracker) Load(ctx context.Context, p *kafka.Partition, stored *Position
 	return r, r.load(ctx, stored)
 }
 
+// LoadMissing is Load for a partition that has no position, although a sink has reached an offset.
+func (t *Tracker) LoadMissing(ctx context.Context, p *kafka.Partition, reached int64, save Save) (*Reader, error) {
+	r := &Reader{t: t, p: p, save: save}
+	var err error
+	r.at, err = r.initial(ctx, reached)
+	r.at.seek(reached)
+	r.at.Block.Kind = Missing
+	return r, err
+}
+
 // Accept removes the change that Inspect has returned. The next Inspect stores the result.
 func (r *Reader) Accept(c Change) { r.at.accept(c, r.log.epoch) }
 
@@ -63,7 +76,7 @@ func (r *Reader) load(ctx context.Context, stored *Position) (err error) {
 	if unsaved, ok := r.t.unsaved.Load(r.name()); ok && unsaved.(unsavedBlock).stored == r.stored {
 		r.at = unsaved.(unsavedBlock).blocked
 	} else if stored == nil {
-		r.at, err = r.initial(ctx)
+		r.at, err = r.initial(ctx, r.p.Start())
 	}
 	if len(r.at.Epochs) == 0 {
 		r.at.seek(r.at.Next)
@@ -74,13 +87,13 @@ func (r *Reader) load(ctx context.Context, stored *Position) (err error) {
 	return err
 }
 
-// initial returns the position of a partition that has none.
-func (r *Reader) initial(ctx context.Context) (Position, error) {
+// initial returns the position of a partition that has none. next is negative if the group has no offset either.
+func (r *Reader) initial(ctx context.Context, next int64) (Position, error) {
 	log, err := r.describe(ctx)
 	if err != nil {
 		return Position{}, err
 	}
-	at := Position{Source: log.source, Next: r.p.Start()}
+	at := Position{Source: log.source, Next: next}
 	at.Partitions, err = r.t.knownCount(ctx, log.source)
 	if err == nil && at.Next < 0 {
 		at.Next, err = r.t.Start(ctx, r.p, at.Partitions < log.source.Partitions)
@@ -108,11 +121,14 @@ func (r *Reader) Inspect(ctx context.Context) (change *Change, err error) {
 		return nil, err
 	}
 	r.at.note(r.log)
-	if r.at.moved() {
+	if r.at.Moved() {
 		r.at.followMove(r.log)
 		return r.Inspect(ctx)
 	}
 	change = r.at.firstChange(r.log)
+	if change != nil && change.Kind == Missing {
+		return change, nil
+	}
 	if change == nil {
 		r.at.Block = Block{}
 	} else {

@@ -33,6 +33,10 @@ type Sink struct {
 	Accept func(sinkpos.Change) error
 	// StoredCount is as in [sinkpos.Tracker].
 	StoredCount func(ctx context.Context, topic string) (int, error)
+	// Read returns the position of any partition without a takeover, or nil if there is none.
+	Read func(ctx context.Context, topic string, partition int32) (*sinkpos.Position, error)
+	// List returns the wanted positions of all groups, by GROUP/TOPIC/NUMBER. It is nil if all groups share their positions.
+	List func(ctx context.Context, isWanted func(name string) bool) (map[string]sinkpos.Position, error)
 	// Describe names the kind of a database's error, or returns "". It must not use the error's text.
 	Describe func(error) string
 
@@ -40,6 +44,7 @@ type Sink struct {
 	start     startRule
 	ceilings  sync.Map // resource name to *partition.Ceiling
 	activity  activity
+	audit     *auditor
 }
 
 // Store is the storage of one partition, after a takeover. It is for one goroutine.
@@ -73,6 +78,7 @@ func (s *Sink) Run(ctx context.Context) error {
 	s.start = startRule{offset: configuredStart(s.Client)}
 	s.positions.Start = s.start.resolve
 	s.positions.StoredCount = s.StoredCount
+	s.audit = newAuditor(s)
 	// With another start offset, the worker would commit it to the group, even for a partition that has a position.
 	opts := append(slices.Clip(s.Client), kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()))
 	cfg := kafka.WorkerConfig{Config: s.Kafka, ExternalOffsets: true, MaxBatch: s.MaxBatch, MaxBufferedBytes: s.MaxBufferedBytes}
@@ -81,6 +87,9 @@ func (s *Sink) Run(ctx context.Context) error {
 		return err
 	}
 	s.warnOfNoLimit()
+	var auditing sync.WaitGroup
+	defer auditing.Wait()
+	auditing.Go(func() { s.audit.run(ctx) })
 	<-ctx.Done()
 	return worker.Close(context.WithoutCancel(ctx))
 }

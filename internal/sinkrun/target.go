@@ -23,10 +23,11 @@ type target struct {
 	control sinkctl.Partition
 	loop    *partition.Loop
 
-	loaded bool // the tenure has read the position before
-	store  Store
-	reader *sinkpos.Reader
-	change *sinkpos.Change // of the last inspection
+	loaded         bool // the tenure has read the position before
+	reportedBehind bool // since the last call of Run
+	store          Store
+	reader         *sinkpos.Reader
+	change         *sinkpos.Change // of the last inspection
 }
 
 func (s *Sink) newTarget(p *kafka.Partition, loop *partition.Loop) partition.Target {
@@ -50,6 +51,7 @@ func (t *target) Load(ctx context.Context) (err error) {
 		if !t.loaded {
 			t.reportReset(*stored)
 		}
+		t.reportBehind(ctx, *stored)
 		t.loop.Loaded(t.change.Summary(), stored.Summary()) // for the status, if the next steps fail
 	}
 	if _, mirrored := t.control.Cluster(); mirrored && stored == nil && !t.loaded { // A mirror can rename the topic.
@@ -59,13 +61,27 @@ func (t *target) Load(ctx context.Context) (err error) {
 	if _, err := t.start.appliesTo(ctx, t.p); err != nil { // the topic must be recorded before partitions are added
 		return err
 	}
-	if t.reader, err = t.positions.Load(ctx, t.p, stored, t.save); err != nil {
+	if t.reader, err = t.newReader(ctx, stored); err != nil {
 		return err
 	}
 	if err := t.publishDecision(ctx); err != nil {
 		return err
 	}
 	return t.inspect(ctx)
+}
+
+func (t *target) newReader(ctx context.Context, stored *sinkpos.Position) (*sinkpos.Reader, error) {
+	if stored != nil {
+		return t.positions.Load(ctx, t.p, stored, t.save)
+	}
+	if reached := t.missingOffset(); reached > 0 {
+		return t.positions.LoadMissing(ctx, t.p, reached, t.save)
+	}
+	reader, err := t.positions.Load(ctx, t.p, nil, t.save)
+	if err == nil {
+		t.audit.noteStart(t, reader.Position().Summary())
+	}
+	return reader, err
 }
 
 // publishDecision copies an unpublished decision to the claims log. It may be that of a previous owner.
@@ -100,7 +116,7 @@ func (t *target) Decide(ctx context.Context, request sinkctl.Request, outcome si
 // startReading fails if a change blocks the partition. The Reader detects one that has occurred since the last inspection.
 func (t *target) startReading(ctx context.Context) error {
 	for t.change != nil {
-		if err := t.Accept(*t.change); err != nil {
+		if err := t.accept(*t.change); err != nil {
 			return fmt.Errorf("%w; %s", err, t.change.Summary().Instructions(t.Kafka.Group, t.name()))
 		}
 		t.reader.Accept(*t.change)
@@ -109,6 +125,14 @@ func (t *target) startReading(ctx context.Context) error {
 		}
 	}
 	return t.reader.Start(ctx)
+}
+
+// accept keeps a missing position from Config.Accept, because a program that accepts every change would lose the records.
+func (t *target) accept(c sinkpos.Change) error {
+	if c.Kind == sinkpos.Missing {
+		return fmt.Errorf("the database has no position for %s, although a sink has committed offset %d", t.name(), c.Stored)
+	}
+	return t.Accept(c)
 }
 
 // reportReset tells an operator who has reset or deleted the group's offsets that this has no effect.

@@ -6,15 +6,28 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/blame"
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/sinkpos"
+	"github.com/tenure-go/tenure/internal/writeguard"
 )
 
 func (t *target) Run(stop, writing context.Context) error {
 	if err := t.startReading(stop); err != nil {
 		return err
 	}
+	t.reportedBehind = false
 	defer t.copyOffsets(writing)()
+	stop, release := t.audit.watch(stop, t)
+	defer release()
+	err := t.consume(stop, writing)
+	if writeguard.NeedsReload(err) {
+		t.audit.superseded.Notify()
+	}
+	return ctxutil.CauseOr(stop, err)
+}
+
+func (t *target) consume(stop, writing context.Context) error {
 	for {
 		records, err := t.reader.Next(stop)
 		if err != nil {
@@ -72,21 +85,19 @@ func (t *target) save(ctx context.Context, to sinkpos.Position) error {
 	return t.store.Save(ctx, to)
 }
 
-// copyOffsets copies the stored offset to the consumer group, for lag monitoring: every second, and a last time in stop.
+// copyOffsets copies the stored offset to the consumer group, for lag monitoring and to detect a lost position:
+// every second, and a last time in stop.
 func (t *target) copyOffsets(ctx context.Context) (stop func()) {
-	committed := t.p.Start()
-	if t.control.StartIsForeign() { // left in place, it would look like a reset after a crash
-		committed = -1
-	}
+	committed := t.control.StartMark() // An offset without a mark is replaced, or it would look like a reset after a crash.
 	return partition.Repeat(ctx, nil, func(bool) {
-		offset := t.loop.Position(0).Next
-		if offset == committed {
+		stored := t.loop.Position(0)
+		if stored == committed {
 			return
 		}
 		ctx, cancel := context.WithTimeout(ctx, t.loop.RequestTimeout())
 		defer cancel()
-		if _, err := t.p.CommitOffset(ctx, offset); err == nil {
-			committed = offset
+		if t.control.CommitMark(ctx, stored) == nil {
+			committed = stored
 		}
 	})
 }

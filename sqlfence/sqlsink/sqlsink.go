@@ -88,11 +88,13 @@ func Run(ctx context.Context, cfg Config, apply Apply) error {
 		MaxBufferedBytes: cfg.MaxBufferedBytes,
 		Limit:            blame.Limit{Enabled: cfg.Reject != nil, Max: cfg.MaxConsecutiveRejections},
 		Accept:           cfg.decide,
+		Read:             cfg.readPosition,
+		List:             cfg.listPositions,
 		Describe:         describe,
 	}
 	serial := newSerializer(cfg.Kafka.Group)
 	sink.TakeOver = func(ctx context.Context, p *kafka.Partition) (sinkrun.Store, error) {
-		w, err := cfg.Fence.TakeOver(ctx, p.Tenure(), fmt.Sprintf("%s/%s/%d", cfg.Kafka.Group, p.Topic(), p.ID()))
+		w, err := cfg.Fence.TakeOver(ctx, p.Tenure(), cfg.fenceName(p.Topic(), p.ID()))
 		sizer := sink.NewSizer(p.Tenure())
 		sizer.Target = partition.BatchTime
 		return &store{cfg: cfg, sink: sink, apply: apply, tenure: p.Tenure(), writer: w, serial: serial, sizer: sizer}, err

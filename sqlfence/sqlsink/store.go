@@ -39,14 +39,7 @@ type store struct {
 }
 
 func (s *store) Position() (*sinkpos.Position, error) {
-	if s.writer.Checkpoint() == "" {
-		return nil, nil
-	}
-	stored, err := sinkpos.ParseJSON(s.writer.Checkpoint())
-	if err != nil {
-		return nil, err
-	}
-	return &stored, nil
+	return parsePosition(s.writer.Checkpoint())
 }
 
 func (s *store) Save(ctx context.Context, to sinkpos.Position) error {

@@ -28,6 +28,8 @@ type Note struct {
 	State state.Summary `json:"state,omitzero"`
 	// Due is the time up to which the state's timers may fire before the record at the offset. Its loss only delays them.
 	Due timers.Time `json:"due,omitempty"`
+	// Sink is set if a sink has committed the offset.
+	Sink sinkctl.Mark `json:"sink,omitzero"`
 }
 
 const noteFormat = "tenure/2 "
@@ -41,11 +43,11 @@ func (n Note) AddTo(metadata string) string {
 	return noteFormat + string(text) + " " + metadata
 }
 
-// LastNote returns the note of any partition. It does not wait for open transactions.
-func (f *Fetcher) LastNote(ctx context.Context, at txnclient.TopicPartition) (Note, error) {
-	return retryTransient(ctx, "reading the offset of "+at.String(), func() (Note, error) {
+// LastCommit returns the offset of any partition. It does not wait for open transactions.
+func (f *Fetcher) LastCommit(ctx context.Context, at txnclient.TopicPartition) (Committed, error) {
+	return retryTransient(ctx, "reading the offset of "+at.String(), func() (Committed, error) {
 		offsets, err := f.client.ReadOffsets(ctx, false, at)
-		return committedOf(offsets[at]).Note, cmp.Or(err, offsets[at].Err)
+		return committedOf(offsets[at]), cmp.Or(err, offsets[at].Err)
 	})
 }
 

@@ -134,7 +134,7 @@ func (r *Report) Print(c *console.Console) error {
 			return err
 		}
 		if slices.ContainsFunc(r.rows, func(row Row) bool { return row.State == stateIdle }) {
-			fmt.Fprintln(out, "Idle means that no process runs. If that is a service, and not an occasional command, start it.")
+			fmt.Fprintln(out, "Idle means that no process runs. If that is a service, start it, unless it was renamed or retired.")
 		}
 		fmt.Fprintln(out)
 	}

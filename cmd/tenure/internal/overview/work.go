@@ -24,7 +24,10 @@ const (
 	handover = 4 * time.Second
 )
 
-const noProcess = "no process runs; start the service, or read in its log why it has stopped"
+// renamedWork is part of the advice to start a service, because two groups that do the same work would do it twice.
+const renamedWork = `if the work was renamed or retired, do not start it, but see "Retire or rename work" in docs/repairs.md`
+
+const noProcess = "no process runs; " + renamedWork + "; otherwise start the service, or read in its log why it has stopped"
 
 const crashLoop = "processes keep crashing soon after they start this work; read in their logs why, and check their memory limits"
 
@@ -193,7 +196,7 @@ func (s scope) jobRow(job jobstatus.Row) Row {
 	default:
 		row.State = "overdue"
 		row.cause = noProcess
-		row.Reason = fmt.Sprintf("the job is %v late, and no process runs it; start its service, or check its crontab", overdue)
+		row.Reason = fmt.Sprintf("the job is %v late, and no process runs it; %s; otherwise start its service, or check its crontab", overdue, renamedWork)
 	}
 	row.Next = s.command(next, job.Job)
 	return row

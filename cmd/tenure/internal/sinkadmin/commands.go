@@ -85,7 +85,7 @@ func (r *repair) planTimerSkip(p sinkPartition, timer sinkctl.Timer) (*step, err
 func acceptCommand(env *backend.Env) *cobra.Command {
 	r := &repair{Env: env, action: sinkctl.Accept}
 	cmd := &cobra.Command{
-		Use: "accept GROUP TOPIC[/PARTITION]", Short: "Continue after expired records, a truncated or recreated topic, added partitions, another cluster, a state that does not match, or the removal of OnTimer", Args: cobra.ExactArgs(2),
+		Use: "accept GROUP TOPIC[/PARTITION]", Short: "Continue after expired records, a truncated or recreated topic, added partitions, another cluster, a missing position, a state that does not match, or the removal of OnTimer", Args: cobra.ExactArgs(2),
 	}
 	console.AddYesFlag(cmd.Flags(), &r.yes)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -196,7 +196,10 @@ func (r *repair) planSeek(ctx context.Context, p sinkPartition, target seekTarge
 	} else if to == from {
 		return nil, nil
 	}
-	switch {
+	switch change := p.change(); {
+	case change != nil && change.Kind == sinkctl.Missing:
+		s.effect += fmt.Sprintf("the records from offset %d on will be applied, even if the database has them, and earlier ones that it lacks stay lost", to)
+		return s, nil
 	case to > from:
 		s.effect += fmt.Sprintf("the records at offsets %d to %d will not be stored", from, to-1)
 	case to < from:

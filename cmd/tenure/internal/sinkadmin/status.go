@@ -103,7 +103,7 @@ func (v *sinkView) row(ctx context.Context, p sinkPartition) PartitionRow {
 	if r.State == "blocked" && p.holder.Vacant() {
 		r.Reason = "no member holds the partition, and " + r.Reason
 	}
-	notes := slices.DeleteFunc([]string{r.Reason, slowNote(p), timersNote(p), v.pauseNote(p), v.resetNote(p), v.requestNote(ctx, p)}, func(note string) bool { return note == "" })
+	notes := slices.DeleteFunc([]string{r.Reason, slowNote(p), timersNote(p), v.pauseNote(p), v.resetNote(p), v.disagreementNote(p), v.requestNote(ctx, p)}, func(note string) bool { return note == "" })
 	r.Reason = strings.Join(notes, "; ")
 	return r
 }
@@ -232,6 +232,14 @@ func (v *sinkView) resetNote(p sinkPartition) string {
 		event = "deleted"
 	}
 	return fmt.Sprintf("the group's offset was %s, which a sink ignores; no action is needed, unless you meant to move it with: %s", event, sinkctl.SeekCommand(v.group, p.name, offset))
+}
+
+func (v *sinkView) disagreementNote(p sinkPartition) string {
+	found := sinkctl.DisagreementOf(v.log, p.name)
+	if found == nil {
+		return ""
+	}
+	return fmt.Sprintf("at %s, %s", console.FormatTime(found.Time), found.Describe(p.name))
 }
 
 func (v *sinkView) requestNote(ctx context.Context, p sinkPartition) string {

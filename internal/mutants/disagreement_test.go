@@ -1,0 +1,35 @@
+package mutants
+
+const (
+	disagreementFile = "internal/sinkrun/disagreement.go"
+	auditFile        = "internal/sinkrun/audit.go"
+)
+
+// disagreementMutants break the comparison of a sink's database with its group.
+var disagreementMutants = []mutant{
+	{"a missing position starts at the group's offset", "internal/sinkrun/target.go", []string{"reached > 0 {", "reached < 0 {"}, "TestMissingPositionBlocksUntilASeek", ""},
+	{"Config.Accept accepts a missing position", "internal/sinkrun/target.go", []string{"if c.Kind == sinkpos.Missing {", "if false {"}, "TestMissingPositionBlocksUntilASeek", ""},
+	{"a sink's commit has no mark", "kafka/sink_control.go", []string{"Sink: sinkctl.NewMark(stored)", ""}, "TestEvidenceOfAMissingPosition/only_the_mark", ""},
+	{"an idle partition's offset stays without a mark", "internal/sinkrun/write.go", []string{"if stored == committed {", "if stored == committed || stored.Next == t.p.Start() {"}, "TestUnmarkedOffsetGetsItsMark", ""},
+	{"a mark counts for another offset", "internal/sinkctl/disagreement.go", []string{" || m.Next != offset", ""}, "TestEvidenceOfAMissingPosition/reset_that_keeps", ""},
+	{"a sink's last status is ignored", "internal/partition/loop.go", []string{"\tl.inheritPosition()\n", ""}, "TestEvidenceOfAMissingPosition/only_the_status", ""},
+	{"an outage erases the last status's position", "internal/partition/state.go", []string{"status.LastPosition = s.inherited", ""}, "TestEvidenceOfAMissingPosition/status_before", ""},
+	{"a Worker's status blocks a sink", "internal/partition/state.go", []string{"!previous.Worker && ", ""}, "TestEvidenceOfAMissingPosition/Worker", ""},
+	{"an earlier topic's commit blocks a sink", disagreementFile, []string{"committed.TopicID == sinkpos.FormatID(t.p.TopicID())", "true"}, "TestEvidenceOfAMissingPosition/recreated", ""},
+	{"a missing position is accepted before an earlier release's commit", disagreementFile, []string{"return max(offset, t.p.Start())", "return offset"}, "TestEvidenceOfAMissingPosition/later_commit", ""},
+	{"the block of a missing position is stored", "internal/sinkpos/tracker.go", []string{"if change != nil && change.Kind == Missing {", "if false {"}, "TestMissingPositionIsNotStored", ""},
+	{"a seek from a missing position repeats the keys' records", "internal/sinkpos/request.go", []string{" && (change == nil || change.Kind != Missing)", ""}, "TestSeekAfterLostOffsetTableRepeatsNothing", ""},
+	{"an earlier position is not reported", "internal/sinkrun/target.go", []string{"\t\tt.reportBehind(ctx, *stored)\n", ""}, "TestRestoreUnderAStoppedSink", ""},
+	{"attempts with one backup count as recurring", disagreementFile, []string{"last.Count == 0 || last.Stored != found.Stored && last.Committed != found.Committed", "true"}, "TestRestoreUnderAStoppedSink", ""},
+	{"takeovers do not count a disagreement", disagreementFile, []string{"\tfound.Count = last.Count\n", ""}, "TestTwoDatabasesTakeTurns", ""},
+	{"a backward seek counts as a restore", disagreementFile, []string{"return !requestTime(", "return true || !requestTime("}, "TestBackwardSeekIsNoDisagreement", ""},
+	{"an edited offset counts as a restore", disagreementFile, []string{" || stored.Moved()", ""}, "TestMovedOffsetIsNoDisagreement", ""},
+	{"an idle partition is not audited", auditFile, []string{"\t\t\ta.checkOwn(ctx)\n\t\t\ta.checkOthers(ctx)", "\t\t\ta.checkOthers(ctx)"}, "TestRestoreUnderAnIdleSink", ""},
+	{"a superseded partition reloads only itself", "internal/sinkrun/write.go", []string{"t.audit.superseded.Notify()", ""}, "TestSupersededPartitionReloadsTheOthers", ""},
+	{"other members' partitions are not audited", auditFile, []string{"\t\t\ta.checkOthers(ctx)\n", ""}, "TestTwoDatabasesShareAGroup", ""},
+	{"another member gets no time to notice a restore", auditFile, []string{"lastingAfter = 2 * auditInterval", "lastingAfter = 0"}, "TestTwoDatabasesShareAGroup", ""},
+	{"a lasting disagreement is written in every audit", auditFile, []string{" && !isPublished {", " && (true || isPublished) {"}, "TestTwoDatabasesShareAGroup", ""},
+	{"a paused partition's restore counts as recurring", auditFile, []string{" || status.State != sinkctl.Running", ""}, "TestRestoreOfAnotherMembersPartitionDoesNotRecur", ""},
+	{"a renamed group is not reported", "internal/sinkrun/target.go", []string{"t.audit.noteStart(t, reader.Position().Summary())", ""}, "TestRenamedGroup$", ""},
+	{"a group with copied offsets is reported", disagreementFile, []string{" && stored.Next != start.Next", ""}, "TestRenamedGroupWithCopiedOffsets", ""},
+}
