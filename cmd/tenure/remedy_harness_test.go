@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -31,6 +32,8 @@ type site struct {
 	client *kgo.Client
 	admin  *kadm.Client
 	log    *transcript
+	// losesStatuses fails the requests with which adders publish a status.
+	losesStatuses atomic.Bool
 }
 
 func newSite(t *testing.T, id string) *site {
@@ -211,7 +214,7 @@ func (s *site) startAdder(group string, settings ...setting) *adder {
 	a := new(adder)
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := s.dial(ctx, network, address)
-		return cuttableConn{conn, &a.cut}, err
+		return cuttableConn{conn, &a.cut, &s.losesStatuses}, err
 	}
 	var err error
 	a.worker, err = kafka.NewWorker(s.Context(), cfg, append(s.fake.options(), kgo.Dialer(dial))...)
@@ -231,11 +234,11 @@ func (a *adder) crash() {
 
 type cuttableConn struct {
 	net.Conn
-	cut *atomic.Bool
+	cut, losesStatuses *atomic.Bool
 }
 
 func (c cuttableConn) Write(p []byte) (int, error) {
-	if c.cut.Load() {
+	if c.cut.Load() || c.losesStatuses.Load() && bytes.Contains(p, []byte("hint/sink/")) {
 		return 0, net.ErrClosed
 	}
 	return c.Conn.Write(p)

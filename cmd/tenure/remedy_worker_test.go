@@ -12,7 +12,23 @@ import (
 )
 
 func TestPrintedCommandRepairsAStateExactly(t *testing.T) {
+	// The successor's records leave the state as it is. It crashes before any of its statuses has arrived.
+	silentSuccessor := func(settings ...setting) func(*site) {
+		return func(s *site) {
+			s.startAdder("app").stop()
+			s.send("orders", "0")
+			s.losesStatuses.Store(true)
+			s.startAdder("app", settings...).crash()
+			s.losesStatuses.Store(false)
+			s.deleteGroup()
+			s.startAdder("app")
+			s.obey(s.blocked("app", "its state belongs to offset 3"))
+			s.wantOutput("app", "1 3 7 7")
+		}
+	}
 	onEachSite(t, map[string]func(*site){
+		"successor without a status":        silentSuccessor(),
+		"successor without state or status": silentSuccessor(stateIn("")),
 		"deleted group": func(s *site) {
 			s.startAdder("app").stop()
 			s.deleteGroup()

@@ -46,6 +46,8 @@ var stateMutants = []mutant{
 	{"two groups split a new changelog", workerRestore, []string{"first.Group, r.FirstGroup", "r.FirstGroup, first.Group"}, "TestPartitionZeroDecides", ""},
 	{"a cancel accepts a state", "kafka/worker_target.go", []string{" || request.Action == sinkctl.Cancel", ""}, "TestStateThatDoesNotMatch/another", ""},
 	{"state ignores added partitions", diagnosis, []string{"case r.BuiltFor != r.Partitions:", "case false:"}, "TestAddedPartitionsBlock", ""},
+	{"a successor commits under a final status", "internal/partition/last_state.go", []string{"l.mayBeFinal.Store(true)", ""}, "TestPrintedCommandRepairsAStateExactly/successor", "cmd/tenure"},
+	{"a blocked partition waits for a status that stays final", "internal/partition/last_state.go", []string{" && l.snapshot().change == nil", ""}, "TestPrintedCommandRepairsAStateExactly/deleted_group", "cmd/tenure"},
 	{"an added partition starts with an empty state", workerRestore, []string{"count = last.Note.State.Partitions", "_ = last"}, "TestAddedPartitionsBlock", ""},
 	{"state of a later format is used", workerRestore, []string{"expected.Version > state.LatestVersion", "false"}, "TestStateOfALaterFormat", ""},
 	{"a restore exceeds the limit", stateReplay, []string{"s.Clear()\n\t\t\treturn err", ""}, "TestRestoreStopsAtTheLimit", ""},

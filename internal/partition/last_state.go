@@ -1,6 +1,12 @@
 package partition
 
-import "github.com/tenure-go/tenure/internal/sinkctl"
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/sinkctl"
+)
 
 // inheritLastStates must precede this tenure's first status, which replaces the previous owner's.
 func (l *Loop) inheritLastStates() {
@@ -10,6 +16,9 @@ func (l *Loop) inheritLastStates() {
 	var states []sinkctl.LastState
 	for _, name := range l.Inputs {
 		last := sinkctl.LastStateOf(l.Log, name)
+		if last.Final {
+			l.mayBeFinal.Store(true)
+		}
 		if last != (sinkctl.LastState{}) && !l.Target.Kind().Stateful {
 			last.Final = false
 			last.Bypassed = true
@@ -17,6 +26,21 @@ func (l *Loop) inheritLastStates() {
 		states = append(states, last)
 	}
 	l.SetLastStates(states, false)
+}
+
+// awaitNonFinalStatus keeps the Target from committing while the published status says that nothing was committed after its offset.
+// After a crash, that status would make a seek look exact although it repeats output. A blocked Target commits nothing.
+func (l *Loop) awaitNonFinalStatus(ctx context.Context) error {
+	for timeout := time.After(l.RequestTimeout()); l.mayBeFinal.Load() && l.snapshot().change == nil; {
+		select {
+		case <-l.published:
+		case <-timeout:
+			return errors.New("the claims log has not confirmed the partition's status")
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
 }
 
 // SetLastStates takes one for each input. settled means that the outcome of each commit is known. A Target that commits again must

@@ -57,9 +57,11 @@ type Loop struct {
 	Config
 	Target Target
 
-	requested wake.Signal                           // an operator has written a message
-	changed   wake.Signal                           // the status must be published
-	troubled  atomic.Pointer[ownership.TroubleKind] // of the last report, until the recovery
+	requested  wake.Signal                           // an operator has written a message
+	changed    wake.Signal                           // the status must be published
+	published  wake.Signal                           // mayBeFinal has become false
+	mayBeFinal atomic.Bool                           // the claims log may have a status whose LastState is final
+	troubled   atomic.Pointer[ownership.TroubleKind] // of the last report, until the recovery
 
 	// Only the attempts use these.
 	admitted bool // by the quarantine
@@ -74,7 +76,7 @@ type Loop struct {
 
 // NewLoop returns a Loop whose Target must be set before any other use.
 func NewLoop(cfg Config) *Loop {
-	return &Loop{Config: cfg, requested: wake.NewSignal(), changed: wake.NewSignal(), sizer: Sizer{Target: cfg.BatchTime}}
+	return &Loop{Config: cfg, requested: wake.NewSignal(), changed: wake.NewSignal(), published: wake.NewSignal(), sizer: Sizer{Target: cfg.BatchTime}}
 }
 
 // Run returns when the tenure has ended, or the Target has returned nil, or OnFailure has given the partition up.
@@ -91,6 +93,7 @@ func (l *Loop) enter(ctx context.Context) (leave func(), _ error) {
 	return func() {
 		l.begin(stopped)
 		stopMonitor()
+		l.mayBeFinal.Store(l.mayBeFinal.Load() || l.LastState(0).Final) // A suspect tenure can enter again.
 		release()
 		l.leaveQuarantine()
 	}, nil
@@ -142,9 +145,12 @@ func (l *Loop) runOnce(ctx context.Context) error {
 	}
 	writing, releaseWriting := l.drain(stop, func() bool { return l.abandonsCalls(stop) })
 	defer releaseWriting()
+	l.update(func() { l.active = true })
+	if err := l.awaitNonFinalStatus(stop); err != nil {
+		return err
+	}
 	l.hasRun = true
 	l.begin(working)
-	l.update(func() { l.active = true })
 	return ctxutil.CauseOr(stop, l.Target.Run(stop, writing))
 }
 

@@ -23,8 +23,7 @@ const (
 )
 
 // monitor publishes the status until ctx ends, and a last time when stop is called. Only that last one shows the progress of a
-// running partition. No commit depends on the status, so monitor runs in the background and leaves failures to its
-// next attempt. A repair does use its LastState, after comparing that checksum with the restored state.
+// running partition. It runs in the background and leaves failures to its next attempt. Only awaitNonFinalStatus waits for it.
 func (l *Loop) monitor(ctx context.Context) (stop func()) {
 	publishers := make([]publisher, len(l.Inputs))
 	return Repeat(ctx, l.changed, func(last bool) {
@@ -36,6 +35,10 @@ func (l *Loop) monitor(ctx context.Context) (stop func()) {
 			status := l.status(input, current)
 			status.Token = l.Tenure.Token()
 			publishers[input].publish(ctx, l.Log, name, status, last)
+		}
+		if !slices.ContainsFunc(publishers, publisher.mayBeFinal) {
+			l.mayBeFinal.Store(false)
+			l.published.Notify()
 		}
 	})
 }
@@ -61,6 +64,8 @@ type publisher struct {
 	published *sinkctl.Status
 	verified  time.Time // when published was known to be in the claims log
 }
+
+func (p publisher) mayBeFinal() bool { return p.published == nil || p.published.LastState.Final }
 
 func (p *publisher) publish(ctx context.Context, log sinkctl.Log, name string, status sinkctl.Status, last bool) {
 	if time.Since(p.verified) >= verifyInterval { // a former owner's late write may have replaced it, or the log may be new
