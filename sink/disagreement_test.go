@@ -523,3 +523,39 @@ func TestRenamedGroupWithCopiedOffsets(t *testing.T) {
 		w.consumeAll("b", w.inGroup("renamed")).wantSaid(otherGroupText, false)
 	})
 }
+
+// A process of the former deployment sees only the sealed position of a partition that has moved to the journal.
+func TestMoveToTheJournalIsNoDisagreement(t *testing.T) {
+	tableLayouts(t, func(w *world) {
+		w.pay(3)
+		old := w.start("old")
+		w.settled()
+		w.start("new", addJournal)
+		time.Sleep(time.Minute)
+		w.pay(3)
+		w.settled()
+		time.Sleep(3 * twoAudits)
+		old.wantSaid(anyText, false)
+	})
+}
+
+// A process of the former deployment cannot know where the position of an added topic is.
+func TestAddedTopicIsNoDisagreement(t *testing.T) {
+	inWorld(t, false, func(w *world) {
+		must(w.admin.CreateTopic(w.ctx(), 1, 1, nil, "refunds"))
+		w.send(&kgo.Record{Topic: "refunds"})
+		old := w.start("old", func(cfg *sink.Config) {
+			cfg.Partition = func(topic string, p int32) []any { return []any{fmt.Sprint(topic, p)} }
+		})
+		time.Sleep(time.Minute)
+		ignore := func(context.Context, *sink.State) (sink.Apply, error) {
+			return func(*kgo.Record) ([]cassandra.Statement, error) { return nil, nil }, nil
+		}
+		w.run("new", ignore, func(cfg *sink.Config) {
+			cfg.Kafka.Topics = []string{topic, "refunds"}
+			cfg.Partition = func(topic string, p int32) []any { return []any{fmt.Sprint(strings.TrimPrefix(topic, "refunds"), p)} }
+		})
+		time.Sleep(5 * time.Minute)
+		old.wantSaid(anyText, false)
+	})
+}

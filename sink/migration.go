@@ -25,6 +25,8 @@ const (
 
 var errSealed = errors.New("the partition has moved to the journal; restarting there")
 
+func (p position) isSealed() bool { return strings.HasPrefix(orZero(p.source), sealPrefix) }
+
 // migration moves each Kafka partition from a table layout to the journal, while old processes may still run.
 //
 //  1. Catch up in the old layout. A keyed owner that crashed or is frozen may have written, or may still write, part of one
@@ -45,7 +47,7 @@ func (m migration) takeOver(ctx context.Context, p *kafka.Partition) (store, wri
 	if err != nil {
 		return nil, nil, err
 	}
-	if !strings.HasPrefix(orZero(old.position().source), sealPrefix) {
+	if !old.position().isSealed() {
 		c := &catchUp{store: old, writeOld: writeOld}
 		if m.s.cfg.Key != nil && old.position().next != nil {
 			log, err := p.Log(ctx)

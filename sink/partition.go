@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -34,7 +33,7 @@ func (s partitionStore) Position() (*sinkpos.Position, error) {
 	if cells.next == nil {
 		return nil, nil
 	}
-	if strings.HasPrefix(orZero(cells.source), sealPrefix) {
+	if cells.isSealed() {
 		return nil, errors.New("the partition has moved to the journal; set Config.Journal in this process too")
 	}
 	stored, err := cells.decode()
@@ -84,6 +83,9 @@ func (s *runner) readPosition(ctx context.Context, topic string, partition int32
 	cells, err := s.layout.read(ctx, topic, partition)
 	if err != nil || cells.next == nil {
 		return nil, err
+	}
+	if cells.isSealed() {
+		return nil, errSealed
 	}
 	stored, err := cells.decode()
 	return &stored, err

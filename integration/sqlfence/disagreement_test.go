@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/sqlfence"
 	"github.com/tenure-go/tenure/sqlfence/sqlsink"
 )
@@ -207,4 +209,32 @@ func TestSinkWarnsOfARenamedGroup(t *testing.T) {
 		p.awaitReports(s, fmt.Sprintf("for group %q", p.spec.Topic), 2)
 		p.awaitNumber("SELECT count(*) FROM effects", 100) // It may be a second sink, so nothing blocks.
 	})
+}
+
+// lib/pq ignores the context while the server does not answer.
+func TestSinkStopsDuringAnAuditOfAFrozenServer(t *testing.T) {
+	cluster.FullOnly(t)
+	t.Parallel()
+	d := newDatabase(t, sqlfence.PostgreSQL).with(t, func(l *location) { l.Driver = "postgres" })
+	d.db.SetConnMaxIdleTime(0)
+	d.db.SetMaxOpenConns(1)
+	p := newPipeline(d, 1)
+	const drain = 3 * time.Second
+	s := p.runSink(sqlsink.Config{Kafka: kafka.Config{Timing: ownership.Timing{TTL: 10 * time.Second, Drain: drain}}}, insert)
+	p.send(1)
+	p.wantExactRows()
+	backend := int(d.number("SELECT pg_backend_pid()"))
+	testutil.Must(t, syscall.Kill(backend, syscall.SIGSTOP))
+	defer syscall.Kill(backend, syscall.SIGCONT)
+	testutil.Until(t, patience, "an audit waits for the server", func() bool { return d.db.Stats().InUse > 0 })
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		s.stop()
+	}()
+	select {
+	case <-stopped:
+	case <-time.After(5 * drain):
+		t.Error("Run has not returned")
+	}
 }

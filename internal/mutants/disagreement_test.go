@@ -30,6 +30,8 @@ var disagreementMutants = []mutant{
 	{"another member gets no time to notice a restore", auditFile, []string{"lastingAfter = 2 * auditInterval", "lastingAfter = 0"}, "TestTwoDatabasesShareAGroup", ""},
 	{"a lasting disagreement is written in every audit", auditFile, []string{" && !isPublished {", " && (true || isPublished) {"}, "TestTwoDatabasesShareAGroup", ""},
 	{"a paused partition's restore counts as recurring", auditFile, []string{" || status.State != sinkctl.Running", ""}, "TestRestoreOfAnotherMembersPartitionDoesNotRecur", ""},
+	{"a sealed position counts as a restore", "sink/partition.go", []string{"return nil, errSealed", ""}, "TestMoveToTheJournalIsNoDisagreement", ""},
+	{"a topic of another deployment is audited", auditFile, []string{" || !slices.Contains(a.sink.Kafka.Topics, path.Dir(name))", ""}, "TestAddedTopicIsNoDisagreement", ""},
 	{"a renamed group is not reported", "internal/sinkrun/target.go", []string{"t.audit.noteStart(t, reader.Position().Summary())", ""}, "TestRenamedGroup$", ""},
 	{"a group with copied offsets is reported", disagreementFile, []string{" && stored.Next != start.Next", ""}, "TestRenamedGroupWithCopiedOffsets", ""},
 }

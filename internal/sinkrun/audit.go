@@ -3,6 +3,7 @@ package sinkrun
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"math/rand/v2"
 	"path"
@@ -35,6 +36,7 @@ type auditor struct {
 	sink       *Sink
 	superseded wake.Signal // A write has shown that the database may have lost commits.
 	hasStarts  wake.Signal
+	stopped    chan struct{}
 
 	mu      sync.Mutex
 	running map[*target]context.CancelCauseFunc
@@ -53,12 +55,13 @@ type suspect struct {
 
 func newAuditor(s *Sink) *auditor {
 	return &auditor{
-		sink: s, superseded: wake.NewSignal(), hasStarts: wake.NewSignal(),
+		sink: s, superseded: wake.NewSignal(), hasStarts: wake.NewSignal(), stopped: make(chan struct{}),
 		running: map[*target]context.CancelCauseFunc{}, starts: map[*target]sinkctl.Position{},
 	}
 }
 
 func (a *auditor) run(ctx context.Context) {
+	defer close(a.stopped)
 	for tick := time.Tick(auditInterval); ; {
 		select {
 		case <-ctx.Done():
@@ -71,6 +74,16 @@ func (a *auditor) run(ctx context.Context) {
 			a.checkOwn(ctx)
 			a.checkOthers(ctx)
 		}
+	}
+}
+
+// wait returns when run has returned. It has a deadline, because lib/pq ignores the context while its server does not answer.
+func (a *auditor) wait(deadline time.Time) error {
+	select {
+	case <-a.stopped:
+		return nil
+	case <-time.After(max(time.Second, time.Until(deadline))):
+		return errors.New("a read of the database has not returned within Kafka.Timing.Drain; nothing is lost, so let the process exit")
 	}
 }
 
@@ -131,7 +144,9 @@ func (a *auditor) checkOthers(ctx context.Context) {
 	}
 	a.suspect = suspect{}
 	names, _ := sinkctl.Partitions(ctx, t.control)
-	names = slices.DeleteFunc(names, func(name string) bool { return own[name] })
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return own[name] || !slices.Contains(a.sink.Kafka.Topics, path.Dir(name))
+	})
 	rand.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	for _, name := range names[:min(samples, len(names))] {
 		if committed, stored := a.compare(ctx, t, name); lacks(t.control, name, stored, committed) {

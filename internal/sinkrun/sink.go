@@ -7,6 +7,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -87,11 +88,11 @@ func (s *Sink) Run(ctx context.Context) error {
 		return err
 	}
 	s.warnOfNoLimit()
-	var auditing sync.WaitGroup
-	defer auditing.Wait()
-	auditing.Go(func() { s.audit.run(ctx) })
+	go s.audit.run(ctx)
 	<-ctx.Done()
-	return worker.Close(context.WithoutCancel(ctx))
+	deadline := time.Now().Add(s.Kafka.Timing.WithDefaults().Drain)
+	err = worker.Close(context.WithoutCancel(ctx))
+	return errors.Join(err, s.audit.wait(deadline))
 }
 
 // NewSizer returns a Sizer with the ceiling of a tenure's partition.
