@@ -9,6 +9,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -76,12 +77,13 @@ func TestUnfencedDoesDamage(t *testing.T) {
 
 // staff are the workers, and what they tell.
 type staff struct {
-	t    testing.TB
-	bed  *bed
-	mu   sync.Mutex
-	told map[string]int
-	last []string
-	next int
+	t        testing.TB
+	bed      *bed
+	mu       sync.Mutex
+	told     map[string]int
+	last     []string
+	next     int
+	restores bool // The test restores the database.
 
 	now   [workers]*child.Process
 	names [workers]string
@@ -115,6 +117,9 @@ func (s *staff) start(i int) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.told[l.Kind]++
+		if strings.Contains(l.Text, "Database and group disagree") && !s.restores {
+			s.t.Errorf("false alarm of %s: %s", spec.Kafka.Owner, l.Text)
+		}
 		if l.Kind != "held" && l.Kind != "acquiring" && l.Kind != "duplicate" {
 			s.last = append(s.last[max(0, len(s.last)-200):], fmt.Sprintf("%s %s: %s: %s", time.Now().Format("15:04:05.000"), spec.Kafka.Owner, l.Kind, l.Text))
 		}

@@ -24,7 +24,7 @@ func TestRestoreUnderARunningSink(t *testing.T) {
 			}
 			b := newBed(t, layout)
 			t.Parallel()
-			s := &staff{t: t, bed: b, told: map[string]int{}}
+			s := &staff{t: t, bed: b, told: map[string]int{}, restores: true}
 			defer s.logIfFailed()
 			s.start(0)
 			observer, err := kafka.NewObserver(t.Context(), b.spec.Kafka, b.spec.brokers(nil)...)
