@@ -7,6 +7,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/internal/newfence"
 	"github.com/tenure-go/tenure/internal/storewatch"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -98,6 +99,7 @@ func (w *Writer) takeOver(ctx context.Context) (verdict fence.Verdict, _ error) 
 			w.seq = 0
 			w.foundEmpty = r.empty
 			w.f.newPartitions.Add(1)
+			newfence.Installed(ctx)
 			return fence.Accepted, nil
 		case r.outcome == ownership.Applied:
 			return w.readSequence(ctx, false)

@@ -25,6 +25,8 @@ import (
 type store interface {
 	fmt.Stringer
 	position() position
+	// wasUnfenced reports whether the takeover has found a position without a token.
+	wasUnfenced() bool
 	commit(ctx context.Context, to position, stmts ...cassandra.Statement) error
 	// Merge returns the statements of the first n writes that can commit together. The error is that of the next write.
 	Merge(ctx context.Context, writes ...[]cassandra.Statement) (stmts []cassandra.Statement, n int, err error)

@@ -559,3 +559,65 @@ func TestAddedTopicIsNoDisagreement(t *testing.T) {
 		old.wantSaid(anyText, false)
 	})
 }
+
+func TestPositionThatOutlastsATruncationBlocks(t *testing.T) {
+	layouts(t, func(w *world) {
+		w.owe(w.deposit(6, 1)...)
+		x := w.start("a")
+		w.settled()
+		w.exec("DELETE fence FROM app.ledger WHERE place = 'p0'")
+		w.exec("DELETE fence FROM app.tenure_offset WHERE target = 'ledger' AND topic = 'payments' AND part = 0")
+		w.exec("DELETE fence FROM app.tenure_journal WHERE journal = 'ledger/payments/0'")
+		w.deposit(1, 10)
+		w.operator().wantMissing(6)
+		x.end()
+		w.start("b")
+		w.operator().wantMissing(6)
+	})
+}
+
+func TestOlderFenceOrDeletedKeyDoesNotBlock(t *testing.T) {
+	layouts(t, func(w *world) {
+		w.consumed(w.deposit(6, 1))
+		restore := w.backUp()
+		x := w.start("a")
+		time.Sleep(time.Minute)
+		restore() // It has the same position, and the token of the first tenure.
+		w.owe(w.deposit(3, 10)...)
+		w.settled()
+		w.exec("DELETE fence FROM app.ledger WHERE place = 'p0 a0'")
+		w.owe(w.deposit(3, 10)...)
+		w.settled()
+		x.wantSaid(anyText, false)
+	})
+}
+
+func TestBackupFromBeforeARename(t *testing.T) {
+	inWorld(t, false, func(w *world) {
+		onlyJournal(&w.cfg)
+		w.consumed(w.deposit(6, 1))
+		restore := w.backUp()
+		must(w.admin.CommitOffsets(w.ctx(), "renamed", kadm.Offsets{topic: {0: {Topic: topic, At: 6, LeaderEpoch: -1}}}))
+		w.inGroup("renamed")(&w.cfg)
+		w.consumed(w.deposit(3, 10))
+		restore()
+		x := w.start("b")
+		o := w.operator()
+		blocked := o.wantMissing(9)
+		x.wantSaid(`has offset 6 for group "ledger"`, true)
+		o.wantOutcome(o.put(o.request(sinkctl.Seek, blocked, 6)), sinkctl.Applied)
+		w.settled()
+	})
+}
+
+func TestReturnToAFormerGroup(t *testing.T) {
+	inWorld(t, false, func(w *world) {
+		onlyJournal(&w.cfg)
+		w.consumed(w.deposit(6, 1))
+		must(w.admin.CommitOffsets(w.ctx(), "renamed", kadm.Offsets{topic: {0: {Topic: topic, At: 6, LeaderEpoch: -1}}}))
+		w.consumed(w.deposit(3, 10), w.inGroup("renamed"))
+		w.commitGroupOffset(9, -1, "")
+		w.oweAgain(6)
+		w.consumeAll("b").wantSaid(`has started at offset 6, but the database has offset 9 for group "renamed"`, true)
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/newfence"
 	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
@@ -27,11 +28,13 @@ func (l journalLayout) name(topic string, partition int32) string {
 
 func (l journalLayout) takeOver(ctx context.Context, p *kafka.Partition) (store, writeFunc, error) {
 	to := &journalStore{s: l.s, name: l.name(p.Topic(), p.ID()), tenure: p.Tenure()}
+	ctx, isNew := newfence.Watch(ctx)
 	var err error
 	if to.JournalWriter, err = l.journal.TakeOver(ctx, p.Tenure(), to.name); err != nil {
 		return nil, nil, err
 	}
 	to.stored, err = parseCheckpoint(to.Checkpoint())
+	to.unfenced = *isNew && to.stored.next != nil
 	a := l.s.newApplier(to, p.Tenure(), l.s.cfg.Partition(p.Topic(), p.ID()))
 	switch key := l.s.cfg.Key; {
 	case l.s.stateful && key != nil:
@@ -106,15 +109,18 @@ func parseCheckpoint(text string) (position, error) {
 // journalStore is the store of one journal.
 type journalStore struct {
 	*cassandra.JournalWriter
-	s      *runner
-	name   string
-	tenure *ownership.Tenure
-	stored position
+	s        *runner
+	name     string
+	tenure   *ownership.Tenure
+	stored   position
+	unfenced bool
 }
 
 func (s *journalStore) String() string { return "journal " + s.name }
 
 func (s *journalStore) position() position { return s.stored }
+
+func (s *journalStore) wasUnfenced() bool { return s.unfenced }
 
 // commit also fails if the entry is committed but not visible. The takeover after the restart replays it.
 func (s *journalStore) commit(ctx context.Context, to position, stmts ...cassandra.Statement) error {

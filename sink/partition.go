@@ -46,6 +46,8 @@ func (s partitionStore) Position() (*sinkpos.Position, error) {
 	return &stored, nil
 }
 
+func (s partitionStore) WasUnfenced() bool { return s.offsets.wasUnfenced() }
+
 func (s partitionStore) Save(ctx context.Context, to sinkpos.Position) error {
 	return s.offsets.commit(ctx, encodePosition(to))
 }

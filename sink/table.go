@@ -11,6 +11,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/internal/cqldriver"
 	"github.com/tenure-go/tenure/internal/cqlerror"
+	"github.com/tenure-go/tenure/internal/newfence"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -24,7 +25,7 @@ type table struct {
 }
 
 // positionTexts are the statements that depend on the names of the partition key's columns.
-type positionTexts struct{ selectPosition, updatePosition string }
+type positionTexts struct{ selectPosition, selectAtQuorum, updatePosition string }
 
 func (s *runner) openTableLayout(ctx context.Context) (layout, error) {
 	data, err := s.openTable(ctx, s.cfg.Table)
@@ -58,6 +59,7 @@ func (t *table) inspect(ctx context.Context) error {
 	name := quote(t.cfg.Keyspace) + "." + quote(t.cfg.Table)
 	t.texts.Store(&positionTexts{
 		selectPosition: fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s LIMIT 1", SourceColumn, OffsetColumn, name, where),
+		selectAtQuorum: fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s LIMIT 1", quote(SourceColumn), quote(OffsetColumn), name, where),
 		// TTL 0 overrides the table's default TTL. The condition detects an offset that an operator has moved.
 		updatePosition: fmt.Sprintf("UPDATE %s USING TTL 0 SET %s = ?, %s = ? WHERE %s IF %[2]s = ? AND %[3]s = ?", name, SourceColumn, OffsetColumn, where),
 	})
@@ -70,7 +72,7 @@ func (t *table) readAtQuorum(ctx context.Context, key []any) (p position, err er
 	if t.s.cfg.Table.Serial == gocql.LocalSerial {
 		level = gocql.LocalQuorum
 	}
-	err = t.s.cfg.Session.Query(t.texts.Load().selectPosition, key...).WithContext(ctx).Consistency(level).RetryPolicy(cqldriver.NoRetry).Scan(&p.source, &p.next)
+	err = t.s.cfg.Session.Query(t.texts.Load().selectAtQuorum, key...).WithContext(ctx).Consistency(level).RetryPolicy(cqldriver.NoRetry).Scan(&p.source, &p.next)
 	if err != nil && !errors.Is(err, gocql.ErrNotFound) {
 		return position{}, fmt.Errorf("reading the stored offset: %w", err)
 	}
@@ -80,19 +82,22 @@ func (t *table) readAtQuorum(ctx context.Context, key []any) (p position, err er
 // tableStore is the store of one partition of a table.
 type tableStore struct {
 	*cassandra.Writer
-	table  *table
-	tenure *ownership.Tenure
-	key    []any
-	stored position
+	table    *table
+	tenure   *ownership.Tenure
+	key      []any
+	stored   position
+	unfenced bool
 }
 
 func (t *table) takeOver(ctx context.Context, tenure *ownership.Tenure, key []any) (*tableStore, error) {
+	ctx, isNew := newfence.Watch(ctx)
 	w, err := t.fence.TakeOver(ctx, tenure, key...)
 	if err != nil {
 		return nil, err
 	}
 	s := &tableStore{Writer: w, table: t, tenure: tenure, key: key}
 	s.stored, err = s.readPosition(ctx)
+	s.unfenced = *isNew && s.stored.next != nil
 	if request, ok := cqlerror.AsServer(err); ok && request.Code() == gocql.ErrCodeInvalid {
 		err = errors.Join(err, t.inspect(ctx)) // a key column may have been renamed
 	}
@@ -102,6 +107,8 @@ func (t *table) takeOver(ctx context.Context, tenure *ownership.Tenure, key []an
 func (s *tableStore) String() string { return fmt.Sprintf("table partition %.100s", fmt.Sprint(s.key)) }
 
 func (s *tableStore) position() position { return s.stored }
+
+func (s *tableStore) wasUnfenced() bool { return s.unfenced }
 
 func (s *tableStore) readPosition(ctx context.Context) (p position, err error) {
 	err = s.Query(ctx, s.table.texts.Load().selectPosition, s.key...).Scan(&p.source, &p.next)

@@ -5,6 +5,7 @@ package sink_test
 import (
 	"context"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -27,14 +28,10 @@ func TestRestoreUnderARunningSink(t *testing.T) {
 			s := &staff{t: t, bed: b, told: map[string]int{}, restores: true}
 			defer s.logIfFailed()
 			s.start(0)
-			observer, err := kafka.NewObserver(t.Context(), b.spec.Kafka, b.spec.brokers(nil)...)
-			testutil.Must(t, err)
-			defer observer.Close(context.Background())
-			log := observer.SinkControl()
-			tables := []string{b.spec.Keyspace + ".ledger", b.spec.Keyspace + ".tenure_offset", b.spec.Keyspace + ".tenure_journal"}
+			log := b.claimsLog(t)
 			b.pay(t, t.Context(), plan{seed: 1, payments: 120})
 			b.awaitExactLedger(t)
-			restore := cqlbackup.Take(t, b.db, tables...)
+			restore := cqlbackup.Take(t, b.db, b.tables()...)
 			b.pay(t, t.Context(), plan{seed: 2, payments: 120})
 			b.awaitExactLedger(t)
 
@@ -43,7 +40,7 @@ func TestRestoreUnderARunningSink(t *testing.T) {
 			b.setPaused(t, log, false)
 			b.awaitExactLedger(t)
 
-			cqlbackup.Truncate(t, b.db, tables...)
+			cqlbackup.Truncate(t, b.db, b.tables()...)
 			b.seekMissingPositionsToStart(t, log)
 			b.awaitExactLedger(t)
 		})
@@ -99,4 +96,44 @@ func (b *bed) seekMissingPositionsToStart(t *testing.T, log sinkctl.Log) {
 		seek.ToStart = true
 		testutil.Must(t, sinkctl.Put(t.Context(), log, seek))
 	}
+}
+
+// TRUNCATE keeps the writes that arrive while it runs. So the position of a busy partition can outlast its fence and its rows.
+func TestTruncationUnderABusySinkBlocks(t *testing.T) {
+	cluster.FullOnly(t)
+	for _, layout := range []layout{journaled, together, spread} {
+		t.Run(string(layout), func(t *testing.T) {
+			b := newBed(t, layout)
+			s := &staff{t: t, bed: b, told: map[string]int{}, restores: true}
+			defer s.logIfFailed()
+			s.start(0)
+			log := b.claimsLog(t)
+			b.pay(t, t.Context(), plan{seed: 1, payments: 120})
+			b.awaitExactLedger(t)
+			var paying sync.WaitGroup
+			defer paying.Wait()
+			paying.Go(func() { b.pay(t, t.Context(), plan{seed: 2, payments: 20_000, length: 15 * time.Second}) })
+			testutil.Until(t, time.Minute, "the sink is busy", func() bool { return b.positions(t.Context())[0] > 200 })
+			cqlbackup.Truncate(t, b.db, b.tables()...)
+			for _, name := range b.partitionNames() {
+				awaitStatus(t, log, name, sinkctl.Blocked)
+			}
+			paying.Wait()
+
+			cqlbackup.Truncate(t, b.db, b.tables()...) // The blocked sink writes nothing now.
+			b.seekMissingPositionsToStart(t, log)
+			b.awaitExactLedger(t)
+		})
+	}
+}
+
+func (b *bed) tables() []string {
+	return []string{b.spec.Keyspace + ".ledger", b.spec.Keyspace + ".tenure_offset", b.spec.Keyspace + ".tenure_journal"}
+}
+
+func (b *bed) claimsLog(t *testing.T) sinkctl.Log {
+	observer, err := kafka.NewObserver(t.Context(), b.spec.Kafka, b.spec.brokers(nil)...)
+	testutil.Must(t, err)
+	t.Cleanup(func() { _ = observer.Close(context.Background()) })
+	return observer.SinkControl()
 }

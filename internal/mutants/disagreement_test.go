@@ -32,6 +32,8 @@ var disagreementMutants = []mutant{
 	{"a paused partition's restore counts as recurring", auditFile, []string{" || status.State != sinkctl.Running", ""}, "TestRestoreOfAnotherMembersPartitionDoesNotRecur", ""},
 	{"a sealed position counts as a restore", "sink/partition.go", []string{"return nil, errSealed", ""}, "TestMoveToTheJournalIsNoDisagreement", ""},
 	{"a topic of another deployment is audited", auditFile, []string{" || !slices.Contains(a.sink.Kafka.Topics, path.Dir(name))", ""}, "TestAddedTopicIsNoDisagreement", ""},
+	{"a position without a token is trusted", "cassandra/fence_takeover.go", []string{"newfence.Installed(ctx)", "_ = newfence.Installed"}, "TestPositionThatOutlastsATruncationBlocks", ""},
+	{"a backup's former group is not named", "internal/sinkrun/target.go", []string{"if !t.notedMissing {", "if false {"}, "TestBackupFromBeforeARename", ""},
 	{"a renamed group is not reported", "internal/sinkrun/target.go", []string{"t.audit.noteStart(t, reader.Position().Summary())", ""}, "TestRenamedGroup$", ""},
 	{"a group with copied offsets is reported", disagreementFile, []string{" && stored.Next != start.Next", ""}, "TestRenamedGroupWithCopiedOffsets", ""},
 }

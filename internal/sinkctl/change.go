@@ -37,10 +37,11 @@ const (
 )
 
 var changeTexts = map[string]struct{ cause, accepting string }{
-	Expired:       {"unread records were deleted", "loses only those"},
-	Truncated:     {"the log was truncated before the stored offset", "keeps the effects of the removed records, and repeats any that are in the log again; a seek beyond it loses those that it passes"},
-	Recreated:     {"the topic was recreated", "loses the old topic's unread records, and applies all of the new topic, even copies of old ones; a seek beyond it loses those that it passes"},
-	Repartitioned: {"the number of partitions has changed", "repeats no record, but keys that have moved to another partition lose their state"},
+	Expired:   {"unread records were deleted", "loses only those"},
+	Truncated: {"the log was truncated before the stored offset", "keeps the effects of the removed records, and repeats any that are in the log again; a seek beyond it loses those that it passes"},
+	Recreated: {"the topic was recreated", "loses the old topic's unread records, and applies all of the new topic, even copies of old ones; a seek beyond it loses those that it passes"},
+	Repartitioned: {"the number of partitions has changed", "repeats no record, but keys that have moved to another partition can lose their state; " +
+		`if records from before the change are unread, as after a restore, follow "Replay across added partitions" in docs/repairs.md instead`},
 	OtherCluster:  {"the group has moved from another cluster", "can repeat records"},
 	Missing:       {"the database has no position, although a sink has committed one", ""},
 	StateMismatch: {"the state does not match the offsets", "uses the changelog as it is, which may lack records or include later ones"},

@@ -43,7 +43,8 @@ const (
 type Disagreement struct {
 	Version int       `json:"v"`
 	Time    time.Time `json:"time"`
-	// Stored is the offset at which the sink continues.
+	By      string    `json:"by"` // the owner whose database it is
+	// Stored is the offset at which the sink continues, or -1 if the partition is blocked without a position.
 	Stored int64 `json:"stored"`
 	// Committed is the higher offset that a sink has committed to the group, or the offset that OtherGroup has in the database.
 	Committed  int64  `json:"committed"`
@@ -59,13 +60,18 @@ func (d *Disagreement) IsRecurring() bool {
 
 // Describe says what was found, and what it can mean.
 func (d Disagreement) Describe(partition string) string {
+	if d.OtherGroup != "" && d.Stored < 0 {
+		return fmt.Sprintf("the database has no position of %s for this group, but has offset %d for group %.100q; if the sink had that Group "+
+			"when the backup was taken, seek to that offset, because a seek to the start would repeat records", partition, d.Committed, d.OtherGroup) + disagreementManual
+	}
 	if d.OtherGroup != "" {
 		return fmt.Sprintf("%s has started at offset %d, but the database has offset %d for group %.100q; no action is needed if that is another sink, "+
 			"but if you have renamed the Group, stop the sink, because it repeats or skips records", partition, d.Stored, d.Committed, d.OtherGroup) + disagreementManual
 	}
 	found := fmt.Sprintf("the database had offset %d of %s after a sink had committed offset %d", d.Stored, partition, d.Committed)
 	if d.Count >= RecurringCount {
-		return found + ", and that keeps recurring; probably two deployments share the Group but not the database, so each gets only some partitions" + disagreementManual
+		return fmt.Sprintf("%s, and that keeps recurring in the database of %.100q; probably two deployments share the Group but not the database, "+
+			"so each gets only some partitions", found, d.By) + disagreementManual
 	}
 	return found + "; no action is needed after a restore or failover of the database, because the sink applies the missing records again; " +
 		"otherwise two deployments may share the Group but not the database" + disagreementManual

@@ -40,7 +40,7 @@ type auditor struct {
 
 	mu      sync.Mutex
 	running map[*target]context.CancelCauseFunc
-	starts  map[*target]sinkctl.Position // of partitions that had no position
+	starts  map[*target]sinkctl.Position // as in noteStart
 
 	suspect suspect // Only run uses it.
 }
@@ -192,7 +192,7 @@ func (a *auditor) compare(ctx context.Context, t *target, name string) (committe
 	return committed, stored
 }
 
-// noteStart takes the first position of a partition.
+// noteStart takes the position at which a partition starts, if another group may have a better one.
 func (a *auditor) noteStart(t *target, start sinkctl.Position) {
 	if a.sink.List == nil {
 		return

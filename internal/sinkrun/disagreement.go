@@ -49,7 +49,7 @@ func (t *target) commits() []sinkctl.Position {
 	return []sinkctl.Position{t.control.StartMark(), t.loop.LastPosition()}
 }
 
-// missingOffset takes a partition without a position. It returns the offset that a sink had reached, or 0 if the partition is new
+// missingOffset takes a partition without a valid position. It returns the offset that a sink had reached, or 0 if the partition is new
 // to sinks. An operator's reset of the group replaces that offset.
 func (t *target) missingOffset() (offset int64) {
 	for _, committed := range t.commits() {
@@ -64,6 +64,20 @@ func (t *target) missingOffset() (offset int64) {
 		return t.p.Start()
 	}
 	return max(offset, t.p.Start()) // The commits of earlier releases have no mark.
+}
+
+// blockUnfenced treats a sink's position as missing if it has lost its token. Cassandra's TRUNCATE keeps the writes that arrive while
+// it runs, so the last position can outlast the rows before it. The block is stored at once, because the takeover has replaced the token.
+func (t *target) blockUnfenced(ctx context.Context, stored *sinkpos.Position) error {
+	t.unfenced = t.unfenced || t.store.WasUnfenced()
+	if t.unfenced && stored != nil && t.missingOffset() > 0 {
+		stored.Block.Kind = sinkpos.Missing
+		if err := t.store.Save(ctx, *stored); err != nil {
+			return err
+		}
+	}
+	t.unfenced = false
+	return nil
 }
 
 // reportBehind must precede Loop.Loaded, which replaces the last position.
@@ -86,7 +100,7 @@ func (t *target) reportBehind(ctx context.Context, stored sinkpos.Position) {
 	t.reportDisagreement(ctx, t.name(), found)
 }
 
-// reportOtherGroups takes the positions of a partition that had none in this group, and has started at an offset.
+// reportOtherGroups takes the positions of a partition in other groups. start.Next is negative if the partition is blocked without one.
 func (t *target) reportOtherGroups(ctx context.Context, start sinkctl.Position, byGroup map[string]sinkpos.Position) {
 	for group, stored := range byGroup {
 		if stored.TopicID == start.TopicID && stored.Next != start.Next {
@@ -98,6 +112,7 @@ func (t *target) reportOtherGroups(ctx context.Context, start sinkctl.Position, 
 
 // reportDisagreement tells the hooks and the status. The partition can be another member's.
 func (t *target) reportDisagreement(ctx context.Context, partition string, found sinkctl.Disagreement) {
+	found.By = t.p.Tenure().Owner().Name
 	e := ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: partition, Owner: t.p.Tenure().Owner(), Attempt: 1, Err: errors.New(found.Describe(partition))}
 	hookutil.Report(t.Kafka.Hooks, e)
 	ctx, cancel := context.WithTimeout(ctx, t.loop.RequestTimeout())

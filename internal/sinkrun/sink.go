@@ -52,6 +52,8 @@ type Sink struct {
 type Store interface {
 	// Position returns the last position that is known to be stored, or nil if there is none.
 	Position() (*sinkpos.Position, error)
+	// WasUnfenced reports whether the takeover has found a position without a token.
+	WasUnfenced() bool
 	// Save stores a position.
 	Save(context.Context, sinkpos.Position) error
 	// Write stores the effects of at least one record, and end with the new count of rejections. It may store only a part of

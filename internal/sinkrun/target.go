@@ -25,6 +25,8 @@ type target struct {
 
 	loaded         bool // the tenure has read the position before
 	reportedBehind bool // since the last call of Run
+	unfenced       bool // as in Store.WasUnfenced, until the block is stored
+	notedMissing   bool // the auditor has looked for other groups of the blocked partition
 	store          Store
 	reader         *sinkpos.Reader
 	change         *sinkpos.Change // of the last inspection
@@ -45,6 +47,9 @@ func (t *target) Load(ctx context.Context) (err error) {
 	}
 	stored, err := t.store.Position()
 	if err != nil {
+		return err
+	}
+	if err := t.blockUnfenced(ctx, stored); err != nil {
 		return err
 	}
 	if stored != nil {
@@ -75,6 +80,10 @@ func (t *target) newReader(ctx context.Context, stored *sinkpos.Position) (*sink
 		return t.positions.Load(ctx, t.p, stored, t.save)
 	}
 	if reached := t.missingOffset(); reached > 0 {
+		if !t.notedMissing {
+			t.notedMissing = true
+			t.audit.noteStart(t, sinkctl.Position{TopicID: sinkpos.FormatID(t.p.TopicID()), Next: -1})
+		}
 		return t.positions.LoadMissing(ctx, t.p, reached, t.save)
 	}
 	reader, err := t.positions.Load(ctx, t.p, nil, t.save)
@@ -144,6 +153,7 @@ func (t *target) reportReset(stored sinkpos.Position) {
 		return
 	case t.control.StartIsForeign() && offset != stored.Next:
 		event = fmt.Sprint("was reset to ", offset)
+		t.audit.noteStart(t, stored.Summary()) // The sink may have returned to a former Group.
 	case offset < 0 && stored.Next > 0:
 		event = "was deleted or has expired"
 	default:

@@ -42,6 +42,9 @@ func (s *store) Position() (*sinkpos.Position, error) {
 	return parsePosition(s.writer.Checkpoint())
 }
 
+// WasUnfenced is false, because the token and the position are in one row.
+func (s *store) WasUnfenced() bool { return false }
+
 func (s *store) Save(ctx context.Context, to sinkpos.Position) error {
 	_, err := s.writer.WriteCheckpoint(ctx, to.JSON(), func(context.Context, *sql.Tx) error { return nil })
 	return err

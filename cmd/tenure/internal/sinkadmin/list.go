@@ -28,7 +28,7 @@ func (r sinkRow) Cells() []string {
 	return []string{r.Group, strings.Join(r.Topics, ","), fmt.Sprint(r.Partitions), fmt.Sprint(r.Blocked), fmt.Sprint(r.Lag), r.State, r.Reason}
 }
 
-var worstStatesFirst = []string{"quarantined", "blocked", "failing", "stalled", "unowned", "paused", "revoked", "restoring", "behind", "ok"}
+var worstStatesFirst = []string{"quarantined", "blocked", "failing", "stalled", "unowned", "disagrees", "paused", "revoked", "restoring", "behind", "ok"}
 
 func newSinkRow(group string, partitions []PartitionRow) sinkRow {
 	r := sinkRow{Group: group, Partitions: len(partitions)}

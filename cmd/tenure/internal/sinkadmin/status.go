@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -142,6 +143,8 @@ func (v *sinkView) diagnose(p sinkPartition) (state, reason string) {
 		return "paused", status.Cause
 	case status.State == sinkctl.Paused:
 		return "paused", "an operator is running 'tenure sink seek'"
+	case sinkctl.DisagreementOf(v.log, p.name).IsRecurring():
+		return "disagrees", ""
 	case offset == p.end:
 		return "ok", ""
 	case offset >= p.stable:
@@ -236,7 +239,12 @@ func (v *sinkView) resetNote(p sinkPartition) string {
 
 func (v *sinkView) disagreementNote(p sinkPartition) string {
 	found := sinkctl.DisagreementOf(v.log, p.name)
-	if found == nil {
+	switch {
+	case found == nil, time.Since(found.Time) > time.Hour && found.OtherGroup == "":
+		return ""
+	case found.OtherGroup == "" && p.change() != nil: // The block does need an action.
+		return ""
+	case found.Stored < 0 && p.change() == nil: // The block has ended.
 		return ""
 	}
 	return fmt.Sprintf("at %s, %s", console.FormatTime(found.Time), found.Describe(p.name))

@@ -94,8 +94,6 @@ func (v *sinkView) summarize(ctx context.Context, p sinkPartition) Summary {
 	case slowNote(p) != "" && s.State != "restoring":
 		s.State = "slow"
 		s.Reason += fmt.Sprintf("; check what %s waits for, or restart it", p.holder.Owner.Name)
-	case sinkctl.DisagreementOf(v.log, p.name).IsRecurring():
-		s.State = "disagrees"
 	case p.awaitsLongTransaction():
 		s.State = "waiting"
 		s.Reason = "a producer's transaction has been open for more than a minute; restart the producer that the owner's log names, or wait for the transaction's timeout"
