@@ -66,15 +66,16 @@ func (d *deployment) checkNoDisagreement(p *process) {
 
 // checkMissingPosition hides the positions of a released sink, which has left a status but no marks.
 func (d *deployment) checkMissingPosition(current string) {
-	for _, statement := range []string{"CREATE TABLE hidden AS SELECT * FROM tenure_fence", "UPDATE tenure_fence SET checkpoint = ''"} {
-		_, err := d.sql.Exec(statement)
-		testutil.Must(d, err)
-	}
+	// The shards keep their counters in checkpoints of the same table.
+	_, err := d.sql.Exec("CREATE TABLE hidden AS SELECT * FROM tenure_fence WHERE name NOT LIKE '%-counter/%'")
+	testutil.Must(d, err)
+	_, err = d.sql.Exec("UPDATE tenure_fence SET checkpoint = '' WHERE name IN (SELECT name FROM hidden)")
+	testutil.Must(d, err)
 	p := d.launch(current)
 	block := row{"partition": d.name + "-out/0", "state": "blocked", "change": "missing"}
 	d.awaitShown(d.repairs, having(block), "status", "sink", d.name+"-sql")
 	p.signal(syscall.SIGTERM)
 	testutil.Must(d, d.compareTotals())
-	_, err := d.sql.Exec("UPDATE tenure_fence SET checkpoint = hidden.checkpoint FROM hidden WHERE hidden.name = tenure_fence.name")
+	_, err = d.sql.Exec("UPDATE tenure_fence SET checkpoint = hidden.checkpoint FROM hidden WHERE hidden.name = tenure_fence.name")
 	testutil.Must(d, err)
 }

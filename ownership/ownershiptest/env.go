@@ -475,7 +475,7 @@ func goroutinesOf(packages []string) (stacks []string) {
 		if strings.Contains(stack, "testing.(*T).Run") || strings.Contains(stack, "testing.tRunner") {
 			continue
 		}
-		if strings.Contains(stack, "cqlclient.(*watchedConn).Read") { // the driver's reader, on a session that the test owns
+		if strings.Contains(stack, "cqlclient.(*wholeFrameConn).Read") { // the driver's reader, on a session that the test owns
 			continue
 		}
 		for _, p := range packages {
