@@ -226,6 +226,8 @@ func (p positionStore) Position() (*sinkpos.Position, error) {
 	return position, nil
 }
 
+func (p positionStore) WasUnfenced() bool { return false }
+
 func (p positionStore) Save(_ context.Context, to sinkpos.Position) error {
 	p.s.positions.Store(p.partition, &to)
 	return nil
