@@ -36,7 +36,11 @@ func (s *site) storeNumbers() numberSink {
 }
 
 func (s *site) startSink(table numberSink, floor ownership.Token) (stop func()) {
-	cfg := sink.Config{Kafka: s.group("app"), Client: s.fake.options(), Session: table.db}
+	return s.startSinkIn("app", table, floor)
+}
+
+func (s *site) startSinkIn(group string, table numberSink, floor ownership.Token) (stop func()) {
+	cfg := sink.Config{Kafka: s.group(group), Client: s.fake.options(), Session: table.db}
 	cfg.Kafka.TokenFloor = floor
 	cfg.Journal = cassandra.JournalConfig{Keyspace: "app", Tables: []string{"numbers"}}
 	ctx, cancel := context.WithCancel(s.Context())
@@ -156,6 +160,16 @@ func TestSinkWithoutAnExactRemedyHasNoCommand(t *testing.T) {
 			empty.awaitStored(1, 2, 4, 8)
 			settle()
 			s.want(0, "No problems found", "status")
+		},
+		"missing position and a former group": func(s *site) {
+			restored := s.storeNumbers()
+			s.send("orders", "8")
+			s.startSinkIn("renamed", s.newTable(), 0)()
+			s.startSinkIn("renamed", restored, 0)
+			advice := `has committed one; the database has offset 3 for group "app"`
+			s.want(0, advice, "status", "sink", "renamed")
+			s.want(0, advice, "sink", "seek", "renamed", "orders/0", "--offset", "3", "--yes")
+			restored.awaitStored(1, 2, 4, 8)
 		},
 		"missing position and an accept": func(s *site) {
 			s.storeNumbers()

@@ -97,7 +97,8 @@ func MoveAdvice(partition string, offset int64, translated bool) string {
 
 // MissingAdvice is the Advice for Missing.
 func MissingAdvice(offset int64) string {
-	return fmt.Sprintf("if another deployment uses this Group with another database, stop one of them; otherwise choose: "+
+	return fmt.Sprintf("if another deployment uses this Group with another database, stop one of them; "+
+		"if tables were truncated under the running sink, empty them again first; otherwise choose: "+
 		"a seek to the start applies all records that Kafka still has, and repeats any that the database already has; "+
 		"accepting offset %d repeats none before it, but loses those that the database lacks", offset)
 }

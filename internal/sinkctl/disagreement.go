@@ -58,11 +58,19 @@ func (d *Disagreement) IsRecurring() bool {
 	return d != nil && d.Count >= RecurringCount && time.Since(d.Time) < RecurringFor
 }
 
+// FormerGroupAdvice returns "" unless the partition lacks a position that another group has. The disagreement may be nil.
+func (d *Disagreement) FormerGroupAdvice() string {
+	if d == nil || d.OtherGroup == "" || d.Stored >= 0 {
+		return ""
+	}
+	return fmt.Sprintf("the database has offset %d for group %.100q; if the sink had that Group when the backup was taken, "+
+		"seek to that offset, because any other offset repeats or loses records", d.Committed, d.OtherGroup)
+}
+
 // Describe says what was found, and what it can mean.
 func (d Disagreement) Describe(partition string) string {
-	if d.OtherGroup != "" && d.Stored < 0 {
-		return fmt.Sprintf("the database has no position of %s for this group, but has offset %d for group %.100q; if the sink had that Group "+
-			"when the backup was taken, seek to that offset, because a seek to the start would repeat records", partition, d.Committed, d.OtherGroup) + disagreementManual
+	if advice := d.FormerGroupAdvice(); advice != "" {
+		return partition + " has no position in this group, but " + advice + disagreementManual
 	}
 	if d.OtherGroup != "" {
 		return fmt.Sprintf("%s has started at offset %d, but the database has offset %d for group %.100q; no action is needed if that is another sink, "+
@@ -73,7 +81,7 @@ func (d Disagreement) Describe(partition string) string {
 		return fmt.Sprintf("%s, and that keeps recurring in the database of %.100q; probably two deployments share the Group but not the database, "+
 			"so each gets only some partitions", found, d.By) + disagreementManual
 	}
-	return found + "; no action is needed after a restore or failover of the database, because the sink applies the missing records again; " +
+	return found + "; that is expected after a restore or failover of the database, and the sink applies the missing records again; " +
 		"otherwise two deployments may share the Group but not the database" + disagreementManual
 }
 

@@ -101,7 +101,7 @@ func (r *repair) planAccept(_ context.Context, p sinkPartition) (*step, error) {
 		return nil, nil
 	}
 	s := r.newStep(p, change.Next)
-	s.effect = change.Cause() + "; " + change.Choices()
+	s.effect = r.view.changeCause(p) + "; " + change.Choices()
 	return s, nil
 }
 
@@ -188,7 +188,7 @@ func (r *repair) planSeek(ctx context.Context, p sinkPartition, target seekTarge
 	from := p.stored().Next
 	if change := p.change(); change != nil && change.Kind != string(sinkpos.Repartitioned) && change.Kind != sinkctl.Timers {
 		from = change.Next
-		s.effect = change.Cause() + "; "
+		s.effect = r.view.changeCause(p) + "; "
 		if change.IsRemedy(s.request) {
 			s.effect += "nothing is lost or repeated"
 			return s, nil

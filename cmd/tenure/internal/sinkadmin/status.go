@@ -116,7 +116,7 @@ func (v *sinkView) diagnose(p sinkPartition) (state, reason string) {
 	case p.topicID == "":
 		return "blocked", "the topic does not exist"
 	case change != nil:
-		return "blocked", change.Cause() + "; " + change.Instructions(v.group, p.name)
+		return "blocked", v.changeCause(p) + "; " + change.Instructions(v.group, p.name)
 	case status.ObeysPause && !p.holder.Vacant():
 		return "paused", ""
 	case !status.Quarantine.IsZero():
@@ -151,6 +151,16 @@ func (v *sinkView) diagnose(p sinkPartition) (state, reason string) {
 		return "behind", "a producer's transaction is open"
 	}
 	return "behind", ""
+}
+
+// changeCause takes a partition that a change blocks. A former group's offset comes before the usual choices, which would be wrong for it.
+func (v *sinkView) changeCause(p sinkPartition) string {
+	change := p.change()
+	advice := sinkctl.DisagreementOf(v.log, p.name).FormerGroupAdvice()
+	if change.Kind != sinkctl.Missing || advice == "" {
+		return change.Cause()
+	}
+	return change.Cause() + "; " + advice
 }
 
 func restoreText(s sinkctl.Status) string {
@@ -244,7 +254,7 @@ func (v *sinkView) disagreementNote(p sinkPartition) string {
 		return ""
 	case found.OtherGroup == "" && p.change() != nil: // The block does need an action.
 		return ""
-	case found.Stored < 0 && p.change() == nil: // The block has ended.
+	case found.FormerGroupAdvice() != "": // changeCause shows it while the block lasts.
 		return ""
 	}
 	return fmt.Sprintf("at %s, %s", console.FormatTime(found.Time), found.Describe(p.name))
