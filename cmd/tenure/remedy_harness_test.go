@@ -216,8 +216,9 @@ func (s *site) startAdder(group string, settings ...setting) *adder {
 		conn, err := s.dial(ctx, network, address)
 		return cuttableConn{conn, &a.cut, &s.losesStatuses}, err
 	}
+	uncompressed := kgo.ProducerBatchCompression(kgo.NoCompression()) // cuttableConn looks for the key of a status.
 	var err error
-	a.worker, err = kafka.NewWorker(s.Context(), cfg, append(s.fake.options(), kgo.Dialer(dial))...)
+	a.worker, err = kafka.NewWorker(s.Context(), cfg, append(s.fake.options(), kgo.Dialer(dial), uncompressed)...)
 	testutil.Must(s.T, err)
 	s.Cleanup(a.stop)
 	settle()

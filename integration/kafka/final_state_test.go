@@ -81,7 +81,8 @@ func TestPrintedSeekRepeatsNoOutputOfASilentSuccessor(t *testing.T) {
 
 	send("second")
 	silent := new(silentProcess)
-	successor := start(ownership.Hooks{silent}, kgo.Dialer(silent.dial))
+	uncompressed := kgo.ProducerBatchCompression(kgo.NoCompression()) // silentConn looks for the key of a status.
+	successor := start(ownership.Hooks{silent}, kgo.Dialer(silent.dial), uncompressed)
 	testutil.Until(t, time.Minute, "the successor waits or commits", func() bool { return silent.waitsForStatus.Load() || b.visible(t, out, 0)["second"] > 0 })
 	silent.crashed.Store(true)
 	_ = successor.Close(minute(t))
