@@ -66,7 +66,7 @@ func (d *deployment) checkNoDisagreement(p *process) {
 
 // checkMissingPosition hides the positions of a released sink, which has left a status but no marks.
 func (d *deployment) checkMissingPosition(current string) {
-	// The shards keep their counters in checkpoints of the same table.
+	// The service's shard sets also store checkpoints in tenure_fence. Clearing those would restart their counters at 1.
 	_, err := d.sql.Exec("CREATE TABLE hidden AS SELECT * FROM tenure_fence WHERE name NOT LIKE '%-counter/%'")
 	testutil.Must(d, err)
 	_, err = d.sql.Exec("UPDATE tenure_fence SET checkpoint = '' WHERE name IN (SELECT name FROM hidden)")

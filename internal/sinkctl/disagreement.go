@@ -58,7 +58,8 @@ func (d *Disagreement) IsRecurring() bool {
 	return d != nil && d.Count >= RecurringCount && time.Since(d.Time) < RecurringFor
 }
 
-// FormerGroupAdvice returns "" unless the partition lacks a position that another group has. The disagreement may be nil.
+// FormerGroupAdvice names the offset to seek to after a restore of a backup that predates a rename of the consumer group. The database
+// then stores the partition's offset only under the former name. FormerGroupAdvice returns "" for any other disagreement, and for nil.
 func (d *Disagreement) FormerGroupAdvice() string {
 	if d == nil || d.OtherGroup == "" || d.Stored >= 0 {
 		return ""

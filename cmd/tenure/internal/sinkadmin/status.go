@@ -153,7 +153,8 @@ func (v *sinkView) diagnose(p sinkPartition) (state, reason string) {
 	return "behind", ""
 }
 
-// changeCause takes a partition that a change blocks. A former group's offset comes before the usual choices, which would be wrong for it.
+// changeCause says why a partition is blocked; p.change() must not be nil. If the database has an offset under a former name of the
+// consumer group, changeCause adds that offset. The operator then reads it before the general choices, which would repeat or lose records.
 func (v *sinkView) changeCause(p sinkPartition) string {
 	change := p.change()
 	advice := sinkctl.DisagreementOf(v.log, p.name).FormerGroupAdvice()
