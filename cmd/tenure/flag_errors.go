@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,8 +18,15 @@ func badSyntax(name string, f *pflag.Flag, value string) error {
 	return console.BadValue(name, value, want.must, want.example)
 }
 
-// explainFlagError replaces the message of a value that pflag cannot parse. Version 1.0.5 has no error types.
+// unknownFlag matches the messages of pflag that repeat a whole argument. Its groups are the name of a short flag and of a long one.
+var unknownFlag = regexp.MustCompile(`^(?:unknown shorthand flag: '.+?' in (-.)|(?:unknown flag|bad flag syntax): ([\w-]+))`)
+
+// explainFlagError replaces the messages of pflag, whose version 1.0.5 has no error types. Of an unknown flag it keeps only the name,
+// because the rest may be a password, as in -pSECRET.
 func explainFlagError(cmd *cobra.Command, err error) error {
+	if name := unknownFlag.FindStringSubmatch(err.Error()); name != nil {
+		return fmt.Errorf("unknown flag: %s", cmp.Or(name[1], name[2]))
+	}
 	var value, names string
 	if _, other := fmt.Sscanf(err.Error(), "invalid argument %q for %q flag", &value, &names); other != nil {
 		return err

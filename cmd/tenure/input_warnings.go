@@ -46,15 +46,15 @@ func (a *app) warnOfCommand(command []string) {
 	}
 }
 
-// warnOfDashes explains arguments that were refused, such as a flag from a word processor.
+// warnOfDashes explains arguments that were refused, such as a flag from a word processor. It quotes none, because one may be a password.
 func (a *app) warnOfDashes(args []string) {
-	for _, arg := range args {
+	for i, arg := range args {
 		if arg == "--" {
 			return
 		}
 		name, _, _ := strings.Cut(arg, "=")
 		if cause := console.Oddity(name); cause != "" {
-			a.Notice("the argument %.60q %s", name, cause)
+			a.Notice("argument %d %s", i+1, cause)
 		}
 	}
 }

@@ -15,3 +15,29 @@ func TestStatusRepeatsNoSecretFlag(t *testing.T) {
 		})
 	}
 }
+
+func TestUnknownFlagIsPrintedWithoutItsValue(t *testing.T) {
+	for _, c := range []struct {
+		args []string
+		name string
+	}{
+		{[]string{"-ps3cret"}, "-p"},
+		{[]string{"-p=s3cret"}, "-p"},
+		{[]string{"-p", "s3cret"}, "-p"},
+		{[]string{"-ps3cret\r"}, "-p"},
+		{[]string{"-p'x' in -s3cret"}, "-p"},
+		{[]string{"-password=s3cret"}, "-p"},
+		{[]string{"--password=s3cret"}, "--password"},
+		{[]string{"--password:s3cret"}, "--password"},
+		{[]string{"--password s3cret"}, "--password"},
+		{[]string{"--password", "s3cret "}, "--password"},
+		{[]string{"---password=s3cret"}, "---password"},
+		{[]string{"--=s3cret"}, "--"},
+	} {
+		for _, args := range [][]string{append([]string{"status"}, c.args...), append(c.args, "list"), append([]string{"run", "job"}, c.args...)} {
+			if out := (cli{T: t}).want(2, "unknown flag: "+c.name+"\n", args...); strings.Contains(out, "s3cret") {
+				t.Errorf("%q prints the secret:\n%s", args, out)
+			}
+		}
+	}
+}

@@ -2,13 +2,17 @@ package main
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/internal/failingleader"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/internal/testutil/outage"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -47,14 +51,42 @@ func TestStatusShowsALeaderThatAlwaysFails(t *testing.T) {
 	})
 }
 
-func TestStatusNeedsNoGrantForTheReportsOfLeaders(t *testing.T) {
-	inBubble(func(t *testing.T) {
-		c, fake, _ := locksOnCassandra(t)
+func TestUnreadableReportsOfLeadersAreUnknown(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c, fake, db := locksOnCassandra(t)
 		c.hold("web-1", "leader")
-		denied := fake.Inject(cqlfake.Fault{Table: cassandra.HintTable, Times: -1, Err: &cqlfake.Error{Code: cqlfake.CodeUnauthorized, Message: "no SELECT"}})
-		c.overview(0, `\nleader +web-1 `)
-		denied.Remove()
+		c.wantHealthy()
+
+		fake.Inject(cqlfake.Fault{Table: cassandra.HintTable, Times: -1, Err: &cqlfake.Error{Code: cqlfake.CodeUnauthorized, Message: "no SELECT"}})
+		c.overview(3, `\nleader +web-1 .*UNKNOWN table tenure_hints\n.*failing leaders.*no SELECT`)
+		fake.Heal()
 		fake.Inject(cqlfake.Fault{Table: cassandra.HintTable, Times: -1, Answer: cqlfake.Unavailable})
 		c.overview(3, `UNKNOWN table tenure_hints`)
-	})(t)
+		fake.Heal()
+
+		testutil.Must(t, db.Query("DROP TABLE app.tenure_hints").Exec())
+		c.follow(c.overview(3, `UNKNOWN table tenure_hints\n.*the table is missing`), "create it with")
+		c.wantHealthy()
+	})
+}
+
+// A request that fails must never leave the status healthy while a leader fails.
+func TestNoFailedKafkaRequestHidesAFailingLeader(t *testing.T) {
+	for _, key := range []kmsg.Key{kmsg.Metadata, kmsg.ListOffsets, kmsg.Fetch, kmsg.FindCoordinator, kmsg.ListGroups, kmsg.DescribeGroups, kmsg.OffsetFetch} {
+		t.Run(key.Name(), inBubble(func(t *testing.T) {
+			base, fake := onVirtualKafka(t)
+			locksOnKafka(base, fake, "other", 0).hold("web-2", "healthy")
+			c := locksOnKafka(base, fake, "app", 0)
+			c.lead("web-1", outage.TimedOut, func() bool { return true })
+			time.Sleep(time.Minute)
+			fake.ControlKey(key.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+				fake.KeepControl()
+				return nil, errors.New("close the connection"), true
+			})
+			var out transcript
+			if status := c.execute(t.Context(), []string{"status"}, nil, &out, &out); status != 1 && status != 3 {
+				t.Errorf("the exit status is %d:\n%s", status, &out)
+			}
+		}))
+	}
 }
