@@ -7,7 +7,6 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -19,12 +18,12 @@ import (
 // Unlike kafka.Check, Check returns a nil error for an unsafe cluster. Its error reports only an invalid cfg or a failed request.
 // The caller must also test [Report.Err], and must not use the cluster if that returns an error.
 //
-// Only a session from [Connect] or [Configure] can address each node; with another session, some nodes may be left unchecked.
+// A session that is not from [Open], [Connect] or [Configure] is an error in the report, and may leave some nodes unchecked.
 func Check(ctx context.Context, session *gocql.Session, cfg Config) (Report, error) {
 	cfg = cfg.withDefaults()
 	whole := cfg
 	whole.Owner = "check" // Owner is optional here
-	if err := joinContextError(ctx, whole.validate(session)); err != nil {
+	if err := joinContextError(ctx, errors.Join(whole.validateStore(session), whole.validateLease())); err != nil {
 		return Report{}, fmt.Errorf("cassandra.Check: %w", err)
 	}
 	a := newAdmin(session, cfg)
@@ -42,6 +41,7 @@ func Check(ctx context.Context, session *gocql.Session, cfg Config) (Report, err
 		a.checkRepaired(ctx, &r)
 		a.checkSecondKeyspace(ctx, &r)
 	}
+	r.addInvalid(a.CheckProtected())
 	a.checkNodes(ctx, &r)
 	r.sort()
 	return r, nil
@@ -98,12 +98,7 @@ func (a *admin) checkSchema(ctx context.Context, s clusterInfo, tables []string)
 	case err != nil:
 		return r, err
 	default:
-		for _, problem := range flatten(stored.compare(a.cfg)) {
-			var i *ownership.InvalidError
-			if errors.As(problem, &i) {
-				r.add(Error, i.Field, "it is "+i.Value, "it "+i.Rule, i.Remedy)
-			}
-		}
+		r.addInvalid(stored.compare(a.cfg))
 	}
 	return r, nil
 }
@@ -118,7 +113,7 @@ func (a *admin) settingsOf(ctx context.Context, s clusterInfo) (sharedSettings, 
 
 // checkCluster runs the checks that ownership and the fence share.
 func (a *admin) checkCluster(ctx context.Context, r *Report, s clusterInfo) {
-	a.checkPolicy(r, a.Policy(ctx))
+	a.checkDataCenter(r)
 	checkVersion(r, s.oldest())
 	if !s.keyspace.Found {
 		remedy := "run CreateSchema with Replication set, or create it"
@@ -155,15 +150,22 @@ func flatten(err error) []error {
 	return []error{err}
 }
 
-// checkPolicy checks that the session went through Configure.
-func (a *admin) checkPolicy(r *Report, p *cqlclient.Policy) {
-	switch {
-	case p == nil && a.cfg.Serial == gocql.LocalSerial:
-		r.add(Error, "session", "it was not opened through Connect or Configure", "LOCAL_SERIAL is local to the coordinator, so two data centres could accept conflicting writes", "open it with Connect")
+// addInvalid adds an error for each [ownership.InvalidError] that err joins.
+func (r *Report) addInvalid(err error) {
+	for _, problem := range flatten(err) {
+		if i, ok := errors.AsType[*ownership.InvalidError](problem); ok {
+			r.add(Error, i.Field, "it is "+i.Value, "it "+i.Rule, i.Remedy)
+		}
+	}
+}
+
+// checkDataCenter checks that the session sends LOCAL_SERIAL requests to the right data centre.
+func (a *admin) checkDataCenter(r *Report) {
+	switch p := a.Policy(); {
+	case a.cfg.Serial != gocql.LocalSerial:
 	case p == nil:
-		r.add(Warning, "session", "it was not opened through Connect or Configure",
-			"coordinators contend with each other, and one frozen node can end tenures or corrupt large writes", "open it with Connect")
-	case a.cfg.Serial == gocql.LocalSerial && p.DataCenter != a.cfg.DataCenter:
+		r.add(Error, "session", "it was not opened through Connect or Configure", "LOCAL_SERIAL is local to the coordinator, which could be in any data centre", "open it with Connect")
+	case p.DataCenter != a.cfg.DataCenter:
 		r.add(Error, "session", fmt.Sprintf("it was configured for data centre %q", p.DataCenter), fmt.Sprintf("DataCenter is %q, so the wrong data centre would coordinate", a.cfg.DataCenter), "pass the same Config to Connect")
 	}
 }

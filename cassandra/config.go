@@ -9,6 +9,7 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/leasestore"
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
@@ -140,6 +141,14 @@ func (c Config) validateStore(session *gocql.Session) error {
 		errs = append(errs, ownership.Invalid("session", "nil", "must not be nil", "open one with Connect, or pass the Session field of a gocqlx session"))
 	}
 	return errors.Join(append(errs, c.validateLayout())...)
+}
+
+// validateWriter is validateStore for a caller that writes through the session.
+func (c Config) validateWriter(session *gocql.Session) error {
+	if session == nil {
+		return c.validateStore(session)
+	}
+	return errors.Join(cqlclient.New(session, c.Serial).CheckProtected(), c.validateLayout())
 }
 
 func (c Config) validateLayout() error {

@@ -33,10 +33,11 @@ func wantFaults(t *testing.T, err error, parts ...string) {
 
 func good() Config { return Config{Keyspace: "ks", Owner: "worker"} }
 
-// Bad input is refused before anything is touched, here a session that would
-// panic, and all of it at once (DESIGN 7).
+// Bad input is refused before anything is touched, here a session that is
+// closed, and all of it at once (DESIGN 7).
 func TestNewRefusesBadInput(t *testing.T) {
-	untouched := &gocql.Session{}
+	untouched := fakeSession(t, 1, good())
+	untouched.Close()
 	_, err := New(t.Context(), nil, Config{
 		Keyspace: "a b", Serial: 3, Buckets: -1, Owner: "", Replication: map[string]int{"": 0},
 		Timing:    ownership.Timing{TTL: 1500 * time.Millisecond, RenewEvery: -1},

@@ -31,7 +31,6 @@ const connectTimeout = 11 * time.Second
 //     HostDialer replaces a connection that a firewall or a load balancer has forgotten.
 //     HostDialer also closes a connection at its first failed write. Otherwise gocql sends further requests behind half
 //     a frame, and the server stores their bytes as the values of the first. That turns WriteCoalesceWaitTime off.
-//     Do not replace HostDialer afterwards.
 //   - ConnectObserver, so that errors and OnTrouble name a node that refuses the login or TLS. It calls the observer that was set before.
 //   - AuthProvider, if there is one, so that the session reconnects when it names a new user and the former one is refused.
 //   - DisableSkipMetadata. Otherwise a prepared SELECT * reads values into the wrong columns after [AddColumns].
@@ -45,6 +44,9 @@ const connectTimeout = 11 * time.Second
 //
 // Keep Timeout close to Timing.RequestTimeout. gocql ignores the context while it prepares a statement, so a lost
 // response blocks that statement on that connection for all of Timeout (11 s by default).
+//
+// Call Configure last, just before CreateSession. Whatever can write refuses a session that has not gone through Configure, or
+// whose HostDialer or HostSelectionPolicy was replaced afterwards. That error matches [ownership.ErrInvalid].
 //
 // A host policy cannot be shared, so use the configuration for one session only.
 func Configure(cluster *gocql.ClusterConfig, cfg Config) error {

@@ -10,7 +10,8 @@
 // fences and journals with the settings of the same [Config].
 //
 // Prefer Open. Its steps are also available separately. [Connect] or [Configure] install a host policy that avoids Paxos
-// contention and frozen nodes. [CreateSchema] creates the tables, and [New] returns an ownership on them.
+// contention and frozen nodes, and a dialer that keeps a write that times out from corrupting rows. Whatever can write refuses any
+// other session. [CreateSchema] creates the tables, and [New] returns an ownership on them.
 //
 // gocql sessions cannot share a host policy. To keep an existing session, give Open a copy of its configuration with a new policy:
 //

@@ -63,7 +63,7 @@ type FenceConfig struct {
 // if readers must never see part of a write.
 type Fence struct {
 	client     *cqlclient.Client
-	policy     *cqlclient.Policy // nil unless the session comes from Connect or Configure
+	policy     *cqlclient.Policy
 	cfg        FenceConfig
 	statements *binder.Cache
 	table      atomic.Pointer[fencedTable] // the definition that was seen last
@@ -77,6 +77,8 @@ type Fence struct {
 
 // NewFence validates cfg and the table's schema, and returns the table's fence. An unsafe keyspace is not an error
 // here: NewFence reports it to the OnTrouble hooks, and [Fence.Check] returns it.
+//
+// The session must come from [Open], [Connect] or [Configure].
 //
 // If the table is less than an hour old, NewFence waits up to 30 s for all nodes to have it, and fails otherwise. A paused node
 // could still replace the table with an empty one.
@@ -125,11 +127,12 @@ func newFence(ctx context.Context, session *gocql.Session, cfg FenceConfig) (*Fe
 	if err := cfg.validate(session); err != nil {
 		return nil, err
 	}
-	return &Fence{client: cqlclient.New(session, cfg.Serial), cfg: cfg, clock: clock.System()}, nil
+	client := cqlclient.New(session, cfg.Serial)
+	return &Fence{client: client, policy: client.Policy(), cfg: cfg, clock: clock.System()}, nil
 }
 
 func (c FenceConfig) validate(session *gocql.Session) error {
-	errs := []error{Config{Keyspace: c.Keyspace, Serial: c.Serial, DataCenter: c.DataCenter}.validateStore(session)}
+	errs := []error{Config{Keyspace: c.Keyspace, Serial: c.Serial, DataCenter: c.DataCenter}.validateWriter(session)}
 	if !keyspaceName.MatchString(c.Table) {
 		errs = append(errs, ownership.Invalid("Table", fmt.Sprintf("%.60q", c.Table), "must be 1 to 48 letters, digits and underscores", "name the table to fence"))
 	}

@@ -20,7 +20,7 @@ func CheckFence(ctx context.Context, session *gocql.Session, cfg FenceConfig) (R
 	return f.checkCluster(ctx, s), nil
 }
 
-// Check reports whether the cluster can keep the fence safe. It checks the server versions, the session's host policy,
+// Check reports whether the cluster can keep the fence safe. It checks the server versions, the session's data centre,
 // and the replication and durable_writes of the keyspace. It changes nothing. The error is non-nil only if the cluster
 // could not be queried.
 func (f *Fence) Check(ctx context.Context) (Report, error) {

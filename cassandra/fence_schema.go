@@ -64,8 +64,7 @@ func (f *Fence) checkSchema(ctx context.Context, s clusterInfo) error {
 		return a.explainMissingTable(ctx, f.cfg.Keyspace, f.cfg.Table, "create it, with the columns that AddColumns names")
 	}
 	var r Report
-	f.policy = a.Policy(ctx)
-	a.checkPolicy(&r, f.policy)
+	a.checkDataCenter(&r)
 	return errors.Join(f.checkTable(t), r.Err())
 }
 

@@ -244,7 +244,7 @@ func TestHostWithWorkingConnectionsIsNotConvicted(t *testing.T) {
 func TestUnreadableMetadataIsRetriedRarely(t *testing.T) {
 	withFixture(t, nil, func(s *fixture) {
 		reads := s.c.Inject(cqlfake.Fault{Statement: regexp.MustCompile("SELECT durable_writes, replication"), Times: -1, Answer: cqlfake.Overloaded})
-		policy := newAdmin(session(s.T, s.c, testConfig()), testConfig()).Policy(s.Context())
+		policy := newAdmin(session(s.T, s.c, testConfig()), testConfig()).Policy()
 		readsAfter := func(seconds int) int {
 			for range seconds {
 				policy.Coordinator(cqlclient.Route{Keyspace: "app", Key: []byte("k")})

@@ -41,7 +41,9 @@ func TestJournalBatchesByReplica(t *testing.T) {
 		if len(replicas) != 3 {
 			s.Errorf("%d of 3 nodes coordinate", len(replicas))
 		}
-		s.j.log.policy = nil
+		for _, r := range requests {
+			r.route.Keyspace = ""
+		}
 		if batches, _ := s.j.batchByReplica(requests); len(batches) > 0 {
 			s.Error("requests with unknown replicas were batched")
 		}

@@ -56,11 +56,8 @@ func (s *sessions) connectAndCreate(ctx context.Context, cluster gocql.ClusterCo
 			return err
 		}
 	}
-	policy := newAdmin(s.data, cfg).Policy(ctx)
-	if policy == nil { // Connect has installed one, so the context has ended.
-		return cqlclient.ContextError(ctx)
-	}
-	policy.FollowUser(s.verified.Policy(ctx))
+	policy := newAdmin(s.data, cfg).Policy()
+	policy.FollowUser(s.verified.Policy())
 	policy.LeaseSession.Store(s.leases)
 	return nil
 }
@@ -82,14 +79,9 @@ func (s sessions) close() {
 }
 
 // newLeaseAdmin is newAdmin for a lease store. It uses the lease session if session is from Open. The arguments may be invalid.
-func newLeaseAdmin(ctx context.Context, session *gocql.Session, cfg Config) *admin {
+func newLeaseAdmin(session *gocql.Session, cfg Config) *admin {
 	a := newAdmin(session, cfg)
-	if ctx == nil || session == nil {
-		return a
-	}
-	ctx, cancel := context.WithTimeout(ctx, a.Timeout) // Another host policy sends the question to a node.
-	defer cancel()
-	if policy := a.Policy(ctx); policy != nil && policy.LeaseSession.Load() != nil {
+	if policy := a.Policy(); policy != nil && policy.LeaseSession.Load() != nil {
 		return newAdmin(policy.LeaseSession.Load(), cfg)
 	}
 	return a

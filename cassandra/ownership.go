@@ -14,8 +14,8 @@ import (
 	"github.com/tenure-go/tenure/ownership/lease"
 )
 
-// New returns an [ownership.Ownership] stored in Cassandra. Open the session with [Connect] or [Configure], and
-// keep it open until Close returns. For gocqlx, pass the Session field.
+// New returns an [ownership.Ownership] stored in Cassandra. The session must come from [Open], [Connect] or [Configure].
+// Keep it open until Close returns. For gocqlx, pass the Session field.
 //
 // Give New a session that carries no data, or one from [Open]. Otherwise renewals wait behind large writes, and can fail.
 //
@@ -24,14 +24,14 @@ import (
 //
 // Holder on the result is linearizable. It reads at quorum, so it does not contend with the owner's renewals.
 //
-// Prefer [Open], which also connects and creates the missing tables. Use New for a session that you already have, or in a
+// Prefer [Open], which also connects and creates the missing tables. Use New for a session that you manage yourself, or in a
 // process that must never change the schema.
 func New(ctx context.Context, session *gocql.Session, cfg Config) (*lease.Ownership, error) {
 	cfg = cfg.withDefaults()
 	if err := joinContextError(ctx, cfg.validate(session)); err != nil {
 		return nil, fmt.Errorf("cassandra.New: %w", err)
 	}
-	a := newLeaseAdmin(ctx, session, cfg)
+	a := newLeaseAdmin(session, cfg)
 	if err := a.readAndVerify(ctx, ownershipTables); err != nil {
 		return nil, fmt.Errorf("cassandra.New: %w", err)
 	}
@@ -85,15 +85,15 @@ func (a *admin) prepare(ctx context.Context, store *leasestore.Store) error {
 // does not check the cluster, and ignores SessionFile.
 func NewStore(session *gocql.Session, cfg Config) (lease.Store, error) {
 	cfg = cfg.withDefaults()
-	if err := cfg.validateStore(session); err != nil {
+	if err := cfg.validateWriter(session); err != nil {
 		return nil, fmt.Errorf("cassandra.NewStore: %w", err)
 	}
-	return newLeaseAdmin(context.Background(), session, cfg).store(), nil
+	return newLeaseAdmin(session, cfg).store(), nil
 }
 
 // validate reports all invalid fields together. It sends no request.
 func (c Config) validate(session *gocql.Session) error {
-	return errors.Join(c.validateStore(session), c.validateLease())
+	return errors.Join(c.validateWriter(session), c.validateLease())
 }
 
 func (c Config) validateLease() error {

@@ -36,13 +36,13 @@ const (
 // If only the tables for [Shards] or for scheduled jobs are missing, and the role may not create them or a node is down, it calls
 // OnTrouble and succeeds.
 //
-// CreateSchema is idempotent. Processes that use [Connect] may call it concurrently. Creating a table needs all nodes to be up.
+// CreateSchema is idempotent, and many processes may call it at once. Creating a table needs all nodes to be up.
 //
 // Prefer [Open], which creates the same tables. Use CreateSchema in a separate setup step, for example under a role with
 // more permissions than the service.
 func CreateSchema(ctx context.Context, session *gocql.Session, cfg Config) error {
 	cfg = cfg.withDefaults()
-	if err := joinContextError(ctx, cfg.validateStore(session)); err != nil {
+	if err := joinContextError(ctx, cfg.validateWriter(session)); err != nil {
 		return fmt.Errorf("cassandra.CreateSchema: %w", err)
 	}
 	a := newAdmin(session, cfg)

@@ -60,7 +60,7 @@ func (a *admin) awaitIrreplaceable(ctx context.Context, name binder.TableName, i
 var errNotOpen = errors.New("the nodes have not all opened the table")
 
 func (a *admin) isOpen(ctx context.Context, name binder.TableName, id cqlclient.UUID) bool {
-	return !binder.MayBeNew(id) || binder.IsOpen(ctx, a.Reader, a.Policy(ctx), name, id)
+	return !binder.MayBeNew(id) || binder.IsOpen(ctx, a.Reader, a.Policy(), name, id)
 }
 
 // awaitOpen applies rule 1, and returns the table's id. It reads the id at each attempt, because one of two tables that

@@ -56,15 +56,18 @@ func TestUnansweredCreateStaysOnItsNode(t *testing.T) {
 	}
 }
 
-// A session without the host policy cannot address the first coordinator.
+// Behind a proxy, a session cannot address the first coordinator.
 func TestUnansweredCreateIsNotSentToAnyNode(t *testing.T) {
 	for _, applied := range []bool{true, false} {
-		withEmptyCluster(t, func(t *testing.T, fake *cqlfake.Cluster) {
-			session, err := fake.ClusterConfig().CreateSession()
+		behindProxy(t, cqlfake.Options{Nodes: 3}, func(t *testing.T, network *proxiedNetwork) {
+			fake := network.fake
+			session, err := Connect(t.Context(), network.clusterConfig(), testConfig())
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer session.Close()
+			network.outage(time.Second) // From now on, the session knows no node at the proxy's address.
+			time.Sleep(time.Minute)
 			lost := fake.Inject(cqlfake.Fault{Statement: regexp.MustCompile("^CREATE [^(]*" + OwnershipTable), Answer: cqlfake.NoAnswer, Apply: applied, Times: -1})
 			err = CreateSchema(t.Context(), session, testConfig())
 			if (err == nil) != applied || errors.Is(err, ownership.ErrUnknown) == applied || lost.Hits() != 1 {

@@ -37,14 +37,14 @@ func EndSessions(ctx context.Context, session *gocql.Session, cfg Config) ([]own
 }
 
 func endSessions(ctx context.Context, session *gocql.Session, cfg Config) ([]ownership.Member, error) {
-	if err := joinContextError(ctx, cfg.validateStore(session)); err != nil {
+	if err := joinContextError(ctx, cfg.validateWriter(session)); err != nil {
 		return nil, err
 	}
 	exited, err := sessionfile.Read(cfg.SessionFile)
 	if err != nil {
 		return nil, err
 	}
-	a := newLeaseAdmin(ctx, session, cfg)
+	a := newLeaseAdmin(session, cfg)
 	stored, err := a.readSettings(ctx)
 	if err != nil {
 		return nil, err

@@ -19,13 +19,18 @@ import (
 //
 // Give Shards a session that carries no data, or one from [Open]. Otherwise renewals wait behind large writes, and can fail.
 //
-// Keep the session open until every member and router is closed. A process that only routes needs no cfg.Owner.
+// Keep the session open until every member and router is closed. A process that only routes needs no cfg.Owner. With an
+// Owner, the session must come from [Open], [Connect] or [Configure].
 func Shards(ctx context.Context, session *gocql.Session, cfg Config) (shard.Backend, error) {
 	cfg = cfg.withDefaults()
-	a := newLeaseAdmin(ctx, session, cfg)
+	a := newLeaseAdmin(session, cfg)
 	store := leasestore.NewForShards(a.guardConfig())
 	backend, err := leased.New(shardStore{store, a}, cfg.leaseConfig(store))
-	if err = joinContextError(ctx, errors.Join(cfg.validateStore(session), errors.Unwrap(err))); err == nil {
+	validate := cfg.validateWriter
+	if cfg.Owner == "" { // A router only reads.
+		validate = cfg.validateStore
+	}
+	if err = joinContextError(ctx, errors.Join(validate(session), errors.Unwrap(err))); err == nil {
 		err = a.verifyShardTables(ctx)
 		store.LacksReadRepair = a.lacksReadRepair
 	}
@@ -39,10 +44,13 @@ func Shards(ctx context.Context, session *gocql.Session, cfg Config) (shard.Back
 }
 
 // verifyShardTables also fails for a grant table that could still be replaced, which would restart its tokens. The meta row shows
-// that the nodes have agreed on the table.
+// that the nodes have agreed on the table. A router gets no tokens, so it need not wait.
 func (a *admin) verifyShardTables(ctx context.Context) error {
-	if err := a.readAndVerify(ctx, slices.Concat(ownershipTables, shardTables)); err != nil || a.hasMeta(ctx, shardsMetaID) {
+	if err := a.readAndVerify(ctx, slices.Concat(ownershipTables, shardTables)); err != nil {
 		return err
+	}
+	if a.cfg.Owner == "" || a.hasMeta(ctx, shardsMetaID) {
+		return nil
 	}
 	return a.awaitCreated(ctx, binder.TableName{Keyspace: a.cfg.Keyspace, Name: ShardTable})
 }

@@ -57,11 +57,10 @@ func TestQueryAfterAlterTable(t *testing.T) {
 		cfg.Replication = map[string]int{"datacenter1": 1}
 		cfg.AllowSingleReplica = true
 		configured, other := session(t, c, cfg), session(t, c, cfg)
-		s, err := c.ClusterConfig().CreateSession() // Query must be safe without Configure
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer s.Close()
+		cluster := c.ClusterConfig()
+		testutil.Must(t, Configure(cluster, cfg))
+		cluster.DisableSkipMetadata = false // Query must be safe without that setting.
+		s := createSession(t, cluster)
 		if err := CreateSchema(t.Context(), s, cfg); err != nil {
 			t.Fatal(err)
 		}

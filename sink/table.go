@@ -29,7 +29,7 @@ type positionTexts struct{ selectPosition, selectAtQuorum, updatePosition string
 
 func (s *runner) openTableLayout(ctx context.Context) (layout, error) {
 	data, err := s.openTable(ctx, s.cfg.Table)
-	if s.cfg.Key == nil || s.cfg.Session == nil {
+	if s.cfg.Key == nil || refusesSession(err) {
 		return colocatedLayout{data}, err
 	}
 	cfg := s.cfg.Table
@@ -39,6 +39,12 @@ func (s *runner) openTableLayout(ctx context.Context) (layout, error) {
 		offsetsErr = fmt.Errorf("%w; run the statement of sink.CreateOffsetTable", offsetsErr)
 	}
 	return keyedLayout{data, offsets}, errors.Join(err, offsetsErr)
+}
+
+// refusesSession reports whether a fence has refused the session itself, which no change of a table would correct.
+func refusesSession(err error) bool {
+	invalid, ok := errors.AsType[*ownership.InvalidError](err)
+	return ok && invalid.Field == "session"
 }
 
 func (s *runner) openTable(ctx context.Context, cfg cassandra.FenceConfig) (*table, error) {

@@ -172,7 +172,12 @@ func TestAdapterWithoutPermission(t *testing.T) {
 			Users:       map[string]string{"admin": "a", "reader": "r"},
 			Permissions: map[string][]string{"reader": {"SELECT ON KEYSPACE tenure"}},
 		}, cfg)
-		reader := as(t, c, "reader", "r")
+		cluster := c.ClusterConfig()
+		cluster.Authenticator = gocql.PasswordAuthenticator{Username: "reader", Password: "r"}
+		if err := cassandra.Configure(cluster, cfg); err != nil {
+			t.Fatal(err)
+		}
+		reader := open(t, cluster)
 		store := newStore(t, reader, cfg)
 		id := lease.NewID()
 		if _, err := store.Session(t.Context(), id); err != nil {

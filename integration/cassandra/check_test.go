@@ -62,7 +62,7 @@ func TestCheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Logf("\n%s", r)
-	if !has(r, cassandra.Warning, "session", "Connect") || r.Err() != nil {
+	if !has(r, cassandra.Error, "session", "Configure") {
 		t.Errorf("a foreign session:\n%s", r)
 	}
 	reached := 0

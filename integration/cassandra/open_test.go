@@ -145,7 +145,11 @@ func TestNoStartIsLostToAFrozenNode(t *testing.T) {
 	execute(frozen, cassandra.CreateJournalTable(cfg.Keyspace)+" WITH ID = "+fixedID.String())
 	others := onlyNodes(servers.Addresses()[:2])
 	others.MaxWaitSchemaAgreement = time.Second
-	db := openSession(t, others)
+	db, err := cassandra.Connect(t.Context(), others, cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
 	if err := servers.Node(2).Freeze(); err != nil {
 		t.Fatal(err)
 	}

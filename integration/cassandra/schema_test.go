@@ -73,7 +73,7 @@ func TestCreateSchemaConcurrently(t *testing.T) {
 			t.Error("CreateSchema of another agreement succeeded")
 		}
 	})
-	t.Run("a foreign session cannot do LOCAL_SERIAL", func(t *testing.T) {
+	t.Run("a foreign session, and one for another data centre", func(t *testing.T) {
 		other := cfg
 		other.Serial, other.DataCenter = gocql.LocalSerial, dataCenter
 		foreign, err := plain(server().ForTest(t)).CreateSession()
@@ -81,7 +81,7 @@ func TestCreateSchemaConcurrently(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer foreign.Close()
-		refused(t, foreign, other, "it was not opened through Connect")
+		refused(t, foreign, cfg, "not from Open, Connect or Configure")
 		refused(t, s, other, `it was configured for data centre ""`)
 	})
 	t.Run("formats", func(t *testing.T) {

@@ -14,6 +14,6 @@ var copyMutants = []mutant{
 	{"a member ignores another size of its set", "internal/shardset/leased/audit.go", []string{"(err); differs {", "(err); differs && false {"}, "TestMemberOfARedefinedSet", ""},
 	{"a revived shard stays with its former owner", "internal/shardset/leased/balance.go", []string{"			b.releaseRevived(ctx, s)\n", ""}, "TestRevivedGrant", ""},
 	{"an unanswered CREATE goes to another node", "cassandra/internal/cqlclient/schema_change.go", []string{"Host: coordinator, Direct: true, ", ""}, "TestUnansweredCreateStays", ""},
-	{"an unanswered CREATE goes to an unknown node", "cassandra/internal/cqlclient/schema_change.go", []string{`if coordinator == "" {`, "if false {"}, "TestUnansweredCreateIsNotSent", ""},
+	{"an unanswered CREATE goes to an unknown node", "cassandra/internal/cqlclient/schema_change.go", []string{"Host: coordinator, Direct: true", "Host: coordinator"}, "TestUnansweredCreateIsNotSent", ""},
 	{"an unanswered CREATE counts as applied", "cassandra/internal/cqlclient/schema_change.go", []string{"case exists(ctx):", "case true:"}, "TestUnansweredCreateIsNotSent", ""},
 }

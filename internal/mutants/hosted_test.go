@@ -37,5 +37,9 @@ var hostedMutants = []mutant{
 	{"the session does not reconnect through a proxy", "cassandra/internal/cqlclient/proxy.go", []string{"len(d.substitutes(host)) == 0", "true"}, "TestSessionReconnectsThroughAProxy", ""},
 	{"a node's old address replaces its new one", "cassandra/internal/cqlclient/topology.go", []string{"p.addIfUnknown(h)", "p.setMember(h, true)"}, "TestMovedNodeKeepsItsNewAddress", "cassandra/internal/cqlclient"},
 	{"TLS that is set after Configure is ignored", "cassandra/internal/cqlclient/topology.go", []string{"p.dialer.base.adopt(s)", "_ = p.dialer.base.adopt"}, "TestTLSThatIsSetAfterConfigure", ""},
+	{"a plain session may write", "cassandra/config.go", []string{"cqlclient.New(session, c.Serial).CheckProtected(), ", "cqlclient.Explain(nil), "}, "TestUnprotectedSessionIsRefused", ""},
+	{"a replaced HostDialer may write", "cassandra/internal/cqlclient/protection.go", []string{"case !c.installed.hasDialer.Load():", "case false:"}, "TestUnprotectedSessionIsRefused", ""},
+	{"an earlier session's dial counts for a later one", "cassandra/internal/cqlclient/protection.go", []string{"return earlier.Done() == ctx.Done()", "return false"}, "TestUnprotectedSessionIsRefused", ""},
+	{"a reader's plain session sends a write", "cassandra/internal/cqlclient/protection.go", []string{"c.CheckProtected(); err != nil", "c.CheckProtected(); false"}, "TestPlainSessionOnlyReads", ""},
 	{"Run returns a recoverable error", "ownership/run_retry.go", []string{"!finished || !errors.Is(err, ErrRecoverable)", "true"}, "TestRunRetriesARecoverableError", "ownership"},
 }

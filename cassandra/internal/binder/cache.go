@@ -16,7 +16,7 @@ import (
 // Config says which statements a Cache accepts.
 type Config struct {
 	Reader sysschema.Reader
-	// Policy can send a request to a chosen node. It is nil for a session with another host policy.
+	// Policy can send a request to a chosen node.
 	Policy *cqlclient.Policy
 	// Replayed is set for a journal. Its statements must be idempotent, and they are committed before any index sees them.
 	Replayed bool
@@ -65,19 +65,6 @@ func (c *Cache) current(ctx context.Context, route cqlclient.Route) (*schema, er
 	})
 	if err != nil {
 		return nil, fmt.Errorf("reading the schema version: %w", cqlclient.Explain(err))
-	}
-	if c.cfg.Policy == nil {
-		host = ""
-	}
-	c.mu.Lock()
-	known := c.schemas[host]
-	c.mu.Unlock()
-	if known != nil && known.version == version {
-		return known, nil
-	}
-	if known != nil && c.cfg.Policy == nil {
-		// Any node may prepare the statements. A node that is down never agrees, so the wait may fail.
-		_ = c.AwaitAgreement(ctx)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -57,10 +57,6 @@ func (c *Cache) AwaitOpen(ctx context.Context, name TableName, id cqlclient.UUID
 func IsOpen(ctx context.Context, reader sysschema.Reader, policy *cqlclient.Policy, name TableName, id cqlclient.UUID) bool {
 	ctx, cancel := context.WithTimeout(ctx, reader.Timeout)
 	defer cancel()
-	if policy == nil {
-		_ = reader.AwaitSchema(ctx) // A node that is down never agrees.
-		return true
-	}
 	hosts := policy.Connected()
 	errs := make([]error, len(hosts))
 	var probes sync.WaitGroup

@@ -18,14 +18,16 @@ import (
 //
 //   - A conditional statement is executed at most once, whatever the session's retry, idempotence and speculation settings.
 //     If the driver repeats it nevertheless, its outcome is unknown.
+//   - Nothing is written through a session that fails [Client.CheckProtected].
 //   - Columns are matched by name, and null differs from zero.
 //   - Every call returns when its context ends, even if gocql is blocked on a socket or on a PREPARE.
 //   - A panic in the driver or in a marshaler becomes an error.
 type Client struct {
-	session *gocql.Session
-	serial  gocql.SerialConsistency
-	Quorum  gocql.Consistency
-	pacer   *pacer
+	session   *gocql.Session
+	installed *installation // nil unless the session has a Policy
+	serial    gocql.SerialConsistency
+	Quorum    gocql.Consistency
+	pacer     *pacer
 
 	// gocql failed to decode the response to a batch: one with whole rows, or one with primary keys only.
 	rowsUndecodable, keysUndecodable atomic.Bool
@@ -35,7 +37,7 @@ type Client struct {
 
 // New returns a client that uses the given serial consistency.
 func New(session *gocql.Session, serial gocql.SerialConsistency) *Client {
-	c := &Client{session: session, serial: serial, Quorum: gocql.Quorum, pacer: newPacer()}
+	c := &Client{session: session, installed: installationOf(session), serial: serial, Quorum: gocql.Quorum, pacer: newPacer()}
 	if serial == gocql.LocalSerial {
 		c.Quorum = gocql.LocalQuorum
 	}
@@ -58,7 +60,7 @@ func CAS[R any](ctx context.Context, c *Client, r Route, to Destinations[R], stm
 			return Result[R]{}, &notSentError{err}
 		}
 	}
-	return send(ctx, r, func(ctx context.Context) (Result[R], error) {
+	return sendWrite(ctx, c, r, func(ctx context.Context) (Result[R], error) {
 		if len(stmts) == 1 {
 			return executeCAS(ctx, c, stmts[0], to)
 		}

@@ -68,9 +68,6 @@ func (p *Policy) Pick(q gocql.ExecutableQuery) gocql.NextHost {
 	}
 	t := requestOf(q.Context())
 	t.setHost(p, "")
-	if t.findsPolicy {
-		return func() gocql.SelectedHost { return nil }
-	}
 	if p.NoHostLookup && !t.route.identifying {
 		p.identifyHosts(q.Context(), t.route)
 	}

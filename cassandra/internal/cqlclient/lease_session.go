@@ -9,9 +9,9 @@ import (
 type leaseSessionKey struct{}
 
 // OnLeaseSession returns a context whose reads, transactions and PREPARE requests use the LeaseSession, if p has one. It is for
-// the small requests of a takeover. They follow one another, and each would otherwise wait behind the application's data. p may be nil.
+// the small requests of a takeover. They follow one another, and each would otherwise wait behind the application's data.
 func (p *Policy) OnLeaseSession(ctx context.Context) context.Context {
-	if p == nil || p.NoHostLookup { // Without the lookup, the two sessions have different ids for one node.
+	if p.NoHostLookup { // Without the lookup, the two sessions have different ids for one node.
 		return ctx
 	}
 	session := p.LeaseSession.Load()

@@ -37,6 +37,7 @@ const (
 // proxyDialer is a session's HostDialer. It is also its HostFilter, because only a filter sees every node before it is dialed.
 type proxyDialer struct {
 	base       *baseDialer
+	sessions   dialedSessions
 	filter     gocql.HostFilter // the user's; may be nil
 	userChange *userChange      // nil without an AuthProvider
 	// partialRing is set if the driver may not have listed all data centres, and requests must stay in one.
@@ -157,6 +158,7 @@ type dialResult struct {
 
 // DialHost implements [gocql.HostDialer].
 func (d *proxyDialer) DialHost(ctx context.Context, host *gocql.HostInfo) (*gocql.DialedHost, error) {
+	d.sessions.noteDial(ctx)
 	if d.isProxyOnly(host) {
 		if dialed := d.redirect(ctx, host); dialed != nil {
 			return dialed, nil

@@ -43,15 +43,3 @@ func (c *Client) FailingQuery(ctx context.Context, r Route, err error) *gocql.Qu
 	return c.session.Bind("SELECT key FROM system.local", func(*gocql.QueryInfo) ([]any, error) { return nil, err }).
 		WithContext(context.WithValue(ctx, requestKey{}, &requestState{route: r})).RetryPolicy(cqldriver.NoRetry)
 }
-
-// Policy returns the session's host policy, or nil if the session did not go through Configure. gocql does not
-// expose it, so Policy executes a query and sees who routes it. Only another host policy sends that query to a node.
-func (c *Client) Policy(ctx context.Context) *Policy {
-	t := &requestState{findsPolicy: true}
-	_, _ = interruptible(context.WithValue(ctx, requestKey{}, t), func(ctx context.Context) (struct{}, error) {
-		return struct{}{}, c.session.Query("SELECT key FROM system.local").WithContext(ctx).RetryPolicy(cqldriver.NoRetry).Exec()
-	})
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.policy
-}

@@ -38,12 +38,9 @@ func (p *Policy) replicas(q gocql.ExecutableQuery, to Route) (hosts []*gocql.Hos
 	return hosts
 }
 
-// Coordinator returns the id of the replica that normally coordinates a partition's requests. It returns "" if p is nil or
+// Coordinator returns the id of the replica that normally coordinates a partition's requests. It returns "" if p
 // does not know the replicas.
 func (p *Policy) Coordinator(to Route) string {
-	if p == nil {
-		return ""
-	}
 	replicas := p.replicas(p.session.Query(""), to)
 	p.mu.Lock()
 	defer p.mu.Unlock()

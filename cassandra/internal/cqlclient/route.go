@@ -37,8 +37,6 @@ type requestState struct {
 	route Route
 	// userExecuted is set if the user executes the query, so that only gocql can report the result.
 	userExecuted bool
-	// findsPolicy is set for the query of Client.Policy. The policy picks no host for it, so it is never sent.
-	findsPolicy bool
 
 	mu       sync.Mutex
 	policy   *Policy

@@ -79,13 +79,13 @@ func isUnanswered(err error) bool {
 	return CauseOf(err) == CauseOutage && OutcomeOf(err) == ownership.Unknown && !errors.Is(err, ErrNoAgreement)
 }
 
-// sendSchemaChange sends DDL once. coordinator is empty for a session without the host policy. ErrNoAgreement means that the
+// sendSchemaChange sends DDL once. coordinator is empty if no node was chosen. ErrNoAgreement means that the
 // statement was applied.
 func (c *Client) sendSchemaChange(ctx context.Context, r Route, cql string) (coordinator string, _ error) {
 	var request atomic.Pointer[requestState]
 	ctx, cancel := context.WithTimeout(ctx, SchemaTimeout+time.Second) // It ends after gocql has reported its result.
 	defer cancel()
-	agreed, err := send(ctx, r, func(ctx context.Context) (bool, error) {
+	agreed, err := sendWrite(ctx, c, r, func(ctx context.Context) (bool, error) {
 		request.Store(requestOf(ctx))
 		ctx, cancel := context.WithTimeout(ctx, SchemaTimeout)
 		defer cancel()

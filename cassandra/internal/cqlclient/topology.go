@@ -14,6 +14,7 @@ import (
 func (p *Policy) Init(s *gocql.Session) {
 	p.session = s
 	if p.dialer != nil {
+		p.register(s)
 		p.dialer.base.adopt(s)
 		p.dialer.base.watchFiles(p.failures.onRefusal, s.Closed)
 	}

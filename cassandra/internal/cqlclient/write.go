@@ -13,7 +13,7 @@ var Unset = gocql.UnsetValue
 
 // Write sends unconditional statements once, at quorum. Several go as one unlogged batch.
 func (c *Client) Write(ctx context.Context, r Route, stmts ...Statement) error {
-	_, err := send(ctx, r, func(ctx context.Context) (struct{}, error) {
+	_, err := sendWrite(ctx, c, r, func(ctx context.Context) (struct{}, error) {
 		if len(stmts) > 1 {
 			return struct{}{}, c.session.ExecuteBatch(c.newBatch(ctx, stmts))
 		}

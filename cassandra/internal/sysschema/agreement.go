@@ -51,18 +51,7 @@ func (a Reader) compareSchemas(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if peers.Host != local.Host { // Without the host policy, only the driver can send two requests to one node.
-		return a.awaitDriver(ctx)
-	}
 	return disagreement(local.Rows[0], peers.Rows)
-}
-
-func (a Reader) awaitDriver(ctx context.Context) error {
-	err := a.AwaitSchema(ctx)
-	if errors.Is(err, context.DeadlineExceeded) { // The nodes have just answered.
-		return fmt.Errorf("%w; try again when all nodes are up", cqlclient.ErrNoAgreement)
-	}
-	return err
 }
 
 // disagreement explains why the peers have other schema versions than the coordinator. It returns nil if they do not.
@@ -85,7 +74,7 @@ func disagreement(coordinator nodeSchema, peers []nodeSchema) (err error) {
 // AllNodesHave reports whether every node of the cluster responds, and has a table under this id.
 func (a Reader) AllNodesHave(ctx context.Context, keyspace, table string, id cqlclient.UUID) bool {
 	nodes, err := a.ReadNodes(ctx)
-	if err != nil || a.Policy(ctx) == nil {
+	if err != nil {
 		return false
 	}
 	for _, node := range nodes {
