@@ -13,6 +13,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/partition"
+	"github.com/tenure-go/tenure/internal/recordcopy"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -138,13 +139,13 @@ func (a *applier) writeUntilRejection(ctx context.Context, b *backlog) error {
 	return nil
 }
 
-// statements calls Apply until it fails, ctx ends or the batch is overdue. The error is that of the record after the
-// returned writes.
+// statements calls Apply with copies of the records until it fails, ctx ends or the batch is overdue. The error is that of the
+// record after the returned writes.
 func (a *applier) statements(ctx context.Context, apply Apply, records []*kgo.Record) (writes [][]cassandra.Statement, err error) {
 	defer a.s.sink.Callback()()
 	began := time.Now()
 	err = usercode.Call(func() error {
-		for _, r := range records {
+		for _, r := range recordcopy.All(records) {
 			stmts, err := apply(r)
 			if err != nil {
 				return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/cqlvalue"
+	"github.com/tenure-go/tenure/internal/recordcopy"
 	"github.com/tenure-go/tenure/internal/usercode"
 )
 
@@ -47,6 +48,7 @@ func (w *keyedWriter) takeOverKeys(ctx context.Context, keyOf map[*kgo.Record]*b
 func (w *keyedWriter) lookUpKeys(ctx context.Context, records []*kgo.Record) (keyOf map[*kgo.Record]*batchKey, missing []*batchKey, n int) {
 	keyOf = map[*kgo.Record]*batchKey{}
 	byEncoding := map[string]*batchKey{}
+	copies := recordcopy.All(records)
 	began := time.Now()
 	for i, r := range records {
 		if i > 0 && (ctx.Err() != nil || isOverdue(began)) {
@@ -55,7 +57,7 @@ func (w *keyedWriter) lookUpKeys(ctx context.Context, records []*kgo.Record) (ke
 		var values []any
 		var encoded string
 		err := usercode.Call(func() error {
-			values = w.s.cfg.Key(r)
+			values = w.s.cfg.Key(copies[i])
 			// Different Go values, such as two pointers, can name one partition. As separate keys their records would
 			// race, and the earlier one would count as a duplicate.
 			encoded = w.encode(values)

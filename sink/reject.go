@@ -5,6 +5,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/internal/blame"
+	"github.com/tenure-go/tenure/internal/recordcopy"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -40,9 +41,10 @@ func (e *RecordError) Unwrap() error { return e.Err }
 // reject asks Config.Reject about the first record of b, commits the replacement and reports the record to the hooks. before is
 // the count of rejections at the record, and commit gets the count to store.
 func (s *runner) reject(t *ownership.Tenure, b *backlog, before blame.Count, commit func([]cassandra.Statement, blame.Count) error) error {
-	cause := &RecordError{Record: b.records[0], Err: b.cause}
-	return s.sink.Reject(t, cause.Record, cause, before, func(count blame.Count) error {
-		stmts, err := s.cfg.Reject(cause.Record, cause)
+	r := b.records[0]
+	cause := &RecordError{Record: recordcopy.Of(r), Err: b.cause}
+	return s.sink.Reject(t, r, cause, before, func(count blame.Count) error {
+		stmts, err := s.cfg.Reject(recordcopy.Of(r), cause)
 		if err != nil {
 			return err
 		}

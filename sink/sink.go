@@ -18,8 +18,10 @@ import (
 
 // Apply returns the INSERT, UPDATE and DELETE statements for a record, or none. It is called for the records of a
 // partition in order, and concurrently for different partitions. It is called again for records that were not committed,
-// so it must change nothing except the state that [Load] created. An error rejects the record, unless it is one that
+// so it must have no effect except on the state that [Load] created. An error rejects the record, unless it is one that
 // [ErrRetry] describes.
+//
+// Each call gets its own copy of the record. It may change r, but must not overwrite the bytes of its key, value or headers.
 //
 // With Config.Journal, the statements may write any partitions of its tables. See [cassandra.JournalWriter.Write].
 //

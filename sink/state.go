@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -39,7 +40,9 @@ type singleState struct {
 func (c *singleState) load(ctx context.Context, records []*kgo.Record) (Apply, int, error) {
 	if c.apply == nil {
 		defer c.s.sink.Callback()()
-		apply, err := c.s.load(ctx, &c.state)
+		state := c.state // Load may change its copy, and can be called again.
+		state.Key = slices.Clone(state.Key)
+		apply, err := c.s.load(ctx, &state)
 		if err != nil {
 			return nil, 0, fmt.Errorf("loading the state: %w", err)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/internal/cqlvalue"
+	"github.com/tenure-go/tenure/internal/recordcopy"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -44,7 +45,7 @@ type keyState struct {
 
 // errKeyReused blocks the sink. States keep their keys, so a key that changes would make one state read and write another's rows.
 var errKeyReused = ownership.Invalid("an earlier result of Config.Key", "changed", "must stay as it was returned",
-	"return new slices and pointers from each call, and do not modify State.Key")
+	"return new slices and pointers from each call, and do not modify what State.Key points to")
 
 func newKeyedState(s *runner, to store, t *ownership.Tenure) *keyedState {
 	return &keyedState{s: s, store: to, tenure: t, byValue: map[string]*keyState{}, valid: map[string]*keyState{}}
@@ -64,7 +65,7 @@ func (c *keyedState) load(ctx context.Context, records []*kgo.Record) (Apply, in
 	if err := forEachKey(slices.Collect(maps.Values(missing)), func(key *keyState) error { return key.loadKey(ctx) }); err != nil {
 		return nil, 0, err
 	}
-	byRecord := make(map[*kgo.Record]*keyState, len(records))
+	byOffset := make(map[int64]*keyState, len(records))
 	inUse := map[*keyState]bool{}
 	n := len(records)
 	for i, value := range values {
@@ -81,10 +82,10 @@ func (c *keyedState) load(ctx context.Context, records []*kgo.Record) (Apply, in
 			c.byValue[value] = key
 			inUse[key] = true
 		}
-		byRecord[records[i]] = key
+		byOffset[records[i].Offset] = key
 	}
 	return func(r *kgo.Record) ([]cassandra.Statement, error) {
-		key, ok := byRecord[r]
+		key, ok := byOffset[r.Offset]
 		switch {
 		case !ok:
 			return nil, keyErr
@@ -104,7 +105,7 @@ func (c *keyedState) lookUp(ctx context.Context, records []*kgo.Record) (values 
 	missing = map[string]*keyState{}
 	began := time.Now()
 	err = usercode.Call(func() error {
-		for i, r := range records {
+		for i, r := range recordcopy.All(records) {
 			if i > 0 && (ctx.Err() != nil || isOverdue(began)) {
 				break
 			}
@@ -212,7 +213,7 @@ type skipWithoutKey struct {
 func (c skipWithoutKey) load(ctx context.Context, records []*kgo.Record) (Apply, int, error) {
 	apply, n, err := c.stateCache.load(ctx, records)
 	return func(r *kgo.Record) ([]cassandra.Statement, error) {
-		if c.key(r) == nil {
+		if c.key(recordcopy.Of(r)) == nil {
 			return nil, nil
 		}
 		return apply(r)

@@ -5,13 +5,13 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/partition"
+	"github.com/tenure-go/tenure/internal/recordcopy"
 	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/internal/sinkrun"
 	"github.com/tenure-go/tenure/internal/usercode"
@@ -119,7 +119,7 @@ func (s *store) commit(ctx context.Context, records []*kgo.Record, after sinkpos
 
 func (s *store) callApply(ctx context.Context, tx *sql.Tx, records []*kgo.Record) error {
 	defer s.sink.Callback()()
-	err := usercode.Call(func() error { return s.apply(ctx, tx, slices.Clone(records)) }) // Apply may sort them
+	err := usercode.Call(func() error { return s.apply(ctx, tx, recordcopy.All(records)) })
 	if err == nil {
 		return nil
 	}
@@ -130,11 +130,11 @@ func (s *store) callApply(ctx context.Context, tx *sql.Tx, records []*kgo.Record
 }
 
 func (s *store) reject(ctx context.Context, r *kgo.Record, err error, after sinkpos.Position) error {
-	cause := &RecordError{Record: r, Err: err}
+	cause := &RecordError{Record: recordcopy.Of(r), Err: err}
 	return s.sink.Reject(s.tenure, r, cause, sinkrun.StoredRejections(s), func(count blame.Count) error {
 		after.Rejections = count
 		_, err := s.writer.WriteCheckpoint(ctx, after.JSON(), func(ctx context.Context, tx *sql.Tx) error {
-			return s.cfg.Reject(ctx, tx, r, cause)
+			return s.cfg.Reject(ctx, tx, recordcopy.Of(r), cause)
 		})
 		return err
 	})

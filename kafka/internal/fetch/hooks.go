@@ -44,13 +44,21 @@ func (f *Fetcher) PollStarted(ctx context.Context) {
 }
 
 // Delivered passes records to the hooks. It runs in the goroutine of Work, so a hook's panic is a failure of Work.
+//
+// The hooks may change a record for its consumer, as in kgo. A failed attempt fetches its records again, so they see each one once. They
+// cannot change its position in the log, from which the stored position follows.
 func (f *Fetcher) Delivered(records []*kgo.Record) {
+	if len(f.hooks.buffered)+len(f.hooks.unbuffered) == 0 {
+		return
+	}
 	for _, r := range records {
+		offset, epoch := r.Offset, r.LeaderEpoch
 		for _, h := range f.hooks.buffered {
 			h.OnFetchRecordBuffered(r)
 		}
 		for _, h := range f.hooks.unbuffered {
 			h.OnFetchRecordUnbuffered(r, true)
 		}
+		r.Offset, r.LeaderEpoch = offset, epoch
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/partition"
+	"github.com/tenure-go/tenure/internal/recordcopy"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/internal/wake"
@@ -50,7 +51,7 @@ type handler struct {
 	firstAttemptAt atomic.Pointer[time.Time] // When a record last had its first attempt.
 	stuckInOutage  atomic.Int32              // The number of records that are still retried after MaxAttempts outage errors.
 	batchBegan     time.Time                 // No output of the batch was made earlier.
-	chunks         *recordChunks             // nil between batches, and with concurrent calls.
+	chunks         *recordcopy.Chunks        // nil between batches, and with concurrent calls.
 }
 
 func handleRecords(ctx, writeCtx context.Context, p *Partition) error {
@@ -86,7 +87,7 @@ func (h *handler) handleBatch(ctx, writeCtx context.Context, records []*kgo.Reco
 	h.batchBegan = time.Now()
 	ofTimers := isTimer(records[0])
 	if h.cfg.Concurrency == 1 {
-		h.chunks = new(recordChunks)
+		h.chunks = new(recordcopy.Chunks)
 	}
 	running, abort := context.WithCancel(writeCtx)
 	defer abort()
@@ -181,7 +182,7 @@ func (h *handler) retry(retryCtx, callCtx context.Context, c *keyorder.Call, beg
 				defer h.stuckInOutage.Add(-1)
 			}
 			if outages >= h.cfg.MaxAttempts && (c.IsAlone() || time.Since(*h.firstAttemptAt.Load()) >= outagePatience) {
-				return keyorder.Result{Err: blame.AtRecord(r, h.cfg.NewRecordError(r, err)), Final: true}
+				return keyorder.Result{Err: blame.AtRecord(r, h.recordError(r, err)), Final: true}
 			}
 		default:
 			faults++
@@ -233,20 +234,20 @@ func (h *handler) call(ctx context.Context, handle callback, r *kgo.Record) (res
 	if r.Context != nil {
 		ctx = ctxutil.WithValues(ctx, r.Context)
 	}
-	input := h.chunks.copyOf(r, fetch.RecordMemory(r))
+	input := h.chunks.Of(r, fetch.RecordMemory(r))
 	input.Context = ctx // kotel derives the context of a processing span from it.
 	result.Err = usercode.Recover(func() error {
 		output, err := handle(ctx, input)
 		if err != nil {
 			return err
 		}
-		result.Output = h.chunks.slice(len(output))
+		result.Output = h.chunks.Slice(len(output))
 		for i, out := range output {
 			if out == nil { // The commit refuses it.
 				continue
 			}
 			bytes := fetch.RecordMemory(out)
-			out = h.chunks.copyOf(out, bytes)
+			out = h.chunks.Of(out, bytes)
 			if out.Context == nil {
 				out.Context = r.Context
 			}
@@ -274,7 +275,7 @@ func (h *handler) commit(ctx context.Context, results []keyorder.Result) (redoAf
 		case h.hasOwnTimer(first.Input):
 			return nil, timersFirst{first.Input}
 		case !h.isRefusedContent(err, first.Input):
-			return nil, blame.AtRecord(first.Input, h.cfg.NewRecordError(first.Input, err))
+			return nil, blame.AtRecord(first.Input, h.recordError(first.Input, err))
 		default:
 			results[0] = h.reject(first.Input, err, 1)
 			if len(first.Writes) > 0 {
@@ -322,7 +323,7 @@ func (h *handler) write(ctx context.Context, results []keyorder.Result, rejectio
 	for _, r := range results {
 		for _, out := range r.Output {
 			if out != nil && h.p.w.fence.HasRecordHooks() { // After a refusal, a hook must not change it a second time.
-				out = shallowCopy(out)
+				out = recordcopy.Of(out)
 			}
 			output = append(output, out)
 		}

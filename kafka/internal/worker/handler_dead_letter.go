@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/blame"
+	"github.com/tenure-go/tenure/internal/recordcopy"
 	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/keyorder"
 	"github.com/tenure-go/tenure/kafka/internal/slotname"
@@ -24,7 +25,7 @@ func (h *handler) reject(r *kgo.Record, cause error, attempts int) keyorder.Resu
 	if isTimer(r) { // The user's hooks will see the record, whose key and value still refer to the state.
 		*r = withOwnBytes(r)
 	}
-	err := h.cfg.NewRecordError(r, cause)
+	err := h.recordError(r, cause)
 	if !h.limit.Enabled { // Without a dead-letter topic the record blocks the partition, so no later record may start.
 		_, blocked := h.limit.AfterRejection(blame.Count{}, h.partitionName(r), r, err)
 		return keyorder.Result{Input: r, Err: blocked, Final: true}
@@ -35,6 +36,11 @@ func (h *handler) reject(r *kgo.Record, cause error, attempts int) keyorder.Resu
 		result.Writes = h.timerRemoval(r)
 	}
 	return result
+}
+
+// recordError returns a RecordError with a copy of r, because the user's hooks get it.
+func (h *handler) recordError(r *kgo.Record, cause error) error {
+	return h.cfg.NewRecordError(recordcopy.Of(r), cause)
 }
 
 func (h *handler) reportDeadLetter(r keyorder.Result) {

@@ -28,7 +28,7 @@ func (h *handler) attempt(ctx context.Context, c *keyorder.Call) (result keyorde
 	}
 	withState.state.ended.Store(true)
 	if err := buffer.Misuse(); err != nil && !result.Final {
-		return keyorder.Result{Err: blame.OnRecord(r, h.cfg.NewRecordError(r, err)), Final: true}
+		return keyorder.Result{Err: blame.OnRecord(r, h.recordError(r, err)), Final: true}
 	}
 	if result.Err == nil {
 		result.Writes = buffer.Publish()
