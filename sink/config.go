@@ -40,7 +40,7 @@ type Config struct {
 	Partition func(topic string, partition int32) []any
 	// Key selects the keyed layout. It returns the partition key of Table that a record writes to, or nil to ignore the
 	// record. Records with the same key must be in the same Kafka partition. It needs the table of [CreateOffsetTable].
-	// The sink keeps the result, so Key must not reuse a buffer.
+	// The sink keeps the result, so Key must not reuse a buffer. r is a copy, as in [Apply], which does not see its changes.
 	//
 	// With a journal, Key only divides the state of [RunStateful]: Load is called for each key when it is needed. Values
 	// that are equal in the columns to which Load binds them, such as a UUID in upper and lower case, share one state.
@@ -49,6 +49,8 @@ type Config struct {
 	// Reject handles a record that cannot be written: Apply or Key failed on it, its key or values are invalid, its
 	// write is too large, or its condition does not hold. Outages, permissions, schema disagreement and
 	// [cassandra.ErrStatementText] never reach Reject. Kafka.Hooks get [ErrRejected] for each record that it handles.
+	//
+	// r is a copy as in [Apply], without the changes of Apply or Key.
 	//
 	// The returned statements, if any, are written instead of the record's and under the same rules; in the
 	// keyed layout a record without a valid key can have none.
@@ -59,7 +61,7 @@ type Config struct {
 	// MaxConsecutiveRejections limits the loss in an outage that looks like bad records. In each partition, a rejection without
 	// [ErrBadRecord] adds one to a count, and three successes take one off. At the limit, the next failing record blocks the
 	// partition with [ErrTooManyRejections] and is retried until it succeeds. The count is stored with the offset.
-	// Set it together with Reject; 10 is a good value. Default: no limit, with a warning.
+	// Default 10; math.MaxInt means no limit.
 	MaxConsecutiveRejections int
 	// Accept decides whether a partition continues after a [Change]. Default: it stays blocked until an operator runs
 	// "tenure sink accept" or "tenure sink seek".

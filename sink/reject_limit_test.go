@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -84,11 +84,6 @@ func (w *world) sendNumbered(n int) (records []*kgo.Record) {
 	return records
 }
 
-func limitToTen(cfg *sink.Config) {
-	skipRejected(cfg)
-	cfg.MaxConsecutiveRejections = 10
-}
-
 func applying(apply sink.Apply) sink.Load {
 	return func(context.Context, *sink.State) (sink.Apply, error) { return apply, nil }
 }
@@ -104,13 +99,13 @@ func TestRejectionLimitHoldsThroughFiltersAndMoves(t *testing.T) {
 		sent := 0
 		for _, want := range []int{11, 1, 1} {
 			sent += len(w.sendNumbered(50))
-			x := w.run("faulty", faulty, limitToTen)
+			x := w.run("faulty", faulty, skipRejected)
 			w.until("it is blocked", func() bool { return x.reported(sink.ErrTooManyRejections) > 2 })
 			x.end()
 			if n := x.reported(sink.ErrRejected); n != want {
 				w.t.Errorf("%d rejections, want %d", n, want)
 			}
-			x = w.run("healthy", applying(func(*kgo.Record) ([]cassandra.Statement, error) { return nil, nil }), limitToTen)
+			x = w.run("healthy", applying(func(*kgo.Record) ([]cassandra.Statement, error) { return nil, nil }), skipRejected)
 			w.until("it has caught up", func() bool { return w.offset(0) == int64(sent) })
 			x.end()
 		}
@@ -129,10 +124,10 @@ func TestRepairedReleaseGetsTheFullLimit(t *testing.T) {
 			})
 		}
 		w.sendNumbered(100)
-		x := w.run("faulty", failAt(func(int64) bool { return true }), limitToTen)
+		x := w.run("faulty", failAt(func(int64) bool { return true }), skipRejected)
 		w.until("it is blocked", func() bool { return x.reported(sink.ErrTooManyRejections) > 2 })
 		x.end()
-		w.run("repaired", failAt(func(offset int64) bool { return offset/3 == 20 }), limitToTen)
+		w.run("repaired", failAt(func(offset int64) bool { return offset/3 == 20 }), skipRejected)
 		w.until("it has caught up", func() bool { return w.offset(0) == 100 })
 	})
 }
@@ -147,17 +142,51 @@ func TestMarkedRecordsAreRejectedWithoutLimit(t *testing.T) {
 	})
 }
 
-func TestRejectWithoutLimitWarnsOnce(t *testing.T) {
-	inWorld(t, false, func(w *world) {
-		for want, change := range []func(*sink.Config){limitRejections, skipRejected} {
-			x := w.start("a", change)
-			w.pay(3)
-			w.settled()
-			x.end()
-			if n := strings.Count(fmt.Sprint(x.trouble), "without Config.MaxConsecutiveRejections"); n != want {
-				w.t.Errorf("%d warnings, want %d", n, want)
-			}
+func TestDefaultRejectionLimitIsTen(t *testing.T) {
+	layouts(t, func(w *world) {
+		var repaired atomic.Bool
+		records := w.sendNumbered(200)
+		x := w.run("a", func(ctx context.Context, s *sink.State) (sink.Apply, error) {
+			apply, err := w.load(ctx, s)
+			return func(r *kgo.Record) ([]cassandra.Statement, error) {
+				if !repaired.Load() {
+					return nil, errors.New("unexpected status 503")
+				}
+				return apply(r)
+			}, err
+		}, skipRejected)
+		w.until("it is blocked", func() bool { return x.reported(sink.ErrTooManyRejections) > 2 })
+		repaired.Store(true)
+		w.owe(records[10:]...)
+		w.settled()
+		if n := x.reported(sink.ErrRejected); n != 10 {
+			w.t.Errorf("%d rejections, want 10", n)
 		}
+	})
+}
+
+func TestScatteredBadRecordsDoNotReachTheDefaultLimit(t *testing.T) {
+	layouts(t, func(w *world) {
+		w.sendNumbered(300)
+		x := w.run("a", applying(func(r *kgo.Record) ([]cassandra.Statement, error) {
+			if r.Offset%5 == 0 {
+				return nil, errors.New("bad")
+			}
+			return nil, nil
+		}), skipRejected)
+		w.until("all bad records are rejected", func() bool { return x.reported(sink.ErrRejected) == 60 })
+		if x.reported(sink.ErrTooManyRejections) > 0 {
+			w.t.Error("the partition was blocked")
+		}
+	})
+}
+
+func TestLargestRejectionLimitMeansNone(t *testing.T) {
+	layouts(t, func(w *world) {
+		w.sendNumbered(30)
+		fail := applying(func(*kgo.Record) ([]cassandra.Statement, error) { return nil, errors.New("bad") })
+		x := w.run("a", fail, skipRejected, func(cfg *sink.Config) { cfg.MaxConsecutiveRejections = math.MaxInt })
+		w.until("all are rejected", func() bool { return x.reported(sink.ErrRejected) == 30 })
 	})
 }
 

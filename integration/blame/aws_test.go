@@ -42,10 +42,12 @@ func answering(t *testing.T, status int, code string) *httptest.Server {
 
 // No local store throttles on demand, so the SDK gets S3's documented responses.
 func TestAWSSDK(t *testing.T) {
-	for code, status := range map[string]int{"SlowDown": 503, "": 502, "InternalError": 500, "ExpiredToken": 400, "AccessDenied": 403, "NoSuchBucket": 404} {
+	for code, status := range map[string]int{"SlowDown": 503, "": 502, "InternalError": 500, "ExpiredToken": 400, "AccessDenied": 403, "NoSuchBucket": 404, "InvalidToken": 400, "Unauthorized": 401} {
 		wantOutage(t, fmt.Sprint("StatusCode: ", status), getObject(t, answering(t, status, code).URL))
 	}
 	wantRecord(t, getObject(t, answering(t, 404, "NoSuchKey").URL)())
+	wantRecord(t, getObject(t, answering(t, 403, "InvalidObjectState").URL)())
+	wantOutage(t, "deserialization failed", getObject(t, responding(t, 404, "<html><hr <p>no route</html>").URL))
 
 	overloaded := answering(t, 503, "")
 	get := getObject(t, overloaded.URL)

@@ -26,7 +26,7 @@ import (
 	"github.com/tenure-go/tenure/sqlfence/sqlsink"
 )
 
-// consumer is a Worker or a sink with a limit of ten rejections, whose callback only calls process.
+// consumer is a Worker or a sink with the default limit of ten rejections, whose callback only calls process.
 type consumer struct {
 	brokers kgo.Opt
 	group   kafka.Config
@@ -78,13 +78,13 @@ func (c *consumer) runSQLSink(ctx context.Context, t *testing.T) error {
 	if err != nil {
 		return err
 	}
-	cfg := sqlsink.Config{Kafka: c.group, Client: []kgo.Opt{c.brokers}, Fence: f, MaxConsecutiveRejections: 10}
+	cfg := sqlsink.Config{Kafka: c.group, Client: []kgo.Opt{c.brokers}, Fence: f}
 	cfg.Reject = func(context.Context, *sql.Tx, *kgo.Record, error) error { return nil }
 	return sqlsink.Run(ctx, cfg, func(_ context.Context, _ *sql.Tx, records []*kgo.Record) error { return c.call(records...) })
 }
 
 func (c *consumer) runCassandraSink(ctx context.Context, db *cassandra.Client) error {
-	cfg := sink.Config{Kafka: c.group, Client: []kgo.Opt{c.brokers}, Session: db.Session(), MaxConsecutiveRejections: 10}
+	cfg := sink.Config{Kafka: c.group, Client: []kgo.Opt{c.brokers}, Session: db.Session()}
 	cfg.Journal = cassandra.JournalConfig{Keyspace: cluster.RunName("blame"), Tables: []string{"effects"}, AllowSingleReplica: true}
 	cfg.Reject = func(*kgo.Record, error) ([]cassandra.Statement, error) { return nil, nil }
 	return sink.Run(ctx, cfg, func(r *kgo.Record) ([]cassandra.Statement, error) { return nil, c.call(r) })

@@ -29,6 +29,12 @@ type statusError struct{ StatusCode int }
 
 func (e *statusError) Error() string { return fmt.Sprint("status ", e.StatusCode) }
 
+type googleError int
+
+func (e googleError) Error() string { return "failed" }
+
+func (e googleError) HTTPCode() int { return int(e) }
+
 func errorOf[T any](_ T, err error) error { return err }
 
 func panicWith(err error) error { return usercode.Recover(func() error { panic(err) }) }
@@ -55,11 +61,12 @@ func TestClassify(t *testing.T) {
 			kerr.TopicAuthorizationFailed, kerr.NotLeaderForPartition, kerr.InvalidTimestamp,
 			errors.New("calling: rpc error: code = Unavailable desc = down"),
 			errors.New(`Get "http://users": dial tcp 127.0.0.1:80: connect: connection refused`),
-			errors.New("googleapi: Error 503: try again"),
+			errors.New("googleapi: Error 503: try again"), errors.New("googleapi: got HTTP response code 522 with body: <html>"), googleError(407),
+			kgo.ErrAborting, &kgo.ErrDataLoss{}, &kgo.ErrGroupSession{Err: errors.New("no common protocol")},
 		},
 		Doubtful: {json.NewDecoder(strings.NewReader("{")).Decode(new(int))},
 		Record: {
-			errors.New("no amount"), usercode.Recover(func() error { panic("no amount") }), &statusError{404}, kerr.MessageTooLarge,
+			errors.New("no amount"), usercode.Recover(func() error { panic("no amount") }), &statusError{404}, googleError(404), kerr.MessageTooLarge,
 			get("example.test/hook", ""), get("ftp://example.test", ""), get("http:///hook", ""), get("http://127.0.0.1:99999", ""),
 			get("http://a b", ""), get("http://127.0.0.1:1", "two\nlines"),
 			&net.OpError{Op: "dial", Err: &net.DNSError{Name: "a..b", IsNotFound: true}},

@@ -27,14 +27,14 @@ import (
 
 // This file lists the errors of the standard library and of common clients. It identifies those of other modules by their
 // methods or texts, so that a user does not compile them. The tests in integration/blame get those of the SQL drivers, gocql,
-// go-redis and the AWS SDK from real clients.
+// go-redis, gRPC, the schema registry and the AWS SDK from real clients.
 
 var outageErrors = []error{
 	ErrRetry,
 	ownership.ErrNotHeld, ownership.ErrClosed, ownership.ErrRecoverable, writeguard.ErrDiscarded, cqlerror.ErrStatementText,
 	context.Canceled, context.DeadlineExceeded, net.ErrClosed, io.ErrClosedPipe,
 	driver.ErrBadConn, sql.ErrConnDone, sql.ErrTxDone,
-	kgo.ErrClientClosed, kgo.ErrRecordTimeout, kgo.ErrRecordRetries, kgo.ErrMaxBuffered,
+	kgo.ErrClientClosed, kgo.ErrRecordTimeout, kgo.ErrRecordRetries, kgo.ErrMaxBuffered, kgo.ErrAborting,
 }
 
 // isInvalidArgument matches a URL, an address or a path that no server could accept. It has the type of an outage.
@@ -81,6 +81,8 @@ func isOutageType(err error) bool {
 		return true
 	case *tls.CertificateVerificationError, tls.RecordHeaderError, tls.AlertError, *kgo.ErrFirstReadEOF:
 		return true
+	case *kgo.ErrGroupSession, *kgo.ErrDataLoss:
+		return true
 	case *textproto.Error: // SMTP and FTP: the service is closing or has a local error, or the login has failed.
 		return slices.Contains([]int{421, 451, 454, 530, 535}, e.Code)
 	case *kerr.Error:
@@ -95,7 +97,7 @@ func isOutageType(err error) bool {
 	if e, ok := err.(interface{ ErrorCode() string }); ok && awsOutageCode.MatchString(e.ErrorCode()) {
 		return true
 	}
-	return slices.Contains(outageStatuses, httpStatus(err))
+	return slices.Contains(outageStatuses, httpStatus(err)) || isRegistryOutage(err)
 }
 
 // isRefusedByKafka reports whether brokers have refused a record's size, key or topic name. A refused timestamp may only have
@@ -116,6 +118,8 @@ func httpStatus(err error) int {
 	switch e := err.(type) {
 	case interface{ HTTPStatusCode() int }: // AWS
 		return e.HTTPStatusCode()
+	case interface{ HTTPCode() int }: // Google
+		return e.HTTPCode()
 	case interface{ StatusCode() int }:
 		return e.StatusCode()
 	}
@@ -123,7 +127,12 @@ func httpStatus(err error) int {
 	if value.Kind() != reflect.Struct {
 		return 0
 	}
-	if field := value.FieldByName("StatusCode"); field.CanInt() { // Azure, MinIO
+	return intField(value, "StatusCode") // Azure, MinIO, the schema registry
+}
+
+// intField returns an integer field of a struct, or 0.
+func intField(value reflect.Value, name string) int {
+	if field := value.FieldByName(name); field.CanInt() {
 		return int(field.Int())
 	}
 	return 0
@@ -132,7 +141,8 @@ func httpStatus(err error) int {
 // awsOutageCodes are the codes of throttling, internal errors and credentials, which come with status 400, 403 or 500.
 const awsOutageCodes = `\w*Throttl\w*|SlowDown|ProvisionedThroughputExceededException|RequestLimitExceeded|TransactionConflictException` +
 	`|RequestTimeout\w*|RequestTimeTooSkewed|Internal(Server|Service)?(Error|Failure)\w*|ServiceUnavailable\w*|NoSuchBucket` +
-	`|AccessDenied\w*|Forbidden|ExpiredToken\w*|InvalidAccessKeyId|InvalidClientTokenId|UnrecognizedClientException|SignatureDoesNotMatch`
+	`|AccessDenied\w*|Forbidden|ExpiredToken\w*|InvalidAccessKeyId|InvalidClientTokenId|UnrecognizedClientException|SignatureDoesNotMatch` +
+	`|Unauthorized\w*|AuthFailure|AuthorizationError|InvalidToken|InvalidSignatureException|MissingAuthenticationToken\w*|RequestExpired`
 
 var awsOutageCode = regexp.MustCompile(`^(` + awsOutageCodes + `)$`)
 
@@ -149,12 +159,19 @@ var outageText = anyPrefix(
 	`(pq: |SQL logic error|.*\(SQLSTATE \w{5}\)|.*cannot find encode plan$)`,
 	// gocql
 	`(gocql: |unable to read frame body|session has been closed$|unavailable$|no connections were made|keyspace does not exist$)`,
+	// franz-go and its schema registry client
+	`(topic purged while buffered|metadata update is missing a partition|response exceeds BrokerMaxReadBytes|request key is unknown)`,
+	`(client closed$|client is aborting buffered|records have timed out before|record failed after being retried|the maximum amount of records are)`,
+	`(cannot produce record (with no topic|transactionally)|the last EndTransaction did not learn|merged batch cannot be sent)`,
+	`(unable to (read|decode ok) response body from |pre-request hook failed for |unable to parse URL to join with )`,
 	// gRPC and cloud SDKs
 	`rpc error: code = (Unavailable|DeadlineExceeded|Canceled|ResourceExhausted|Aborted|Internal|Unimplemented|Unauthenticated|PermissionDenied) `,
+	`rpc error: code = Unknown desc = (unexpected HTTP status code|malformed header|transport: received unexpected content-type)`, // from a proxy
 	`.*https response error StatusCode: ((408|429|5\d\d),|.*, (api error )?(`+awsOutageCodes+`):)`,
 	`.*https response error StatusCode: 0, .*request send failed, `,
+	`.*https response error StatusCode: \d+, .*deserialization failed, `,
 	`(failed to get rate limit token|failed to refresh cached credentials)`,
-	`googleapi: (Error|got HTTP response code) (408|429|50[234])`,
+	`googleapi: (Error|got HTTP response code) (40[78]|429|50[2347]|511|52[1-6])`,
 	// Redis and its clients
 	`(LOADING|BUSY|READONLY|MASTERDOWN|CLUSTERDOWN|TRYAGAIN|NOREPLICAS|MISCONF|OOM|NOAUTH|WRONGPASS|NOPERM|NOSCRIPT|MOVED|DENIED Redis|ERR max number of clients) `,
 	`redis: (connection pool|client is closed|cluster has no nodes|cluster topology|all sentinels|all ring shards|transaction failed|multidb)`,

@@ -28,6 +28,9 @@ const (
 	enoughSuccesses    = 30
 )
 
+// DefaultLimit is the default of MaxConsecutiveRejections.
+const DefaultLimit = 10
+
 // Count is what a partition stores with its offset. Earlier releases read and write only Rejected.
 type Count struct {
 	// Rejected and Thirds are the whole and the fractional part of the count.
@@ -49,7 +52,7 @@ type Limit struct {
 	// Config is the name of the user's configuration. Field is the name of its field that enables rejections.
 	Config, Field string
 	Enabled       bool
-	// Max is MaxConsecutiveRejections. 0 and math.MaxInt mean no limit.
+	// Max is MaxConsecutiveRejections, after its default. math.MaxInt means no limit.
 	Max int
 
 	successes atomic.Int64              // since the start, or since a partition became blocked
@@ -83,7 +86,7 @@ func (l *Limit) AfterRejection(c Count, partition string, r *kgo.Record, cause e
 		remedy = fmt.Sprintf("set %s.%s to skip such records", l.Config, l.Field)
 	case Classify(cause, nil) == Marked:
 		return c, nil
-	case l.Max == 0 || l.Max == math.MaxInt:
+	case l.Max == math.MaxInt:
 		return Count{}, nil
 	case c.Rejected >= l.Max:
 		cause = fmt.Errorf("%w (%d): %w", ErrTooManyRejections, c.Rejected, cause)

@@ -62,7 +62,7 @@ var handlerMutants = []mutant{
 	{"a retriable fetch error looks like a recreated topic", "kafka/internal/fetch/fetcher.go", []string{"kclient.InputOptions(opts)", "opts"}, "TestRetriableFetchErrorDoesNotFail", ""},
 	{"a proxy's EOF makes dead letters", "internal/blame/blame.go", []string{"isEOF(err) && hasContent(r)", "false"}, "TestOutageMakesNoDeadLetter/proxy", ""},
 	{"a compacted topic gets dead letters", "kafka/check_worker.go", []string{"!strings.Contains(policy, \"compact\")", "!strings.Contains(policy, \"never\")"}, "TestCompactedDeadLetterTopicIsRefused", ""},
-	{"a dead letter has the changes of Handle", "kafka/internal/worker/handler.go", []string{"input := h.chunks.copyOf(r, fetch.RecordMemory(r))", "input := r"}, "TestBadRecordsBecomeDeadLetters", ""},
+	{"a dead letter has the changes of Handle", "kafka/internal/worker/handler.go", []string{"input := h.chunks.Of(r, fetch.RecordMemory(r))", "input := r"}, "TestBadRecordsBecomeDeadLetters", ""},
 	{"the status names the first record of a failed batch", "internal/partition/batch.go", []string{"if pending.Records > 1", "if false"}, "TestSkipDropsOnlyTheFailingRecord", ""},
 	{"the status names the first record of a slow batch", "kafka/internal/worker/target.go", []string{" && t.p.w.cfg.Handle != nil", ""}, "TestSlowBatchNamesNoRecord", ""},
 	{"a Worker's request matches a later visit to its offset", "kafka/internal/worker/target.go", []string{"sinkctl.LastDecided(ctx, p.loop.Log, in.name())", "\"\""}, "TestWorkerAppliesASeekOnce", ""},

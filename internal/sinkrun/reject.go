@@ -27,17 +27,6 @@ func (s *Sink) Reject(t *ownership.Tenure, r *kgo.Record, cause error, before bl
 	return nil
 }
 
-// warnOfNoLimit reports a sink that could reject every record during an outage.
-func (s *Sink) warnOfNoLimit() {
-	if !s.Limit.Enabled || s.Limit.Max > 0 {
-		return
-	}
-	err := errors.New("Config.Reject is set without Config.MaxConsecutiveRejections, so an outage that looks like bad data " +
-		"rejects every record; set the limit to 10, or to math.MaxInt if you want none")
-	e := ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: s.Kafka.Group, Owner: ownership.Owner{Name: s.Kafka.Owner}, Attempt: 1, Err: err}
-	hookutil.Report(s.Kafka.Hooks, e)
-}
-
 // StoredRejections returns the count in the stored position.
 func StoredRejections(store Store) blame.Count {
 	if stored, _ := store.Position(); stored != nil {

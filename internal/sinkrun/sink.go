@@ -3,6 +3,7 @@
 package sinkrun
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -25,7 +26,7 @@ type Sink struct {
 	Client           []kgo.Opt
 	MaxBatch         int
 	MaxBufferedBytes int64
-	Limit            blame.Limit // Run sets the names in it.
+	Limit            blame.Limit // Run sets its names and its default.
 	Keyed            bool        // as in [sinkctl.Kind]
 
 	// TakeOver fences out the previous owner of a partition.
@@ -65,7 +66,7 @@ type Store interface {
 func (s *Sink) Validate() error {
 	var faults []error
 	if s.Limit.Max < 0 {
-		faults = append(faults, ownership.Invalid("MaxConsecutiveRejections", s.Limit.Max, "must not be negative", "leave it 0 for no limit"))
+		faults = append(faults, ownership.Invalid("MaxConsecutiveRejections", s.Limit.Max, "must not be negative", "leave it 0 for the default, or use math.MaxInt for no limit"))
 	}
 	if s.MaxBufferedBytes != 0 && s.MaxBufferedBytes < 1<<20 {
 		faults = append(faults, ownership.Invalid("MaxBufferedBytes", s.MaxBufferedBytes, "must be at least 1 MiB", "give it in bytes, or leave it 0 for 256 MiB"))
@@ -78,6 +79,7 @@ func (s *Sink) Run(ctx context.Context) error {
 	s.Limit.Group = s.Kafka.Group
 	s.Limit.Config = "Config"
 	s.Limit.Field = "Reject"
+	s.Limit.Max = cmp.Or(s.Limit.Max, blame.DefaultLimit)
 	s.start = startRule{offset: configuredStart(s.Client)}
 	s.positions.Start = s.start.resolve
 	s.positions.StoredCount = s.StoredCount
@@ -89,7 +91,6 @@ func (s *Sink) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.warnOfNoLimit()
 	go s.audit.run(ctx)
 	<-ctx.Done()
 	deadline := time.Now().Add(s.Kafka.Timing.WithDefaults().Drain)

@@ -45,13 +45,14 @@ type Config struct {
 	//
 	// Reject runs in a new fenced transaction, which also moves the offset past the record. It can write a dead-letter row to
 	// tx, or nothing to skip the record. The rules of [sqlfence.Func] apply. Kafka.Hooks then get [ErrRejected].
+	// r is a copy as in [Apply], without the changes of Apply.
 	//
 	// An error blocks the partition, and the record is retried with backoff. That is also the default.
 	Reject func(ctx context.Context, tx *sql.Tx, r *kgo.Record, err error) error
 	// MaxConsecutiveRejections limits the loss in an outage that looks like bad records. In each partition, a rejection without
 	// [ErrBadRecord] adds one to a count, and three successes take one off. At the limit, the next failing record blocks the
 	// partition with [ErrTooManyRejections] and is retried until it succeeds. The count is stored with the offset.
-	// Set it together with Reject; 10 is a good value. Default: no limit, with a warning.
+	// Default 10; math.MaxInt means no limit.
 	MaxConsecutiveRejections int
 }
 
@@ -61,6 +62,9 @@ const (
 )
 
 // Apply writes consecutive records of one partition. The rules of [sqlfence.Func] apply. Partitions run concurrently.
+//
+// Each call gets its own slice, with its own copies of the records. It may change both, but must not overwrite the bytes of a key,
+// value or header.
 //
 // An error rolls the batch back. Apply is then called with fewer records, until the records before the failing one are
 // committed. That record goes to Config.Reject if it caused the error, and is otherwise retried with backoff.

@@ -1,0 +1,20 @@
+package mutants
+
+// recordMutants are of the copies that callbacks get, and of the rules that keep good records from being rejected.
+var recordMutants = []mutant{
+	{"a Cassandra sink's Apply gets the original records", "sink/apply.go", []string{"range recordcopy.All(records)", "range records", "// backlog holds", "var _ = recordcopy.Of\n\n// backlog holds"}, "TestCallbacksMayChangeTheirRecords", ""},
+	{"a Cassandra sink's Reject gets the original record", "sink/reject.go", []string{"Reject(recordcopy.Of(r),", "Reject(r,"}, "TestCallbacksMayChangeTheirRecords", ""},
+	{"a Cassandra sink's Reject shares its record with the hooks", "sink/reject.go", []string{"Reject(recordcopy.Of(r),", "Reject(cause.Record,"}, "TestCallbacksMayChangeTheirRecords", ""},
+	{"the keyed layout's Key gets the original record", "sink/keyed_takeover.go", []string{"Key(copies[i])", "Key(r)", "copies := ", "_ = "}, "TestCallbacksMayChangeTheirRecords", ""},
+	{"a stateful journal's Key gets the original record", "sink/state_by_key.go", []string{"range recordcopy.All(records)", "range records"}, "TestCallbacksMayChangeTheirRecords", ""},
+	{"a journal's Key shares its record with Apply", "sink/state_by_key.go", []string{"c.key(recordcopy.Of(r))", "c.key(r)"}, "TestCallbacksMayChangeTheirRecords", ""},
+	{"Load gets the original key", "sink/state.go", []string{"state.Key = slices.Clone(", "_ = slices.Clone("}, "TestLoadMayChangeItsKey", ""},
+	{"a SQL sink's Apply gets the original records", "sqlfence/sqlsink/store.go", []string{"recordcopy.All(records)", "append([]*kgo.Record(nil), records...)"}, "TestSinkCallbacksMayChangeTheirRecords/sqlite", "integration/sqlfence"},
+	{"a SQL sink's Reject shares its record with the hooks", "sqlfence/sqlsink/store.go", []string{"tx, recordcopy.Of(r),", "tx, cause.Record,"}, "TestSinkCallbacksMayChangeTheirRecords/sqlite", "integration/sqlfence"},
+	{"a fetch hook moves a record's offset", "kafka/internal/fetch/hooks.go", []string{"r.Offset, r.LeaderEpoch = offset, epoch", "_, _ = offset, epoch"}, "TestFetchHookCannotMoveThePosition", "sink"},
+	{"an added header overwrites that of the next copy", "internal/recordcopy/recordcopy.go", []string{"spare[:n:n]", "spare[:n]"}, "TestChangeOfACopy", "internal/recordcopy"},
+	{"a sink has no default limit of rejections", "internal/sinkrun/sink.go", []string{"blame.DefaultLimit", "1<<30"}, "TestDefaultRejectionLimitIsTen", "sink"},
+	{"a schema registry's outage rejects records", "internal/blame/registry.go", []string{" || !slices.Contains(registryInputStatuses, httpStatus(err))", " || slices.Contains(registryInputStatuses, 0)"}, "TestSchemaRegistry", "integration/blame"},
+	{"a proxy before a schema registry rejects records", "internal/blame/registry.go", []string{"code == 0 || ", ""}, "TestSchemaRegistry", "integration/blame"},
+	{"an unknown schema counts as an outage", "internal/blame/registry.go", []string{"http.StatusNotFound, ", ""}, "TestSchemaRegistry", "integration/blame"},
+}
