@@ -27,7 +27,7 @@ const connectTimeout = 11 * time.Second
 //     stops responding or is much slower than its peers, and stay in DataCenter. Other queries use the policy that was set before.
 //   - HostDialer and HostFilter, so that a session that reaches the cluster only through a port-forward or load balancer
 //     reconnects through it. They call the dialers and the filter that were set before, and obey SslOpts, whose files they
-//     read again for each connection.
+//     read again for each connection. With CaPath or RootCAs, they verify a node's certificate chain even if they skip its name.
 //     HostDialer replaces a connection that a firewall or a load balancer has forgotten.
 //     HostDialer also closes a connection at its first failed write. Otherwise gocql sends further requests behind half
 //     a frame, and the server stores their bytes as the values of the first. That turns WriteCoalesceWaitTime off.

@@ -26,8 +26,8 @@
 //   - A non-zero field that a later driver adds.
 //
 // The files of SslOpts are read during the conversion, and again for each connection. As in driver v2, a certificate is verified
-// for the node's IP address unless ServerName is set. The result can have a HostDialer for that, so change TLS and Dialer
-// before the conversion.
+// for the node's IP address unless ServerName is set. Unlike in driver v2, its chain is verified whenever there is a CA. The
+// result can have a HostDialer for that, so change TLS and Dialer before the conversion.
 //
 // # Limits
 //

@@ -11,6 +11,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -152,6 +153,30 @@ func TestTLS(t *testing.T) {
 			if (err == nil) != c.connects {
 				t.Errorf("driver v2: %v", err)
 			}
+		})
+	}
+}
+
+// Driver v2 itself ignores the CA in these cases.
+func TestCAVerifiesTheChainWithoutTheName(t *testing.T) {
+	server := newIdentity(t, x509.Certificate{})
+	other := newIdentity(t, x509.Certificate{})
+	for name, options := range map[string]func(ca identity) *v2.SslOptions{
+		"CaPath": func(ca identity) *v2.SslOptions { return &v2.SslOptions{CaPath: ca.certPath} },
+		"RootCAs": func(ca identity) *v2.SslOptions {
+			return &v2.SslOptions{Config: &tls.Config{RootCAs: ca.pool, InsecureSkipVerify: true}}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cluster := v2.NewCluster("127.0.0.1")
+			cluster.DisableInitialHostLookup = true
+			cluster.Dialer = serveTLS(t, &tls.Config{Certificates: []tls.Certificate{server.certificate}})
+			cluster.SslOpts = options(other)
+			if _, err := tryConnect(t, cluster); err == nil || !strings.Contains(err.Error(), "unknown authority") {
+				t.Errorf("with another CA: %v", err)
+			}
+			cluster.SslOpts = options(server)
+			connect(t, cluster)
 		})
 	}
 }

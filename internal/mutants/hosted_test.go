@@ -41,5 +41,9 @@ var hostedMutants = []mutant{
 	{"a replaced HostDialer may write", "cassandra/internal/cqlclient/protection.go", []string{"case !c.installed.hasDialer.Load():", "case false:"}, "TestUnprotectedSessionIsRefused", ""},
 	{"an earlier session's dial counts for a later one", "cassandra/internal/cqlclient/protection.go", []string{"return earlier.Done() == ctx.Done()", "return false"}, "TestUnprotectedSessionIsRefused", ""},
 	{"a reader's plain session sends a write", "cassandra/internal/cqlclient/protection.go", []string{"c.CheckProtected(); err != nil", "c.CheckProtected(); false"}, "TestPlainSessionOnlyReads", ""},
+	{"a CA without host verification verifies nothing", "internal/tlsfiles/reloader.go", []string{"\trequireChain(config)\n", ""}, "TestCAVerifiesTheChain", ""},
+	{"the chain is verified without its intermediate CAs", "internal/tlsfiles/chain.go", []string{"range presented[1:]", "range presented[:0]"}, "TestCAVerifiesTheChain", ""},
+	{"the check of the chain replaces the user's check", "internal/tlsfiles/chain.go", []string{"if verifyOwn == nil {", "if true {"}, "TestCAVerifiesTheChain", ""},
+	{"the chain is verified with the former CA", "internal/tlsfiles/reloader.go", []string{"r.last.RootCAs = roots", "_ = roots"}, "TestChainIsVerifiedWithTheRotatedCA", ""},
 	{"Run returns a recoverable error", "ownership/run_retry.go", []string{"!finished || !errors.Is(err, ErrRecoverable)", "true"}, "TestRunRetriesARecoverableError", "ownership"},
 }

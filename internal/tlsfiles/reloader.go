@@ -61,9 +61,10 @@ func Load(source Source) (*Reloader, error) {
 	return r, nil
 }
 
-// Config reads the files, and returns the configuration for one connection.
+// Config reads the files, and returns the configuration for one connection. With a CA, it always verifies the server's chain.
 func (r *Reloader) Config() *tls.Config {
 	config, report, problems := r.reload()
+	requireChain(config)
 	for _, problem := range problems {
 		_ = usercode.Call(func() error { // A hook must not end the process or the checks.
 			report(problem)

@@ -13,7 +13,7 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// SslOptions has the fields and the rules of that type in each Cassandra driver.
+// SslOptions has the fields and the rules of that type in each Cassandra driver. Only the rule of requireChain is stricter.
 type SslOptions struct {
 	Config                    *tls.Config
 	CertPath, KeyPath, CaPath string
