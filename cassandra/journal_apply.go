@@ -94,16 +94,22 @@ type applyRequest struct {
 	stmts      []cqlclient.Statement
 	bytes      int
 	serverSize int // see binder.Bound.ServerSize
+	load       int // set only for a large statement; see binder.Expansion
 	err        error
 	failures   int // attempts that a replica failed without giving a reason
 }
 
 // add appends a mutation to the request for its partition.
 func (e *pendingEntry) add(m mutation, timestamp int64) {
+	if m.Expansion.Load > maxSharedLoad {
+		e.addLarge(m, timestamp)
+		return
+	}
 	key := m.routingKey()
+	size := max(m.size(), m.Expansion.PartitionBytes)
 	partition := targetPartition{m.Target.TableName, string(key)}
 	r := e.byPartition[partition]
-	if r == nil || key == nil || r.bytes+m.size() > maxRequestBytes {
+	if r == nil || key == nil || r.bytes+size > maxRequestBytes {
 		if key == nil { // any key spreads the requests over the coordinators
 			key = fmt.Append(nil, timestamp)
 		}
@@ -114,7 +120,7 @@ func (e *pendingEntry) add(m mutation, timestamp int64) {
 		e.requests, e.byPartition[partition] = append(e.requests, r), r
 	}
 	r.stmts = append(r.stmts, m.at(timestamp))
-	r.bytes += m.size()
+	r.bytes += size
 	r.serverSize += m.ServerSize()
 }
 
@@ -235,5 +241,5 @@ func (j *Journal) sendBefore(ctx context.Context, deadline time.Time, r *applyRe
 		}
 		return nil
 	}
-	return j.sendIf(ctx, checkWindow, r.route, r.stmts)
+	return j.sendIf(ctx, checkWindow, r.route, r.stmts, r.load)
 }

@@ -132,13 +132,14 @@ func (j *Journal) markStatement(name string, id int64) cqlclient.Statement {
 
 // send makes one attempt at a plain write. Its error never matches ErrStatement.
 func (j *Journal) send(ctx context.Context, r cqlclient.Route, stmts ...cqlclient.Statement) error {
-	return j.sendIf(ctx, func() error { return nil }, r, stmts)
+	return j.sendIf(ctx, func() error { return nil }, r, stmts, 0)
 }
 
-// sendIf is send with a check, which runs after the write has waited for room. If the check fails, nothing is sent.
-func (j *Journal) sendIf(ctx context.Context, check func() error, r cqlclient.Route, stmts []cqlclient.Statement) error {
+// sendIf is send with a check, which runs after the write has waited for room. If the check fails, nothing is sent. The write
+// takes at least load bytes of room.
+func (j *Journal) sendIf(ctx context.Context, check func() error, r cqlclient.Route, stmts []cqlclient.Statement, load int) error {
 	timeout := cqlclient.BatchTimeout(j.log.cfg.RequestTimeout, stmts)
-	return j.paced(ctx, timeout, cqlclient.Size(stmts), func(ctx context.Context) error {
+	return j.paced(ctx, timeout, max(load, cqlclient.Size(stmts)), func(ctx context.Context) error {
 		if err := check(); err != nil {
 			return err
 		}

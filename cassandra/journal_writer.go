@@ -60,7 +60,8 @@ func (w *JournalWriter) Stamp() fence.Stamp { return w.log.stamp }
 //
 // Statements that are unsafe to replay are refused with [ErrStatement]: IF conditions, USING TIMESTAMP, elements of
 // non-frozen lists, and functions such as now() and uuid(). So are invalid values, more than [MaxStatements] statements
-// and more than JournalConfig.MaxWriteBytes.
+// and more than JournalConfig.MaxWriteBytes. The server repeats a statement's values for each row that IN selects. The result
+// must fit into its max_mutation_size in each partition, and into 256 MiB for the whole call.
 //
 // The verdicts are those of [Writer.Write], with one addition: Accepted comes with [ErrNotVisible] if the write was
 // committed but ctx ended, or applying it failed, before it was fully visible.
@@ -128,6 +129,7 @@ func (w *JournalWriter) newCall(ctx context.Context, id, checkpoint *string, stm
 	c.Value.bound = bound.mutations
 	c.Value.journal = &journalWrite{checkpoint}
 	c.Bytes = bound.bytes + uncounted
+	c.Alone = bound.load > maxEntryLoad/maxBatchRows
 	return c, err
 }
 
@@ -136,6 +138,7 @@ type boundWrites struct {
 	mutations []binder.Bound
 	texts     map[string]bool // an entry stores each text once
 	bytes     int
+	load      int // see binder.Expansion
 }
 
 func (b *boundWrites) add(ctx context.Context, w *JournalWriter, stmts []Statement) error {
@@ -147,6 +150,10 @@ func (b *boundWrites) add(ctx context.Context, w *JournalWriter, stmts []Stateme
 			return err
 		}
 		m, err := s.bind(ctx, w.log.binder)
+		if err == nil {
+			b.load += m.Expansion.Load
+			err = w.j.checkExpansion(m.Expansion, b.load)
+		}
 		if err != nil {
 			return fmt.Errorf("statement %d: %w", i+1, err)
 		}
@@ -164,6 +171,7 @@ func (b *boundWrites) add(ctx context.Context, w *JournalWriter, stmts []Stateme
 const (
 	maxMergedStatements = 2000
 	maxMergedBytes      = 1 << 20
+	maxMergedLoad       = 16 << 20
 )
 
 // Merge returns the statements of the first n writes, as many as one call should carry, for callers that batch a stream
@@ -176,7 +184,8 @@ func (w *JournalWriter) Merge(ctx context.Context, writes ...[]Statement) (stmts
 	maxBytes := min(maxMergedBytes, w.j.cfg.MaxWriteBytes/2+w.j.checkpointAllowance()) // leaves room for a checkpoint of half the limit
 	for _, write := range writes {
 		err := bound.add(ctx, w, write)
-		if n > 0 && (err != nil || len(bound.mutations) > maxMergedStatements || bound.bytes > maxBytes || len(bound.texts) > cqlclient.MaxTexts) {
+		isFull := len(bound.mutations) > maxMergedStatements || bound.bytes > maxBytes || len(bound.texts) > cqlclient.MaxTexts || bound.load > maxMergedLoad
+		if n > 0 && (err != nil || isFull) {
 			break
 		}
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/cqlvalue"
 	"github.com/tenure-go/tenure/internal/retry"
@@ -118,10 +119,14 @@ func (w *Writer) retryOrFail(ctx context.Context, p *sentBatch, err error) {
 	if c := p.calls[0]; cause == cqlclient.CauseServerFailure {
 		// The write kept failing, yet the empty batch that cancelled it succeeded. Once, that can be the end of an outage.
 		retryable, c.Value.failedBefore = !c.Value.failedBefore, true
+		bytes := c.Bytes
+		if c.Value.journal == nil { // A journal's transaction holds the statements as they were sent.
+			bytes = max(bytes, binder.ExpandedBytes(c.Value.bound))
+		}
 		// Replicas also fail writes without a reason while they apply a schema change.
-		if !retryable && c.Bytes > maxBatchBytes && w.f.statements.AwaitAgreement(ctx) == nil {
+		if !retryable && bytes > maxBatchBytes && w.f.statements.AwaitAgreement(ctx) == nil {
 			err = cqlvalue.DataError(fmt.Errorf("the server accepts small writes but fails this one of %d bytes: %w; "+
-				"split it, and set FenceConfig.MaxWriteBytes below the server's max_mutation_size", c.Bytes, err))
+				"split it, and set FenceConfig.MaxWriteBytes below the server's max_mutation_size", bytes, err))
 		}
 	}
 	w.requeueOrFail(ctx, p.calls, retryable, err)

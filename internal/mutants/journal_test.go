@@ -24,5 +24,10 @@ var journalMutants = []mutant{
 	{"StageWithMark: an entry is staged without the mark of the previous one", "cassandra/journal_stage.go", []string{"if w.lastTimestamp > 0 {", "if false {"}, "TestJournalStagesWithThePreviousMark", ""},
 	{"ReadMarkAgain: a takeover calls the bytes of the next entry corrupt", "cassandra/journal_takeover.go", []string{" || again.applied >= state.id", " || again.applied < 0"}, "TestJournalRereadsMismatchedEntry", ""},
 	{"an entry is staged under LOCAL_SERIAL", "cassandra/journal_stage.go", []string{"j.log.cfg.Serial != gocql.LocalSerial", "j.log.cfg.Serial != gocql.LocalSerial || true"}, "TestJournalDoesNotStage", ""},
+	{"a statement that is too large for one partition is committed", "cassandra/journal_expansion.go", []string{"statement.PartitionBytes > limit", "statement.PartitionBytes < 0"}, "TestJournalLimitsWhatTheServerExpands", ""},
+	{"an entry of any size on the server is committed", "cassandra/journal_writer.go", []string{"b.load += m.Expansion.Load", "b.load = 0"}, "TestJournalMergesByExpandedSize", ""},
+	{"the rows of different partitions count as one mutation", "cassandra/internal/binder/expansion.go", []string{"partitions *= values.distinct", "rows *= values.distinct"}, "TestJournalLimitsWhatTheServerExpands", ""},
+	{"a statement over very many rows is one request", "cassandra/journal_expansion.go", []string{"for load > maxRequestLoad {", "for load < 0 {"}, "TestJournalAppliesLongListsInParts", ""},
+	{"a part of a long list is lost", "cassandra/internal/binder/halve.go", []string{"keep(length/2, length)", "keep((length+1)/2, length)"}, "TestJournalAppliesLongListsInParts", ""},
 	{"a replay writes any table", "cassandra/journal_tables.go", []string{"range j.tables {\n\t\tif t.Name", "range []binder.TableName{{Keyspace: s.Keyspace, Name: s.Table}} {\nif t.Name"}, "TestJournalReplaysOnlyConfiguredWrites", ""},
 }

@@ -20,6 +20,8 @@ import (
 type Bound struct {
 	*Statement
 	Values []journalentry.Value
+	// Expansion is set with Config.Replayed.
+	Expansion Expansion
 
 	committed  bool // it comes from a journal entry
 	fromString bool // see parsesString
@@ -68,6 +70,9 @@ func (s *Statement) bind(ctx context.Context, args []any) (Bound, error) {
 	}
 	if err := b.checkRowKey(ctx); err != nil {
 		return b, err
+	}
+	if s.schema.cache.cfg.Replayed {
+		b.Expansion = b.expand(b.shape)
 	}
 	return b, b.checkNullElements()
 }

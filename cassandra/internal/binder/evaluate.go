@@ -117,6 +117,8 @@ func evaluateScalar(text string, t cqlvalue.Type) []byte {
 		return binary.BigEndian.AppendUint32(nil, math.Float32bits(float32(f)))
 	case t.ID == gocql.TypeInet && strings.Contains(text, ":"):
 		size = 16
+	case t.ID == gocql.TypeDuration:
+		size = len(text) + 2
 	case t.ID == gocql.TypeVarint || t.ID == gocql.TypeDecimal:
 		digits, _, _ := strings.Cut(strings.ToLower(text), "e")
 		if n, ok := new(big.Int).SetString(strings.Replace(digits, ".", "", 1), 10); ok {

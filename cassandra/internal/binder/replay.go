@@ -125,6 +125,7 @@ func (s Snapshot) Restore(ctx context.Context, m journalentry.Mutation) (Bound, 
 			return Bound{}, &cqlclient.InvalidError{Err: err}
 		}
 	}
+	b.Expansion = b.expand(b.shape)
 	return b, b.check(ctx)
 }
 

@@ -36,7 +36,8 @@ type Statement struct {
 	assigned []int                 // the markers that checkNullElements must see
 	used     atomic.Bool           // a call has had the right number of values
 
-	sizing // set with Config.Replayed
+	sizing       // set with Config.Replayed
+	shape  shape // set with Config.Replayed
 
 	// For the size of the clustering key.
 	clusteringMarkers      []int
@@ -64,6 +65,7 @@ func (s *schema) newStatement(ctx context.Context, src source) (*Statement, erro
 		return nil, cqlvalue.ProgramError(cqlcheck.Invalid(st.Text, "must have unambiguous bind markers", "use ? instead of :name"))
 	}
 	st.sizing = st.measure()
+	st.shape = st.shapeOf(st.Assignments)
 	st.Stored = storedText(st.Text, st.Types)
 	st.Timestamped, err = st.WithTimestamp()
 	return st, err

@@ -216,6 +216,7 @@ func (p *parser) relation() (relations []Relation) {
 	if operator == "contains" {
 		p.accept("key")
 	}
+	start := p.peek().start
 	value := p.term()
 	if operator == "between" {
 		p.expect("and")
@@ -228,6 +229,12 @@ func (p *parser) relation() (relations []Relation) {
 		r := Relation{Column: c, Operator: operator, Value: value, Packed: multi}
 		if multi && operator != "in" && value.Form == Tuple && len(value.Elements) == len(columns) {
 			r.Value, r.Packed = value.Elements[i], false
+		}
+		if r.Packed {
+			r.Columns = columns
+		}
+		if operator == "in" {
+			r.listStart = start
 		}
 		relations = append(relations, r)
 	}

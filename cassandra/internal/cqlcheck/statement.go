@@ -48,7 +48,10 @@ type Relation struct {
 	Column   string
 	Operator string // =, !=, <, <=, >, >=, in, contains or between
 	Value    Term
-	Packed   bool // Value covers a whole list of columns, as in (a, b) = ?
+	Packed   bool     // Value covers a whole list of columns, as in (a, b) = ?
+	Columns  []string // that list, if Packed is set
+
+	listStart int // the offset of Value in the parsed text, if the operator is in
 }
 
 // Term is a value in a statement.
