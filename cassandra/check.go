@@ -85,7 +85,7 @@ func (a *admin) checkSchema(ctx context.Context, s clusterInfo, tables []string)
 	for _, name := range tables {
 		complete = a.checkTable(&r, s, name) && complete
 		if name == SessionTable || name == OwnershipTable || name == ShardTable {
-			a.lacksReadRepair = a.lacksReadRepair || s.tables[name].ReadRepair != "BLOCKING"
+			a.lacksReadRepair = a.lacksReadRepair || !s.tables[name].RepairsReads()
 		}
 	}
 	if !complete {

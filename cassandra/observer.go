@@ -22,11 +22,15 @@ import (
 	"github.com/tenure-go/tenure/ownership/lease"
 )
 
-// Observer implements [ownership.Observer]. It needs only SELECT on the ownership tables. It reads at quorum, because
-// serial reads contend with the owners' renewals, so its results are not linearizable. A crashed owner is reported
-// until its session expires. For shard sets, use shard.NewRouter.
+// Observer implements [ownership.Observer]. It needs only SELECT on the ownership tables, and accepts any session. It reads as
+// Holder does on the result of [New], so Holder is linearizable. A crashed owner is reported until its session expires. For shard
+// sets, use shard.NewRouter.
+//
+// Under LOCAL_SERIAL, the session must have been configured for that DataCenter. Otherwise the observer reads only at LOCAL_QUORUM,
+// and its results can be stale.
 type Observer struct {
 	store   *leasestore.Store
+	rows    lease.Store      // is store, or its quorumStore
 	reader  *lease.Ownership // It never claims, so it opens no session.
 	timeout time.Duration
 	skew    time.Duration
@@ -48,8 +52,17 @@ func NewObserver(ctx context.Context, session *gocql.Session, cfg Config) (*Obse
 		return nil, fmt.Errorf("cassandra.NewObserver: %w", err)
 	}
 	cfg.Buckets, cfg.Owner = stored.Buckets, "observer"
-	o := &Observer{store: newAdmin(session, cfg).store(), timeout: cfg.Timing.RequestTimeout, skew: cfg.Timing.Skew}
-	o.reader, err = lease.New(cfg.leaseConfig(quorumStore{o.store}))
+	a := newAdmin(session, cfg)
+	store, err := a.inspectedStore(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("cassandra.NewObserver: %w", err)
+	}
+	o := &Observer{store: store, rows: store, timeout: cfg.Timing.RequestTimeout, skew: cfg.Timing.Skew}
+	var r Report
+	if a.checkDataCenter(&r); r.Err() != nil {
+		o.rows = quorumStore{store}
+	}
+	o.reader, err = lease.New(cfg.leaseConfig(o.rows))
 	if err := errors.Join(errors.Unwrap(err), stored.sharedSettings().compare(cfg)); err != nil {
 		return nil, fmt.Errorf("cassandra.NewObserver: %w", err)
 	}
@@ -57,7 +70,8 @@ func NewObserver(ctx context.Context, session *gocql.Session, cfg Config) (*Obse
 	return o, nil
 }
 
-// quorumStore replaces serial reads with quorum reads.
+// quorumStore replaces serial reads with quorum reads. A serial read takes part in Paxos, which no other data centre may do under
+// LOCAL_SERIAL.
 type quorumStore struct{ *leasestore.Store }
 
 func (s quorumStore) Grants(ctx context.Context, bucket string, resources []string) (lease.Bucket, error) {
@@ -73,7 +87,7 @@ func (o *Observer) Holder(ctx context.Context, resource string) (holder ownershi
 	if ctx == nil {
 		return holder, fmt.Errorf("reading the holder of %s: %w", resource, ctxutil.ErrNil)
 	}
-	const mostRequests = 4 // the grant and its session, each twice
+	const mostRequests = 5 // the grant and its session, each twice, and the confirmation of an expiry
 	err := cqlclient.Retry(ctx, mostRequests*o.timeout, func(ctx context.Context) (err error) {
 		holder, err = o.reader.Holder(ctx, resource)
 		return err
@@ -180,7 +194,7 @@ func (o *Observer) addSessions(ctx context.Context, sessions map[lease.ID]lease.
 		errs := make([]error, len(ids))
 		var reads sync.WaitGroup
 		for i, id := range ids {
-			reads.Go(func() { found[i], errs[i] = o.peekSession(ctx, id) })
+			reads.Go(func() { found[i], errs[i] = o.readSession(ctx, id) })
 		}
 		reads.Wait()
 		if err := cmp.Or(errs...); err != nil {
@@ -193,11 +207,18 @@ func (o *Observer) addSessions(ctx context.Context, sessions map[lease.ID]lease.
 	return nil
 }
 
-func (o *Observer) peekSession(ctx context.Context, id lease.ID) (session lease.Session, _ error) {
-	err := cqlclient.Retry(ctx, o.timeout, func(ctx context.Context) (err error) {
-		session, err = o.store.PeekSession(ctx, id)
-		return err
-	})
+// readSession confirms an expiry as Holder does, because a quorum read misses a renewal that is accepted but not committed.
+func (o *Observer) readSession(ctx context.Context, id lease.ID) (session lease.Session, _ error) {
+	read := func(at func(context.Context, lease.ID) (lease.Session, error)) error {
+		return cqlclient.Retry(ctx, o.timeout, func(ctx context.Context) (err error) {
+			session, err = at(ctx, id)
+			return err
+		})
+	}
+	err := read(o.rows.PeekSession)
+	if err == nil && !session.Found && !session.Dead {
+		err = read(o.rows.Session)
+	}
 	return session, err
 }
 

@@ -65,10 +65,13 @@ func TestObserver(t *testing.T) {
 			for range o.List(ctx, "") {
 				break
 			}
-			time.Sleep(16 * time.Second)
-			want([3]int{}, 0)
 			if disturbing.Hits() > 0 {
 				t.Error("the observer sent more than quorum reads")
+			}
+			time.Sleep(16 * time.Second)
+			want([3]int{}, 0)
+			if disturbing.Hits() != 3 {
+				t.Errorf("the observer sent %d other requests, want one confirmation of the expiry for each List and for Holder", disturbing.Hits())
 			}
 			_ = o.Close(ctx)
 			for _, err = range o.List(ctx, "") {

@@ -22,7 +22,8 @@ import (
 // New validates cfg against the keyspace and tables, and reports all errors together. It creates nothing; see
 // [CreateSchema]. It does not read server settings or clocks; see [Check].
 //
-// Holder on the result is linearizable. It reads at quorum, so it does not contend with the owner's renewals.
+// Holder on the result is linearizable. It reads at quorum, so it does not contend with the owner's renewals. Only an expiry
+// is confirmed at the serial consistency.
 //
 // Prefer [Open], which also connects and creates the missing tables. Use New for a session that you manage yourself, or in a
 // process that must never change the schema.
@@ -81,14 +82,29 @@ func (a *admin) prepare(ctx context.Context, store *leasestore.Store) error {
 	return nil
 }
 
-// NewStore returns the [lease.Store] for building a custom [lease.Ownership]. It validates cfg but, unlike [New],
-// does not check the cluster, and ignores SessionFile.
+// NewStore returns the [lease.Store] for building a custom [lease.Ownership]. It validates cfg and the session but, unlike
+// [New], does not check the cluster, and ignores SessionFile.
+//
+// It waits up to one request timeout for the tables' read_repair. Unless that is known to be BLOCKING, Holder reads at the serial
+// consistency.
 func NewStore(session *gocql.Session, cfg Config) (lease.Store, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validateWriter(session); err != nil {
 		return nil, fmt.Errorf("cassandra.NewStore: %w", err)
 	}
-	return newLeaseAdmin(session, cfg).store(), nil
+	a := newLeaseAdmin(session, cfg)
+	ctx, cancel := context.WithTimeout(context.Background(), a.Timeout)
+	defer cancel()
+	store, _ := a.inspectedStore(ctx) // After an error the store is slower, but correct.
+	return store, nil
+}
+
+// inspectedStore returns a store that trusts quorum reads only if its tables have read repair. It returns a store even with an error.
+func (a *admin) inspectedStore(ctx context.Context) (*leasestore.Store, error) {
+	tables, err := a.ReadTables(ctx, a.cfg.Keyspace, SessionTable, OwnershipTable)
+	store := a.store()
+	store.LacksReadRepair = !tables[SessionTable].RepairsReads() || !tables[OwnershipTable].RepairsReads()
+	return store, err
 }
 
 // validate reports all invalid fields together. It sends no request.

@@ -151,9 +151,12 @@ func (w *Writer) report(ctx context.Context, v fence.Verdict, err error, latency
 	return v, writeguard.ReportFailure(ctx, err)
 }
 
-// Query returns a linearizable SELECT for the caller to execute. It uses the writer's coordinator, and retries on
-// up to two other nodes without lowering the consistency. Read one partition only; Query does not check that. Any
-// other kind of statement fails with [ownership.ErrInvalid] when executed. The fenced table needs no keyspace.
+// Query returns a SELECT for the caller to execute. It sees every write that was accepted before, and never an older value of a
+// cell than an earlier Query has seen. While a write is in flight, queries of different rows can see one part of it before another.
+//
+// The query uses the writer's coordinator, and retries on up to two other nodes without lowering the consistency. Read one
+// partition only; Query does not check that. Any other kind of statement fails with [ownership.ErrInvalid] when executed.
+// The fenced table needs no keyspace.
 //
 // A read of the writer's own table does not contend with its writes: Query first settles any write that has returned Unknown,
 // and the query then runs at quorum. It runs at the serial consistency for another table, if the table's read_repair is
@@ -170,7 +173,7 @@ func (w *Writer) Query(ctx context.Context, cql string, args ...any) *gocql.Quer
 func (w *Writer) hasMonotonicReads(cql string) bool {
 	keyspace, table := cqlcheck.SelectedTable(cql)
 	isOwnTable := table == w.f.cfg.Table && (keyspace == "" || keyspace == w.f.cfg.Keyspace)
-	return isOwnTable && w.table.Load().ReadRepair == "BLOCKING"
+	return isOwnTable && w.table.Load().RepairsReads()
 }
 
 // pagedQuery returns a query at the serial consistency, with the session's page size.

@@ -58,12 +58,16 @@ func TestClaim(t *testing.T) {
 
 func TestReads(t *testing.T) {
 	goals := []string{"SawUnfinishedWrite", "SawTakeover"}
+	afterExpiry := []string{"CompletedRenewal", "SawTakeover"}
 	check(t, "reads", []scenario{
-		{bounds: "ASKERS=1", reaches: goals},
-		{bounds: "ASKERS=2", reaches: goals, large: true},
+		{bounds: "ASKERS=1 EXPIRY=0", reaches: goals},
+		{bounds: "ASKERS=1 EXPIRY=1", reaches: afterExpiry},
+		{bounds: "ASKERS=2 EXPIRY=0", reaches: goals, large: true},
+		{bounds: "ASKERS=2 EXPIRY=1", reaches: afterExpiry, large: true},
 
-		{without: "QuorumRead", violates: "Linearizable", bounds: "ASKERS=1"},
-		{without: "BlockingRepair", violates: "Linearizable", bounds: "ASKERS=1"},
+		{without: "QuorumRead", violates: "Linearizable", bounds: "ASKERS=1 EXPIRY=0"},
+		{without: "BlockingRepair", violates: "Linearizable", bounds: "ASKERS=1 EXPIRY=0"},
+		{without: "ConfirmExpiry", violates: "Linearizable", bounds: "ASKERS=1 EXPIRY=1"},
 	})
 }
 

@@ -11,7 +11,8 @@ import (
 // package therefore follows two rules:
 //
 //  1. A question about a grant or a session is answered by a plain read. So Holder, Watch, and TryAcquire on a held resource
-//     cannot delay a renewal, a claim or a release. The model reads.pml shows that the answers are still linearizable.
+//     cannot delay a renewal, a claim or a release. Only an expiry needs more; see expiry.go. The model reads.pml shows that
+//     the answers are still linearizable.
 //  2. A write whose outcome is unknown is repeated only after the pause of a retry.Contention, and only while plain reads succeed.
 //
 // Any other store gets linearizable reads and a short backoff, because its plain reads may be stale.
@@ -37,7 +38,7 @@ func (o *Ownership) readGrants(ctx context.Context, bucket string, resources []s
 	return o.store.Grants(ctx, bucket, resources)
 }
 
-// readSession returns the current row of a session.
+// readSession returns the current row of a session, except that it can show an expiry too early.
 func (o *Ownership) readSession(ctx context.Context, id ID) (Session, error) {
 	ctx, cancel := o.request(ctx)
 	defer cancel()

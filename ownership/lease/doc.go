@@ -43,7 +43,8 @@
 // # Contention
 //
 // The store of package cassandra promises monotonic plain reads. On it, Holder, Watch and TryAcquire use those reads, and
-// processes that compete for one row pause between their attempts. Any other store gets linearizable reads.
+// processes that compete for one row pause between their attempts. Holder and Watch confirm by a linearizable read that a session
+// has expired. Any other store gets only linearizable reads.
 //
 // # Cloned processes
 //

@@ -44,7 +44,7 @@ func (o *Ownership) holder(ctx context.Context, resource string) (Grant, Session
 			}
 			return row, Session{}, vacant, nil
 		}
-		s, err := o.readSession(ctx, row.Session)
+		s, err := o.readConfirmedSession(ctx, row.Session)
 		if err != nil {
 			return Grant{}, Session{}, ownership.Holder{}, err
 		}

@@ -15,6 +15,8 @@ type deadSessions struct {
 	mu     sync.Mutex
 	at     map[ID]time.Time
 	checks map[ID]*sessionCheck
+
+	uncertified expiries // sessions that have only expired
 }
 
 // sessionCheck is one check in progress. Its fields are set before done is closed.

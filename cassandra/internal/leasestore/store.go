@@ -42,7 +42,8 @@
 //
 // # Questions
 //
-// Holder, Watch and a claimant read grants and sessions at quorum; see contention.go of package lease.
+// Holder, Watch and a claimant read grants and sessions at quorum; see contention.go of package lease. Holder and Watch read a
+// session again at the serial consistency if it has expired without a certificate; see expiry.go.
 //
 // # Unknown outcome
 //

@@ -220,3 +220,6 @@ func Replicas(k Keyspace) (byDC map[string]int, known bool) {
 	}
 	return byDC, true
 }
+
+// RepairsReads reports whether a quorum stores whatever a quorum read of the table returns.
+func (t Table) RepairsReads() bool { return t.ReadRepair == "BLOCKING" }
