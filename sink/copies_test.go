@@ -151,14 +151,22 @@ func (offsetChanger) OnFetchRecordBuffered(r *kgo.Record) { r.Offset += 1000 }
 
 func TestFetchHookCannotMoveThePosition(t *testing.T) {
 	layouts(t, func(w *world) {
-		w.pay(3)
-		w.send(&kgo.Record{Topic: topic, Key: []byte("a0"), Value: []byte("poison")})
-		w.pay(3)
-		load := w.poisoned(func(*kgo.Record) ([]cassandra.Statement, error) { return nil, sink.ErrBadRecord })
-		w.run("a", load, skipRejected, func(cfg *sink.Config) { cfg.Client = append(cfg.Client, kgo.WithHooks(offsetChanger{})) })
-		w.settled()
-		if got := w.offset(0); got != 7 {
-			w.t.Errorf("the offset is %d, want 7", got)
+		w.sendNumbered(6)
+		var calls atomic.Int32
+		x := w.run("a", applying(func(*kgo.Record) ([]cassandra.Statement, error) {
+			if calls.Add(1) > 3 {
+				return nil, sink.ErrRetry
+			}
+			return nil, nil
+		}), func(cfg *sink.Config) {
+			cfg.Client = append(cfg.Client, kgo.WithHooks(offsetChanger{}))
+			if w.keyed {
+				cfg.Key = func(*kgo.Record) []any { return []any{"one key"} }
+			}
+		})
+		w.until("the fourth record has failed", func() bool { return x.reported(sink.ErrRetry) > 0 })
+		if got := w.offset(0); got != 3 {
+			w.t.Errorf("the offset is %d, want 3", got)
 		}
 	})
 }

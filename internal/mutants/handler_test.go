@@ -1,7 +1,7 @@
 package mutants
 
 var handlerMutants = []mutant{
-	{"a timestamp that an outage has expired makes a dead letter", "kafka/internal/worker/handler.go", []string{"txnclient.TimestampWasInvalidAt(err, input.Timestamp) && ", ""}, "TestOutageExpiresNoTimestampIntoADeadLetter/input", "integration/kafka"},
+	{"a timestamp that an outage has expired makes a dead letter", "kafka/internal/worker/handler.go", []string{" && h.p.wasWrittenAfter(input, expired)", ""}, "TestOutageExpiresNoTimestampIntoADeadLetter/input", "integration/kafka"},
 	{"the timestamp of a first attempt is kept for its retries", "kafka/internal/txn/writer_records.go", []string{"r.Timestamp = time.Time{}", ""}, "TestRefusedTimestampMayHaveExpired", "kafka/internal/txn"},
 	{"a transaction lowers the offset", "kafka/internal/txn/writer_produce.go", []string{"at.Raised()", "at"}, "TestCommitsNeverLowerTheOffset", ""},
 	{"a plain commit lowers the offset", "kafka/internal/worker/commit.go", []string{"at.Raised()", "at"}, "TestCommitsNeverLowerTheOffset", ""},

@@ -1,5 +1,7 @@
 package mutants
 
+const inputAge = "kafka/internal/worker/input_age.go"
+
 // recordMutants are of the copies that callbacks get, and of the rules that keep good records from being rejected.
 var recordMutants = []mutant{
 	{"a Cassandra sink's Apply gets the original records", "sink/apply.go", []string{"range recordcopy.All(records)", "range records", "// backlog holds", "var _ = recordcopy.Of\n\n// backlog holds"}, "TestCallbacksMayChangeTheirRecords", ""},
@@ -17,4 +19,9 @@ var recordMutants = []mutant{
 	{"a schema registry's outage rejects records", "internal/blame/registry.go", []string{" || !slices.Contains(registryInputStatuses, httpStatus(err))", " || slices.Contains(registryInputStatuses, 0)"}, "TestSchemaRegistry", "integration/blame"},
 	{"a proxy before a schema registry rejects records", "internal/blame/registry.go", []string{"code == 0 || ", ""}, "TestSchemaRegistry", "integration/blame"},
 	{"an unknown schema counts as an outage", "internal/blame/registry.go", []string{"http.StatusNotFound, ", ""}, "TestSchemaRegistry", "integration/blame"},
+	{"the timestamp 0 blocks a partition", inputAge, []string{" || time.Since(t) > maxInputAge", ""}, "TestTimestampThatWasRefusedFromTheStart/first", "integration/kafka"},
+	{"an old timestamp blocks an idle partition", inputAge, []string{"found && end.offset", "false && found && end.offset"}, "TestTimestampThatWasRefusedFromTheStart/idle", "integration/kafka"},
+	{"an old timestamp blocks after a later one", inputAge, []string{"return found && ", "return false && found && "}, "TestTimestampThatWasRefusedFromTheStart/later", "integration/kafka"},
+	{"a later record makes an expired timestamp a dead letter", inputAge, []string{"offset < r.Offset", "offset != r.Offset"}, "TestBacklogWithExpiredTimestamps/in_order", "integration/kafka"},
+	{"a future record makes an expired timestamp a dead letter", inputAge, []string{"!timestamp.After(time.Now())", "!timestamp.IsZero()"}, "TestBacklogWithExpiredTimestamps/future", "integration/kafka"},
 }

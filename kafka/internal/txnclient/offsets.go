@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -156,6 +157,18 @@ func (c *Client) LogStart(ctx context.Context, at TopicPartition) (int64, error)
 // ListOffset returns the offset at a timestamp. The timestamp -2 is the start of the log and -1 its end. A leader in another
 // epoch refuses the request, unless leaderEpoch is -1.
 func (c *Client) ListOffset(ctx context.Context, at TopicPartition, leaderEpoch int32, timestamp int64, isolation int8) (int64, error) {
+	result, err := c.listOffset(ctx, at, leaderEpoch, timestamp, isolation)
+	return result.Offset, err
+}
+
+// FirstRecordAfter returns the offset and timestamp of the first record or marker whose timestamp is after t. It finds none if the request
+// fails. t must not be before 1970.
+func (c *Client) FirstRecordAfter(ctx context.Context, at TopicPartition, t time.Time) (offset int64, timestamp time.Time, found bool) {
+	result, err := c.listOffset(ctx, at, -1, t.UnixMilli()+1, 0)
+	return result.Offset, time.UnixMilli(result.Timestamp), err == nil && result.Offset >= 0 && result.Timestamp >= 0
+}
+
+func (c *Client) listOffset(ctx context.Context, at TopicPartition, leaderEpoch int32, timestamp int64, isolation int8) (none kmsg.ListOffsetsResponseTopicPartition, _ error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID, req.IsolationLevel = -1, isolation
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: at.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{
@@ -163,10 +176,10 @@ func (c *Client) ListOffset(ctx context.Context, at TopicPartition, leaderEpoch 
 	}}}
 	resp, err := request[*kmsg.ListOffsetsResponse](ctx, c.Kgo, req)
 	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return 0, cmp.Or(err, errIncomplete)
+		return none, cmp.Or(err, errIncomplete)
 	}
 	result := resp.Topics[0].Partitions[0]
-	return result.Offset, CodeError("ListOffsets", result.ErrorCode)
+	return result, CodeError("ListOffsets", result.ErrorCode)
 }
 
 // ListOffsets is ListOffset for many partitions. It leaves out those that fail.

@@ -22,10 +22,16 @@ type timestampError struct {
 
 func (e timestampError) Unwrap() error { return e.error }
 
+// TimestampExpiry returns since when the topic refuses the timestamp that err is about.
+func TimestampExpiry(err error) (_ time.Time, known bool) {
+	refusal, known := errors.AsType[timestampError](err)
+	return refusal.expired, known
+}
+
 // TimestampWasInvalidAt reports whether err refuses a timestamp that the topic would also have refused at an earlier time.
 func TimestampWasInvalidAt(err error, earlier time.Time) bool {
-	refusal, ok := errors.AsType[timestampError](err)
-	return ok && refusal.expired.Before(earlier)
+	expired, known := TimestampExpiry(err)
+	return known && expired.Before(earlier)
 }
 
 // explainTimestamps adds the earliest expiry of the refused records to err, if the broker's text has one.
@@ -35,7 +41,7 @@ func explainTimestamps(err error, refused []kmsg.ProduceResponseTopicPartitionEr
 		if r.ErrorMessage == nil {
 			continue
 		}
-		expired, known := timestampExpiry(*r.ErrorMessage, now)
+		expired, known := parseExpiry(*r.ErrorMessage, now)
 		if known && (earliest == nil || expired.Before(earliest.expired)) {
 			earliest = &timestampError{err, expired}
 		}
@@ -48,9 +54,9 @@ func explainTimestamps(err error, refused []kmsg.ProduceResponseTopicPartitionEr
 
 var timestampRange = regexp.MustCompile(`^Timestamp (-?\d+) .* should be within \[(-?\d+), (-?\d+)\]`)
 
-// timestampExpiry parses a broker's explanation. The expiry is unknown if the range excludes the current time, because a clock is
+// parseExpiry parses a broker's explanation. The expiry is unknown if the range excludes the current time, because a clock is
 // then wrong.
-func timestampExpiry(text string, now time.Time) (_ time.Time, known bool) {
+func parseExpiry(text string, now time.Time) (_ time.Time, known bool) {
 	match := timestampRange.FindStringSubmatch(text)
 	if match == nil {
 		return time.Time{}, false

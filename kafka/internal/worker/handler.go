@@ -351,14 +351,15 @@ func mayBeAboutOneRecord(err error) bool {
 }
 
 // isRefusedContent reports whether an input's output would be refused again, whatever an operator does. A missing topic, partition or
-// ACL would fail good records too, and so would a size limit that has been lowered. A timestamp is at fault only if the topic would
-// have refused it without any delay since the input's own time.
+// ACL would fail good records too, and so would a size limit that has been lowered. A timestamp is at fault only if the topic
+// already refused it when the input was written.
 func (h *handler) isRefusedContent(err error, input *kgo.Record) bool {
 	switch {
 	case errors.Is(err, ownership.ErrRecoverable):
 		return false
 	case errors.Is(err, kerr.InvalidTimestamp):
-		return txnclient.TimestampWasInvalidAt(err, input.Timestamp) && txnclient.TimestampWasInvalidAt(err, h.batchBegan)
+		expired, known := txnclient.TimestampExpiry(err)
+		return known && expired.Before(h.batchBegan) && h.p.wasWrittenAfter(input, expired)
 	case errors.Is(err, usercode.ErrPanicked): // In a hook or the partitioner.
 		return blame.Classify(err, nil) != blame.Outage
 	}

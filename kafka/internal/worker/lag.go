@@ -75,7 +75,13 @@ func (l lagWatcher) sample(ctx context.Context) {
 	keys := slices.Collect(maps.Keys(partitions))
 	client := l.w.client
 	// The end is listed first. Otherwise new records would look like an open transaction.
+	listed := time.Now()
 	ends := client.ListOffsets(ctx, keys, -1, 0)
+	for key, end := range ends {
+		if end <= partitions[key].position() {
+			l.w.reachedEnds.store(key, logEnd{end, listed})
+		}
+	}
 	if isolation := l.w.fetcher.Isolation(); isolation != 0 {
 		for key, stable := range client.ListOffsets(ctx, keys, -1, isolation) {
 			if stable < ends[key] && partitions[key].p.Tenure().State() == ownership.Held {

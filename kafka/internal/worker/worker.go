@@ -40,6 +40,7 @@ type Worker struct {
 	external       atomic.Bool   // Work stores its own offsets
 	firstStartLock ctxutil.Mutex // keeps the partitions from all storing their topicAtFirstStart at once
 	sampleLag      wake.Signal
+	reachedEnds    reachedEnds
 	background     sync.WaitGroup // its goroutines end when member begins to close
 
 	mu         sync.Mutex
