@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/retry"
@@ -73,11 +74,12 @@ func (l *endLister) run(ctx context.Context) {
 			l.f.cl.ForceMetadataRefresh() // No fetch reveals the new leader of a paused partition.
 			refreshed = time.Now()
 		}
+		sent := time.Now()
 		for leader, streams := range outdated {
 			if _, busy := l.inFlight.LoadOrStore(leader, true); !busy {
 				requests.Go(func() {
 					defer l.inFlight.Delete(leader)
-					l.list(ctx, leader, streams)
+					l.list(ctx, leader, streams, sent)
 				})
 			}
 		}
@@ -100,33 +102,61 @@ func (l *endLister) outdated() map[int32][]*Stream {
 	return byLeader
 }
 
-func (l *endLister) list(ctx context.Context, leader int32, streams []*Stream) {
-	sent := time.Now()
+// list takes a time before the call, which the requests for all leaders share.
+func (l *endLister) list(ctx context.Context, leader int32, streams []*Stream, sent time.Time) {
 	ends, err := l.request(ctx, leader, streams)
 	for _, s := range streams {
-		if end, found := ends[s.cfg.Partition]; found {
-			l.set(s, end, sent)
-			continue
+		if _, found := ends[s.cfg.Partition]; !found {
+			l.noteFailure(s, sent)
 		}
-		l.failed.Store(true)
-		if l.fail != nil {
-			l.fail(s, sent)
-		}
+	}
+	if len(ends) > 0 {
+		err = l.confirm(ctx, streams, ends, sent)
 	}
 	if err != nil {
 		_ = retry.Sleep(ctx, listBackoff)
 	}
 }
 
-// request leaves out the partitions that fail.
-func (l *endLister) request(ctx context.Context, leader int32, streams []*Stream) (map[txnclient.TopicPartition]int64, error) {
+// confirm passes on the ends whose leader epoch is still current. If the coordinator cannot tell, the Streams remain outdated. That is
+// no failure of their leader, so it adds no wait for producers.
+func (l *endLister) confirm(ctx context.Context, streams []*Stream, ends map[txnclient.TopicPartition]kgo.EpochOffset, sent time.Time) error {
+	topics, err := l.f.leaderEpochsSince(ctx, sent)
+	if err != nil {
+		return err
+	}
+	for _, s := range streams {
+		end, found := ends[s.cfg.Partition]
+		current, err := s.epochIn(topics)
+		switch {
+		case !found, err != nil:
+		case end.Epoch < current:
+			l.noteFailure(s, sent)
+		default:
+			l.set(s, end.Offset, sent)
+		}
+	}
+	return nil
+}
+
+func (l *endLister) noteFailure(s *Stream, sent time.Time) {
+	l.failed.Store(true)
+	if l.fail != nil {
+		l.fail(s, sent)
+	}
+}
+
+// request returns each end with the leader epoch in which it was requested. It leaves out the partitions that fail.
+func (l *endLister) request(ctx context.Context, leader int32, streams []*Stream) (map[txnclient.TopicPartition]kgo.EpochOffset, error) {
 	if leader < 0 {
 		return nil, nil
 	}
 	topics := map[string][]kmsg.ListOffsetsRequestTopicPartition{}
+	epochs := make(map[txnclient.TopicPartition]int32, len(streams))
 	for _, s := range streams {
 		at := s.cfg.Partition
 		_, epoch := s.leader()
+		epochs[at] = epoch
 		topics[at.Topic] = append(topics[at.Topic], kmsg.ListOffsetsRequestTopicPartition{Partition: at.Partition, CurrentLeaderEpoch: epoch, Timestamp: -1})
 	}
 	req := kmsg.NewPtrListOffsetsRequest()
@@ -138,11 +168,12 @@ func (l *endLister) request(ctx context.Context, leader int32, streams []*Stream
 	if err != nil {
 		return nil, err
 	}
-	ends := map[txnclient.TopicPartition]int64{}
+	ends := map[txnclient.TopicPartition]kgo.EpochOffset{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if p.ErrorCode == 0 {
-				ends[txnclient.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = p.Offset
+				at := txnclient.TopicPartition{Topic: t.Topic, Partition: p.Partition}
+				ends[at] = kgo.EpochOffset{Epoch: epochs[at], Offset: p.Offset}
 			}
 		}
 	}

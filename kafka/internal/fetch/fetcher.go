@@ -49,6 +49,7 @@ type Fetcher struct {
 	needsOffsets    bool
 	stateTopic      string
 	fresh           freshTopics
+	current         currentEpochs
 	rechecks        recheckLimit
 	ends            *joinEnds
 	watermarks      *endLister
@@ -134,6 +135,7 @@ func New(client *txnclient.Client, cfg Config, opts []kgo.Opt) (*Fetcher, error)
 		needsOffsets:   cfg.NeedsOffsets,
 		stateTopic:     cfg.StateTopic,
 		fresh:          freshTopics{mu: make(ctxutil.Mutex, 1)},
+		current:        currentEpochs{mu: make(ctxutil.Mutex, 1)},
 		rechecks:       recheckLimit{mu: make(ctxutil.Mutex, 1)},
 		pooled:         len(pools) > 0,
 		copyAll:        len(pools) > 0 && cfg.CannotRecycle,

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
 )
@@ -34,14 +35,23 @@ func (f *Fetcher) TopicsSince(ctx context.Context, t time.Time) (map[string]Topi
 	}
 	return retryTransient(ctx, "describing the topics", func() (map[string]Topic, error) {
 		sent := time.Now()
-		topics := f.describe(ctx, f.topicAuthority(), names...)
-		for _, topic := range topics {
-			if topic.err != nil && !errors.Is(topic.err, kerr.UnknownTopicOrPartition) {
-				return nil, topic.err
-			}
+		topics, err := f.describeAll(ctx, f.topicAuthority(), names)
+		if err != nil {
+			return nil, err
 		}
 		f.fresh.sent = sent
 		f.fresh.topics = topics
 		return topics, nil
 	})
+}
+
+// describeAll is describe, but fails if a topic has any other error than that it is missing.
+func (f *Fetcher) describeAll(ctx context.Context, broker kmsg.Requestor, names []string) (map[string]Topic, error) {
+	topics := f.describe(ctx, broker, names...)
+	for _, topic := range topics {
+		if topic.err != nil && !errors.Is(topic.err, kerr.UnknownTopicOrPartition) {
+			return nil, topic.err
+		}
+	}
+	return topics, nil
 }

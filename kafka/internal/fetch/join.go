@@ -40,9 +40,9 @@ func NewJoin(streams []*Stream) *Join {
 
 // Start follows each start of the Streams.
 func (j *Join) Start(ctx context.Context) error {
+	sent := time.Now()
 	for _, s := range j.streams {
-		sent := time.Now()
-		end, err := s.listOffsets(ctx, s.f.Isolation())(-1)
+		end, err := s.endSince(ctx, sent, s.f.Isolation())
 		if err != nil {
 			return err
 		}

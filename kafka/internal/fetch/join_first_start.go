@@ -24,7 +24,7 @@ func (s *Stream) End() int64 {
 // FirstTimestamp returns that of the first record between two offsets. It finds none if the brokers do not respond.
 func (s *Stream) FirstTimestamp(ctx context.Context, from, end int64) (_ time.Time, found bool) {
 	for from < end {
-		r, _ := s.firstRecord(ctx, from, end)
+		r, _ := s.firstRecord(ctx, -1, from, end)
 		if r == nil || r.Offset >= end {
 			break
 		}

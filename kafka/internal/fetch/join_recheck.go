@@ -48,7 +48,11 @@ func (s *Stream) recheck(ctx context.Context) {
 	if time.Now().Before(limit.next) {
 		return
 	}
-	first, err := s.firstRecord(ctx, from, end)
+	epoch, err := s.epochSince(ctx, time.Now())
+	if err != nil { // The next call tries again.
+		return
+	}
+	first, err := s.firstRecord(ctx, epoch, from, end)
 	found := first != nil
 	if ctx.Err() != nil {
 		return
@@ -66,7 +70,8 @@ func (s *Stream) recheck(ctx context.Context) {
 }
 
 // firstRecord asks the leader for the first record or marker that a consumer gets between two offsets. It is nil if there is none.
-func (s *Stream) firstRecord(ctx context.Context, from, end int64) (*kgo.Record, error) {
+// A leader in another epoch refuses the request, unless leaderEpoch is -1.
+func (s *Stream) firstRecord(ctx context.Context, leaderEpoch int32, from, end int64) (*kgo.Record, error) {
 	at := s.cfg.Partition
 	start, err := s.f.client.LogStart(ctx, at)
 	if err != nil {
@@ -74,7 +79,7 @@ func (s *Stream) firstRecord(ctx context.Context, from, end int64) (*kgo.Record,
 	}
 	options := kgo.ProcessFetchPartitionOpts{Offset: max(from, start), IsolationLevel: kgo.ReadCommitted(), KeepControlRecords: true}
 	for options.Offset < end {
-		response, err := s.f.client.FetchBatch(ctx, at, options.Offset)
+		response, err := s.f.client.FetchBatch(ctx, at, leaderEpoch, options.Offset)
 		if errors.Is(err, kerr.OffsetOutOfRange) { // The log was truncated.
 			return nil, nil
 		}

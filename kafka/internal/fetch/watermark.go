@@ -92,8 +92,8 @@ func (s *Stream) RecheckWatermark(ctx context.Context) {
 		return
 	}
 	sent := time.Now()
-	readable, readableErr := s.listOffsets(ctx, s.f.isolation)(-1)
-	high, highErr := s.listOffsets(ctx, 0)(-1)
+	readable, readableErr := s.endSince(ctx, sent, s.f.isolation)
+	high, highErr := s.endSince(ctx, sent, 0)
 	if readableErr != nil || highErr != nil {
 		return
 	}

@@ -39,7 +39,10 @@ import (
 //     newest epoch confirms the truncation (fetch.Fetcher.refuseRewind), and a sink asks that leader too (fetch.Stream.Verify).
 //   - End offsets. One that can move a position is requested in the leader epoch that the group's coordinator knows, which a
 //     deposed leader refuses (fetch.Stream.listOffsets). A restore reads up to its barrier, and a claim up to its own record, so
-//     both see all that precedes them. The other end offsets only feed lags and reports.
+//     both see all that precedes them.
+//   - That a partition is idle. Timers and joins act on that, so an end offset or an empty fetch counts for them only in a leader epoch
+//     that a proven coordinator has confirmed since (fetch.Fetcher.leaderEpochsSince). The other end offsets only feed lags and reports,
+//     and the choice between a dead letter and a block for an output's timestamp.
 //   - Metadata. A stale leader or coordinator costs a retry, by the rules above. The topic id that decides whether an offset
 //     is valid comes from the same proven coordinator as the offset. Later checks for a recreated topic or added partitions
 //     ask the coordinator of the last renewal. A stale answer restarts the partition, or delays the check until the next renewal.

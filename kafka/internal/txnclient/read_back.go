@@ -23,7 +23,7 @@ const (
 
 // ReadBack fetches a batch of producer id to find the status of its transaction.
 func (c *Client) ReadBack(ctx context.Context, id int64, b *Batch) (Status, error) {
-	got, err := c.FetchBatch(ctx, b.TopicPartition, b.Offset)
+	got, err := c.FetchBatch(ctx, b.TopicPartition, -1, b.Offset)
 	switch {
 	case errors.Is(err, kerr.OffsetOutOfRange):
 		return Missing, nil
@@ -44,15 +44,17 @@ func (c *Client) ReadBack(ctx context.Context, id int64, b *Batch) (Status, erro
 	return Committed, nil
 }
 
-// FetchBatch fetches the record batch at an offset, with read_committed.
-func (c *Client) FetchBatch(ctx context.Context, at TopicPartition, offset int64) (*kmsg.FetchResponseTopicPartition, error) {
+// FetchBatch fetches the record batch at an offset, with read_committed. leaderEpoch is as in [Client.ListOffset].
+func (c *Client) FetchBatch(ctx context.Context, at TopicPartition, leaderEpoch int32, offset int64) (*kmsg.FetchResponseTopicPartition, error) {
 	leader, err := c.Leader(ctx, at, MetadataMinAge)
 	if err != nil {
 		return nil, err
 	}
 	// One byte is enough, because brokers always return the first batch whole.
 	// That can take long, so only the connection has a timeout, which counts from the last byte.
-	resp, err := FetchCommitted(at, offset, 1).RequestWith(ctx, c.Kgo.Broker(int(leader)))
+	req := FetchCommitted(at, offset, 1)
+	req.Topics[0].Partitions[0].CurrentLeaderEpoch = leaderEpoch
+	resp, err := req.RequestWith(ctx, c.Kgo.Broker(int(leader)))
 	if err != nil {
 		return nil, WrapError("Fetch", err)
 	}
@@ -63,7 +65,7 @@ func (c *Client) FetchBatch(ctx context.Context, at TopicPartition, offset int64
 // whether a committed record is there. It stops at an error or an open transaction.
 func (c *Client) FindRecord(ctx context.Context, at TopicPartition, offset int64) (_ int64, found bool) {
 	for ctx.Err() == nil {
-		got, err := c.FetchBatch(ctx, at, offset)
+		got, err := c.FetchBatch(ctx, at, -1, offset)
 		var batch kmsg.RecordBatch
 		if err != nil || batch.ReadFrom(got.RecordBatches) != nil {
 			break
