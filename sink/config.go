@@ -20,6 +20,7 @@ type Config struct {
 	Kafka kafka.Config
 	// Client holds the franz-go options, as for [kafka.NewWorker]. The default isolation level is read_committed.
 	// A new sink starts at the group's offset, or else at kgo.ConsumeStartOffset, which is the start of the log by default.
+	// If the journal has another group's position for its topics, it first waits for an operator, because Group may have been renamed.
 	Client []kgo.Opt
 	// MaxBufferedBytes is the memory budget for fetched records, as in [kafka.WorkerConfig]. Default 256 MiB.
 	MaxBufferedBytes int64

@@ -23,7 +23,7 @@ import (
 const (
 	behindText     = "after a sink had committed"
 	recurringText  = "keeps recurring"
-	otherGroupText = "renamed the Group"
+	otherGroupText = "another group has one"
 	anyText        = "Database and group disagree"
 )
 

@@ -47,7 +47,11 @@ func (m migration) takeOver(ctx context.Context, p *kafka.Partition) (store, wri
 	if err != nil {
 		return nil, nil, err
 	}
-	if !old.position().isSealed() {
+	if old.position().isSealed() {
+		if foreign, err := m.isSealOfAnotherGroup(ctx, p); foreign || err != nil {
+			return journal, write, err
+		}
+	} else {
 		c := &catchUp{store: old, writeOld: writeOld}
 		if m.s.cfg.Key != nil && old.position().next != nil {
 			log, err := p.Log(ctx)
@@ -65,6 +69,17 @@ func (m migration) takeOver(ctx context.Context, p *kafka.Partition) (store, wri
 	}
 	sealed := old.position()
 	return journal, write, journal.commit(ctx, at(strings.TrimPrefix(*sealed.source, sealPrefix), orZero(sealed.next)))
+}
+
+// isSealOfAnotherGroup reports whether the partition may have moved under a former name of the group. That group's journal then has a
+// later position than the seal.
+func (m migration) isSealOfAnotherGroup(ctx context.Context, p *kafka.Partition) (bool, error) {
+	//lint:ignore SA1019 SinkControl is deprecated only for other programs.
+	if p.Start() >= 0 && !p.SinkControl().StartIsForeign() { // This group has consumed the partition.
+		return false, nil
+	}
+	positions, err := m.s.listJournals(ctx, func(name string) bool { return strings.HasSuffix(name, "/"+p.Tenure().Resource()) })
+	return len(positions) > 0, err
 }
 
 func (m migration) read(ctx context.Context, topic string, partition int32) (position, error) {

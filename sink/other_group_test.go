@@ -1,10 +1,16 @@
 package sink_test
 
 import (
+	"context"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/sink"
@@ -19,25 +25,218 @@ func (w *world) inGroup(name string) func(*sink.Config) {
 	return func(cfg *sink.Config) { cfg.Kafka.Group = name }
 }
 
-func TestRenamedGroup(t *testing.T) {
-	layouts(t, func(w *world) {
+func (w *world) copyOffsets(group string, offsets ...int64) {
+	var copied kadm.Offsets
+	for partition, offset := range offsets {
+		copied.AddOffset(topic, int32(partition), offset, -1)
+	}
+	must(w.admin.CommitOffsets(w.ctx(), group, copied))
+}
+
+// afterARename runs a test whose sink has stored six payments of each partition, and now has the group "renamed".
+func afterARename(t *testing.T, test func(*world)) {
+	inWorld(t, false, func(w *world) {
+		onlyJournal(&w.cfg)
+		w.pay(6)
+		w.consumeAll("old").wantSaid(otherGroupText, false)
+		w.inGroup("renamed")(&w.cfg)
+		test(w)
+	})
+}
+
+// wantUndecided waits for the block of the first partition, and looks that nothing is written.
+func (o operator) wantUndecided() *sinkctl.Status {
+	o.w.t.Helper()
+	time.Sleep(time.Minute)
+	status := o.awaitStatus(sinkctl.Blocked)
+	if status.Change == nil || status.Change.Kind != sinkctl.OtherGroup {
+		o.w.t.Fatalf("the change is %+v, want another group's position", status.Change)
+	}
+	o.w.settled()
+	return status
+}
+
+// decideGroup takes "" for a second sink.
+func (o operator) decideGroup(former string) {
+	o.w.t.Helper()
+	accept := o.request(sinkctl.Accept, o.wantUndecided(), 0)
+	accept.Former = former
+	o.wantOutcome(o.put(accept), sinkctl.Applied)
+}
+
+func TestRenamedGroupBlocksUntilItContinues(t *testing.T) {
+	afterARename(t, func(w *world) {
+		w.start("a", acceptEveryChange)
+		w.start("b", acceptEveryChange)
+		w.operator().decideGroup("ledger")
+		w.pay(3)
+		w.settled()
+	})
+}
+
+func TestTableLayoutsShareTheirPositionsWithARenamedGroup(t *testing.T) {
+	tableLayouts(t, func(w *world) {
 		w.consumed(w.deposit(6, 1))
-		renamed := w.inGroup("renamed")
-		hasOwnPositions := w.cfg.Journal.Keyspace != ""
-		if hasOwnPositions {
-			w.oweAgain(0)
-		}
-		w.consumeAll("b", renamed).wantSaid(`payments/0 has started at offset 0, but the database has offset 6 for group "ledger"`, hasOwnPositions)
-		w.consumeAll("c", renamed).wantSaid(otherGroupText, false)
+		w.pay(3)
+		w.consumeAll("b", w.inGroup("renamed")).wantSaid(otherGroupText, false)
+	})
+}
+
+func TestRefusedRequestDecidesNoGroup(t *testing.T) {
+	afterARename(t, func(w *world) {
+		first := w.start("first")
+		o := w.operator()
+		o.wantOutcome(o.put(o.request(sinkctl.Seek, o.wantUndecided(), 6)), sinkctl.Moved)
+		unknown := o.request(sinkctl.Accept, o.wantUndecided(), 6)
+		unknown.Former = "unknown"
+		o.wantOutcome(o.put(unknown), sinkctl.Moved)
+		first.end()
+		w.start("second")
+		o.decideGroup("ledger")
+		w.pay(3)
+		w.settled()
 	})
 }
 
 func TestRenamedGroupWithCopiedOffsets(t *testing.T) {
-	layouts(t, func(w *world) {
-		w.consumed(w.deposit(6, 1))
-		must(w.admin.CommitOffsets(w.ctx(), "renamed", kadm.Offsets{topic: {0: {Topic: topic, At: 6, LeaderEpoch: -1}}}))
-		w.owe(w.deposit(3, 10)...)
-		w.consumeAll("b", w.inGroup("renamed")).wantSaid(otherGroupText, false)
+	afterARename(t, func(w *world) {
+		w.copyOffsets("renamed", 6, 6)
+		w.pay(3)
+		w.start("a")
+		w.consumeAll("b").wantSaid(otherGroupText, false)
+	})
+}
+
+func TestWrongCopyOfOffsetsBlocks(t *testing.T) {
+	for name, offsets := range map[string][]int64{"incomplete": {6}, "outdated": {6, 4}} {
+		t.Run(name, func(t *testing.T) {
+			afterARename(t, func(w *world) {
+				w.copyOffsets("renamed", offsets...)
+				w.start("a")
+				w.operator().decideGroup("ledger")
+				w.pay(3)
+				w.settled()
+			})
+		})
+	}
+}
+
+func TestFailedLookUpOfGroupsIsRetried(t *testing.T) {
+	afterARename(t, func(w *world) {
+		isScan := func(r cqlfake.Request) bool { return strings.Contains(r.Statements[0].Text, "DISTINCT") }
+		outage := w.cql.Inject(cqlfake.Fault{Table: cassandra.JournalTable, Times: -1, Answer: cqlfake.Unavailable, If: isScan})
+		x := w.start("a")
+		time.Sleep(time.Minute)
+		x.wantSaid("looking for the positions of other groups", true)
+		w.settled()
+		outage.Remove()
+		w.operator().wantUndecided()
+	})
+}
+
+func TestFirstStartLooksForGroupsOnce(t *testing.T) {
+	inWorld(t, false, func(w *world) {
+		onlyJournal(&w.cfg)
+		must(w.admin.UpdatePartitions(w.ctx(), 12, topic))
+		isScan := func(r cqlfake.Request) bool {
+			return strings.HasPrefix(r.Statements[0].Text, "SELECT DISTINCT journal FROM")
+		}
+		scans := w.cql.Inject(cqlfake.Fault{Table: cassandra.JournalTable, Times: -1, Delay: time.Second, If: isScan})
+		w.pay(3)
+		first := w.consumeAll("first")
+		w.pay(3)
+		w.consumeAll("restarted")
+		if scans.Hits() != 1 || len(first.trouble) > 0 {
+			t.Errorf("%d scans, want 1; the reports are %v", scans.Hits(), first.trouble)
+		}
+	})
+}
+
+// The former group has also read a second topic, which the new group gets only after the decision.
+func TestDecisionCoversLaterTopics(t *testing.T) {
+	for former, want := range map[string]int{"ledger": 0, "": 1} {
+		t.Run("former="+former, func(t *testing.T) {
+			inWorld(t, false, func(w *world) {
+				onlyJournal(&w.cfg)
+				must(w.admin.CreateTopic(w.ctx(), 1, 1, nil, "refunds"))
+				w.send(&kgo.Record{Topic: "refunds"})
+				refunds := 0
+				run := func(topics ...string) *worker {
+					return w.run("a", countRefunds(&refunds), func(cfg *sink.Config) { cfg.Kafka.Topics = topics })
+				}
+				old := run(topic, "refunds")
+				time.Sleep(time.Minute)
+				old.end()
+
+				w.inGroup("renamed")(&w.cfg)
+				first := run(topic)
+				w.operator().decideGroup(former)
+				first.end()
+				w.send(&kgo.Record{Topic: "refunds"})
+				second := run(topic, "refunds")
+				time.Sleep(time.Minute)
+				second.end()
+				second.wantSaid(otherGroupText, false)
+				if refunds != 2+want {
+					t.Errorf("%d refunds were applied, want %d", refunds, 2+want)
+				}
+			})
+		})
+	}
+}
+
+func countRefunds(count *int) sink.Load {
+	return func(context.Context, *sink.State) (sink.Apply, error) {
+		return func(*kgo.Record) ([]cassandra.Statement, error) {
+			*count++
+			return nil, nil
+		}, nil
+	}
+}
+
+func TestRenamedGroupReadsAPartitionThatWasAddedMeanwhile(t *testing.T) {
+	afterARename(t, func(w *world) {
+		must(w.admin.UpdatePartitions(w.ctx(), 3, topic))
+		added := &kgo.Record{Topic: topic, Partition: 2, Key: []byte("a0"), Value: []byte("5")}
+		w.send(added)
+		atEnd := func(cfg *sink.Config) {
+			cfg.Client = append(cfg.Client, kgo.ConsumeStartOffset(kgo.NewOffset().AtEnd()))
+		}
+		x := w.start("a", atEnd)
+		w.operator().decideGroup("ledger")
+		time.Sleep(time.Minute)
+		x.wantSaid("payments/2 has changed: "+string(sink.Repartitioned), true)
+		w.settled()
+		x.end()
+		w.consumed([]*kgo.Record{added}, atEnd, acceptEveryChange)
+	})
+}
+
+func TestOtherTopicWithTheSameNameBlocksNoGroup(t *testing.T) {
+	afterARename(t, func(w *world) {
+		must(w.admin.DeleteTopic(w.ctx(), topic))
+		must(w.admin.CreateTopic(w.ctx(), 2, 1, nil, topic))
+		w.pay(3)
+		w.consumeAll("a").wantSaid(otherGroupText, false)
+	})
+}
+
+// The table still has the sealed position, which is older than that of the former group's journal.
+func TestRenameAfterAMigrationBlocks(t *testing.T) {
+	tableLayouts(t, func(w *world) {
+		w.pay(3)
+		w.consumeAll("table")
+		addJournal(&w.cfg)
+		x := w.start("journal")
+		w.until("both partitions have moved", func() bool { return w.checkpoint(0) != "" && w.checkpoint(1) != "" })
+		w.pay(3)
+		w.settled()
+		x.end()
+		w.inGroup("renamed")(&w.cfg)
+		w.start("renamed")
+		w.operator().decideGroup("ledger")
+		w.pay(3)
+		w.settled()
 	})
 }
 
@@ -46,7 +245,7 @@ func TestBackupFromBeforeARename(t *testing.T) {
 		onlyJournal(&w.cfg)
 		w.consumed(w.deposit(6, 1))
 		restore := w.backUp()
-		must(w.admin.CommitOffsets(w.ctx(), "renamed", kadm.Offsets{topic: {0: {Topic: topic, At: 6, LeaderEpoch: -1}}}))
+		w.copyOffsets("renamed", 6, 0)
 		w.inGroup("renamed")(&w.cfg)
 		w.consumed(w.deposit(3, 10))
 		restore()
@@ -56,17 +255,5 @@ func TestBackupFromBeforeARename(t *testing.T) {
 		x.wantSaid(`has offset 6 for group "ledger"`, true)
 		o.wantOutcome(o.put(o.request(sinkctl.Seek, blocked, 6)), sinkctl.Applied)
 		w.settled()
-	})
-}
-
-func TestReturnToAFormerGroup(t *testing.T) {
-	inWorld(t, false, func(w *world) {
-		onlyJournal(&w.cfg)
-		w.consumed(w.deposit(6, 1))
-		must(w.admin.CommitOffsets(w.ctx(), "renamed", kadm.Offsets{topic: {0: {Topic: topic, At: 6, LeaderEpoch: -1}}}))
-		w.consumed(w.deposit(3, 10), w.inGroup("renamed"))
-		w.commitGroupOffset(9, -1, "")
-		w.oweAgain(6)
-		w.consumeAll("b").wantSaid(`has started at offset 6, but the database has offset 9 for group "renamed"`, true)
 	})
 }

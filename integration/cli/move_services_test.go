@@ -33,8 +33,9 @@ type site struct {
 	log     child.Log
 }
 
-func newSite(t *testing.T, name string, brokers int) *site {
-	s := &site{t: t, brokers: cluster.Kafka{Brokers: brokers, Settings: "broker.rack=" + name}.ForTest(t).Addresses()}
+func newSite(t *testing.T, name string, brokers int, settings ...string) *site {
+	lines := strings.Join(append(settings, "broker.rack="+name), "\n")
+	s := &site{t: t, brokers: cluster.Kafka{Brokers: brokers, Settings: lines}.ForTest(t).Addresses()}
 	s.admin = kadm.NewClient(s.client())
 	s.tenure = command{"--kafka", s.brokers[0], fmt.Sprint("--allow-single-replica=", brokers == 1)}
 	return s

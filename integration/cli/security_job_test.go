@@ -4,6 +4,7 @@ package cli
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -46,4 +47,28 @@ func TestPermissionsOfAJobOperator(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestStatusIsUnknownWithoutTheGrantOnHints(t *testing.T) {
+	root := securedFixture(t)
+	root.createRestrictedUser(t)
+	grant := func(table string) {
+		root.permit(t, "cassandra", permission{"SELECT", table}, true)
+		t.Cleanup(func() { root.permit(t, "cassandra", permission{"SELECT", table}, false) })
+	}
+	for _, table := range []string{"tenure_meta", "tenure_session", "tenure_ownership", "tenure_jobs", "tenure_shards", "tenure_journal"} {
+		grant(table)
+	}
+	tenure := root.as(t, user, "admin").commands["cassandra"]
+	const unknown = "reading the reports of failing leaders"
+	awaitOutput := func(want bool) {
+		testutil.Until(t, patience, "the status follows the grant", func() bool {
+			status := tenure.start(t, "status")
+			err := status.Wait()
+			return strings.Contains(status.output(), unknown) == want && (err != nil || !want)
+		})
+	}
+	awaitOutput(true)
+	grant("tenure_hints")
+	awaitOutput(false)
 }

@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"database/sql"
@@ -39,7 +40,8 @@ type sinkProcess struct {
 	Brokers, Nodes []string
 	Keyspace       string
 	PostgreSQL     string
-	Name           string // of the group and the topic
+	Name           string // of the topic
+	Group          string // Name if it is empty
 	Owner          string
 	KillAt         killPoint
 }
@@ -130,7 +132,7 @@ func runSinkProcess(text string) {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		stop()
 	}()
-	group := kafka.Config{Group: p.Name, Topics: []string{p.Name}, Owner: p.Owner, Timing: ownership.Timing{TTL: 6 * time.Second}, AllowShortSession: true, AllowSingleReplica: cluster.OnOneNode()}
+	group := kafka.Config{Group: p.group(), Topics: []string{p.Name}, Owner: p.Owner, Timing: ownership.Timing{TTL: 6 * time.Second}, AllowShortSession: true, AllowSingleReplica: cluster.OnOneNode()}
 	client := append(p.KillAt.options(), kgo.SeedBrokers(p.Brokers...), kgo.DisableClientMetrics())
 	if p.Layout == "PostgreSQL" {
 		exitOn(p.runSQL(ctx, sqlsink.Config{Kafka: group, Client: client}))
@@ -174,6 +176,8 @@ func (p sinkProcess) runCassandra(ctx context.Context, cfg sink.Config) (err err
 		return []cassandra.Statement{cassandra.CQL("INSERT INTO "+p.table()+" (place, id, n) VALUES (?, ?, ?)", place(r), rand.Text(), n)}, err
 	})
 }
+
+func (p sinkProcess) group() string { return cmp.Or(p.Group, p.Name) }
 
 func (p sinkProcess) table() string {
 	if p.Layout == "journal" {

@@ -167,7 +167,7 @@ func (r *runbook) awaitStatus(text string) (output string) {
 		}
 	}()
 	testutil.Until(r.t, patience, "the status has "+text, func() bool {
-		status := r.tenure.start(r.t, "status", "sink", r.spec.Name, "--json")
+		status := r.tenure.start(r.t, "status", "sink", r.spec.group(), "--json")
 		_ = status.Wait() // It fails until the group exists.
 		if output = status.output(); strings.Contains(output, text) {
 			return true

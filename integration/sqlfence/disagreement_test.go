@@ -54,9 +54,10 @@ func (p *pipeline) wantExactRows() {
 }
 
 // claimsLog returns what the tenure command reads and writes.
-func (p *pipeline) claimsLog() sinkctl.Log {
-	cfg := p.spec.config()
-	observer, err := kafka.NewObserver(p.Context(), cfg.Kafka, cfg.Client...)
+func (p *pipeline) claimsLog() sinkctl.Log { return p.claimsLogOf(p.spec.config().Kafka) }
+
+func (p *pipeline) claimsLogOf(group kafka.Config) sinkctl.Log {
+	observer, err := kafka.NewObserver(p.Context(), group, p.spec.config().Client...)
 	testutil.Must(p.TB, err)
 	p.Cleanup(func() { _ = observer.Close(context.Background()) })
 	//lint:ignore SA1019 SinkControl is deprecated only for other programs.
@@ -192,7 +193,7 @@ func TestSinksWithTwoDatabasesReportTheirSharedGroup(t *testing.T) {
 	}
 }
 
-func TestSinkWarnsOfARenamedGroup(t *testing.T) {
+func TestSinkBlocksBesideAnotherGroupUntilAnOperatorDecides(t *testing.T) {
 	t.Parallel()
 	onEachSinkDriver(t, func(t *testing.T, d *database) {
 		p := newPipeline(d, 2)
@@ -200,15 +201,35 @@ func TestSinkWarnsOfARenamedGroup(t *testing.T) {
 		old := p.runSink(sqlsink.Config{}, insert)
 		p.wantExactRows()
 		old.stop()
-		if n := old.count("Database and group disagree"); n != 0 {
-			t.Errorf("the first sink has %d warnings", n)
+		if n := old.count("another group"); n != 0 {
+			t.Errorf("the first sink has %d reports of another group", n)
 		}
-		renamed := p.spec.config().Kafka
-		renamed.Group += "-renamed"
-		testutil.Must(t, kafka.CreateClaimsTopic(t.Context(), renamed, kgo.SeedBrokers(p.spec.Brokers...)))
-		s := p.runSink(sqlsink.Config{Kafka: renamed}, insert)
-		p.awaitReports(s, fmt.Sprintf("for group %q", p.spec.Topic), 2)
-		p.awaitNumber("SELECT count(*) FROM effects", 100) // It may be a second sink, so nothing blocks.
+
+		// start takes "" for a second sink.
+		start := func(suffix, former string) {
+			group := p.spec.config().Kafka
+			group.Group += suffix
+			testutil.Must(t, kafka.CreateClaimsTopic(t.Context(), group, kgo.SeedBrokers(p.spec.Brokers...)))
+			before := p.number("SELECT count(*) FROM effects")
+			p.runSink(sqlsink.Config{Kafka: group}, insert)
+			log := p.claimsLogOf(group)
+			p.awaitStatus(log, 1, sinkctl.Blocked)
+			name, status := p.awaitStatus(log, 0, sinkctl.Blocked)
+			if rows := p.number("SELECT count(*) FROM effects"); rows != before {
+				t.Fatalf("the blocked sink has written %d rows", rows-before)
+			}
+			accept := sinkctl.NewRequest(sinkctl.Accept, name, "operator")
+			accept.From = *status.Position
+			accept.Change = status.Change
+			accept.TopicID = status.Position.TopicID
+			accept.Former = former
+			testutil.Must(t, sinkctl.Put(t.Context(), log, accept))
+		}
+		p.send(50)
+		start("-renamed", p.spec.Topic)
+		p.wantExactRows()
+		start("-second", "")
+		p.awaitNumber("SELECT count(*) FROM effects", 200)
 	})
 }
 

@@ -8,7 +8,7 @@ const (
 // disagreementMutants break the comparison of a sink's database with its group.
 var disagreementMutants = []mutant{
 	{"a missing position starts at the group's offset", "internal/sinkrun/target.go", []string{"reached > 0 {", "reached < 0 {"}, "TestMissingPositionBlocksUntilASeek", ""},
-	{"Config.Accept accepts a missing position", "internal/sinkrun/target.go", []string{"if c.Kind == sinkpos.Missing {", "if false {"}, "TestMissingPositionBlocksUntilASeek", ""},
+	{"Config.Accept accepts a missing position", "internal/sinkrun/target.go", []string{"case sinkpos.Missing:", `case "":`}, "TestMissingPositionBlocksUntilASeek", ""},
 	{"a sink's commit has no mark", "kafka/internal/worker/sink_control.go", []string{"Sink: sinkctl.NewMark(stored)", ""}, "TestEvidenceOfAMissingPosition/only_the_mark", ""},
 	{"an idle partition's offset stays without a mark", "internal/sinkrun/write.go", []string{"if stored == committed {", "if stored == committed || stored.Next == t.p.Start() {"}, "TestUnmarkedOffsetGetsItsMark", ""},
 	{"a mark counts for another offset", "internal/sinkctl/disagreement.go", []string{" || m.Next != offset", ""}, "TestEvidenceOfAMissingPosition/reset_that_keeps", ""},
@@ -17,7 +17,7 @@ var disagreementMutants = []mutant{
 	{"a Worker's status blocks a sink", "internal/partition/state.go", []string{"!previous.Worker && ", ""}, "TestEvidenceOfAMissingPosition/Worker", ""},
 	{"an earlier topic's commit blocks a sink", disagreementFile, []string{"committed.TopicID == sinkpos.FormatID(t.p.TopicID())", "true"}, "TestEvidenceOfAMissingPosition/recreated", ""},
 	{"a missing position is accepted before an earlier release's commit", disagreementFile, []string{"return max(offset, t.p.Start())", "return offset"}, "TestEvidenceOfAMissingPosition/later_commit", ""},
-	{"the block of a missing position is stored", "internal/sinkpos/tracker.go", []string{"if change != nil && change.Kind == Missing {", "if false {"}, "TestMissingPositionIsNotStored", ""},
+	{"the block of a missing position is stored", "internal/sinkpos/tracker.go", []string{"change.Kind == Missing || ", ""}, "TestMissingPositionIsNotStored", ""},
 	{"a seek from a missing position repeats the keys' records", "internal/sinkpos/request.go", []string{" && (change == nil || change.Kind != Missing)", ""}, "TestSeekAfterLostOffsetTableRepeatsNothing", ""},
 	{"an earlier position is not reported", "internal/sinkrun/target.go", []string{"\t\tt.reportBehind(ctx, *stored)\n", ""}, "TestRestoreUnderAStoppedSink", ""},
 	{"attempts with one backup count as recurring", disagreementFile, []string{"last.Count == 0 || last.Stored != found.Stored && last.Committed != found.Committed", "true"}, "TestRestoreUnderAStoppedSink", ""},
@@ -33,7 +33,5 @@ var disagreementMutants = []mutant{
 	{"a sealed position counts as a restore", "sink/partition.go", []string{"return nil, errSealed", ""}, "TestMoveToTheJournalIsNoDisagreement", ""},
 	{"a topic of another deployment is audited", auditFile, []string{" || !slices.Contains(a.sink.Kafka.Topics, path.Dir(name))", ""}, "TestAddedTopicIsNoDisagreement", ""},
 	{"a position without a token is trusted", "cassandra/fence_takeover.go", []string{"newfence.Installed(ctx)", "_ = newfence.Installed"}, "TestPositionThatOutlastsATruncationBlocks", ""},
-	{"a backup's former group is not named", "internal/sinkrun/target.go", []string{"if !t.notedMissing {", "if false {"}, "TestBackupFromBeforeARename", ""},
-	{"a renamed group is not reported", "internal/sinkrun/target.go", []string{"t.audit.noteStart(t, reader.Position().Summary())", ""}, "TestRenamedGroup$", ""},
-	{"a group with copied offsets is reported", disagreementFile, []string{" && stored.Next != start.Next", ""}, "TestRenamedGroupWithCopiedOffsets", ""},
+	{"a backup's former group is not named", "internal/sinkrun/target.go", []string{"t.reportFormerGroup(ctx)", ""}, "TestBackupFromBeforeARename", ""},
 }

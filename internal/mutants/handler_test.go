@@ -10,7 +10,7 @@ var handlerMutants = []mutant{
 	{"a reset to the end of the log is not committed", "kafka/internal/worker/start_offset.go", []string{"in.autoCommit(ctx, commit)", "func(txnclient.Commit) error { return nil }(commit)"}, "TestResetToTheEndIsCommitted", ""},
 	{"a changed record decides the offset", "kafka/internal/fetch/buffer.go", []string{"d.Record == r", "d.Record == nil"}, "TestChangedRecordCommitsItsOwnOffset", ""},
 	{"the epoch of a foreign offset is trusted", "kafka/internal/fetch/start.go", []string{"sinkctl.IsForeignOffset(", "false && sinkctl.IsForeignOffset("}, "TestStaleEpochRepeatsNoRecord", ""},
-	{"a blocked partition without a commit gets no offset", "kafka/internal/fetch/start.go", []string{"&& restarted &&", "&& restarted && false &&"}, "TestRecordsThatExpireBeforeTheFirstCommit", ""},
+	{"a blocked partition without a commit gets no offset", "kafka/internal/fetch/start.go", []string{"|| restarted &&", "|| restarted && false &&"}, "TestRecordsThatExpireBeforeTheFirstCommit", ""},
 	{"two records of one key run at once", "kafka/internal/keyorder/keys.go", []string{"w.cfg.Concurrency > 1 &&", "false &&"}, "TestOrderAndLimits", "kafka/internal/keyorder"},
 	{"a key continues after its blocking record", "kafka/internal/keyorder/slots.go", []string{"number >= w.end || ", ""}, "TestOrderAndLimits", "kafka/internal/keyorder"},
 	{"uncommitted output has no limit", "kafka/internal/keyorder/keyorder.go", []string{"w.bytes >= 2*w.maxBytes", "false"}, "TestOrderAndLimits", "kafka/internal/keyorder"},

@@ -46,6 +46,7 @@ var groups = []struct {
 	{"state", "A worker's state and joins", engine, append(stateMutants, joinMutants...)},
 	{"timers", "Timers and reads of a worker's state", engine, timerMutants},
 	{"sink", "Kafka into Cassandra, exactly once", "sink", append(sinkMutants, disagreementMutants...)},
+	{"starts", "Renamed sinks, and Workers whose offsets have expired", "sink", startMutants},
 	{"records", "Copies of records, and the errors that reject none", "sink", recordMutants},
 	{"client", "Open and its clients", "", clientMutants},
 	{"hosted", "Cassandra clusters that others maintain", "cassandra", hostedMutants},

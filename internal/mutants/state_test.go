@@ -28,7 +28,7 @@ var stateMutants = []mutant{
 	{"a commit uses metadata that is older than its records", "kafka/internal/fetch/fresh_topics.go", []string{"After(t)", "After(t.Add(-5 * time.Second)) && f.fresh.topics[f.stateTopic].Partitions > 0"}, "TestAddedPartitionsBlock", ""},
 	{"a restored state is not compared with its offsets", diagnosis, []string{"case r.Content == expected:", "case true:"}, "TestStateThatDoesNotMatch/recreated", ""},
 	{"only the keys of a restored state are counted", diagnosis, []string{"r.Content == expected:", "r.Keys == expected.Keys:"}, "TestStateThatDoesNotMatch/another", ""},
-	{"state without an offset is used", diagnosis, []string{"changed == nil && (final", "(final"}, "TestStateThatDoesNotMatch/expired", ""},
+	{"state without an offset is used", diagnosis, []string{"changed == nil && final", "final"}, "TestStateThatDoesNotMatch/expired", ""},
 	{"the reset of one joined offset goes unnoticed", diagnosis, []string{"case agreed && ", "case "}, "TestStateThatDoesNotMatch/reset_joined", ""},
 	{"a restart forgets the offset of a blocked state", "internal/sinkctl/status.go", []string{"return s.LastState", "return map[bool]LastState{true: s.LastState}[s.Change == nil]"}, "TestPrintedCommandRepairsAState/deleted", "cmd/tenure"},
 	{"the offset of a crashed owner counts as exact", "internal/partition/last_state.go", []string{" && s.step == stopped", ""}, "TestStateWithoutAnExactRemedy/crash", "cmd/tenure"},
@@ -67,7 +67,7 @@ var stateMutants = []mutant{
 	{"a join does not wait for a backlog", fetchJoin, []string{" || s.hasBacklog()", ""}, "TestBacklogIsMerged", ""},
 	{"a join stops waiting for a slow backlog", "kafka/internal/fetch/join_recheck.go", []string{"found || err != nil", "found && false"}, "TestBacklogIsMerged", ""},
 	{"a join waits for expired records", "kafka/internal/fetch/join_recheck.go", []string{"s.emptyRange = offsetRange{from, end}", ""}, "TestJoinDoesNotWaitForExpired", ""},
-	{"an added partition starts at its end", "kafka/internal/worker/start_offset.go", []string{"if isNew {", "if isNew && false {"}, "TestPartitionThatWasAdded", ""},
+	{"an added partition starts at its end", "kafka/internal/worker/start_offset.go", []string{"case isNew:", "case isNew && false:"}, "TestPartitionThatWasAdded", ""},
 	{"members with other topics share a group", "kafka/worker.go", []string{"w.cfg.protocol()", `""`}, "TestMemberWithOtherTopics", ""},
 	{"a record is named in the wrong topic", "internal/partition/state.go", []string{"recordInput != input", "false"}, "TestRecordOfAJoinedTopic", ""},
 }

@@ -79,7 +79,7 @@ var kafkaFenceMutants = []mutant{
 		".WithEpoch(at.Epoch)", "",
 	}, "TestTruncatedBelowTheOffset", engine},
 	{"an offset without records is committed outside of transactions", "kafka/internal/worker/commit.go", []string{
-		"\tv, err := w.Commit(ctx, records, &at)\n", "\tif len(records) == 0 {\n\t\treturn p.commitPlain(ctx, at)\n\t}\n\tv, err := w.Commit(ctx, records, &at)\n",
+		"\tv, err := p.transact(ctx, records, &at)\n", "\tif len(records) == 0 {\n\t\treturn p.commitPlain(ctx, at)\n\t}\n\tv, err := p.transact(ctx, records, &at)\n",
 	}, "TestLateCopyOfAnOffset", engine},
 	{"the initial offset is not committed", "kafka/internal/fetch/start.go", []string{
 		"case offset.Offset >= 0:", "case offset.Offset >= -1:",
@@ -91,7 +91,6 @@ var kafkaFenceMutants = []mutant{
 	{"a fetch without a topic id is trusted", "kafka/internal/fetch/metadata.go", []string{"\t\tfetched.TopicID = topic.ID\n", ""}, "TestTopicRecreatedDuringBatch", engine},
 	{"an added partition starts at the end of its log", "kafka/internal/worker/added_partitions.go", []string{" || int(in.key.Partition) >= first.Partitions", ""}, "TestWorkerConsumesAddedPartitions", engine},
 	{"a group's earlier offsets do not show which partitions were added", "kafka/internal/worker/added_partitions.go", []string{"cmp.Or(started, topic.Partitions)", "cmp.Or(topic.Partitions, started)"}, "TestStartAtTheEndSkipsNothing", engine},
-	{"an added partition is repeated after a reset to the end", "kafka/internal/worker/start_offset.go", []string{" && in.statusAfterReading(in.stream.Topic()) == nil", ""}, "TestStartAtTheEndSkipsNothing", engine},
 	{"expired records are skipped without a report", "kafka/internal/fetch/buffer.go", []string{" || first > expected && logStart > expected", ""}, "TestExpiredRecordsAreReported", engine},
 	{"the end of a leader epoch is ignored", "kafka/internal/fetch/verify.go", []string{"if end.Offset >= 0 && end.Offset < at.Offset {", "if false {"}, "TestVerify$", engine},
 	{"an older epoch's end confirms a position", "kafka/internal/fetch/verify.go", []string{" && end.Epoch == at.Epoch", ""}, "TestVerify$", engine},

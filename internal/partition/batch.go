@@ -102,6 +102,9 @@ func (l *Loop) Stored(input int, to sinkctl.Position) {
 	l.mu.Lock()
 	l.moveTo(input, to)
 	l.mu.Unlock()
+	if from == 0 { // See isFirstCommit.
+		l.changed.Notify()
+	}
 	if from < to.Next && l.Source.Pending(input, from).Any {
 		l.succeeded()
 	}

@@ -63,7 +63,7 @@ type Loop struct {
 	requested   wake.Signal                           // an operator has written a message
 	changed     wake.Signal                           // the status must be published
 	published   wake.Signal                           // mayBeFinal has become false
-	mayBeFinal  atomic.Bool                           // the claims log may have a status whose LastState is final
+	mayBeFinal  atomic.Bool                           // the claims log may have a status whose LastState or LastOffset is final
 	troubled    atomic.Pointer[ownership.TroubleKind] // of the last report, until the recovery
 
 	// Only the attempts use these.
@@ -94,12 +94,15 @@ func (l *Loop) Run() {
 func (l *Loop) enter(ctx context.Context) (leave func(), _ error) {
 	draining, release := l.drain(ctx, func() bool { return false })
 	l.inheritLastStates()
+	l.inheritLastOffsets()
 	l.inheritPosition()
 	stopMonitor := l.monitor(draining)
 	return func() {
 		l.begin(stopped)
 		stopMonitor()
-		l.mayBeFinal.Store(l.mayBeFinal.Load() || l.LastState(0).Final) // A suspect tenure can enter again.
+		if l.LastState(0).Final || l.LastOffset(0).Final { // A suspect tenure can enter again.
+			l.mayBeFinal.Store(true)
+		}
 		release()
 		l.leaveQuarantine()
 	}, nil

@@ -63,7 +63,9 @@ type publisher struct {
 	verified  time.Time // when published was known to be in the claims log
 }
 
-func (p publisher) mayBeFinal() bool { return p.published == nil || p.published.LastState.Final }
+func (p publisher) mayBeFinal() bool {
+	return p.published == nil || p.published.LastState.Final || p.published.LastOffset.Final
+}
 
 func (p *publisher) publish(ctx context.Context, log sinkctl.Log, name string, status sinkctl.Status, last bool) {
 	if time.Since(p.verified) >= verifyInterval { // a former owner's late write may have replaced it, or the log may be new

@@ -33,10 +33,14 @@ type state struct {
 	change     *sinkctl.Change
 	lastStates []sinkctl.LastState // by input. Snapshots share it.
 	settled    bool                // lastStates become final when the work stops.
-	reset      *sinkctl.Reset
-	orders     inputOrders // that the Loop obeys
-	hold       quarantine.Hold
-	failure    *failure
+	// These are as lastStates and settled.
+	lastOffsets    []sinkctl.LastOffset
+	offsetsSettled bool
+
+	reset   *sinkctl.Reset
+	orders  inputOrders // that the Loop obeys
+	hold    quarantine.Hold
+	failure *failure
 	// active is set once this tenure has started the Target, obeyed a pause or decided a request. Until then the previous owner's
 	// status stays published, so that a quarantine remains visible.
 	active bool
@@ -206,6 +210,7 @@ func (l *Loop) status(input int, current call) sinkctl.Status {
 	status.Change = s.changeOf(input)
 	status.LongTransaction = s.longTransactions[input]
 	status.LastState = s.lastState(input)
+	status.LastOffset = s.lastOffset(input)
 	if input > 0 {
 		status.JoinedTo = l.Inputs[0]
 	}

@@ -8,7 +8,8 @@ import (
 // Change is a change of the input or the state that has not been accepted.
 //
 // An operator will run any command that is printed for it. So a Change has a command only if that command is exact: it applies each
-// record once, and damages no other service. Otherwise its text says what each choice loses or repeats.
+// record once, and damages no other service. Otherwise its text says what each choice loses or repeats. The commands of OtherGroup
+// are each exact for one intention, which their text names.
 type Change struct {
 	Kind string `json:"kind"`
 	// Next is where the sink continues if the change is accepted.
@@ -16,6 +17,8 @@ type Change struct {
 	// Advice replaces the usual choices for Kind. It has no command.
 	Advice string `json:"advice,omitempty"`
 	Remedy Remedy `json:"remedy,omitzero"`
+	// Groups has the other groups of the kind OtherGroup, each with its offset of this partition, or -1.
+	Groups map[string]int64 `json:"groups,omitempty"`
 }
 
 // Remedy is an exact seek. The zero value means that there is none.
@@ -31,9 +34,12 @@ const (
 	Recreated     = "recreated"
 	Repartitioned = "repartitioned"
 	OtherCluster  = "cluster"
-	Missing       = "missing" // The database has no position, although a sink has committed Next.
-	StateMismatch = "state"   // A Worker's state does not belong to its offsets.
-	Timers        = "timers"  // A Worker's state has timers, and the Worker has no OnTimer.
+	Missing       = "missing"  // The database has no position, although a sink has committed Next.
+	OtherGroup    = "group"    // The database has no position for the group, but has one for another.
+	Returned      = "returned" // The group's offset, Next, is beyond the stored one, and is the position of another group.
+	LostOffset    = "offset"   // A Worker's group has lost its offset, which was at least Next.
+	StateMismatch = "state"    // A Worker's state does not belong to its offsets.
+	Timers        = "timers"   // A Worker's state has timers, and the Worker has no OnTimer.
 )
 
 var changeTexts = map[string]struct{ cause, accepting string }{
@@ -44,6 +50,9 @@ var changeTexts = map[string]struct{ cause, accepting string }{
 		`if records from before the change are unread, as after a restore, follow "Replay across added partitions" in docs/operations/recovery.md instead`},
 	OtherCluster:  {"the group has moved from another cluster", "can repeat records"},
 	Missing:       {"the database has no position, although a sink has committed one", ""},
+	OtherGroup:    {"the sink has no position, but another group has one in its database", ""},
+	Returned:      {"the group's offset was set to the position that another group has in the database", ""},
+	LostOffset:    {"the group's offset has expired or was deleted, and the last owner has recorded no orderly stop", ""},
 	StateMismatch: {"the state does not match the offsets", "uses the changelog as it is, which may lack records or include later ones"},
 	Timers:        {"the state has timers, and the Worker has no OnTimer", "removes them, so they never fire, and keeps the values; to fire them, deploy with OnTimer instead"},
 }
@@ -77,9 +86,11 @@ func (c Change) Instructions(group, partition string) string {
 		return c.Choices() + "; to continue, run: " + command
 	case c.Remedy.Partition != "":
 		return "the repair of " + c.Remedy.Partition + " covers this partition too"
+	case c.Kind == OtherGroup:
+		return c.groupChoices(group, partition)
 	case c.Kind == OtherCluster:
 		return c.Choices() + `; see "Move to another Kafka cluster" in docs/operations/recovery.md`
-	case c.Kind == Missing:
+	case c.Kind == Missing, c.Kind == Returned:
 		return c.Choices() + disagreementManual
 	}
 	return c.Choices() + `; see "Blocked sink" in docs/repairs.md`

@@ -73,10 +73,6 @@ func (d Disagreement) Describe(partition string) string {
 	if advice := d.FormerGroupAdvice(); advice != "" {
 		return partition + " has no position in this group, but " + advice + disagreementManual
 	}
-	if d.OtherGroup != "" {
-		return fmt.Sprintf("%s has started at offset %d, but the database has offset %d for group %.100q; no action is needed if that is another sink, "+
-			"but if you have renamed the Group, stop the sink, because it repeats or skips records", partition, d.Stored, d.Committed, d.OtherGroup) + disagreementManual
-	}
 	found := fmt.Sprintf("the database had offset %d of %s after a sink had committed offset %d", d.Stored, partition, d.Committed)
 	if d.Count >= RecurringCount {
 		return fmt.Sprintf("%s, and that keeps recurring in the database of %.100q; probably two deployments share the Group but not the database, "+

@@ -60,6 +60,9 @@ type Request struct {
 	// Timer makes a Skip remove that timer, wherever the partition is. To is From.Next, so an earlier release changes nothing.
 	Timer Timer `json:"timer,omitempty"`
 
+	// Former makes an Accept of OtherGroup continue at the positions of that group.
+	Former string `json:"former,omitempty"`
+
 	// Result is nil until an owner has published its decision.
 	Result *Result `json:"result,omitempty"`
 }
@@ -136,6 +139,8 @@ func (r Request) Check(is Observed) Outcome {
 	case r.From != is.Position, r.TopicID != is.Log.TopicID, !sameChange(r.Change, is.Change):
 		return Moved
 	case r.Action == Accept && is.Change == nil, r.Action == Skip && is.Change != nil:
+		return Moved
+	case is.Change != nil && !is.Change.Allows(r):
 		return Moved
 	case r.MovesOffset() && (to < is.Log.Start || to > is.Log.End):
 		return OutOfRange

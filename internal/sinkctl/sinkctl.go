@@ -52,6 +52,8 @@ type Partition interface {
 	StartMark() Position
 	// ReadMark is StartMark for the current offset of any partition.
 	ReadMark(ctx context.Context, topic string, partition int32) (Position, error)
+	// Offsets returns each partition of the group's topics by TOPIC/NUMBER, with its topic's id and the group's offset, or -1.
+	Offsets(ctx context.Context) (map[string]Position, error)
 	// CommitMark commits a stored position as the group's offset, with its [Mark].
 	CommitMark(ctx context.Context, stored Position) error
 	// Cluster returns the id of the cluster, and whether a kafka.Worker committed the group's offset on another one.

@@ -12,10 +12,7 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-const (
-	statusScope = "sink"
-	statusTTL   = 30 * 24 * time.Hour
-)
+const statusScope = "sink"
 
 // Status is what the owner of a partition publishes. It is written when the state changes, not when the offset advances: the
 // claims log must stay short. The group's offset shows the progress of a running partition.
@@ -51,8 +48,9 @@ type Status struct {
 	// Restored is the percentage of the changelog that a running restore has read, rounded down to a multiple of 10.
 	Restored *int `json:"restored,omitempty"`
 	// JoinedTo names the partition whose tenure covers this one, if it has none of its own.
-	JoinedTo  string    `json:"joined_to,omitempty"`
-	LastState LastState `json:"last_state,omitzero"`
+	JoinedTo   string     `json:"joined_to,omitempty"`
+	LastState  LastState  `json:"last_state,omitzero"`
+	LastOffset LastOffset `json:"last_offset,omitzero"`
 	Kind
 }
 
@@ -104,6 +102,9 @@ type LastState struct {
 	Bypassed bool `json:"bypassed,omitempty"`
 }
 
+// IsInUse reports whether the last owner that ran had state.
+func (s LastState) IsInUse() bool { return s != LastState{} && !s.Bypassed }
+
 // LastStateOf returns that of a partition's last status, or the zero value.
 func LastStateOf(log Log, partition string) LastState {
 	s := cmp.Or(StatusOf(log, partition), &Status{})
@@ -122,15 +123,11 @@ type Reset struct {
 // IsRecent reports whether the reset, which may be nil, is still worth showing.
 func (r *Reset) IsRecent() bool { return r != nil && time.Since(r.Time) < 24*time.Hour }
 
-// Publish stores the status of a partition.
+// Publish stores the status of a partition. It does not expire, because it must outlast the group's offsets.
 func Publish(ctx context.Context, log Log, partition string, s Status) error {
 	s.Version = version
 	value, _ := json.Marshal(s) // strings and numbers always encode
-	h := hint.Hint{Scope: statusScope, Key: partition, Value: string(value), TTL: statusTTL}
-	if s.Stateful { // The changelog does not expire either.
-		h.TTL = unlimitedTTL
-	}
-	return log.PutHint(ctx, h)
+	return log.PutHint(ctx, hint.Hint{Scope: statusScope, Key: partition, Value: string(value), TTL: unlimitedTTL})
 }
 
 // StatusOf returns the last status of a partition, which may be that of a former owner, or nil.

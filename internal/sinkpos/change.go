@@ -15,8 +15,12 @@ const (
 	Truncated     Kind = sinkctl.Truncated
 	Recreated     Kind = sinkctl.Recreated
 	Repartitioned Kind = sinkctl.Repartitioned
-	Missing       Kind = sinkctl.Missing      // Only an operator can accept it.
 	OtherCluster  Kind = sinkctl.OtherCluster // Earlier releases do not know it, so a position stores it as Recreated.
+
+	// Only an operator can accept these.
+	Missing    Kind = sinkctl.Missing
+	OtherGroup Kind = sinkctl.OtherGroup
+	Returned   Kind = sinkctl.Returned
 )
 
 // Change is one difference between a position and the log.
@@ -26,6 +30,8 @@ type Change struct {
 	Stored     int64
 	Next       int64 // where the sink continues if the change is accepted
 	Translated bool  // Next is the group's offset, which came from the other cluster.
+	// Groups is as in sinkctl.Change. Inspect does not set it.
+	Groups map[string]int64
 }
 
 // observation is what the brokers say about a position.
@@ -94,6 +100,10 @@ func (p Position) firstChange(log observation) *Change {
 		return p.topicChange(log)
 	case p.Block.Kind == Missing:
 		return change(Missing, max(p.Next, log.start))
+	case p.Block.Kind == OtherGroup:
+		return change(OtherGroup, max(log.groupOffset, log.start))
+	case p.Block.Kind == Returned:
+		return change(Returned, max(log.groupOffset, p.Next))
 	case p.Block.Diverged != nil:
 		return change(Truncated, *p.Block.Diverged)
 	case p.Next < log.start || p.Block.Kind == Expired:
@@ -123,11 +133,11 @@ func (p *Position) accept(c Change, epoch int32) {
 	p.Block.Kind = ""
 	switch c.Kind {
 	case Recreated, OtherCluster:
-		*p = Position{Source: p.Source, Decision: p.Decision}
+		*p = Position{Source: p.Source, Decision: p.Decision, Former: p.Former}
 		p.TopicID = c.Is.TopicID
 		p.Truncations = nil
 		p.seek(c.Next)
-	case Expired:
+	case Expired, Returned:
 		p.seek(c.Next)
 	case Missing:
 		p.Block.Diverged = nil // The database has nothing that could have diverged.

@@ -145,6 +145,9 @@ func (p Position) state() string {
 	if p.Cluster != "" {
 		text += " cluster=" + p.Cluster
 	}
+	if p.Former != "" {
+		text += " former=" + p.Former
+	}
 	text += rejectionsText(p.Rejections)
 	if p.Decision.Request != "" {
 		text += " request=" + p.Decision.Request
@@ -196,7 +199,7 @@ func (p *Position) parseField(name, value string) (ok bool) {
 		return slices.IsSortedFunc(p.Epochs, func(a, b kgo.EpochOffset) int { return cmp.Compare(a.Offset, b.Offset) })
 	case "blocked":
 		p.Block.Kind = Kind(value)
-		return slices.Contains([]Kind{Expired, Truncated, Recreated, Repartitioned, Missing}, p.Block.Kind)
+		return slices.Contains([]Kind{Expired, Truncated, Recreated, Repartitioned, Missing, OtherGroup, Returned}, p.Block.Kind)
 	case "diverged":
 		offset, err := strconv.ParseInt(value, 10, 64)
 		p.Block.Diverged = &offset
@@ -217,6 +220,8 @@ func (p *Position) parseField(name, value string) (ok bool) {
 		return err == nil
 	case "cluster":
 		p.Cluster = value
+	case "former":
+		p.Former = value
 	case "request":
 		p.Decision.Request = value
 	case "outcome":

@@ -35,6 +35,8 @@ type Position struct {
 	Source
 	// Cluster is a hash of the cluster's id. It is "" in the positions of earlier releases.
 	Cluster string
+	// Former is a hash of the group whose positions this group continues, or "".
+	Former string
 	// Next is the offset of the next record.
 	Next int64
 	// Epochs says how far the sink has read in each recent leader epoch, as kafka.Partition.Verify expects it. The last

@@ -31,10 +31,12 @@ func (c *Change) Summary() *sinkctl.Change {
 		return nil
 	}
 	partition := fmt.Sprint(c.Is.Topic, "/", c.Is.Partition)
-	summary := &sinkctl.Change{Kind: string(c.Kind), Next: c.Next}
+	summary := &sinkctl.Change{Kind: string(c.Kind), Next: c.Next, Groups: c.Groups}
 	switch {
 	case c.Kind == Missing:
 		summary.Advice = sinkctl.MissingAdvice(c.Next)
+	case c.Kind == Returned:
+		summary.Advice = sinkctl.ReturnAdvice(c.Stored, c.Next)
 	case c.Kind != OtherCluster:
 	case c.Translated && c.Next == c.Stored: // The mirror has kept the offsets.
 		summary.Remedy = sinkctl.Remedy{Partition: partition, To: c.Next}
@@ -45,7 +47,7 @@ func (c *Change) Summary() *sinkctl.Change {
 	return summary
 }
 
-// Decide stores the outcome of a request. change is the result of the last Inspect.
+// Decide stores the outcome of a request. change is the result of the last Inspect, or nil for a new Reader.
 func (r *Reader) Decide(ctx context.Context, request sinkctl.Request, outcome sinkctl.Outcome, logStart int64, change *Change) error {
 	if outcome == sinkctl.Applied {
 		r.at.apply(request, change, observation{start: logStart, epoch: r.log.epoch})
@@ -62,7 +64,7 @@ func (r *Reader) Published(ctx context.Context) error {
 
 // apply carries out a request that has passed its check. A new offset answers every change but that of the partition count.
 func (p *Position) apply(request sinkctl.Request, change *Change, log observation) {
-	if request.Action == sinkctl.Accept {
+	if request.Action == sinkctl.Accept && change != nil {
 		p.accept(*change, log.epoch)
 	}
 	if !request.MovesOffset() {

@@ -3,7 +3,6 @@ package sinkpos
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -20,7 +19,7 @@ import (
 //  2. A block ends when the program or an operator accepts it, or when an operator moves the offset.
 //  3. No record is read until the position without the block is stored.
 //
-// The block for a missing position is stored only with an operator's decision. The group and the status keep its evidence, and on
+// The block of a partition without a position is stored only with an operator's decision. The group and the status keep its evidence, and on
 // Cassandra a new position would hide the older one of a snapshot that is still being loaded.
 type Tracker struct {
 	// Start returns the first offset of a partition that has no position and no group offset. added means that StoredCount
@@ -53,11 +52,14 @@ func (t *Tracker) Load(ctx context.Context, p *kafka.Partition, stored *Position
 // LoadMissing is Load for a partition that has no position, although a sink has reached an offset.
 func (t *Tracker) LoadMissing(ctx context.Context, p *kafka.Partition, reached int64, save Save) (*Reader, error) {
 	r := &Reader{t: t, p: p, save: save}
-	var err error
-	r.at, err = r.initial(ctx, reached)
-	r.at.seek(reached)
-	r.at.Block.Kind = Missing
-	return r, err
+	return r, r.blockAt(ctx, Missing, reached)
+}
+
+func (r *Reader) blockAt(ctx context.Context, kind Kind, offset int64) (err error) {
+	r.at, err = r.initial(ctx, offset)
+	r.at.seek(offset)
+	r.at.Block.Kind = kind
+	return err
 }
 
 // Accept removes the change that Inspect has returned. The next Inspect stores the result.
@@ -126,7 +128,7 @@ func (r *Reader) Inspect(ctx context.Context) (change *Change, err error) {
 		return r.Inspect(ctx)
 	}
 	change = r.at.firstChange(r.log)
-	if change != nil && change.Kind == Missing {
+	if change != nil && (change.Kind == Missing || change.Kind == OtherGroup) {
 		return change, nil
 	}
 	if change == nil {
@@ -188,8 +190,7 @@ func (r *Reader) describe(ctx context.Context) (observation, error) {
 	}
 	//lint:ignore SA1019 SinkControl is deprecated only for other programs.
 	cluster, mirrored := r.p.SinkControl().Cluster()
-	hash := fmt.Sprintf("%.6x", sha256.Sum256([]byte(cluster))) // The id can be any text.
-	return observation{source: source, start: log.Start, end: log.End, cluster: hash, groupOffset: r.p.Start(), mirrored: mirrored}, nil
+	return observation{source: source, start: log.Start, end: log.End, cluster: Hash(cluster), groupOffset: r.p.Start(), mirrored: mirrored}, nil
 }
 
 // FormatID returns a topic id as positions store it.

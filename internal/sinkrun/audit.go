@@ -9,7 +9,6 @@ import (
 	"path"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -35,12 +34,10 @@ const (
 type auditor struct {
 	sink       *Sink
 	superseded wake.Signal // A write has shown that the database may have lost commits.
-	hasStarts  wake.Signal
 	stopped    chan struct{}
 
 	mu      sync.Mutex
 	running map[*target]context.CancelCauseFunc
-	starts  map[*target]sinkctl.Position // as in noteStart
 
 	suspect suspect // Only run uses it.
 }
@@ -54,10 +51,7 @@ type suspect struct {
 }
 
 func newAuditor(s *Sink) *auditor {
-	return &auditor{
-		sink: s, superseded: wake.NewSignal(), hasStarts: wake.NewSignal(), stopped: make(chan struct{}),
-		running: map[*target]context.CancelCauseFunc{}, starts: map[*target]sinkctl.Position{},
-	}
+	return &auditor{sink: s, superseded: wake.NewSignal(), stopped: make(chan struct{}), running: map[*target]context.CancelCauseFunc{}}
 }
 
 func (a *auditor) run(ctx context.Context) {
@@ -66,8 +60,6 @@ func (a *auditor) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-a.hasStarts:
-			a.checkStarts(ctx)
 		case <-a.superseded:
 			a.checkOwn(ctx)
 		case <-tick:
@@ -190,48 +182,4 @@ func (a *auditor) compare(ctx context.Context, t *target, name string) (committe
 		return sinkctl.Position{}, nil
 	}
 	return committed, stored
-}
-
-// noteStart takes the position at which a partition starts, if another group may have a better one.
-func (a *auditor) noteStart(t *target, start sinkctl.Position) {
-	if a.sink.List == nil {
-		return
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.starts[t] = start
-	a.hasStarts.Notify()
-}
-
-// checkStarts looks for other groups. It makes one attempt, because it reads a whole table.
-func (a *auditor) checkStarts(ctx context.Context) {
-	a.mu.Lock()
-	starts := a.starts
-	a.starts = map[*target]sinkctl.Position{}
-	a.mu.Unlock()
-	bounded, cancel := context.WithTimeout(ctx, auditTimeout)
-	defer cancel()
-	byPartition := map[string]map[string]sinkpos.Position{}
-	for t := range starts {
-		byPartition[t.name()] = map[string]sinkpos.Position{}
-	}
-	isWanted := func(name string) bool {
-		group, partition := splitName(name)
-		return group != a.sink.Kafka.Group && byPartition[partition] != nil
-	}
-	positions, _ := a.sink.List(bounded, isWanted)
-	for name, stored := range positions {
-		group, partition := splitName(name)
-		byPartition[partition][group] = stored
-	}
-	for t, start := range starts {
-		t.reportOtherGroups(ctx, start, byPartition[t.name()])
-	}
-}
-
-// splitName takes GROUP/TOPIC/NUMBER. Only the group can contain a slash.
-func splitName(name string) (group, partition string) {
-	parts := strings.Split(name, "/")
-	n := max(0, len(parts)-2)
-	return strings.Join(parts[:n], "/"), strings.Join(parts[n:], "/")
 }

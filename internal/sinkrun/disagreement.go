@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/hookutil"
@@ -18,7 +20,7 @@ import (
 //	The database has                  Likely cause                            Result
 //	no position                       an older backup, or another database    the partition blocks
 //	an earlier position               a restore, or another database          a warning; the sink continues at that position
-//	only another group's position     a renamed Group, or another sink        a warning
+//	only another group's position     a renamed Group, or another sink        the group blocks, as in other_groups.go
 //
 // An owner compares them in Load. The [auditor] compares them while the partitions run.
 
@@ -100,14 +102,28 @@ func (t *target) reportBehind(ctx context.Context, stored sinkpos.Position) {
 	t.reportDisagreement(ctx, t.name(), found)
 }
 
-// reportOtherGroups takes the positions of a partition in other groups. start.Next is negative if the partition is blocked without one.
-func (t *target) reportOtherGroups(ctx context.Context, start sinkctl.Position, byGroup map[string]sinkpos.Position) {
-	for group, stored := range byGroup {
-		if stored.TopicID == start.TopicID && stored.Next != start.Next {
-			t.reportDisagreement(ctx, t.name(), sinkctl.Disagreement{Stored: start.Next, Committed: stored.Next, OtherGroup: group})
-			return
-		}
+// reportFormerGroup names another group's position for a partition that has lost its own, because the backup may predate a rename.
+// The partition is blocked anyway, so a failed look-up is left to the next attempt.
+func (t *target) reportFormerGroup(ctx context.Context) {
+	if t.reportedFormer {
+		return
 	}
+	offsets, err := t.otherPositions(ctx)
+	t.reportedFormer = err == nil
+	if len(offsets) > 0 {
+		group := slices.Min(slices.Collect(maps.Keys(offsets)))
+		t.reportDisagreement(ctx, t.name(), sinkctl.Disagreement{Stored: -1, Committed: offsets[group], OtherGroup: group})
+	}
+}
+
+// hasReturned reports whether an operator has copied another group's later position to this group's offset. The sink may then have
+// had that Group in between, and would repeat its records.
+func (t *target) hasReturned(ctx context.Context, stored sinkpos.Position) (bool, error) {
+	if !t.control.StartIsForeign() || t.p.Start() <= stored.Next || stored.TopicID != sinkpos.FormatID(t.p.TopicID()) {
+		return false, nil
+	}
+	offsets, err := t.otherPositions(ctx)
+	return slices.Contains(slices.Collect(maps.Values(offsets)), t.p.Start()), err
 }
 
 // reportDisagreement tells the hooks and the status. The partition can be another member's.

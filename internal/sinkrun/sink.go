@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/blame"
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/sinkpos"
@@ -47,6 +48,7 @@ type Sink struct {
 	ceilings  sync.Map // resource name to *partition.Ceiling
 	activity  activity
 	audit     *auditor
+	lookups   lookups
 }
 
 // Store is the storage of one partition, after a takeover. It is for one goroutine.
@@ -84,6 +86,7 @@ func (s *Sink) Run(ctx context.Context) error {
 	s.positions.Start = s.start.resolve
 	s.positions.StoredCount = s.StoredCount
 	s.audit = newAuditor(s)
+	s.lookups.mu = make(ctxutil.Mutex, 1)
 	// With another start offset, the worker would commit it to the group, even for a partition that has a position.
 	opts := append(slices.Clip(s.Client), kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()))
 	cfg := kafka.WorkerConfig{Config: s.Kafka, ExternalOffsets: true, MaxBatch: s.MaxBatch, MaxBufferedBytes: s.MaxBufferedBytes}

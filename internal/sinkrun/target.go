@@ -23,10 +23,12 @@ type target struct {
 	control sinkctl.Partition
 	loop    *partition.Loop
 
-	loaded         bool // the tenure has read the position before
-	reportedBehind bool // since the last call of Run
-	unfenced       bool // as in Store.WasUnfenced, until the block is stored
-	notedMissing   bool // the auditor has looked for other groups of the blocked partition
+	loaded         bool   // the tenure has read the position before
+	reportedBehind bool   // since the last call of Run
+	unfenced       bool   // as in Store.WasUnfenced, until the block is stored
+	returned       bool   // as in hasReturned, until the block is stored
+	reportedFormer bool   // as in reportFormerGroup
+	groups         lookup // of the last Load that found no position
 	store          Store
 	reader         *sinkpos.Reader
 	change         *sinkpos.Change // of the last inspection
@@ -50,13 +52,21 @@ func (t *target) Load(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	var refusal sinkpos.Decision
+	if stored != nil && stored.Block.Kind == sinkpos.OtherGroup { // It stores no position, but only a refused request.
+		refusal = stored.Decision
+		stored = nil
+	}
 	if err := t.blockUnfenced(ctx, stored); err != nil {
 		return err
 	}
-	if stored != nil {
-		if !t.loaded {
-			t.reportReset(*stored)
+	if stored != nil && !t.loaded {
+		if t.returned, err = t.hasReturned(ctx, *stored); err != nil {
+			return err
 		}
+		t.reportReset(*stored)
+	}
+	if stored != nil {
 		t.reportBehind(ctx, *stored)
 		t.loop.Loaded(t.change.Summary(), stored.Summary()) // for the status, if the next steps fail
 	}
@@ -70,6 +80,12 @@ func (t *target) Load(ctx context.Context) (err error) {
 	if t.reader, err = t.newReader(ctx, stored); err != nil {
 		return err
 	}
+	if stored == nil {
+		t.reader.KeepDecision(refusal)
+	}
+	if t.returned {
+		t.reader.BlockReturn()
+	}
 	if err := t.publishDecision(ctx); err != nil {
 		return err
 	}
@@ -81,17 +97,25 @@ func (t *target) newReader(ctx context.Context, stored *sinkpos.Position) (*sink
 		return t.positions.Load(ctx, t.p, stored, t.save)
 	}
 	if reached := t.missingOffset(); reached > 0 {
-		if !t.notedMissing {
-			t.notedMissing = true
-			t.audit.noteStart(t, sinkctl.Position{TopicID: sinkpos.FormatID(t.p.TopicID()), Next: -1})
-		}
+		t.reportFormerGroup(ctx)
 		return t.positions.LoadMissing(ctx, t.p, reached, t.save)
 	}
-	reader, err := t.positions.Load(ctx, t.p, nil, t.save)
-	if err == nil {
-		t.audit.noteStart(t, reader.Position().Summary())
+	var err error
+	if t.groups, err = t.lookUpStart(ctx); err != nil {
+		return nil, err
 	}
-	return reader, err
+	if t.groups.undecided {
+		return t.positions.LoadUndecided(ctx, t.p, t.save)
+	}
+	return t.firstReader(ctx, t.groups.former)
+}
+
+// firstReader starts a partition that has no position. former is the group whose positions this one continues, or "".
+func (t *target) firstReader(ctx context.Context, former string) (*sinkpos.Reader, error) {
+	if former == "" {
+		return t.positions.Load(ctx, t.p, nil, t.save)
+	}
+	return t.positions.LoadRenamed(ctx, t.p, former, t.groups.others[former], t.save)
 }
 
 // publishDecision copies an unpublished decision to the claims log. It may be that of a previous owner.
@@ -114,13 +138,24 @@ func (t *target) inspect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if change != nil && change.Kind == sinkpos.OtherGroup {
+		change.Groups = t.groups.offsetsOf(t.name())
+	}
+	t.returned = false
 	t.change = change
 	t.loop.Loaded(change.Summary(), t.reader.Position().Summary())
 	return nil
 }
 
 func (t *target) Decide(ctx context.Context, request sinkctl.Request, outcome sinkctl.Outcome, logStart int64) error {
-	return t.reader.Decide(ctx, request, outcome, logStart, t.change)
+	if outcome != sinkctl.Applied || request.Action != sinkctl.Accept || t.change.Kind != sinkpos.OtherGroup {
+		return t.reader.Decide(ctx, request, outcome, logStart, t.change)
+	}
+	reader, err := t.firstReader(ctx, request.Former)
+	if err != nil {
+		return err
+	}
+	return reader.Decide(ctx, request, outcome, logStart, nil)
 }
 
 // startReading fails if a change blocks the partition. The Reader detects one that has occurred since the last inspection.
@@ -137,10 +172,13 @@ func (t *target) startReading(ctx context.Context) error {
 	return t.reader.Start(ctx)
 }
 
-// accept keeps a missing position from Config.Accept, because a program that accepts every change would lose the records.
+// accept keeps the changes of the database from Config.Accept, because a program that accepts every change would lose or repeat records.
 func (t *target) accept(c sinkpos.Change) error {
-	if c.Kind == sinkpos.Missing {
+	switch c.Kind {
+	case sinkpos.Missing:
 		return fmt.Errorf("the database has no position for %s, although a sink has committed offset %d", t.name(), c.Stored)
+	case sinkpos.OtherGroup, sinkpos.Returned:
+		return errors.New(c.Summary().Cause())
 	}
 	return t.Accept(c)
 }
@@ -150,11 +188,10 @@ func (t *target) reportReset(stored sinkpos.Position) {
 	offset := t.p.Start()
 	var event string
 	switch {
-	case stored.TopicID != sinkpos.FormatID(t.p.TopicID()): // That blocks the partition.
+	case stored.TopicID != sinkpos.FormatID(t.p.TopicID()), t.returned: // That blocks the partition.
 		return
 	case t.control.StartIsForeign() && offset != stored.Next:
 		event = fmt.Sprint("was reset to ", offset)
-		t.audit.noteStart(t, stored.Summary()) // The sink may have returned to a former Group.
 	case offset < 0 && stored.Next > 0:
 		event = "was deleted or has expired"
 	default:

@@ -25,7 +25,8 @@ type Config struct {
 	// Kafka names the group and its topics. Its hooks receive the errors that block a partition, and a [HookLag] the lag.
 	Kafka kafka.Config
 	// Client says how to reach the brokers. A new sink starts at the group's offset, or else at kgo.ConsumeStartOffset, which
-	// is the start of the log by default.
+	// is the start of the log by default. If the database has another group's position for its topics, it first waits for an operator,
+	// because Group may have been renamed.
 	Client []kgo.Opt
 	// Fence guards the database. Each partition uses the fence name GROUP/TOPIC/PARTITION.
 	Fence *sqlfence.Fence

@@ -28,6 +28,8 @@ type Note struct {
 	State state.Summary `json:"state,omitzero"`
 	// Due is the time up to which the state's timers may fire before the record at the offset. Its loss only delays them.
 	Due timers.Time `json:"due,omitempty"`
+	// Lost means that the group had lost its offset, and that this one may be too low.
+	Lost bool `json:"lost,omitempty"`
 	// Sink is set if a sink has committed the offset.
 	Sink sinkctl.Mark `json:"sink,omitzero"`
 }

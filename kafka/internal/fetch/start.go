@@ -152,8 +152,10 @@ func (f *Fetcher) tryStart(ctx context.Context, requests []startRequest) (failed
 		if result.Err == nil {
 			offset.Epoch = offset.trustedEpoch(topic)
 			restarted := r.stream.Topic().Partitions > 0
-			r.stream.cfg.Starting(topic, offset)
-			if result.Initial = f.initialOffset(topic, offset, restarted); result.Initial == nil {
+			isLost := r.stream.cfg.Starting(topic, offset)
+			// After a restart the partition fails or is paused. Only an offset reveals the records that expire meanwhile.
+			needsOffset := f.needsOffsets || isLost || restarted && !f.externalOffsets
+			if result.Initial = f.initialOffset(topic, offset, needsOffset); result.Initial == nil {
 				result.Started = make(chan struct{})
 				starts = append(starts, command{stream: r.stream, op: op, at: offset.EpochOffset, done: result.Started, cancelled: r.ctx.Done()})
 			}
@@ -165,21 +167,19 @@ func (f *Fetcher) tryStart(ctx context.Context, requests []startRequest) (failed
 }
 
 // initialOffset returns the offset to commit before the partition starts, or nil if none is needed.
-func (f *Fetcher) initialOffset(topic Topic, offset Committed, restarted bool) *kgo.Offset {
+func (f *Fetcher) initialOffset(topic Topic, offset Committed, needsOffset bool) *kgo.Offset {
 	logStart := kgo.NewOffset().AtStart()
 	switch {
 	case topic.RecreatedSince(offset.Metadata):
 		return &logStart
 	case offset.Offset >= 0:
 		return nil
-	case !f.startOffset.dependsOnTime() && restarted && !f.externalOffsets:
-		return &logStart // The partition fails or is paused. Only an offset reveals the records that expire meanwhile.
-	case !f.startOffset.dependsOnTime() && f.needsOffsets:
+	case f.startOffset.dependsOnTime():
+		return &f.startOffset.offset
+	case needsOffset:
 		return &logStart
-	case !f.startOffset.dependsOnTime():
-		return nil
 	}
-	return &f.startOffset.offset
+	return nil
 }
 
 // readStarts reads the topics and the stable offsets from a proven coordinator. The topic ids come first: if a topic is recreated
@@ -215,8 +215,8 @@ func (f startOffset) dependsOnTime() bool { return f.at != -2 || f.relative > 0 
 // after a timestamp, which is -1 if there is none.
 func (f startOffset) resolve(listOffset func(which int64) (int64, error)) (int64, error) {
 	start, err := listOffset(-2)
-	if err != nil {
-		return 0, err
+	if err != nil || !f.dependsOnTime() {
+		return start, err
 	}
 	end, err := listOffset(-1)
 	if err != nil {

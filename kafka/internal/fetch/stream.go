@@ -22,8 +22,8 @@ type StreamConfig struct {
 	Name      string // Names the partition in errors.
 	// Report receives the errors that no call returns.
 	Report func(ownership.TroubleKind, error)
-	// Starting is called before each start, and must call [Stream.Pin].
-	Starting func(Topic, Committed)
+	// Starting is called before each start, and must call [Stream.Pin]. isLost means that a missing offset must be committed first.
+	Starting func(Topic, Committed) (isLost bool)
 	// StartDelayed receives the error of a start that keeps failing.
 	StartDelayed func(err error, waited time.Duration)
 	// Committing reports whether the consumer waits for a transaction, after which it takes more records.

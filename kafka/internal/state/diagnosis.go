@@ -99,10 +99,11 @@ func (r Restored) checkLostOffsets(empty bool) *sinkctl.Change {
 	final := intact && r.all(func(in Input) bool { return in.Last.Final })
 	changed := r.first(Input.hasOtherOffset)
 	recreated := r.first(Input.isRecreated)
+	bypassed := cmp.Or(changed, &r.Inputs[0]).Last.Bypassed
 	switch {
-	case changed == nil && (final || empty):
+	case changed == nil && final:
 		return nil
-	case empty && (recreated != nil || changed.Last.Bypassed): // The former offset no longer applies, and no state depends on it.
+	case empty && (recreated != nil || bypassed): // The former offset no longer applies, and no state depends on it.
 		return nil
 	case recreated != nil:
 		return r.block(sinkctl.StateMismatch, fmt.Sprintf("the topic of %s was recreated; accepting keeps the state, and applies the new topic from offset %d, "+

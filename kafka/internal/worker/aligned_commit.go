@@ -196,7 +196,7 @@ func (p *Partition) commitInputs(ctx context.Context, c alignedCommit) (fence.Ve
 	p.mu.Unlock()
 	at := offsets[0]
 	at.Joined = offsets[1:]
-	verdict, err := p.txnWriter().Commit(ctx, c.output, &at, c.changes...)
+	verdict, err := p.transact(ctx, c.output, &at, c.changes...)
 	if verdict != fence.Accepted {
 		return verdict, err
 	}

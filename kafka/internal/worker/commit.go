@@ -61,7 +61,7 @@ func (p *Partition) CommitWith(ctx context.Context, through *kgo.Record, records
 	p.commits.Add(1)
 	defer p.commits.Add(-1)
 	began := time.Now()
-	v, err := w.Commit(ctx, records, &at)
+	v, err := p.transact(ctx, records, &at)
 	if v == fence.Accepted {
 		p.setCommitted(at)
 	}

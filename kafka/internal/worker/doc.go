@@ -18,7 +18,7 @@
 //   - When a timer fires: the rules are in kafka/internal/timers/clock.go. Partition.takeTimers applies them between batches, and
 //     handler.callWithTimers before a record with the timer's key.
 //   - Where a partition without a committed offset starts: Fetcher.initialOffset, in kafka/internal/fetch/start.go, chooses the
-//     offset. input.begin commits it, or the start of the log for a partition that was added later.
+//     offset. input.begin commits it, or the start of the log for a partition that was added later, or the last known offset.
 //   - When a failing partition moves to another member: the rules are in internal/supervise/doc.go, and rules.decideRefusals applies
 //     them. Package internal/shardset/plan chooses the next owner. Partition.onFailure lets the user give a partition up at once.
 //
@@ -29,6 +29,7 @@
 //   - run.go runs a partition.Loop for each tenure. That loop, in internal/partition, retries failed work and takes an operator's
 //     requests. Package internal/supervise decides when a failing partition moves.
 //   - start_offset.go starts the reading, commits an initial offset, and resets an offset that is outside the log.
+//   - lost_offset.go continues or blocks a partition whose offset has expired.
 //   - added_partitions.go decides whether a partition was added after the group's first start.
 //   - target.go calls Work or Handle, and commits the outcome of an operator's skip, seek or accept.
 //   - sink_control.go has the operations for a sink, which replaces target.go. It also wakes the partition that an operator's

@@ -277,7 +277,7 @@ func TestSeekIsRefusedForOwnOffsets(t *testing.T) {
 	})
 }
 
-func TestExpiredOffsetIsReportedOnce(t *testing.T) {
+func TestExpiredOffsetBlocksOnlyAPartitionThatHadOne(t *testing.T) {
 	withOutputs(t, 2, func(t *testing.T, w *world) {
 		w.Produce(1, 0, 3)
 		a := w.startHandler("a", forward)
@@ -286,10 +286,11 @@ func TestExpiredOffsetIsReportedOnce(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		_, err := w.Admin().DeleteGroup(w.Ctx(), w.cfg.Group)
 		testutil.Must(t, err)
-		b := w.startWorker("b", bothForms(failAt(0))["Work"])
+		b := w.startWorker("b", bothForms(failAt(-1))["Work"])
+		w.Produce(2, 3, 1)
 		time.Sleep(10 * time.Second)
-		if n := b.node.Heard("starts over"); n != 1 || a.node.Heard("starts over") > 0 {
-			t.Errorf("%d reports, want one, from the second worker", n)
+		if b.node.Heard("the offset of work/0 was at least 3") == 0 || b.node.Heard("the offset of work/1") > 0 {
+			t.Error("only the first partition must block")
 		}
 	})
 }

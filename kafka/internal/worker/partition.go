@@ -35,6 +35,7 @@ type Partition struct {
 	writer atomic.Pointer[partitionWriter] // nil without transactions
 
 	commits         atomic.Int32 // the calls of CommitWith in progress
+	inDoubt         atomic.Bool  // a transaction has had an unknown outcome since the offsets were read
 	outputPerRecord atomic.Int64 // the bytes that CommitWith wrote for each record of its batch, or 0
 
 	plainCommit   ctxutil.Mutex

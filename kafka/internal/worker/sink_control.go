@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -39,6 +40,32 @@ func (c partitionControl) StartMark() sinkctl.Position {
 func (c partitionControl) ReadMark(ctx context.Context, topic string, partition int32) (sinkctl.Position, error) {
 	last, err := c.p.w.fetcher.LastCommit(ctx, txnclient.TopicPartition{Topic: topic, Partition: partition})
 	return last.Note.Sink.At(last.Offset), err
+}
+
+func (c partitionControl) Offsets(ctx context.Context) (map[string]sinkctl.Position, error) {
+	topics, err := c.p.w.fetcher.TopicsSince(ctx, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	committed, err := c.p.w.fetcher.AllOffsets(ctx)
+	if err != nil {
+		return nil, err
+	}
+	offsets := map[string]sinkctl.Position{}
+	for name, topic := range topics {
+		for number := range int32(topic.Partitions) {
+			at := txnclient.TopicPartition{Topic: name, Partition: number}
+			offset, found := committed[at]
+			if offset.Err != nil {
+				return nil, offset.Err
+			}
+			if !found {
+				offset.Offset = -1
+			}
+			offsets[at.String()] = sinkctl.Position{TopicID: formatTopicID(topic.ID), Next: offset.Offset}
+		}
+	}
+	return offsets, nil
 }
 
 func (c partitionControl) CommitMark(ctx context.Context, stored sinkctl.Position) error {

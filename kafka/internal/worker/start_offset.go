@@ -43,23 +43,26 @@ func (in *input) begin(ctx context.Context) error {
 		if initialized {
 			return errors.New("the initial offset was deleted right after its commit")
 		}
-		start := *result.Initial
-		if isNew {
-			start = kgo.NewOffset().AtStart()
+		switch last, known := in.lastOffset(in.stream.Topic()); {
+		case known:
+			err = in.commitLastOffset(ctx, last)
+		case isNew:
+			err = in.commitInitial(ctx, kgo.NewOffset().AtStart())
+		default:
+			err = in.commitInitial(ctx, *result.Initial)
 		}
-		if err := in.commitInitial(ctx, start); err != nil {
+		if err != nil {
 			return fmt.Errorf("committing the initial offset: %w", err)
 		}
 	}
 }
 
-// isNew reports whether kgo.ConsumeStartOffset would skip the records of an added partition that the group has never read.
+// isNew reports whether kgo.ConsumeStartOffset would skip the records of an added partition.
 func (in *input) isNew(ctx context.Context) (bool, error) {
 	if !in.p.w.fetcher.SkipsAtStart() {
 		return false, nil
 	}
-	added, err := in.isAdded(ctx)
-	return added && in.statusAfterReading(in.stream.Topic()) == nil, err
+	return in.isAdded(ctx)
 }
 
 // commitInitial resolves a start offset and commits it. Otherwise "the end of the log" would move with each restart, and
@@ -75,10 +78,11 @@ func (in *input) commitInitial(ctx context.Context, start kgo.Offset) error {
 	return in.autoCommit(ctx, at)
 }
 
-// setStart records the topic and the offset at which the next call of Work starts. It reports a recreated topic, an expired offset or a
-// mirrored one.
-func (in *input) setStart(topic fetch.Topic, offset fetch.Committed) {
+// setStart records the topic and the offset at which the next call of Work starts. It reports a recreated topic or a mirrored
+// offset. isLost means that begin must replace a missing offset.
+func (in *input) setStart(topic fetch.Topic, offset fetch.Committed) (isLost bool) {
 	p := in.p
+	p.inDoubt.Store(false) // The offset is stable.
 	p.mu.Lock()
 	recreated := in.stream.Pin(topic, offset)
 	in.start = offset.Offset
@@ -106,10 +110,11 @@ func (in *input) setStart(topic fetch.Topic, offset fetch.Committed) {
 	case recreated:
 		p.report(ownership.TroubleDataLoss, fmt.Errorf("starting %s: %w", in.name(), txnclient.ErrTopicRecreated))
 	case offset.Offset < 0:
-		in.reportExpiredOffset(topic)
+		_, isLost = in.lastOffset(topic)
 	case mayRepeat && !in.reportedMove.Swap(true):
 		p.report(ownership.TroubleConfig, sinkctl.MoveWarning(in.name(), offset.Offset))
 	}
+	return isLost
 }
 
 // startDelayed reports a start that keeps failing. If this tenure's own open transaction blocks the offset, only the next

@@ -16,14 +16,13 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/state"
 	"github.com/tenure-go/tenure/kafka/internal/timers"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
-	"github.com/tenure-go/tenure/ownership"
 )
 
 // groupTarget is the partition.Target of Work and Handle. Its position is the group's offset, and it commits the decision on an
 // operator's request as a note in that offset's metadata.
 type groupTarget struct {
 	p     *Partition
-	block *sinkctl.Change // Why the last restore has blocked the partition, or nil.
+	block *sinkctl.Change // Why the last Load has blocked the partition, or nil.
 }
 
 func newGroupTarget(p *Partition, _ *partition.Loop) partition.Target { return &groupTarget{p: p} }
@@ -47,10 +46,14 @@ func (t *groupTarget) load(ctx context.Context) error {
 		}
 		positions = append(positions, at)
 	}
-	p.loop.Loaded(t.block, positions...)
-	if p.store == nil {
+	if lost := p.lostOffsetBlock(); lost != nil || p.store == nil {
+		t.block = lost
+		p.noteOffsets(lost == nil)
+		p.loop.Loaded(t.block, positions...)
 		return nil
 	}
+	p.loop.SetLastOffsets(make([]sinkctl.LastOffset, len(p.inputs)), false) // The state's own record replaces them.
+	p.loop.Loaded(t.block, positions...)
 	p.loadFiring()
 	err := p.withProgress(func() (err error) {
 		t.block, err = p.restore(ctx)
@@ -96,9 +99,15 @@ func (t *groupTarget) Decide(ctx context.Context, request sinkctl.Request, outco
 	case to.Offset < 0:
 		to.Offset = logStart
 	}
+	if t.block != nil && t.block.Kind == sinkctl.LostOffset {
+		t.block = nil
+		return in.decideLostOffset(ctx, request, to, note)
+	}
 	matches := t.block == nil || t.block.Kind == sinkctl.Timers
-	if p.store != nil && matches {
-		p.noteState(p.committedPositions(), false) // The next Load reads the outcome.
+	if p.store == nil {
+		p.noteOffsets(false) // The next Load reads the outcome.
+	} else if matches {
+		p.noteState(p.committedPositions(), false)
 	}
 	switch {
 	case outcome != sinkctl.Applied:
@@ -161,6 +170,8 @@ func (t *groupTarget) Run(stop, writeCtx context.Context) error {
 	}
 	if p.store != nil {
 		defer func() { p.noteState(p.committedPositions(), p.store.IsCurrent()) }()
+	} else {
+		defer func() { p.noteOffsets(p.isSettled()) }()
 	}
 	if p.w.cfg.Aligned {
 		p.idleSince = time.Now()
@@ -195,33 +206,5 @@ func (in *input) noteCommit(at txnclient.Commit) {
 		position := p.loop.Position(in.index)
 		position.Next = in.committed.Offset()
 		p.loop.Stored(in.index, position)
-	}
-}
-
-// statusAfterReading returns the partition's last status, or nil unless that has an offset above 0 in this topic.
-func (in *input) statusAfterReading(topic fetch.Topic) *sinkctl.Status {
-	status := sinkctl.StatusOf(in.p.loop.Log, in.name())
-	if status == nil || status.Position == nil || status.Position.Next == 0 || status.Position.TopicID != formatTopicID(topic.ID) {
-		return nil
-	}
-	return status
-}
-
-// reportExpiredOffset warns that a partition has no committed offset, although its last status shows that the group has read it. Work
-// that stores its own offsets, such as a sink, gets no warning here.
-func (in *input) reportExpiredOffset(topic fetch.Topic) {
-	p := in.p
-	previous := in.statusAfterReading(topic)
-	if p.w.external.Load() || previous == nil || in.reportedExpiry.Swap(true) {
-		return
-	}
-	switch {
-	case previous.Change != nil: // That owner was blocked already.
-	case p.store != nil:
-		p.report(ownership.TroubleDataLoss, fmt.Errorf("the offset of %s was at least %d, and has expired or was deleted, so the partition blocks or, if its state is empty, "+
-			"may start over; raise the brokers' offsets.retention.minutes", in.name(), previous.Position.Next))
-	default:
-		p.report(ownership.TroubleDataLoss, fmt.Errorf("%s starts over at kgo.ConsumeStartOffset, which repeats or skips records: the group's offset was at least %d, and has expired "+
-			"or was deleted; raise the brokers' offsets.retention.minutes", in.name(), previous.Position.Next))
 	}
 }

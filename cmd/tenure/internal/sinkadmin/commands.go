@@ -93,10 +93,20 @@ func (r *repair) planTimerSkip(p sinkPartition, timer sinkctl.Timer) (*step, err
 func acceptCommand(env *backend.Env) *cobra.Command {
 	r := &repair{Env: env, action: sinkctl.Accept}
 	cmd := &cobra.Command{
-		Use: "accept GROUP TOPIC[/PARTITION]", Short: "Continue after expired records, a truncated or recreated topic, added partitions, another cluster, a missing position, a state that does not match, or the removal of OnTimer", Args: cobra.ExactArgs(2),
+		Use: "accept GROUP TOPIC[/PARTITION] [FORMER_GROUP]", Args: cobra.RangeArgs(2, 3),
+		Short: "Continue after a change of the input, the database, the offsets or the state has blocked a partition",
+		Long: "Continue after a change of the input, the database, the offsets or the state has blocked a partition.\n" +
+			"If a sink has no position and another group has one, FORMER_GROUP makes it continue at that group's positions.\n" +
+			"Without FORMER_GROUP, it starts as a second sink. Either decision covers all its partitions and topics.",
 	}
 	console.AddYesFlag(cmd.Flags(), &r.yes)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 3 && args[2] == "" {
+			return console.UsageError("FORMER_GROUP is empty: it must name a group; omit it to start a second sink")
+		}
+		if len(args) == 3 {
+			r.former = args[2]
+		}
 		r.plan = r.planAccept
 		return r.run(cmd.Context(), args[0], args[1])
 	}
@@ -105,11 +115,32 @@ func acceptCommand(env *backend.Env) *cobra.Command {
 
 func (r *repair) planAccept(_ context.Context, p sinkPartition) (*step, error) {
 	change := p.change()
-	if change == nil {
+	switch {
+	case change == nil:
 		return nil, nil
+	case change.Kind == sinkctl.OtherGroup:
+		return r.planGroupStart(p, *change)
+	case r.former != "":
+		return nil, fmt.Errorf("FORMER_GROUP does not apply to %s: %s; %s", p.name, change.Cause(), change.Instructions(r.view.group, p.name))
 	}
 	s := r.newStep(p, change.Next)
 	s.effect = r.view.changeCause(p) + "; " + change.Choices()
+	return s, nil
+}
+
+// planGroupStart decides whether a group without a position is a renamed sink or a second one.
+func (r *repair) planGroupStart(p sinkPartition, change sinkctl.Change) (*step, error) {
+	s := r.newStep(p, change.Next)
+	s.request.Former = r.former
+	if !change.Allows(s.request) {
+		return nil, fmt.Errorf("group %.60q has no position for these topics; %s", r.former, change.Instructions(r.view.group, p.name))
+	}
+	s.decidesGroup = true
+	s.effect = "starts as a second sink, and so applies the records that other groups have already applied to its database"
+	if r.former != "" {
+		s.request.To = max(0, change.Groups[r.former])
+		s.effect = fmt.Sprintf("continues at the positions of group %q, whose sink must have stopped for good", r.former)
+	}
 	return s, nil
 }
 
@@ -187,6 +218,9 @@ func countTrue(flags ...bool) (n int) {
 }
 
 func (r *repair) planSeek(ctx context.Context, p sinkPartition, target seekTarget) (*step, error) {
+	if change := p.change(); change != nil && change.Kind == sinkctl.OtherGroup {
+		return nil, fmt.Errorf("%s cannot seek yet: %s; %s", p.name, change.Cause(), change.Instructions(r.view.group, p.name))
+	}
 	to, err := r.resolve(ctx, p, target)
 	if err != nil {
 		return nil, err
@@ -195,7 +229,9 @@ func (r *repair) planSeek(ctx context.Context, p sinkPartition, target seekTarge
 	s.request.ToStart = target.start
 	from := p.stored().Next
 	if change := p.change(); change != nil && change.Kind != string(sinkpos.Repartitioned) && change.Kind != sinkctl.Timers {
-		from = change.Next
+		if change.Kind != sinkctl.Returned { // There the stored offset may be the right one.
+			from = change.Next
+		}
 		s.effect = r.view.changeCause(p) + "; "
 		if change.IsRemedy(s.request) {
 			s.effect += "nothing is lost or repeated"

@@ -27,6 +27,7 @@ type repair struct {
 	*backend.Env
 	action sinkctl.Action
 	yes    bool
+	former string // the FORMER_GROUP of accept
 	// plan returns nil for a partition that needs no request. The partition has a stored position.
 	plan func(context.Context, sinkPartition) (*step, error)
 
@@ -37,10 +38,11 @@ type repair struct {
 
 // step is the request for one partition.
 type step struct {
-	request  sinkctl.Request
-	effect   string
-	unowned  bool
-	replaces time.Time // of the newest pending request, which this one must follow
+	request      sinkctl.Request
+	effect       string
+	unowned      bool
+	decidesGroup bool      // The decision covers all partitions of the group.
+	replaces     time.Time // of the newest pending request, which this one must follow
 }
 
 const statusPoll = 200 * time.Millisecond
@@ -58,9 +60,12 @@ func (r *repair) run(ctx context.Context, group, target string) error {
 		return err
 	}
 	for _, s := range steps {
-		if s.request.Timer != "" {
+		switch {
+		case s.decidesGroup:
+			r.Notice("in all its partitions, group %s %s", group, s.effect)
+		case s.request.Timer != "":
 			r.Notice("in %s, %s", s.request.Partition, s.effect)
-		} else {
+		default:
 			r.Notice("%s moves from offset %d to %d: %s", s.request.Partition, s.request.From.Next, s.request.To, s.effect)
 		}
 	}
@@ -128,6 +133,9 @@ func (r *repair) prepare(ctx context.Context, target string) (steps []*step, _ e
 		}
 		if err := r.replacePending(ctx, p, s); err != nil {
 			return nil, err
+		}
+		if s != nil && s.decidesGroup {
+			return []*step{s}, nil
 		}
 		if s != nil {
 			steps = append(steps, s)

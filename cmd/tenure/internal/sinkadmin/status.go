@@ -257,12 +257,8 @@ func (v *sinkView) resetNote(p sinkPartition) string {
 
 func (v *sinkView) disagreementNote(p sinkPartition) string {
 	found := sinkctl.DisagreementOf(v.log, p.name)
-	switch {
-	case found == nil, time.Since(found.Time) > time.Hour && found.OtherGroup == "":
-		return ""
-	case found.OtherGroup == "" && p.change() != nil: // The block does need an action.
-		return ""
-	case found.FormerGroupAdvice() != "": // changeCause shows it while the block lasts.
+	// changeCause shows another group's position while the block lasts, and a block does need an action.
+	if found == nil || time.Since(found.Time) > time.Hour || found.OtherGroup != "" || p.change() != nil {
 		return ""
 	}
 	return fmt.Sprintf("at %s, %s", console.FormatTime(found.Time), found.Describe(p.name))
@@ -280,6 +276,9 @@ func (v *sinkView) requestNote(ctx context.Context, p sinkPartition) string {
 func requestText(r sinkctl.Request) string {
 	if r.Timer != "" {
 		return fmt.Sprintf("the request of %s to skip %s", r.By, r.Timer.Describe())
+	}
+	if r.Change != nil && r.Change.Kind == sinkctl.OtherGroup && r.Action == sinkctl.Accept {
+		return fmt.Sprintf("the request of %s to start the group", r.By)
 	}
 	if r.Action == sinkctl.Cancel {
 		return fmt.Sprintf("the request of %s to cancel earlier requests", r.By)

@@ -117,6 +117,8 @@ func (v *sinkView) summarize(ctx context.Context, p sinkPartition) Summary {
 	switch {
 	case s.Remedy != "":
 		s.Commands = append(s.Commands, s.Remedy)
+	case s.Change == sinkctl.OtherGroup:
+		s.Commands = append(s.Commands, p.change().GroupCommands(v.group, p.name)...)
 	case s.Timer == sinkctl.MissedPeriods:
 		s.Commands = append(s.Commands, sinkctl.Command("skip", v.group, p.topic, string(s.Timer)))
 	case s.Timer != "":

@@ -170,7 +170,7 @@ func (v *sinkView) readOwners(ctx context.Context, partitions []sinkPartition) e
 		}
 		p.pause, _ = sinkctl.PauseOf(ctx, v.log, p.name) // An observer reads it from memory.
 		if p.isWorker() && p.holder.Vacant() {
-			p.followGroupOffset()
+			p.followGroupOffset(sinkctl.LastOffsetOf(v.log, p.name))
 		}
 		if p.status != nil && p.statusIsOutdated() {
 			p.status = nil
@@ -182,10 +182,18 @@ func (v *sinkView) readOwners(ctx context.Context, partitions []sinkPartition) e
 func (p sinkPartition) isWorker() bool { return p.stored() != nil && p.status.Worker }
 
 // followGroupOffset corrects the status of a Worker's last owner, which may have crashed or been followed by another consumer.
-func (p *sinkPartition) followGroupOffset() {
+// If the group's offset is gone, it shows what the next owner will do.
+func (p *sinkPartition) followGroupOffset(last sinkctl.LastOffset) {
+	isLost := p.groupOffset < 0 && last.TopicID == p.topicID && !p.status.Stateful
+	if isLost {
+		p.groupOffset = last.Next
+	}
 	at := sinkctl.Position{TopicID: p.topicID, Next: max(0, p.groupOffset), Request: p.stored().Request}
 	if at != *p.stored() || p.isMoving() {
 		p.status = &sinkctl.Status{State: sinkctl.Stopped, Position: &at, Kind: p.status.Kind}
+	}
+	if isLost && !last.Final {
+		p.status.Change = sinkctl.LostOffsetChange(p.name, last.Next)
 	}
 }
 

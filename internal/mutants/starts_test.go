@@ -1,0 +1,38 @@
+package mutants
+
+const (
+	otherGroupsFile = "internal/sinkrun/other_groups.go"
+	sinkTargetFile  = "internal/sinkrun/target.go"
+	lostOffsetFile  = "kafka/internal/worker/lost_offset.go"
+)
+
+// startMutants break the choice of where a partition starts that has no position or offset.
+var startMutants = []mutant{
+	{"a renamed group starts from the beginning", sinkTargetFile, []string{"if t.groups.undecided {", "if false {"}, "TestRenamedGroupBlocks", ""},
+	{"Config.Accept starts a renamed group", sinkTargetFile, []string{"case sinkpos.OtherGroup, sinkpos.Returned:", "case sinkpos.Returned:"}, "TestRenamedGroupBlocks", ""},
+	{"a failed look-up finds no group", otherGroupsFile, []string{"t.readGroups(ctx)\n\tif err != nil {", "t.readGroups(ctx)\n\tif err != nil && false {"}, "TestFailedLookUp", ""},
+	{"each partition looks for other groups", otherGroupsFile, []string{"t.lookups.last = found", ""}, "TestFirstStartLooksForGroupsOnce", ""},
+	{"copied offsets block a group", otherGroupsFile, []string{"if positions.equal(offsets) {", "if false {"}, "TestRenamedGroupWithCopiedOffsets", ""},
+	{"any offset counts as a copy", otherGroupsFile, []string{"offsets[name].Next != stored.Next", "offsets[name].Next < 0 && stored.Next > 0"}, "TestWrongCopyOfOffsetsBlocks/outdated", ""},
+	{"a decision covers only its own partition", otherGroupsFile, []string{"len(own) == 0 && ", ""}, "TestDecisionCoversLaterTopics", ""},
+	{"the other partitions of a renamed group start from the beginning", "internal/sinkpos/groups.go", []string{"r.at.Former = Hash(former)", ""}, "TestRenamedGroupBlocks", ""},
+	{"a refused request counts as a position", otherGroupsFile, []string{"stored.Block.Kind == sinkpos.OtherGroup", "false"}, "TestRefusedRequestDecidesNoGroup", ""},
+	{"a seek decides for a group", "internal/sinkctl/other_group.go", []string{" && (c.Kind != OtherGroup || !r.MovesOffset())", ""}, "TestRefusedRequestDecidesNoGroup", ""},
+	{"another topic's position blocks a group", otherGroupsFile, []string{"stored.TopicID != offsets[name].TopicID", "false"}, "TestOtherTopicWithTheSameName", ""},
+	{"a renamed group skips an added partition", "internal/sinkpos/groups.go", []string{"case hasTopic:", "case hasTopic && false:"}, "TestRenamedGroupReadsAPartition", ""},
+	{"a renamed group continues at a sealed position", "sink/migration.go", []string{"return len(positions) > 0, err", "return len(positions) < 0, err"}, "TestRenameAfterAMigration", ""},
+	{"a sink that returns to a former group repeats records", sinkTargetFile, []string{"t.reader.BlockReturn()", ""}, "TestPrintedCommandStartsASink/return", "cmd/tenure"},
+
+	{"a Worker with an expired offset starts from the beginning", "kafka/internal/worker/start_offset.go", []string{"case known:", "case known && false:"}, "TestWorkerContinuesAfter/Handle", "cmd/tenure"},
+	{"a status expires", "internal/sinkctl/status.go", []string{"TTL: unlimitedTTL", "TTL: historyTTL"}, "TestWorkerContinuesAfter/after_a_year", "cmd/tenure"},
+	{"the offset of a crashed Worker counts as final", lostOffsetFile, []string{"Lost: !last.Final", ""}, "TestWorkerBlocksWithout/accept", "cmd/tenure"},
+	{"a cancelled request unblocks a lost offset", lostOffsetFile, []string{"!applied || request.Action == sinkctl.Cancel", "!applied"}, "TestWorkerBlocksWithout/cancelled", "cmd/tenure"},
+	{"a stop is final although a commit is in doubt", lostOffsetFile, []string{"p.inDoubt.Store(true)", ""}, "TestStopWithACommitInDoubt", engine},
+	{"a Worker without state commits under a final status", "internal/partition/last_offset.go", []string{"l.mayBeFinal.Store(true)", ""}, "TestWorkerWritesNoOutputBeforeItsStatus", "cmd/tenure"},
+	{"the first commit is published late", "internal/partition/batch.go", []string{"if from == 0 {", "if false {"}, "TestWorkerBlocksWithout/crash_right", "cmd/tenure"},
+	{"a recreated topic continues at the old topic's offset", lostOffsetFile, []string{"last.TopicID == formatTopicID(topic.ID)", `last.TopicID != ""`}, "TestWorkerWithNoLostOffset/topic_recreated", "cmd/tenure"},
+	{"an empty state repeats its output after a crash", diagnosis, []string{"changed == nil && final", "changed == nil && (final || empty)"}, "TestWorkerBlocksWithout/empty_state", "cmd/tenure"},
+
+	{"status ignores unreadable reports of leaders", "cmd/tenure/internal/overview/leaders.go", []string{"if err != nil {", "if false {"}, "TestUnreadableReportsOfLeaders", "cmd/tenure"},
+	{"an unknown flag is printed with its value", "cmd/tenure/flag_errors.go", []string{"name != nil {", "name != nil && false {"}, "TestUnknownFlagIsPrinted", "cmd/tenure"},
+}
