@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/internal/usercode"
@@ -50,7 +51,8 @@ type WorkerConfig struct {
 	DeadLetterTopic string
 	// MaxConsecutiveRejections limits the dead letters of an outage that looks like bad records. In each partition, a dead letter
 	// without [ErrBadRecord] adds one to a count, and three successes take one off. At the limit, the next failing record blocks
-	// the partition with [ErrTooManyRejections] and is retried until it succeeds. The count is stored with the offset. Default 10.
+	// the partition with [ErrTooManyRejections] and is retried until it succeeds. The count is stored with the offset.
+	// Default 10; math.MaxInt means no limit.
 	MaxConsecutiveRejections int
 
 	// StateTopic gives each partition a [State], which Handle and Work get from [StateOf]. The state is in memory, and its changes are
@@ -144,7 +146,7 @@ func (c WorkerConfig) withDefaults() WorkerConfig {
 	if c.Handle != nil {
 		c.Concurrency = cmp.Or(c.Concurrency, 1)
 		c.MaxAttempts = cmp.Or(c.MaxAttempts, 3)
-		c.MaxConsecutiveRejections = cmp.Or(c.MaxConsecutiveRejections, 10)
+		c.MaxConsecutiveRejections = cmp.Or(c.MaxConsecutiveRejections, blame.DefaultLimit)
 		c.MaxBatch = cmp.Or(c.MaxBatch, min(5000, c.MaxBuffered))
 	}
 	if c.MaxBatch == 0 {
@@ -238,6 +240,6 @@ func (c WorkerConfig) fetchConfig() fetch.Config {
 		ExternalOffsets:  c.ExternalOffsets,
 		MaxBuffered:      c.MaxBuffered,
 		MaxBufferedBytes: c.MaxBufferedBytes,
-		CannotRecycle:    c.Handle != nil,
+		CannotRecycle:    c.Work == nil,
 	}
 }

@@ -42,6 +42,7 @@ func (w *world) sendWithHeaders(n int) originals {
 func (o originals) check(callback string, r *kgo.Record) {
 	if r.Topic != topic || r.Offset >= int64(len(o.sent)) || !bytes.Equal(r.Value, o.sent[r.Offset].Value) || r.Headers[0].Key != "number" {
 		o.t.Errorf("%s gets a changed record: %+v", callback, r)
+		panic(sink.ErrRetry) // With wrong offsets, the sink could loop without a wait, which would stop the virtual time.
 	}
 }
 
@@ -167,6 +168,29 @@ func TestFetchHookCannotMoveThePosition(t *testing.T) {
 		w.until("the fourth record has failed", func() bool { return x.reported(sink.ErrRetry) > 0 })
 		if got := w.offset(0); got != 3 {
 			w.t.Errorf("the offset is %d, want 3", got)
+		}
+	})
+}
+
+// recordPool is a kgo.PoolRecords that clears what it gets back.
+type recordPool struct{}
+
+func (recordPool) GetRecords(n int) []kgo.Record { return make([]kgo.Record, n) }
+
+func (recordPool) PutRecords(records []kgo.Record) { clear(records) }
+
+func TestApplyMayRecycleItsRecord(t *testing.T) {
+	inWorld(t, false, func(w *world) {
+		w.run("a", func(ctx context.Context, s *sink.State) (sink.Apply, error) {
+			apply, err := w.load(ctx, s)
+			return func(r *kgo.Record) ([]cassandra.Statement, error) {
+				defer r.Recycle()
+				return apply(r)
+			}, err
+		}, w.neverReject, func(cfg *sink.Config) { cfg.Client = append(cfg.Client, kgo.WithPools(recordPool{})) })
+		for range 3 { // The first fetch after a start is always copied.
+			w.pay(200)
+			w.settled()
 		}
 	})
 }

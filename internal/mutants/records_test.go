@@ -14,6 +14,7 @@ var recordMutants = []mutant{
 	{"a SQL sink's Apply gets the original records", "sqlfence/sqlsink/store.go", []string{"recordcopy.All(records)", "append([]*kgo.Record(nil), records...)"}, "TestSinkCallbacksMayChangeTheirRecords/sqlite", "integration/sqlfence"},
 	{"a SQL sink's Reject shares its record with the hooks", "sqlfence/sqlsink/store.go", []string{"tx, recordcopy.Of(r),", "tx, cause.Record,"}, "TestSinkCallbacksMayChangeTheirRecords/sqlite", "integration/sqlfence"},
 	{"a fetch hook moves a record's offset", "kafka/internal/fetch/hooks.go", []string{"r.Offset, r.LeaderEpoch = offset, epoch", "_, _ = offset, epoch"}, "TestFetchHookCannotMoveThePosition", "sink"},
+	{"a sink's copies belong to the user's pool", "kafka/worker_config.go", []string{"CannotRecycle:    c.Work == nil", "CannotRecycle:    c.Handle != nil"}, "TestApplyMayRecycleItsRecord", "sink"},
 	{"an added header overwrites that of the next copy", "internal/recordcopy/recordcopy.go", []string{"spare[:n:n]", "spare[:n]"}, "TestChangeOfACopy", "internal/recordcopy"},
 	{"a sink has no default limit of rejections", "internal/sinkrun/sink.go", []string{"blame.DefaultLimit", "1<<30"}, "TestDefaultRejectionLimitIsTen", "sink"},
 	{"a schema registry's outage rejects records", "internal/blame/registry.go", []string{" || !slices.Contains(registryInputStatuses, httpStatus(err))", " || slices.Contains(registryInputStatuses, 0)"}, "TestSchemaRegistry", "integration/blame"},

@@ -55,7 +55,7 @@ type Fetcher struct {
 	watermarks      *endLister
 	reset           *kgo.Offset // see skippingReset
 	pooled          bool        // the user set kgo.WithPools
-	copyAll         bool        // Handle gets copies, which it could not recycle
+	copyAll         bool        // Handle and the sinks get copies, which they could not recycle
 	maxBuffered     int
 	budget          memoryBudget
 	meter           *meter
