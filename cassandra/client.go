@@ -10,6 +10,7 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -138,7 +139,8 @@ func (c *Client) createJournalTable(ctx context.Context, keyspace string) error 
 	return a.changeSchema(ctx, CreateJournalTable(keyspace), "")
 }
 
-// Close closes the ownership, which waits for its work to end, and then both sessions.
+// Close closes the ownership, which waits for its work to end, and then both sessions. In between, it lets the journals on
+// [Client.Session] finish their interrupted writes, until Timing.Drain has passed since the call or ctx ends.
 func (c *Client) Close(ctx context.Context) error {
 	if c == nil || c.sessions.data == nil {
 		return nil // Open failed.
@@ -146,6 +148,9 @@ func (c *Client) Close(ctx context.Context) error {
 	// A second call can return while the first is still releasing grants, so only the first closes the sessions.
 	if ctx != nil && !c.closeCalled.Swap(true) {
 		defer c.sessions.close()
+		drain, cancel := context.WithTimeout(ctx, c.cfg.Timing.Drain)
+		defer cancel()
+		defer cqlclient.New(c.sessions.data, c.cfg.Serial).Policy().Background.Close(drain)
 	}
 	return c.Ownership.Close(ctx)
 }

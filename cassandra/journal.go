@@ -51,6 +51,9 @@ type JournalConfig struct {
 //  2. The statements are applied as plain quorum writes with those timestamps, so a repeated or late one changes nothing.
 //  3. A new owner replays the last batch, unless it is marked as applied.
 //
+// A process finishes its interrupted writes in the background, and the Close of its ownership or [Client] waits for them. Until the
+// session is closed, a Journal also scans for the writes of crashed owners on its tables, and applies them within about an hour.
+//
 // Writes are atomic but not isolated: other readers can see part of one until it is applied or replayed. Each row must
 // be written through one journal name only, and by nothing else.
 //
@@ -97,6 +100,7 @@ func newJournal(ctx context.Context, session *gocql.Session, cfg JournalConfig, 
 		return nil, fmt.Errorf("cassandra.NewJournal: %w", err)
 	}
 	j.log.reportFindings(j.checkCluster(ctx, keyspaces))
+	j.joinScans(ctx, session)
 	return j, nil
 }
 

@@ -55,8 +55,16 @@ func (e *BlockedError) Error() string {
 
 func (e *BlockedError) Unwrap() error { return e.Err }
 
-func (w *JournalWriter) blocked(entry int64, statement string, err error) error {
-	return &BlockedError{Journal: w.name, Entry: entry, Statement: statement, Err: err}
+// applier applies the entries of one journal, as its owner or for a scan.
+type applier struct {
+	j      *Journal
+	name   string
+	route  cqlclient.Route
+	binder *binder.Binder
+}
+
+func (a applier) blocked(entry int64, statement string, err error) error {
+	return &BlockedError{Journal: a.name, Entry: entry, Statement: statement, Err: err}
 }
 
 // publish stores a BlockedError for [JournalAdmin.Status] if it can, and returns it.
@@ -128,32 +136,41 @@ func (e *pendingEntry) add(m mutation, timestamp int64) {
 func (w *JournalWriter) apply(ctx context.Context, e *pendingEntry) error {
 	return w.log.retry(ctx, func() error {
 		err := w.applyOnce(ctx, e)
-		if err != nil && ctx.Err() == nil {
-			e.lastErr.Store(&err)
-			e.validUntil = time.Time{} // a new owner or an operator may complete the entry
-			e.verified = verifiedSchema{}
+		if _, isBlocked := errors.AsType[*BlockedError](err); isBlocked {
+			return w.publish(ctx, e.id, err)
 		}
 		return err
 	})
 }
 
-func (w *JournalWriter) applyOnce(ctx context.Context, e *pendingEntry) error {
-	if now := w.j.log.clock.Now(); !now.Before(e.validUntil) {
+// applyOnce makes one attempt to write an entry to the tables and to mark it.
+func (a applier) applyOnce(ctx context.Context, e *pendingEntry) error {
+	err := a.writeAndMark(ctx, e)
+	if err != nil && ctx.Err() == nil {
+		e.lastErr.Store(&err)
+		e.validUntil = time.Time{} // a new owner or an operator may complete the entry
+		e.verified = verifiedSchema{}
+	}
+	return err
+}
+
+func (a applier) writeAndMark(ctx context.Context, e *pendingEntry) error {
+	if now := a.j.log.clock.Now(); !now.Before(e.validUntil) {
 		// No later entry exists while this one is unmarked, whoever owns the journal now.
-		state, err := w.j.readHead(ctx, w.name)
+		state, err := a.j.readHead(ctx, a.name)
 		if err != nil || state.applied >= e.id {
 			return err
 		}
 		e.validUntil = now.Add(applyWindow)
 	}
-	if !e.verified.isFresh(w.j.log.clock.Now()) {
-		if err := w.followSchema(ctx, e); err != nil {
+	if !e.verified.isFresh(a.j.log.clock.Now()) {
+		if err := a.followSchema(ctx, e); err != nil {
 			return err
 		}
 	}
-	w.sendBatched(ctx, e)
+	a.sendBatched(ctx, e)
 	for again := true; again; again = e.keepFailed() {
-		w.sendAll(ctx, e.validUntil, e.requests)
+		a.sendAll(ctx, e.validUntil, e.requests)
 	}
 	for _, r := range e.requests {
 		if !refusedByServer(r.err) && r.failures < maxReplicaFailures {
@@ -163,14 +180,14 @@ func (w *JournalWriter) applyOnce(ctx context.Context, e *pendingEntry) error {
 	}
 	switch {
 	case len(e.requests) > 0:
-		if now, err := w.log.binder.Refresh(ctx); err == nil && now.Version() != e.schema {
+		if now, err := a.binder.Refresh(ctx); err == nil && now.Version() != e.schema {
 			return fmt.Errorf("applying entry %d: the schema has changed since its commit", e.id)
 		}
-		return w.publish(ctx, e.id, w.blocked(e.id, e.requests[0].stmts[0].CQL, e.requests[0].err))
+		return a.blocked(e.id, e.requests[0].stmts[0].CQL, e.requests[0].err)
 	case e.invalid != nil:
-		return w.publish(ctx, e.id, e.invalid)
+		return e.invalid
 	}
-	return cqlclient.Explain(w.j.markApplied(ctx, w.name, e.id))
+	return cqlclient.Explain(a.j.markApplied(ctx, a.name, e.id))
 }
 
 func refusedByServer(err error) bool {
@@ -209,15 +226,15 @@ func (e *pendingEntry) halveTimedOut() {
 }
 
 // sendAll makes one attempt at each request, concurrently.
-func (w *JournalWriter) sendAll(ctx context.Context, deadline time.Time, requests []*applyRequest) {
+func (a applier) sendAll(ctx context.Context, deadline time.Time, requests []*applyRequest) {
 	var senders sync.WaitGroup
 	var next atomic.Int64
 	for range min(len(requests), maxJournalRequests) {
 		senders.Go(func() {
 			for i := next.Add(1); i <= int64(len(requests)); i = next.Add(1) {
 				r := requests[i-1]
-				r.route.Probe = w.log.route.Probe
-				if r.err = w.j.sendBefore(ctx, deadline, r); cqlclient.CauseOf(r.err) == cqlclient.CauseServerFailure {
+				r.route.Probe = a.route.Probe
+				if r.err = a.j.sendBefore(ctx, deadline, r); cqlclient.CauseOf(r.err) == cqlclient.CauseServerFailure {
 					r.failures++
 				}
 			}

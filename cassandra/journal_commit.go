@@ -20,7 +20,7 @@ import (
 //
 // The mark is written before the call returns, so an acknowledged write is never replayed.
 //
-// A journal holds one entry instead of a ring of them. It therefore needs no idle timer and no Close. The cost is that
+// A journal holds one entry instead of a ring of them. It therefore needs no timer to trim them. The cost is that
 // one journal cannot commit an entry while it applies the previous one.
 
 // journalWrite is the payload of a journal's call.
@@ -34,7 +34,7 @@ func (w *JournalWriter) queueConfig() groupcommit.Config[write] {
 	cfg.Pending = func() bool { return w.log.pending != nil || w.unapplied.Load() != nil }
 	cfg.Leave = func(c *call) (fence.Verdict, error) {
 		if e := w.unapplied.Load(); e != nil && slices.Contains(e.calls, c) {
-			return fence.Accepted, &notVisibleError{w, e.id, cqlclient.OrZero(e.lastErr.Load())}
+			return fence.Accepted, &notVisibleError{w: w, call: c, entry: e.id, cause: cqlclient.OrZero(e.lastErr.Load())}
 		}
 		return fence.Unknown, nil
 	}

@@ -102,14 +102,14 @@ func (w *JournalWriter) newDryRun(calls []*call) (stmts []cqlclient.Statement) {
 }
 
 // sendDryRun returns nil if the server would accept all statements.
-func (w *JournalWriter) sendDryRun(ctx context.Context, stmts []cqlclient.Statement) error {
+func (a applier) sendDryRun(ctx context.Context, stmts []cqlclient.Statement) error {
 	if len(stmts) == 0 {
 		return nil
 	}
-	switch err := w.j.send(ctx, w.log.route, append(stmts, w.j.dryRun.sentinel)...); {
+	switch err := a.j.send(ctx, a.route, append(stmts, a.j.dryRun.sentinel)...); {
 	case err == nil:
 		return errDryRunAccepted
-	case err.Error() == w.j.dryRun.refusal:
+	case err.Error() == a.j.dryRun.refusal:
 		return nil
 	default:
 		return err

@@ -20,6 +20,7 @@ const JournalTable = "tenure_journal"
 //	'entry'    the last committed entry, its entry_id, and the checkpoint
 //	'op/<id>'  one for each operation id
 //	'refused'  for operators: entry_id of the last blocked entry, and its error's text in the entry column
+//	'scan/1/…' in the first partition only: the record of a recent scan, with a TTL; see journal_scan.go
 //
 // An entry's id is its last write timestamp. The rows 'applied' and 'refused' get plain writes, with the id as the timestamp,
 // so a late write cannot move them back. So do the bytes of a large entry; see journal_stage.go. 'applied' sorts first, so
@@ -39,6 +40,7 @@ type journalTexts struct {
 	setEntry, setCheckpoint, setApplied, setRefused, invalid string
 	stageEntry, setEntryID, readLastBatch                    string
 	readAll, readHead, readRefused, readToken, readNames     string
+	readHeads, readFirstName, readScan, setScan              string
 	initToken, initSequence                                  string // see installInEmptyJournal
 }
 
@@ -56,6 +58,10 @@ func newJournalTexts(keyspace string) journalTexts {
 		readRefused:   "SELECT entry_id, entry FROM " + table + " WHERE journal = ? AND item = 'refused'",
 		readToken:     "SELECT " + FenceColumn + " FROM " + table + " WHERE journal = ? LIMIT 1",
 		readNames:     "SELECT DISTINCT journal FROM " + table,
+		readFirstName: "SELECT DISTINCT journal FROM " + table + " LIMIT 1",
+		readHeads:     "SELECT journal, item, entry_id FROM " + table + " PER PARTITION LIMIT 2",
+		readScan:      "SELECT item FROM " + table + " WHERE journal = ? AND item = ?",
+		setScan:       "INSERT INTO " + table + " (journal, item) VALUES (?, ?) USING TTL ?",
 		readAll:       "SELECT item, entry_id, checkpoint, entry" + rows,
 		readHead:      "SELECT item, entry_id, checkpoint" + rows,
 		initToken:     "UPDATE " + table + " USING TTL 0 SET fence = ? WHERE journal = ? AND item = 'applied' IF fence = null AND entry_id = null",
@@ -65,13 +71,13 @@ func newJournalTexts(keyspace string) journalTexts {
 }
 
 type journalRow struct {
-	item, checkpoint string
-	id, token        int64
-	entry            []byte
+	name, item, checkpoint string
+	id, token              int64
+	entry                  []byte
 }
 
 func (r *journalRow) destinations() map[string]any {
-	return map[string]any{"item": &r.item, "entry_id": &r.id, "checkpoint": &r.checkpoint, "entry": &r.entry, FenceColumn: &r.token}
+	return map[string]any{"journal": &r.name, "item": &r.item, "entry_id": &r.id, "checkpoint": &r.checkpoint, "entry": &r.entry, FenceColumn: &r.token}
 }
 
 // journalState is the 'entry' row and the id in the 'applied' row.

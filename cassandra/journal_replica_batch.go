@@ -16,12 +16,12 @@ const (
 
 // sendBatched saves requests by batching small writes to different partitions. The requests of a failed batch stay in the entry,
 // and are then sent separately.
-func (w *JournalWriter) sendBatched(ctx context.Context, e *pendingEntry) {
+func (a applier) sendBatched(ctx context.Context, e *pendingEntry) {
 	batches, batchOf := batchWhole(e.requests)
 	if len(e.requests) > maxJournalRequests { // fewer can all be in flight at once, which has the lowest latency
-		batches, batchOf = w.j.batchByReplica(e.requests)
+		batches, batchOf = a.j.batchByReplica(e.requests)
 	}
-	w.sendAll(ctx, e.validUntil, batches)
+	a.sendAll(ctx, e.validUntil, batches)
 	e.requests = slices.DeleteFunc(e.requests, func(r *applyRequest) bool { return batchOf[r] != nil && batchOf[r].err == nil })
 }
 

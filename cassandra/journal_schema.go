@@ -11,8 +11,8 @@ import (
 
 // followSchema builds an entry's requests again unless they are encoded for the current schema. Without that, a recreated
 // table could refuse the old bytes, or store them as values of another type.
-func (w *JournalWriter) followSchema(ctx context.Context, e *pendingEntry) error {
-	schema, err := w.log.binder.Refresh(ctx)
+func (a applier) followSchema(ctx context.Context, e *pendingEntry) error {
+	schema, err := a.binder.Refresh(ctx)
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (w *JournalWriter) followSchema(ctx context.Context, e *pendingEntry) error
 		case !errors.Is(err, ownership.ErrInvalid):
 			return err
 		}
-		rebuilt.invalid = w.blocked(e.id, binder.StatementOf(m.Text), err)
+		rebuilt.invalid = a.blocked(e.id, binder.StatementOf(m.Text), err)
 	}
 	e.requests = rebuilt.requests
 	e.invalid = rebuilt.invalid

@@ -22,11 +22,13 @@ import (
 )
 
 // ErrNotVisible comes with the verdict Accepted when a journal has committed a write but not finished applying it. Do
-// not repeat the write: this owner or the next one completes it. [JournalWriter.Settle] waits for that.
+// not repeat the write: the process completes it in the background, even after the tenure has ended.
+// [JournalWriter.Settle] waits for that.
 var ErrNotVisible = writeguard.ErrNotVisible
 
 type notVisibleError struct {
 	w     *JournalWriter
+	call  *call
 	entry int64
 	cause error // may be nil
 }
@@ -37,9 +39,8 @@ func (e *notVisibleError) Unwrap() error { return withCause(ErrNotVisible, e.cau
 // JournalWriter writes through one journal under one token. It is safe for concurrent use, and concurrent calls share a
 // commit. It needs no Close.
 type JournalWriter struct {
-	j    *Journal
-	name string
-	log  *Writer
+	applier
+	log *Writer
 
 	serverTime, serverTimeAt time.Time // the server's clock, and when it was read by the fence's clock
 
@@ -100,7 +101,7 @@ func (w *JournalWriter) write(ctx context.Context, id, checkpoint *string, stmts
 	v, err := w.submit(ctx, func() (*call, error) { return w.newCall(ctx, id, checkpoint, stmts) })
 	if v == fence.Unknown || v == fence.Accepted && err != nil {
 		w.log.abandoned.Add(1)
-		go w.completeAbandoned()
+		w.completeLater(err)
 	}
 	return v, err
 }
@@ -209,16 +210,6 @@ func (j *Journal) checkSize(bytes int) error {
 		fmt.Sprintf("must be at most JournalConfig.MaxWriteBytes = %d", j.cfg.MaxWriteBytes), "split the write, or raise the limit"))
 }
 
-// completeAbandoned keeps a cancelled call from leaving its write half visible until the next call. It ends with the tenure
-// or the session.
-func (w *JournalWriter) completeAbandoned() {
-	ctx := context.Background()
-	if w.log.tenure != nil {
-		ctx = w.log.tenure.CommitContext()
-	}
-	_ = w.log.flush(ctx) // the next call or takeover reports a lasting failure
-}
-
 // Settle is [Writer.Settle]. It also accepts an [ErrNotVisible], and then waits until that write is visible.
 func (w *JournalWriter) Settle(ctx context.Context, err error) (fence.Verdict, error) {
 	pending, ok := errors.AsType[*notVisibleError](err)
@@ -239,7 +230,7 @@ func (w *JournalWriter) awaitVisible(ctx context.Context, entry int64) error {
 	}
 	if err != nil { // a new owner may have completed the entry
 		if state, _ := w.j.readHead(ctx, w.name); state.applied < entry {
-			return &notVisibleError{w, entry, err}
+			return &notVisibleError{w: w, entry: entry, cause: err}
 		}
 	}
 	return nil

@@ -33,6 +33,7 @@ type Ownership interface {
 	// returns or its tenure's Release is called. Until then it can still commit; see [Tenure.CanCommit]. Close
 	// waits for a tenure at most until its Deadline, which renewals extend to the end of [Timing].Drain. If ctx or
 	// Drain ends before the Deadline, the remaining grants expire with the session, and the error is [ErrDraining].
+	// Within the same limits, it waits for the interrupted writes of its tenures to a Cassandra journal.
 	// Close is idempotent and leaves no goroutine.
 	Close(ctx context.Context) error
 }

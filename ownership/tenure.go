@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/background"
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/storewatch"
 )
@@ -74,10 +75,16 @@ func (p *period) Err() error {
 	return p.Context.Err()
 }
 
-// Value lets a fence find the tenure's monitor, for work that writes under Context or CommitContext.
+// Value lets a fence find the tenure's monitor, for work that writes under Context or CommitContext, and its ownership's
+// background work.
 func (p *period) Value(key any) any {
 	if storewatch.IsMonitorKey(key) {
 		return p.tenure.monitor.Load()
+	}
+	if background.IsOwnershipKey(key) {
+		var group *background.Group
+		Each(p.tenure.hooks, func(b storewatch.Backend) { group = b.Background })
+		return group
 	}
 	return p.Context.Value(key)
 }

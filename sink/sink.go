@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/background"
 	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/sinkrun"
@@ -82,7 +83,9 @@ func RunStateful(ctx context.Context, cfg Config, load Load) error {
 func Check(ctx context.Context, cfg Config) (cassandra.Report, error) {
 	silent := ownership.Hooks{}
 	cfg.Kafka.Hooks, cfg.Table.Hooks, cfg.Journal.Hooks = silent, silent, silent
-	s, err := open(ctx, cfg)
+	var scans background.Group
+	defer scans.Close(ctxutil.Cancelled)
+	s, err := open(ctx, cfg, &scans)
 	if err != nil {
 		return cassandra.Report{}, prefixed("sink.Check", err)
 	}
@@ -119,7 +122,8 @@ type layout interface {
 // writeFunc writes at least one record and moves the position to end. It can stop earlier, with nil or errBatchTime.
 type writeFunc func(ctx context.Context, records []*kgo.Record, end position) error
 
-func open(ctx context.Context, cfg Config) (s *runner, err error) {
+// open makes scans the owner of the journal's scans, because the session outlives the sink.
+func open(ctx context.Context, cfg Config, scans *background.Group) (s *runner, err error) {
 	if ctx == nil {
 		return nil, ctxutil.ErrNil
 	}
@@ -143,7 +147,7 @@ func open(ctx context.Context, cfg Config) (s *runner, err error) {
 	}
 	kafkaErr := make(chan error, 1)
 	go func() { kafkaErr <- kafka.Check(ctx, cfg.Kafka, cfg.Client...) }() // The round trips to both clusters overlap.
-	s.layout, err = s.openLayout(ctx)
+	s.layout, err = s.openLayout(background.WithSink(ctx, scans))
 	return s, errors.Join(cfg.validate(), s.sink.Validate(), err, <-kafkaErr)
 }
 
@@ -160,7 +164,9 @@ func (s *runner) openLayout(ctx context.Context) (layout, error) {
 }
 
 func run(ctx context.Context, cfg Config, load Load, stateful bool, invalid error) error {
-	s, err := open(ctx, cfg)
+	var scans background.Group
+	defer scans.Close(ctxutil.Cancelled)
+	s, err := open(ctx, cfg, &scans)
 	if err := errors.Join(invalid, err); err != nil {
 		return err
 	}

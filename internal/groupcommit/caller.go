@@ -56,19 +56,44 @@ func (q *Queue[T]) Submit(ctx context.Context, c *Call[T], rebuild func() (*Call
 
 // Settle waits for the verdict of the call that returned Unknown with err.
 func (q *Queue[T]) Settle(ctx context.Context, err error) (fence.Verdict, error) {
-	var u *unknownError[T]
-	if !errors.As(err, &u) || u.queue != q {
+	c := q.CallOf(err)
+	if c == nil {
 		return fence.Unknown, fmt.Errorf("%w: %w", ownership.ErrUnknown, ownership.Invalid("error", fmt.Sprintf("%.200v", err),
 			"must be one that this writer returned with Unknown", "other writes need no settling"))
 	}
+	return q.await(ctx, context.Background(), q.rejoin(c), c)
+}
+
+// CallOf returns the call of this queue that returned Unknown with err, or nil.
+func (q *Queue[T]) CallOf(err error) *Call[T] {
+	if u, ok := errors.AsType[*unknownError[T]](err); ok && u.queue == q {
+		return u.call
+	}
+	return nil
+}
+
+// Await keeps the sender working on a sent call whose caller has left, even after the tenure has ended. It returns nil when the
+// call has a verdict, or else the error of ctx or of Resolve.
+func (q *Queue[T]) Await(ctx context.Context, c *Call[T]) error {
+	reason := q.wait(ctx, context.Background(), q.rejoin(c), c.done)
+	_, _ = q.leave(c, reason)
+	select {
+	case <-c.done:
+		return nil
+	default:
+		return reason
+	}
+}
+
+// rejoin counts a further waiter of a sent call.
+func (q *Queue[T]) rejoin(c *Call[T]) *interrupt {
 	q.mu.Lock()
-	stop := q.interrupt
-	if u.call.state != finished {
-		u.call.waiters++
+	defer q.mu.Unlock()
+	if c.state != finished {
+		c.waiters++
 		q.addWaiter()
 	}
-	q.mu.Unlock()
-	return q.await(ctx, context.Background(), stop, u.call)
+	return q.interrupt
 }
 
 // unknownError accompanies an Unknown verdict and identifies the call for Settle.

@@ -103,12 +103,16 @@ func TestJournal(t *testing.T) {
 	const (
 		inPaxos = "OWNERS=2 ENTRIES=2 FAULTS=1 STAGING=0 PURGE=1 OLD_RELEASE=0"
 		staged  = "OWNERS=2 ENTRIES=2 FAULTS=1 STAGING=1 PURGE=0 OLD_RELEASE=0"
+		scanned = "OWNERS=2 ENTRIES=2 FAULTS=0 STAGING=1 PURGE=1 OLD_RELEASE=1 SCANS=1"
 	)
 	goals := []string{"Replayed", "Staged"}
+	scanGoals := []string{"Replayed", "Staged", "FinishedByScan", "LeftByScan"}
 	check(t, "journal", []scenario{
 		{bounds: "OWNERS=2 ENTRIES=2 FAULTS=1 STAGING=1 PURGE=1 OLD_RELEASE=1", reaches: goals},
 		{bounds: "OWNERS=3 ENTRIES=2 FAULTS=1 STAGING=1 PURGE=1 OLD_RELEASE=0", reaches: goals, large: true},
 		{bounds: "OWNERS=2 ENTRIES=3 FAULTS=2 STAGING=1 PURGE=0 OLD_RELEASE=1", reaches: goals, large: true},
+		{bounds: scanned, reaches: scanGoals},
+		{bounds: "OWNERS=2 ENTRIES=2 FAULTS=1 STAGING=1 PURGE=1 OLD_RELEASE=1 SCANS=1", reaches: scanGoals, large: true},
 
 		{without: "Replay", violates: "TableMatches", bounds: inPaxos},
 		{without: "ReplayTimestamps", violates: "TableMatches", bounds: inPaxos},
@@ -125,5 +129,10 @@ func TestJournal(t *testing.T) {
 		{without: "StageWithMark", violates: "NeverBlocked", bounds: "OWNERS=3 ENTRIES=2 FAULTS=1 STAGING=1 PURGE=0 OLD_RELEASE=0", large: true},
 		{without: "StageBeforeCommit", violates: "NeverBlocked", bounds: staged},
 		{without: "ReadMarkAgain", violates: "NeverBlocked", bounds: "OWNERS=2 ENTRIES=2 FAULTS=0 STAGING=1 PURGE=0 OLD_RELEASE=1"},
+		{without: "ScanReadsSerial", violates: "TableMatches", bounds: scanned},
+		{without: "ScanChecksID", violates: "TableMatches", bounds: scanned},
+		{without: "ScanWritesWhole", violates: "TableMatches", bounds: scanned},
+		{without: "ScanWindow", violates: "TableMatches", bounds: scanned},
+		{without: "ScanBlocksNothing", violates: "TableMatches", bounds: scanned},
 	})
 }

@@ -1,4 +1,4 @@
-/* The journal on Cassandra: staging, commit, apply, mark and replay. cassandra.md describes the bounds and the limits.
+/* The journal on Cassandra: staging, commit, apply, mark, replay and the scan. cassandra.md describes the bounds and the limits.
  *
  * This model relies on the result of fence.pml: a commit applies at most once, only under the highest token, and its verdict
  * is true or Unknown. A writer with an unknown commit sends nothing, as in a pause. The code is in cassandra/journal_*.go. */
@@ -6,12 +6,12 @@
 #include "invariant.pml"
 
 #define Replay             1  /* JournalWriter.load */
-#define ReplayTimestamps   2  /* JournalWriter.followSchema */
+#define ReplayTimestamps   2  /* applier.followSchema */
 #define CommitBeforeApply  3  /* journal_commit.go, rule 1 */
 #define MarkBeforeCommit   4  /* journal_commit.go, rule 2 */
 #define RisingTimestamps   5  /* journal_commit.go, rule 3 */
 #define StatementOrder     6  /* journal_commit.go, rule 3 */
-#define ApplyBeforeMark    7  /* JournalWriter.applyOnce */
+#define ApplyBeforeMark    7  /* applier.writeAndMark */
 #define ApplyWindow        8  /* applyWindow */
 #define StageAtLastBatch   9  /* journal_stage.go, rule 1 */
 #define StageAtOwnBatch    10 /* journal_stage.go, rule 1 */
@@ -20,6 +20,15 @@
 #define StageWithMark      13 /* journal_stage.go, rule 3 */
 #define StageBeforeCommit  14 /* JournalWriter.stage */
 #define ReadMarkAgain      15 /* JournalWriter.replay */
+#define ScanReadsSerial    16 /* journal_orphan.go, rule 1 */
+#define ScanChecksID       17 /* journal_orphan.go, rule 1 */
+#define ScanWritesWhole    18 /* journal_orphan.go, rule 2 */
+#define ScanWindow         19 /* journal_orphan.go, rule 3 */
+#define ScanBlocksNothing  20 /* journal_orphan.go, rule 4 */
+
+#ifndef SCANS
+#define SCANS 0
+#endif
 
 /* Whenever no entry is unapplied, the table equals the committed entries in order. That includes the time when a takeover or a write
  * of the newest owner returns. */
@@ -42,7 +51,7 @@ byte faults = FAULTS;
 byte entries;       /* The number of entries that were built. */
 byte expected[2];   /* The table after all committed entries. */
 bool purged;
-bool mayApply[OWNERS]; /* The owner's applyWindow is open. */
+bool mayApply[OWNERS + 1]; /* The applyWindow of an owner, or lastly of the scanner, is open. */
 
 /* ---- Cassandra ---- */
 
@@ -357,6 +366,110 @@ apply: /* This follows applyOnce. The statements go in any order. */
 	}
 }
 
+/* ---- The scanner ---- */
+
+#if SCANS
+#define mayWrite(statement) (!isDenied || statement * entry.secondRow == 0)
+
+/* The scanner has no token, and follows finishOrphan. An owner that never continues has crashed. The trace calls the scanner the
+ * owner after the last. */
+active proctype Scanner() {
+	byte me = OWNERS;
+	Entry entry;
+	Write write;
+	byte seenID, seenMark, seenTime, unsent, scans;
+	bool succeeded, readsBytes, isReplay = true;
+	bool isDenied; /* Row 1 is in a table that this process does not list, or may not write. */
+
+scan:
+	atomic {
+		scans < SCANS;
+		scans++;
+		mayApply[me] = true;
+		read(true);
+		seenID = entryID;
+		if
+		:: seenID <= seenMark -> goto leave
+		:: else
+		fi
+	};
+	atomic {
+		if /* One replica can be arbitrarily far behind, so its answer can be older than the window. */
+		:: !RULE(ScanReadsSerial) -> mayApply[me] = true
+		:: else
+		fi;
+		if /* This is as in a takeover. */
+		:: bytesStaged ->
+			copy(entry, bytes);
+			seenMark = (bytesMark > seenMark -> bytesMark : seenMark)
+		:: skip
+		fi;
+		if
+		:: isDenied = entry.secondRow
+		:: isDenied = false
+		fi;
+		if
+		:: seenID <= seenMark || entry.id != seenID && RULE(ScanChecksID) ->
+			goto leave
+		:: else
+		fi;
+		if
+		:: isDenied && RULE(ScanWritesWhole) ->
+			printf("the scanner leaves entry %d\n", seenID);
+			goal(LeftByScan);
+			if
+			:: !RULE(ScanBlocksNothing) ->
+				printf("an operator discards the entry, which the status shows as blocked\n");
+				write.kind = Mark;
+				write.mark = seenID;
+				send()
+			:: else
+			fi;
+			goto leave
+		:: else -> unsent = (mayWrite(1) -> 3 : 1)
+		fi;
+		seenMark = 0
+	};
+
+finish: /* This follows applyOnce, as for an owner. The scanner can give up at any time. */
+	atomic {
+		if
+		:: !mayApply[me] && RULE(ScanWindow) ->
+			read(false);
+			if
+			:: seenMark >= seenID -> goto leave
+			:: else -> mayApply[me] = true; seenMark = 0; goto finish
+			fi
+		:: mayApply[me] || !unsent || !RULE(ScanWindow) ->
+			if
+			:: unsent & 1 -> sendStatement(0); unsent = unsent - succeeded
+			:: unsent & 2 -> sendStatement(1); unsent = unsent - 2 * succeeded
+			:: !unsent ->
+				if
+				:: mark < seenID -> goal(FinishedByScan)
+				:: else
+				fi;
+				write.kind = Mark;
+				write.mark = seenID;
+				send();
+				goto leave
+			fi
+		fi;
+		succeeded = false;
+		goto finish;
+leave:
+		clearEntry(entry);
+		seenID = 0;
+		seenMark = 0;
+		unsent = 0;
+		succeeded = false;
+		isDenied = false;
+		mayApply[me] = false;
+		goto scan
+	}
+}
+#endif
+
 active proctype Environment() {
 	byte owner;
 	do
@@ -370,7 +483,7 @@ active proctype Environment() {
 			purged = true;
 			table[0].time = 0;
 			table[1].time = 0;
-			for (owner : 0 .. OWNERS - 1) {
+			for (owner : 0 .. OWNERS) {
 				mayApply[owner] = false
 			}
 			owner = 0

@@ -70,6 +70,7 @@ func (o *Ownership) close(ctx context.Context) error {
 	}
 
 	o.tickets.flush(ctx)
+	o.unfinished.Close(ctx)
 
 	// Cancel whatever is still in flight.
 	open := fmt.Errorf("%w before its outcome was known: %w", ownership.ErrClosed, ownership.ErrUnknown)

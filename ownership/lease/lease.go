@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/background"
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/failingleader"
@@ -50,6 +51,7 @@ type Ownership struct {
 	goroutines    sync.WaitGroup
 	closed        chan struct{} // Close is done, closeErr is set
 	closeErr      error
+	unfinished    background.Group // see storewatch.Backend
 
 	sessions     sessionManager
 	buckets      buckets
@@ -86,7 +88,7 @@ func New(cfg Config) (*Ownership, error) {
 	}
 	o.limits.MaxBatch = max(o.limits.MaxBatch, 1)
 	o.hints = hint.Of(cfg.Store)
-	o.tenureHooks = append(slices.Clip(cfg.Hooks), storewatch.Backend{Publish: failingleader.Publisher(o.hints)})
+	o.tenureHooks = append(slices.Clip(cfg.Hooks), storewatch.Backend{Publish: failingleader.Publisher(o.hints), Background: &o.unfinished})
 	o.monotonicReads = hasMonotonicReads(cfg.Store)
 	if provider, ok := cfg.Store.(sessionfile.Provider); ok {
 		o.entry = provider.SessionEntry()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/internal/background"
 	"github.com/tenure-go/tenure/internal/cqldriver"
 	"github.com/tenure-go/tenure/internal/cqlerror"
 	"github.com/tenure-go/tenure/internal/storewatch"
@@ -36,6 +37,9 @@ type Policy struct {
 	// LeaseSession has connections of its own for renewals and claims, which then never wait behind the data on this policy's
 	// session. It holds nil unless cassandra.Open has opened the session.
 	LeaseSession atomic.Pointer[gocql.Session]
+	// Background has the work of the journals on this session. cassandra.Client closes it. On any other session, that work ends
+	// with its first request after the session was closed.
+	Background background.Group
 
 	mu          sync.Mutex
 	partitioner string

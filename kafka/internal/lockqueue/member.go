@@ -134,7 +134,7 @@ func Open(ctx context.Context, base *mode.Base) (*Member, error) {
 		granted:      map[*ownership.Tenure]*Request{},
 		watchers:     mode.Watchers{},
 	}
-	backend := storewatch.Backend{Publish: failingleader.Publisher(claimlog.CurrentHints(m.Log))}
+	backend := storewatch.Backend{Publish: failingleader.Publisher(claimlog.CurrentHints(m.Log)), Background: m.Unfinished()}
 	m.tenureHooks = append(slices.Clip(cfg.Hooks), backend)
 	m.lines = waitline.New(waitline.Config{Acquire: m.acquire, Explain: m.gaveUp, Parallel: true, Closing: m.Closing()})
 	first, err := m.connect(ctx)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/background"
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/sessionfile"
@@ -46,6 +47,7 @@ type Base struct {
 	background    context.Context
 	endBackground context.CancelFunc
 	goroutines    sync.WaitGroup
+	unfinished    background.Group
 
 	closeCalled atomic.Bool
 	closed      chan struct{} // Closed after closeErr is set.
@@ -59,6 +61,9 @@ func NewBase(cfg Config) *Base {
 	b.background, b.endBackground = context.WithCancel(context.Background())
 	return b
 }
+
+// Unfinished returns the group for storewatch.Backend.
+func (b *Base) Unfinished() *background.Group { return &b.unfinished }
 
 // Config returns the configuration.
 func (b *Base) Config() Config { return b.cfg }

@@ -59,6 +59,7 @@ func (b *Base) close(caller context.Context, steps CloseSteps) error {
 	working, err := steps.Drain(ctx)
 	stopReport()
 	err = errors.Join(drainingError(tenuresOf(working)), err)
+	defer b.unfinished.Close(ctx) // It comes last, so that the other members need not wait for it.
 	if err == nil {
 		ctx = caller // Work that used up Timing.Drain must not keep the process from leaving.
 	}

@@ -183,7 +183,7 @@ func New(base *mode.Base, mapping slotname.Mapping, role Role) *Member {
 		yielding:       map[string]yieldState{},
 		watchers:       mode.Watchers{},
 	}
-	backend := storewatch.Backend{Publish: failingleader.Publisher(claimlog.CurrentHints(m.Log)), Assigned: true}
+	backend := storewatch.Backend{Publish: failingleader.Publisher(claimlog.CurrentHints(m.Log)), Assigned: true, Background: m.Unfinished()}
 	m.tenureHooks = append(tenureHooks(cfg.Hooks), backend)
 	m.lines = waitline.New(waitline.Config{Acquire: m.acquireForLine, Explain: m.gaveUp, Closing: m.Closing()})
 	return m

@@ -3,15 +3,11 @@ package overview
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
-	"github.com/tenure-go/tenure/cmd/tenure/internal/sinkadmin"
-	"github.com/tenure-go/tenure/internal/cqlerror"
 )
 
 func (r *Report) onCassandra() scope { return scope{Report: r, backend: r.commands.Env.Cassandra.Name} }
@@ -76,33 +72,4 @@ func (s scope) observeKeyspace(ctx context.Context, b *backend.Cassandra) error 
 	s.addUnknown(kindTable, cassandra.OwnershipTable, s.readLocks(ctx, o, &row))
 	s.add(row)
 	return nil
-}
-
-func (s scope) readJournals(ctx context.Context, b *backend.Cassandra) error {
-	journals, err := b.Journals(ctx)
-	if err != nil {
-		return err
-	}
-	names, err := journals.Names(ctx)
-	backend.ForEach(names, func(_ int, name string) {
-		status, err := journals.Status(ctx, name)
-		if err != nil {
-			s.addUnknown(kindJournal, name, err)
-			return
-		}
-		s.add(s.journalRow(name, status))
-	})
-	return err
-}
-
-func (s scope) journalRow(name string, status cassandra.JournalStatus) Row {
-	reason := sinkadmin.BlockReason(status)
-	if reason == "" {
-		return Row{Kind: kindJournal, Name: name, Health: Healthy, State: "ok"}
-	}
-	if status.Blocked != "" {
-		reason = strings.TrimSuffix(status.Blocked, "; "+cqlerror.BlockedRemedy)
-		reason += "; repair the cause, and the owner completes the entry; or lose its refused statements with: " + s.command("discard", name, fmt.Sprint(status.Entry))
-	}
-	return Row{Kind: kindJournal, Name: name, Health: Problem, State: "blocked", Reason: reason, Next: s.command("status journal", name)}
 }
