@@ -97,6 +97,16 @@ func TestPrintedCommandStartsASinkBesideAnotherGroup(t *testing.T) {
 			s.startSinkIn("renamed", table, 0)
 			table.wantStored(1, 2, 4, 8, 100, 200)
 		},
+		"decision by an added partition": func(s *site) {
+			table := s.storeNumbers()
+			s.must(s.admin.UpdatePartitions(s.Context(), 2, "orders"))
+			s.startSinkIn("renamed", table, 0)
+			s.obey("tenure sink accept renamed orders/1 app")
+			settle()
+			if out := s.want(0, "", "status", "sink", "renamed"); strings.Count(out, "the number of partitions has changed") != 2 {
+				s.Errorf("both partitions must block, as they would in the former group:\n%s", out)
+			}
+		},
 		"mistakes change nothing": func(s *site) {
 			table := s.withSecondPartition()
 			s.startSinkIn("renamed", table, 0)()
