@@ -7,7 +7,7 @@ replace github.com/tenure-go/tenure => ../..
 require (
 	github.com/apache/cassandra-gocql-driver/v2 v2.0.0
 	github.com/gocql/gocql v1.7.0
-	github.com/tenure-go/tenure v0.0.0-20270104170405-ed286a8e609e
+	github.com/tenure-go/tenure v0.0.0-20270105164139-c3284d8d0324
 )
 
 require (
