@@ -76,6 +76,7 @@ func (s *runner) listJournals(ctx context.Context, isWanted func(name string) bo
 		}
 		cells, _ := parseCheckpoint(status.Checkpoint) // A journal need not belong to a sink.
 		if stored, err := cells.decode(); err == nil {
+			stored.Unapplied = status.Pending
 			positions[name] = stored
 		}
 	}

@@ -212,6 +212,39 @@ func TestRenamedGroupReadsAPartitionThatWasAddedMeanwhile(t *testing.T) {
 	})
 }
 
+// The former group's last write is committed, but its balances are not in the table when the new group would load them.
+func TestRenamedGroupWaitsForAnUnappliedWrite(t *testing.T) {
+	inWorld(t, false, func(w *world) {
+		onlyJournal(&w.cfg)
+		w.pay(3)
+		old := w.start("old")
+		w.settled()
+		isApply := func(r cqlfake.Request) bool { // A dry run ends with a statement for the journal's table.
+			last := r.Statements[len(r.Statements)-1]
+			return last.Table == "ledger" && !strings.HasPrefix(last.Text, "SELECT")
+		}
+		outage := w.cql.Inject(cqlfake.Fault{Table: "ledger", Times: -1, Answer: cqlfake.Unavailable, If: isApply})
+		w.owe(w.deposit(3, 10)...)
+		w.until("the write is committed", func() bool { return strings.Contains(w.checkpoint(0), "offset 6 ") })
+		old.stop()
+		time.Sleep(time.Minute)
+		outage.Remove()
+
+		w.inGroup("renamed")(&w.cfg)
+		w.owe(w.deposit(3, 100)...)
+		x := w.start("renamed")
+		o := w.operator()
+		accept := o.request(sinkctl.Accept, o.awaitStatus(sinkctl.Blocked), 0)
+		accept.Former = "ledger"
+		o.put(accept)
+		time.Sleep(time.Minute)
+		x.wantSaid("not fully applied", true)
+		time.Sleep(15 * time.Minute)
+		o.wantOutcome(accept, sinkctl.Applied)
+		w.settled()
+	})
+}
+
 func TestOtherTopicWithTheSameNameBlocksNoGroup(t *testing.T) {
 	afterARename(t, func(w *world) {
 		must(w.admin.DeleteTopic(w.ctx(), topic))

@@ -107,6 +107,18 @@ func TestPrintedCommandStartsASinkBesideAnotherGroup(t *testing.T) {
 				s.Errorf("both partitions must block, as they would in the former group:\n%s", out)
 			}
 		},
+		"former sink that still runs": func(s *site) {
+			table := s.newTable()
+			stop := s.startSink(table, 0)
+			s.startSinkIn("renamed", table, 0)
+			s.want(1, `group "app" still has members`, "sink", "accept", "renamed", "orders", "app", "--yes")
+			s.send("orders", "8")
+			table.wantStored(1, 2, 4, 8)
+			stop()
+			s.send("orders", "16")
+			s.obey("tenure sink accept renamed orders app")
+			table.wantStored(1, 2, 4, 8, 16)
+		},
 		"mistakes change nothing": func(s *site) {
 			table := s.withSecondPartition()
 			s.startSinkIn("renamed", table, 0)()

@@ -48,6 +48,8 @@ type Position struct {
 	// Rejections counts the records before Next that were rejected. The sink maintains it, and only if it has a limit. A Reader
 	// ignores it.
 	Rejections blame.Count
+	// Unapplied is not stored. A listing of positions sets it if the last records are committed to a journal, but not yet visible.
+	Unapplied bool
 	// rewound is the offset to which a fetch fell back, until it has been compared with the log. An offset at or below the
 	// start of the log means that the fetch could not locate the truncation.
 	rewound *int64

@@ -64,7 +64,7 @@ func (t *target) lookUp(ctx context.Context, isUsable func(lookup) bool) (lookup
 	return found, nil
 }
 
-// lookUpStart returns the lookup by which a partition without a position starts. Only an undecided one can change.
+// lookUpStart returns the lookup by which a partition without a position starts. It is repeated only while the partition cannot start.
 func (t *target) lookUpStart(ctx context.Context) (lookup, error) {
 	since := time.Now().Add(-lookupReuse)
 	requests, err := sinkctl.Requests(ctx, t.control, t.name())
@@ -74,7 +74,10 @@ func (t *target) lookUpStart(ctx context.Context) (lookup, error) {
 	if slices.ContainsFunc(requests, sinkctl.Request.IsPending) { // Another partition may have decided, and the positions must be current.
 		since = time.Now()
 	}
-	return t.lookUp(ctx, func(last lookup) bool { return !last.undecided || last.began.After(since) })
+	return t.lookUp(ctx, func(last lookup) bool {
+		waits := last.undecided || last.others[last.former][t.name()].Unapplied
+		return !waits || last.began.After(since)
+	})
 }
 
 // otherPositions returns the partition's current offset in each other group that has one.

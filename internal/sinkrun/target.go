@@ -115,7 +115,12 @@ func (t *target) firstReader(ctx context.Context, former string) (*sinkpos.Reade
 	if former == "" {
 		return t.positions.Load(ctx, t.p, nil, t.save)
 	}
-	return t.positions.LoadRenamed(ctx, t.p, former, t.groups.others[former], t.save)
+	positions := t.groups.others[former]
+	if positions[t.name()].Unapplied { // Load would read a state that lacks those records.
+		const text = "the journal of %s in group %.100q has a write that is not fully applied; wait, because this process applies it within about an hour"
+		return nil, fmt.Errorf(text, t.name(), former)
+	}
+	return t.positions.LoadRenamed(ctx, t.p, former, positions, t.save)
 }
 
 // publishDecision copies an unpublished decision to the claims log. It may be that of a previous owner.
