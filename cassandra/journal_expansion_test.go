@@ -57,6 +57,15 @@ func TestJournalLimitsWhatTheServerExpands(t *testing.T) {
 	})
 }
 
+func TestLargeValueGetsTheLimitThatAppliesToIt(t *testing.T) {
+	withInbox(t, func(s journalFixture, w *JournalWriter) {
+		_, err := w.Write(s.Context(), CQL(setNotices, strings.Repeat("x", 17<<20), []int{1}, []int{1}))
+		if !strings.Contains(fmt.Sprint(err), "JournalConfig.MaxWriteBytes") {
+			s.Errorf("the error names another limit: %v", err)
+		}
+	})
+}
+
 func TestJournalMergesByExpandedSize(t *testing.T) {
 	withInbox(t, func(s journalFixture, w *JournalWriter) {
 		write := []Statement{CQL(setNotices, longNotice[:1000], []int{1}, numbersBelow(1000))}

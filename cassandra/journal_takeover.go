@@ -39,7 +39,7 @@ func (j *Journal) TakeOverAs(ctx context.Context, stamp fence.Stamp, name string
 func (j *Journal) newWriter(ctx context.Context, log *Writer, name string) (*JournalWriter, error) {
 	log.location = fmt.Sprintf("journal %.60q", name)
 	log.binder = log.binder.Next(j.statements, log.route)
-	w := &JournalWriter{applier: applier{j: j, name: name, route: log.route, binder: log.binder}, log: log}
+	w := &JournalWriter{applier: &applier{j: j, name: name, route: log.route, binder: log.binder}, log: log}
 	log.queue, log.onCommitted = groupcommit.New(w.queueConfig()), w.onCommitted
 	if err := w.load(ctx); err != nil {
 		// The token is installed, so a failure is not "not applied".

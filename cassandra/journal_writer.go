@@ -39,7 +39,7 @@ func (e *notVisibleError) Unwrap() error { return withCause(ErrNotVisible, e.cau
 // JournalWriter writes through one journal under one token. It is safe for concurrent use, and concurrent calls share a
 // commit. It needs no Close.
 type JournalWriter struct {
-	applier
+	*applier
 	log *Writer
 
 	serverTime, serverTimeAt time.Time // the server's clock, and when it was read by the fence's clock
@@ -151,10 +151,6 @@ func (b *boundWrites) add(ctx context.Context, w *JournalWriter, stmts []Stateme
 			return err
 		}
 		m, err := s.bind(ctx, w.log.binder)
-		if err == nil {
-			b.load += m.Expansion.Load
-			err = w.j.checkExpansion(m.Expansion, b.load)
-		}
 		if err != nil {
 			return fmt.Errorf("statement %d: %w", i+1, err)
 		}
@@ -164,6 +160,13 @@ func (b *boundWrites) add(ctx context.Context, w *JournalWriter, stmts []Stateme
 		}
 		b.mutations = append(b.mutations, m)
 		b.bytes += mutation{m}.size()
+		b.load += m.Expansion.Load
+		if err := w.j.checkSize(b.bytes); err != nil { // It comes first, because its remedy also fits a statement without IN.
+			return err
+		}
+		if err := w.j.checkExpansion(m.Expansion, b.load); err != nil {
+			return fmt.Errorf("statement %d: %w", i+1, err)
+		}
 	}
 	return cmp.Or(cqlclient.ContextError(ctx), w.j.checkSize(b.bytes))
 }

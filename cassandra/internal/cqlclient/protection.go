@@ -86,7 +86,7 @@ func (c *Client) CheckProtected() error {
 	const rule = "must have the dialer and the host policy of cassandra.Configure, or a write that times out can corrupt rows"
 	switch {
 	case c.installed == nil:
-		return ownership.Invalid("session", "not from Open, Connect or Configure", rule,
+		return ownership.Invalid("session", "not from Open, Connect or Configure, or has another host policy since", rule,
 			"open it with cassandra.Connect, or call cassandra.Configure just before CreateSession, after setting any HostSelectionPolicy")
 	case !c.installed.hasDialer.Load():
 		return ownership.Invalid("session", "using a HostDialer that was set after Configure", rule, "set HostDialer before you call cassandra.Configure")
