@@ -49,6 +49,15 @@ func (s *site) copyOffsets(group string, offsets ...int64) {
 	testutil.Must(s.T, s.admin.CommitAllOffsets(s.Context(), group, copied))
 }
 
+// renameTo runs a sink in a new group, and obeys the first printed command.
+func (s *site) renameTo(group string, table numberSink) {
+	s.Helper()
+	stop := s.startSinkIn(group, table, 0)
+	s.obey(printedCommand.FindString(s.want(0, "was renamed", "status", "sink", group)))
+	settle()
+	stop()
+}
+
 // wantStored also looks that nothing follows.
 func (s numberSink) wantStored(want ...int) {
 	s.Helper()
@@ -143,6 +152,39 @@ func TestPrintedCommandStartsASinkBesideAnotherGroup(t *testing.T) {
 			table.wantStored(1, 2, 4, 8, 100, 200)
 			s.obey("tenure sink accept app orders")
 			table.wantStored(1, 2, 4, 8, 16, 100, 200)
+		},
+		"rollback of two renames": func(s *site) {
+			table := s.withSecondPartition()
+			s.renameTo("renamed", table)
+			s.send("orders", "16")
+			s.renameTo("third", table)
+			s.send("orders", "32")
+			stop := s.startSink(table, 0)
+			s.want(0, "accepting offset 5 is exact", "status", "sink", "app")
+			table.wantStored(1, 2, 4, 8, 16, 100, 200)
+			s.obey("tenure sink accept app orders")
+			table.wantStored(1, 2, 4, 8, 16, 32, 100, 200)
+			stop()
+			s.startSink(table, 0)
+			s.wantHealthy("--group=app")
+		},
+		"rollback after the former group was retired": func(s *site) {
+			table := s.withSecondPartition()
+			s.renameTo("renamed", table)
+			s.deleteGroup()
+			s.must(s.admin.DeleteTopic(s.Context(), "app-claims"))
+			s.startSink(table, 0)
+			s.want(0, "accepting offset 4 is exact", "status", "sink", "app")
+			table.wantStored(1, 2, 4, 8, 100, 200)
+		},
+		"restart behind a second sink": func(s *site) {
+			table := s.withSecondPartition()
+			s.copyOffsets("second", 3, 1)
+			s.startSinkIn("second", table, 0)()
+			s.deleteGroup()
+			s.must(s.admin.DeleteTopic(s.Context(), "app-claims"))
+			s.startSink(table, 0)
+			table.wantStored(1, 2, 4, 8, 8, 100, 200, 200)
 		},
 		"reset that looks like a return": func(s *site) {
 			table := s.withSecondPartition()

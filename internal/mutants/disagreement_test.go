@@ -7,7 +7,7 @@ const (
 
 // disagreementMutants break the comparison of a sink's database with its group.
 var disagreementMutants = []mutant{
-	{"a missing position starts at the group's offset", "internal/sinkrun/target.go", []string{"reached > 0 {", "reached < 0 {"}, "TestMissingPositionBlocksUntilASeek", ""},
+	{"a missing position starts at the group's offset", "internal/sinkrun/target.go", []string{"; reached > 0 {", "; reached < 0 {"}, "TestMissingPositionBlocksUntilASeek", ""},
 	{"Config.Accept accepts a missing position", "internal/sinkrun/target.go", []string{"case sinkpos.Missing:", `case "":`}, "TestMissingPositionBlocksUntilASeek", ""},
 	{"a sink's commit has no mark", "kafka/internal/worker/sink_control.go", []string{"Sink: sinkctl.NewMark(stored)", ""}, "TestEvidenceOfAMissingPosition/only_the_mark", ""},
 	{"an idle partition's offset stays without a mark", "internal/sinkrun/write.go", []string{"if stored == committed {", "if stored == committed || stored.Next == t.p.Start() {"}, "TestUnmarkedOffsetGetsItsMark", ""},

@@ -22,8 +22,10 @@ var startMutants = []mutant{
 	{"a renamed group takes an added partition for an old one", "internal/sinkpos/groups.go", []string{"case hasTopic:", "case hasTopic && false:"}, "TestPrintedCommandStartsASink/decision_by", "cmd/tenure"},
 	{"a renamed group continues at a sealed position", "sink/migration.go", []string{"return len(positions) > 0, err", "return len(positions) < 0, err"}, "TestRenameAfterAMigration", ""},
 	{"a renamed group starts before the former group's last write is applied", "sink/journal.go", []string{"stored.Unapplied = status.Pending", ""}, "TestRenamedGroupWaitsFor", ""},
-	{"a renamed group starts beside the former group's sink", "cmd/tenure/internal/sinkadmin/commands.go", []string{"case members > 0:", "case members < 0:"}, "TestPrintedCommandStartsASink/former_sink", "cmd/tenure"},
-	{"a sink that returns to a former group repeats records", sinkTargetFile, []string{"t.reader.BlockReturn()", ""}, "TestPrintedCommandStartsASink/return", "cmd/tenure"},
+	{"a renamed group starts beside the former group's sink", "cmd/tenure/internal/sinkadmin/rename.go", []string{"case members > 0:", "case members < 0:"}, "TestPrintedCommandStartsASink/former_sink", "cmd/tenure"},
+	{"the rollback of a rename repeats records", "cmd/tenure/internal/sinkadmin/repair.go", []string{"r.markFormer(sending)", ""}, "TestPrintedCommandStartsASink/rollback_of_two", "cmd/tenure"},
+	{"a superseded group is offered as the former one", otherGroupsFile, []string{"if l.isSuperseded(group) {", "if false {"}, "TestPrintedCommandStartsASink/rollback_of_two", "cmd/tenure"},
+	{"a sink that returns to a former group repeats records", sinkTargetFile, []string{"t.reader.BlockReturn(t.reached)", ""}, "TestPrintedCommandStartsASink/return", "cmd/tenure"},
 
 	{"a Worker with an expired offset starts from the beginning", "kafka/internal/worker/start_offset.go", []string{"case known:", "case known && false:"}, "TestWorkerContinuesAfter/Handle", "cmd/tenure"},
 	{"a status expires", "internal/sinkctl/status.go", []string{"TTL: unlimitedTTL", "TTL: historyTTL"}, "TestWorkerContinuesAfter/after_a_year", "cmd/tenure"},

@@ -36,7 +36,7 @@ const (
 	OtherCluster  = "cluster"
 	Missing       = "missing"  // The database has no position, although a sink has committed Next.
 	OtherGroup    = "group"    // The database has no position for the group, but has one for another.
-	Returned      = "returned" // The group's offset, Next, is beyond the stored one, and is the position of another group.
+	Returned      = "returned" // Another group, which may have been this sink, has reached Next.
 	LostOffset    = "offset"   // A Worker's group has lost its offset, which was at least Next.
 	StateMismatch = "state"    // A Worker's state does not belong to its offsets.
 	Timers        = "timers"   // A Worker's state has timers, and the Worker has no OnTimer.
@@ -51,7 +51,7 @@ var changeTexts = map[string]struct{ cause, accepting string }{
 	OtherCluster:  {"the group has moved from another cluster", "can repeat records"},
 	Missing:       {"the database has no position, although a sink has committed one", ""},
 	OtherGroup:    {"the sink has no position, but another group has one in its database", ""},
-	Returned:      {"the group's offset was set to the position that another group has in the database", ""},
+	Returned:      {"the sink may have continued under another Group, which has a later position in the database", ""},
 	LostOffset:    {"the group's offset has expired or was deleted, and the last owner has recorded no orderly stop", ""},
 	StateMismatch: {"the state does not match the offsets", "uses the changelog as it is, which may lack records or include later ones"},
 	Timers:        {"the state has timers, and the Worker has no OnTimer", "removes them, so they never fire, and keeps the values; to fire them, deploy with OnTimer instead"},

@@ -1,11 +1,15 @@
 package sinkctl
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/tenure-go/tenure/internal/hint"
 )
 
 // Allows reports whether a request can answer the change. Only an Accept answers OtherGroup. A seek would store a position for one
@@ -39,7 +43,22 @@ func (c Change) groupChoices(group, partition string) string {
 }
 
 // ReturnAdvice is the Advice for Returned.
-func ReturnAdvice(stored, copied int64) string {
+func ReturnAdvice(stored, other int64) string {
 	return fmt.Sprintf("if the sink has had that other Group in between, accepting offset %d is exact; "+
-		"otherwise accepting loses records, so seek to the stored offset %d", copied, stored)
+		"otherwise accepting loses records, so seek to the stored offset %d", other, stored)
 }
+
+// The hint of a renamed group has the format's version as its value. It only tells an owner to look for the group's successor in the
+// database, which would be too costly at every start.
+const (
+	renamedScope = "renamed"
+	renamedKey   = "group"
+)
+
+// PutRenamed records in a group's claims log that another group may continue at its positions.
+func PutRenamed(ctx context.Context, log Log) error {
+	return log.PutHint(ctx, hint.Hint{Scope: renamedScope, Key: renamedKey, Value: strconv.Itoa(version), TTL: unlimitedTTL})
+}
+
+// WasRenamed reports whether the claims log has the hint of PutRenamed.
+func WasRenamed(log Log) bool { return log.Hint(renamedScope, renamedKey) != "" }

@@ -5,8 +5,9 @@
 //	hint/repair/<topic>/<partition>/<id>   a Request, written by an operator and replaced by the owner with its result
 //	hint/pause/<topic>/<partition>         a Pause, written by an operator
 //	hint/disagreement/<topic>/<partition>  a Disagreement, written by any member of a sink
+//	hint/renamed/group                     the hint of PutRenamed, written by an operator
 //
-// Each value is JSON with a version. A reader ignores other versions. No message contains any part of a record.
+// Each value has a version. A reader ignores other versions. No message contains any part of a record.
 //
 // An owner publishes its status when the state changes, but not when the offset advances. A longer claims log would use
 // up the margin that keeps tokens rising after a loss of records.

@@ -103,7 +103,7 @@ func (p Position) firstChange(log observation) *Change {
 	case p.Block.Kind == OtherGroup:
 		return change(OtherGroup, max(log.groupOffset, log.start))
 	case p.Block.Kind == Returned:
-		return change(Returned, max(log.groupOffset, p.Next))
+		return change(Returned, p.Block.Reached)
 	case p.Block.Diverged != nil:
 		return change(Truncated, *p.Block.Diverged)
 	case p.Next < log.start || p.Block.Kind == Expired:

@@ -142,6 +142,9 @@ func (p Position) state() string {
 	if p.Block.Partitions != 0 {
 		text += fmt.Sprint(" partitions=", p.Block.Partitions)
 	}
+	if p.Block.Kind == Returned {
+		text += fmt.Sprint(" reached=", p.Block.Reached)
+	}
 	if p.Cluster != "" {
 		text += " cluster=" + p.Cluster
 	}
@@ -203,6 +206,10 @@ func (p *Position) parseField(name, value string) (ok bool) {
 	case "diverged":
 		offset, err := strconv.ParseInt(value, 10, 64)
 		p.Block.Diverged = &offset
+		return err == nil && offset >= 0
+	case "reached":
+		offset, err := strconv.ParseInt(value, 10, 64)
+		p.Block.Reached = offset
 		return err == nil && offset >= 0
 	case "rejected":
 		count, err := strconv.Atoi(value)

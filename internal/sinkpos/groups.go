@@ -52,8 +52,9 @@ func (r *Reader) loadAdded(ctx context.Context, count int) error {
 // KeepDecision takes the decision of a stored position that the Reader replaces.
 func (r *Reader) KeepDecision(d Decision) { r.at.Decision = d }
 
-// BlockReturn blocks the position, unless something else does. The next Inspect stores that.
-func (r *Reader) BlockReturn() {
+// BlockReturn blocks the position, unless something else does, because another group has reached an offset. The next Inspect stores that.
+func (r *Reader) BlockReturn(reached int64) {
+	r.at.Block.Reached = reached
 	if r.at.Block.Kind == "" {
 		r.at.Block.Kind = Returned
 	}

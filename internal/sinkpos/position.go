@@ -60,6 +60,7 @@ type Block struct {
 	Kind       Kind   // "" if the partition is not blocked
 	Diverged   *int64 // the lowest offset at which the log was seen to be truncated
 	Partitions int    // the highest partition count seen
+	Reached    int64  // the offset of another group, for Returned
 }
 
 // Before returns the position at an earlier offset of the same batch.

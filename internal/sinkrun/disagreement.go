@@ -108,22 +108,14 @@ func (t *target) reportFormerGroup(ctx context.Context) {
 	if t.reportedFormer {
 		return
 	}
-	offsets, err := t.otherPositions(ctx)
+	found, err := t.lookUpRecent(ctx)
 	t.reportedFormer = err == nil
+	offsets := found.offsetsOf(t.name())
+	maps.DeleteFunc(offsets, func(_ string, offset int64) bool { return offset < 0 })
 	if len(offsets) > 0 {
 		group := slices.Min(slices.Collect(maps.Keys(offsets)))
 		t.reportDisagreement(ctx, t.name(), sinkctl.Disagreement{Stored: -1, Committed: offsets[group], OtherGroup: group})
 	}
-}
-
-// hasReturned reports whether an operator has copied another group's later position to this group's offset. The sink may then have
-// had that Group in between, and would repeat its records.
-func (t *target) hasReturned(ctx context.Context, stored sinkpos.Position) (bool, error) {
-	if !t.control.StartIsForeign() || t.p.Start() <= stored.Next || stored.TopicID != sinkpos.FormatID(t.p.TopicID()) {
-		return false, nil
-	}
-	offsets, err := t.otherPositions(ctx)
-	return slices.Contains(slices.Collect(maps.Values(offsets)), t.p.Start()), err
 }
 
 // reportDisagreement tells the hooks and the status. The partition can be another member's.

@@ -22,6 +22,7 @@ import (
 //  3. Otherwise it blocks. An operator decides for one partition, which stores the group's first position, so rule 1 covers the others.
 //
 // The decision for a rename names the former group in that position. Each other partition then starts at that group's position.
+// If the former group starts again, each partition blocks whose successor is ahead.
 
 // lookupReuse lets the blocked partitions of a process share their look-ups, each of which reads a whole table.
 const lookupReuse = 5 * time.Second
@@ -80,19 +81,69 @@ func (t *target) lookUpStart(ctx context.Context) (lookup, error) {
 	})
 }
 
-// otherPositions returns the partition's current offset in each other group that has one.
-func (t *target) otherPositions(ctx context.Context) (map[string]int64, error) {
+func (t *target) lookUpRecent(ctx context.Context) (lookup, error) {
 	since := time.Now().Add(-lookupReuse)
-	found, err := t.lookUp(ctx, func(last lookup) bool { return last.began.After(since) })
-	offsets := found.offsetsOf(t.name())
-	maps.DeleteFunc(offsets, func(_ string, offset int64) bool { return offset < 0 })
-	return offsets, err
+	return t.lookUp(ctx, func(last lookup) bool { return last.began.After(since) })
 }
 
-// offsetsOf returns a partition's offset in each other group, which is -1 if that group has positions only for other partitions.
+// reachedElsewhere returns the offset that the sink may have reached under another Group, or 0 if none is beyond the stored one. That
+// group either continues this one, or an operator has copied its position to this group's offset.
+func (t *target) reachedElsewhere(ctx context.Context, stored sinkpos.Position) (int64, error) {
+	mayBeCopied := t.control.StartIsForeign() && t.p.Start() > stored.Next
+	mayBeRenamed := sinkctl.WasRenamed(t.control) || t.loop.LastPosition() == sinkctl.Position{} // The claims topic may be new.
+	if !mayBeCopied && !mayBeRenamed || stored.TopicID != sinkpos.FormatID(t.p.TopicID()) {
+		return 0, nil
+	}
+	found, err := t.lookUpRecent(ctx)
+	var reached int64
+	for group, positions := range found.others {
+		next := positions[t.name()].Next
+		if next > stored.Next && (mayBeCopied && next == t.p.Start() || found.descends(group, t.Kafka.Group)) {
+			reached = max(reached, next)
+		}
+	}
+	return reached, err
+}
+
+// descends reports whether a group continues an ancestor, directly or after several renames.
+func (l lookup) descends(group, ancestor string) bool {
+	for range l.others { // That bounds a cycle.
+		if l.others[group].continues(ancestor) {
+			return true
+		}
+		group = l.formerOf(l.others[group])
+	}
+	return false
+}
+
+// formerOf returns the other group that the positions continue, or "".
+func (l lookup) formerOf(positions groupPositions) string {
+	for group := range l.others {
+		if positions.continues(group) {
+			return group
+		}
+	}
+	return ""
+}
+
+// isSuperseded reports whether another group has continued a group, and is nowhere behind it.
+func (l lookup) isSuperseded(group string) bool {
+	for _, successor := range l.others {
+		if successor.continues(group) && !successor.isBehind(l.others[group]) {
+			return true
+		}
+	}
+	return false
+}
+
+// offsetsOf returns a partition's offset in each other group that is not superseded. It is -1 if that group has positions only for
+// other partitions.
 func (l lookup) offsetsOf(partition string) map[string]int64 {
 	offsets := map[string]int64{}
 	for group, positions := range l.others {
+		if l.isSuperseded(group) {
+			continue
+		}
 		offsets[group] = -1
 		if stored, found := positions[partition]; found {
 			offsets[group] = stored.Next
@@ -124,13 +175,11 @@ func (t *target) readGroups(ctx context.Context) (lookup, error) {
 	}
 	own, err := t.listGroups(ctx, func(group, _ string) bool { return group == t.Kafka.Group })
 	found.others = others
+	found.former = found.formerOf(own[t.Kafka.Group])
 	found.undecided = len(own) == 0 && len(others) > 0
-	for group, positions := range others {
+	for _, positions := range others {
 		if positions.equal(offsets) {
 			found.undecided = false
-		}
-		if own[t.Kafka.Group].continues(group) {
-			found.former = group
 		}
 	}
 	return found, err
@@ -160,6 +209,15 @@ func (g groupPositions) equal(offsets map[string]sinkctl.Position) bool {
 		}
 	}
 	return true
+}
+
+func (g groupPositions) isBehind(other groupPositions) bool {
+	for name, stored := range other {
+		if g[name].Next < stored.Next {
+			return true
+		}
+	}
+	return false
 }
 
 func (g groupPositions) continues(group string) bool {

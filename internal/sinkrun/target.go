@@ -26,7 +26,7 @@ type target struct {
 	loaded         bool   // the tenure has read the position before
 	reportedBehind bool   // since the last call of Run
 	unfenced       bool   // as in Store.WasUnfenced, until the block is stored
-	returned       bool   // as in hasReturned, until the block is stored
+	reached        int64  // of reachedElsewhere, until its block is stored
 	reportedFormer bool   // as in reportFormerGroup
 	groups         lookup // of the last Load that found no position
 	store          Store
@@ -61,7 +61,7 @@ func (t *target) Load(ctx context.Context) (err error) {
 		return err
 	}
 	if stored != nil && !t.loaded {
-		if t.returned, err = t.hasReturned(ctx, *stored); err != nil {
+		if t.reached, err = t.reachedElsewhere(ctx, *stored); err != nil {
 			return err
 		}
 		t.reportReset(*stored)
@@ -83,8 +83,8 @@ func (t *target) Load(ctx context.Context) (err error) {
 	if stored == nil {
 		t.reader.KeepDecision(refusal)
 	}
-	if t.returned {
-		t.reader.BlockReturn()
+	if t.reached > 0 {
+		t.reader.BlockReturn(t.reached)
 	}
 	if err := t.publishDecision(ctx); err != nil {
 		return err
@@ -146,7 +146,7 @@ func (t *target) inspect(ctx context.Context) error {
 	if change != nil && change.Kind == sinkpos.OtherGroup {
 		change.Groups = t.groups.offsetsOf(t.name())
 	}
-	t.returned = false
+	t.reached = 0
 	t.change = change
 	t.loop.Loaded(change.Summary(), t.reader.Position().Summary())
 	return nil
@@ -193,7 +193,7 @@ func (t *target) reportReset(stored sinkpos.Position) {
 	offset := t.p.Start()
 	var event string
 	switch {
-	case stored.TopicID != sinkpos.FormatID(t.p.TopicID()), t.returned: // That blocks the partition.
+	case stored.TopicID != sinkpos.FormatID(t.p.TopicID()), t.reached > 0: // That blocks the partition.
 		return
 	case t.control.StartIsForeign() && offset != stored.Next:
 		event = fmt.Sprint("was reset to ", offset)

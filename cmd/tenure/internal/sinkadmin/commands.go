@@ -128,37 +128,6 @@ func (r *repair) planAccept(ctx context.Context, p sinkPartition) (*step, error)
 	return s, nil
 }
 
-// planGroupStart decides whether a group without a position is a renamed sink or a second one.
-func (r *repair) planGroupStart(ctx context.Context, p sinkPartition, change sinkctl.Change) (*step, error) {
-	s := r.newStep(p, change.Next)
-	s.request.Former = r.former
-	if !change.Allows(s.request) {
-		return nil, fmt.Errorf("group %.60q has no position for these topics; %s", r.former, change.Instructions(r.view.group, p.name))
-	}
-	s.decidesGroup = true
-	if r.former == "" {
-		s.effect = "starts as a second sink, and so applies the records that other groups have already applied to its database"
-		return s, nil
-	}
-	s.request.To = max(0, change.Groups[r.former])
-	s.effect = fmt.Sprintf("continues at the positions of group %q, whose sink must not start again", r.former)
-	return s, r.checkFormerHasStopped(ctx)
-}
-
-// checkFormerHasStopped keeps two groups from applying the same records. An operator needs no ACL on the former group.
-func (r *repair) checkFormerHasStopped(ctx context.Context) error {
-	described, err := r.view.backend.Admin.DescribeGroups(ctx, r.former)
-	switch members := len(described[r.former].Members); {
-	case backend.IsDenied(err):
-		r.Notice("group %q was not checked for members, which needs the ACL Describe on it", r.former)
-	case err != nil:
-		return fmt.Errorf("reading group %q: %w", r.former, err)
-	case members > 0:
-		return fmt.Errorf("nothing was changed, because group %q still has members, so both groups would apply each record; stop its sink first", r.former)
-	}
-	return nil
-}
-
 func cancelCommand(env *backend.Env) *cobra.Command {
 	r := &repair{Env: env, action: sinkctl.Cancel}
 	cmd := &cobra.Command{Use: "cancel GROUP TOPIC[/PARTITION]", Short: "Withdraw the requests that no owner has decided yet", Args: cobra.ExactArgs(2)}

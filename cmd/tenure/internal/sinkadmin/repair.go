@@ -78,7 +78,11 @@ func (r *repair) run(ctx context.Context, group, target string) error {
 	if err := r.ask(ctx); err != nil {
 		return err
 	}
-	return r.send(r.Bounded(ctx, time.Minute), steps)
+	sending := r.Bounded(ctx, time.Minute)
+	if r.former != "" {
+		r.markFormer(sending)
+	}
+	return r.send(sending, steps)
 }
 
 func (r *repair) open(ctx context.Context, group string) error {
