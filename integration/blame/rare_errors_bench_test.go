@@ -72,6 +72,7 @@ type rareBed struct {
 	topic     string
 	groups    int
 	cassandra *cassandra.Client
+	db        *sql.DB
 	fence     *sqlfence.Fence
 }
 
@@ -93,6 +94,7 @@ func newRareBed(b *testing.B) *rareBed {
 	testutil.Await(b, patience, db.Ping)
 	testutil.Must(b, sqlfence.CreateSchema(ctx, db, sqlfence.PostgreSQL))
 	testutil.Must(b, errorOf(db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS rare_effects (id bigint)")))
+	bed.db = db
 	bed.fence, err = sqlfence.New(ctx, db, sqlfence.Config{Dialect: sqlfence.PostgreSQL})
 	testutil.Must(b, err)
 	return bed
@@ -100,6 +102,9 @@ func newRareBed(b *testing.B) *rareBed {
 
 func (bed *rareBed) measure(b *testing.B, run runConsumer, fails func(call int64) bool) time.Duration {
 	bed.groups++
+	// A sink would block beside the positions of the earlier groups.
+	testutil.Must(b, errorOf(bed.db.Exec("DELETE FROM tenure_fence WHERE name LIKE $1", bed.topic+"%")))
+	testutil.Must(b, bed.cassandra.Session().Query("TRUNCATE "+cluster.RunName("blame")+"."+cassandra.JournalTable).Exec())
 	group := kafka.Config{Group: fmt.Sprint(bed.topic, bed.groups), Topics: []string{bed.topic}, Owner: "a", Hooks: ownership.Hooks{}, AllowSingleReplica: true}
 	testutil.Must(b, kafka.CreateClaimsTopic(b.Context(), group, bed.brokers))
 	ctx, cancel := context.WithTimeout(b.Context(), 5*time.Minute)

@@ -65,6 +65,10 @@ func TestMoveToAnotherCluster(t *testing.T) {
 	}
 	drain := func(prefix string) {
 		for group, stop := range startAll(east, prefix) {
+			if group == "sink" { // It shares the database with late-sink.
+				east.awaitStatus(group, "second sink")
+				east.tenure.start(t, "sink", "accept", group, "transfers", "--yes").want(0, "applied")
+			}
 			east.awaitStatus(group, drained)
 			stop()
 		}

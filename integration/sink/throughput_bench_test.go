@@ -197,6 +197,7 @@ func (w *workload) runSink(b *testing.B) time.Duration {
 	table := cassandra.FenceConfig{Keyspace: w.spec.Keyspace, Table: "ledger", Hooks: ownership.Hooks{&timer}}
 	switch w.layout {
 	case journaled:
+		testutil.Must(b, w.db.Query("TRUNCATE "+w.spec.Keyspace+"."+cassandra.JournalTable).Exec()) // The earlier groups would block this one.
 		cfg.Journal = cassandra.JournalConfig{Keyspace: w.spec.Keyspace, Tables: []string{"ledger"}, Hooks: table.Hooks}
 	case spread:
 		testutil.Must(b, w.db.Query("TRUNCATE "+w.spec.Keyspace+"."+sink.OffsetTable).Exec())
