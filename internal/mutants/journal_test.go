@@ -35,7 +35,7 @@ var journalMutants = []mutant{
 	{"a scan applies an entry that does not fit the schema", "cassandra/journal_orphan.go", []string{"if e.invalid != nil {", "if false {"}, "TestScanLeavesOtherEntries/dropped", ""},
 	{"ScanWindow: a scan applies an entry after a long pause", "cassandra/journal_orphan.go", []string{"validUntil: validUntil}", "validUntil: reader.log.clock.Now().Add(applyWindow)}", "validUntil := reader", "_ = reader"}, "TestScanDoesNotApplyAfterLongPause", ""},
 	{"ScanBlocksNothing: a scan publishes its own failure", "cassandra/journal_orphan.go", []string{"return a.applyOnce(ctx, e) })",
-		"return (&JournalWriter{applier: a, log: &Writer{f: j.log, route: route}}).apply(ctx, e) })"}, "TestScanLeavesOtherEntries/refused", ""},
+		"return (&JournalWriter{applier: &a, log: &Writer{f: j.log, route: route}}).apply(ctx, e) })"}, "TestScanLeavesOtherEntries/refused", ""},
 	{"every replica scans", "cassandra/journal_scan.go", []string{" || len(recent) > 0", " || len(recent) < 0"}, "TestReplicasAndJournalsShareScans", ""},
 	{"a scan that has left an entry keeps others from scanning", "cassandra/journal_scan.go", []string{"done && ttl > 0", "(done || true) && ttl > 0"}, "TestScanOfADeniedProcessDoesNotCount", ""},
 	{"a scan takes the mark of another journal", "cassandra/journal_scan.go", []string{"mark.name == row.name && ", ""}, "TestScanFinishesTheEntryOfACrashedOwner", ""},
