@@ -102,7 +102,7 @@ func (l *Loop) Stored(input int, to sinkctl.Position) {
 	l.mu.Lock()
 	l.moveTo(input, to)
 	l.mu.Unlock()
-	if from == 0 { // See isFirstCommit.
+	if from == 0 { // Publish the first commit at once, so that a later owner knows that a missing offset has expired.
 		l.changed.Notify()
 	}
 	if from < to.Next && l.Source.Pending(input, from).Any {

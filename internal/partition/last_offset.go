@@ -22,7 +22,7 @@ func (l *Loop) inheritLastOffsets() {
 	l.SetLastOffsets(offsets, false)
 }
 
-// SetLastOffsets is as [Loop.SetLastStates].
+// SetLastOffsets takes one for each input. settled means that the outcome of each commit is known, so they become final when the work stops.
 func (l *Loop) SetLastOffsets(offsets []sinkctl.LastOffset, settled bool) {
 	l.update(func() {
 		l.lastOffsets = offsets

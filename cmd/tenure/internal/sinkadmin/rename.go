@@ -14,7 +14,7 @@ func (r *repair) planGroupStart(ctx context.Context, p sinkPartition, change sin
 	s := r.newStep(p, change.Next)
 	s.request.Former = r.former
 	if !change.Allows(s.request) {
-		return nil, fmt.Errorf("group %.60q has no position for these topics; %s", r.former, change.Instructions(r.view.group, p.name))
+		return nil, fmt.Errorf("group %.60q has no position for these topics, or another group has continued it; %s", r.former, change.Instructions(r.view.group, p.name))
 	}
 	s.decidesGroup = true
 	if r.former == "" {
