@@ -38,14 +38,14 @@ func TestFileIsLockedWhileTheCommandLives(t *testing.T) {
 	t.Parallel()
 	const closeAll = "exec 3>&- 4>&- 5>&- 6>&- 7>&- 8>&- 9>&-; "
 	for name, script := range map[string]string{
-		"supervisor":    closeAll + `trap "" TERM; setsid sleep 60 & `,
+		"supervisor":    closeAll + `trap "" TERM; setsid sleep 60 & trap - TERM; `, // Only the daemon ignores SIGTERM.
 		"descriptor":    "setsid sleep 60 & ",
 		"process group": closeAll + "sleep 60 & ",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c, _, _ := onCassandra(t)
-			j, path := c.startWithFile(script+printIDs+"; exec env --default-signal sleep 60", "--kill-after=5m")
+			j, path := c.startWithFile(script+printIDs+"; exec sleep 60", "--kill-after=5m")
 			testutil.Until(t, patience, "the file names the group", func() bool {
 				data, _ := os.ReadFile(path)
 				return bytes.Contains(data, []byte(`"command"`))
