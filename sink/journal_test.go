@@ -25,7 +25,7 @@ func onlyJournal(cfg *sink.Config) {
 }
 
 func (w *world) checkpoint(partition int32) (text string) {
-	_ = w.db.Query("SELECT checkpoint FROM app.tenure_journal WHERE journal = ? AND item = 'entry'", fmt.Sprint("ledger/payments/", partition)).Scan(&text)
+	_ = w.db.Query("SELECT checkpoint FROM app.tenure_journal WHERE journal = ? AND item = 'entry'", fmt.Sprint(w.cfg.Kafka.Group, "/payments/", partition)).Scan(&text)
 	return text
 }
 

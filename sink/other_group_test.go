@@ -212,23 +212,28 @@ func TestRenamedGroupReadsAPartitionThatWasAddedMeanwhile(t *testing.T) {
 	})
 }
 
-// The former group's last write is committed, but its balances are not in the table when the new group would load them.
+// stopWithAnUnappliedWrite stops a sink whose last write is committed, but whose balances are not in the table. It has stored three
+// payments of each partition before.
+func (w *world) stopWithAnUnappliedWrite(stop func()) {
+	isApply := func(r cqlfake.Request) bool { // A dry run ends with a statement for the journal's table.
+		last := r.Statements[len(r.Statements)-1]
+		return last.Table == "ledger" && !strings.HasPrefix(last.Text, "SELECT")
+	}
+	outage := w.cql.Inject(cqlfake.Fault{Table: "ledger", Times: -1, Answer: cqlfake.Unavailable, If: isApply})
+	w.owe(w.deposit(3, 10)...)
+	w.until("the write is committed", func() bool { return strings.Contains(w.checkpoint(0), "offset 6 ") })
+	stop()
+	time.Sleep(time.Minute)
+	outage.Remove()
+}
+
 func TestRenamedGroupWaitsForAnUnappliedWrite(t *testing.T) {
 	inWorld(t, false, func(w *world) {
 		onlyJournal(&w.cfg)
 		w.pay(3)
 		old := w.start("old")
 		w.settled()
-		isApply := func(r cqlfake.Request) bool { // A dry run ends with a statement for the journal's table.
-			last := r.Statements[len(r.Statements)-1]
-			return last.Table == "ledger" && !strings.HasPrefix(last.Text, "SELECT")
-		}
-		outage := w.cql.Inject(cqlfake.Fault{Table: "ledger", Times: -1, Answer: cqlfake.Unavailable, If: isApply})
-		w.owe(w.deposit(3, 10)...)
-		w.until("the write is committed", func() bool { return strings.Contains(w.checkpoint(0), "offset 6 ") })
-		old.stop()
-		time.Sleep(time.Minute)
-		outage.Remove()
+		w.stopWithAnUnappliedWrite(old.stop)
 
 		w.inGroup("renamed")(&w.cfg)
 		w.owe(w.deposit(3, 100)...)
@@ -237,6 +242,33 @@ func TestRenamedGroupWaitsForAnUnappliedWrite(t *testing.T) {
 		accept := o.request(sinkctl.Accept, o.awaitStatus(sinkctl.Blocked), 0)
 		accept.Former = "ledger"
 		o.put(accept)
+		time.Sleep(time.Minute)
+		x.wantSaid("not fully applied", true)
+		time.Sleep(15 * time.Minute)
+		o.wantOutcome(accept, sinkctl.Applied)
+		w.settled()
+	})
+}
+
+func TestReturnedGroupWaitsForAnUnappliedWrite(t *testing.T) {
+	inWorld(t, false, func(w *world) {
+		onlyJournal(&w.cfg)
+		w.pay(3)
+		w.consumeAll("old")
+		if err := sinkctl.PutRenamed(w.ctx(), w.operator().log); err != nil {
+			w.t.Fatal(err)
+		}
+		w.inGroup("renamed")(&w.cfg)
+		renamed := w.start("renamed")
+		w.operator().decideGroup("ledger")
+		time.Sleep(time.Minute)
+		w.stopWithAnUnappliedWrite(renamed.stop)
+
+		w.cfg.Kafka.Group = "ledger"
+		w.owe(w.deposit(3, 100)...)
+		x := w.start("returned")
+		o := w.operator()
+		accept := o.put(o.request(sinkctl.Accept, o.awaitStatus(sinkctl.Blocked), 0))
 		time.Sleep(time.Minute)
 		x.wantSaid("not fully applied", true)
 		time.Sleep(15 * time.Minute)

@@ -6,7 +6,10 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/testutil"
 )
@@ -128,6 +131,19 @@ func TestPrintedCommandStartsASinkBesideAnotherGroup(t *testing.T) {
 			s.obey("tenure sink accept renamed orders app")
 			table.wantStored(1, 2, 4, 8, 16)
 		},
+		"former group whose coordinator is loading": func(s *site) {
+			table := s.newTable()
+			stop := s.startSink(table, 0)
+			s.startSinkIn("renamed", table, 0)
+			loading := s.fake.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeGroups}, Group: "app", Err: kerr.CoordinatorLoadInProgress, Count: -1})
+			s.want(1, `group "app" could not be checked`, "sink", "accept", "renamed", "orders", "app", "--yes")
+			loading.Remove()
+			stop()
+			s.send("orders", "8")
+			s.fake.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeGroups}, Group: "app", Err: kerr.CoordinatorLoadInProgress, Count: 8})
+			s.obey("tenure sink accept renamed orders app")
+			table.wantStored(1, 2, 4, 8)
+		},
 		"mistakes change nothing": func(s *site) {
 			table := s.withSecondPartition()
 			s.startSinkIn("renamed", table, 0)()
@@ -167,6 +183,40 @@ func TestPrintedCommandStartsASinkBesideAnotherGroup(t *testing.T) {
 			stop()
 			s.startSink(table, 0)
 			s.wantHealthy("--group=app")
+		},
+		"rollback beside the running successor": func(s *site) {
+			table := s.withSecondPartition()
+			s.renameTo("renamed", table)
+			stop := s.startSinkIn("renamed", table, 0)
+			s.startSink(table, 0)
+			s.want(0, "accepting offset 4 is exact", "status", "sink", "app")
+			s.want(1, `group "renamed" still has members`, "sink", "accept", "app", "orders", "--yes")
+			s.send("orders", "16")
+			table.wantStored(1, 2, 4, 8, 16, 100, 200)
+			s.want(0, "accepting offset 5 is exact", "status", "sink", "app")
+			s.want(0, "", "sink", "pause", "app", "orders") // The owner looks now, and could reuse that result for the decision.
+			s.want(0, "", "sink", "resume", "app", "orders")
+			s.send("orders", "32")
+			table.awaitStored(1, 2, 4, 8, 16, 32, 100, 200)
+			stop()
+			s.send("orders", "64")
+			s.want(0, "", "sink", "accept", "app", "orders", "--yes")
+			table.wantStored(1, 2, 4, 8, 16, 32, 64, 100, 200)
+		},
+		"second attempt after a rollback": func(s *site) {
+			table := s.withSecondPartition()
+			s.renameTo("renamed", table)
+			stop := s.startSink(table, 0)
+			s.obey("tenure sink accept app orders")
+			s.send("orders", "16")
+			table.wantStored(1, 2, 4, 8, 16, 100, 200)
+			stop()
+			s.send("orders", "32")
+			s.startSinkIn("renamed", table, 0)
+			s.want(0, "accepting offset 5 is exact", "status", "sink", "renamed")
+			s.obey("tenure sink accept renamed orders")
+			table.wantStored(1, 2, 4, 8, 16, 32, 100, 200)
+			s.wantHealthy("--group=renamed")
 		},
 		"rollback after the former group was retired": func(s *site) {
 			table := s.withSecondPartition()

@@ -2,6 +2,7 @@ package mutants
 
 const (
 	otherGroupsFile = "internal/sinkrun/other_groups.go"
+	returnedFile    = "internal/sinkrun/returned.go"
 	sinkTargetFile  = "internal/sinkrun/target.go"
 	lostOffsetFile  = "kafka/internal/worker/lost_offset.go"
 )
@@ -22,10 +23,16 @@ var startMutants = []mutant{
 	{"a renamed group takes an added partition for an old one", "internal/sinkpos/groups.go", []string{"case hasTopic:", "case hasTopic && false:"}, "TestPrintedCommandStartsASink/decision_by", "cmd/tenure"},
 	{"a renamed group continues at a sealed position", "sink/migration.go", []string{"return len(positions) > 0, err", "return len(positions) < 0, err"}, "TestRenameAfterAMigration", ""},
 	{"a renamed group starts before the former group's last write is applied", "sink/journal.go", []string{"stored.Unapplied = status.Pending", ""}, "TestRenamedGroupWaitsFor", ""},
-	{"a renamed group starts beside the former group's sink", "cmd/tenure/internal/sinkadmin/rename.go", []string{"case members > 0:", "case members < 0:"}, "TestPrintedCommandStartsASink/former_sink", "cmd/tenure"},
-	{"the rollback of a rename repeats records", "cmd/tenure/internal/sinkadmin/repair.go", []string{"r.markFormer(sending)", ""}, "TestPrintedCommandStartsASink/rollback_of_two", "cmd/tenure"},
+	{"a renamed group starts beside the former group's sink", "cmd/tenure/internal/sinkadmin/rename.go", []string{"case len(described.Members) > 0:", "case len(described.Members) < 0:"}, "TestPrintedCommandStartsASink/former_sink", "cmd/tenure"},
+	{"the rollback of a rename repeats records", "cmd/tenure/internal/sinkadmin/repair.go", []string{"r.markRenamed(sending, former)", "_ = former"}, "TestPrintedCommandStartsASink/rollback_of_two", "cmd/tenure"},
 	{"a superseded group is offered as the former one", otherGroupsFile, []string{"if l.isSuperseded(group) {", "if false {"}, "TestPrintedCommandStartsASink/rollback_of_two", "cmd/tenure"},
-	{"a sink that returns to a former group repeats records", sinkTargetFile, []string{"t.reader.BlockReturn(t.reached)", ""}, "TestPrintedCommandStartsASink/return", "cmd/tenure"},
+	{"a sink that returns to a former group repeats records", sinkTargetFile, []string{"t.reader.BlockReturn(t.reached())", ""}, "TestPrintedCommandStartsASink/return", "cmd/tenure"},
+	{"a group that cannot be described counts as stopped", "cmd/tenure/internal/backend/kafka_groups.go", []string{"err = cmp.Or(err, described[group].Err)", ""}, "TestPrintedCommandStartsASink/former_group_whose", "cmd/tenure"},
+	{"a returned sink starts beside its successor", sinkTargetFile, []string{"change.Groups = t.ahead", ""}, "TestPrintedCommandStartsASink/rollback_beside", "cmd/tenure"},
+	{"a returned sink continues where its successor once was", returnedFile, []string{"change.Next = t.reached()", ""}, "TestPrintedCommandStartsASink/rollback_beside", "cmd/tenure"},
+	{"a returned sink starts before its successor's last write is applied", returnedFile, []string{"t.checkApplied(group); err != nil", "t.checkApplied(group); err != nil && false"}, "TestReturnedGroupWaitsFor", ""},
+	{"a second attempt of a rename repeats records", otherGroupsFile, []string{"formersOf(others, own)", "formersOf(others)"}, "TestPrintedCommandStartsASink/second_attempt", "cmd/tenure"},
+	{"a second sink counts as a renamed one", returnedFile, []string{"isCopied || isSameSink", "isCopied || isSameSink || true"}, "TestPrintedCommandStartsASink/restart_behind", "cmd/tenure"},
 
 	{"a Worker with an expired offset starts from the beginning", "kafka/internal/worker/start_offset.go", []string{"case known:", "case known && false:"}, "TestWorkerContinuesAfter/Handle", "cmd/tenure"},
 	{"a status expires", "internal/sinkctl/status.go", []string{"TTL: unlimitedTTL", "TTL: historyTTL"}, "TestWorkerContinuesAfter/after_a_year", "cmd/tenure"},

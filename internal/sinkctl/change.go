@@ -17,7 +17,7 @@ type Change struct {
 	// Advice replaces the usual choices for Kind. It has no command.
 	Advice string `json:"advice,omitempty"`
 	Remedy Remedy `json:"remedy,omitzero"`
-	// Groups has the other groups of the kind OtherGroup, each with its offset of this partition, or -1.
+	// Groups has the other groups of the kinds OtherGroup and Returned, each with its offset of this partition, or -1.
 	Groups map[string]int64 `json:"groups,omitempty"`
 }
 

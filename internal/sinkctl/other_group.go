@@ -44,11 +44,11 @@ func (c Change) groupChoices(group, partition string) string {
 
 // ReturnAdvice is the Advice for Returned.
 func ReturnAdvice(stored, other int64) string {
-	return fmt.Sprintf("if the sink has had that other Group in between, accepting offset %d is exact; "+
+	return fmt.Sprintf("if the sink has had that other Group in between, stop it there, and then accepting offset %d is exact; "+
 		"otherwise accepting loses records, so seek to the stored offset %d", other, stored)
 }
 
-// The hint of a renamed group has the format's version as its value. It only tells an owner to look for the group's successor in the
+// The hint of a renamed group has the format's version as its value. It only tells an owner to look for the sink's other groups in the
 // database, which would be too costly at every start.
 const (
 	renamedScope = "renamed"

@@ -108,7 +108,7 @@ func (t *target) reportFormerGroup(ctx context.Context) {
 	if t.reportedFormer {
 		return
 	}
-	found, err := t.lookUpRecent(ctx)
+	found, err := t.lookUpSince(ctx, time.Now().Add(-lookupReuse))
 	t.reportedFormer = err == nil
 	offsets := found.offsetsOf(t.name())
 	maps.DeleteFunc(offsets, func(_ string, offset int64) bool { return offset < 0 })

@@ -22,7 +22,6 @@ import (
 //  3. Otherwise it blocks. An operator decides for one partition, which stores the group's first position, so rule 1 covers the others.
 //
 // The decision for a rename names the former group in that position. Each other partition then starts at that group's position.
-// If the former group starts again, each partition blocks whose successor is ahead.
 
 // lookupReuse lets the blocked partitions of a process share their look-ups, each of which reads a whole table.
 const lookupReuse = 5 * time.Second
@@ -36,6 +35,7 @@ type lookup struct {
 	others    map[string]groupPositions // by group
 	undecided bool                      // by rule 3
 	former    string                    // the group whose positions this one continues, or ""
+	formers   map[string]string         // the former group of each renamed one, both as sinkpos.Hash
 }
 
 // lookups keeps the last lookup of a process.
@@ -81,39 +81,9 @@ func (t *target) lookUpStart(ctx context.Context) (lookup, error) {
 	})
 }
 
-func (t *target) lookUpRecent(ctx context.Context) (lookup, error) {
-	since := time.Now().Add(-lookupReuse)
+// lookUpSince returns a lookup that began after a time.
+func (t *target) lookUpSince(ctx context.Context, since time.Time) (lookup, error) {
 	return t.lookUp(ctx, func(last lookup) bool { return last.began.After(since) })
-}
-
-// reachedElsewhere returns the offset that the sink may have reached under another Group, or 0 if none is beyond the stored one. That
-// group either continues this one, or an operator has copied its position to this group's offset.
-func (t *target) reachedElsewhere(ctx context.Context, stored sinkpos.Position) (int64, error) {
-	mayBeCopied := t.control.StartIsForeign() && t.p.Start() > stored.Next
-	mayBeRenamed := sinkctl.WasRenamed(t.control) || t.loop.LastPosition() == sinkctl.Position{} // The claims topic may be new.
-	if !mayBeCopied && !mayBeRenamed || stored.TopicID != sinkpos.FormatID(t.p.TopicID()) {
-		return 0, nil
-	}
-	found, err := t.lookUpRecent(ctx)
-	var reached int64
-	for group, positions := range found.others {
-		next := positions[t.name()].Next
-		if next > stored.Next && (mayBeCopied && next == t.p.Start() || found.descends(group, t.Kafka.Group)) {
-			reached = max(reached, next)
-		}
-	}
-	return reached, err
-}
-
-// descends reports whether a group continues an ancestor, directly or after several renames.
-func (l lookup) descends(group, ancestor string) bool {
-	for range l.others { // That bounds a cycle.
-		if l.others[group].continues(ancestor) {
-			return true
-		}
-		group = l.formerOf(l.others[group])
-	}
-	return false
 }
 
 // formerOf returns the other group that the positions continue, or "".
@@ -176,6 +146,7 @@ func (t *target) readGroups(ctx context.Context) (lookup, error) {
 	own, err := t.listGroups(ctx, func(group, _ string) bool { return group == t.Kafka.Group })
 	found.others = others
 	found.former = found.formerOf(own[t.Kafka.Group])
+	found.formers = formersOf(others, own)
 	found.undecided = len(own) == 0 && len(others) > 0
 	for _, positions := range others {
 		if positions.equal(offsets) {

@@ -23,12 +23,12 @@ type target struct {
 	control sinkctl.Partition
 	loop    *partition.Loop
 
-	loaded         bool   // the tenure has read the position before
-	reportedBehind bool   // since the last call of Run
-	unfenced       bool   // as in Store.WasUnfenced, until the block is stored
-	reached        int64  // of reachedElsewhere, until its block is stored
-	reportedFormer bool   // as in reportFormerGroup
-	groups         lookup // of the last Load that found no position
+	loaded         bool             // the tenure has read the position before
+	reportedBehind bool             // since the last call of Run
+	unfenced       bool             // as in Store.WasUnfenced, until the block is stored
+	reportedFormer bool             // as in reportFormerGroup
+	groups         lookup           // the last one that the partition has needed
+	ahead          map[string]int64 // the groups of findGroupsAhead with their offsets, until the block is stored
 	store          Store
 	reader         *sinkpos.Reader
 	change         *sinkpos.Change // of the last inspection
@@ -60,10 +60,12 @@ func (t *target) Load(ctx context.Context) (err error) {
 	if err := t.blockUnfenced(ctx, stored); err != nil {
 		return err
 	}
-	if stored != nil && !t.loaded {
-		if t.reached, err = t.reachedElsewhere(ctx, *stored); err != nil {
+	if stored != nil && t.mayHaveReturned(*stored) {
+		if err := t.findGroupsAhead(ctx, *stored, time.Now().Add(-lookupReuse)); err != nil {
 			return err
 		}
+	}
+	if stored != nil && !t.loaded {
 		t.reportReset(*stored)
 	}
 	if stored != nil {
@@ -83,8 +85,8 @@ func (t *target) Load(ctx context.Context) (err error) {
 	if stored == nil {
 		t.reader.KeepDecision(refusal)
 	}
-	if t.reached > 0 {
-		t.reader.BlockReturn(t.reached)
+	if len(t.ahead) > 0 {
+		t.reader.BlockReturn(t.reached())
 	}
 	if err := t.publishDecision(ctx); err != nil {
 		return err
@@ -115,12 +117,19 @@ func (t *target) firstReader(ctx context.Context, former string) (*sinkpos.Reade
 	if former == "" {
 		return t.positions.Load(ctx, t.p, nil, t.save)
 	}
-	positions := t.groups.others[former]
-	if positions[t.name()].Unapplied { // Load would read a state that lacks those records.
-		const text = "the journal of %s in group %.100q has a write that is not fully applied; wait, because this process applies it within about an hour"
-		return nil, fmt.Errorf(text, t.name(), former)
+	if err := t.checkApplied(former); err != nil {
+		return nil, err
 	}
-	return t.positions.LoadRenamed(ctx, t.p, former, positions, t.save)
+	return t.positions.LoadRenamed(ctx, t.p, former, t.groups.others[former], t.save)
+}
+
+// checkApplied fails if the partition cannot continue another group yet, because Load would read a state that lacks its last records.
+func (t *target) checkApplied(group string) error {
+	if t.groups.others[group][t.name()].Unapplied {
+		const text = "the journal of %s in group %.100q has a write that is not fully applied; wait, because this process applies it within about an hour"
+		return fmt.Errorf(text, t.name(), group)
+	}
+	return nil
 }
 
 // publishDecision copies an unpublished decision to the claims log. It may be that of a previous owner.
@@ -146,21 +155,36 @@ func (t *target) inspect(ctx context.Context) error {
 	if change != nil && change.Kind == sinkpos.OtherGroup {
 		change.Groups = t.groups.offsetsOf(t.name())
 	}
-	t.reached = 0
+	if change != nil && change.Kind == sinkpos.Returned {
+		change.Groups = t.ahead
+	}
+	t.ahead = nil
 	t.change = change
 	t.loop.Loaded(change.Summary(), t.reader.Position().Summary())
 	return nil
 }
 
 func (t *target) Decide(ctx context.Context, request sinkctl.Request, outcome sinkctl.Outcome, logStart int64) error {
-	if outcome != sinkctl.Applied || request.Action != sinkctl.Accept || t.change.Kind != sinkpos.OtherGroup {
-		return t.reader.Decide(ctx, request, outcome, logStart, t.change)
+	accepts := outcome == sinkctl.Applied && request.Action == sinkctl.Accept
+	switch {
+	case accepts && t.change.Kind == sinkpos.OtherGroup:
+		return t.acceptOtherGroup(ctx, request, logStart)
+	case accepts && t.change.Kind == sinkpos.Returned:
+		return t.acceptReturn(ctx, request, logStart)
+	}
+	return t.reader.Decide(ctx, request, outcome, logStart, t.change)
+}
+
+// acceptOtherGroup stores the group's first position. The former group may have run since the last lookup.
+func (t *target) acceptOtherGroup(ctx context.Context, request sinkctl.Request, logStart int64) (err error) {
+	if t.groups, err = t.lookUpSince(ctx, time.Now()); err != nil {
+		return err
 	}
 	reader, err := t.firstReader(ctx, request.Former)
 	if err != nil {
 		return err
 	}
-	return reader.Decide(ctx, request, outcome, logStart, nil)
+	return reader.Decide(ctx, request, sinkctl.Applied, logStart, nil)
 }
 
 // startReading fails if a change blocks the partition. The Reader detects one that has occurred since the last inspection.
@@ -193,7 +217,7 @@ func (t *target) reportReset(stored sinkpos.Position) {
 	offset := t.p.Start()
 	var event string
 	switch {
-	case stored.TopicID != sinkpos.FormatID(t.p.TopicID()), t.reached > 0: // That blocks the partition.
+	case stored.TopicID != sinkpos.FormatID(t.p.TopicID()), len(t.ahead) > 0: // That blocks the partition.
 		return
 	case t.control.StartIsForeign() && offset != stored.Next:
 		event = fmt.Sprint("was reset to ", offset)

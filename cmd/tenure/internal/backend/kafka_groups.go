@@ -32,8 +32,8 @@ func (b *Kafka) Partitions(ctx context.Context, topic string) (int, error) {
 	return len(topics[topic].Partitions), nil
 }
 
-// ProtocolType returns "" for a missing group. An empty group keeps the type of its last members.
-func (b *Kafka) ProtocolType(ctx context.Context, group string) (string, error) {
+// DescribeGroup returns the zero value for a missing group. An empty group keeps the protocol type of its last members.
+func (b *Kafka) DescribeGroup(ctx context.Context, group string) (kadm.DescribedGroup, error) {
 	// A cluster's first group has no coordinator for a moment.
 	for backoff := (retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); ; {
 		described, err := b.Admin.DescribeGroups(ctx, group)
@@ -42,13 +42,13 @@ func (b *Kafka) ProtocolType(ctx context.Context, group string) (string, error) 
 		}
 		err = cmp.Or(err, described[group].Err)
 		if errors.Is(err, kerr.GroupIDNotFound) {
-			return "", nil
+			return kadm.DescribedGroup{}, nil
 		}
 		if message := described[group].ErrMessage; err != nil && message != "" {
 			err = fmt.Errorf("%w (%.500s)", err, message)
 		}
 		if !kerr.IsRetriable(err) || backoff.Wait(ctx) != nil {
-			return described[group].ProtocolType, err
+			return described[group], err
 		}
 	}
 }
@@ -282,7 +282,7 @@ func isRunOwner(o ownership.Owner) bool { return strings.HasPrefix(o.Name, RunOw
 
 // Consumed returns a group's offsets, and the topics that it subscribes to, or else those that it has offsets in.
 func (b *Kafka) Consumed(ctx context.Context, group string) (kadm.OffsetResponses, []string, error) {
-	described, describeErr := b.Admin.DescribeGroups(ctx, group)
+	members, describeErr := b.DescribeGroup(ctx, group)
 	offsets, fetchErr := b.Admin.FetchOffsets(ctx, group)
 	if errors.Is(fetchErr, kerr.GroupIDNotFound) { // Some brokers answer so for a group that they have removed.
 		fetchErr = nil
@@ -294,7 +294,6 @@ func (b *Kafka) Consumed(ctx context.Context, group string) (kadm.OffsetResponse
 		return nil, nil, fmt.Errorf("reading group %s: %w", group, err)
 	}
 	delete(offsets, b.Env.ClaimsTopicOf(group)) // Renewals commit there.
-	members := described[group]
 	topics := members.JoinTopics()
 	if len(topics) == 0 { // Otherwise the offsets may be those of topics that the group no longer reads.
 		topics = offsets.Partitions().Topics()

@@ -118,11 +118,11 @@ func (b kafkaLocks) checkNoSlots(ctx context.Context, group string) error {
 	if err != nil {
 		return err
 	}
-	protocol, err := b.ProtocolType(ctx, group)
+	described, err := b.DescribeGroup(ctx, group)
 	if err != nil && !backend.IsDenied(err) { // The switch needs an ACL on the group too.
 		return fmt.Errorf("describing group %s: %w", group, err)
 	}
-	if !hasSlots && protocol != "consumer" {
+	if !hasSlots && described.ProtocolType != "consumer" {
 		return nil
 	}
 	found, err := b.Visible(ctx, b.Env.ClaimsTopicOf(group))

@@ -113,13 +113,13 @@ func acceptCommand(env *backend.Env) *cobra.Command {
 	return cmd
 }
 
-func (r *repair) planAccept(ctx context.Context, p sinkPartition) (*step, error) {
+func (r *repair) planAccept(_ context.Context, p sinkPartition) (*step, error) {
 	change := p.change()
 	switch {
 	case change == nil:
 		return nil, nil
 	case change.Kind == sinkctl.OtherGroup:
-		return r.planGroupStart(ctx, p, *change)
+		return r.planGroupStart(p, *change)
 	case r.former != "":
 		return nil, fmt.Errorf("FORMER_GROUP does not apply to %s: %s; %s", p.name, change.Cause(), change.Instructions(r.view.group, p.name))
 	}

@@ -59,6 +59,12 @@ func (r *repair) run(ctx context.Context, group, target string) error {
 	if err != nil {
 		return err
 	}
+	formers := formerGroups(steps)
+	for _, former := range formers {
+		if err := r.checkHasStopped(preparing, former); err != nil {
+			return err
+		}
+	}
 	for _, s := range steps {
 		switch {
 		case s.decidesGroup:
@@ -79,8 +85,8 @@ func (r *repair) run(ctx context.Context, group, target string) error {
 		return err
 	}
 	sending := r.Bounded(ctx, time.Minute)
-	if r.former != "" {
-		r.markFormer(sending)
+	for _, former := range formers {
+		r.markRenamed(sending, former)
 	}
 	return r.send(sending, steps)
 }
