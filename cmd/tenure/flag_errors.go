@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -20,6 +22,19 @@ func badSyntax(name string, f *pflag.Flag, value string) error {
 
 // unknownFlag matches the messages of pflag that repeat a whole argument. Its groups are the name of a short flag and of a long one.
 var unknownFlag = regexp.MustCompile(`^(?:unknown shorthand flag: '.+?' in (-.)|(?:unknown flag|bad flag syntax): ([\w-]+))`)
+
+// checkDashes refuses a flag from a word processor. It would count as an argument, and be printed with its value.
+func checkDashes(args []string) error {
+	for i, arg := range args {
+		if arg == "--" {
+			break
+		}
+		if first, _ := utf8.DecodeRuneInString(arg); first != '-' && unicode.Is(unicode.Dash, first) {
+			return fmt.Errorf("argument %d starts with the typographic dash %U: flags must start with '-'; type the dash again", i+1, first)
+		}
+	}
+	return nil
+}
 
 // explainFlagError replaces the messages of pflag, whose version 1.0.5 has no error types. Of an unknown flag it keeps only the name,
 // because the rest may be a password, as in -pSECRET.

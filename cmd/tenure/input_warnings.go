@@ -46,7 +46,7 @@ func (a *app) warnOfCommand(command []string) {
 	}
 }
 
-// warnOfDashes explains arguments that were refused, such as a flag from a word processor. It quotes none, because one may be a password.
+// warnOfDashes explains arguments that were refused, such as a command with a line ending. It quotes none, because one may be a password.
 func (a *app) warnOfDashes(args []string) {
 	for i, arg := range args {
 		if arg == "--" {

@@ -67,6 +67,10 @@ func (a *app) rootCommand() *cobra.Command {
 }
 
 func (a *app) execute(ctx context.Context, args []string) int {
+	if err := checkDashes(args); err != nil {
+		a.PrintError(err)
+		return console.ExitUsage
+	}
 	status := console.ExitUsage // until the arguments are accepted
 	root := a.rootCommand()
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {

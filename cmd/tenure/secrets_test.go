@@ -41,3 +41,13 @@ func TestUnknownFlagIsPrintedWithoutItsValue(t *testing.T) {
 		}
 	}
 }
+
+func TestFlagWithATypographicDashIsNotPrinted(t *testing.T) {
+	for _, flag := range []string{"–password=s3cret", "–ps3cret", "—password=s3cret", "−ps3cret", "–-password=s3cret"} {
+		for _, command := range []string{"status", "list", "doctor", "holder", "run"} {
+			if out := (cli{T: t}).want(2, "argument 2 starts with the typographic dash", command, flag); strings.Contains(out, "s3cret") {
+				t.Errorf("%s %s prints the secret:\n%s", command, flag, out)
+			}
+		}
+	}
+}

@@ -45,5 +45,6 @@ var startMutants = []mutant{
 	{"an empty state repeats its output after a crash", diagnosis, []string{"changed == nil && final", "changed == nil && (final || empty)"}, "TestWorkerBlocksWithout/empty_state", "cmd/tenure"},
 
 	{"status ignores unreadable reports of leaders", "cmd/tenure/internal/overview/leaders.go", []string{"if err != nil {", "if false {"}, "TestUnreadableReportsOfLeaders", "cmd/tenure"},
+	{"a flag with a typographic dash is printed", "cmd/tenure/flag_errors.go", []string{"first != '-' &&", "first == 0 &&"}, "TestFlagWithATypographicDash", "cmd/tenure"},
 	{"an unknown flag is printed with its value", "cmd/tenure/flag_errors.go", []string{"name != nil {", "name != nil && false {"}, "TestUnknownFlagIsPrinted", "cmd/tenure"},
 }
