@@ -199,6 +199,7 @@ func TestBacklogWithExpiredTimestampsMakesNoDeadLetter(t *testing.T) {
 	for name, timestamps := range map[string][]time.Time{
 		"in order":                {now.Add(-8 * day), now},
 		"slightly out of order":   {now.Add(-8 * day), now.Add(-9 * day), now},
+		"after a fast clock":      {now.Add(-day + 50*time.Minute), now.Add(-8 * day), now},
 		"after one in the future": {now.Add(50 * time.Minute), now.Add(-8 * day), now},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -24,5 +24,6 @@ var recordMutants = []mutant{
 	{"an old timestamp blocks an idle partition", inputAge, []string{"found && end.offset", "false && found && end.offset"}, "TestTimestampThatWasRefusedFromTheStart/idle", "integration/kafka"},
 	{"an old timestamp blocks after a later one", inputAge, []string{"return found && ", "return false && found && "}, "TestTimestampThatWasRefusedFromTheStart/later", "integration/kafka"},
 	{"a later record makes an expired timestamp a dead letter", inputAge, []string{"offset < r.Offset", "offset != r.Offset"}, "TestBacklogWithExpiredTimestamps/in_order", "integration/kafka"},
+	{"a fast clock makes an expired timestamp a dead letter", inputAge, []string{"t.Add(maxClockLead)", "t"}, "TestBacklogWithExpiredTimestamps/fast", "integration/kafka"},
 	{"a future record makes an expired timestamp a dead letter", inputAge, []string{"!timestamp.After(time.Now())", "!timestamp.IsZero()"}, "TestBacklogWithExpiredTimestamps/future", "integration/kafka"},
 }

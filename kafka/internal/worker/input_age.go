@@ -16,12 +16,14 @@ import (
 //  1. Its timestamp is later.
 //  2. The time is longer ago than any record waits. That covers the timestamp 0, and one in seconds.
 //  3. This process has since seen its partition end before it.
-//  4. An earlier record of its partition has a later timestamp, which is not in the future.
+//  4. An earlier record of its partition has a timestamp that is later by more than a fast clock explains, and is not in the future.
 //
 // Without such a proof the timestamp may have expired during an outage, and the input blocks its partition.
 
-// maxInputAge is for rule 2.
-const maxInputAge = 10 * 365 * 24 * time.Hour
+const (
+	maxInputAge  = 10 * 365 * 24 * time.Hour // for rule 2
+	maxClockLead = time.Hour                 // for rule 4; Kafka 4 refuses a timestamp that is further ahead, by default
+)
 
 // wasWrittenAfter reports whether a record or a timer is known to have been written after t. Only rules 1 and 2 apply to a timer.
 func (p *Partition) wasWrittenAfter(r *kgo.Record, t time.Time) bool {
@@ -37,7 +39,7 @@ func (p *Partition) wasWrittenAfter(r *kgo.Record, t time.Time) bool {
 	}
 	ctx, cancel := context.WithTimeout(p.Tenure().CommitContext(), p.w.client.Timeout)
 	defer cancel()
-	offset, timestamp, found := p.w.client.FirstRecordAfter(ctx, at, t)
+	offset, timestamp, found := p.w.client.FirstRecordAfter(ctx, at, t.Add(maxClockLead))
 	return found && offset < r.Offset && !timestamp.After(time.Now())
 }
 
