@@ -214,12 +214,19 @@ func (e *pendingEntry) keepFailed() (split bool) {
 	return split
 }
 
-// halveTimedOut splits each batch that the replicas have not written in time, for the next attempt. A batch that the coordinator
-// has not answered stays whole: it may only be slow, and more requests would make it slower.
+// halveTimedOut splits each batch or large statement that the replicas have not written in time, for the next attempt. A request that
+// the coordinator has not answered stays whole: it may only be slow, and more requests would make it slower.
 func (e *pendingEntry) halveTimedOut() {
 	for _, r := range e.requests {
-		if half := len(r.stmts) / 2; half > 0 && cqlclient.IsServerTimeout(r.err) {
-			e.requests = append(e.requests, &applyRequest{route: r.route, stmts: r.stmts[half:], err: r.err})
+		if !cqlclient.IsServerTimeout(r.err) {
+			continue
+		}
+		if r.load > maxSharedLoad {
+			r.stmts = binder.Halve(r.stmts[0])
+			r.load /= len(r.stmts)
+		}
+		if half := len(r.stmts) / 2; half > 0 {
+			e.requests = append(e.requests, &applyRequest{route: r.route, stmts: r.stmts[half:], load: r.load, err: r.err})
 			r.stmts = r.stmts[:half]
 		}
 	}

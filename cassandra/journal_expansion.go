@@ -15,6 +15,7 @@ import (
 //  1. A statement that exceeds the server's limit in one partition is refused before the commit.
 //  2. So is an entry that the coordinator could not be expected to hold in memory for its dry run.
 //  3. A statement over very many rows is applied in parts, because the server would time out on the whole at every attempt.
+//     A part that still times out is halved.
 
 // Limits on binder.Expansion.Load.
 const (

@@ -75,6 +75,10 @@ func TestJournalMergesByExpandedSize(t *testing.T) {
 	})
 }
 
+func isInboxWrite(r cqlfake.Request) bool {
+	return r.Kind == cqlfake.KindExecute && r.Statements[0].Table == "inbox" && strings.HasPrefix(r.Statements[0].Text, "UPDATE")
+}
+
 func TestJournalAppliesLongListsInParts(t *testing.T) {
 	const teams = 1001
 	markers := []any{longNotice}
@@ -95,7 +99,7 @@ func TestJournalAppliesLongListsInParts(t *testing.T) {
 			withInbox(t, func(s journalFixture, w *JournalWriter) {
 				var parts atomic.Int64
 				s.c.Observe(func(r cqlfake.Request) {
-					if r.Kind == cqlfake.KindExecute && !r.Answered && r.Statements[0].Table == "inbox" {
+					if isInboxWrite(r) && !r.Answered {
 						parts.Add(1)
 					}
 				})
@@ -108,4 +112,39 @@ func TestJournalAppliesLongListsInParts(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The replicas can write 100 teams within their timeout. The first parts have 250.
+func TestJournalHalvesPartsThatTimeOut(t *testing.T) {
+	const teams, bytesPerTeam = 1001, 8
+	withInbox(t, func(s journalFixture, w *JournalWriter) {
+		isTooSlow := func(r cqlfake.Request) bool {
+			return isInboxWrite(r) && len(r.Statements[0].Values[2].Bytes) > 100*bytesPerTeam
+		}
+		s.c.Inject(cqlfake.Fault{Table: "inbox", Times: -1, Err: &cqlfake.Error{Code: cqlfake.CodeWriteTimeout}, If: isTooSlow})
+		v, err := w.Write(s.timeout(time.Minute), CQL(setNotices, longNotice, numbersBelow(teams), []int{1}))
+		s.want(writeResult{v, err}, fence.Accepted, nil)
+		s.wantNotices(teams)
+	})
+}
+
+// An outage looks the same, and must not turn a statement into a request for each row.
+func TestJournalStopsHalvingPartsDuringAnOutage(t *testing.T) {
+	const teams = 1001
+	withInbox(t, func(s journalFixture, w *JournalWriter) {
+		outage := s.c.Inject(cqlfake.Fault{Table: "inbox", Times: -1, Err: &cqlfake.Error{Code: cqlfake.CodeWriteTimeout}, If: isInboxWrite})
+		var parts atomic.Int64
+		s.c.Observe(func(r cqlfake.Request) {
+			if isInboxWrite(r) && r.Answered && r.Err == nil {
+				parts.Add(1)
+			}
+		})
+		time.AfterFunc(30*time.Second, outage.Remove)
+		v, err := w.Write(s.timeout(2*time.Minute), CQL(setNotices, longNotice, numbersBelow(teams), []int{1}))
+		s.want(writeResult{v, err}, fence.Accepted, nil)
+		if parts.Load() != 64 {
+			s.Errorf("12 MB were applied in %d parts, want 64", parts.Load())
+		}
+		s.wantNotices(teams)
+	})
 }

@@ -27,6 +27,8 @@ var journalMutants = []mutant{
 	{"a statement that is too large for one partition is committed", "cassandra/journal_expansion.go", []string{"statement.PartitionBytes > limit", "statement.PartitionBytes < 0"}, "TestJournalLimitsWhatTheServerExpands", ""},
 	{"an entry of any size on the server is committed", "cassandra/journal_writer.go", []string{"b.load += m.Expansion.Load", "b.load = 0"}, "TestJournalMergesByExpandedSize", ""},
 	{"the rows of different partitions count as one mutation", "cassandra/internal/binder/expansion.go", []string{"partitions *= values.distinct", "rows *= values.distinct"}, "TestJournalLimitsWhatTheServerExpands", ""},
+	{"a part that times out is never halved", "cassandra/journal_apply.go", []string{"if r.load > maxSharedLoad {", "if false {"}, "TestJournalHalvesPartsThatTimeOut", ""},
+	{"an outage halves a part down to single rows", "cassandra/journal_apply.go", []string{"if r.load > maxSharedLoad {", "if r.load > 0 {"}, "TestJournalStopsHalvingParts", ""},
 	{"a statement over very many rows is one request", "cassandra/journal_expansion.go", []string{"for load > maxRequestLoad {", "for load < 0 {"}, "TestJournalAppliesLongListsInParts", ""},
 	{"a part of a long list is lost", "cassandra/internal/binder/halve.go", []string{"keep(length/2, length)", "keep((length+1)/2, length)"}, "TestJournalAppliesLongListsInParts", ""},
 	{"ScanReadsSerial: a scan reads an entry from one replica", "cassandra/journal_log.go", []string{"j.route(name), client.Serial(),", "j.route(name), cqlclient.One,"}, "TestScanFinishesTheEntryOfACrashedOwner", ""},
