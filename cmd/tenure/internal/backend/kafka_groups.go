@@ -32,7 +32,8 @@ func (b *Kafka) Partitions(ctx context.Context, topic string) (int, error) {
 	return len(topics[topic].Partitions), nil
 }
 
-// DescribeGroup returns the zero value for a missing group. An empty group keeps the protocol type of its last members.
+// DescribeGroup leaves only kerr.GroupIDNotFound in the result's Err, for a missing group or one that uses the KIP-848 protocol.
+// An empty group keeps the protocol type of its last members.
 func (b *Kafka) DescribeGroup(ctx context.Context, group string) (kadm.DescribedGroup, error) {
 	// A cluster's first group has no coordinator for a moment.
 	for backoff := (retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); ; {
@@ -42,7 +43,7 @@ func (b *Kafka) DescribeGroup(ctx context.Context, group string) (kadm.Described
 		}
 		err = cmp.Or(err, described[group].Err)
 		if errors.Is(err, kerr.GroupIDNotFound) {
-			return kadm.DescribedGroup{}, nil
+			return described[group], nil
 		}
 		if message := described[group].ErrMessage; err != nil && message != "" {
 			err = fmt.Errorf("%w (%.500s)", err, message)
