@@ -283,12 +283,17 @@ func act(t *testing.T, root, f *fixture, backend, role string) (err error) {
 		}()
 		return root.runSink(ctx, group, journaled)
 	case "Fence or sink", "Keyed sink", "Journal or journal sink", "Worker or sink":
+		layout := map[string]sinkLayout{"Fence or sink": colocated, "Keyed sink": keyed}[role]
+		if layout != journaled { // A group blocks if it changes its layout, because it finds no position.
+			group.Group = fmt.Sprint(group.Group, "-layout-", layout)
+			testutil.Must(t, kafka.CreateClaimsTopic(ctx, group, root.opts...))
+		}
 		go func() {
 			for !root.stored(record.Offset) && retry.Sleep(ctx, 100*time.Millisecond) == nil {
 			}
 			stop(errSucceeded)
 		}()
-		return f.runSink(ctx, group, map[string]sinkLayout{"Fence or sink": colocated, "Keyed sink": keyed}[role])
+		return f.runSink(ctx, group, layout)
 	case "Transactional Worker":
 		worker, err := kafka.NewWorker(ctx, kafka.WorkerConfig{Config: group, Transactions: &kafka.FenceConfig{}, Work: func(ctx context.Context, p *kafka.Partition) error {
 			batch, err := p.Next(ctx)
