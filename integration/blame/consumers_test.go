@@ -112,7 +112,7 @@ type consumers struct {
 
 func startConsumers(t *testing.T, process func(*kgo.Record) error) *consumers {
 	addresses := cluster.Kafka{BrokerSession: 3 * time.Second}.ForTest(t).Addresses()
-	brokers, topic := kgo.SeedBrokers(addresses...), cluster.RunName("blame")
+	brokers, topic := kgo.SeedBrokers(addresses...), cluster.RunName(t.Name())
 	producer, err := kgo.NewClient(brokers, kgo.DefaultProduceTopic(topic), kgo.UnknownTopicRetries(100))
 	testutil.Must(t, err)
 	t.Cleanup(producer.Close)
