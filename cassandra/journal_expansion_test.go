@@ -114,7 +114,7 @@ func TestJournalAppliesLongListsInParts(t *testing.T) {
 	}
 }
 
-// The replicas can write 100 teams within their timeout. The first parts have 250.
+// The statement is first split into parts of 250 partitions, but the replicas time out on any with more than 100.
 func TestJournalHalvesPartsThatTimeOut(t *testing.T) {
 	const teams, bytesPerTeam = 1001, 8
 	withInbox(t, func(s journalFixture, w *JournalWriter) {

@@ -23,7 +23,8 @@ func badSyntax(name string, f *pflag.Flag, value string) error {
 // unknownFlag matches the messages of pflag that repeat a whole argument. Its groups are the name of a short flag and of a long one.
 var unknownFlag = regexp.MustCompile(`^(?:unknown shorthand flag: '.+?' in (-.)|(?:unknown flag|bad flag syntax): ([\w-]+))`)
 
-// checkDashes refuses a flag from a word processor. It would count as an argument, and be printed with its value.
+// checkDashes refuses an argument that starts with a typographic dash, such as U+2013. The parser would not take it for a flag, so an
+// error would print it whole, although it may contain a password.
 func checkDashes(args []string) error {
 	for i, arg := range args {
 		if arg == "--" {

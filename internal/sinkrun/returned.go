@@ -13,7 +13,7 @@ import (
 // A sink that returns to one of its earlier names finds that group's outdated positions. So a partition blocks if the sink may have
 // reached a later offset under another name:
 //
-//  1. Renames by an operator's decision connect both groups to the same first group.
+//  1. Both groups are names of one sink: the renames that an operator has accepted lead back to the same original group.
 //  2. Or an operator has copied the other group's position to this group's offset.
 //
 // The other group may still run, as in a rolling deploy. So its position is read again during the block, and for the decision.

@@ -32,7 +32,8 @@ func (b *Kafka) Partitions(ctx context.Context, topic string) (int, error) {
 	return len(topics[topic].Partitions), nil
 }
 
-// DescribeGroup leaves only kerr.GroupIDNotFound in the result's Err, for a missing group or one that uses the KIP-848 protocol.
+// DescribeGroup retries transient errors. A group that is missing, or uses the KIP-848 protocol, is no error: the result's Err is then
+// kerr.GroupIDNotFound.
 // An empty group keeps the protocol type of its last members.
 func (b *Kafka) DescribeGroup(ctx context.Context, group string) (kadm.DescribedGroup, error) {
 	// A cluster's first group has no coordinator for a moment.
