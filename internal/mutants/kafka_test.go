@@ -154,6 +154,9 @@ var kafkaMutants = []mutant{
 		"ReadOnly: true", "ReadOnly: false",
 	}, "TestObserver$", ""},
 	{"a shard's work runs twice in one member", "kafka/internal/slotgroup/reconcile.go", []string{" && m.canStart(s) {", " {"}, "TestShardRunsOnceAtATime", ""},
+	{"a late hint starts a second rebalance", "kafka/internal/slotgroup/shards_rebalance.go", []string{
+		"if m.session.assigned && ", "if !m.session.syncing && ",
+	}, "TestLateHintStartsNoSecondRebalance", ""},
 	{"an older Java leader reads a wrong generation from the subscription", "kafka/internal/groupinfo/identity.go", []string{"slices.Concat(generation, ", "slices.Concat(meta.UserData, generation, "}, "TestUserDataBeginsWithTheGeneration", "kafka/internal/groupinfo"},
 	{"an unreachable coordinator stays cached", "kafka/internal/kclient/recovery.go", []string{
 		"\t\tr.dropCoordinators(broker.NodeID)\n", "",

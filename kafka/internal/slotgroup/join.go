@@ -41,6 +41,7 @@ func (m *Member) groupOptions() []kgo.Opt {
 		kgo.HeartbeatInterval(min(m.timing.RenewEvery, heartbeat)),
 		kgo.DisableAutoCommit(),
 		kgo.OnPartitionsAssigned(func(_ context.Context, cl *kgo.Client, _ map[string][]int32) { m.rebalanced(cl) }),
+		kgo.OnPartitionsRevoked(func(context.Context, *kgo.Client, map[string][]int32) { m.beforeRejoin() }),
 		kgo.WithHooks(groupErrorHook{m}),
 		// When kgo gives up, it joins again, which can make the whole group rebalance.
 		kgo.RetryTimeoutFn(m.retryTimeout),
@@ -83,7 +84,7 @@ func (b balancer) JoinGroupMetadata(interests []string, _ map[string][]int32, ge
 	s.joinSent, s.syncing = b.m.clock.Now(), true
 	s.refused = false
 	s.excluded = false
-	b.m.shards.rejoin = false
+	s.assigned = false
 	b.m.rebalanceBegan.Clear()
 	b.m.shards.sentLeaving = b.m.shards.leaving != nil
 	s.observeGeneration(generation)

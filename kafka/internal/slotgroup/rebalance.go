@@ -22,6 +22,7 @@ func (m *Member) rebalanced(cl *kgo.Client) {
 	// Revoked slots get the new generation too, so that their work can commit while it drains.
 	// The cooperative assignor leaves them unassigned in this generation.
 	m.captureGeneration(member, generation)
+	m.session.assigned = true
 	m.shards.generation = generation
 	m.followRebalanceHint()
 	if m.shards.sentLeaving && !wake.IsClosed(m.shards.leaving) {
@@ -62,6 +63,14 @@ func (m *Member) rebalanced(cl *kgo.Client) {
 	if revoking && m.role.Shards {
 		m.Go(func() { m.announceRebalance(m.Closing(), generation) })
 	}
+}
+
+// beforeRejoin runs just before kgo rejoins. kgo keeps any later ForceRebalance until the next assignment, and then starts a second
+// rebalance. To avoid that, check session.assigned and call ForceRebalance without releasing mu.
+func (m *Member) beforeRejoin() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.session.assigned = false
 }
 
 // loseMovedSlots ends the tenures of revoked slots that another member may own already, and returns their grants.

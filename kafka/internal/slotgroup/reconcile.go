@@ -68,14 +68,12 @@ func (m *Member) reconcile() {
 			}
 		}
 	}
-	rejoin := m.shards.rejoin || slices.Contains(slices.Collect(maps.Values(m.yielding)), yieldRequested)
-	m.shards.rejoin = false
+	if m.session.assigned && slices.Contains(slices.Collect(maps.Values(m.yielding)), yieldRequested) {
+		m.cl.ForceRebalance()
+	}
 	m.mu.Unlock()
 	for g, cause := range superseded {
 		m.lose(g, cause)
-	}
-	if rejoin {
-		m.cl.ForceRebalance()
 	}
 	for _, g := range unwanted {
 		_ = g.Tenure().Release(ctxutil.Cancelled)

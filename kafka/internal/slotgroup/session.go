@@ -21,6 +21,7 @@ type session struct {
 	tracker      membership.Tracker
 	joinSent     time.Time       // Just before the last JoinGroup was sent.
 	syncing      bool            // No assignment has arrived since then.
+	assigned     bool            // The member has an assignment, and has not begun to rejoin since.
 	excluded     bool            // The coordinator has refused the assignor in that JoinGroup.
 	stopping     bool            // Close allows no further JoinGroup.
 	plan         map[string]bool // The slots in the last SyncGroup response.

@@ -22,7 +22,6 @@ const rebalanceScope = "rebalance"
 type shardState struct {
 	generation  int32         // Of the last assignment, even before it is applied.
 	announced   string        // The generation in the last hint.
-	rejoin      bool          // Another member has started a rebalance.
 	leaving     chan struct{} // Set by PrepareToLeave. Closed when a JoinGroup that said so has led to an assignment.
 	sentLeaving bool          // The last JoinGroup said that the member is leaving.
 }
@@ -43,10 +42,9 @@ func RebalanceHint(generation int32) hint.Hint {
 // hint can arrive before that generation's assignment. The caller holds mu.
 func (m *Member) followRebalanceHint() {
 	s := &m.shards
-	if s.generation > 0 && !m.session.syncing && s.announced == strconv.Itoa(int(s.generation)) {
-		s.rejoin = true
+	if m.session.assigned && s.announced == strconv.Itoa(int(s.generation)) {
+		m.cl.ForceRebalance()
 		m.rebalanceBegan.Notify()
-		m.reconcileNow.Notify()
 	}
 }
 
