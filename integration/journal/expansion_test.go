@@ -168,16 +168,15 @@ func TestWriteBeyondTheCoordinatorsMemoryIsRefused(t *testing.T) {
 	}
 }
 
+// Each case has its own keyspace. A slow replica can apply a write after a later TRUNCATE, and the next case would count those rows.
 func TestHarmlessListsAreApplied(t *testing.T) {
 	testutil.FullOnly(t)
-	f := newFixture(t, inboxSchema...)
-	j := f.journal(f.db, "inbox")
 	const setNotice = "UPDATE ks.inbox SET notice = ? WHERE "
 	var oneTeam []statement
 	for i := range 200 {
 		oneTeam = append(oneTeam, cql("UPDATE ks.inbox SET notice = '"+notice+"' WHERE team = ? AND member IN (1, 2, 3) AND folder = ?", 1, fmt.Sprint(i)))
 	}
-	for i, c := range []struct {
+	for _, c := range []struct {
 		name  string
 		rows  int
 		stmts []statement
@@ -195,9 +194,10 @@ func TestHarmlessListsAreApplied(t *testing.T) {
 		{"partitions and tuples", 900, []statement{cql(setNotice+"team IN (1, 2, 3) AND (member, folder) IN ("+listOf("(%d,'a')", 300)+")", notice)}},
 		{"many statements on one partition", 600, oneTeam},
 	} {
-		f.exec("TRUNCATE ks.inbox")
+		f := newFixture(t, inboxSchema...)
+		w := f.takeOver(f.journal(f.db, "inbox"), 1)
 		began := time.Now()
-		if verdict, err := f.writeWithin(f.takeOver(j, i+1), c.stmts...); err != nil {
+		if verdict, err := f.writeWithin(w, c.stmts...); err != nil {
 			t.Fatalf("%s: %v, %.300v", c.name, verdict, err)
 		}
 		t.Logf("%s: %v", c.name, time.Since(began).Round(time.Millisecond))
