@@ -24,7 +24,7 @@ func listed(t *testing.T, arguments ...string) []string {
 func TestCoreHasEverySuite(t *testing.T) {
 	core := listed(t, "list")
 	// These need containers, a quiet machine or other servers, or test no feature.
-	others := []string{"compose", "healing", "slow", "secured", "versions", "differential", "throughput"}
+	others := []string{"compose", "healing", "slow", "secured", "versions", "throughput"}
 	files, err := filepath.Glob("../../integration/*/*_test.go")
 	testutil.Must(t, err)
 	for _, file := range files {

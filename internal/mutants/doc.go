@@ -1,9 +1,9 @@
-// Package mutants breaks the library on purpose, one rule at a time, and proves
-// that a test notices. It has no code of its own: the list is in its tests, and
-// README.md is made from it.
+// Package mutants removes one rule of the library at a time, and checks that a test fails. Its test files list the mutants, each
+// with the tests that must catch it. A build error or a timeout does not count as caught.
 //
-// Each variant is an overlay (go test -overlay), so no seam for it is in the code.
-// Compiling them all takes minutes, so they run only with
+// Each mutant is an overlay (go test -overlay), so the library needs no hook for it.
 //
-//	.ci/run full mutants
+//	.ci/run changed BASE        the mutants whose code, definition or tests have changed
+//	.ci/run full mutants:lease  one group
+//	.ci/run full mutants        all
 package mutants

@@ -1,8 +1,6 @@
 package mutants
 
 import (
-	"bytes"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -20,45 +18,44 @@ type mutant struct {
 	pkg   string   // of the tests, from the root of the module; that of file if empty
 }
 
-// groups are all mutants, under the title that they have in the table.
+// groups are all mutants.
 var groups = []struct {
 	name    string // as in .ci/run full mutants:NAME; that script reads the lines below
-	title   string
 	pkg     string // of the tests, where a mutant names none
 	mutants []mutant
 }{
-	{"lease", "The algorithm", "ownership/lease", leaseMutants},
-	{"tenure", "Tenures and time", "", tenureMutants},
-	{"leaders", "Failing leaders and jobs, and WithLock", "", leaderMutants},
-	{"cassandra", "The Cassandra adapter", "cassandra", append(cassandraMutants, copyMutants...)},
-	{"fence", "The fence for Cassandra tables", "cassandra", append(fenceMutants, agedMutants...)},
-	{"journal", "The journal", "cassandra", journalMutants},
-	{"sites", "Cassandra across sites, thin links and slow nodes", "cassandra", sitesMutants},
-	{"binder", "Statements and schema changes", "cassandra", binderMutants},
-	{"kafka", "Ownership over a consumer group", "kafka", kafkaMutants},
-	{"checkpoint", "Checkpoints on Kafka, and the outbox relay", "kafka", append(checkpointMutants, outboxPlanMutants...)},
-	{"queue", "The queue mode on Kafka", "kafka", queueMutants},
-	{"worker", "Transactions under a tenure, and the worker", "kafka", kafkaFenceMutants},
-	{"sharing", "Transactions that a worker's partitions share", "kafka", sharingMutants},
-	{"brokers", "Deposed brokers and slow links", "kafka", append(deposedMutants, flowMutants...)},
-	{"slow", "Slow and silent brokers", "kafka", slowMutants},
-	{"handler", "A worker's offsets, dead letters, requests and healing", engine, handlerMutants},
-	{"state", "A worker's state and joins", engine, append(stateMutants, joinMutants...)},
-	{"timers", "Timers and reads of a worker's state", engine, timerMutants},
-	{"sink", "Kafka into Cassandra, exactly once", "sink", append(sinkMutants, disagreementMutants...)},
-	{"starts", "Renamed sinks, and Workers whose offsets have expired", "sink", startMutants},
-	{"records", "Copies of records, and the errors that reject none", "sink", recordMutants},
-	{"client", "Open and its clients", "", clientMutants},
-	{"hosted", "Cassandra clusters that others maintain", "cassandra", hostedMutants},
-	{"operations", "Observers, revocation and the command", "", operationsMutants},
-	{"sessionfile", "Session files", "", sessionFileMutants},
-	{"shard", "Shard sets", "ownership/shard", shardMutants},
-	{"supervise", "Failing work", "internal/supervise", superviseMutants},
-	{"shardhttp", "HTTP requests for shards", "", shardHTTPMutants},
-	{"sql", "The SQL fence", "integration/sqlfence", append(sqlMutants, sqlPlanMutants...)},
-	{"jobs", "Scheduled jobs", "ownership/schedule", jobMutants},
-	{"s3", "The fence for object stores", "integration/s3fence", s3Mutants},
-	{"gocqlv2", "Services on driver v2", "cassandra/gocqlv2", driverV2Mutants},
+	{"lease", "ownership/lease", leaseMutants},                               // The algorithm
+	{"tenure", "", tenureMutants},                                            // Tenures and time
+	{"leaders", "", leaderMutants},                                           // Failing leaders and jobs, and WithLock
+	{"cassandra", "cassandra", append(cassandraMutants, copyMutants...)},     // The Cassandra adapter
+	{"fence", "cassandra", append(fenceMutants, agedMutants...)},             // The fence for Cassandra tables
+	{"journal", "cassandra", journalMutants},                                 // The journal
+	{"sites", "cassandra", sitesMutants},                                     // Cassandra across sites, thin links and slow nodes
+	{"binder", "cassandra", binderMutants},                                   // Statements and schema changes
+	{"kafka", "kafka", kafkaMutants},                                         // Ownership over a consumer group
+	{"checkpoint", "kafka", append(checkpointMutants, outboxPlanMutants...)}, // Checkpoints on Kafka, and the outbox relay
+	{"queue", "kafka", queueMutants},                                         // The queue mode on Kafka
+	{"worker", "kafka", kafkaFenceMutants},                                   // Transactions under a tenure, and the worker
+	{"sharing", "kafka", sharingMutants},                                     // Transactions that a worker's partitions share
+	{"brokers", "kafka", append(deposedMutants, flowMutants...)},             // Deposed brokers and slow links
+	{"slow", "kafka", slowMutants},                                           // Slow and silent brokers
+	{"handler", engine, handlerMutants},                                      // A worker's offsets, dead letters, requests and healing
+	{"state", engine, append(stateMutants, joinMutants...)},                  // A worker's state and joins
+	{"timers", engine, timerMutants},                                         // Timers and reads of a worker's state
+	{"sink", "sink", append(sinkMutants, disagreementMutants...)},            // Kafka into Cassandra, exactly once
+	{"starts", "sink", startMutants},                                         // Renamed sinks, and Workers whose offsets have expired
+	{"records", "sink", recordMutants},                                       // Copies of records, and the errors that reject none
+	{"client", "", clientMutants},                                            // Open and its clients
+	{"hosted", "cassandra", hostedMutants},                                   // Cassandra clusters that others maintain
+	{"operations", "", operationsMutants},                                    // Observers, revocation and the command
+	{"sessionfile", "", sessionFileMutants},                                  // Session files
+	{"shard", "ownership/shard", shardMutants},                               // Shard sets
+	{"supervise", "internal/supervise", superviseMutants},                    // Failing work
+	{"shardhttp", "", shardHTTPMutants},                                      // HTTP requests for shards
+	{"sql", "integration/sqlfence", append(sqlMutants, sqlPlanMutants...)},   // The SQL fence
+	{"jobs", "ownership/schedule", jobMutants},                               // Scheduled jobs
+	{"s3", "integration/s3fence", s3Mutants},                                 // The fence for object stores
+	{"gocqlv2", "cassandra/gocqlv2", driverV2Mutants},                        // Services on driver v2
 }
 
 // engine is the package that has the tests of a Worker.
@@ -98,38 +95,5 @@ func TestEditsFit(t *testing.T) {
 			}
 			rules[m.rule] = true
 		}
-	}
-}
-
-var update = flag.Bool("update", false, "write README.md anew")
-
-// README.md is the list of today.
-func TestTable(t *testing.T) {
-	var b bytes.Buffer
-	b.WriteString("# Mutation tests\n\n" +
-		"Each line is a variant of the library with one rule taken out, and the tests that must fail on it.\n" +
-		"`.ci/run changed BASE` runs those whose code, definition or tests have changed.\n" +
-		"`.ci/run full mutants` runs all, and `.ci/run full mutants:lease` runs one group.\n" +
-		"A build error or a timeout does not count as caught.\n" +
-		"This page is generated: `go test ./internal/mutants -run TestTable -update`.\n")
-	for _, g := range groups {
-		fmt.Fprintf(&b, "\n## %s (`%s`)\n\n| the variant | in | caught by |\n|---|---|---|\n", g.title, g.name)
-		for _, m := range g.mutants {
-			tests := strings.ReplaceAll(strings.ReplaceAll(m.tests, "$", ""), "|", "`, `")
-			where := m.file
-			if strings.HasSuffix(where, "_test.go") {
-				where = "a store that does so"
-			}
-			fmt.Fprintf(&b, "| %s | %s | `%s` |\n", m.rule, where, tests)
-		}
-	}
-	const page = "README.md"
-	if *update {
-		if err := os.WriteFile(page, b.Bytes(), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if got, err := os.ReadFile(page); err != nil || !bytes.Equal(got, b.Bytes()) {
-		t.Errorf("README.md is not the list of today (%v): go test ./internal/mutants -run TestTable -update", err)
 	}
 }

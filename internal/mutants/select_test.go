@@ -109,7 +109,7 @@ func TestChangedFilesSelectAMutant(t *testing.T) {
 		engine + "/budget_test.go":         false,
 		"cassandra/deleted_test.go":        false,
 		"internal/mutants/lease_test.go":   false,
-		"internal/mutants/README.md":       false,
+		"internal/mutants/doc.go":          false,
 	} {
 		if got := m.dependsOn(file, "kafka"); got != want {
 			t.Errorf("%s selects the mutant: %t, want %t", file, got, want)
