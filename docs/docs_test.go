@@ -174,11 +174,14 @@ func TestCodeCompiles(t *testing.T) {
 // compile builds source in the module that contains folder. A failure names origin, the file that has the sample.
 func compile(t *testing.T, origin, folder, source string) {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "page.go")
-	if err := os.WriteFile(file, []byte(source), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", folder, file).CombinedOutput(); err != nil {
+	if out, err := build(t, folder, source); err != nil {
 		t.Errorf("%s: %v\n%s", origin, err, out)
 	}
+}
+
+func build(t *testing.T, folder, source string) (output []byte, _ error) {
+	file := filepath.Join(t.TempDir(), "page.go")
+	testutil.Must(t, os.WriteFile(file, []byte(source), 0o600))
+	// Without -e, the compiler stops after ten errors.
+	return exec.CommandContext(t.Context(), "go", "build", "-C", folder, "-gcflags=-e", file).CombinedOutput()
 }

@@ -3,6 +3,8 @@
 package cirunner_test
 
 import (
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -17,7 +19,10 @@ func newModules(t *testing.T) project {
 	p := newProject(t)
 	p.shell("mkdir -p nested examples/app")
 	p.write("go.mod", "module "+library+"\n\ngo 1.26\n")
-	p.write("library.go", "package tenure\n")
+	p.write("library.go", "package tenure\n\nconst Shown, Other = 1, 2\n")
+	p.write("README.md", "Use `tenure.Shown`.\n")
+	testutil.Must(t, os.CopyFS(filepath.Join(p.dir, "internal/cirunner/promised"), os.DirFS("promised")))
+	p.shell("rm internal/cirunner/promised/*_test.go")
 	p.write("nested/nested.go", "package nested\n\nimport _ \""+library+"\"\n")
 	p.write("examples/app/app.go", "package app\n\nimport _ \""+library+"/nested\"\n")
 	p.write("examples/Dockerfile", "FROM ghcr.io/tenure-go/tenure:v0.0.1\n")
@@ -68,6 +73,7 @@ func TestReleaseGivesAllModulesOneVersion(t *testing.T) {
 	p := newModules(t)
 	p.shell(".ci/release tag v0.9.0; .ci/release tag v0.10.0; .ci/release check")
 	p.wantOutput("git status --porcelain", "")
+	p.wantOutput("cat .ci/promised", "tenure.Shown")
 	p.wantRefusal("HEAD does not have the tag", "verify", "v0.10.0")
 
 	p.shell("git switch --detach $(tail -n 1 .ci/released); .ci/release verify v0.10.0")
