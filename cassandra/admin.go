@@ -9,6 +9,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/cqlname"
 )
 
 // admin inspects and creates the schema.
@@ -59,13 +60,13 @@ func (s clusterInfo) oldest() sysschema.Version {
 }
 
 // ownershipTables are the tables that New needs.
-var ownershipTables = []string{SessionTable, OwnershipTable, MetaTable}
+var ownershipTables = []string{cqlname.SessionTable, cqlname.OwnershipTable, cqlname.MetaTable}
 
 // shardTables are the tables that Shards also needs. Keyspaces of older releases lack them.
-var shardTables = []string{HintTable, ShardTable}
+var shardTables = []string{cqlname.HintTable, cqlname.ShardTable}
 
 // allTables are the tables that CreateSchema creates.
-var allTables = slices.Concat(ownershipTables, shardTables, []string{JobTable})
+var allTables = slices.Concat(ownershipTables, shardTables, []string{cqlname.JobTable})
 
 // readCluster reads the nodes, the keyspace and those of the named tables that exist.
 func (a *admin) readCluster(ctx context.Context, tables ...string) (s clusterInfo, err error) {

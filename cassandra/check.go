@@ -8,6 +8,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -49,12 +50,12 @@ func Check(ctx context.Context, session *gocql.Session, cfg Config) (Report, err
 
 // checkHintTable warns if the keyspace has no table for queues. Ownership works without it.
 func (a *admin) checkHintTable(r *Report, s clusterInfo) {
-	if _, found := s.tables[HintTable]; !found {
-		r.add(Warning, fmt.Sprintf("table %s.%s", a.cfg.Keyspace, HintTable), "it does not exist", "waiters are served in no particular order", "run CreateSchema")
+	if _, found := s.tables[cqlname.HintTable]; !found {
+		r.add(Warning, fmt.Sprintf("table %s.%s", a.cfg.Keyspace, cqlname.HintTable), "it does not exist", "waiters are served in no particular order", "run CreateSchema")
 		return
 	}
-	if grace := s.tables[HintTable].GCGrace; grace > 0 {
-		r.add(Warning, fmt.Sprintf("table %s.%s", a.cfg.Keyspace, HintTable), fmt.Sprintf("gc_grace_seconds is %d", grace),
+	if grace := s.tables[cqlname.HintTable].GCGrace; grace > 0 {
+		r.add(Warning, fmt.Sprintf("table %s.%s", a.cfg.Keyspace, cqlname.HintTable), fmt.Sprintf("gc_grace_seconds is %d", grace),
 			"the records of former waiters and members slow its reads down for that long, and too many stop a shard set",
 			"ALTER TABLE … WITH gc_grace_seconds = 0, as a superuser if a guardrail forbids that")
 	}
@@ -84,7 +85,7 @@ func (a *admin) checkSchema(ctx context.Context, s clusterInfo, tables []string)
 	complete := true
 	for _, name := range tables {
 		complete = a.checkTable(&r, s, name) && complete
-		if name == SessionTable || name == OwnershipTable || name == ShardTable {
+		if name == cqlname.SessionTable || name == cqlname.OwnershipTable || name == cqlname.ShardTable {
 			a.lacksReadRepair = a.lacksReadRepair || !s.tables[name].RepairsReads()
 		}
 	}
@@ -94,7 +95,7 @@ func (a *admin) checkSchema(ctx context.Context, s clusterInfo, tables []string)
 	stored, err := a.settingsOf(ctx, s)
 	switch {
 	case errors.Is(err, errMetaEmpty):
-		r.add(Error, "table "+MetaTable, "it is empty", "the shared settings are missing", "run CreateSchema again, with the Buckets, Serial and DataCenter of any running process")
+		r.add(Error, "table "+cqlname.MetaTable, "it is empty", "the shared settings are missing", "run CreateSchema again, with the Buckets, Serial and DataCenter of any running process")
 	case err != nil:
 		return r, err
 	default:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/cqlname"
 )
 
 var grantColumns = map[string]sysschema.Column{
@@ -17,14 +18,14 @@ var grantColumns = map[string]sysschema.Column{
 
 // requiredColumns lists the columns of each ownership table.
 var requiredColumns = map[string]map[string]sysschema.Column{
-	SessionTable: {
+	cqlname.SessionTable: {
 		"id": {Kind: "partition_key", Type: "uuid"}, "owner": {Kind: "regular", Type: "text"}, "seq": {Kind: "regular", Type: "bigint"}, "ttl": {Kind: "regular", Type: "int"},
 		"dead": {Kind: "regular", Type: "boolean"}, "revoked": {Kind: "regular", Type: "uuid"},
 	},
-	OwnershipTable: grantColumns,
-	ShardTable:     grantColumns,
-	HintTable:      {"scope": {Kind: "partition_key", Type: "text"}, "name": {Kind: "clustering", Type: "text"}, "value": {Kind: "regular", Type: "text"}},
-	MetaTable: {
+	cqlname.OwnershipTable: grantColumns,
+	cqlname.ShardTable:     grantColumns,
+	cqlname.HintTable:      {"scope": {Kind: "partition_key", Type: "text"}, "name": {Kind: "clustering", Type: "text"}, "value": {Kind: "regular", Type: "text"}},
+	cqlname.MetaTable: {
 		"id": {Kind: "partition_key", Type: "text"}, "format": {Kind: "regular", Type: "int"}, "buckets": {Kind: "regular", Type: "int"}, "serial": {Kind: "regular", Type: "text"},
 		"datacenter": {Kind: "regular", Type: "text"},
 	},
@@ -80,10 +81,10 @@ func (a *admin) checkOptions(r *Report, subject, name string, t sysschema.Table)
 	}
 	grace := time.Duration(t.GCGrace) * time.Second
 	switch {
-	case name == SessionTable && grace < a.cfg.Timing.TTL:
+	case name == cqlname.SessionTable && grace < a.cfg.Timing.TTL:
 		r.add(Warning, subject, fmt.Sprintf("gc_grace_seconds is %d, less than Timing.TTL = %v", t.GCGrace, a.cfg.Timing.TTL),
 			"an ended session can reappear for the rest of its TTL and block its resources", alter(fmt.Sprintf("gc_grace_seconds = %d", int(max(gcGrace, 2*a.cfg.Timing.TTL)/time.Second))))
-	case (name == OwnershipTable || name == ShardTable) && grace < 24*time.Hour:
+	case (name == cqlname.OwnershipTable || name == cqlname.ShardTable) && grace < 24*time.Hour:
 		r.add(Warning, subject, fmt.Sprintf("gc_grace_seconds is %d", t.GCGrace), "without a repair within that time a released row can reappear as held", alter("gc_grace_seconds = 864000"))
 	}
 }

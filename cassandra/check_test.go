@@ -10,6 +10,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -116,19 +117,19 @@ func TestCheckTable(t *testing.T) {
 		sound       bool
 		want        map[string]Severity
 	}{
-		{"as created", SessionTable, func(*sysschema.Table) {}, true, nil},
-		{"default TTL", OwnershipTable, func(t *sysschema.Table) { t.DefaultTTL = 60 }, true, map[string]Severity{"default_time_to_live is 60": Warning}},
-		{"time windows", OwnershipTable, func(t *sysschema.Table) { t.Compaction["class"] = "a.b.TimeWindowCompactionStrategy" }, true, map[string]Severity{"TimeWindow": Error}},
-		{"missing and wrong columns", OwnershipTable, func(t *sysschema.Table) {
+		{"as created", cqlname.SessionTable, func(*sysschema.Table) {}, true, nil},
+		{"default TTL", cqlname.OwnershipTable, func(t *sysschema.Table) { t.DefaultTTL = 60 }, true, map[string]Severity{"default_time_to_live is 60": Warning}},
+		{"time windows", cqlname.OwnershipTable, func(t *sysschema.Table) { t.Compaction["class"] = "a.b.TimeWindowCompactionStrategy" }, true, map[string]Severity{"TimeWindow": Error}},
+		{"missing and wrong columns", cqlname.OwnershipTable, func(t *sysschema.Table) {
 			delete(t.Columns, "attempt")
 			t.Columns["fence"] = sysschema.Column{Kind: "regular", Type: "int"}
 		}, false, map[string]Severity{"column attempt is missing": Error, "column fence is regular int, not static bigint": Error}},
-		{"a column too many", MetaTable, func(t *sysschema.Table) { t.Columns["x"] = sysschema.Column{Kind: "regular", Type: "text"} }, true, map[string]Severity{"column x": Warning}},
-		{"caches, read repair, speculation", SessionTable, func(t *sysschema.Table) {
+		{"a column too many", cqlname.MetaTable, func(t *sysschema.Table) { t.Columns["x"] = sysschema.Column{Kind: "regular", Type: "text"} }, true, map[string]Severity{"column x": Warning}},
+		{"caches, read repair, speculation", cqlname.SessionTable, func(t *sysschema.Table) {
 			t.Caching["rows_per_partition"], t.ReadRepair, t.SpeculativeRetry = "ALL", "NONE", "NEVER"
 		}, true, map[string]Severity{"caching": Warning, "read_repair": Warning, "speculative_retry": Warning}},
-		{"grace of sessions", SessionTable, func(t *sysschema.Table) { t.GCGrace = 5 }, true, map[string]Severity{"gc_grace_seconds is 5": Warning}},
-		{"grace of grants", OwnershipTable, func(t *sysschema.Table) { t.GCGrace = 3600 }, true, map[string]Severity{"gc_grace_seconds is 3600": Warning}},
+		{"grace of sessions", cqlname.SessionTable, func(t *sysschema.Table) { t.GCGrace = 5 }, true, map[string]Severity{"gc_grace_seconds is 5": Warning}},
+		{"grace of grants", cqlname.OwnershipTable, func(t *sysschema.Table) { t.GCGrace = 3600 }, true, map[string]Severity{"gc_grace_seconds is 3600": Warning}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			info := soundTable(c.table)
@@ -141,7 +142,7 @@ func TestCheckTable(t *testing.T) {
 		})
 	}
 	var r Report
-	if checker(nil).checkTable(&r, clusterInfo{}, SessionTable) {
+	if checker(nil).checkTable(&r, clusterInfo{}, cqlname.SessionTable) {
 		t.Error("a missing table is sound")
 	}
 	wantFindings(t, r, map[string]Severity{"does not exist": Error})

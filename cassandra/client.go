@@ -107,7 +107,7 @@ func (c *Client) FenceWith(ctx context.Context, cfg FenceConfig) (*Fence, error)
 	return NewFence(ctx, c.sessions.data, cfg)
 }
 
-// Journal creates [JournalTable] if it is missing, and calls [NewJournal] with the settings of [Config.JournalConfig].
+// Journal creates tenure_journal if it is missing, and calls [NewJournal] with the settings of [Config.JournalConfig].
 func (c *Client) Journal(ctx context.Context, tables ...string) (*Journal, error) {
 	return c.JournalWith(ctx, JournalConfig{Tables: tables})
 }

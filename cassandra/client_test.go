@@ -19,6 +19,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -91,12 +92,12 @@ func TestOpenCreatesTheSessionsKeyspace(t *testing.T) {
 		cluster.Keyspace = "app"
 		cluster.PoolConfig.HostSelectionPolicy = gocql.TokenAwareHostPolicy(gocql.RoundRobinHostPolicy()) // It panics if it is shared.
 		c := openClient(t, cluster, developmentConfig())
-		execute(t, c.Session(), "SELECT id FROM "+MetaTable)
+		execute(t, c.Session(), "SELECT id FROM "+cqlname.MetaTable)
 	})
 }
 
 func TestOpenCompletesAnInterruptedSchema(t *testing.T) {
-	for _, damage := range []string{"DROP TABLE app." + JobTable, "DROP TABLE app." + SessionTable, "TRUNCATE app." + MetaTable} {
+	for _, damage := range []string{"DROP TABLE app." + cqlname.JobTable, "DROP TABLE app." + cqlname.SessionTable, "TRUNCATE app." + cqlname.MetaTable} {
 		onEmptyCluster(t, 1, func(t *testing.T, cluster *gocql.ClusterConfig) {
 			execute(t, openClient(t, cluster, developmentConfig()).Session(), damage)
 			c := openClient(t, cluster, developmentConfig())
@@ -116,7 +117,7 @@ func readAll(t *testing.T, c *Client) clusterInfo {
 }
 
 func TestOpenDoesNotRestartTokens(t *testing.T) {
-	for _, table := range []string{OwnershipTable, ShardTable} {
+	for _, table := range []string{cqlname.OwnershipTable, cqlname.ShardTable} {
 		onEmptyCluster(t, 1, func(t *testing.T, cluster *gocql.ClusterConfig) {
 			execute(t, openClient(t, cluster, developmentConfig()).Session(), "DROP TABLE app."+table)
 			_, err := Open(t.Context(), cluster, developmentConfig())
@@ -219,7 +220,7 @@ func TestOpenAgainWithTheSamePolicy(t *testing.T) {
 		if !errors.Is(err, ownership.ErrInvalid) || !strings.Contains(err.Error(), "make a new policy") {
 			t.Errorf("a second session with one policy: %v", err)
 		}
-		execute(t, c.Session(), "SELECT id FROM app."+MetaTable)
+		execute(t, c.Session(), "SELECT id FROM app."+cqlname.MetaTable)
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -61,7 +62,7 @@ func TestClocksThatDisagree(t *testing.T) {
 						t.Fatal(err)
 					}
 					if cut {
-						for _, table := range []string{cassandra.SessionTable, cassandra.OwnershipTable} {
+						for _, table := range []string{cqlname.SessionTable, cqlname.OwnershipTable} {
 							n.c.Inject(cqlfake.Fault{Node: a, Table: table, Times: -1, Answer: cqlfake.NoAnswer})
 						}
 					}

@@ -157,7 +157,7 @@ func TestFenceReportsUnsafeKeyspace(t *testing.T) {
 				t.Fatal(err)
 			}
 			wantFaults(t, errors.Join(hook.troubles...), want)
-			r, err := CheckFence(t.Context(), s, table)
+			r, err := checkFence(t.Context(), s, table)
 			if err != nil {
 				t.Fatal(err)
 			}

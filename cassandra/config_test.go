@@ -12,6 +12,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -84,7 +85,7 @@ func TestNewRefusesBadInput(t *testing.T) {
 func TestOthersRefuseBadInput(t *testing.T) {
 	bad := Config{Keyspace: "-", Buckets: -1}
 	wantFaults(t, CreateSchema(t.Context(), nil, bad), "session", "Keyspace", "Buckets")
-	wantFaults(t, Migrate(t.Context(), nil, bad), "session", "Keyspace", "Buckets")
+	wantFaults(t, readStoredConfig(t.Context(), nil, bad), "session", "Keyspace", "Buckets")
 	_, err := Check(t.Context(), nil, bad)
 	wantFaults(t, err, "session", "Keyspace", "Buckets")
 	// Check finds what New refuses, but for the owner, who need not have a name yet.
@@ -111,7 +112,7 @@ func TestOthersRefuseBadInput(t *testing.T) {
 	}
 	_, err = NewFence(t.Context(), nil, FenceConfig{Keyspace: "k", Table: "a.b", RequestTimeout: time.Nanosecond})
 	wantFaults(t, err, "session", "Table", "RequestTimeout")
-	for _, ours := range []string{SessionTable, OwnershipTable, MetaTable, ShardTable, HintTable, JobTable} {
+	for _, ours := range []string{cqlname.SessionTable, cqlname.OwnershipTable, cqlname.MetaTable, cqlname.ShardTable, cqlname.HintTable, cqlname.JobTable} {
 		_, err = NewFence(t.Context(), &gocql.Session{}, FenceConfig{Keyspace: "k", Table: ours})
 		wantFaults(t, err, `Table is "`+ours+`": it must be an application table; this package manages that table`)
 		_, err = parseJournalTargets("k", []string{ours})
@@ -128,7 +129,6 @@ func TestNoContextIsBadInput(t *testing.T) {
 		"New":          func() error { _, err := New(none, untouched, good()); return err },
 		"Check":        func() error { _, err := Check(none, untouched, good()); return err },
 		"CreateSchema": func() error { return CreateSchema(none, untouched, good()) },
-		"Migrate":      func() error { return Migrate(none, untouched, good()) },
 		"Connect":      func() error { _, err := Connect(none, unreachable, good()); return err },
 	} {
 		t.Run(name, func(t *testing.T) { wantFaults(t, call(), "ctx is nil") })

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/shardset/shardtest"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -135,7 +136,7 @@ func TestOtherSettingsEndTheSession(t *testing.T) {
 		held, err := own.TryAcquire(s.Context(), "held")
 		s.succeed(err)
 		ledger := s.joinSet("worker", 4)
-		execute(s.T, s.session, "TRUNCATE app."+MetaTable)
+		execute(s.T, s.session, "TRUNCATE app."+cqlname.MetaTable)
 		time.Sleep(2 * lease.DefaultAuditEvery)
 		s.succeed(held.Ensure(0))
 
@@ -171,7 +172,7 @@ func (s *fixture) joinSet(owner string, size int) *shardtest.Ledger {
 func TestTruncatedSetIsDefinedAgain(t *testing.T) {
 	withSchema(t, func(s *fixture) {
 		ledger := s.joinSet("worker", 4)
-		execute(s.T, s.session, "TRUNCATE app."+ShardTable)
+		execute(s.T, s.session, "TRUNCATE app."+cqlname.ShardTable)
 		time.Sleep(lease.DefaultAuditEvery + time.Second)
 		backend, err := Shards(s.Context(), s.session, Config{Keyspace: "app"})
 		s.succeed(err)
@@ -188,7 +189,7 @@ func TestTruncatedSetIsDefinedAgain(t *testing.T) {
 func TestMemberOfARedefinedSetStops(t *testing.T) {
 	withSchema(t, func(s *fixture) {
 		old := s.joinSet("old", 40)
-		execute(s.T, s.session, "TRUNCATE app."+ShardTable)
+		execute(s.T, s.session, "TRUNCATE app."+cqlname.ShardTable)
 		next := s.joinSet("next", 4)
 		time.Sleep(lease.DefaultAuditEvery)
 		if old.Counts()["old"] != 0 || next.Counts()["next"] != 4 {

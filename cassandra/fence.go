@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/hookutil"
@@ -73,6 +74,8 @@ type Fence struct {
 	clock clock.Clock // keeps running during suspend, as the servers' TTLs do
 
 	newPartitions atomic.Int64 // consecutive takeovers that found no fence
+
+	fenceAccess
 }
 
 // NewFence validates cfg and the table's schema, and returns the table's fence. An unsafe keyspace is not an error
@@ -128,7 +131,9 @@ func newFence(ctx context.Context, session *gocql.Session, cfg FenceConfig) (*Fe
 		return nil, err
 	}
 	client := cqlclient.New(session, cfg.Serial)
-	return &Fence{client: client, policy: client.Policy(), cfg: cfg, clock: clock.System()}, nil
+	f := &Fence{client: client, policy: client.Policy(), cfg: cfg, clock: clock.System()}
+	access.Of(f).f = f
+	return f, nil
 }
 
 func (c FenceConfig) validate(session *gocql.Session) error {

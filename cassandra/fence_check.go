@@ -7,12 +7,12 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// CheckFence is [NewFence] followed by [Fence.Check], for callers that have only a configuration, such as users of
-// package sink. It calls no hooks.
-func CheckFence(ctx context.Context, session *gocql.Session, cfg FenceConfig) (Report, error) {
+// checkFence is [NewFence] followed by [Fence.Check], but calls no hooks.
+func checkFence(ctx context.Context, session *gocql.Session, cfg FenceConfig) (Report, error) {
 	f, s, err := openFence(ctx, session, cfg)
 	if err != nil {
 		return Report{}, fmt.Errorf("cassandra.NewFence: %w", err)
@@ -52,7 +52,7 @@ func (f *Fence) reportFindings(r Report) {
 
 func (f *Fence) admin() *admin {
 	prefix := "FenceConfig."
-	if f.cfg.Table == JournalTable {
+	if f.cfg.Table == cqlname.JournalTable {
 		prefix = "JournalConfig."
 	}
 	return &admin{fieldPrefix: prefix, Reader: sysschema.Reader{Client: f.client, Timeout: f.cfg.RequestTimeout}, cfg: Config{

@@ -11,6 +11,7 @@ import (
 	"github.com/scylladb/gocqlx/v2/qb"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -45,17 +46,17 @@ func newFenceStatements(table string, keys, clustering []string, p probe) fenceS
 	// USING TTL 0 overrides default_time_to_live, which would erase the fence.
 	return fenceStatements{
 		// The sequence number survives a takeover, so that the previous owner can still resolve its last write.
-		raiseToken: build(qb.Update(table).TTL(0).Set(FenceColumn).Where(where...).If(qb.LtNamed(FenceColumn, "above"))),
+		raiseToken: build(qb.Update(table).TTL(0).Set(cqlname.FenceColumn).Where(where...).If(qb.LtNamed(cqlname.FenceColumn, "above"))),
 		// fence < ? is false for null, so the first takeover needs its own statement.
-		initToken: build(qb.Update(table).TTL(0).Set(FenceColumn).SetLit(FenceSeqColumn, "0").Where(where...).If(qb.EqLit(FenceColumn, "null"))),
+		initToken: build(qb.Update(table).TTL(0).Set(cqlname.FenceColumn).SetLit(cqlname.FenceSeqColumn, "0").Where(where...).If(qb.EqLit(cqlname.FenceColumn, "null"))),
 		// The last condition makes a refusal return the batch id. It is the writer's own if a proxy has delivered the batch twice.
-		advance: build(qb.Update(table).TTL(0).SetNamed(FenceSeqColumn, "next").Set(FenceBatchColumn).Where(where...).
-			If(qb.EqNamed(FenceColumn, "expected"), qb.EqNamed(FenceSeqColumn, "last"), qb.Ne(FenceBatchColumn))),
-		recordOperation: cqlclient.Build(record.Columns(OpTokenColumn, OpBatchColumn).Unique().TTLNamed(cqlclient.TTLParam)),
-		selectFence:     cqlclient.Build(qb.Select(table).Columns(FenceColumn, FenceSeqColumn, FenceBatchColumn).Where(where...).Limit(1)),
+		advance: build(qb.Update(table).TTL(0).SetNamed(cqlname.FenceSeqColumn, "next").Set(cqlname.FenceBatchColumn).Where(where...).
+			If(qb.EqNamed(cqlname.FenceColumn, "expected"), qb.EqNamed(cqlname.FenceSeqColumn, "last"), qb.Ne(cqlname.FenceBatchColumn))),
+		recordOperation: cqlclient.Build(record.Columns(opTokenColumn, opBatchColumn).Unique().TTLNamed(cqlclient.TTLParam)),
+		selectFence:     cqlclient.Build(qb.Select(table).Columns(cqlname.FenceColumn, cqlname.FenceSeqColumn, cqlname.FenceBatchColumn).Where(where...).Limit(1)),
 		// No token is negative. A refusal returns the columns of the conditions.
-		returnFence: build(qb.Update(table).SetLit(FenceColumn, "-1").Where(where...).
-			If(qb.EqLit(FenceColumn, "-1"), qb.EqLit(FenceSeqColumn, "-1"), qb.EqLit(FenceBatchColumn, "null"))),
+		returnFence: build(qb.Update(table).SetLit(cqlname.FenceColumn, "-1").Where(where...).
+			If(qb.EqLit(cqlname.FenceColumn, "-1"), qb.EqLit(cqlname.FenceSeqColumn, "-1"), qb.EqLit(cqlname.FenceBatchColumn, "null"))),
 	}
 }
 
@@ -82,7 +83,7 @@ type fenceState struct {
 }
 
 func (c *fenceState) destinations() map[string]any {
-	return map[string]any{FenceColumn: &c.fence, FenceSeqColumn: &c.seq, FenceBatchColumn: &c.batch}
+	return map[string]any{cqlname.FenceColumn: &c.fence, cqlname.FenceSeqColumn: &c.seq, cqlname.FenceBatchColumn: &c.batch}
 }
 
 func (c fenceState) token() ownership.Token { return ownership.Token(cqlclient.OrZero(c.fence)) }
@@ -126,7 +127,7 @@ func (s *lwtPartition) installToken(ctx context.Context, token ownership.Token, 
 	if first {
 		t = s.table.Load().stmts.initToken
 	}
-	return s.cas(ctx, route, t.Bind(s.withKey(cqlclient.Values{FenceColumn: int64(token), "above": int64(token)})))
+	return s.cas(ctx, route, t.Bind(s.withKey(cqlclient.Values{cqlname.FenceColumn: int64(token), "above": int64(token)})))
 }
 
 // installInEmptyJournal installs the first token only if the journal has no state, which then needs no read. A missing fence alone
@@ -146,11 +147,11 @@ func (s *lwtPartition) advance(ctx context.Context, token ownership.Token, last 
 		guard = s.table.Load().advanceWithoutProbe
 	}
 	stmts := []cqlclient.Statement{guard.Bind(s.withKey(cqlclient.Values{
-		FenceBatchColumn: batch, "next": next, "expected": int64(token), "last": last,
+		cqlname.FenceBatchColumn: batch, "next": next, "expected": int64(token), "last": last,
 	}))}
 	for _, c := range calls {
 		if c.Value.op != nil {
-			v := s.withKey(cqlclient.Values{OpTokenColumn: int64(token), OpBatchColumn: batch, cqlclient.TTLParam: int(s.f.cfg.Retention / time.Second)})
+			v := s.withKey(cqlclient.Values{opTokenColumn: int64(token), opBatchColumn: batch, cqlclient.TTLParam: int(s.f.cfg.Retention / time.Second)})
 			for i, x := range c.Value.op.row {
 				v[rowParam(i)] = x
 			}
@@ -233,7 +234,7 @@ func (s *lwtPartition) destinations(r *fenceRow) map[string]any {
 		to[c] = &r.row[i]
 	}
 	if s.f.cfg.Retention > 0 {
-		to[OpTokenColumn], to[OpBatchColumn] = &r.operationState.token, &r.operationState.batch
+		to[opTokenColumn], to[opBatchColumn] = &r.operationState.token, &r.operationState.batch
 	}
 	return to
 }

@@ -23,7 +23,7 @@ import (
 // A live row before the ids is no substitute. A takeover reads no regular columns, so it skips rows that only UPDATE has written.
 
 // probeCondition is always true, because batch ids are random.
-var probeCondition = qb.NeLit(OpBatchColumn, "ffffffff-ffff-ffff-ffff-ffffffffffff")
+var probeCondition = qb.NeLit(opBatchColumn, "ffffffff-ffff-ffff-ffff-ffffffffffff")
 
 // probe is the clustering key of the row in probeCondition, by parameter name. It is nil for a table that is not probed.
 type probe cqlclient.Values
@@ -32,7 +32,7 @@ func probeParam(i int) string { return fmt.Sprintf("probe_%d", i) }
 
 // probeOf does not depend on FenceConfig.Retention, because the ids outlast that setting.
 func probeOf(t *binder.Table) probe {
-	if t.Columns[OpBatchColumn] != operationColumns[OpBatchColumn] {
+	if t.Columns[opBatchColumn] != operationColumns[opBatchColumn] {
 		return nil
 	}
 	p := probe{}

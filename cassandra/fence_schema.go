@@ -11,14 +11,8 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
-)
-
-// The static columns of a fenced table.
-const (
-	FenceColumn      = "fence"       // bigint: the highest token
-	FenceSeqColumn   = "fence_seq"   // bigint: the sequence number of the last batch
-	FenceBatchColumn = "fence_batch" // uuid: the id of the last batch
 )
 
 // AddColumns returns the ALTER TABLE statement that adds the fence columns. They are static, so the table needs a
@@ -29,14 +23,14 @@ const (
 // words for any other tool, also from the statement of [AddOperationColumns].
 func AddColumns(keyspace, table string) string {
 	return fmt.Sprintf("ALTER TABLE %s.%s ADD IF NOT EXISTS (%s bigint STATIC, %s bigint STATIC, %s uuid STATIC)",
-		cqlclient.Quote(keyspace), cqlclient.Quote(table), FenceColumn, FenceSeqColumn, FenceBatchColumn)
+		cqlclient.Quote(keyspace), cqlclient.Quote(table), cqlname.FenceColumn, cqlname.FenceSeqColumn, cqlname.FenceBatchColumn)
 }
 
 var fenceColumns = map[string]sysschema.Column{
-	FenceColumn: {Kind: "static", Type: "bigint"}, FenceSeqColumn: {Kind: "static", Type: "bigint"}, FenceBatchColumn: {Kind: "static", Type: "uuid"},
+	cqlname.FenceColumn: {Kind: "static", Type: "bigint"}, cqlname.FenceSeqColumn: {Kind: "static", Type: "bigint"}, cqlname.FenceBatchColumn: {Kind: "static", Type: "uuid"},
 }
 
-var operationColumns = map[string]sysschema.Column{OpTokenColumn: {Kind: "regular", Type: "bigint"}, OpBatchColumn: {Kind: "regular", Type: "uuid"}}
+var operationColumns = map[string]sysschema.Column{opTokenColumn: {Kind: "regular", Type: "bigint"}, opBatchColumn: {Kind: "regular", Type: "uuid"}}
 
 // readCluster reads the snapshot for a start, which has the fence's table and the named tables of its keyspace. It also reads
 // the default of MaxWriteBytes.
@@ -120,7 +114,7 @@ func newFencedTable(t *binder.Table) *fencedTable {
 // recreated.
 func (f *Fence) followTable(t *binder.Table) (*fencedTable, error) {
 	known := f.table.Load()
-	if known.ID == t.ID && known.SameKey(t) && known.Columns[OpBatchColumn] == t.Columns[OpBatchColumn] && known.ReadRepair == t.ReadRepair {
+	if known.ID == t.ID && known.SameKey(t) && known.Columns[opBatchColumn] == t.Columns[opBatchColumn] && known.ReadRepair == t.ReadRepair {
 		return known, nil
 	}
 	if err := f.checkTable(t.Table); err != nil {

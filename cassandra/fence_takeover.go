@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/groupcommit"
-	"github.com/tenure-go/tenure/internal/newfence"
 	"github.com/tenure-go/tenure/internal/storewatch"
 	"github.com/tenure-go/tenure/internal/writeguard"
 	"github.com/tenure-go/tenure/ownership"
@@ -35,13 +35,14 @@ func (f *Fence) TakeOverAs(ctx context.Context, stamp fence.Stamp, key ...any) (
 
 func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Tenure, key []any) (*Writer, error) {
 	if err := errors.Join(stamp.Validate(), checkContext(ctx)); err != nil {
-		_, keyErr := f.PartitionKey(key...)
+		_, keyErr := f.partitionKey(key...)
 		return nil, fmt.Errorf("taking over a partition of %s: %w", f.name(), errors.Join(err, keyErr))
 	}
 	endWait := storewatch.Wait(ctx)
 	defer endWait()
 	ctx = f.policy.OnLeaseSession(ctx)
 	w := &Writer{f: f, stamp: stamp, tenure: t, location: fmt.Sprintf("%s partition %s", f.name(), formatKey(key))}
+	access.Of(w).w = w
 	w.queue = groupcommit.New(w.queueConfig())
 	verdict := fence.NotApplied
 	began := f.clock.Now()
@@ -103,7 +104,7 @@ func (w *Writer) takeOver(ctx context.Context) (verdict fence.Verdict, _ error) 
 			w.seq = 0
 			w.foundEmpty = r.empty
 			w.f.newPartitions.Add(1)
-			newfence.Installed(ctx)
+			access.Of(w).IsFirstOwner = true
 			return fence.Accepted, nil
 		case r.outcome == ownership.Applied:
 			return w.readSequence(ctx, false)

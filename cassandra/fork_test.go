@@ -16,6 +16,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/cqldriver"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -91,7 +92,7 @@ func TestRepeatedWriteHasATrueVerdict(t *testing.T) {
 				s.j, err = NewJournal(s.Context(), db, JournalConfig{Keyspace: "app", Tables: []string{"b"}})
 				testutil.Must(s, err)
 				w := s.own(1)
-				s.during(JournalTable, faults, func() {
+				s.during(cqlname.JournalTable, faults, func() {
 					verdict, err := w.Write(s.Context(), CQL("UPDATE app.b SET v = ? WHERE k = ?", 1, "k"))
 					s.want(writeResult{verdict, err}, fence.Accepted, nil)
 				})
@@ -119,7 +120,7 @@ func TestRepeatedLeaseRequestIsUnknown(t *testing.T) {
 	withSchema(t, func(s *fixture) {
 		store, err := NewStore(s.repeatingSession(), testConfig())
 		testutil.Must(s, err)
-		s.during(SessionTable, repeats["unavailable"], func() {
+		s.during(cqlname.SessionTable, repeats["unavailable"], func() {
 			opened := store.Open(s.Context(), lease.Session{ID: lease.NewID(), Owner: "p", TTL: time.Minute})
 			if opened.Outcome != ownership.Unknown {
 				s.Errorf("the outcome of a stored session is %v", opened.Outcome)
@@ -136,15 +137,15 @@ func TestRepeatedLeaseRequestsKeepTheTenure(t *testing.T) {
 				testutil.Must(s, err)
 				defer own.Close(s.Context())
 				var held *ownership.Tenure
-				for _, table := range []string{SessionTable, OwnershipTable} {
+				for _, table := range []string{cqlname.SessionTable, cqlname.OwnershipTable} {
 					s.during(table, faults, func() {
 						held, err = own.TryAcquire(s.Context(), table)
 						testutil.Must(s, err)
 					})
 				}
-				s.during(SessionTable, faults, func() { time.Sleep(time.Minute) })
+				s.during(cqlname.SessionTable, faults, func() { time.Sleep(time.Minute) })
 				testutil.Must(s, held.Ensure(0))
-				s.during(OwnershipTable, faults, func() { testutil.Must(s, held.Release(s.Context())) })
+				s.during(cqlname.OwnershipTable, faults, func() { testutil.Must(s, held.Release(s.Context())) })
 			})
 		})
 	}

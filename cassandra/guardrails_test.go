@@ -11,6 +11,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -47,7 +48,7 @@ func TestTombstonesOfHintsAreNamed(t *testing.T) {
 		testutil.Must(s, CreateSchema(s.Context(), s.session, testConfig()))
 		backend, err := Shards(s.Context(), s.session, testConfig())
 		testutil.Must(s, err)
-		s.c.Inject(cqlfake.Fault{Table: HintTable, Times: -1, Err: &cqlfake.Error{Code: cqlfake.CodeReadFailure, Message: "Operation failed: READ_TOO_MANY_TOMBSTONES"}})
+		s.c.Inject(cqlfake.Fault{Table: cqlname.HintTable, Times: -1, Err: &cqlfake.Error{Code: cqlfake.CodeReadFailure, Message: "Operation failed: READ_TOO_MANY_TOMBSTONES"}})
 		_, err = shard.Join(s.timeout(time.Minute), backend, shard.Config{Name: "set", Size: 1}, func(context.Context, int, *ownership.Tenure) error { return nil })
 		if !strings.Contains(fmt.Sprint(err), "tenure_hints has too many tombstones") {
 			s.Error(err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
@@ -22,7 +23,7 @@ const roundTrip = 20 * time.Millisecond
 func (s *fixture) countRoundTrips(polled string) {
 	counts := func(r cqlfake.Request) bool {
 		if r.Conditional() { // A process opens its session only before its first claim.
-			return !strings.Contains(r.Statements[0].Text, SessionTable)
+			return !strings.Contains(r.Statements[0].Text, cqlname.SessionTable)
 		}
 		return !strings.Contains(r.Statements[0].Text, polled)
 	}
@@ -42,7 +43,7 @@ func (s *fixture) wantTwoRequests(handovers []time.Duration) {
 
 func TestPlannedMoveWaitsForTwoRequests(t *testing.T) {
 	withSchema(t, func(s *fixture) {
-		s.countRoundTrips(ShardTable)
+		s.countRoundTrips(cqlname.ShardTable)
 		events := make(chan time.Time, 2)
 		work := func(ctx context.Context, _ int, _ *ownership.Tenure) error {
 			events <- time.Now()
@@ -76,7 +77,7 @@ func TestPlannedMoveWaitsForTwoRequests(t *testing.T) {
 
 func TestContendedLockWaitsForTwoRequests(t *testing.T) {
 	withSchema(t, func(s *fixture) {
-		s.countRoundTrips(OwnershipTable)
+		s.countRoundTrips(cqlname.OwnershipTable)
 		var mu sync.Mutex
 		var gaps []time.Duration
 		released := time.Now()

@@ -13,6 +13,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -41,6 +42,8 @@ type JournalConfig struct {
 	Hooks ownership.Hooks
 	// AllowSingleReplica stops [Journal.Check] from reporting a keyspace with one replica. Use it for development only.
 	AllowSingleReplica bool
+
+	journalConfigAccess
 }
 
 // Journal fences writes to any partitions of several tables, without changing their schema. Counter tables and the elements
@@ -74,15 +77,15 @@ type Journal struct {
 // unless all nodes have each table that is less than an hour old.
 //
 // With a [Client], prefer [Client.Journal] or [Client.JournalWith]. They take the settings from the client, and create
-// [JournalTable] if it is missing. Use NewJournal if the tenures come from elsewhere, such as Kafka.
+// tenure_journal if it is missing. Use NewJournal if the tenures come from elsewhere, such as Kafka.
 func NewJournal(ctx context.Context, session *gocql.Session, cfg JournalConfig) (*Journal, error) {
 	return newJournal(ctx, session, cfg, nil)
 }
 
-// createLog creates JournalTable in a keyspace.
+// createLog creates tenure_journal in a keyspace.
 type createLog func(ctx context.Context, keyspace string) error
 
-// newJournal calls create, unless it is nil, if the keyspace exists and lacks JournalTable.
+// newJournal calls create, unless it is nil, if the keyspace exists and lacks tenure_journal.
 func newJournal(ctx context.Context, session *gocql.Session, cfg JournalConfig, create createLog) (*Journal, error) {
 	cfg.Hooks = hookutil.Resolve(cfg.Hooks)
 	j := &Journal{cfg: cfg, texts: newJournalTexts(cfg.Keyspace), inFlight: make(chan struct{}, maxJournalRequests)}
@@ -100,7 +103,7 @@ func newJournal(ctx context.Context, session *gocql.Session, cfg JournalConfig, 
 		return nil, fmt.Errorf("cassandra.NewJournal: %w", err)
 	}
 	j.log.reportFindings(j.checkCluster(ctx, keyspaces))
-	j.joinScans(ctx, session)
+	j.joinScans(session)
 	return j, nil
 }
 
@@ -108,14 +111,14 @@ func newJournal(ctx context.Context, session *gocql.Session, cfg JournalConfig, 
 func (j *Journal) inspectLog(ctx context.Context, session *gocql.Session, create createLog) (keyspaces map[string]clusterInfo, err error) {
 	c := j.cfg
 	j.log, err = newFence(ctx, session, FenceConfig{
-		Keyspace: c.Keyspace, Table: JournalTable, Serial: c.Serial, DataCenter: c.DataCenter,
+		Keyspace: c.Keyspace, Table: cqlname.JournalTable, Serial: c.Serial, DataCenter: c.DataCenter,
 		RequestTimeout: c.RequestTimeout, Retention: c.Retention, AllowSingleReplica: c.AllowSingleReplica, Hooks: c.Hooks,
 	})
 	if err != nil {
 		return nil, err
 	}
 	keyspaces, err = j.readKeyspaces(ctx)
-	if s := keyspaces[c.Keyspace]; err == nil && create != nil && s.keyspace.Found && !s.hasTables(JournalTable) {
+	if s := keyspaces[c.Keyspace]; err == nil && create != nil && s.keyspace.Found && !s.hasTables(cqlname.JournalTable) {
 		if err := create(ctx, c.Keyspace); err != nil {
 			return nil, fmt.Errorf("creating the journal's table: %w", err)
 		}

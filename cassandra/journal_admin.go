@@ -12,7 +12,7 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// JournalAdmin inspects the journals of a keyspace without taking them over. It needs SELECT permission on [JournalTable],
+// JournalAdmin inspects the journals of a keyspace without taking them over. It needs SELECT permission on tenure_journal,
 // and MODIFY for Discard.
 type JournalAdmin struct{ j *Journal }
 
@@ -82,7 +82,8 @@ func (a *JournalAdmin) Status(ctx context.Context, name string) (JournalStatus, 
 	return s, nil
 }
 
-// Discard is [Journal.Discard] for an entry that Status shows as blocked. It refuses an entry that only awaits its replay.
+// Discard unblocks a journal by giving up the unapplied statements of the entry that Status or a [BlockedError] names. Those
+// statements are lost, although their write was committed. It refuses an entry that only awaits its replay.
 func (a *JournalAdmin) Discard(ctx context.Context, name string, entry int64) error {
 	s, err := a.Status(ctx, name)
 	if err != nil {
@@ -91,5 +92,5 @@ func (a *JournalAdmin) Discard(ctx context.Context, name string, entry int64) er
 	if s.Entry != entry || s.Blocked == "" {
 		return ownership.Invalid("entry", entry, "must be the journal's blocked entry", "read the journal's status again")
 	}
-	return a.j.Discard(ctx, name, entry)
+	return a.j.discard(ctx, name, entry)
 }

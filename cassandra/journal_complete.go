@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/background"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -36,7 +37,7 @@ func (w *JournalWriter) completeLater(err error) {
 // ownershipGroup returns a group that nobody closes if the writer has no tenure, or one from another adapter.
 func (w *JournalWriter) ownershipGroup() *background.Group {
 	if w.log.tenure != nil {
-		if g := background.OwnershipOf(w.log.tenure.CommitContext()); g != nil {
+		if g := access.Of(w.log.tenure).Background(); g != nil {
 			return g
 		}
 	}

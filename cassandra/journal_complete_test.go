@@ -11,6 +11,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -81,7 +82,7 @@ func (s journalFixture) wantNoCompletion() {
 func TestInterruptedWriteIsFinishedAfterItsTenure(t *testing.T) {
 	commit := func(f cqlfake.Fault) func(journalFixture) {
 		return func(s journalFixture) {
-			f.Table, f.If = JournalTable, cqlfake.Request.Conditional
+			f.Table, f.If = cqlname.JournalTable, cqlfake.Request.Conditional
 			s.c.Inject(f)
 			s.failApply(cqlfake.Fault{Answer: cqlfake.NoAnswer, Times: 3})
 		}

@@ -69,7 +69,7 @@ func TestLargeValueGetsTheLimitThatAppliesToIt(t *testing.T) {
 func TestJournalMergesByExpandedSize(t *testing.T) {
 	withInbox(t, func(s journalFixture, w *JournalWriter) {
 		write := []Statement{CQL(setNotices, longNotice[:1000], []int{1}, numbersBelow(1000))}
-		if _, n, err := w.Merge(s.Context(), slices.Repeat([][]Statement{write}, 200)...); n != 10 || err != nil {
+		if _, n, err := w.merge(s.Context(), slices.Repeat([][]Statement{write}, 200)...); n != 10 || err != nil {
 			s.Errorf("merged %d writes of 1.6 MB, want 10: %v", n, err)
 		}
 	})

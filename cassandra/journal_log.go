@@ -8,13 +8,11 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// JournalTable stores the journals of a keyspace, one partition for each name.
-const JournalTable = "tenure_journal"
-
-// A partition has these rows:
+// The journal table has one partition for each name, with these rows:
 //
 //	'applied'  entry_id of the last entry that is fully applied
 //	'entry'    the last committed entry, its entry_id, and the checkpoint
@@ -26,14 +24,14 @@ const JournalTable = "tenure_journal"
 // so a late write cannot move them back. So do the bytes of a large entry; see journal_stage.go. 'applied' sorts first, so
 // a SELECT of the fence reads no entry and no expired ids.
 
-// CreateJournalTable returns the statement that creates [JournalTable]. Whoever can write that table can make the next
+// CreateJournalTable returns the statement that creates tenure_journal. Whoever can write that table can make the next
 // owner change JournalConfig.Tables, so protect it like them.
 //
 // With a [Client], prefer [Client.Journal], which executes this statement if the table is missing.
 func CreateJournalTable(keyspace string) string {
 	return fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s.%s (journal text, item text, entry_id bigint, entry blob, checkpoint text, "+
 		"%s bigint, %s uuid, %s bigint STATIC, %s bigint STATIC, %s uuid STATIC, PRIMARY KEY (journal, item))",
-		cqlclient.Quote(keyspace), JournalTable, OpTokenColumn, OpBatchColumn, FenceColumn, FenceSeqColumn, FenceBatchColumn)
+		cqlclient.Quote(keyspace), cqlname.JournalTable, opTokenColumn, opBatchColumn, cqlname.FenceColumn, cqlname.FenceSeqColumn, cqlname.FenceBatchColumn)
 }
 
 type journalTexts struct {
@@ -45,18 +43,18 @@ type journalTexts struct {
 }
 
 func newJournalTexts(keyspace string) journalTexts {
-	table := cqlclient.Quote(keyspace) + "." + JournalTable
+	table := cqlclient.Quote(keyspace) + "." + cqlname.JournalTable
 	rows := " FROM " + table + " WHERE journal = ? AND item <= 'entry'"
 	return journalTexts{
 		setEntry:      "UPDATE " + table + " USING TTL 0 SET entry_id = ?, entry = ? WHERE journal = ? AND item = 'entry'",
 		stageEntry:    "UPDATE " + table + " USING TTL 0 AND TIMESTAMP ? SET entry = ? WHERE journal = ? AND item = 'entry'",
 		setEntryID:    "UPDATE " + table + " USING TTL 0 SET entry_id = ? WHERE journal = ? AND item = 'entry'",
-		readLastBatch: fmt.Sprintf("SELECT %s, WRITETIME(%[1]s) AS write_time FROM %s WHERE journal = ? LIMIT 1", FenceBatchColumn, table),
+		readLastBatch: fmt.Sprintf("SELECT %s, WRITETIME(%[1]s) AS write_time FROM %s WHERE journal = ? LIMIT 1", cqlname.FenceBatchColumn, table),
 		setCheckpoint: "UPDATE " + table + " USING TTL 0 SET checkpoint = ? WHERE journal = ? AND item = 'entry'",
 		setApplied:    "UPDATE " + table + " USING TTL 0 AND TIMESTAMP ? SET entry_id = ? WHERE journal = ? AND item = 'applied'",
 		setRefused:    "UPDATE " + table + " USING TIMESTAMP ? SET entry_id = ?, entry = ? WHERE journal = ? AND item = 'refused'",
 		readRefused:   "SELECT entry_id, entry FROM " + table + " WHERE journal = ? AND item = 'refused'",
-		readToken:     "SELECT " + FenceColumn + " FROM " + table + " WHERE journal = ? LIMIT 1",
+		readToken:     "SELECT " + cqlname.FenceColumn + " FROM " + table + " WHERE journal = ? LIMIT 1",
 		readNames:     "SELECT DISTINCT journal FROM " + table,
 		readFirstName: "SELECT DISTINCT journal FROM " + table + " LIMIT 1",
 		readHeads:     "SELECT journal, item, entry_id FROM " + table + " PER PARTITION LIMIT 2",
@@ -77,7 +75,7 @@ type journalRow struct {
 }
 
 func (r *journalRow) destinations() map[string]any {
-	return map[string]any{"journal": &r.name, "item": &r.item, "entry_id": &r.id, "checkpoint": &r.checkpoint, "entry": &r.entry, FenceColumn: &r.token}
+	return map[string]any{"journal": &r.name, "item": &r.item, "entry_id": &r.id, "checkpoint": &r.checkpoint, "entry": &r.entry, cqlname.FenceColumn: &r.token}
 }
 
 // journalState is the 'entry' row and the id in the 'applied' row.
@@ -121,7 +119,7 @@ func stateOf(rows []journalRow) (s journalState) {
 
 // readHead reads the state without the entry, at quorum.
 func (j *Journal) readHead(ctx context.Context, name string) (journalState, error) {
-	_, err := j.log.PartitionKey(name)
+	_, err := j.log.partitionKey(name)
 	if err := errors.Join(checkContext(ctx), err); err != nil {
 		return journalState{}, err
 	}
@@ -172,11 +170,8 @@ func (j *Journal) Checkpoint(ctx context.Context, name string) (string, error) {
 	return s.checkpoint, nil
 }
 
-// Discard unblocks a journal by giving up the unapplied statements of the entry that a [BlockedError] names. Those
-// statements are lost, although their write was committed. It needs no tenure, and repeating it changes nothing.
-//
-// In an operator's tool, prefer [JournalAdmin.Discard], which refuses an entry that is not blocked.
-func (j *Journal) Discard(ctx context.Context, name string, entry int64) error {
+// discard marks an entry as applied. It needs no tenure, and repeating it changes nothing.
+func (j *Journal) discard(ctx context.Context, name string, entry int64) error {
 	s, err := j.readHead(ctx, name)
 	switch {
 	case err != nil:

@@ -16,12 +16,13 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/background"
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// An owner that crashes leaves its entry pending, and the name may never be taken over again. So processes scan JournalTable for
+// An owner that crashes leaves its entry pending, and the name may never be taken over again. So processes scan tenure_journal for
 // such entries, and finish them as journal_orphan.go describes.
 //
 // All journals of a client or a sink share one scanner. It first wakes after minScanPause, so a short-lived process sends nothing.
@@ -56,9 +57,9 @@ type scanner struct {
 	journals map[string]*Journal // one for each list of tables
 }
 
-// joinScans makes j take part in the scans of its session, or in those of the sink that opens it under ctx.
-func (j *Journal) joinScans(ctx context.Context, session *gocql.Session) {
-	group := background.SinkOf(ctx)
+// joinScans makes j take part in the scans of its session, or in those of the sink that opens it.
+func (j *Journal) joinScans(session *gocql.Session) {
+	group := access.Of(&j.cfg).Scans
 	if group == nil {
 		group = &j.log.policy.Background
 	}

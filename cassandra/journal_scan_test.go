@@ -13,6 +13,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/cassandra/internal/journalentry"
 	"github.com/tenure-go/tenure/internal/clock"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
@@ -193,7 +194,7 @@ func TestShortLivedAndClosedProcessesDoNotScan(t *testing.T) {
 		db, client := s.process(), openClient(s.T, s.c.ClusterConfig(), testConfig())
 		s.open(db, "a", "b")
 		s.open(client.Session(), "a", "b")
-		requests := s.countRequests(JournalTable)
+		requests := s.countRequests(cqlname.JournalTable)
 		time.Sleep(minScanPause - time.Second)
 		db.Close()
 		testutil.Must(s, client.Close(s.Context()))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/groupcommit"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -72,7 +73,7 @@ type lastBatch struct {
 }
 
 func (b *lastBatch) destinations() map[string]any {
-	return map[string]any{FenceBatchColumn: &b.id, "write_time": &b.writeTime}
+	return map[string]any{cqlname.FenceBatchColumn: &b.id, "write_time": &b.writeTime}
 }
 
 func (w *JournalWriter) readLastBatch(ctx context.Context) (lastBatch, error) {

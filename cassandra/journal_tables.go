@@ -11,6 +11,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -25,7 +26,7 @@ func parseJournalTargets(defaultKeyspace string, names []string) (tables []binde
 			t = binder.TableName{Keyspace: keyspace, Name: name}
 		}
 		switch {
-		case t.Name == "" || strings.HasPrefix(full, ".") || t.Name == JournalTable || slices.Contains(allTables, t.Name):
+		case t.Name == "" || strings.HasPrefix(full, ".") || t.Name == cqlname.JournalTable || slices.Contains(allTables, t.Name):
 			errs = append(errs, ownership.Invalid("an element of Tables", fmt.Sprintf("%.60q", full), "must name one of the application's tables", `write "table" or "keyspace.table"`))
 		case !slices.Contains(tables, t):
 			tables = append(tables, t)

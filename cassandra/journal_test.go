@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/cassandra/internal/journalentry"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -92,7 +93,7 @@ func (s journalFixture) wantValues(a, b int64) {
 func (s journalFixture) failApply(f cqlfake.Fault) *cqlfake.Injection {
 	f.Table = "b"
 	f.If = func(r cqlfake.Request) bool {
-		isDryRun := r.Statements[len(r.Statements)-1].Table == JournalTable
+		isDryRun := r.Statements[len(r.Statements)-1].Table == cqlname.JournalTable
 		return strings.HasPrefix(r.Statements[0].Text, "UPDATE") && !isDryRun
 	}
 	return s.c.Inject(f)
@@ -115,11 +116,11 @@ func TestRepeatedDiscardSparesALaterEntry(t *testing.T) {
 		if !ok {
 			s.Fatal(err)
 		}
-		testutil.Must(s, s.j.Discard(s.Context(), "r", blocked.Entry))
+		testutil.Must(s, s.j.discard(s.Context(), "r", blocked.Entry))
 		denied.Remove()
 
 		denied = s.block(s.own(3), 2)
-		testutil.Must(s, s.j.Discard(s.Context(), "r", blocked.Entry))
+		testutil.Must(s, s.j.discard(s.Context(), "r", blocked.Entry))
 		denied.Remove()
 		s.own(4)
 		s.wantValues(2, 2)
@@ -268,10 +269,10 @@ func TestJournalBlocks(t *testing.T) {
 		if !ok || !strings.Contains(blocked.Statement, ".b ") {
 			s.Fatal(err)
 		}
-		if err := s.j.Discard(s.Context(), "r", blocked.Entry+1); !errors.Is(err, ownership.ErrInvalid) {
+		if err := s.j.discard(s.Context(), "r", blocked.Entry+1); !errors.Is(err, ownership.ErrInvalid) {
 			s.Errorf("discarding a future entry: %v", err)
 		}
-		if err := s.j.Discard(s.Context(), blocked.Journal, blocked.Entry); err != nil {
+		if err := s.j.discard(s.Context(), blocked.Journal, blocked.Entry); err != nil {
 			s.Fatal(err)
 		}
 		s.own(2)
@@ -365,8 +366,8 @@ func TestJournalSetup(t *testing.T) {
 		execute(s.T, s.session, "CREATE TABLE app.hits (k int PRIMARY KEY, n counter)")
 		execute(s.T, s.session, "ALTER TABLE app.b WITH gc_grace_seconds = 0")
 		report, checkErr := s.j.Check(s.Context())
-		_, invalid := NewJournal(s.Context(), s.session, JournalConfig{Keyspace: "app", Tables: []string{"hits", "nope", JournalTable}, MaxWriteBytes: -1})
-		execute(s.T, s.session, "DROP TABLE app."+JournalTable)
+		_, invalid := NewJournal(s.Context(), s.session, JournalConfig{Keyspace: "app", Tables: []string{"hits", "nope", cqlname.JournalTable}, MaxWriteBytes: -1})
+		execute(s.T, s.session, "DROP TABLE app."+cqlname.JournalTable)
 		_, missing := NewJournal(s.Context(), s.session, JournalConfig{Keyspace: "app"})
 		_, empty := NewJournal(s.Context(), nil, JournalConfig{})
 		got := fmt.Sprint(report, checkErr, invalid, missing, empty)
@@ -385,7 +386,7 @@ func TestJournalMerge(t *testing.T) {
 		for want, writes := range map[int][][]Statement{
 			2000: slices.Repeat([][]Statement{small}, 3000), 20: slices.Repeat([][]Statement{large}, 30), 1: {small, invalid}, 0: {invalid, small},
 		} {
-			if stmts, n, err := w.Merge(s.Context(), writes...); n != want || len(stmts) != n || errors.Is(err, ErrStatement) != (n == 0) {
+			if stmts, n, err := w.merge(s.Context(), writes...); n != want || len(stmts) != n || errors.Is(err, ErrStatement) != (n == 0) {
 				s.Errorf("merged %d writes, want %d: %v", n, want, err)
 			}
 		}
@@ -432,7 +433,7 @@ func TestJournalSeparatesTextFromValues(t *testing.T) {
 				}
 			}
 		}
-		if got := fmt.Sprint(s.send(w, CQL("DELETE FROM b WHERE k = ?", "")).err); !strings.Contains(got, "app.b") || strings.Contains(got, JournalTable) {
+		if got := fmt.Sprint(s.send(w, CQL("DELETE FROM b WHERE k = ?", "")).err); !strings.Contains(got, "app.b") || strings.Contains(got, cqlname.JournalTable) {
 			s.Error(got)
 		}
 		if got := fmt.Sprint(s.send(w).err); !strings.Contains(got, "skip the call") {

@@ -51,6 +51,8 @@ type JournalWriter struct {
 	// These belong to the sender goroutine.
 	lastTimestamp int64
 	proposed      *pendingEntry
+
+	journalWriterAccess
 }
 
 // Stamp returns the stamp that the writer writes under.
@@ -178,9 +180,9 @@ const (
 	maxMergedLoad       = 16 << 20
 )
 
-// Merge returns the statements of the first n writes, as many as one call should carry, for callers that batch a stream
+// merge returns the statements of the first n writes, as many as one call should carry, for callers that batch a stream
 // themselves. It stops before a write that it finds invalid, and returns that write's error if n is 0. It writes nothing.
-func (w *JournalWriter) Merge(ctx context.Context, writes ...[]Statement) (stmts []Statement, n int, err error) {
+func (w *JournalWriter) merge(ctx context.Context, writes ...[]Statement) (stmts []Statement, n int, err error) {
 	if err := checkContext(ctx); err != nil {
 		return nil, 0, err
 	}

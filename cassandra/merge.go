@@ -9,15 +9,15 @@ import (
 	"github.com/tenure-go/tenure/internal/cqlvalue"
 )
 
-// Merge combines the first n of a sequence of writes into statements for one [Writer.Write], with the same result
+// merge combines the first n of a sequence of writes into statements for one [Writer.Write], with the same result
 // as applying them in order.
 //
 // It drops a statement if a later one with the same text overwrites the same columns of the same row. It stops
 // before a write that changes an earlier row in any other way, has a condition, or exceeds the batch limits.
 //
-// A non-nil error belongs to writes[n]; the first n writes are still valid. Merge prepares statements but executes
+// A non-nil error belongs to writes[n]; the first n writes are still valid. It prepares statements but executes
 // none.
-func (w *Writer) Merge(ctx context.Context, writes ...[]Statement) (stmts []Statement, n int, err error) {
+func (w *Writer) merge(ctx context.Context, writes ...[]Statement) (stmts []Statement, n int, err error) {
 	if err := checkContext(ctx); err != nil {
 		return nil, 0, err
 	}
@@ -116,5 +116,5 @@ func overwrites(s Statement, ps binder.Bound) bool {
 	return !ps.Unbatchable && !slices.ContainsFunc(s.args, cqlvalue.IsUnset) && ps.Overwrites()
 }
 
-// maxMergedRows exceeds maxBatchRows because a caller of Merge has a backlog, and needs throughput more than latency.
+// maxMergedRows exceeds maxBatchRows because a caller of merge has a backlog, and needs throughput more than latency.
 const maxMergedRows = 1000

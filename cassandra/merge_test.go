@@ -61,7 +61,7 @@ func TestMerge(t *testing.T) {
 			"one is no good":        {[][]Statement{{set(1, 1)}, {set(2, "two")}, {set(3, 3)}}, 1, []Statement{set(1, 1)}, "value of a"},
 			"another partition":     {[][]Statement{{CQL("UPDATE app.m SET a = ? WHERE id = ? AND row = ?", 1, 2, 1)}}, 0, nil, "partition key"},
 		} {
-			left, n, err := w.Merge(t.Context(), c.writes...)
+			left, n, err := w.merge(t.Context(), c.writes...)
 			if n != c.n || c.left != nil && fmt.Sprint(left) != fmt.Sprint(c.left) {
 				t.Errorf("%s: %d of them: %v; want %d: %v", name, n, left, c.n, c.left)
 			}
@@ -73,7 +73,7 @@ func TestMerge(t *testing.T) {
 		for i := range many {
 			many[i] = []Statement{set(i, i)}
 		}
-		if _, n, err := w.Merge(t.Context(), many...); n != maxMergedRows || err != nil {
+		if _, n, err := w.merge(t.Context(), many...); n != maxMergedRows || err != nil {
 			t.Errorf("%d of many (%v); want %d", n, err, maxMergedRows)
 		}
 	})
@@ -154,7 +154,7 @@ func TestMergeIsOneAfterTheOther(t *testing.T) {
 				}
 			}
 			for done := 0; done < len(writes); {
-				stmts, n, err := together.Merge(t.Context(), writes[done:]...)
+				stmts, n, err := together.merge(t.Context(), writes[done:]...)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -22,9 +23,8 @@ import (
 // A meta row is written only after all nodes agree on the new tables, because a table that two nodes have created at once
 // is replaced when they meet. See schema_change.go.
 
-// FormatVersion is the version of the ownership tables that this package reads and writes. [New] rejects any other;
-// see [Migrate].
-const FormatVersion = 1
+// formatVersion is the version of the ownership tables that this package reads and writes. [New] rejects any other.
+const formatVersion = 1
 
 // The meta table's rows. Each is written after its grant table was created, so a row without the table means lost tokens.
 const (
@@ -50,7 +50,7 @@ func (r *metaRow) destinations() map[string]any {
 }
 
 func (c Config) sharedSettings() sharedSettings {
-	return sharedSettings{format: FormatVersion, buckets: int(c.Buckets), serial: c.Serial.String(), dataCenter: c.DataCenter}
+	return sharedSettings{format: formatVersion, buckets: int(c.Buckets), serial: c.Serial.String(), dataCenter: c.DataCenter}
 }
 
 // compare returns an error for each setting in which c differs.
@@ -75,7 +75,7 @@ func (a sharedSettings) compare(c Config) error {
 	return errors.Join(errs...)
 }
 
-func (a *admin) metaTable() string { return cqlclient.Quote(a.cfg.Keyspace) + "." + MetaTable }
+func (a *admin) metaTable() string { return cqlclient.Quote(a.cfg.Keyspace) + "." + cqlname.MetaTable }
 
 func (a *admin) metaRoute(id string) cqlclient.Route {
 	return cqlclient.Route{Keyspace: a.cfg.Keyspace, Key: []byte(id)}
@@ -141,17 +141,17 @@ func (a *admin) storeMeta(ctx context.Context, id string) error {
 		return err == nil
 	})
 	if err != nil {
-		return fmt.Errorf("writing %s.%s: %w", a.cfg.Keyspace, MetaTable, cqlclient.Explain(err))
+		return fmt.Errorf("writing %s.%s: %w", a.cfg.Keyspace, cqlname.MetaTable, cqlclient.Explain(err))
 	}
 	return nil
 }
 
-// StoredConfig returns cfg with the Buckets, Serial and DataCenter that are stored in cfg.Keyspace, for tools that work
+// storedConfig returns cfg with the Buckets, Serial and DataCenter that are stored in cfg.Keyspace, for tools that work
 // on any keyspace. If DataCenter changes, open a new session with the result.
-func StoredConfig(ctx context.Context, session *gocql.Session, cfg Config) (Config, error) {
+func storedConfig(ctx context.Context, session *gocql.Session, cfg Config) (Config, error) {
 	a := newAdmin(session, cfg.withDefaults())
 	if err := joinContextError(ctx, a.cfg.validateStore(session)); err != nil {
-		return cfg, fmt.Errorf("cassandra.StoredConfig: %w", err)
+		return cfg, err
 	}
 	stored, err := a.readSettings(ctx)
 	if err = cmp.Or(err, stored.checkFormat()); err != nil {
@@ -162,26 +162,12 @@ func StoredConfig(ctx context.Context, session *gocql.Session, cfg Config) (Conf
 	return cfg, err
 }
 
-// Migrate upgrades the tables to [FormatVersion]. It is idempotent and safe to call concurrently. Only one format
-// exists so far, so it just verifies the stored version.
-func Migrate(ctx context.Context, session *gocql.Session, cfg Config) error {
-	cfg = cfg.withDefaults()
-	if err := joinContextError(ctx, cfg.validateStore(session)); err != nil {
-		return fmt.Errorf("cassandra.Migrate: %w", err)
-	}
-	stored, err := newAdmin(session, cfg).readSettings(ctx)
-	if err = cmp.Or(err, stored.checkFormat()); err != nil {
-		return fmt.Errorf("cassandra.Migrate: %w", err)
-	}
-	return nil
-}
-
 func (a sharedSettings) checkFormat() error {
 	switch {
-	case a.format > FormatVersion:
-		return ownership.Invalid("format of the tables", a.format, fmt.Sprintf("must be %d, the newest that this build supports", FormatVersion), "update this process")
-	case a.format < FormatVersion:
-		return ownership.Invalid("format of the tables", a.format, fmt.Sprintf("must be %d", FormatVersion), "no release wrote that format, so check the keyspace")
+	case a.format > formatVersion:
+		return ownership.Invalid("format of the tables", a.format, fmt.Sprintf("must be %d, the newest that this build supports", formatVersion), "update this process")
+	case a.format < formatVersion:
+		return ownership.Invalid("format of the tables", a.format, fmt.Sprintf("must be %d", formatVersion), "no release wrote that format, so check the keyspace")
 	}
 	return nil
 }

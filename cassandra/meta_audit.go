@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -26,7 +27,7 @@ func (a *admin) verifySettings(ctx context.Context) error {
 		return fmt.Errorf("reading the settings of keyspace %s: %w", a.cfg.Keyspace, err)
 	}
 	if err := stored.compare(a.cfg); err != nil {
-		return fmt.Errorf("%w: %s has changed since this process started: %w", ownership.ErrRefused, MetaTable, err)
+		return fmt.Errorf("%w: %s has changed since this process started: %w", ownership.ErrRefused, cqlname.MetaTable, err)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package cassandra
 
 import (
+	"context"
 	"errors"
 	"testing"
 
@@ -19,23 +20,28 @@ func TestAgreement(t *testing.T) {
 	wantFaults(t, cfg.sharedSettings().compare(other), "Buckets is 0 (one for each resource): it must be 8",
 		"Serial is SERIAL: it must be LOCAL_SERIAL", `DataCenter is "": it must be "dc1"`, "keyspace ks")
 	newer := cfg.sharedSettings()
-	newer.format = FormatVersion + 1
+	newer.format = formatVersion + 1
 	wantFaults(t, newer.compare(other), "format of the tables is 2: it must be 1", "update this process")
 	older := cfg.sharedSettings()
-	older.format = FormatVersion - 1
+	older.format = formatVersion - 1
 	wantFaults(t, older.compare(cfg), "format of the tables is 0", "check the keyspace")
 }
 
-func TestMigrate(t *testing.T) {
+func readStoredConfig(ctx context.Context, session *gocql.Session, cfg Config) error {
+	_, err := storedConfig(ctx, session, cfg)
+	return err
+}
+
+func TestOtherFormatIsRefused(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		cfg := testConfig()
 		s := fakeSession(t, 3, cfg)
-		if err := errors.Join(CreateSchema(t.Context(), s, cfg), Migrate(t.Context(), s, cfg)); err != nil {
+		if err := errors.Join(CreateSchema(t.Context(), s, cfg), readStoredConfig(t.Context(), s, cfg)); err != nil {
 			t.Fatal(err)
 		}
 		for _, format := range []string{"0", "2"} {
 			execute(t, s, "UPDATE app.tenure_meta SET format = "+format+" WHERE id = 'tenure' IF EXISTS")
-			wantFaults(t, Migrate(t.Context(), s, cfg), "format of the tables is "+format)
+			wantFaults(t, readStoredConfig(t.Context(), s, cfg), "format of the tables is "+format)
 		}
 	})
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/leasestore"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/jobstore"
 	"github.com/tenure-go/tenure/ownership"
@@ -36,6 +37,8 @@ type Observer struct {
 	skew    time.Duration
 	closing context.Context
 	stop    context.CancelCauseFunc
+
+	observerAccess
 }
 
 var (
@@ -44,10 +47,10 @@ var (
 )
 
 // NewObserver returns an observer of cfg.Keyspace. It uses the stored Buckets and needs no Owner. Serial and
-// DataCenter must match the stored values; see [StoredConfig]. Call Close before closing the session.
+// DataCenter must match the stored values. Call Close before closing the session.
 func NewObserver(ctx context.Context, session *gocql.Session, cfg Config) (*Observer, error) {
 	cfg = cfg.withDefaults()
-	stored, err := StoredConfig(ctx, session, cfg)
+	stored, err := storedConfig(ctx, session, cfg)
 	if err != nil {
 		return nil, fmt.Errorf("cassandra.NewObserver: %w", err)
 	}
@@ -58,6 +61,7 @@ func NewObserver(ctx context.Context, session *gocql.Session, cfg Config) (*Obse
 		return nil, fmt.Errorf("cassandra.NewObserver: %w", err)
 	}
 	o := &Observer{store: store, rows: store, timeout: cfg.Timing.RequestTimeout, skew: cfg.Timing.Skew}
+	access.Of(o).o = o
 	var r Report
 	if a.checkDataCenter(&r); r.Err() != nil {
 		o.rows = quorumStore{store}
@@ -100,27 +104,10 @@ func (o *Observer) Watch(ctx context.Context, resource string) iter.Seq2[ownersh
 	return o.reader.Watch(ctx, resource)
 }
 
-// Waiters implements [ownership.WaiterLister]. It needs SELECT on [HintTable], and the list is empty in a keyspace
+// Waiters implements [ownership.WaiterLister]. It needs SELECT on tenure_hints, and the list is empty in a keyspace
 // without that table.
 func (o *Observer) Waiters(ctx context.Context, resource string) ([]ownership.Waiter, error) {
 	return o.reader.Waiters(ctx, resource)
-}
-
-// JobEntries is for the tenure command.
-//
-// Deprecated: Programs should not call it. Its result has an internal type, which can change.
-func (o *Observer) JobEntries(ctx context.Context) (map[string]jobstore.Entry, error) {
-	return o.store.ScanJobs(ctx, o.timeout)
-}
-
-// JobBackend is for package schedule.
-//
-// Deprecated: Programs should not call it. Its result has an internal type, which can change.
-func (o *Observer) JobBackend() jobstore.Backend {
-	if o == nil {
-		return jobstore.Backend{}
-	}
-	return jobstore.Backend{Store: retriedJobs{o.store, o.timeout}, Timing: o.reader.JobBackend().Timing, Closing: o.closing, Hints: o.store}
 }
 
 // retriedJobs repeats a failed read, as the Observer's scans do.

@@ -12,6 +12,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -91,7 +92,7 @@ func TestObserverReadsAHolderWhileANodeIsCutOff(t *testing.T) {
 		for _, node := range s.c.Nodes() {
 			o, err := NewObserver(s.Context(), session(s.T, s.c, cfg), cfg)
 			testutil.Must(s, err)
-			unavailable := s.c.Inject(cqlfake.Fault{Node: node, Table: OwnershipTable, Times: -1, Err: &cqlfake.Error{Code: cqlfake.CodeUnavailable}})
+			unavailable := s.c.Inject(cqlfake.Fault{Node: node, Table: cqlname.OwnershipTable, Times: -1, Err: &cqlfake.Error{Code: cqlfake.CodeUnavailable}})
 			if _, err := o.Holder(s.Context(), "r"); err != nil {
 				s.Errorf("node %s: %v", node.Address(), err)
 			}

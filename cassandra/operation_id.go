@@ -39,8 +39,8 @@ func (w *Writer) Do(ctx context.Context, op Operation) (fence.Verdict, error) {
 
 // The columns of an operation row, which hold the token and the batch id that applied it.
 const (
-	OpTokenColumn = "op_token" // bigint
-	OpBatchColumn = "op_batch" // uuid
+	opTokenColumn = "op_token" // bigint
+	opBatchColumn = "op_batch" // uuid
 )
 
 // AddOperationColumns returns the ALTER TABLE statement that adds the columns for [Writer.Do]. Names are as in
@@ -49,7 +49,7 @@ const (
 // Each operation id is a row of the table, with null in all data columns. Restrict the clustering key in reads to
 // exclude these rows.
 func AddOperationColumns(keyspace, table string) string {
-	return fmt.Sprintf("ALTER TABLE %s.%s ADD IF NOT EXISTS (%s bigint, %s uuid)", cqlclient.Quote(keyspace), cqlclient.Quote(table), OpTokenColumn, OpBatchColumn)
+	return fmt.Sprintf("ALTER TABLE %s.%s ADD IF NOT EXISTS (%s bigint, %s uuid)", cqlclient.Quote(keyspace), cqlclient.Quote(table), opTokenColumn, opBatchColumn)
 }
 
 // operationPrefix starts the default clustering key of an operation row.
@@ -206,7 +206,7 @@ func (t *fencedTable) selectOperations(key cqlclient.Values, rows []*operationRo
 		}
 	}
 	columns := strings.Join(names, ",")
-	st.CQL = fmt.Sprintf("SELECT %s,%s,%s FROM %s WHERE %s AND (%s) IN (%s)", columns, OpTokenColumn, OpBatchColumn,
+	st.CQL = fmt.Sprintf("SELECT %s,%s,%s FROM %s WHERE %s AND (%s) IN (%s)", columns, opTokenColumn, opBatchColumn,
 		t.Quoted(), strings.Join(where, " AND "), columns, strings.Join(list, ","))
 	return st
 }

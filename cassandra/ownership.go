@@ -11,6 +11,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/leasestore"
 	"github.com/tenure-go/tenure/cassandra/internal/replication"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
 
@@ -101,9 +102,9 @@ func NewStore(session *gocql.Session, cfg Config) (lease.Store, error) {
 
 // inspectedStore returns a store that trusts quorum reads only if its tables have read repair. It returns a store even with an error.
 func (a *admin) inspectedStore(ctx context.Context) (*leasestore.Store, error) {
-	tables, err := a.ReadTables(ctx, a.cfg.Keyspace, SessionTable, OwnershipTable)
+	tables, err := a.ReadTables(ctx, a.cfg.Keyspace, cqlname.SessionTable, cqlname.OwnershipTable)
 	store := a.store()
-	store.LacksReadRepair = !tables[SessionTable].RepairsReads() || !tables[OwnershipTable].RepairsReads()
+	store.LacksReadRepair = !tables[cqlname.SessionTable].RepairsReads() || !tables[cqlname.OwnershipTable].RepairsReads()
 	return store, err
 }
 

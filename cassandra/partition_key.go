@@ -10,10 +10,10 @@ import (
 	"github.com/tenure-go/tenure/internal/cqlvalue"
 )
 
-// PartitionKey returns the encoded partition key. Values that name the same partition give the same bytes, whatever
-// their Go types. Invalid values return [ErrStatement]. PartitionKey sends no request, so it uses the column types that the
+// partitionKey returns the encoded partition key. Values that name the same partition give the same bytes, whatever
+// their Go types. Invalid values return [ErrStatement]. It sends no request, so it uses the column types that the
 // fence saw last. [Fence.TakeOver] reads them again.
-func (f *Fence) PartitionKey(key ...any) ([]byte, error) {
+func (f *Fence) partitionKey(key ...any) ([]byte, error) {
 	t := f.table.Load()
 	parts, err := t.EncodeKey(key)
 	for i := range parts {
@@ -40,7 +40,7 @@ func (w *Writer) locate(ctx context.Context, key []any) error {
 		return err
 	}
 	f := w.f
-	guess, _ := f.PartitionKey(key...) // it only selects the node to ask
+	guess, _ := f.partitionKey(key...) // it only selects the node to ask
 	w.route = cqlclient.Route{Keyspace: f.cfg.Keyspace, Key: guess}
 	w.binder = f.statements.Binder(w.route, w.retry)
 	table, err := f.currentTable(ctx, w.binder)

@@ -36,10 +36,10 @@ func TestValuesAreCopied(t *testing.T) {
 func TestPartitionKeyTheServerRefuses(t *testing.T) {
 	f := fenceWithKey(cqldriver.Native(gocql.TypeVarchar))
 	for key, want := range map[string]string{strings.Repeat("x", 65536): "65536 bytes long: it must have at most 65535", "\xff": "must be valid UTF-8", "": "must not be empty"} {
-		_, err := f.PartitionKey(key)
+		_, err := f.partitionKey(key)
 		wantFaults(t, err, want)
 	}
-	if _, err := f.PartitionKey(strings.Repeat("x", 65535)); err != nil {
+	if _, err := f.partitionKey(strings.Repeat("x", 65535)); err != nil {
 		t.Error(err)
 	}
 }

@@ -97,7 +97,7 @@ func TestUnprotectedSessionIsRefused(t *testing.T) {
 					"CreateSchema":    CreateSchema(ctx, db, cfg),
 					"EndSessions":     errorOf(EndSessions(ctx, db, withFile)),
 					"NewFence":        errorOf(NewFence(ctx, db, s.f.cfg)),
-					"CheckFence":      errorOf(CheckFence(ctx, db, s.f.cfg)),
+					"CheckFence":      errorOf(checkFence(ctx, db, s.f.cfg)),
 					"NewJournal":      errorOf(NewJournal(ctx, db, cfg.JournalConfig("b"))),
 					"NewJournalAdmin": errorOf(NewJournalAdmin(ctx, db, cfg.JournalConfig())),
 				} {
@@ -187,7 +187,7 @@ func TestPlainSessionOnlyReads(t *testing.T) {
 		tenure, err := owner.Acquire(ctx, "lock")
 		testutil.Must(s, err)
 		db := createSession(s.T, s.c.ClusterConfig())
-		cfg, err := StoredConfig(ctx, db, Config{Keyspace: "app"})
+		cfg, err := storedConfig(ctx, db, Config{Keyspace: "app"})
 		testutil.Must(s, err)
 
 		observer, err := NewObserver(ctx, db, cfg)

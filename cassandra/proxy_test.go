@@ -20,6 +20,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/cqldriver"
 	"github.com/tenure-go/tenure/internal/cqldriver/drivertest"
+	"github.com/tenure-go/tenure/internal/cqlname"
 )
 
 const proxyAddress = "203.0.113.9:9042"
@@ -222,8 +223,8 @@ func TestProxiedNodeDoesNotAnswerForOthers(t *testing.T) {
 		cfg := developmentConfig()
 		db := openClient(t, network.clusterConfig(), cfg).Session()
 		a := newAdmin(db, cfg.withDefaults())
-		id, err := a.TableID(t.Context(), cqlclient.Route{}, "app", MetaTable)
-		if err != nil || a.AllNodesHave(t.Context(), "app", MetaTable, id) {
+		id, err := a.TableID(t.Context(), cqlclient.Route{}, "app", cqlname.MetaTable)
+		if err != nil || a.AllNodesHave(t.Context(), "app", cqlname.MetaTable, id) {
 			t.Errorf("one node has confirmed a table for all three: %v", err)
 		}
 		report, err := Check(t.Context(), db, cfg)

@@ -12,6 +12,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -55,7 +56,7 @@ func TestQuestionsReadAtQuorum(t *testing.T) {
 }
 
 func TestQuestionsNeedReadRepairToReadAtQuorum(t *testing.T) {
-	for _, table := range []string{SessionTable, OwnershipTable} {
+	for _, table := range []string{cqlname.SessionTable, cqlname.OwnershipTable} {
 		testutil.Bubble(t, func(t *testing.T) {
 			levels := levelsOfQuestions(t, "ALTER TABLE app."+table+" WITH read_repair = 'NONE'")
 			if !levels[gocql.Consistency(gocql.Serial)] {
@@ -104,10 +105,10 @@ func (s *fixture) serialReadsOfHolder(reader holderReader) int {
 
 func TestOtherReadersCheckReadRepair(t *testing.T) {
 	for name, open := range map[string]func(*testing.T, *gocql.Session) holderReader{"NewStore": customOwnership, "Observer": observerOf} {
-		for _, table := range []string{SessionTable, OwnershipTable, HintTable} {
+		for _, table := range []string{cqlname.SessionTable, cqlname.OwnershipTable, cqlname.HintTable} {
 			withSchema(t, func(s *fixture) {
 				execute(s.T, s.session, "ALTER TABLE app."+table+" WITH read_repair = 'NONE'")
-				if reads := s.serialReadsOfHolder(open(s.T, s.session)); (reads == 0) != (table == HintTable) {
+				if reads := s.serialReadsOfHolder(open(s.T, s.session)); (reads == 0) != (table == cqlname.HintTable) {
 					s.Errorf("%s sends %d serial reads without read repair on %s", name, reads, table)
 				}
 			})

@@ -11,20 +11,10 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
-	"github.com/tenure-go/tenure/cassandra/internal/leasestore"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
-)
-
-// The tables that [CreateSchema] creates.
-const (
-	SessionTable   = leasestore.SessionTable   // live processes
-	OwnershipTable = leasestore.OwnershipTable // grants and token counters
-	MetaTable      = "tenure_meta"             // settings shared by all processes
-	ShardTable     = leasestore.ShardTable     // grants and token counters of shard sets
-	HintTable      = leasestore.HintTable      // queues of waiters, members of shard sets, and recent releases
-	JobTable       = leasestore.JobTable       // the last runs of scheduled jobs
 )
 
 // CreateSchema creates the missing ownership tables, and the keyspace if cfg.Replication or cfg.AllowSingleReplica is
@@ -102,7 +92,7 @@ func (a *admin) create(ctx context.Context, s clusterInfo) error {
 	if a.checkKeyspace(&r, s); r.Err() != nil {
 		return r.Err() // fail before creating anything
 	}
-	if err := errors.Join(a.checkTokensNotLost(ctx, s, OwnershipTable, metaID), a.checkTokensNotLost(ctx, s, ShardTable, shardsMetaID)); err != nil {
+	if err := errors.Join(a.checkTokensNotLost(ctx, s, cqlname.OwnershipTable, metaID), a.checkTokensNotLost(ctx, s, cqlname.ShardTable, shardsMetaID)); err != nil {
 		return err
 	}
 	if !keyspaceExists {
@@ -113,7 +103,7 @@ func (a *admin) create(ctx context.Context, s clusterInfo) error {
 			return fmt.Errorf("another process created the keyspace at the same time, so drop one of the two: %w", err)
 		}
 	}
-	if !s.hasTables(MetaTable) {
+	if !s.hasTables(cqlname.MetaTable) {
 		if other := a.secondKeyspace(ctx); other != "" {
 			return caseError("Keyspace", a.cfg.Keyspace, other)
 		}
@@ -130,7 +120,7 @@ func (a *admin) create(ctx context.Context, s clusterInfo) error {
 // createOptional creates the missing tables of shard sets and scheduled jobs. Ownership works without them, so neither a missing
 // permission nor, in a keyspace that is in use, an outage is an error.
 func (a *admin) createOptional(ctx context.Context, s clusterInfo) error {
-	err := a.ensureTables(ctx, s, slices.Concat(shardTables, []string{JobTable}), shardsMetaID)
+	err := a.ensureTables(ctx, s, slices.Concat(shardTables, []string{cqlname.JobTable}), shardsMetaID)
 	cause := cqlclient.CauseOf(err)
 	if cause == cqlclient.CauseOutage && s.hasTables(ownershipTables...) && ctx.Err() == nil {
 		a.reportTrouble(fmt.Errorf("shard sets and scheduled jobs may be unavailable: %w", err))
@@ -174,7 +164,7 @@ func (a *admin) createAndVerify(ctx context.Context) error {
 	if shardsRow != nil {
 		return invalid
 	}
-	if err := errors.Join(invalid, a.checkTokensNotLost(ctx, s, ShardTable, shardsMetaID)); err != nil {
+	if err := errors.Join(invalid, a.checkTokensNotLost(ctx, s, cqlname.ShardTable, shardsMetaID)); err != nil {
 		return err
 	}
 	return a.createOptional(ctx, s)
@@ -210,7 +200,7 @@ func (a *admin) checkTokensNotLost(ctx context.Context, s clusterInfo, table, id
 	if s.hasTables(table) || a.cfg.TokenFloor > 0 {
 		return nil
 	}
-	row, err := a.readSetupRow(ctx, s, []string{MetaTable}, id)
+	row, err := a.readSetupRow(ctx, s, []string{cqlname.MetaTable}, id)
 	if row == nil { // No CreateSchema has finished yet, or the row could not be read.
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -46,7 +47,7 @@ func TestConstructorsWaitForANodeToOpenTheTable(t *testing.T) {
 	}{
 		"fence, not loaded":   {cqlfake.Fault{Kind: cqlfake.KindPrepare, Table: "shop", Err: tableNotLoaded}, newFence},
 		"fence, not open":     {cqlfake.Fault{Kind: cqlfake.KindPrepare, Table: "shop", Err: tableNotOpen}, newFence},
-		"dry run, not loaded": {cqlfake.Fault{Table: JournalTable, Err: tableNotLoaded}, newJournal},
+		"dry run, not loaded": {cqlfake.Fault{Table: cqlname.JournalTable, Err: tableNotLoaded}, newJournal},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withJournal(t, func(s journalFixture) {
@@ -92,7 +93,7 @@ func TestOpenWaitsForTablesThatAnotherProcessCreates(t *testing.T) {
 	probe := cqlfake.Fault{Kind: cqlfake.KindPrepare, Statement: regexp.MustCompile(`/\* table `), Err: tableNotOpen}
 	withJournal(t, func(s journalFixture) {
 		c := openClient(s.T, s.c.ClusterConfig(), testConfig())
-		execute(s.T, s.session, "TRUNCATE app."+MetaTable)
+		execute(s.T, s.session, "TRUNCATE app."+cqlname.MetaTable)
 		s.lag(probe)
 		began := time.Now()
 		openClient(s.T, s.c.ClusterConfig(), testConfig())
@@ -146,7 +147,7 @@ func TestNewTablesAreNotUsedBeforeTheNodesAgree(t *testing.T) {
 		_, err = c.Journal(ctx, "a")
 		s.succeed(err)
 
-		execute(s.T, s.session, "TRUNCATE app."+MetaTable)
+		execute(s.T, s.session, "TRUNCATE app."+cqlname.MetaTable)
 		_, err = Open(ctx, s.c.ClusterConfig(), testConfig())
 		s.wantRetryLater("Open", err, unreadableVersions)
 		if a.hasMeta(ctx, metaID) {
@@ -161,7 +162,7 @@ func TestNoTableIsCreatedUnlessAllNodesAreUpAndAgree(t *testing.T) {
 			withSchema(t, func(s *fixture) {
 				ctx := s.Context()
 				c := openClient(s.T, s.c.ClusterConfig(), testConfig())
-				execute(s.T, s.session, "DROP TABLE app."+JobTable)
+				execute(s.T, s.session, "DROP TABLE app."+cqlname.JobTable)
 				s.c.Inject(fault)
 				creates := s.c.Inject(cqlfake.Fault{Statement: regexp.MustCompile("^CREATE"), Times: -1})
 				s.wantRetryLater("ChangeSchema", c.ChangeSchema(ctx, "CREATE TABLE IF NOT EXISTS app.other (k text PRIMARY KEY)"), cause)
@@ -182,7 +183,7 @@ func TestNoTableIsCreatedUnlessAllNodesAreUpAndAgree(t *testing.T) {
 // A coordinator waits 2.5 s for a frozen replica of a table that it has not read yet.
 func TestOpenWaitsForTheServersSpeculativeRetry(t *testing.T) {
 	withSchema(t, func(s *fixture) {
-		s.c.Inject(cqlfake.Fault{Table: MetaTable, Times: -1, Delay: 2600 * time.Millisecond})
+		s.c.Inject(cqlfake.Fault{Table: cqlname.MetaTable, Times: -1, Delay: 2600 * time.Millisecond})
 		openClient(s.T, s.c.ClusterConfig(), testConfig())
 		s.c.Inject(cqlfake.Fault{Table: "system_schema.tables", Times: -1, Answer: cqlfake.NoAnswer})
 		_, err := Open(s.Context(), s.c.ClusterConfig(), testConfig())

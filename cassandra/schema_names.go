@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -64,7 +65,7 @@ func (a *admin) secondKeyspace(ctx context.Context) string {
 	if other == "" {
 		return ""
 	}
-	if _, found, _ := a.ReadTable(ctx, other, MetaTable); !found {
+	if _, found, _ := a.ReadTable(ctx, other, cqlname.MetaTable); !found {
 		return ""
 	}
 	return other

@@ -45,7 +45,7 @@ func TestNoKeyspaceIsCreatedInAnotherLetterCase(t *testing.T) {
 			cfg := Config{Keyspace: c.given, Owner: "a", AllowSingleReplica: true, Replication: map[string]int{"datacenter1": 1}}
 			withKeyspace := *cluster
 			withKeyspace.Keyspace = c.given
-			errs := map[string]error{"CreateSchema": CreateSchema(ctx, db, cfg), "Migrate": Migrate(ctx, db, cfg)}
+			errs := map[string]error{"CreateSchema": CreateSchema(ctx, db, cfg), "storedConfig": readStoredConfig(ctx, db, cfg)}
 			_, errs["Open"] = Open(ctx, cluster, cfg)
 			_, errs["Open with the session's keyspace"] = Open(ctx, &withKeyspace, cfg)
 			_, errs["New"] = New(ctx, db, cfg)

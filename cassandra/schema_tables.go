@@ -9,6 +9,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/cqlname"
 )
 
 // gcGrace is the session table's gc_grace_seconds. It exceeds ordinary TTLs, so a tombstone outlives the row it
@@ -37,22 +38,22 @@ func tableDefinitions(oldest sysschema.Version) map[string]tableDefinition {
 		options: options("who owns what. Never TRUNCATE it or delete a partition: tokens would start again"),
 	}
 	return map[string]tableDefinition{
-		SessionTable: {
+		cqlname.SessionTable: {
 			columns: "id uuid PRIMARY KEY, owner text, seq bigint, ttl int, dead boolean, revoked uuid",
 			grace:   fmt.Sprintf("gc_grace_seconds = %d", int(gcGrace/time.Second)),
 			options: options("live processes, under a TTL"),
 		},
-		OwnershipTable: grants,
-		ShardTable:     grants,
+		cqlname.OwnershipTable: grants,
+		cqlname.ShardTable:     grants,
 		// Every hint has a TTL and none is deleted, so expired cells need no grace period and never count as tombstones.
 		// The periodic flush lets compaction drop them from a table that is too small to fill a memtable.
-		HintTable: {
+		cqlname.HintTable: {
 			columns: "scope text, name text, value text, PRIMARY KEY (scope, name)",
 			grace:   "gc_grace_seconds = 0",
 			options: options("advisory records, under a TTL", "memtable_flush_period_in_ms = 3600000"),
 		},
-		JobTable:  {columns: "name text PRIMARY KEY, revision bigint, state text", options: options("the last runs of scheduled jobs")},
-		MetaTable: {columns: "id text PRIMARY KEY, format int, buckets int, serial text, datacenter text", options: options("what all processes agree on")},
+		cqlname.JobTable:  {columns: "name text PRIMARY KEY, revision bigint, state text", options: options("the last runs of scheduled jobs")},
+		cqlname.MetaTable: {columns: "id text PRIMARY KEY, format int, buckets int, serial text, datacenter text", options: options("what all processes agree on")},
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 )
 
@@ -92,8 +93,8 @@ func TestCheckTokensLooksAgain(t *testing.T) {
 		// A server lists a table a moment before it can read it.
 		early := c.Inject(cqlfake.Fault{Table: "app.tenure_meta", Times: 2, Err: &cqlfake.Error{
 			Code: gocql.ErrCodeInvalid, Message: "table tenure_meta does not exist"}})
-		old := clusterInfo{keyspace: sysschema.Keyspace{Found: true}, tables: map[string]sysschema.Table{MetaTable: {}}}
-		if err := newAdmin(s, cfg).checkTokensNotLost(t.Context(), old, OwnershipTable, metaID); err != nil {
+		old := clusterInfo{keyspace: sysschema.Keyspace{Found: true}, tables: map[string]sysschema.Table{cqlname.MetaTable: {}}}
+		if err := newAdmin(s, cfg).checkTokensNotLost(t.Context(), old, cqlname.OwnershipTable, metaID); err != nil {
 			t.Errorf("%v; want the table to be found", err)
 		}
 		if early.Hits() != 2 {
@@ -139,12 +140,12 @@ func TestCreateSchemaReplication(t *testing.T) {
 
 func TestCreateSchemaWaitsForALaggingCoordinator(t *testing.T) {
 	withSchema(t, func(s *fixture) {
-		s.c.Inject(cqlfake.Fault{Table: MetaTable, Times: 5, Err: &cqlfake.Error{Code: cqlfake.CodeInvalid, Message: "table tenure_meta does not exist"}})
+		s.c.Inject(cqlfake.Fault{Table: cqlname.MetaTable, Times: 5, Err: &cqlfake.Error{Code: cqlfake.CodeInvalid, Message: "table tenure_meta does not exist"}})
 		s.succeed(CreateSchema(s.Context(), s.session, testConfig()))
-		s.c.Inject(cqlfake.Fault{Table: MetaTable, Times: 5, Err: &cqlfake.Error{Code: cqlfake.CodeServer, Message: "java.lang.IllegalArgumentException: Unknown CF 1"}})
+		s.c.Inject(cqlfake.Fault{Table: cqlname.MetaTable, Times: 5, Err: &cqlfake.Error{Code: cqlfake.CodeServer, Message: "java.lang.IllegalArgumentException: Unknown CF 1"}})
 		s.succeed(CreateSchema(s.Context(), s.session, testConfig()))
 		s.dropShardTables()
-		s.c.Inject(cqlfake.Fault{Table: MetaTable, Times: 5, Err: &cqlfake.Error{Code: cqlfake.CodeReadFailure, Message: "Operation failed - received 1 responses and 1 failures: UNKNOWN"}})
+		s.c.Inject(cqlfake.Fault{Table: cqlname.MetaTable, Times: 5, Err: &cqlfake.Error{Code: cqlfake.CodeReadFailure, Message: "Operation failed - received 1 responses and 1 failures: UNKNOWN"}})
 		s.succeed(CreateSchema(s.Context(), s.session, testConfig()))
 	})
 }

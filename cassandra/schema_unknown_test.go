@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -28,7 +29,7 @@ func TestUnansweredCreateStaysOnItsNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withEmptyCluster(t, func(t *testing.T, fake *cqlfake.Cluster) {
-				for _, subject := range []string{"KEYSPACE", OwnershipTable, JobTable, JournalTable} {
+				for _, subject := range []string{"KEYSPACE", cqlname.OwnershipTable, cqlname.JobTable, cqlname.JournalTable} {
 					fault.Statement = regexp.MustCompile("^CREATE [^(]*" + subject)
 					fake.Inject(fault)
 				}
@@ -68,7 +69,7 @@ func TestUnansweredCreateIsNotSentToAnyNode(t *testing.T) {
 			defer session.Close()
 			network.outage(time.Second) // From now on, the session knows no node at the proxy's address.
 			time.Sleep(time.Minute)
-			lost := fake.Inject(cqlfake.Fault{Statement: regexp.MustCompile("^CREATE [^(]*" + OwnershipTable), Answer: cqlfake.NoAnswer, Apply: applied, Times: -1})
+			lost := fake.Inject(cqlfake.Fault{Statement: regexp.MustCompile("^CREATE [^(]*" + cqlname.OwnershipTable), Answer: cqlfake.NoAnswer, Apply: applied, Times: -1})
 			err = CreateSchema(t.Context(), session, testConfig())
 			if (err == nil) != applied || errors.Is(err, ownership.ErrUnknown) == applied || lost.Hits() != 1 {
 				t.Errorf("applied: %v; got %v after %d requests", applied, err, lost.Hits())

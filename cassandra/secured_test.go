@@ -17,6 +17,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -224,7 +225,7 @@ func TestSessionFollowsANewUser(t *testing.T) {
 		time.Sleep(time.Second)
 
 		before := logins.Load()
-		c.Inject(cqlfake.Fault{Table: OwnershipTable, Err: &cqlfake.Error{Code: cqlfake.CodeUnauthorized, Message: "no SELECT permission"}})
+		c.Inject(cqlfake.Fault{Table: cqlname.OwnershipTable, Err: &cqlfake.Error{Code: cqlfake.CodeUnauthorized, Message: "no SELECT permission"}})
 		_, err = db.Holder(t.Context(), "r")
 		time.Sleep(10 * time.Second)
 		if !errors.Is(err, fs.ErrPermission) || logins.Load() != before {
@@ -242,6 +243,6 @@ func TestSessionFollowsANewUser(t *testing.T) {
 		if err := context.Cause(held.Context()); err != nil || logins.Load() == before {
 			t.Errorf("after %d logins, the tenure has ended with: %v", logins.Load()-before, err)
 		}
-		execute(t, db.Session(), "SELECT id FROM app."+MetaTable) // Only the lease session has seen the denial.
+		execute(t, db.Session(), "SELECT id FROM app."+cqlname.MetaTable) // Only the lease session has seen the denial.
 	})
 }

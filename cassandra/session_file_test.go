@@ -14,6 +14,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/sessionfile"
 	"github.com/tenure-go/tenure/internal/sessionfile/sessionfiletest"
 	"github.com/tenure-go/tenure/ownership"
@@ -146,7 +147,7 @@ func TestOnlyAHolderWithAFileCostsMoreReads(t *testing.T) {
 				s.waitFor(s.newProcess("standby").open(), "lock")
 				time.Sleep(time.Second)
 			}
-			reads := s.c.Inject(cqlfake.Fault{Times: -1, Table: SessionTable, Statement: regexp.MustCompile("^SELECT")})
+			reads := s.c.Inject(cqlfake.Fault{Times: -1, Table: cqlname.SessionTable, Statement: regexp.MustCompile("^SELECT")})
 			time.Sleep(seconds * time.Second)
 			limit := waiters * 0.7
 			if withFile {
@@ -201,7 +202,7 @@ func TestFailedHintIsReportedWithTheEndedSession(t *testing.T) {
 		holder := s.newProcess("holder")
 		holder.hold("lock")
 		holder.crash()
-		s.c.Inject(cqlfake.Fault{Times: -1, Table: HintTable, Answer: cqlfake.Unavailable})
+		s.c.Inject(cqlfake.Fault{Times: -1, Table: cqlname.HintTable, Answer: cqlfake.Unavailable})
 		ended, err := EndSessions(s.Context(), s.session, holder.cfg)
 		if len(ended) != 1 || !strings.Contains(fmt.Sprint(err), "its session has ended") {
 			s.Errorf("EndSessions returned %v, %v", ended, err)

@@ -10,12 +10,13 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/leasestore"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/shardset/leased"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
 
 // Shards returns a backend for shard sets in cfg.Keyspace. It checks the cluster as [New] does, and also needs
-// [ShardTable] and [HintTable]. [CreateSchema] adds them to an existing keyspace while its owners keep running.
+// tenure_shards and tenure_hints. [CreateSchema] adds them to an existing keyspace while its owners keep running.
 //
 // Give Shards a session that carries no data, or one from [Open]. Otherwise renewals wait behind large writes, and can fail.
 //
@@ -52,5 +53,5 @@ func (a *admin) verifyShardTables(ctx context.Context) error {
 	if a.cfg.Owner == "" || a.hasMeta(ctx, shardsMetaID) {
 		return nil
 	}
-	return a.awaitCreated(ctx, binder.TableName{Keyspace: a.cfg.Keyspace, Name: ShardTable})
+	return a.awaitCreated(ctx, binder.TableName{Keyspace: a.cfg.Keyspace, Name: cqlname.ShardTable})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/slowlink"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
@@ -172,7 +173,7 @@ func (p *slowPath) coordinatorOf(w *JournalWriter) *cqlfake.Node {
 	p.Helper()
 	var node atomic.Pointer[cqlfake.Node]
 	p.fake.Observe(func(r cqlfake.Request) {
-		if r.Conditional() && r.Statements[0].Table == JournalTable {
+		if r.Conditional() && r.Statements[0].Table == cqlname.JournalTable {
 			node.Store(r.Node)
 		}
 	})

@@ -10,8 +10,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/scylladb/gocqlx/v2"
-
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
@@ -29,9 +27,6 @@ type Statement struct {
 
 // CQL returns a statement with one value per bind marker, in order.
 func CQL(text string, args ...any) Statement { return Statement{text: text, args: args} }
-
-// Bound is [BoundQuery] for gocqlx v2.
-func Bound(q *gocqlx.Queryx) Statement { return BoundQuery(q) }
 
 // Queryx is the *Queryx of any version of gocqlx, or a type that embeds one.
 type Queryx interface {
@@ -80,7 +75,7 @@ func (f *Fence) checkStatement(s *cqlcheck.Statement, t *binder.Table) error {
 		Reserved: slices.Collect(maps.Keys(fenceColumns)), Operations: f.cfg.Retention > 0,
 	}
 	if rules.Operations {
-		rules.Reserved = append(rules.Reserved, OpTokenColumn, OpBatchColumn)
+		rules.Reserved = append(rules.Reserved, opTokenColumn, opBatchColumn)
 	}
 	if _, err := rules.Check(s.Text); err != nil {
 		return cqlvalue.ProgramError(err)

@@ -98,8 +98,8 @@ func TestPlainWritesAreRefused(t *testing.T) {
 		}
 		x := gocqlx.NewSession(s.session)
 		q := x.Query("INSERT INTO app.shelf (id, k, v) VALUES (?, ?, ?)", []string{"id", "k", "v"}).BindMap(map[string]any{"id": "a", "k": 1, "v": "x"})
-		s.want(s.write(s.Context(), Bound(q)), fence.Accepted, nil)
-		got := s.write(s.Context(), Bound(q.WithTimestamp(12)))
+		s.want(s.write(s.Context(), BoundQuery(q)), fence.Accepted, nil)
+		got := s.write(s.Context(), BoundQuery(q.WithTimestamp(12)))
 		if s.want(got, fence.NotApplied, ownership.ErrInvalid); !strings.Contains(fmt.Sprint(got.err), "must not set a timestamp") {
 			s.Error(got.err)
 		}
@@ -130,7 +130,7 @@ func TestInvalidWritesGetShortErrors(t *testing.T) {
 			"typo":              {CQL("UPDATE app.shelf SET typo = 1 WHERE id = 'a' AND k = 1")},
 			"partition key":     {CQL(update, 1, long, 1)},
 		} {
-			_, _, merge := s.w.Merge(s.Context(), stmts)
+			_, _, merge := s.w.merge(s.Context(), stmts)
 			for _, err := range []error{merge, s.write(s.Context(), stmts...).err} {
 				if !errors.Is(err, ErrStatement) || !strings.Contains(err.Error(), want) || len(err.Error()) > 2000 {
 					s.Errorf("%s: %.2100v", want, err)

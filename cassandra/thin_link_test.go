@@ -9,6 +9,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 )
 
@@ -158,7 +159,7 @@ func TestLostResponseDoesNotRaiseLaterTimeouts(t *testing.T) {
 	onSlowPath(t, func(p *slowPath) {
 		_, w := p.lead()
 		for range 5 {
-			p.fake.Inject(cqlfake.Fault{Table: JournalTable, Answer: cqlfake.NoAnswer, If: cqlfake.Request.Conditional})
+			p.fake.Inject(cqlfake.Fault{Table: cqlname.JournalTable, Answer: cqlfake.NoAnswer, If: cqlfake.Request.Conditional})
 			testutil.Must(p, writeBlob(p.within(2500*time.Millisecond), w, "k", 10))
 		}
 	})

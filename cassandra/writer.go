@@ -53,6 +53,8 @@ type Writer struct {
 	schemaVerified bool       // see writer_schema.go
 	pending        *sentBatch // the batch whose outcome is unknown
 	foundEmpty     bool       // the takeover has proved that the partition of a journal's log is empty
+
+	writerAccess
 }
 
 // Stamp returns the writer's resource, owner and token.

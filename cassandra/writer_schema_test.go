@@ -176,8 +176,8 @@ func TestForeignValuesAreRefusedEverywhere(t *testing.T) {
 
 func TestSetKeysAreEqualInAnyOrder(t *testing.T) {
 	f := fenceWithKey(gocql.CollectionType{NativeType: cqldriver.Native(gocql.TypeSet), Elem: cqldriver.Native(gocql.TypeInt)})
-	a, _ := f.PartitionKey([]int{1, 2})
-	b, err := f.PartitionKey([]int{2, 1, 2})
+	a, _ := f.partitionKey([]int{1, 2})
+	b, err := f.partitionKey([]int{2, 1, 2})
 	if err != nil || string(a) != string(b) {
 		t.Errorf("%x and %x, %v", a, b, err)
 	}

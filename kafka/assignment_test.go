@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -63,7 +64,7 @@ func TestConvertedGroupGivesNoNewSlots(t *testing.T) {
 		w := newWorld(t, 2)
 		a := w.start("a")
 		w.Until("a has joined", a.proven)
-		convertBack := w.convert(a.Member())
+		convertBack := w.convert(access.Of(a).MemberID())
 		b := w.start("b")
 		time.Sleep(time.Minute)
 		if len(a.assignedSlots()) != 1 || len(b.assignedSlots()) != 0 {
@@ -99,7 +100,7 @@ func TestCrashInConvertedGroupIsShown(t *testing.T) {
 		b := w.start("b")
 		time.Sleep(time.Minute)
 		a.Link.Cut()
-		w.convert(b.Member())
+		w.convert(access.Of(b).MemberID())
 		w.Until("the slot is shown as vacant", func() bool {
 			h, err := b.Holder(w.Ctx(), "work/0")
 			return err == nil && h.Vacant()
@@ -114,7 +115,7 @@ func TestSessionThatMayHaveExpiredDuringAJoin(t *testing.T) {
 			w.cfg.Timing.Grace = time.Minute
 			a := w.start("a")
 			tenure := a.acquire("work/0")
-			convertBack := w.convert(a.Member())
+			convertBack := w.convert(access.Of(a).MemberID())
 			if !converted {
 				convertBack()
 			}
@@ -158,7 +159,7 @@ func TestRevokedSlotCannotCommitAfterAMissedGeneration(t *testing.T) {
 			if !c.marked {
 				w.convert()()
 			}
-			member := a.Member()
+			member := access.Of(a).MemberID()
 			joins := w.NewGate(func(r kmsg.Request) bool { return r.(*kmsg.JoinGroupRequest).MemberID == member }, kmsg.JoinGroup)
 			joins.Close()
 			w.start("b")

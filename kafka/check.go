@@ -54,6 +54,9 @@ func (f Finding) Is(target error) bool {
 	if target == kafkaname.ErrMissingTopic {
 		return f.Value == kclient.MissingTopic
 	}
+	if target == errNoClaimsTopic {
+		return f.Remedy == remedyNoClaimsTopic
+	}
 	return target == ErrGroupConverted && f.Rule == ruleClassicProtocol
 }
 
@@ -110,24 +113,25 @@ func Inspect(ctx context.Context, cfg Config, opts ...kgo.Opt) (Report, error) {
 	return r, nil
 }
 
-// Check returns an error if the cluster is unsafe for cfg, that is, if [Inspect] has a finding that would make [New] fail.
-// It also returns an error for invalid arguments or a failed request. So the caller needs to test only this error, unlike with
-// cassandra.Check, which reports an unsafe cluster only in its report.
-//
-// Prefer Inspect, which also reports the warnings and the settings that it could not check.
-func Check(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
-	r, err := inspect(ctx, cfg.withDefaults(), opts, onlyErrors)
-	if err := errors.Join(r.Err(), err); err != nil {
-		return fmt.Errorf("kafka.Check: %w", err)
+// CheckSink returns the findings that would keep a sink from starting, or the error of a failed request. It creates nothing.
+func (functions) CheckSink(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
+	cfg = cfg.withDefaults()
+	r, err := inspect(ctx, cfg, opts, onlyErrors)
+	missing := slices.IndexFunc(r.Findings, func(f Finding) bool { return f.Is(errNoClaimsTopic) })
+	if missing >= 0 {
+		r.Findings = slices.Delete(r.Findings, missing, missing+1)
+		err = errors.Join(err, withAdmin(ctx, cfg, nil, opts, func(admin *kadm.Client) error {
+			return checkNoConsumers(ctx, admin, cfg, opts)
+		}))
 	}
-	return nil
+	return errors.Join(r.Err(), err)
 }
 
 // checkDepth says which results the caller of inspect needs.
 type checkDepth uint8
 
 const (
-	onlyErrors      checkDepth = iota // For Check.
+	onlyErrors      checkDepth = iota // For CheckSink.
 	startupWarnings                   // For New.
 	everything                        // For Inspect.
 )

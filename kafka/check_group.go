@@ -72,8 +72,8 @@ func checkNoConsumers(ctx context.Context, admin *kadm.Client, cfg Config, opts 
 		return err
 	}
 	return ownership.Invalid("Group", fmt.Sprintf("%.60q", cfg.Group),
-		fmt.Sprintf("must not have other consumers, such as %s, because Open would take their partitions and read none", consumers[0]),
-		"give Tenure a Group of its own; to replace the consumers, use NewWorker, or New if the program reads the partitions itself")
+		fmt.Sprintf("must not have other consumers, such as %s, because Tenure would take their partitions", consumers[0]),
+		"give Tenure a Group of its own; to replace the consumers, call CreateClaimsTopic, and then NewWorker, a sink, or New if the program reads the partitions itself")
 }
 
 // isUnused reports whether a claims topic is missing or empty. It fails only if no broker answers.

@@ -34,7 +34,7 @@ func TestClaimsTopicOfAnotherKind(t *testing.T) {
 		}
 		for name, err := range map[string]error{
 			"Create": CreateClaimsTopic(ctx, validConfig(), opts...),
-			"Check":  Check(ctx, validConfig(), opts...),
+			"Check":  check(ctx, validConfig(), opts...),
 		} {
 			t.Log(name)
 			kafkatest.WantFaults(t, err, "topic payments-claims: partitions is 2: it must be 1", `cleanup.policy is "delete": it must be "compact"`,
@@ -111,9 +111,9 @@ func TestCheckNamesFaultsOfEveryKind(t *testing.T) {
 		cfg := validConfig()
 		cfg.Timing.TTL = 3 * time.Second // kfake allows 6 s and more
 		cfg.Topics = append(cfg.Topics, "a b")
-		kafkatest.WantFaults(t, Check(testContext(t), cfg, append(opts, kgo.InstanceID("i"))...), `Topics[1] is "a b"`, "option kgo.InstanceID is set")
+		kafkatest.WantFaults(t, check(testContext(t), cfg, append(opts, kgo.InstanceID("i"))...), `Topics[1] is "a b"`, "option kgo.InstanceID is set")
 		cfg.Topics = []string{"payments", "paymnets"}
-		kafkatest.WantFaults(t, Check(testContext(t), cfg, opts...), "topic payments-claims is missing", "topic paymnets is missing: it must exist", "on broker 0", "on broker 1", "on broker 2")
+		kafkatest.WantFaults(t, check(testContext(t), cfg, opts...), "topic payments-claims is missing", "topic paymnets is missing: it must exist", "on broker 0", "on broker 1", "on broker 2")
 	})
 }
 
@@ -125,7 +125,7 @@ func TestUnreachableBrokers(t *testing.T) {
 		opts := []kgo.Opt{kgo.SeedBrokers("localhost:9001"), kgo.Dialer(refuse)}
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
-		for _, err := range []error{Check(ctx, validConfig(), opts...), CreateClaimsTopic(ctx, validConfig(), opts...)} {
+		for _, err := range []error{check(ctx, validConfig(), opts...), CreateClaimsTopic(ctx, validConfig(), opts...)} {
 			if err == nil || errors.Is(err, ownership.ErrInvalid) || !strings.Contains(err.Error(), "check that Kafka is up") {
 				t.Errorf("%v", err)
 			}
@@ -273,6 +273,12 @@ func TestSlowBrokerStillShowsThatTheTTLIsTooShort(t *testing.T) {
 		}
 		cfg := w.cfg
 		cfg.Timing = ownership.Timing{TTL: 500 * time.Millisecond}
-		kafkatest.WantFaults(t, Check(w.Ctx(), cfg, w.Opts(slowDial)...), "6s on broker 0", "6s on broker 1", "6s on broker 2")
+		kafkatest.WantFaults(t, check(w.Ctx(), cfg, w.Opts(slowDial)...), "6s on broker 0", "6s on broker 1", "6s on broker 2")
 	})
+}
+
+// check returns the findings that would stop New, or the error of a failed request.
+func check(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
+	r, err := inspect(ctx, cfg.withDefaults(), opts, onlyErrors)
+	return errors.Join(r.Err(), err)
 }

@@ -39,10 +39,15 @@ func isWithheld(err error) bool {
 		errors.Is(err, kerr.PolicyViolation) || errors.Is(err, kerr.InvalidRequest) || errors.Is(err, kerr.UnsupportedVersion)
 }
 
+// errNoClaimsTopic matches the finding of a missing claims topic.
+var errNoClaimsTopic = errors.New("the claims topic is missing")
+
+const remedyNoClaimsTopic = "create it with CreateClaimsTopic, or check the topic name and its Describe ACL"
+
 func (r *Report) inspectClaimsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (id string, err error) {
 	detail, id, err := kclient.DescribeTopic(ctx, admin, cfg.ClaimsTopic)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		r.add(Error, "topic "+cfg.ClaimsTopic, kclient.MissingTopic, "must exist", "create it with CreateClaimsTopic, or check the topic name and its Describe ACL")
+		r.add(Error, "topic "+cfg.ClaimsTopic, kclient.MissingTopic, "must exist", remedyNoClaimsTopic)
 		return "", nil
 	}
 	if err != nil {

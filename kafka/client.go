@@ -26,7 +26,7 @@ type Client struct {
 // processes may call it at once.
 //
 // With Topics or Slots, Open refuses to be the first user of Tenure in a group that has consumers, because it would take their
-// partitions. To replace consumers, use [NewWorker], or New.
+// partitions. To replace consumers, call [CreateClaimsTopic], and then [NewWorker] or New.
 func Open(ctx context.Context, cfg Config, opts ...kgo.Opt) (*Client, error) {
 	own, err := createAndOpen(ctx, cfg.withDefaults(), opts)
 	if err != nil {

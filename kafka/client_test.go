@@ -121,7 +121,7 @@ func TestAutoCreationIsNotUsedForOwnTopics(t *testing.T) {
 	onEmptyCluster(t, 3, func(t *testing.T, _ *kfake.Cluster, opts []kgo.Opt) {
 		creating := append(slices.Clone(opts), kgo.AllowAutoTopicCreation())
 		cfg := Config{Group: "g", Slots: 2, Owner: "a"}
-		kafkatest.WantFaults(t, Check(t.Context(), cfg, creating...), "topic g-claims is missing", "topic g-slots is missing")
+		kafkatest.WantFaults(t, check(t.Context(), cfg, creating...), "topic g-claims is missing", "topic g-slots is missing")
 		wantTopics(t, opts)
 		openClient(t, cfg, creating) // It checks the settings of both topics.
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
@@ -44,7 +45,7 @@ func TestCloseInARebalance(t *testing.T) {
 				if took := time.Since(began); took > time.Second {
 					t.Errorf("%s: Close took %v", closing.Name, took)
 				}
-				if left := closing.assignedSlots(); closing.Member() != "" {
+				if left := closing.assignedSlots(); access.Of(closing).MemberID() != "" {
 					t.Errorf("still a member, with %v", left)
 				}
 				synctest.Wait() // the client closes connections in the background

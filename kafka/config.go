@@ -76,6 +76,8 @@ type Config struct {
 
 	fitReplicas bool        // Replicas is the default, which a small development cluster may lower.
 	clock       clock.Clock // Set by tests.
+
+	configAccess
 }
 
 // maxSlots is a practical limit on the partitions of one topic.

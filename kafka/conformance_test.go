@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/ownershiptest"
@@ -65,7 +66,7 @@ func (n *node) drop(ctx context.Context) error {
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.Group = n.cfg.Group
 	m := kmsg.NewLeaveGroupRequestMember()
-	m.MemberID = n.Member()
+	m.MemberID = access.Of(n).MemberID()
 	req.Members = append(req.Members, m)
 	_, err := req.RequestWith(ctx, n.probe().Client())
 	return err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"time"
 
@@ -23,7 +24,7 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// CreateClaimsTopic creates the claims topic unless it exists, and then checks it like [Check]. It is safe
+// CreateClaimsTopic creates the claims topic unless it exists, and then checks it like [Inspect]. It is safe
 // to call from many processes at once. It needs only the Group or ClaimsTopic, Replicas and
 // AllowSingleReplica of cfg.
 //
@@ -31,10 +32,26 @@ import (
 // election. Without Slots and Topics it also gets small segments, so that released names are compacted away soon.
 // A setting that the brokers' policy refuses is left out, except for the compaction.
 //
-// For leaders and locks, prefer [Open], which creates this topic if it is missing. Call CreateClaimsTopic before [New] or
-// [NewWorker], or in a separate setup step.
+// [Open], [NewWorker] and the sinks create this topic if it is missing. Call CreateClaimsTopic before [New], in a separate setup
+// step, or before Workers replace the other consumers of their group.
 func CreateClaimsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
-	cfg = cfg.withDefaults()
+	if err := ensureClaimsTopic(ctx, cfg.withDefaults(), opts); err != nil {
+		return fmt.Errorf("kafka.CreateClaimsTopic: %w", err)
+	}
+	return nil
+}
+
+// createClaimsTopicLikeOpen refuses a missing topic of the application, and a group with other consumers.
+func createClaimsTopicLikeOpen(ctx context.Context, cfg Config, opts []kgo.Opt) error {
+	err := startWithAdmin(ctx, cfg, nil, opts, func(admin *kadm.Client) error { return checkBeforeCreation(ctx, admin, cfg, opts) })
+	if err != nil {
+		return err
+	}
+	return ensureClaimsTopic(ctx, cfg, opts)
+}
+
+// ensureClaimsTopic also waits until the brokers know the topic.
+func ensureClaimsTopic(ctx context.Context, cfg Config, opts []kgo.Opt) error {
 	err := startWithAdmin(ctx, cfg, cfg.validateClaims(), opts, func(admin *kadm.Client) error {
 		detail, err := createOrConfirm(ctx, admin, cfg, cfg.ClaimsTopic, createClaimsTopic)
 		if err != nil {
@@ -45,7 +62,7 @@ func CreateClaimsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 		return errors.Join(err, r.Err())
 	})
 	if err != nil {
-		return fmt.Errorf("kafka.CreateClaimsTopic: %w", err)
+		return err
 	}
 	kclient.AwaitPropagation(ctx, cfg.Timing.RequestTimeout, opts, cfg.ClaimsTopic, cfg.Hooks)
 	return nil
@@ -217,6 +234,16 @@ func isMissingTopic(err error) bool {
 func isNotHosted(err error) bool {
 	missing := isMissingTopic(err) || errors.Is(err, claimlog.ErrDeleted)
 	return missing || errors.Is(err, kerr.UnknownTopicID) || errors.Is(err, kerr.NotLeaderForPartition)
+}
+
+// needsClaimsTopic reports whether a start has failed because the claims topic is missing, or because another process may just have
+// created it. A missing topic of the application has an error of its own.
+func needsClaimsTopic(err error) bool {
+	causes := []error{
+		errNoClaimsTopic, claimlog.ErrDeleted,
+		kerr.UnknownTopicOrPartition, kerr.UnknownTopicID, kerr.NotLeaderForPartition, kerr.LeaderNotAvailable,
+	}
+	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
 // retryNewTopics repeats start while a broker does not host the group's topics yet. It retries other transient errors for one

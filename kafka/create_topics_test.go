@@ -47,7 +47,7 @@ func TestCreateClaimsTopic(t *testing.T) {
 		if is[kclient.CleanupPolicy] != "compact" || is[minInSync] != "2" || is[uncleanEnabled] != "false" {
 			t.Errorf("created with %v", is)
 		}
-		if err := Check(ctx, validConfig(), opts...); err != nil {
+		if err := check(ctx, validConfig(), opts...); err != nil {
 			t.Error(err)
 		}
 		for replicas := 1; replicas <= 2; replicas++ { // what it creates it accepts

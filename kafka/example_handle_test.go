@@ -34,9 +34,6 @@ func ExampleNewWorker() {
 	seeds := kgo.SeedBrokers(cluster.ListenAddrs()...) // A service names its own brokers.
 
 	cfg := kafka.Config{Group: "billing", Topics: []string{"payments"}, Owner: "replica-1"}
-	if err := kafka.CreateClaimsTopic(ctx, cfg, seeds); err != nil {
-		log.Fatal(err)
-	}
 	worker, err := kafka.NewWorker(ctx, kafka.WorkerConfig{
 		Config:          cfg,
 		Handle:          issueReceipt,
@@ -120,9 +117,6 @@ func ExampleState_SetTimer() {
 	}
 
 	cfg := kafka.Config{Group: "carts", Topics: []string{"items"}, Owner: "replica-1"}
-	if err := kafka.CreateClaimsTopic(ctx, cfg, seeds); err != nil {
-		log.Fatal(err)
-	}
 	worker, err := kafka.NewWorker(ctx, kafka.WorkerConfig{
 		Config:     cfg,
 		StateTopic: "carts-state", // The Worker creates this topic.

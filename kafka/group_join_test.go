@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 	"github.com/tenure-go/tenure/kafka/internal/membership"
@@ -71,7 +72,7 @@ func TestJoinAfterEviction(t *testing.T) {
 		defer c.end()
 		a, b := c.join("a", 0), c.join("b", 0)
 		c.shared(2, a, b)
-		slot, old := a.assignedSlots()[0], a.Member()
+		slot, old := a.assignedSlots()[0], access.Of(a).MemberID()
 		joins := w.NewGate(func(r kmsg.Request) bool { return r.(*kmsg.JoinGroupRequest).MemberID == old }, kmsg.JoinGroup)
 		syncs := w.NewGate(nil, kmsg.SyncGroup)
 		var mu sync.Mutex
@@ -107,7 +108,7 @@ func TestJoinAfterEviction(t *testing.T) {
 		_, err := membership.Leave(w.Ctx(), b.probe().Client(), w.cfg.Group, old)
 		testutil.Must(t, err)
 		w.Until("another has its slot", func() bool { return holder() != nil })
-		owner := holder().Member()
+		owner := access.Of(holder()).MemberID()
 		syncs.Close()
 		joins.Open()
 		w.Until("all have joined", func() bool { return syncs.Waiting() == 3 })
@@ -147,7 +148,7 @@ func TestJoinAfterGroupDeletion(t *testing.T) {
 		a := c.join("a", 0)
 		for range 5 { // generations pass
 			b := c.join("b", 0)
-			w.Until("b is a member", func() bool { return b.Member() != "" })
+			w.Until("b is a member", func() bool { return access.Of(b).MemberID() != "" })
 			if err := b.Close(w.Ctx()); err != nil {
 				t.Fatal(err)
 			}
@@ -155,7 +156,7 @@ func TestJoinAfterGroupDeletion(t *testing.T) {
 		c.shared(1, a)
 		time.Sleep(time.Second) // its client's next heartbeat is 2 s away
 		a.clock.Suspend(time.Minute)
-		old := a.Member()
+		old := access.Of(a).MemberID()
 		if err := a.drop(w.Ctx()); err != nil {
 			t.Fatal(err)
 		}
@@ -176,9 +177,9 @@ func TestJoinAfterGroupDeletion(t *testing.T) {
 		})
 		b := c.join("b", 0)
 		c.shared(1, b)
-		owner := b.Member()
+		owner := access.Of(b).MemberID()
 		a.probe().Renew()
-		w.Until("a is a member again", func() bool { return a.Member() != old && a.Member() != "" })
+		w.Until("a is a member again", func() bool { return access.Of(a).MemberID() != old && access.Of(a).MemberID() != "" })
 		mu.Lock()
 		defer mu.Unlock()
 		if len(under) < 2 {

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
@@ -144,7 +145,7 @@ func TestDeadlineWithoutAssignment(t *testing.T) {
 		var slow *node
 		w.Until("one with a slot has joined anew", func() bool {
 			for _, n := range []*node{a, b} {
-				if _, ok := held.Load(n.Member()); ok {
+				if _, ok := held.Load(access.Of(n).MemberID()); ok {
 					slow = n
 				}
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
@@ -141,7 +142,7 @@ func TestLiveHolderIsNotReaped(t *testing.T) {
 		w := newWorld(t, 1)
 		a := w.start("a")
 		w.Until("the slot is assigned", func() bool { return len(a.assignedSlots()) == 1 && a.proven() })
-		member := a.Member()
+		member := access.Of(a).MemberID()
 		beats := w.NewGate(func(r kmsg.Request) bool { return r.(*kmsg.HeartbeatRequest).MemberID == member }, kmsg.Heartbeat)
 		beats.Close()
 		b := w.start("b")

@@ -12,10 +12,9 @@ import (
 	"github.com/tenure-go/tenure/ownership/schedule"
 )
 
-// JobBackend is for package schedule.
-//
-// Deprecated: Programs should not call it. Its result has an internal type, which can change.
-func (o *Ownership) JobBackend() jobstore.Backend {
+// JobBackend implements [jobstore.Source].
+func (i ownershipInternals) JobBackend() jobstore.Backend {
+	o := i.o
 	if !o.isOpen() {
 		return jobstore.Backend{}
 	}
@@ -32,10 +31,9 @@ func (o *Ownership) JobBackend() jobstore.Backend {
 	}
 }
 
-// JobBackend is for package schedule.
-//
-// Deprecated: Programs should not call it. Its result has an internal type, which can change.
-func (o *Observer) JobBackend() jobstore.Backend {
+// JobBackend implements [jobstore.Source].
+func (i observerInternals) JobBackend() jobstore.Backend {
+	o := i.o
 	if o == nil {
 		return jobstore.Backend{}
 	}
@@ -43,11 +41,9 @@ func (o *Observer) JobBackend() jobstore.Backend {
 	return jobstore.Backend{Store: observedJobs{o}, Timing: o.cfg.Timing, Closing: o.closing, Hints: claimlog.CurrentHints(log)}
 }
 
-// JobEntries is for the tenure command.
-//
-// Deprecated: Programs should not call it. Its result has an internal type, which can change.
-func (o *Observer) JobEntries(ctx context.Context) (map[string]jobstore.Entry, error) {
-	v, err := o.current(ctx)
+// JobEntries implements [jobstore.Lister].
+func (i observerInternals) JobEntries(ctx context.Context) (map[string]jobstore.Entry, error) {
+	v, err := i.o.current(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("listing jobs: %w", err)
 	}

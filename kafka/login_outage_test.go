@@ -321,7 +321,7 @@ func TestSlowIssuerIsAwaited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLoginWorld(t, connectFault{issuer: func(ctx, _ context.Context) error { return retry.Sleep(ctx, 3*time.Second) }})
 		w.failFor(time.Hour, 0)
-		testutil.Must(t, Check(w.Ctx(), w.cfg, w.options()...))
+		testutil.Must(t, check(w.Ctx(), w.cfg, w.options()...))
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
@@ -43,6 +44,8 @@ type Observer struct {
 
 	mu      sync.Mutex
 	changed wake.Broadcast
+
+	observerAccess
 }
 
 var _ ownership.Observer = (*Observer)(nil)
@@ -76,6 +79,7 @@ func observe(ctx context.Context, cfg Config, opts []kgo.Opt) (*Observer, error)
 		return nil, err
 	}
 	o := &Observer{cfg: cfg.withDefaults(), opts: opts, done: make(chan struct{}), refreshing: make(ctxutil.Mutex, 1)}
+	access.Of(o).o = o
 	o.view.Store(&groupView{})
 	o.closing, o.stop = context.WithCancel(context.Background())
 	if o.cl, err = kclient.New(cfg.Timing.RequestTimeout, opts, kgo.WithContext(o.closing), kclient.Main()); err != nil {
@@ -120,7 +124,7 @@ func (o *Observer) refreshFirst(ctx context.Context) error {
 
 // mapping returns how resources map to slots now. That changes if the group switches to the queue mode, which has no slots.
 func (o *Observer) mapping() slotname.Mapping {
-	if o.Queued() {
+	if access.Of(o).Queued() {
 		return slotname.Mapping{}
 	}
 	return o.cfg.mapping()

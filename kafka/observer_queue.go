@@ -12,9 +12,6 @@ import (
 
 var _ ownership.WaiterLister = (*Observer)(nil)
 
-// Queued reports whether the group is in the queue mode, as far as the Observer has read its claims log.
-func (o *Observer) Queued() bool { return o.view.Load().log.Queued() }
-
 // Waiters implements [ownership.WaiterLister]. It leaves out processes whose session has ended.
 func (o *Observer) Waiters(ctx context.Context, resource string) (waiters []ownership.Waiter, err error) {
 	err = o.withResource(ctx, "listing the waiters for", resource, func(ctx context.Context, _ string) error {

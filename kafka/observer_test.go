@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -55,7 +56,7 @@ func TestObserver(t *testing.T) {
 		want(0)
 		a := w.start("a")
 		w.Until("a has joined", a.proven)
-		if m := collect(t, o.Members(w.Ctx())); len(m) != 1 || m[0].Owner != a.Owner() || m[0].Session != a.Member() {
+		if m := collect(t, o.Members(w.Ctx())); len(m) != 1 || m[0].Owner != a.Owner() || m[0].Session != access.Of(a).MemberID() {
 			t.Errorf("members: %+v", m)
 		}
 		a.acquire("other")

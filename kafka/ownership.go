@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/jobstore"
@@ -38,11 +39,13 @@ type Ownership struct {
 	// All Fences of the Ownership share these.
 	producers txn.Producers
 	history   txnclient.History
+
+	ownershipAccess
 }
 
 var _ ownership.Ownership = (*Ownership)(nil)
 
-// New checks the topics and brokers, reads the claims log and joins the group. It fails as [Check] does,
+// New checks the topics and brokers, reads the claims log and joins the group. It fails on the errors of [Inspect],
 // and reports warnings and unchecked settings to OnTrouble. The topics must exist; see [CreateClaimsTopic]
 // and [CreateSlotsTopic].
 //
@@ -111,6 +114,7 @@ func newCheckedOwnership(ctx context.Context, cfg Config, opts []kgo.Opt, report
 		return nil, err
 	}
 	o := &Ownership{cfg: cfg, opts: opts, jobStarts: jobstore.NewStarts()}
+	access.Of(o).o = o
 	o.base = mode.NewBase(mode.Config{
 		Group:            cfg.Group,
 		ClaimsTopic:      cfg.ClaimsTopic,
@@ -167,14 +171,6 @@ func (o *Ownership) Owner() ownership.Owner {
 		return ownership.Owner{}
 	}
 	return o.base.Config().Owner
-}
-
-// Member returns this process's current member id, or "" if it is not in the group.
-func (o *Ownership) Member() string {
-	if !o.isOpen() {
-		return ""
-	}
-	return o.member.ID()
 }
 
 // callContext validates a caller's context and derives one that Close cancels.

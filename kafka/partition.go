@@ -80,15 +80,6 @@ func (p *Partition) Poll(ctx context.Context) (Batch, error) {
 	return Batch(batch), err
 }
 
-// StartAt seeks to the first record at or after offset, for work that stores its own offset. It is refused once this
-// call of Work has received records.
-//
-// Deprecated: Use [Partition.Verify] and [Partition.StartAtEpoch], which also detect that the log was truncated below the
-// stored offset.
-func (p *Partition) StartAt(ctx context.Context, offset int64) error {
-	return p.engine().StartAt(ctx, offset)
-}
-
 // StartAtEpoch seeks to the first record at or after a result of [Partition.Verify], for work that stores its own offset. The epoch
 // lets the fetch detect a later truncation. The seek is refused once this call of Work has received records.
 func (p *Partition) StartAtEpoch(ctx context.Context, at kgo.EpochOffset) error {

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/access"
 )
 
 // "tenure run --no-wait" gives its answer when it has joined.
@@ -22,7 +24,7 @@ func TestNoProbationForASingleSlot(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		restarted := w.start("standby")
 		time.Sleep(10 * time.Second)
-		if restarted.Member() == "" {
+		if access.Of(restarted).MemberID() == "" {
 			t.Error("the restarted process has not joined")
 		}
 	})

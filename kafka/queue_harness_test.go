@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/kafka/internal/membership"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
@@ -43,7 +44,7 @@ func (n *node) sessionGroup() (group string) {
 
 // dropSession ends a process's session as an administrator could.
 func (n *node) dropSession(ctx context.Context) error {
-	_, err := membership.Leave(ctx, n.w.Client(), n.sessionGroup(), n.Member())
+	_, err := membership.Leave(ctx, n.w.Client(), n.sessionGroup(), access.Of(n).MemberID())
 	return err
 }
 

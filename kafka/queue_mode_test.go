@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
@@ -50,7 +51,7 @@ func TestQueueWaitsForMembersWithSlots(t *testing.T) {
 		if second.Token() <= first.Token() {
 			t.Errorf("token %d after %d", second.Token(), first.Token())
 		}
-		if h, err := observer.Holder(w.Ctx(), "leader"); err != nil || h.Token != second.Token() || !observer.Queued() {
+		if h, err := observer.Holder(w.Ctx(), "leader"); err != nil || h.Token != second.Token() || !access.Of(observer).Queued() {
 			t.Errorf("an observer from before the switch shows %v, %v", h, err)
 		}
 		_, err := w.tryStart("late", oneSlot)

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
@@ -275,7 +276,7 @@ func TestNoClaimsInALongRebalance(t *testing.T) {
 			resp.ErrorCode = kerr.RebalanceInProgress.Code
 			return resp, nil, true
 		})
-		slow := b.Member()
+		slow := access.Of(b).MemberID()
 		w.Cluster.ControlKey(int16(kmsg.JoinGroup), func(r kmsg.Request) (kmsg.Response, error, bool) {
 			w.Cluster.KeepControl()
 			if anew.Load() && r.(*kmsg.JoinGroupRequest).MemberID == slow {
@@ -313,14 +314,14 @@ func TestMemberReplaced(t *testing.T) {
 		a := c.join("a", 0)
 		c.shared(2, a)
 		x := c.u.Held()["work/0"]
-		member := a.Member()
+		member := access.Of(a).MemberID()
 		// JoinGroup is the first to be told; the client then joins under a new id and
 		// keeps its assignment.
 		if err := a.drop(w.Ctx()); err != nil {
 			t.Fatal(err)
 		}
 		a.probe().Client().ForceRebalance()
-		w.Until("there is a new member", func() bool { m := a.Member(); return m != "" && m != member })
+		w.Until("there is a new member", func() bool { m := access.Of(a).MemberID(); return m != "" && m != member })
 		w.Until("the tenure of the old one is over", func() bool { return x.State().Terminal() })
 		if !errors.Is(x.Err(), ownership.ErrRefused) || x.State() != ownership.Lost || !strings.Contains(x.Err().Error(), "assigned again") {
 			t.Errorf("%v", x.Err())

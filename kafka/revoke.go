@@ -55,10 +55,6 @@ func appendOutcome(err error) error {
 	return fmt.Errorf("%w: %w", ownership.ErrUnknown, err)
 }
 
-// Slot returns the "topic/partition" that a resource belongs to. All resources of a slot move together. In the queue
-// mode, each resource moves alone and Slot returns its name.
-func (o *Observer) Slot(resource string) (string, error) { return o.mapping().SlotOf(resource) }
-
 // revocationOf returns the record that revokes a tenure of the queue mode. It returns false if the tenure has ended.
 func revocationOf(log *claimlog.Log, holder ownership.Holder) (claimlog.Record, bool) {
 	head, _, ok := log.Head(holder.Resource)

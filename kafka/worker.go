@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/changelog"
@@ -55,6 +54,9 @@ type Worker struct {
 
 // NewWorker runs the checks of [New], joins the group and starts consuming. It accepts the same options as New.
 //
+// Like [Open], it creates a missing claims topic, which needs the ACL Create. It refuses to do that for a group that has other
+// consumers, because it would take their partitions. To replace those consumers, call [CreateClaimsTopic] first.
+//
 // One error names all ACLs that the brokers report as missing. If the worker can do some work without them, it starts and
 // reports them to OnTrouble.
 //
@@ -70,8 +72,7 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 		return fail(ctxutil.ErrNil)
 	}
 	cfg = cfg.withDefaults()
-	newTarget := partition.TargetOf[*Partition](ctx)
-	if err := cfg.validate(newTarget != nil); err != nil {
+	if err := cfg.validate(); err != nil {
 		return fail(errors.Join(err, cfg.Config.withDefaults().validate()))
 	}
 	// Validate the user's options before any client is built from them.
@@ -81,10 +82,25 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 	if cfg.Handle != nil {
 		opts = kclient.CompressByDefault(opts)
 	}
-	w := &Worker{cfg: cfg, engine: worker.New(cfg.engineConfig(newTarget))}
-	if err := w.start(ctx, kclient.ShareBrokers(opts)); err != nil {
-		w.closeClients()
+	opts = kclient.ShareBrokers(opts)
+	w, err := startWorker(ctx, cfg, opts)
+	if needsClaimsTopic(err) { // Asking first would add a round trip to every start.
+		if err := createClaimsTopicLikeOpen(ctx, cfg.Config.withDefaults(), opts); err != nil {
+			return fail(err)
+		}
+		w, err = startWorker(ctx, cfg, opts)
+	}
+	if err != nil {
 		return fail(err)
+	}
+	return w, nil
+}
+
+func startWorker(ctx context.Context, cfg WorkerConfig, opts []kgo.Opt) (*Worker, error) {
+	w := &Worker{cfg: cfg, engine: worker.New(cfg.engineConfig())}
+	if err := w.start(ctx, opts); err != nil {
+		w.closeClients()
+		return nil, err
 	}
 	return w, nil
 }

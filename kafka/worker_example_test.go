@@ -28,10 +28,6 @@ func ExampleWorker() {
 	brokers := kgo.SeedBrokers(cluster.ListenAddrs()...)
 
 	cfg := kafka.Config{Group: "sums", Topics: []string{"payments"}, Owner: "worker-1"}
-	if err := kafka.CreateClaimsTopic(ctx, cfg, brokers); err != nil {
-		fmt.Println(err)
-		return
-	}
 	client, err := kgo.NewClient(brokers)
 	if err != nil {
 		fmt.Println(err)

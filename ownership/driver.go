@@ -3,6 +3,7 @@ package ownership
 import (
 	"time"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/clock"
 )
 
@@ -32,23 +33,25 @@ type DriverConfig struct {
 	// or its safe deadline plus Delay has passed. It must not block. It must call done once, from any goroutine,
 	// with nil if the grant is gone. Free may be nil.
 	Free func(done func(error))
-	// Clock is for this module's own tests; leave it zero. Under testing/synctest
-	// the zero value follows the bubble.
-	Clock clock.Clock
+
+	driverConfigAccess
 }
 
 // NewDriver makes a tenure in state Acquiring.
 func NewDriver(cfg DriverConfig) *Driver {
-	if !cfg.Clock.Valid() {
-		cfg.Clock = clock.System()
+	options := *access.Of(&cfg)
+	if !options.Clock.Valid() {
+		options.Clock = clock.System()
 	}
-	now := cfg.Clock.Now()
-	return &Driver{t: &Tenure{
+	now := options.Clock.Now()
+	t := &Tenure{
 		resource: cfg.Resource, owner: cfg.Owner, token: cfg.Token,
-		clock: cfg.Clock, stall: cfg.Stall, delay: cfg.Delay, hooks: cfg.Hooks, free: cfg.Free,
+		clock: options.Clock, backend: options.Backend, stall: cfg.Stall, delay: cfg.Delay, hooks: cfg.Hooks, free: cfg.Free,
 		term: term{state: Acquiring}, since: now, progress: now,
 		done: make(chan struct{}), freed: make(chan struct{}),
-	}}
+	}
+	access.Of(t).t = t
+	return &Driver{t: t}
 }
 
 // Tenure returns the user's side.

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -39,7 +40,6 @@ func newRig(change ...func(*ownership.DriverConfig)) *rig {
 		Resource: "shard-7",
 		Owner:    ownership.Owner{Name: "worker", Nonce: "01"},
 		Token:    7,
-		Clock:    r.clock.Clock(),
 		Hooks:    ownership.Hooks{&r.log},
 		Free: func(done func(error)) {
 			r.freed++
@@ -48,6 +48,7 @@ func newRig(change ...func(*ownership.DriverConfig)) *rig {
 			done(nil)
 		},
 	}
+	access.Of(&cfg).Clock = r.clock.Clock()
 	for _, f := range change {
 		f(&cfg)
 	}

@@ -119,6 +119,17 @@ type StateSizeEvent struct {
 	TimerDelay time.Duration
 }
 
+// HookLag receives the lag of each partition that a Kafka Worker or sink owns, every 10 seconds and soon after each start or retry of
+// its work. That continues for a partition that was given up after a failure, and the lag is 0 once it has another owner.
+type HookLag interface{ OnLag(LagEvent) }
+
+// LagEvent gives the number of offsets between a partition's committed or stored position and the end of its log.
+type LagEvent = struct {
+	Group, Topic string
+	Partition    int32
+	Lag          int64
+}
+
 // HookGroupLag is called every 10 s by each kafka.Worker and sink, even if it owns no partition.
 type HookGroupLag interface {
 	OnGroupLag(GroupLagEvent)

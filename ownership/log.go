@@ -8,34 +8,35 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/logkey"
 	"github.com/tenure-go/tenure/internal/loglimit"
 	"github.com/tenure-go/tenure/ownership/internal/ending"
 )
 
-// Keys of the attributes that [NewLogHook] writes. They are stable: alerts and
-// queries may rely on them.
+// The keys of the attributes of [NewLogHook] that differ from run to run, for a handler that leaves them out.
 const (
-	KeyResource  = "resource"
-	KeyResources = "resources"
 	KeyOwner     = "owner"
-	KeyToken     = "token"
-	KeyFrom      = "from"
-	KeyTo        = "to"
-	KeyCause     = "cause"
+	KeySession   = "session"
 	KeyRemaining = "remaining"
 	KeyInState   = "in_state"
-	KeySession   = "session"
-	KeyOutcome   = "outcome"
-	KeyLatency   = "latency"
-	KeyTenures   = "tenures"
-	KeyOp        = "op"
-	KeyError     = "error"
-	KeyAttempt   = "attempt"
-	KeyWaited    = "waited"
-	KeyKind      = "kind"
-	KeyTopic     = "topic"
-	KeyPartition = "partition"
-	KeyOffset    = "offset"
+)
+
+// Users' alerts and queries rely on these keys too.
+const (
+	keyResources = "resources"
+	keyFrom      = "from"
+	keyTo        = "to"
+	keyCause     = "cause"
+	keyOutcome   = "outcome"
+	keyLatency   = "latency"
+	keyTenures   = "tenures"
+	keyOp        = "op"
+	keyAttempt   = "attempt"
+	keyWaited    = "waited"
+	keyKind      = "kind"
+	keyTopic     = "topic"
+	keyPartition = "partition"
+	keyOffset    = "offset"
 
 	keyDeadLetterTopic = "dead_letter_topic"
 	keyHelp            = "help"
@@ -65,16 +66,16 @@ func (h logHook) write(level slog.Level, msg string, attrs ...slog.Attr) {
 func (h logHook) OnTransition(e Transition) {
 	resource := e.Tenure.Resource()
 	attrs := []slog.Attr{
-		slog.String(KeyResource, resource),
+		slog.String(logkey.Resource, resource),
 		slog.String(KeyOwner, e.Tenure.Owner().String()),
-		slog.Int64(KeyToken, int64(e.Tenure.Token())),
-		slog.String(KeyFrom, e.From.String()),
-		slog.String(KeyTo, e.To.String()),
+		slog.Int64(logkey.Token, int64(e.Tenure.Token())),
+		slog.String(keyFrom, e.From.String()),
+		slog.String(keyTo, e.To.String()),
 		slog.Duration(KeyRemaining, e.Remaining),
 		slog.Duration(KeyInState, e.InState),
 	}
 	if e.Cause != nil {
-		attrs = append(attrs, slog.String(KeyCause, e.Cause.Error()))
+		attrs = append(attrs, slog.String(keyCause, e.Cause.Error()))
 	}
 	if e.From == Held && errors.Is(e.Cause, ErrExpired) && e.Remaining < -time.Second { // Only a paused process notices the expiry this late.
 		attrs = append(attrs, slog.Bool(keyPaused, true))
@@ -101,11 +102,11 @@ func (h logHook) OnTransition(e Transition) {
 
 func (h logHook) OnClaim(e ClaimEvent) {
 	attrs := []slog.Attr{
-		slog.Any(KeyResources, e.Resources),
+		slog.Any(keyResources, e.Resources),
 		slog.String(KeyOwner, e.Owner.String()),
-		slog.Int64(KeyToken, int64(e.Token)),
-		slog.String(KeyOutcome, e.Outcome.String()),
-		slog.Duration(KeyLatency, e.Latency),
+		slog.Int64(logkey.Token, int64(e.Token)),
+		slog.String(keyOutcome, e.Outcome.String()),
+		slog.Duration(keyLatency, e.Latency),
 	}
 	attrs = withError(attrs, e.Err)
 	if e.Outcome != Unknown || ending.IsShutdown(e.Err) {
@@ -119,10 +120,10 @@ func (h logHook) OnRenewal(e RenewalEvent) {
 	attrs := []slog.Attr{
 		slog.String(KeySession, e.Session),
 		slog.String(KeyOwner, e.Owner.String()),
-		slog.String(KeyOutcome, e.Outcome.String()),
-		slog.Duration(KeyLatency, e.Latency),
+		slog.String(keyOutcome, e.Outcome.String()),
+		slog.Duration(keyLatency, e.Latency),
 		slog.Duration(KeyRemaining, e.Remaining),
-		slog.Int(KeyTenures, e.Tenures),
+		slog.Int(keyTenures, e.Tenures),
 	}
 	attrs = withError(attrs, e.Err)
 	if e.Outcome != Applied {
@@ -143,16 +144,16 @@ func (h logHook) OnSession(e SessionEvent) {
 	}
 	attrs := []slog.Attr{slog.String(KeySession, e.Session), slog.String(KeyOwner, e.Owner.String())}
 	if e.Cause != nil {
-		attrs = append(attrs, slog.String(KeyCause, e.Cause.Error()))
+		attrs = append(attrs, slog.String(keyCause, e.Cause.Error()))
 	}
 	h.write(level, msg, attrs...)
 }
 
 func (h logHook) OnUnknown(e UnknownEvent) {
 	attrs := []slog.Attr{
-		slog.String(KeyOp, e.Op),
-		slog.String(KeyResource, e.Resource),
-		slog.String(KeyOutcome, e.Resolved.String()),
+		slog.String(keyOp, e.Op),
+		slog.String(logkey.Resource, e.Resource),
+		slog.String(keyOutcome, e.Resolved.String()),
 	}
 	attrs = withError(attrs, e.Err)
 	if e.Resolved == Unknown && ending.IsShutdown(e.Err) {
@@ -175,8 +176,8 @@ func (h logHook) OnRestore(e RestoreEvent) {
 		msg = "state restored"
 	}
 	h.write(slog.LevelInfo, msg,
-		slog.String(KeyResource, e.Resource),
-		slog.Int64(KeyOffset, e.Offset),
+		slog.String(logkey.Resource, e.Resource),
+		slog.Int64(keyOffset, e.Offset),
 		slog.Int64("end", e.End),
 		slog.Int("keys", e.Keys),
 		slog.Int64("bytes", e.Bytes),
@@ -188,5 +189,5 @@ func withError(attrs []slog.Attr, err error) []slog.Attr {
 	if err == nil {
 		return attrs
 	}
-	return append(attrs, slog.String(KeyError, err.Error()))
+	return append(attrs, slog.String(logkey.Error, err.Error()))
 }

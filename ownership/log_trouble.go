@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/logkey"
 	"github.com/tenure-go/tenure/internal/loglimit"
 )
 
@@ -62,18 +63,18 @@ func (h logHook) OnTrouble(e TroubleEvent) {
 }
 
 func troubleAttrs(e TroubleEvent, format troubleFormat) []slog.Attr {
-	attrs := append([]slog.Attr{slog.String(KeyKind, string(e.Kind))}, subjectAttrs(e.Resource, e.Owner)...)
+	attrs := append([]slog.Attr{slog.String(keyKind, string(e.Kind))}, subjectAttrs(e.Resource, e.Owner)...)
 	if r := e.Record; r != nil {
-		attrs = append(attrs, slog.String(KeyTopic, r.Topic), slog.Int(KeyPartition, int(r.Partition)), slog.Int64(KeyOffset, r.Offset))
+		attrs = append(attrs, slog.String(keyTopic, r.Topic), slog.Int(keyPartition, int(r.Partition)), slog.Int64(keyOffset, r.Offset))
 		if r.DeadLetterTopic != "" {
 			attrs = append(attrs, slog.String(keyDeadLetterTopic, r.DeadLetterTopic))
 		}
 	}
 	if format.grouping != ungrouped || e.Attempt > 1 {
-		attrs = append(attrs, slog.Int(KeyAttempt, e.Attempt))
+		attrs = append(attrs, slog.Int(keyAttempt, e.Attempt))
 	}
 	if waited := e.Waited.Round(time.Millisecond); waited > 0 {
-		attrs = append(attrs, slog.Duration(KeyWaited, waited))
+		attrs = append(attrs, slog.Duration(keyWaited, waited))
 	}
 	return withError(attrs, e.Err)
 }
@@ -81,7 +82,7 @@ func troubleAttrs(e TroubleEvent, format troubleFormat) []slog.Attr {
 // subjectAttrs omits what is empty.
 func subjectAttrs(resource string, owner Owner) (attrs []slog.Attr) {
 	if resource != "" {
-		attrs = append(attrs, slog.String(KeyResource, resource))
+		attrs = append(attrs, slog.String(logkey.Resource, resource))
 	}
 	if owner != (Owner{}) {
 		attrs = append(attrs, slog.String(KeyOwner, owner.String()))
@@ -98,14 +99,14 @@ func (h logHook) writeRecovery(ended *loglimit.Series, resource string, owner Ow
 	if ended == nil {
 		return
 	}
-	attrs := append([]slog.Attr{slog.String(KeyKind, ended.Kind)}, subjectAttrs(resource, owner)...)
+	attrs := append([]slog.Attr{slog.String(keyKind, ended.Kind)}, subjectAttrs(resource, owner)...)
 	h.write(slog.LevelWarn, "recovered", append(attrs, slog.String(keyAfter, ended.Message), slog.Time(loglimit.KeySince, ended.Since))...)
 }
 
 // writeOutage logs a symptom of an outage that is not a TroubleEvent, such as a failed renewal.
 func (h logHook) writeOutage(message, resource string, err error, repeated slog.Level, attrs []slog.Attr) {
 	line := loglimit.Line{Message: message, Kind: string(TroubleOutage), Resource: resource, Cause: loglimit.Cause(err, resource)}
-	attrs = append(attrs, slog.String(KeyKind, line.Kind), slog.String(keyHelp, repairsPage+troubleFormats[TroubleOutage].section))
+	attrs = append(attrs, slog.String(keyKind, line.Kind), slog.String(keyHelp, repairsPage+troubleFormats[TroubleOutage].section))
 	h.writeLimited(line, slog.LevelWarn, repeated, attrs)
 }
 

@@ -117,21 +117,6 @@ func releaseWithin(ctx context.Context, t *Tenure, limit time.Duration) {
 	_ = t.Release(ctx)
 }
 
-// Run runs body under this tenure, as the package's [Run] does: it cancels body when the tenure is not Held, and restarts
-// it when the tenure is Held again. It is for tenures that were acquired in bulk. It returns body's result if body
-// finishes, even with [ErrRecoverable], a *[NotHeldError] if the tenure ends, or the cause of ctx. The caller must then call
-// [Tenure.Release].
-func (t *Tenure) Run(ctx context.Context, body func(ctx context.Context, t *Tenure) error) error {
-	if ctx == nil {
-		return errNilContext
-	}
-	if body == nil {
-		return errNilBody
-	}
-	_, err := servePeriods(ctx, t, body)
-	return err
-}
-
 var errNilBody = Invalid("body", "nil", "must be a function", "pass the work to do while the resource is held")
 
 func servePeriods(ctx context.Context, t *Tenure, body func(context.Context, *Tenure) error) (finished bool, err error) {

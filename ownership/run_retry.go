@@ -115,9 +115,11 @@ func (l *leader) giveUp(t *Tenure, cancel context.CancelCauseFunc, last error) {
 }
 
 // backendOf returns the zero value for the tenure of a third party's adapter.
-func backendOf(t *Tenure) (backend storewatch.Backend) {
-	Each(t.hooks, func(b storewatch.Backend) { backend = b })
-	return backend
+func backendOf(t *Tenure) storewatch.Backend {
+	if t.backend == nil {
+		return storewatch.Backend{}
+	}
+	return *t.backend
 }
 
 func (l *leader) reportFailure(t *Tenure, kind TroubleKind, err error) {

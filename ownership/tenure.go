@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/background"
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/storewatch"
 )
@@ -24,6 +23,7 @@ type Tenure struct {
 	owner    Owner
 	token    Token
 	clock    clock.Clock
+	backend  *storewatch.Backend // nil for a third party's adapter
 	stall    time.Duration
 	delay    time.Duration // see DriverConfig.Delay
 	hooks    Hooks
@@ -53,6 +53,8 @@ type Tenure struct {
 
 	drainUntil time.Time // the latest end of the drain; zero unless the tenure is draining
 	commit     *period   // result of CommitContext; nil until it is called
+
+	tenureAccess
 }
 
 // period is the context of one continuous period in state Held.
@@ -75,16 +77,10 @@ func (p *period) Err() error {
 	return p.Context.Err()
 }
 
-// Value lets a fence find the tenure's monitor, for work that writes under Context or CommitContext, and its ownership's
-// background work.
+// Value lets a fence find the tenure's monitor, for work that writes under Context or CommitContext.
 func (p *period) Value(key any) any {
 	if storewatch.IsMonitorKey(key) {
 		return p.tenure.monitor.Load()
-	}
-	if background.IsOwnershipKey(key) {
-		var group *background.Group
-		Each(p.tenure.hooks, func(b storewatch.Backend) { group = b.Background })
-		return group
 	}
 	return p.Context.Value(key)
 }

@@ -29,8 +29,8 @@ type store interface {
 	// wasUnfenced reports whether the takeover has found a position without a token.
 	wasUnfenced() bool
 	commit(ctx context.Context, to position, stmts ...cassandra.Statement) error
-	// Merge returns the statements of the first n writes that can commit together. The error is that of the next write.
-	Merge(ctx context.Context, writes ...[]cassandra.Statement) (stmts []cassandra.Statement, n int, err error)
+	// merge returns the statements of the first n writes that can commit together. The error is that of the next write.
+	merge(ctx context.Context, writes ...[]cassandra.Statement) (stmts []cassandra.Statement, n int, err error)
 	Query(ctx context.Context, cql string, args ...any) *gocql.Query
 }
 
@@ -165,7 +165,7 @@ func (a *applier) statements(ctx context.Context, apply Apply, records []*kgo.Re
 func (a *applier) commitAll(ctx context.Context, writes [][]cassandra.Statement, after func(n int) position) (done int, _ error) {
 	for done < len(writes) {
 		last := a.sizer.Commit(len(writes)-done, func(offered int) partition.Attempt {
-			stmts, n, err := a.store.Merge(ctx, writes[done:done+offered]...)
+			stmts, n, err := a.store.merge(ctx, writes[done:done+offered]...)
 			if n == 0 {
 				return partition.Attempt{Err: err, Divisible: true}
 			}

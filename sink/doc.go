@@ -15,7 +15,7 @@
 //		})
 //	}
 //
-// The one-time setup is [kafka.CreateClaimsTopic] and [cassandra.CreateJournalTable].
+// The one-time setup is [cassandra.CreateJournalTable].
 // [RunStateful] is for writes that depend on stored state, such as
 // balances. A blocked partition is reported to Config.Kafka.Hooks with the kind "blocked", or without them to slog.Default().
 //

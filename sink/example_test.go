@@ -68,7 +68,7 @@ func ExampleRun() {
 
 	// Once, at deployment: partition n of the table has the state of partition n of the topic.
 	group := kafka.Config{Group: "ledger", Topics: []string{"payments"}, Owner: "worker-1"}
-	err := errors.Join(kafka.CreateClaimsTopic(ctx, group, brokers), pay(ctx, brokers))
+	err := pay(ctx, brokers)
 	for _, text := range []string{
 		"CREATE KEYSPACE IF NOT EXISTS app WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 3}",
 		"CREATE TABLE IF NOT EXISTS app.ledger (part int, entry bigint, account text, amount int, PRIMARY KEY (part, entry))",
@@ -118,7 +118,7 @@ func ExampleRunStateful() {
 	defer stop()
 
 	group := kafka.Config{Group: "ledger", Topics: []string{"payments"}, Owner: "worker-1"}
-	err := errors.Join(kafka.CreateClaimsTopic(ctx, group, brokers), pay(ctx, brokers))
+	err := pay(ctx, brokers)
 	for _, text := range []string{
 		"CREATE KEYSPACE IF NOT EXISTS app WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 3}",
 		"CREATE TABLE IF NOT EXISTS app.ledger (account text, balance int STATIC, entry bigint, amount int, PRIMARY KEY (account, entry))",

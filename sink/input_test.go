@@ -61,7 +61,7 @@ func TestKeysByPointer(t *testing.T) {
 		var mu sync.Mutex
 		taken := map[string]int{}
 		w.cql.Observe(func(r cqlfake.Request) {
-			if r.Kind == cqlfake.KindPrepare || r.Answered || len(r.Statements) == 0 || !strings.HasPrefix(r.Statements[0].Text, "SELECT "+sink.SourceColumn) {
+			if r.Kind == cqlfake.KindPrepare || r.Answered || len(r.Statements) == 0 || !strings.HasPrefix(r.Statements[0].Text, "SELECT "+"source") {
 				return
 			}
 			mu.Lock()

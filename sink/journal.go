@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/tenure-go/tenure/cassandra"
-	"github.com/tenure-go/tenure/internal/newfence"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/sinkpos"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
@@ -28,13 +28,12 @@ func (l journalLayout) name(topic string, partition int32) string {
 
 func (l journalLayout) takeOver(ctx context.Context, p *kafka.Partition) (store, writeFunc, error) {
 	to := &journalStore{s: l.s, name: l.name(p.Topic(), p.ID()), tenure: p.Tenure()}
-	ctx, isNew := newfence.Watch(ctx)
 	var err error
 	if to.JournalWriter, err = l.journal.TakeOver(ctx, p.Tenure(), to.name); err != nil {
 		return nil, nil, err
 	}
 	to.stored, err = parseCheckpoint(to.Checkpoint())
-	to.unfenced = *isNew && to.stored.next != nil
+	to.unfenced = access.Of(to.JournalWriter).IsFirstOwner() && to.stored.next != nil
 	a := l.s.newApplier(to, p.Tenure(), l.s.cfg.Partition(p.Topic(), p.ID()))
 	switch key := l.s.cfg.Key; {
 	case l.s.stateful && key != nil:
@@ -118,6 +117,10 @@ type journalStore struct {
 }
 
 func (s *journalStore) String() string { return "journal " + s.name }
+
+func (s *journalStore) merge(ctx context.Context, writes ...[]cassandra.Statement) ([]cassandra.Statement, int, error) {
+	return access.Of(s.JournalWriter).Merge(ctx, writes...)
+}
 
 func (s *journalStore) position() position { return s.stored }
 

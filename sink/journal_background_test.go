@@ -10,6 +10,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
@@ -21,7 +22,7 @@ func TestSinkScansOnlyWhileItRuns(t *testing.T) {
 		onlyJournal(&w.cfg)
 		var wakes atomic.Int64
 		w.cql.Observe(func(r cqlfake.Request) {
-			if r.Kind&cqlfake.Statements != 0 && !r.Answered && strings.HasSuffix(r.Statements[0].Text, cassandra.JournalTable+" LIMIT 1") {
+			if r.Kind&cqlfake.Statements != 0 && !r.Answered && strings.HasSuffix(r.Statements[0].Text, cqlname.JournalTable+" LIMIT 1") {
 				wakes.Add(1)
 			}
 		})

@@ -18,7 +18,7 @@ import (
 )
 
 // keyedLayout gives each key its own partition of the table, with its own position. Records arrive in order, so a record
-// before a key's position is a duplicate. The position in OffsetTable says where to resume, and advances only when all
+// before a key's position is a duplicate. The position in tenure_offset says where to resume, and advances only when all
 // earlier records are written.
 //
 // Duplicates are found by offsets instead of operation ids. Offsets need no extra rows and no retention, and they

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/cqlvalue"
 	"github.com/tenure-go/tenure/internal/recordcopy"
@@ -86,7 +87,7 @@ func (w *keyedWriter) lookUpKeys(ctx context.Context, records []*kgo.Record) (ke
 
 // encode returns "" for a key that is invalid in the last known schema. Only its takeover decides whether it is rejected.
 func (w *keyedWriter) encode(values []any) string {
-	encoded, _ := w.data.fence.PartitionKey(values...)
+	encoded, _ := access.Of(w.data.fence).PartitionKey(values...)
 	return string(encoded)
 }
 

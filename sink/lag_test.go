@@ -7,12 +7,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/sink"
 )
 
 type lags [2]atomic.Int64
 
-func (l *lags) OnLag(e sink.LagEvent) { l[e.Partition].Store(e.Lag) }
+func (l *lags) OnLag(e ownership.LagEvent) { l[e.Partition].Store(e.Lag) }
 
 func TestLagHook(t *testing.T) {
 	inWorld(t, false, func(w *world) {

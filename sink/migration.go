@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/sinkrun"
 	"github.com/tenure-go/tenure/kafka"
@@ -74,8 +75,7 @@ func (m migration) takeOver(ctx context.Context, p *kafka.Partition) (store, wri
 // isSealOfAnotherGroup reports whether the partition may have moved under a former name of the group. That group's journal then has a
 // later position than the seal.
 func (m migration) isSealOfAnotherGroup(ctx context.Context, p *kafka.Partition) (bool, error) {
-	//lint:ignore SA1019 SinkControl is deprecated only for other programs.
-	if p.Start() >= 0 && !p.SinkControl().StartIsForeign() { // This group has consumed the partition.
+	if p.Start() >= 0 && !access.Of(p).SinkControl().StartIsForeign() { // This group has consumed the partition.
 		return false, nil
 	}
 	positions, err := m.s.listJournals(ctx, func(name string) bool { return strings.HasSuffix(name, "/"+p.Tenure().Resource()) })

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/sink"
@@ -124,7 +125,7 @@ func TestWrongCopyOfOffsetsBlocks(t *testing.T) {
 func TestFailedLookUpOfGroupsIsRetried(t *testing.T) {
 	afterARename(t, func(w *world) {
 		isScan := func(r cqlfake.Request) bool { return strings.Contains(r.Statements[0].Text, "DISTINCT") }
-		outage := w.cql.Inject(cqlfake.Fault{Table: cassandra.JournalTable, Times: -1, Answer: cqlfake.Unavailable, If: isScan})
+		outage := w.cql.Inject(cqlfake.Fault{Table: cqlname.JournalTable, Times: -1, Answer: cqlfake.Unavailable, If: isScan})
 		x := w.start("a")
 		time.Sleep(time.Minute)
 		x.wantSaid("looking for the positions of other groups", true)
@@ -141,7 +142,7 @@ func TestFirstStartLooksForGroupsOnce(t *testing.T) {
 		isScan := func(r cqlfake.Request) bool {
 			return strings.HasPrefix(r.Statements[0].Text, "SELECT DISTINCT journal FROM")
 		}
-		scans := w.cql.Inject(cqlfake.Fault{Table: cassandra.JournalTable, Times: -1, Delay: time.Second, If: isScan})
+		scans := w.cql.Inject(cqlfake.Fault{Table: cqlname.JournalTable, Times: -1, Delay: time.Second, If: isScan})
 		w.pay(3)
 		first := w.consumeAll("first")
 		w.pay(3)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/sink"
@@ -31,8 +32,7 @@ type operator struct {
 func (w *world) operator() operator {
 	o := must(kafka.NewObserver(w.ctx(), w.cfg.Kafka, w.cfg.Client...))
 	w.t.Cleanup(func() { o.Close(context.Background()) })
-	//lint:ignore SA1019 SinkControl is deprecated only for other programs.
-	return operator{w, o.SinkControl()}
+	return operator{w, access.Of(o).SinkControl()}
 }
 
 func (o operator) awaitStatus(state sinkctl.State) (status *sinkctl.Status) {

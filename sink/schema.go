@@ -8,29 +8,29 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 )
 
 // The static columns that store the position of a partition of Config.Table.
 const (
-	SourceColumn = "source"        // text: the Kafka partition and its topic's id
-	OffsetColumn = "source_offset" // bigint: the offset of the next record
+	sourceColumn = "source"        // text: the Kafka partition and its topic's id
+	offsetColumn = "source_offset" // bigint: the offset of the next record
 )
 
 // AddColumns returns the statement that adds the sink's columns to a table, which also needs those of
 // [cassandra.AddColumns]. The same notes apply to both statements.
 func AddColumns(keyspace, table string) string {
-	return fmt.Sprintf("ALTER TABLE %s.%s ADD IF NOT EXISTS (%s text STATIC, %s bigint STATIC)", quote(keyspace), quote(table), SourceColumn, OffsetColumn)
+	return fmt.Sprintf("ALTER TABLE %s.%s ADD IF NOT EXISTS (%s text STATIC, %s bigint STATIC)", quote(keyspace), quote(table), sourceColumn, offsetColumn)
 }
 
-// OffsetTable stores the position of each Kafka partition in the keyed layout.
-const OffsetTable = "tenure_offset"
+// offsetTable stores the position of each Kafka partition in the keyed layout.
+const offsetTable = "tenure_offset"
 
-// CreateOffsetTable returns the statement that creates [OffsetTable]. Use the keyspace of Config.Table.
+// CreateOffsetTable returns the statement that creates tenure_offset. Use the keyspace of Config.Table.
 func CreateOffsetTable(keyspace string) string {
 	return fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s.%s (target text, topic text, part int, none int, %s bigint STATIC, %s bigint STATIC, %s uuid STATIC, %s text STATIC, %s bigint STATIC, PRIMARY KEY ((target, topic, part), none))",
-		quote(keyspace), OffsetTable, cassandra.FenceColumn, cassandra.FenceSeqColumn, cassandra.FenceBatchColumn, SourceColumn, OffsetColumn)
+		quote(keyspace), offsetTable, cqlname.FenceColumn, cqlname.FenceSeqColumn, cqlname.FenceBatchColumn, sourceColumn, offsetColumn)
 }
 
 func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
@@ -55,7 +55,7 @@ func inspectTable(ctx context.Context, session *gocql.Session, keyspace, name st
 		return "", ownership.Invalid("table "+keyspace+"."+name, "missing", "must exist", "create it, with the columns of sink.AddColumns")
 	}
 	var faults []error
-	for _, c := range [][2]string{{SourceColumn, "static text"}, {OffsetColumn, "static bigint"}} {
+	for _, c := range [][2]string{{sourceColumn, "static text"}, {offsetColumn, "static bigint"}} {
 		if got := found[c[0]]; got == "" {
 			faults = append(faults, ownership.Invalid("table "+keyspace+"."+name, "without a column "+c[0], "must have it, "+c[1], "run the statement of sink.AddColumns"))
 		} else if got != c[1] {

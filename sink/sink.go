@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/background"
 	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/ctxutil"
@@ -28,7 +29,7 @@ import (
 //
 // With Config.Table, all statements must write to the record's partition of that table. To let many records share a
 // lightweight transaction, set a value that every record changes with a separate statement of the form
-// SET balance = ?. See [cassandra.Writer.Merge].
+// SET balance = ?.
 type Apply func(r *kgo.Record) ([]cassandra.Statement, error)
 
 // Load reads the stored state after a takeover, when no other process can change it, and returns an Apply that keeps the
@@ -128,6 +129,7 @@ func open(ctx context.Context, cfg Config, scans *background.Group) (s *runner, 
 		return nil, ctxutil.ErrNil
 	}
 	s = &runner{cfg: cfg.withDefaults()}
+	access.Of(&s.cfg.Journal).Scans = scans
 	cfg.Kafka = s.cfg.Kafka
 	s.sink = &sinkrun.Sink{
 		Kafka:            cfg.Kafka,
@@ -146,8 +148,8 @@ func open(ctx context.Context, cfg Config, scans *background.Group) (s *runner, 
 		s.sink.List = s.listJournals
 	}
 	kafkaErr := make(chan error, 1)
-	go func() { kafkaErr <- kafka.Check(ctx, cfg.Kafka, cfg.Client...) }() // The round trips to both clusters overlap.
-	s.layout, err = s.openLayout(background.WithSink(ctx, scans))
+	go func() { kafkaErr <- access.Of(&cfg.Kafka).CheckSink(ctx, cfg.Kafka, cfg.Client...) }() // The round trips to both clusters overlap.
+	s.layout, err = s.openLayout(ctx)
 	return s, errors.Join(cfg.validate(), s.sink.Validate(), err, <-kafkaErr)
 }
 

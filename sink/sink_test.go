@@ -108,7 +108,7 @@ func TestTokenBeforeOffset(t *testing.T) {
 			switch {
 			case r.Answered && r.Applied && strings.HasPrefix(s.Text, "UPDATE") && strings.Contains(s.Text, "fence=?"):
 				installed[of] = true
-			case !r.Answered && strings.HasPrefix(s.Text, "SELECT "+sink.SourceColumn):
+			case !r.Answered && strings.HasPrefix(s.Text, "SELECT "+"source"):
 				if read++; !installed[of] {
 					w.t.Errorf("the offset of %s was read before a token was there", of)
 				}

@@ -9,9 +9,9 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/cqldriver"
 	"github.com/tenure-go/tenure/internal/cqlerror"
-	"github.com/tenure-go/tenure/internal/newfence"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -33,7 +33,7 @@ func (s *runner) openTableLayout(ctx context.Context) (layout, error) {
 		return colocatedLayout{data}, err
 	}
 	cfg := s.cfg.Table
-	cfg.Table = OffsetTable
+	cfg.Table = offsetTable
 	offsets, offsetsErr := s.openTable(ctx, cfg)
 	if errors.Is(offsetsErr, ownership.ErrInvalid) {
 		offsetsErr = fmt.Errorf("%w; run the statement of sink.CreateOffsetTable", offsetsErr)
@@ -64,10 +64,10 @@ func (t *table) inspect(ctx context.Context) error {
 	}
 	name := quote(t.cfg.Keyspace) + "." + quote(t.cfg.Table)
 	t.texts.Store(&positionTexts{
-		selectPosition: fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s LIMIT 1", SourceColumn, OffsetColumn, name, where),
-		selectAtQuorum: fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s LIMIT 1", quote(SourceColumn), quote(OffsetColumn), name, where),
+		selectPosition: fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s LIMIT 1", sourceColumn, offsetColumn, name, where),
+		selectAtQuorum: fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s LIMIT 1", quote(sourceColumn), quote(offsetColumn), name, where),
 		// TTL 0 overrides the table's default TTL. The condition detects an offset that an operator has moved.
-		updatePosition: fmt.Sprintf("UPDATE %s USING TTL 0 SET %s = ?, %s = ? WHERE %s IF %[2]s = ? AND %[3]s = ?", name, SourceColumn, OffsetColumn, where),
+		updatePosition: fmt.Sprintf("UPDATE %s USING TTL 0 SET %s = ?, %s = ? WHERE %s IF %[2]s = ? AND %[3]s = ?", name, sourceColumn, offsetColumn, where),
 	})
 	return nil
 }
@@ -96,14 +96,13 @@ type tableStore struct {
 }
 
 func (t *table) takeOver(ctx context.Context, tenure *ownership.Tenure, key []any) (*tableStore, error) {
-	ctx, isNew := newfence.Watch(ctx)
 	w, err := t.fence.TakeOver(ctx, tenure, key...)
 	if err != nil {
 		return nil, err
 	}
 	s := &tableStore{Writer: w, table: t, tenure: tenure, key: key}
 	s.stored, err = s.readPosition(ctx)
-	s.unfenced = *isNew && s.stored.next != nil
+	s.unfenced = access.Of(w).IsFirstOwner && s.stored.next != nil
 	if request, ok := cqlerror.AsServer(err); ok && request.Code() == gocql.ErrCodeInvalid {
 		err = errors.Join(err, t.inspect(ctx)) // a key column may have been renamed
 	}
@@ -111,6 +110,10 @@ func (t *table) takeOver(ctx context.Context, tenure *ownership.Tenure, key []an
 }
 
 func (s *tableStore) String() string { return fmt.Sprintf("table partition %.100s", fmt.Sprint(s.key)) }
+
+func (s *tableStore) merge(ctx context.Context, writes ...[]cassandra.Statement) ([]cassandra.Statement, int, error) {
+	return access.Of(s.Writer).Merge(ctx, writes...)
+}
 
 func (s *tableStore) position() position { return s.stored }
 

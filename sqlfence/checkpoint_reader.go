@@ -4,15 +4,16 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tenure-go/tenure/internal/sqlcheckpoint"
+	"github.com/tenure-go/tenure/internal/access"
 )
 
-// checkpointAccess gives the embedded field an unexported name.
-type checkpointAccess = sqlcheckpoint.Access
+type fenceAccess = access.To[checkpointReader]
 
-// checkpointReader is a sqlcheckpoint.Reader.
+// checkpointReader lets package sqlsink read checkpoints without a takeover. It makes one attempt for each call, takes no lock on a
+// fence, and calls no hook.
 type checkpointReader struct{ f *Fence }
 
+// Checkpoint returns that of a fence, or "".
 func (r checkpointReader) Checkpoint(ctx context.Context, name string) (string, error) {
 	w := &Writer{f: r.f, name: []byte(name)}
 	var row fenceRow
@@ -23,6 +24,7 @@ func (r checkpointReader) Checkpoint(ctx context.Context, name string) (string, 
 	return row.checkpoint, err
 }
 
+// Checkpoints returns the wanted checkpoints by the name of their fence.
 func (r checkpointReader) Checkpoints(ctx context.Context, isWanted func(name string) bool) (map[string]string, error) {
 	w := &Writer{f: r.f}
 	checkpoints := map[string]string{}

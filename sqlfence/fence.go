@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/hookutil"
-	"github.com/tenure-go/tenure/internal/sqlcheckpoint"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -48,7 +48,7 @@ type Fence struct {
 	db  *sql.DB
 	cfg Config
 	sql statements
-	checkpointAccess
+	fenceAccess
 
 	semiSyncDisabled atomic.Pointer[time.Time] // when the server last said so
 	roundTrip        atomic.Int64              // the duration of the last BEGIN
@@ -73,7 +73,7 @@ func New(ctx context.Context, db *sql.DB, cfg Config) (*Fence, error) {
 		cfg.Isolation = sql.LevelDefault
 	}
 	f := &Fence{db: db, cfg: cfg, sql: cfg.Dialect.statements(cfg.Timeout, server)}
-	f.checkpointAccess = sqlcheckpoint.NewAccess(checkpointReader{f})
+	access.Of(f).f = f
 	return f, nil
 }
 

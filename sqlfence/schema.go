@@ -15,8 +15,8 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// FormatVersion is the version of the tables, which tenure_schema stores.
-const FormatVersion = 1
+// formatVersion is the version of the tables, which tenure_schema stores.
+const formatVersion = 1
 
 // column is a bigint if size is 0, and otherwise a byte string. Names are bytes, because MySQL's collations ignore case and
 // trailing spaces.
@@ -67,7 +67,7 @@ func Schema(d Dialect) ([]string, error) {
 		}
 		ddl = append(ddl, create)
 	}
-	return append(ddl, d.insertIfAbsent(fmt.Sprintf("tenure_schema (format) VALUES (%d)", FormatVersion))), nil
+	return append(ddl, d.insertIfAbsent(fmt.Sprintf("tenure_schema (format) VALUES (%d)", formatVersion))), nil
 }
 
 // CreateSchema runs the statements of [Schema] in the connection's default schema, and checks the result. Several processes
@@ -151,8 +151,8 @@ func (d Dialect) checkSchema(ctx context.Context, db *sql.DB) error {
 	if err := db.QueryRowContext(ctx, "SELECT coalesce(max(format), 0) FROM tenure_schema").Scan(&format); err != nil {
 		return fmt.Errorf("reading tenure_schema: %w", err)
 	}
-	if format != FormatVersion {
-		return ownership.Invalid("the format in tenure_schema", format, fmt.Sprintf("must be %d", FormatVersion), "run CreateSchema if it is lower, and upgrade Tenure if it is higher")
+	if format != formatVersion {
+		return ownership.Invalid("the format in tenure_schema", format, fmt.Sprintf("must be %d", formatVersion), "run CreateSchema if it is lower, and upgrade Tenure if it is higher")
 	}
 	return nil
 }

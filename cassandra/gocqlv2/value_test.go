@@ -12,6 +12,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/cqldriver"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -119,7 +120,7 @@ func TestMergeKeepsTheWriteBeforeAnUnsetValue(t *testing.T) {
 	f := newFixture(t)
 	writes := [][]cassandra.Statement{{f.set("note", "kept")}, {f.set("note", v2.UnsetValue)}}
 	for len(writes) > 0 {
-		merged, n, err := f.writer.Merge(t.Context(), writes...)
+		merged, n, err := access.Of(f.writer).Merge(t.Context(), writes...)
 		testutil.Must(t, err)
 		testutil.Must(t, f.write(t, merged...))
 		writes = writes[n:]

@@ -10,8 +10,6 @@ import (
 
 	"github.com/gocql/gocql"
 	"github.com/twmb/franz-go/pkg/kadm"
-
-	"github.com/tenure-go/tenure/sink"
 )
 
 // audit is what a look at every payment and every balance has found.
@@ -95,7 +93,7 @@ func (s *servers) positions(ctx context.Context, a access) (map[int32]int64, err
 	for p := range int32(partitions) {
 		var offset int64
 		err := ask(ctx, func(ctx context.Context) error {
-			return s.db.Query("SELECT "+sink.OffsetColumn+" FROM "+a.ledger()+" WHERE part = ? LIMIT 1", p).
+			return s.db.Query("SELECT "+"source_offset"+" FROM "+a.ledger()+" WHERE part = ? LIMIT 1", p).
 				WithContext(ctx).Consistency(gocql.Quorum).Scan(&offset)
 		})
 		if err != nil && !errors.Is(err, gocql.ErrNotFound) {

@@ -15,6 +15,8 @@ import (
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/endpoint"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/overview"
+	"github.com/tenure-go/tenure/internal/access"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/kafkaname"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
@@ -148,10 +150,10 @@ func (d *doctor) checkCassandra(unbounded context.Context) error {
 // checkTable checks one of --tables. If that list names a journal's own table, the tables without a fence belong to that journal.
 func (d *doctor) checkTable(ctx context.Context, b *backend.Cassandra, name string) (cassandra.Report, error) {
 	table := b.Config.FenceConfig(name)
-	isLog := func(name string) bool { return b.Config.FenceConfig(name).Table == cassandra.JournalTable }
+	isLog := func(name string) bool { return b.Config.FenceConfig(name).Table == cqlname.JournalTable }
 	log := slices.IndexFunc(d.tables, isLog)
 	if log < 0 || !b.LacksFence(ctx, table) {
-		return cassandra.CheckFence(ctx, b.Session, table)
+		return access.Of(&b.Config).CheckFence(ctx, b.Session, table)
 	}
 	cfg := b.Config.JournalConfig(table.Keyspace + "." + table.Table)
 	cfg.Keyspace = b.Config.FenceConfig(d.tables[log]).Keyspace

@@ -3,8 +3,8 @@ package main
 import (
 	"testing"
 
-	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 )
 
@@ -26,7 +26,7 @@ func TestRemediesNameFlagsAndCommands(t *testing.T) {
 		c.want(console.ExitFailed, "run 'tenure schema apply --replication DC=3'", "doctor", "--keyspace=other")
 		c.want(console.ExitFailed, "pass --replication, or, for development, --allow-single-replica", "schema", "apply", "--keyspace=other", replicated)
 		c.want(console.ExitFailed, "set --allow-single-replica in every process", "doctor", replicated)
-		testutil.Must(t, db.Query("DROP TABLE app."+cassandra.OwnershipTable).Exec())
+		testutil.Must(t, db.Query("DROP TABLE app."+cqlname.OwnershipTable).Exec())
 		c.want(console.ExitFailed, "set --token-floor above", "schema", "apply")
 
 		c, _ = onVirtualKafka(t)

@@ -11,6 +11,7 @@ import (
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/sinkadmin"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
@@ -52,8 +53,7 @@ func (a *app) historyCommand() *cobra.Command {
 			for _, e := range events {
 				rows = append(rows, eventRow{Time: e.Time, Event: e.Kind, Owner: e.Owner.String(), Token: e.Token})
 			}
-			//lint:ignore SA1019 SinkControl is deprecated only for other programs.
-			requests, err := sinkctl.Requests(ctx, o.SinkControl(), resource)
+			requests, err := sinkctl.Requests(ctx, access.Of(o).SinkControl(), resource)
 			if err != nil {
 				return err
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/jobs"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
@@ -172,8 +173,8 @@ func TestCommandsScanOnlyTheTableThatTheyList(t *testing.T) {
 		}
 	})
 	for args, want := range map[string]string{
-		"status jobs": cassandra.JobTable, "status jobs job": "", "job pause job": "", "job resume job": "", "holder job": "", "history job": "",
-		"members": cassandra.SessionTable, "status shards": cassandra.ShardTable, "run other -- true": "", "revoke other": "",
+		"status jobs": cqlname.JobTable, "status jobs job": "", "job pause job": "", "job resume job": "", "holder job": "", "history job": "",
+		"members": cqlname.SessionTable, "status shards": cqlname.ShardTable, "run other -- true": "", "revoke other": "",
 	} {
 		scanned.Clear()
 		c.want(0, "", strings.Fields(args)...)

@@ -17,6 +17,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
@@ -91,7 +92,7 @@ func TestWaitersOnCassandra(t *testing.T) {
 			t.Cleanup(func() { own.Close(context.Background()) })
 			return own
 		})
-		fake.Inject(cqlfake.Fault{Kind: cqlfake.KindExecute, Table: cassandra.HintTable, Times: -1, Err: &cqlfake.Error{Code: gocql.ErrCodeUnauthorized, Message: "no SELECT permission"}})
+		fake.Inject(cqlfake.Fault{Kind: cqlfake.KindExecute, Table: cqlname.HintTable, Times: -1, Err: &cqlfake.Error{Code: gocql.ErrCodeUnauthorized, Message: "no SELECT permission"}})
 		for _, text := range []string{"job       worker#", "the waiters are not shown"} {
 			c.want(0, text, "holder", "job")
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -61,11 +62,11 @@ const maxAffectedShown = 20
 func (a *app) describeRevocation(ctx context.Context, t target, h ownership.Holder, force bool) error {
 	a.Notice("revoking %q from %s (token %d)", h.Resource, h.Owner, h.Token)
 	affects := func(string) bool { return true }
-	if o, ok := t.Observer.(*kafka.Observer); ok && !o.Queued() {
-		slot, _ := o.Slot(h.Resource)
+	if o, ok := t.Observer.(*kafka.Observer); ok && !access.Of(o).Queued() {
+		slot, _ := access.Of(o).Slot(h.Resource)
 		a.Notice("group %s rebalances, and slot %s moves to another member if there is one", t.group, slot)
 		affects = func(resource string) bool {
-			other, _ := o.Slot(resource)
+			other, _ := access.Of(o).Slot(resource)
 			return other == slot
 		}
 	} else if !force {

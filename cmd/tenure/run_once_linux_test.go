@@ -16,10 +16,10 @@ import (
 	"github.com/gocql/gocql"
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/jobstatus"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/jobs"
 	"github.com/tenure-go/tenure/internal/testutil"
 )
@@ -153,7 +153,7 @@ func TestOncePerRetriesFailedRequests(t *testing.T) {
 	t.Parallel()
 	c, fake, _ := onCassandra(t)
 	flag, _ := daily()
-	fake.Inject(cqlfake.Fault{Kind: cqlfake.KindExecute, Table: cassandra.JobTable, Times: 3, Err: &cqlfake.Error{Code: gocql.ErrCodeOverloaded}})
+	fake.Inject(cqlfake.Fault{Kind: cqlfake.KindExecute, Table: cqlname.JobTable, Times: 3, Err: &cqlfake.Error{Code: gocql.ErrCodeOverloaded}})
 	c.want(0, "ran", "run", flag, "job", "--", "echo", "ran")
 }
 
@@ -161,7 +161,7 @@ func TestOncePerWithoutItsTable(t *testing.T) {
 	t.Parallel()
 	c, _, db := onCassandra(t)
 	flag, _ := daily()
-	testutil.Must(t, db.Query("DROP TABLE app."+cassandra.JobTable).Exec())
+	testutil.Must(t, db.Query("DROP TABLE app."+cqlname.JobTable).Exec())
 	c.want(0, "JOB", "status", "jobs")
 	c.want(console.ExitRunFailed, "tenure schema apply", "run", flag, "job", "--", "true")
 	c.want(0, "ready", "schema", "apply")

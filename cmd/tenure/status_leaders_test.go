@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/failingleader"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/internal/testutil/outage"
@@ -57,10 +57,10 @@ func TestUnreadableReportsOfLeadersAreUnknown(t *testing.T) {
 		c.hold("web-1", "leader")
 		c.wantHealthy()
 
-		fake.Inject(cqlfake.Fault{Table: cassandra.HintTable, Times: -1, Err: &cqlfake.Error{Code: cqlfake.CodeUnauthorized, Message: "no SELECT"}})
+		fake.Inject(cqlfake.Fault{Table: cqlname.HintTable, Times: -1, Err: &cqlfake.Error{Code: cqlfake.CodeUnauthorized, Message: "no SELECT"}})
 		c.overview(3, `\nleader +web-1 .*UNKNOWN table tenure_hints\n.*failing leaders.*no SELECT`)
 		fake.Heal()
-		fake.Inject(cqlfake.Fault{Table: cassandra.HintTable, Times: -1, Answer: cqlfake.Unavailable})
+		fake.Inject(cqlfake.Fault{Table: cqlname.HintTable, Times: -1, Answer: cqlfake.Unavailable})
 		c.overview(3, `UNKNOWN table tenure_hints`)
 		fake.Heal()
 

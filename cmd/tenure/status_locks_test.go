@@ -15,6 +15,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/overview"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/kafkaname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
@@ -160,7 +161,7 @@ func TestSlowSearchForLocksStopsAndIsNoFailure(t *testing.T) {
 		c, fake, _ := locksOnCassandra(t)
 		c.hold("web-1", orderNames(1100)...)
 		for page, want := range map[int]string{1: "Locks may be missing", 2: "Locks not shown: at least 990"} {
-			fake.Inject(cqlfake.Fault{Table: cassandra.OwnershipTable, Nth: page, Times: -1, Delay: time.Minute})
+			fake.Inject(cqlfake.Fault{Table: cqlname.OwnershipTable, Nth: page, Times: -1, Delay: time.Minute})
 			began := time.Now()
 			out := c.overview(0, want)
 			if took := time.Since(began); took > console.DefaultTimeout/4 {

@@ -24,6 +24,8 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
+	"github.com/tenure-go/tenure/internal/access"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/hint"
 	"github.com/tenure-go/tenure/internal/jobstore"
 	"github.com/tenure-go/tenure/internal/quarantine"
@@ -114,11 +116,9 @@ func TestStatusLeadsToTheRepair(t *testing.T) {
 			o, err := kafka.NewObserver(s.Context(), kafka.Config{Group: "app"}, s.fake.options()...)
 			testutil.Must(s.T, err)
 			defer o.Close(s.Context())
-			//lint:ignore SA1019 SinkControl is deprecated only for other programs.
-			status := sinkctl.StatusOf(o.SinkControl(), "orders/0")
+			status := sinkctl.StatusOf(access.Of(o).SinkControl(), "orders/0")
 			status.Quarantine = time.Now().Add(time.Hour)
-			//lint:ignore SA1019 SinkControl is deprecated only for other programs.
-			testutil.Must(s.T, sinkctl.Publish(s.Context(), o.SinkControl(), "orders/0", *status))
+			testutil.Must(s.T, sinkctl.Publish(s.Context(), access.Of(o).SinkControl(), "orders/0", *status))
 			s.overview(1, "QUARANTINED.*try again with: tenure --.* sink resume app orders/0")
 		},
 		"reset": func(s *site) {
@@ -337,7 +337,7 @@ func TestStatusShowsDeniedTablesAsUnknown(t *testing.T) {
 		c, fake, db := shardsOnCassandra(t)
 		testutil.Must(t, db.Query(cassandra.CreateJournalTable("app")).Exec())
 		c.join("worker", orders, idle)
-		for _, table := range []string{cassandra.JobTable, cassandra.JournalTable, cassandra.ShardTable, cassandra.HintTable, cassandra.OwnershipTable, cassandra.SessionTable, cassandra.MetaTable} {
+		for _, table := range []string{cqlname.JobTable, cqlname.JournalTable, cqlname.ShardTable, cqlname.HintTable, cqlname.OwnershipTable, cqlname.SessionTable, cqlname.MetaTable} {
 			settle()
 			c.wantHealthy()
 			fake.Inject(cqlfake.Fault{Table: table, Times: -1, Err: &cqlfake.Error{Code: cqlfake.CodeUnauthorized, Message: "no SELECT permission"}})
@@ -396,7 +396,7 @@ func testStatusOfJobs(c cli, own ownership.Ownership) {
 	c.follow(c.overview(1, "PAUSED.*skips the ticks"), "next")
 	runForAWhile(nil)
 	c.wantHealthy()
-	_, err := own.(jobstore.Source).JobBackend().Store.SaveJob(c.Context(), "later", jobstore.Entry{Revision: 1, Value: `{"v":99}`})
+	_, err := jobstore.BackendOf(own).Store.SaveJob(c.Context(), "later", jobstore.Entry{Revision: 1, Value: `{"v":99}`})
 	testutil.Must(c.T, err)
 	c.overview(3, "UNKNOWN job later.*upgrade")
 }
@@ -471,8 +471,7 @@ func (f fakeKafka) putCrashHint(t *testing.T, group, topic, value string) {
 	testutil.Must(t, err)
 	defer o.Close(t.Context())
 	h := hint.Hint{Scope: quarantine.TopicsScope([]string{topic}), Key: "crashed", Value: value, TTL: time.Hour}
-	//lint:ignore SA1019 SinkControl is deprecated only for other programs.
-	testutil.Must(t, o.SinkControl().PutHint(t.Context(), h))
+	testutil.Must(t, access.Of(o).SinkControl().PutHint(t.Context(), h))
 }
 
 func TestStatusShowsACrashLoopOfAWorker(t *testing.T) {

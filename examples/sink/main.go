@@ -6,7 +6,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/examples/internal/example"
-	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/sink"
 )
 
@@ -35,7 +33,7 @@ func run(ctx context.Context, env *example.Env) error {
 		return err
 	}
 	group.Owner, group.Topics = "sink-1", []string{"example-sink-payments"}
-	if err := errors.Join(env.SendPayments(ctx, brokers, group.Topics...), kafka.CreateClaimsTopic(ctx, group, brokers)); err != nil {
+	if err := env.SendPayments(ctx, brokers, group.Topics...); err != nil {
 		return err
 	}
 	go countRows(ctx, env, db)

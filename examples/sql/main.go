@@ -16,7 +16,6 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/tenure-go/tenure/examples/internal/example"
-	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/sqlfence"
 	"github.com/tenure-go/tenure/sqlfence/sqlsink"
 )
@@ -47,7 +46,7 @@ func run(ctx context.Context, env *example.Env) error {
 		return err
 	}
 	group.Owner, group.Topics = "consumer-1", []string{"example-sql-payments"}
-	if err := errors.Join(env.SendPayments(ctx, brokers, group.Topics...), kafka.CreateClaimsTopic(ctx, group, brokers)); err != nil {
+	if err := env.SendPayments(ctx, brokers, group.Topics...); err != nil {
 		return err
 	}
 	go logTotal(ctx, env, db)

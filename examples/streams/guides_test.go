@@ -17,9 +17,6 @@ import (
 
 func copyPayments(ctx context.Context, owner string, opts ...kgo.Opt) (*kafka.Worker, error) {
 	cfg := kafka.Config{Group: "billing", Topics: []string{"payments"}, Owner: owner}
-	if err := kafka.CreateClaimsTopic(ctx, cfg, opts...); err != nil {
-		return nil, err
-	}
 	handle := func(_ context.Context, in *kgo.Record) ([]*kgo.Record, error) {
 		return []*kgo.Record{{Topic: "receipts", Key: in.Key, Value: in.Value}}, nil
 	}

@@ -41,7 +41,6 @@ func fakeKafka(t *testing.T, topics ...string) []kgo.Opt {
 }
 
 func startWorker(t *testing.T, cfg kafka.WorkerConfig, opts []kgo.Opt) *kafka.Worker {
-	must(t, kafka.CreateClaimsTopic(t.Context(), cfg.Config, opts...))
 	worker, err := kafka.NewWorker(t.Context(), cfg, opts...)
 	must(t, err)
 	t.Cleanup(func() { must(t, worker.Close(context.Background())) })

@@ -5,7 +5,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 
@@ -29,7 +28,7 @@ func run(ctx context.Context, env *example.Env) error {
 		return err
 	}
 	cfg.Owner, cfg.Topics = "worker-1", []string{payments}
-	if err := errors.Join(env.SendPayments(ctx, brokers, payments, receipts, deadLetters), kafka.CreateClaimsTopic(ctx, cfg, brokers)); err != nil {
+	if err := env.SendPayments(ctx, brokers, payments, receipts, deadLetters); err != nil {
 		return err
 	}
 	worker, err := kafka.NewWorker(ctx, kafka.WorkerConfig{Config: cfg, Handle: issueReceipt, Concurrency: 8, DeadLetterTopic: deadLetters}, brokers)

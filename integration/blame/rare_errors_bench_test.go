@@ -20,6 +20,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
@@ -104,7 +105,7 @@ func (bed *rareBed) measure(b *testing.B, run runConsumer, fails func(call int64
 	bed.groups++
 	// A sink would block beside the positions of the earlier groups.
 	testutil.Must(b, errorOf(bed.db.Exec("DELETE FROM tenure_fence WHERE name LIKE $1", bed.topic+"%")))
-	testutil.Must(b, bed.cassandra.Session().Query("TRUNCATE "+cluster.RunName("blame")+"."+cassandra.JournalTable).Exec())
+	testutil.Must(b, bed.cassandra.Session().Query("TRUNCATE "+cluster.RunName("blame")+"."+cqlname.JournalTable).Exec())
 	group := kafka.Config{Group: fmt.Sprint(bed.topic, bed.groups), Topics: []string{bed.topic}, Owner: "a", Hooks: ownership.Hooks{}, AllowSingleReplica: true}
 	testutil.Must(b, kafka.CreateClaimsTopic(b.Context(), group, bed.brokers))
 	ctx, cancel := context.WithTimeout(b.Context(), 5*time.Minute)

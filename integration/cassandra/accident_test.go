@@ -8,6 +8,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -39,7 +40,7 @@ func TestTruncatedLock(t *testing.T) {
 	})
 	first, second := s.replica(t, "first"), s.replica(t, "second")
 	old := first.acquire(t, "lock")
-	s.exec(t, "TRUNCATE "+s.table(cassandra.OwnershipTable))
+	s.exec(t, "TRUNCATE "+s.table(cqlname.OwnershipTable))
 	next := second.acquire(t, "lock")
 	overlap := awaitRefused(t, old, auditEvery+auditSlack)
 	testutil.Figure(t, "with AuditEvery = %v, a truncated lock had two owners for %v", auditEvery, overlap)
@@ -60,7 +61,7 @@ func TestJournalKeepsOneWriterOfATruncatedLock(t *testing.T) {
 	testutil.Must(t, err)
 	old, err := journal.TakeOver(t.Context(), first.acquire(t, "lock"), "lock")
 	testutil.Must(t, err)
-	s.exec(t, "TRUNCATE "+s.table(cassandra.OwnershipTable))
+	s.exec(t, "TRUNCATE "+s.table(cqlname.OwnershipTable))
 	second.writeJournal(t, second.acquire(t, "lock"), 2)
 	verdict, err := old.Write(t.Context(), cassandra.CQL("UPDATE "+s.table("plain")+" SET amount = 1 WHERE id = 'lock' AND item = 'sum'"))
 	if verdict == fence.Accepted || !errors.Is(err, cassandra.ErrRival) {
@@ -79,14 +80,14 @@ func TestSettingsReplacedAfterATruncation(t *testing.T) {
 		var old, next work
 		first.join(t, "set", 40, &old)
 		old.await(t, 40)
-		s.exec(t, "UPDATE "+s.table(cassandra.ShardTable)+" SET owner = 'shard set, format 1, size 4' WHERE bucket = 'set' AND resource = 'set' IF EXISTS")
+		s.exec(t, "UPDATE "+s.table(cqlname.ShardTable)+" SET owner = 'shard set, format 1, size 4' WHERE bucket = 'set' AND resource = 'set' IF EXISTS")
 		s.replica(t, "second").join(t, "set", 4, &next)
 		old.await(t, 0)
 		next.await(t, 4)
 	})
 	t.Run("buckets", func(t *testing.T) {
 		old := first.acquire(t, "lock")
-		s.exec(t, "TRUNCATE "+s.table(cassandra.MetaTable))
+		s.exec(t, "TRUNCATE "+s.table(cqlname.MetaTable))
 		other := s
 		other.cfg.Buckets = 4
 		other.replica(t, "second").acquire(t, "lock")
@@ -124,7 +125,7 @@ func surviveAccidents(t *testing.T, accident func(t *testing.T, s site, table st
 	const auditEvery = 2 * time.Second
 	s := newSite(t, func(c *cassandra.Config) { c.AuditEvery = auditEvery })
 	for _, table := range []string{
-		cassandra.OwnershipTable, cassandra.ShardTable, cassandra.SessionTable, cassandra.JobTable, cassandra.MetaTable, cassandra.HintTable,
+		cqlname.OwnershipTable, cqlname.ShardTable, cqlname.SessionTable, cqlname.JobTable, cqlname.MetaTable, cqlname.HintTable,
 	} {
 		t.Run(table, func(t *testing.T) {
 			f := &fleet{name: fresh("fleet")}

@@ -221,7 +221,6 @@ func (s aged) testJournal() {
 	if err != nil || status.Token != 3 || status.Checkpoint != "42" || status.Pending {
 		s.Errorf("Status: %+v, %v", status, err)
 	}
-	testutil.Must(s, j.Discard(s.Context(), "old", status.Entry))
 	if names, err := s.journalAdmin().Names(s.Context()); !slices.Contains(names, "old") {
 		s.Errorf("Names: %v, %v", names, err)
 	}

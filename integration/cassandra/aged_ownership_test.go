@@ -15,6 +15,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/child"
+	"github.com/tenure-go/tenure/internal/jobstore"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/schedule"
@@ -187,8 +188,7 @@ func (s aged) testJobs() {
 	s.background(func(ctx context.Context) error { return schedule.Run(ctx, s.db, job) })
 	testutil.Until(s, time.Minute, "the job runs", func() bool { return runs.Load() > 0 })
 	testutil.Must(s, schedule.Pause(s.Context(), s.db, job.Name))
-	//lint:ignore SA1019 JobEntries is deprecated only for other programs.
-	if entries, err := s.observer(s.cfg).JobEntries(s.Context()); len(entries) != 1 {
+	if entries, err := jobstore.EntriesOf(s.Context(), s.observer(s.cfg)); len(entries) != 1 {
 		s.Errorf("JobEntries: %v, %v", entries, err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -17,8 +18,8 @@ import (
 )
 
 var copiedTables = []string{
-	cassandra.MetaTable, cassandra.SessionTable, cassandra.OwnershipTable, cassandra.ShardTable, cassandra.HintTable, cassandra.JobTable,
-	cassandra.JournalTable, "ledger", "plain",
+	cqlname.MetaTable, cqlname.SessionTable, cqlname.OwnershipTable, cqlname.ShardTable, cqlname.HintTable, cqlname.JobTable,
+	cqlname.JournalTable, "ledger", "plain",
 }
 
 // createLedger creates a table with a fence, and one for the journal.
@@ -74,7 +75,7 @@ func TestCopiedKeyspace(t *testing.T) {
 		target.load(t, table, rows)
 	}
 	// The source had more replicas in another data centre.
-	target.exec(t, "UPDATE "+target.table(cassandra.SessionTable)+` SET owner = '{"format":1,"replicas":{"production":5}}' WHERE id IN `+
+	target.exec(t, "UPDATE "+target.table(cqlname.SessionTable)+` SET owner = '{"format":1,"replicas":{"production":5}}' WHERE id IN `+
 		"(00000000-0000-0000-0000-000000000001, 00000000-0000-0000-0000-000000000002, 00000000-0000-0000-0000-000000000003)")
 
 	report, err := cassandra.Check(t.Context(), target.session, target.cfg)
@@ -154,7 +155,7 @@ func exportBusyKeyspace(t *testing.T, source site, rows map[string][]string) {
 	job.await(t, 1)
 	testutil.Until(t, sitePatience, "a job has failed", func() bool { return strings.Contains(production.log(), "no file") })
 	testutil.Until(t, sitePatience, "the failure is stored", func() bool {
-		return strings.Contains(strings.Join(source.export(t, cassandra.JobTable), ""), "no file")
+		return strings.Contains(strings.Join(source.export(t, cqlname.JobTable), ""), "no file")
 	})
 	for _, table := range copiedTables {
 		rows[table] = source.export(t, table)

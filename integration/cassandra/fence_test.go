@@ -216,10 +216,10 @@ func TestFenceTakesGocqlx(t *testing.T) {
 		V      string
 	}
 	q := qb.Insert(f.cfg.Keyspace+".shard").Columns("region", "n", "k", "v").Query(x).BindStruct(row{f.region, 1, 5, "bound"})
-	f.accepted(w, cassandra.Bound(q))
+	f.accepted(w, cassandra.BoundQuery(q))
 	f.want(f.region, 1, map[int]string{5: "bound"})
 	bad := qb.Insert(f.cfg.Keyspace+".shard").Columns("region", "n", "k", "v").Query(x).BindMap(qb.M{"region": f.region})
-	if v, err := w.Write(t.Context(), cassandra.Bound(bad)); v != fence.NotApplied || err == nil {
+	if v, err := w.Write(t.Context(), cassandra.BoundQuery(bad)); v != fence.NotApplied || err == nil {
 		t.Fatalf("%v, %v; want the bind error", v, err)
 	}
 	var got []row

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -85,7 +86,7 @@ func (l *lowering) atAll(db *cassandra.Client, format string) {
 
 // repair replaces nodetool repair, because the test servers have no JMX port.
 func (l *lowering) repair(db *cassandra.Client) {
-	for _, table := range []string{cassandra.MetaTable, cassandra.SessionTable, cassandra.OwnershipTable} {
+	for _, table := range []string{cqlname.MetaTable, cqlname.SessionTable, cqlname.OwnershipTable} {
 		l.atAll(db, "SELECT * FROM %s."+table)
 	}
 }

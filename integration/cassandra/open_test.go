@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -141,7 +142,7 @@ func TestNoStartIsLostToAFrozenNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	execute(frozen, "DROP TABLE "+cfg.Keyspace+".starts", "DROP TABLE "+cfg.Keyspace+"."+cassandra.JournalTable)
+	execute(frozen, "DROP TABLE "+cfg.Keyspace+".starts", "DROP TABLE "+cfg.Keyspace+"."+cqlname.JournalTable)
 	execute(frozen, cassandra.CreateJournalTable(cfg.Keyspace)+" WITH ID = "+fixedID.String())
 	others := onlyNodes(servers.Addresses()[:2])
 	others.MaxWaitSchemaAgreement = time.Second
@@ -194,10 +195,10 @@ func TestOpenNeedsOnlyAnOwnersGrants(t *testing.T) {
 	}
 	role := fresh("owner")
 	execute("CREATE ROLE %s WITH PASSWORD = 'secret' AND LOGIN = true", role)
-	for _, table := range []string{cassandra.MetaTable, cassandra.SessionTable, cassandra.OwnershipTable, cassandra.JournalTable} {
+	for _, table := range []string{cqlname.MetaTable, cqlname.SessionTable, cqlname.OwnershipTable, cqlname.JournalTable} {
 		execute("GRANT SELECT ON %s.%s TO %s", cfg.Keyspace, table, role)
 	}
-	for _, table := range []string{cassandra.SessionTable, cassandra.OwnershipTable, cassandra.JournalTable, "starts"} {
+	for _, table := range []string{cqlname.SessionTable, cqlname.OwnershipTable, cqlname.JournalTable, "starts"} {
 		execute("GRANT MODIFY ON %s.%s TO %s", cfg.Keyspace, table, role)
 	}
 	restricted := plain(servers)
@@ -205,7 +206,7 @@ func TestOpenNeedsOnlyAnOwnersGrants(t *testing.T) {
 	if err := startService(t.Context(), restricted, cfg); err != nil {
 		t.Error(err)
 	}
-	execute("DROP TABLE %s.%s", cfg.Keyspace, cassandra.JobTable) // The keyspace of an earlier release lacks it.
+	execute("DROP TABLE %s.%s", cfg.Keyspace, cqlname.JobTable) // The keyspace of an earlier release lacks it.
 	if err := startService(t.Context(), restricted, cfg); err != nil {
 		t.Error(err)
 	}

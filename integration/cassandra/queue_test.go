@@ -14,6 +14,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -126,7 +127,7 @@ func TestKeyspaceWithoutHints(t *testing.T) {
 	if err := cassandra.CreateSchema(t.Context(), s, cfg); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Query("DROP TABLE " + cfg.Keyspace + "." + cassandra.HintTable).Exec(); err != nil {
+	if err := s.Query("DROP TABLE " + cfg.Keyspace + "." + cqlname.HintTable).Exec(); err != nil {
 		t.Fatal(err)
 	}
 	report, err := cassandra.Check(t.Context(), s, cfg)

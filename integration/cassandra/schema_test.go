@@ -47,7 +47,7 @@ func TestCreateSchemaConcurrently(t *testing.T) {
 	if err := cassandra.CreateSchema(t.Context(), s, cfg); err != nil {
 		t.Fatal(err)
 	}
-	if err := cassandra.Migrate(t.Context(), s, cfg); err != nil {
+	if err := openObserver(t, s, cfg); err != nil {
 		t.Fatal(err)
 	}
 	own, err := cassandra.New(t.Context(), s, cfg)
@@ -92,10 +92,10 @@ func TestCreateSchemaConcurrently(t *testing.T) {
 		}
 		format(2)
 		refused(t, s, cfg, "format of the tables", "it is 2", "update this process")
-		contains(t, cassandra.Migrate(t.Context(), s, cfg), "update this process")
+		contains(t, openObserver(t, s, cfg), "update this process")
 		format(0)
 		refused(t, s, cfg, "it is 0", "check the keyspace")
-		contains(t, cassandra.Migrate(t.Context(), s, cfg), "check the keyspace")
+		contains(t, openObserver(t, s, cfg), "check the keyspace")
 		format(1)
 	})
 	t.Run("all faults of the tables at once", func(t *testing.T) {
@@ -262,4 +262,12 @@ func TestPermissions(t *testing.T) {
 	if strings.Contains(fmt.Sprint(err), "secret") {
 		t.Error("an error shows the password")
 	}
+}
+
+func openObserver(t *testing.T, s *gocql.Session, cfg cassandra.Config) error {
+	o, err := cassandra.NewObserver(t.Context(), s, cfg)
+	if err != nil {
+		return err
+	}
+	return o.Close(t.Context())
 }

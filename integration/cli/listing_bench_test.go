@@ -19,6 +19,7 @@ import (
 	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/internal/jobs"
+	"github.com/tenure-go/tenure/internal/jobstore"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
@@ -167,8 +168,7 @@ func runJob(b testing.TB, group, name string, keepRunning bool, opts []kgo.Opt) 
 	const day = 24 * time.Hour
 	tick := time.Now().Truncate(day)
 	job := jobs.Job{Name: name, Next: func(t time.Time) time.Time { return t.Truncate(day).Add(day) }, Seen: jobs.FirstSeen(tick, time.Now())}
-	//lint:ignore SA1019 JobBackend is deprecated only for other programs.
-	client := jobs.NewClient(job, own.JobBackend(), quietReporter{}, time.Now)
+	client := jobs.NewClient(job, jobstore.BackendOf(own), quietReporter{}, time.Now)
 	_, started, err := client.Begin(ctx, t, func() (jobs.Plan, error) { return client.PlanOnce(tick) })
 	if !started || keepRunning {
 		return stop, err

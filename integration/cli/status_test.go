@@ -19,6 +19,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/jobstore"
 	"github.com/tenure-go/tenure/internal/kafkaname"
 	"github.com/tenure-go/tenure/internal/slowlink"
@@ -115,7 +116,7 @@ func TestStatusIsQuickOnCassandra(t *testing.T) {
 	db, err := cassandra.Connect(t.Context(), gocql.NewCluster(hosts...), cfg)
 	testutil.Must(t, err)
 	defer db.Close()
-	table := cfg.Keyspace + "." + cassandra.JobTable
+	table := cfg.Keyspace + "." + cqlname.JobTable
 	var model jobstore.Entry
 	testutil.Must(t, db.Query("SELECT revision, state FROM "+table).Scan(&model.Revision, &model.Value))
 	for i := range statusJobs {

@@ -18,6 +18,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
@@ -137,7 +138,7 @@ type wire struct {
 }
 
 func (w *wire) ObserveQuery(_ context.Context, q gocql.ObservedQuery) {
-	if strings.HasPrefix(q.Statement, "SELECT") && strings.Contains(q.Statement, cassandra.HintTable) {
+	if strings.HasPrefix(q.Statement, "SELECT") && strings.Contains(q.Statement, cqlname.HintTable) {
 		w.hintReads.Add(1)
 		return
 	}
@@ -159,7 +160,7 @@ func (w *wire) ObserveQuery(_ context.Context, q gocql.ObservedQuery) {
 // isSpeedProbe reports whether Tenure has sent a query to compare the latency of nodes. Such a query selects the row of the
 // session table whose id is the all-zero UUID. No real session has that id.
 func isSpeedProbe(q gocql.ObservedQuery) bool {
-	if !strings.HasPrefix(q.Statement, "SELECT") || !strings.Contains(q.Statement, cassandra.SessionTable) || len(q.Values) != 1 {
+	if !strings.HasPrefix(q.Statement, "SELECT") || !strings.Contains(q.Statement, cqlname.SessionTable) || len(q.Values) != 1 {
 		return false
 	}
 	id, err := gocql.Marshal(gocql.NewNativeType(4, gocql.TypeUUID, ""), q.Values[0])
@@ -176,14 +177,14 @@ func (w *wire) note(statement string, host *gocql.HostInfo, err error) {
 	has := func(part string) bool { return strings.Contains(statement, part) }
 	kind := "renew"
 	switch {
-	case has("UPDATE") && has(cassandra.HintTable): // the release log: a plain write
+	case has("UPDATE") && has(cqlname.HintTable): // the release log: a plain write
 		return
 	case !has(" IF "):
 		w.reads++
 		return
-	case has(cassandra.OwnershipTable) && has("SET fence"):
+	case has(cqlname.OwnershipTable) && has("SET fence"):
 		kind = "claim"
-	case has(cassandra.OwnershipTable):
+	case has(cqlname.OwnershipTable):
 		kind = "release"
 	case has("INSERT"):
 		kind = "open"

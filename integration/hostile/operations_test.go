@@ -11,6 +11,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
@@ -29,14 +30,14 @@ func operations() []operation {
 		return faultproxy.Rule{Table: table, Statement: regexp.MustCompile(statement)}
 	}
 	return []operation{
-		{"open", match(cassandra.SessionTable, `^INSERT`), false, tryOpen},
-		{"renew", match(cassandra.SessionTable, `SET owner`), true, tryRenew},
-		{"kill", match(cassandra.SessionTable, `SET seq=-1`), false, tryKill},
-		{"claim", match(cassandra.OwnershipTable, `SET fence`), false, tryClaim},
-		{"release", match(cassandra.OwnershipTable, `^DELETE|SET held=0`), false, tryRelease},
+		{"open", match(cqlname.SessionTable, `^INSERT`), false, tryOpen},
+		{"renew", match(cqlname.SessionTable, `SET owner`), true, tryRenew},
+		{"kill", match(cqlname.SessionTable, `SET seq=-1`), false, tryKill},
+		{"claim", match(cqlname.OwnershipTable, `SET fence`), false, tryClaim},
+		{"release", match(cqlname.OwnershipTable, `^DELETE|SET held=0`), false, tryRelease},
 		{"takeover", match(userTable, `SET fence=`), false, tryTakeOver},
 		{"fence write", match(userTable, `SET fence_seq`), false, tryWrite},
-		{"close", match(cassandra.SessionTable, `^DELETE`), false, tryClose},
+		{"close", match(cqlname.SessionTable, `^DELETE`), false, tryClose},
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -294,7 +294,7 @@ type renewal struct {
 // not.
 func (p *process) watch(loss float64) {
 	p.dropping = p.net.Add(faultproxy.Rule{Ops: "*", Times: -1, Reply: faultproxy.Drop, If: func(faultproxy.Request) bool { return p.lossy.Float64() < loss }})
-	p.watching = p.net.Add(faultproxy.Rule{Table: cassandra.SessionTable, Times: -1})
+	p.watching = p.net.Add(faultproxy.Rule{Table: cqlname.SessionTable, Times: -1})
 }
 
 // keep holds a resource, again after each loss.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -238,7 +238,7 @@ func (p *process) seenOf(id gocql.UUID, at time.Time) []wired {
 			for _, s := range firing.Request.Statements {
 				renews, opens := strings.Contains(s.Text, "SET owner"), strings.HasPrefix(s.Text, "INSERT INTO")
 				if renews && firing.Request.Op == "PREPARE" || slices.ContainsFunc(s.Values, func(v []byte) bool { return bytes.Equal(v, id[:]) }) {
-					w := wired{firing: firing, dropped: f == p.dropping, changes: renews || opens && s.Table == p.single.Keyspace+"."+cassandra.SessionTable}
+					w := wired{firing: firing, dropped: f == p.dropping, changes: renews || opens && s.Table == p.single.Keyspace+"."+cqlname.SessionTable}
 					list = append(list, w)
 				}
 			}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/internal/cqldriver"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
 
@@ -68,7 +69,7 @@ func (b *bed) readSession(ctx context.Context, cfg cassandra.Config, id string) 
 	}
 	var seq *int64
 	var dead *bool
-	_, err = b.serial(ctx, "SELECT seq, dead FROM "+cfg.Keyspace+"."+cassandra.SessionTable+" WHERE id = ?", []any{u}, &seq, &dead)
+	_, err = b.serial(ctx, "SELECT seq, dead FROM "+cfg.Keyspace+"."+cqlname.SessionTable+" WHERE id = ?", []any{u}, &seq, &dead)
 	r := sessionRow{found: seq != nil, dead: dead != nil && *dead}
 	if seq != nil {
 		r.seq = *seq
@@ -93,7 +94,7 @@ func (b *bed) readGrant(ctx context.Context, cfg cassandra.Config, resource stri
 	var r grantRow
 	var fence, held *int64
 	var session, attempt *gocql.UUID
-	table := cfg.Keyspace + "." + cassandra.OwnershipTable
+	table := cfg.Keyspace + "." + cqlname.OwnershipTable
 	if _, err := b.serial(ctx, "SELECT fence, held, session, attempt FROM "+table+" WHERE bucket = ? AND resource = ?",
 		[]any{bucket, resource}, &fence, &held, &session, &attempt); err != nil {
 		return r, err

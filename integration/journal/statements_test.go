@@ -152,7 +152,7 @@ func TestInvalidWritesDoNotBlock(t *testing.T) {
 	ttl := func(seconds int) cassandra.Statement {
 		return cassandra.CQL("INSERT INTO t (p, c, d) VALUES ('p', 0, 0) USING TTL ?", seconds)
 	}
-	valid := cassandra.Bound(qb.Insert(f.keyspace+".k").Columns("a", "b", "c", "d").TTL(time.Hour).Query(gocqlx.NewSession(f.db)).BindMap(qb.M{"a": "a", "b": "", "c": "", "d": "d"}))
+	valid := cassandra.BoundQuery(qb.Insert(f.keyspace+".k").Columns("a", "b", "c", "d").TTL(time.Hour).Query(gocqlx.NewSession(f.db)).BindMap(qb.M{"a": "a", "b": "", "c": "", "d": "d"}))
 	for i, stmt := range []cassandra.Statement{
 		key(nil, "b", "c", "d"), key("a", "b", nil, "d"), key("a", "b", gocql.UnsetValue, "d"), key(long, "b", "c", "d"), key("a", "b", long, "d"),
 		key(long[:40_000], long[:40_000], "c", "d"), key("a", "b", long[:40_000], long[:40_000]),

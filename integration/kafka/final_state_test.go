@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
@@ -97,8 +98,7 @@ func TestPrintedSeekRepeatsNoOutputOfASilentSuccessor(t *testing.T) {
 	defer observer.Close(context.Background())
 	var status *sinkctl.Status
 	testutil.Until(t, time.Minute, "the status has an exact remedy", func() bool {
-		//lint:ignore SA1019 SinkControl is deprecated only for other programs.
-		status = sinkctl.StatusOf(observer.SinkControl(), b.slot(0))
+		status = sinkctl.StatusOf(access.Of(observer).SinkControl(), b.slot(0))
 		return status != nil && status.Change != nil && status.Change.Remedy.Partition != ""
 	})
 	seek := sinkctl.NewRequest(sinkctl.Seek, b.slot(0), "operator")
@@ -106,8 +106,7 @@ func TestPrintedSeekRepeatsNoOutputOfASilentSuccessor(t *testing.T) {
 	seek.Change = status.Change
 	seek.TopicID = status.Position.TopicID
 	seek.To = status.Change.Remedy.To
-	//lint:ignore SA1019 SinkControl is deprecated only for other programs.
-	testutil.Must(t, sinkctl.Put(minute(t), observer.SinkControl(), seek))
+	testutil.Must(t, sinkctl.Put(minute(t), access.Of(observer).SinkControl(), seek))
 	send("third")
 	awaitOutput("third")
 	if got, want := b.decided(t, out, 0), map[string]int{"first": 1, "second": 1, "third": 1}; !maps.Equal(got, want) {

@@ -65,7 +65,8 @@ func TestBadInput(t *testing.T) {
 		b.createTopic(t, cfg.ClaimsTopic, 2, 1, map[string]*string{"cleanup.policy": &wrong, "unclean.leader.election.enable": &unclean, "min.insync.replicas": &one})
 		all := []string{"partitions is 2", `cleanup.policy is "delete"`, `unclean.leader.election.enable is "true"`, "replicas is 1", "min.insync.replicas is 1"}
 		tells(t, open(cfg), all...)
-		tells(t, kafka.Check(ctx, cfg, b.opts...), all...)
+		report, err := kafka.Inspect(ctx, cfg, b.opts...)
+		tells(t, errors.Join(report.Err(), err), all...)
 		tells(t, kafka.CreateClaimsTopic(ctx, cfg, b.opts...), all...)
 	})
 	t.Run("more replicas than brokers", func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
@@ -78,7 +79,7 @@ func (g *suiteGroup) start(s ownershiptest.Spec) (*ownershiptest.Process, error)
 	g.mu.Unlock()
 	return &ownershiptest.Process{
 		Ownership: p, Cut: p.line.cut, Heal: p.line.heal,
-		Drop:     func(ctx context.Context) error { return g.drop(ctx, p.Member()) },
+		Drop:     func(ctx context.Context) error { return g.drop(ctx, access.Of(p).MemberID()) },
 		Assigned: func(ctx context.Context) (string, error) { return g.assigned(ctx, p) },
 	}, nil
 }
@@ -122,7 +123,7 @@ func (g *suiteGroup) pick(group kadm.DescribedGroup, p *suiteProcess) (string, b
 	defer g.mu.Unlock()
 	running := map[string]bool{}
 	for _, x := range g.processes {
-		if id := x.Member(); id != "" && !x.line.isDead() {
+		if id := access.Of(x).MemberID(); id != "" && !x.line.isDead() {
 			running[id] = true
 		} else if id == "" && !x.line.isDead() && !closed(x) {
 			return "", false // it is about to join
@@ -141,7 +142,7 @@ func (g *suiteGroup) pick(group kadm.DescribedGroup, p *suiteProcess) (string, b
 		for _, topic := range a.Topics {
 			for _, i := range topic.Partitions {
 				slots++
-				if m.MemberID == p.Member() {
+				if m.MemberID == access.Of(p).MemberID() {
 					mine = append(mine, fmt.Sprintf("%s/%d", topic.Topic, i))
 				}
 			}

@@ -4,6 +4,7 @@ package kafka_test
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/http/httptest"
 	"slices"
@@ -111,7 +112,8 @@ func TestPluginsDescribeOnlyTheUsersRecords(t *testing.T) {
 
 		// Other users of the same options come and go.
 		opts := slices.Concat(b.opts, plugins)
-		testutil.Must(t, kafka.Check(minute(t), b.cfg, opts...))
+		report, err := kafka.Inspect(minute(t), b.cfg, opts...)
+		testutil.Must(t, errors.Join(report.Err(), err))
 		observer, err := kafka.NewObserver(minute(t), b.cfg, opts...)
 		testutil.Must(t, err)
 		testutil.Must(t, observer.Close(minute(t)))

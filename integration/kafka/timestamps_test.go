@@ -128,7 +128,7 @@ func newWeekLimit(t *testing.T) *weekLimit {
 
 const day = 24 * time.Hour
 
-func (x *weekLimit) OnLag(kafka.LagEvent) { x.lags.Add(1) }
+func (x *weekLimit) OnLag(ownership.LagEvent) { x.lags.Add(1) }
 
 func (x *weekLimit) start() {
 	cfg := kafka.WorkerConfig{Config: x.cfg, DeadLetterTopic: x.dead, Handle: func(_ context.Context, r *kgo.Record) ([]*kgo.Record, error) {

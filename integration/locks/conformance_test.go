@@ -15,6 +15,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/ownershiptest"
@@ -68,7 +69,7 @@ func (g *group) startForSuite(s ownershiptest.Spec) (*ownershiptest.Process, err
 func (g *group) evict(ctx context.Context, p *process) error {
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.Group = p.events.sessionGroup()
-	req.Members = []kmsg.LeaveGroupRequestMember{{MemberID: p.Member()}}
+	req.Members = []kmsg.LeaveGroupRequestMember{{MemberID: access.Of(p).MemberID()}}
 	resp, err := req.RequestWith(ctx, g.client)
 	if err != nil {
 		return err

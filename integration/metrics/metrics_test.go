@@ -20,10 +20,9 @@ import (
 	"github.com/tenure-go/tenure/ownership/memory"
 	"github.com/tenure-go/tenure/ownership/metrics"
 	"github.com/tenure-go/tenure/ownership/shard"
-	"github.com/tenure-go/tenure/sink"
 )
 
-var _ sink.HookLag = (*metrics.Hook)(nil)
+var _ ownership.HookLag = (*metrics.Hook)(nil)
 
 type recorder struct {
 	*metrics.Hook
@@ -90,8 +89,8 @@ func TestTenureMetrics(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.OnLag(sink.LagEvent{Group: "g", Topic: "orders", Partition: 0, Lag: 5})
-		r.OnLag(sink.LagEvent{Group: "g", Topic: "orders", Partition: 1, Lag: 7})
+		r.OnLag(ownership.LagEvent{Group: "g", Topic: "orders", Partition: 0, Lag: 5})
+		r.OnLag(ownership.LagEvent{Group: "g", Topic: "orders", Partition: 1, Lag: 7})
 		time.Sleep(5 * time.Second)
 		r.want("held{}", 2)
 		r.want("claim.duration{outcome=applied}", 2)
@@ -185,7 +184,7 @@ func TestLabelsAreBounded(t *testing.T) {
 		r.OnUnknown(ownership.UnknownEvent{Op: name, Resource: name})
 		r.OnUnknown(ownership.UnknownEvent{Op: name, Resolved: ownership.Applied})
 		r.OnTransition(ownership.Transition{To: ownership.Suspect, Cause: errors.New(name)})
-		r.OnLag(sink.LagEvent{Group: name, Topic: name, Lag: 1})
+		r.OnLag(ownership.LagEvent{Group: name, Topic: name, Lag: 1})
 		r.OnBalance(shard.BalanceEvent{Set: name, Failing: 1})
 	}
 	r.want("unknown_outcomes{operation=other}", 1000)

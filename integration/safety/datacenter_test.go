@@ -13,6 +13,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -101,7 +102,7 @@ func TestDataCenterLost(t *testing.T) {
 	east.replace(t, first, 0, 1)
 	// A read at ALL repairs the replicas. It replaces nodetool repair, because the test servers have no JMX port.
 	repair := func(db *gocql.Session) {
-		for _, table := range []string{cassandra.MetaTable, cassandra.OwnershipTable, cassandra.SessionTable, cassandra.JournalTable, string(fenced), string(journaled)} {
+		for _, table := range []string{cqlname.MetaTable, cqlname.OwnershipTable, cqlname.SessionTable, cqlname.JournalTable, string(fenced), string(journaled)} {
 			testutil.Await(t, patience, db.Query(`SELECT * FROM `+cfg.Keyspace+`.`+table).Consistency(gocql.All).Exec)
 		}
 	}

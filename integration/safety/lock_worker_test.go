@@ -14,6 +14,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -45,7 +46,7 @@ func (c *locker) openCassandra(ctx context.Context) error {
 		return err
 	}
 	c.proxy = proxy
-	c.write = faultproxy.Rule{Table: cassandra.OwnershipTable, Conditional: true}
+	c.write = faultproxy.Rule{Table: cqlname.OwnershipTable, Conditional: true}
 	c.own, err = cassandra.New(ctx, db, c.cassandraConfig())
 	return err
 }

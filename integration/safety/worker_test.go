@@ -22,6 +22,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -104,7 +105,7 @@ func runWorker(spec string) {
 	check(err)
 
 	var backend shard.Backend
-	backendProxy, renewal := nodes, faultproxy.Rule{Table: cassandra.SessionTable, Conditional: true}
+	backendProxy, renewal := nodes, faultproxy.Rule{Table: cqlname.SessionTable, Conditional: true}
 	if w.Brokers == nil {
 		backend, err = cassandra.Shards(ctx, db, cfg)
 	} else {
@@ -132,7 +133,7 @@ func runWorker(spec string) {
 			go w.loseResponse(lock.proxy, lock.write)
 			go w.loseResponse(backendProxy, renewal)
 			go w.loseResponse(nodes, faultproxy.Rule{Table: string(fenced), Conditional: true})
-			go w.loseResponse(nodes, faultproxy.Rule{Table: cassandra.JournalTable, Conditional: true})
+			go w.loseResponse(nodes, faultproxy.Rule{Table: cqlname.JournalTable, Conditional: true})
 		}
 	}()
 	check(shard.Run(running, backend, shard.Config{Name: w.Set, Size: shards}, func(ctx context.Context, n int, t *ownership.Tenure) error {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/jobstore"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
@@ -36,7 +37,7 @@ func TestJobTable(t *testing.T) {
 	testutil.Must(t, err)
 	defer admin.Close()
 	dropTable := func() {
-		testutil.Must(t, admin.Query("DROP TABLE IF EXISTS "+b.Keyspace+"."+cassandra.JobTable).WithContext(bounded(t)).Exec())
+		testutil.Must(t, admin.Query("DROP TABLE IF EXISTS "+b.Keyspace+"."+cqlname.JobTable).WithContext(bounded(t)).Exec())
 	}
 	createSchema()
 	dropTable()
@@ -88,7 +89,7 @@ func TestJobTable(t *testing.T) {
 }
 
 func isMissingTable(err error) bool {
-	return errors.Is(err, ownership.ErrInvalid) && strings.Contains(err.Error(), cassandra.JobTable) && strings.Contains(err.Error(), "run CreateSchema")
+	return errors.Is(err, ownership.ErrInvalid) && strings.Contains(err.Error(), cqlname.JobTable) && strings.Contains(err.Error(), "run CreateSchema")
 }
 
 // Each node coordinates the records of some of the jobs. The test freezes a shared node, so it is not parallel.

@@ -124,7 +124,7 @@ func TestSlots(t *testing.T) {
 
 	second := b.replica(t)
 	second.run(l, ticks, names...)
-	secondID := second.own.(jobstore.Source).JobBackend().Owner.String()
+	secondID := jobstore.BackendOf(second.own).Owner.String()
 	testutil.Await(t, patience, func() error {
 		for _, name := range names {
 			if run, _ := second.lastRun(name); run.Owner == secondID {

@@ -46,7 +46,7 @@ func (b backend) replicaVia(t testing.TB, via *link) *replica {
 		return err
 	})
 	t.Cleanup(r.close)
-	r.store = r.own.(jobstore.Source).JobBackend().Store
+	r.store = jobstore.BackendOf(r.own).Store
 	return r
 }
 
@@ -151,7 +151,7 @@ func (r *replica) create(since time.Time, ticks schedule.Schedule, names ...stri
 
 // client returns the layer below schedule.Run, with its own clock.
 func (r *replica) client(name string, ticks schedule.Schedule, now func() time.Time) *jobs.Client {
-	return jobs.NewClient(jobs.Job{Name: name, Next: ticks.Next}, r.own.(jobstore.Source).JobBackend(), silent{}, now)
+	return jobs.NewClient(jobs.Job{Name: name, Next: ticks.Next}, jobstore.BackendOf(r.own), silent{}, now)
 }
 
 // silent is a jobs.Reporter that drops its reports.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/jobstore"
 	"github.com/tenure-go/tenure/internal/testutil"
 )
@@ -94,7 +94,7 @@ func (b backend) jobWrites() faultproxy.Rule {
 	if b.isKafka() {
 		return faultproxy.Rule{Ops: "Produce", Table: b.claimsTopic()}
 	}
-	return faultproxy.Rule{Table: cassandra.JobTable, Conditional: true}
+	return faultproxy.Rule{Table: cqlname.JobTable, Conditional: true}
 }
 
 // saveUnanswered sends a write that meets a fate and gets no response. The replica gives it up. The proxy withholds its

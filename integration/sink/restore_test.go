@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/internal/testutil/cqlbackup"
@@ -135,6 +136,5 @@ func (b *bed) claimsLog(t *testing.T) sinkctl.Log {
 	observer, err := kafka.NewObserver(t.Context(), b.spec.Kafka, b.spec.brokers(nil)...)
 	testutil.Must(t, err)
 	t.Cleanup(func() { _ = observer.Close(context.Background()) })
-	//lint:ignore SA1019 SinkControl is deprecated only for other programs.
-	return observer.SinkControl()
+	return access.Of(observer).SinkControl()
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
@@ -197,10 +198,10 @@ func (w *workload) runSink(b *testing.B) time.Duration {
 	table := cassandra.FenceConfig{Keyspace: w.spec.Keyspace, Table: "ledger", Hooks: ownership.Hooks{&timer}}
 	switch w.layout {
 	case journaled:
-		testutil.Must(b, w.db.Query("TRUNCATE "+w.spec.Keyspace+"."+cassandra.JournalTable).Exec()) // The earlier groups would block this one.
+		testutil.Must(b, w.db.Query("TRUNCATE "+w.spec.Keyspace+"."+cqlname.JournalTable).Exec()) // The earlier groups would block this one.
 		cfg.Journal = cassandra.JournalConfig{Keyspace: w.spec.Keyspace, Tables: []string{"ledger"}, Hooks: table.Hooks}
 	case spread:
-		testutil.Must(b, w.db.Query("TRUNCATE "+w.spec.Keyspace+"."+sink.OffsetTable).Exec())
+		testutil.Must(b, w.db.Query("TRUNCATE "+w.spec.Keyspace+"."+"tenure_offset").Exec())
 		cfg.Table, cfg.Key = table, func(r *kgo.Record) []any { return []any{run + string(r.Key)} }
 	default:
 		cfg.Table, cfg.Partition = table, func(_ string, p int32) []any { return []any{fmt.Sprint(run, p)} }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
@@ -60,8 +61,7 @@ func (p *pipeline) claimsLogOf(group kafka.Config) sinkctl.Log {
 	observer, err := kafka.NewObserver(p.Context(), group, p.spec.config().Client...)
 	testutil.Must(p.TB, err)
 	p.Cleanup(func() { _ = observer.Close(context.Background()) })
-	//lint:ignore SA1019 SinkControl is deprecated only for other programs.
-	return observer.SinkControl()
+	return access.Of(observer).SinkControl()
 }
 
 func (p *pipeline) awaitStatus(log sinkctl.Log, partition int, state sinkctl.State) (name string, status *sinkctl.Status) {

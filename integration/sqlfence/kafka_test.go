@@ -123,7 +123,6 @@ func newPipeline(d *database, partitions int32) *pipeline {
 	testutil.Must(d.TB, err)
 	d.Cleanup(p.admin.Close)
 	p.createTopic(partitions)
-	testutil.Must(d.TB, kafka.CreateClaimsTopic(d.Context(), cfg.Kafka, cfg.Client...))
 	return p
 }
 

@@ -37,7 +37,7 @@ type runningSink struct {
 	trouble []error
 }
 
-func (s *runningSink) OnLag(e sqlsink.LagEvent) { s.lag.Store(e.Lag) }
+func (s *runningSink) OnLag(e ownership.LagEvent) { s.lag.Store(e.Lag) }
 
 func (s *runningSink) OnClaim(ownership.ClaimEvent) { s.claims.Add(1) }
 

@@ -3,17 +3,11 @@
 package groupscan
 
 import (
-	"context"
 	"errors"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/jobstore"
 	"github.com/tenure-go/tenure/ownership"
 )
-
-// Read returns a Snapshot of each group. Package kafka sets it, so that its API names no internal type.
-var Read func(ctx context.Context, timing ownership.Timing, groups []string, opts ...kgo.Opt) map[string]Snapshot
 
 // Snapshot is what an Observer of one group would show. Its jobs and holders are from the same position in the claims log.
 type Snapshot struct {

@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/access"
 )
 
 // Hint is one record. A Scope starts with a prefix for its kind of record, such as "queue/".
@@ -38,7 +40,7 @@ type Store interface {
 // ErrNoTable is matched by the error of a Store whose table has not been created.
 var ErrNoTable = errors.New("the store has no table for hints")
 
-// Provider is a store that may or may not have hints, such as a wrapper of another store.
+// Provider is the internals of a store that may or may not have hints, such as a wrapper of another store.
 type Provider interface {
 	// HintStore returns nil if there are none.
 	HintStore() Store
@@ -46,11 +48,11 @@ type Provider interface {
 
 // Of returns the hints of a store, or nil if it has none.
 func Of(store any) Store {
-	switch s := store.(type) {
-	case Store:
+	if s, ok := store.(Store); ok {
 		return s
-	case Provider:
-		return s.HintStore()
+	}
+	if p, ok := access.As[Provider](store); ok {
+		return p.HintStore()
 	}
 	return nil
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/testutil"
-	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -98,7 +97,7 @@ type (
 	onWrongType struct{}
 )
 
-func (onLag) OnLag(kafka.LagEvent)                    {}
+func (onLag) OnLag(ownership.LagEvent)                {}
 func (onDue) OnDue(schedule.DueEvent)                 {}
 func (onBalance) OnBalance(shard.BalanceEvent)        {}
 func (onVerdict) OnVerdict(fence.VerdictEvent)        {}

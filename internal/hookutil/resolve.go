@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/tenure-go/tenure/internal/logkey"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -26,7 +27,7 @@ func Resolve(hooks ownership.Hooks) ownership.Hooks {
 			continue
 		}
 		err := ownership.Invalid(fmt.Sprintf("Hooks[%d]", i), fmt.Sprintf("a %T", hook), "must implement a hook interface", remedy(hook))
-		slog.Warn("a hook is ignored", ownership.KeyError, err.Error())
+		slog.Warn("a hook is ignored", logkey.Error, err.Error())
 	}
 	return slices.Clip(usable)
 }
@@ -52,6 +53,7 @@ var interfaces = []reflect.Type{
 	reflect.TypeFor[ownership.HookUnknown](),
 	reflect.TypeFor[ownership.HookRestore](),
 	reflect.TypeFor[ownership.HookStateSize](),
+	reflect.TypeFor[ownership.HookLag](),
 	reflect.TypeFor[ownership.HookGroupLag](),
 	reflect.TypeFor[fence.HookVerdict](),
 }

@@ -90,8 +90,7 @@ func newHost(t *testing.T, store jobstore.Store, now func() time.Time) host {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { own.Close(context.Background()) })
-	//lint:ignore SA1019 JobBackend is deprecated only for other programs.
-	backend := own.JobBackend()
+	backend := jobstore.BackendOf(own)
 	backend.Store = store
 	return host{NewClient(hourly, backend, silent{}, now), own}
 }

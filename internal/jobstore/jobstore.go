@@ -4,8 +4,10 @@ package jobstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/hint"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -30,7 +32,7 @@ type Store interface {
 // ErrNoTable is matched by the error of a Store whose table has not been created.
 var ErrNoTable = errors.New("jobs cannot be stored")
 
-// Provider is a store that may or may not keep jobs, such as a wrapper of another store.
+// Provider is the internals of a store that may or may not keep jobs, such as a wrapper of another store.
 type Provider interface {
 	// JobStore returns nil if it keeps none.
 	JobStore() Store
@@ -38,11 +40,11 @@ type Provider interface {
 
 // Of returns the jobs of a lease.Store, or nil if it keeps none.
 func Of(store any) Store {
-	switch s := store.(type) {
-	case Store:
+	if s, ok := store.(Store); ok {
 		return s
-	case Provider:
-		return s.JobStore()
+	}
+	if p, ok := access.As[Provider](store); ok {
+		return p.JobStore()
 	}
 	return nil
 }
@@ -69,14 +71,31 @@ type Backend struct {
 // many jobs with the same tick would time out together and delay the session's renewals.
 func NewStarts() chan struct{} { return make(chan struct{}, 16) }
 
-// Source is an Ownership that can run jobs, or an Observer that can change their records.
+// Source is the internals of an Ownership that can run jobs, or of an Observer that can change their records.
 type Source interface {
 	// JobBackend returns a Backend without a Store if it cannot.
 	JobBackend() Backend
 }
 
-// Lister is an Observer that can read the jobs.
+// BackendOf returns the Backend of an Ownership or Observer. It has no Store if that cannot keep jobs.
+func BackendOf(own any) Backend {
+	if source, ok := access.As[Source](own); ok {
+		return source.JobBackend()
+	}
+	return Backend{}
+}
+
+// Lister is the internals of an Observer that can read the jobs.
 type Lister interface {
 	// JobEntries returns the entries by name.
 	JobEntries(ctx context.Context) (map[string]Entry, error)
+}
+
+// EntriesOf returns the entries that an Observer shows, by name.
+func EntriesOf(ctx context.Context, o ownership.Observer) (map[string]Entry, error) {
+	lister, ok := access.As[Lister](o)
+	if !ok {
+		return nil, fmt.Errorf("a %T cannot list jobs", o)
+	}
+	return lister.JobEntries(ctx)
 }

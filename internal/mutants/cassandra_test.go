@@ -63,7 +63,7 @@ var cassandraMutants = []mutant{
 	{"the last response to a repeated statement counts", "cassandra/internal/cqlclient/client.go", []string{
 		"unlessRepeated(q.Attempts(), err)", "err"}, "TestRepeatedLeaseRequestIsUnknown", ""},
 	{"a batch that a proxy has repeated counts as a rival's", "cassandra/fence_lwt.go", []string{
-		", qb.Ne(FenceBatchColumn))", ")"}, "TestRepeatedWriteHasATrueVerdict", ""},
+		", qb.Ne(cqlname.FenceBatchColumn))", ")"}, "TestRepeatedWriteHasATrueVerdict", ""},
 	{"a write timeout counts as refused", "cassandra/internal/cqlclient/outcome.go", []string{
 		"			gocql.ErrCodeBootstrapping:\n			return ownership.NotApplied\n", "			gocql.ErrCodeBootstrapping, gocql.ErrCodeWriteTimeout:\n			return ownership.NotApplied\n"},
 		"TestClassify", clientTests},

@@ -4,7 +4,7 @@ package mutants
 var clientMutants = []mutant{
 	{"a client's fence ignores the serial level", "cassandra/config.go", []string{"Table:              name,\n\t\tSerial:             c.Serial,", "Table: name,"}, "TestDerivedConfigs", ""},
 	{"Open creates an unreplicated keyspace unasked", "cassandra/schema.go", []string{"len(a.cfg.Replication) == 0 && a.cfg.AllowSingleReplica {", "len(a.cfg.Replication) == 0 {\na.cfg.AllowSingleReplica = true"}, "TestRefusedOpenCreatesNothing", ""},
-	{"Open recreates a dropped shard table", "cassandra/schema.go", []string{"errors.Join(invalid, a.checkTokensNotLost(ctx, s, ShardTable, shardsMetaID))", "invalid"}, "TestOpenDoesNotRestartTokens", ""},
+	{"Open recreates a dropped shard table", "cassandra/schema.go", []string{"errors.Join(invalid, a.checkTokensNotLost(ctx, s, cqlname.ShardTable, shardsMetaID))", "invalid"}, "TestOpenDoesNotRestartTokens", ""},
 	{"tables that another process created are used before the nodes agree", "cassandra/schema_change.go", []string{" || !a.hasMeta(ctx, id)", ""}, "TestNewTablesAreNotUsedBefore", ""},
 	{"agreement on the old schema counts for new tables", "cassandra/schema_agreement.go", []string{"!binder.MayBeNew(id) ||", "true ||"}, "TestOpenWaitsForTables", ""},
 	{"an application uses a table that can still be replaced", "cassandra/schema_agreement.go", []string{"if !binder.MayBeReplaced(id) {", "if true {"}, "TestNewTablesAreNotUsedBefore", ""},
@@ -21,5 +21,7 @@ var clientMutants = []mutant{
 	{"a second Close closes the session under the work", "cassandra/client.go", []string{" && !c.closeCalled.Swap(true)", ""}, "TestWorkCommitsWhileTheClientCloses", ""},
 	{"a second Close closes the fence under the work", "kafka/client.go", []string{" && !c.closeCalled.Swap(true)", ""}, "TestWorkCommitsWhileTheClientCloses", ""},
 	{"Open creates an unreplicated topic unasked", "kafka/config.go", []string{"c.fitReplicas = c.AllowSingleReplica", "c.fitReplicas = true"}, "TestRefusedOpenCreatesNothing", ""},
+	{"a Worker creates the claims topic of a group with other consumers", "kafka/worker.go", []string{"createClaimsTopicLikeOpen(", "ensureClaimsTopic("}, "TestWorkerReplacesConsumersOnlyAfter", ""},
+	{"a sink's check ignores the other consumers of a new group", "kafka/check.go", []string{"return checkNoConsumers(ctx, admin, cfg, opts)", "return nil"}, "TestCheckRefusesANewSink", "sink"},
 	{"the brokers create the claims topic with their defaults", "kafka/internal/kclient/client.go", []string{"forOwnClient(users)", "users"}, "TestAutoCreationIsNotUsedForOwnTopics", "kafka"},
 }

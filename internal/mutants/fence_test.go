@@ -5,26 +5,26 @@ package mutants
 var fenceMutants = []mutant{
 	// Statements.
 	{"WriteChecksToken: a write's condition does not look at the token", "cassandra/fence_lwt.go", []string{
-		`If(qb.EqNamed(FenceColumn, "expected"), qb.EqNamed(FenceSeqColumn, "last"), qb.Ne(FenceBatchColumn))`, `If(qb.NeLit(FenceColumn, "-1"), qb.EqNamed(FenceSeqColumn, "last"), qb.Ne(FenceBatchColumn))`},
+		`If(qb.EqNamed(cqlname.FenceColumn, "expected"), qb.EqNamed(cqlname.FenceSeqColumn, "last"), qb.Ne(cqlname.FenceBatchColumn))`, `If(qb.NeLit(cqlname.FenceColumn, "-1"), qb.EqNamed(cqlname.FenceSeqColumn, "last"), qb.Ne(cqlname.FenceBatchColumn))`},
 		contract + "/LowerTokenRefused", fakeTests},
 	{"WriteChecksSequence: a write's condition does not look at fence_seq", "cassandra/fence_lwt.go", []string{
-		`If(qb.EqNamed(FenceColumn, "expected"), qb.EqNamed(FenceSeqColumn, "last"), qb.Ne(FenceBatchColumn))`, `If(qb.EqNamed(FenceColumn, "expected"), qb.GtOrEqLit(FenceSeqColumn, "0"), qb.Ne(FenceBatchColumn))`},
+		`If(qb.EqNamed(cqlname.FenceColumn, "expected"), qb.EqNamed(cqlname.FenceSeqColumn, "last"), qb.Ne(cqlname.FenceBatchColumn))`, `If(qb.EqNamed(cqlname.FenceColumn, "expected"), qb.GtOrEqLit(cqlname.FenceSeqColumn, "0"), qb.Ne(cqlname.FenceBatchColumn))`},
 		contract + "/NextWriteWaits", fakeTests},
 	{"the token check is separate from the write", "cassandra/fence_lwt.go", []string{
 		"guard := s.table.Load().stmts.advance", "if now, err := s.readFence(ctx); err == nil && (now.token() != token || cqlclient.OrZero(now.seq) != cqlclient.OrZero(last)) {\nreturn casResult{outcome: ownership.NotApplied, state: now} }\nguard := s.table.Load().stmts.advance",
-		"If(qb.EqNamed(FenceColumn, \"expected\"), qb.EqNamed(FenceSeqColumn, \"last\"), qb.Ne(FenceBatchColumn))", "If(qb.NeLit(FenceColumn, \"-1\"))"},
+		"If(qb.EqNamed(cqlname.FenceColumn, \"expected\"), qb.EqNamed(cqlname.FenceSeqColumn, \"last\"), qb.Ne(cqlname.FenceBatchColumn))", "If(qb.NeLit(cqlname.FenceColumn, \"-1\"))"},
 		contract + "/TakeOverAtEveryPoint", fakeTests},
 	{"a takeover needs a token as high, not higher", "cassandra/fence_lwt.go", []string{
-		`If(qb.LtNamed(FenceColumn, "above"))`, `If(qb.LtOrEqNamed(FenceColumn, "above"))`}, "TestAdapterFenceSameToken", fakeTests},
+		`If(qb.LtNamed(cqlname.FenceColumn, "above"))`, `If(qb.LtOrEqNamed(cqlname.FenceColumn, "above"))`}, "TestAdapterFenceSameToken", fakeTests},
 	{"TakeOverOnlyRaises: a lower token takes over", "cassandra/fence_lwt.go", []string{
-		`If(qb.LtNamed(FenceColumn, "above"))`, `If(qb.NeNamed(FenceColumn, "above"))`}, contract + "/StrictTakeover", fakeTests},
+		`If(qb.LtNamed(cqlname.FenceColumn, "above"))`, `If(qb.NeNamed(cqlname.FenceColumn, "above"))`}, contract + "/StrictTakeover", fakeTests},
 	{"KeepSequence: a takeover resets the sequence", "cassandra/fence_lwt.go", []string{
-		`raiseToken: build(qb.Update(table).TTL(0).Set(FenceColumn)`, `raiseToken: build(qb.Update(table).TTL(0).Set(FenceColumn).SetLit(FenceSeqColumn, "0")`},
+		`raiseToken: build(qb.Update(table).TTL(0).Set(cqlname.FenceColumn)`, `raiseToken: build(qb.Update(table).TTL(0).Set(cqlname.FenceColumn).SetLit(cqlname.FenceSeqColumn, "0")`},
 		contract + "/UnknownIsTakenOver", fakeTests},
 	{"OperationOnce: operation rows are written whatever is there", "cassandra/fence_lwt.go", []string{
-		`Columns(OpTokenColumn, OpBatchColumn).Unique()`, `Columns(OpTokenColumn, OpBatchColumn)`}, contract + "/Duplicate", fakeTests},
+		`Columns(opTokenColumn, opBatchColumn).Unique()`, `Columns(opTokenColumn, opBatchColumn)`}, contract + "/Duplicate", fakeTests},
 	{"operation rows are without the token", "cassandra/fence_lwt.go", []string{
-		`record.Columns(OpTokenColumn, OpBatchColumn)`, `record.Columns(OpBatchColumn)`}, "TestOperationTakesEffectOnce", ""},
+		`record.Columns(opTokenColumn, opBatchColumn)`, `record.Columns(opBatchColumn)`}, "TestOperationTakesEffectOnce", ""},
 	{"operation rows stay for ever", "cassandra/fence_lwt.go", []string{`.Unique().TTLNamed(cqlclient.TTLParam)`, `.Unique()`}, "TestOperationTakesEffectOnce", ""},
 
 	// Takeover.
@@ -102,7 +102,7 @@ var fenceMutants = []mutant{
 		"NoSkipMetadata()", "PageSize(0)"}, "TestQueryAfterAlterTable", ""},
 	{"Query inherits the session's retry policy", "cassandra/internal/cqlclient/query.go", []string{"RetryPolicy(cqldriver.Retries(Attempts - 1)).", ""}, "TestQueryIsNeverDowngraded", ""},
 	{"a configured session caches result metadata", "cassandra/connect.go", []string{"DisableSkipMetadata = true", "DisableSkipMetadata = false"}, "TestQueryAfterAlterTable", ""},
-	{"the fence expires under a default TTL", "cassandra/fence_lwt.go", []string{".TTL(0).Set(FenceColumn).Where", ".Set(FenceColumn).Where"}, "TestFenceSurvivesDefaultTTL", ""},
+	{"the fence expires under a default TTL", "cassandra/fence_lwt.go", []string{".TTL(0).Set(cqlname.FenceColumn).Where", ".Set(cqlname.FenceColumn).Where"}, "TestFenceSurvivesDefaultTTL", ""},
 	{"a partition delete is accepted", "cassandra/internal/cqlcheck/rules.go", []string{"return slices.Contains(t.Clustering, r.Column)", "return true"}, "TestCheckStatement", "cassandra/internal/cqlcheck"},
 	{"a missing table is blamed on the statement", "cassandra/internal/cqlclient/error_cause.go", []string{"case missingTable.MatchString(message):", "case false:"}, "TestPermanentErrorsArePromptAndBlameCorrectly", ""},
 	{"an oversized clustering key is sent", "cassandra/internal/binder/bound.go", []string{"size <= math.MaxUint16", "size <= math.MaxInt32"}, "TestClusteringKeyLimit", ""},

@@ -8,7 +8,7 @@ var sitesMutants = []mutant{
 	{"BlockingRepair: a query trusts a table without read repair", "cassandra/writer.go", []string{" && w.table.Load().RepairsReads()", ""}, "TestQueryReadsAtQuorumOnly", ""},
 	{"BlockingRepair: Holder trusts a table without read repair", "cassandra/internal/leasestore/store.go", []string{"return !s.LacksReadRepair", "return true"}, "TestQuestionsNeedReadRepair", ""},
 	{"a query does not settle an unknown write", "cassandra/writer.go", []string{" && w.flush(ctx) == nil", ""}, "TestQuerySettlesAnUnknownWriteFirst", ""},
-	{"BlockingRepair: NewStore and the Observer trust a table without read repair", "cassandra/ownership.go", []string{"!tables[SessionTable].RepairsReads() || ", ""}, "TestOtherReadersCheckReadRepair", ""},
+	{"BlockingRepair: NewStore and the Observer trust a table without read repair", "cassandra/ownership.go", []string{"!tables[cqlname.SessionTable].RepairsReads() || ", ""}, "TestOtherReadersCheckReadRepair", ""},
 	{"ConfirmExpiry: Holder trusts a plain read of an expiry", "ownership/lease/holder.go", []string{"o.readConfirmedSession(", "o.readSession("}, "TestUncommittedRenewalIsNoVacancy", "ownership/lease"},
 	{"ConfirmExpiry: List trusts a plain read of an expiry", "cassandra/observer.go", []string{"err = read(o.rows.Session)", "err = nil"}, "TestObserver$", ""},
 	{"any confirmation counts as an expiry", "ownership/lease/expiry.go", []string{"err == nil && row.hasExpired()", "err == nil"}, "TestOnlyAConfirmedExpiryIsReused", "ownership/lease"},

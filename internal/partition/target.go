@@ -64,17 +64,3 @@ func IsBlocked(err error) bool { return errors.As(err, &blocked{}) }
 
 // NewTarget returns the Target of a partition. P is *kafka.Partition.
 type NewTarget[P any] func(P, *Loop) Target
-
-type targetKey struct{}
-
-// WithTarget returns a context that makes kafka.NewWorker use another Target than the group's offsets. A field of
-// kafka.WorkerConfig would export an internal type.
-func WithTarget[P any](ctx context.Context, f NewTarget[P]) context.Context {
-	return context.WithValue(ctx, targetKey{}, f)
-}
-
-// TargetOf returns the function of WithTarget, or nil.
-func TargetOf[P any](ctx context.Context) NewTarget[P] {
-	f, _ := ctx.Value(targetKey{}).(NewTarget[P])
-	return f
-}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 )
 
@@ -136,9 +136,9 @@ func (w *world) slowDown(random *rand.Rand) (restore func()) {
 // chooseTable returns the table of the journal's writes or that of the renewals.
 func (w *world) chooseTable(random *rand.Rand) string {
 	if w.service.leasesOnKafka || random.IntN(2) == 0 {
-		return cassandra.JournalTable
+		return cqlname.JournalTable
 	}
-	return cassandra.SessionTable
+	return cqlname.SessionTable
 }
 
 // finishInput ends the input, and gives the service time to book the rest.

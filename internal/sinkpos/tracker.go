@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/kafka"
 )
 
@@ -188,8 +189,7 @@ func (r *Reader) describe(ctx context.Context) (observation, error) {
 		source.Partitions = log.Partitions
 		r.t.firstCounts.LoadOrStore(source.Topic, log.Partitions)
 	}
-	//lint:ignore SA1019 SinkControl is deprecated only for other programs.
-	cluster, mirrored := r.p.SinkControl().Cluster()
+	cluster, mirrored := access.Of(r.p).SinkControl().Cluster()
 	return observation{source: source, start: log.Start, end: log.End, cluster: Hash(cluster), groupOffset: r.p.Start(), mirrored: mirrored}, nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/hookutil"
@@ -90,7 +91,8 @@ func (s *Sink) Run(ctx context.Context) error {
 	// With another start offset, the worker would commit it to the group, even for a partition that has a position.
 	opts := append(slices.Clip(s.Client), kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()))
 	cfg := kafka.WorkerConfig{Config: s.Kafka, ExternalOffsets: true, MaxBatch: s.MaxBatch, MaxBufferedBytes: s.MaxBufferedBytes}
-	worker, err := kafka.NewWorker(partition.WithTarget(ctx, s.newTarget), cfg, opts...)
+	access.Of(&cfg).NewTarget = s.newTarget
+	worker, err := kafka.NewWorker(ctx, cfg, opts...)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/kafka"
 )
 
@@ -41,11 +42,9 @@ func (r *startRule) resolve(ctx context.Context, p *kafka.Partition, added bool)
 		return 0, err
 	}
 	if added || !applies {
-		//lint:ignore SA1019 SinkControl is deprecated only for other programs.
-		return p.SinkControl().Resolve(ctx, logStart)
+		return access.Of(p).SinkControl().Resolve(ctx, logStart)
 	}
-	//lint:ignore SA1019 SinkControl is deprecated only for other programs.
-	return p.SinkControl().Resolve(ctx, r.offset)
+	return access.Of(p).SinkControl().Resolve(ctx, r.offset)
 }
 
 // appliesTo reports whether p starts at the configured offset. It also stores the topic's partition count if that is missing,
@@ -54,7 +53,6 @@ func (r *startRule) appliesTo(ctx context.Context, p *kafka.Partition) (bool, er
 	if r.offset == logStart {
 		return true, nil
 	}
-	//lint:ignore SA1019 SinkControl is deprecated only for other programs.
-	added, err := p.SinkControl().IsAdded(ctx)
+	added, err := access.Of(p).SinkControl().IsAdded(ctx)
 	return !added, err
 }

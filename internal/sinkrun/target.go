@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/sinkpos"
@@ -35,8 +36,7 @@ type target struct {
 }
 
 func (s *Sink) newTarget(p *kafka.Partition, loop *partition.Loop) partition.Target {
-	//lint:ignore SA1019 SinkControl is deprecated only for other programs.
-	return &target{Sink: s, p: p, control: p.SinkControl(), loop: loop}
+	return &target{Sink: s, p: p, control: access.Of(p).SinkControl(), loop: loop}
 }
 
 func (t *target) Kind() sinkctl.Kind { return sinkctl.Kind{Keyed: t.Keyed} }

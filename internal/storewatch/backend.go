@@ -6,9 +6,7 @@ import (
 	"github.com/tenure-go/tenure/internal/background"
 )
 
-// Backend is what fences need from an adapter, and what ownership.Run needs when a leader reaches the [Limit]. It is one of a
-// tenure's hooks, and receives no events. It is passed that way because ownership.DriverConfig is public, and a third party's
-// adapter needs none.
+// Backend is what fences need from an adapter, and what ownership.Run needs when a leader reaches the [Limit].
 type Backend struct {
 	// Publish records the failure for `tenure status`. It returns within a few seconds.
 	Publish func(ctx context.Context, resource, owner string)

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/usercode"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/ownership"
@@ -84,7 +85,7 @@ func (s *Supervisor) Run(owned context.Context, w Work) {
 		e.awaitsVerdict = w.AwaitsVerdict
 		e.onHang = func(err error) { w.OnFailure(Failure{Err: err, Try: 1}) }
 	})
-	_ = w.Tenure.Run(owned, func(ctx context.Context, _ *ownership.Tenure) error {
+	access.Of(w.Tenure).Run(owned, func(ctx context.Context, _ *ownership.Tenure) error {
 		s.began(w.Shard)
 		defer s.returned(w.Shard)
 		// Hung work never returns, so the cancellation is recorded when it happens.

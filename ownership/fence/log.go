@@ -4,16 +4,17 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/tenure-go/tenure/internal/logkey"
 	"github.com/tenure-go/tenure/internal/loglimit"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/internal/ending"
 )
 
-// The log keys that [NewLogHook] adds to those of package ownership. They are stable. KeyObserved is present, and
+// The log keys that [NewLogHook] adds to those of package ownership. They are stable. keyObserved is present, and
 // true, only for a verdict of observe mode.
 const (
-	KeyVerdict  = "verdict"
-	KeyObserved = "observed"
+	keyVerdict  = "verdict"
+	keyObserved = "observed"
 )
 
 // NewLogHook returns a [ownership.Hook] that writes every verdict to log. Stale and Unknown are warnings, but Unknown
@@ -37,18 +38,18 @@ func (h logHook) OnVerdict(e VerdictEvent) {
 		return
 	}
 	attrs := []slog.Attr{
-		slog.String(ownership.KeyResource, e.Stamp.Resource),
+		slog.String(logkey.Resource, e.Stamp.Resource),
 		slog.String(ownership.KeyOwner, e.Stamp.Owner),
-		slog.Int64(ownership.KeyToken, int64(e.Stamp.Token)),
-		slog.String(KeyVerdict, e.Verdict.String()),
+		slog.Int64(logkey.Token, int64(e.Stamp.Token)),
+		slog.String(keyVerdict, e.Verdict.String()),
 	}
 	text := "fence: " + e.Verdict.String()
 	if e.Observed {
 		text = "fence: would have been " + e.Verdict.String()
-		attrs = append(attrs, slog.Bool(KeyObserved, true))
+		attrs = append(attrs, slog.Bool(keyObserved, true))
 	}
 	if e.Err != nil {
-		attrs = append(attrs, slog.String(ownership.KeyError, e.Err.Error()))
+		attrs = append(attrs, slog.String(logkey.Error, e.Err.Error()))
 	}
 	h.log.LogAttrs(context.Background(), level, text, append(attrs, summary...)...)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -328,10 +329,13 @@ func (c *claimer) granted(claim Claim, reserved []*reservation) []*grant {
 		g.checkAtRelease = c.admission.single && !c.admission.expectNew
 		g.contended = c.admission.contended
 		g.auditDue = o.clock.Now().Add(o.cfg.AuditEvery)
-		g.driver = ownership.NewDriver(ownership.DriverConfig{
-			Resource: s.resource, Owner: o.owner, Token: claim.Next, Stall: o.timing.Stall, Delay: o.cfg.LockDelay, Hooks: o.tenureHooks, Clock: o.clock,
+		cfg := ownership.DriverConfig{
+			Resource: s.resource, Owner: o.owner, Token: claim.Next, Stall: o.timing.Stall, Delay: o.cfg.LockDelay, Hooks: o.hooks,
 			Free: func(done func(error)) { o.releases.push(o, g, done) },
-		})
+		}
+		access.Of(&cfg).Clock = o.clock
+		access.Of(&cfg).Backend = &o.backend
+		g.driver = ownership.NewDriver(cfg)
 		o.mu.Lock()
 		s.grant = g
 		close(s.claimed)

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
@@ -34,8 +35,8 @@ type Config struct {
 	// work that ignores its cancelled context. A release is not delayed. Close leaves the grants of such
 	// work to expire with the session. Set the same value in every process. Default 0; at most 24 hours.
 	LockDelay time.Duration
-	// Clock is for this module's tests. Leave it zero.
-	Clock clock.Clock
+
+	configAccess
 }
 
 // DefaultPollEvery is the default of Config.PollEvery.
@@ -63,8 +64,8 @@ func (c Config) withDefaults() Config {
 		c.Timing.Granularity = max(c.Timing.Granularity, c.Store.Limits().Granularity)
 	}
 	c.Timing = c.Timing.WithDefaults()
-	if !c.Clock.Valid() {
-		c.Clock = clock.System()
+	if options := access.Of(&c); !options.Clock.Valid() {
+		options.Clock = clock.System()
 	}
 	return c
 }

@@ -3,11 +3,11 @@ package lease
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/background"
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/ctxutil"
@@ -18,24 +18,23 @@ import (
 	"github.com/tenure-go/tenure/internal/storewatch"
 	"github.com/tenure-go/tenure/internal/waitline"
 	"github.com/tenure-go/tenure/ownership"
-	"github.com/tenure-go/tenure/ownership/internal/kit"
 )
 
 // Ownership implements [ownership.Ownership] over a [Store]. All methods are
 // safe for concurrent use.
 type Ownership struct {
-	cfg         Config
-	store       Store
-	hints       hint.Store         // nil if the store has none
-	entry       *sessionfile.Entry // nil without a session file
-	jobStarts   chan struct{}
-	limits      Limits
-	timing      ownership.Timing
-	clock       clock.Clock
-	hooks       ownership.Hooks
-	tenureHooks ownership.Hooks // hooks, and what Run needs from the backend
-	owner       ownership.Owner
-	ownerText   string
+	cfg       Config
+	store     Store
+	hints     hint.Store         // nil if the store has none
+	entry     *sessionfile.Entry // nil without a session file
+	jobStarts chan struct{}
+	limits    Limits
+	timing    ownership.Timing
+	clock     clock.Clock
+	hooks     ownership.Hooks
+	backend   storewatch.Backend
+	owner     ownership.Owner
+	ownerText string
 
 	monotonicReads bool // see contention.go
 
@@ -72,6 +71,8 @@ type Ownership struct {
 	stopped   bool          // Close has started
 	reserved  map[string]*reservation
 	paused    map[string]time.Time // revoked resources, and when Acquire may claim them again
+
+	ownershipAccess
 }
 
 var _ ownership.Ownership = (*Ownership)(nil)
@@ -83,12 +84,13 @@ func New(cfg Config) (*Ownership, error) {
 		return nil, fmt.Errorf("lease.New: %w", err)
 	}
 	o := &Ownership{
-		cfg: cfg, store: cfg.Store, limits: cfg.Store.Limits(), timing: cfg.Timing, clock: cfg.Clock, hooks: cfg.Hooks,
+		cfg: cfg, store: cfg.Store, limits: cfg.Store.Limits(), timing: cfg.Timing, clock: access.Of(&cfg).Clock, hooks: cfg.Hooks,
 		owner: ownership.NewOwner(cfg.Owner), closed: make(chan struct{}), reserved: map[string]*reservation{}, paused: map[string]time.Time{},
 	}
 	o.limits.MaxBatch = max(o.limits.MaxBatch, 1)
 	o.hints = hint.Of(cfg.Store)
-	o.tenureHooks = append(slices.Clip(cfg.Hooks), storewatch.Backend{Publish: failingleader.Publisher(o.hints), Background: &o.unfinished})
+	o.backend = storewatch.Backend{Publish: failingleader.Publisher(o.hints), Background: &o.unfinished}
+	access.Of(o).o = o
 	o.monotonicReads = hasMonotonicReads(cfg.Store)
 	if provider, ok := cfg.Store.(sessionfile.Provider); ok {
 		o.entry = provider.SessionEntry()
@@ -113,19 +115,6 @@ func (o *Ownership) Session() string {
 		return s.id.String()
 	}
 	return ""
-}
-
-// JobBackend is for package schedule.
-//
-// Deprecated: Programs should not call it. Its result has an internal type, which can change.
-func (o *Ownership) JobBackend() jobstore.Backend {
-	if o == nil {
-		return jobstore.Backend{}
-	}
-	return jobstore.Backend{
-		Store: jobstore.Of(o.store), Owner: o.owner, Timing: o.timing, Hooks: o.hooks, Closing: o.closing,
-		Starts: o.jobStarts, Hints: o.hints, Changes: &o.jobChanges,
-	}
 }
 
 // enter registers an API call and returns a context that Close cancels.
@@ -167,13 +156,4 @@ func (o *Ownership) noteIdle() {
 
 func (o *Ownership) request(ctx context.Context) (context.Context, context.CancelFunc) {
 	return ctxutil.WithRequestTimeout(ctx, o.timing.RequestTimeout)
-}
-
-// Driver returns the driver of the tenure that this process has of resource, or
-// nil. It is for the test kit of package memory.
-func (o *Ownership) Driver(_ kit.Key, resource string) *ownership.Driver {
-	if g := o.grantOf(resource); g != nil {
-		return g.driver
-	}
-	return nil
 }

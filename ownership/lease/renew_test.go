@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -377,8 +378,10 @@ func TestSessionIDIsInsertedOnce(t *testing.T) {
 // with or without a network (DESIGN 8.5).
 func TestSuspendWithoutANetwork(t *testing.T) {
 	var machine clock.Manual
-	scenarioOn(t, memory.StoreOptions{Clock: machine.Clock()}, func(w *world) {
-		p := w.process("p", func(c *lease.Config) { c.Clock = machine.Clock() })
+	var options memory.StoreOptions
+	access.Of(&options).Clock = machine.Clock()
+	scenarioOn(t, options, func(w *world) {
+		p := w.process("p", func(c *lease.Config) { access.Of(c).Clock = machine.Clock() })
 		work := p.acquire("a").Context()
 		w.pass(poll) // the next renewal is waited for by now
 		p.view.Cut()

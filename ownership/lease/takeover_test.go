@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -344,8 +345,10 @@ func TestOwnerThatWakesUpLate(t *testing.T) {
 // A suspend that ends before the lease does costs no tenure.
 func TestSuspendWithinTheLease(t *testing.T) {
 	var machine clock.Manual
-	scenarioOn(t, memory.StoreOptions{Clock: machine.Clock()}, func(w *world) {
-		p := w.process("p", func(c *lease.Config) { c.Clock = machine.Clock() })
+	var options memory.StoreOptions
+	access.Of(&options).Clock = machine.Clock()
+	scenarioOn(t, options, func(w *world) {
+		p := w.process("p", func(c *lease.Config) { access.Of(c).Clock = machine.Clock() })
 		tenure := p.acquire("a")
 		w.pass(poll) // the next renewal is waited for by now
 		machine.Suspend(ttl - time.Second)

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/ownership"
-	"github.com/tenure-go/tenure/ownership/internal/kit"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
 
@@ -93,7 +93,7 @@ func (c *Control) Lose(resource string) error {
 }
 
 func (c *Control) driver(resource string) (*ownership.Driver, error) {
-	if d := c.own.Driver(kit.Key{}, resource); d != nil {
+	if d := access.Of(c.own).Driver(resource); d != nil {
 		return d, nil
 	}
 	return nil, fmt.Errorf("%s: %w here; acquire it first", resource, ownership.ErrNotHeld)

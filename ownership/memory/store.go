@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/hint"
 	"github.com/tenure-go/tenure/internal/jobstore"
@@ -31,9 +32,14 @@ type StoreOptions struct {
 	// Sparse makes a refused Claim or Release return no state at all (see
 	// [lease.Bucket].Partial), as some stores do.
 	Sparse bool
-	// Clock is for this module's own tests; leave it zero. Under testing/synctest
-	// the zero value follows the bubble.
-	Clock clock.Clock
+
+	optionsAccess
+}
+
+type optionsAccess = access.To[testOptions]
+
+type testOptions struct {
+	Clock clock.Clock // The zero value is the system's clock.
 }
 
 // Store is an in-memory [lease.Store]. It is one client of data that it shares with those from [Store.Client]. TTLs
@@ -51,8 +57,7 @@ type data struct {
 	opts  StoreOptions
 	fault error // of opts; every request is answered with it
 	clock clock.Clock
-	hints hint.Memory
-	jobs  jobstore.Memory
+	dataAccess
 
 	mu       sync.Mutex
 	sessions map[lease.ID]*sessionRow
@@ -78,11 +83,12 @@ func NewStore(opts StoreOptions) *Store {
 	if opts.MaxBatch <= 0 {
 		opts.MaxBatch = 250
 	}
-	if !opts.Clock.Valid() {
-		opts.Clock = clock.System()
+	storeClock := access.Of(&opts).Clock
+	if !storeClock.Valid() {
+		storeClock = clock.System()
 	}
 	d := &data{
-		opts: opts, fault: fault, clock: opts.Clock,
+		opts: opts, fault: fault, clock: storeClock,
 		sessions: make(map[lease.ID]*sessionRow),
 		buckets:  make(map[string]*bucketRow),
 	}
@@ -111,11 +117,16 @@ func (s *Store) Client(name string) *Store {
 
 var _ lease.Store = (*data)(nil)
 
-// HintStore implements [hint.Provider].
-func (d *data) HintStore() hint.Store { return &d.hints }
+type dataAccess = access.To[records]
 
-// JobStore implements [jobstore.Provider].
-func (d *data) JobStore() jobstore.Store { return &d.jobs }
+// records implements [hint.Provider] and [jobstore.Provider].
+type records struct {
+	hints hint.Memory
+	jobs  jobstore.Memory
+}
+
+func (r *records) HintStore() hint.Store    { return &r.hints }
+func (r *records) JobStore() jobstore.Store { return &r.jobs }
 
 func (d *data) Limits() lease.Limits {
 	return lease.Limits{MaxBatch: d.opts.MaxBatch, KeepsRows: d.opts.Buckets > 0}

@@ -64,15 +64,8 @@ func (h *Hook) observeGroups(g partitionGauge) metric.Int64Callback {
 	}
 }
 
-// lagEvent is sink.LagEvent. Importing package sink would compile both drivers.
-type lagEvent = struct {
-	Group, Topic string
-	Partition    int32
-	Lag          int64
-}
-
-// OnLag implements kafka.HookLag and sink.HookLag.
-func (h *Hook) OnLag(e lagEvent) {
+// OnLag implements [ownership.HookLag].
+func (h *Hook) OnLag(e ownership.LagEvent) {
 	h.setSample(h.lag, e.Group, fmt.Sprintf("%s/%d", e.Topic, e.Partition), e.Lag)
 }
 

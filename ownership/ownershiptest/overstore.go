@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -26,8 +27,8 @@ func OverStore(newStore func(t *testing.T) lease.Store, configure ...func(*lease
 			cfg := lease.Config{
 				Store: view, Owner: s.Owner, Timing: s.Timing, Hooks: s.Hooks,
 				PollEvery: min(s.Timing.TTL/40, 250*time.Millisecond),
-				Clock:     suspended.Clock(),
 			}
+			access.Of(&cfg).Clock = suspended.Clock()
 			for _, c := range configure {
 				c(&cfg)
 			}

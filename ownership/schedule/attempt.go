@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/jobs"
 	"github.com/tenure-go/tenure/internal/retry"
@@ -20,7 +21,7 @@ func (r *runner) attemptOnce(ctx context.Context, t *ownership.Tenure, started f
 	defer stop()
 	once, watch := r.newWatch(once)
 	defer watch.close()
-	_ = t.Run(once, func(work context.Context, t *ownership.Tenure) error {
+	access.Of(t).Run(once, func(work context.Context, t *ownership.Tenure) error {
 		defer stop()
 		err = r.attempt(ctx, work, t, watch, started)
 		return nil

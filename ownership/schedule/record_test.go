@@ -101,7 +101,7 @@ func TestAnUnreadableRecordIsNotOverwritten(t *testing.T) {
 	for value, want := range map[string]string{`{"v":3,"spans":7}`: "upgrade this process", `{"v":1}`: "damaged"} {
 		bubble(t, time.Minute, func(t *testing.T, f *fleet) {
 			entry := jobstore.Entry{Revision: 1, Value: value}
-			store := f.store.JobStore()
+			store := jobstore.Of(f.store)
 			if _, err := store.SaveJob(t.Context(), f.job.Name, entry); err != nil {
 				t.Fatal(err)
 			}
@@ -124,7 +124,7 @@ func TestALongerScheduleIsStoredAtOnce(t *testing.T) {
 		a.stop()
 		f.job.Schedule = schedule.Every(time.Hour)
 		f.start("b")
-		entry, err := f.store.JobStore().LoadJob(t.Context(), f.job.Name)
+		entry, err := jobstore.Of(f.store).LoadJob(t.Context(), f.job.Name)
 		if err != nil || !strings.Contains(entry.Value, `"next":"2000-01-01T01:00:00Z"`) {
 			t.Fatalf("stored %s (%v)", entry.Value, err)
 		}

@@ -73,10 +73,7 @@ func run(ctx context.Context, own ownership.Ownership, job Job, now func() time.
 }
 
 func backendOf(own Backend) (jobstore.Backend, error) {
-	var backend jobstore.Backend
-	if source, ok := own.(jobstore.Source); ok {
-		backend = source.JobBackend()
-	}
+	backend := jobstore.BackendOf(own)
 	if backend.Store == nil {
 		return backend, ownership.Invalid("own", fmt.Sprintf("a %T", own), "must be able to store jobs",
 			"pass the result of a successful Open or New of package cassandra, kafka or memory, without a wrapper")

@@ -53,7 +53,7 @@ func (f *fleet) wantError(c call, want error) {
 }
 
 func (f *fleet) stored() jobstore.Entry {
-	entry, err := f.store.JobStore().LoadJob(f.t.Context(), f.job.Name)
+	entry, err := jobstore.Of(f.store).LoadJob(f.t.Context(), f.job.Name)
 	testutil.Must(f.t, err)
 	return entry
 }
@@ -401,7 +401,7 @@ func TestNoCallWritesDuringARunOfAnEarlierRelease(t *testing.T) {
 		earlier := f.stored()
 		earlier.Revision++
 		earlier.Value = strings.Replace(earlier.Value, `,"merges":true`, "", 1)
-		_, err := f.store.JobStore().SaveJob(t.Context(), f.job.Name, earlier)
+		_, err := jobstore.Of(f.store).SaveJob(t.Context(), f.job.Name, earlier)
 		testutil.Must(t, err)
 		for _, c := range calls {
 			f.wantError(c, schedule.ErrRunning)

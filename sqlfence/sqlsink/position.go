@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/sinkpos"
-	"github.com/tenure-go/tenure/internal/sqlcheckpoint"
 )
 
 func (c Config) fenceName(topic string, partition int32) string {
@@ -26,7 +26,7 @@ func parsePosition(checkpoint string) (*sinkpos.Position, error) {
 
 // readPosition is sinkrun.Sink.Read.
 func (c Config) readPosition(ctx context.Context, topic string, partition int32) (*sinkpos.Position, error) {
-	checkpoint, err := sqlcheckpoint.ReaderOf(c.Fence).Checkpoint(ctx, c.fenceName(topic, partition))
+	checkpoint, err := access.Of(c.Fence).Checkpoint(ctx, c.fenceName(topic, partition))
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func (c Config) readPosition(ctx context.Context, topic string, partition int32)
 
 // listPositions is sinkrun.Sink.List.
 func (c Config) listPositions(ctx context.Context, isWanted func(name string) bool) (map[string]sinkpos.Position, error) {
-	checkpoints, err := sqlcheckpoint.ReaderOf(c.Fence).Checkpoints(ctx, isWanted)
+	checkpoints, err := access.Of(c.Fence).Checkpoints(ctx, isWanted)
 	positions := map[string]sinkpos.Position{}
 	for name, checkpoint := range checkpoints {
 		if stored, invalid := sinkpos.ParseJSON(checkpoint); invalid == nil { // A fence need not belong to a sink.

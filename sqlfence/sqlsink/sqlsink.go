@@ -22,7 +22,7 @@ import (
 
 // Config names the source and the target.
 type Config struct {
-	// Kafka names the group and its topics. Its hooks receive the errors that block a partition, and a [HookLag] the lag.
+	// Kafka names the group and its topics. Its hooks receive the errors that block a partition, and an [ownership.HookLag] the lag.
 	Kafka kafka.Config
 	// Client says how to reach the brokers. A new sink starts at the group's offset, or else at kgo.ConsumeStartOffset, which
 	// is the start of the log by default. If the database has another group's position for its topics, it first waits for an operator,
@@ -70,18 +70,6 @@ const (
 // An error rolls the batch back. Apply is then called with fewer records, until the records before the failing one are
 // committed. That record goes to Config.Reject if it caused the error, and is otherwise retried with backoff.
 type Apply func(ctx context.Context, tx *sql.Tx, records []*kgo.Record) error
-
-// HookLag is an optional hook in Config.Kafka.Hooks. It is called for each owned partition every 10 seconds, and soon after each
-// retry of a blocked one.
-type HookLag interface{ OnLag(LagEvent) }
-
-// LagEvent gives the number of offsets between a partition's stored position and the end of its log. It is the same type as
-// sink.LagEvent.
-type LagEvent = struct {
-	Group, Topic string
-	Partition    int32
-	Lag          int64
-}
 
 // Run consumes until ctx ends, and then lets the batches in progress commit.
 func Run(ctx context.Context, cfg Config, apply Apply) error {

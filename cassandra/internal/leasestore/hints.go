@@ -7,6 +7,7 @@ import (
 	"github.com/scylladb/gocqlx/v2/qb"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/hint"
 )
 
@@ -16,7 +17,7 @@ var _ hint.Store = (*Store)(nil)
 type hintStatements struct{ put, list cqlclient.Template }
 
 func newHintStatements(keyspace string) hintStatements {
-	table := cqlclient.Quote(keyspace) + "." + HintTable
+	table := cqlclient.Quote(keyspace) + "." + cqlname.HintTable
 	return hintStatements{
 		put:  cqlclient.Build(qb.Update(table).TTLNamed(cqlclient.TTLParam).Set("value").Where(qb.Eq("scope"), qb.Eq("name"))),
 		list: cqlclient.Build(qb.Select(table).Columns("name", "value", "ttl(value) AS value_ttl").Where(qb.Eq("scope"))),
@@ -62,7 +63,7 @@ func (s *Store) sendHint(ctx context.Context, scope string, stmt cqlclient.State
 		return nil, fmt.Errorf("%w: %w", hint.ErrNoTable, storeError(err))
 	}
 	if cqlclient.CauseOf(err) == cqlclient.CauseTombstones {
-		return nil, fmt.Errorf("%s has too many tombstones: %w; set its gc_grace_seconds to 0, as a superuser if a guardrail forbids that", HintTable, err)
+		return nil, fmt.Errorf("%s has too many tombstones: %w; set its gc_grace_seconds to 0, as a superuser if a guardrail forbids that", cqlname.HintTable, err)
 	}
 	return res.Rows, storeError(err)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/scylladb/gocqlx/v2/qb"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/jobstore"
 	"github.com/tenure-go/tenure/ownership"
@@ -18,7 +19,7 @@ var _ jobstore.Store = (*Store)(nil)
 type jobStatements struct{ load, save, clock cqlclient.Template }
 
 func newJobStatements(keyspace string) jobStatements {
-	table := cqlclient.Quote(keyspace) + "." + JobTable
+	table := cqlclient.Quote(keyspace) + "." + cqlname.JobTable
 	returnState := qb.NeLit("state", "''") // It is always true; see returnTTL.
 	return jobStatements{
 		load:  cqlclient.Build(qb.Select(table).Columns("revision", "state").Where(qb.Eq("name"))),
@@ -89,7 +90,7 @@ func (s *Store) ServerTime(ctx context.Context, name string) (time.Time, error) 
 // ScanJobs returns the entries by name. A keyspace without the table has none.
 func (s *Store) ScanJobs(ctx context.Context, timeout time.Duration) (map[string]jobstore.Entry, error) {
 	entries := map[string]jobstore.Entry{}
-	all := s.selectAll(JobTable, []string{"name", "revision", "state"})
+	all := s.selectAll(cqlname.JobTable, []string{"name", "revision", "state"})
 	all.PartitionKey = "name"
 	for r, err := range cqlclient.Scan(ctx, s.client, timeout, (*jobRow).destinations, all) {
 		if cqlclient.CauseOf(err) == cqlclient.CauseMissingTable {
@@ -105,7 +106,7 @@ func (s *Store) ScanJobs(ctx context.Context, timeout time.Duration) (map[string
 
 func (s *Store) jobError(err error) error {
 	if cqlclient.CauseOf(err) == cqlclient.CauseMissingTable {
-		return fmt.Errorf("%w: %w", jobstore.ErrNoTable, ownership.Invalid("table "+s.keyspace+"."+JobTable, "missing", "must exist", "run CreateSchema"))
+		return fmt.Errorf("%w: %w", jobstore.ErrNoTable, ownership.Invalid("table "+s.keyspace+"."+cqlname.JobTable, "missing", "must exist", "run CreateSchema"))
 	}
 	return storeError(err)
 }

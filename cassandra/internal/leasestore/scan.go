@@ -7,6 +7,7 @@ import (
 	"github.com/scylladb/gocqlx/v2/qb"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
@@ -67,7 +68,7 @@ func (s *Store) ScanSessions(ctx context.Context, timeout time.Duration, visit f
 		to["id"] = &r.id
 		return to
 	}
-	all := s.selectAll(SessionTable, append([]string{"ttl(seq) AS seq_ttl"}, sessionMeta.Columns...))
+	all := s.selectAll(cqlname.SessionTable, append([]string{"ttl(seq) AS seq_ttl"}, sessionMeta.Columns...))
 	all.PartitionKey = "id"
 	visited := map[cqlclient.UUID]bool{}
 	for r, err := range cqlclient.Scan(ctx, s.client, timeout, destinations, all) {

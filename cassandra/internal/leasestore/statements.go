@@ -5,21 +5,13 @@ import (
 	"github.com/scylladb/gocqlx/v2/table"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
-)
-
-// Names of the tables.
-const (
-	SessionTable   = "tenure_session"
-	OwnershipTable = "tenure_ownership"
-	ShardTable     = "tenure_shards"
-	HintTable      = "tenure_hints"
-	JobTable       = "tenure_jobs"
+	"github.com/tenure-go/tenure/internal/cqlname"
 )
 
 // sessionMeta describes the table with one row per live process. A row's cells share one TTL. A death certificate
 // has seq = -1 and dead = true, and its ttl is the number of seconds that claimants must wait.
 var sessionMeta = table.Metadata{
-	Name:    SessionTable,
+	Name:    cqlname.SessionTable,
 	Columns: []string{"id", "owner", "seq", "ttl", "dead", "revoked"},
 	PartKey: []string{"id"},
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
@@ -49,7 +50,7 @@ func TestStatementTexts(t *testing.T) {
 		"bucketFence": `SELECT fence FROM "ks".tenure_ownership WHERE bucket=? LIMIT 1`,
 		"bucketRows":  `SELECT resource,held,session,attempt,owner FROM "ks".tenure_ownership WHERE bucket=? AND resource IN ?`,
 	}
-	eachTemplate(newStatements("ks", OwnershipTable), func(name string, got cqlclient.Template) {
+	eachTemplate(newStatements("ks", cqlname.OwnershipTable), func(name string, got cqlclient.Template) {
 		if strings.TrimSpace(got.CQL) != want[name] {
 			t.Errorf("%s:\n  %s\nwant\n  %s", name, got.CQL, want[name])
 		}
@@ -66,9 +67,9 @@ func TestStatementTexts(t *testing.T) {
 // USING TTL 0 means for ever. No statement can carry it: every TTL is a named
 // parameter, and those are looked at last of all.
 func TestTTLGuard(t *testing.T) {
-	eachTemplate(newStatements("ks", OwnershipTable), func(name string, tm cqlclient.Template) {
+	eachTemplate(newStatements("ks", cqlname.OwnershipTable), func(name string, tm cqlclient.Template) {
 		at := strings.Index(tm.CQL, "TTL")
-		if at < 0 || strings.Contains(tm.CQL, OwnershipTable) { // grants must never expire
+		if at < 0 || strings.Contains(tm.CQL, cqlname.OwnershipTable) { // grants must never expire
 			return
 		}
 		if !strings.HasPrefix(tm.CQL[at:], "TTL ?") {
@@ -91,7 +92,7 @@ func TestTTLGuard(t *testing.T) {
 
 // No TTL is rounded: 999 ms must not become 0 (a bug of a known lock).
 func TestTTLIsNeverRounded(t *testing.T) {
-	s := &Store{stmts: newStatements("ks", OwnershipTable)}
+	s := &Store{stmts: newStatements("ks", cqlname.OwnershipTable)}
 	for _, ttl := range []time.Duration{0, -time.Second, 1, time.Millisecond, 999 * time.Millisecond, 1500 * time.Millisecond, time.Second + 1} {
 		n := lease.Session{ID: lease.NewID(), Owner: "o", TTL: ttl}
 		for what, r := range map[string]lease.Result[lease.Session]{

@@ -76,6 +76,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/replication"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
@@ -118,20 +119,20 @@ const (
 func New(cfg replication.Config, buckets Buckets) *Store {
 	keyspace := cfg.Keyspace
 	s := &Store{
-		grantGuard: newGuard(cfg, OwnershipTable), jobGuard: newGuard(cfg, JobTable),
-		client: cfg.Reader.Client, keyspace: keyspace, buckets: buckets, stmts: newStatements(keyspace, OwnershipTable), hints: newHintStatements(keyspace),
-		smallBuckets: buckets.perResource(), grantTable: OwnershipTable, jobs: newJobStatements(keyspace),
+		grantGuard: newGuard(cfg, cqlname.OwnershipTable), jobGuard: newGuard(cfg, cqlname.JobTable),
+		client: cfg.Reader.Client, keyspace: keyspace, buckets: buckets, stmts: newStatements(keyspace, cqlname.OwnershipTable), hints: newHintStatements(keyspace),
+		smallBuckets: buckets.perResource(), grantTable: cqlname.OwnershipTable, jobs: newJobStatements(keyspace),
 	}
 	s.probe = s.stmts.session.Bind(cqlclient.Values{"id": cqlclient.UUID{}})
 	return s
 }
 
-// NewForShards returns a store whose grants are in ShardTable. Each set applies its own bucket rule.
+// NewForShards returns a store whose grants are in tenure_shards. Each set applies its own bucket rule.
 func NewForShards(cfg replication.Config) *Store {
 	s := New(cfg, 0)
-	s.stmts = newStatements(cfg.Keyspace, ShardTable)
-	s.grantGuard = newGuard(cfg, ShardTable)
-	s.grantTable = ShardTable
+	s.stmts = newStatements(cfg.Keyspace, cqlname.ShardTable)
+	s.grantGuard = newGuard(cfg, cqlname.ShardTable)
+	s.grantTable = cqlname.ShardTable
 	return s
 }
 

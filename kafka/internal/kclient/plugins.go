@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/logkey"
 	"github.com/tenure-go/tenure/internal/usercode"
-	"github.com/tenure-go/tenure/ownership"
 )
 
 // Plugins takes the place of the user's kgo hooks in one client. Hooks such as kprom expect one client, whereas Tenure opens
@@ -106,7 +106,7 @@ func (p *Plugins) warn(hook kgo.Hook, err error) {
 }
 
 func logPanic(hook kgo.Hook, err error) {
-	slog.Warn(fmt.Sprintf("the kgo hook %T misses events; check that no other client registers the same metrics", hook), ownership.KeyError, err.Error())
+	slog.Warn(fmt.Sprintf("the kgo hook %T misses events; check that no other client registers the same metrics", hook), logkey.Error, err.Error())
 }
 
 // Hooks returns the user's hooks that implement H. It is for hooks that may change a record, whose panic must fail the caller.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/waitline"
@@ -247,15 +248,17 @@ func (m *Member) tryGrant(r *Request) (*ownership.Tenure, error) {
 		m.mu.Unlock()
 		return nil, nil
 	}
-	r.driver = ownership.NewDriver(ownership.DriverConfig{
+	cfg := ownership.DriverConfig{
 		Resource: r.resource,
 		Owner:    m.cfg.Owner,
 		Token:    r.token,
 		Stall:    m.timing.Stall,
-		Hooks:    m.tenureHooks,
-		Clock:    m.clock,
+		Hooks:    m.cfg.Hooks,
 		Free:     func(done func(error)) { m.withdraw(r, claimlog.BoundRelease(m.timing.TTL, done)) },
-	})
+	}
+	access.Of(&cfg).Clock = m.clock
+	access.Of(&cfg).Backend = &m.backend
+	r.driver = ownership.NewDriver(cfg)
 	t := r.driver.Tenure()
 	delete(m.waiting, r)
 	m.granted[t] = r

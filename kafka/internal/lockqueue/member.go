@@ -48,7 +48,6 @@ package lockqueue
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -85,8 +84,8 @@ type Member struct {
 	renewals *kgo.Client // For the process's own session.
 	groups   *Groups
 
-	tenureHooks ownership.Hooks // The user's hooks, and what Run needs from the backend.
-	lines       *waitline.Lines
+	backend storewatch.Backend
+	lines   *waitline.Lines
 
 	stopSessions context.CancelFunc
 	sessionsDone chan struct{}
@@ -134,8 +133,7 @@ func Open(ctx context.Context, base *mode.Base) (*Member, error) {
 		granted:      map[*ownership.Tenure]*Request{},
 		watchers:     mode.Watchers{},
 	}
-	backend := storewatch.Backend{Publish: failingleader.Publisher(claimlog.CurrentHints(m.Log)), Background: m.Unfinished()}
-	m.tenureHooks = append(slices.Clip(cfg.Hooks), backend)
+	m.backend = storewatch.Backend{Publish: failingleader.Publisher(claimlog.CurrentHints(m.Log)), Background: m.Unfinished()}
 	m.lines = waitline.New(waitline.Config{Acquire: m.acquire, Explain: m.gaveUp, Parallel: true, Closing: m.Closing()})
 	first, err := m.connect(ctx)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/mode"
@@ -128,10 +129,13 @@ func (m *Member) newGrant(t claimTask, c claimlog.Claim, log *claimlog.Log, bega
 	meta := m.session.meta
 	g.metadata.Store(&meta)
 	g.ctx, g.cancel = context.WithCancel(m.Closing())
-	g.driver = ownership.NewDriver(ownership.DriverConfig{
-		Resource: g.resource, Owner: m.owner, Token: c.Token, Stall: m.timing.Stall, Hooks: m.tenureHooks, Clock: m.clock,
+	cfg := ownership.DriverConfig{
+		Resource: g.resource, Owner: m.owner, Token: c.Token, Stall: m.timing.Stall, Hooks: m.tenureHooks,
 		Free: func(done func(error)) { m.free(g, done) },
-	})
+	}
+	access.Of(&cfg).Clock = m.clock
+	access.Of(&cfg).Backend = &m.backend
+	g.driver = ownership.NewDriver(cfg)
 	if m.role.Prepare != nil {
 		m.startPrepare(g)
 	}

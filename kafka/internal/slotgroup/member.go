@@ -114,6 +114,7 @@ type Member struct {
 	clock       clock.Clock
 	owner       ownership.Owner
 	tenureHooks ownership.Hooks
+	backend     storewatch.Backend
 	mapping     slotname.Mapping
 	numbers     numbering
 	role        Role
@@ -183,8 +184,8 @@ func New(base *mode.Base, mapping slotname.Mapping, role Role) *Member {
 		yielding:       map[string]yieldState{},
 		watchers:       mode.Watchers{},
 	}
-	backend := storewatch.Backend{Publish: failingleader.Publisher(claimlog.CurrentHints(m.Log)), Assigned: true, Background: m.Unfinished()}
-	m.tenureHooks = append(tenureHooks(cfg.Hooks), backend)
+	m.backend = storewatch.Backend{Publish: failingleader.Publisher(claimlog.CurrentHints(m.Log)), Assigned: true, Background: m.Unfinished()}
+	m.tenureHooks = tenureHooks(cfg.Hooks)
 	m.lines = waitline.New(waitline.Config{Acquire: m.acquireForLine, Explain: m.gaveUp, Closing: m.Closing()})
 	return m
 }

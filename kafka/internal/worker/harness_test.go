@@ -58,8 +58,7 @@ func (w *world) startWorker(name string, change func(*kafka.WorkerConfig), opts 
 }
 
 func startAt(ctx context.Context, p *kafka.Partition, offset int64) error {
-	//lint:ignore SA1019 StartAt must keep working.
-	return p.StartAt(ctx, offset)
+	return p.StartAtEpoch(ctx, kgo.EpochOffset{Epoch: -1, Offset: offset})
 }
 
 func probe(p *kafka.Partition) worker.Probe { return worker.ProbeOf((*worker.Partition)(p)) }

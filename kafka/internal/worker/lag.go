@@ -13,16 +13,6 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// hookLag has the method of kafka.HookLag.
-type hookLag interface{ OnLag(lagEvent) }
-
-// lagEvent is the same type as kafka.LagEvent.
-type lagEvent = struct {
-	Group, Topic string
-	Partition    int32
-	Lag          int64
-}
-
 const (
 	lagInterval    = 10 * time.Second
 	minLagInterval = time.Second
@@ -53,7 +43,7 @@ func (w *Worker) watchLag(ctx context.Context) {
 	w.background.Go(func() { w.watchGroup(ctx) })
 	l := lagWatcher{w: w, waits: map[*input]transactionWait{}, vacant: map[txnclient.TopicPartition]bool{}}
 	var started wake.Signal
-	ownership.Each(w.cfg.Hooks, func(hookLag) {
+	ownership.Each(w.cfg.Hooks, func(ownership.HookLag) {
 		l.hasHook = true
 		started = w.sampleLag
 	})
@@ -116,8 +106,8 @@ func (l lagWatcher) followVacancies(partitions map[txnclient.TopicPartition]*inp
 }
 
 func (l lagWatcher) publish(key txnclient.TopicPartition, lag int64) {
-	e := lagEvent{Group: l.w.cfg.Group, Topic: key.Topic, Partition: key.Partition, Lag: lag}
-	notify(l.w, func(h hookLag) { h.OnLag(e) })
+	e := ownership.LagEvent{Group: l.w.cfg.Group, Topic: key.Topic, Partition: key.Partition, Lag: lag}
+	notify(l.w, func(h ownership.HookLag) { h.OnLag(e) })
 }
 
 func (l lagWatcher) publishStateSizes(partitions map[txnclient.TopicPartition]*input) {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
@@ -31,8 +32,7 @@ func (w *world) operator() operator {
 	o, err := kafka.NewObserver(w.Ctx(), w.cfg, w.Opts(w.Dial)...)
 	testutil.Must(w.T, err)
 	w.T.Cleanup(func() { _ = o.Close(context.Background()) })
-	//lint:ignore SA1019 SinkControl is deprecated only for other programs.
-	return operator{w, o.SinkControl(), steered}
+	return operator{w, access.Of(o).SinkControl(), steered}
 }
 
 func (o operator) await(what string, ok func(*sinkctl.Status) bool) (s *sinkctl.Status) {
@@ -236,7 +236,7 @@ func TestLagOfAPausedPartitionFollowsARecreatedTopic(t *testing.T) {
 
 type lagHook [2]atomic.Int64
 
-func (l *lagHook) OnLag(e kafka.LagEvent) { l[e.Partition].Store(e.Lag) }
+func (l *lagHook) OnLag(e ownership.LagEvent) { l[e.Partition].Store(e.Lag) }
 
 func TestWorkerAppliesASeekOnce(t *testing.T) {
 	withOutputs(t, 1, func(t *testing.T, w *world) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/partition"
@@ -53,10 +54,13 @@ type Partition struct {
 	rejections blame.Count       // the count of dead letters that the next commit stores
 	taken      time.Time         // when the last batch left the buffers
 	failed     error             // see setFailed
+
+	partitionAccess
 }
 
 func newPartition(w *Worker, g *slotgroup.Grant) *Partition {
 	p := &Partition{w: w, g: g, plainCommit: make(ctxutil.Mutex, 1), commitTurn: make(ctxutil.Mutex, 1)}
+	access.Of(p).p = p
 	p.input = p.addInput(g.Partition().Topic)
 	if len(w.cfg.Joined) > 0 {
 		streams := []*fetch.Stream{p.stream}
@@ -331,15 +335,6 @@ func (p *Partition) withProgress(wait func() error) error {
 	go func() { done <- usercode.Call(wait) }()
 	err, _ := receive(context.Background(), p, done)
 	return err
-}
-
-// StartAt implements kafka.Partition.StartAt.
-func (p *Partition) StartAt(ctx context.Context, offset int64) error {
-	at := p.stream.State().Position
-	if at.Offset != offset { // otherwise keep the committed leader epoch, which reveals a truncation
-		at = kgo.EpochOffset{Epoch: -1, Offset: offset}
-	}
-	return p.StartAtEpoch(ctx, at)
 }
 
 // StartAtEpoch implements kafka.Partition.StartAtEpoch.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/fetch"
@@ -15,10 +16,15 @@ import (
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
-// SinkControl implements kafka.Partition.SinkControl.
-func (p *Partition) SinkControl() sinkctl.Partition {
-	return partitionControl{p.w.member.Log, p}
-}
+type partitionAccess = access.To[partitionInternals]
+
+// partitionInternals is what a sink reaches through a kafka.Partition.
+type partitionInternals struct{ p *Partition }
+
+// SinkControl publishes the partition's status, and receives operators' requests.
+func (i partitionInternals) SinkControl() sinkctl.Partition { return i.p.control() }
+
+func (p *Partition) control() partitionControl { return partitionControl{p.w.member.Log, p} }
 
 type partitionControl struct {
 	claimlog.CurrentHints

@@ -9,6 +9,8 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/endpoint"
+	"github.com/tenure-go/tenure/internal/access"
+	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
@@ -87,7 +89,7 @@ func (b *Cassandra) CreateJournalTable(ctx context.Context) error {
 
 // AdoptStored switches to the settings that are stored in the keyspace.
 func (b *Cassandra) AdoptStored(ctx context.Context) error {
-	stored, err := cassandra.StoredConfig(ctx, b.Session, b.Config)
+	stored, err := access.Of(&b.Config).StoredConfig(ctx, b.Session, b.Config)
 	if err != nil {
 		return err
 	}
@@ -172,7 +174,7 @@ func (b *Cassandra) Tables(ctx context.Context) (names []string, _ error) {
 // LacksFence reports whether a table is known to have no fence column.
 func (b *Cassandra) LacksFence(ctx context.Context, table cassandra.FenceConfig) bool {
 	const cql = "SELECT column_name FROM system_schema.columns WHERE keyspace_name = ? AND table_name = ? AND column_name = ?"
-	query := b.Session.Query(cql, table.Keyspace, table.Table, cassandra.FenceSeqColumn)
+	query := b.Session.Query(cql, table.Keyspace, table.Table, cqlname.FenceSeqColumn)
 	err := query.WithContext(ctx).Consistency(gocql.One).Scan(new(string))
 	return errors.Is(err, gocql.ErrNotFound)
 }

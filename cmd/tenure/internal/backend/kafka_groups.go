@@ -13,7 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/jobs"
+	"github.com/tenure-go/tenure/internal/jobstore"
 	"github.com/tenure-go/tenure/internal/kafkaname"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka"
@@ -224,12 +226,11 @@ func ReadUse(ctx context.Context, o *kafka.Observer, resource string) (Use, erro
 	if err != nil {
 		return Use{}, err
 	}
-	//lint:ignore SA1019 JobEntries is deprecated only for other programs.
-	entries, err := o.JobEntries(ctx)
+	entries, err := jobstore.EntriesOf(ctx, o)
 	if err != nil {
 		return Use{}, err
 	}
-	u := Use{Queued: o.Queued(), Known: h.Fence.Valid(), held: !h.Vacant() && !isRunOwner(h.Owner)}
+	u := Use{Queued: access.Of(o).Queued(), Known: h.Fence.Valid(), held: !h.Vacant() && !isRunOwner(h.Owner)}
 	if entry, ok := entries[resource]; ok {
 		record, _ := jobs.Decode(entry) // An unreadable record counts as a job.
 		u.Scheduled = !record.Forgotten
@@ -254,7 +255,7 @@ func (b *Kafka) Queued(ctx context.Context, group string) (bool, error) {
 		return false, err
 	}
 	defer o.Close(ctx)
-	return o.Queued(), nil
+	return access.Of(o).Queued(), nil
 }
 
 // Holder reads one holder with an observer of its own.

@@ -9,8 +9,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/groupscan"
 	"github.com/tenure-go/tenure/internal/kafkaname"
+	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -85,7 +87,7 @@ func (b *Kafka) withSnapshots(ctx context.Context, topics kadm.TopicDetails, sou
 // Snapshots reads groups with shared requests. It leaves out --group, which can have another claims topic or none.
 func (b *Kafka) Snapshots(ctx context.Context, groups []string) map[string]groupscan.Snapshot {
 	groups = slices.DeleteFunc(slices.Clone(groups), func(group string) bool { return group == b.Env.Group })
-	return groupscan.Read(ctx, ownership.Timing{TTL: b.Env.TTL}, groups, b.Options...)
+	return access.Of(&kafka.Config{}).ReadSnapshots(ctx, ownership.Timing{TTL: b.Env.TTL}, groups, b.Options...)
 }
 
 // MayHave reports false if the group is known not to have a job, or is a guess that cannot be read.

@@ -183,10 +183,10 @@ func jobRows(entries map[string]jobstore.Entry, crashed map[string]bool, group s
 // Entries reads the named jobs that exist, or all jobs.
 func Entries(ctx context.Context, observer ownership.Observer, names []string) (map[string]jobstore.Entry, error) {
 	if len(names) == 0 || hasAllInMemory(observer) {
-		entries, err := observer.(jobstore.Lister).JobEntries(ctx)
+		entries, err := jobstore.EntriesOf(ctx, observer)
 		return onlyNamed(entries, names), err
 	}
-	store := observer.(jobstore.Source).JobBackend().Store
+	store := jobstore.BackendOf(observer).Store
 	entries, err := readEach(names, func(name string) (jobstore.Entry, error) {
 		if ownership.CheckResource(name) != nil { // No job has such a name.
 			return jobstore.Entry{}, nil

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
+	"github.com/tenure-go/tenure/internal/cqlname"
 )
 
 func (r *Report) onCassandra() scope { return scope{Report: r, backend: r.commands.Env.Cassandra.Name} }
@@ -33,21 +33,21 @@ func (r *Report) ReadCassandra(ctx context.Context, b *backend.Cassandra) {
 	s.addUnknown(kindKeyspace, keyspace, err)
 	var reads sync.WaitGroup
 	defer reads.Wait()
-	if slices.Contains(tables, cassandra.JournalTable) {
+	if slices.Contains(tables, cqlname.JournalTable) {
 		original := *b // AdoptStored changes b.
-		reads.Go(func() { s.addUnknown(kindTable, cassandra.JournalTable, s.readJournals(ctx, &original)) })
+		reads.Go(func() { s.addUnknown(kindTable, cqlname.JournalTable, s.readJournals(ctx, &original)) })
 	}
-	if !slices.Contains(tables, cassandra.MetaTable) && !slices.Contains(tables, cassandra.SessionTable) {
+	if !slices.Contains(tables, cqlname.MetaTable) && !slices.Contains(tables, cqlname.SessionTable) {
 		return
 	}
 	if err := b.AdoptStored(ctx); err != nil {
 		s.addUnknown(kindKeyspace, keyspace, err)
 		return
 	}
-	if slices.Contains(tables, cassandra.ShardTable) {
+	if slices.Contains(tables, cqlname.ShardTable) {
 		reads.Go(func() {
 			sets, err := b.ShardSets(ctx)
-			s.addUnknown(kindTable, cassandra.ShardTable, err)
+			s.addUnknown(kindTable, cqlname.ShardTable, err)
 			s.readSets(ctx, sets)
 		})
 	}
@@ -62,14 +62,14 @@ func (s scope) observeKeyspace(ctx context.Context, b *backend.Cassandra) error 
 	defer o.Close(ctx)
 	var reads sync.WaitGroup
 	defer reads.Wait()
-	reads.Go(func() { s.addUnknown(kindTable, cassandra.JobTable, s.readJobs(ctx, o)) })
-	reads.Go(func() { s.addUnknown(kindTable, cassandra.HintTable, s.readFailingLeaders(ctx, o)) })
+	reads.Go(func() { s.addUnknown(kindTable, cqlname.JobTable, s.readJobs(ctx, o)) })
+	reads.Go(func() { s.addUnknown(kindTable, cqlname.HintTable, s.readFailingLeaders(ctx, o)) })
 	members, err := collect(o.Members(ctx))
 	if err != nil {
 		return err
 	}
 	row := processesRow(kindKeyspace, b.Config.Keyspace, len(members))
-	s.addUnknown(kindTable, cassandra.OwnershipTable, s.readLocks(ctx, o, &row))
+	s.addUnknown(kindTable, cqlname.OwnershipTable, s.readLocks(ctx, o, &row))
 	s.add(row)
 	return nil
 }

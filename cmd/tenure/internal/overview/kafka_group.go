@@ -13,6 +13,7 @@ import (
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/sinkadmin"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/kafkaname"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/kafka"
@@ -84,7 +85,7 @@ func (g *groupReader) read(ctx context.Context) (rows []Row, err error) {
 		row.Reason = err.Error()
 		row.Next = g.command("doctor")
 	}
-	if g.observer.Queued() || isRun(g.group) {
+	if access.Of(g.observer).Queued() || isRun(g.group) {
 		return g.withLocks(ctx, row)
 	}
 	partitions, err := sinkadmin.Summarize(ctx, g.kafka, g.group, g.observer)

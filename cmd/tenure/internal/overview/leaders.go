@@ -15,7 +15,7 @@ import (
 // readFailingLeaders adds the leaders that have reported a lasting failure. Leaders on Cassandra also run without the table of hints.
 // So a missing table is an error too: a leader may be failing.
 func (s scope) readFailingLeaders(ctx context.Context, o ownership.Observer) error {
-	owners, err := failingleader.Read(ctx, o.(jobstore.Source).JobBackend().Hints)
+	owners, err := failingleader.Read(ctx, jobstore.BackendOf(o).Hints)
 	if errors.Is(err, hint.ErrNoTable) {
 		return fmt.Errorf("leaders cannot report failures, because the table is missing; create it with: %s", s.command("schema apply"))
 	}

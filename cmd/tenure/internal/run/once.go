@@ -100,7 +100,7 @@ func isOutage(err error, took time.Duration) bool {
 
 // check reads the record without the lock, and returns errNothingToRun if the tick is finished.
 func (p *oncePer) check(ctx context.Context, own ownership.Ownership) error {
-	p.client = jobs.NewClient(p.job, own.(jobstore.Source).JobBackend(), p, time.Now)
+	p.client = jobs.NewClient(p.job, jobstore.BackendOf(own), p, time.Now)
 	if err := p.retry(ctx, func() error { return p.client.Load(ctx) }); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/kafkaname"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka"
@@ -86,7 +87,7 @@ func (b kafkaLocks) join(ctx context.Context, cfg kafka.Config) (*kafka.Ownershi
 type jobLock struct{ *kafka.Ownership }
 
 func (l jobLock) TryAcquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
-	for l.Member() == "" {
+	for access.Of(l).MemberID() == "" {
 		if err := retry.Sleep(ctx, 20*time.Millisecond); err != nil {
 			return nil, fmt.Errorf("joining the group: %w", err)
 		}

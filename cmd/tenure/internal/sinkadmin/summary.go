@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/quarantine"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/kafka"
@@ -36,8 +37,7 @@ var healthyStates = []string{"ok", "behind", "restoring", "revoked"}
 
 // Summarize returns the partitions of an observer's group. It returns none if no process of Tenure is known to have owned one.
 func Summarize(ctx context.Context, b *backend.Kafka, group string, o *kafka.Observer) (summaries []Summary, _ error) {
-	//lint:ignore SA1019 SinkControl is deprecated only for other programs.
-	v := &sinkView{backend: b, group: group, observer: o, log: o.SinkControl()}
+	v := &sinkView{backend: b, group: group, observer: o, log: access.Of(o).SinkControl()}
 	partitions, err := v.partitions(ctx)
 	if errors.Is(err, errNotSink) || errors.Is(err, errNoTopics) {
 		return nil, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/kafkaname"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/internal/sinkpos"
@@ -57,12 +58,11 @@ func openSink(ctx context.Context, b *backend.Kafka, group string) (*sinkView, e
 	if err != nil {
 		return nil, err
 	}
-	if o.Queued() {
+	if access.Of(o).Queued() {
 		_ = o.Close(ctx) // It cannot fail.
 		return nil, fmt.Errorf("group %s %w: it is in the queue mode; use 'tenure list --group %[1]s'", group, errNotSink)
 	}
-	//lint:ignore SA1019 SinkControl is deprecated only for other programs.
-	return &sinkView{backend: b, group: group, observer: o, log: o.SinkControl()}, nil
+	return &sinkView{backend: b, group: group, observer: o, log: access.Of(o).SinkControl()}, nil
 }
 
 // partitions returns the partitions of all topics, in order.

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
@@ -104,12 +105,23 @@ type Store struct {
 	counts   map[Op]int
 	observe  func(Request)
 	late     []func()
+
+	storeAccess
 }
+
+type storeAccess = access.To[internals]
+
+// internals gives Tenure's own packages the hints and jobs of the inner store, under the same faults.
+type internals struct{ s *Store }
 
 var _ lease.Store = (*Store)(nil)
 
 // Wrap returns a Store that forwards requests to inner. Each [Request] has name in its Client field.
-func Wrap(name string, inner lease.Store) *Store { return &Store{name: name, inner: inner} }
+func Wrap(name string, inner lease.Store) *Store {
+	s := &Store{name: name, inner: inner}
+	access.Of(s).s = s
+	return s
+}
 
 // Inject adds a fault. If several faults match a request, all count it and the earliest one applies.
 func (s *Store) Inject(f Fault) {

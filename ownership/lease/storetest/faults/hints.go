@@ -23,14 +23,13 @@ func (s *Store) HintCounts() map[Op]int {
 	return map[Op]int{OpPutHint: s.counts[OpPutHint], OpHints: s.counts[OpHints]}
 }
 
-// HintStore is for this module's own use. It returns this client of the inner store's advisory records, or nil if that
-// store has none.
-func (s *Store) HintStore() hint.Store {
-	inner := hint.Of(s.inner)
+// HintStore implements [hint.Provider].
+func (i internals) HintStore() hint.Store {
+	inner := hint.Of(i.s.inner)
 	if inner == nil {
 		return nil
 	}
-	return hints{client: s, inner: inner}
+	return hints{client: i.s, inner: inner}
 }
 
 type hints struct {

@@ -15,13 +15,13 @@ const (
 	OpSaveJob Op = "save job"
 )
 
-// JobStore is for this module's own use. It returns this client of the inner store's jobs, or nil if that store has none.
-func (s *Store) JobStore() jobstore.Store {
-	inner := jobstore.Of(s.inner)
+// JobStore implements [jobstore.Provider].
+func (i internals) JobStore() jobstore.Store {
+	inner := jobstore.Of(i.s.inner)
 	if inner == nil {
 		return nil
 	}
-	return jobs{client: s, inner: inner}
+	return jobs{client: i.s, inner: inner}
 }
 
 type jobs struct {

@@ -1,0 +1,39 @@
+package access_test
+
+import (
+	"fmt"
+	"io"
+	"testing"
+
+	"github.com/tenure-go/tenure/internal/access"
+)
+
+type internals struct{ Name string }
+
+func (i internals) String() string { return i.Name }
+
+type (
+	holderAccess = access.To[internals]
+	holder       struct{ holderAccess }
+)
+
+func TestAsFindsInternalsThroughEmbedding(t *testing.T) {
+	h := &holder{}
+	access.Of(h).Name = "a"
+	for _, value := range []any{h, struct{ *holder }{h}} {
+		if got, ok := access.As[fmt.Stringer](value); !ok || got.String() != "a" {
+			t.Errorf("%T: got %v, %t", value, got, ok)
+		}
+	}
+}
+
+func TestAsRefusesOtherValues(t *testing.T) {
+	for _, value := range []any{nil, (*holder)(nil), internals{}} {
+		if _, ok := access.As[fmt.Stringer](value); ok {
+			t.Errorf("a %T has internals", value)
+		}
+	}
+	if _, ok := access.As[io.Reader](&holder{}); ok {
+		t.Error("the internals implement another interface")
+	}
+}
