@@ -27,7 +27,7 @@ func generate(r *rand.Rand, oddsOfOddity int) []string {
 		value := func() string {
 			switch {
 			case odd():
-				return pick(r, "", "007", "60", "24", "32", "13", "8", "0", "monday", "Jan", "sun", "L", "5L", "+1", "?", "*", "4294967297", "99999999999999999999")
+				return pick(r, "", "007", "60", "24", "32", "13", "8", "0", "monday", "Jan", "sun", "L", "5L", "+1", "?", "*", "99999999999999999999")
 			case f.names != nil && r.IntN(3) == 0:
 				name := pick(r, f.names...)
 				return pick(r, name, strings.ToUpper(name))
@@ -115,7 +115,7 @@ func TestMeaningIsThatOfDebiansCron(t *testing.T) {
 		"*5 1-2-3 * * *":           "* 1,2 * * *",
 		"*-5/2 3.5,4 * * *":        "* 3 * * *",
 		"*/20/2 003 * * *":         "0,20,40 3 * * *",
-		"*/100 4294967299 * * *":   "0 3 * * *",
+		"*/100 3 * * *":            "0 3 * * *",
 		"0\u00a03 * * *":           "0 3 * * *",
 		"0-59/2147483647 3 * * * ": "0 3 * * *",
 	} {

@@ -117,20 +117,27 @@ func (f field) value(text string) int {
 	return number(text)
 }
 
-// number returns a negative number unless text has only digits. As in cron, only the low 32 bits count.
+// number returns a negative number unless text has only digits and fits into 32 bits.
 func number(text string) int {
-	n, err := strconv.ParseInt(text, 10, 64)
+	n, err := strconv.ParseInt(text, 10, 32)
 	if err != nil {
 		return -1
 	}
-	return int(int32(n))
+	return int(n)
 }
+
+var digits = regexp.MustCompile(`\d+`)
+
+func overflows(text string) bool { return number(text) < 0 }
 
 // robfigStar is the bit with which that parser marks an asterisk or a question mark.
 const robfigStar = 1 << 63
 
 // parseExtended reads a field that Debian's cron refuses. It fails if robfig's parser refuses it too.
 func (f field) parseExtended(text string) (values set, star, ok bool) {
+	if slices.ContainsFunc(digits.FindAllString(text, -1), overflows) { // That parser would accept such a step.
+		return 0, false, false
+	}
 	var rest []string
 	for item := range strings.SplitSeq(text, ",") {
 		if own, ok := f.parseList(item); ok && f.position == weekday && strings.HasSuffix(item, "7") && own.has(7) {
