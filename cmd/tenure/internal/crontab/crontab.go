@@ -1,7 +1,7 @@
 // Package crontab reads the time fields of a crontab line as Debian's cron does, and finds their ticks.
 //
-// It has a parser of its own because that of github.com/robfig/cron refuses some of these fields, and reads others
-// differently. That parser still reads the fields that only it accepts, such as "?" and "5/15".
+// It exists because a line must keep its ticks when it moves to "tenure run", and libraries such as github.com/robfig/cron refuse
+// some fields or read them differently. That library still reads the fields that only it accepts, such as "?" and "5/15".
 package crontab
 
 import (

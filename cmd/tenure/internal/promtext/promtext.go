@@ -1,5 +1,6 @@
 // Package promtext serves the instruments of package metrics in the text format of Prometheus, under the names that
-// OpenTelemetry's exporter gives them. That exporter and the SDK would become requirements of every user of this module.
+// OpenTelemetry's exporter gives them. It exists because that exporter and the SDK would add their modules
+// to the requirements of every user of this module.
 package promtext
 
 import (
