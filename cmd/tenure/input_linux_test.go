@@ -45,10 +45,8 @@ func TestIgnoredVariablesGetAWarning(t *testing.T) {
 func TestOddNamesGetAWarningAndKeepTheirIdentity(t *testing.T) {
 	t.Parallel()
 	c, _, _ := onCassandra(t)
-	for name, text := range map[string]string{
-		"job\r": "carriage return", console.BOM + "job": "byte order mark", "job ": "white space", `"job"`: "its quotes", "“job”": "quote U+201C",
-		"a–b": "dash U+2013", "a\u00a0b": "invisible character U+00A0", "a\u200bb": "invisible character U+200B", "cafe\u0301": "accent U+0301",
-	} {
+	const text = "has white space at an end, or an unprintable character"
+	for _, name := range []string{"job\r", console.BOM + "job", "job ", " job", "a\u00a0b", "a\u200bb"} {
 		if out := c.want(0, text, "run", name, "--", "sh", "-c", `echo "<$TENURE_RESOURCE>"`); !strings.Contains(out, "<"+name+">") {
 			t.Errorf("the name %q was changed: %s", name, out)
 		}
@@ -57,13 +55,12 @@ func TestOddNamesGetAWarningAndKeepTheirIdentity(t *testing.T) {
 	for _, name := range []string{"Job", "café", "日次レポート", "a b/c-d"} {
 		c.wantSilence("run", name, "--", "true", "–", " ")
 	}
-	c.want(0, `--owner "web\r" has a carriage return`, "run", "--owner=web\r", "job", "--", "true")
-	c.want(0, "ends in a carriage return", "run", "job", "--", "true", "now\r")
-	c.want(console.ExitUsage, "is UTF-16 text", "run", "\xff\xfejob", "--", "true")
+	c.want(0, `--owner "web\r" `+text, "run", "--owner=web\r", "job", "--", "true")
+	c.want(console.ExitUsage, "UTF-8", "run", "\xff\xfejob", "--", "true")
 	c.want(console.ExitUsage, "dash U+2013", "run", "–no-wait", "job", "--", "true")
 	c.want(console.ExitUsage, "dash U+2014", "run", "job", "—", "true")
 	c.want(console.ExitUsage, "dash U+2013", "members", "–json")
-	c.want(console.ExitUsage, "carriage return", "list\r")
+	c.want(console.ExitUsage, `"list\r"`, "list\r")
 }
 
 func TestTypedSchedules(t *testing.T) {
@@ -90,22 +87,14 @@ func executableFile(t *testing.T, text string) string {
 	return path
 }
 
-func TestScriptsFromWindowsAreExplained(t *testing.T) {
+func TestScriptWithoutItsInterpreterExitsWith127(t *testing.T) {
 	t.Parallel()
 	c, _, _ := onCassandra(t)
-	run := []string{"run", "job", "--"}
-	c.want(127, "Windows line endings", append(run, executableFile(t, "#!/bin/sh\r\ntrue\r\n"))...)
-	c.want(127, "Windows line endings", append(run, "sh", endpointtest.File(t, "true\r\n"))...)
-	c.want(0, "byte order mark", append(run, executableFile(t, console.BOM+"#!/bin/sh\ntrue\n"))...)
-	c.want(0, "UTF-16", append(run, executableFile(t, "\xff\xfex\ntrue\n"))...)
-	c.want(127, "does not exist: /bin/missing", append(run, executableFile(t, "#!/bin/missing -e\n"))...)
-	c.want(127, `"/bin/sh\u00a0-e", which has the invisible character U+00A0`, append(run, executableFile(t, "#!/bin/sh\u00a0-e\n"))...)
-	c.want(127, "Windows line endings", append(run, "bash", "-eo", "pipefail", endpointtest.File(t, "true\r\n"))...)
-	c.want(127, "Windows line endings", append(run, "timeout", "5", executableFile(t, "#!/bin/sh\r\ntrue\r\n"))...)
-	c.want(127, "Windows line endings", append(run, executableFile(t, "#!/bin/sh\ntrue\r\n"))...)
-	c.wantSilence(append(run, "timeout", "5", "test", "-e", executableFile(t, "data\r\n"))...)
-	c.wantSilence(append(run, "sh", "-c", "true", endpointtest.File(t, "data\r\n"))...)
-	c.wantSilence(append(run, executableFile(t, "#! /bin/sh -e\ntrue\n"))...)
+	for _, text := range []string{"#!/bin/sh\r\ntrue\r\n", "#!/bin/missing -e\n", "#!/bin/sh\u00a0-e\n"} {
+		script := executableFile(t, text)
+		c.want(127, "the interpreter of "+script+" was not found", "run", "job", "--", script)
+	}
+	c.wantSilence("run", "job", "--", executableFile(t, "#! /bin/sh -e\ntrue\n"))
 }
 
 // inner returns the words that start tenure from a command.

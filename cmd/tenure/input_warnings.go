@@ -4,6 +4,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -20,42 +21,22 @@ func (a *app) warnOfInput(cmd *cobra.Command) {
 	a.warnOfVariables(cmd)
 	names := cmd.Flags().Args()
 	if dash := cmd.ArgsLenAtDash(); dash >= 0 && cmd.Name() == "run" {
-		a.warnOfCommand(names[dash:])
 		names = names[:dash]
 	}
 	for _, name := range names {
-		a.warnOfText("the argument", name)
+		a.warnOfName("the argument", name)
 	}
 	for _, flag := range []string{"owner", "group", "datacenter", "cassandra-user", "kafka-user", "session-file"} {
 		if f := cmd.Flag(flag); f != nil {
-			a.warnOfText(a.sources.NameOf(flag), f.Value.String())
+			a.warnOfName(a.sources.NameOf(flag), f.Value.String())
 		}
 	}
 }
 
-func (a *app) warnOfText(what, text string) {
-	if cause := console.Oddity(text); cause != "" {
-		a.Notice("warning: %s %.60q %s; it is not corrected", what, text, cause)
-	}
-}
-
-// warnOfCommand finds the line ending of a script or crontab from Windows. The arguments are otherwise the command's business.
-func (a *app) warnOfCommand(command []string) {
-	if n := len(command); n > 0 && len(command[n-1]) > 1 && strings.HasSuffix(command[n-1], "\r") {
-		a.Notice("warning: the command line ends in a carriage return; if its file has Windows line endings, convert it with dos2unix")
-	}
-}
-
-// warnOfDashes explains arguments that were refused, such as a command with a line ending. It quotes none, because one may be a password.
-func (a *app) warnOfDashes(args []string) {
-	for i, arg := range args {
-		if arg == "--" {
-			return
-		}
-		name, _, _ := strings.Cut(arg, "=")
-		if cause := console.Oddity(name); cause != "" {
-			a.Notice("argument %d %s", i+1, cause)
-		}
+func (a *app) warnOfName(what, name string) {
+	isUnprintable := func(r rune) bool { return !unicode.IsPrint(r) }
+	if name != strings.TrimSpace(name) || strings.ContainsFunc(name, isUnprintable) {
+		a.Notice("warning: %s %.60q has white space at an end, or an unprintable character; it is not corrected", what, name)
 	}
 }
 

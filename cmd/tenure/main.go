@@ -90,9 +90,6 @@ func (a *app) execute(ctx context.Context, args []string) int {
 	if err == nil {
 		return 0
 	}
-	if status == console.ExitUsage { // The arguments were refused before warnOfInput.
-		a.warnOfDashes(args)
-	}
 	if exit, ok := errors.AsType[console.ExitError](err); ok {
 		status, err = exit.Status, exit.Err
 	}

@@ -144,11 +144,9 @@ func (o *runOptions) run(ctx context.Context, resource string, command []string)
 	case o.queue && o.Group == "" && o.Backend == o.Kafka.Name:
 		return console.UsageError("--queue needs the group that has the lock: pass --group, or set TENURE_GROUP")
 	}
-	path, err := supervisor.LookPath(command[0])
-	if err != nil {
+	if _, err := supervisor.LookPath(command[0]); err != nil {
 		return o.failToStart(ctx, resource, err)
 	}
-	o.warnOfScript(path, command[1:])
 	return o.withLock(ctx, resource, func(t *ownership.Tenure, signals <-chan os.Signal) error {
 		return o.supervise(ctx, t, signals, resource, command)
 	})

@@ -98,6 +98,9 @@ func startCommand(command []string, foreground bool) (int, error) {
 	}
 	adopt(attributes.Sys)
 	process, err := os.StartProcess(path, command, attributes)
+	if errors.Is(err, syscall.ENOENT) { // LookPath has found the file itself.
+		return 0, fmt.Errorf("the interpreter of %s was not found (%w); check a script's first line, which must end with LF, not CRLF", path, syscall.ENOENT)
+	}
 	if errors.Is(err, syscall.ENOEXEC) {
 		process, err = os.StartProcess("/bin/sh", append([]string{"/bin/sh", path}, command[1:]...), attributes)
 	}
