@@ -23,6 +23,7 @@ require (
 	go.uber.org/goleak v1.3.0
 	golang.org/x/sys v0.44.0 // Earlier versions match GO-2026-5024.
 	golang.org/x/term v0.1.0
+	golang.org/x/text v0.3.3 // Earlier decoders of UTF-16 match GO-2020-0015.
 )
 
 require (

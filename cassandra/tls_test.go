@@ -53,6 +53,7 @@ type tlsNode struct {
 	listener    net.Listener
 	certificate atomic.Pointer[tls.Certificate]
 	passwords   *cqlfake.Injection
+	client      atomic.Pointer[x509.Certificate] // The last one that a client has presented.
 }
 
 func startTLSNode(t *testing.T, certificate *tls.Certificate) *tlsNode {
@@ -60,8 +61,14 @@ func startTLSNode(t *testing.T, certificate *tls.Certificate) *tlsNode {
 	n.certificate.Store(certificate)
 	n.passwords = n.fake.Inject(cqlfake.Fault{Kind: cqlfake.KindAuth, Times: -1})
 	current := func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return n.certificate.Load(), nil }
+	noteClient := func(state tls.ConnectionState) error {
+		if len(state.PeerCertificates) > 0 {
+			n.client.Store(state.PeerCertificates[0])
+		}
+		return nil
+	}
 	var err error
-	n.listener, err = tls.Listen("tcp", "127.0.0.1:0", &tls.Config{GetCertificate: current})
+	n.listener, err = tls.Listen("tcp", "127.0.0.1:0", &tls.Config{GetCertificate: current, ClientAuth: tls.RequestClientCert, VerifyConnection: noteClient})
 	testutil.Must(t, err)
 	t.Cleanup(func() { n.listener.Close() })
 	go n.serve()
@@ -202,4 +209,37 @@ func TestChainIsVerifiedWithTheRotatedCA(t *testing.T) {
 	testutil.Must(t, os.Remove(path)) // The last good content stays in force.
 	dial(next, true)
 	dial(former, false)
+}
+
+func TestLibraryReadsFilesAsEditorsSaveThem(t *testing.T) {
+	tomorrow := time.Now().Add(24 * time.Hour)
+	ca, other, client := certify(t, "CA", nil, tomorrow), certify(t, "other", nil, tomorrow), certify(t, "client", nil, tomorrow)
+	key, err := x509.MarshalPKCS8PrivateKey(client.PrivateKey)
+	testutil.Must(t, err)
+	for editor, save := range testutil.Editors {
+		// file joins one saved file for each block.
+		file := func(kind string, blocks ...[]byte) string {
+			var content string
+			for _, block := range blocks {
+				content += save(string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: block})))
+			}
+			path := filepath.Join(t.TempDir(), "file")
+			testutil.Must(t, os.WriteFile(path, []byte(content), 0o600))
+			return path
+		}
+		options := &gocql.SslOptions{
+			CaPath:   file("CERTIFICATE", other.Leaf.Raw, ca.Leaf.Raw),
+			CertPath: file("CERTIFICATE", client.Leaf.Raw),
+			KeyPath:  file("PRIVATE KEY", key),
+		}
+		for way, connect := range waysToConnect {
+			t.Run(editor+"/"+way, func(t *testing.T) {
+				node := startTLSNode(t, certify(t, "node", ca, tomorrow))
+				testutil.Must(t, connect(t.Context(), node.clusterConfig(options)))
+				if !client.Leaf.Equal(node.client.Load()) {
+					t.Error("the node has not received the client's certificate")
+				}
+			})
+		}
+	}
 }

@@ -17,5 +17,6 @@ require (
 	github.com/scylladb/go-reflectx v1.0.1 // indirect
 	github.com/scylladb/gocqlx/v2 v2.8.0 // indirect
 	golang.org/x/sys v0.44.0 // indirect
+	golang.org/x/text v0.3.3 // indirect
 	gopkg.in/inf.v0 v0.9.1 // indirect
 )

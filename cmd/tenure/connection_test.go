@@ -37,8 +37,6 @@ func TestPasswords(t *testing.T) {
 }
 
 func TestByteOrderMarks(t *testing.T) {
-	id := endpointtest.NewIdentity(t, "client")
-	cert, key := console.BOM+id.Cert, console.BOM+id.Key
 	fake := cqlfake.Start(t, cqlfake.Options{Listen: "127.0.0.1:0", Users: map[string]string{"root": "s3cret"}})
 	hosts := console.BOM + fake.Addresses()[0] + "\r\n"
 	t.Setenv("TENURE_CASSANDRA", hosts)
@@ -48,11 +46,6 @@ func TestByteOrderMarks(t *testing.T) {
 	c.want(0, "ready", "schema", "apply", "--replication=datacenter1=1")
 	c.want(0, "RESOURCE", "list", "--cassandra", hosts+hosts, "--cassandra-password-file", endpointtest.File(t, console.BOM+"s3cret\r\n"))
 
-	for _, utf16 := range []string{"\xff\xfea\x00", "\xfe\xff\x00a"} {
-		for _, flag := range []string{"--cassandra-ca", "--cassandra-cert", "--cassandra-key", "--cassandra-password-file"} {
-			c.want(console.ExitFailed, flag+" is UTF-16", "list", "--cassandra-cert", endpointtest.File(t, cert+key), flag, endpointtest.File(t, utf16))
-		}
-	}
 	c.want(console.ExitUsage, "--cassandra is UTF-16", "list", "--cassandra=\xff\xfea")
 	t.Setenv("TENURE_CASSANDRA_PASSWORD", "\xff\xfea")
 	c.want(console.ExitUsage, "TENURE_CASSANDRA_PASSWORD is UTF-16", "list")
@@ -69,8 +62,8 @@ func TestConnectionErrors(t *testing.T) {
 		c.want(1, "uses TLS")
 		c.want(1, "unknown authority", flag+"-tls")
 		c.want(1, "requires a client certificate", flag+"-ca", ca)
-		c.want(1, "no PEM certificate", flag+"-ca", endpointtest.File(t, "text"))
-		c.want(1, "after this command:\ntenure: openssl", flag+"-ca", endpointtest.File(t, string(server.Certificate().Raw)))
+		c.want(1, "-ca must contain a certificate in PEM", flag+"-ca", endpointtest.File(t, "text"))
+		c.want(1, "security.md#convert-certificates-and-keys", flag+"-ca", endpointtest.File(t, string(server.Certificate().Raw)))
 		silent, err := net.Listen("tcp", "127.0.0.1:0")
 		testutil.Must(t, err)
 		c.want(1, silent.Addr().String(), flag, silent.Addr().String(), "--timeout=300ms")

@@ -3,7 +3,7 @@
 //
 // # Input and output
 //
-// Files and variables must be UTF-8. An empty variable counts as unset. White space around a variable's value is ignored, but a
+// Variables must be UTF-8. An empty variable counts as unset. White space around a variable's value is ignored, but a
 // password loses only its final line endings. The flags of a single command, such as --session-file, have no variables.
 //
 // The table of "holder" has the first 20 waiters. Its JSON has all of them in "waiters", or sets "waiters_unknown". While a revoked

@@ -27,7 +27,7 @@ const (
 	reportInterval = time.Hour
 )
 
-// Check must get the content of each file before that is parsed. Its error completes a sentence that starts with the file's name.
+// Check accepts or refuses the text of a file. A Source must pass each file through its Decode method.
 type Check func(content []byte) error
 
 // Source parses the files. Each user of this package has its own settings, and names those in its errors.

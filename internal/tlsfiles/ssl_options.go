@@ -13,7 +13,7 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// SslOptions has the fields and the rules of that type in each Cassandra driver. Only the rule of requireChain is stricter.
+// SslOptions has the fields and the rules of that type in each Cassandra driver. Only requireChain and Check.Decode differ.
 type SslOptions struct {
 	Config                    *tls.Config
 	CertPath, KeyPath, CaPath string
@@ -39,7 +39,7 @@ func (o SslOptions) roots(check Check) (*x509.CertPool, error) {
 	}
 	pool := cmp.Or(o.Config.RootCAs, x509.NewCertPool()).Clone()
 	if !pool.AppendCertsFromPEM(content) {
-		return nil, ownership.Invalid("SslOpts.CaPath", o.CaPath, "must contain a certificate in PEM", "check the file")
+		return nil, ownership.Invalid("SslOpts.CaPath", o.CaPath, "must "+CARule, Remedy)
 	}
 	return pool, nil
 }
@@ -52,15 +52,17 @@ func (o SslOptions) certificates(check Check) ([]tls.Certificate, error) {
 	key, keyErr := readFile(o.KeyPath, check)
 	pair, err := tls.X509KeyPair(cert, key)
 	if err := cmp.Or(certErr, keyErr, err); err != nil {
-		return nil, ownership.Invalid("SslOpts.CertPath or SslOpts.KeyPath", unusable(err),
-			"must name PEM files with a certificate and its key", "check both paths and files")
+		return nil, ownership.Invalid("SslOpts.CertPath or SslOpts.KeyPath", unusable(err), "must "+PairRule, Remedy)
 	}
 	return append(slices.Clone(o.Config.Certificates), pair), nil
 }
 
 func readFile(path string, check Check) ([]byte, error) {
 	content, err := os.ReadFile(path)
-	return content, cmp.Or(err, check(content))
+	if err != nil {
+		return nil, err
+	}
+	return check.Decode(content)
 }
 
 // unusable describes a file's error without its path, because a key is sometimes given in place of the path.

@@ -5,20 +5,18 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
-	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
+	"github.com/tenure-go/tenure/internal/textfile"
 	"github.com/tenure-go/tenure/internal/tlsfiles"
 )
 
@@ -144,11 +142,11 @@ func (e *Endpoint) address(entry string) (address, rule string) {
 func (e *Endpoint) password() (string, error) {
 	password := strings.TrimPrefix(os.Getenv(e.PasswordVariable()), console.BOM)
 	if e.passwordFile != "" {
-		text, err := e.readFile("password-file", e.passwordFile)
+		content, err := e.readFile("password-file", e.passwordFile)
 		if err != nil {
 			return "", err
 		}
-		password = string(text)
+		password = string(textfile.Decode(content))
 	}
 	password = strings.TrimRight(password, "\r\n")
 	switch {
@@ -180,67 +178,32 @@ func (e *Endpoint) rootCAs(check tlsfiles.Check) (*x509.CertPool, error) {
 	if e.ca == "" {
 		return nil, nil
 	}
-	ca, err := e.readTLSFile("ca", e.ca, check)
+	ca, err := e.readPEM("ca", e.ca, check)
 	if err != nil {
 		return nil, err
 	}
 	pool := x509.NewCertPool()
-	if pool.AppendCertsFromPEM(ca.data) {
-		return pool, nil
+	if !pool.AppendCertsFromPEM(ca) {
+		return nil, fmt.Errorf("%s must %s; %s", e.source("ca"), tlsfiles.CARule, tlsfiles.Remedy)
 	}
-	if err := ca.needsConversion(caFormats, e.Name+"-ca", ca.source); err != nil {
-		return nil, err
-	}
-	return nil, fmt.Errorf("%s contains no PEM certificate, which starts with -----BEGIN CERTIFICATE-----", ca.source)
+	return pool, nil
 }
 
 func (e *Endpoint) clientCertificates(check tlsfiles.Check) ([]tls.Certificate, error) {
 	if e.cert == "" {
 		return nil, nil
 	}
-	cert, err := e.readTLSFile("cert", e.cert, check)
+	cert, err := e.readPEM("cert", e.cert, check)
 	key := cert
 	if err == nil && e.key != "" {
-		key, err = e.readTLSFile("key", e.key, check)
+		key, err = e.readPEM("key", e.key, check)
 	}
 	if err != nil {
 		return nil, err
 	}
-	pair, err := keyPair(cert.data, key.data)
-	if err == nil {
-		return []tls.Certificate{pair}, nil
+	pair, err := tls.X509KeyPair(cert, key)
+	if err != nil {
+		return nil, fmt.Errorf("%s and %s must %s (%w); %s", e.source("cert"), e.source("key"), tlsfiles.PairRule, err, tlsfiles.Remedy)
 	}
-	if err := e.conversionsOf(cert, key); err != nil {
-		return nil, err
-	}
-	return nil, fmt.Errorf("%s and %s must be a PEM certificate and its unencrypted key: %w", cert.source, e.source("key"), err)
-}
-
-// keyPair is tls.X509KeyPair, but the key's certificate need not be the first. The export of a Java keystore can have its CA
-// entries before the key's chain.
-func keyPair(certificates, key []byte) (tls.Certificate, error) {
-	pair, err := tls.X509KeyPair(certificates, key)
-	if err == nil {
-		return pair, nil
-	}
-	for block, rest := pem.Decode(certificates); block != nil; block, rest = pem.Decode(rest) {
-		if pair, err := tls.X509KeyPair(rest, key); err == nil {
-			return pair, nil
-		}
-	}
-	return tls.Certificate{}, err
-}
-
-// conversionsOf returns the commands that a certificate and its key need, if any.
-func (e *Endpoint) conversionsOf(cert, key tlsFile) error {
-	if cert.path == key.path {
-		uses := slices.Compact([]string{cert.source, key.source})
-		if err := cert.needsConversion(keystoreFormats, e.Name+"-client", uses...); err != nil {
-			return err
-		}
-	}
-	return errors.Join(
-		cert.needsConversion(slices.Concat(keystoreFormats, certificateFormats), e.Name+"-cert", cert.source),
-		key.needsConversion(slices.Concat(keystoreFormats, privateKeyFormats), e.Name+"-key", e.source("key")),
-	)
+	return []tls.Certificate{pair}, nil
 }

@@ -14,8 +14,8 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
-	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/endpoint/endpointtest"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func TestAddresses(t *testing.T) {
@@ -50,15 +50,13 @@ func TestRefusedLoginOnAPortWithOptionalTLS(t *testing.T) {
 	}
 }
 
-func TestTLSFilesMayHaveByteOrderMarks(t *testing.T) {
+func TestKeyMayBeJoinedToItsCertificate(t *testing.T) {
 	id := endpointtest.NewIdentity(t, "client")
-	cert, key := console.BOM+id.Cert, console.BOM+id.Key
-	for name, e := range map[string]Endpoint{
-		"separate": {ca: endpointtest.File(t, cert), cert: endpointtest.File(t, cert), key: endpointtest.File(t, key)},
-		"joined":   {ca: endpointtest.File(t, key+cert), cert: endpointtest.File(t, cert+key)},
-	} {
+	for editor, save := range testutil.Editors {
+		cert, key := save(id.Cert), save(id.Key)
+		e := Endpoint{ca: endpointtest.File(t, key+cert), cert: endpointtest.File(t, cert+key)}
 		if cfg, err := e.loadTLS(); err != nil || len(cfg.Config().Certificates) != 1 {
-			t.Errorf("%s files: %v", name, err)
+			t.Errorf("%s: %v", editor, err)
 		}
 	}
 }

@@ -1,13 +1,11 @@
 package endpoint
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"os"
 	"strings"
 
-	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/internal/tlsfiles"
 )
 
@@ -22,19 +20,7 @@ func (e *Endpoint) readFile(flag, path string) ([]byte, error) {
 	if len(text) > maxFileSize {
 		return nil, fmt.Errorf("%s must be at most 1 MiB", e.source(flag))
 	}
-	if err != nil {
-		return nil, err
-	}
-	return decodeText(e.source(flag), text)
-}
-
-// decodeText refuses UTF-16, and removes the byte order marks from the content of a file or the output of a command.
-func decodeText(source string, text []byte) ([]byte, error) {
-	if console.IsUTF16(string(text)) {
-		return nil, fmt.Errorf("%s is UTF-16 text: it must be UTF-8; convert it with 'iconv -f UTF-16 -t UTF-8'", source)
-	}
-	text = bytes.ReplaceAll(text, []byte(console.BOM+"-----BEGIN"), []byte("-----BEGIN")) // A bundle can be several files joined.
-	return bytes.TrimPrefix(text, []byte(console.BOM)), nil
+	return text, err
 }
 
 // readOrRecall opens a stream only once. A second read would block, find nothing, or take the input of the command of run.
@@ -63,10 +49,14 @@ func isStream(f *os.File) bool {
 	return err != nil || !info.Mode().IsRegular() || f.Name() == "/dev/stdin" || strings.HasPrefix(f.Name(), "/dev/fd/")
 }
 
-func (e *Endpoint) readTLSFile(flag, path string, check tlsfiles.Check) (tlsFile, error) {
-	data, err := e.readFile(flag, path)
-	if problem := check(data); problem != nil {
-		err = fmt.Errorf("%s %w", e.source(flag), problem)
+func (e *Endpoint) readPEM(flag, path string, check tlsfiles.Check) ([]byte, error) {
+	content, err := e.readFile(flag, path)
+	if err != nil {
+		return nil, err
 	}
-	return tlsFile{source: e.source(flag), path: path, data: data}, err
+	text, err := check.Decode(content)
+	if err != nil {
+		return nil, fmt.Errorf("%s %w", e.source(flag), err)
+	}
+	return text, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
+	"github.com/tenure-go/tenure/internal/textfile"
 )
 
 const oauthBearer = "oauthbearer"
@@ -38,7 +39,8 @@ type bearerToken struct {
 }
 
 // parseToken does not verify a JWT, which is the brokers' job.
-func parseToken(source string, text []byte) (bearerToken, error) {
+func parseToken(source string, content []byte) (bearerToken, error) {
+	text := textfile.Decode(content)
 	token := bearerToken{text: strings.TrimSpace(string(text))}
 	switch {
 	case token.text == "" || token.text == "null": // jq prints that for a missing field.
@@ -70,11 +72,11 @@ type tokenFile struct {
 
 func (f *tokenFile) read() (bearerToken, error) {
 	e := f.endpoint
-	text, err := e.readFile("oauth-file", e.oauth.file)
+	content, err := e.readFile("oauth-file", e.oauth.file)
 	if err != nil {
 		return bearerToken{}, err
 	}
-	return parseToken(e.source("oauth-file"), text)
+	return parseToken(e.source("oauth-file"), content)
 }
 
 func (f *tokenFile) forLogin(context.Context) (bearerToken, error) {

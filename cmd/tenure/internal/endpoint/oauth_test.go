@@ -107,8 +107,8 @@ func TestTokenCommandAndFileTakeTheSameText(t *testing.T) {
 		console.BOM + " abc\r\n":                  "Bearer abc\x01",
 		console.BOM + "\r\n":                      "has given no token",
 		console.BOM + `{"access_token":"secret"}`: "must give only the token",
-		"\xff\xfea\x00b\x00c\x00":                 "is UTF-16 text",
-		"\xfe\xff\x00a\x00b\x00c":                 "is UTF-16 text",
+		"\xff\xfea\x00b\x00c\x00":                 "Bearer abc\x01",
+		"\xfe\xff\x00a\x00b\x00c":                 "Bearer abc\x01",
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			fromCommand := withIssuer(t, func(context.Context) (string, error) { return text, nil })

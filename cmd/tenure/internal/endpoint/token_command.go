@@ -95,11 +95,7 @@ func (c *tokenCommand) run(ctx context.Context) (bearerToken, error) {
 	case err != nil:
 		return bearerToken{}, fmt.Errorf("%s has failed: %v; run it yourself to see its messages, which can contain secrets", source, err)
 	}
-	text, err := decodeText("the output of "+source, output)
-	if err != nil {
-		return bearerToken{}, err
-	}
-	return parseToken(source, text)
+	return parseToken(source, output)
 }
 
 // limitedOutput fails once it exceeds maxFileSize.
