@@ -149,8 +149,8 @@ var (
 	releasedRange  = regexp.MustCompile(`(?i)(^|,)([0-6]|mon|tue|wed|thu|fri|sat)-(7|sun)(,|$)`)
 	releasedSunday = regexp.MustCompile(`(^|,)7(,|$)`)
 	// misread matches what b1cf6ea read differently from cron: an asterisk late in a day field or before a hyphen, 0-sun,
-	// a step that overflows, and a character outside ASCII in the text that it ignored after "?-".
-	misread = regexp.MustCompile(`(?i)^\S+ \S+ (\S+ \S+ )?[^* ]\S*,\*|\*-|0-sun|/4294967297|\?-\S*[^[:ascii:]]`)
+	// and a number that overflows or a character outside ASCII in the text that it ignored after "?-".
+	misread = regexp.MustCompile(`(?i)^\S+ \S+ (\S+ \S+ )?[^* ]\S*,\*|\*-|0-sun|\?-\S*(\d{20}|[^[:ascii:]])`)
 )
 
 // released returns the schedule that b1cf6ea gives five fields, or nil if it has no tick there.
