@@ -204,6 +204,36 @@ func TestTLSFilesAreReadForEachConnection(t *testing.T) {
 	testutil.Must(t, dial())
 }
 
+func TestTLSFilesAreReadAsEditorsSaveThem(t *testing.T) {
+	server := newIdentity(t, x509.Certificate{})
+	client := newIdentity(t, x509.Certificate{})
+	for editor, save := range testutil.Editors {
+		t.Run(editor, func(t *testing.T) {
+			// join saves each file as the editor does, and joins the results.
+			join := func(paths ...string) string {
+				var content string
+				for _, path := range paths {
+					text, err := os.ReadFile(path)
+					testutil.Must(t, err)
+					content += save(string(text))
+				}
+				joined := filepath.Join(t.TempDir(), "file.pem")
+				testutil.Must(t, os.WriteFile(joined, []byte(content), 0o600))
+				return joined
+			}
+			cluster := v2.NewCluster("127.0.0.1")
+			cluster.DisableInitialHostLookup = true
+			cluster.Dialer = serveTLS(t, &tls.Config{
+				Certificates: []tls.Certificate{server.certificate},
+				ClientAuth:   tls.RequireAndVerifyClientCert,
+				ClientCAs:    client.pool,
+			})
+			cluster.SslOpts = &v2.SslOptions{CaPath: join(client.certPath, server.certPath), CertPath: join(client.certPath), KeyPath: join(client.keyPath)}
+			connect(t, cluster)
+		})
+	}
+}
+
 func TestTheCallersTLSIsUnchanged(t *testing.T) {
 	own := newIdentity(t, x509.Certificate{})
 	other := newIdentity(t, x509.Certificate{})

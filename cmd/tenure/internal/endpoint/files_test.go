@@ -41,6 +41,18 @@ func TestJoinedBundleLosesNoCA(t *testing.T) {
 	}
 }
 
+func TestPartOfABundleMayLackItsLastNewline(t *testing.T) {
+	first, second := endpointtest.NewIdentity(t, "first").Cert, endpointtest.NewIdentity(t, "second").Cert
+	for _, start := range []string{"", "\ufeff", "\ufeffsubject=second\n"} {
+		e := Endpoint{ca: endpointtest.File(t, strings.TrimSpace(first)+start+second)}
+		files, err := e.loadTLS()
+		testutil.Must(t, err)
+		if !files.Config().RootCAs.Equal(endpointtest.PoolOf(first + second)) {
+			t.Errorf("a CA is missing if the second part starts with %q", start)
+		}
+	}
+}
+
 func TestPasswordWithoutAMarkKeepsItsBytes(t *testing.T) {
 	for _, password := range []string{"s\xe9cr\xe8t", "\xff", "\xef\xbb", "a\xff\xfe", "a\ufeffb", " a\x00b "} {
 		e := Endpoint{user: "app", passwordFile: endpointtest.File(t, password+"\r\n")}

@@ -30,7 +30,7 @@ func jwtFor(life time.Duration) string {
 func withIssuer(t *testing.T, issue func(context.Context) (string, error)) *Endpoint {
 	e := NewKafka(Options{Notice: t.Logf, AtExit: t.Cleanup, Shell: func(ctx context.Context, _ string, out io.Writer) error {
 		token, err := issue(ctx)
-		fmt.Fprintln(out, token)
+		fmt.Fprint(out, token)
 		return err
 	}})
 	e.oauth.command = "issue --key secret"
@@ -103,11 +103,12 @@ func TestTokenFileIsReadForEachLogin(t *testing.T) {
 
 func TestTokenCommandAndFileTakeTheSameText(t *testing.T) {
 	for text, want := range map[string]string{
-		console.BOM + "abc":                       "Bearer abc\x01",
-		console.BOM + " abc\r\n":                  "Bearer abc\x01",
-		console.BOM + "\r\n":                      "has given no token",
+		"abc\n":                  "Bearer abc\x01",
+		console.BOM + "abc":      "Bearer abc\x01",
+		console.BOM + " abc\r\n": "Bearer abc\x01",
+		console.BOM + "\r\n":     "has given no token",
 		console.BOM + `{"access_token":"secret"}`: "must give only the token",
-		"\xff\xfea\x00b\x00c\x00":                 "Bearer abc\x01",
+		"\xff\xfea\x00b\x00c\x00\r\x00\n\x00":     "Bearer abc\x01",
 		"\xfe\xff\x00a\x00b\x00c":                 "Bearer abc\x01",
 	} {
 		synctest.Test(t, func(t *testing.T) {
