@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"time"
 
 	"github.com/gocql/gocql"
@@ -40,7 +41,8 @@ const connectTimeout = 11 * time.Second
 //   - DisableInitialHostLookup to false with ScyllaDB's fork of gocql from v1.17.1, which would use only one of the contact points.
 //   - ConvictionPolicy with that fork, so that a node that refuses new connections keeps its open ones. It calls the policy that was set before.
 //   - ReconnectInterval to at most 5 s.
-//   - Logger, if it is nil or the driver's default, so that gocql repeats a line only once a minute.
+//   - Logger, if it is nil or the driver's default, so that gocql repeats a line only once a minute. The lines go to package log,
+//     and not to the deprecated global logger of gocql.
 //
 // Keep Timeout close to Timing.RequestTimeout. gocql ignores the context while it prepares a statement, so a lost
 // response blocks that statement on that connection for all of Timeout (11 s by default).
@@ -79,7 +81,7 @@ func configure(cluster *gocql.ClusterConfig, cfg Config, driver cqldriver.Traits
 		hookutil.Report(cfg.Hooks, event)
 	})
 	if driver.IsDefaultLogger(cluster.Logger) {
-		cluster.Logger = cqlclient.LimitLog(cqldriver.DefaultLogger())
+		cluster.Logger = cqlclient.LimitLog(log.Default())
 	}
 	if cluster.Timeout > 0 { // 0 disables the timeout
 		cluster.Timeout = max(cluster.Timeout, cfg.Timing.RequestTimeout)

@@ -2,6 +2,7 @@ package cassandra
 
 import (
 	"context"
+	"log"
 	"maps"
 	"sync"
 	"time"
@@ -28,7 +29,7 @@ type sessions struct {
 // connectAndCreate connects both sessions, creates the missing schema and verifies it. The caller closes s even after an error.
 func (s *sessions) connectAndCreate(ctx context.Context, cluster gocql.ClusterConfig, cfg Config) error {
 	if cqldriver.Detect().IsDefaultLogger(cluster.Logger) { // One limit must cover the lines of both sessions.
-		cluster.Logger = cqlclient.LimitLog(cqldriver.DefaultLogger())
+		cluster.Logger = cqlclient.LimitLog(log.Default())
 	}
 	warnings := &connectionWarnings{hooks: cfg.Hooks, unmatched: map[string]sessionWarning{}}
 	connect := func(session **gocql.Session, cluster gocql.ClusterConfig) sysschema.Step {

@@ -2,7 +2,6 @@ package cqldriver
 
 import (
 	"io/fs"
-	"log"
 	"os"
 	"reflect"
 	"regexp"
@@ -57,17 +56,6 @@ func TestNativeWorksWithBothConstructors(t *testing.T) {
 	fork := func(_ byte, id gocql.Type) gocql.NativeType { return Native(id) }
 	if got := construct(fork, gocql.TypeInet); got.Type() != gocql.TypeInet || got.Version() != 4 {
 		t.Errorf("got %v of version %d", got, got.Version())
-	}
-}
-
-func TestGlobalLoggerOfGocqlIsFound(t *testing.T) {
-	if hostImplements[namedHost]() && (globalLogger == nil || DefaultLogger() != globalLogger) {
-		t.Error("gocql.Logger is ignored")
-	}
-	defer func(saved gocql.StdLogger) { globalLogger = saved }(globalLogger)
-	globalLogger = nil
-	if DefaultLogger() != log.Default() {
-		t.Error("a driver without that variable does not log to the standard logger")
 	}
 }
 

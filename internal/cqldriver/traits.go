@@ -6,6 +6,7 @@ package cqldriver
 
 import (
 	"net"
+	"reflect"
 	"time"
 
 	"github.com/gocql/gocql"
@@ -53,4 +54,9 @@ func (t Traits) DefaultPolicy() gocql.HostSelectionPolicy {
 		return gocql.TokenAwareHostPolicy(gocql.RoundRobinHostPolicy())
 	}
 	return gocql.RoundRobinHostPolicy()
+}
+
+// IsDefaultLogger reports whether a configuration's logger was not set by the user. The fork's NewCluster sets one.
+func (t Traits) IsDefaultLogger(logger gocql.StdLogger) bool {
+	return logger == nil || reflect.TypeOf(logger) == reflect.TypeOf(t.Defaults.Logger)
 }
