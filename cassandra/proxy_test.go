@@ -6,6 +6,7 @@ import (
 	"io"
 	"log"
 	"net"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,6 +22,7 @@ import (
 	"github.com/tenure-go/tenure/internal/cqldriver"
 	"github.com/tenure-go/tenure/internal/cqldriver/drivertest"
 	"github.com/tenure-go/tenure/internal/cqlname"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 const proxyAddress = "203.0.113.9:9042"
@@ -268,4 +270,48 @@ func TestTLSThatIsSetAfterConfigureIsUsed(t *testing.T) {
 			t.Errorf("got %v, want an error about the file", err)
 		}
 	})
+}
+
+// portForwards is a Dialer that reaches node i only at port firstForward+i of forwardIP.
+type portForwards struct {
+	fake    *cqlfake.Cluster
+	reached sync.Map // by the index of the node
+}
+
+const forwardIP, firstForward = "203.0.113.9", 31042
+
+func (f *portForwards) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	for i, node := range f.fake.Nodes() {
+		if address == net.JoinHostPort(forwardIP, strconv.Itoa(firstForward+i)) {
+			f.reached.Store(i, true)
+			return f.fake.DialContext(ctx, network, node.Address())
+		}
+	}
+	return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+}
+
+func (f *portForwards) Translate(ip net.IP, port int) (net.IP, int) {
+	for i, node := range f.fake.Nodes() {
+		if strings.HasPrefix(node.Address(), ip.String()+":") {
+			return net.ParseIP(forwardIP), firstForward + i
+		}
+	}
+	return ip, port
+}
+
+// This test runs in real time, so that it also works with ScyllaDB's fork.
+func TestEachNodeIsDialedAtItsTranslatedPort(t *testing.T) {
+	forwards := &portForwards{fake: cqlfake.Start(t, cqlfake.Options{Nodes: 3})}
+	cluster := forwards.fake.ClusterConfig()
+	cluster.Hosts = []string{forwardIP}
+	cluster.Port = firstForward
+	cluster.Dialer = forwards
+	cluster.AddressTranslator = forwards
+	testutil.Must(t, Configure(cluster, testConfig()))
+	execute(t, createSession(t, cluster), "SELECT key FROM system.local")
+	for i := range forwards.fake.Nodes() {
+		if _, reached := forwards.reached.Load(i); !reached {
+			t.Errorf("node %d was not reached", i)
+		}
+	}
 }

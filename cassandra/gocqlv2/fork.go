@@ -45,7 +45,7 @@ func withoutForkWrapper(err error) error {
 
 // refuseHiddenPort refuses an AddressTranslator whose port this module's dialers cannot see, as in the fork from v1.17.1.
 func refuseHiddenPort(cluster *gocql.ClusterConfig) error {
-	_, hidden := reflect.TypeFor[gocql.HostInfo]().FieldByName("translatedAddresses")
+	_, hidden := any(new(gocql.HostInfo)).(interface{ ScyllaShardCount() int }) // Earlier versions lack this method.
 	if !hidden || cluster.AddressTranslator == nil || cluster.HostDialer == nil {
 		return nil
 	}

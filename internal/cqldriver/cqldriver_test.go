@@ -1,46 +1,92 @@
 package cqldriver
 
 import (
+	"errors"
+	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"reflect"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
+	"time"
+	"weak"
 
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/internal/cqldriver/drivertest"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
-// forkHost has the fields and methods of the fork's HostInfo that matter here.
-type forkHost struct {
-	mu                  sync.RWMutex
-	translatedAddresses *translation
-}
+// forkHost has the methods of the fork's HostInfo that matter here.
+type forkHost struct{}
 
-type translation struct{ CQL struct{ Port uint16 } }
-
-func (h *forkHost) ConnectAddressAndPort() string {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	return "[2001:db8::1]:9042"
-}
+func (*forkHost) ConnectAddressAndPort() string      { return "[2001:db8::1]:9042" }
+func (*forkHost) UntranslatedConnectAddress() net.IP { return net.ParseIP("2001:db8::1") }
+func (*forkHost) Port() int                          { return 9042 }
+func (*forkHost) ScyllaShardCount() int              { return 0 }
 
 type hostWithName struct{ forkHost }
 
 func (*hostWithName) HostnameAndPort() string { return "cassandra:9042" }
 
-func TestAddressHasTheTranslatedPort(t *testing.T) {
-	host := new(forkHost)
-	if got := Address(host); got != "[2001:db8::1]:9042" {
-		t.Errorf("before the translation: %s", got)
+// AddressPort is the fork's type of that name.
+type AddressPort struct {
+	Address net.IP
+	Port    uint16
+}
+
+// hostTranslator is an AddressTranslatorV2 if A is an AddressPort.
+type hostTranslator[A any] struct {
+	gocql.AddressTranslator
+	translate func(A) (A, error)
+}
+
+func (h hostTranslator[A]) TranslateHost(_ interface{ Port() int }, own A) (A, error) {
+	return h.translate(own)
+}
+
+func TestTranslatorIsCalledAsByTheFork(t *testing.T) {
+	plain := gocql.AddressTranslatorFunc(func(ip net.IP, port int) (net.IP, int) { return ip, port + 1 })
+	byHost := hostTranslator[AddressPort]{plain, func(own AddressPort) (AddressPort, error) { return AddressPort{own.Address, own.Port + 2}, nil }}
+	failing := hostTranslator[AddressPort]{plain, func(own AddressPort) (AddressPort, error) { return own, errors.New("no route") }}
+	type AddressPort struct{ Host string }
+	for _, c := range []struct {
+		translator gocql.AddressTranslator
+		want       string
+	}{
+		{plain, "[2001:db8::1]:9043"},
+		{hostTranslator[string]{AddressTranslator: plain}, "[2001:db8::1]:9043"},
+		{byHost, "[2001:db8::1]:9044"},
+		{failing, "no route"},
+		{hostTranslator[AddressPort]{AddressTranslator: plain}, "does not know the fields"},
+	} {
+		if got := fmt.Sprint(translate(new(forkHost), c.translator)); !strings.Contains(got, c.want) {
+			t.Errorf("a %T gives %s, want %s", c.translator, got, c.want)
+		}
 	}
-	host.translatedAddresses = new(translation)
-	host.translatedAddresses.CQL.Port = 31042
-	if got := Address(host); got != "[2001:db8::1]:31042" {
-		t.Errorf("after the translation: %s", got)
+}
+
+func TestTranslatedAddressLivesAsLongAsItsHost(t *testing.T) {
+	host := drivertest.Host(1)
+	for _, want := range []string{"127.0.0.1:31042", "127.0.0.1:31043"} {
+		setAddress(host, want)
+		runtime.GC()
+		if got := Address(host); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
+	key := weak.Make(host)
+	testutil.Await(t, time.Minute, func() error {
+		runtime.GC()
+		if _, found := translations.Load(key); found {
+			return errors.New("the address of a collected host is still stored")
+		}
+		return nil
+	})
 }
 
 func TestCertificatesAreVerifiedAsByTheDriver(t *testing.T) {

@@ -41,3 +41,17 @@ func HasQuery(q Query) bool {
 	embedded := field(reflect.ValueOf(q), "Query")
 	return embedded.IsValid() && !embedded.IsZero()
 }
+
+// field returns a field of a struct or of a pointer to one. The result is invalid if there is none, or a pointer is nil.
+func field(v reflect.Value, name string) reflect.Value {
+	v = reflect.Indirect(v)
+	if v.Kind() != reflect.Struct {
+		return reflect.Value{}
+	}
+	found, ok := v.Type().FieldByName(name)
+	if !ok {
+		return reflect.Value{}
+	}
+	value, _ := v.FieldByIndexErr(found.Index)
+	return value
+}

@@ -159,6 +159,9 @@ type dialResult struct {
 // DialHost implements [gocql.HostDialer].
 func (d *proxyDialer) DialHost(ctx context.Context, host *gocql.HostInfo) (*gocql.DialedHost, error) {
 	d.sessions.noteDial(ctx)
+	if err := cqldriver.Translate(host, d.base.config().AddressTranslator); err != nil {
+		return nil, err
+	}
 	if d.isProxyOnly(host) {
 		if dialed := d.redirect(ctx, host); dialed != nil {
 			return dialed, nil
