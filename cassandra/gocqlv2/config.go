@@ -41,6 +41,7 @@ func convertConfig(from *v2.ClusterConfig) (*gocql.ClusterConfig, error) {
 	err := errors.Join(
 		refuseFields("", reflect.ValueOf(from).Elem()),
 		refuseValues(from),
+		refuseChangedErrors(detailedTypes),
 		convertTransport(from, to),
 		convertHostPolicy(from, to),
 	)

@@ -76,9 +76,9 @@ func (e *convertedError) Is(target error) bool {
 func (e *convertedError) As(target any) bool {
 	switch target := target.(type) {
 	case *v2.MarshalError:
-		return copyText[gocql.MarshalError](e.error, target)
+		return errors.As(e.error, target) || copyText[gocql.MarshalError](e.error, target)
 	case *v2.UnmarshalError:
-		return copyText[gocql.UnmarshalError](e.error, target)
+		return errors.As(e.error, target) || copyText[gocql.UnmarshalError](e.error, target)
 	case *v2.RequestError:
 		found := requestErrors(e.error)
 		if len(found) > 0 {

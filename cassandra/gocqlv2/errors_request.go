@@ -1,10 +1,13 @@
 package gocqlv2
 
 import (
+	"fmt"
 	"reflect"
 
 	v2 "github.com/apache/cassandra-gocql-driver/v2"
 	"github.com/gocql/gocql"
+
+	"github.com/tenure-go/tenure/ownership"
 )
 
 var v2Package = reflect.TypeFor[v2.ClusterConfig]().PkgPath()
@@ -97,7 +100,21 @@ func newRequestError(t reflect.Type, request gocql.RequestError) reflect.Value {
 	return converted
 }
 
-// setField sets a field if the struct has it. The field may be unexported: driver v2 has no constructor for its errors.
+// refuseChangedErrors refuses a driver in whose errors newRequestError cannot set the code and the message.
+func refuseChangedErrors(types map[int]reflect.Type) error {
+	for _, t := range types {
+		code, _ := t.FieldByName("code")
+		message, _ := t.FieldByName("message")
+		if code.Type != reflect.TypeFor[int]() || message.Type != reflect.TypeFor[string]() {
+			return ownership.Invalid("driver v2", fmt.Sprintf("a version whose %v has other private fields", t),
+				"must be a version that gocqlv2 supports", "upgrade gocqlv2, or use a version that docs/reference/drivers.md lists")
+		}
+	}
+	return nil
+}
+
+// setField sets a field if the struct has it. The field may be unexported: driver v2 has no constructor for its errors, and the
+// Code and Error methods of a literal return 0 and "".
 func setField(target reflect.Value, name string, value reflect.Value) {
 	field := target.FieldByName(name)
 	if field.Kind() == value.Kind() && value.CanConvert(field.Type()) {

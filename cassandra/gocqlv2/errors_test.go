@@ -164,3 +164,20 @@ func TestTenuresErrorsSurvive(t *testing.T) {
 		t.Errorf("stale: %v", err)
 	}
 }
+
+func TestChangedErrorsOfDriverV2AreRefused(t *testing.T) {
+	defer func(saved reflect.Type) { detailedTypes[v2.ErrCodeUnavailable] = saved }(detailedTypes[v2.ErrCodeUnavailable])
+	type renamed struct {
+		code int
+		text string
+	}
+	type retyped struct {
+		code    int32
+		message string
+	}
+	for _, later := range []any{renamed{code: 1, text: "a"}, retyped{code: 1, message: "a"}} {
+		detailedTypes[v2.ErrCodeUnavailable] = reflect.TypeOf(later)
+		_, err := ClusterConfig(v2.NewCluster("127.0.0.1"))
+		wantError(t, err, ownership.ErrInvalid, "other private fields")
+	}
+}

@@ -12,13 +12,11 @@ import (
 // A program that is moving to driver v2 can still replace gocql by ScyllaDB's fork. This module has its own code for that,
 // because users combine it with later versions of the library, whose internal packages may differ.
 
-// newCodecError returns a gocql.MarshalError or UnmarshalError. Both are strings in gocql, and structs in the fork.
+// newCodecError returns a gocql.MarshalError or UnmarshalError. Both are strings in gocql. In the fork they are structs without a
+// constructor, so the result has no text there.
 func newCodecError[E error](message string) (err E) {
-	v := reflect.ValueOf(&err).Elem()
-	if v.Kind() == reflect.String {
+	if v := reflect.ValueOf(&err).Elem(); v.Kind() == reflect.String {
 		v.SetString(message)
-	} else {
-		setField(v, "msg", reflect.ValueOf(message))
 	}
 	return err
 }

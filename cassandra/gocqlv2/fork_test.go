@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	v2 "github.com/apache/cassandra-gocql-driver/v2"
+	"github.com/gocql/gocql"
 )
 
 type forkUnavailable struct{ Alive int }
@@ -18,10 +19,6 @@ type forkWrapper struct{ error }
 func (e forkWrapper) Unwrap() error           { return e.error }
 func (forkWrapper) PotentiallyExecuted() bool { return false }
 
-type forkCodecError struct{ msg string }
-
-func (e forkCodecError) Error() string { return e.msg }
-
 func TestErrorsOfTheForkAreConverted(t *testing.T) {
 	err := forkWrapper{&forkUnavailable{Alive: 1}}
 	if got, ok := errors.AsType[*v2.RequestErrUnavailable](Error(err)); !ok || got.Alive != 1 {
@@ -30,7 +27,16 @@ func TestErrorsOfTheForkAreConverted(t *testing.T) {
 	if _, ok := forPolicy(err).(*v2.RequestErrUnavailable); !ok {
 		t.Errorf("a policy gets a %T", forPolicy(err))
 	}
-	if got := newCodecError[forkCodecError]("text"); got.Error() != "text" {
-		t.Errorf("the codec's error is %q", got)
+}
+
+// The codec's errors have no text in the fork if this module has made them.
+func TestCodecErrorsKeepTheTextOfDriverV2(t *testing.T) {
+	marshal := Error(codecError{v2.MarshalError("text"), *new(gocql.MarshalError)})
+	if got, _ := errors.AsType[v2.MarshalError](marshal); got != "text" || marshal.Error() != "text" {
+		t.Errorf("%q has the MarshalError %q", marshal, got)
+	}
+	unmarshal := Error(codecError{v2.UnmarshalError("text"), *new(gocql.UnmarshalError)})
+	if got, _ := errors.AsType[v2.UnmarshalError](unmarshal); got != "text" || unmarshal.Error() != "text" {
+		t.Errorf("%q has the UnmarshalError %q", unmarshal, got)
 	}
 }

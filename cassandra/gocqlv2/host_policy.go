@@ -11,18 +11,24 @@ import (
 )
 
 // A policy of driver v2 belongs to one session of that driver, so it cannot be wrapped. This file builds gocql's policy of the same
-// name. The options have no accessors and are read from unexported fields, so a policy with other fields than expected is refused.
+// name. The options are read from unexported fields, so a policy with other fields than expected is refused. No method can replace
+// that: IsLocal shows neither token awareness nor, behind a token-aware policy, which other racks are in the local data centre.
 
 const policySetting = "PoolConfig.HostSelectionPolicy"
 
+type fieldKinds = map[string]reflect.Kind
+
 // policyOptions lists the fields of each policy that are read, and its other strings and bools, which do not configure it.
-var policyOptions = map[string]struct{ read, unused []string }{
+var policyOptions = map[string]struct {
+	read   fieldKinds
+	unused []string
+}{
 	"roundRobinHostPolicy":  {},
-	"dcAwareRR":             {read: []string{"local"}},
-	"rackAwareRR":           {read: []string{"localDC", "localRack"}},
-	"singleHostReadyPolicy": {read: []string{"HostSelectionPolicy"}, unused: []string{"ready"}},
+	"dcAwareRR":             {read: fieldKinds{"local": reflect.String}},
+	"rackAwareRR":           {read: fieldKinds{"localDC": reflect.String, "localRack": reflect.String}},
+	"singleHostReadyPolicy": {read: fieldKinds{"HostSelectionPolicy": reflect.Interface}, unused: []string{"ready"}},
 	"tokenAwareHostPolicy": {
-		read:   []string{"fallback", "shuffleReplicas", "nonLocalReplicasFallback"},
+		read:   fieldKinds{"fallback": reflect.Interface, "shuffleReplicas": reflect.Bool, "nonLocalReplicasFallback": reflect.Bool},
 		unused: []string{"partitioner", "shuffleDecisionExplicit"},
 	},
 }
@@ -87,10 +93,7 @@ func hasKnownOptions(name string, policy reflect.Value) bool {
 	for field, value := range policy.Fields() {
 		isOption := value.Kind() == reflect.Bool || value.Kind() == reflect.String
 		switch {
-		case slices.Contains(options.read, field.Name):
-			if !isOption && value.Kind() != reflect.Interface {
-				return false
-			}
+		case value.Kind() == options.read[field.Name]:
 			found++
 		case isOption && !slices.Contains(options.unused, field.Name) && !value.IsZero():
 			return false

@@ -53,6 +53,7 @@ func TestUnknownHostPoliciesAreRefused(t *testing.T) {
 	}
 	for _, later := range []any{
 		struct{ localDC string }{"west"},
+		struct{ local bool }{true},
 		struct{ local []string }{[]string{"west"}},
 		struct {
 			local      string

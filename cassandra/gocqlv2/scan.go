@@ -48,7 +48,8 @@ func (destination) MarshalUDT(string, v2.TypeInfo) ([]byte, error) {
 func (d destination) UnmarshalCQL(info gocql.TypeInfo, data []byte) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = newCodecError[gocql.UnmarshalError](fmt.Sprintf("unmarshaling into a %T panicked: %v", d.pointer, p))
+			message := fmt.Sprintf("unmarshaling into a %T panicked: %v", d.pointer, p)
+			err = codecError{v2.UnmarshalError(message), newCodecError[gocql.UnmarshalError](message)}
 		}
 	}()
 	t, err := convertType(info)

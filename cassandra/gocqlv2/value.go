@@ -67,7 +67,8 @@ func (v value) Format(f fmt.State, verb rune) { fmt.Fprintf(f, fmt.FormatString(
 func (v value) MarshalCQL(info gocql.TypeInfo) (encoded []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = newCodecError[gocql.MarshalError](fmt.Sprintf("marshaling a %T panicked: %v", v.original, p))
+			message := fmt.Sprintf("marshaling a %T panicked: %v", v.original, p)
+			err = codecError{v2.MarshalError(message), newCodecError[gocql.MarshalError](message)}
 		}
 	}()
 	t, err := convertType(info)

@@ -19,6 +19,8 @@ var driverV2Mutants = []mutant{
 	{"a HostFilter is dropped", "cassandra/gocqlv2/callbacks.go", []string{"if from.HostFilter != nil {", "if false {"}, "TestQueriesStayInTheDataCenter", ""},
 	{"a host policy loses its data centre", "cassandra/gocqlv2/host_policy.go", []string{`policy.FieldByName("local").String()`, `""`}, "TestQueriesStayInTheDataCenter", ""},
 	{"an unknown option of a host policy is ignored", "cassandra/gocqlv2/host_policy.go", []string{"case isOption && ", "case false && "}, "TestUnknownHostPolicies", ""},
+	{"an option of another kind is read from a host policy", "cassandra/gocqlv2/host_policy.go", []string{"value.Kind() == options.read[field.Name]", "options.read[field.Name] != 0"}, "TestUnknownHostPolicies", ""},
+	{"the errors of a changed driver v2 lose their code", "cassandra/gocqlv2/config.go", []string{"\t\trefuseChangedErrors(detailedTypes),\n", ""}, "TestChangedErrorsOfDriverV2AreRefused", ""},
 	{"a retry policy repeats a query that is not idempotent", "cassandra/gocqlv2/callbacks.go", []string{"query.IsIdempotent()", "query != nil"}, "TestRetryPolicy", ""},
 	{"driver v2 ignores a marshaler for gocql", "cassandra/gocqlv2/value_check.go", []string{"case isForeign(v.Type()):", "case false:"}, "TestNestedValuesForGocql", ""},
 	{"driver v2 stores a named int64 as another duration", "cassandra/gocqlv2/value_check.go", []string{"t.Type() == v2.TypeDuration &&", "false &&"}, "TestBlame", ""},
