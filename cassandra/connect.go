@@ -60,7 +60,7 @@ func Configure(cluster *gocql.ClusterConfig, cfg Config) error {
 
 func configure(cluster *gocql.ClusterConfig, cfg Config, driver cqldriver.Traits) error {
 	cfg = cfg.withDefaults()
-	errs := []error{cfg.validateLayout(), cfg.Timing.Validate()}
+	errs := []error{driver.Unsupported, cfg.validateLayout(), cfg.Timing.Validate()}
 	if cluster == nil {
 		errs = append(errs, ownership.Invalid("cluster", "nil", "must not be nil", "make one with gocql.NewCluster"))
 	} else if cluster.ProtoVersion != 0 && cluster.ProtoVersion != 4 {

@@ -174,6 +174,15 @@ func TestOnlyDefaultsOfTheForkAreReplaced(t *testing.T) {
 	}
 }
 
+func TestUnsupportedDriverIsNotConfigured(t *testing.T) {
+	driver := forkTraits()
+	driver.Unsupported = errors.New("a private field has changed")
+	cluster := gocql.NewCluster()
+	if err := configure(cluster, testConfig(), driver); !errors.Is(err, driver.Unsupported) || cluster.HostDialer != nil {
+		t.Errorf("got %v, and the dialer is a %T", err, cluster.HostDialer)
+	}
+}
+
 func TestForcedHostLookupKeepsQueriesInTheirDataCenter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(time.Minute) }) // gocql's goroutines outlive a session.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/cqldriver/drivertest"
 	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // forkHost has the methods of the fork's HostInfo that matter here.
@@ -110,6 +111,25 @@ func TestDefaultPolicyIsThatOfTheDriver(t *testing.T) {
 		name := reflect.TypeOf(Traits{TokenAware: want}.DefaultPolicy()).String()
 		if strings.Contains(name, "tokenAware") != want {
 			t.Errorf("TokenAware is %v, and the policy is a %s", want, name)
+		}
+	}
+}
+
+func TestChangedPrivateFieldsAreRefused(t *testing.T) {
+	testutil.Must(t, Detect().Unsupported)
+	session, query := reflect.TypeFor[gocql.Session](), reflect.TypeFor[gocql.Query]()
+	for _, c := range []struct {
+		session, query reflect.Type
+		want           string
+	}{
+		{reflect.TypeFor[struct{ config gocql.ClusterConfig }](), query, "no field cfg"},
+		{reflect.TypeFor[struct{ cfg *gocql.ClusterConfig }](), query, "no field cfg"},
+		{reflect.TypeFor[struct{ *gocql.Session }](), query, "no field cfg"},
+		{session, reflect.TypeFor[struct{ timestamp int64 }](), "no field defaultTimestampValue"},
+		{session, reflect.TypeFor[struct{ defaultTimestampValue *int64 }](), "no field defaultTimestampValue"},
+	} {
+		if err := checkPrivateFields(c.session, c.query); !errors.Is(err, ownership.ErrInvalid) || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%v and %v: %v", c.session, c.query, err)
 		}
 	}
 }

@@ -27,15 +27,6 @@ func (n Retries) GetRetryType(error) gocql.RetryType {
 // Query is a value that embeds a *gocql.Query, as the queries of gocqlx do.
 type Query interface{ Statement() string }
 
-// Timestamp returns the argument of a query's WithTimestamp, or 0. gocql has no accessor for it.
-func Timestamp(q Query) int64 {
-	timestamp := field(reflect.ValueOf(q), "defaultTimestampValue")
-	if !timestamp.CanInt() {
-		return 0
-	}
-	return timestamp.Int()
-}
-
 // HasQuery reports whether q leads to a *gocql.Query without a nil pointer.
 func HasQuery(q Query) bool {
 	embedded := field(reflect.ValueOf(q), "Query")

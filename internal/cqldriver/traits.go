@@ -25,6 +25,8 @@ type Traits struct {
 	NeedsHostLookup bool
 	// ConvictsEarly is set if one failed attempt of the control connection marks a host as down, and closes its working connections.
 	ConvictsEarly bool
+	// Unsupported is not nil if the driver lacks a private field that this package reads. No session may be configured then.
+	Unsupported error
 }
 
 // Detect describes the driver that the program was built with. It recognizes a version by the methods of HostInfo, because the
@@ -35,6 +37,7 @@ func Detect() Traits {
 		Heartbeat:       5 * time.Second,
 		TokenAware:      !hostImplements[namedHost](),                      // The fork, from v1.15.
 		NeedsHostLookup: !hostImplements[interface{ SetHostID(string) }](), // The fork, from v1.17.1.
+		Unsupported:     checkPrivateFields(reflect.TypeFor[gocql.Session](), reflect.TypeFor[gocql.Query]()),
 	}
 	if hostImplements[interface{ UntranslatedConnectAddress() net.IP }]() { // Any version of the fork.
 		t.Heartbeat = 30 * time.Second

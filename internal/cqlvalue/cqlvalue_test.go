@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/big"
 	"net"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -200,6 +201,23 @@ func TestNestedGocqlxStructNeedsTags(t *testing.T) {
 	}
 	if encoded, err := Encode(column, bindWithGocqlx(map[string]tagged{"k": {A: "value"}})); !bytes.Contains(encoded, []byte("value")) {
 		t.Errorf("a struct with tags: %x, %v", encoded, err)
+	}
+}
+
+func TestChangedGocqlxWrapperIsRefused(t *testing.T) {
+	column := userType("a").(gocql.UDTTypeInfo)
+	for _, later := range []any{struct{ fields map[string]reflect.Value }{}, struct{ field []reflect.Value }{}, map[string]reflect.Value{}} {
+		if err := walkGocqlx(column, reflect.ValueOf(later), checkType); err == nil || !strings.Contains(err.Error(), "cql tags") {
+			t.Errorf("a %T: %v", later, err)
+		}
+	}
+	type remedy struct {
+		A string `cql:"a"`
+	}
+	for _, v := range []any{gocqlxUDT{A: "value"}, remedy{A: "value"}} {
+		if encoded, err := Encode(column, bindWithGocqlx(v)); !bytes.Contains(encoded, []byte("value")) {
+			t.Errorf("a %T: %x, %v", v, encoded, err)
+		}
 	}
 }
 

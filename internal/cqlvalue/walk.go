@@ -2,7 +2,6 @@ package cqlvalue
 
 import (
 	"reflect"
-	"strings"
 
 	"github.com/gocql/gocql"
 )
@@ -34,6 +33,9 @@ func walk(t gocql.TypeInfo, v reflect.Value, check checkFunc) error {
 			}
 		}
 	case gocql.UDTTypeInfo:
+		if isGocqlxUDT(v.Type()) {
+			return walkGocqlx(t, v, check)
+		}
 		for _, field := range t.Elements {
 			if err := walk(field.Type, udtField(v, field.Name), check); err != nil {
 				return err
@@ -77,9 +79,6 @@ func udtField(v reflect.Value, name string) reflect.Value {
 	if v.Type() == reflect.TypeFor[map[string]any]() {
 		return v.MapIndex(reflect.ValueOf(name))
 	}
-	if isGocqlxUDT(v.Type()) {
-		return gocqlxFields(v)[name]
-	}
 	if v.Kind() != reflect.Struct {
 		return reflect.Value{}
 	}
@@ -89,29 +88,4 @@ func udtField(v reflect.Value, name string) reflect.Value {
 		}
 	}
 	return v.FieldByName(name)
-}
-
-// isGocqlxUDT reports whether t is the wrapper in which gocqlx binds a struct that embeds gocqlx.UDT. Its MarshalUDT only passes
-// the struct's fields to gocql.
-func isGocqlxUDT(t reflect.Type) bool {
-	return t.Name() == "udt" && isGocqlx(t.PkgPath())
-}
-
-func isGocqlx(importPath string) bool {
-	return strings.HasPrefix(importPath, "github.com/scylladb/gocqlx/v")
-}
-
-// gocqlxFields returns the fields of such a wrapper by their CQL names. gocqlx has no accessor for them.
-func gocqlxFields(wrapper reflect.Value) map[string]reflect.Value {
-	if !wrapper.CanInterface() { // gocql skips an unexported field
-		return nil
-	}
-	addressable := reflect.New(wrapper.Type()).Elem()
-	addressable.Set(wrapper)
-	field := addressable.FieldByName("field")
-	if !field.IsValid() { // A later version may differ.
-		return nil
-	}
-	fields, _ := reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem().Interface().(map[string]reflect.Value)
-	return fields
 }

@@ -25,6 +25,9 @@ var binderMutants = []mutant{
 	{"a value over an index's limit is committed", "cassandra/internal/binder/index.go", []string{"math.MaxUint16 - 1", "math.MaxUint16"}, "TestIndexChecksAgreeWithServer/legacy", schemaTests},
 	{"a journal writes list elements", "cassandra/internal/binder/replay.go", []string{"if len(elements) > 0 {", "if len(elements) < 0 {"}, "TestJournalRefusesBeforeCommit", ""},
 	{"a value of another driver is stored", "internal/cqlvalue/foreign.go", []string{"return foreignEncoder", "return driverEncoder"}, "TestForeignValuesAreRefusedEverywhere", ""},
+	{"the fields of a gocqlx struct are not checked", "internal/cqlvalue/gocqlx.go", []string{"range t.Elements {", "range t.Elements[:0] {"}, "TestForeignValuesAreRefused", "internal/cqlvalue"},
+	{"a struct of an unknown gocqlx is stored unchecked", "internal/cqlvalue/gocqlx.go", []string{
+		"reflect.Value]() {\n\t\treturn unknownGocqlx(wrapper.Type())", "reflect.Value]() {\n\t\treturn nil"}, "TestChangedGocqlxWrapperIsRefused", "internal/cqlvalue"},
 	{"a schema version counts as a coordinator's recovery", "cassandra/internal/sysschema/tables.go", []string{"r.Local = true", ""}, "TestJournalLeavesIsolatedCoordinator", ""},
 	{"a null element that a node cannot replay is stored", "cassandra/internal/binder/bound.go", []string{"b.checkNullElements()", "nil"}, "TestNullElementsAreNotStored", schemaTests},
 }

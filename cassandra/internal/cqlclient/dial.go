@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net"
-	"reflect"
 	"sync"
 
 	"github.com/gocql/gocql"
@@ -24,15 +23,11 @@ type baseDialer struct {
 }
 
 // adopt switches to a session's copy of the configuration. The user may have copied the configuration after Configure
-// and then added TLS, which must not be ignored. gocql has no accessor for that copy.
+// and then added TLS, which must not be ignored.
 func (d *baseDialer) adopt(s *gocql.Session) {
-	copied := reflect.ValueOf(s).Elem().FieldByName("cfg")
-	if !copied.IsValid() || copied.Type() != reflect.TypeFor[gocql.ClusterConfig]() {
-		return
-	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.cluster = (*gocql.ClusterConfig)(copied.Addr().UnsafePointer())
+	d.cluster = cqldriver.SessionConfig(s)
 	d.files = nil
 }
 
