@@ -18,7 +18,7 @@ var driverV2Mutants = []mutant{
 	{"the fields of a configuration are not checked", "cassandra/gocqlv2/config.go", []string{"reflect.ValueOf(from).Elem()", "reflect.ValueOf(struct{}{})"}, "TestRefusedSettings", ""},
 	{"a HostFilter is dropped", "cassandra/gocqlv2/callbacks.go", []string{"if from.HostFilter != nil {", "if false {"}, "TestQueriesStayInTheDataCenter", ""},
 	{"a host policy loses its data centre", "cassandra/gocqlv2/host_policy.go", []string{`policy.FieldByName("local").String()`, `""`}, "TestQueriesStayInTheDataCenter", ""},
-	{"an unknown option of a host policy is ignored", "cassandra/gocqlv2/host_policy.go", []string{"case isOption && ", "case false && "}, "TestUnknownHostPolicies", ""},
+	{"an unknown option of a host policy is ignored", "cassandra/gocqlv2/host_policy.go", []string{"case isOption && ", "case isOption && false && "}, "TestUnknownHostPolicies", ""},
 	{"an option of another kind is read from a host policy", "cassandra/gocqlv2/host_policy.go", []string{"value.Kind() == options.read[field.Name]", "options.read[field.Name] != 0"}, "TestUnknownHostPolicies", ""},
 	{"the errors of a changed driver v2 lose their code", "cassandra/gocqlv2/config.go", []string{"\t\trefuseChangedErrors(detailedTypes),\n", ""}, "TestChangedErrorsOfDriverV2AreRefused", ""},
 	{"a retry policy repeats a query that is not idempotent", "cassandra/gocqlv2/callbacks.go", []string{"query.IsIdempotent()", "query != nil"}, "TestRetryPolicy", ""},
