@@ -62,7 +62,7 @@ func (s clusterInfo) oldest() sysschema.Version {
 // ownershipTables are the tables that New needs.
 var ownershipTables = []string{cqlname.SessionTable, cqlname.OwnershipTable, cqlname.MetaTable}
 
-// shardTables are the tables that Shards also needs. Keyspaces of older releases lack them.
+// shardTables are the tables that Shards also needs. A keyspace that has had no shard set can lack them.
 var shardTables = []string{cqlname.HintTable, cqlname.ShardTable}
 
 // allTables are the tables that CreateSchema creates.

@@ -28,6 +28,6 @@ func (a *admin) checkPermanentSessions(ctx context.Context, r *Report) {
 	}
 	r.add(Warning, fmt.Sprintf("table %s.%s", a.cfg.Keyspace, cqlname.SessionTable),
 		fmt.Sprintf("it has %s without a TTL, as after a copy, such as that of %q", binder.Plural(len(owners), "session"), owners[0]),
-		"such a session counts as alive until a process asks for one of its resources, and a process of an earlier release waits for ever",
+		"such a session counts as alive until a process asks for one of its resources",
 		fmt.Sprintf("to remove them all, stop every process and run TRUNCATE %s.%s", cqlclient.Quote(a.cfg.Keyspace), cqlname.SessionTable))
 }

@@ -117,7 +117,7 @@ func TestCopiedReplicationRecordIsReplaced(t *testing.T) {
 	})
 }
 
-func TestRecordOfAnEarlierReleaseGetsTheTablesID(t *testing.T) {
+func TestRecordWithoutAnIDGetsTheTablesID(t *testing.T) {
 	withSchema(t, func(s *fixture) {
 		s.setRecord(1, recordOfThree)
 		s.succeed(s.tryLock(s.owner(testConfig())))

@@ -115,7 +115,7 @@ func (w *JournalWriter) replay(ctx context.Context, state journalState) error {
 	if err == nil {
 		return w.apply(ctx, &pendingEntry{id: state.id, stored: stored})
 	}
-	// During the read, the previous owner may have marked the entry and staged its next one. Earlier releases stage without the mark.
+	// During the read, the previous owner may have marked the entry and staged its next one.
 	var again journalState
 	readErr := w.log.retry(ctx, func() (err error) {
 		again, err = w.j.readHead(ctx, w.name)

@@ -169,7 +169,7 @@ func TestNoTableIsCreatedUnlessAllNodesAreUpAndAgree(t *testing.T) {
 				_, err := c.Journal(ctx, "shelf")
 				s.wantRetryLater("Journal", err, cause)
 
-				// The services of an earlier release still start.
+				// The services that already use it still start.
 				openClient(s.T, s.c.ClusterConfig(), testConfig())
 				s.succeed(CreateSchema(ctx, s.session, testConfig()))
 				if creates.Hits() > 0 {

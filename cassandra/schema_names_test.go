@@ -76,7 +76,7 @@ func TestOwnershipTablesAreNotCreatedUnderASecondSpelling(t *testing.T) {
 			t.Errorf("got %v, want the advice to use app", err)
 		}
 
-		// An earlier release has set both up. They keep working, with a warning.
+		// Both exist already. They keep working, with a warning.
 		statements, _ := Schema(second)
 		for _, cql := range statements {
 			execute(t, db, cql)

@@ -28,7 +28,7 @@ func withSchema(t *testing.T, test func(*fixture)) {
 	})
 }
 
-// dropShardTables leaves the keyspace as the first release created it.
+// dropShardTables leaves a keyspace without the tables for shard sets.
 func (s *fixture) dropShardTables() {
 	for _, cql := range []string{"DROP TABLE app.tenure_shards", "DROP TABLE app.tenure_hints", "DELETE FROM app.tenure_meta WHERE id = 'shards' IF EXISTS"} {
 		execute(s.T, s.session, cql)

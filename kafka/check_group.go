@@ -38,9 +38,9 @@ func (r *Report) inspectGroup(ctx context.Context, cfg Config, opts []kgo.Opt) e
 	if group.Converted {
 		r.add(Warning, "the protocol of group "+cfg.Group, "KIP-848", ruleClassicProtocol, group.ConversionRemedy())
 	}
-	for _, member := range group.ForeignMembers(cfg.Slots > 0) {
+	for _, member := range group.ForeignMembers() {
 		r.add(Warning, member, "in group "+cfg.Group, "must use Tenure, or its partitions get no tenure",
-			groupinfo.ForeignMemberRemedy(cfg.Slots > 0)+", unless it runs Tenure's first release")
+			groupinfo.ForeignMemberRemedy(cfg.Slots > 0))
 	}
 	return context.Cause(ctx)
 }

@@ -182,7 +182,7 @@ func (o *Observer) History(ctx context.Context, resource string) (events []Event
 	return events, err
 }
 
-// List implements [ownership.Observer]. A process of the first release shows its slots, not their names.
+// List implements [ownership.Observer].
 func (o *Observer) List(ctx context.Context, prefix string) iter.Seq2[ownership.Holder, error] {
 	return func(yield func(ownership.Holder, error) bool) {
 		v, err := o.current(ctx)

@@ -18,8 +18,7 @@ import (
 // of the resource is never affected.
 //
 // Revoke returns when the request is in the claims log; use Watch to wait for the result. It neither joins the group
-// nor removes a member: a frozen owner keeps the resource until its session expires. An owner of the first release
-// ignores the request, and a group leader of that release leaves the slot where it is.
+// nor removes a member: a frozen owner keeps the resource until its session expires.
 //
 // It needs the Observer's cfg and ACLs, and Write on the claims topic. [ownership.ErrUnknown] means that the request
 // may have been written.

@@ -30,8 +30,6 @@ type podTemplate struct {
 	run func(ctx context.Context, cfg Config, opts []kgo.Opt) error
 	// unprobed is a program without Tenure, which is ready as soon as it runs.
 	unprobed bool
-	// sessionsOnly gives the probe only the events that it gets in release 33095a9.
-	sessionsOnly bool
 }
 
 type pod struct {
@@ -108,12 +106,6 @@ func (d *deployment) create(template *podTemplate) *pod {
 	cfg := d.w.cfg
 	cfg.Owner = fmt.Sprint("pod-", d.created)
 	cfg.Hooks = ownership.Hooks{&p.readiness, d}
-	if template.sessionsOnly {
-		cfg.Hooks[0] = struct {
-			ownership.HookSession
-			ownership.HookRenewal
-		}{&p.readiness, &p.readiness}
-	}
 	d.running.Go(func() {
 		if err := template.run(ctx, cfg, d.w.Opts(p.link.Dialer(d.w.Dial))); err != nil {
 			d.note("exit", err)

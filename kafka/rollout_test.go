@@ -223,24 +223,6 @@ func TestRolloutThatBlocksCanBeUndone(t *testing.T) {
 	}
 }
 
-func TestRollbackToAnEarlierReleaseTakesTwoDeploys(t *testing.T) {
-	withRollout(t, func(w *world, in *rolloutInput) {
-		released, next := plainRelease.template(), stateRelease.template()
-		released.sessionsOnly = true
-		d := w.deploy(released)
-		d.step(next)
-		d.rollOut(released)
-		in.wantWork(plainRelease)
-		d.rollOut(next)
-		in.wantWork(stateRelease)
-		d.wantStall(released, "members with StateTopic")
-		in.wantWork(stateRelease)
-		d.rollOut(plainRelease.template())
-		d.rollOut(released)
-		in.wantWork(plainRelease)
-	})
-}
-
 func TestBrokenReleaseReplacesNoPod(t *testing.T) {
 	refused := kgo.Dialer(func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED })
 	for reason, broken := range map[string]*podTemplate{

@@ -21,7 +21,7 @@ import (
 )
 
 // Shard i is partition i of the set's slots topic, and the group's assignor balances the shards. The address of a shard's
-// owner is a versioned record in the claims log, under a key that earlier releases ignore.
+// owner is a versioned record in the claims log.
 //
 // For refusals, see health.go in package slotgroup. For how a move is kept short, see its shards_rebalance.go.
 

@@ -101,11 +101,6 @@ func setTargets(members []shardset.MemberInfo, owners []ownership.Owner) {
 
 func (r *shardRoutes) Request(ctx context.Context, request shardset.Request) error {
 	v := r.observer.view.Load()
-	for _, m := range v.Members {
-		if v.Stable && m.Owner == request.Member && !m.Health.Known() {
-			return shardset.EarlierRelease(request.Member)
-		}
-	}
 	ctx, cancel := context.WithTimeout(ctx, 3*r.observer.cfg.Timing.RequestTimeout)
 	defer cancel()
 	return appendOutcome(v.log.PutHint(ctx, request.Hint(requestScope)))

@@ -17,6 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -114,9 +116,8 @@ func TestNamesInOneSlotAreIndependent(t *testing.T) {
 			if got := a.Entered(x); !slices.Equal(got, []ownership.State{ownership.Held}) {
 				t.Errorf("x went through %v", got)
 			}
-			a.wantHolder("g-slots/0", last)
 			_ = x.Release(w.Ctx())
-			a.wantHolder("g-slots/0", 0)
+			a.wantHolder("x", 0)
 		})
 	}
 }
@@ -166,12 +167,34 @@ func TestNamesOfACrashedOwnerBecomeVacant(t *testing.T) {
 	})
 }
 
-// The first release records every tenure under its slot, as a tenure of the whole slot does today.
 func TestSlotTenureCoversItsNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newSlotsWorld(t, 1).start("a")
 		a.wantHolder("x", a.acquire("g-slots/0").Token())
 		a.wantHolder("x", a.acquire("x").Token())
+	})
+}
+
+func TestStoredSummaryIsNoTenure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const slot = "g-slots/0"
+		w := newSlotsWorld(t, 1)
+		a := w.start("a")
+		x := a.acquire("x")
+		log, err := a.member.Log()
+		testutil.Must(t, err)
+		summary := claimlog.Record{Kind: claimlog.KindStatus, Resource: slot, Attempt: strings.Repeat("0", 32), Owner: "gone#1", Token: x.Token() + 1, Held: true}
+		testutil.Must(t, log.Publish(w.Ctx(), summary))
+		w.Until("the summary is read", func() bool { return !log.Holder(slot, slot).Vacant() })
+		a.wantHolder("x", x.Token())
+		a.wantHolder("y", 0)
+		if events, err := a.History(w.Ctx(), "y"); err != nil || len(events) > 0 {
+			t.Errorf("y has the history %v, %v", events, err)
+		}
+		if held := log.Held(""); !slices.Equal(held, []string{"x"}) || log.IsSlotTenure(slot, summary.Token) {
+			t.Errorf("the summary counts as a tenure, and %q are held", held)
+		}
+		w.Until("the slot's owner ends the summary", func() bool { return log.Holder(slot, slot).Vacant() })
 	})
 }
 

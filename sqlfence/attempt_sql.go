@@ -107,8 +107,8 @@ func (a *attempt) reserveOperation(tx *transaction) (bool, error) {
 		n, err := tx.exec(d.insertIfAbsent(a.operationRecord("0")))
 		return n == 1, err
 	}
-	// With 0, the index on the expiry could still hold the deleted entry of an earlier use of the id. Earlier releases free
-	// only the reservations that have 0, so this one is deleted at once.
+	// With 0, the index on the expiry could still hold the deleted entry of an earlier use of the id. Only a reservation
+	// with 0 counts as free, so this one is deleted at once.
 	n, err := tx.exec(d.insertIfAbsent(a.operationRecord(fmt.Sprint(newCommitID()))))
 	if err != nil || n != 1 {
 		return false, err

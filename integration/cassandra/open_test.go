@@ -206,7 +206,7 @@ func TestOpenNeedsOnlyAnOwnersGrants(t *testing.T) {
 	if err := startService(t.Context(), restricted, cfg); err != nil {
 		t.Error(err)
 	}
-	execute("DROP TABLE %s.%s", cfg.Keyspace, cqlname.JobTable) // The keyspace of an earlier release lacks it.
+	execute("DROP TABLE %s.%s", cfg.Keyspace, cqlname.JobTable) // An existing keyspace can lack it.
 	if err := startService(t.Context(), restricted, cfg); err != nil {
 		t.Error(err)
 	}

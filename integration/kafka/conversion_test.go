@@ -105,7 +105,7 @@ func (g *mixedGroup) convertedMembers() int {
 	return len(groups[g.name].Members)
 }
 
-// followForeignLeader starts a member under a plain franz-go leader, whose assignments are those of earlier releases.
+// followForeignLeader starts a member under a plain franz-go leader, whose assignments have none of Tenure's data.
 func (g *mixedGroup) followForeignLeader(opts ...kgo.Opt) *kgo.Client {
 	leader := g.consumer()
 	g.awaitState("Stable")

@@ -21,7 +21,7 @@ import (
 	"github.com/tenure-go/tenure/ownership/schedule"
 )
 
-// A keyspace of an earlier release gets the table for jobs while its owners run. Then the table is dropped and created
+// A keyspace without the table for jobs gets it while its owners run. Then the table is dropped and created
 // again under running jobs.
 func TestJobTable(t *testing.T) {
 	t.Parallel()

@@ -31,7 +31,7 @@ const (
 // DefaultLimit is the default of MaxConsecutiveRejections.
 const DefaultLimit = 10
 
-// Count is what a partition stores with its offset. Earlier releases read and write only Rejected.
+// Count is what a partition stores with its offset. A stored count can have only Rejected.
 type Count struct {
 	// Rejected and Thirds are the whole and the fractional part of the count.
 	Rejected int `json:"rejected,omitempty"`

@@ -39,7 +39,6 @@ func (c *Client) rebase(a *attempt) bool {
 		return false
 	}
 	a.run.Stopped = stored.Stopped
-	a.run.AtMostOnce = stored.AtMostOnce
 	a.record = c.record
 	a.revision = c.entry.Revision + 1
 	return true

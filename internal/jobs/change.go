@@ -20,7 +20,7 @@ import (
 // The record must not keep the schedule of a process that has left, because a restart would look like a change. So:
 //
 //  4. A write that replaces another schedule is announced. A replica that finds another schedule stores its own again.
-//  5. That replica also reads the record after the other schedule's tick, because an earlier release announces nothing.
+//  5. That replica also reads the record after the other schedule's tick, because it may be unable to read hints.
 //  6. A new replica delays the tick of rule 2 until a running replica has had the time to apply rule 4.
 
 const (

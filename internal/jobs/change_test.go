@@ -197,7 +197,7 @@ func TestANewScheduleOnAClockAheadCancelsNoRun(t *testing.T) {
 	s.want(3, 27, 51)
 }
 
-// An earlier release drops unknown fields, and refuses a later format.
+// A reader drops unknown fields, and refuses a later format.
 func TestOnlyWhatMustNotBeIgnoredNeedsTheSecondFormat(t *testing.T) {
 	spans := []Span{{midnight, midnight}}
 	for want, records := range map[int][]Record{

@@ -16,8 +16,6 @@ import (
 //  1. Every start replaces one revision too, so no start can overlook the change. The announcement only wakes the replicas early.
 //  2. Each change can be applied twice, because a refused write may be the repetition of one that was stored.
 //  3. A call writes even if the record needs no change. That refuses a late write of an earlier call.
-//  4. An earlier release loses the result of a run if the record changes meanwhile, and would repeat the tick. So no call
-//     writes during such a run.
 
 var (
 	// ErrNoJob reports a name without a record.
@@ -38,8 +36,6 @@ const (
 type Operator struct {
 	client *Client
 	holder func(context.Context, string) (ownership.Holder, error)
-
-	requestRevision int64 // The last revision that may have had the request of RunNow.
 }
 
 // NewOperator sends no request. holder reads the holder of a resource.
@@ -56,7 +52,6 @@ func (o *Operator) Pause(ctx context.Context) error {
 		r.Requested = time.Time{}
 		if r.Run.Manual && r.Run.Result != Completed {
 			r.Run.Stopped = true
-			r.Run.AtMostOnce = true // An earlier release knows only this field.
 			if r.Run.Result != Running {
 				r = o.client.job.withResult(r, r.Run)
 			}
@@ -116,20 +111,16 @@ func (o *Operator) RunNow(ctx context.Context) (time.Time, error) {
 	err := o.write(ctx, true, func(r Record) (Record, error) {
 		switch {
 		case !id.IsZero() && r.hasStarted(id):
-		case !id.IsZero() && !r.Service && !r.Forgotten && o.lostTrack():
-			return r, errMayHaveStarted(id)
 		case r.Forgotten:
 			return r, ErrNoJob
 		case !r.Requested.IsZero():
 			id = r.Requested
 		case !r.Service:
-			return r, fmt.Errorf("%w, because the job runs from cron or on an earlier release; "+
-				"start its command by hand without --once-per, or upgrade its replicas", ErrNoReplica)
+			return r, fmt.Errorf("%w, because the job runs from cron; start its command by hand without --once-per", ErrNoReplica)
 		default:
 			id = r.newID(o.client.Now())
 			r.Requested = id
 		}
-		o.requestRevision = o.client.Revision() + 1
 		return r, nil
 	})
 	if !id.IsZero() && o.client.record.hasStarted(id) {
@@ -148,22 +139,9 @@ func (o *Operator) RunNow(ctx context.Context) (time.Time, error) {
 		return id, nil
 	case withdrawErr != nil:
 		return id, fmt.Errorf("run %s has not started, and may still start: %w", Format(id), withdrawErr)
-	case o.lostTrack():
-		return id, errMayHaveStarted(id)
 	}
 	err = fmt.Errorf("%w, so the request is withdrawn; check that a replica is up, that it may read hints, and that nobody holds the job's lock", ErrNoReplica)
 	return time.Time{}, errors.Join(err, announceErr, context.Cause(ctx))
-}
-
-// lostTrack reports whether the run may have started, after which an earlier release has removed LastManual. That takes the
-// revisions of the start and of that release's write.
-func (o *Operator) lostTrack() bool {
-	record := o.client.record
-	return record.LastManual.IsZero() && record.Requested.IsZero() && o.client.Revision() > o.requestRevision+1
-}
-
-func errMayHaveStarted(id time.Time) error {
-	return fmt.Errorf("%w: run %s is not requested any more, and may have started", ownership.ErrUnknown, Format(id))
 }
 
 // newID returns the id of a manual run. It ends in 1 ms and 1 ns, so it differs from the ticks of ordinary schedules even after
@@ -186,7 +164,6 @@ func (o *Operator) awaitStart(ctx context.Context, id time.Time) bool {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for o.client.record.Requested.Equal(id) {
-		o.requestRevision = o.client.Revision()
 		if alive, _ := o.runIsAlive(ctx); alive {
 			return true
 		}
@@ -201,7 +178,6 @@ func (o *Operator) awaitStart(ctx context.Context, id time.Time) bool {
 // withdraw removes a request, unless it has left the record.
 func (o *Operator) withdraw(ctx context.Context, id time.Time) error {
 	for o.client.record.Requested.Equal(id) {
-		o.requestRevision = o.client.Revision()
 		record := o.client.record
 		record.Requested = time.Time{}
 		if _, err := o.client.replace(ctx, record); err != nil {
@@ -241,7 +217,7 @@ func (o *Operator) write(ctx context.Context, duringRun bool, apply func(Record)
 		if err != nil {
 			return err
 		}
-		if c.Running() && !(duringRun && c.record.Run.Merges) {
+		if c.Running() && !duringRun {
 			changed, err := o.awaitEnd(ctx)
 			if err != nil {
 				return err
@@ -265,12 +241,7 @@ func (o *Operator) awaitEnd(ctx context.Context) (changed bool, _ error) {
 	if !alive {
 		return false, err
 	}
-	run := o.client.record.Run
-	release := ""
-	if !run.Merges {
-		release = ", which is an earlier release"
-	}
-	return false, fmt.Errorf("%w on %s%s, so nothing was changed; try again when it has ended", ErrRunning, run.Owner, release)
+	return false, fmt.Errorf("%w on %s, so nothing was changed; try again when it has ended", ErrRunning, o.client.record.Run.Owner)
 }
 
 // runIsAlive reports whether the cached record shows a running attempt whose process still has the lock.

@@ -54,7 +54,7 @@ type Record struct {
 	Next time.Time `json:"next,omitzero"`
 	// Period estimates the time between ticks while Next is behind the position; see [Record.ExpectedTick].
 	Period time.Duration `json:"period,omitzero"`
-	// Backlog is the ticks that were due before a pause. An earlier release drops it, because it must continue after a pause.
+	// Backlog is the ticks that were due before a pause.
 	Backlog []Backlog `json:"backlog,omitempty"`
 	// Behind is the first tick that was started after the last completed one.
 	Behind time.Time `json:"behind,omitzero"`
@@ -62,7 +62,7 @@ type Record struct {
 	Missed  int64 `json:"missed,omitzero"`
 	Crashes int64 `json:"crashes,omitzero"`
 
-	// Service means that a replica which accepts requests has the job. A write of an earlier release clears it.
+	// Service means that a replica which accepts requests has the job.
 	Service bool `json:"service,omitzero"`
 	// LastManual is the id of the last manual run that was started.
 	LastManual time.Time `json:"last_manual,omitzero"`
@@ -102,7 +102,7 @@ type Run struct {
 	Manual bool `json:"manual,omitzero"`
 	// Stopped means that a pause has ended the retries of a manual run.
 	Stopped bool `json:"stopped,omitzero"`
-	// Merges means that the attempt's process stores its result even if an operator has changed the record meanwhile.
+	// Merges is set in every new run. Without it, an operator of the previous release refuses to change the record during the run.
 	Merges bool `json:"merges,omitzero"`
 }
 

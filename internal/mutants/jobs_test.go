@@ -32,7 +32,6 @@ var jobMutants = []mutant{
 	{"a paused job retries its tick", "internal/jobs/plan.go", []string{" && !r.IsPaused() {", " {"}, "TestAFailedTickWaits", "ownership/schedule"},
 	{"a tick of a pause runs at its end", "internal/jobs/operator.go", []string{"r.IsPaused() && !now.Before(r.Next)", "false"}, "TestAPausedJobSkips", "ownership/schedule"},
 	{"an operator's change discards a run's result", "internal/jobs/attempt.go", []string{"if !c.rebase(a) {\n\t\t\tc.attempt", "if true {\n\t\t\tc.attempt"}, "TestAChangeDuringARun", "ownership/schedule"},
-	{"an operator writes during a run of an earlier release", "internal/jobs/operator.go", []string{"duringRun && c.record.Run.Merges", "duringRun"}, "TestNoCallWrites", "ownership/schedule"},
 	{"a repeated request runs twice", "internal/jobs/operator.go", []string{"case !id.IsZero() && r.hasStarted(id):", "case false:"}, "TestRunNowSurvives", "ownership/schedule"},
 	{"a request that has failed stays", "internal/jobs/operator.go", []string{"record.Requested = time.Time{}\n\t\tif _, err := o.client.replace(ctx, record); err != nil {", "if _, err := o.client.replace(ctx, record); true {"}, "TestARequestThatNoReplica", "ownership/schedule"},
 	{"a manual run drops a failed tick", "internal/jobs/attempt.go", []string{"record.Postponed = record.Run", "_ = record"}, "TestAManualRunKeeps", "ownership/schedule"},

@@ -108,10 +108,10 @@ func Describe(pid int) string {
 	return fmt.Sprintf("process %d (%q)", pid, name)
 }
 
-// Opening yields a process for each visible descriptor of a file, and whether that is open for writing. The file must
-// have been opened by a path that is no symbolic link.
-func Opening(file os.FileInfo) iter.Seq2[int, bool] {
-	return func(yield func(int, bool) bool) {
+// Opening yields a process for each visible descriptor of a file. The file must have been opened by a path that is no
+// symbolic link.
+func Opening(file os.FileInfo) iter.Seq[int] {
+	return func(yield func(int) bool) {
 		for pid := range numbered("/proc") {
 			for fd := range numbered(fmt.Sprintf("/proc/%d/fd", pid)) {
 				link := fmt.Sprintf("/proc/%d/fd/%d", pid, fd)
@@ -119,10 +119,7 @@ func Opening(file os.FileInfo) iter.Seq2[int, bool] {
 					continue
 				}
 				opened, err := os.Stat(link)
-				if err != nil || !os.SameFile(opened, file) {
-					continue
-				}
-				if access, err := os.Lstat(link); err == nil && !yield(pid, access.Mode()&0o200 != 0) {
+				if err == nil && os.SameFile(opened, file) && !yield(pid) {
 					return
 				}
 			}

@@ -388,7 +388,7 @@ func TestQuickHandoversDelayNoShard(t *testing.T) {
 	})
 }
 
-func TestQuarantineOfAnEarlierReleaseHolds(t *testing.T) {
+func TestConvictionWithTwoCrashesHolds(t *testing.T) {
 	withService(t, 2, func(s *service) {
 		const value = `{"v":1,"groups":[{"seq":9,"expires":9000000000000,"crashes":2,"within":1,"discounted":true,"waits":1,` +
 			`"trials":3,"alone":true,"builds":"first","delays":1,"shards":[[1,1]]}]}`

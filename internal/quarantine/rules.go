@@ -91,7 +91,7 @@ func (e *entry) enter(p phase, now time.Time) {
 	e.since = now
 }
 
-// isCandidate also covers the convictions of earlier releases, which can have only two crashes.
+// isCandidate also covers a stored conviction that has only two crashes.
 func (v evidence) isCandidate() bool { return v.Crashes >= crashesInARow || v.isConvicted() }
 
 func (v evidence) isConvicted() bool { return v.Alone && v.Trials >= failedTrials }

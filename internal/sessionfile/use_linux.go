@@ -19,19 +19,17 @@ func Inspect(path string) (_ Use, processes []string) {
 	}
 	defer file.Close()
 	stopping := byteIsLocked(file, stoppingByte) // Before the search, or a process that exits during it would count as live.
-	written := false                             // An earlier release locks no byte, but has a writer too.
-	for pid, writes := range procgroup.Opening(info) {
+	for pid := range procgroup.Opening(info) {
 		if name := procgroup.Describe(pid); pid != os.Getpid() && !slices.Contains(processes, name) {
 			processes = append(processes, name)
 		}
-		written = written || writes
 	}
 	start := make([]byte, len(magic))
 	_, _ = file.ReadAt(start, 0) // After an error it differs from magic.
 	switch {
 	case stopping:
 		return Stopping, processes
-	case byteIsLocked(file, liveByte) || written || string(start) != magic:
+	case byteIsLocked(file, liveByte) || string(start) != magic:
 		return Live, processes
 	}
 	return Inherited, processes

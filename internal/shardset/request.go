@@ -46,8 +46,3 @@ func DecodeRequest(value string, size int) (Request, bool) {
 	}
 	return r.Request, r.Drain || r.Token.Valid() && r.Shard >= 0 && r.Shard < size
 }
-
-// EarlierRelease returns the error for a request to a member that would ignore it.
-func EarlierRelease(member string) error {
-	return ownership.Invalid("member", fmt.Sprintf("%q", member), "must run a release that takes requests", "stop its process instead")
-}

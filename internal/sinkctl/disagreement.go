@@ -9,8 +9,7 @@ import (
 	"github.com/tenure-go/tenure/internal/hint"
 )
 
-// Mark is part of the metadata of an offset that a sink has committed. It says which position the sink's database had. Earlier
-// releases ignore it.
+// Mark is part of the metadata of an offset that a sink has committed. It says which position the sink's database had.
 type Mark struct {
 	Version int `json:"v"`
 	Position

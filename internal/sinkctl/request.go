@@ -57,7 +57,7 @@ type Request struct {
 	// To is the next offset to read. With ToStart, a later start of the log replaces it.
 	To      int64 `json:"to"`
 	ToStart bool  `json:"to_start,omitempty"`
-	// Timer makes a Skip remove that timer, wherever the partition is. To is From.Next, so an earlier release changes nothing.
+	// Timer makes a Skip remove that timer, wherever the partition is. To is From.Next.
 	Timer Timer `json:"timer,omitempty"`
 
 	// Former makes an Accept of OtherGroup continue at the positions of that group.

@@ -1,5 +1,5 @@
 // Package sinkctl has the messages between the owners of a sink's or Worker's partitions and their operators. They are hints in the
-// group's claims log, so an operator needs no access to the sink's database. Earlier releases skip their keys as foreign.
+// group's claims log, so an operator needs no access to the sink's database.
 //
 //	hint/sink/<topic>/<partition>          a Status, written by the owner
 //	hint/repair/<topic>/<partition>/<id>   a Request, written by an operator and replaced by the owner with its result

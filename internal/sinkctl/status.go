@@ -74,7 +74,7 @@ const (
 	Running State = "running"
 	Blocked State = "blocked" // by a bad record, a change or a quarantine
 	Failing State = "failing" // because of the program or its environment
-	Stalled State = "stalled" // the work has ignored its cancellation for Timing.Drain; for earlier releases, any slow call
+	Stalled State = "stalled" // the work has ignored its cancellation for Timing.Drain; a stored status can mean any slow call
 	Paused  State = "paused"
 	Stopped State = "stopped"
 )
@@ -92,7 +92,7 @@ type Position struct {
 type LastState struct {
 	TopicID string `json:"topic_id"`
 	Next    int64  `json:"next"`
-	// These describe the state. They are zero if that owner was of an earlier release.
+	// These describe the state. A stored status can lack them.
 	Changelog   string `json:"changelog,omitempty"`
 	ChangelogID string `json:"changelog_id,omitempty"`
 	Checksum    uint64 `json:"sum,string"`

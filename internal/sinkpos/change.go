@@ -15,7 +15,7 @@ const (
 	Truncated     Kind = sinkctl.Truncated
 	Recreated     Kind = sinkctl.Recreated
 	Repartitioned Kind = sinkctl.Repartitioned
-	OtherCluster  Kind = sinkctl.OtherCluster // Earlier releases do not know it, so a position stores it as Recreated.
+	OtherCluster  Kind = sinkctl.OtherCluster // A position stores it as Recreated.
 
 	// Only an operator can accept these.
 	Missing    Kind = sinkctl.Missing
@@ -115,7 +115,8 @@ func (p Position) firstChange(log observation) *Change {
 	return nil
 }
 
-// topicChange tells a recreated topic from a copy on another cluster. The positions of earlier releases name no cluster.
+// topicChange tells a recreated topic from a copy on another cluster.
+// For a position without a cluster, only a mirrored log is a copy.
 func (p Position) topicChange(log observation) *Change {
 	c := &Change{Kind: OtherCluster, Was: p.Source, Is: log.source, Stored: p.Next, Next: log.start}
 	switch {

@@ -24,10 +24,8 @@ import (
 //	{"format":1,"topic_id":"1f…","next":9,"state":"v2 epochs=0@0,0@4,1@9"}
 //	{"format":2,"topic_id":"1f…","next":9,"state":"v2 epochs=0@0,0@9 blocked=truncated diverged=6"}
 //
-// Earlier releases must read a healthy position, and refuse one with a block or an unpublished decision. They ignore unknown
-// JSON fields, and the text between the topic id and the first truncation. They refuse format 2, and the text of another
-// partition, so such a partition n is written as -1-n. The text stays readable for them otherwise, because they detect added
-// partitions by the count in partition 0's text.
+// A position with a block or an unpublished decision has format 2 in JSON, and its partition n is written as -1-n in the text.
+// So a reader that ignores the state refuses such a position. A stored position can have no state.
 const (
 	stateVersion     = "v2"
 	truncationPrefix = ", cut at "
@@ -87,7 +85,7 @@ type jsonPosition struct {
 	TopicID string `json:"topic_id"`
 	Next    int64  `json:"next"`
 	State   string `json:"state"`
-	Rewound *int64 `json:"rewound,omitempty"` // only earlier releases write it
+	Rewound *int64 `json:"rewound,omitempty"` // only read
 }
 
 // JSON returns the checkpoint that a SQL database stores. Of the source it has only the topic id.

@@ -33,14 +33,14 @@ func (s Source) SamePartition(o Source) bool { return s.Topic == o.Topic && s.Pa
 // Position is what a sink stores with its effects. Copies share memory, so its slices and pointers are never written to.
 type Position struct {
 	Source
-	// Cluster is a hash of the cluster's id. It is "" in the positions of earlier releases.
+	// Cluster is a hash of the cluster's id. A stored position can lack it.
 	Cluster string
 	// Former is a hash of the group whose positions this group continues, or "".
 	Former string
 	// Next is the offset of the next record.
 	Next int64
 	// Epochs says how far the sink has read in each recent leader epoch, as kafka.Partition.Verify expects it. The last
-	// offset equals Next, unless an operator has moved Next. It is empty in the positions of earlier releases.
+	// offset equals Next, unless an operator has moved Next. A stored position can lack it.
 	Epochs []kgo.EpochOffset
 	Block  Block
 	// Decision is stored once per partition, not per key.

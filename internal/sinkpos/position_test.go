@@ -85,7 +85,7 @@ func TestStoredBlockOutlastsItsCause(t *testing.T) {
 	}
 }
 
-// Package integration/upgrade gives these formats to the released parsers.
+// Package integration/upgrade gives these formats to the previous release.
 func TestFormats(t *testing.T) {
 	for text, json := range map[string]string{
 		"t/3 of 12, topic id a [v2 epochs=-1@0,0@4,2@9], cut at 2, cut at 1":  `{"format":1,"topic_id":"a","next":9,"state":"v2 epochs=-1@0,0@4,2@9"}`,

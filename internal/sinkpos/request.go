@@ -13,8 +13,7 @@ import (
 //  1. A decision is stored through the fence, in one write with the position that it leads to. That includes a refusal, so a
 //     former owner cannot announce one that its successor would contradict.
 //  2. A request names the previous decision. So it matches no position again once it is decided, even at the same offset.
-//  3. Outcome stays until the result is in the claims log. Until then no record is read, no other request is decided, and
-//     earlier releases, which would drop the decision, refuse the position.
+//  3. Outcome stays until the result is in the claims log. Until then no record is read, and no other request is decided.
 type Decision struct {
 	Request string
 	Outcome sinkctl.Outcome // "" once the result is published

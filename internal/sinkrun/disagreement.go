@@ -65,7 +65,7 @@ func (t *target) missingOffset() (offset int64) {
 	case t.control.StartIsForeign():
 		return t.p.Start()
 	}
-	return max(offset, t.p.Start()) // The commits of earlier releases have no mark.
+	return max(offset, t.p.Start()) // The commit has no mark.
 }
 
 // blockUnfenced treats a sink's position as missing if it has lost its token. Cassandra's TRUNCATE keeps the writes that arrive while

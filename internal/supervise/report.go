@@ -22,7 +22,8 @@ const (
 	Stalled  State = "stalled"
 )
 
-// version is the version of a stored Report.
+// version is the version of a stored Report. Members that cannot read each other's reports disagree on the plan, so keep the
+// version and add only optional fields.
 const version = 1
 
 // currentRules is Report.Rules of this release.
@@ -36,7 +37,7 @@ type Report struct {
 	Sick         bool    `json:"sick,omitempty"`     // See plan.Member.
 	Probation    bool    `json:"probation,omitempty"`
 
-	// Rules identifies the rules that the member follows. Earlier releases send none, and none of the fields below.
+	// Rules is always currentRules. The previous release takes a member without it for one that never answers.
 	Rules    int      `json:"rules,omitempty"`
 	Backoff  bool     `json:"backoff,omitempty"` // See plan.Member.
 	Question Question `json:"question,omitzero"`
@@ -49,7 +50,7 @@ type Report struct {
 type Question struct {
 	ID      int64 `json:"id"`                // Higher than the ID of every question and answer that the member has seen.
 	Seconds int   `json:"seconds,omitempty"` // How long the member's attempts take to fail.
-	Hung    Call  `json:"hung,omitempty"`    // Only the success of such a call is an answer. Earlier releases ignore it.
+	Hung    Call  `json:"hung,omitempty"`    // Only the success of such a call is an answer.
 }
 
 // Group lists the shards that have the same Condition.
@@ -64,7 +65,7 @@ type Condition struct {
 	Refusal plan.Refusal `json:"refusal,omitempty"`
 	Error   string       `json:"error,omitempty"`
 
-	// These are only for operators. Earlier releases neither write nor read them.
+	// These are only for operators.
 	Slow        bool `json:"slow,omitempty"`        // A Starting shard has loaded for maxLongCall.
 	Quarantined bool `json:"quarantined,omitempty"` // The shard is Failing because it is in quarantine.
 }
@@ -107,14 +108,6 @@ func newReport(conditions map[int]Condition) Report {
 // Known reports whether this release can read r. The zero Report stands for a member that sends none.
 func (r Report) Known() bool { return r.Version == version }
 
-// HasEarlierRules reports whether the member refuses shards, but neither asks nor answers.
-func (r Report) HasEarlierRules() bool { return r.Known() && r.Rules < currentRules }
-
-// hasFailures reports whether the member refuses a shard that has failed, or is about to.
-func (r Report) hasFailures() bool {
-	return r.Sick || slices.ContainsFunc(r.Groups, func(g Group) bool { return g.Refusal == plan.Failed })
-}
-
 // Normal reports whether r has nothing to tell.
 func (r Report) Normal() bool {
 	return len(r.Groups) == 0 && r.SlowStartCap == 0 && !r.Backoff && !r.Probation && r.Question.ID == 0 && r.Answer == 0 && !r.Idle && r.Losses == 0
@@ -147,7 +140,7 @@ func (r Report) Conditions(size int) iter.Seq2[int, Condition] {
 func (r Report) Candidate(m plan.Member, size int) plan.Member {
 	m.SlowStartCap = max(r.SlowStartCap, 0)
 	m.Sick = r.Sick
-	m.Backoff = r.Backoff || r.HasEarlierRules() && r.hasFailures() && r.SlowStartCap == 0
+	m.Backoff = r.Backoff
 	for shard, c := range r.Conditions(size) {
 		if c.Refusal <= plan.Accepted {
 			continue

@@ -124,10 +124,6 @@ func (r *rules) observe(reports []Report, size int, now time.Time) {
 	for _, report := range reports {
 		p.losses = max(p.losses, report.Losses)
 		p.seen = max(p.seen, report.Question.ID, report.Answer)
-		// A member of an earlier release never answers, so its lack of failures counts as an answer to every question.
-		if report.HasEarlierRules() && !report.hasFailures() {
-			report.Answer = math.MaxInt64
-		}
 		p.asking = p.asking || report.Question.ID != 0
 		if call := report.Question.Hung; call > noCall && call < callKinds {
 			p.hung[call] = true

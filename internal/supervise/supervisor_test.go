@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/shardset/plan"
-	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -191,26 +190,6 @@ func TestStoredReport(t *testing.T) {
 	}
 	if text, _ := json.Marshal(r); string(text) != stored {
 		t.Errorf("encoded as %s", text)
-	}
-}
-
-func TestAnEarlierReleaseAnswersUnlessItFails(t *testing.T) {
-	for stored, moves := range map[string]bool{`{"v":1}`: true, `{"v":1,"sick":true}`: false, `{"v":1,"groups":[{"refusal":2,"shards":[[1,1]]}]}`: false} {
-		synctest.Test(t, func(t *testing.T) {
-			m := member{t, New(Shards, ownership.Timing{}.WithDefaults())}
-			go m.Follow(t.Context(), func() {})
-			var earlier Report
-			testutil.Must(t, json.Unmarshal([]byte(stored), &earlier))
-			m.Observe([]Report{earlier}, 2)
-			m.start(0)
-			for try := range 30 {
-				time.Sleep(m.attemptFailed(0, try+1, errBroken).delay)
-				m.attempting(0)
-			}
-			if refused := m.condition(0).Refusal == plan.Failed; refused != moves {
-				t.Errorf("beside %s, the shard is refused: %v", stored, refused)
-			}
-		})
 	}
 }
 

@@ -4,7 +4,7 @@ import "github.com/tenure-go/tenure/internal/sessionfile"
 
 // A session that is listed in a session file can end right after a crash, and no grant changes then. So its id is a UUID of
 // version 8, and the waiters at the front of a queue read such a session at every poll. Waiting for any other holder costs no
-// extra request. Earlier releases ignore the version.
+// extra request.
 const (
 	listedVersion = 8
 	// quickWaiters is above 1, because during a long hold a waiter learns only late that it has become the first.

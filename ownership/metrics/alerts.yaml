@@ -127,7 +127,7 @@ groups:
         annotations:
           summary: "Every process of group {{ $labels.group }} is down, or cannot read the group from the brokers."
       # A process that cannot read the group reports its last lag, and no stall. That lag counts only if there is no newer one.
-      # The last line is for older versions of Tenure, and for work that stores its own offsets.
+      # The last line is for work that stores its own offsets.
       - alert: TenureSinkLag
         expr: |
           (max by (job, group) (tenure_group_lag and tenure_group_stalled_seconds) or max by (job, group) (tenure_group_lag)) > 10000

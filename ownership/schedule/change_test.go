@@ -40,7 +40,7 @@ func TestARemovedCanaryLeavesNoSchedule(t *testing.T) {
 	}
 }
 
-// Without hints, the old replica behaves like an earlier release.
+// Without hints, the old replica hears no announcement.
 func TestARollingChangeEndsWithTheNewSchedule(t *testing.T) {
 	for _, hints := range []bool{true, false} {
 		bubble(t, time.Minute, func(t *testing.T, f *fleet) {

@@ -23,8 +23,7 @@ type Backend interface {
 var (
 	// ErrNoJob means that no process has stored a job of that name, or that it was forgotten.
 	ErrNoJob = jobs.ErrNoJob
-	// ErrRunning means that a run did not end within half of Timing.TTL. [Forget] waits for any run, and the other calls
-	// only for one on an earlier release.
+	// ErrRunning means that [Forget] has waited for a run, which did not end within half of Timing.TTL.
 	ErrRunning = jobs.ErrRunning
 	// ErrNoReplica means that no replica has started the run that [RunNow] requested.
 	ErrNoReplica = jobs.ErrNoReplica

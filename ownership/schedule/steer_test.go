@@ -393,25 +393,6 @@ func TestForgetRefusesARunButNotACrash(t *testing.T) {
 	})
 }
 
-func TestNoCallWritesDuringARunOfAnEarlierRelease(t *testing.T) {
-	bubble(t, time.Hour, func(t *testing.T, f *fleet) {
-		f.work = workFor(time.Hour)
-		f.start("a")
-		until(time.Hour + time.Minute)
-		earlier := f.stored()
-		earlier.Revision++
-		earlier.Value = strings.Replace(earlier.Value, `,"merges":true`, "", 1)
-		_, err := jobstore.Of(f.store).SaveJob(t.Context(), f.job.Name, earlier)
-		testutil.Must(t, err)
-		for _, c := range calls {
-			f.wantError(c, schedule.ErrRunning)
-		}
-		if stored := f.stored(); stored != earlier {
-			t.Errorf("stored %v", stored)
-		}
-	})
-}
-
 func TestCallsRefuseBadInput(t *testing.T) {
 	bubble(t, time.Hour, func(t *testing.T, f *fleet) {
 		own, _ := f.operator()

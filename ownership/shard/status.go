@@ -14,7 +14,7 @@ import (
 // State says whether a shard's work runs.
 type State string
 
-// The states of a shard. The shards of a member of an earlier release always appear as Running.
+// The states of a shard.
 const (
 	Unowned  State = "unowned"
 	Starting State = State(supervise.Starting) // Its state is loading.

@@ -29,7 +29,7 @@ func (s *Statement) mayUseNow(cell cqlcheck.Assignment) bool {
 	return s.schema.cache.cfg.Replayed && parsed && cqlvalue.TypeOf(s.Target.Types[cell.Column]).Has(gocql.TypeTimestamp)
 }
 
-// checkNow refuses the timestamp 'now', at any depth. It permits a committed one, which an earlier release may have accepted.
+// checkNow refuses the timestamp 'now', at any depth. It permits one in a committed entry, which must be replayed.
 func (b Bound) checkNow(cell cqlcheck.Assignment) error {
 	if b.committed || !b.mayUseNow(cell) {
 		return nil

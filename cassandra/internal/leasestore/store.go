@@ -37,8 +37,8 @@
 // # Release
 //
 // A release is conditional on the attempt id. It writes a free marker instead of deleting the row. That avoids tombstones,
-// and keeps the counter in a copy: cqlsh cannot import a partition that has only a static cell. Earlier releases delete the row
-// of a resource that has its own bucket. Close deletes the session only after all work has ended.
+// and keeps the counter in a copy: cqlsh cannot import a partition that has only a static cell. A stored bucket can still lack
+// the row of its released resource. Close deletes the session only after all work has ended.
 //
 // # Questions
 //
@@ -109,7 +109,7 @@ const Granularity = time.Second
 const maxBatch = 250
 
 // certificateTTL is the lifetime of a death certificate in seconds. The remaining TTL gives its age, which tells even a
-// yearly job that LockDelay has passed. Older releases write oldCertificateTTL.
+// yearly job that LockDelay has passed. Stored certificates can also have oldCertificateTTL.
 const (
 	oldCertificateTTL = 24 * 60 * 60
 	certificateTTL    = 400 * oldCertificateTTL

@@ -57,7 +57,7 @@ type Guard struct {
 	lock     chan struct{} // guards the fields below
 	repaired Replicas      // the last replication under which all replicas had the rows; nil if unknown
 	recorded bool          // the stored record needs no write
-	lacksID  bool          // an earlier release has written the stored record; see record.go
+	lacksID  bool          // the stored record has no table id; see record.go
 	newer    bool          // the stored record has a later format, and must not be replaced
 	stopped  bool          // rule 5 has applied; renewals went on, so the former replication needs a repair too
 	progress *repair

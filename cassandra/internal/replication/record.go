@@ -12,7 +12,7 @@ import (
 // the only table that every role which claims may write. The row has no seq, so no release takes it for a session.
 //
 // The row's revoked cell has the id of the session table. A record with another id was copied from another keyspace. It says
-// nothing about the replicas that received the copy, so it counts as missing. Earlier releases write no id.
+// nothing about the replicas that received the copy, so it counts as missing. A record without an id counts as this keyspace's.
 
 const recordFormat = 1
 

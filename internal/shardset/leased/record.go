@@ -15,15 +15,13 @@ type record struct {
 	Address  string `json:"address,omitempty"`
 	Weight   int    `json:"weight"`
 	Cap      int    `json:"cap"`
-	Draining bool   `json:"draining,omitempty"`
+	Draining bool   `json:"draining,omitempty"` // Also set on probation, so that the member gets nothing.
 	// Paused is set by a member that cannot claim now, so that the others take the unowned shards.
 	Paused bool  `json:"paused,omitempty"`
 	Holds  []run `json:"holds,omitempty"`
 	// Wants lists the shards that the member is ready to receive.
 	Wants []int `json:"wants,omitempty"`
 
-	// Earlier releases neither write nor read the remaining fields. A member on probation also sets Draining, so that they
-	// give it nothing.
 	Health supervise.Report `json:"health,omitzero"`
 	Beats  int              `json:"beats,omitempty"` // See silence.go.
 }

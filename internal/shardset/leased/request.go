@@ -5,19 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Request stores r among the member records, so that members need no further read. Earlier releases skip it as an invalid
-// record.
+// Request stores r among the member records, so that members need no further read.
 func (v *view) Request(ctx context.Context, r shardset.Request) error {
-	s := v.latest.Load()
-	if i := slices.Index(s.members, ownership.ParseOwner(r.Member)); i >= 0 && !s.records[i].Health.Known() {
-		return shardset.EarlierRelease(r.Member)
-	}
 	ctx, cancel := v.request(ctx)
 	defer cancel()
 	err := v.store.PutHint(ctx, r.Hint(v.set.scope()))

@@ -13,7 +13,7 @@ import (
 //  1. A member changes its record regularly while it has a shard to receive.
 //  2. If the record of a receiver stays unchanged, the others plan without that member until it changes.
 //
-// Rule 2 also settles the moves on which the planners of two releases disagree. The earliest releases do not follow rule 1, so rule 2 applies only in a set without them.
+// Rule 2 also settles the moves on which the planners of two releases disagree.
 
 // receiverWatch is what a member knows about another one that has a shard to receive.
 type receiverWatch struct {
@@ -38,7 +38,7 @@ func (b *balancer) planFor(s *snapshot) plan.Plan {
 	watches := map[ownership.Owner]receiverWatch{}
 	for i, member := range s.members {
 		w, watched := b.receivers[member]
-		if !watched || s.mixed || w.record != s.source[member.String()] {
+		if !watched || w.record != s.source[member.String()] {
 			continue
 		}
 		w.silent = time.Since(w.since) > 2*b.settleTime(len(s.members))

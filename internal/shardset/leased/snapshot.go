@@ -21,8 +21,6 @@ type snapshot struct {
 	loading    map[int]bool      // the shards that their owners report as starting
 	requests   []shardset.Request
 	plan       plan.Plan
-	// mixed is set if a member sends no report. All members must reach the same plan, so refusals are then ignored.
-	mixed bool
 }
 
 func newSnapshot(size int, source map[string]string) *snapshot {
@@ -42,11 +40,6 @@ func newSnapshot(size int, source map[string]string) *snapshot {
 			}
 		}
 	}
-	if !s.mixed {
-		for i, r := range s.records {
-			s.candidates[i] = r.Health.Candidate(s.candidates[i], size)
-		}
-	}
 	s.plan = plan.New(s.candidates, s.owners)
 	return s
 }
@@ -61,7 +54,7 @@ func (s *snapshot) add(member ownership.Owner, r record) {
 			}
 		}
 	}
-	candidate := plan.Member{Weight: r.Weight, Cap: r.Cap}
+	candidate := r.Health.Candidate(plan.Member{Weight: r.Weight, Cap: r.Cap}, len(s.owners))
 	if r.Draining {
 		candidate.Cap = 0
 	} else if r.Paused {
@@ -70,7 +63,6 @@ func (s *snapshot) add(member ownership.Owner, r record) {
 	s.members = append(s.members, member)
 	s.records = append(s.records, r)
 	s.candidates = append(s.candidates, candidate)
-	s.mixed = s.mixed || !r.Health.Known()
 }
 
 // takers returns the members that are neither draining nor on probation.

@@ -10,7 +10,7 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 
-// Origin says where a record was first written. It is a header, so a mirror copies it, and earlier releases ignore it.
+// Origin says where a record was first written. It is a header, so a mirror copies it.
 type Origin struct {
 	Cluster string `json:"cluster"`
 	Group   string `json:"group,omitempty"`
@@ -25,7 +25,7 @@ func (o Origin) Set(r *kgo.Record) {
 	r.Headers = []kgo.RecordHeader{{Key: originHeader, Value: value}}
 }
 
-// OriginOf returns the zero value for a record of an earlier release or of another program.
+// OriginOf returns the zero value for a record without that header.
 func OriginOf(r *kgo.Record) (o Origin) {
 	for _, h := range r.Headers {
 		if h.Key == originHeader && json.Unmarshal(h.Value, &o) == nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 )
 
-// The log also stores hints, which affect no token. Earlier releases skip their keys as foreign.
+// The log also stores hints, which affect no token.
 //
 //	hint/<scope>/<key>   {"v":1,"expires":…,"value":…}
 //

@@ -11,7 +11,7 @@ import (
 	"github.com/tenure-go/tenure/internal/jobstore"
 )
 
-// The log also stores the records of scheduled jobs, which affect no token. Earlier releases skip their keys as foreign.
+// The log also stores the records of scheduled jobs, which affect no token.
 //
 //	job/<revision>/<nonce>/<name>   the job's record, which has its own version
 //

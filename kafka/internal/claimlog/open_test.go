@@ -70,7 +70,7 @@ func TestLateFirstBaseEndsTenuresOnlyForAHigherKnownToken(t *testing.T) {
 	}
 }
 
-func TestBaseOfAnEarlierReleaseEndsTenures(t *testing.T) {
+func TestBaseWithARandomNonceEndsTenures(t *testing.T) {
 	state := newLogState(topicA)
 	key, value := Record{Kind: kindBase, topic: topicA, Base: 1000, nonce: baseNonce(0)}.encode()
 	_, err := state.apply(position{0, 0}, key, value)

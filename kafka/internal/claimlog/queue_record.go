@@ -14,8 +14,8 @@ import (
 //	group/queue-mode       {"v":2,"topic":…}
 //	group/queue-ready      {"v":2,"topic":…}
 //
-// The last two have version 2 under a key prefix that every release knows. A release without the queue mode stops
-// reading at such a record, so it grants nothing afterwards.
+// The last two have version 2 under the key prefix of the base. So a reader that does not know the queue mode stops
+// at such a record, and grants nothing afterwards.
 const (
 	requestPrefix    = "request/"
 	revocationPrefix = "revocation/"

@@ -53,8 +53,8 @@ const (
 	kindBase
 	kindMark
 	kindGroup
-	KindAddress // Where a shard's owner takes requests. The first release ignores these records.
-	KindRevoke  // An operator's request to end one tenure. The first release ignores these too.
+	KindAddress // Where a shard's owner takes requests.
+	KindRevoke  // An operator's request to end one tenure.
 
 	// The queue mode; see queue_record.go.
 	KindRequest
@@ -126,7 +126,7 @@ func newNonce() string {
 }
 
 // A base record's nonce starts with the highest token that its writer knew, in tokenDigits hex digits. The other digits are
-// random. The token cannot be a JSON field, because earlier releases would treat such a record as damaged.
+// random. The token cannot be a JSON field, because a reader treats a record with an unknown field as damaged.
 const tokenDigits = 20
 
 // noncePrefix returns a token as fixed-width hex digits, so that the strings sort as the tokens do.
@@ -137,7 +137,7 @@ func baseNonce(highestKnown ownership.Token) string {
 	return noncePrefix(int64(highestKnown)) + newNonce()[tokenDigits:]
 }
 
-// knewTokenAbove reports whether the writer of a base knew a token above limit. Earlier releases write a random nonce,
+// knewTokenAbove reports whether the writer of a base knew a token above limit. A stored nonce can be all random,
 // which reads as a very high token.
 func (r Record) knewTokenAbove(limit int64) bool {
 	return r.nonce[:tokenDigits] > noncePrefix(limit)
@@ -319,14 +319,9 @@ func (r Record) validate() error {
 	return errors.Join(errs...)
 }
 
-// summaryAttempt marks a summary record. No real attempt is all zeros.
+// summaryAttempt marks a summary record: a status record of a slot that says whether its owner holds any name in it. No process
+// writes a new one, but stored logs have them. No real attempt is all zeros.
 const summaryAttempt = "00000000000000000000000000000000"
-
-// Summary returns a status record for a slot that says whether owner holds any name in it.
-// Processes of the first release look names up by slot and would otherwise report them vacant.
-func Summary(slot string, owner ownership.Owner, token ownership.Token, held bool) Record {
-	return Record{Kind: KindStatus, Resource: slot, Attempt: summaryAttempt, Owner: owner.String(), Token: token, Held: held}
-}
 
 // IsSummary reports whether r is a summary record rather than the status of a tenure.
 func (r Record) IsSummary() bool { return r.Attempt == summaryAttempt }

@@ -16,8 +16,6 @@ import (
 // Note is what a worker commits besides the offset and the topic's id. A commit with a note has format 2:
 //
 //	tenure/2 {"rejected":3} tenure/1 cluster=… topic=…
-//
-// Earlier releases trust such an offset. They would take anything after the topic's id in format 1 for another topic.
 type Note struct {
 	// Request is the id of an operator's request that this commit has decided.
 	Request string          `json:"request,omitempty"`

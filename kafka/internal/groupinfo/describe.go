@@ -129,7 +129,7 @@ func describeConvertedGroup(ctx context.Context, cl *kgo.Client, name string) (D
 }
 
 // DescribeOwners is Describe, completed from the claims log. The log names the members that have no identity,
-// such as those of the first release. If the member list is hidden, the result has the members that hold something.
+// as in a group that is rebalancing or converted. If the member list is hidden, the result has the members that hold something.
 func (c Client) DescribeOwners(ctx context.Context, log *claimlog.Log) (Description, error) {
 	group, err := c.Describe(ctx)
 	if group.Hidden {

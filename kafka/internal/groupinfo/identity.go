@@ -23,7 +23,7 @@ type Identity struct {
 	Refusals int `json:"refusals,omitempty"`
 	// Leaving changes the subscription before a shard member leaves, for the same reason.
 	Leaving bool `json:"leaving,omitempty"`
-	// Health has the slots that a Worker or a shard member refuses. Earlier releases neither send nor read it.
+	// Health has the slots that a Worker or a shard member refuses.
 	Health supervise.Report `json:"health,omitzero"`
 }
 

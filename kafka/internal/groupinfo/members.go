@@ -29,11 +29,8 @@ func ForeignMemberRemedy(hasSlots bool) string {
 }
 
 // ForeignMembers names the members of a stable classic group that have no known owner.
-func (g Description) ForeignMembers(hasSlots bool) []string {
-	return g.MemberNames(func(m Member) bool {
-		// An unassigned member of a slots group is most likely a standby of the first release.
-		return g.Stable && m.Owner == "" && (len(m.assigned) > 0 || !hasSlots)
-	})
+func (g Description) ForeignMembers() []string {
+	return g.MemberNames(func(m Member) bool { return g.Stable && m.Owner == "" })
 }
 
 // MemberNames describes the included members for an error message.

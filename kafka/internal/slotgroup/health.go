@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -89,34 +88,12 @@ type reportObserver struct {
 	generation int32
 	since      time.Time // Of the generation.
 	oldest     int32     // The last generation that all members have had time to report.
-
-	earlier     []supervise.Report // Of the members that have them only in their subscriptions.
-	describedIn int32
-}
-
-// describe reads the subscriptions once in a generation, if this member has a question. It reports whether it has done so.
-func (o *reportObserver) describe(ctx context.Context, m *Member) bool {
-	if o.describedIn == o.generation || m.role.Health.Report().Question.ID == 0 {
-		return false
-	}
-	group, err := m.groupInfo(m.cl).Describe(ctx)
-	if err != nil || !group.Stable { // The member's other requests report an outage.
-		return false
-	}
-	o.describedIn = o.generation
-	for _, member := range group.Members {
-		if member.Health.HasEarlierRules() {
-			o.earlier = append(o.earlier, member.Health)
-		}
-	}
-	return true
 }
 
 func (o *reportObserver) observe(ctx context.Context, m *Member, generation int32) {
 	if generation != o.generation {
 		o.generation = generation
 		o.since = time.Now()
-		o.earlier = nil
 	}
 	oldest := o.oldest
 	if oldest == 0 || time.Since(o.since) > m.timing.TTL/3 {
@@ -124,12 +101,12 @@ func (o *reportObserver) observe(ctx context.Context, m *Member, generation int3
 	}
 	values, _ := claimlog.CurrentHints(m.Log).Hints(ctx, ReportScope) // Without a log there is no evidence.
 	delete(values, m.owner.String())
-	if !o.describe(ctx, m) && maps.Equal(values, o.values) && oldest == o.oldest && oldest == generation {
+	if maps.Equal(values, o.values) && oldest == o.oldest && oldest == generation {
 		return
 	}
 	o.values = values
 	o.oldest = oldest
-	reports := slices.Clone(o.earlier)
+	var reports []supervise.Report
 	for _, value := range values {
 		var r StoredReport
 		// A recreated group counts from 1 again, so a much higher generation is obsolete too.

@@ -25,7 +25,7 @@ func (m *Member) monitorGroup(ctx context.Context) {
 			return
 		case <-m.membersChanged:
 		}
-		_ = retry.Sleep(ctx, m.timing.RenewEvery) // Members of the first release are known only by their claims.
+		_ = retry.Sleep(ctx, m.timing.RenewEvery)
 		again := m.checkGroup(ctx, problems)
 		if again {
 			m.membersChanged.Notify()
@@ -62,9 +62,9 @@ func (m *Member) checkGroup(ctx context.Context, problems *mode.Trouble) (again 
 	case err == nil:
 		problems.Note(nil)
 	}
-	for _, member := range group.ForeignMembers(m.mapping.Slots > 0) {
+	for _, member := range group.ForeignMembers() {
 		m.ReportTrouble(ownership.TroubleEvent{Kind: ownership.TroubleConfig, Resource: m.cfg.Group, Attempt: 1, Err: fmt.Errorf(
-			"%s does not use Tenure, or is an idle older release, so its partitions are not fenced; %s", member, groupinfo.ForeignMemberRemedy(m.mapping.Slots > 0))})
+			"%s does not use Tenure, so its partitions are not fenced; %s", member, groupinfo.ForeignMemberRemedy(m.mapping.Slots > 0))})
 	}
 	return refused || group.Converted || txnclient.Classify(err) == txnclient.Transient
 }

@@ -21,20 +21,11 @@ func (g *Grant) status(held bool) claimlog.Record {
 
 // publishHeld records that g is held. The caller holds mu, which keeps a resource's records in order.
 func (m *Member) publishHeld(g *Grant) {
-	// If the slot itself is claimed, its own status record takes the place of the summary.
-	if s := g.slot; s.grant == nil && !s.claiming && g.token > s.summary {
-		s.summary = g.token
-		m.statusQueue.Add(claimlog.Summary(s.name, m.owner, s.summary, true), nil)
-	}
 	m.statusQueue.Add(g.status(true), func(error) { close(g.published) })
 }
 
-// publishEnded records that g, already removed from its slot, has ended. The caller holds mu.
+// publishEnded records that g has ended. The caller holds mu.
 func (m *Member) publishEnded(g *Grant, done func(error)) {
-	if s := g.slot; s.summary != 0 && !s.anyHeld() {
-		m.statusQueue.Add(claimlog.Summary(s.name, m.owner, s.summary, false), nil)
-		s.summary = 0
-	}
 	m.statusQueue.Add(g.status(false), done)
 }
 

@@ -21,7 +21,6 @@ type slot struct {
 	listed     bool            // The next JoinGroup lists the slot as owned, even after an eviction.
 	releasedIn uint64          // The assignment in which the user released the slot. Tenures skips it.
 	reaped     ownership.Token // Of the last dead holder whose end this member has recorded.
-	summary    ownership.Token // Token of the last summary record, or 0 once that record has been ended.
 }
 
 // resourceState tracks the claim, the grant and the waiters of one resource. Member.mu guards it.
@@ -63,16 +62,6 @@ func (s *slot) appendGrants(list []*Grant) []*Grant {
 		}
 	}
 	return list
-}
-
-// anyHeld reports whether a resource in s has a grant that was published as held.
-func (s *slot) anyHeld() bool {
-	for r := range s.resources {
-		if r.grant != nil && r.grant.wasHeld() {
-			return true
-		}
-	}
-	return false
 }
 
 // wake wakes every Acquire call that waits for a resource in s.

@@ -53,7 +53,7 @@ func (c Config) withOptions(p kclient.Producer) Config {
 	if c.Partitioner == nil {
 		c.Partitioner = p.Partitioner
 	}
-	if c.MaxBatchBytes == 0 { // A lower limit would refuse records that earlier releases have accepted.
+	if c.MaxBatchBytes == 0 { // A lower limit would refuse records that existing programs write.
 		c.MaxBatchBytes = max(p.BatchLimits.Of(""), defaultMaxBatchBytes)
 	}
 	return c

@@ -96,7 +96,7 @@ func (l jobLock) TryAcquire(ctx context.Context, resource string) (*ownership.Te
 }
 
 // checkNoJob refuses --queue while a run without it holds the name, because that run may not have the name in the queue:
-// it may be of an earlier release, or the queue mode may not have started. This check catches a mistake but is no lock.
+// the queue mode may not have started. This check catches a mistake but is no lock.
 func (b kafkaLocks) checkNoJob(ctx context.Context, resource string) error {
 	job := kafkaname.Run(b.Env.Group, resource)
 	if found, err := b.Visible(ctx, kafkaname.Claims(job)); !found {

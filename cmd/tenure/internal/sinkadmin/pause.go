@@ -84,7 +84,7 @@ func (r *repair) awaitOwners(ctx context.Context, partitions []sinkPartition, wa
 		}
 		if err := retry.Sleep(ctx, statusPoll); err != nil {
 			p := partitions[i]
-			return fmt.Errorf("%s has not confirmed it for %s; that process may be stalled, or be an earlier release, which ignores pauses: %w", p.holder.Owner, p.name, err)
+			return fmt.Errorf("%s has not confirmed it for %s; that process may be stalled: %w", p.holder.Owner, p.name, err)
 		}
 	}
 }

@@ -272,7 +272,7 @@ func unsettledReason(p sinkPartition) string {
 	case p.holder.Vacant():
 		return p.name + " has no owner and its stored offset is unknown; start the sink"
 	case p.status == nil:
-		return fmt.Sprintf("%s has published no status of %s; it may be starting, or be an earlier release", p.holder.Owner, p.name)
+		return fmt.Sprintf("%s has published no status of %s; it may be starting", p.holder.Owner, p.name)
 	case p.status.State == sinkctl.Stalled, p.status.State == sinkctl.Running && !p.status.Since.IsZero():
 		return fmt.Sprintf("a write, takeover or callback of %s does not return; if a callback hangs, pause the partition, restart %s, and try again", p.name, p.holder.Owner)
 	case p.status.Restored != nil:

@@ -109,7 +109,7 @@ func (v *sinkView) row(ctx context.Context, p sinkPartition) PartitionRow {
 	return r
 }
 
-// diagnose prefers what the owner has published. Earlier releases may publish nothing.
+// diagnose prefers what the owner has published. A partition can have no status.
 func (v *sinkView) diagnose(p sinkPartition) (state, reason string) {
 	status := cmp.Or(p.status, &sinkctl.Status{})
 	switch offset, change := p.offset(), p.change(); {

@@ -197,7 +197,7 @@ func (p *sinkPartition) followGroupOffset(last sinkctl.LastOffset) {
 	}
 }
 
-// statusIsOutdated detects a later owner that has published nothing, such as one of an earlier release.
+// statusIsOutdated detects a later owner that has published nothing.
 func (p sinkPartition) statusIsOutdated() bool {
 	if !p.holder.Vacant() {
 		return p.status.Token != p.holder.Token

@@ -6,7 +6,7 @@ import (
 	"github.com/tenure-go/tenure/internal/sinkctl"
 )
 
-// An owner of an earlier release moves the group's offset, and publishes no status.
+// A later owner has moved the group's offset, and has published no status.
 func TestStatusOfStoppedSinkCanBeOutdated(t *testing.T) {
 	status := &sinkctl.Status{State: sinkctl.Stopped, Position: &sinkctl.Position{TopicID: "a", Next: 3}}
 	for _, c := range []struct {
