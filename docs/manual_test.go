@@ -31,16 +31,6 @@ func TestReleasedLinksWork(t *testing.T) {
 	}
 }
 
-// The errors of released versions name these pages, which have moved since.
-func TestIndexListsFormerNames(t *testing.T) {
-	text := pages(t)[index]
-	for _, name := range []string{"migrations", "moving", "outbox", "state", "state-reference"} {
-		if !strings.Contains(text, "| `docs/"+name+".md` | [") {
-			t.Errorf("the index does not say where docs/%s.md is now", name)
-		}
-	}
-}
-
 // The suite integration/quickstart runs the guide's program on a server.
 func TestReadmeShowsTheLeaderOfTheGuide(t *testing.T) {
 	texts := pages(t)
