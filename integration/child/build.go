@@ -44,6 +44,26 @@ type Tree struct {
 // WorkTree is the current version. A suite's tests run in the suite's folder, two levels below it.
 var WorkTree = Tree{name: "current", root: "../.."}
 
+// Releases returns the short hashes of the commits in .ci/released, oldest first.
+func Releases(t testing.TB) (commits []string) {
+	t.Helper()
+	text, err := os.ReadFile(WorkTree.Path(".ci/released"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for hash := range strings.FieldsSeq(string(text)) {
+		commits = append(commits, hash[:7])
+	}
+	return commits
+}
+
+// PreviousRelease returns the last of [Releases]. Only its processes can run beside current ones.
+func PreviousRelease(t testing.TB) (commit string) {
+	t.Helper()
+	commits := Releases(t)
+	return commits[len(commits)-1]
+}
+
 // Release extracts a commit, once for all tests. The folders in fromWorkTree replace those of the commit, so that a current test
 // program can be built against a released library.
 func Release(t testing.TB, commit string, fromWorkTree ...string) Tree {

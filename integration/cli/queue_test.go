@@ -4,7 +4,6 @@ package cli
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 	"syscall"
@@ -109,15 +108,9 @@ func TestQueuePassesKilledRuns(t *testing.T) {
 
 func TestRunExcludesAReleasedRun(t *testing.T) {
 	cluster.FullOnly(t)
-	releases, err := os.ReadFile("../../.ci/released")
-	testutil.Must(t, err)
-	for _, commit := range strings.Fields(string(releases))[1:] { // The first release has no command.
-		t.Run(commit[:7], func(t *testing.T) {
-			released := child.Release(t, commit).Tenure(t)
-			testBesideRelease(t, released)
-			testBesideReleaseAndService(t, released)
-		})
-	}
+	released := child.Release(t, child.PreviousRelease(t)).Tenure(t)
+	testBesideRelease(t, released)
+	testBesideReleaseAndService(t, released)
 }
 
 func testBesideRelease(t *testing.T, released string) {

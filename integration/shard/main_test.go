@@ -35,10 +35,6 @@ func TestMain(m *testing.M) {
 		runReplica(spec)
 		return
 	}
-	if spec := os.Getenv(releasedVariable); spec != "" {
-		runReleased(spec)
-		return
-	}
 	if spec := os.Getenv(accountsVariable); spec != "" {
 		runAccounts(spec)
 		return

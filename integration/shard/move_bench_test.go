@@ -18,17 +18,14 @@ import (
 	"github.com/tenure-go/tenure/internal/testutil"
 )
 
-// beforeQuarantine is the last release without a quarantine.
-const beforeQuarantine = "b1cf6ea"
-
-// BenchmarkMove compares a planned move on Cassandra with that of an earlier release, and with the handover of etcd's mutex.
+// BenchmarkMove compares a planned move on Cassandra with that of the previous release, and with the handover of etcd's mutex.
 // The sides take turns, and it reports medians.
 //
 //	TENURE_TEST_ETCD=host:2379,host:2379,host:2379 go test -tags etcd ./shard -run '^$' -bench Move -benchtime 6x
 func BenchmarkMove(b *testing.B) {
 	etcd := etcdClient(b)
 	s := cassandraServers(b)
-	released := child.Release(b, beforeQuarantine, "integration/shard/mover").Build(b, "integration", "./shard/mover")
+	released := child.Release(b, child.PreviousRelease(b), "integration/shard/mover").Build(b, "integration", "./shard/mover")
 	current := child.WorkTree.Build(b, "integration", "./shard/mover")
 	movers := []string{current, released}
 	for _, mover := range movers { // warm up
@@ -46,8 +43,8 @@ func BenchmarkMove(b *testing.B) {
 	move := medianMS(gaps[current])
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(move, "move-ms")
-	b.ReportMetric(medianMS(gaps[released]), beforeQuarantine+"-move-ms")
-	b.ReportMetric(move/medianMS(gaps[released]), "move/"+beforeQuarantine)
+	b.ReportMetric(medianMS(gaps[released]), "released-move-ms")
+	b.ReportMetric(move/medianMS(gaps[released]), "move/released")
 	b.ReportMetric(medianMS(handovers), "etcd-handover-ms")
 	b.ReportMetric(move/medianMS(handovers), "move/etcd")
 }

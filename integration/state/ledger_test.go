@@ -33,7 +33,7 @@ func TestLedgerIsExactOnKafka28(t *testing.T) {
 	newFleet(t, brokers.ForTest(t)).testLedger()
 }
 
-// Every second member is of the first release with state.
+// Every second member is of the previous release.
 func TestLedgerIsExactBesideReleasedMembers(t *testing.T) {
 	cluster.FullOnly(t)
 	released := buildReleasedMember(t)
@@ -43,7 +43,7 @@ func TestLedgerIsExactBesideReleasedMembers(t *testing.T) {
 }
 
 func buildReleasedMember(t *testing.T) (binary string) {
-	return child.Release(t, "33095a9b43e8").BuildTests(t, "integration", "./state")
+	return child.Release(t, child.PreviousRelease(t)).BuildTests(t, "integration", "./state")
 }
 
 func (f *fleet) testLedger() {

@@ -41,7 +41,8 @@ const (
 	farSeconds   = 24 * 60 * 60
 )
 
-// rollout deploys a ledger with and without timers. Each member gets deposits, which would drop the timers if the release wrote them.
+// rollout deploys a ledger with timers, and one without them that uses the previous release. Each member gets deposits, which would
+// drop the timers if that ledger wrote them.
 type rollout struct {
 	*fleet
 	released, tenure string // Binaries.
@@ -79,7 +80,7 @@ func TestReleasedMemberNeverDropsATimer(t *testing.T) {
 	r.awaitCommitted()
 	r.stop(current)
 	all := r.timers(nearAccounts + farAccounts)
-	r.wantBlocked(old, "run the later release")
+	r.wantBlocked(old, "OnTimer")
 	r.wantTimers(all)
 
 	r.logf("the timers fire after rolling forward")

@@ -23,7 +23,7 @@ type command []string
 
 func (c command) with(args ...string) command { return slices.Concat(c, args) }
 
-// commands is both versions of the command.
+// commands is both versions of the command. released is nil where it must not read the current version's data.
 type commands struct{ released, current command }
 
 func buildCommands(t *testing.T, commit string, flags ...string) *commands {
@@ -61,9 +61,6 @@ func (d *deployment) rows(c command) (rows []row, _ error) {
 			return nil, err
 		}
 		delete(r, "overdue_seconds") // It depends on the time of the call.
-		if r["state"] == "blocked" {
-			delete(r, "reason") // Earlier releases suggest commands that are not exact.
-		}
 		rows = append(rows, r)
 	}
 	return rows, nil
@@ -83,12 +80,12 @@ func (d *deployment) awaitShown(both *commands, matches func(row) bool, args ...
 		}
 		return rows[i], nil
 	}
-	testutil.Await(d, patience, func() error {
-		released, err := find(both.released)
-		if err != nil {
+	testutil.Await(d, patience, func() (err error) {
+		if shown, err = find(both.current); err != nil || both.released == nil {
 			return err
 		}
-		if shown, err = find(both.current); err != nil {
+		released, err := find(both.released)
+		if err != nil {
 			return err
 		}
 		if !shown.has(released) {
@@ -104,9 +101,10 @@ func having(want row) func(row) bool { return func(r row) bool { return r.has(wa
 // backend is a keyspace or a Kafka group that a release has set up.
 type backend struct {
 	*commands
-	kind  string // cassandra or kafka
-	hosts string
-	name  string
+	commit string // of the release
+	kind   string // cassandra or kafka
+	hosts  string
+	name   string
 }
 
 // schemaChanges keeps parallel tests from creating tables at once.
@@ -115,7 +113,7 @@ var schemaChanges sync.Mutex
 func newCassandra(t *testing.T, commit string) backend {
 	schemaChanges.Lock()
 	defer schemaChanges.Unlock()
-	b := backend{kind: "cassandra", name: cluster.RunName("upgrade_" + commit)}
+	b := backend{commit: commit, kind: "cassandra", name: cluster.RunName("upgrade_" + commit)}
 	nodes := cluster.Cassandra{}.ForTest(t).Addresses()
 	b.hosts = strings.Join(nodes, ",")
 	b.commands = buildCommands(t, commit, "--cassandra", b.hosts, "--keyspace", b.name, singleReplicaFlag(nodes))
@@ -124,7 +122,7 @@ func newCassandra(t *testing.T, commit string) backend {
 }
 
 func newKafka(t *testing.T, commit string) backend {
-	b := backend{kind: "kafka", name: uniqueName()}
+	b := backend{commit: commit, kind: "kafka", name: uniqueName()}
 	brokers := kafkaBrokers(t)
 	b.hosts = strings.Join(brokers, ",")
 	b.commands = buildCommands(t, commit, "--kafka", b.hosts, "--group", b.name, singleReplicaFlag(brokers))
@@ -142,19 +140,26 @@ func (b backend) applySchema(t *testing.T, flags ...string) {
 	testutil.Await(d, patience, func() error { return d.tenure(b.released.with("schema", "apply").with(flags...)).Run() })
 }
 
-// onBothBackends runs a test for each release with queues and each backend, in parallel with other such tests.
-func onBothBackends(t *testing.T, test func(t *testing.T, commit string, b backend)) {
+// onBothBackends runs a test with the previous release on each backend, in parallel with other such tests.
+func onBothBackends(t *testing.T, test func(t *testing.T, b backend)) {
 	t.Parallel()
-	forEachRelease(t, queueRelease, func(t *testing.T, commit string) {
-		t.Run("cassandra", func(t *testing.T) {
-			t.Parallel()
-			test(t, commit, newCassandra(t, commit))
-		})
-		t.Run("kafka", func(t *testing.T) {
-			t.Parallel()
-			test(t, commit, newKafka(t, commit))
-		})
+	onBackendsOf(t, child.PreviousRelease(t), test)
+}
+
+// onBackendsOf runs a test on a keyspace and on a group that a release has set up.
+func onBackendsOf(t *testing.T, commit string, test func(t *testing.T, b backend)) {
+	t.Run("cassandra", func(t *testing.T) {
+		t.Parallel()
+		test(t, newCassandra(t, commit))
 	})
+	t.Run("kafka", func(t *testing.T) {
+		t.Parallel()
+		test(t, newKafka(t, commit))
+	})
+}
+
+func uniqueKeyspace(commit string) string {
+	return "upgrade_" + commit + "_" + strings.ToLower(rand.Text()[:8])
 }
 
 func uniqueName() string { return "upgrade-" + rand.Text()[:8] }

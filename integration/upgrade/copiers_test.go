@@ -33,12 +33,6 @@ type copiers struct {
 	brokers           []string // with their ports
 	admin             *kadm.Client
 	stopInput         func()
-	releasedPIDs      []int
-
-	// The first releases can commit a late request with their next transaction, if the brokers accept a write outside an open one.
-	commitsLateRequests bool
-	// The audit excuses that only for records from after this time, so that it still checks those that a test has delayed.
-	excusedAfter time.Time
 }
 
 func newCopiers(t *testing.T, commit string, seeds []string) *copiers {
@@ -54,13 +48,6 @@ func newCopiers(t *testing.T, commit string, seeds []string) *copiers {
 	for _, b := range brokers {
 		c.brokers = append(c.brokers, net.JoinHostPort(b.Host, fmt.Sprint(b.Port)))
 	}
-	settings, err := c.admin.DescribeBrokerConfigs(t.Context(), brokers[0].NodeID)
-	testutil.Must(t, err)
-	testutil.Must(t, settings[0].Err)
-	verified := slices.ContainsFunc(settings[0].Configs, func(s kadm.Config) bool {
-		return s.Key == "transaction.partition.verification.enable" && s.MaybeValue() == "true"
-	})
-	c.commitsLateRequests = !verified && !includes(t, commit, lateRequestRelease)
 	_, err = c.admin.CreateTopic(t.Context(), 3, -1, nil, c.name+"-out")
 	testutil.Must(t, err)
 	_, err = c.admin.CreateTopic(t.Context(), copiedPartitions, 1, nil, c.name+"-in")
@@ -109,11 +96,7 @@ func (c *copiers) newNetwork() *faultproxy.Network {
 func (c *copiers) join(binary string, network *faultproxy.Network) *process {
 	proxies, err := json.Marshal(network.Proxies())
 	testutil.Must(c, err)
-	member := c.follow(c.program(binary, c.name, c.ttl.String(), string(proxies)))
-	if binary == c.released {
-		c.releasedPIDs = append(c.releasedPIDs, member.Pid())
-	}
-	return member
+	return c.follow(c.program(binary, c.name, c.ttl.String(), string(proxies)))
 }
 
 // reported returns the numbers of an event since some time, from the given processes or else from all.
@@ -165,8 +148,7 @@ func (c *copiers) audit() {
 	})
 	next := make([]int64, copiedPartitions)
 	written := map[int64]bool{}
-	output := c.readOutput()
-	for i, r := range output {
+	for _, r := range c.readOutput() {
 		if r.Attrs.IsControl() {
 			continue
 		}
@@ -174,12 +156,6 @@ func (c *copiers) audit() {
 		var pid int
 		_, err := fmt.Sscan(string(r.Value), &partition, &offset, &write, &pid)
 		testutil.Must(c, err)
-		// The release has the fault that TestLateRequestsOnOldestKafka rules out for current members.
-		excused := c.commitsLateRequests && slices.Contains(c.releasedPIDs, pid) && r.Timestamp.After(c.excusedAfter)
-		if excused && committedByLaterEpoch(r, output[i:]) {
-			testutil.Figure(c, "a released member's late request added offset %d of partition %d", offset, partition)
-			continue
-		}
 		if offset != next[partition] {
 			c.Errorf("partition %d: the output has offset %d where %d is due; process %d wrote it at %s with epoch %d",
 				partition, offset, next[partition], pid, r.Timestamp.Format(time.StampMilli), r.ProducerEpoch)
@@ -198,17 +174,6 @@ func (c *copiers) audit() {
 		}
 	}
 	testutil.Figure(c, "%d records checked; %d writes were refused", c.sent*copiedPartitions, len(c.reported("refused", time.Time{})))
-}
-
-// committedByLaterEpoch reports whether the marker that follows r has a higher epoch than r. With transaction version 1, r has
-// then arrived after the end of its own transaction.
-func committedByLaterEpoch(r *kgo.Record, following []*kgo.Record) bool {
-	for _, marker := range following {
-		if marker.Attrs.IsControl() && marker.Partition == r.Partition && marker.ProducerID == r.ProducerID {
-			return marker.ProducerEpoch > r.ProducerEpoch
-		}
-	}
-	return false
 }
 
 // readOutput returns the committed records and the markers. It reads to the high watermarks, so it also fails if a transaction stays open.

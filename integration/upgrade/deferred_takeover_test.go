@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/faultproxy"
 	"github.com/tenure-go/tenure/internal/testutil"
 )
@@ -19,28 +19,8 @@ func TestLateFirstTransaction(t *testing.T) {
 	testutil.FullOnly(t)
 	t.Parallel()
 	untilDeferred(t, func(t *testing.T) bool {
-		c := newCopiers(t, queueRelease, kafkaBrokers(t))
-		return testLateFirstTransaction(c, c.current)
+		return testLateFirstTransaction(newCopiers(t, child.PreviousRelease(t), kafkaBrokers(t)))
 	})
-}
-
-func TestLateFirstTransactionOfReleases(t *testing.T) {
-	testutil.FullOnly(t)
-	t.Parallel()
-	releases := releasesSince(t, firstRelease)
-	releases = releases[testutil.Sized(len(releases)-1, 0):]
-	unverified := cluster.Kafka{Version: "3.9.1", Brokers: 1, Settings: "transaction.partition.verification.enable=false"}
-	for name, brokers := range map[string][]string{"newest": kafkaBrokers(t), "unverified": unverified.ForTest(t).Addresses()} {
-		for _, release := range releases {
-			t.Run(name+"/"+release, func(t *testing.T) {
-				t.Parallel()
-				untilDeferred(t, func(t *testing.T) bool {
-					c := newCopiers(t, release, brokers)
-					return testLateFirstTransaction(c, c.released)
-				})
-			})
-		}
-	}
 }
 
 // untilDeferred repeats a test, because a successor whose requests time out takes every id over.
@@ -55,7 +35,7 @@ func untilDeferred(t *testing.T, test func(*testing.T) (deferred bool)) {
 }
 
 // testLateFirstTransaction delivers the requests that open the owner's first transactions when its successor has started.
-func testLateFirstTransaction(c *copiers, binary string) (deferred bool) {
+func testLateFirstTransaction(c *copiers) (deferred bool) {
 	network := c.newNetwork()
 	hold := func(ops string) *faultproxy.Fault {
 		ids := regexp.MustCompile("^" + c.name + "/")
@@ -63,7 +43,7 @@ func testLateFirstTransaction(c *copiers, binary string) (deferred bool) {
 	}
 	opening := hold("Produce,AddPartitionsToTxn")
 	offsets := hold("TxnOffsetCommit")
-	owner := c.join(binary, network)
+	owner := c.join(c.current, network)
 	testutil.Until(c, 2*patience, "the owner begins a transaction", func() bool { return len(opening.Firings()) > 0 })
 	owner.Signal(syscall.SIGSTOP)
 
@@ -84,13 +64,8 @@ func testLateFirstTransaction(c *copiers, binary string) (deferred bool) {
 		fetch.Release()
 	}
 	c.awaitCommits(successor)
-	c.excusedAfter = time.Now()
 	owner.Signal(syscall.SIGCONT)
 	c.awaitCommits(owner, successor)
-	if binary == c.released { // After an eviction, a release leaves its transaction to the timeout or the next takeover.
-		successor.End(syscall.SIGTERM)
-		c.awaitCommits(owner)
-	}
 	c.audit()
 	return deferred
 }

@@ -8,15 +8,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 func TestReleasedCommandsAndFlagsRemain(t *testing.T) {
 	t.Parallel()
-	forEachRelease(t, sqlRelease, func(t *testing.T, commit string) {
-		d := &deployment{T: t}
-		d.compareHelp(buildCommands(t, commit))
-	})
+	d := &deployment{T: t}
+	d.compareHelp(buildCommands(t, child.PreviousRelease(t)))
 }
 
 var (

@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
@@ -24,11 +25,11 @@ import (
 
 // TestVersionsShareJobRecords lets each version continue from the records that the other has written.
 func TestVersionsShareJobRecords(t *testing.T) {
-	onBothBackends(t, func(t *testing.T, _ string, b backend) {
+	onBothBackends(t, func(t *testing.T, b backend) {
 		inBothOrders(t, b.released, b.current, func(t *testing.T, first, second command) {
 			d := &deployment{T: t}
-			d.checkRetriedTick(b, first, second)
-			d.checkMissedTicks(b, first, second)
+			d.checkRetriedTick(b, first, second, first)
+			d.checkMissedTicks(b, first, second, first)
 		})
 	})
 }
@@ -40,7 +41,7 @@ func (d *deployment) runOnce(version command, job, schedule, script string) (str
 	return string(out), cmd.ProcessState.ExitCode()
 }
 
-func (d *deployment) checkRetriedTick(b backend, first, second command) {
+func (d *deployment) checkRetriedTick(b backend, first, second, third command) {
 	job := uniqueName()
 	yearly := fmt.Sprintf("0 0 1 %d *", time.Now().AddDate(0, 6, 0).Month()) // No tick comes during the test.
 	tick, status := d.runOnce(first, job, yearly, `echo "$TENURE_TICK"; exit 7`)
@@ -55,13 +56,13 @@ func (d *deployment) checkRetriedTick(b backend, first, second command) {
 	}
 	d.awaitShown(b.commands, having(row{"state": "completed", "tick": failed["tick"], "attempts": 2}), "status", "jobs", job)
 
-	if out, status := d.runOnce(first, job, yearly, "echo repeated"); out != "" || status != 0 {
+	if out, status := d.runOnce(third, job, yearly, "echo repeated"); out != "" || status != 0 {
 		d.Errorf("a completed tick printed %q with status %d", out, status)
 	}
 }
 
 // checkMissedTicks checks that each version adds to the other's total.
-func (d *deployment) checkMissedTicks(b backend, first, second command) {
+func (d *deployment) checkMissedTicks(b backend, first, second, third command) {
 	job := uniqueName()
 	run := func(version command) (tick time.Time, missed int64) {
 		out, status := d.runOnce(version, job, "1s", `printf %s "$TENURE_TICK"`)
@@ -75,7 +76,7 @@ func (d *deployment) checkMissedTicks(b backend, first, second command) {
 		return tick, missed
 	}
 	previous, total := run(first)
-	for _, version := range []command{second, first} {
+	for _, version := range []command{second, third} {
 		time.Sleep(time.Until(previous.Add(2 * time.Second))) // The tick after the previous one is then missed.
 		tick, missed := run(version)
 		total += int64(tick.Sub(previous)/time.Second) - 1
@@ -86,14 +87,37 @@ func (d *deployment) checkMissedTicks(b backend, first, second command) {
 	}
 }
 
+// A released command has written the record, and continues from the current one's.
+func TestAMovedJobRunsOnceADay(t *testing.T) {
+	onBothBackends(t, func(t *testing.T, b backend) {
+		d := &deployment{T: t}
+		d.checkMovedJob(b.released, b.current, b.released)
+	})
+}
+
+// checkMovedJob runs a daily job with the first command. The others have a later time of day, which has passed too.
+func (d *deployment) checkMovedJob(first command, others ...command) {
+	job := uniqueName()
+	daily := func(ago time.Duration) string {
+		tick := time.Now().UTC().Add(-ago)
+		return fmt.Sprintf("CRON_TZ=UTC %d %d * * *", tick.Minute(), tick.Hour())
+	}
+	moved := daily(3 * time.Hour)
+	if out, status := d.runOnce(first, job, daily(9*time.Hour), "echo ran"); out != "ran\n" || status != 0 {
+		d.Fatalf("the first run printed %q with status %d", out, status)
+	}
+	for _, version := range others {
+		if out, status := d.runOnce(version, job, moved, "echo ran"); out != "" || status != 0 {
+			d.Errorf("%s printed %q with status %d", version[0], out, status)
+		}
+	}
+}
+
 // TestJobRecords shares a group's only slot between a released process and current ones that run a scheduled job. The
 // released process reads the job's records and their tombstones, both at its start and while it runs.
 func TestJobRecords(t *testing.T) {
 	cluster.FullOnly(t)
-	forEachRelease(t, firstRelease, testJobRecords)
-}
-
-func testJobRecords(t *testing.T, commit string) {
+	commit := child.PreviousRelease(t)
 	released, _ := build(t, commit, "elector")
 	brokers := kafkaBrokers(t)
 	t.Parallel()

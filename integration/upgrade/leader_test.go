@@ -15,21 +15,19 @@ import (
 	"github.com/tenure-go/tenure/sqlfence"
 )
 
-// TestReleasedStandbyReplacesAFailingLeader drops all packets between a current leader and its database.
+// TestStandbyReplacesAFailingLeaderOfTheOtherVersion drops all packets between a leader and its database.
 //
 // In one run with PostgreSQL, the standby wrote after 37 s, with the tenures on one Cassandra node and also on one broker.
-func TestReleasedStandbyReplacesAFailingLeader(t *testing.T) {
+func TestStandbyReplacesAFailingLeaderOfTheOtherVersion(t *testing.T) {
 	cluster.FullOnly(t)
-	onBothBackends(t, testFailingLeader)
-	t.Run("without-queues", func(t *testing.T) {
-		t.Parallel()
-		testFailingLeader(t, sqlRelease, newCassandra(t, sqlRelease))
+	onBothBackends(t, func(t *testing.T, b backend) {
+		released, current := build(t, b.commit, "leader")
+		inBothOrders(t, released, current, func(t *testing.T, first, second string) { testFailingLeader(t, b, first, second) })
 	})
 }
 
-func testFailingLeader(t *testing.T, commit string, b backend) {
-	released, current := build(t, commit, "leader")
-	d := &deployment{T: t, name: strings.ToLower(cluster.RunName("leader_" + b.kind + "_" + commit))}
+func testFailingLeader(t *testing.T, b backend, leaderBinary, standbyBinary string) {
+	d := &deployment{T: t, name: uniqueKeyspace(b.commit)}
 	url := d.createDatabase()
 	testutil.Must(t, sqlfence.CreateSchema(t.Context(), d.sql, sqlfence.PostgreSQL))
 	server := cluster.PostgreSQL.ForTest(t).Addresses()[0]
@@ -40,9 +38,9 @@ func testFailingLeader(t *testing.T, commit string, b backend) {
 	relay.SetLink(link)
 	resource := uniqueName()
 
-	leader := d.follow(d.program(current, b.kind, b.hosts, b.name, resource, strings.Replace(url, server, relay.Address(), 1)))
+	leader := d.follow(d.program(leaderBinary, b.kind, b.hosts, b.name, resource, strings.Replace(url, server, relay.Address(), 1)))
 	first := d.awaitEvent(leader, "wrote")
-	standby := d.follow(d.program(released, b.kind, b.hosts, b.name, resource, url))
+	standby := d.follow(d.program(standbyBinary, b.kind, b.hosts, b.name, resource, url))
 	d.awaitEvent(standby, "started")
 	link.SetRoundTrip(time.Hour)
 	cut := time.Now()

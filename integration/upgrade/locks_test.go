@@ -17,7 +17,7 @@ import (
 // TestVersionsShareALockQueue queues processes of alternating versions. The first holder releases the lock, the second is
 // revoked by the other version, and the third crashes.
 func TestVersionsShareALockQueue(t *testing.T) {
-	onBothBackends(t, func(t *testing.T, _ string, b backend) {
+	onBothBackends(t, func(t *testing.T, b backend) {
 		inBothOrders(t, b.released, b.current, func(t *testing.T, first, second command) {
 			q := &lockQueue{deployment: &deployment{T: t}, backend: b, resource: uniqueName()}
 			for _, version := range []command{first, second, first, second} {

@@ -24,17 +24,12 @@ import (
 const bucket = "upgrade"
 
 func TestVersionsShareAnObjectStoreFence(t *testing.T) {
-	if _, err := exec.LookPath("weed"); err != nil {
-		t.Skip("this test needs weed from SeaweedFS")
-	}
 	t.Parallel()
 	endpoint := createBucket(t)
-	forEachRelease(t, queueRelease, func(t *testing.T, commit string) {
-		released, current := build(t, commit, "objects")
-		inBothOrders(t, released, current, func(t *testing.T, first, second string) {
-			d := &deployment{T: t, name: uniqueName()}
-			shareFence(d.openFence(first, endpoint), d.openFence(second, endpoint))
-		})
+	released, current := build(t, child.PreviousRelease(t), "objects")
+	inBothOrders(t, released, current, func(t *testing.T, first, second string) {
+		d := &deployment{T: t, name: uniqueName()}
+		shareFence(d.openFence(first, endpoint), d.openFence(second, endpoint))
 	})
 }
 
@@ -63,6 +58,9 @@ func shareFence(first, second *fenceUser) {
 }
 
 func createBucket(t *testing.T) (endpoint string) {
+	if _, err := exec.LookPath("weed"); err != nil {
+		t.Skip("this test needs weed from SeaweedFS")
+	}
 	endpoint = cluster.S3Endpoint(cluster.S3{}.ForTest(t).Addresses()[0])
 	admin := s3.New(s3.Options{
 		BaseEndpoint: &endpoint,
@@ -85,6 +83,7 @@ func createBucket(t *testing.T) (endpoint string) {
 // fenceUser is a process of the program objects.
 type fenceUser struct {
 	*deployment
+	process  *child.Process
 	requests io.Writer
 	answers  *bufio.Scanner
 }
@@ -95,8 +94,8 @@ func (d *deployment) openFence(binary, endpoint string) *fenceUser {
 	testutil.Must(d, err)
 	answers, err := cmd.StdoutPipe()
 	testutil.Must(d, err)
-	child.Run(d, binary, cmd, nil)
-	return &fenceUser{deployment: d, requests: requests, answers: bufio.NewScanner(answers)}
+	process := child.Run(d, binary, cmd, nil)
+	return &fenceUser{deployment: d, process: process, requests: requests, answers: bufio.NewScanner(answers)}
 }
 
 func (u *fenceUser) want(request, answer string) {

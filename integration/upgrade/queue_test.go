@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/kafka"
@@ -21,10 +22,7 @@ import (
 // released process stops cleanly, one is frozen during the move, and one tries to start afterwards.
 func TestMoveToQueue(t *testing.T) {
 	cluster.FullOnly(t)
-	forEachRelease(t, firstRelease, testMoveToQueue)
-}
-
-func testMoveToQueue(t *testing.T, commit string) {
+	commit := child.PreviousRelease(t)
 	const ttl = 6 * time.Second // as in the elector
 	released, current := build(t, commit, "elector")
 	brokers := kafkaBrokers(t)

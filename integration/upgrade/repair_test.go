@@ -31,7 +31,7 @@ func (d *deployment) checkAccept(first string, operator command, second string) 
 	blockedAt := d.storeBlock(first)
 	partition := d.name + "-out/0"
 	p := d.launch(second)
-	d.awaitLogged(p, "before the stored offset", "before the stored offset")
+	d.awaitBlocked(p)
 	d.checkOffsets(blockedAt)
 	for _, group := range d.sinkGroups() {
 		block := row{"partition": partition, "state": "blocked", "change": "truncated", "offset": blockedAt}
@@ -64,7 +64,7 @@ func (d *deployment) checkNoDisagreement(p *process) {
 	}
 }
 
-// checkMissingPosition hides the positions of a released sink, which has left a status but no marks.
+// checkMissingPosition hides the positions of a released sink, which has left a status or marks in its group.
 func (d *deployment) checkMissingPosition(current string) {
 	// The service's shard sets also store checkpoints in tenure_fence. Clearing those would restart their counters at 1.
 	_, err := d.sql.Exec("CREATE TABLE hidden AS SELECT * FROM tenure_fence WHERE name NOT LIKE '%-counter/%'")

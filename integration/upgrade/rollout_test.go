@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/internal/testutil"
 )
 
@@ -25,8 +26,9 @@ type rollout struct {
 func TestRollingUpdateAddsAndRemovesState(t *testing.T) {
 	testutil.FullOnly(t)
 	t.Parallel()
-	released, current := build(t, stateRelease, "counter")
-	r := &rollout{copiers: newCopiers(t, stateRelease, kafkaBrokers(t))}
+	commit := child.PreviousRelease(t)
+	released, current := build(t, commit, "counter")
+	r := &rollout{copiers: newCopiers(t, commit, kafkaBrokers(t))}
 	state := r.name + "-state"
 	r.pods = []*process{r.startPod(released, ""), r.startPod(released, "")}
 	r.awaitWork()
@@ -36,15 +38,6 @@ func TestRollingUpdateAddsAndRemovesState(t *testing.T) {
 	r.awaitWork()
 
 	r.rollOut(current, state, "members without StateTopic")
-
-	stalled := r.startPod(released, "")
-	r.awaitLog(stalled, "INCONSISTENT_GROUP_PROTOCOL")
-	time.Sleep(3 * time.Second)
-	if r.wasReady(stalled) {
-		t.Error("the release is ready beside members with state, so the manual's extra deploy is needless")
-	}
-	stalled.End(syscall.SIGTERM)
-
 	r.rollOut(current, "", "members with StateTopic")
 	r.rollOut(released, "", "")
 	r.checkCounts()

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/upgrade/setting"
 	"github.com/tenure-go/tenure/internal/testutil"
 )
@@ -18,7 +19,7 @@ import (
 // longTTL outlasts a test, so only the end of the session can cause the takeover.
 const longTTL = 90 * time.Second
 
-// endSession kills a current process, and ends its session with the current command.
+// endSession kills a process, and ends its session with the current command.
 func (d *deployment) endSession(p *process, tenure command, file string) (killed time.Time) {
 	killed = time.Now()
 	p.Kill()
@@ -37,7 +38,7 @@ func withSessionFile(cmd *exec.Cmd, file string) *exec.Cmd {
 
 func TestReleasedProcessesTakeOverFromAnEndedSession(t *testing.T) {
 	testutil.FullOnly(t)
-	onBothBackends(t, func(t *testing.T, commit string, b backend) {
+	onBothBackends(t, func(t *testing.T, b backend) {
 		t.Run("lock", func(t *testing.T) {
 			t.Parallel()
 			q := &lockQueue{deployment: &deployment{T: t}, backend: b, resource: uniqueName()}
@@ -51,7 +52,7 @@ func TestReleasedProcessesTakeOverFromAnEndedSession(t *testing.T) {
 			}
 		})
 		t.Run("shards", func(t *testing.T) {
-			released, current := build(t, commit, "member")
+			released, current := build(t, b.commit, "member")
 			t.Parallel()
 			s := shardSet{&deployment{T: t, name: uniqueName()}, b}
 			file := filepath.Join(t.TempDir(), "session")
@@ -69,8 +70,8 @@ func TestReleasedWorkerTakesOverFromAnEndedSession(t *testing.T) {
 	testutil.FullOnly(t)
 	t.Parallel()
 	brokers := kafkaBrokers(t)
-	tenure := buildCommands(t, queueRelease, "--kafka", strings.Join(brokers, ",")).current
-	c := newCopiers(t, queueRelease, brokers)
+	tenure := buildCommands(t, child.PreviousRelease(t), "--kafka", strings.Join(brokers, ",")).current
+	c := newCopiers(t, child.PreviousRelease(t), brokers)
 	c.ttl = longTTL
 	network := c.newNetwork()
 	proxies, err := json.Marshal(network.Proxies())

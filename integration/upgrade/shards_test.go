@@ -19,16 +19,14 @@ type shardSet struct {
 
 // version is the binaries of one library.
 type version struct {
-	member      string
-	operator    command
-	knowsBuilds bool // It records its build, and does not wait after the crash of another.
+	member   string
+	operator command
 }
 
 func onMixedSets(t *testing.T, test func(s shardSet, first, second version)) {
-	onBothBackends(t, func(t *testing.T, commit string, b backend) {
-		released, current := build(t, commit, "member")
-		older := version{released, b.released, includes(t, commit, stateRelease)}
-		inBothOrders(t, older, version{current, b.current, true}, func(t *testing.T, first, second version) {
+	onBothBackends(t, func(t *testing.T, b backend) {
+		released, current := build(t, b.commit, "member")
+		inBothOrders(t, version{released, b.released}, version{current, b.current}, func(t *testing.T, first, second version) {
 			test(shardSet{&deployment{T: t, name: uniqueName()}, b}, first, second)
 		})
 	})
@@ -45,16 +43,12 @@ func (s shardSet) awaitMember(owner string, want row) {
 	s.awaitShown(s.backend.commands, matches, "status", "shards", s.name)
 }
 
-// The successor must read the hint of the crashed process, and the first member the successor's report.
+// The first member must read the report of a restarted one. The crash of another build would cause no probation.
 func TestCrashPutsTheOtherVersionOnProbation(t *testing.T) {
 	onMixedSets(t, func(s shardSet, first, second version) {
 		steady := s.join(first, "steady")
 		s.awaitEvent(steady, "working")
-		crashed := first
-		if first.knowsBuilds && second.knowsBuilds {
-			crashed = second
-		}
-		crashing := s.join(crashed, "restarted")
+		crashing := s.join(second, "restarted")
 		s.awaitEvent(crashing, "working")
 		crashing.Kill()
 

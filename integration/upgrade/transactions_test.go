@@ -11,13 +11,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Up to queueRelease, each partition of a Worker had its own transactions. These tests mix such members with current ones.
+// These tests mix Workers of the previous release with current ones.
 
 func TestFreezeInSharedTransaction(t *testing.T) {
 	t.Parallel()
@@ -27,12 +28,7 @@ func TestFreezeInSharedTransaction(t *testing.T) {
 func TestSharedTransactionsUnderFaults(t *testing.T) {
 	testutil.FullOnly(t)
 	t.Parallel()
-	for _, release := range releasesSince(t, queueRelease) {
-		t.Run(release, func(t *testing.T) {
-			t.Parallel()
-			testFaults(newCopiers(t, release, kafkaBrokers(t)))
-		})
-	}
+	testFaults(newCopiers(t, child.PreviousRelease(t), kafkaBrokers(t)))
 }
 
 func TestSharedTransactionsOnOldestKafka(t *testing.T) {
@@ -42,7 +38,7 @@ func TestSharedTransactionsOnOldestKafka(t *testing.T) {
 	testFreezes(t, brokers)
 	t.Run("faults", func(t *testing.T) {
 		t.Parallel()
-		testFaults(newCopiers(t, queueRelease, brokers))
+		testFaults(newCopiers(t, child.PreviousRelease(t), brokers))
 	})
 }
 
@@ -58,12 +54,12 @@ func testFreezes(t *testing.T, brokers []string) {
 	for name, rule := range points {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			testFreeze(newCopiers(t, queueRelease, brokers), rule)
+			testFreeze(newCopiers(t, child.PreviousRelease(t), brokers), rule)
 		})
 	}
 	t.Run("commit-after-move", func(t *testing.T) {
 		t.Parallel()
-		testCommitAfterMove(newCopiers(t, queueRelease, brokers))
+		testCommitAfterMove(newCopiers(t, child.PreviousRelease(t), brokers))
 	})
 }
 
@@ -188,17 +184,17 @@ func TestWorkerFailover(t *testing.T) {
 	var released, current []time.Duration
 	for range testutil.Sized(1, 7) {
 		t.Run("released", func(t *testing.T) {
-			c := newCopiers(t, queueRelease, kafkaBrokers(t))
+			c := newCopiers(t, child.PreviousRelease(t), kafkaBrokers(t))
 			released = append(released, c.failover(c.released))
 		})
 		t.Run("current", func(t *testing.T) {
-			c := newCopiers(t, queueRelease, kafkaBrokers(t))
+			c := newCopiers(t, child.PreviousRelease(t), kafkaBrokers(t))
 			current = append(current, c.failover(c.current))
 		})
 	}
 	slices.Sort(released)
 	slices.Sort(current)
-	testutil.Figure(t, "all partitions committed again after %v, and with %s after %v", current, queueRelease, released)
+	testutil.Figure(t, "all partitions committed again after %v, and with %s after %v", current, child.PreviousRelease(t), released)
 }
 
 func (c *copiers) failover(binary string) time.Duration {

@@ -1,6 +1,6 @@
 //go:build linux
 
-// Package upgrade_test runs a binary built from each released library beside one built from the current library.
+// Package upgrade_test runs processes of the previous release beside current ones, and current ones on the data of every release.
 package upgrade_test
 
 import (
@@ -28,9 +28,8 @@ import (
 )
 
 // TestUpgrade upgrades a running service and rolls it back. Both versions share tables, topics and groups.
-func TestUpgrade(t *testing.T) { forEachRelease(t, firstRelease, testUpgrade) }
-
-func testUpgrade(t *testing.T, commit string) {
+func TestUpgrade(t *testing.T) {
+	commit := child.PreviousRelease(t)
 	released, current := build(t, commit, "service")
 	d := newDeployment(t, commit)
 	d.setup(released)
@@ -43,39 +42,33 @@ func testUpgrade(t *testing.T, commit string) {
 	d.setup(current)
 	d.stop(old, syscall.SIGKILL)
 	d.awaitOwns(next, "elected")
-	if d.repairs != nil {
-		d.checkSkip(d.repairs.released)
-	}
+	d.checkSkip(d.repairs.released)
 	old = d.start(released) // on the current schema
 	d.stop(next, syscall.SIGTERM)
 	d.awaitOwns(old, "elected")
-	if d.repairs != nil {
-		d.checkSkip(d.repairs.current)
-	}
+	d.checkSkip(d.repairs.current)
 	d.awaitTotals()
 	old.End(syscall.SIGTERM)
 	testutil.Must(d, d.compareTotals())
 	d.checkNoDisagreement(next)
-	if d.repairs != nil {
-		d.checkMissingPosition(current)
-		d.checkAccept(current, d.repairs.current, released)
-		d.checkAccept(released, d.repairs.released, current)
-	} else {
-		d.checkBlockStopsRelease(released, current)
-	}
-	if d.sql != nil {
-		d.checkReplay(released, current, released)
-	}
+	d.checkMissingPosition(current)
+	d.checkAccept(current, d.repairs.current, released)
+	d.checkAccept(released, d.repairs.released, current)
+	d.checkReplay(released, current, released)
+	d.checkNumbersRise()
+}
 
+// checkNumbersRise checks the tokens and counter values of all processes, which must have stopped.
+func (d *deployment) checkNumbersRise() {
 	slices.SortFunc(d.events, func(a, b event) int { return cmp.Compare(a.at, b.at) })
 	last := map[string]int64{}
 	for _, e := range d.events {
 		if e.number <= last[e.name] && !strings.Contains(e.name, "-route/") {
-			t.Errorf("%s: %d after %d", e.name, e.number, last[e.name])
+			d.Errorf("%s: %d after %d", e.name, e.number, last[e.name])
 		}
 		last[e.name] = e.number
 	}
-	testutil.Figure(t, "%d records, %d tokens and counter values checked", d.sent, len(d.events))
+	testutil.Figure(d, "%d records, %d tokens and counter values checked", d.sent, len(d.events))
 }
 
 // event is one line of a service's output.
@@ -110,7 +103,7 @@ type deployment struct {
 
 func newDeployment(t *testing.T, commit string) *deployment {
 	nodes, brokers := cluster.Cassandra{}.ForTest(t).Addresses(), kafkaBrokers(t)
-	d := &deployment{T: t, name: fmt.Sprint("upgrade_", commit, "_", time.Now().Unix()), want: map[string]int64{}}
+	d := &deployment{T: t, name: uniqueKeyspace(commit), want: map[string]int64{}}
 	var postgres string
 	if includes(t, commit, sqlRelease) {
 		postgres = d.createDatabase()
@@ -163,6 +156,8 @@ func (d *deployment) command(binary, verb string) *exec.Cmd {
 
 // setup retries, because the released version fails if it asks a broker that has not learned of a new topic yet.
 func (d *deployment) setup(binary string) {
+	schemaChanges.Lock()
+	defer schemaChanges.Unlock()
 	testutil.Await(d, patience, func() error { return d.command(binary, "setup").Run() })
 }
 
@@ -179,9 +174,6 @@ func (d *deployment) start(binary string) *process {
 
 // awaitRoutes waits until each process routes a shard of both sets to the other.
 func (d *deployment) awaitRoutes(a, b *process) {
-	if d.sql == nil {
-		return
-	}
 	for _, set := range []string{"cassandra", "kafka"} {
 		d.awaitOwns(a, fmt.Sprintf("%s-route/%d/", set, b.Pid()))
 		d.awaitOwns(b, fmt.Sprintf("%s-route/%d/", set, a.Pid()))

@@ -1,5 +1,5 @@
 // Command mover moves the shards of a new set to a second member. It prints for each shard the nanoseconds from the end of its
-// work to its next start, as a JSON array. It also compiles against release b1cf6ea.
+// work to its next start, as a JSON array. It also compiles against the previous release.
 //
 //	mover KEYSPACE SET NODE...
 package main

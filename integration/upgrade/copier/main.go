@@ -1,5 +1,5 @@
 // Command copier runs a transactional Worker from the topic GROUP-in to GROUP-out until SIGTERM. The upgrade test also
-// builds it against a released library.
+// builds it against each released library.
 //
 //	copier GROUP TTL PROXIES
 //

@@ -1,5 +1,5 @@
-// Command counter runs a Worker from the topic GROUP-in to GROUP-out until SIGTERM. The upgrade test also builds it against a
-// released library.
+// Command counter runs a Worker from the topic GROUP-in to GROUP-out until SIGTERM. The upgrade test also builds it against the
+// previous release.
 //
 //	counter GROUP BROKERS STATE_TOPIC
 //

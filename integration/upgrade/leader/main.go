@@ -1,5 +1,5 @@
-// Command leader is the service of docs/guides/sql.md on either backend, with default timeouts. The upgrade test builds it against each
-// released library that has SQL fences.
+// Command leader is the service of docs/guides/sql.md on either backend, with default timeouts. The upgrade test builds it against the
+// previous release too.
 //
 //	leader cassandra|kafka HOSTS KEYSPACE|GROUP RESOURCE POSTGRES_URL
 //

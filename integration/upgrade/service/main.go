@@ -1,5 +1,5 @@
 // Command service is the program that the upgrade test builds twice, against a released library and against the
-// current one. It must use only that release's API, so both builds have the release's short hash as a build tag.
+// current one. It must use only that release's API, so a build tag leaves out what the first release lacks.
 //
 //	service setup|run|crash NAME CASSANDRA_HOSTS KAFKA_BROKERS POSTGRES_URL
 //
