@@ -256,6 +256,7 @@ func (d *deployment) compareTotals() error {
 			got[name] = total
 		}
 		delete(got, "counter")
+		delete(got, "crash")
 		if err := table.Err(); err != nil || !maps.Equal(got, d.want) {
 			return fmt.Errorf("the %s sink has totals %v, want %v: %v", sink, got, d.want, err)
 		}
