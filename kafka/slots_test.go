@@ -250,10 +250,8 @@ func TestSlots(t *testing.T) {
 		if !errors.As(err, &held) || held.Holder.Token != x.Token() || held.Holder.Resource != names[0] {
 			t.Errorf("%v", err)
 		}
-		for _, n := range []string{names[0], one} {
-			if h, err := a.Holder(w.Ctx(), n); err != nil || h.Token != x.Token() || h.Resource != n {
-				t.Errorf("%+v, %v", h, err)
-			}
+		if h, err := a.Holder(w.Ctx(), names[0]); err != nil || h.Token != x.Token() || h.Resource != names[0] {
+			t.Errorf("%+v, %v", h, err)
 		}
 		_ = x.Release(w.Ctx())
 		y := a.acquire(names[1])

@@ -98,7 +98,7 @@ func (s service) outlastTimeouts(ctx context.Context, job job) error {
 }
 
 func (s service) group(job, topic string) kafka.Config {
-	return kafka.Config{Group: s.name + "-" + job, AllowSingleReplica: setting.OnOneNode(), Topics: []string{s.name + topic}, Owner: "service", Timing: timing, Hooks: hooks(job)}
+	return kafka.Config{Group: s.name + "-" + job, AllowSingleReplica: setting.OnOneNode(), Replicas: setting.Replicas(), Topics: []string{s.name + topic}, Owner: "service", Timing: timing, Hooks: hooks(job)}
 }
 
 func (s service) setup(ctx context.Context) error {
@@ -123,7 +123,7 @@ func (s service) setupTablesAndTopics(ctx context.Context) error {
 }
 
 func (s service) election() kafka.Config {
-	return kafka.Config{Group: s.name + "-election", AllowSingleReplica: setting.OnOneNode(), Slots: 1, Owner: "service", Timing: timing, Hooks: hooks("election")}
+	return kafka.Config{Group: s.name + "-election", AllowSingleReplica: setting.OnOneNode(), Replicas: setting.Replicas(), Slots: 1, Owner: "service", Timing: timing, Hooks: hooks("election")}
 }
 
 // lead takes part in a leader election on Kafka.

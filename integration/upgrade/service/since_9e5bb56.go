@@ -105,7 +105,7 @@ func (s service) cassandraShards(ctx context.Context) error {
 }
 
 func (s service) kafkaShards(ctx context.Context) error {
-	backend, err := kafka.Shards(kafka.Config{Group: s.name, AllowSingleReplica: setting.OnOneNode(), Owner: "service", Timing: timing, Hooks: hooks("kafka-shards")}, s.brokers...)
+	backend, err := kafka.Shards(kafka.Config{Group: s.name, AllowSingleReplica: setting.OnOneNode(), Replicas: setting.Replicas(), Owner: "service", Timing: timing, Hooks: hooks("kafka-shards")}, s.brokers...)
 	if err != nil {
 		return err
 	}

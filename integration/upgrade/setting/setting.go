@@ -21,3 +21,11 @@ func SessionFile[Config cassandra.Config | kafka.Config](cfg *Config) {
 
 // OnOneNode reports whether the test clusters have a single node. Released versions of package cluster have no such function.
 func OnOneNode() bool { return os.Getenv("TENURE_TEST_NODES") == "1" }
+
+// Replicas returns kafka.Config.Replicas for the test clusters. The first releases do not lower it for a single broker.
+func Replicas() int {
+	if OnOneNode() {
+		return 1
+	}
+	return 3
+}
