@@ -65,7 +65,7 @@ func TestEvidenceOfAMissingPosition(t *testing.T) {
 				w.t.Fatalf("the outage has left the position %+v", status.Position)
 			}
 		}, 6},
-		"later commit of an earlier release": {func(w *world, o operator) {
+		"later commit without a mark": {func(w *world, o operator) {
 			w.commitGroupOffset(8, -1, "tenure/1 cluster=kfake topic="+o.awaitStatus(sinkctl.Stopped).Position.TopicID)
 		}, 8},
 		"reset to an offset": {func(w *world, o operator) { w.commitGroupOffset(2, -1, "") }, 2},

@@ -123,7 +123,7 @@ func TestRaisedReplicationGrantsNoLockTwice(t *testing.T) {
 		defer changed.Store(true)
 		s.raiseToThree()
 	})
-	t.Run("keyspace of an earlier release", func(t *testing.T) {
+	t.Run("keyspace without a record", func(t *testing.T) {
 		cluster.FullOnly(t)
 		s := holdLocksOnOneReplica(t)
 		forget := "DELETE FROM " + s.cfg.Keyspace + ".tenure_session WHERE id = 00000000-0000-0000-0000-000000000001 IF EXISTS"

@@ -16,7 +16,7 @@ var disagreementMutants = []mutant{
 	{"an outage erases the last status's position", "internal/partition/state.go", []string{"status.LastPosition = s.inherited", ""}, "TestEvidenceOfAMissingPosition/status_before", ""},
 	{"a Worker's status blocks a sink", "internal/partition/state.go", []string{"!previous.Worker && ", ""}, "TestEvidenceOfAMissingPosition/Worker", ""},
 	{"an earlier topic's commit blocks a sink", disagreementFile, []string{"committed.TopicID == sinkpos.FormatID(t.p.TopicID())", "true"}, "TestEvidenceOfAMissingPosition/recreated", ""},
-	{"a missing position is accepted before an earlier release's commit", disagreementFile, []string{"return max(offset, t.p.Start())", "return offset"}, "TestEvidenceOfAMissingPosition/later_commit", ""},
+	{"a missing position is accepted before a commit without a mark", disagreementFile, []string{"return max(offset, t.p.Start())", "return offset"}, "TestEvidenceOfAMissingPosition/later_commit", ""},
 	{"the block of a missing position is stored", "internal/sinkpos/tracker.go", []string{"change.Kind == Missing || ", ""}, "TestMissingPositionIsNotStored", ""},
 	{"a seek from a missing position repeats the keys' records", "internal/sinkpos/request.go", []string{" && (change == nil || change.Kind != Missing)", ""}, "TestSeekAfterLostOffsetTableRepeatsNothing", ""},
 	{"an earlier position is not reported", "internal/sinkrun/target.go", []string{"\t\tt.reportBehind(ctx, *stored)\n", ""}, "TestRestoreUnderAStoppedSink", ""},

@@ -29,7 +29,7 @@ func TestQueueRecordFormat(t *testing.T) {
 		},
 		{Record{Kind: KindSession, Session: queueSession, Owner: "o"}, "session/" + queueSession, `{"v":1,"owner":"o"}`},
 		{Record{Kind: KindTombstone, Key: "request/" + queueAttempt}, "request/" + queueAttempt, ""},
-		// The prefix "group/" and a version above 1 stop the reader of every release without the queue mode.
+		// The prefix "group/" and a version above 1 stop a reader that does not know the queue mode.
 		{Record{Kind: kindQueueMode, topic: queueTopic}, "group/queue-mode", `{"v":2,"topic":"` + queueTopic + `"}`},
 		{Record{Kind: KindQueueReady, topic: queueTopic}, "group/queue-ready", `{"v":2,"topic":"` + queueTopic + `"}`},
 	} {
