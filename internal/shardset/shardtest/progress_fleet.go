@@ -271,21 +271,6 @@ func (f *Fleet) AwaitEven(processes ...*Incarnation) time.Duration {
 	})
 }
 
-// Unchanged returns how long ago work last started or stopped on any shard.
-func (f *Fleet) Unchanged() time.Duration {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	last := f.origin
-	for _, periods := range f.periods {
-		for _, p := range periods {
-			if p.activity == Working {
-				last = later(last, later(p.from, p.to))
-			}
-		}
-	}
-	return time.Since(last)
-}
-
 // note logs an event with its time, as failures show it.
 func (f *Fleet) note(format string, args ...any) {
 	f.t.Helper()
