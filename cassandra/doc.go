@@ -1,6 +1,12 @@
 // Package cassandra provides leader election, distributed locks and shard ownership on Apache Cassandra, and fences
 // the tables that owners write to. Both use lightweight transactions.
 //
+// Most programs need three steps:
+//
+//  1. Connect with [Open].
+//  2. Own a resource with [ownership.Run], [ownership.WithLock], schedule.Run or shard.Run.
+//  3. Call [Fence.TakeOver] on the result of [Client.Fence], and then [Writer.Write].
+//
 // It supports Cassandra 4.0, 4.1 and 5.0. Use three or more replicas, NTP and
 // preferably paxos_variant v2. [Check] verifies all of these. ScyllaDB is refused.
 //
@@ -9,7 +15,7 @@
 // [Open] connects, creates the missing tables and returns a [Client]. The client is an [ownership.Ownership], and provides
 // fences and journals with the settings of the same [Config].
 //
-// Prefer Open. Its steps are also available separately. [Connect] or [Configure] install a host policy that avoids Paxos
+// A program that manages its own session takes the steps of Open separately. [Connect] or [Configure] install a host policy that avoids Paxos
 // contention and frozen nodes, and a dialer that keeps a write that times out from corrupting rows. Whatever can write refuses any
 // other session. [CreateSchema] creates the tables, and [New] returns an ownership on them.
 //

@@ -29,7 +29,7 @@ const (
 )
 
 // BlockedError reports a committed entry that cannot be applied, for example because a table was dropped or a permission
-// revoked after the commit. The journal accepts no write or takeover until the cause is repaired or [Journal.Discard] is
+// revoked after the commit. The journal accepts no write or takeover until the cause is repaired or [JournalAdmin.Discard] is
 // called. The entry's other statements have been applied, unless the entry cannot be decoded.
 type BlockedError struct {
 	Journal   string // the journal's name

@@ -1,6 +1,12 @@
 // Package kafka provides leader election, locks and partition ownership with fencing tokens on Apache
 // Kafka 2.8 or later. Group membership shows which processes are alive, and a log of claims provides the tokens.
 //
+// To process records, call [NewWorker] with WorkerConfig.Handle, or sink.Run. Leaders and locks need three steps:
+//
+//  1. Connect with [Open].
+//  2. Own a resource with [ownership.Run], [ownership.WithLock] or schedule.Run.
+//  3. Call [Client.TakeOver], and then [Writer.Write].
+//
 // The example of [Open] elects a leader. The example of [NewWorker] processes records exactly once, and the example of
 // [State.SetTimer] adds state and timers.
 //

@@ -14,7 +14,7 @@ import (
 
 // Revoke asks the owner of one tenure, as an [Observer] reported it, to give it up. The owner ends the tenure with
 // [ownership.ErrRevoked]. When the work has ended, the next waiter gets the resource. With Slots or Topics, the slot
-// moves to another member if there is one, together with the other resources in it; see [Observer.Slot]. A later tenure
+// moves to another member if there is one, together with the other resources in it. A later tenure
 // of the resource is never affected.
 //
 // Revoke returns when the request is in the claims log; use Watch to wait for the result. It neither joins the group

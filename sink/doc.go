@@ -15,9 +15,9 @@
 //		})
 //	}
 //
-// The one-time setup is [cassandra.CreateJournalTable].
-// [RunStateful] is for writes that depend on stored state, such as
-// balances. A blocked partition is reported to Config.Kafka.Hooks with the kind "blocked", or without them to slog.Default().
+// The one-time setup is [cassandra.CreateJournalTable]. [Run] creates a missing claims topic, as [kafka.NewWorker] does.
+// [RunStateful] is for writes that depend on stored state, such as balances.
+// A blocked partition is reported to Config.Kafka.Hooks with the kind "blocked", or without them to slog.Default().
 //
 // # Guarantee
 //

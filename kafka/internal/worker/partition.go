@@ -227,7 +227,7 @@ func (p *Partition) noteTaken() {
 	p.idleSince = p.taken
 	for _, in := range p.inputs {
 		if delivered := in.stream.State().LastBatch; len(delivered) > 0 {
-			in.rewind(delivered[0].Record.Offset) // After StartAt or a truncation of the log, a record can precede the committed offset.
+			in.rewind(delivered[0].Record.Offset) // After StartAtEpoch or a truncation of the log, a record can precede the committed offset.
 		}
 	}
 }
