@@ -18,6 +18,8 @@ var (
 	// the package unless it is the module's own, the name, and the change.
 	changeLine     = regexp.MustCompile(`^(\w+) - (?:\./(?:\w+/)*(\w+)\.)?((?:\(\*)?\w+(?:\[[^]]*\])?\)?(?:\.\w+)?)(?:, method set of \S+)?: (.*)`)
 	removedPackage = regexp.MustCompile(`^\w+ - package \S*/(\w+): removed$`)
+	// promotedMethod matches the method and the embedding type. The line lacks that type's package.
+	promotedMethod = regexp.MustCompile(`\.(\w+), method set of \*?(\w+)`)
 	receiverSyntax = regexp.MustCompile(`[(*)]|\[.*\]`)
 )
 
@@ -53,10 +55,13 @@ func judge(change string, promised, withSteps []string) error {
 	if !ok {
 		return fmt.Errorf("%s\n\tcannot tell which name this breaks; undo the change, or extend internal/cirunner/promised", change)
 	}
+	promoted := promotedMethod.FindStringSubmatch(change)
 	for _, name := range promised {
-		if isWithin(name, broken) && !slices.ContainsFunc(withSteps, func(step string) bool { return isWithin(name, step) }) {
-			return fmt.Errorf("%s\n\t%s is promised; restore it, or add a line to \"What to do\" in CHANGELOG.md that starts with %q and names `%s`",
-				change, name, stepMark, broken)
+		breaks := isWithin(name, broken) || promoted != nil && strings.HasSuffix(name, "."+promoted[2]+"."+promoted[1])
+		hasStep := slices.ContainsFunc(withSteps, func(step string) bool { return isWithin(name, step) })
+		if breaks && !hasStep {
+			return fmt.Errorf("%s\n\t`%s` is promised; restore it, or name it or its type in a line of \"What to do\" in CHANGELOG.md that starts with %q",
+				change, name, stepMark)
 		}
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 
 func TestOnlyABreakOfAPromisedNameFails(t *testing.T) {
 	promised := []string{
-		"cassandra.Migrate", "kafka.Config", "kafka.Config.Group", "kafka.Open", "kafka.Partition", "kafka.Partition.StartAtEpoch",
+		"cassandra.Client.Revoke", "cassandra.Migrate", "kafka.Config", "kafka.Config.Group", "kafka.Open", "kafka.Partition", "kafka.Partition.StartAtEpoch",
 		"memory.New", "ownership.Observer", "s3fence.New", "shard.Stateful.Do",
 	}
 	withSteps := []string{"cassandra.Migrate"}
@@ -22,16 +22,17 @@ func TestOnlyABreakOfAPromisedNameFails(t *testing.T) {
 		"tenure - ./ownership/lease.(*Ownership).Driver, method set of *Client: removed": true,
 		"tenure - package github.com/tenure-go/tenure/ownership/health: removed":         true,
 
-		"tenure - ./kafka.Open: changed from func() to func(int)":                false,
-		"tenure - ./kafka.(*Partition).StartAtEpoch: removed":                    false,
-		"tenure - ./kafka.Config.Group: removed":                                 false,
-		"tenure - ./kafka.Config: old is comparable, new is not":                 false,
-		"tenure - ./ownership.Observer.Count: added":                             false,
-		"tenure - ./ownership/shard.(*Stateful[S]).Do: removed":                  false,
-		"tenure - package github.com/tenure-go/tenure/ownership/memory: removed": false,
-		"s3fence - New: removed":                                                 false,
-		"tenure - ./internal/jobs.Tick.Due: removed":                             false,
-		"a line of another form":                                                 false,
+		"tenure - ./kafka.Open: changed from func() to func(int)":                        false,
+		"tenure - ./kafka.(*Partition).StartAtEpoch: removed":                            false,
+		"tenure - ./kafka.Config.Group: removed":                                         false,
+		"tenure - ./kafka.Config: old is comparable, new is not":                         false,
+		"tenure - ./ownership.Observer.Count: added":                                     false,
+		"tenure - ./ownership/shard.(*Stateful[S]).Do: removed":                          false,
+		"tenure - package github.com/tenure-go/tenure/ownership/memory: removed":         false,
+		"tenure - ./ownership/lease.(*Ownership).Revoke, method set of *Client: removed": false,
+		"s3fence - New: removed":                                                         false,
+		"tenure - ./internal/jobs.Tick.Due: removed":                                     false,
+		"a line of another form":                                                         false,
 	} {
 		if err := judge(change, promised, withSteps); (err == nil) != passes {
 			t.Errorf("%s: got %v, want it to pass: %t", change, err, passes)
