@@ -80,7 +80,7 @@ func TestWorkerReplacesConsumersOnlyAfterCreateClaimsTopic(t *testing.T) {
 		settle()
 		opts := w.Opts(w.Dial)
 		for range 2 { // A refusal that had created the topic would not repeat.
-			kafkatest.WantFaults(t, startAndClose(w.Ctx(), w.cfg, opts), "must not have other consumers", "CreateClaimsTopic")
+			kafkatest.WantFaults(t, startAndClose(w.Ctx(), w.cfg, opts), "to replace the consumers, call CreateClaimsTopic")
 		}
 		testutil.Must(t, CreateClaimsTopic(w.Ctx(), w.cfg, opts...))
 		testutil.Must(t, startAndClose(w.Ctx(), w.cfg, opts))
