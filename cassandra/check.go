@@ -16,7 +16,7 @@ import (
 // tables and the settings stored with them. It changes nothing, and ignores Owner and Hooks. It needs SELECT on the
 // keyspace. Without SELECT on system_views.settings, it lists the settings as unchecked.
 //
-// Unlike kafka.Check, Check returns a nil error for an unsafe cluster. Its error reports only an invalid cfg or a failed request.
+// Check returns a nil error for an unsafe cluster. Its error reports only an invalid cfg or a failed request.
 // The caller must also test [Report.Err], and must not use the cluster if that returns an error.
 //
 // A session that is not from [Open], [Connect] or [Configure] is an error in the report, and may leave some nodes unchecked.

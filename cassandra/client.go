@@ -117,7 +117,7 @@ func (c *Client) Journal(ctx context.Context, tables ...string) (*Journal, error
 func (c *Client) JournalWith(ctx context.Context, cfg JournalConfig) (*Journal, error) {
 	cfg.Keyspace = cmp.Or(cfg.Keyspace, c.cfg.Keyspace)
 	c.cfg.inherit(&cfg.Serial, &cfg.DataCenter, &cfg.RequestTimeout, &cfg.Hooks, &cfg.AllowSingleReplica)
-	return newJournal(ctx, c.sessions.data, cfg, c.createJournalTable)
+	return newJournal(ctx, c.sessions.data, cfg, c.createJournalTable, nil)
 }
 
 // inherit fills those of the fields that fences and journals share with c that are unset.

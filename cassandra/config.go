@@ -62,8 +62,6 @@ type Config struct {
 	// Each replica needs its own file, at a path that survives a restart. The clients of one process can share it. It
 	// needs Linux. Default: none.
 	SessionFile string
-
-	configAccess
 }
 
 // FenceConfig returns the settings for fencing a table, which is named as "table" within Keyspace or as "keyspace.table".

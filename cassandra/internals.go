@@ -12,31 +12,19 @@ import (
 
 // This file has what packages sink and schedule and the command reach through package access.
 type (
-	configAccess        = access.To[functions]
-	journalConfigAccess = access.To[journalOptions]
-	observerAccess      = access.To[observerInternals]
+	journalAccess       = access.To[journalInternals]
+	observerAccess      = access.Dynamic[observerInternals]
 	fenceAccess         = access.To[fenceInternals]
 	writerAccess        = access.To[writerInternals]
 	journalWriterAccess = access.To[journalWriterInternals]
 )
 
-// functions need no open object, so any Config gives access to them.
-type functions struct{}
+type observerInternals struct{ o *Observer }
 
-func (functions) StoredConfig(ctx context.Context, session *gocql.Session, cfg Config) (Config, error) {
+// StoredConfig needs no open Observer.
+func (observerInternals) StoredConfig(ctx context.Context, session *gocql.Session, cfg Config) (Config, error) {
 	return storedConfig(ctx, session, cfg)
 }
-
-func (functions) CheckFence(ctx context.Context, session *gocql.Session, cfg FenceConfig) (Report, error) {
-	return checkFence(ctx, session, cfg)
-}
-
-type journalOptions struct {
-	// Scans runs the scans for unfinished writes. If it is nil, they continue until the session is closed.
-	Scans *background.Group
-}
-
-type observerInternals struct{ o *Observer }
 
 // JobEntries implements [jobstore.Lister].
 func (i observerInternals) JobEntries(ctx context.Context) (map[string]jobstore.Entry, error) {
@@ -56,6 +44,18 @@ func (i observerInternals) JobBackend() jobstore.Backend {
 type fenceInternals struct{ f *Fence }
 
 func (i fenceInternals) PartitionKey(key ...any) ([]byte, error) { return i.f.partitionKey(key...) }
+
+// Check needs no open Fence.
+func (fenceInternals) Check(ctx context.Context, session *gocql.Session, cfg FenceConfig) (Report, error) {
+	return checkFence(ctx, session, cfg)
+}
+
+type journalInternals struct{}
+
+// New is [NewJournal] for a sink, whose scans for unfinished writes must end before the session is closed.
+func (journalInternals) New(ctx context.Context, session *gocql.Session, cfg JournalConfig, scans *background.Group) (*Journal, error) {
+	return newJournal(ctx, session, cfg, nil, scans)
+}
 
 type writerInternals struct {
 	w *Writer

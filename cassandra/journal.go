@@ -13,6 +13,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/background"
 	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
@@ -42,8 +43,6 @@ type JournalConfig struct {
 	Hooks ownership.Hooks
 	// AllowSingleReplica stops [Journal.Check] from reporting a keyspace with one replica. Use it for development only.
 	AllowSingleReplica bool
-
-	journalConfigAccess
 }
 
 // Journal fences writes to any partitions of several tables, without changing their schema. Counter tables and the elements
@@ -70,6 +69,8 @@ type Journal struct {
 	dryRun     dryRun
 	inFlight   chan struct{} // one element per plain write
 	lastClock  atomic.Pointer[serverClock]
+
+	journalAccess
 }
 
 // NewJournal inspects the tables and returns their journal. It reports all invalid settings and tables together, and
@@ -79,14 +80,14 @@ type Journal struct {
 // With a [Client], prefer [Client.Journal] or [Client.JournalWith]. They take the settings from the client, and create
 // tenure_journal if it is missing. Use NewJournal if the tenures come from elsewhere, such as Kafka.
 func NewJournal(ctx context.Context, session *gocql.Session, cfg JournalConfig) (*Journal, error) {
-	return newJournal(ctx, session, cfg, nil)
+	return newJournal(ctx, session, cfg, nil, nil)
 }
 
 // createLog creates tenure_journal in a keyspace.
 type createLog func(ctx context.Context, keyspace string) error
 
-// newJournal calls create, unless it is nil, if the keyspace exists and lacks tenure_journal.
-func newJournal(ctx context.Context, session *gocql.Session, cfg JournalConfig, create createLog) (*Journal, error) {
+// newJournal calls create, unless it is nil, if the keyspace exists and lacks tenure_journal. scans may be nil.
+func newJournal(ctx context.Context, session *gocql.Session, cfg JournalConfig, create createLog, scans *background.Group) (*Journal, error) {
 	cfg.Hooks = hookutil.Resolve(cfg.Hooks)
 	j := &Journal{cfg: cfg, texts: newJournalTexts(cfg.Keyspace), inFlight: make(chan struct{}, maxJournalRequests)}
 	var tablesErr error
@@ -103,7 +104,7 @@ func newJournal(ctx context.Context, session *gocql.Session, cfg JournalConfig, 
 		return nil, fmt.Errorf("cassandra.NewJournal: %w", err)
 	}
 	j.log.reportFindings(j.checkCluster(ctx, keyspaces))
-	j.joinScans(session)
+	j.joinScans(session, scans)
 	return j, nil
 }
 

@@ -46,7 +46,7 @@ const (
 
 func (e *BlockedError) Error() string {
 	cause := fmt.Sprint(e.Err)
-	remedy := cqlerror.BlockedRemedy
+	remedy := cqlerror.BlockedRemedy + "JournalAdmin.Discard"
 	if strings.Contains(cause, "Guardrail minimum_timestamp violated") {
 		remedy = minTimestampRemedy
 	}

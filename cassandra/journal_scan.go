@@ -16,7 +16,6 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
-	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/background"
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
@@ -57,9 +56,8 @@ type scanner struct {
 	journals map[string]*Journal // one for each list of tables
 }
 
-// joinScans makes j take part in the scans of its session, or in those of the sink that opens it.
-func (j *Journal) joinScans(session *gocql.Session) {
-	group := access.Of(&j.cfg).Scans
+// joinScans makes j take part in the scans of a group, or in those of its session if that is nil.
+func (j *Journal) joinScans(session *gocql.Session, group *background.Group) {
 	if group == nil {
 		group = &j.log.policy.Background
 	}

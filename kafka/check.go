@@ -114,14 +114,14 @@ func Inspect(ctx context.Context, cfg Config, opts ...kgo.Opt) (Report, error) {
 }
 
 // CheckSink returns the findings that would keep a sink from starting, or the error of a failed request. It creates nothing.
-func (functions) CheckSink(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
+func (workerInternals) CheckSink(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 	cfg = cfg.withDefaults()
 	r, err := inspect(ctx, cfg, opts, onlyErrors)
 	missing := slices.IndexFunc(r.Findings, func(f Finding) bool { return f.Is(errNoClaimsTopic) })
 	if missing >= 0 {
 		r.Findings = slices.Delete(r.Findings, missing, missing+1)
 		err = errors.Join(err, withAdmin(ctx, cfg, nil, opts, func(admin *kadm.Client) error {
-			return checkNoConsumers(ctx, admin, cfg, opts)
+			return checkNoMembers(ctx, admin, cfg, opts)
 		}))
 	}
 	return errors.Join(r.Err(), err)

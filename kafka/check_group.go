@@ -48,32 +48,59 @@ func (r *Report) inspectGroup(ctx context.Context, cfg Config, opts []kgo.Opt) e
 // checkNoConsumers refuses a group that has members although Tenure has never used it. A group that Tenure has used only
 // gets a warning, so that a stray consumer cannot keep its processes from starting. So does one that cannot be read.
 func checkNoConsumers(ctx context.Context, admin *kadm.Client, cfg Config, opts []kgo.Opt) error {
+	members, consumers, err := membersWithoutClaims(ctx, admin, cfg, opts)
+	if len(members) == 0 || len(consumers) < len(members) {
+		return err
+	}
+	return otherConsumersError(cfg, consumers[0])
+}
+
+// checkNoMembers also refuses Tenure's own members. They use another claims topic, so their tokens are unrelated to ours.
+func checkNoMembers(ctx context.Context, admin *kadm.Client, cfg Config, opts []kgo.Opt) error {
+	members, consumers, err := membersWithoutClaims(ctx, admin, cfg, opts)
+	switch {
+	case len(members) == 0:
+		return err
+	case len(consumers) == len(members):
+		return otherConsumersError(cfg, consumers[0])
+	}
+	return ownership.Invalid("topic "+cfg.ClaimsTopic, kclient.MissingTopic, fmt.Sprintf("must exist, because group %.60q already has members", cfg.Group),
+		"give every member the same ClaimsTopic; if that topic was deleted, create it with CreateClaimsTopic")
+}
+
+func otherConsumersError(cfg Config, consumer string) error {
+	return ownership.Invalid("Group", fmt.Sprintf("%.60q", cfg.Group),
+		fmt.Sprintf("must not have other consumers, such as %s, because Tenure would take their partitions", consumer),
+		"give Tenure a Group of its own; to replace the consumers, call CreateClaimsTopic, and then NewWorker, a sink, or New if the program reads the partitions itself")
+}
+
+// membersWithoutClaims names the group's members if the claims topic is unused. consumers are those that do not use Tenure.
+func membersWithoutClaims(ctx context.Context, admin *kadm.Client, cfg Config, opts []kgo.Opt) (members, consumers []string, _ error) {
 	if cfg.queueMode() { // It never joins the group.
-		return nil
+		return nil, nil, nil
 	}
 	if unused, err := isUnused(ctx, admin, cfg.ClaimsTopic); !unused {
-		return err
+		return nil, nil, err
 	}
 	cl, err := kclient.New(cfg.adminTimeout(), opts)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	defer cl.Close()
 	group, err := cfg.groupInfo(cl).Describe(ctx)
 	if kclient.IsUnanswered(err) && !errors.Is(err, context.DeadlineExceeded) { // A new cluster has no coordinator yet.
-		return err
+		return nil, nil, err
 	}
-	consumers := group.MemberNames(func(m groupinfo.Member) bool { return m.Owner == "" })
-	if len(consumers) == 0 || len(consumers) < len(group.Members) {
-		return nil
+	if len(group.Members) == 0 {
+		return nil, nil, nil
 	}
 	// Another process may be starting. It writes to the claims topic before it joins.
 	if unused, err := isUnused(ctx, admin, cfg.ClaimsTopic); !unused {
-		return err
+		return nil, nil, err
 	}
-	return ownership.Invalid("Group", fmt.Sprintf("%.60q", cfg.Group),
-		fmt.Sprintf("must not have other consumers, such as %s, because Tenure would take their partitions", consumers[0]),
-		"give Tenure a Group of its own; to replace the consumers, call CreateClaimsTopic, and then NewWorker, a sink, or New if the program reads the partitions itself")
+	members = group.MemberNames(func(groupinfo.Member) bool { return true })
+	consumers = group.MemberNames(func(m groupinfo.Member) bool { return m.Owner == "" })
+	return members, consumers, nil
 }
 
 // isUnused reports whether a claims topic is missing or empty. It fails only if no broker answers.

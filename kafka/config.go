@@ -76,8 +76,6 @@ type Config struct {
 
 	fitReplicas bool        // Replicas is the default, which a small development cluster may lower.
 	clock       clock.Clock // Set by tests.
-
-	configAccess
 }
 
 // maxSlots is a practical limit on the partitions of one topic.

@@ -41,9 +41,14 @@ func CreateClaimsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 	return nil
 }
 
-// createClaimsTopicLikeOpen refuses a missing topic of the application, and a group with other consumers.
-func createClaimsTopicLikeOpen(ctx context.Context, cfg Config, opts []kgo.Opt) error {
-	err := startWithAdmin(ctx, cfg, nil, opts, func(admin *kadm.Client) error { return checkBeforeCreation(ctx, admin, cfg, opts) })
+// createFirstClaimsTopic refuses a missing topic of the application, and a group that has members.
+func createFirstClaimsTopic(ctx context.Context, cfg Config, opts []kgo.Opt) error {
+	err := startWithAdmin(ctx, cfg, nil, opts, func(admin *kadm.Client) error {
+		if err := checkTopicsExist(ctx, admin, cfg.Topics); err != nil {
+			return err
+		}
+		return checkNoMembers(ctx, admin, cfg, opts)
+	})
 	if err != nil {
 		return err
 	}
@@ -140,6 +145,11 @@ func replicationFactor(ctx context.Context, admin *kadm.Client, cfg Config, topi
 	}
 	if errors.Is(responses[topic].Err, kerr.InvalidReplicationFactor) {
 		return 1, nil
+	}
+	if errors.Is(responses[topic].Err, kerr.TopicAuthorizationFailed) { // The number is only for the command in the error.
+		if brokers, err := admin.ListBrokers(ctx); err == nil && len(brokers) < cfg.Replicas {
+			return 1, nil
+		}
 	}
 	return cfg.Replicas, nil
 }

@@ -1,6 +1,10 @@
 package kafka
 
 import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/sinkctl"
@@ -9,18 +13,17 @@ import (
 
 // This file has what the sinks, package schedule and the command reach through package access.
 type (
-	configAccess       = access.To[functions]
-	workerConfigAccess = access.To[workerOptions]
-	ownershipAccess    = access.To[ownershipInternals]
-	observerAccess     = access.To[observerInternals]
+	workerAccess    = access.To[workerInternals]
+	ownershipAccess = access.Dynamic[ownershipInternals]
+	observerAccess  = access.Dynamic[observerInternals]
 )
 
-// functions need no open object, so any Config gives access to them.
-type functions struct{}
+// workerInternals needs no open Worker.
+type workerInternals struct{}
 
-type workerOptions struct {
-	// NewTarget replaces Work and Handle in a sink, which stores its positions in a database.
-	NewTarget partition.NewTarget[*Partition]
+// StartSink is [NewWorker] for a sink, in which a target that stores its positions in a database replaces Work and Handle.
+func (workerInternals) StartSink(ctx context.Context, cfg WorkerConfig, newTarget partition.NewTarget[*Partition], opts ...kgo.Opt) (*Worker, error) {
+	return newWorker(ctx, cfg, newTarget, opts)
 }
 
 type ownershipInternals struct{ o *Ownership }

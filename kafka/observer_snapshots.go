@@ -15,8 +15,8 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// ReadSnapshots returns a Snapshot of each group.
-func (functions) ReadSnapshots(ctx context.Context, timing ownership.Timing, groups []string, opts ...kgo.Opt) map[string]groupscan.Snapshot {
+// ReadSnapshots returns a Snapshot of each group. It needs no open Observer.
+func (observerInternals) ReadSnapshots(ctx context.Context, timing ownership.Timing, groups []string, opts ...kgo.Opt) map[string]groupscan.Snapshot {
 	snapshots := map[string]groupscan.Snapshot{}
 	if len(groups) == 0 {
 		return snapshots

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/shardset"
 	"github.com/tenure-go/tenure/internal/wake"
 	"github.com/tenure-go/tenure/kafka/internal/changelog"
@@ -50,12 +51,14 @@ type Worker struct {
 	disconnect func()
 	fetcher    *fetch.Fetcher
 	changelog  *changelog.Reader // nil without state
+
+	workerAccess
 }
 
 // NewWorker runs the checks of [New], joins the group and starts consuming. It accepts the same options as New.
 //
-// Like [Open], it creates a missing claims topic, which needs the ACL Create. It refuses to do that for a group that has other
-// consumers, because it would take their partitions. To replace those consumers, call [CreateClaimsTopic] first.
+// Like [Open], it creates a missing claims topic, which needs the ACL Create. It refuses to do that for a group that already has
+// members, because it would take their partitions. To replace consumers that do not use Tenure, call [CreateClaimsTopic] first.
 //
 // One error names all ACLs that the brokers report as missing. If the worker can do some work without them, it starts and
 // reports them to OnTrouble.
@@ -67,12 +70,17 @@ type Worker struct {
 // The start of the log is committed when the partition fails or is paused, so that records cannot expire unreported.
 // Partitions that are added or recreated after the group's first start are read from their first record.
 func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker, error) {
+	return newWorker(ctx, cfg, nil, opts)
+}
+
+// newWorker takes the newTarget of a sink, or nil.
+func newWorker(ctx context.Context, cfg WorkerConfig, newTarget partition.NewTarget[*Partition], opts []kgo.Opt) (*Worker, error) {
 	fail := func(err error) (*Worker, error) { return nil, fmt.Errorf("kafka.NewWorker: %w", err) }
 	if ctx == nil {
 		return fail(ctxutil.ErrNil)
 	}
 	cfg = cfg.withDefaults()
-	if err := cfg.validate(); err != nil {
+	if err := cfg.validate(newTarget != nil); err != nil {
 		return fail(errors.Join(err, cfg.Config.withDefaults().validate()))
 	}
 	// Validate the user's options before any client is built from them.
@@ -83,12 +91,12 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 		opts = kclient.CompressByDefault(opts)
 	}
 	opts = kclient.ShareBrokers(opts)
-	w, err := startWorker(ctx, cfg, opts)
+	w, err := startWorker(ctx, cfg, newTarget, opts)
 	if needsClaimsTopic(err) { // Asking first would add a round trip to every start.
-		if err := createClaimsTopicLikeOpen(ctx, cfg.Config.withDefaults(), opts); err != nil {
+		if err := createFirstClaimsTopic(ctx, cfg.Config.withDefaults(), opts); err != nil {
 			return fail(err)
 		}
-		w, err = startWorker(ctx, cfg, opts)
+		w, err = startWorker(ctx, cfg, newTarget, opts)
 	}
 	if err != nil {
 		return fail(err)
@@ -96,8 +104,8 @@ func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker,
 	return w, nil
 }
 
-func startWorker(ctx context.Context, cfg WorkerConfig, opts []kgo.Opt) (*Worker, error) {
-	w := &Worker{cfg: cfg, engine: worker.New(cfg.engineConfig())}
+func startWorker(ctx context.Context, cfg WorkerConfig, newTarget partition.NewTarget[*Partition], opts []kgo.Opt) (*Worker, error) {
+	w := &Worker{cfg: cfg, engine: worker.New(cfg.engineConfig(newTarget))}
 	if err := w.start(ctx, opts); err != nil {
 		w.closeClients()
 		return nil, err

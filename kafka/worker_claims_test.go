@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -84,5 +85,34 @@ func TestWorkerReplacesConsumersOnlyAfterCreateClaimsTopic(t *testing.T) {
 		}
 		testutil.Must(t, CreateClaimsTopic(w.Ctx(), w.cfg, opts...))
 		testutil.Must(t, startAndClose(w.Ctx(), w.cfg, opts))
+	})
+}
+
+func TestWorkerRefusesAnotherClaimsTopicThanItsGroupHas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 6)
+		w.cfg.Hooks = ownership.Hooks{}
+		w.startWorker("first", func(c *WorkerConfig) { c.Handle = kafkatest.CopyPair })
+		settle()
+		mistyped := w.cfg
+		mistyped.ClaimsTopic = "g-clams"
+		kafkatest.WantFaults(t, startAndClose(w.Ctx(), mistyped, w.Opts(w.Dial)), "give every member the same ClaimsTopic")
+		testutil.Must(t, startAndClose(w.Ctx(), w.cfg, w.Opts(w.Dial)))
+	})
+}
+
+func TestCommandForADeniedCreationFitsOneBroker(t *testing.T) {
+	onEmptyCluster(t, 1, func(t *testing.T, brokers *kfake.Cluster, opts []kgo.Opt) {
+		createOrders(t, opts)
+		brokers.ControlKey(kmsg.CreateTopics.Int16(), func(request kmsg.Request) (kmsg.Response, error, bool) {
+			brokers.KeepControl()
+			response := request.ResponseKind().(*kmsg.CreateTopicsResponse)
+			response.Topics = []kmsg.CreateTopicsResponseTopic{{Topic: "g-claims", ErrorCode: kerr.TopicAuthorizationFailed.Code}}
+			return response, nil, true
+		})
+		err := startAndClose(t.Context(), Config{Group: "g", Owner: "a", Topics: []string{"orders"}, AllowSingleReplica: true}, opts)
+		if err == nil || !strings.Contains(err.Error(), "--replication-factor 1 ") {
+			t.Errorf("got %v, want a command for one replica", err)
+		}
 	})
 }

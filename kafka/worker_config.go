@@ -10,7 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/blame"
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/shardset"
@@ -104,8 +103,6 @@ type WorkerConfig struct {
 	MaxBatch int
 	// OnFailure decides what happens after a [Failure]. It must not block. Default, and if it panics: Retry.
 	OnFailure func(Failure) Decision
-
-	workerConfigAccess
 }
 
 // Failure describes a call of Work that returned an error, panicked or called runtime.Goexit while its partition was
@@ -161,9 +158,10 @@ func (c WorkerConfig) withDefaults() WorkerConfig {
 	return c
 }
 
-func (c WorkerConfig) validate() error {
+// validate takes whether a partition.Target replaces Work and Handle.
+func (c WorkerConfig) validate(hasTarget bool) error {
 	errs := slices.Concat(c.validateHandle(), c.validateState())
-	if c.Work == nil && c.Handle == nil && access.Of(&c).NewTarget == nil {
+	if c.Work == nil && c.Handle == nil && !hasTarget {
 		errs = append(errs, ownership.Invalid("WorkerConfig.Work", "nil", "must be a function unless Handle is set", "set Handle to process a record, or Work to process a partition"))
 	}
 	if c.MaxBuffered < 1 || c.MaxBuffered > 10_000_000 {

@@ -5,15 +5,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/supervise"
 	"github.com/tenure-go/tenure/kafka/internal/txn"
 	"github.com/tenure-go/tenure/kafka/internal/worker"
 )
 
-// engineConfig translates the WorkerConfig for the engine, which cannot name the types of this package.
-func (c WorkerConfig) engineConfig() worker.Config {
+// engineConfig translates the WorkerConfig for the engine, which cannot name the types of this package. newTarget may be nil.
+func (c WorkerConfig) engineConfig(newTarget partition.NewTarget[*Partition]) worker.Config {
 	owned, joined := c.splitTopics()
 	cfg := worker.Config{
 		Group:                    c.Group,
@@ -45,7 +44,7 @@ func (c WorkerConfig) engineConfig() worker.Config {
 	if c.Work != nil {
 		cfg.Work = func(ctx context.Context, p *worker.Partition) error { return c.Work(ctx, (*Partition)(p)) }
 	}
-	if newTarget := access.Of(&c).NewTarget; newTarget != nil {
+	if newTarget != nil {
 		cfg.NewTarget = func(p *worker.Partition, loop *partition.Loop) partition.Target {
 			return newTarget((*Partition)(p), loop)
 		}

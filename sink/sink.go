@@ -129,7 +129,6 @@ func open(ctx context.Context, cfg Config, scans *background.Group) (s *runner, 
 		return nil, ctxutil.ErrNil
 	}
 	s = &runner{cfg: cfg.withDefaults()}
-	access.Of(&s.cfg.Journal).Scans = scans
 	cfg.Kafka = s.cfg.Kafka
 	s.sink = &sinkrun.Sink{
 		Kafka:            cfg.Kafka,
@@ -148,16 +147,16 @@ func open(ctx context.Context, cfg Config, scans *background.Group) (s *runner, 
 		s.sink.List = s.listJournals
 	}
 	kafkaErr := make(chan error, 1)
-	go func() { kafkaErr <- access.Of(&cfg.Kafka).CheckSink(ctx, cfg.Kafka, cfg.Client...) }() // The round trips to both clusters overlap.
-	s.layout, err = s.openLayout(ctx)
+	go func() { kafkaErr <- access.Of(new(kafka.Worker)).CheckSink(ctx, cfg.Kafka, cfg.Client...) }() // The round trips to both clusters overlap.
+	s.layout, err = s.openLayout(ctx, scans)
 	return s, errors.Join(cfg.validate(), s.sink.Validate(), err, <-kafkaErr)
 }
 
-func (s *runner) openLayout(ctx context.Context) (layout, error) {
+func (s *runner) openLayout(ctx context.Context, scans *background.Group) (layout, error) {
 	if !s.cfg.hasJournal() {
 		return s.openTableLayout(ctx)
 	}
-	journal, err := cassandra.NewJournal(ctx, s.cfg.Session, s.cfg.Journal)
+	journal, err := access.Of(new(cassandra.Journal)).New(ctx, s.cfg.Session, s.cfg.Journal, scans)
 	if !s.cfg.hasTable() {
 		return journalLayout{s, journal}, err
 	}

@@ -153,7 +153,7 @@ func (d *doctor) checkTable(ctx context.Context, b *backend.Cassandra, name stri
 	isLog := func(name string) bool { return b.Config.FenceConfig(name).Table == cqlname.JournalTable }
 	log := slices.IndexFunc(d.tables, isLog)
 	if log < 0 || !b.LacksFence(ctx, table) {
-		return access.Of(&b.Config).CheckFence(ctx, b.Session, table)
+		return access.Of(new(cassandra.Fence)).Check(ctx, b.Session, table)
 	}
 	cfg := b.Config.JournalConfig(table.Keyspace + "." + table.Table)
 	cfg.Keyspace = b.Config.FenceConfig(d.tables[log]).Keyspace

@@ -6,30 +6,33 @@
 //	type fenceAccess = access.To[fenceInternals]
 //
 //	key, err := access.Of(fence).PartitionKey(id)
+//
+// Where the internals are a function, the caller uses a zero value, as in access.Of(new(kafka.Worker)). Do not embed a To in a Config
+// that users print or compare, because some libraries panic at an unexported field.
 package access
-
-import "reflect"
 
 // To holds the internals of the type that embeds it. It exports no field or method.
 type To[T any] struct{ internals T }
 
-func (a *To[T]) typed() *T    { return &a.internals }
-func (a *To[T]) untyped() any { return &a.internals }
+func (a *To[T]) typed() *T { return &a.internals }
 
 // Of returns the internals of a holder.
 func Of[T any](holder interface{ typed() *T }) *T { return holder.typed() }
 
-// As is [Of] for a user's value of any type. It reports false unless that has internals which implement the interface I.
+// Dynamic is a [To] that [As] finds too, for a type that users pass in an interface. A user's struct can embed it beside any To.
+type Dynamic[T any] struct{ to[T] }
+
+type to[T any] = To[T]
+
+func (d *Dynamic[T]) untyped() any { return &d.internals }
+
+// As is [Of] for a user's value of any type. It reports false unless that has [Dynamic] internals which implement the interface I.
 func As[I any](holder any) (internals I, ok bool) {
-	h, ok := holder.(interface{ untyped() any })
-	if !ok || isNilPointer(holder) {
+	h, isHolder := holder.(interface{ untyped() any })
+	if !isHolder {
 		return internals, false
 	}
+	defer func() { _ = recover() }() // The holder, or a pointer that it embeds, can be nil.
 	internals, ok = h.untyped().(I)
 	return internals, ok
-}
-
-func isNilPointer(value any) bool {
-	v := reflect.ValueOf(value)
-	return v.Kind() == reflect.Pointer && v.IsNil()
 }

@@ -13,14 +13,20 @@ type internals struct{ Name string }
 func (i internals) String() string { return i.Name }
 
 type (
-	holderAccess = access.To[internals]
+	holderAccess = access.Dynamic[internals]
+	otherAccess  = access.To[int]
+	other        struct{ otherAccess }
+	client       struct{ *holder }
 	holder       struct{ holderAccess }
 )
 
 func TestAsFindsInternalsThroughEmbedding(t *testing.T) {
 	h := &holder{}
 	access.Of(h).Name = "a"
-	for _, value := range []any{h, struct{ *holder }{h}} {
+	for _, value := range []any{h, &client{h}, struct {
+		*client
+		*other
+	}{&client{h}, &other{}}} {
 		if got, ok := access.As[fmt.Stringer](value); !ok || got.String() != "a" {
 			t.Errorf("%T: got %v, %t", value, got, ok)
 		}
@@ -28,7 +34,7 @@ func TestAsFindsInternalsThroughEmbedding(t *testing.T) {
 }
 
 func TestAsRefusesOtherValues(t *testing.T) {
-	for _, value := range []any{nil, (*holder)(nil), internals{}} {
+	for _, value := range []any{nil, (*holder)(nil), &client{}, &other{}} {
 		if _, ok := access.As[fmt.Stringer](value); ok {
 			t.Errorf("a %T has internals", value)
 		}

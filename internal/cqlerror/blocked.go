@@ -1,4 +1,4 @@
 package cqlerror
 
-// BlockedRemedy ends the text of a cassandra.BlockedError. Journals store that text, and the command replaces this part of it.
-const BlockedRemedy = "repair the cause, or give the statement up with Journal.Discard"
+// BlockedRemedy starts the last part of the text of a cassandra.BlockedError. Journals store that text, and the command replaces that part.
+const BlockedRemedy = "repair the cause, or give the statement up with "

@@ -21,7 +21,8 @@ var clientMutants = []mutant{
 	{"a second Close closes the session under the work", "cassandra/client.go", []string{" && !c.closeCalled.Swap(true)", ""}, "TestWorkCommitsWhileTheClientCloses", ""},
 	{"a second Close closes the fence under the work", "kafka/client.go", []string{" && !c.closeCalled.Swap(true)", ""}, "TestWorkCommitsWhileTheClientCloses", ""},
 	{"Open creates an unreplicated topic unasked", "kafka/config.go", []string{"c.fitReplicas = c.AllowSingleReplica", "c.fitReplicas = true"}, "TestRefusedOpenCreatesNothing", ""},
-	{"a Worker creates the claims topic of a group with other consumers", "kafka/worker.go", []string{"createClaimsTopicLikeOpen(", "ensureClaimsTopic("}, "TestWorkerReplacesConsumersOnlyAfter", ""},
-	{"a sink's check ignores the other consumers of a new group", "kafka/check.go", []string{"return checkNoConsumers(ctx, admin, cfg, opts)", "return nil"}, "TestCheckRefusesANewSink", "sink"},
+	{"a Worker creates the claims topic of a group with other consumers", "kafka/worker.go", []string{"createFirstClaimsTopic(", "ensureClaimsTopic("}, "TestWorkerReplacesConsumersOnlyAfter", ""},
+	{"a sink's check ignores the other consumers of a new group", "kafka/check.go", []string{"return checkNoMembers(ctx, admin, cfg, opts)", "return nil"}, "TestCheckRefusesANewSink", "sink"},
+	{"a Worker joins members that have another claims topic", "kafka/create_topics.go", []string{"checkNoMembers(", "checkNoConsumers("}, "TestWorkerRefusesAnotherClaimsTopic", ""},
 	{"the brokers create the claims topic with their defaults", "kafka/internal/kclient/client.go", []string{"forOwnClient(users)", "users"}, "TestAutoCreationIsNotUsedForOwnTopics", "kafka"},
 }

@@ -174,7 +174,7 @@ var kafkaMutants = []mutant{
 		"settings[uncleanEnabled] == \"true\"", "false",
 	}, "TestInternalTopicsAreChecked", ""},
 	{"Open takes partitions from the application's consumer", "kafka/check_group.go", []string{
-		"if len(consumers) == 0 ||", "if true ||",
+		"if len(members) == 0 ||", "if true ||",
 	}, "TestOpenRefusesTheGroupOfAConsumer", ""},
 	{"a routine answer is never reported", "kafka/internal/kclient/routine.go", []string{
 		"failingFor < patience && ", "",

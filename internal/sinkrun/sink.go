@@ -91,8 +91,7 @@ func (s *Sink) Run(ctx context.Context) error {
 	// With another start offset, the worker would commit it to the group, even for a partition that has a position.
 	opts := append(slices.Clip(s.Client), kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()))
 	cfg := kafka.WorkerConfig{Config: s.Kafka, ExternalOffsets: true, MaxBatch: s.MaxBatch, MaxBufferedBytes: s.MaxBufferedBytes}
-	access.Of(&cfg).NewTarget = s.newTarget
-	worker, err := kafka.NewWorker(ctx, cfg, opts...)
+	worker, err := access.Of(new(kafka.Worker)).StartSink(ctx, cfg, s.newTarget, opts...)
 	if err != nil {
 		return err
 	}

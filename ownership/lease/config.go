@@ -36,7 +36,7 @@ type Config struct {
 	// work to expire with the session. Set the same value in every process. Default 0; at most 24 hours.
 	LockDelay time.Duration
 
-	configAccess
+	configAccess `yaml:"-"` // Without the tag, yaml.Marshal panics.
 }
 
 // DefaultPollEvery is the default of Config.PollEvery.

@@ -10,7 +10,7 @@ import (
 // This file has what packages schedule, memory and ownershiptest reach through package access.
 type (
 	configAccess    = access.To[testOptions]
-	ownershipAccess = access.To[internals]
+	ownershipAccess = access.Dynamic[internals]
 )
 
 type testOptions struct {

@@ -33,7 +33,7 @@ type StoreOptions struct {
 	// [lease.Bucket].Partial), as some stores do.
 	Sparse bool
 
-	optionsAccess
+	optionsAccess `yaml:"-"` // Without the tag, yaml.Marshal panics.
 }
 
 type optionsAccess = access.To[testOptions]
@@ -117,7 +117,7 @@ func (s *Store) Client(name string) *Store {
 
 var _ lease.Store = (*data)(nil)
 
-type dataAccess = access.To[records]
+type dataAccess = access.Dynamic[records]
 
 // records implements [hint.Provider] and [jobstore.Provider].
 type records struct {

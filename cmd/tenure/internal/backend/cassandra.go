@@ -89,7 +89,7 @@ func (b *Cassandra) CreateJournalTable(ctx context.Context) error {
 
 // AdoptStored switches to the settings that are stored in the keyspace.
 func (b *Cassandra) AdoptStored(ctx context.Context) error {
-	stored, err := access.Of(&b.Config).StoredConfig(ctx, b.Session, b.Config)
+	stored, err := access.Of(new(cassandra.Observer)).StoredConfig(ctx, b.Session, b.Config)
 	if err != nil {
 		return err
 	}

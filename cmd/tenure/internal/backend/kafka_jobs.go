@@ -87,7 +87,7 @@ func (b *Kafka) withSnapshots(ctx context.Context, topics kadm.TopicDetails, sou
 // Snapshots reads groups with shared requests. It leaves out --group, which can have another claims topic or none.
 func (b *Kafka) Snapshots(ctx context.Context, groups []string) map[string]groupscan.Snapshot {
 	groups = slices.DeleteFunc(slices.Clone(groups), func(group string) bool { return group == b.Env.Group })
-	return access.Of(&kafka.Config{}).ReadSnapshots(ctx, ownership.Timing{TTL: b.Env.TTL}, groups, b.Options...)
+	return access.Of(new(kafka.Observer)).ReadSnapshots(ctx, ownership.Timing{TTL: b.Env.TTL}, groups, b.Options...)
 }
 
 // MayHave reports false if the group is known not to have a job, or is a guess that cannot be read.

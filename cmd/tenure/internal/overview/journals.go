@@ -70,7 +70,7 @@ func (s scope) journalRow(name string, status cassandra.JournalStatus) Row {
 		return Row{Kind: kindJournal, Name: name, Health: Healthy, State: "ok"}
 	}
 	if status.Blocked != "" {
-		reason = strings.TrimSuffix(status.Blocked, "; "+cqlerror.BlockedRemedy)
+		reason, _, _ = strings.Cut(status.Blocked, "; "+cqlerror.BlockedRemedy)
 		reason += "; repair the cause, and the owner completes the entry; or lose its refused statements with: " + s.command("discard", name, fmt.Sprint(status.Entry))
 	}
 	return Row{Kind: kindJournal, Name: name, Health: Problem, State: "blocked", Reason: reason, Next: s.command("status journal", name)}

@@ -109,7 +109,7 @@ type Store struct {
 	storeAccess
 }
 
-type storeAccess = access.To[internals]
+type storeAccess = access.Dynamic[internals]
 
 // internals gives Tenure's own packages the hints and jobs of the inner store, under the same faults.
 type internals struct{ s *Store }
