@@ -272,17 +272,20 @@ func TestTLSThatIsSetAfterConfigureIsUsed(t *testing.T) {
 	})
 }
 
-// portForwards is a Dialer that reaches node i only at port firstForward+i of forwardIP.
+// portForwards is a Dialer that reaches node i only at port firstForward+i of forwardIP(i).
 type portForwards struct {
 	fake    *cqlfake.Cluster
 	reached sync.Map // by the index of the node
 }
 
-const forwardIP, firstForward = "203.0.113.9", 31042
+const firstForward = 31042
+
+// forwardIP differs between the nodes, because plain gocql often finds no host if they share an address.
+func forwardIP(node int) string { return "203.0.113." + strconv.Itoa(10+node) }
 
 func (f *portForwards) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	for i, node := range f.fake.Nodes() {
-		if address == net.JoinHostPort(forwardIP, strconv.Itoa(firstForward+i)) {
+		if address == net.JoinHostPort(forwardIP(i), strconv.Itoa(firstForward+i)) {
 			f.reached.Store(i, true)
 			return f.fake.DialContext(ctx, network, node.Address())
 		}
@@ -293,7 +296,7 @@ func (f *portForwards) DialContext(ctx context.Context, network, address string)
 func (f *portForwards) Translate(ip net.IP, port int) (net.IP, int) {
 	for i, node := range f.fake.Nodes() {
 		if strings.HasPrefix(node.Address(), ip.String()+":") {
-			return net.ParseIP(forwardIP), firstForward + i
+			return net.ParseIP(forwardIP(i)), firstForward + i
 		}
 	}
 	return ip, port
@@ -303,7 +306,7 @@ func (f *portForwards) Translate(ip net.IP, port int) (net.IP, int) {
 func TestEachNodeIsDialedAtItsTranslatedPort(t *testing.T) {
 	forwards := &portForwards{fake: cqlfake.Start(t, cqlfake.Options{Nodes: 3})}
 	cluster := forwards.fake.ClusterConfig()
-	cluster.Hosts = []string{forwardIP}
+	cluster.Hosts = []string{forwardIP(0)}
 	cluster.Port = firstForward
 	cluster.Dialer = forwards
 	cluster.AddressTranslator = forwards

@@ -71,7 +71,7 @@ func TestEveryPackageSelectsAPart(t *testing.T) {
 	testutil.Must(t, err)
 	parts = slices.DeleteFunc(parts, func(p part) bool { return p.name == "ports:builds" }) // It runs no test.
 	withoutServers := []string{                                                             // Tools, benchmarks, helpers of unit tests, and examples that their own tests run on fakes.
-		"integration", "integration/throughput", "internal/cirunner", "internal/cirunner/affected", "internal/mutants",
+		"integration", "integration/throughput", "internal/cirunner", "internal/cirunner/affected", "internal/cirunner/promised", "internal/mutants",
 		"internal/recoverysweep", "internal/sessionfile/sessionfiletest", "internal/slowlink", "kafka/internal/kafkatest", "cmd/tenure/internal/endpoint/endpointtest",
 		"examples/journal", "examples/leader", "examples/schedule", "examples/sink", "examples/streams", "examples/worker",
 	}
