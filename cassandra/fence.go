@@ -132,7 +132,7 @@ func newFence(ctx context.Context, session *gocql.Session, cfg FenceConfig) (*Fe
 	}
 	client := cqlclient.New(session, cfg.Serial)
 	f := &Fence{client: client, policy: client.Policy(), cfg: cfg, clock: clock.System()}
-	access.Of(f).f = f
+	access.Of(&f.fenceAccess).f = f
 	return f, nil
 }
 

@@ -70,6 +70,7 @@ type Journal struct {
 	inFlight   chan struct{} // one element per plain write
 	lastClock  atomic.Pointer[serverClock]
 
+	//lint:ignore U1000 Package sink uses it.
 	journalAccess
 }
 

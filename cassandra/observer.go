@@ -61,7 +61,7 @@ func NewObserver(ctx context.Context, session *gocql.Session, cfg Config) (*Obse
 		return nil, fmt.Errorf("cassandra.NewObserver: %w", err)
 	}
 	o := &Observer{store: store, rows: store, timeout: cfg.Timing.RequestTimeout, skew: cfg.Timing.Skew}
-	access.Of(o).o = o
+	access.Of(&o.observerAccess).o = o
 	var r Report
 	if a.checkDataCenter(&r); r.Err() != nil {
 		o.rows = quorumStore{store}

@@ -79,7 +79,7 @@ func observe(ctx context.Context, cfg Config, opts []kgo.Opt) (*Observer, error)
 		return nil, err
 	}
 	o := &Observer{cfg: cfg.withDefaults(), opts: opts, done: make(chan struct{}), refreshing: make(ctxutil.Mutex, 1)}
-	access.Of(o).o = o
+	access.Of(&o.observerAccess).o = o
 	o.view.Store(&groupView{})
 	o.closing, o.stop = context.WithCancel(context.Background())
 	if o.cl, err = kclient.New(cfg.Timing.RequestTimeout, opts, kgo.WithContext(o.closing), kclient.Main()); err != nil {

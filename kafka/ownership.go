@@ -114,7 +114,7 @@ func newCheckedOwnership(ctx context.Context, cfg Config, opts []kgo.Opt, report
 		return nil, err
 	}
 	o := &Ownership{cfg: cfg, opts: opts, jobStarts: jobstore.NewStarts()}
-	access.Of(o).o = o
+	access.Of(&o.ownershipAccess).o = o
 	o.base = mode.NewBase(mode.Config{
 		Group:            cfg.Group,
 		ClaimsTopic:      cfg.ClaimsTopic,

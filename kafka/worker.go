@@ -52,6 +52,7 @@ type Worker struct {
 	fetcher    *fetch.Fetcher
 	changelog  *changelog.Reader // nil without state
 
+	//lint:ignore U1000 The sinks use it.
 	workerAccess
 }
 

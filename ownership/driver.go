@@ -39,7 +39,7 @@ type DriverConfig struct {
 
 // NewDriver makes a tenure in state Acquiring.
 func NewDriver(cfg DriverConfig) *Driver {
-	options := *access.Of(&cfg)
+	options := *access.Of(&cfg.driverConfigAccess)
 	if !options.Clock.Valid() {
 		options.Clock = clock.System()
 	}
@@ -50,7 +50,7 @@ func NewDriver(cfg DriverConfig) *Driver {
 		term: term{state: Acquiring}, since: now, progress: now,
 		done: make(chan struct{}), freed: make(chan struct{}),
 	}
-	access.Of(t).t = t
+	access.Of(&t.tenureAccess).t = t
 	return &Driver{t: t}
 }
 

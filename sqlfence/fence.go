@@ -73,7 +73,7 @@ func New(ctx context.Context, db *sql.DB, cfg Config) (*Fence, error) {
 		cfg.Isolation = sql.LevelDefault
 	}
 	f := &Fence{db: db, cfg: cfg, sql: cfg.Dialect.statements(cfg.Timeout, server)}
-	access.Of(f).f = f
+	access.Of(&f.fenceAccess).f = f
 	return f, nil
 }
 

@@ -7,6 +7,8 @@
 //
 //	key, err := access.Of(fence).PartitionKey(id)
 //
+// The type's own package names the field, as in access.Of(&f.fenceAccess), or staticcheck takes it for unused.
+//
 // Where the internals are a function, the caller uses a zero value, as in access.Of(new(kafka.Worker)). Do not embed a To in a Config
 // that users print or compare, because some libraries panic at an unexported field.
 package access

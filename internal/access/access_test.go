@@ -22,11 +22,11 @@ type (
 
 func TestAsFindsInternalsThroughEmbedding(t *testing.T) {
 	h := &holder{}
-	access.Of(h).Name = "a"
+	access.Of(&h.holderAccess).Name = "a"
 	for _, value := range []any{h, &client{h}, struct {
 		*client
 		*other
-	}{&client{h}, &other{}}} {
+	}{&client{h}, &other{otherAccess{}}}} {
 		if got, ok := access.As[fmt.Stringer](value); !ok || got.String() != "a" {
 			t.Errorf("%T: got %v, %t", value, got, ok)
 		}

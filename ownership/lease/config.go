@@ -64,7 +64,7 @@ func (c Config) withDefaults() Config {
 		c.Timing.Granularity = max(c.Timing.Granularity, c.Store.Limits().Granularity)
 	}
 	c.Timing = c.Timing.WithDefaults()
-	if options := access.Of(&c); !options.Clock.Valid() {
+	if options := access.Of(&c.configAccess); !options.Clock.Valid() {
 		options.Clock = clock.System()
 	}
 	return c

@@ -90,7 +90,7 @@ func New(cfg Config) (*Ownership, error) {
 	o.limits.MaxBatch = max(o.limits.MaxBatch, 1)
 	o.hints = hint.Of(cfg.Store)
 	o.backend = storewatch.Backend{Publish: failingleader.Publisher(o.hints), Background: &o.unfinished}
-	access.Of(o).o = o
+	access.Of(&o.ownershipAccess).o = o
 	o.monotonicReads = hasMonotonicReads(cfg.Store)
 	if provider, ok := cfg.Store.(sessionfile.Provider); ok {
 		o.entry = provider.SessionEntry()

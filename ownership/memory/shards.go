@@ -50,14 +50,14 @@ func (s shardStore) PutHint(ctx context.Context, h hint.Hint) error {
 	if _, err := s.PeekSession(ctx, lease.ID{}); err != nil {
 		return err
 	}
-	return access.Of(s.data).hints.PutHint(ctx, h)
+	return access.Of(&s.data.dataAccess).hints.PutHint(ctx, h)
 }
 
 func (s shardStore) Hints(ctx context.Context, scope string) (map[string]string, error) {
 	if _, err := s.PeekSession(ctx, lease.ID{}); err != nil {
 		return nil, err
 	}
-	return access.Of(s.data).hints.Hints(ctx, scope)
+	return access.Of(&s.data.dataAccess).hints.Hints(ctx, scope)
 }
 
 func (s shardStore) ScanGrants(ctx context.Context, _ time.Duration, visit func(lease.Grant, ownership.Token) error) error {

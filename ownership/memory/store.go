@@ -83,7 +83,7 @@ func NewStore(opts StoreOptions) *Store {
 	if opts.MaxBatch <= 0 {
 		opts.MaxBatch = 250
 	}
-	storeClock := access.Of(&opts).Clock
+	storeClock := access.Of(&opts.optionsAccess).Clock
 	if !storeClock.Valid() {
 		storeClock = clock.System()
 	}

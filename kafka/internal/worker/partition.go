@@ -60,7 +60,7 @@ type Partition struct {
 
 func newPartition(w *Worker, g *slotgroup.Grant) *Partition {
 	p := &Partition{w: w, g: g, plainCommit: make(ctxutil.Mutex, 1), commitTurn: make(ctxutil.Mutex, 1)}
-	access.Of(p).p = p
+	access.Of(&p.partitionAccess).p = p
 	p.input = p.addInput(g.Partition().Topic)
 	if len(w.cfg.Joined) > 0 {
 		streams := []*fetch.Stream{p.stream}

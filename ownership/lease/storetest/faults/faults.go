@@ -119,7 +119,7 @@ var _ lease.Store = (*Store)(nil)
 // Wrap returns a Store that forwards requests to inner. Each [Request] has name in its Client field.
 func Wrap(name string, inner lease.Store) *Store {
 	s := &Store{name: name, inner: inner}
-	access.Of(s).s = s
+	access.Of(&s.storeAccess).s = s
 	return s
 }
 
