@@ -41,7 +41,7 @@ func CreateClaimsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 	return nil
 }
 
-// createFirstClaimsTopic refuses a missing topic of the application, and a group that has members.
+// createFirstClaimsTopic creates the claims topic for a Worker. It refuses a missing topic of the application, and a group that has members.
 func createFirstClaimsTopic(ctx context.Context, cfg Config, opts []kgo.Opt) error {
 	err := startWithAdmin(ctx, cfg, nil, opts, func(admin *kadm.Client) error {
 		if err := checkTopicsExist(ctx, admin, cfg.Topics); err != nil {
@@ -55,7 +55,7 @@ func createFirstClaimsTopic(ctx context.Context, cfg Config, opts []kgo.Opt) err
 	return ensureClaimsTopic(ctx, cfg, opts)
 }
 
-// ensureClaimsTopic also waits until the brokers know the topic.
+// ensureClaimsTopic creates the claims topic unless it exists, checks it, and waits until the brokers know it.
 func ensureClaimsTopic(ctx context.Context, cfg Config, opts []kgo.Opt) error {
 	err := startWithAdmin(ctx, cfg, cfg.validateClaims(), opts, func(admin *kadm.Client) error {
 		detail, err := createOrConfirm(ctx, admin, cfg, cfg.ClaimsTopic, createClaimsTopic)

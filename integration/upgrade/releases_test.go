@@ -18,7 +18,7 @@ const (
 	sqlRelease = "9e5bb56"
 	// queueRelease added lock queues, job records, probation, health reports, sink requests, stored blocks and s3fence.
 	queueRelease = "b1cf6ea"
-	// deadLetterRelease added dead letters and the notes of offsets, session files, the quarantine, and pauses.
+	// deadLetterRelease added dead letters, the metadata of committed offsets, session files, the quarantine, and pauses.
 	deadLetterRelease = "dcfad77"
 	// stateRelease added changelogs, Kafka checkpoints, and the build in probation hints.
 	stateRelease = "33095a9"

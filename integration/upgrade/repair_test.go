@@ -64,7 +64,8 @@ func (d *deployment) checkNoDisagreement(p *process) {
 	}
 }
 
-// checkMissingPosition hides the positions of a released sink, which has left a status or marks in its group.
+// checkMissingPosition hides the positions that a released sink has stored in its database. Its status or its committed offsets in
+// Kafka show that they existed.
 func (d *deployment) checkMissingPosition(current string) {
 	// The service's shard sets also store checkpoints in tenure_fence. Clearing those would restart their counters at 1.
 	_, err := d.sql.Exec("CREATE TABLE hidden AS SELECT * FROM tenure_fence WHERE name NOT LIKE '%-counter/%'")

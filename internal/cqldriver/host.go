@@ -67,7 +67,7 @@ func setAddress(host *gocql.HostInfo, address string) {
 	}
 }
 
-// addressPort has the fields of the fork's AddressPort.
+// addressPort mirrors the type AddressPort of ScyllaDB's fork, which gocql lacks, so that reflection can convert between them.
 type addressPort struct {
 	Address net.IP
 	Port    uint16

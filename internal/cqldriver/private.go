@@ -41,8 +41,8 @@ func SessionConfig(s *gocql.Session) *gocql.ClusterConfig {
 	return (*gocql.ClusterConfig)(config.Addr().UnsafePointer())
 }
 
-// Timestamp returns the argument of a query's WithTimestamp, or 0. The driver shows it only to the server. A fence cannot keep that
-// timestamp, so without a refusal an older value could replace a newer one.
+// Timestamp returns the argument of a query's WithTimestamp, or 0. The driver has no getter for it. BoundQuery refuses such a
+// query, because a fenced write would ignore the timestamp, and an older value could then replace a newer one.
 func Timestamp(q Query) int64 {
 	timestamp := field(reflect.ValueOf(q), timestampField)
 	if !timestamp.CanInt() { // Configure refuses this driver, so no statement is written.

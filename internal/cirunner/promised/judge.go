@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// stepMark starts an upgrade step that allows a break. Other steps also name what they do not break.
+// stepMark starts a changelog line that permits an incompatible change of the names in it. Lines without it permit nothing,
+// because they also mention names that must keep working.
 const stepMark = "- **API:**"
 
 var (
@@ -23,7 +24,7 @@ var (
 	receiverSyntax = regexp.MustCompile(`[(*)]|\[.*\]`)
 )
 
-// namesWithSteps returns the names in the marked steps that the changelog has gained since the last release.
+// namesWithSteps returns the names in the changelog lines that start with stepMark and are new since the last release.
 func namesWithSteps() ([]string, error) {
 	text, err := os.ReadFile(".ci/released")
 	if err != nil {

@@ -128,8 +128,8 @@ func describeConvertedGroup(ctx context.Context, cl *kgo.Client, name string) (D
 	return group, nil
 }
 
-// DescribeOwners is Describe, completed from the claims log. The log names the members that have no identity,
-// as in a group that is rebalancing or converted. If the member list is hidden, the result has the members that hold something.
+// DescribeOwners is Describe, completed from the claims log. The brokers omit the members' metadata, and so their owners,
+// during a rebalance and after a conversion to KIP-848. If they also omit the members, the result has those that hold something.
 func (c Client) DescribeOwners(ctx context.Context, log *claimlog.Log) (Description, error) {
 	group, err := c.Describe(ctx)
 	if group.Hidden {
