@@ -18,7 +18,7 @@ var released = flag.Bool("released", false, "compile the manual of the last rele
 // TestReleasedManualCompiles compiles the Go blocks of the last release's manual with today's library.
 func TestReleasedManualCompiles(t *testing.T) {
 	if !*released {
-		t.Skip(".ci/run api runs it")
+		t.Skip("left out: .ci/run api runs it")
 	}
 	text, err := os.ReadFile("../.ci/released")
 	testutil.Must(t, err)
