@@ -108,7 +108,7 @@ func (c *counts) read(r io.Reader, show bool) {
 				}
 				c.missing++
 				if show {
-					fmt.Printf("SKIP %s\n%s", key, text(output[key]))
+					fmt.Printf("SKIP %s\nA skip fails the step, unless its message has \"left out: \" or \"not applicable: \".\n%s", key, text(output[key]))
 				}
 			}
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/tenure-go/tenure/internal/testutil"
 )
 
-// script replaces .ci/run. A part fails, skips, stops the runner, removes a file or uses up a minute if a variable names the part.
+// script replaces .ci/run. A part fails, skips, skips a test, stops the runner, removes a file or uses up a minute if a variable names the part.
 const script = `set -uo pipefail
 cache=$PWD/.git/cache
 first=(unit)
@@ -27,6 +27,7 @@ work() {
   [ "$1" != "${STOP:-}" ] || kill -TERM $$
   [ "$1" != "${EDIT:-}" ] || rm fix.txt
   [ "$1" != "${SKIP:-}" ] || skip "for the test"
+  [ "$1" != "${MISS:-}" ] || { echo "SKIP project TestMissing"; return 1; }
   [ "$1" != "${FAIL:-}" ]
 }
 step_unit() { work unit; }
@@ -137,6 +138,11 @@ func TestFullRunReportsAndRepeatsFailedAndSkippedParts(t *testing.T) {
 		call{variables: "FAIL=suite:b SKIP=unit", arguments: "full", ran: everyPart, status: 1, prints: "parts left out: unit;"},
 		call{arguments: "full", ran: "suite:b unit", prints: "5 passed, 0 failed, 0 skipped"},
 	)
+}
+
+func TestSummaryNamesTheSkippedTestThatFailedAStep(t *testing.T) {
+	p := newProject(t)
+	p.shell("MISS=unit bash .ci/run unit >.git/output && exit 1; sed -n '/^=== summary/,$p' .git/output | grep TestMissing")
 }
 
 func TestPassCountsOnlyForTheSameCode(t *testing.T) {
