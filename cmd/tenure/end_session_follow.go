@@ -27,7 +27,7 @@ func (o *endSessionOptions) endAfterEachExit(ctx, stopped context.Context) error
 	if err := o.checkConnections(stopped); err != nil {
 		return err
 	}
-	f := follower{endSessionOptions: o, lastValid: time.Now()}
+	f := follower{endSessionOptions: o}
 	for stopped.Err() == nil {
 		f.poll(ctx)
 		_ = retry.Sleep(stopped, exitPoll)
@@ -67,11 +67,12 @@ func (o *endSessionOptions) checkConnections(ctx context.Context) error {
 // follower is the state of --follow.
 type follower struct {
 	*endSessionOptions
-	handled   []string // The owners of the sessions that need no further attempt.
-	attempts  int
-	retryAt   time.Time
-	lastValid time.Time // Of the last read that found no problem.
-	reported  string    // The last problem, until a process locks the file.
+	handled  []string // The owners of the sessions that need no further attempt.
+	attempts int
+	retryAt  time.Time
+	problem  string    // The error of the last read, or "".
+	since    time.Time // When a read first returned that error.
+	reported string    // The last problem, until a process locks the file.
 }
 
 // poll reads the file once, and reports whether it is in use.
@@ -86,13 +87,22 @@ func (f *follower) poll(ctx context.Context) (inUse bool) {
 		f.endPending(ctx, exited)
 	case errors.Is(err, fs.ErrNotExist) && hasDirectory(f.path): // The process has not started yet.
 	default:
-		if time.Since(f.lastValid) > settleTime {
-			f.report(err)
-		}
+		f.reportIfLasting(err)
 		return false
 	}
-	f.lastValid = time.Now()
+	f.problem = ""
 	return inUse
+}
+
+// reportIfLasting reports an error that every read has returned for settleTime.
+func (f *follower) reportIfLasting(err error) {
+	if err.Error() != f.problem {
+		f.problem = err.Error()
+		f.since = time.Now()
+	}
+	if time.Since(f.since) > settleTime {
+		f.report(err)
+	}
 }
 
 func hasDirectory(path string) bool {

@@ -137,6 +137,30 @@ func TestFollowerHandlesEachExitAndTheLastOneAfterItsSignal(t *testing.T) {
 	}
 }
 
+// A new file is empty until its process has written it.
+func TestFollowerWaitsBeforeItReportsANewProblem(t *testing.T) {
+	t.Parallel()
+	c, _, _ := onCassandra(t)
+	folder := filepath.Join(t.TempDir(), "later")
+	var out transcript
+	sidecar := exec.CommandContext(t.Context(), "/proc/self/exe")
+	sidecar.Args = slices.Concat([]string{"tenure"}, c.flags, []string{"end-session", "--follow", filepath.Join(folder, "session")})
+	sidecar.Stderr = &out
+	testutil.Must(t, sidecar.Start())
+	t.Cleanup(func() { _ = sidecar.Wait() })
+	testutil.Until(t, patience, "the folder is reported", func() bool { return strings.Contains(out.String(), "no such file") })
+
+	prepared := folder + ".new"
+	testutil.Must(t, os.Mkdir(prepared, 0o700))
+	testutil.Must(t, os.WriteFile(filepath.Join(prepared, "session"), nil, 0o600))
+	created := time.Now()
+	testutil.Must(t, os.Rename(prepared, folder))
+	testutil.Until(t, patience, "the file is reported", func() bool { return strings.Contains(out.String(), "it is empty") })
+	if waited := time.Since(created); waited < settleTime {
+		t.Errorf("the empty file was reported after %v, want at least %v", waited, settleTime)
+	}
+}
+
 func TestRestartedRunTakesTheLockAtOnce(t *testing.T) {
 	t.Parallel()
 	cassandra, _, _ := onCassandra(t)
