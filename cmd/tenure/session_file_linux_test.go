@@ -106,15 +106,21 @@ func TestDaemonDoesNotKeepTheFileLocked(t *testing.T) {
 	}
 }
 
+// startFollower starts "tenure end-session --follow", and returns its standard error.
+func startFollower(t *testing.T, c cli, path string) (*exec.Cmd, *transcript) {
+	out := &transcript{}
+	sidecar := exec.CommandContext(t.Context(), "/proc/self/exe")
+	sidecar.Args = slices.Concat([]string{"tenure"}, c.flags, []string{"end-session", "--follow", path})
+	sidecar.Stderr = out
+	testutil.Must(t, sidecar.Start())
+	return sidecar, out
+}
+
 func TestFollowerHandlesEachExitAndTheLastOneAfterItsSignal(t *testing.T) {
 	t.Parallel()
 	c, _, _ := onCassandra(t)
 	path := filepath.Join(t.TempDir(), "later", "session")
-	var out transcript
-	sidecar := exec.CommandContext(t.Context(), "/proc/self/exe")
-	sidecar.Args = slices.Concat([]string{"tenure"}, c.flags, []string{"end-session", "--follow", path})
-	sidecar.Stderr = &out
-	testutil.Must(t, sidecar.Start())
+	sidecar, out := startFollower(t, c, path)
 	await := func(text string, count int) {
 		t.Helper()
 		testutil.Until(t, patience, "the sidecar says "+text, func() bool { return strings.Count(out.String(), text) == count })
@@ -133,7 +139,7 @@ func TestFollowerHandlesEachExitAndTheLastOneAfterItsSignal(t *testing.T) {
 		await("ended the session of", round+1)
 	}
 	if err := sidecar.Wait(); err != nil || strings.Count(out.String(), "\n") != 3 {
-		t.Errorf("%v: %s", err, &out)
+		t.Errorf("%v: %s", err, out)
 	}
 }
 
@@ -142,11 +148,7 @@ func TestFollowerWaitsBeforeItReportsANewProblem(t *testing.T) {
 	t.Parallel()
 	c, _, _ := onCassandra(t)
 	folder := filepath.Join(t.TempDir(), "later")
-	var out transcript
-	sidecar := exec.CommandContext(t.Context(), "/proc/self/exe")
-	sidecar.Args = slices.Concat([]string{"tenure"}, c.flags, []string{"end-session", "--follow", filepath.Join(folder, "session")})
-	sidecar.Stderr = &out
-	testutil.Must(t, sidecar.Start())
+	sidecar, out := startFollower(t, c, filepath.Join(folder, "session"))
 	t.Cleanup(func() { _ = sidecar.Wait() })
 	testutil.Until(t, patience, "the folder is reported", func() bool { return strings.Contains(out.String(), "no such file") })
 

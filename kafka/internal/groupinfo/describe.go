@@ -129,7 +129,7 @@ func describeConvertedGroup(ctx context.Context, cl *kgo.Client, name string) (D
 }
 
 // DescribeOwners is Describe, completed from the claims log. The brokers omit the members' metadata, and so their owners,
-// during a rebalance and after a conversion to KIP-848. If they also omit the members, the result has those that hold something.
+// during a rebalance and after a conversion to KIP-848. If they also omit the members, the result has those that own a resource.
 func (c Client) DescribeOwners(ctx context.Context, log *claimlog.Log) (Description, error) {
 	group, err := c.Describe(ctx)
 	if group.Hidden {
