@@ -125,19 +125,6 @@ func ExampleWriter_Do() {
 	_ = handle
 }
 
-// Plain writes on a table without lightweight transactions get an order. That is
-// no fence: see Ordering.
-func ExampleOrdering() {
-	write := func(ctx context.Context, session *gocql.Session, order *cassandra.Ordering, v string) error {
-		at, err := order.Next()
-		if err != nil {
-			return err // acquire anew
-		}
-		return session.Query("UPDATE app.cache SET v = ? WHERE id = 7", v).WithContext(ctx).WithTimestamp(at).Exec()
-	}
-	_ = write
-}
-
 // A user of a configuration of their own lets Configure prepare it.
 func ExampleConfigure() {
 	cluster := gocql.NewCluster("10.0.0.1")
