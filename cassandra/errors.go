@@ -44,12 +44,12 @@ func (f *Fence) explain(ctx context.Context, err error) error {
 var (
 	// ErrCondition means that the token was valid, but an IF condition in the caller's statements was false.
 	ErrCondition = cqlerror.ErrCondition
-	// ErrRival means that another Writer has written to the partition under the same token. This Writer is unusable;
-	// take over again.
+	// ErrRival means that another Writer has written to the partition under the same token. This Writer is unusable.
+	// If the other one has the same tenure, take over again. Otherwise this Writer's tenure has ended.
 	ErrRival = writeguard.Unusable(errors.New("another writer uses the same token; take over again, and share one Writer"))
 	// ErrFenceGone means that TRUNCATE, a recreated table, an unfenced partition delete or a restored backup removed the
-	// fence. Take over again.
-	ErrFenceGone = writeguard.Unusable(errors.New("the fence of the partition is gone; take over again"))
+	// fence, or that a crash of the servers lost its latest writes. Take over again.
+	ErrFenceGone = writeguard.Unusable(errors.New("the fence of the partition is gone, or has lost writes; take over again"))
 )
 
 func checkContext(ctx context.Context) error {

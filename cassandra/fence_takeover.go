@@ -42,6 +42,9 @@ func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Te
 	defer endWait()
 	ctx = f.policy.OnLeaseSession(ctx)
 	w := &Writer{f: f, stamp: stamp, tenure: t, location: fmt.Sprintf("%s partition %s", f.name(), formatKey(key))}
+	if !f.cfg.Observe { // Observe mode refuses nothing, so it ends no tenure.
+		w.identity = writeguard.NewIdentity(stamp, t)
+	}
 	defer w.watch(ctx)()
 	access.Of(&w.writerAccess).w = w
 	w.queue = groupcommit.New(w.queueConfig())
@@ -62,6 +65,7 @@ func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Te
 	if err != nil {
 		return nil, writeguard.ReportFailure(ctx, fmt.Errorf("taking over %s: %w", w.location, markRecoverable(err)))
 	}
+	w.identity.RecordTakeover(w.location)
 	endWait()
 	storewatch.Answered(ctx)
 	return w, nil
@@ -138,11 +142,11 @@ func (w *Writer) takeOver(ctx context.Context) (verdict fence.Verdict, _ error) 
 }
 
 // readSequence reads the sequence number under the installed token. With sameToken, an earlier writer may have a
-// batch in flight, so it advances the sequence to exclude that batch. The token is installed, so no failure is
-// NotApplied.
+// batch in flight, so it advances the sequence to exclude that batch. The token is installed, so only a rival
+// makes it NotApplied.
 func (w *Writer) readSequence(ctx context.Context, sameToken bool) (fence.Verdict, error) {
 	var retries retrier
-	batch := newBatchID()
+	batch := w.newBatchID()
 	for {
 		current, err := w.partition.readFence(retries.pace(ctx))
 		if err == nil {
@@ -157,6 +161,9 @@ func (w *Writer) readSequence(ctx context.Context, sameToken bool) (fence.Verdic
 			case current.seq != nil && (!sameToken || current.batch != nil && *current.batch == batch):
 				w.seq = *current.seq
 				return fence.Accepted, nil
+			}
+			if err := w.identity.CheckTakeover(w.location, current.tag(), ErrRival); err != nil {
+				return fence.NotApplied, err
 			}
 			var next int64
 			if current.seq != nil {

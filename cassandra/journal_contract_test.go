@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/writeguard/guardtest"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/fence/fencetest"
@@ -14,41 +16,47 @@ import (
 
 // The suite's fault cases do not know ErrNotVisible, so TestJournalFaultAtEveryRequest replaces them.
 func TestJournalContract(t *testing.T) {
-	fencetest.Run(t, fencetest.Harness{VirtualTime: true, Declines: []fencetest.Capability{fencetest.Faults}, New: func(tb testing.TB) *fencetest.Place {
-		t := tb.(*testing.T)
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // gocql's goroutines outlive the session
-		c := cqlfake.Start(t, cqlfake.Options{})
-		s := session(t, c, testConfig())
-		execute(t, s, "CREATE KEYSPACE app WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
-		execute(t, s, "CREATE TABLE app.effect (id uuid PRIMARY KEY, name text)")
-		execute(t, s, CreateJournalTable("app"))
-		c.Inject(cqlfake.Fault{Times: -1, AnswerDelay: time.Millisecond})
-		j, err := NewJournal(t.Context(), s, JournalConfig{Keyspace: "app", Tables: []string{"effect"}, Retention: time.Hour})
+	fencetest.Run(t, fencetest.Harness{VirtualTime: true, Declines: []fencetest.Capability{fencetest.Faults}, New: newJournalPlace})
+}
+
+func TestRivalsInAJournal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { guardtest.Rivals(t, newJournalPlace(t), ErrRival) })
+}
+
+func newJournalPlace(tb testing.TB) *fencetest.Place {
+	t := tb.(*testing.T)
+	t.Cleanup(func() { time.Sleep(time.Minute) }) // gocql's goroutines outlive the session
+	c := cqlfake.Start(t, cqlfake.Options{})
+	s := session(t, c, testConfig())
+	execute(t, s, "CREATE KEYSPACE app WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+	execute(t, s, "CREATE TABLE app.effect (id uuid PRIMARY KEY, name text)")
+	execute(t, s, CreateJournalTable("app"))
+	c.Inject(cqlfake.Fault{Times: -1, AnswerDelay: time.Millisecond})
+	j, err := NewJournal(t.Context(), s, JournalConfig{Keyspace: "app", Tables: []string{"effect"}, Retention: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	adapt := func(w *JournalWriter, err error) (fencetest.Writer, error) {
 		if err != nil {
-			t.Fatal(err)
+			return nil, err
 		}
-		adapt := func(w *JournalWriter, err error) (fencetest.Writer, error) {
-			if err != nil {
-				return nil, err
-			}
-			return effectWriter{w}, nil
-		}
-		return &fencetest.Place{
-			TakeOver: func(ctx context.Context, s fence.Stamp) (fencetest.Writer, error) {
-				return adapt(j.TakeOverAs(ctx, s, "r"))
-			},
-			Hold: func(ctx context.Context, t *ownership.Tenure) (fencetest.Writer, error) {
-				return adapt(j.TakeOver(ctx, t, "r"))
-			},
-		}
-	}})
+		return effectWriter{w}, nil
+	}
+	return &fencetest.Place{
+		TakeOver: func(ctx context.Context, s fence.Stamp) (fencetest.Writer, error) {
+			return adapt(j.TakeOverAs(ctx, s, "r"))
+		},
+		Hold: func(ctx context.Context, t *ownership.Tenure) (fencetest.Writer, error) {
+			return adapt(j.TakeOver(ctx, t, "r"))
+		},
+	}
 }
 
 // effectWriter inserts a new row in each call, so that a missed duplicate shows.
 type effectWriter struct{ *JournalWriter }
 
 func (w effectWriter) Write(ctx context.Context, op, effect string) (fence.Verdict, error) {
-	insert := CQL("INSERT INTO effect (id, name) VALUES (?, ?)", newBatchID(), effect)
+	insert := CQL("INSERT INTO effect (id, name) VALUES (?, ?)", randomID(), effect)
 	if op == "" {
 		return w.JournalWriter.Write(ctx, insert)
 	}

@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
+	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/memory"
 )
 
@@ -304,7 +306,9 @@ func TestOperationRowsSettleWhatIsCovered(t *testing.T) {
 	})
 }
 
-func uniqueID() string { return newBatchID().String() }
+func randomID() cqlclient.UUID { return cqlclient.UUID(lease.NewID()) }
+
+func uniqueID() string { return randomID().String() }
 
 // What is wrong with operations is said before anything is sent.
 func TestOperationInput(t *testing.T) {

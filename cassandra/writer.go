@@ -29,6 +29,7 @@ import (
 type Writer struct {
 	f         *Fence
 	stamp     fence.Stamp
+	identity  writeguard.Identity
 	outage    hookutil.Retries
 	tenure    *ownership.Tenure // nil after TakeOverAs
 	location  string            // table and partition, for errors

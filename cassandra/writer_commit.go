@@ -8,7 +8,6 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
-	"github.com/tenure-go/tenure/ownership/lease"
 )
 
 // sentBatch is a batch that has been sent at least once.
@@ -24,8 +23,6 @@ type sentBatch struct {
 	cancelling bool
 	cancelID   cqlclient.UUID
 }
-
-func newBatchID() cqlclient.UUID { return cqlclient.UUID(lease.NewID()) }
 
 // commit is the queue's Commit for a fenced table.
 func (w *Writer) commit(ctx context.Context, calls []*call) {
@@ -48,7 +45,7 @@ func (w *Writer) send(ctx context.Context, calls []*call) {
 	if calls = w.queue.MarkSent(calls); len(calls) == 0 {
 		return
 	}
-	p := &sentBatch{calls: calls, last: w.seq, id: newBatchID(), sends: 1, firstSent: w.f.clock.Now(), cancelID: newBatchID()}
+	p := &sentBatch{calls: calls, last: w.seq, id: w.newBatchID(), sends: 1, firstSent: w.f.clock.Now(), cancelID: w.newBatchID()}
 	began := time.Now()
 	r := w.partition.advance(ctx, w.batchToken, &p.last, p.last+1, p.id, calls)
 	w.queue.RecordBatch(len(calls), time.Since(began))

@@ -145,11 +145,11 @@ func (w *Writer) finishPending(ctx context.Context, status batchStatus, current 
 	case outcome == ownership.Unknown && higher:
 		w.failIndeterminate(ctx, p, w.staleError(current.token(), ownership.Unknown), current)
 	case outcome == ownership.Unknown:
-		w.failIndeterminate(ctx, p, ErrRival, current)
+		w.failIndeterminate(ctx, p, w.rivalError(current), current)
 	case higher:
 		w.failStale(ctx, p, current, found)
 	default:
-		w.failWriter(ctx, p, ErrRival, current)
+		w.failWriter(ctx, p, w.rivalError(current), current)
 	}
 	return nil
 }
@@ -165,7 +165,7 @@ func (w *Writer) finishResolved(ctx context.Context, p *sentBatch, current fence
 	case current.token() > w.batchToken:
 		w.queue.Break(w.staleError(current.token(), ownership.Unknown))
 	default:
-		w.queue.Break(ErrRival)
+		w.queue.Break(w.rivalError(current))
 	}
 }
 

@@ -88,7 +88,7 @@ func (w *partitionModel) overtake(writes ...string) {
 	w.rival = append(w.rival, func() { w.install(2, false); w.install(2, true) })
 	for _, name := range writes {
 		w.rival = append(w.rival, func() {
-			w.count(2, w.cells.seq, cqlclient.OrZero(w.cells.seq)+1, newBatchID(), []item{itemOf(name)})
+			w.count(2, w.cells.seq, cqlclient.OrZero(w.cells.seq)+1, randomID(), []item{itemOf(name)})
 		})
 	}
 }
@@ -343,7 +343,7 @@ func TestSettle(t *testing.T) {
 					w := newPartitionModel(&all, c.faults)
 					w.holds = func() bool { return w.choose(2) == 0 }
 					for _, id := range c.done {
-						w.rows[id], w.effects[id] = newBatchID(), 1
+						w.rows[id], w.effects[id] = randomID(), 1
 					}
 					w.observed = c.observe
 					if c.rival != nil {
@@ -352,7 +352,7 @@ func TestSettle(t *testing.T) {
 					if c.again { // a write of the earlier writer is under way
 						w.install(1, true)
 						zero := int64(0)
-						w.late = append(w.late, func() { w.count(1, &zero, 1, newBatchID(), []item{{name: "earlier"}}) })
+						w.late = append(w.late, func() { w.count(1, &zero, 1, randomID(), []item{{name: "earlier"}}) })
 					}
 					wr := w.writer()
 					wr.f.cfg.Observe = c.observe

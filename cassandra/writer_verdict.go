@@ -17,8 +17,10 @@ func (w *Writer) handleRejection(ctx context.Context, p *sentBatch, r casResult)
 		w.failStale(ctx, p, r.state, r.found)
 	case r.state.fence == nil || r.state.seq == nil || token < w.batchToken: // A truncation can keep the cell of a concurrent takeover.
 		w.failWriter(ctx, p, ErrFenceGone, r.state)
-	case *r.state.seq != w.seq:
-		w.failWriter(ctx, p, ErrRival, r.state)
+	case *r.state.seq < w.seq: // The servers have lost the latest batches.
+		w.failWriter(ctx, p, ErrFenceGone, r.state)
+	case *r.state.seq > w.seq:
+		w.failWriter(ctx, p, w.rivalError(r.state), r.state)
 	default:
 		w.handleFailedConditions(p, r.found)
 	}
@@ -48,6 +50,11 @@ func (w *Writer) handleFailedConditions(p *sentBatch, found operationStates) {
 	}
 	w.finish(duplicate, fence.Duplicate, nil)
 	w.finish(none, fence.NotApplied, errOperationRowTaken)
+}
+
+// rivalError reports that another writer has used this one's token.
+func (w *Writer) rivalError(current fenceState) error {
+	return w.identity.CheckRefusal(current.tag(), ErrRival)
 }
 
 // staleError reports a higher token. applied says whether an earlier delivery of the operation was applied.

@@ -11,6 +11,7 @@ import (
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"github.com/tenure-go/tenure/internal/writeguard"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -81,6 +82,7 @@ func mayHaveApplied(err error) bool {
 func markRecoverable(err error) error {
 	status, code := statusOf(err), codeOf(err)
 	switch {
+	case writeguard.HasRival(err):
 	case errors.Is(err, ErrSuperseded), errors.Is(err, ErrHeadMissing),
 		status == http.StatusUnauthorized, status == http.StatusForbidden, // Permissions, credentials and quotas.
 		code == "NoSuchBucket", code == "ExpiredToken", strings.HasPrefix(code, "KMS."),

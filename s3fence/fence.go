@@ -38,6 +38,8 @@ func New(ctx context.Context, client *s3.Client, cfg Config) (*Fence, error) {
 var (
 	// ErrSuperseded means that the head is not as this Writer left it, though no higher token is stored. Either another
 	// Writer took over with the same token, or the head was deleted or restored.
+	//
+	// If that Writer belongs to another tenure, this one's tenure has ended. Otherwise the error matches [ownership.ErrRecoverable].
 	ErrSuperseded = writeguard.Unusable(errors.New("another writer has the same token, or the head object was deleted or restored; take over again"))
 	// ErrHeadMissing means that a fence has data but no head. A new head would reset the token, and CleanUp would then
 	// delete the data.

@@ -8,7 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/writeguard"
 	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/fence"
 )
 
 // One head object has a fence's token, a generation that counts the takeovers, a random commit id, the state and the list
@@ -29,7 +31,9 @@ type head struct {
 	Token      ownership.Token `json:"token"`
 	Generation int64           `json:"generation"` // The number of takeovers.
 	Owner      string          `json:"owner"`
-	Commit     string          `json:"commit"`
+	// Tag tells two tenures with one token apart. It is optional, and a reader that does not know it may drop it.
+	Tag    writeguard.Tag `json:"tag,omitempty"`
+	Commit string         `json:"commit"`
 	// Replaced has the commit ids that the latest takeovers replaced. From them a former owner learns whether its last
 	// commit was applied.
 	Replaced []string `json:"replaced,omitempty"`
@@ -60,11 +64,12 @@ func (h head) successor() head {
 }
 
 // takenOver returns the head that a takeover stores.
-func (h head) takenOver(token ownership.Token, owner string) head {
+func (h head) takenOver(stamp fence.Stamp, tag writeguard.Tag) head {
 	next := h.successor()
-	next.Token = token
+	next.Token = stamp.Token
+	next.Tag = tag
 	next.Generation++
-	next.Owner = fmt.Sprintf("%.*s", MaxName, owner)
+	next.Owner = fmt.Sprintf("%.*s", MaxName, stamp.Owner)
 	if h.Commit != "" {
 		kept := h.Replaced[max(0, len(h.Replaced)-maxReplaced+1):]
 		next.Replaced = append(slices.Clone(kept), h.Commit)

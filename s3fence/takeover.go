@@ -40,7 +40,7 @@ func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Te
 	if err := errors.Join(stamp.Validate(), checkName("name", name)); err != nil {
 		return nil, fmt.Errorf("taking over a fence: %w", err)
 	}
-	w := &Writer{f: f, stamp: stamp, tenure: t, folder: folderOf(f.cfg.Prefix, name), turn: make(chan struct{}, 1)}
+	w := &Writer{f: f, stamp: stamp, identity: writeguard.NewIdentity(stamp, t), tenure: t, folder: folderOf(f.cfg.Prefix, name), turn: make(chan struct{}, 1)}
 	defer storewatch.WatchWithoutProbe(ctx, &f.server, w.location())()
 	err := w.install(ctx)
 	if errors.Is(err, fence.ErrStale) {
@@ -49,6 +49,7 @@ func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Te
 	if err != nil {
 		return nil, writeguard.ReportFailure(ctx, fmt.Errorf("taking over %s: %w", w.location(), markRecoverable(err)))
 	}
+	w.identity.RecordTakeover(w.location())
 	f.server.Answered()
 	storewatch.Answered(ctx)
 	return w, nil
@@ -76,6 +77,11 @@ func (w *Writer) install(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
+		if current.Token == w.stamp.Token {
+			if err := w.identity.CheckTakeover(w.location(), current.Tag, ErrSuperseded); err != nil {
+				return err
+			}
+		}
 		switch {
 		case current.exists() && current.Commit == next.Commit:
 			w.stored.Store(&current)
@@ -84,7 +90,7 @@ func (w *Writer) install(ctx context.Context) (err error) {
 			return w.staleError(current.head)
 		case next.Commit == "" || current.Commit != base.Commit:
 			base = current.head
-			next = base.takenOver(w.stamp.Token, w.stamp.Owner)
+			next = base.takenOver(w.stamp, w.identity.Tag())
 		case refusal != nil: // The store has refused the ETag of a head that has not changed.
 			if err := r.pause(refusal); err != nil {
 				return err

@@ -17,13 +17,14 @@ import (
 
 // Writer writes to one fence under one token. It is safe for concurrent use. Uploads run in parallel, and writes one at a time.
 type Writer struct {
-	f       *Fence
-	stamp   fence.Stamp
-	outage  hookutil.Retries
-	tenure  *ownership.Tenure // Nil after TakeOverAs.
-	folder  folder
-	stored  atomic.Pointer[storedHead] // This Writer's last known commit.
-	uploads uploads
+	f        *Fence
+	stamp    fence.Stamp
+	identity writeguard.Identity
+	outage   hookutil.Retries
+	tenure   *ownership.Tenure // Nil after TakeOverAs.
+	folder   folder
+	stored   atomic.Pointer[storedHead] // This Writer's last known commit.
+	uploads  uploads
 
 	turn    chan struct{} // A lock for the fields below.
 	pending *commit       // A commit whose outcome is unknown.
@@ -122,8 +123,11 @@ func (w *Writer) confirmDuplicate(ctx context.Context, operation string) (fence.
 // refusal returns the verdict of a write that another Writer's head excludes. fresh says that this call has read that head.
 func (w *Writer) refusal(operation string, fresh bool) (fence.Verdict, error) {
 	other := w.replacedBy
-	if other.Token <= w.stamp.Token {
+	if other.Token < w.stamp.Token {
 		return fence.NotApplied, ErrSuperseded
+	}
+	if other.Token == w.stamp.Token {
+		return fence.NotApplied, w.identity.CheckRefusal(other.Tag, ErrSuperseded)
 	}
 	stale := w.staleError(other.head)
 	switch {

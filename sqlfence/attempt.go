@@ -24,7 +24,7 @@ var errRollback = errors.New("nothing to commit")
 //     before the function still exists.
 //  3. If the savepoint is gone or cannot be checked, the row is read back before any verdict or retry.
 //
-// A fence is one row with a token, a random commit id and a checkpoint. The token check updates that row where the token
+// A fence is one row with a token, a commit id and a checkpoint. The token check updates that row where the token
 // and the previous commit id match, which also locks it. A marker that is found in the row means a partial commit; see
 // [ErrPartialCommit].
 type attempt struct {
@@ -52,7 +52,7 @@ const (
 func (w *Writer) newAttempt(req request) *attempt {
 	a := &attempt{request: req, w: w, started: time.Now(), last: *w.row.Load(), marker: newMarker()}
 	a.next = a.last
-	a.next.commitID = newCommitID()
+	a.next.commitID = w.newCommitID()
 	if req.checkpoint != nil {
 		a.next.checkpoint = *req.checkpoint
 	}
@@ -153,12 +153,15 @@ func (a *attempt) findLeak(tx *transaction, savepointErr error) leak {
 
 func (a *attempt) explainRefusal(tx *transaction) error {
 	var row fenceRow
-	err := tx.QueryRowContext(tx.ctx, a.w.f.sql.readToken, a.w.name).Scan(&row.token)
+	err := tx.QueryRowContext(tx.ctx, a.w.f.sql.readToken, a.w.name).Scan(&row.token, &row.commitID)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return err
 	}
-	if row.token <= a.w.stamp.Token {
+	if row.token < a.w.stamp.Token {
 		return ErrSuperseded
+	}
+	if row.token == a.w.stamp.Token {
+		return a.w.identity.CheckRefusal(row.tag(), ErrSuperseded)
 	}
 	a.stale = a.w.staleError(row)
 	return errRollback

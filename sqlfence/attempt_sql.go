@@ -28,8 +28,8 @@ const isSerializable = "current_setting('transaction_isolation') = 'serializable
 // readTokenWithoutPredicateLock upserts only at serializable, where the token check has already locked the row.
 const readTokenWithoutPredicateLock = `WITH locked AS (
 	INSERT INTO tenure_fence (name, token, commit_id, checkpoint) SELECT $1::bytea, 0, 0, '' WHERE ` + isSerializable + `
-	ON CONFLICT (name) DO UPDATE SET token = tenure_fence.token RETURNING token
-) SELECT token FROM locked UNION ALL SELECT token FROM tenure_fence WHERE name = $1 AND NOT ` + isSerializable
+	ON CONFLICT (name) DO UPDATE SET token = tenure_fence.token RETURNING token, commit_id
+) SELECT token, commit_id FROM locked UNION ALL SELECT token, commit_id FROM tenure_fence WHERE name = $1 AND NOT ` + isSerializable
 
 // Select lists for PostgreSQL. The read-only default takes effect only if the function commits, and then refuses its later
 // writes. The function may change its role and search path: the fence's last statements need the original ones, and deferred
@@ -109,7 +109,7 @@ func (a *attempt) reserveOperation(tx *transaction) (bool, error) {
 	}
 	// With 0, the index on the expiry could still hold the deleted entry of an earlier use of the id. Only a reservation
 	// with 0 counts as free, so this one is deleted at once.
-	n, err := tx.exec(d.insertIfAbsent(a.operationRecord(fmt.Sprint(newCommitID()))))
+	n, err := tx.exec(d.insertIfAbsent(a.operationRecord(fmt.Sprint(randomNegative()))))
 	if err != nil || n != 1 {
 		return false, err
 	}

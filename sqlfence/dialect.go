@@ -46,7 +46,7 @@ func (d Dialect) statements(timeout time.Duration, server mysqlServer) statement
 		now:          now,
 		lock:         insertFence + " ON CONFLICT (name) DO UPDATE SET token = tenure_fence.token",
 		read:         "SELECT token, commit_id, checkpoint FROM tenure_fence WHERE name = ?",
-		readToken:    "SELECT token FROM tenure_fence WHERE name = ?",
+		readToken:    "SELECT token, commit_id FROM tenure_fence WHERE name = ?",
 		install:      "UPDATE tenure_fence SET token = ?, commit_id = ? WHERE name = ?",
 		insertRecord: d.insertIfAbsent("tenure_operation (name, id, expires) VALUES (?, ?, " + now + " + ?)"),
 		countRecord:  "SELECT count(*) FROM tenure_operation WHERE name = ? AND id = ? AND expires > 0",

@@ -9,6 +9,8 @@ import (
 
 // ErrSuperseded means that the fence's row is not as this Writer left it, though no higher token is stored. Either another
 // Writer took over with the same token, or the database lost commits in a failover or restore. The write was not applied.
+//
+// If that Writer belongs to another tenure, this one's tenure has ended. Otherwise the error matches [ownership.ErrRecoverable].
 var ErrSuperseded = writeguard.Unusable(errors.New("another writer has the same token, or the database lost commits; take over again and reload the state"))
 
 var (

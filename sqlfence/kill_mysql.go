@@ -21,7 +21,7 @@ type sessionLabel struct {
 	claimed atomic.Bool
 }
 
-func newSessionLabel() string { return fmt.Sprintf("'tenure%d'", newCommitID()) }
+func newSessionLabel() string { return fmt.Sprintf("'tenure%d'", randomNegative()) }
 
 // assignment continues a SET statement with a call that takes or releases the lock.
 func (l *sessionLabel) assignment(call string) string {

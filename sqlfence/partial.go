@@ -23,7 +23,9 @@ const (
 	markerRandomBits = 24
 )
 
-func newMarker() int64 { return markerPrefix<<markerRandomBits | newCommitID()&(1<<markerRandomBits-1) }
+func newMarker() int64 {
+	return markerPrefix<<markerRandomBits | randomNegative()&(1<<markerRandomBits-1)
+}
 
 func isMarker(commitID int64) bool { return commitID>>markerRandomBits == markerPrefix }
 

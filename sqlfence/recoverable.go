@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/tenure-go/tenure/internal/sqlcode"
+	"github.com/tenure-go/tenure/internal/writeguard"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -31,7 +32,7 @@ var sqliteRepairs = []int{3, 8, 10, 13, 14}
 func markRecoverable(err error) error {
 	state := postgresState(err)
 	switch {
-	case errors.Is(err, ErrSuperseded),
+	case errors.Is(err, ErrSuperseded) && !writeguard.HasRival(err),
 		slices.ContainsFunc(postgresRepairs, func(prefix string) bool { return strings.HasPrefix(state, prefix) }),
 		slices.Contains(mysqlRepairs, sqlcode.MySQL(err)),
 		slices.Contains(sqliteRepairs, sqlcode.SQLite(err)&0xff),

@@ -8,18 +8,42 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/writeguard"
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// fenceRow is a row of tenure_fence. Every takeover and write sets a new random commit id.
+// fenceRow is a row of tenure_fence. Every takeover and write sets a new commit id.
 type fenceRow struct {
 	token      ownership.Token
 	commitID   int64
 	checkpoint string
 }
 
-// newCommitID returns a negative number, so never a marker.
-func newCommitID() int64 {
+// A commit id is negative, so never a marker. If the bit after the sign is set, the tag of its writer's tenure follows. All other
+// bits are random.
+const (
+	hasTag   = 1 << 62
+	tagShift = 62 - writeguard.TagBits
+	tagMask  = (1<<writeguard.TagBits - 1) << tagShift
+)
+
+func (w *Writer) newCommitID() int64 {
+	tag := int64(w.identity.Tag())
+	if tag == 0 {
+		return randomNegative() &^ hasTag
+	}
+	return randomNegative()&^tagMask | hasTag | tag<<tagShift
+}
+
+// tag returns the tag of the tenure that has stored the commit id, or 0.
+func (r fenceRow) tag() writeguard.Tag {
+	if r.commitID >= 0 || r.commitID&hasTag == 0 {
+		return 0
+	}
+	return writeguard.Tag(r.commitID & tagMask >> tagShift)
+}
+
+func randomNegative() int64 {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // never fails
 	return int64(binary.BigEndian.Uint64(b[:]) | 1<<63)

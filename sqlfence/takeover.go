@@ -32,7 +32,7 @@ func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Te
 	if f == nil {
 		return nil, errNilFence
 	}
-	w := &Writer{f: f, stamp: stamp, tenure: t, name: []byte(name), turn: make(chan struct{}, 1)}
+	w := &Writer{f: f, stamp: stamp, identity: writeguard.NewIdentity(stamp, t), tenure: t, name: []byte(name), turn: make(chan struct{}, 1)}
 	err := errors.Join(checkArguments(ctx, f.db), stamp.Validate(), checkSize("name", name, 1, ownership.MaxResource))
 	if err == nil {
 		err = w.takeOver(ctx)
@@ -43,6 +43,7 @@ func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Te
 	if err != nil {
 		return nil, writeguard.ReportFailure(ctx, fmt.Errorf("taking over %s: %w", w.location(), markRecoverable(err)))
 	}
+	w.identity.RecordTakeover(w.location())
 	storewatch.Answered(ctx)
 	return w, nil
 }
@@ -82,6 +83,11 @@ func (w *Writer) install(tx *transaction) error {
 	if row.token > w.stamp.Token {
 		return w.staleError(row)
 	}
+	if row.token == w.stamp.Token {
+		if err := w.identity.CheckTakeover(w.location(), row.tag(), ErrSuperseded); err != nil {
+			return err
+		}
+	}
 	if isMarker(row.commitID) {
 		err = w.recordPartialCommit(tx)
 	} else {
@@ -94,7 +100,7 @@ func (w *Writer) install(tx *transaction) error {
 		return err
 	}
 	row.token = w.stamp.Token
-	row.commitID = newCommitID() // also with the same token, so the commit always waits for replication
+	row.commitID = w.newCommitID() // also with the same token, so the commit always waits for replication
 	w.row.Store(&row)
 	_, err = tx.exec(w.f.sql.install, row.token, row.commitID, w.name)
 	return err

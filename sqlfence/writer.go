@@ -22,12 +22,13 @@ type Func func(ctx context.Context, tx *sql.Tx) error
 
 // Writer writes under one token. It is safe for concurrent use, and runs one transaction at a time.
 type Writer struct {
-	f      *Fence
-	stamp  fence.Stamp
-	outage hookutil.Retries
-	tenure *ownership.Tenure // nil after TakeOverAs
-	name   []byte
-	row    atomic.Pointer[fenceRow] // as of the last known commit
+	f        *Fence
+	stamp    fence.Stamp
+	identity writeguard.Identity
+	outage   hookutil.Retries
+	tenure   *ownership.Tenure // nil after TakeOverAs
+	name     []byte
+	row      atomic.Pointer[fenceRow] // as of the last known commit
 
 	turn    chan struct{} // a lock for the fields below
 	pending *unknownCommit

@@ -5,7 +5,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/faultproxy"
+	"github.com/tenure-go/tenure/internal/writeguard/guardtest"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/fence/fencetest"
@@ -15,26 +17,32 @@ import (
 // holds requests and answers.
 func TestContract(t *testing.T) {
 	c := newYard(t).client(t, true)
-	fencetest.Run(t, fencetest.Harness{New: func(testing.TB) *fencetest.Place {
-		id := c.fresh()
-		return &fencetest.Place{
-			TakeOver: func(ctx context.Context, s fence.Stamp) (fencetest.Writer, error) {
-				w, err := c.takeOver(ctx, s, id)
-				if err != nil {
-					return nil, err
-				}
-				return w, nil
-			},
-			Hold: func(ctx context.Context, t *ownership.Tenure) (fencetest.Writer, error) {
-				w, err := c.fence.TakeOver(ctx, t, id)
-				if err != nil {
-					return nil, err
-				}
-				return &owner{w, c.yard, id}, nil
-			},
-			Strike: func(nth, times int, how fencetest.Failure) *fencetest.Strike { return c.strike(id, nth, times, how) },
-		}
-	}})
+	fencetest.Run(t, fencetest.Harness{New: c.newPlace})
+}
+
+func TestRivals(t *testing.T) {
+	guardtest.Rivals(t, newYard(t).client(t, true).newPlace(t), cassandra.ErrRival)
+}
+
+func (c *client) newPlace(testing.TB) *fencetest.Place {
+	id := c.fresh()
+	return &fencetest.Place{
+		TakeOver: func(ctx context.Context, s fence.Stamp) (fencetest.Writer, error) {
+			w, err := c.takeOver(ctx, s, id)
+			if err != nil {
+				return nil, err
+			}
+			return w, nil
+		},
+		Hold: func(ctx context.Context, t *ownership.Tenure) (fencetest.Writer, error) {
+			w, err := c.fence.TakeOver(ctx, t, id)
+			if err != nil {
+				return nil, err
+			}
+			return &owner{w, c.yard, id}, nil
+		},
+		Strike: func(nth, times int, how fencetest.Failure) *fencetest.Strike { return c.strike(id, nth, times, how) },
+	}
 }
 
 // strikes are what the suite's failures are to a proxy.

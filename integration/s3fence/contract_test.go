@@ -26,6 +26,11 @@ func TestWritesUseTheRequestsGuard(t *testing.T) {
 	guardtest.Run(t, newPlace(t))
 }
 
+func TestRivals(t *testing.T) {
+	t.Parallel()
+	guardtest.Rivals(t, newPlace(t), s3fence.ErrSuperseded)
+}
+
 func newPlace(t testing.TB) *fencetest.Place {
 	s := newSite(t, func(c *s3fence.Config) { c.Timeout = 2 * time.Second })
 	name := rand.Text()

@@ -42,6 +42,16 @@ func TestWritesUseTheRequestsGuard(t *testing.T) {
 	onEach(t, all, func(t *testing.T, d *database) { guardtest.Run(t, newPlace(t, d.location, sql.LevelDefault)) })
 }
 
+// PostgreSQL reads the fence in another way at serializable.
+func TestRivals(t *testing.T) {
+	t.Parallel()
+	onEach(t, all, func(t *testing.T, d *database) {
+		for _, level := range []sql.IsolationLevel{sql.LevelDefault, sql.LevelSerializable} {
+			guardtest.Rivals(t, newPlace(t, d.location, level), sqlfence.ErrSuperseded)
+		}
+	})
+}
+
 func newPlace(t testing.TB, at location, level sql.IsolationLevel) *fencetest.Place {
 	place, name := &fencetest.Place{}, newName()
 	if at.Address != "" {

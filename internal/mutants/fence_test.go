@@ -74,7 +74,7 @@ var fenceMutants = []mutant{
 		"return batchOverwritten", "return batchSuperseded"},
 		contract + "/UnknownIsTakenOver", fakeTests},
 	{"ResendSameBatch: a resent batch gets a new id", "cassandra/writer_resolve.go", []string{
-		"calls, batch := p.calls, p.id", "p.id = newBatchID()\ncalls, batch := p.calls, p.id"},
+		"calls, batch := p.calls, p.id", "p.id = w.newBatchID()\ncalls, batch := p.calls, p.id"},
 		"TestSettle", ""},
 
 	// Group commit.

@@ -44,6 +44,6 @@ var sqlMutants = []mutant{
 	{"an unknown completion counts as a rollback", "sqlfence/codes.go", []string{"\"40002\", //", "\"40\", //"}, "TestErrorAtCommit", ""},
 	{"a serializable token check takes a predicate lock", "sqlfence/attempt_sql.go", []string{"WHEN %s THEN true", "WHEN %s AND false THEN true"}, "TestConcurrentFencesDoNotAbortEachOther/serializable/pgx", ""},
 	{"the token check recreates a deleted fence", "sqlfence/attempt_sql.go", []string{" WHERE commit_id <> 0", ""}, "TestDeletedFenceRefusesWrites/postgresql", ""},
-	{"a reused operation id locks a gap", "sqlfence/attempt_sql.go", []string{"fmt.Sprint(newCommitID())", "\"0\""}, "TestOpenWriteDoesNotBlockOtherFences/serializable/mysql", ""},
+	{"a reused operation id locks a gap", "sqlfence/attempt_sql.go", []string{"fmt.Sprint(randomNegative())", "\"0\""}, "TestOpenWriteDoesNotBlockOtherFences/serializable/mysql", ""},
 	{"an abandoned MySQL session keeps waiting", "sqlfence/transaction.go", []string{"tx.killSession()", ""}, "TestAbandonedLockWaitEnds/mysql", ""},
 }

@@ -11,6 +11,8 @@
 //
 // A write finds its request in its context. Other writes pass unchecked: they may be a flush of acknowledged data, which a
 // refusal would lose.
+//
+// The package also keeps two tenures with one token from taking turns; see rival.go.
 package writeguard
 
 import (
