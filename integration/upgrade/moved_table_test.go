@@ -7,10 +7,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"math"
-	"os"
 	"os/exec"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -123,15 +120,8 @@ func TestMovedTableKeepsItsRowsAndShowsJournalWrites(t *testing.T) {
 
 // buildManualsCopier builds the program of the manual against the release on which users run it.
 func buildManualsCopier(t *testing.T) (binary string) {
-	page, err := os.ReadFile(child.WorkTree.Path("docs/operations/upgrading.md"))
-	testutil.Must(t, err)
-	program := regexp.MustCompile("(?s)## Move a table to the journal\n.*?```go\n(.*?)```").FindSubmatch(page)
-	if program == nil {
-		t.Fatal("the manual has no program that copies a table")
-	}
-	file := filepath.Join(t.TempDir(), "copytable.go")
-	testutil.Must(t, os.WriteFile(file, program[1], 0o600))
-	return release(t, lastOrderingRelease).Build(t, ".", file)
+	const folder = "examples/copytable"
+	return child.Release(t, lastOrderingRelease, folder).Build(t, ".", "./"+folder)
 }
 
 // moveKeyspace runs statements in which TABLE stands for one of its tables.
