@@ -81,7 +81,7 @@ func (a *admin) checkNode(r *Report, n Node) {
 		r.add(Warning, subject, "paxos_variant is v1", "ownership is not exclusive while nodes join or leave, and every request takes more round trips", "set it to v2, and run Paxos repairs")
 	}
 	if n.Settings["commitlog_sync"] == "periodic" {
-		r.add(Warning, subject, "commitlog_sync is periodic", "a simultaneous power failure of a quorum loses the most recent tokens", "set it to batch or group, or raise TokenFloor after such a failure")
+		r.add(Warning, subject, "commitlog_sync is periodic", "a simultaneous power failure of a quorum loses the latest grants and accepted writes", "set it to batch or group")
 	}
 	if n.Settings["user_timestamps_enabled"] == "false" {
 		r.add(Warning, subject, "user_timestamps_enabled is false", "journals, and sinks that use one, cannot start", "set it to true, or use a Fence")

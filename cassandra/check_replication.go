@@ -23,7 +23,7 @@ const repairAdvice = "with nodetool repair --full on every node after each step"
 func (a *admin) checkKeyspace(r *Report, s clusterInfo) {
 	subject := "keyspace " + a.cfg.Keyspace
 	if !s.keyspace.Durable {
-		r.add(Error, subject, "durable_writes is false", "a crash can lose tokens, so that old ones become valid again", "ALTER KEYSPACE … WITH durable_writes = true")
+		r.add(Error, subject, "durable_writes is false", "a crash can lose grants and accepted writes", "ALTER KEYSPACE … WITH durable_writes = true")
 	}
 	byDC, known := sysschema.Replicas(s.keyspace)
 	if !known {
@@ -59,7 +59,7 @@ func (a *admin) checkKeyspace(r *Report, s clusterInfo) {
 	}
 	switch {
 	case deciding == 1 && !a.cfg.AllowSingleReplica:
-		r.add(Error, subject, "it has one replica", "losing one disk loses the tokens", "raise it to 2 and then to 3, "+repairAdvice+"; or, for development, set "+a.fieldPrefix+"AllowSingleReplica in every process")
+		r.add(Error, subject, "it has one replica", "losing one disk loses the grants and fences", "raise it to 2 and then to 3, "+repairAdvice+"; or, for development, set "+a.fieldPrefix+"AllowSingleReplica in every process")
 	case deciding == 2:
 		r.add(Warning, subject, "it has two replicas", "a quorum needs both, so one failed node stops all writes", "run a full repair, raise it to 3, and repair again")
 	}

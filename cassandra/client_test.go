@@ -116,18 +116,6 @@ func readAll(t *testing.T, c *Client) clusterInfo {
 	return s
 }
 
-func TestOpenDoesNotRestartTokens(t *testing.T) {
-	for _, table := range []string{cqlname.OwnershipTable, cqlname.ShardTable} {
-		onEmptyCluster(t, 1, func(t *testing.T, cluster *gocql.ClusterConfig) {
-			execute(t, openClient(t, cluster, developmentConfig()).Session(), "DROP TABLE app."+table)
-			_, err := Open(t.Context(), cluster, developmentConfig())
-			if err == nil || !strings.Contains(err.Error(), "TokenFloor") {
-				t.Errorf("without %s: %v", table, err)
-			}
-		})
-	}
-}
-
 func TestOpenRefusesOtherSettings(t *testing.T) {
 	onEmptyCluster(t, 1, func(t *testing.T, cluster *gocql.ClusterConfig) {
 		cfg := developmentConfig()

@@ -30,14 +30,14 @@ type Config struct {
 	DataCenter string
 
 	// Buckets maps resources to token counters. It is stored with the tables, and [New] rejects a different value
-	// because tokens would restart from 1.
+	// because each resource could then have a second owner.
 	Buckets Buckets
 
 	// Replication gives the replication factor per data centre. If it is set, Open and CreateSchema create a missing keyspace.
 	Replication map[string]int
 	// AllowSingleReplica accepts a keyspace with one replica. It is the only setting that a single node needs: without
 	// Replication, a missing keyspace is then created with one replica, or three in a data centre that has three nodes.
-	// Use it for development only: losing the disk loses the tokens, and restarting the node interrupts ownership.
+	// Use it for development only: losing the disk loses the grants and fences, and restarting the node interrupts ownership.
 	AllowSingleReplica bool
 
 	// Owner is a readable name for this process; see [ownership.Owner]. It is required.
@@ -50,7 +50,8 @@ type Config struct {
 	PollEvery time.Duration
 	// AuditEvery is how often a process verifies its grants; see [lease.Config].
 	AuditEvery time.Duration
-	// TokenFloor makes every new token exceed this value. Set it after restoring a backup; see [lease.Config].
+	// TokenFloor makes every new token exceed this value. Tokens already exceed the time in Unix microseconds, so set it
+	// only if a fence has accepted higher ones from another lock.
 	TokenFloor ownership.Token
 	// LockDelay delays the next grant after a crash, or after work that ignores cancellation; see [lease.Config].
 	LockDelay time.Duration

@@ -27,9 +27,9 @@
 //		return cassandra.Open(ctx, &cluster, cfg)
 //	}
 //
-// Each process renews one row, however many resources it holds. A claim increments a counter atomically with the
-// grant, so tokens strictly increase. Never edit or truncate these tables. If tokens are lost, fences reject the new
-// ones until Config.TokenFloor is raised.
+// Each process renews one row, however many resources it holds. A claim raises a counter atomically with the
+// grant, so tokens strictly increase. A token also exceeds the time in Unix microseconds, so tokens keep rising after a crash, a
+// restore or a dropped keyspace, and need 64 bits. Do not edit or truncate these tables while processes run.
 //
 // Leases expire by the servers' clocks, so Timing.Skew must bound the difference between any two of them. Beyond that
 // bound, only the fence protects the data.

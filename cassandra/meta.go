@@ -26,7 +26,7 @@ import (
 // formatVersion is the version of the ownership tables that this package reads and writes. [New] rejects any other.
 const formatVersion = 1
 
-// The meta table's rows. Each is written after its grant table was created, so a row without the table means lost tokens.
+// The meta table's rows. Each is written after all nodes have its tables.
 const (
 	metaID       = "tenure" // for OwnershipTable; its settings are the ones that count
 	shardsMetaID = "shards" // for ShardTable
@@ -64,7 +64,7 @@ func (a sharedSettings) compare(c Config) error {
 			"use the same value in every process, because "+consequence))
 	}
 	if want := int(c.Buckets); want != a.buckets {
-		differs("Buckets", c.Buckets, Buckets(a.buckets), "another value would restart the tokens")
+		differs("Buckets", c.Buckets, Buckets(a.buckets), "another value would give each resource a second owner")
 	}
 	if want := c.Serial.String(); want != a.serial {
 		differs("Serial", want, a.serial, "mixing the levels breaks mutual exclusion")

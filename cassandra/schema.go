@@ -20,9 +20,6 @@ import (
 // CreateSchema creates the missing ownership tables, and the keyspace if cfg.Replication or cfg.AllowSingleReplica is
 // set. It stores Serial, DataCenter, Buckets and the format version, and fails if different values are already stored.
 //
-// It does not recreate a dropped grant table unless cfg.TokenFloor is set, because tokens would restart
-// from 1. TokenFloor is not stored, so every process needs it from then on.
-//
 // If only the tables for [Shards] or for scheduled jobs are missing, and the role may not create them or a node is down, it calls
 // OnTrouble and succeeds.
 //
@@ -47,8 +44,7 @@ func CreateSchema(ctx context.Context, session *gocql.Session, cfg Config) error
 }
 
 // Schema returns CQL that sets up a new keyspace like [CreateSchema], for review or for a migration tool. It suits every
-// supported version. Unlike CreateSchema, the statements check nothing: they would recreate a dropped grant table, whose
-// tokens then restart from 1.
+// supported version. Unlike CreateSchema, the statements check nothing.
 func Schema(cfg Config) ([]string, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validateLayout(); err != nil {
@@ -91,9 +87,6 @@ func (a *admin) create(ctx context.Context, s clusterInfo) error {
 	var r Report
 	if a.checkKeyspace(&r, s); r.Err() != nil {
 		return r.Err() // fail before creating anything
-	}
-	if err := errors.Join(a.checkTokensNotLost(ctx, s, cqlname.OwnershipTable, metaID), a.checkTokensNotLost(ctx, s, cqlname.ShardTable, shardsMetaID)); err != nil {
-		return err
 	}
 	if !keyspaceExists {
 		if err := a.createOwnKeyspace(ctx); err != nil {
@@ -160,11 +153,7 @@ func (a *admin) createAndVerify(ctx context.Context) error {
 		return a.create(ctx, s) // It verifies the result.
 	}
 	s.settings = settings
-	invalid := a.verify(ctx, s, ownershipTables)
-	if shardsRow != nil {
-		return invalid
-	}
-	if err := errors.Join(invalid, a.checkTokensNotLost(ctx, s, cqlname.ShardTable, shardsMetaID)); err != nil {
+	if err := a.verify(ctx, s, ownershipTables); err != nil || shardsRow != nil {
 		return err
 	}
 	return a.createOptional(ctx, s)
@@ -192,25 +181,6 @@ func (a *admin) readSetupRow(ctx context.Context, s clusterInfo, tables []string
 		return nil, err
 	}
 	return &row, nil
-}
-
-// checkTokensNotLost fails if a meta row exists but its grant table does not. It reads the table's schema
-// again, because another process may have just created both.
-func (a *admin) checkTokensNotLost(ctx context.Context, s clusterInfo, table, id string) error {
-	if s.hasTables(table) || a.cfg.TokenFloor > 0 {
-		return nil
-	}
-	row, err := a.readSetupRow(ctx, s, []string{cqlname.MetaTable}, id)
-	if row == nil { // No CreateSchema has finished yet, or the row could not be read.
-		return err
-	}
-	if _, found, err := a.ReadTable(ctx, a.cfg.Keyspace, table); err != nil || found {
-		return err
-	}
-	return Finding{Severity: Error, Subject: fmt.Sprintf("table %s.%s", a.cfg.Keyspace, table),
-		Problem:     "it does not exist, though the keyspace was set up before",
-		Consequence: "its tokens are lost and would start again from 1",
-		Remedy:      "set TokenFloor above the highest token of any fenced table, or restore it"}
 }
 
 func createKeyspace(name string, replication map[string]int) string {

@@ -74,6 +74,6 @@ func (a *admin) secondKeyspace(ctx context.Context) string {
 func (a *admin) checkSecondKeyspace(ctx context.Context, r *Report) {
 	if other := a.secondKeyspace(ctx); other != "" {
 		r.add(Warning, "keyspace "+a.cfg.Keyspace, "keyspace "+other+" also has Tenure's tables", "processes that use different spellings do not exclude each other",
-			"give every process the same one, with a TokenFloor above the tokens of the other")
+			"give every process the same one")
 	}
 }

@@ -35,7 +35,7 @@ func tableDefinitions(oldest sysschema.Version) map[string]tableDefinition {
 	// Keep the default gc_grace_seconds: purging a tombstone before a repair would revive a released row.
 	grants := tableDefinition{
 		columns: "bucket text, resource text, fence bigint STATIC, held bigint, session uuid, attempt uuid, owner text, PRIMARY KEY (bucket, resource)",
-		options: options("who owns what. Never TRUNCATE it or delete a partition: tokens would start again"),
+		options: options("who owns what. Stop all owners before you TRUNCATE it or delete a partition"),
 	}
 	return map[string]tableDefinition{
 		cqlname.SessionTable: {

@@ -11,42 +11,9 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
-	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
 	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
 )
-
-// A lost table of tokens is not made again unawares, for they would start from 1
-// (DESIGN 8.1).
-func TestCreateSchemaKeepsTokens(t *testing.T) {
-	testutil.Bubble(t, func(t *testing.T) {
-		cfg := testConfig()
-		s := fakeSession(t, 3, cfg)
-		if err := CreateSchema(t.Context(), s, cfg); err != nil {
-			t.Fatal(err)
-		}
-		execute(t, s, "DROP TABLE app.tenure_ownership")
-		for range 2 {
-			wantFaults(t, CreateSchema(t.Context(), s, cfg), "table app.tenure_ownership: it does not exist, though the keyspace was set up before; "+
-				"its tokens are lost and would start again from 1; set TokenFloor above the highest token of any fenced table, or restore it")
-		}
-		cfg.TokenFloor = 1000
-		if err := CreateSchema(t.Context(), s, cfg); err != nil {
-			t.Fatal(err)
-		}
-		// Where the other tables are missing, or nothing was agreed on yet, it goes on.
-		cfg.TokenFloor = 0
-		execute(t, s, "DROP TABLE app.tenure_session")
-		if err := CreateSchema(t.Context(), s, cfg); err != nil {
-			t.Fatal(err)
-		}
-		execute(t, s, "DROP TABLE app.tenure_ownership")
-		execute(t, s, "TRUNCATE app.tenure_meta")
-		if err := CreateSchema(t.Context(), s, cfg); err != nil {
-			t.Fatal(err)
-		}
-	})
-}
 
 // CreateSchema does not look at Timing: a wrong one is for New to refuse, by its name.
 func TestCreateSchemaUnderAnyTiming(t *testing.T) {
@@ -62,8 +29,7 @@ func TestCreateSchemaUnderAnyTiming(t *testing.T) {
 	})
 }
 
-// Many create the schema for the first time at once: none takes the tables of
-// another, half made, for lost ones.
+// Many create the schema for the first time at once.
 func TestCreateSchemaAtOnce(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		cfg := testConfig()
@@ -76,29 +42,6 @@ func TestCreateSchemaAtOnce(t *testing.T) {
 		wg.Wait()
 		if err := errors.Join(errs...); err != nil {
 			t.Fatal(err)
-		}
-	})
-}
-
-// A look that began before another process made everything sees the row of the
-// meta table, and no table of tokens.
-func TestCheckTokensLooksAgain(t *testing.T) {
-	testutil.Bubble(t, func(t *testing.T) {
-		cfg := testConfig().withDefaults()
-		c := cqlfake.Start(t, cqlfake.Options{Nodes: 3})
-		s := session(t, c, cfg)
-		if err := CreateSchema(t.Context(), s, cfg); err != nil {
-			t.Fatal(err)
-		}
-		// A server lists a table a moment before it can read it.
-		early := c.Inject(cqlfake.Fault{Table: "app.tenure_meta", Times: 2, Err: &cqlfake.Error{
-			Code: gocql.ErrCodeInvalid, Message: "table tenure_meta does not exist"}})
-		old := clusterInfo{keyspace: sysschema.Keyspace{Found: true}, tables: map[string]sysschema.Table{cqlname.MetaTable: {}}}
-		if err := newAdmin(s, cfg).checkTokensNotLost(t.Context(), old, cqlname.OwnershipTable, metaID); err != nil {
-			t.Errorf("%v; want the table to be found", err)
-		}
-		if early.Hits() != 2 {
-			t.Errorf("the server refused %d reads, want 2", early.Hits())
 		}
 	})
 }

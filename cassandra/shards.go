@@ -44,8 +44,8 @@ func Shards(ctx context.Context, session *gocql.Session, cfg Config) (shard.Back
 	return backend, nil
 }
 
-// verifyShardTables also fails for a grant table that could still be replaced, which would restart its tokens. The meta row shows
-// that the nodes have agreed on the table. A router gets no tokens, so it need not wait.
+// verifyShardTables also fails for a grant table that could still be replaced, which would lose its grants. The meta row shows
+// that the nodes have agreed on the table. A router gets no grants, so it need not wait.
 func (a *admin) verifyShardTables(ctx context.Context) error {
 	if err := a.readAndVerify(ctx, slices.Concat(ownershipTables, shardTables)); err != nil {
 		return err

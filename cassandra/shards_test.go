@@ -91,12 +91,3 @@ func TestShardTablesNeedNoPermissionUntilUsed(t *testing.T) {
 		s.succeed(CreateSchema(s.Context(), s.session, testConfig()))
 	})
 }
-
-func TestDroppedShardTableIsNotRecreated(t *testing.T) {
-	withSchema(t, func(s *fixture) {
-		execute(s.T, s.session, "DROP TABLE app.tenure_shards")
-		if err := CreateSchema(s.Context(), s.session, testConfig()); !strings.Contains(fmt.Sprint(err), "TokenFloor") {
-			s.Errorf("got %v, want a request for TokenFloor", err)
-		}
-	})
-}

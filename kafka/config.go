@@ -62,8 +62,8 @@ type Config struct {
 
 	// Hooks receive events, including those of Fences and Workers. Default: warnings go to slog.Default().
 	Hooks ownership.Hooks
-	// TokenFloor makes every new token exceed it. Set it after restoring the cluster from a snapshot, or after a return from
-	// another cluster. In the queue mode, a floor above the group's tokens ends all its tenures once. At most [MaxTokenFloor].
+	// TokenFloor makes every new token exceed it. After a return to an older or restored claims topic, set it to the time
+	// of that return in Unix microseconds. In the queue mode, a floor above the group's tokens ends all its tenures once. At most [MaxTokenFloor].
 	TokenFloor ownership.Token
 
 	// SessionFile is the path of a local file that makes failover quick when the process crashes and its host does not. The

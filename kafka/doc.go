@@ -40,7 +40,7 @@
 //
 // A base is a record that starts a new topic above all earlier tokens. Tokens therefore keep rising after
 // a leader election, the loss of up to a million records, or the recreation of the topic. After restoring
-// a cluster from a snapshot, set Config.TokenFloor. Never write to the claims topic or delete its records.
+// a cluster from a snapshot, set Config.TokenFloor to the time in Unix microseconds. Never write to the claims topic or delete its records.
 //
 // # Deadlines
 //

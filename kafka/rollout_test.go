@@ -392,12 +392,11 @@ func TestRolloutFromSlotsToTheQueue(t *testing.T) {
 		l.wantLeader()
 		d.wantWait("members with Slots or Topics")
 
-		d.wantStall(slots, "stop its processes, recreate its claims topic, and set TokenFloor")
+		d.wantStall(slots, "stop its processes and recreate its claims topic")
 		l.wantLeader()
 		d.scaleToZero()
 		_, err := w.Admin().DeleteTopic(w.Ctx(), "g-claims")
 		testutil.Must(t, err)
-		w.cfg.TokenFloor = ownership.Token(l.token.Load() + 1)
 		d.rollOut(slots)
 		l.wantLeader()
 

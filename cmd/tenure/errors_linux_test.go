@@ -27,7 +27,9 @@ func TestRemediesNameFlagsAndCommands(t *testing.T) {
 		c.want(console.ExitFailed, "pass --replication, or, for development, --allow-single-replica", "schema", "apply", "--keyspace=other", replicated)
 		c.want(console.ExitFailed, "set --allow-single-replica in every process", "doctor", replicated)
 		testutil.Must(t, db.Query("DROP TABLE app."+cqlname.OwnershipTable).Exec())
-		c.want(console.ExitFailed, "set --token-floor above", "schema", "apply")
+		c.want(console.ExitFailed, "run 'tenure schema apply'", "doctor")
+		c.want(0, "", "schema", "apply")
+		c.want(0, "", "list")
 
 		c, _ = onVirtualKafka(t)
 		c.want(console.ExitFailed, "pass --allow-single-replica", "schema", "apply", "--group=app", replicated)

@@ -23,7 +23,7 @@ func (a *app) register(f *pflag.FlagSet) {
 	f.DurationVar(&a.Timeout, "timeout", 0, "time limit (default 15s; 1m for revoke, move, drain, sink, job and schema; run waits for its lock without limit)")
 	f.DurationVar(&a.TTL, "ttl", ownership.Timing{}.WithDefaults().TTL, "session TTL, for run and doctor")
 	f.DurationVar(&a.LockDelay, "lock-delay", 0, "for run on Cassandra, extra wait after the previous owner crashed")
-	f.Int64Var(&a.TokenFloor, "token-floor", 0, "make new tokens exceed this value, after restoring a backup")
+	f.Int64Var(&a.TokenFloor, "token-floor", 0, "make new tokens exceed this value, after a return to an older claims topic")
 	f.BoolVar(&a.JSON, "json", false, "print one JSON object per line")
 	f.BoolVar(&a.AllowSingleReplica, "allow-single-replica", false, "accept and create unreplicated storage, for development")
 }

@@ -30,7 +30,7 @@ func awaitRefused(t *testing.T, tenure *ownership.Tenure, limit time.Duration) t
 	return took
 }
 
-// After the truncation both owners have token 1, so only the audit tells them apart.
+// After the truncation, only the audit or a fence tells the first owner of the second.
 func TestTruncatedLock(t *testing.T) {
 	testutil.FullOnly(t)
 	const auditEvery = 7 * time.Second
@@ -47,7 +47,7 @@ func TestTruncatedLock(t *testing.T) {
 
 	testutil.Must(t, old.Release(t.Context()))
 	holder, err := first.Holder(t.Context(), "lock")
-	if err != nil || holder.Owner != second.Owner() || next.Token() != old.Token() || next.State() != ownership.Held {
+	if err != nil || holder.Owner != second.Owner() || next.Token() <= old.Token() || next.State() != ownership.Held {
 		t.Errorf("the holder is %+v (%v), and its tenure is %v with token %d", holder, err, next.State(), next.Token())
 	}
 }
@@ -64,7 +64,7 @@ func TestJournalKeepsOneWriterOfATruncatedLock(t *testing.T) {
 	s.exec(t, "TRUNCATE "+s.table(cqlname.OwnershipTable))
 	second.writeJournal(t, second.acquire(t, "lock"), 2)
 	verdict, err := old.Write(t.Context(), cassandra.CQL("UPDATE "+s.table("plain")+" SET amount = 1 WHERE id = 'lock' AND item = 'sum'"))
-	if verdict == fence.Accepted || !errors.Is(err, cassandra.ErrRival) {
+	if verdict != fence.Stale {
 		t.Errorf("the first owner's write: %v, %v", verdict, err)
 	}
 }
@@ -108,7 +108,6 @@ func TestAccidents(t *testing.T) {
 		testutil.Soak(t)
 		surviveAccidents(t, func(t *testing.T, s site, table string, _ []string) {
 			s.exec(t, "DROP TABLE "+s.table(table))
-			s.cfg.TokenFloor = 1
 			testutil.Must(t, cassandra.CreateSchema(t.Context(), s.session, s.cfg))
 		})
 	})

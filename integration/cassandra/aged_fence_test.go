@@ -56,7 +56,6 @@ func (s aged) testManualReads() {
 	}{
 		{"SELECT account, balance FROM app.ascending WHERE shard = 'a' AND account < 'op/'", "balance", 7},
 		{"SELECT account, balance FROM app.ascending WHERE shard = 'a' AND account >= 'op0'", "balance", 3},
-		{"SELECT max(fence), count(account) FROM app.ascending WHERE account >= 'op0' ALLOW FILTERING", "system.max(fence)", 4},
 		{"UPDATE app.ascending SET fence = -1 WHERE shard = 'a' AND account = '' " +
 			"IF fence = -1 AND fence_seq = -1 AND fence_batch = null AND op_batch != ffffffff-ffff-ffff-ffff-ffffffffffff", "fence", 4},
 	} {

@@ -69,6 +69,7 @@ func TestCopiedKeyspace(t *testing.T) {
 	if !t.Run("export", func(t *testing.T) { exportBusyKeyspace(t, source, rows) }) {
 		return
 	}
+	copiedAt := ownership.Token(time.Now().UnixMicro())
 	target := newSite(t, func(*cassandra.Config) {})
 	target.replica(t, "setup").createLedger(t)
 	for table, rows := range rows {
@@ -99,8 +100,8 @@ func TestCopiedKeyspace(t *testing.T) {
 
 	held := staging.acquire(t, "held")
 	waited := time.Since(began)
-	if waited < target.cfg.Timing.TTL || held.Token() != 2 {
-		t.Errorf("token %d after %v, want 2 after the TTL", held.Token(), waited)
+	if waited < target.cfg.Timing.TTL || held.Token() < copiedAt {
+		t.Errorf("token %d after %v, want a new one after the TTL", held.Token(), waited)
 	}
 	shards.await(t, 4)
 	job.await(t, 1)
@@ -114,8 +115,8 @@ func TestCopiedKeyspace(t *testing.T) {
 	}
 
 	released := staging.acquire(t, "released")
-	if released.Token() != 4 {
-		t.Errorf("the released lock has token %d, want 4", released.Token())
+	if released.Token() < copiedAt {
+		t.Errorf("the released lock has token %d, want a new one", released.Token())
 	}
 	for _, tenure := range []*ownership.Tenure{held, released} {
 		staging.writeLedger(t, tenure, 2)

@@ -121,12 +121,12 @@ func TestLoweredReplicationIssuesNoTokenTwice(t *testing.T) {
 		})
 		return l
 	}
-	restored, raised := start(), start()
+	restored, accepted := start(), start()
 	testutil.Must(t, servers.Node(0).Kill())
 	restored.run(restored.lockAll)
-	raised.run(raised.lockAll)
+	accepted.run(accepted.lockAll)
 	testutil.Must(t, servers.Heal(t.Context()))
-	for _, l := range []*lowering{restored, raised} {
+	for _, l := range []*lowering{restored, accepted} {
 		l.run(func(db *cassandra.Client) { l.replicate(db, 1) })
 		l.run(l.wantNoClaim)
 	}
@@ -139,7 +139,6 @@ func TestLoweredReplicationIssuesNoTokenTwice(t *testing.T) {
 	})
 	restored.run(restored.lockAll)
 
-	raised.run(raised.deleteRecord)
-	raised.cfg.TokenFloor = 1e9
-	raised.run(raised.lockAll)
+	accepted.run(accepted.deleteRecord)
+	accepted.run(accepted.lockAll)
 }

@@ -17,10 +17,10 @@ func TestRunStopsAfterATruncation(t *testing.T) {
 	tenure := f.commands["cassandra"]
 	const job = `echo "token $TENURE_TOKEN"; exec sleep 300`
 	first := tenure.start(t, "run", "truncated", "--", "sh", "-c", job)
-	first.await("token 1")
+	first.await("token ")
 	testutil.Must(t, f.db.Query("TRUNCATE "+f.name+".tenure_ownership").Exec())
 	truncated := time.Now()
-	tenure.start(t, "run", "truncated", "--", "sh", "-c", job).await("token 1")
+	tenure.start(t, "run", "truncated", "--", "sh", "-c", job).await("token ")
 	first.want(124, "truncated or restored")
 	overlap := time.Since(truncated)
 	testutil.Figure(t, "the first command ended %v after the truncation", overlap)

@@ -15,7 +15,6 @@ import (
 	"github.com/tenure-go/tenure/integration/faultproxy"
 	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/testutil"
-	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -131,14 +130,10 @@ func TestDataCenterLost(t *testing.T) {
 	testutil.Must(t, db.Query(`UPDATE `+cfg.Keyspace+`.tenure_meta SET datacenter = 'west' WHERE id = 'tenure'`).Consistency(gocql.All).Exec())
 	const records = `00000000-0000-0000-0000-000000000001, 00000000-0000-0000-0000-000000000002, 00000000-0000-0000-0000-000000000003`
 	testutil.Must(t, db.Query(`DELETE FROM `+cfg.Keyspace+`.tenure_session WHERE id IN (`+records+`)`).Consistency(gocql.All).Exec())
-	var highest int64
-	testutil.Must(t, db.Query(`SELECT max(fence) FROM `+cfg.Keyspace+`.tenure_ownership`).Scan(&highest))
-	cfg.TokenFloor = ownership.Token(highest + 1e9)
 
 	next, _ := acquire(t, db, cfg)
 	if next.Token() <= unreplicated.Token() {
 		t.Errorf("token %d does not exceed the lost data centre's %d", next.Token(), unreplicated.Token())
 	}
 	openStore(t, db, cfg).replace(t, next, 1, 3)
-	testutil.Figure(t, "the east reached token %d; the west knew %d and continued at %d", unreplicated.Token(), highest, next.Token())
 }

@@ -18,8 +18,12 @@
 //   - ./safety TestLinearizable and TestDataCenterLinkCut, which keep the assumptions.
 //   - ./s3fence TestFrozenOwner, which also needs SeaweedFS.
 //
-// Accepted writes are kept, and tokens strictly increase:
-//   - ./safety TestRestoredBackup, and TestUnsyncedCommitLog, which simulates a power failure by rolling the logs back.
+// Tokens strictly increase:
+//   - ./safety TestRestoredBackup, TestRemovedTables, TestKillRightAfterClaims, TestLinearizableAcrossMajorityKills and
+//     TestOneClockIsAhead. TestUnsyncedCommitLog simulates a power failure by rolling the logs back.
+//   - ./upgrade TestUpgrade, through a rolling deployment and its rollback.
+//
+// Accepted writes are kept:
 //   - ./cassandra TestRaisedReplicationGrantsNoLockTwice.
 //   - ./kafka TestLostTail and TestSkippedMarkers.
 //

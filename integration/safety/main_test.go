@@ -13,6 +13,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/internal/testutil"
 )
@@ -22,7 +23,7 @@ func TestMain(m *testing.M) {
 		runWorker(spec)
 		return
 	}
-	os.Exit(cluster.Run(m))
+	os.Exit(cluster.Run(child.WithBuilds(m)))
 }
 
 // createKeyspace creates the ownership tables, the journal, and a table of registers for each access method.

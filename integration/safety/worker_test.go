@@ -39,6 +39,7 @@ type workerSpec struct {
 	ID             int
 	Set            string
 	Nodes, Brokers []string // with Brokers, Kafka assigns the shards
+	Registers      []string // the nodes that have the registers, unless those are Nodes
 	Idle           uint
 	SessionFile    string
 }
@@ -101,7 +102,12 @@ func runWorker(spec string) {
 	cfg := w.cassandraConfig()
 	db, nodes, err := w.connect(ctx)
 	check(err)
-	w.store, err = newStore(ctx, db, cfg)
+	registers := db
+	if w.Registers != nil {
+		registers, _, err = workerSpec{Nodes: w.Registers}.connect(ctx)
+		check(err)
+	}
+	w.store, err = newStore(ctx, registers, cfg)
 	check(err)
 
 	var backend shard.Backend

@@ -4,7 +4,6 @@ package mutants
 var clientMutants = []mutant{
 	{"a client's fence ignores the serial level", "cassandra/config.go", []string{"Table:              name,\n\t\tSerial:             c.Serial,", "Table: name,"}, "TestDerivedConfigs", ""},
 	{"Open creates an unreplicated keyspace unasked", "cassandra/schema.go", []string{"len(a.cfg.Replication) == 0 && a.cfg.AllowSingleReplica {", "len(a.cfg.Replication) == 0 {\na.cfg.AllowSingleReplica = true"}, "TestRefusedOpenCreatesNothing", ""},
-	{"Open recreates a dropped shard table", "cassandra/schema.go", []string{"errors.Join(invalid, a.checkTokensNotLost(ctx, s, cqlname.ShardTable, shardsMetaID))", "invalid"}, "TestOpenDoesNotRestartTokens", ""},
 	{"tables that another process created are used before the nodes agree", "cassandra/schema_change.go", []string{" || !a.hasMeta(ctx, id)", ""}, "TestNewTablesAreNotUsedBefore", ""},
 	{"agreement on the old schema counts for new tables", "cassandra/schema_agreement.go", []string{"!binder.MayBeNew(id) ||", "true ||"}, "TestOpenWaitsForTables", ""},
 	{"an application uses a table that can still be replaced", "cassandra/schema_agreement.go", []string{"if !binder.MayBeReplaced(id) {", "if true {"}, "TestNewTablesAreNotUsedBefore", ""},

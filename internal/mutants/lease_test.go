@@ -60,7 +60,7 @@ var leaseMutants = []mutant{
 	{"a certificate's age ignores clock skew", "ownership/lease/takeover.go", []string{"row.WaitLeft(o.timing.Skew)", "row.WaitLeft(0)"}, "TestLockDelayAcrossShortLivedProcesses", ""},
 	{"a claim replaces whatever is there", "ownership/memory/store.go", []string{"ok != r.Found || ok && g.Attempt != r.Over", "ok != r.Found && false && g.Attempt != r.Over",
 		"if now.Fence != c.Fence {", "if false {"}, "TestClaimReplacesTheJudgedRowOnly", ""},
-	{"TokenFloor is ignored", "ownership/lease/claim.go", []string{"c.o.cfg.TokenFloor) + 1", "0) + 1"}, "TestTokenFloor", ""},
+	{"TokenFloor is ignored", "ownership/lease/token.go", []string{", o.cfg.TokenFloor)", ")"}, "TestTokenFloor", ""},
 	{"a plain read decides a claim", "ownership/lease/claim.go", []string{"if len(taken) > 0 && how == plainRead && !c.o.monotonicReads {", "if false {"}, "TestOldHintIsNoVerdict", ""},
 	{"calls take their slots in any order", "ownership/lease/claim_many.go", []string{"slices.Sorted(slices.Values(resources))", "slices.Clone(resources)"}, "TestManyCrosswise", ""},
 	{"an invalid claim is retried for ever", "ownership/lease/acquire.go", []string{"case errors.Is(err, ownership.ErrInvalid):", "case false:"}, "TestInvalidForTheStore", ""},

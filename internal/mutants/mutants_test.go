@@ -30,6 +30,7 @@ var groups = []struct {
 	{"cassandra", "cassandra", append(cassandraMutants, copyMutants...)},     // The Cassandra adapter
 	{"fence", "cassandra", append(fenceMutants, agedMutants...)},             // The fence for Cassandra tables
 	{"journal", "cassandra", journalMutants},                                 // The journal
+	{"tokens", "cassandra", tokenMutants},                                    // Tokens after a loss of data, and two tenures with one token
 	{"sites", "cassandra", sitesMutants},                                     // Cassandra across sites, thin links and slow nodes
 	{"binder", "cassandra", binderMutants},                                   // Statements and schema changes
 	{"kafka", "kafka", kafkaMutants},                                         // Ownership over a consumer group

@@ -2,7 +2,6 @@ package mutants
 
 // sitesMutants make Cassandra's adapter contend for Paxos, or give up on a slow node or link.
 var sitesMutants = []mutant{
-	{"RivalHasToken: any other holder denies a claim", "ownership/lease/claim_resolve.go", []string{"g.Token == claim.Next && ", ""}, "TestFormerHolderDeniesNoClaim", "ownership/lease"},
 	{"QuorumRead: a grant is read from one replica", "cassandra/internal/leasestore/grants.go", []string{"resources, s.client.Quorum)", "resources, cqlclient.One)"}, "TestQuestionsReadAtQuorum", ""},
 	{"QuorumRead: a session is read from one replica", "cassandra/internal/leasestore/sessions.go", []string{"id, s.client.Quorum)", "id, cqlclient.One)"}, "TestQuestionsReadAtQuorum", ""},
 	{"BlockingRepair: a query trusts a table without read repair", "cassandra/writer.go", []string{" && w.table.Load().RepairsReads()", ""}, "TestQueryReadsAtQuorumOnly", ""},

@@ -69,8 +69,8 @@ func (v Verdict) String() string {
 var ErrStale = errors.New("the token is stale")
 
 // StaleError reports a token below the highest one that the store has accepted. Stop writing and acquire the
-// resource again. If no newer owner exists (see Ahead), the backend has lost its tokens through a restore or
-// truncation: set its TokenFloor above Current.
+// resource again. If no newer owner exists (see Ahead), the store's token comes from elsewhere: set the
+// backend's TokenFloor above Current.
 type StaleError struct {
 	// Resource names what refused the write, such as a table and partition.
 	Resource string
@@ -82,7 +82,8 @@ type StaleError struct {
 	// tell.
 	Applied ownership.Outcome
 	// Ahead reports that the tenure was still Held when the write was refused. Either clocks differ by more than
-	// ownership.Timing.Skew, or the backend lost tokens, or tokens were edited, or two resources share one fence.
+	// ownership.Timing.Skew, or the backend has lost the grant, or two resources share one fence, or the store's token
+	// comes from another lock or a later claims topic.
 	Ahead bool
 }
 
@@ -95,9 +96,10 @@ func (e *StaleError) Error() string {
 	text := fmt.Sprintf("%s refused token %d: it has accepted %s; stop writing, because a newer owner has taken over", e.Resource, e.Token, current)
 	if e.Ahead {
 		text = fmt.Sprintf("%s refused token %d, whose tenure is held: it has accepted %s; "+
-			"if clocks differ by more than Timing.Skew, a newer owner has taken over: synchronize the clocks; "+
+			"if Tenure's tables were truncated or restored, a newer owner has taken over: acquire the resource again; "+
+			"if clocks differ by more than Timing.Skew, synchronize them; "+
 			"if two resources or services share this fence, separate them; "+
-			"otherwise a backup was restored, the tokens were truncated or edited, or the service has returned from another cluster: "+
+			"otherwise the accepted token is from another lock, or the service has returned from another cluster or to an older claims topic: "+
 			"set the backend's TokenFloor above the accepted token", e.Resource, e.Token, current)
 	}
 	if e.Applied != ownership.Unknown {

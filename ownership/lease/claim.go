@@ -175,7 +175,11 @@ func (c *claimer) run(ctx context.Context, reserved []*reservation) (got []*gran
 			return nil, reserved, &queuedError{row: c.rows[wanted[0].resource]}
 		}
 		admitted = false // a refusal means that another process has claimed since
-		claim := c.build(wanted)
+		token, err := c.o.nextToken(ctx, c.bucket)
+		if err != nil {
+			return fail(err)
+		}
+		claim := c.build(wanted, token)
 		switch res := c.send(ctx, claim); {
 		case res.Outcome == ownership.Applied:
 			return c.granted(claim, wanted), without(reserved, wanted), errors.Join(held...)
@@ -285,10 +289,10 @@ func (c *claimer) checkSession(ctx context.Context, id ID) (v sessionStatus, err
 }
 
 // build makes the request, with a new attempt id.
-func (c *claimer) build(wanted []*reservation) Claim {
+func (c *claimer) build(wanted []*reservation, token ownership.Token) Claim {
 	b := c.bucket
 	claim := Claim{
-		Bucket: b.name, Fence: b.fence, Next: max(b.fence, b.highest, c.o.cfg.TokenFloor) + 1,
+		Bucket: b.name, Fence: b.fence, Next: token,
 		Session: c.session.id, Attempt: NewID(), Owner: c.o.ownerText,
 		Rows: make([]ClaimRow, len(wanted)),
 	}

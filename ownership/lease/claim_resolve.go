@@ -67,7 +67,7 @@ func (c *claimer) inspect(ctx context.Context, claim Claim) (claimStatus, Bucket
 			return claimUndecided, state, err
 		case applied:
 			return claimApplied, state, nil
-		case rivalHasToken(claim, state):
+		case c.rivalHasWon(claim, state):
 			return claimDenied, state, nil
 		case !c.retries.Due():
 			return claimUndecided, state, nil
@@ -91,12 +91,12 @@ func (c *claimer) inspect(ctx context.Context, claim Claim) (claimStatus, Bucket
 	return claimUndecided, state, nil
 }
 
-// rivalHasToken reports whether another claim was granted the token that this claim asks for. A bucket grants each token once, so
-// this claim has then not applied, and never will (model rule RivalHasToken).
-func rivalHasToken(claim Claim, state Bucket) bool {
+// rivalHasWon reports whether a row shows another claim that has moved the fence. This claim can then no longer apply. If it had
+// applied first, the row would still be its own until the session's safe deadline (model rule RivalHasWon).
+func (c *claimer) rivalHasWon(claim Claim, state Bucket) bool {
 	for _, g := range state.Rows {
-		if g.Token == claim.Next && !g.Free() && g.Attempt != claim.Attempt {
-			return true
+		if g.Token > claim.Fence && !g.Free() && g.Attempt != claim.Attempt {
+			return c.beforeDeadline()
 		}
 	}
 	return false
@@ -105,8 +105,12 @@ func rivalHasToken(claim Claim, state Bucket) bool {
 // neverApplies reports whether a read that has just ended, and shows no row of the claim, proves that the claim was not applied.
 // After the session's safe deadline, the claim may have applied and been taken over. Only the next renewal rules that out.
 func (c *claimer) neverApplies(claim Claim, state Bucket) bool {
+	return state.Fence != claim.Fence && c.beforeDeadline()
+}
+
+func (c *claimer) beforeDeadline() bool {
 	safe, _, _ := c.session.deadlines()
-	return state.Fence != claim.Fence && c.o.clock.Now().Before(safe)
+	return c.o.clock.Now().Before(safe)
 }
 
 // errSessionOver says that the session a request belonged to has ended.

@@ -27,8 +27,8 @@ type Config struct {
 	// AuditEvery is how often the process rereads its own grants and the stored settings, to detect manual edits,
 	// truncation and restored backups. It bounds how long a resource then has two owners. Default 1 minute; from 10 ms to 24 hours.
 	AuditEvery time.Duration
-	// TokenFloor makes every new token greater than this value. Set it after the store lost data or was restored
-	// from a backup. Default 0; at most [MaxTokenFloor].
+	// TokenFloor makes every new token greater than this value. Set it if a fence has accepted higher tokens from
+	// elsewhere, or if a store whose tokens count from 1 has lost data. Default 0; at most [MaxTokenFloor].
 	TokenFloor ownership.Token
 	// LockDelay protects resources that cannot check a token. It delays the next grant when the previous owner's
 	// work may still run: after a crash, counted from when any process first detects it, and after the deadline of

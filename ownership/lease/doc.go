@@ -9,8 +9,11 @@
 // any number of resources.
 //
 // Resources are stored in buckets. Each bucket has a token counter, its fence, which is never deleted. A claim
-// raises the fence from F to F+1 and writes its grants in one atomic step, and F+1 is their token. A process has
+// raises the fence and writes its grants in one atomic step, and the new value is their token. A process has
 // at most one write in flight per bucket.
+//
+// On the store of package cassandra, a token also exceeds the time in Unix microseconds, so tokens keep rising after a loss of
+// data. On any other store they count from 1. That includes a wrapper that has only the methods of [Store].
 //
 // # Takeover
 //

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/ctxutil"
@@ -34,6 +35,19 @@ func (s *Store) Claim(ctx context.Context, c lease.Claim) lease.Result[lease.Buc
 // PrepareClaim renews the guard's reading if it is too old, so that a claim that follows soon is one request.
 func (s *Store) PrepareClaim(ctx context.Context, bucket string) {
 	_ = s.grantGuard.Admit(ctx, s.bucketRoute(bucket), false) // The claim applies the guard again, and reports its error.
+}
+
+// TokenTime returns the earlier of this process's time and a node's, so one clock that is ahead cannot raise the tokens (model rule
+// TimeIsBounded). A clock that is behind leaves nothing in the fence, and matters only just after a loss of data.
+func (s *Store) TokenTime(ctx context.Context, bucket string) (time.Time, error) {
+	server, err := s.grantGuard.ServerTime(ctx, s.bucketRoute(bucket))
+	if err != nil {
+		return time.Time{}, markClosed(err)
+	}
+	if local := time.Now(); local.Before(server) {
+		return local, nil
+	}
+	return server, nil
 }
 
 // admitClaim applies the guard.

@@ -24,8 +24,10 @@
 //
 // # Claim
 //
-// A claim is one conditional batch. It sets fence = F+1 IF fence = F, and writes up to 250 rows. Each row has a condition
+// A claim is one conditional batch. It sets fence = T IF fence = F, and writes up to 250 rows. Each row has a condition
 // too: IF NOT EXISTS, or that its attempt id is still the one that was read. The grants have the deadline of the session.
+//
+// The token T is the greater of F and the time in Unix microseconds, plus one; see [Store.TokenTime].
 //
 // # Takeover
 //

@@ -15,9 +15,9 @@ type Change struct {
 
 // RemovedQuorumRisk and RemovedQuorumRemedy describe a Change with QuorumRemoved.
 const (
-	RemovedQuorumRisk   = "the latest tokens may be only on removed replicas, so no process can claim"
-	RemovedQuorumRemedy = "stop all processes, and either restore the replication and run a full repair, or raise TokenFloor " +
-		"and delete the recorded replication, as docs/operations/changes.md shows"
+	RemovedQuorumRisk   = "the latest grants may be only on removed replicas, so no process can claim"
+	RemovedQuorumRemedy = "stop all processes, and either restore the replication and run a full repair, " +
+		"or delete the recorded replication, as docs/operations/changes.md shows"
 )
 
 // changeBetween returns nil if writes need not wait.

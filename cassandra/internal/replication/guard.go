@@ -10,12 +10,13 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
+	"github.com/tenure-go/tenure/internal/clock"
 	"github.com/tenure-go/tenure/internal/cqlerror"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 )
 
 // ALTER KEYSPACE moves no data, so new replicas are empty until a repair. If they can form a quorum, a held resource looks
-// vacant, a live session looks expired, and tokens restart. A Guard follows these rules:
+// vacant, and a live session looks expired. A Guard follows these rules:
 //
 //  1. A write that relies on a missing row is sent only after the replication has been read again. For any other write, the
 //     last reading may be maxAge old.
@@ -50,9 +51,11 @@ type Config struct {
 
 // Guard decides when one table may be written. It is safe for concurrent use, and starts no goroutine.
 type Guard struct {
-	cfg     Config
-	safe    atomic.Pointer[reading]        // the last replication that was found safe; it has no replicas after an unsafe one
-	tableID atomic.Pointer[cqlclient.UUID] // of SessionTable, as last read
+	cfg        Config
+	clock      clock.Clock
+	serverTime atomic.Pointer[serverTime]
+	safe       atomic.Pointer[reading]        // the last replication that was found safe; it has no replicas after an unsafe one
+	tableID    atomic.Pointer[cqlclient.UUID] // of SessionTable, as last read
 
 	lock     chan struct{} // guards the fields below
 	repaired Replicas      // the last replication under which all replicas had the rows; nil if unknown
@@ -69,7 +72,9 @@ type reading struct {
 }
 
 // NewGuard sends no request.
-func NewGuard(cfg Config) *Guard { return &Guard{cfg: cfg, lock: make(chan struct{}, 1)} }
+func NewGuard(cfg Config) *Guard {
+	return &Guard{cfg: cfg, clock: clock.System(), lock: make(chan struct{}, 1)}
+}
 
 func (g *Guard) qualified(table string) string { return cqlclient.Quote(g.cfg.Keyspace) + "." + table }
 
@@ -165,12 +170,16 @@ func (g *Guard) withLock(ctx context.Context, f func() error) error {
 // read asks the coordinator of a route, whose view decides which replicas the write reaches.
 func (g *Guard) read(ctx context.Context, route cqlclient.Route) (reading, error) {
 	began := time.Now()
+	sent := g.clock.Now()
 	reader := g.cfg.Reader
 	reader.Node = route
 	reader.Node.Local = true
 	keyspace, err := reader.ReadKeyspace(ctx, g.cfg.Keyspace)
 	if err != nil {
 		return reading{}, fmt.Errorf("reading the replication of keyspace %s: %w", g.cfg.Keyspace, err)
+	}
+	if keyspace.Found {
+		g.serverTime.Store(&serverTime{time: keyspace.ReadAt, sent: sent})
 	}
 	byDataCenter, _ := sysschema.Replicas(keyspace)
 	return reading{Deciding(byDataCenter, g.cfg.DataCenter), began}, nil

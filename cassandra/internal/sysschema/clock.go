@@ -9,6 +9,9 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 )
 
+// nowInMillis selects the time of the node that answers.
+const nowInMillis = "toUnixTimestamp(now()) AS millis"
+
 // ClockOffset bounds how far a server's clock is ahead of the local one.
 type ClockOffset struct {
 	Low, High time.Duration
@@ -27,7 +30,7 @@ func (i ClockOffset) MinSkew(j ClockOffset) time.Duration {
 func (a Reader) ReadClock(ctx context.Context, r cqlclient.Route) (ClockOffset, string, error) {
 	before := time.Now()
 	res, err := Read(ctx, a, r, cqlclient.One, (*settingRow).destinations,
-		cqlclient.Build(qb.Select("system.local").Columns("toUnixTimestamp(now()) AS millis")).Bind(nil))
+		cqlclient.Build(qb.Select("system.local").Columns(nowInMillis)).Bind(nil))
 	after := time.Now()
 	if err != nil || len(res.Rows) == 0 {
 		return ClockOffset{}, "", err

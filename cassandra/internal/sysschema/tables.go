@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/scylladb/gocqlx/v2/qb"
 
@@ -17,6 +18,7 @@ type Keyspace struct {
 	Found       bool
 	Durable     bool
 	Replication map[string]string
+	ReadAt      time.Time // by the clock of the node that answered, in whole milliseconds
 }
 
 // Table is a row of system_schema.tables, and its columns.
@@ -34,20 +36,22 @@ type Column struct{ Kind, Type string }
 type keyspaceRow struct {
 	durable     *bool
 	replication map[string]string
+	millis      int64
 }
 
 func (r *keyspaceRow) destinations() map[string]any {
-	return map[string]any{"durable_writes": &r.durable, "replication": &r.replication}
+	return map[string]any{"durable_writes": &r.durable, "replication": &r.replication, "millis": &r.millis}
 }
 
 func (a Reader) ReadKeyspace(ctx context.Context, name string) (Keyspace, error) {
 	res, err := Read(ctx, a, a.Node, cqlclient.One, (*keyspaceRow).destinations,
-		cqlclient.Build(qb.Select("system_schema.keyspaces").Columns("durable_writes", "replication").Where(qb.Eq("keyspace_name"))).
+		cqlclient.Build(qb.Select("system_schema.keyspaces").Columns("durable_writes", "replication", nowInMillis).Where(qb.Eq("keyspace_name"))).
 			Bind(cqlclient.Values{"keyspace_name": name}))
 	if err != nil || len(res.Rows) == 0 {
 		return Keyspace{}, err
 	}
-	return Keyspace{Found: true, Durable: cqlclient.OrZero(res.Rows[0].durable), Replication: res.Rows[0].replication}, nil
+	row := res.Rows[0]
+	return Keyspace{Found: true, Durable: cqlclient.OrZero(row.durable), Replication: row.replication, ReadAt: time.UnixMilli(row.millis)}, nil
 }
 
 // ReadKeyspaceNames lists all keyspaces.

@@ -143,6 +143,17 @@ func (s setStore) Maintain(ctx context.Context) error {
 	return nil
 }
 
+// TokenTime passes the question of package lease on. If the store lacks that method, the zero time lets tokens count from 1.
+func (s setStore) TokenTime(ctx context.Context, bucket string) (time.Time, error) {
+	store, ok := s.Store.(interface {
+		TokenTime(context.Context, string) (time.Time, error)
+	})
+	if !ok {
+		return time.Time{}, nil
+	}
+	return store.TokenTime(ctx, bucket)
+}
+
 // HasMonotonicReads passes the question of package lease on, if the store has that method.
 func (s setStore) HasMonotonicReads() bool {
 	store, ok := s.Store.(interface{ HasMonotonicReads() bool })

@@ -28,7 +28,7 @@ func (l *Log) StartQueue(ctx context.Context) error {
 // errQueueMode stops the reader of a process with Slots or Topics.
 func errQueueMode(group string) error {
 	return ownership.Invalid("Slots or Topics", "set", fmt.Sprintf("must be empty, because group %.60q uses the queue mode", group),
-		"leave both empty, or use another Group for another service; to switch the group back, stop its processes, recreate its claims topic, and set TokenFloor above the last token")
+		"leave both empty, or use another Group for another service; to switch the group back, stop its processes and recreate its claims topic")
 }
 
 // Send appends a record in the background and delivers the result. After an error, the record may or may not be appended.

@@ -89,7 +89,5 @@ var remedyTerms = strings.NewReplacer(
 	"set AllowSingleReplica in", "set --allow-single-replica in",
 	"set AllowSingleReplica for", "set --allow-single-replica for",
 	"set Replication, or, for development, AllowSingleReplica", "pass --replication, or, for development, --allow-single-replica",
-	"or raise TokenFloor ", "or raise --token-floor ",
-	" TokenFloor above the ", " --token-floor above the ",
 	"the user and password of the cluster's Authenticator", "--cassandra-user and its password",
 )
