@@ -33,27 +33,39 @@ func TestSession(t *testing.T) {
 }
 
 func TestClaim(t *testing.T) {
-	const small = "PROCESSES=2 ATTEMPTS=2 FAULTS=1 DEATHS=1 NEIGHBOURS=0"
+	const (
+		small     = "PROCESSES=2 ATTEMPTS=2 FAULTS=1 DEATHS=1 NEIGHBOURS=0"
+		twoClaims = "PROCESSES=2 ATTEMPTS=1 FAULTS=0 DEATHS=0 NEIGHBOURS=0"
+	)
 	goals := []string{"Takeover", "DeniedByMovedFence", "DeniedByPlainRead", "UndoneClaim"}
+	afterLoss := []string{"HigherTokenAfterLoss", "OutdatedClaimGetsLowToken"}
 	check(t, "claim", []scenario{
-		{bounds: small, reaches: goals},
+		{bounds: small + " LEAP=1 OLD_RELEASE=1", reaches: goals},
+		{bounds: "PROCESSES=2 ATTEMPTS=1 FAULTS=1 DEATHS=1 NEIGHBOURS=1 LEAP=2", reaches: goals},
+		{bounds: "PROCESSES=2 ATTEMPTS=1 FAULTS=1 DEATHS=0 NEIGHBOURS=0 LEAP=1 LOSS=1", reaches: afterLoss},
+		{bounds: "PROCESSES=2 ATTEMPTS=2 FAULTS=1 DEATHS=1 NEIGHBOURS=1 LEAP=2", reaches: goals, large: true},
+		{bounds: "PROCESSES=2 ATTEMPTS=2 FAULTS=2 DEATHS=1 NEIGHBOURS=0 LEAP=1 OLD_RELEASE=1", reaches: goals, large: true},
+		{bounds: small + " LEAP=1 LOSS=1", reaches: afterLoss, large: true},
 		{bounds: "PROCESSES=2 ATTEMPTS=3 FAULTS=2 DEATHS=1 NEIGHBOURS=1", reaches: goals, large: true},
 		{bounds: "PROCESSES=3 ATTEMPTS=1 FAULTS=2 DEATHS=2 NEIGHBOURS=0", reaches: goals, large: true},
 
-		{without: "ClaimChecksFence", violates: "TokensRise", bounds: "PROCESSES=2 ATTEMPTS=1 FAULTS=0 DEATHS=0 NEIGHBOURS=0"},
-		{without: "ClaimChecksRow", violates: "OneHolder", bounds: "PROCESSES=2 ATTEMPTS=1 FAULTS=0 DEATHS=0 NEIGHBOURS=0"},
+		{without: "ClaimChecksFence", violates: "TokensRise", bounds: twoClaims},
+		{without: "ClaimChecksRow", violates: "OneHolder", bounds: twoClaims},
 		{without: "FenceBeforeRows", violates: "TrueVerdict", bounds: small},
 		{without: "ReadBackByAttempt", violates: "TrueVerdict", bounds: small},
 		{without: "UnmovedFenceIsOpen", violates: "TrueVerdict", bounds: small},
 		{without: "ResendSameAttempt", violates: "NoOrphan", bounds: small},
 		{without: "MoveFence", violates: "TrueVerdict", bounds: small},
 		{without: "DenyOnlyBeforeDeadline", violates: "TrueVerdict", bounds: small},
-		{without: "RivalHasToken", violates: "TrueVerdict", bounds: small},
+		{without: "RivalHasWon", violates: "TrueVerdict", bounds: small},
 		{without: "UndoClaim", violates: "NoOrphan", bounds: small},
 		{without: "UndoAllRows", violates: "NoOrphan", bounds: "PROCESSES=1 ATTEMPTS=1 FAULTS=2 DEATHS=0 NEIGHBOURS=0"},
 		{without: "ReleaseChecksAttempt", violates: "TrueVerdict", bounds: small},
 		{without: "ReleaseReadsBack", violates: "NoOrphan", bounds: small},
 		{without: "ReleaseAfterWork", violates: "OneHolder", bounds: small},
+		{without: "TokenAboveFence", violates: "TokensRise", bounds: twoClaims + " LEAP=1"},
+		{without: "TokenFromTime", violates: "TokensSurviveLoss", bounds: twoClaims + " LEAP=1 LOSS=1"},
+		{without: "TimeIsBounded", violates: "TokensSurviveLoss", bounds: twoClaims + " LEAP=1 LOSS=1"},
 	})
 }
 
@@ -78,9 +90,14 @@ func TestFence(t *testing.T) {
 		sameToken = "TOKENS=11 WRITES=1 FAULTS=1 CONTENT=Conditional"
 	)
 	goals := []string{"Cancelled", "SameTokenAgain", "AcceptedByOperation"}
+	rivals := []string{"TookOverAgain", "EndedByRefusal", "EndedByTakeOver"}
 	check(t, "fence", []scenario{
 		{bounds: "TOKENS=12 WRITES=2 FAULTS=2 CONTENT=Operation", reaches: append(goals, "AcceptedAfterTakeOver")},
 		{bounds: "TOKENS=11 WRITES=1 FAULTS=2 CONTENT=Conditional", reaches: []string{"Cancelled", "SameTokenAgain"}},
+		{bounds: "TOKENS=11 WRITES=2 FAULTS=1 CONTENT=Plain RETAKES=1", reaches: rivals},
+		{bounds: "TOKENS=12 WRITES=1 FAULTS=1 CONTENT=Plain RETAKES=1", reaches: []string{"TookOverAgain"}},
+		{bounds: "TOKENS=11 WRITES=2 FAULTS=2 CONTENT=Plain RETAKES=2", reaches: rivals, large: true},
+		{bounds: "TOKENS=122 WRITES=2 FAULTS=1 CONTENT=Plain RETAKES=1", reaches: rivals, large: true},
 		{bounds: "TOKENS=112 WRITES=2 FAULTS=2 CONTENT=Operation", reaches: goals, large: true},
 		{bounds: "TOKENS=122 WRITES=1 FAULTS=3 CONTENT=Operation", reaches: goals, large: true},
 		{bounds: "TOKENS=12 WRITES=2 FAULTS=4 CONTENT=Conditional", reaches: []string{"Cancelled"}, large: true},
@@ -97,6 +114,7 @@ func TestFence(t *testing.T) {
 		{without: "ResendSameBatch", violates: "TrueVerdict", bounds: twoTokens},
 		{without: "CancelBySequence", violates: "TrueVerdict", bounds: twoTokens},
 		{without: "CancelRefusedResend", violates: "TrueVerdict", bounds: sameToken},
+		{without: "NoSecondTakeover", violates: "NoTurns", bounds: "TOKENS=11 WRITES=2 FAULTS=0 CONTENT=Plain RETAKES=1"},
 	})
 }
 

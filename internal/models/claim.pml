@@ -1,7 +1,7 @@
 /* Claims and releases of one resource on Cassandra. cassandra.md describes the bounds and the limits.
  *
- * This model has no time. It relies on the result of session.pml: a session whose grants may be taken over has passed its
- * safe deadline for good. The code is in ownership/lease, and the statements are in cassandra/internal/leasestore. */
+ * Time only enters the tokens. The model relies on the result of session.pml: a session whose grants may be taken over has passed
+ * its safe deadline for good. The code is in ownership/lease, and the statements are in cassandra/internal/leasestore. */
 
 #include "invariant.pml"
 
@@ -12,20 +12,37 @@
 #define UnmovedFenceIsOpen   5  /* claimer.resolve */
 #define ResendSameAttempt    6  /* claimer.resend */
 #define MoveFence            7  /* claimer.resolve */
-#define DenyOnlyBeforeDeadline 8 /* claimer.neverApplies */
+#define DenyOnlyBeforeDeadline 8 /* claimer.neverApplies, claimer.rivalHasWon */
 #define UndoClaim            9  /* claimer.abandon */
 #define ReleaseChecksAttempt 10 /* statements.freeRow */
 #define ReleaseReadsBack     11 /* Ownership.releaseRows */
 #define ReleaseAfterWork     12 /* Tenure.maybeFree */
 #define UndoAllRows          13 /* claimer.undo */
-#define RivalHasToken        14 /* rivalHasToken */
+#define RivalHasWon          14 /* claimer.rivalHasWon */
+#define TokenAboveFence      15 /* Ownership.nextToken */
+#define TokenFromTime        16 /* Ownership.nextToken */
+#define TimeIsBounded        17 /* Store.TokenTime */
 
-INVARIANT(TokensRise);  /* Each grant has a higher token than all before it. */
+INVARIANT(TokensRise);        /* Each grant has a higher token than all before it that are not lost. */
+INVARIANT(TokensSurviveLoss); /* Its token is also above the lost ones, unless its claim is outdated. */
+
+/* These hold only until a loss. */
 INVARIANT(OneHolder);   /* Two tenures are never Held at once. */
 INVARIANT(TrueVerdict); /* A claim that is reported as applied or not applied has that outcome. */
 INVARIANT(NoOrphan);    /* Each grant has a process that will release it, because nobody else removes a live session's grant. */
 
+#ifndef LEAP
+#define LEAP 0
+#endif
+#ifndef LOSS
+#define LOSS 0
+#endif
+#ifndef OLD_RELEASE
+#define OLD_RELEASE 0
+#endif
+
 #define FREE 0
+#define max(a, b) (a > b -> a : b)
 #define attemptOf(process, n) (1 + process * ATTEMPTS + n)
 #define ownerOf(attempt)      ((attempt - 1) / ATTEMPTS)
 
@@ -39,8 +56,16 @@ byte neighbours = NEIGHBOURS;
 bool dead[PROCESSES];         /* The process's session has a certificate, and any wait has passed. */
 bool working[PROCESSES];
 byte responsible[PROCESSES];  /* The attempt that the process holds, resolves or releases. */
-byte lastToken;
+byte lastToken;               /* The last one that is not lost. */
 short applied, denied;        /* One bit for each attempt: the facts, and the verdicts "not applied". */
+
+/* Only a scenario with LOSS uses these. */
+bool lost;
+byte now = LEAP;  /* The true time. Each write of the fence takes one tick. */
+byte lastGrantAt; /* The time of the last grant before the loss. */
+byte highestToken;
+short built;      /* One bit for each attempt. */
+short outdated;   /* These claims were built before lastGrantAt, or with an earlier time, or by the old release. */
 
 #define held(process) (working[process] && !dead[process])
 #define bitOf(attempt) (1 << attempt)
@@ -52,9 +77,13 @@ Bucket bucket;
 Bucket completed; /* The state without a transaction that is still in flight. */
 byte rowToken, completedRowToken; /* The token in the resource's row, in those two states. */
 
+Bucket backup; /* The state to which a loss returns. It is empty at first. */
+byte backupRowToken, backupLastToken;
+
 typedef Request {
 	mtype kind;
-	byte fence;  /* The expected fence. The token is the next number. */
+	byte fence;  /* The expected fence. */
+	byte token;  /* The token that a Claim asks for. */
 	byte over;   /* The expected attempt in the row. */
 	byte attempt
 }
@@ -65,12 +94,26 @@ inline copy(to, from) {
 	to.attempt = from.attempt
 }
 
-inline clear(r) { r.kind = 0; r.fence = 0; r.over = 0; r.attempt = 0 }
+inline clear(r) { r.kind = 0; r.fence = 0; r.token = 0; r.over = 0; r.attempt = 0 }
 
 /* Each round of Paxos first completes the transaction before it. */
 inline complete() { copy(completed, bucket); completedRowToken = rowToken }
 
-inline checkOrphan() { require(NoOrphan, bucket.attempt == FREE || responsible[ownerOf(bucket.attempt)] == bucket.attempt) }
+inline checkOrphan() { require(NoOrphan, lost || bucket.attempt == FREE || responsible[ownerOf(bucket.attempt)] == bucket.attempt) }
+
+inline setFence(value) { bucket.fence = value; now = now + LOSS }
+
+inline checkToken(r) {
+	require(TokensRise, r.token > lastToken);
+	lastToken = r.token;
+	if
+	:: LOSS && !lost -> lastGrantAt = now; outdated = built
+	:: lost && r.token > highestToken -> goal(HigherTokenAfterLoss)
+	:: lost && r.token <= highestToken -> require(TokensSurviveLoss, outdated & bitOf(r.attempt)); goal(OutdatedClaimGetsLowToken)
+	:: else
+	fi;
+	highestToken = (LOSS -> max(highestToken, r.token) : 0)
+}
 
 #define fenceFits(r) (bucket.fence == r.fence || !RULE(ClaimChecksFence))
 #define rowFits(r)   (bucket.attempt == r.over || !RULE(ClaimChecksRow))
@@ -81,16 +124,15 @@ inline execute(r) {
 	reply = Applied;
 	if
 	:: r.kind == Claim && fenceFits(r) && rowFits(r) ->
-		bucket.fence = r.fence + 1;
+		setFence(r.token);
 		bucket.attempt = r.attempt;
-		rowToken = bucket.fence;
-		require(TokensRise, bucket.fence > lastToken);
-		lastToken = bucket.fence;
+		rowToken = r.token;
+		checkToken(r);
 		applied = applied | bitOf(r.attempt);
-		require(TrueVerdict, !(applied & denied));
+		require(TrueVerdict, lost || !(applied & denied));
 		checkOrphan()
 	:: r.kind == Raise && fenceFits(r) ->
-		bucket.fence = r.fence + 1
+		setFence(r.fence + 1)
 	:: r.kind == Release && (bucket.attempt == r.attempt || !RULE(ReleaseChecksAttempt)) ->
 		bucket.attempt = FREE;
 		rowToken = 0
@@ -103,6 +145,7 @@ inline execute(r) {
 inline delay(slot) {
 	late[slot].kind = what;
 	late[slot].fence = request.fence;
+	late[slot].token = (what == Claim -> request.token : 0);
 	late[slot].over = request.over;
 	late[slot].attempt = request.attempt
 }
@@ -166,17 +209,20 @@ inline readBucket(isSerial) {
 /* A claim can include further resources, whose rows a later request reads. They show a claim that has applied since readBucket. */
 #define laterRowIsOurs (applied & bitOf(request.attempt))
 
-#define neverApplies ((view.fence != request.fence || !RULE(UnmovedFenceIsOpen)) && (!dead[me] || !RULE(DenyOnlyBeforeDeadline)))
+#define isOldRelease   (OLD_RELEASE && me == 0)
+#define beforeDeadline (!dead[me] || !RULE(DenyOnlyBeforeDeadline))
+#define neverApplies   ((view.fence != request.fence || !RULE(UnmovedFenceIsOpen)) && beforeDeadline)
 
 /* These conditions are what a QUORUM read of the row can show. Without the rule, any other holder would deny a claim. */
 #define peekShowsOurs (bucket.attempt == request.attempt || completed.attempt == request.attempt)
-#define isRival(holder, token) (holder != FREE && holder != request.attempt && (token == request.fence + 1 || !RULE(RivalHasToken)))
+#define hasWon(its) (isOldRelease -> its == request.token : (its > request.fence || !RULE(RivalHasWon)) && beforeDeadline)
+#define isRival(holder, its) (holder != FREE && holder != request.attempt && hasWon(its))
 #define peekShowsRival (isRival(bucket.attempt, rowToken) || isRival(completed.attempt, completedRowToken))
 
 inline deny() {
 	printf("process %d: attempt %d was not applied\n", me, request.attempt);
 	denied = denied | bitOf(request.attempt);
-	require(TrueVerdict, !(applied & denied));
+	require(TrueVerdict, lost || !(applied & denied));
 	responsible[me] = FREE;
 	clear(request);
 	reply = 0
@@ -188,13 +234,42 @@ inline newAttempt() {
 	attempts++
 }
 
+/* chooseToken reads both clocks anew, so each can have stepped either way. It chooses the slower one, and the other shows any later time.
+ *
+ * Without LOSS nothing is assumed of the clocks. With it, they are never both ahead, and after the loss neither is behind lastGrantAt. */
+inline chooseToken() {
+	time = (lost -> lastGrantAt : 0);
+	do
+	:: LOSS && time < now -> time++
+	:: !LOSS && LEAP && time < request.fence + LEAP -> time++
+	:: break
+	od;
+	if
+	:: LOSS ->
+		built = built | bitOf(request.attempt);
+		outdated = outdated | (time < lastGrantAt || isOldRelease -> bitOf(request.attempt) : 0)
+	:: else
+	fi;
+	if
+	:: !RULE(TimeIsBounded) -> time = now + 10 /* The faster clock counts, and it is far ahead. */
+	:: skip
+	fi;
+	if
+	:: isOldRelease || !RULE(TokenFromTime) -> request.token = request.fence + 1
+	:: !isOldRelease && !RULE(TokenAboveFence) -> request.token = time + 1
+	:: else -> request.token = max(request.fence, time) + 1
+	fi;
+	printf("process %d: attempt %d has time %d, and asks for token %d\n", me, request.attempt, time, request.token);
+	time = 0
+}
+
 /* Each process has one session. It can go on sending after that session is dead, or stop as in a pause. */
 active [PROCESSES] proctype Process() {
 	byte me = _pid;
 	Request request;
 	Bucket view; /* The process's cache of the bucket. */
 	mtype what, reply;
-	byte attempts, other;
+	byte attempts, other, time;
 
 refresh: /* This follows claimer.run. */
 	attempts < ATTEMPTS;
@@ -212,6 +287,7 @@ claim:
 			request.fence = view.fence;
 			request.over = view.attempt;
 			newAttempt();
+			chooseToken();
 			view.fence = 0;
 			view.attempt = FREE
 		}
@@ -305,9 +381,9 @@ undo:
 granted:
 	atomic {
 		printf("process %d holds attempt %d\n", me, request.attempt);
-		require(TrueVerdict, applied & bitOf(request.attempt));
+		require(TrueVerdict, lost || applied & bitOf(request.attempt));
 		for (other : 0 .. PROCESSES - 1) {
-			require(OneHolder, !held(other) || dead[me])
+			require(OneHolder, lost || !held(other) || dead[me])
 		}
 		if
 		:: request.over != FREE -> goal(Takeover)
@@ -316,13 +392,14 @@ granted:
 		other = 0;
 		reply = 0;
 		working[me] = true;
-		view.fence = request.fence + 1
+		view.fence = request.token
 	};
 	working[me] = !RULE(ReleaseAfterWork);
 
 release: /* This follows releaseRows. */
 	atomic {
 		request.fence = 0;
+		request.token = 0;
 		request.over = FREE;
 		send(Release);
 		if
@@ -356,7 +433,7 @@ active proctype Environment() {
 			neighbours ->
 			printf("another resource of the bucket is claimed\n");
 			neighbours--;
-			bucket.fence++;
+			setFence(bucket.fence + 1);
 			complete()
 		}
 	:: atomic {
@@ -366,6 +443,23 @@ active proctype Environment() {
 			printf("the session of process %d is dead\n", process);
 			dead[process] = true;
 			process = 0
+		}
+	:: atomic {
+			LOSS && !lost ->
+			printf("a backup has fence %d and attempt %d\n", bucket.fence, bucket.attempt);
+			copy(backup, bucket);
+			backupRowToken = rowToken;
+			backupLastToken = lastToken
+		}
+	:: atomic {
+			LOSS && !lost ->
+			printf("the bucket returns to fence %d and attempt %d\n", backup.fence, backup.attempt);
+			lost = true;
+			copy(bucket, backup);
+			rowToken = backupRowToken;
+			lastToken = backupLastToken;
+			complete();
+			backup.fence = 0; backup.attempt = FREE; backupRowToken = 0; backupLastToken = 0
 		}
 	od
 }

@@ -1,7 +1,8 @@
 /* The fence of one Cassandra partition: takeovers, sequence numbers and unknown outcomes. cassandra.md describes the bounds and
  * the limits.
  *
- * The writers have no tenure and no clock, so any of them can send at any time. The code is in cassandra/fence_*.go and writer_*.go. */
+ * Each writer stands for a tenure. It has no clock, so it can send at any time.
+ * The code is in cassandra/fence_*.go and writer_*.go. */
 
 #include "invariant.pml"
 
@@ -17,11 +18,18 @@
 #define ResendSameBatch      10 /* Writer.resendOrCancel */
 #define CancelBySequence     11 /* Writer.resendOrCancel */
 #define CancelRefusedResend  12 /* Writer.resendOrCancel */
+#define NoSecondTakeover     13 /* writeguard.Identity.CheckTakeover */
 
 INVARIANT(TokensRise);   /* The partition's token never falls. */
 INVARIANT(NoOlderWrite); /* Once a takeover has returned, no write applies that has a lower token or was sent before the takeover began. */
 INVARIANT(TrueVerdict);  /* Every verdict other than Unknown is true, and stays true. */
 INVARIANT(AppliesOnce);  /* No write and no operation applies twice. */
+INVARIANT(NoTurns);      /* Once another tenure's batch has followed a tenure's write, no write of that tenure applies again. */
+INVARIANT(EndsForRival); /* The fence ends a tenure only if another tenure has its token. */
+
+#ifndef RETAKES
+#define RETAKES 0
+#endif
 
 #define NONE 255
 
@@ -33,7 +41,7 @@ INVARIANT(AppliesOnce);  /* No write and no operation applies twice. */
 #define thisWrite   (me * WRITES + writes)
 #define writeID     (1 + thisWrite)
 #define cancelID    (20 + thisWrite)
-#define takeOverID  (40 + me)
+#define takeOverID  (40 + 3 * takeovers + me)
 #define bitOf(write) (1 << write)
 
 mtype = { Init, Raise, Advance,            /* Requests. */
@@ -41,6 +49,7 @@ mtype = { Init, Raise, Advance,            /* Requests. */
           Plain, Operation, Conditional }; /* Writes. All operations have the same id. */
 
 byte faults = FAULTS;
+byte retakes = RETAKES;
 
 /* These have one bit for each write. */
 short sent, applied;
@@ -48,12 +57,14 @@ short denied;   /* The verdict has said that the write is not applied. */
 short excluded; /* A takeover has begun after the write was sent, and has returned. */
 byte highestReturned;          /* The highest token whose takeover has returned. */
 byte installedBy, notInstalled; /* These have one bit for each writer: the facts, and the verdicts "not applied" of takeovers. */
+byte wrote, overtaken;          /* So do these: a write has applied, and another writer's batch has followed it. */
 
 /* ---- Cassandra ---- */
 
 typedef Partition {
 	byte fence;     /* 0 stands for null. */
 	byte seq, batch;
+	byte tag;       /* The writer of the batch, plus one. In the code, the batch's id contains the tag. */
 	byte operation  /* The id of the batch that has recorded the operation. */
 }
 Partition partition;
@@ -80,6 +91,8 @@ inline install(r) {
 inline applyWrite(r) {
 	require(NoOlderWrite, tokenOf(r.writer) >= highestReturned && !(excluded & bitOf(r.write)));
 	require(AppliesOnce, !(applied & bitOf(r.write)) && !(r.content == Operation && partition.operation));
+	require(NoTurns, !(overtaken & bitOf(r.writer)));
+	wrote = wrote | bitOf(r.writer);
 	applied = applied | bitOf(r.write);
 	require(TrueVerdict, !(applied & denied));
 	partition.operation = (r.content == Operation -> r.batch : partition.operation)
@@ -102,6 +115,8 @@ inline execute(r) {
 	:: r.kind == Advance && fenceFits(r) && contentFits(r) ->
 		partition.seq = r.last + 1;
 		partition.batch = r.batch;
+		partition.tag = r.writer + 1;
+		overtaken = overtaken | (wrote & ~bitOf(r.writer));
 		if
 		:: r.content -> applyWrite(r)
 		:: else
@@ -158,6 +173,28 @@ inline advance(id, what) {
 
 #define token tokenOf(me)
 
+/* The tag of an older token counts as no tag. */
+#define tagger    (partition.tag - 1)
+#define seesRival (partition.fence == token && partition.tag && tagger != me && tokenOf(tagger) == token)
+
+#define isRival(writer) (writer < WRITERS && writer != me && tokenOf(writer) == token)
+
+inline endTenure() {
+	printf("writer %d: the tenure ends\n", me);
+	require(EndsForRival, isRival(0) || isRival(1) || isRival(2));
+	ended = true;
+	goto stop
+}
+
+/* checkRefusal is RivalEndsTenure, in writeguard.Identity.CheckRefusal. It only ends a tenure sooner than NoSecondTakeover does.
+ * No invariant needs it, so the search tries each refusal with and without it. */
+inline checkRefusal() {
+	if
+	:: reply != Unknown && partition.seq > seq && seesRival -> goal(EndedByRefusal); endTenure()
+	:: skip
+	fi
+}
+
 /* accept and deny give the verdict of a write. Stale, Duplicate and NotApplied all deny that it applies. */
 inline accept() {
 	printf("writer %d: batch %d is accepted\n", me, batch);
@@ -175,10 +212,12 @@ active [3] proctype Writer() {
 	byte me = _pid;
 	Request request;
 	mtype reply, content;
-	byte writes, seq, batch;
+	byte writes, takeovers, seq, batch;
 	short sentBefore;
 	bool first, sameToken, cancelling;
+	bool tookOver, ended;
 
+start:
 	atomic {
 		me < WRITERS;
 		sentBefore = sent;
@@ -201,6 +240,7 @@ takeOver: /* This follows Writer.takeOver. */
 		:: reply == Refused && partition.fence == token -> sameToken = RULE(ExcludeSameToken); goto readSequence
 		:: reply == Refused && partition.fence < token -> first = !partition.fence; reply = 0; goto takeOver
 		:: reply == Unknown -> reply = 0; goto takeOver
+		:: reply == Unknown && retakes -> goto stop
 		:: reply == Unknown && !RULE(UnknownTakeOver) -> /* The context or the tenure ends, and the verdict is not Unknown. */
 			notInstalled = notInstalled | bitOf(me);
 			require(TrueVerdict, !(installedBy & notInstalled));
@@ -213,6 +253,14 @@ readSequence:
 	atomic {
 		seq = partition.seq;
 		first = false;
+		if
+		:: seesRival && tookOver && RULE(NoSecondTakeover) -> goal(EndedByTakeOver); endTenure()
+		:: else
+		fi;
+		if
+		:: retakes -> goto stop
+		:: skip
+		fi;
 		if
 		:: partition.fence > token -> goto stop
 		:: partition.fence <= token && (!sameToken || partition.batch == takeOverID) -> goto ready
@@ -227,6 +275,10 @@ readSequence:
 		fi;
 ready:
 		printf("writer %d has taken over at seq %d\n", me, seq);
+		if
+		:: tookOver -> goal(TookOverAgain)
+		:: else -> tookOver = (RETAKES > 0)
+		fi;
 		highestReturned = (token > highestReturned -> token : highestReturned);
 		excluded = excluded | sentBefore;
 		sentBefore = 0;
@@ -237,24 +289,27 @@ ready:
 
 write: /* This follows Writer.send and handleRejection. */
 	atomic {
-		writes < WRITES;
 		if
-		:: content = Plain
-		:: content = CONTENT
+		:: writes < WRITES -> content = Plain
+		:: writes < WRITES -> content = CONTENT
+		:: retakes -> goto stop
 		fi;
 		batch = writeID;
 		sent = sent | bitOf(thisWrite);
 		advance(batch, content);
+		checkRefusal();
 		if
 		:: reply == Applied -> accept(); seq++; goto next
 		:: reply == Refused && partition.fence == token && partition.seq == seq -> deny(); goto next /* A duplicate, or a failed condition. */
 		:: reply == Refused && (partition.fence != token || partition.seq != seq) -> deny(); goto stop
 		:: reply == Unknown -> reply = 0
+		:: reply == Unknown && retakes -> goto stop
 		fi
 	};
 
 resolve: /* This follows resolveOnce, pendingStatus and finishPending. */
 	atomic {
+		checkRefusal();
 		if
 		:: partition.batch == batch ->
 			accept();
@@ -302,7 +357,10 @@ resend: /* This follows resendOrCancel. */
 		:: else
 		fi;
 		reply = 0;
-		goto resolve
+		if
+		:: goto resolve
+		:: retakes -> goto stop
+		fi
 	};
 
 readOperation: /* This follows outcomeFromOperations. */
@@ -328,8 +386,15 @@ next:
 		goto write
 	};
 
-stop: /* These resets only merge equal states. */
-	atomic { reply = 0; content = 0; writes = 0; seq = 0; batch = 0; sentBefore = 0; first = false; sameToken = false; cancelling = false };
+stop: /* The writer has failed, or its caller has dropped it. The tenure can take over again, while its requests are still delayed. */
+	atomic {
+		writes = (batch -> writes + 1 : writes);
+		reply = 0; content = 0; seq = 0; batch = 0; sentBefore = 0; first = false; sameToken = false; cancelling = false;
+		if
+		:: retakes && !ended -> retakes--; takeovers++; goto start
+		:: writes = 0; takeovers = 0; tookOver = false; ended = false /* These resets only merge equal states. */
+		fi
+	};
 	false
 }
 
