@@ -18,7 +18,7 @@ var tokenMutants = []mutant{
 	{"DenyOnlyBeforeDeadline: a successor denies an applied claim", "ownership/lease/claim_resolve.go", []string{"return c.beforeDeadline()", "return true"}, "TestSuccessorDoesNotDeny", "ownership/lease"},
 	{"only a rival with the same token denies a claim", "ownership/lease/claim_resolve.go", []string{"g.Token > claim.Fence", "g.Token == claim.Next"}, "TestLoserOfAnElection", "ownership/lease"},
 
-	{"RivalEndsTenure: a refused tenure goes on", "internal/writeguard/monitor.go", []string{"loseToRival(err)", ""}, "TestRivalsInAJournal", ""},
+	{"a refused tenure goes on", "internal/writeguard/monitor.go", []string{"loseToRival(err)", ""}, "TestRivalsInAJournal", ""},
 	{"NoSecondTakeover: a displaced tenure takes over again", rivalFile, []string{"access.Of(i.tenure).Takeovers.Add(location)", ""}, "TestRivalsInAJournal", ""},
 	{"the later of two tenures is refused", rivalFile, []string{" || !access.Of(i.tenure).Takeovers.MayContain(location)", ""}, "TestRivalsInAJournal", ""},
 	{"a tenure is its own rival", rivalFile, []string{" && stored != i.tag", ""}, "TestRivalsInAJournal", ""},

@@ -52,7 +52,7 @@ func (i Identity) Tag() Tag { return i.tag }
 // IsRival takes the tag that is stored under the writer's own token.
 func (i Identity) IsRival(stored Tag) bool { return i.tag != 0 && stored != 0 && stored != i.tag }
 
-// CheckRefusal returns the error of a write that the fence has refused under the writer's own token (model rule RivalEndsTenure).
+// CheckRefusal returns the error of a write that the fence has refused under the writer's own token.
 // The result matches refusal.
 func (i Identity) CheckRefusal(stored Tag, refusal error) error {
 	if !i.IsRival(stored) {
