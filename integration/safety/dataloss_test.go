@@ -4,6 +4,7 @@ package safety_test
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -67,26 +68,37 @@ func (s *service) rollBack(victims []*cluster.Node, folders ...string) {
 	s.backend.StartedOnly(s.T, "deletes the files of servers")
 	s.runAll()
 	time.Sleep(11 * time.Second) // longer than commitlog_sync_period
-	var restores []func() error
-	for _, n := range victims {
-		testutil.Must(s, n.Freeze())
-		restore, err := n.Snapshot(s.TempDir(), folders...)
-		testutil.Must(s, errors.Join(err, n.Thaw()))
-		restores = append(restores, restore)
-	}
+	restore := snapshot(s.T, victims, folders...)
 	for _, n := range s.backend.Nodes()[len(victims):] {
 		testutil.Must(s, n.Kill())
 	}
 	s.runAll()
 	s.runAll()
-	for _, restore := range restores {
-		testutil.Must(s, restore())
-	}
+	restore()
 	testutil.Must(s, s.backend.Heal(s.Context()))
 	if !s.hasLostTokens() {
 		s.Fatal("no token was lost")
 	}
 	s.runAll()
+}
+
+// snapshot returns a function that kills the nodes, and takes their folders back to this moment.
+func snapshot(t *testing.T, nodes []*cluster.Node, folders ...string) (restore func()) {
+	var restores []func() error
+	for _, n := range nodes {
+		testutil.Must(t, n.Freeze())
+		restore, err := n.Snapshot(t.TempDir(), folders...)
+		testutil.Must(t, errors.Join(err, n.Thaw()))
+		restores = append(restores, restore)
+	}
+	return func() {
+		for _, n := range nodes { // No node may outlive another by the time of a copy.
+			testutil.Must(t, n.Kill())
+		}
+		for _, restore := range restores {
+			testutil.Must(t, restore())
+		}
+	}
 }
 
 // A killed node loses the writes since its last marker in the commit log, which it writes every 100 ms. So only some kills lose a token.
@@ -161,7 +173,8 @@ func (s *service) hasLostTokens() bool {
 }
 
 // TestLinearizableAcrossMajorityKills kills the nodes that have the latest tokens while a shard set and a contended lock are busy.
-// The registers are on another cluster, because such a kill can lose accepted writes.
+// Not every kill loses a token, so the last one is a power failure. The registers are on another cluster, because they would lose
+// accepted writes.
 func TestLinearizableAcrossMajorityKills(t *testing.T) {
 	cluster.FullOnly(t)
 	nodes, registers := cluster.Cassandra{}.ForTest(t), cluster.Cassandra{Nodes: 1}.ForTest(t)
@@ -173,14 +186,17 @@ func TestLinearizableAcrossMajorityKills(t *testing.T) {
 	s := &schedule{t: t, start: time.Now(), clusters: []*cluster.Cluster{nodes}, fleets: []*fleet{f}}
 	defer s.check()
 	s.awaitBalance()
-	for first := range nodes.Nodes() {
-		s.note("kill all servers, after server", first)
-		testutil.Must(t, nodes.Node(first).Kill())
+	for round := range 3 {
+		missed, majority := nodes.Node(round), slices.Delete(nodes.Nodes(), round, round+1)
+		s.note("kill the majority, after server", round)
+		testutil.Must(t, missed.Kill())
 		f.awaitTurns(now())
-		for _, n := range nodes.Nodes() {
-			if n.State() == cluster.Running {
-				testutil.Must(t, n.Kill())
-			}
+		if round == 2 {
+			restore := snapshot(t, majority, "commitlog", "hints")
+			f.awaitTurns(now())
+			restore()
+		} else {
+			testutil.Must(t, errors.Join(majority[0].Kill(), majority[1].Kill()))
 		}
 		s.heal()
 		s.awaitBalance()
