@@ -123,7 +123,7 @@ func TestSinkWithoutAnExactRemedyHasNoCommand(t *testing.T) {
 			stop()
 			s.send("orders", "8")
 			s.startSink(table, 0)()
-			named := regexp.MustCompile(`it has accepted token (\d+);.*returned from another cluster.*: set the backend's TokenFloor`).FindStringSubmatch(s.log.String())
+			named := regexp.MustCompile(`it has accepted token (\d+);.*another lock, cluster or claims topic, set the backend's TokenFloor`).FindStringSubmatch(s.log.String())
 			if named == nil {
 				s.Fatalf("the log names no TokenFloor:\n%s", s.log)
 			}

@@ -96,11 +96,10 @@ func (e *StaleError) Error() string {
 	text := fmt.Sprintf("%s refused token %d: it has accepted %s; stop writing, because a newer owner has taken over", e.Resource, e.Token, current)
 	if e.Ahead {
 		text = fmt.Sprintf("%s refused token %d, whose tenure is held: it has accepted %s; "+
-			"if Tenure's tables were truncated or restored, a newer owner has taken over: acquire the resource again; "+
+			"if Tenure's tables were truncated or restored, restart this owner; "+
 			"if clocks differ by more than Timing.Skew, synchronize them; "+
 			"if two resources or services share this fence, separate them; "+
-			"otherwise the accepted token is from another lock, or the service has returned from another cluster or to an older claims topic: "+
-			"set the backend's TokenFloor above the accepted token", e.Resource, e.Token, current)
+			"if that token is from another lock, cluster or claims topic, set the backend's TokenFloor above it", e.Resource, e.Token, current)
 	}
 	if e.Applied != ownership.Unknown {
 		text += "; the operation had " + map[ownership.Outcome]string{ownership.Applied: "taken effect", ownership.NotApplied: "not taken effect"}[e.Applied]

@@ -132,10 +132,9 @@ func TestTexts(t *testing.T) {
 			"r refused token 1: it has accepted token 2; stop writing, because a newer owner has taken over; the operation had taken effect"},
 		{(&fence.StaleError{Resource: "r", Token: 1, Current: 2, Applied: ownership.NotApplied, Ahead: true}).Error(),
 			"r refused token 1, whose tenure is held: it has accepted token 2; if Tenure's tables were truncated or restored, " +
-				"a newer owner has taken over: acquire the resource again; if clocks differ by more than Timing.Skew, synchronize them; " +
+				"restart this owner; if clocks differ by more than Timing.Skew, synchronize them; " +
 				"if two resources or services share this fence, separate them; " +
-				"otherwise the accepted token is from another lock, or the service has returned from another cluster or to an older claims topic: " +
-				"set the backend's TokenFloor above the accepted token; " +
+				"if that token is from another lock, cluster or claims topic, set the backend's TokenFloor above it; " +
 				"the operation had not taken effect"},
 		{fence.Stamp{}.Validate().Error(), "Stamp.Token is 0: it must be greater than 0; take the stamp from a tenure with StampOf"},
 	} {
