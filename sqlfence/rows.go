@@ -19,28 +19,24 @@ type fenceRow struct {
 	checkpoint string
 }
 
-// A commit id is negative, so never a marker. If the bit after the sign is set, the tag of its writer's tenure follows. All other
-// bits are random.
-const (
-	hasTag   = 1 << 62
-	tagShift = 62 - writeguard.TagBits
-	tagMask  = (1<<writeguard.TagBits - 1) << tagShift
-)
+// A commit id has two zero bits, the tag of its writer's tenure, and then random bits. Without a tag it is a random
+// negative number. Neither form is a marker.
+const tagShift = 62 - writeguard.TagBits
 
 func (w *Writer) newCommitID() int64 {
 	tag := int64(w.identity.Tag())
 	if tag == 0 {
-		return randomNegative() &^ hasTag
+		return randomNegative()
 	}
-	return randomNegative()&^tagMask | hasTag | tag<<tagShift
+	return tag<<tagShift | randomNegative()&(1<<tagShift-1)
 }
 
 // tag returns the tag of the tenure that has stored the commit id, or 0.
 func (r fenceRow) tag() writeguard.Tag {
-	if r.commitID >= 0 || r.commitID&hasTag == 0 {
+	if r.commitID>>62 != 0 {
 		return 0
 	}
-	return writeguard.Tag(r.commitID & tagMask >> tagShift)
+	return writeguard.Tag(r.commitID >> tagShift)
 }
 
 func randomNegative() int64 {
