@@ -3,6 +3,9 @@ package cassandra
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -86,7 +89,7 @@ func TestTokenHasTheTimeOfItsClaim(t *testing.T) {
 		own, err := lease.New(lease.Config{Store: store, Owner: "a"})
 		s.succeed(err)
 		defer own.Close(s.Context())
-		for range 2 {
+		for _, pause := range []time.Duration{500 * time.Millisecond, 30 * time.Second, 0} {
 			now := ownership.Token(time.Now().UnixMicro())
 			tenure, err := own.Acquire(s.Context(), "lock")
 			s.succeed(err)
@@ -94,7 +97,33 @@ func TestTokenHasTheTimeOfItsClaim(t *testing.T) {
 				s.Errorf("got token %d at %d", tenure.Token(), now)
 			}
 			s.succeed(tenure.Release(s.Context()))
-			time.Sleep(30 * time.Second)
+			time.Sleep(pause)
+		}
+	})
+}
+
+func TestCorrectedClockCountsAtTheNextClaim(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := cqlfake.Start(t, cqlfake.Options{Now: func() time.Time { return time.Now().Add(-time.Hour) }})
+		db := openClient(t, c.ClusterConfig(), developmentConfig())
+		c.Advance(time.Hour)
+		var readings atomic.Int64
+		c.Observe(func(r cqlfake.Request) {
+			if !r.Answered && len(r.Statements) == 1 && strings.Contains(r.Statements[0].Text, "now()") {
+				readings.Add(1)
+			}
+		})
+		// The claim of a new name reads the replication anyway. Only the first one needs a further reading.
+		for i, want := range []int64{2, 1} {
+			time.Sleep(10 * time.Second)
+			readings.Store(0)
+			now := ownership.Token(time.Now().UnixMicro())
+			tenure, err := db.Acquire(t.Context(), fmt.Sprint("lock-", i))
+			testutil.Must(t, err)
+			if tenure.Token() <= now || readings.Load() != want {
+				t.Errorf("claim %d: token %d at %d, after %d readings; want %d readings", i, tenure.Token(), now, readings.Load(), want)
+			}
+			testutil.Must(t, tenure.Release(t.Context()))
 		}
 	})
 }

@@ -2,6 +2,7 @@ package mutants
 
 const (
 	tokenFile = "ownership/lease/token.go"
+	timeFile  = "cassandra/internal/replication/server_time.go"
 	rivalFile = "internal/writeguard/rival.go"
 )
 
@@ -12,8 +13,10 @@ var tokenMutants = []mutant{
 	{"TokenAboveFence: a clock lowers a token", tokenFile, []string{"max(known, ownership.Token(now.UnixMicro()))", "ownership.Token(now.UnixMicro())"}, "TestNoClockLowersAToken", "ownership/lease"},
 	{"TimeIsBounded: a node's clock alone decides", "cassandra/internal/leasestore/grants.go", []string{"local.Before(server)", "false"}, "TestOneClockThatIsAhead", ""},
 	{"TimeIsBounded: the process's clock alone decides", "cassandra/internal/leasestore/grants.go", []string{"local.Before(server)", "true"}, "TestOneClockThatIsAhead", ""},
-	{"a node's time stands still between readings", "cassandra/internal/replication/server_time.go", []string{"elapsed + time.Millisecond", "min(elapsed, 0)"}, "TestTokenHasTheTimeOfItsClaim", ""},
-	{"a store's first token has no time", "cassandra/internal/replication/server_time.go", []string{"g.serverTime.Load() == nil", "false"}, "TestTokenHasTheTimeOfItsClaim", ""},
+	{"a node's time stands still between readings", timeFile, []string{"age + time.Millisecond", "0"}, "TestTokenHasTheTimeOfItsClaim", ""},
+	{"a store's first token has no time", timeFile, []string{"time.Time{}, maxAge", "time.Time{}, 0"}, "TestTokenHasTheTimeOfItsClaim", ""},
+	{"a corrected clock is not read again", timeFile, []string{"age < maxAge || ", "age < maxAge || !now.IsZero() || "}, "TestCorrectedClock", ""},
+	{"an old reading costs a request", timeFile, []string{" || time.Since(now) < maxAge", ""}, "TestCorrectedClock", ""},
 	{"RivalHasWon: any other holder denies a claim", "ownership/lease/claim_resolve.go", []string{"g.Token > claim.Fence && ", ""}, "TestFormerHolderDeniesNoClaim", "ownership/lease"},
 	{"DenyOnlyBeforeDeadline: a successor denies an applied claim", "ownership/lease/claim_resolve.go", []string{"return c.beforeDeadline()", "return true"}, "TestSuccessorDoesNotDeny", "ownership/lease"},
 	{"only a rival with the same token denies a claim", "ownership/lease/claim_resolve.go", []string{"g.Token > claim.Fence", "g.Token == claim.Next"}, "TestLoserOfAnElection", "ownership/lease"},
