@@ -51,7 +51,7 @@ type Config struct {
 	// AuditEvery is how often a process verifies its grants; see [lease.Config].
 	AuditEvery time.Duration
 	// TokenFloor makes every new token exceed this value. Tokens already exceed the time in Unix microseconds, so set it
-	// only if a fence has accepted higher ones from another lock. Keep it set then, because a loss of data would lower them.
+	// only if a fence has accepted higher ones from another lock. A loss of data then needs a higher floor.
 	TokenFloor ownership.Token
 	// LockDelay delays the next grant after a crash, or after work that ignores cancellation; see [lease.Config].
 	LockDelay time.Duration
