@@ -169,12 +169,12 @@ func TestSinksWithTwoDatabasesReportTheirSharedGroup(t *testing.T) {
 	staging := *production
 	staging.database = newDatabase(t, sqlfence.PostgreSQL)
 	sinks := []*runningSink{production.runSink(sqlsink.Config{}, insert), staging.runSink(sqlsink.Config{}, insert)}
-	log := production.claimsLog()
 	testutil.Until(t, patience, "both have partitions", func() bool {
 		groups, _ := production.admin.DescribeGroups(t.Context(), production.spec.Topic)
 		group := groups[production.spec.Topic]
 		return group.State == "Stable" && len(group.Members) == 2 && len(group.AssignedPartitions()[production.spec.Topic]) == 5
 	})
+	log := production.claimsLog() // The sinks have created its topic by now.
 	production.send(100)
 	for _, s := range sinks {
 		production.awaitReports(s, "keeps recurring", 1)
