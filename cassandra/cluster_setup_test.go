@@ -100,7 +100,9 @@ func TestTokensSurviveDefaultTTL(t *testing.T) {
 	onTwoDataCenters(t, func(t *testing.T, c *cqlfake.Cluster, cfg Config) {
 		s := session(t, c, cfg)
 		execute(t, s, "ALTER TABLE app.tenure_ownership WITH default_time_to_live = 3")
+		cfg.TokenFloor = 1 << 52 // Above the time, which would hide the loss of the counter.
 		first := acquireOnce(t, s, cfg)
+		cfg.TokenFloor = 0
 		time.Sleep(5 * time.Second)
 		if second := acquireOnce(t, s, cfg); second <= first {
 			t.Errorf("token %d after %d", second, first)

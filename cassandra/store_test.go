@@ -164,8 +164,10 @@ func TestTokensOutliveSessions(t *testing.T) {
 					t.Fatal(err)
 				}
 				var last ownership.Token
+				n.cfg.TokenFloor = 1 << 52 // Above the time, which would hide the loss of the counter.
 				for range 3 {
 					own := n.newOwnership(n.other, n.cfg)
+					n.cfg.TokenFloor = 0
 					held, err := own.Acquire(n.within(time.Minute), "a")
 					if err != nil {
 						t.Fatal(err)

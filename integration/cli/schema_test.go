@@ -17,7 +17,7 @@ func TestPrintedSchemaWorks(t *testing.T) {
 	for statement := range strings.Lines(schema.output()) {
 		f.exec(t, "%s", statement)
 	}
-	tenure.start(t, "run", "job", "--", "printenv", "TENURE_TOKEN").want(0, "1\n")
+	tenure.start(t, "run", "job", "--", "sh", "-c", "echo ${#TENURE_TOKEN} digits").want(0, "16 digits\n")
 	tenure.start(t, "status", "journal").want(0, "JOURNAL")
 	tenure.start(t, "doctor", "--tables=tenure_journal").want(0, "cassandra")
 }
