@@ -57,7 +57,7 @@ func TestRun(t *testing.T) {
 	t.Parallel()
 	cassandra, _, _ := onCassandra(t)
 	kafka, _ := onKafka(t)
-	cassandra.want(0, "1 job", "run", "job", "--", "sh", "-c", "echo $TENURE_TOKEN $TENURE_RESOURCE")
+	cassandra.want(0, "16 job", "run", "job", "--", "sh", "-c", "echo ${#TENURE_TOKEN} $TENURE_RESOURCE")
 	cassandra.want(127, "not found", "run", "job", "--", "no-such-command")
 	cassandra.want(126, "permission denied", "run", "job", "--", endpointtest.File(t, ""))
 	for _, c := range []cli{cassandra, kafka} {
