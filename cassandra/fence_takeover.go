@@ -142,8 +142,8 @@ func (w *Writer) takeOver(ctx context.Context) (verdict fence.Verdict, _ error) 
 }
 
 // readSequence reads the sequence number under the installed token. With sameToken, an earlier writer may have a
-// batch in flight, so it advances the sequence to exclude that batch. The token is installed, so only a rival
-// makes it NotApplied.
+// batch in flight, so it advances the sequence to exclude that batch. The token is installed, so no failure is
+// NotApplied.
 func (w *Writer) readSequence(ctx context.Context, sameToken bool) (fence.Verdict, error) {
 	var retries retrier
 	batch := w.newBatchID()
@@ -163,7 +163,7 @@ func (w *Writer) readSequence(ctx context.Context, sameToken bool) (fence.Verdic
 				return fence.Accepted, nil
 			}
 			if err := w.identity.CheckTakeover(w.location, current.tag(), ErrRival); err != nil {
-				return fence.NotApplied, err
+				return fence.Unknown, unknownError(nil, err)
 			}
 			var next int64
 			if current.seq != nil {

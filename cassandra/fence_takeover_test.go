@@ -8,6 +8,7 @@ import (
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/internal/writeguard"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -57,6 +58,31 @@ func TestTakeOverThatMayHaveInstalled(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The rival has followed a request of this takeover whose response was lost.
+func TestTakeOverThatMeetsARivalMayHaveInstalled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tenure := ownership.NewDriver(ownership.DriverConfig{Owner: ownership.Owner{Name: "first"}, Token: 7}).Tenure()
+		writerOf := func(stamp fence.Stamp, tenure *ownership.Tenure) *Writer {
+			return &Writer{f: &Fence{}, stamp: stamp, identity: writeguard.NewIdentity(stamp, tenure)}
+		}
+		token, seq := int64(7), int64(2)
+		batch := writerOf(fence.Stamp{Owner: "second", Token: 7}, nil).newBatchID()
+		p := &scripted{now: fenceState{fence: &token, seq: &seq, batch: &batch}}
+		p.raises = func(n int) casResult {
+			if n == 1 {
+				return casResult{outcome: ownership.Unknown, err: errors.New("timeout")}
+			}
+			return casResult{outcome: ownership.NotApplied, state: p.now}
+		}
+		w := writerOf(fence.StampOf(tenure), tenure)
+		w.partition = p
+		w.identity.RecordTakeover(w.location)
+		if v, err := w.takeOver(t.Context()); v != fence.Unknown || !errors.Is(err, ownership.ErrUnknown) || !writeguard.HasRival(err) {
+			t.Errorf("%s, %v; want unknown, because of a rival", v, err)
+		}
+	})
 }
 
 func TestTruncationThatKeepsTheTokenIsRecoverable(t *testing.T) {

@@ -30,6 +30,7 @@ var tokenMutants = []mutant{
 	{"the batch of a former owner counts as a rival's", "cassandra/batch_id.go", []string{"binary.BigEndian.Uint32(id[12:]) != uint32(c.token())", "false"}, "TestRivalsInAJournal", ""},
 	{"a tenure forgets the fences beyond its limit", "ownership/takeovers.go", []string{"len(s.hashes) == maxTakeovers || ", "", "if !s.mayContain(hash) {", "if !s.mayContain(hash) && len(s.hashes) < maxTakeovers {"}, "TestTakeoversForgetNoFence", "ownership"},
 	{"lost batches count as a rival's", "cassandra/writer_verdict.go", []string{"w.failWriter(ctx, p, ErrFenceGone, r.state)\n\tcase *r.state.seq > w.seq:", "w.failWriter(ctx, p, ErrRival, r.state)\n\tcase *r.state.seq > w.seq:"}, "TestLostBatchesAreRecoverable", ""},
+	{"a takeover that meets a rival is not applied", "cassandra/fence_takeover.go", []string{"fence.Unknown, unknownError(nil, err)\n\t\t\t}\n\t\t\tvar next", "fence.NotApplied, err\n}\nvar next"}, "TestTakeOverThatMeetsARival", ""},
 	{"a SQL fence lets Run retry beside a rival", "sqlfence/recoverable.go", []string{" && !writeguard.HasRival(err)", " && (true || writeguard.HasRival(err))"}, "TestRivals", "integration/sqlfence"},
 	{"a SQL fence admits a second takeover", "sqlfence/takeover.go", []string{"row.token == w.stamp.Token", "false"}, "TestRivals", "integration/sqlfence"},
 	{"an object-store fence lets Run retry beside a rival", "s3fence/failures.go", []string{"case writeguard.HasRival(err):", "case false && writeguard.HasRival(err):"}, "TestRivals", "integration/s3fence"},
