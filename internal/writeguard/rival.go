@@ -49,13 +49,13 @@ func NewIdentity(stamp fence.Stamp, t *ownership.Tenure) Identity {
 // Tag returns what the fence stores with each takeover and write.
 func (i Identity) Tag() Tag { return i.tag }
 
-// IsRival takes the tag that is stored under the writer's own token.
-func (i Identity) IsRival(stored Tag) bool { return i.tag != 0 && stored != 0 && stored != i.tag }
+// isRival takes the tag that is stored under the writer's own token.
+func (i Identity) isRival(stored Tag) bool { return i.tag != 0 && stored != 0 && stored != i.tag }
 
 // CheckRefusal returns the error of a write that the fence has refused under the writer's own token.
 // The result matches refusal.
 func (i Identity) CheckRefusal(stored Tag, refusal error) error {
-	if !i.IsRival(stored) {
+	if !i.isRival(stored) {
 		return refusal
 	}
 	return &rivalError{refusal: refusal, tenure: i.tenure}
@@ -63,7 +63,7 @@ func (i Identity) CheckRefusal(stored Tag, refusal error) error {
 
 // CheckTakeover returns nil if a takeover that finds its own token may proceed (model rule NoSecondTakeover). Any error matches refusal.
 func (i Identity) CheckTakeover(location string, stored Tag, refusal error) error {
-	if i.tenure == nil || !i.IsRival(stored) || !access.Of(i.tenure).Takeovers.MayContain(location) {
+	if i.tenure == nil || !i.isRival(stored) || !access.Of(i.tenure).Takeovers.MayContain(location) {
 		return nil
 	}
 	return i.CheckRefusal(stored, refusal)

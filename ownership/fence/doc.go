@@ -16,7 +16,9 @@
 //  6. An unknown outcome is reported as [Unknown], and is resolved before the next write is sent.
 //  7. All tokens that one fence sees come from one resource of one backend. Tokens of different resources are not
 //     comparable.
-//  8. Two tenures with one token never take turns. Tenure's fences tell them apart by their [Stamp], and end the earlier one.
+//
+// Tenure's fences for Cassandra, SQL and object stores go further: if two tenures have one token, they tell them apart by their
+// [Stamp], and end the earlier one. The contract does not require that.
 //
 // The error is nil only if the verdict is [Accepted] or [Duplicate]. An error does not show that the write had no effect: the verdict
 // can be [Unknown], and a Cassandra journal can return Accepted with cassandra.ErrNotVisible.
