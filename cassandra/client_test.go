@@ -20,6 +20,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/internal/cqlname"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -27,7 +28,7 @@ import (
 // onEmptyCluster runs a test in virtual time, on nodes that have no keyspace.
 func onEmptyCluster(t *testing.T, nodes int, test func(t *testing.T, cluster *gocql.ClusterConfig)) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // gocql's goroutines outlive a session.
+		testutil.Linger(t)
 		cluster := cqlfake.Start(t, cqlfake.Options{Nodes: nodes}).ClusterConfig()
 		cluster.Logger = log.New(io.Discard, "", 0)
 		test(t, cluster)
@@ -276,7 +277,7 @@ func TestClientPassesItsSettingsToFencesWithOperationIDs(t *testing.T) {
 
 func TestSchemaChangeWithoutAResponseIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) })
+		testutil.Linger(t)
 		fake := cqlfake.Start(t, cqlfake.Options{Nodes: 1})
 		c := openClient(t, fake.ClusterConfig(), developmentConfig())
 		fake.Inject(cqlfake.Fault{Statement: regexp.MustCompile("^CREATE"), Answer: cqlfake.NoAnswer, Apply: true})

@@ -12,6 +12,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -33,7 +34,7 @@ func connectWith(t *testing.T, c *cqlfake.Cluster, cfg Config, change func(*gocq
 // onTwoDataCenters runs a test in virtual time, with the ownership tables in dc1 under LOCAL_SERIAL.
 func onTwoDataCenters(t *testing.T, test func(*testing.T, *cqlfake.Cluster, Config)) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // lets gocql's timers expire
+		testutil.Linger(t)
 		c := cqlfake.Start(t, cqlfake.Options{Nodes: 6, DataCenters: []string{"dc1", "dc2"}})
 		cfg := Config{Keyspace: "app", Owner: "o", Serial: gocql.LocalSerial, DataCenter: "dc1", Replication: map[string]int{"dc1": 3}}
 		if err := CreateSchema(t.Context(), session(t, c, cfg), cfg); err != nil {

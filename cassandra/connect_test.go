@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -23,7 +24,7 @@ import (
 func TestConnectWhileANodeIsFrozen(t *testing.T) {
 	for i := range 3 {
 		synctest.Test(t, func(t *testing.T) {
-			t.Cleanup(func() { time.Sleep(time.Minute) }) // what gocql leaves behind
+			testutil.Linger(t)
 			c, cfg := cqlfake.Start(t, cqlfake.Options{Nodes: 3}), testConfig()
 			c.Inject(cqlfake.Fault{Node: c.Nodes()[i], Kind: cqlfake.Everything, Times: -1, Answer: cqlfake.NoAnswer})
 			defer c.Heal()
@@ -44,7 +45,7 @@ func TestConnectWhileANodeIsFrozen(t *testing.T) {
 // Where no node answers before ctx ends, the error says what to look at.
 func TestConnectToSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // what gocql leaves behind
+		testutil.Linger(t)
 		c := cqlfake.Start(t, cqlfake.Options{})
 		c.Inject(cqlfake.Fault{Kind: cqlfake.Everything, Times: -1, Answer: cqlfake.NoAnswer})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -185,7 +185,7 @@ func TestUnsupportedDriverIsNotConfigured(t *testing.T) {
 
 func TestForcedHostLookupKeepsQueriesInTheirDataCenter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // gocql's goroutines outlive a session.
+		testutil.Linger(t)
 		fake := cqlfake.Start(t, cqlfake.Options{Nodes: 2, DataCenters: []string{"west", "east"}})
 		cluster := fake.ClusterConfig()
 		cluster.Hosts = []string{fake.Node(1).Address()}

@@ -19,7 +19,7 @@ import (
 
 func TestCheckWarnsOfTheMinimumTimestamp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // what gocql leaves behind
+		testutil.Linger(t)
 		c := cqlfake.Start(t, cqlfake.Options{Nodes: 3, Settings: map[string]string{minTimestampGuardrail: "1d"}})
 		db := session(t, c, testConfig())
 		testutil.Must(t, CreateSchema(t.Context(), db, testConfig()))

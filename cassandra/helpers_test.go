@@ -13,6 +13,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
@@ -67,7 +68,7 @@ const shelfTable = `CREATE TABLE app.shelf (id text, k int, v text, n int, total
 // withFixture runs a test in a bubble of testing/synctest.
 func withFixture(t *testing.T, change func(*FenceConfig), test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // what gocql leaves behind
+		testutil.Linger(t)
 		s := &fixture{T: t, c: cqlfake.Start(t, cqlfake.Options{Nodes: 3})}
 		cfg := testConfig()
 		s.session = session(t, s.c, cfg)

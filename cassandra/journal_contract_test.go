@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/internal/writeguard/guardtest"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -25,7 +26,7 @@ func TestRivalsInAJournal(t *testing.T) {
 
 func newJournalPlace(tb testing.TB) *fencetest.Place {
 	t := tb.(*testing.T)
-	t.Cleanup(func() { time.Sleep(time.Minute) }) // gocql's goroutines outlive the session
+	testutil.Linger(t)
 	c := cqlfake.Start(t, cqlfake.Options{})
 	s := session(t, c, testConfig())
 	execute(t, s, "CREATE KEYSPACE app WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")

@@ -101,7 +101,7 @@ func (n *network) OnUnknown(e ownership.UnknownEvent) {
 
 // newNetwork makes a cluster; change alters what the drivers of both are told.
 func newNetwork(t *testing.T, change ...func(*gocql.ClusterConfig)) *network {
-	t.Cleanup(func() { time.Sleep(time.Minute) }) // gocql leaves goroutines that wait to connect
+	testutil.Linger(t)
 	n := &network{T: t, open: map[string]int{}, c: cqlfake.Start(t, cqlfake.Options{Nodes: 3}), cfg: cassandra.Config{
 		Keyspace: "app", Owner: "p", Replication: map[string]int{"datacenter1": 3}, Buckets: 1, PollEvery: 200 * time.Millisecond,
 		Timing: ownership.Timing{TTL: netTTL, Granularity: time.Second, RenewEvery: 2 * time.Second, RequestTimeout: timeout},

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/lease"
@@ -350,7 +351,7 @@ func TestOperationInput(t *testing.T) {
 // A fence of operations says all that is wrong with it.
 func TestOperationConfig(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) })
+		testutil.Linger(t)
 		c := cqlfake.Start(t, cqlfake.Options{})
 		s := session(t, c, Config{Keyspace: "app"})
 		execute(t, s, "CREATE KEYSPACE app WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")

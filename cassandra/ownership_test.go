@@ -12,6 +12,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
 
@@ -19,7 +20,7 @@ import (
 // another owner.
 func TestClosedSessionEndsTheWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // what gocql leaves behind
+		testutil.Linger(t)
 		c, cfg := cqlfake.Start(t, cqlfake.Options{Nodes: 3}), testConfig()
 		theirs, ours := session(t, c, cfg), session(t, c, cfg)
 		if err := CreateSchema(t.Context(), theirs, cfg); err != nil {
@@ -74,7 +75,7 @@ func TestClosedSessionEndsTheWait(t *testing.T) {
 // goes on.
 func TestSilenceIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // what gocql leaves behind
+		testutil.Linger(t)
 		c, cfg := cqlfake.Start(t, cqlfake.Options{Nodes: 3}), testConfig()
 		s := session(t, c, cfg)
 		if err := CreateSchema(t.Context(), s, cfg); err != nil {

@@ -114,7 +114,7 @@ func (n *proxiedNetwork) clusterConfig() *gocql.ClusterConfig {
 // behindProxy runs a test in virtual time. The proxy leads to the first node.
 func behindProxy(t *testing.T, options cqlfake.Options, test func(*testing.T, *proxiedNetwork)) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // gocql's goroutines outlive a session.
+		testutil.Linger(t)
 		fake := cqlfake.Start(t, options)
 		test(t, &proxiedNetwork{fake: fake, targets: fake.Nodes()[:1], reachable: map[string]bool{}, dialed: map[string]bool{}})
 	})

@@ -50,7 +50,7 @@ func TestCreateSchemaAtOnce(t *testing.T) {
 func TestReplicaBehindTheSchema(t *testing.T) {
 	for times, want := range map[int]bool{10: true, -1: false} {
 		synctest.Test(t, func(t *testing.T) {
-			t.Cleanup(func() { time.Sleep(time.Minute) }) // what gocql leaves behind
+			testutil.Linger(t)
 			c, cfg := cqlfake.Start(t, cqlfake.Options{Nodes: 3}), testConfig()
 			s := session(t, c, cfg)
 			behind := c.Inject(cqlfake.Fault{Table: "app.tenure_meta", Times: times, Err: &cqlfake.Error{Code: gocql.ErrCodeReadFailure,

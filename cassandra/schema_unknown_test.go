@@ -11,12 +11,13 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/internal/cqlname"
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
 func withEmptyCluster(t *testing.T, test func(*testing.T, *cqlfake.Cluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // what gocql leaves behind
+		testutil.Linger(t)
 		test(t, cqlfake.Start(t, cqlfake.Options{Nodes: 3}))
 	})
 }

@@ -137,7 +137,7 @@ func (c *connectCounter) ObserveConnect(gocql.ObservedConnect) { c.Add(1) }
 
 func TestRotatedPasswordIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // what gocql leaves behind
+		testutil.Linger(t)
 		c := cqlfake.Start(t, cqlfake.Options{Nodes: 3, Users: map[string]string{"app": "old"}})
 		var password atomic.Pointer[string]
 		password.Store(new("old"))
@@ -207,7 +207,7 @@ func (u *changingUser) provide(*gocql.HostInfo) (gocql.Authenticator, error) {
 
 func TestSessionFollowsANewUser(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // what gocql leaves behind
+		testutil.Linger(t)
 		c := cqlfake.Start(t, cqlfake.Options{Nodes: 3, Users: map[string]string{"v1": "v1", "v2": "v2"}})
 		var user changingUser
 		user.Store(new("v1"))

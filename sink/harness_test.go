@@ -66,7 +66,7 @@ func inWorld(t *testing.T, keyed bool, test func(w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t, keyed: keyed, sent: map[string]int{}}
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // see package cqlfake
+		testutil.Linger(t)
 		w.kafka = must(kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(9001), kfake.ListenFn(w.net.Listen), kfake.SeedTopics(2, topic)))
 		t.Cleanup(w.kafka.Close)
 		w.cql = must(cqlfake.New(cqlfake.Options{}))

@@ -89,7 +89,7 @@ func TestAdapterStore(t *testing.T) {
 			var c *cqlfake.Cluster
 			storetest.Run(t, storetest.Harness{
 				New: func(t *testing.T) lease.Store {
-					linger(t)
+					testutil.Linger(t)
 					var s *gocql.Session
 					c, s = adapter(t, cqlfake.Options{}, cfg)
 					return newStore(t, s, cfg)
@@ -166,7 +166,7 @@ func conformance(t *testing.T, config string, pick func(test string) bool) {
 			if !pick(path.Base(t.Name())) {
 				t.SkipNow()
 			}
-			linger(t)
+			testutil.Linger(t)
 			_, s := adapter(t, cqlfake.Options{}, cfg)
 			return newStore(t, s, cfg)
 		}),

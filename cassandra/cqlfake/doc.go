@@ -47,7 +47,7 @@
 //
 //  1. Create the cluster inside the bubble.
 //  2. Sleep for a millisecond before you close a session.
-//  3. Close all sessions, and then sleep for a minute before the bubble ends.
+//  3. Close all sessions, and then sleep for an hour before the bubble ends.
 //
 // # Differences from Cassandra
 //

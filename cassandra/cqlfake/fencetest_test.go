@@ -48,7 +48,7 @@ type yard struct {
 
 func newYard(t testing.TB) *yard {
 	t.Helper()
-	t.Cleanup(func() { time.Sleep(time.Minute) }) // what gocql leaves behind
+	testutil.Linger(t)
 	c := cqlfake.Start(t, cqlfake.Options{Nodes: 3})
 	s := connect(t, c, adapterConfig(adapterConfigs["per resource"]))
 	exec(t, s, "CREATE KEYSPACE yard WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/internal/cqldriver"
+	"github.com/tenure-go/tenure/internal/testutil"
 )
 
 // quiet keeps gocql's remarks about lost connections out of the tests' output.
@@ -76,14 +77,10 @@ func each(t *testing.T, nodes int, test func(*testing.T, *cqlfake.Cluster)) {
 	})
 }
 
-// linger lets goroutines of gocql end that a closed session has left sleeping for
-// a moment, which a bubble does not wait for. Call it before anything else.
-func linger(t *testing.T) { t.Cleanup(func() { time.Sleep(time.Minute) }) }
-
 // bubble runs a test in a bubble of testing/synctest.
 func bubble(t *testing.T, test func(*testing.T)) {
 	synctest.Test(t, func(t *testing.T) {
-		linger(t)
+		testutil.Linger(t)
 		test(t)
 	})
 }

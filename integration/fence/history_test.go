@@ -243,7 +243,7 @@ func TestHistoriesInVirtualTime(t *testing.T) {
 	for round := range rounds {
 		var ends map[*play]map[string]int
 		synctest.Test(t, func(t *testing.T) {
-			t.Cleanup(func() { time.Sleep(time.Minute) }) // what gocql leaves behind
+			testutil.Linger(t)
 			ends = virtual(t, n+uint64(round)<<32)
 		})
 		for p, end := range ends { // In virtual time, the checker's timeout would never come.
