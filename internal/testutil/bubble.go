@@ -19,6 +19,6 @@ func Bubble(t *testing.T, test func(*testing.T)) {
 // Linger lets an hour of virtual time pass after the clean-ups that are registered later, so that the drivers' goroutines end.
 // A minute is too short. While nodes are down, a closed gocql session chooses at random between stopping and another round of
 // reconnecting, and each round takes 3 s for each node.
-func Linger(t *testing.T) {
+func Linger(t testing.TB) {
 	t.Cleanup(func() { time.Sleep(time.Hour) })
 }
