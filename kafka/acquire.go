@@ -5,9 +5,13 @@ import (
 	"fmt"
 	"iter"
 
+	"github.com/tenure-go/tenure/internal/lockcall"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
 )
+
+var errSeveralSlots = ownership.Invalid("the client of WithLocks", "in the slot mode",
+	"must be in the queue mode, because the group can assign the resources to different processes", "open one without Slots and Topics, with a Group of its own")
 
 // Acquire implements [ownership.Ownership]. If this process already holds the resource, Acquire waits for its release.
 //
@@ -21,6 +25,10 @@ import (
 // once every Timing.TTL.
 func (o *Ownership) Acquire(ctx context.Context, resource string) (t *ownership.Tenure, err error) {
 	err = o.withResource(ctx, "acquiring", resource, func(ctx context.Context, _ string) error {
+		if lockcall.NeedsSeveral(ctx) && !o.cfg.queueMode() {
+			return errSeveralSlots
+		}
+		lockcall.UseHooks(ctx, o.cfg.Hooks)
 		t, err = o.member.Acquire(ctx, resource)
 		return err
 	})
@@ -34,6 +42,7 @@ func (o *Ownership) TryAcquire(ctx context.Context, resource string) (t *ownersh
 	err = o.withResource(ctx, "acquiring", resource, func(ctx context.Context, _ string) error {
 		ctx, cancel := context.WithTimeoutCause(ctx, kclient.StepTimeout(o.cfg.Timing.RequestTimeout), errTryTimeout)
 		defer cancel()
+		lockcall.UseHooks(ctx, o.cfg.Hooks)
 		t, err = o.member.TryAcquire(ctx, resource)
 		return err
 	})

@@ -31,7 +31,7 @@ var (
 	// ignored its cancellation.
 	ErrStalled = errors.New("the work made no progress")
 
-	// ErrHeld means that the resource already has an owner. The error is a [*HeldError].
+	// ErrHeld means that the resource has an owner, or that earlier waiters come first. The error is a [*HeldError].
 	ErrHeld = errors.New("the resource is held")
 	// ErrQueueFull means that a limit on waiters or on names in use was reached. The error also matches [ErrInvalid],
 	// and names the limit. The same call can succeed later, so [Run] retries it.
@@ -100,14 +100,18 @@ func (e *InvalidError) Is(target error) bool { return target == ErrInvalid }
 
 var errNilContext = Invalid("ctx", "nil", "must not be nil", "pass context.Background() if there is no other")
 
-// HeldError says who holds the resource that could not be acquired.
+// HeldError says who holds the resource that could not be acquired. After a wait, Holder is the last one that was seen. It is
+// vacant if the call has seen only waiters ahead of it.
 type HeldError struct {
 	Holder Holder
 }
 
 // Error names the holder and what to do.
 func (e *HeldError) Error() string {
-	return fmt.Sprintf("%s is held by %s under token %d%s; wait with Acquire, or try again later",
+	if e.Holder.Vacant() {
+		return fmt.Sprintf("%s goes to an earlier waiter; try again later", e.Holder.Resource)
+	}
+	return fmt.Sprintf("%s is held by %s under token %d%s; try again later",
 		e.Holder.Resource, e.Holder.Owner, e.Holder.Token, e.Holder.revocationNote())
 }
 

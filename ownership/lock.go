@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
-// LockResult says whether [WithLock] has called its function, and whether the lock was held throughout.
+// LockResult says whether [WithLock], [TryWithLock] or [WithLocks] has called its function, and whether the lock was held
+// throughout.
 type LockResult uint8
 
 const (
@@ -33,96 +35,89 @@ func (r LockResult) String() string {
 	return fmt.Sprintf("LockResult(%d)", uint8(r))
 }
 
-// lockReleaseTimeout bounds how long a request waits for its release. After that the release continues in the background.
-const lockReleaseTimeout = 2 * time.Second
-
 // WithLock acquires resource, calls body at most once, and releases the resource. Use it for work on demand, such as a request.
 //
 // maxWait limits only the wait for the lock, which includes any outage of the backend. With 0, the wait lasts as long as ctx.
-// ctx limits both the wait and body. The context of body also ends when the tenure leaves Held, with a *[NotHeldError] as the
-// cause. body must then return promptly, with an error unless it has finished its work.
+// To skip the work if the lock is busy, use [TryWithLock]. ctx limits both the wait and body. The context of body also ends when
+// the tenure leaves Held, with a *[NotHeldError] as the cause. body must then return promptly, with an error unless it has
+// finished its work.
 //
 // The error is nil only if body has returned nil and the lock was held throughout. The result says what an error means:
 //
 //   - [NotRun]: the error says why the lock was not acquired. It matches [context.DeadlineExceeded] after maxWait, or else the
-//     cause of ctx, [ErrClosed], [ErrQueueFull] or [ErrInvalid].
+//     cause of ctx, [ErrClosed], [ErrQueueFull] or [ErrInvalid]. It also matches [ErrHeld] if the call has waited for other
+//     users of the lock, and the backend was not failing.
 //   - [Ran]: the error is body's own, unchanged.
 //   - [RanInDoubt]: the error matches [ErrNotHeld], and body's error if there is one. A fenced write that was accepted stands.
 //
 // WithLock waits for up to 2 s for the release, which then continues in the background. If body panics, WithLock releases the
-// resource and the panic continues. Locks are not reentrant: a body that locks its own resource waits for itself.
+// resource and the panic continues.
+//
+// Locks are not reentrant. If ctx derives from that of a running body which holds resource, WithLock fails at once with [ErrInvalid].
 func WithLock(ctx context.Context, own Ownership, resource string, maxWait time.Duration, body func(ctx context.Context, t *Tenure) error) (LockResult, error) {
 	if err := errors.Join(checkRun(ctx, own, resource, body), checkMaxWait(maxWait)); err != nil {
 		return NotRun, err
 	}
-	waiting := ctx
-	if maxWait > 0 {
-		var cancel context.CancelFunc
-		waiting, cancel = context.WithTimeout(ctx, maxWait)
-		defer cancel()
-	}
-	for backoff := newRunBackoff(); ; {
-		t, err := own.Acquire(waiting, resource)
-		if err != nil {
-			return NotRun, notRunError(waiting, err)
-		}
-		result, err := serveOnce(ctx, waiting, t, body)
-		if result != NotRun {
-			return result, err
-		}
-		if backoff.Wait(waiting) != nil { // The tenure has ended before body could start.
-			return NotRun, notRunError(waiting, err)
-		}
-	}
+	l := lockRequest{own: own, resources: []string{resource}, maxWait: maxWait, body: withFirst(body)}
+	return l.run(ctx)
 }
 
-func notRunError(waiting context.Context, err error) error {
-	if waiting.Err() != nil {
-		err = endedBy(waiting, err)
+// TryWithLock is [WithLock] with one attempt, as [Ownership].TryAcquire makes it. It waits for the backend's answer, but not for
+// a holder. If the lock is busy, the result is [NotRun] and the error matches [ErrHeld].
+func TryWithLock(ctx context.Context, own Ownership, resource string, body func(ctx context.Context, t *Tenure) error) (LockResult, error) {
+	if err := checkRun(ctx, own, resource, body); err != nil {
+		return NotRun, err
 	}
-	return fmt.Errorf("the work has not run: %w", err)
+	l := lockRequest{own: own, resources: []string{resource}, once: true, body: withFirst(body)}
+	return l.run(ctx)
+}
+
+// WithLocks is [WithLock] for 1 to 1,000 resources. It calls body while it holds all of them, and releases all that it has
+// acquired, whatever the result. tenures[i] is the tenure of resources[i]; a name that is repeated is locked once. maxWait limits
+// the whole wait. The context of body ends when any of the tenures leaves Held.
+//
+// WithLocks acquires the resources one by one, in the order of their names, so its calls cannot deadlock. A body that takes a
+// further lock gives that guarantee up. In Kafka's slot mode no process may ever get all the resources, so the error is [ErrInvalid].
+func WithLocks(ctx context.Context, own Ownership, resources []string, maxWait time.Duration, body func(ctx context.Context, tenures []*Tenure) error) (LockResult, error) {
+	if err := errors.Join(checkCall(ctx, own, body != nil), checkResources(resources), checkMaxWait(maxWait)); err != nil {
+		return NotRun, err
+	}
+	asked := slices.Clone(resources)
+	sorted := slices.Compact(slices.Sorted(slices.Values(asked)))
+	inOrderAsked := func(ctx context.Context, held []*Tenure) error {
+		tenures := make([]*Tenure, len(asked))
+		for i, resource := range asked {
+			position, _ := slices.BinarySearch(sorted, resource)
+			tenures[i] = held[position]
+		}
+		return body(ctx, tenures)
+	}
+	l := lockRequest{own: own, resources: sorted, several: true, maxWait: maxWait, body: inOrderAsked}
+	return l.run(ctx)
+}
+
+func withFirst(body func(context.Context, *Tenure) error) func(context.Context, []*Tenure) error {
+	return func(ctx context.Context, tenures []*Tenure) error { return body(ctx, tenures[0]) }
 }
 
 func checkMaxWait(maxWait time.Duration) error {
 	if maxWait < 0 {
-		return Invalid("maxWait", maxWait, "must not be negative", "pass 0 to wait for as long as ctx lasts")
+		return Invalid("maxWait", maxWait, "must not be negative", "pass 0 to wait for as long as ctx lasts, or use TryWithLock for one attempt")
 	}
 	return nil
 }
 
-// serveOnce calls body in the tenure's first period in state Held, unless the tenure or waiting ends before one begins. It then
-// releases the tenure.
-func serveOnce(ctx, waiting context.Context, t *Tenure, body func(context.Context, *Tenure) error) (LockResult, error) {
-	defer releaseWithin(ctx, t, lockReleaseTimeout)
-	for {
-		if err := t.awaitHeld(waiting); err != nil {
-			return NotRun, err
-		}
-		exclusive := t.CommitContext() // It outlasts Close, during which no other process can acquire the resource.
-		called := false
-		_, err := servePeriod(ctx, t, func(ctx context.Context, t *Tenure) error {
-			called = true
-			return body(ctx, t)
-		})
-		if !called {
-			continue
-		}
-		if doubt := doubtOf(exclusive); doubt != nil {
-			return RanInDoubt, errors.Join(fmt.Errorf("the lock was in doubt while its work ran: %w", doubt), err)
-		}
-		return Ran, err
-	}
-}
+const maxLocksPerCall = 1000
 
-// doubtOf returns why a tenure's CommitContext has ended. It returns nil if the context is alive, or if the owner has released
-// the tenure while it was Held, as a body with "defer t.Release(ctx)" does.
-func doubtOf(exclusive context.Context) error {
-	if exclusive.Err() == nil {
-		return nil
+// checkResources reports only the first invalid name, which keeps the error short.
+func checkResources(resources []string) error {
+	if n := len(resources); n == 0 || n > maxLocksPerCall {
+		return Invalid("the number of resources", n, fmt.Sprintf("must be between 1 and %d", maxLocksPerCall), "split larger work into several calls")
 	}
-	cause := context.Cause(exclusive)
-	if ended, ok := errors.AsType[*NotHeldError](cause); ok && ended.State == Released && ended.Cause == ErrReleased {
-		return nil
+	for i, resource := range resources {
+		if err := checkName(fmt.Sprintf("resources[%d]", i), resource, MaxResource); err != nil {
+			return err
+		}
 	}
-	return cause
+	return nil
 }

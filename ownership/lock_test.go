@@ -275,7 +275,9 @@ func TestWithLockReleasesAfterAPanic(t *testing.T) {
 func TestInnerLockDoesNotChangeTheResultOfTheOuter(t *testing.T) {
 	withLocker(t, func(l *locker) {
 		result, err := l.lock(l.Context(), 0, func(ctx context.Context, _ *ownership.Tenure) error {
-			inner, err := ownership.WithLock(ctx, l.own, "order", time.Second, succeed)
+			_, err := l.control.TakeOver("other", "b")
+			testutil.Must(l, err)
+			inner, err := ownership.WithLock(ctx, l.own, "other", time.Second, succeed)
 			if inner != ownership.NotRun {
 				l.Errorf("the inner result is %q", inner)
 			}

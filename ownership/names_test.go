@@ -91,7 +91,7 @@ func TestHolder(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	err := error(&ownership.HeldError{Holder: held})
-	if got, want := err.Error(), "r is held by w#1 under token 5; wait with Acquire, or try again later"; got != want {
+	if got, want := err.Error(), "r is held by w#1 under token 5; try again later"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	wantErr(t, err, ownership.ErrHeld)

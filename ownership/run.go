@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"sync/atomic"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/storewatch"
@@ -32,11 +33,14 @@ import (
 //   - Run returns the cause of ctx when ctx ends, and [ErrClosed] when own is closed. It first waits for body, and
 //     for up to 10 s for the release.
 //   - Two calls for one resource of one Ownership never run their bodies at once, even if the first ignores its
-//     context. So body must not call Run for its own resource.
+//     context. A call by body for its own resource returns [ErrInvalid].
 //
 // Invalid arguments return [ErrInvalid]. If body panics, Run releases the tenure and the panic continues.
 func Run(ctx context.Context, own Ownership, resource string, body func(ctx context.Context, t *Tenure) error) error {
 	if err := checkRun(ctx, own, resource, body); err != nil {
+		return err
+	}
+	if err := refuseNesting(ctx, own, resource); err != nil {
 		return err
 	}
 	turn := useTurn(own, resource)
@@ -84,6 +88,10 @@ func endedBy(ctx context.Context, err error) error {
 }
 
 func checkRun(ctx context.Context, own Ownership, resource string, body func(context.Context, *Tenure) error) error {
+	return errors.Join(checkCall(ctx, own, body != nil), CheckResource(resource))
+}
+
+func checkCall(ctx context.Context, own Ownership, hasBody bool) error {
 	var faults []error
 	if ctx == nil {
 		faults = append(faults, errNilContext)
@@ -91,10 +99,10 @@ func checkRun(ctx context.Context, own Ownership, resource string, body func(con
 	if v := reflect.ValueOf(own); own == nil || v.Kind() == reflect.Pointer && v.IsNil() {
 		faults = append(faults, Invalid("own", "nil", "must be an Ownership", "open one with an adapter"))
 	}
-	if body == nil {
+	if !hasBody {
 		faults = append(faults, errNilBody)
 	}
-	return errors.Join(append(faults, CheckResource(resource))...)
+	return errors.Join(faults...)
 }
 
 // releaseTimeout bounds how long Run waits for a release. After that the release continues in the background.
@@ -103,18 +111,23 @@ const releaseTimeout = 10 * time.Second
 // serve runs body under one tenure and then releases it. finished reports that body returned by itself. Otherwise
 // err says why it was stopped.
 func serve(ctx context.Context, t *Tenure, turn *turnUser, leader *leader) (finished bool, err error) {
-	defer releaseWithin(ctx, t, releaseTimeout) // only after body has returned or panicked (DESIGN 2.6)
+	defer releaseWithin(ctx, releaseTimeout, t) // only after body has returned or panicked (DESIGN 2.6)
 	if err := turn.take(ctx, t); err != nil {
 		return false, err
 	}
 	return leader.serve(ctx, t)
 }
 
-// releaseWithin waits for the release for at most limit, even if ctx has ended.
-func releaseWithin(ctx context.Context, t *Tenure, limit time.Duration) {
+// releaseWithin releases the tenures concurrently, and waits for at most limit, even if ctx has ended.
+func releaseWithin(ctx context.Context, limit time.Duration, tenures ...*Tenure) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
-	_ = t.Release(ctx)
+	for _, t := range tenures {
+		t.beginRelease()
+	}
+	for _, t := range tenures {
+		_ = t.Release(ctx)
+	}
 }
 
 var errNilBody = Invalid("body", "nil", "must be a function", "pass the work to do while the resource is held")
@@ -144,7 +157,9 @@ func servePeriod(ctx context.Context, t *Tenure, body func(context.Context, *Ten
 	defer cancel(nil)
 	stop := context.AfterFunc(held, func() { cancel(context.Cause(held)) })
 	defer stop()
-	err = body(&bodyContext{Context: work, cancel: cancel, held: held}, t)
+	running := &bodyContext{Context: work, cancel: cancel, parent: ctx, held: held, tenure: t}
+	defer running.returned.Store(true)
+	err = body(running, t)
 	// A body has finished only if its context was alive when it returned; otherwise it may have been interrupted.
 	// The check reads the clock, because the cancellation can be late. An explicit release also counts as finishing,
 	// or a body with "defer t.Release(ctx)" would restart for ever.
@@ -155,13 +170,25 @@ func servePeriod(ctx context.Context, t *Tenure, body func(context.Context, *Ten
 // work that was paused sees the cancellation at once.
 type bodyContext struct {
 	context.Context
-	cancel context.CancelCauseFunc
-	held   context.Context
+	cancel   context.CancelCauseFunc
+	parent   context.Context
+	held     context.Context
+	tenure   *Tenure
+	returned atomic.Bool
+}
+
+// Value answers a holdsKey for as long as the body runs.
+func (c *bodyContext) Value(key any) any {
+	if c.tenure.matches(key) && !c.returned.Load() {
+		return true
+	}
+	return c.Context.Value(key)
 }
 
 func (c *bodyContext) Err() error {
 	if c.held.Err() != nil {
 		c.cancel(context.Cause(c.held))
 	}
+	_ = c.parent.Err() // If that is the context of another tenure's body, this checks that tenure too.
 	return c.Context.Err()
 }

@@ -39,6 +39,7 @@ type Tenure struct {
 	cause       error         // why it is Suspect, Lost or Released
 	since       time.Time     // of the current state
 	progress    time.Time     // the last call of Progress
+	unused      bool          // the watchdog is off, because the work waits for other resources
 	period      *period       // the current period of Held; nil until somebody asks for its context
 	changed     chan struct{} // closed at the next transition; nil until somebody waits
 	timer       *time.Timer
@@ -77,10 +78,13 @@ func (p *period) Err() error {
 	return p.Context.Err()
 }
 
-// Value lets a fence find the tenure's monitor, for work that writes under Context or CommitContext.
+// Value lets a fence find the tenure's monitor, for work that writes under Context or CommitContext. It also answers a holdsKey.
 func (p *period) Value(key any) any {
 	if storewatch.IsMonitorKey(key) {
 		return p.tenure.monitor.Load()
+	}
+	if p.tenure.matches(key) && p.Context.Err() == nil {
+		return true
 	}
 	return p.Context.Value(key)
 }
@@ -179,12 +183,7 @@ func (t *Tenure) Release(ctx context.Context) error {
 	if ctx == nil {
 		return t.releaseError(errNilContext)
 	}
-	now := t.lock()
-	t.apply(now, event{kind: evRelease}, ErrReleased)
-	t.ended = true
-	t.maybeFree(now)
-	freeing := t.freeing
-	t.unlock()
+	freeing := t.beginRelease()
 	select {
 	case <-t.freed:
 		return t.releaseError(t.freeErr)
@@ -205,6 +204,16 @@ func (t *Tenure) Release(ctx context.Context) error {
 		return t.releaseError(fmt.Errorf("%w, and the grant is released when it ends: %w", ErrDraining, context.Cause(ctx)))
 	}
 	return t.releaseError(fmt.Errorf("%w, and the release continues in the background: %w", ErrUnknown, context.Cause(ctx)))
+}
+
+// beginRelease ends the tenure. It reports whether the removal of the grant has begun, which waits for a running body.
+func (t *Tenure) beginRelease() (freeing bool) {
+	now := t.lock()
+	defer t.unlock()
+	t.apply(now, event{kind: evRelease}, ErrReleased)
+	t.ended = true
+	t.maybeFree(now)
+	return t.freeing
 }
 
 func (t *Tenure) releaseError(err error) error {
@@ -231,11 +240,22 @@ func (t *Tenure) lock() time.Time {
 // tick applies the passage of time. The caller holds mu.
 func (t *Tenure) tick(now time.Time) {
 	t.apply(now, event{kind: evTick}, ErrExpired)
-	if t.stall > 0 && t.term.state == Held && !now.Before(t.progress.Add(t.stall)) {
+	if t.watched() && !now.Before(t.progress.Add(t.stall)) {
 		// A Lost tenure ignores confirmations, so its deadline stops advancing.
 		t.apply(now, event{kind: evLose}, fmt.Errorf("%w for %v; look for a call that hangs; if the work is only slow, raise Timing.Stall or call Progress more often", ErrStalled, t.stall))
 	}
 	t.maybeFree(now)
+}
+
+// watched reports whether the watchdog runs. The caller holds mu.
+func (t *Tenure) watched() bool { return t.stall > 0 && t.term.state == Held && !t.unused }
+
+// setUnused stops the watchdog, or starts it afresh.
+func (t *Tenure) setUnused(unused bool) {
+	now := t.lock()
+	defer t.unlock()
+	t.unused = unused
+	t.progress = now
 }
 
 // apply runs one event through step and applies its effects. The caller holds mu, and unlock calls the hooks.
@@ -386,7 +406,7 @@ func (t *Tenure) nextDeadline() time.Time {
 		return t.drainDeadline()
 	case t.term.state.Terminal():
 		return t.term.safe.Add(t.delay)
-	case t.term.state == Held && t.stall > 0 && t.progress.Add(t.stall).Before(t.term.safe):
+	case t.watched() && t.progress.Add(t.stall).Before(t.term.safe):
 		return t.progress.Add(t.stall)
 	case t.term.state == Held:
 		return t.term.safe

@@ -43,6 +43,7 @@ func TestDashboardThroughAFailover(t *testing.T) {
 	in.freezeCassandra()
 	in.checkEventCounts()
 	in.quarantine()
+	in.contend()
 	in.killTheReplicas()
 	in.restartInPlace()
 	in.wantEveryQueryProven()
@@ -200,6 +201,14 @@ func (in *incident) quarantine() {
 		return len(reports) == 2
 	})
 	in.want(quarantinesPanel, shown{"fatal/3": exactly(1)})
+}
+
+func (in *incident) contend() {
+	in.want(lockCallsPanel, shown{})
+	in.tellAll(contendOrder)
+	anyRate := span{0.001, 100}
+	in.want(lockCallsPanel, shown{"acquired": anyRate, "busy": anyRate})
+	in.want(lockTimesPanel, shown{"wait": {0.0001, 0.1}, "hold": {lockHold.Seconds() * 0.9, 2.5}})
 }
 
 // Dead processes own nothing, but their events remain.

@@ -24,6 +24,8 @@ const (
 	changesPanel     = "Changes of owner"
 	marginPanel      = "Lease margin"
 	renewalsPanel    = "Renewal latency"
+	lockCallsPanel   = "Calls for locks"
+	lockTimesPanel   = "Lock times"
 	writesPanel      = "Refused and unknown writes"
 	unknownPanel     = "Unknown outcomes"
 	troublePanel     = "Trouble by kind"

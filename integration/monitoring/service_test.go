@@ -29,6 +29,8 @@ import (
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
+	"github.com/tenure-go/tenure/ownership/lease"
+	"github.com/tenure-go/tenure/ownership/memory"
 	"github.com/tenure-go/tenure/ownership/metrics"
 )
 
@@ -74,6 +76,7 @@ const (
 	breakOrder      = "break"
 	repairOrder     = "repair"
 	quarantineOrder = "quarantine"
+	contendOrder    = "contend"
 )
 
 // A service is one feature in one replica.
@@ -114,12 +117,32 @@ func runService(text string) error {
 			broken.Store(false)
 		case quarantineOrder: // A real quarantine takes minutes of crashes.
 			recorder.OnTrouble(ownership.TroubleEvent{Kind: ownership.TroubleQuarantine, Resource: "fatal/3", Err: ownership.ErrQuarantined})
+		case contendOrder:
+			running.Go(func() { contendInMemory(ctx, recorder) })
 		}
 	}
 	stop()
 	running.Wait()
 	slog.Info(stoppedMessage)
 	return nil
+}
+
+const lockHold = 300 * time.Millisecond
+
+// contendInMemory takes a lock again and again, and makes one attempt on it during each hold.
+func contendInMemory(ctx context.Context, recorder *metrics.Hook) {
+	own, err := memory.New("contender", func(c *lease.Config) { c.Hooks = ownership.Hooks{recorder} })
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer own.Close(context.Background())
+	for ctx.Err() == nil {
+		_, _ = ownership.WithLock(ctx, own, "order/1", 0, func(context.Context, *ownership.Tenure) error {
+			_, _ = ownership.TryWithLock(ctx, own, "order/1", func(context.Context, *ownership.Tenure) error { return nil })
+			time.Sleep(lockHold)
+			return nil
+		})
+	}
 }
 
 func serveMetrics(address string) (*metrics.Hook, error) {

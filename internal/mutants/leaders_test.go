@@ -1,6 +1,6 @@
 package mutants
 
-// leaderMutants are of failing leaders and jobs, and of WithLock.
+// leaderMutants are of failing leaders and jobs.
 var leaderMutants = []mutant{
 	{"a failing leader keeps its resource", "ownership/run_retry.go", []string{"\tcancel(err)\n", ""}, "TestLeadersWithAFailingDependency", ""},
 	{"a failing leader ends its tenure before its work has returned", "ownership/run_retry.go", []string{
@@ -29,7 +29,4 @@ var leaderMutants = []mutant{
 	{"a SQL statement hangs unnoticed", "sqlfence/reachable.go", []string{"w.f.startProbe(ctx)", ""},
 		"TestLeaderWithoutItsDatabaseIsReplaced/postgresql/.*statement", "integration/sqlfence"},
 	{"a tick with AtMostOnce is lost in a short outage", "ownership/schedule/watch.go", []string{" || w.r.job.AtMostOnce && !w.isNextTickDue()", ""}, "TestAnAtMostOnceRunWaits", ""},
-	{"WithLock repeats a function that ran in doubt", "ownership/lock.go", []string{"if result != NotRun {", "if result == Ran {"}, "TestWithLockReportsALoss", ""},
-	{"WithLock overlooks a doubt that has passed", "ownership/lock.go", []string{"doubtOf(exclusive); doubt", "doubtOf(t.CommitContext()); exclusive != nil && doubt"}, "TestWithLockNeverRepeats", ""},
-	{"WithLock keeps its lock", "ownership/lock.go", []string{"defer releaseWithin(ctx, t, lockReleaseTimeout)", ""}, "TestWithLockReleasesAfterAPanic", ""},
 }

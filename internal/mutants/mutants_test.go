@@ -26,7 +26,8 @@ var groups = []struct {
 }{
 	{"lease", "ownership/lease", leaseMutants},                               // The algorithm
 	{"tenure", "", tenureMutants},                                            // Tenures and time
-	{"leaders", "", leaderMutants},                                           // Failing leaders and jobs, and WithLock
+	{"leaders", "", leaderMutants},                                           // Failing leaders and jobs
+	{"locks", "ownership", lockMutants},                                      // WithLock, TryWithLock and WithLocks
 	{"cassandra", "cassandra", append(cassandraMutants, copyMutants...)},     // The Cassandra adapter
 	{"fence", "cassandra", append(fenceMutants, agedMutants...)},             // The fence for Cassandra tables
 	{"journal", "cassandra", journalMutants},                                 // The journal

@@ -24,7 +24,7 @@ var tenureMutants = []mutant{
 	{"a release in doubt counts as a release", "ownership/state.go", []string{
 		"		if t.state == Held {\n			t.state = Released\n		} else {\n			t.state = Lost\n		}", "		t.state = Released"}, "TestStep|TestReleaseInDoubt", ""},
 	{"stalled work keeps its tenure", "ownership/tenure.go", []string{
-		"case t.term.state == Held && t.stall > 0 &&", "case false &&"}, "TestWatchdog", ""},
+		"case t.watched() &&", "case false &&"}, "TestWatchdog", ""},
 	{"the clock stands still in a suspend", "internal/clock/clock.go", []string{"return bootClock(boottime)", "return runtimeClock()"},
 		"TestSystemUsesBootTimeWhereThereIsOne", ""},
 	{"a clock that is taken away stands still", "internal/clock/clock.go", []string{

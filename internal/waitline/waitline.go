@@ -12,12 +12,15 @@
 //     keeps its place. The attempt ends if that call is late, or if its turn comes first; see [CheckWanted].
 //  4. An overloaded line gives a tenure to the oldest call that has half of its time left, if there is one. Work usually runs
 //     under the call's context, and would be cancelled right after its start.
+//  5. If another call of the line got the resource in the second half of a failed wait, the error matches ErrHeld. During a
+//     handover the backend knows no holder, so its own error would look like an outage.
 package waitline
 
 import (
 	"container/list"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -62,6 +65,9 @@ type line struct {
 	overload *time.Timer   // set while the line is overloaded
 	emptied  time.Time     // when a call last left
 	pause    time.Duration // for how long the line was empty, the last time
+
+	holder    ownership.Holder // the last call that got the resource
+	grantedAt time.Time
 }
 
 type call struct {
@@ -91,6 +97,7 @@ func New(cfg Config) *Lines { return &Lines{cfg: cfg, byResource: map[string]*li
 
 // Acquire waits until an attempt has acquired the resource for this call, or has failed.
 func (ls *Lines) Acquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
+	began := time.Now()
 	c := &call{ctx: ctx, result: make(chan result, 1)}
 	if deadline, ok := ctx.Deadline(); ok {
 		c.halfTime = deadline.Add(-time.Until(deadline) / 2)
@@ -101,15 +108,29 @@ func (ls *Lines) Acquire(ctx context.Context, resource string) (*ownership.Tenur
 	case r = <-c.result:
 	case <-ctx.Done():
 		if ls.giveUp(l, c) {
-			return nil, ls.cfg.Explain(ctx, resource)
+			return nil, ls.withHolder(l, began, ls.cfg.Explain(ctx, resource))
 		}
 		r = <-c.result
 	}
-	// Closing can end the attempt between the end of ctx and giveUp.
-	if cause := context.Cause(ctx); cause != nil && r.err != nil && !errors.Is(r.err, cause) {
-		return nil, ls.cfg.Explain(ctx, resource)
+	cause := context.Cause(ctx)
+	if cause == nil || r.err == nil {
+		return r.tenure, r.err
 	}
-	return r.tenure, r.err
+	if !errors.Is(r.err, cause) { // Closing can end the attempt between the end of ctx and giveUp.
+		r.err = ls.cfg.Explain(ctx, resource)
+	}
+	return nil, ls.withHolder(l, began, r.err)
+}
+
+// withHolder applies rule 5.
+func (ls *Lines) withHolder(l *line, began time.Time, err error) error {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	middle := began.Add(time.Since(began) / 2)
+	if !l.grantedAt.After(middle) || errors.Is(err, ownership.ErrHeld) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", err, &ownership.HeldError{Holder: l.holder})
 }
 
 func (ls *Lines) enter(c *call, resource string) *line {
@@ -201,6 +222,10 @@ func (ls *Lines) deliver(l *line, a *attempt, r result) bool {
 	c.disown()
 	if r.tenure != nil && l.overload != nil && !c.ending {
 		c = chooseRecipient(c)
+	}
+	if t := r.tenure; t != nil {
+		l.holder = ownership.Holder{Resource: l.resource, Owner: t.Owner(), Token: t.Token(), Fence: t.Token()}
+		l.grantedAt = time.Now()
 	}
 	l.remove(c)
 	c.result <- r

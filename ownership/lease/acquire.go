@@ -8,6 +8,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/hookutil"
+	"github.com/tenure-go/tenure/internal/lockcall"
 	"github.com/tenure-go/tenure/internal/waitline"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -23,6 +24,7 @@ func (o *Ownership) Acquire(ctx context.Context, resource string) (*ownership.Te
 		return nil, fmt.Errorf("acquiring %s: %w", resource, err)
 	}
 	defer leave()
+	lockcall.UseHooks(ctx, o.hooks)
 	t, err := o.lines.Acquire(ctx, resource)
 	if err != nil {
 		return nil, fmt.Errorf("acquiring %s: %w", resource, err)
@@ -40,6 +42,9 @@ func (o *Ownership) acquireForLine(ctx context.Context, resource string) (*owner
 	defer leave()
 	p := o.places.add(o, resource)
 	defer o.places.remove(p)
+	if g := o.grantOf(resource); g != nil {
+		p.holder.Store(heldBy(g.row(), g.token))
+	}
 	t, err := o.acquire(ctx, p)
 	if errors.Is(err, ownership.ErrQueueFull) { // ownership.Run retries it, and has no hooks of its own.
 		e := ownership.TroubleEvent{Kind: ownership.TroubleLimit, Resource: resource, Owner: o.owner, Attempt: 1, Err: err}
@@ -65,15 +70,14 @@ func (o *Ownership) acquire(ctx context.Context, p *place) (*ownership.Tenure, e
 			return t, nil
 		}
 		next = nil
-		p.failure.Store(nil)
 		held, isHeld := errors.AsType[*heldError](err)
 		queued, isQueued := errors.AsType[*queuedError](err)
 		var row Grant
 		switch {
-		case ctx.Err() != nil && isQueued:
+		case ctx.Err() != nil && isQueued: // The read of the queue may not have finished.
 			return nil, p.gaveUp(ctx)
 		case ctx.Err() != nil:
-			return nil, ctxutil.WithCause(ctx, err)
+			return nil, p.explain(ctxutil.WithCause(ctx, err))
 		case errors.Is(err, waitline.ErrUnwanted):
 			return nil, err
 		case errors.Is(err, ownership.ErrInvalid): // a permanent store error
@@ -83,6 +87,7 @@ func (o *Ownership) acquire(ctx context.Context, p *place) (*ownership.Tenure, e
 			p.vacant = time.Time{}
 			row = held.grant
 		case isQueued:
+			p.holder.CompareAndSwap(nil, heldBy(Grant{Resource: p.resource}, 0))
 			p.contended = true
 			row = queued.row
 		default:
@@ -98,14 +103,13 @@ func (o *Ownership) acquire(ctx context.Context, p *place) (*ownership.Tenure, e
 		}
 		backoff.Reset()
 		failures = 0
+		p.failure.Store(nil)
 		p.retries.Succeeded(o.hooks)
 		next, err = p.await(ctx, row)
 		switch {
 		case ctx.Err() == nil && err == nil:
 		case ctx.Err() == nil:
 			return nil, err
-		case p.failure.Load() == nil && !p.vacant.IsZero():
-			return nil, fmt.Errorf("%w: the resource is vacant, but %d waiters are ahead in its queue", context.Cause(ctx), len(p.ahead))
 		default:
 			return nil, p.gaveUp(ctx)
 		}

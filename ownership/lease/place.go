@@ -2,13 +2,13 @@ package lease
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -24,7 +24,7 @@ type place struct {
 
 	// Other calls read these three.
 	joined  atomic.Bool
-	holder  atomic.Pointer[heldError] // the last one seen
+	holder  atomic.Pointer[heldError] // the last one seen; vacant if only waiters were
 	failure atomic.Pointer[error]     // of the last request, if it failed
 
 	mine      ticket // as last written
@@ -171,16 +171,26 @@ func (p *place) leave(granted ownership.Token) {
 	}
 }
 
-// gaveUp returns the error of a waiting call whose context has ended. It names the holder if one is known.
+// gaveUp returns the error of a waiting call whose context has ended.
 func (p *place) gaveUp(ctx context.Context) error {
-	err := context.Cause(ctx)
 	if g := p.o.grantOf(p.resource); g != nil {
-		err = notReleasedError(ctx, g)
-	} else if held := p.holder.Load(); held != nil {
-		err = ctxutil.WithCause(ctx, held)
+		return p.explain(notReleasedError(ctx, g))
 	}
-	if failure := p.failure.Load(); failure != nil {
-		return fmt.Errorf("%w (out of date, because the store does not answer: %v)", err, *failure)
+	return p.explain(context.Cause(ctx))
+}
+
+// explain adds to the error of an interrupted wait why it took so long. The result matches ErrHeld if this place has seen a holder
+// or an earlier waiter, and its last request has not failed. That also covers a wait that ends during a handover.
+func (p *place) explain(err error) error {
+	failure := p.failure.Load()
+	held := p.holder.Load()
+	switch {
+	case errors.Is(err, ownership.ErrHeld):
+		return err
+	case failure != nil:
+		return fmt.Errorf("%w; the store does not answer: %v", err, *failure)
+	case held != nil:
+		return fmt.Errorf("%w: %w", err, held)
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/lockcall"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -23,6 +24,7 @@ func (o *Ownership) TryAcquire(ctx context.Context, resource string) (*ownership
 		return nil, fmt.Errorf("acquiring: %w", err)
 	}
 	defer leave()
+	lockcall.UseHooks(ctx, o.hooks)
 	t, err := o.tryOnce(ctx, resource, nil)
 	if queued, ok := errors.AsType[*queuedError](err); ok {
 		return o.tryOnce(ctx, resource, o.giveWay(ctx, queued.row))

@@ -17,6 +17,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/schedule"
@@ -43,6 +44,8 @@ type Hook struct {
 	quarantined map[string]time.Time // The last report, by resource.
 	tenures     map[*ownership.Tenure]liveTenure
 	ownedNames  map[string]time.Time // When each label of tenure.owned was last reported.
+
+	hookAccess
 }
 
 var latencyBuckets = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30}
@@ -85,6 +88,10 @@ func New(provider metric.MeterProvider) (*Hook, error) {
 		stateBytes: partitionGauge{},
 		timerDelay: partitionGauge{},
 		restores:   latency("tenure.restore.duration", "Time to read the state of a partition."),
+	}
+	*access.Of(&h.hookAccess) = lockTimes{
+		waits: latency("tenure.lock.wait.duration", "Time that calls of WithLock, TryWithLock and WithLocks wait for their locks."),
+		holds: latency("tenure.lock.hold.duration", "Time that the functions of those calls run."),
 	}
 	h.quarantined = map[string]time.Time{}
 	h.groups = map[string]groupSample{}

@@ -32,7 +32,14 @@ func cases() []testCase {
 		{name: "Revoked", needs: needs{Revokes}, test: testRevoked},
 		{name: "Stalled", test: testStalled},
 		{name: "RunStartsAnew", needs: needs{Suspends}, test: testRunStartsAnew},
+
 		{name: "WithLockRunsOnce", needs: needs{Cuts}, test: testWithLockRunsOnce},
+		{name: "TryWithLock", test: testTryWithLock},
+		{name: "NestedLockFails", test: testNestedLockFails},
+		{name: "WithLocksInAnyOrder", needs: needs{Contends}, test: testWithLocksInAnyOrder},
+		{name: "WithLocksReleasesAll", needs: needs{Contends}, test: testWithLocksReleasesAll},
+		{name: "BusyLockIsHeld", fair: true, test: testBusyLockIsHeld},
+		{name: "OutageIsNotHeld", needs: needs{Cuts}, fair: true, test: testOutageIsNotHeld},
 
 		{name: "ReleaseFrees", test: testReleaseFrees},
 		{name: "ReleaseAfterWork", test: testReleaseAfterWork},

@@ -449,25 +449,3 @@ func testRunStartsAnew(e *env) {
 		e.Fatalf("Run: %v, under tokens %v; want two calls of the function with one token", err, tokens)
 	}
 }
-
-// WithLock does not repeat a function that has finished while the backend was unreachable.
-func testWithLockRunsOnce(e *env) {
-	a := e.process("alice", wide)
-	resource := e.nameFor(a)
-	calls := 0
-	result, err := ownership.WithLock(e.ctx(), a, resource, 0, func(ctx context.Context, t *ownership.Tenure) error {
-		calls++
-		a.Cut()
-		e.cause(ctx)
-		a.Heal()
-		e.eventually("the tenure is no longer suspect", func() bool { return t.State() != ownership.Suspect })
-		return nil
-	})
-	if calls != 1 || result != ownership.RanInDoubt || !errors.Is(err, ownership.ErrSuspect) {
-		e.Fatalf("WithLock: %v, %v, after %d calls; want one call that ran in doubt", result, err, calls)
-	}
-	result, err = ownership.WithLock(e.ctx(), a, resource, 0, func(context.Context, *ownership.Tenure) error { return nil })
-	if result != ownership.Ran || err != nil {
-		e.Fatalf("the next WithLock: %v, %v", result, err)
-	}
-}

@@ -21,11 +21,6 @@ func (m *Member) Acquire(ctx context.Context, resource string) (*ownership.Tenur
 	return m.lines.Acquire(ctx, resource)
 }
 
-// gaveUp returns the error of an Acquire whose context has ended.
-func (m *Member) gaveUp(ctx context.Context, resource string) error {
-	return ctxutil.WithCause(ctx, m.whyWaiting(resource))
-}
-
 // acquire sends a request and waits for its turn. It queues again, at the back, after its request or its session failed.
 func (m *Member) acquire(ctx context.Context, resource string) (*ownership.Tenure, error) {
 	began := m.clock.Now()
@@ -127,7 +122,7 @@ func (m *Member) send(ctx context.Context, resource string) (*Request, error) {
 	case m.appends <- struct{}{}:
 		defer func() { <-m.appends }()
 	case <-ctx.Done():
-		return nil, m.whyWaiting(resource)
+		return nil, m.whyWaiting(resource, false)
 	}
 	r, err := m.newRequest(ctx, resource)
 	if err != nil {
@@ -204,19 +199,20 @@ func (m *Member) newRequest(ctx context.Context, resource string) (*Request, err
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return nil, m.whyWaiting(resource)
+			return nil, m.whyWaiting(resource, false)
 		}
 	}
 }
 
 // awaitTurn waits until r is granted. It withdraws r if it fails.
 func (m *Member) awaitTurn(ctx context.Context, r *Request) (*ownership.Tenure, error) {
+	queued := false
 	for {
-		if head, _, _ := r.session.log.Head(r.resource); head.Attempt == r.attempt {
-			if err := waitline.CheckWanted(ctx); err != nil {
-				m.abandon(r, err, nil)
-				return nil, err
-			}
+		if head, _, _ := r.session.log.Head(r.resource); head.Attempt != r.attempt {
+			queued = true
+		} else if err := waitline.CheckWanted(ctx); err != nil {
+			m.abandon(r, err, nil)
+			return nil, err
 		}
 		t, err := m.tryGrant(r)
 		if t != nil || err != nil {
@@ -225,7 +221,7 @@ func (m *Member) awaitTurn(ctx context.Context, r *Request) (*ownership.Tenure, 
 		select {
 		case <-r.changed:
 		case <-ctx.Done():
-			err := m.whyWaiting(r.resource)
+			err := m.whyWaiting(r.resource, queued)
 			m.abandon(r, ctxutil.WithCause(ctx, err), nil)
 			return nil, err
 		}
@@ -293,25 +289,4 @@ func (m *Member) reportClaim(e ownership.ClaimEvent, r *Request) {
 		e.Latency = m.clock.Now().Sub(r.sent)
 	}
 	m.ReportClaim(e)
-}
-
-var errBrokersSlow = errors.New("the brokers have not answered")
-
-// whyWaiting says what a call for a resource is waiting for.
-func (m *Member) whyWaiting(resource string) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	s := m.session
-	if s == nil {
-		return fmt.Errorf("this process has no session: %w", m.down)
-	}
-	head, _, _ := s.log.Head(resource)
-	h := s.log.Holder(resource, resource).Holder
-	if head.Owner == m.owner && m.requests[head.Attempt] == nil {
-		return fmt.Errorf("the brokers have not confirmed the removal of this process's last request: %w", &ownership.HeldError{Holder: h})
-	}
-	if own := m.requests[head.Attempt]; !h.Vacant() && !m.waiting[own] && m.notReady == nil {
-		return &ownership.HeldError{Holder: h}
-	}
-	return cmp.Or(m.notReady, s.renewErr, errBrokersSlow)
 }
