@@ -2,12 +2,15 @@ package cassandra
 
 import (
 	"context"
+	"time"
 
 	"github.com/gocql/gocql"
 
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/background"
 	"github.com/tenure-go/tenure/internal/jobstore"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // This file has what packages sink and schedule and the command reach through package access.
@@ -29,6 +32,17 @@ func (observerInternals) StoredConfig(ctx context.Context, session *gocql.Sessio
 // JobEntries implements [jobstore.Lister].
 func (i observerInternals) JobEntries(ctx context.Context) (map[string]jobstore.Entry, error) {
 	return i.o.store.ScanJobs(ctx, i.o.timeout)
+}
+
+// HeldSince returns when a holder got its resource, or zero if it no longer has it.
+func (i observerInternals) HeldSince(ctx context.Context, h ownership.Holder) (since time.Time, _ error) {
+	err := cqlclient.Retry(ctx, func(ctx context.Context) (err error) {
+		ctx, cancel := context.WithTimeout(ctx, i.o.timeout)
+		defer cancel()
+		since, err = i.o.store.HeldSince(ctx, h)
+		return err
+	})
+	return since, err
 }
 
 // JobBackend implements [jobstore.Source].

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/tenure-go/tenure/internal/partition"
 	"github.com/tenure-go/tenure/internal/sinkctl"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // This file has what the sinks, package schedule and the command reach through package access.
@@ -45,6 +47,15 @@ func (i observerInternals) Queued() bool { return i.o.view.Load().log.Queued() }
 // mode, each resource moves alone and Slot returns its name.
 func (i observerInternals) Slot(resource string) (string, error) {
 	return i.o.mapping().SlotOf(resource)
+}
+
+// HeldSince returns when a holder that the Observer has returned got its resource, or zero if the log does not tell. It sends no request.
+func (i observerInternals) HeldSince(_ context.Context, h ownership.Holder) (time.Time, error) {
+	slot, err := i.Slot(h.Resource)
+	if err != nil {
+		slot = h.Resource // List also yields names that the mapping does not know.
+	}
+	return i.o.view.Load().log.HeldSince(slot, h), nil
 }
 
 // SinkControl has the statuses of partitions, and takes operators' requests.

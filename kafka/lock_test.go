@@ -17,10 +17,10 @@ import (
 
 func TestWithLocksIsRefusedInTheSlotMode(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
-		n := newWorld(t, 4).start("a")
+		n := newSlotsWorld(t, 4).start("a")
 		began := time.Now()
 		result, err := ownership.WithLocks(t.Context(), n, []string{"a", "b"}, time.Minute, func(context.Context, []*ownership.Tenure) error { return nil })
-		if result != ownership.NotRun || !errors.Is(err, ownership.ErrInvalid) || time.Since(began) > 0 {
+		if result != ownership.NotRun || !errors.Is(err, errSeveralSlots) || !errors.Is(err, ownership.ErrInvalid) || time.Since(began) > 0 {
 			t.Errorf("WithLocks: %v, %v, after %v", result, err, time.Since(began))
 		}
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -73,6 +74,10 @@ func snapshotsOf(ctx context.Context, scan *claimlog.Scan, admin *kadm.Client) m
 
 func (v *groupView) snapshot() groupscan.Snapshot {
 	s := groupscan.Snapshot{Jobs: v.log.Jobs(), Holders: slices.Collect(v.holders("")), Empty: v.log.Empty()}
+	s.HeldSince = map[string]time.Time{}
+	for _, h := range s.Holders {
+		s.HeldSince[h.Resource] = v.log.HeldSince(h.Resource, h)
+	}
 	for id, m := range v.Members {
 		s.Members = append(s.Members, memberOf(id, m))
 	}

@@ -20,7 +20,7 @@
 //
 // # What applications call
 //
-//   - [Run], [WithLock] or the methods of an [Ownership], to acquire a resource.
+//   - [Run], [WithLock], [TryWithLock], [WithLocks] or the methods of an [Ownership], to acquire a resource.
 //   - The methods of the [Tenure], to read its token, follow its state and release it.
 //   - [Timing] and [Hooks], in the configuration of an adapter.
 //   - The Err variables, to examine an error, and [Recoverable], to make Run retry one of your own.

@@ -42,6 +42,8 @@ func (a *app) holderCommand() *cobra.Command {
 	})
 	cmd.Long = `Show who holds a resource and who waits for it. SET/NUMBER names a shard, unless a resource of that name is held.
 
+SINCE, in JSON "since", is the start of the tenure. It is left out if Kafka has compacted the records that tell it.
+
 Waiters are shown on Cassandra and in Kafka's queue mode. The table has the first 20. JSON has all of them in
 "waiters", with "position", "owner" and "since", by the waiter's clock. If they cannot be read, the command
 warns, sets "waiters_unknown", and exits with 0.`

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -23,21 +24,38 @@ func (r waiterRow) Cells() []string {
 	return []string{strconv.Itoa(r.Position), r.Owner, console.FormatTime(r.Since)}
 }
 
+// tenureRow is a holder with the start of its tenure.
+type tenureRow struct {
+	holderRow
+	Since time.Time `json:"since,omitzero"`
+
+	columns int // of the table, before SINCE
+}
+
+func (r tenureRow) Cells() []string {
+	return append(r.holderRow.Cells()[:r.columns], console.FormatTime(r.Since))
+}
+
 // queueRow is a holder and its waiters as one JSON object.
 type queueRow struct {
-	holderRow
+	tenureRow
 	Waiters        []waiterRow `json:"waiters,omitempty"`
 	WaitersUnknown bool        `json:"waiters_unknown,omitempty"`
 }
 
 // printQueue prints a holder and then its waiters. A failure to read the waiters is only a warning.
 func (a *app) printQueue(ctx context.Context, t target, h ownership.Holder) error {
-	holder := newHolderRow(h, t.group)
+	since, err := backend.HeldSince(ctx, t.Observer, h)
+	if err != nil {
+		a.Notice("the start of the tenure is not shown: %v", err)
+	}
+	header := a.holderTable().Header
+	holder := tenureRow{newHolderRow(h, t.group), since, len(header)}
 	if a.JSON {
 		waiters, ok := a.readWaiters(ctx, t, h.Resource)
 		return console.WriteJSON(a.Stdout, queueRow{holder, waiters, !ok})
 	}
-	if err := console.PrintRows(a.holderTable(), holder); err != nil {
+	if err := console.PrintRows(a.Table(append(header, "SINCE")...), holder); err != nil {
 		return err
 	}
 	waiters, _ := a.readWaiters(ctx, t, h.Resource)

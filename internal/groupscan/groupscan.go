@@ -4,6 +4,7 @@ package groupscan
 
 import (
 	"errors"
+	"time"
 
 	"github.com/tenure-go/tenure/internal/jobstore"
 	"github.com/tenure-go/tenure/ownership"
@@ -14,6 +15,8 @@ type Snapshot struct {
 	Jobs    map[string]jobstore.Entry
 	Holders []ownership.Holder
 	Members []ownership.Member
+	// HeldSince has the start of each holder's tenure by resource, or zero if the log does not tell.
+	HeldSince map[string]time.Time
 	// Empty means that the topic has no record, so nothing shows that it is a claims log.
 	Empty bool
 	// Err is why Jobs, Holders and Members are empty.

@@ -22,7 +22,7 @@ var lockMutants = []mutant{
 	{"a nested lock waits for itself", "ownership/nesting.go", []string{"case err == nil && !h.Vacant() &&", "case false && !h.Vacant() &&"}, "TestNestedLockFailsAtOnce", ""},
 	{"a name of another backend counts as nested", "ownership/nesting.go", []string{" && ctx.Value(holdsKey{resource, h.Owner, h.Token}) != nil", ""}, "TestSameNameOnAnotherBackend", ""},
 	{"work that has returned still holds its lock", "ownership/run.go", []string{"defer running.returned.Store(true)", ""}, "TestContextOfReturnedWork", ""},
-	{"a timeout during a handover looks like an outage", "ownership/lease/place.go", []string{"case held != nil:", "case false:"}, "TestOwnership/./BusyLockIsHeld", "ownership/memory"},
+	{"a timeout during a handover looks like an outage", "ownership/lease/place.go", []string{"case held != nil:", "case false:"}, "TestEveryTimeoutOfABusy", "ownership/lease"},
 	{"a timeout between two calls of a process looks like an outage", "internal/waitline/waitline.go", []string{
 		"if !l.grantedAt.After(middle) ||", "if !middle.IsZero() ||"}, "TestTimeoutsOfAnOverloadedLock", "kafka"},
 	{"an outage of the store looks like a busy lock", "ownership/lease/place.go", []string{"case failure != nil:", "case false:"}, "TestOwnership/./OutageIsNotHeld", "ownership/memory"},

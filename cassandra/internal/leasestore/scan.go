@@ -20,6 +20,7 @@ func (s *Store) selectAll(table string, columns []string) cqlclient.Statement {
 type ScannedGrant struct {
 	lease.Grant
 	Fence ownership.Token
+	Since time.Time // when it was claimed, by the coordinator's clock
 }
 
 // ScanGrants visits each grant with its bucket's counter, until visit returns an error.
@@ -38,12 +39,13 @@ func (s *Store) ScanGrants(ctx context.Context, timeout time.Duration, visit fun
 func (s *Store) ScanGrantPages(ctx context.Context, timeout time.Duration, visit func([]ScannedGrant) error) error {
 	var page []ScannedGrant
 	rows := 0
-	for r, err := range cqlclient.Scan(ctx, s.client, timeout, (*grantRow).destinations, s.selectAll(s.grantTable, ownershipMeta.Columns)) {
+	all := s.selectAll(s.grantTable, timedGrantColumns)
+	for r, err := range cqlclient.Scan(ctx, s.client, timeout, (*timedGrantRow).destinations, all) {
 		if err != nil {
 			return storeError(err)
 		}
-		if g := grantOf(r); r.resource != nil && !g.Free() {
-			page = append(page, ScannedGrant{Grant: g, Fence: ownership.Token(cqlclient.OrZero(r.fence))})
+		if g := grantOf(r.grantRow); r.resource != nil && !g.Free() {
+			page = append(page, ScannedGrant{Grant: g, Fence: ownership.Token(cqlclient.OrZero(r.fence)), Since: r.since()})
 		}
 		rows++
 		if rows%cqlclient.ScanPageSize != 0 {

@@ -22,6 +22,7 @@ type queued struct {
 	Request
 	offset     int64 // Of the last copy. Compaction keeps that one.
 	prev, next *queued
+	granted    grantTime
 }
 
 type queue struct {
@@ -36,6 +37,8 @@ type queueState struct {
 	sessions map[string]*sessionRecords // By session id.
 	// sessionOf maps the key of each live revocation to its session.
 	sessionOf map[string]string
+	// unmatchedAt is the offset of the last tombstone of a request that was not in the log.
+	unmatchedAt int64
 }
 
 // sessionRecords counts the live records of one session. Requests can outlast the session's own record.
@@ -114,6 +117,8 @@ func (s *queueState) remove(c *Change) {
 		if r := s.requests[id]; r != nil {
 			s.unlink(r, c)
 			s.release(r.Session)
+		} else {
+			s.unmatchedAt = c.at.offset
 		}
 	case KindRevocation:
 		if session := s.sessionOf[c.Key]; session != "" {

@@ -98,6 +98,7 @@ func (l *Log) apply(r *kgo.Record) (Change, error) {
 	}
 	c.Gaps = l.gaps
 	l.queues.apply(&c, r.Timestamp)
+	l.noteGrant(c, r.Timestamp)
 	if c.Kind == kindForeign {
 		l.applyHint(&c, string(r.Key), r.Value)
 		l.applyJob(string(r.Key), r.Value)

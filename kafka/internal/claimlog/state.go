@@ -51,6 +51,7 @@ type lastClaim struct {
 	token         ownership.Token
 	owner, member string
 	ended         ownership.Token // Of the claim before it, if that tenure had ended by then.
+	writtenMilli  int64
 }
 
 type address struct {

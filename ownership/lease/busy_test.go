@@ -1,0 +1,63 @@
+package lease_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// The work is shorter than a handover, so most waits end while the resource is vacant or a claim is in flight.
+func TestEveryTimeoutOfABusyResourceMatchesErrHeld(t *testing.T) {
+	for _, callsPerProcess := range []int{1, 4} {
+		scenario(t, func(w *world) {
+			var timeouts atomic.Int64
+			var calls sync.WaitGroup
+			for i := range 12 {
+				p := w.process(fmt.Sprint("p", i), defaults).delay(2 * time.Millisecond)
+				for j := range callsPerProcess {
+					calls.Go(func() {
+						for round := range 10 {
+							maxWait := time.Duration(100+7*i+3*j+round) * time.Millisecond
+							_, err := ownership.WithLock(w.Context(), p, "a", maxWait, func(context.Context, *ownership.Tenure) error {
+								time.Sleep(5 * time.Millisecond)
+								return nil
+							})
+							if err == nil {
+								continue
+							}
+							timeouts.Add(1)
+							if !errors.Is(err, ownership.ErrHeld) || !errors.Is(err, context.DeadlineExceeded) {
+								w.Errorf("%d calls in each process: %v", callsPerProcess, err)
+							}
+						}
+					})
+				}
+			}
+			calls.Wait()
+			testutil.Figure(t, "%d timeouts", timeouts.Load())
+			if timeouts.Load() < 20 {
+				w.Errorf("only %d calls have timed out", timeouts.Load())
+			}
+		})
+	}
+}
+
+func TestTimeoutOfAFreeResourceDoesNotMatchErrHeld(t *testing.T) {
+	scenario(t, func(w *world) {
+		p := w.process("p", defaults).delay(20 * time.Millisecond)
+		for maxWait := time.Millisecond; maxWait < 200*time.Millisecond; maxWait += 7 * time.Millisecond {
+			_, err := ownership.WithLock(w.Context(), p, "a", maxWait, func(context.Context, *ownership.Tenure) error { return nil })
+			if errors.Is(err, ownership.ErrHeld) {
+				w.Errorf("after %v: %v", maxWait, err)
+			}
+			time.Sleep(time.Second)
+		}
+	})
+}
