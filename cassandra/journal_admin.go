@@ -9,12 +9,16 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/ownership"
 )
 
 // JournalAdmin inspects the journals of a keyspace without taking them over. It needs SELECT permission on tenure_journal,
 // and MODIFY for Discard.
-type JournalAdmin struct{ j *Journal }
+type JournalAdmin struct {
+	j *Journal
+	journalAdminAccess
+}
 
 // JournalStatus describes one journal. It is zero for a name that has never been taken over.
 type JournalStatus struct {
@@ -38,7 +42,9 @@ func NewJournalAdmin(ctx context.Context, session *gocql.Session, cfg JournalCon
 	if err != nil {
 		return nil, fmt.Errorf("cassandra.NewJournalAdmin: %w", err)
 	}
-	return &JournalAdmin{j}, nil
+	a := &JournalAdmin{j: j}
+	access.Of(&a.journalAdminAccess).j = j
+	return a, nil
 }
 
 // Names returns the names of all journals, sorted.
@@ -72,14 +78,19 @@ func (a *JournalAdmin) Status(ctx context.Context, name string) (JournalStatus, 
 	if err != nil {
 		return JournalStatus{}, fmt.Errorf("reading journal %.60q: %w", name, err)
 	}
-	s := JournalStatus{Token: ownership.Token(fence.token), Checkpoint: head.checkpoint, Entry: head.id, Pending: head.id > head.applied}
-	if s.Entry > 0 {
-		s.Committed = time.UnixMicro(s.Entry)
-	}
+	s := statusOf(head, fence.token)
 	if refusal.id == s.Entry {
 		s.Blocked = string(refusal.entry)
 	}
 	return s, nil
+}
+
+func statusOf(head journalState, token int64) JournalStatus {
+	s := JournalStatus{Token: ownership.Token(token), Checkpoint: head.checkpoint, Entry: head.id, Pending: head.id > head.applied}
+	if s.Entry > 0 {
+		s.Committed = time.UnixMicro(s.Entry)
+	}
+	return s
 }
 
 // Discard unblocks a journal by giving up the unapplied statements of the entry that Status or a [BlockedError] names. Those

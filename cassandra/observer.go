@@ -141,27 +141,38 @@ const livenessCacheTTL = time.Second
 // whatever the prefix. Holder reads one row.
 func (o *Observer) List(ctx context.Context, prefix string) iter.Seq2[ownership.Holder, error] {
 	return scanSequence(ctx, o, "listing holders", func(ctx context.Context, emit func(ownership.Holder) error) error {
-		var sessions map[lease.ID]lease.Session
-		var cached time.Time
-		return o.store.ScanGrantPages(ctx, o.timeout, func(page []leasestore.ScannedGrant) error {
-			page = slices.DeleteFunc(page, func(g leasestore.ScannedGrant) bool { return !strings.HasPrefix(g.Resource, prefix) })
-			if time.Since(cached) > livenessCacheTTL {
-				sessions, cached = map[lease.ID]lease.Session{}, time.Now()
-			}
-			if err := o.addSessions(ctx, sessions, page); err != nil {
-				return err
-			}
-			for _, g := range page {
-				h := o.holderOf(g, sessions[g.Session])
-				if !sessions[g.Session].Alive() && !h.Revoked {
-					continue
-				}
+		return o.listPages(ctx, prefix, func(holders []ownership.Holder) error {
+			for _, h := range holders {
 				if err := emit(h); err != nil {
 					return err
 				}
 			}
 			return nil
 		})
+	})
+}
+
+// listPages visits the holders of each page of rows together. A page can have none.
+func (o *Observer) listPages(ctx context.Context, prefix string, visit func([]ownership.Holder) error) error {
+	var sessions map[lease.ID]lease.Session
+	var cached time.Time
+	return o.store.ScanGrantPages(ctx, o.timeout, func(page []leasestore.ScannedGrant) error {
+		page = slices.DeleteFunc(page, func(g leasestore.ScannedGrant) bool { return !strings.HasPrefix(g.Resource, prefix) })
+		if time.Since(cached) > livenessCacheTTL {
+			sessions, cached = map[lease.ID]lease.Session{}, time.Now()
+		}
+		if err := o.addSessions(ctx, sessions, page); err != nil {
+			return err
+		}
+		var holders []ownership.Holder
+		for _, g := range page {
+			h := o.holderOf(g, sessions[g.Session])
+			if !sessions[g.Session].Alive() && !h.Revoked {
+				continue
+			}
+			holders = append(holders, h)
+		}
+		return visit(holders)
 	})
 }
 

@@ -135,7 +135,7 @@ func (d *doctor) checkCassandra(unbounded context.Context) error {
 		_ = b.AdoptStored(ctx) // Check reports why the settings cannot be read.
 		report, err := cassandra.Check(ctx, b.Session, b.Config)
 		if err == nil && report.Err() == nil {
-			d.work.ReadCassandra(d.Bounded(unbounded, console.DefaultTimeout), b)
+			d.work.ReadCassandra(d.Bounded(unbounded, console.DefaultTimeout), d.ScanLimit(unbounded, console.DefaultTimeout), b)
 		}
 		return record(report, err)
 	}

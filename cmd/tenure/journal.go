@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"strconv"
 	"time"
@@ -8,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -41,27 +44,49 @@ func (a *app) journalCommand() *cobra.Command {
 		Use: "journal [NAME...]", Short: "Show the last entry of each journal, and what blocks it",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			ctx := a.Bounded(cmd.Context(), console.DefaultTimeout)
-			journals, err := a.Journals(ctx)
-			if err == nil && len(names) == 0 {
-				names, err = journals.Names(ctx)
-			}
+			scans := a.ScanLimit(cmd.Context(), console.DefaultTimeout)
+			admin, err := a.Journals(ctx)
 			if err != nil {
 				return err
 			}
 			var rows []journalRow
-			for _, name := range names {
-				s, err := journals.Status(ctx, name)
-				if err != nil {
-					return err
-				}
-				if !s.Token.Valid() {
-					return fmt.Errorf("keyspace %s has no journal %q", a.Keyspace, name)
-				}
-				rows = append(rows, newJournalRow(name, s))
+			if len(names) == 0 {
+				rows, err = allJournals(scans, admin)
+			} else {
+				rows, err = a.namedJournals(ctx, admin, names)
+			}
+			if err != nil {
+				return err
 			}
 			return console.PrintRows(a.Table("JOURNAL", "TOKEN", "ENTRY", "COMMITTED", "STATE", "CHECKPOINT", "REASON"), rows...)
 		},
 	}
+}
+
+func allJournals(scans console.ScanLimit, admin *cassandra.JournalAdmin) (rows []journalRow, _ error) {
+	err := scans.Run(func(ctx context.Context, progress func()) error {
+		journals, err := backend.ScanJournals(ctx, admin, progress)
+		for _, j := range journals {
+			err = cmp.Or(err, j.Err)
+			rows = append(rows, newJournalRow(j.Name, j.JournalStatus))
+		}
+		return err
+	})
+	return rows, err
+}
+
+func (a *app) namedJournals(ctx context.Context, admin *cassandra.JournalAdmin, names []string) (rows []journalRow, _ error) {
+	for _, name := range names {
+		s, err := admin.Status(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if !s.Token.Valid() {
+			return nil, fmt.Errorf("keyspace %s has no journal %q", a.Keyspace, name)
+		}
+		rows = append(rows, newJournalRow(name, s))
+	}
+	return rows, nil
 }
 
 func (a *app) discardCommand() *cobra.Command {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/kafka"
@@ -20,8 +21,8 @@ func (a *app) revokeCommand() *cobra.Command {
 		if force && a.Backend == a.Kafka.Name {
 			return console.UsageError("--force is not available on Kafka, where removing a live member would allow two owners; stop the owner's process instead")
 		}
-		reading := a.Bounded(ctx, time.Minute)
-		found, err := a.lookUp(reading, resource)
+		scans := a.ScanLimit(ctx, time.Minute)
+		found, err := a.lookUp(a.Bounded(ctx, time.Minute), resource)
 		switch {
 		case err != nil:
 			return err
@@ -38,7 +39,7 @@ func (a *app) revokeCommand() *cobra.Command {
 			a.Notice("%q is vacant, so there is nothing to revoke", resource)
 			return console.PrintRows(a.holderTable(), newHolderRow(h, t.group))
 		}
-		if err := a.describeRevocation(reading, t, h, force); err != nil {
+		if err := a.describeRevocation(scans, t, h, force); err != nil {
 			return err
 		}
 		if err := a.Confirm(yes); err != nil {
@@ -59,7 +60,7 @@ On Kafka, and after --force, the other commands show the owner as revoked while 
 
 const maxAffectedShown = 20
 
-func (a *app) describeRevocation(ctx context.Context, t target, h ownership.Holder, force bool) error {
+func (a *app) describeRevocation(scans console.ScanLimit, t target, h ownership.Holder, force bool) error {
 	a.Notice("revoking %q from %s (token %d)", h.Resource, h.Owner, h.Token)
 	affects := func(string) bool { return true }
 	if o, ok := t.Observer.(*kafka.Observer); ok && !access.Of(o).Queued() {
@@ -73,11 +74,16 @@ func (a *app) describeRevocation(ctx context.Context, t target, h ownership.Hold
 		a.Notice("no other resource is affected")
 		return nil
 	}
+	var holders []ownership.Holder
+	err := scans.Run(func(ctx context.Context, progress func()) (err error) {
+		holders, err = backend.ScanHolders(ctx, t.Observer, progress)
+		return err
+	})
+	if err != nil {
+		return err
+	}
 	affected := 0
-	for other, err := range t.List(ctx, "") {
-		if err != nil {
-			return err
-		}
+	for _, other := range holders {
 		if other.Owner == h.Owner && other.Resource != h.Resource && affects(other.Resource) {
 			if affected++; affected <= maxAffectedShown {
 				a.Notice("the owner also loses %q", other.Resource)

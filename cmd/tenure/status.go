@@ -44,7 +44,8 @@ func (a *app) printOverview(cmd *cobra.Command) error {
 	report := overview.New(a.commands(cmd))
 	report.WithLocks = true
 	if a.covers(a.Cassandra) {
-		if err := report.ConnectCassandra(a.Bounded(cmd.Context(), console.DefaultTimeout)); err != nil {
+		scans := a.ScanLimit(cmd.Context(), console.DefaultTimeout)
+		if err := report.ConnectCassandra(a.Bounded(cmd.Context(), console.DefaultTimeout), scans); err != nil {
 			return err
 		}
 	}

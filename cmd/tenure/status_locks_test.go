@@ -13,7 +13,6 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
-	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/overview"
 	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/internal/kafkaname"
@@ -156,18 +155,18 @@ func TestStatusNamesTheHolderOfARunButNoPartitionOrShard(t *testing.T) {
 	}})
 }
 
-func TestSlowSearchForLocksStopsAndIsNoFailure(t *testing.T) {
+func TestSearchForLocksStopsAtTheTimeoutAndIsNoFailure(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		c, fake, _ := locksOnCassandra(t)
 		c.hold("web-1", orderNames(1100)...)
 		for page, want := range map[int]string{1: "Locks may be missing", 2: "Locks not shown: at least 990"} {
 			fake.Inject(cqlfake.Fault{Table: cqlname.OwnershipTable, Nth: page, Times: -1, Delay: time.Minute})
 			began := time.Now()
-			out := c.overview(0, want)
-			if took := time.Since(began); took > console.DefaultTimeout/4 {
+			out := c.overview(0, want, "--timeout=3s")
+			if took := time.Since(began); took > 3*time.Second {
 				t.Errorf("the status took %v", took)
 			}
-			c.overview(0, `"locks_incomplete":true`, "--json")
+			c.overview(0, `"locks_incomplete":true`, "--json", "--timeout=3s")
 			fake.Heal()
 			c.follow(out, "List all with")
 		}

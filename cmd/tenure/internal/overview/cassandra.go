@@ -7,23 +7,25 @@ import (
 	"sync"
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
+	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/internal/cqlname"
 )
 
 func (r *Report) onCassandra() scope { return scope{Report: r, backend: r.commands.Env.Cassandra.Name} }
 
 // ConnectCassandra connects and reads --keyspace. It returns only usage errors.
-func (r *Report) ConnectCassandra(ctx context.Context) error {
+func (r *Report) ConnectCassandra(ctx context.Context, scans console.ScanLimit) error {
 	b, err := r.commands.Env.ConnectCassandra(ctx)
 	if err != nil {
 		return r.onCassandra().connectionFailed(err)
 	}
-	r.ReadCassandra(ctx, b)
+	r.ReadCassandra(ctx, scans, b)
 	return nil
 }
 
 // ReadCassandra adds the processes, locks, shards, jobs and journals of a keyspace. Only a missing table shows that a feature is unused.
-func (r *Report) ReadCassandra(ctx context.Context, b *backend.Cassandra) {
+// For the journals and the locks, scans replaces the deadline of ctx.
+func (r *Report) ReadCassandra(ctx context.Context, scans console.ScanLimit, b *backend.Cassandra) {
 	s := r.onCassandra()
 	keyspace := b.Config.Keyspace
 	tables, err := b.Tables(ctx)
@@ -35,7 +37,10 @@ func (r *Report) ReadCassandra(ctx context.Context, b *backend.Cassandra) {
 	defer reads.Wait()
 	if slices.Contains(tables, cqlname.JournalTable) {
 		original := *b // AdoptStored changes b.
-		reads.Go(func() { s.addUnknown(kindTable, cqlname.JournalTable, s.readJournals(ctx, &original)) })
+		reads.Go(func() {
+			err := scans.Run(func(ctx context.Context, progress func()) error { return s.readJournals(ctx, &original, progress) })
+			s.addUnknown(kindTable, cqlname.JournalTable, err)
+		})
 	}
 	if !slices.Contains(tables, cqlname.MetaTable) && !slices.Contains(tables, cqlname.SessionTable) {
 		return
@@ -51,10 +56,10 @@ func (r *Report) ReadCassandra(ctx context.Context, b *backend.Cassandra) {
 			s.readSets(ctx, sets)
 		})
 	}
-	s.addUnknown(kindKeyspace, keyspace, s.observeKeyspace(ctx, b))
+	s.addUnknown(kindKeyspace, keyspace, s.observeKeyspace(ctx, scans, b))
 }
 
-func (s scope) observeKeyspace(ctx context.Context, b *backend.Cassandra) error {
+func (s scope) observeKeyspace(ctx context.Context, scans console.ScanLimit, b *backend.Cassandra) error {
 	o, err := b.Observer(ctx, "")
 	if err != nil {
 		return err
@@ -69,7 +74,8 @@ func (s scope) observeKeyspace(ctx context.Context, b *backend.Cassandra) error 
 		return err
 	}
 	row := processesRow(kindKeyspace, b.Config.Keyspace, len(members))
-	s.addUnknown(kindTable, cqlname.OwnershipTable, s.readLocks(ctx, o, &row))
+	err = scans.Run(func(ctx context.Context, progress func()) error { return s.readLocks(ctx, o, &row, progress) })
+	s.addUnknown(kindTable, cqlname.OwnershipTable, err)
 	s.add(row)
 	return nil
 }

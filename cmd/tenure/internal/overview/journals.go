@@ -3,7 +3,6 @@ package overview
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -21,31 +20,29 @@ const (
 	confirmationDelay = 2 * time.Second
 )
 
-func (s scope) readJournals(ctx context.Context, b *backend.Cassandra) error {
-	journals, err := b.Journals(ctx)
+func (s scope) readJournals(ctx context.Context, b *backend.Cassandra, progress func()) error {
+	admin, err := b.Journals(ctx)
 	if err != nil {
 		return err
 	}
-	names, err := journals.Names(ctx)
-	oldEntries := make([]int64, len(names))
-	backend.ForEach(names, func(i int, name string) {
-		status, err := journals.Status(ctx, name)
+	journals, err := backend.ScanJournals(ctx, admin, progress)
+	var old []backend.Journal
+	for _, j := range journals {
 		switch {
-		case err != nil:
-			s.addUnknown(kindJournal, name, err)
-		case status.Pending && sinkadmin.BlockReason(status) == "" && time.Since(status.Committed).Abs() > maxPendingAge:
-			oldEntries[i] = status.Entry
+		case j.Err != nil:
+			s.addUnknown(kindJournal, j.Name, j.Err)
+		case j.Pending && sinkadmin.BlockReason(j.JournalStatus) == "" && time.Since(j.Committed).Abs() > maxPendingAge:
+			old = append(old, j)
 		default:
-			s.add(s.journalRow(name, status))
+			s.add(s.journalRow(j.Name, j.JournalStatus))
 		}
-	})
-	if slices.ContainsFunc(oldEntries, func(entry int64) bool { return entry != 0 }) {
+	}
+	if len(old) > 0 {
 		_ = retry.Sleep(ctx, confirmationDelay) // The reads report the end of ctx.
 	}
-	backend.ForEach(names, func(i int, name string) {
-		if oldEntries[i] != 0 {
-			s.confirmPending(ctx, journals, name, oldEntries[i])
-		}
+	backend.ForEach(old, func(_ int, j backend.Journal) {
+		s.confirmPending(ctx, admin, j.Name, j.Entry)
+		progress()
 	})
 	return err
 }

@@ -115,7 +115,7 @@ func (g *groupReader) read(ctx context.Context) (rows []Row, err error) {
 }
 
 func (g *groupReader) withLocks(ctx context.Context, row Row) ([]Row, error) {
-	err := g.readLocks(ctx, g.observer, &row)
+	err := g.readLocks(ctx, g.observer, &row, func() {})
 	return []Row{row}, err
 }
 

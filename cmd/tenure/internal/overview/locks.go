@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
+	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -15,9 +15,6 @@ import (
 const (
 	maxLocks     = 10
 	maxCellWidth = 48
-	// lockSearchShare divides the remaining time. A keyspace has a row for each name that was ever locked, so a search for the held
-	// ones can take any time.
-	lockSearchShare = 5
 )
 
 // Lock is a held resource. It is no Row, because it has no health: nothing records that its owner's work succeeds.
@@ -37,17 +34,14 @@ func locksOf(holders []ownership.Holder) (locks []Lock) {
 }
 
 // readLocks adds the held resources to the row of a keyspace or group. A search that runs out of time is no failure.
-func (s scope) readLocks(ctx context.Context, o ownership.Observer, row *Row) error {
+func (s scope) readLocks(ctx context.Context, o ownership.Observer, row *Row, progress func()) error {
 	if !s.WithLocks || row.Processes == 0 {
 		return nil
 	}
-	deadline, _ := ctx.Deadline()
-	searching, cancel := context.WithTimeout(ctx, time.Until(deadline)/lockSearchShare)
-	defer cancel()
-	holders, err := collect(o.List(searching, ""))
+	holders, err := backend.ScanHolders(ctx, o, progress)
 	row.Locks = locksOf(holders)
 	row.LocksIncomplete = err != nil
-	if searching.Err() != nil {
+	if ctx.Err() != nil {
 		return nil
 	}
 	return err

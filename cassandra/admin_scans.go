@@ -1,0 +1,56 @@
+package cassandra
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
+	"github.com/tenure-go/tenure/internal/access"
+	"github.com/tenure-go/tenure/internal/cqlname"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// This file has the reads of whole tables that the command reaches through package access.
+
+type journalAdminAccess = access.To[journalAdminInternals]
+
+type journalAdminInternals struct{ j *Journal }
+
+// Scan visits the status of every journal, with one request for each page of rows. It leaves Blocked empty. The rows of a journal can
+// be on two pages, so confirm Pending with [JournalAdmin.Status].
+func (i journalAdminInternals) Scan(ctx context.Context, visit func(name string, status JournalStatus)) error {
+	log := i.j.log
+	const format = "SELECT journal, item, entry_id, checkpoint, %s FROM %s.%s PER PARTITION LIMIT 2"
+	cql := fmt.Sprintf(format, cqlname.FenceColumn, cqlclient.Quote(i.j.cfg.Keyspace), cqlname.JournalTable)
+	var last journalRow
+	var head []journalRow // those of the last journal that readHead would return
+	finishJournal := func() {
+		if last.name != "" {
+			visit(last.name, statusOf(stateOf(head), last.token))
+		}
+		head = nil
+	}
+	read := cqlclient.Statement{CQL: cql, PageSize: scanPageSize}
+	for row, err := range cqlclient.Scan(ctx, log.client, log.cfg.RequestTimeout, (*journalRow).destinations, read) {
+		if err != nil {
+			return fmt.Errorf("reading the journals: %w", cqlclient.Explain(err))
+		}
+		if row.name != last.name {
+			finishJournal()
+		}
+		last = row
+		if row.item <= "entry" {
+			head = append(head, row)
+		}
+	}
+	finishJournal()
+	return nil
+}
+
+// ListPages is List with one call for each page of rows, also if it has no holder.
+func (i observerInternals) ListPages(ctx context.Context, prefix string, visit func([]ownership.Holder) error) error {
+	if err := i.o.listPages(ctx, prefix, visit); err != nil {
+		return fmt.Errorf("listing holders: %w", err)
+	}
+	return nil
+}
