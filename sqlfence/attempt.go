@@ -94,7 +94,7 @@ func (a *attempt) call(tx *transaction) error {
 		tx.dirty = true
 	}
 	tx.timer.Stop()
-	err := usercode.Recover(func() error { return a.fn(tx.ctx, tx.Tx) })
+	err := usercode.Recover(func() error { return a.fn(tx.ctx, tx.handle.(*sql.Tx)) })
 	tx.restartTimer()
 	a.called = true
 	tx.called = true

@@ -3,7 +3,6 @@ package sqlfence
 import (
 	"errors"
 	"fmt"
-	"strings"
 )
 
 // These are the statements before and after the user's function. Their values are numbers and hexadecimal literals instead of
@@ -85,12 +84,12 @@ func (a *attempt) start(tx *transaction) (int64, error) {
 		// An upsert locks the row even if the token differs. Where a read is harmless, it keeps a former owner from doing that.
 		guard := fmt.Sprintf("CASE WHEN %s THEN true ELSE EXISTS (SELECT FROM tenure_fence %s) END", isSerializable, where)
 		const saveCount = "set_config('tenure.matched', (SELECT count(*) FROM updated)::text, true)"
-		return tx.exec(strings.Join([]string{
+		return tx.execAll(
 			obeyReadOnlyDefault,
-			a.upsert(guard, mark, where) + fmt.Sprintf("SELECT %s, %s, %s", saveCount, idleTimeout(cfg.Timeout), beforeFunction),
+			a.upsert(guard, mark, where)+fmt.Sprintf("SELECT %s, %s, %s", saveCount, idleTimeout(cfg.Timeout), beforeFunction),
 			setSavepoint,
 			"SELECT WHERE current_setting('tenure.matched') = '1'", // the drivers return the last statement's row count
-		}, "; "))
+		)
 	}
 	matched, err := tx.exec(fmt.Sprintf("UPDATE tenure_fence SET %s %s", mark, where))
 	if err == nil {
@@ -133,17 +132,14 @@ func (a *attempt) operationRecord(expires string) string {
 }
 
 // finish releases the savepoint, and then stores the operation id, the commit id and the checkpoint.
-func (a *attempt) finish(tx *transaction) (err error) {
+func (a *attempt) finish(tx *transaction) error {
 	d := a.w.f.cfg.Dialect
 	steps := []string{releaseSavepoint}
 	assignments := fmt.Sprintf("commit_id = %d, checkpoint = %s", a.next.commitID, d.literal([]byte(a.next.checkpoint)))
 	advance := fmt.Sprintf("UPDATE tenure_fence SET %s %s", assignments, a.where(a.marker))
 	if d == PostgreSQL {
 		steps = append(steps, "SELECT "+afterFunction)
-		waits := waitsForStandbys
-		if a.w.f.cfg.AllowUnreplicated {
-			waits = "false"
-		}
+		waits := a.w.f.cfg.standbyExpression()
 		// Only a row count comes back, so a second row says that the commit will wait for standbys.
 		advance = a.upsert("true", assignments, a.where(a.marker)) + fmt.Sprintf("SELECT %s FROM updated, generate_series(0, (%s)::int)", beforeCommit, waits)
 	}
@@ -151,14 +147,9 @@ func (a *attempt) finish(tx *transaction) (err error) {
 		steps = append(steps, a.recordOperation())
 	}
 	steps = append(steps, advance)
-	if d == PostgreSQL {
-		steps = []string{strings.Join(steps, "; ")}
-	}
-	var rows int64
-	for _, step := range steps {
-		if rows, err = tx.exec(step); err != nil {
-			return err
-		}
+	rows, err := tx.execAll(steps...)
+	if err != nil {
+		return err
 	}
 	if rows == 0 {
 		return errors.New("the function changed the fence's row or the default database")

@@ -48,11 +48,14 @@ func (w *Writer) write(ctx context.Context, req request) (fence.Verdict, error) 
 			return fence.Stale, a.stale
 		case res.err == nil:
 			w.row.Store(&a.next)
-			w.purgeAfter(ctx, req)
+			if req.operation != "" {
+				w.f.sweeper.added.Add(1)
+			}
+			w.sweepIfDue(ctx)
 			return fence.Accepted, nil
 		case a.duplicate:
 			if !purged {
-				purged = w.purgeAfter(ctx, req)
+				purged = w.purgeOwn(ctx)
 				if purged { // the id may have been among the expired ones
 					continue
 				}

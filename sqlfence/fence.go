@@ -33,7 +33,8 @@ type Config struct {
 	// locks. Your function must not pause that long between statements. It also bounds each of the fence's own statements,
 	// which get a second more after each timeout. Default 5 s; from 1 s to 24 hours.
 	Timeout time.Duration
-	// Retention is how long, at least, [Writer.Do] remembers an operation id. Do requires it.
+	// Retention is how long, at least, [Writer.Do] remembers an operation id. Do requires it. Later writes delete
+	// the expired ids of all names.
 	Retention time.Duration
 	// AllowUnreplicated accepts every commit that the server reports as successful, so a failover can lose accepted writes.
 	// Set it to keep writing when MySQL's semi-synchronous replication falls back to asynchronous. By default, on a server
@@ -50,6 +51,8 @@ type Fence struct {
 	cfg Config
 	sql statements
 	fenceAccess
+
+	sweeper sweeper
 
 	semiSyncDisabled atomic.Pointer[time.Time] // when the server last said so
 	roundTrip        atomic.Int64              // the duration of the last BEGIN

@@ -61,7 +61,8 @@ func (w *Writer) recordPartialCommit(tx *transaction) error {
 		return err
 	}
 	w.blocked = true
-	return w.insertRecord(tx, partialKey(), partialRetention)
+	_, err := tx.exec(w.recordStatement(partialKey(), partialRetention))
+	return err
 }
 
 // blocks reports whether a partial commit forbids the request.

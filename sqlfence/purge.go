@@ -8,43 +8,47 @@ import (
 	"time"
 )
 
-// purgeLimit bounds the records that one transaction deletes.
-const purgeLimit = 1000
+// purgeLimit bounds the records that one transaction reads or deletes. It must stay below SQLite's limit of 1,000 on the depth of
+// an expression.
+const purgeLimit = 500
 
-// purgeIsDue is true once a second, and while a backlog lasts.
-func (w *Writer) purgeIsDue() bool { return time.Since(w.purged) >= time.Second }
-
-// purge deletes expired records if that is due, and returns their number. It must not run in a write's transaction.
-func (w *Writer) purge(tx *transaction) (int64, error) {
-	if !w.purgeIsDue() {
-		return 0, nil
-	}
-	n, err := w.deleteRecords(tx, "expires < "+w.f.sql.now)
-	if err == nil && n < purgeLimit {
-		w.purged = time.Now()
-	}
-	return n, err
-}
-
-// purgeAfter purges in a transaction of its own after a write with an operation id, and reports whether it deleted a record.
-// A failure only keeps the records for longer.
-func (w *Writer) purgeAfter(ctx context.Context, req request) bool {
-	if req.operation == "" || !w.purgeIsDue() {
+// purgeOwn deletes the fence's expired records, once a second and while a backlog lasts, and reports whether it deleted any. That
+// frees an expired operation id which no sweep has reached. A failure only keeps the records for longer.
+func (w *Writer) purgeOwn(ctx context.Context) bool {
+	if time.Since(w.purged) < time.Second {
 		return false
 	}
 	r := w.newRetrier()
-	res := r.transact(ctx, func(tx *transaction) error {
-		n, err := w.purge(tx)
+	n, err := r.commitDeletion(ctx, func(tx *transaction) (int64, error) { return w.deleteRecords(tx, "expires < "+w.f.sql.now) })
+	if err != nil && ctx.Err() != nil {
+		return false
+	}
+	if err != nil {
+		r.reportPurgeFailure(err)
+	}
+	if n < purgeLimit {
+		w.purged = time.Now()
+	}
+	return n > 0
+}
+
+// commitDeletion makes one attempt, and returns the number of records that are known to be deleted.
+func (r *retrier) commitDeletion(ctx context.Context, deleteRecords func(*transaction) (int64, error)) (n int64, _ error) {
+	res := r.transact(ctx, func(tx *transaction) (err error) {
+		n, err = deleteRecords(tx)
 		if err == nil && n == 0 {
 			return errRollback
 		}
 		return err
 	})
-	if res.err != nil && !errors.Is(res.err, errRollback) && ctx.Err() == nil {
-		w.purged = time.Now()
-		r.report(fmt.Errorf("deleting expired operation ids: %w", res.err))
+	if res.err != nil && !errors.Is(res.err, errRollback) {
+		return 0, res.err
 	}
-	return res.err == nil
+	return n, nil
+}
+
+func (r *retrier) reportPurgeFailure(err error) {
+	r.report(fmt.Errorf("deleting expired operation ids: %w", err))
 }
 
 // deleteRecords deletes up to purgeLimit of the fence's records that meet the condition.
@@ -58,12 +62,12 @@ func (w *Writer) deleteRecords(tx *transaction, condition string) (int64, error)
 		return tx.exec(fmt.Sprintf(byAddress, matches, purgeLimit))
 	}
 	where := "WHERE " + matches
-	selectIDs := fmt.Sprintf("SELECT id FROM tenure_operation %s LIMIT %d", where, purgeLimit)
+	from := fmt.Sprintf("FROM tenure_operation %s LIMIT %d", where, purgeLimit)
 	if w.f.cfg.Dialect == SQLite {
-		return tx.exec(fmt.Sprintf("DELETE FROM tenure_operation %s AND id IN (%s)", where, selectIDs))
+		return tx.exec(fmt.Sprintf("DELETE FROM tenure_operation %s AND id IN (SELECT id %s)", where, from))
 	}
 	// InnoDB locks the records that a DELETE scans. With a range or a table scan, those may be another fence's.
-	ids, err := tx.queryLiterals(selectIDs)
+	ids, err := tx.queryStrings("SELECT concat('0x', hex(id)) " + from)
 	if err != nil || len(ids) == 0 {
 		return 0, err
 	}
@@ -71,20 +75,20 @@ func (w *Writer) deleteRecords(tx *transaction, condition string) (int64, error)
 	return tx.exec(fmt.Sprintf(byKey, where, strings.Join(ids, ", ")))
 }
 
-// queryLiterals returns a column of byte strings as SQL literals.
-func (tx *transaction) queryLiterals(query string) ([]string, error) {
+// queryStrings returns the values of one column.
+func (tx *transaction) queryStrings(query string) (values []string, _ error) {
 	rows, err := tx.QueryContext(tx.ctx, query)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	var literals []string
 	for rows.Next() {
-		var value []byte
+		var value string
 		if err := rows.Scan(&value); err != nil {
 			return nil, err
 		}
-		literals = append(literals, tx.w.f.cfg.Dialect.literal(value))
+		values = append(values, value)
 	}
-	return literals, rows.Err()
+	tx.restartTimer()
+	return values, rows.Err()
 }

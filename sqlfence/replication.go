@@ -29,7 +29,7 @@ func (tx *transaction) replicationCheck() (confirm func() error, err error) {
 // new, so it locks out no other transaction, and it expires at once.
 func (w *Writer) insertBarrier(tx *transaction) (err error) {
 	if w.f.cfg.Dialect != SQLite {
-		_, err = tx.exec(w.f.sql.insertRecord, w.name, fmt.Append(nil, "b", randomNegative()), 0)
+		_, err = tx.exec(w.recordStatement(fmt.Append(nil, "b", randomNegative()), 0))
 	}
 	return err
 }

@@ -22,7 +22,7 @@ const semiSyncRecheck = time.Second
 // semiSyncCheck compares the state before and after the commit. On MariaDB, KILL QUERY ends the wait without an error, a
 // warning or a fallback, and only the count shows it.
 func (tx *transaction) semiSyncCheck() (confirm func() error, err error) {
-	before, err := tx.w.f.readSemiSync(tx.ctx, tx.Tx)
+	before, err := tx.w.f.readSemiSync(tx.ctx, tx.handle)
 	if err != nil {
 		return nil, err
 	}

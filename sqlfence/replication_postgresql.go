@@ -13,6 +13,14 @@ import (
 const waitsForStandbys = `set_config('synchronous_commit', regexp_replace(current_setting('synchronous_commit'), '^(off|local)$', 'on'), true) <> ''
 	AND current_setting('synchronous_standby_names') <> ''`
 
+// standbyExpression is waitsForStandbys where the fence must confirm that wait.
+func (c Config) standbyExpression() string {
+	if c.Dialect != PostgreSQL || c.AllowUnreplicated {
+		return "false"
+	}
+	return waitsForStandbys
+}
+
 // standbyQuery takes a WAL position, or null for the current one. It returns that position, the number of standbys that a
 // commit needs, the number that have reached the position, and the number that are connected but whose position is hidden.
 // A role without pg_read_all_stats sees only the standbys' names and their replication slots.
@@ -69,10 +77,10 @@ func (tx *transaction) awaitStandbys() error {
 
 // commitAgain commits an empty change, and reports whether the standbys acknowledged it.
 func (tx *transaction) commitAgain() (acknowledged bool, err error) {
-	statement := tx.w.f.sql.lock + ", set_config('client_min_messages', 'warning', true), " + waitsForStandbys
+	statement := tx.w.lockStatement(fenceRow{}) + ", set_config('client_min_messages', 'warning', true), " + waitsForStandbys
 	trace := tx.traceMessages()
 	start := time.Now()
-	if _, err := tx.conn.ExecContext(tx.ctx, statement, tx.w.name); err != nil {
+	if _, err := tx.conn.ExecContext(tx.ctx, statement); err != nil {
 		return false, err // the connection is discarded, with its trace
 	}
 	trace.stop()

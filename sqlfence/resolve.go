@@ -157,9 +157,6 @@ func (u *unknownCommit) readBack(tx *transaction) (ownership.Outcome, error) {
 		return outcome, errRollback
 	}
 	// NotApplied needs the barrier too: after a failover, another replica may have the commit that this server lacks.
-	if _, err := u.w.purge(tx); err != nil {
-		return ownership.Unknown, err
-	}
 	return outcome, u.w.insertBarrier(tx)
 }
 
@@ -167,7 +164,7 @@ func (u *unknownCommit) readBack(tx *transaction) (ownership.Outcome, error) {
 func (u *unknownCommit) block(tx *transaction, row fenceRow) error {
 	w := u.w
 	if row.commitID == u.marker {
-		if _, err := tx.exec(w.f.sql.install, row.token, w.row.Load().commitID, w.name); err != nil {
+		if _, err := tx.exec(w.installStatement(row.token, w.row.Load().commitID)); err != nil {
 			return err
 		}
 	}

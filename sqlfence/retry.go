@@ -35,11 +35,11 @@ func (r *retrier) timeout() time.Duration {
 // transact runs one attempt of a transaction without a user's function. Its timeout starts at a second, so that a wait
 // for the lock is reported early, and grows for a slow database. The commit's timeout grows further, because on MySQL each
 // abandoned commit keeps a connection until the replica answers.
-func (r *retrier) transact(ctx context.Context, body func(*transaction) error) result {
+func (r *retrier) transact(ctx context.Context, body func(*transaction) error, opening ...string) result {
 	f := r.w.f
 	timeout := min(time.Duration(r.failures+1)*time.Second, r.timeout())
 	timeout = max(timeout, f.shortestTimeout())
-	opts := txOptions{isolation: f.sql.lockIsolation, timeout: timeout, commitTimeout: max(timeout, r.commitTimeout), internal: true}
+	opts := txOptions{isolation: f.sql.lockIsolation, timeout: timeout, commitTimeout: max(timeout, r.commitTimeout), internal: true, opening: opening}
 	res := r.w.transact(ctx, opts, body)
 	if res.mayHaveCommitted && errors.Is(res.err, errTimeout) {
 		r.commitTimeout = min(2*r.commitTimeout, time.Minute)

@@ -55,9 +55,28 @@ func (w *Writer) readRow(tx *transaction) (row fenceRow, err error) {
 	return row, err
 }
 
+// These statements have literals instead of parameters, so that no driver spends a round trip on preparing them.
+
+// lockStatement locks the fence's row. If that is missing, it inserts the token and the commit id of initial.
+func (w *Writer) lockStatement(initial fenceRow) string {
+	const insert = "INSERT INTO tenure_fence (name, token, commit_id, checkpoint) VALUES (%s, %d, %d, '') %s"
+	return fmt.Sprintf(insert, w.f.cfg.Dialect.literal(w.name), initial.token, initial.commitID, w.f.sql.lockExisting)
+}
+
+func (w *Writer) installStatement(token ownership.Token, commitID int64) string {
+	return fmt.Sprintf("UPDATE tenure_fence SET token = %d, commit_id = %d WHERE name = %s", token, commitID, w.f.cfg.Dialect.literal(w.name))
+}
+
+// recordStatement inserts a record, unless it exists.
+func (w *Writer) recordStatement(key []byte, retention time.Duration) string {
+	const record = "tenure_operation (name, id, expires) VALUES (%s, %s, %s + %d)"
+	d := w.f.cfg.Dialect
+	return d.insertIfAbsent(fmt.Sprintf(record, d.literal(w.name), d.literal(key), w.f.sql.now, retention/time.Second))
+}
+
 // lockRow waits for the fence's open transaction, if any, and returns the row.
 func (w *Writer) lockRow(tx *transaction) (fenceRow, error) {
-	if _, err := tx.exec(w.f.sql.lock, w.name); err != nil {
+	if _, err := tx.exec(w.lockStatement(fenceRow{})); err != nil {
 		return fenceRow{}, err
 	}
 	return w.readRow(tx)
@@ -69,15 +88,6 @@ func operationKey(id string) []byte    { return []byte("o" + id) }
 func receiptKey(commitID int64) []byte { return fmt.Append(nil, "r", commitID) }
 
 const receiptRetention = 7 * 24 * time.Hour
-
-// insertRecord does nothing if the record exists.
-func (w *Writer) insertRecord(tx *transaction, key []byte, retention time.Duration) error {
-	if _, err := w.purge(tx); err != nil {
-		return err
-	}
-	_, err := tx.exec(w.f.sql.insertRecord, w.name, key, seconds(retention))
-	return err
-}
 
 // checkWritable precedes reads that a demoted primary or a replica must not answer, because it may lack the latest commits.
 func (w *Writer) checkWritable(tx *transaction) (err error) {

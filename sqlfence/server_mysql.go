@@ -10,15 +10,17 @@ import (
 
 // mysqlServer holds the properties of a MySQL or MariaDB server on which the fence's statements depend.
 type mysqlServer struct {
-	readOnlyVariable string // the name of the default access mode, which older MariaDB versions spell differently
-	logsStatements   bool   // InnoDB then refuses writes at read committed
-	hasNamedLocks    bool   // some Galera versions refuse them
+	variablePrefix string // of read_only and isolation, which older MariaDB versions spell differently
+	logsStatements bool   // InnoDB then refuses writes at read committed
+	hasNamedLocks  bool   // some Galera versions refuse them
 }
 
 func inspectMySQL(ctx context.Context, db *sql.DB) (mysqlServer, error) {
-	s := mysqlServer{readOnlyVariable: "tx_read_only"}
-	err := db.QueryRowContext(ctx, "SHOW VARIABLES LIKE 'transaction_read_only'").Scan(&s.readOnlyVariable, new(string))
-	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+	s := mysqlServer{variablePrefix: "transaction_"}
+	err := db.QueryRowContext(ctx, "SHOW VARIABLES LIKE 'transaction_read_only'").Scan(new(string), new(string))
+	if errors.Is(err, sql.ErrNoRows) {
+		s.variablePrefix = "tx_"
+	} else if err != nil {
 		return s, err
 	}
 	var format string

@@ -54,7 +54,7 @@ func (w *Writer) takeOver(ctx context.Context) error {
 	defer stop()
 	unknown := false
 	for r := w.newRetrier(); ; {
-		res := r.transact(ctx, w.install)
+		res := w.tryTakeover(ctx, r)
 		if res.mayHaveCommitted {
 			unknown = true
 			w.reportUnknown(fence.OpTakeOver, res.err, ownership.Unknown)
@@ -75,11 +75,43 @@ func (w *Writer) takeOver(ctx context.Context) error {
 	}
 }
 
-func (w *Writer) install(tx *transaction) error {
-	row, err := w.lockRow(tx)
-	if err != nil {
-		return err
+// tryTakeover makes one attempt. The statement that locks the row also creates a new fence with its token.
+func (w *Writer) tryTakeover(ctx context.Context, r *retrier) result {
+	// The commit id is new also with the same token, so the commit always waits for replication.
+	own := fenceRow{token: w.stamp.Token, commitID: w.newCommitID()}
+	opening := []string{w.lockStatement(own)}
+	name := w.f.cfg.Dialect.literal(w.name)
+	if w.f.cfg.Dialect == PostgreSQL {
+		// pgx prepares each new text of a query, and lib/pq each query with parameters. So the read gets its name from a setting.
+		opening = append(opening, fmt.Sprintf("SET LOCAL tenure.name = '%x'", w.name))
+		name = "decode(current_setting('tenure.name'), 'hex')"
 	}
+	return r.transact(ctx, func(tx *transaction) error {
+		row, err := w.readForTakeover(tx, name)
+		if err != nil {
+			return err
+		}
+		if row == own { // The fence is new, so it has no former owner.
+			w.row.Store(&own)
+			return nil
+		}
+		return w.install(tx, row, own)
+	}, opening...)
+}
+
+// readForTakeover returns the locked row, and sets w.blocked and tx.synchronous. It must be a statement after the lock, to see all
+// that the former owner has committed.
+func (w *Writer) readForTakeover(tx *transaction, name string) (row fenceRow, _ error) {
+	d := w.f.cfg.Dialect
+	const read = "SELECT token, commit_id, checkpoint, (%s), %s FROM tenure_fence WHERE name = %s"
+	query := fmt.Sprintf(read, d.countRecord(name, d.literal(partialKey())), w.f.cfg.standbyExpression(), name)
+	err := tx.QueryRowContext(tx.ctx, query).Scan(&row.token, &row.commitID, &row.checkpoint, &w.blocked, &tx.synchronous)
+	tx.restartTimer()
+	return row, err
+}
+
+// install replaces the token and the commit id of an existing row.
+func (w *Writer) install(tx *transaction, row, own fenceRow) error {
 	if row.token > w.stamp.Token {
 		return w.staleError(row)
 	}
@@ -89,20 +121,15 @@ func (w *Writer) install(tx *transaction) error {
 		}
 	}
 	if isMarker(row.commitID) {
-		err = w.recordPartialCommit(tx)
-	} else {
-		w.blocked, err = w.hasRecord(tx, partialKey())
+		if err := w.recordPartialCommit(tx); err != nil {
+			return err
+		}
 	}
-	if err != nil {
-		return err
-	}
-	if err := w.insertRecord(tx, receiptKey(row.commitID), receiptRetention); err != nil {
-		return err
-	}
-	row.token = w.stamp.Token
-	row.commitID = w.newCommitID() // also with the same token, so the commit always waits for replication
-	w.row.Store(&row)
-	_, err = tx.exec(w.f.sql.install, row.token, row.commitID, w.name)
+	own.checkpoint = row.checkpoint
+	w.row.Store(&own)
+	w.f.sweeper.added.Add(1)
+	receipt := w.recordStatement(receiptKey(row.commitID), receiptRetention)
+	_, err := tx.execAll(receipt, w.installStatement(own.token, own.commitID))
 	return err
 }
 

@@ -7,6 +7,8 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
@@ -23,11 +25,22 @@ type txOptions struct {
 	lifetime context.Context
 	// internal is set for a transaction without a user's function, such as a takeover or a read-back.
 	internal bool
+	// opening has the first statements. They share a round trip with the session's settings where the dialect allows it.
+	opening []string
+}
+
+// handle is a [sql.Tx] or an [implicitTx].
+type handle interface {
+	querier
+	ExecContext(context.Context, string, ...any) (sql.Result, error)
+	QueryRowContext(context.Context, string, ...any) *sql.Row
+	Commit() error
+	Rollback() error
 }
 
 // transaction is one attempt, on its own connection.
 type transaction struct {
-	*sql.Tx
+	handle
 	w        *Writer
 	conn     *sql.Conn
 	ctx      context.Context // for statements
@@ -37,7 +50,8 @@ type transaction struct {
 	timeout  time.Duration   // as in txOptions
 	internal bool            // as in txOptions
 
-	label sessionLabel
+	settings sessionSettings
+	label    sessionLabel
 
 	// called is set once the user's function has run.
 	called bool
@@ -64,6 +78,7 @@ func (w *Writer) transact(ctx context.Context, opts txOptions, body func(*transa
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	tx := &transaction{w: w, ctx: ctx, lifetime: lifetime, abort: abort, timeout: opts.timeout, internal: opts.internal}
+	tx.chooseSettings()
 	tx.timer = time.AfterFunc(opts.timeout, func() { cancel(errTimeout) })
 	defer tx.timer.Stop()
 	unlink := context.AfterFunc(ctx, abort) // BEGIN runs under the lifetime, and must time out too
@@ -95,18 +110,31 @@ func (w *Writer) transact(ctx context.Context, opts txOptions, body func(*transa
 			tx.killSession()
 		}
 	}()
-	if w.f.sql.labelSessions {
-		tx.label.name = newSessionLabel()
+	opening := opts.opening
+	if !tx.settings.begins {
+		opening = slices.Concat([]string{tx.settings.configure}, opening)
 	}
-	err = tx.set(w.f.sql.configure+tx.label.assignment("GET_LOCK(%s, 0)"), w.f.sql.configureInternal)
+	_, err = tx.execAll(opening...)
 	if err == nil {
-		tx.restartTimer()
 		err = body(tx)
 	}
 	if err == nil {
 		confirm, err = tx.replicationCheck()
 	}
 	return result{err: ctxutil.CauseOr(ctx, tx.checkReadOnly(err))}
+}
+
+func (tx *transaction) chooseSettings() {
+	statements := &tx.w.f.sql
+	tx.settings = statements.write
+	if tx.internal {
+		tx.settings = statements.internal
+	}
+	if statements.labelSessions {
+		tx.label.name = newSessionLabel()
+	}
+	tx.settings.configure += tx.label.assignment("GET_LOCK(%s, 0)")
+	tx.settings.restore += tx.label.assignment("RELEASE_LOCK(%s)")
 }
 
 // checkReadOnly keeps the connection out of the pool and adds errReadOnly, if err shows that the session cannot write.
@@ -130,16 +158,15 @@ func (tx *transaction) begin(level sql.IsolationLevel) (err error) {
 		tx.w.f.notePgxAddress(tx.conn)
 	}
 	tx.restartTimer()
-	opts := &sql.TxOptions{Isolation: level}
 	began := time.Now()
-	tx.Tx, err = tx.conn.BeginTx(tx.lifetime, opts)
+	err = tx.sendBegin(level)
 	if err == nil {
 		tx.w.f.roundTrip.Store(int64(time.Since(began)))
 		tx.timeout = max(tx.timeout, tx.w.f.shortestTimeout())
 	}
 	if isInTransaction(err) { // the pool has autocommit off; a BEGIN without a level would commit too
 		if _, err = tx.conn.ExecContext(tx.ctx, "COMMIT AND NO CHAIN"); err == nil {
-			tx.Tx, err = tx.conn.BeginTx(tx.lifetime, opts)
+			err = tx.sendBegin(level)
 		}
 	}
 	if err == nil {
@@ -152,13 +179,13 @@ func (tx *transaction) begin(level sql.IsolationLevel) (err error) {
 	return err
 }
 
-func (tx *transaction) set(statement, ifInternal string) (err error) {
-	if tx.internal {
-		statement += ifInternal
+func (tx *transaction) sendBegin(level sql.IsolationLevel) (err error) {
+	if tx.settings.begins {
+		tx.handle = implicitTx{tx.conn, tx.lifetime}
+		_, err = tx.conn.ExecContext(tx.ctx, tx.settings.configure)
+		return err
 	}
-	if statement != "" {
-		_, err = tx.conn.ExecContext(tx.ctx, statement)
-	}
+	tx.handle, err = tx.conn.BeginTx(tx.lifetime, &sql.TxOptions{Isolation: level})
 	return err
 }
 
@@ -220,8 +247,8 @@ func (tx *transaction) release(err error) {
 	if errors.Is(err, errCommitRefused) {
 		err = tx.rollbackRefused()
 	}
-	if err == nil && !tx.dirty {
-		err = tx.set(tx.w.f.sql.restore+tx.label.assignment("RELEASE_LOCK(%s)"), tx.w.f.sql.restoreInternal)
+	if err == nil && !tx.dirty && tx.settings.restore != "" {
+		_, err = tx.conn.ExecContext(tx.ctx, tx.settings.restore)
 	}
 	if err != nil || tx.dirty || !tx.label.claim() {
 		discard(tx.conn)
@@ -253,6 +280,21 @@ func (tx *transaction) exec(statement string, args ...any) (int64, error) {
 	}
 	tx.restartTimer()
 	return res.RowsAffected()
+}
+
+// execAll runs statements without parameters, on PostgreSQL in one round trip. It skips empty ones, and returns the number of rows
+// of the last.
+func (tx *transaction) execAll(statements ...string) (rows int64, err error) {
+	statements = slices.DeleteFunc(slices.Clone(statements), func(s string) bool { return s == "" })
+	if tx.w.f.cfg.Dialect == PostgreSQL && len(statements) > 1 {
+		statements = []string{strings.Join(statements, "; ")}
+	}
+	for _, statement := range statements {
+		if rows, err = tx.exec(statement); err != nil {
+			return 0, err
+		}
+	}
+	return rows, nil
 }
 
 // restartTimer is called after an answer. A distant database that answers each statement in time then completes the transaction.

@@ -39,7 +39,7 @@ func TestStatementsDoNotReadAllOperations(t *testing.T) {
 					_, err := w.Do(t.Context(), "id", d.exec("SELECT 1"))
 					testutil.Must(t, err)
 				})
-				if left := d.number("SELECT count(*) FROM tenure_operation WHERE name = 'f' AND expires <= 300000"); left != 299_000 {
+				if left := d.number("SELECT count(*) FROM tenure_operation WHERE name = 'f' AND expires <= 300000"); left != 299_500 {
 					t.Fatalf("the purge has left %d expired records", left)
 				}
 				d.wantFewReads("a takeover", func() { d.takeOver(sqlfence.Config{}, "f", 2) })
@@ -50,15 +50,11 @@ func TestStatementsDoNotReadAllOperations(t *testing.T) {
 
 // wantFewReads needs a pool of one connection.
 func (d *database) wantFewReads(what string, run func()) {
-	read := func() int64 {
-		d.run("SELECT pg_stat_force_next_flush()")
-		return d.number("SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_user_tables WHERE relname = 'tenure_operation'")
-	}
-	before := read()
+	before := d.rowsRead()
 	began := time.Now()
 	run()
 	d.Log(what, "takes", time.Since(began))
-	if n := read() - before; n > 10_000 {
+	if n := d.rowsRead() - before; n > 10_000 {
 		d.Errorf("%s reads %d rows", what, n)
 	}
 }

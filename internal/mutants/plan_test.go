@@ -8,6 +8,6 @@ var outboxPlanMutants = []mutant{
 
 var sqlPlanMutants = []mutant{
 	{"a takeover keeps the plan of an empty table", "sqlfence/dialect.go", []string{
-		`s.configureInternal += "; " + useIndexes`, "",
+		`s.internal.configure += "; " + useIndexes`, "",
 	}, "TestStatementsDoNotReadAllOperations/pgx/vacuumed", ""},
 }
