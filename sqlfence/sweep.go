@@ -66,8 +66,9 @@ func (w *Writer) sweepIfDue(ctx context.Context) {
 	if err != nil && ctx.Err() == nil && !sqlcode.Conflict(err) {
 		r.reportPurgeFailure(err)
 	}
-	if deleted < purgeLimit/2 { // Otherwise there is a backlog, and the next write continues.
-		s.due = time.Now().Add(max(minSweepPause, sweepPauseFactor*time.Since(began)))
+	s.due = time.Now().Add(max(minSweepPause, sweepPauseFactor*time.Since(began)))
+	if deleted >= purgeLimit/2 { // There is a backlog, so the next write continues.
+		s.due = time.Time{}
 	}
 }
 
