@@ -20,7 +20,8 @@ type retrier struct {
 	timeouts      int
 	last          error
 	commitTimeout time.Duration
-	suspects      int // the pooled connections that may be tried without a backoff
+	minTimeout    time.Duration // of internal transactions
+	suspects      int           // the pooled connections that may be tried without a backoff
 }
 
 func (w *Writer) newRetrier() *retrier {
@@ -38,7 +39,7 @@ func (r *retrier) timeout() time.Duration {
 func (r *retrier) transact(ctx context.Context, body func(*transaction) error, opening ...string) result {
 	f := r.w.f
 	timeout := min(time.Duration(r.failures+1)*time.Second, r.timeout())
-	timeout = max(timeout, f.shortestTimeout())
+	timeout = max(timeout, f.shortestTimeout(), r.minTimeout)
 	opts := txOptions{isolation: f.sql.lockIsolation, timeout: timeout, commitTimeout: max(timeout, r.commitTimeout), internal: true, opening: opening}
 	res := r.w.transact(ctx, opts, body)
 	if res.mayHaveCommitted && errors.Is(res.err, errTimeout) {

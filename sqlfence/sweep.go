@@ -36,6 +36,7 @@ type sweeper struct {
 	mu   sync.Mutex // is held during a sweep, and guards the fields below
 	from []byte     // the lowest name of the next sweep, or nil before the first
 	due  time.Time
+	took time.Duration // the duration of the last sweep
 }
 
 // indexEntry is a record as a sweep reads it.
@@ -62,11 +63,13 @@ func (w *Writer) sweepIfDue(ctx context.Context) {
 		s.from = w.name
 	}
 	r := w.newRetrier()
+	r.minTimeout = 2 * s.took // A slow database or a full pool fits in some later sweep.
 	deleted, err := s.sweep(ctx, r)
-	if err != nil && ctx.Err() == nil && !sqlcode.Conflict(err) {
+	if err != nil && ctx.Err() == nil && !sqlcode.Conflict(err) && !errors.Is(err, errTimeout) {
 		r.reportPurgeFailure(err)
 	}
-	s.due = time.Now().Add(max(minSweepPause, sweepPauseFactor*time.Since(began)))
+	s.took = time.Since(began)
+	s.due = time.Now().Add(max(minSweepPause, sweepPauseFactor*s.took))
 	if deleted >= purgeLimit/2 { // There is a backlog, so the next write continues.
 		s.due = time.Time{}
 	}

@@ -130,6 +130,27 @@ func TestSweepSparesAnIDThatIsRecordedAnew(t *testing.T) {
 	})
 }
 
+// The deletion takes longer than the first sweep's timeout.
+func TestSweepFinishesOnASlowDatabase(t *testing.T) {
+	testutil.FullOnly(t)
+	t.Parallel()
+	d := newDatabase(t, sqlfence.PostgreSQL)
+	d.storeRecords(10, longAgo, idOfOrder)
+	d.run("CREATE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(3); RETURN NULL; END'",
+		"CREATE TRIGGER pause BEFORE DELETE ON tenure_operation FOR EACH STATEMENT EXECUTE FUNCTION pause()")
+	cfg := withOperations
+	cfg.Hooks = ownership.Hooks{troubleHook(func(e ownership.TroubleEvent) {
+		if strings.Contains(e.Err.Error(), "deleting expired") {
+			t.Errorf("reported: %v", e.Err)
+		}
+	})}
+	w := d.takeOver(cfg, "a", 1)
+	for i := 0; i < 500 && d.number(countExpired) > 0; i++ {
+		expect(t, fence.Accepted, "")(w.Do(t.Context(), fmt.Sprint(i), d.script()))
+	}
+	d.wantNumber(countExpired, 0)
+}
+
 // Four processes sweep the same records, while they record some of those ids anew.
 func TestConcurrentSweepsDoNotConflict(t *testing.T) {
 	testutil.FullOnly(t)

@@ -45,6 +45,10 @@ var operationsMutants = []mutant{
 		"case r.count(Unknown) > 0:", "case false:"}, "TestStatusOfNothingIsUnknown", "cmd/tenure"},
 	{"status takes a failed read for healthy", "cmd/tenure/internal/overview/report.go", []string{
 		"Health: Unknown, State", "Health: Healthy, State"}, "TestStatusShowsDeniedTablesAsUnknown", "cmd/tenure"},
+	{"the default time limit ends a scan that makes progress", "cmd/tenure/internal/console/scan_limit.go", []string{
+		"func() { timer.Reset(l.wait) }", "func() {}"}, "TestScansOutlastTheDefaultTimeLimit", "cmd/tenure"},
+	{"the scan of journals takes an operation id for an entry", "cassandra/admin_scans.go", []string{
+		`if row.item <= "entry" {`, "if true {"}, "TestJournalsAreReadInPages", "cmd/tenure"},
 	{"status omits a group that it cannot read", "cmd/tenure/internal/overview/kafka.go", []string{
 		"c.in(group).addUnknown(kindGroup, group, c.readGroup(ctx, group))", "_ = c.readGroup(ctx, group)"}, "TestStatusOutlastsAHangingGroup", "cmd/tenure"},
 	{"status ignores that ACLs hide topics", "cmd/tenure/internal/overview/kafka.go", []string{
