@@ -5,23 +5,18 @@ import (
 	"fmt"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
-	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 )
 
 // This file has the reads of whole tables that the command reaches through package access.
 
-type journalAdminAccess = access.To[journalAdminInternals]
-
-type journalAdminInternals struct{ j *Journal }
-
 // Scan visits the status of every journal, with one request for each page of rows. It leaves Blocked empty. The rows of a journal can
 // be on two pages, so confirm Pending with [JournalAdmin.Status].
-func (i journalAdminInternals) Scan(ctx context.Context, visit func(name string, status JournalStatus)) error {
-	log := i.j.log
+func (journalInternals) Scan(ctx context.Context, a *JournalAdmin, visit func(name string, status JournalStatus)) error {
+	log := a.j.log
 	const format = "SELECT journal, item, entry_id, checkpoint, %s FROM %s.%s PER PARTITION LIMIT 2"
-	cql := fmt.Sprintf(format, cqlname.FenceColumn, cqlclient.Quote(i.j.cfg.Keyspace), cqlname.JournalTable)
+	cql := fmt.Sprintf(format, cqlname.FenceColumn, cqlclient.Quote(a.j.cfg.Keyspace), cqlname.JournalTable)
 	var last journalRow
 	var head []journalRow // those of the last journal that readHead would return
 	finishJournal := func() {

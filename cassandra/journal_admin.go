@@ -9,16 +9,12 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
-	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/ownership"
 )
 
 // JournalAdmin inspects the journals of a keyspace without taking them over. It needs SELECT permission on tenure_journal,
 // and MODIFY for Discard.
-type JournalAdmin struct {
-	j *Journal
-	journalAdminAccess
-}
+type JournalAdmin struct{ j *Journal }
 
 // JournalStatus describes one journal. It is zero for a name that has never been taken over.
 type JournalStatus struct {
@@ -42,9 +38,7 @@ func NewJournalAdmin(ctx context.Context, session *gocql.Session, cfg JournalCon
 	if err != nil {
 		return nil, fmt.Errorf("cassandra.NewJournalAdmin: %w", err)
 	}
-	a := &JournalAdmin{j: j}
-	access.Of(&a.journalAdminAccess).j = j
-	return a, nil
+	return &JournalAdmin{j}, nil
 }
 
 // Names returns the names of all journals, sorted.

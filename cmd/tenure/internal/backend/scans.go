@@ -21,7 +21,7 @@ type Journal struct {
 // pending entry costs requests of its own.
 func ScanJournals(ctx context.Context, admin *cassandra.JournalAdmin, progress func()) ([]Journal, error) {
 	var journals []Journal
-	err := access.Of(admin).Scan(ctx, func(name string, status cassandra.JournalStatus) {
+	err := access.Of(new(cassandra.Journal)).Scan(ctx, admin, func(name string, status cassandra.JournalStatus) {
 		progress()
 		journals = append(journals, Journal{Name: name, JournalStatus: status})
 	})
