@@ -72,14 +72,19 @@ func (a *JournalAdmin) Status(ctx context.Context, name string) (JournalStatus, 
 	if err != nil {
 		return JournalStatus{}, fmt.Errorf("reading journal %.60q: %w", name, err)
 	}
-	s := JournalStatus{Token: ownership.Token(fence.token), Checkpoint: head.checkpoint, Entry: head.id, Pending: head.id > head.applied}
-	if s.Entry > 0 {
-		s.Committed = time.UnixMicro(s.Entry)
-	}
+	s := statusOf(head, fence.token)
 	if refusal.id == s.Entry {
 		s.Blocked = string(refusal.entry)
 	}
 	return s, nil
+}
+
+func statusOf(head journalState, token int64) JournalStatus {
+	s := JournalStatus{Token: ownership.Token(token), Checkpoint: head.checkpoint, Entry: head.id, Pending: head.id > head.applied}
+	if s.Entry > 0 {
+		s.Committed = time.UnixMicro(s.Entry)
+	}
+	return s
 }
 
 // Discard unblocks a journal by giving up the unapplied statements of the entry that Status or a [BlockedError] names. Those
