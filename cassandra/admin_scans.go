@@ -3,6 +3,7 @@ package cassandra
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/internal/cqlname"
@@ -42,8 +43,8 @@ func (journalInternals) Scan(ctx context.Context, a *JournalAdmin, visit func(na
 	return nil
 }
 
-// ListPages is List with one call for each page of rows, also if it has no holder.
-func (i observerInternals) ListPages(ctx context.Context, prefix string, visit func([]ownership.Holder) error) error {
+// ListPages is List with one call for each page of rows, also if it has no holder. The map has the start of each tenure.
+func (i observerInternals) ListPages(ctx context.Context, prefix string, visit func([]ownership.Holder, map[string]time.Time) error) error {
 	if err := i.o.listPages(ctx, prefix, visit); err != nil {
 		return fmt.Errorf("listing holders: %w", err)
 	}

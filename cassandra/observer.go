@@ -141,7 +141,7 @@ const livenessCacheTTL = time.Second
 // whatever the prefix. Holder reads one row.
 func (o *Observer) List(ctx context.Context, prefix string) iter.Seq2[ownership.Holder, error] {
 	return scanSequence(ctx, o, "listing holders", func(ctx context.Context, emit func(ownership.Holder) error) error {
-		return o.listPages(ctx, prefix, func(holders []ownership.Holder) error {
+		return o.listPages(ctx, prefix, func(holders []ownership.Holder, _ map[string]time.Time) error {
 			for _, h := range holders {
 				if err := emit(h); err != nil {
 					return err
@@ -152,8 +152,8 @@ func (o *Observer) List(ctx context.Context, prefix string) iter.Seq2[ownership.
 	})
 }
 
-// listPages visits the holders of each page of rows together. A page can have none.
-func (o *Observer) listPages(ctx context.Context, prefix string, visit func([]ownership.Holder) error) error {
+// listPages visits the holders of each page of rows together, with the starts of their tenures by resource. A page can have none.
+func (o *Observer) listPages(ctx context.Context, prefix string, visit func([]ownership.Holder, map[string]time.Time) error) error {
 	var sessions map[lease.ID]lease.Session
 	var cached time.Time
 	return o.store.ScanGrantPages(ctx, o.timeout, func(page []leasestore.ScannedGrant) error {
@@ -165,14 +165,16 @@ func (o *Observer) listPages(ctx context.Context, prefix string, visit func([]ow
 			return err
 		}
 		var holders []ownership.Holder
+		since := map[string]time.Time{}
 		for _, g := range page {
 			h := o.holderOf(g, sessions[g.Session])
 			if !sessions[g.Session].Alive() && !h.Revoked {
 				continue
 			}
 			holders = append(holders, h)
+			since[g.Resource] = g.Since
 		}
-		return visit(holders)
+		return visit(holders, since)
 	})
 }
 

@@ -59,8 +59,9 @@ func testWaiters(c cli, open func() ownership.Ownership) {
 	hold(c.T, open(), "job")
 	text := c.want(0, "worker#", "holder", "job")
 	object := c.want(0, "worker#", "holder", "job", "--json")
-	if text != c.want(0, "", "list") || object != c.want(0, "", "list", "--json") {
-		c.Errorf("without waiters, holder differs from list:\n%s%s", text, object)
+	since := regexp.MustCompile(`(?m) +SINCE$| +2\S+$|,"since":"[^"]+"`)
+	if since.ReplaceAllString(text+object, "") != c.want(0, "", "list")+c.want(0, "", "list", "--json") {
+		c.Errorf("without waiters, holder differs from list by more than its time:\n%s%s", text, object)
 	}
 	var owners []string
 	for i := range 3 {
@@ -147,7 +148,7 @@ func TestCommandsInTheQueueMode(t *testing.T) {
 				hold(t, own, "job", "second")
 				watch("worker#")
 				for _, args := range []string{"list", "holder job", "members"} {
-					c.want(0, `"group":"app"}`, strings.Fields(args+" --json")...)
+					c.want(0, `"group":"app"`, strings.Fields(args+" --json")...)
 				}
 				c.want(0, "(vacant)", "holder", "unused")
 				c.want(0, "passed", "doctor")

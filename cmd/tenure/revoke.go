@@ -76,7 +76,7 @@ func (a *app) describeRevocation(scans console.ScanLimit, t target, h ownership.
 	}
 	var holders []ownership.Holder
 	err := scans.Run(func(ctx context.Context, progress func()) (err error) {
-		holders, err = backend.ScanHolders(ctx, t.Observer, progress)
+		holders, _, err = backend.ScanHolders(ctx, t.Observer, progress)
 		return err
 	})
 	if err != nil {

@@ -77,7 +77,7 @@ func TestRevocationOnKafkaIsShown(t *testing.T) {
 		watch("revoked")
 		for _, args := range []string{"holder " + slot, "holder set/0", "list", "status shards set --routes"} {
 			c.want(0, "(revoked; held until its work ends)", strings.Fields(args)...)
-			c.want(0, `"revoked":true}`, strings.Fields(args+" --json")...)
+			c.want(0, `"revoked":true`, strings.Fields(args+" --json")...)
 		}
 		finish()
 		revoke("RESOURCE")

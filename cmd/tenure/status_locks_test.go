@@ -92,11 +92,30 @@ func orderNames(count int) (names []string) {
 func TestStatusNamesTheLeaderAndClaimsNoHealthForIt(t *testing.T) {
 	inModes(t, []int{0, 2}, func(c lockCLI) {
 		first := c.hold("web-1", "leader")
-		c.overview(0, `HELD +OWNER +TOKEN.*\nleader +web-1 +\d+[ a-z]*\nHolding a lock does not show that its work succeeds.\n\nNo problems`)
+		c.overview(0, `HELD +OWNER +TOKEN +SINCE.*\nleader +web-1 +\d+ +2\S+[ a-z]*\nHolding a lock does not show that its work succeeds.\n\nNo problems`)
 		testutil.Must(c.T, first.Close(c.Context()))
 		c.hold("web-2", "leader")
 		c.overview(0, `\nleader +web-2 `)
-		c.overview(0, `"locks":\[{"name":"leader","owner":"web-2#\w+","token":\d+}\]`, "--json")
+		c.overview(0, `"locks":\[{"name":"leader","owner":"web-2#\w+","token":\d+,"since":"2[^"]+"}\]`, "--json")
+	})
+}
+
+func TestLockIsHeldSinceItsGrantAndNotSinceItsRequest(t *testing.T) {
+	inModes(t, []int{0, 2}, func(c lockCLI) {
+		own := c.hold("web-1")
+		first, err := own.Acquire(c.Context(), "job")
+		testutil.Must(c.T, err)
+		time.AfterFunc(20*time.Second, func() { first.Release(c.Context()) })
+		second, err := own.Acquire(c.Context(), "job")
+		testutil.Must(c.T, err)
+		defer second.Release(c.Context())
+		granted := time.Now()
+		time.Sleep(20 * time.Second)
+		for command, since := range map[string]time.Time{"holder": c.queue("job").Since, "status": c.heldLocks()[0].Since} {
+			if since.Sub(granted).Abs() > time.Second {
+				c.Errorf("%s: held since %v, want %v", command, since, granted)
+			}
+		}
 	})
 }
 
@@ -151,7 +170,7 @@ func TestStatusNamesTheHolderOfARunButNoPartitionOrShard(t *testing.T) {
 		if locks := s.heldLocks(); len(locks) != 1 {
 			s.Errorf("the JSON has %+v", locks)
 		}
-		s.overview(0, `\nbackup +cron-1 +\d+ +tenure-run-backup-`)
+		s.overview(0, `\nbackup +cron-1 +\d+ +2\S+ +tenure-run-backup-`)
 	}})
 }
 

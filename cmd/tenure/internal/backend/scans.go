@@ -3,7 +3,9 @@ package backend
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
+	"time"
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/internal/access"
@@ -37,24 +39,27 @@ func ScanJournals(ctx context.Context, admin *cassandra.JournalAdmin, progress f
 
 // pageLister is implemented by the internals of an observer whose List reads the released names too.
 type pageLister interface {
-	ListPages(ctx context.Context, prefix string, visit func([]ownership.Holder) error) error
+	ListPages(ctx context.Context, prefix string, visit func([]ownership.Holder, map[string]time.Time) error) error
 }
 
-// ScanHolders returns all holders. After an error it returns those that it has found.
-func ScanHolders(ctx context.Context, o ownership.Observer, progress func()) (holders []ownership.Holder, _ error) {
+// ScanHolders returns all holders, and the starts of their tenures by resource. After an error it returns those that it has found.
+func ScanHolders(ctx context.Context, o ownership.Observer, progress func()) (holders []ownership.Holder, since map[string]time.Time, _ error) {
+	since = map[string]time.Time{}
 	if lister, ok := access.As[pageLister](o); ok {
-		err := lister.ListPages(ctx, "", func(page []ownership.Holder) error {
+		err := lister.ListPages(ctx, "", func(page []ownership.Holder, starts map[string]time.Time) error {
 			progress()
 			holders = append(holders, page...)
+			maps.Copy(since, starts)
 			return nil
 		})
-		return holders, err
+		return holders, since, err
 	}
 	for h, err := range o.List(ctx, "") {
 		if err != nil {
-			return holders, err
+			return holders, since, err
 		}
 		holders = append(holders, h)
+		since[h.Resource], _ = HeldSince(ctx, o, h) // On Kafka it reads memory.
 	}
-	return holders, nil
+	return holders, since, nil
 }

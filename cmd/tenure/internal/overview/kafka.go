@@ -111,7 +111,7 @@ func (c cluster) readGroups(ctx context.Context, groups []string) {
 			s.addJobs(jobs)
 			if len(snapshot.Members) > 0 {
 				row := processesRow(kindGroup, group, len(snapshot.Members))
-				row.Locks = locksOf(snapshot.Holders)
+				row.Locks = locksOf(snapshot.Holders, snapshot.HeldSince)
 				s.add(row)
 			}
 		default:

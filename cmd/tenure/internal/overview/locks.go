@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
@@ -22,12 +23,13 @@ type Lock struct {
 	Name  string          `json:"name"`
 	Owner string          `json:"owner"`
 	Token ownership.Token `json:"token"`
+	Since time.Time       `json:"since,omitzero"`
 	console.Revocation
 }
 
-func locksOf(holders []ownership.Holder) (locks []Lock) {
+func locksOf(holders []ownership.Holder, since map[string]time.Time) (locks []Lock) {
 	for _, h := range holders {
-		locks = append(locks, Lock{Name: h.Resource, Owner: h.Owner.String(), Token: h.Token, Revocation: console.RevocationOf(h)})
+		locks = append(locks, Lock{Name: h.Resource, Owner: h.Owner.String(), Token: h.Token, Since: since[h.Resource], Revocation: console.RevocationOf(h)})
 	}
 	slices.SortFunc(locks, func(a, b Lock) int { return cmp.Compare(a.Name, b.Name) })
 	return locks
@@ -38,8 +40,8 @@ func (s scope) readLocks(ctx context.Context, o ownership.Observer, row *Row, pr
 	if !s.WithLocks || row.Processes == 0 {
 		return nil
 	}
-	holders, err := backend.ScanHolders(ctx, o, progress)
-	row.Locks = locksOf(holders)
+	holders, since, err := backend.ScanHolders(ctx, o, progress)
+	row.Locks = locksOf(holders, since)
 	row.LocksIncomplete = err != nil
 	if ctx.Err() != nil {
 		return nil
@@ -54,7 +56,7 @@ type lockLine struct {
 }
 
 func (l lockLine) Cells() []string {
-	return []string{shorten(l.Name), shorten(l.ownerName()), l.Token.String() + l.Note(), shorten(l.group)}
+	return []string{shorten(l.Name), shorten(l.ownerName()), l.Token.String() + l.Note(), console.FormatTime(l.Since), shorten(l.group)}
 }
 
 func (l lockLine) ownerName() string { return ownership.ParseOwner(l.Owner).Name }
@@ -100,7 +102,7 @@ func (r *Report) printLocks(c *console.Console) error {
 	shown := lines[:min(len(lines), maxLocks)]
 	var notes []string
 	if len(shown) > 0 {
-		header := []string{"HELD", "OWNER", "TOKEN"}
+		header := []string{"HELD", "OWNER", "TOKEN", "SINCE"}
 		if slices.ContainsFunc(shown, func(l lockLine) bool { return l.group != "" }) {
 			header = append(header, "GROUP")
 		}
