@@ -74,70 +74,57 @@ func compareWithEtcd(b *testing.B, servers backend) {
 	}
 }
 
-// BenchmarkNewNamesBesideEtcd locks new names, makes one fenced write under each and releases it, with 32 names in flight.
-// The cases named plain make no write. Each iteration is one round on etcd and one on Tenure. It reports medians.
-//
-//	TENURE_TEST_ETCD=host:2379,host:2379,host:2379 go test -tags etcd ./locks -run '^$' -bench NewNamesBesideEtcd -benchtime 5x
-func BenchmarkNewNamesBesideEtcd(b *testing.B) {
+func init() {
+	etcd := lockSystem{name: "etcd", writes: []string{alone, "txn"}, prepare: prepareEtcd, open: openEtcd}
+	lockSystems = append([]lockSystem{etcd}, lockSystems...)
+}
+
+func prepareEtcd(b *testing.B, _ string) lockerSpec {
 	needEtcd(b)
-	b.Run("cassandra", func(b *testing.B) {
-		fenced, journaled := cassandraCycles(b, nil)
-		b.Run("fence", func(b *testing.B) { compareCycles(b, fenced, etcdCycle(b)) })
-		b.Run("journal", func(b *testing.B) { compareCycles(b, journaled, etcdCycle(b)) })
-	})
-	b.Run("kafka", func(b *testing.B) { compareCycles(b, kafkaCycle(b), etcdCycle(b)) })
-	for _, kind := range backends {
-		b.Run("plain/"+kind.name, func(b *testing.B) {
-			own, stop, err := kind.start(b).open(b.Context(), "client")
-			testutil.Must(b, err)
-			b.Cleanup(stop)
-			compareCycles(b, plainCycle(lockerOf(own)), plainCycle(etcdLocker(b)))
-		})
-	}
+	return lockerSpec{}
 }
 
-// plainCycle makes no write.
-func plainCycle(lock locker) cycle {
-	return func(ctx context.Context, name string) error {
-		unlock, err := lock(ctx, name)
-		if err != nil {
-			return err
-		}
-		return unlock(ctx)
-	}
-}
-
-func compareCycles(b *testing.B, ours, theirs cycle) {
-	const cycles = 20 * inFlight
-	for range 2 { // warm up
-		runCycles(b, theirs, cycles, inFlight)
-		runCycles(b, ours, cycles, inFlight)
-	}
-	var ourRates, theirRates []float64
-	for b.Loop() {
-		theirRates = append(theirRates, runCycles(b, theirs, cycles, inFlight))
-		ourRates = append(ourRates, runCycles(b, ours, cycles, inFlight))
-	}
-	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(median(ourRates), "cycles/s")
-	b.ReportMetric(median(theirRates), "etcd-cycles/s")
-	b.ReportMetric(median(ourRates)/median(theirRates), "cycles/etcd")
-}
-
-// etcdCycle writes in a transaction that requires the mutex's key.
-func etcdCycle(b *testing.B) cycle {
-	session := etcdSession(b)
+// openEtcd uses etcd's mutex. Its write is a transaction that requires the mutex's key.
+func openEtcd(_ context.Context, spec lockerSpec, requests *requestTexts) (cycle, func()) {
+	session, err := newEtcdSession()
+	exitOn(err)
+	client := session.Client()
+	client.KV = countedKV{client.KV, requests}
 	return func(ctx context.Context, name string) error {
 		mutex := concurrency.NewMutex(session, "locks/"+name)
 		if err := mutex.Lock(ctx); err != nil {
 			return err
 		}
-		res, err := session.Client().Txn(ctx).If(mutex.IsOwner()).Then(clientv3.OpPut("orders/"+name, "100")).Commit()
+		if spec.Write == alone {
+			return mutex.Unlock(ctx)
+		}
+		res, err := client.Txn(ctx).If(mutex.IsOwner()).Then(clientv3.OpPut("orders/"+name, "100")).Commit()
 		if err == nil && !res.Succeeded {
 			err = errors.New("etcd refused the write")
 		}
 		return errors.Join(err, mutex.Unlock(ctx))
-	}
+	}, func() { closeEtcdSession(session) }
+}
+
+// countedKV counts the requests of a mutex, other than its watches.
+type countedKV struct {
+	clientv3.KV
+	requests *requestTexts
+}
+
+func (kv countedKV) Txn(ctx context.Context) clientv3.Txn {
+	kv.requests.add("Txn")
+	return kv.KV.Txn(ctx)
+}
+
+func (kv countedKV) Get(ctx context.Context, key string, opts ...clientv3.OpOption) (*clientv3.GetResponse, error) {
+	kv.requests.add("Get")
+	return kv.KV.Get(ctx, key, opts...)
+}
+
+func (kv countedKV) Delete(ctx context.Context, key string, opts ...clientv3.OpOption) (*clientv3.DeleteResponse, error) {
+	kv.requests.add("Delete")
+	return kv.KV.Delete(ctx, key, opts...)
 }
 
 func needEtcd(b *testing.B) {
@@ -146,19 +133,28 @@ func needEtcd(b *testing.B) {
 	}
 }
 
-// etcdSession returns the session of a client with its own connections.
-func etcdSession(b *testing.B) *concurrency.Session {
+// newEtcdSession returns the session of a client with its own connections.
+func newEtcdSession() (*concurrency.Session, error) {
 	client, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(os.Getenv("TENURE_TEST_ETCD"), ",")})
-	testutil.Must(b, err)
-	b.Cleanup(func() { _ = client.Close() })
+	if err != nil {
+		return nil, err
+	}
 	session, err := concurrency.NewSession(client)
-	testutil.Must(b, err)
-	b.Cleanup(func() { _ = session.Close() })
-	return session
+	if err != nil {
+		_ = client.Close()
+	}
+	return session, err
+}
+
+func closeEtcdSession(session *concurrency.Session) {
+	_ = session.Close()
+	_ = session.Client().Close()
 }
 
 func etcdLocker(b *testing.B) locker {
-	session := etcdSession(b)
+	session, err := newEtcdSession()
+	testutil.Must(b, err)
+	b.Cleanup(func() { closeEtcdSession(session) })
 	return func(ctx context.Context, name string) (func(context.Context) error, error) {
 		mutex := concurrency.NewMutex(session, name)
 		return mutex.Unlock, mutex.Lock(ctx)

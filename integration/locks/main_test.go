@@ -26,6 +26,10 @@ func TestMain(m *testing.M) {
 		runWriter(spec)
 		return
 	}
+	if spec := os.Getenv(lockerVariable); spec != "" {
+		runLocker(spec)
+		return
+	}
 	os.Exit(cluster.Run(m))
 }
 
