@@ -7,11 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/tenure-go/tenure/internal/compacted"
+	"github.com/tenure-go/tenure/internal/kafkaname"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 )
@@ -19,7 +22,7 @@ import (
 // Settings of the claims topic that are checked.
 const (
 	minInSync      = "min.insync.replicas"
-	segmentBytes   = "segment.bytes"
+	segmentBytes   = compacted.SegmentBytes
 	uncleanEnabled = "unclean.leader.election.enable"
 )
 
@@ -100,8 +103,9 @@ func (r *Report) checkClaimsTopic(cfg Config, t topicDescription) {
 	if t.replicas < 3 && !cfg.AllowSingleReplica {
 		fail("replicas", t.replicas, "must be at least 3", "add replicas"+development)
 	}
-	if size, err := strconv.Atoi(t.settings[segmentBytes]); err == nil && cfg.queueMode() && size > 8*queueSegmentBytes {
-		r.add(Warning, "topic "+cfg.ClaimsTopic+": "+segmentBytes, size, fmt.Sprintf("should be about %d in the queue mode, because each process reads the uncompacted segment when it starts", queueSegmentBytes), alter)
+	if compacted.HasLargeSegments(t.settings, cfg.queueMode()) {
+		const rule = "should be small, because each process reads the whole uncompacted segment when it starts"
+		r.add(Warning, "topic "+cfg.ClaimsTopic+": "+segmentBytes, t.settings[segmentBytes], rule, cfg.segmentsRemedy())
 	}
 	v, ok := setting(minInSync)
 	switch n, err := strconv.Atoi(v); {
@@ -113,6 +117,30 @@ func (r *Report) checkClaimsTopic(cfg Config, t topicDescription) {
 	case t.replicas > 1 && n >= t.replicas:
 		fail(minInSync, n, fmt.Sprintf("must be less than the number of replicas, %d, so that claims succeed while a broker is down", t.replicas), alter)
 	}
+}
+
+// segmentsRemedy names the command that shrinks the segments of the claims topic, and the settings for other tools.
+func (c Config) segmentsRemedy() string {
+	command := "tenure schema apply --group=" + shellWord(c.Group)
+	if c.ClaimsTopic != kafkaname.Claims(c.Group) {
+		command += " --claims-topic=" + c.ClaimsTopic
+	}
+	if c.AllowSingleReplica {
+		command += " --allow-single-replica"
+	}
+	var settings []string
+	for _, limit := range compacted.SmallSegments() {
+		settings = append(settings, limit.Best())
+	}
+	return fmt.Sprintf("with the ACL AlterConfigs on the topic, set %s, or run: %s", strings.Join(settings, " and "), command)
+}
+
+// shellWord quotes a group's name if a shell needs that.
+func shellWord(name string) string {
+	if kafkaname.IsTopic(name) {
+		return name
+	}
+	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
 }
 
 // checkOwnedTopics checks Config.Topics, or the slots topic.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/compacted"
 	"github.com/tenure-go/tenure/internal/kafkaname"
 	"github.com/tenure-go/tenure/kafka/internal/checkpoint"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
@@ -40,13 +41,13 @@ func (w *Writer) WriteCheckpoint(ctx context.Context, checkpoint string, records
 // A checkpoint that was mirrored from another cluster is also reported to OnTrouble. See also [ErrCheckpointLost].
 func (w *Writer) Checkpoint(ctx context.Context) (string, error) { return w.txn.Checkpoint(ctx) }
 
-// checkpointsTopic has the queue mode's small segments, because a process reads all of it for its first checkpoint.
+// checkpointsTopic is kept short, because a process reads all of it for its first checkpoint.
 func (c Config) checkpointsTopic() checkpoint.Config {
 	topic := kafkaname.Checkpoints(c.Group)
 	return checkpoint.Config{Name: topic, Ensure: func(ctx context.Context, opts []kgo.Opt) error {
 		if err := kclient.CheckTopicName(`Group + "-checkpoints"`, topic); err != nil {
 			return err
 		}
-		return ensureCompactedTopic(ctx, c, opts, topic, 1, queueSettings...)
+		return ensureCompactedTopic(ctx, c, opts, topic, 1, optionalLimits(compacted.ShortLog())...)
 	}}
 }

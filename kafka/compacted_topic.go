@@ -50,7 +50,7 @@ func createCompactedTopic(ctx context.Context, admin *kadm.Client, spec topicSpe
 	spec.required = map[string]*string{kclient.CleanupPolicy: new("compact")}
 	spec.optional = append([]optionalSetting{optional(uncleanEnabled, "false"), majorityInSync(spec.replicas)}, settings...)
 	created, err := createTopic(ctx, admin, spec)
-	if errors.Is(err, kerr.TopicAuthorizationFailed) || mayRefuseSettings(err) {
+	if errors.Is(err, kerr.TopicAuthorizationFailed) || compacted.MayRefuseSettings(err) {
 		err = fmt.Errorf("%w; or have it created with: %s", err, spec.command())
 	}
 	return created, err

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/compacted"
 	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/hookutil"
 	"github.com/tenure-go/tenure/internal/retry"
@@ -29,8 +30,9 @@ import (
 // AllowSingleReplica of cfg.
 //
 // The topic has one compacted partition, a majority as min.insync.replicas, and no unclean leader
-// election. Without Slots and Topics it also gets small segments, so that released names are compacted away soon.
-// A setting that the brokers' policy refuses is left out, except for the compaction.
+// election. It also gets small segments, so that old records are compacted away soon. Without Slots and Topics, it keeps
+// tombstones for only ten minutes. A setting that the brokers' policy refuses is left out, except for the compaction.
+// An existing topic is not changed.
 //
 // [Open], [NewWorker] and the sinks create this topic if it is missing. Call CreateClaimsTopic before [New], in a separate setup
 // step, or before Workers replace the other consumers of their group.
@@ -94,26 +96,12 @@ func createOrConfirm(ctx context.Context, admin *kadm.Client, cfg Config, topic 
 	return detail, err
 }
 
-const queueSegmentBytes = 16 << 20
-
-// queueSettings keep the log of the queue mode short, because every process reads all of it when it starts. By default
-// the brokers compact nothing until a segment has 1 GiB or is a week old, and then keep tombstones for a day.
-var queueSettings = []optionalSetting{
-	optional(segmentBytes, strconv.Itoa(queueSegmentBytes), strconv.Itoa(4*queueSegmentBytes)), // Confluent Cloud requires 50 MiB.
-	optional("segment.ms", strconv.FormatInt(time.Hour.Milliseconds(), 10)),
-	optional("delete.retention.ms", strconv.FormatInt((10*time.Minute).Milliseconds(), 10)),
-}
-
 func createClaimsTopic(ctx context.Context, admin *kadm.Client, cfg Config) (kadm.TopicDetail, error) {
-	var settings []optionalSetting
-	if cfg.queueMode() {
-		settings = queueSettings
-	}
 	spec, err := newTopicSpec(ctx, admin, cfg, cfg.ClaimsTopic, 1)
 	if err != nil {
 		return kadm.TopicDetail{}, err
 	}
-	created, err := createCompactedTopic(ctx, admin, spec, settings)
+	created, err := createCompactedTopic(ctx, admin, spec, optionalLimits(compacted.ClaimsLimits(cfg.queueMode())))
 	if err != nil || created.refusal == nil {
 		return created.TopicDetail, err
 	}

@@ -3,14 +3,15 @@ package kafka
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"maps"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/tenure-go/tenure/internal/compacted"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 )
 
@@ -41,6 +42,17 @@ type optionalSetting struct {
 }
 
 func optional(name string, values ...string) optionalSetting { return optionalSetting{name, values} }
+
+func optionalLimits(limits []compacted.Limit) (settings []optionalSetting) {
+	for _, limit := range limits {
+		setting := optional(limit.Name)
+		for _, value := range limit.Values {
+			setting.values = append(setting.values, strconv.FormatInt(value, 10))
+		}
+		settings = append(settings, setting)
+	}
+	return settings
+}
 
 // choices yields each combination of the optional settings together with the required ones, the best first.
 func choices(required map[string]*string, settings []optionalSetting) iter.Seq[map[string]*string] {
@@ -76,7 +88,7 @@ func requestCreation(ctx context.Context, admin *kadm.Client, spec topicSpec) (r
 		var response kadm.CreateTopicResponse
 		response, err = admin.CreateTopic(ctx, partitions, int16(spec.replicas), settings, spec.name)
 		err = kclient.WithMessage(err, response.ErrMessage)
-		if !mayRefuseSettings(err) {
+		if !compacted.MayRefuseSettings(err) {
 			return refusal, err
 		}
 		if refusal == nil && topicExists(ctx, admin, spec.name) { // A proxy may apply its policy first.
@@ -88,12 +100,6 @@ func requestCreation(ctx context.Context, admin *kadm.Client, spec topicSpec) (r
 		err = fmt.Errorf("%w, and without optional settings: %w", refusal, err)
 	}
 	return nil, fmt.Errorf("%w; change the number of replicas if the policy requires that, or ask the cluster's operators for the topic", err)
-}
-
-// mayRefuseSettings includes UNKNOWN_SERVER_ERROR, which is the answer when a policy class throws its own exception.
-func mayRefuseSettings(err error) bool {
-	return errors.Is(err, kerr.PolicyViolation) || errors.Is(err, kerr.InvalidConfig) ||
-		errors.Is(err, kerr.InvalidRequest) || errors.Is(err, kerr.UnknownServerError)
 }
 
 func topicExists(ctx context.Context, admin *kadm.Client, topic string) bool {

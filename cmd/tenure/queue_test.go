@@ -171,7 +171,7 @@ func TestDoctorTellsTheModesApart(t *testing.T) {
 		c.want(0, "ready", "schema", "apply", "--group=new")
 		c.want(console.ExitUnchecked, "start a process first", "doctor", "--group=new")
 
-		// A topic for slots has large segments, which only the queue mode warns of.
+		// Only the queue mode warns of large segments whose age is limited.
 		c.want(0, "ready", "schema", "apply", "--group=app", "--slots=1")
 		large := "1073741824"
 		_, err := adminOf(t, fake).AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "segment.bytes", Value: &large}}, "app-claims")

@@ -12,6 +12,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
+	"github.com/tenure-go/tenure/internal/compacted"
 	"github.com/tenure-go/tenure/internal/kafkaname"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
@@ -33,7 +34,7 @@ func (a *app) schemaCommand() *cobra.Command {
 			RunE: func(*cobra.Command, []string) error { return o.print() },
 		},
 		&cobra.Command{
-			Use: "apply", Short: "Create the missing tables and topics", Args: cobra.NoArgs,
+			Use: "apply", Short: "Create the missing tables and topics, and give existing topics small segments", Args: cobra.NoArgs,
 			RunE: func(cmd *cobra.Command, _ []string) error {
 				return o.apply(a.Bounded(cmd.Context(), time.Minute), cmd.Flags().Changed("buckets"))
 			},
@@ -98,9 +99,6 @@ func (o *schemaOptions) topics() (kafka.Config, error) {
 	return cfg, nil
 }
 
-// queueSettings are those that kafka.CreateClaimsTopic adds without Slots, so that released names are compacted away soon.
-const queueSettings = " --config segment.bytes=16777216 --config segment.ms=3600000 --config delete.retention.ms=600000"
-
 func (o *schemaOptions) topicCommands() ([]string, error) {
 	cfg, err := o.topics()
 	const create = `kafka-topics.sh --bootstrap-server "$BROKERS" --create --if-not-exists --topic %s --partitions %d --replication-factor %d`
@@ -108,8 +106,9 @@ func (o *schemaOptions) topicCommands() ([]string, error) {
 		cfg.ClaimsTopic, 1, cfg.Replicas, cfg.Replicas/2+1)}
 	if cfg.Slots > 0 {
 		commands = append(commands, fmt.Sprintf(create, kafkaname.Slots(cfg.Group), cfg.Slots, cfg.Replicas))
-	} else {
-		commands[0] += queueSettings
+	}
+	for _, limit := range compacted.ClaimsLimits(cfg.Slots == 0) {
+		commands[0] += " --config " + limit.Best()
 	}
 	return commands, err
 }
@@ -131,10 +130,14 @@ func (o *schemaOptions) apply(ctx context.Context, bucketsGiven bool) error {
 	if err != nil {
 		return err
 	}
-	if err = b.CreateTopics(ctx, topics); err == nil {
-		o.Notice("the topics of group %s are ready", topics.Group)
+	if err := b.CreateTopics(ctx, topics); err != nil {
+		return err
 	}
-	return err
+	if err := b.ShrinkSegments(ctx, topics); err != nil {
+		return err
+	}
+	o.Notice("the topics of group %s are ready", topics.Group)
+	return nil
 }
 
 func (o *schemaOptions) createTables(ctx context.Context, bucketsGiven bool) error {

@@ -23,16 +23,26 @@ func (b *Kafka) CheckCompacted(ctx context.Context, topic string, partitions int
 	if err := compacted.CheckPartitions(topic, n, partitions); err != nil {
 		return err
 	}
-	configs, err := b.Admin.DescribeTopicConfigs(ctx, topic)
-	described, _ := configs.On(topic, nil) // A missing topic has no settings.
-	for _, setting := range described.Configs {
-		if setting.Key == compacted.Policy && setting.Value != nil {
-			return compacted.CheckPolicy(topic, *setting.Value)
-		}
+	settings, err := b.topicSettings(ctx, topic)
+	if policy, known := settings[compacted.Policy]; known {
+		return compacted.CheckPolicy(topic, policy)
 	}
-	err = cmp.Or(err, described.Err, errors.New("the brokers do not report it"))
+	err = cmp.Or(err, errors.New("the brokers do not report it"))
 	if IsDenied(err) {
 		err = fmt.Errorf("%w; grant the ACL DescribeConfigs on that topic", err)
 	}
 	return fmt.Errorf("reading %s of topic %s: %w", compacted.Policy, topic, err)
+}
+
+// topicSettings returns the settings that the brokers report.
+func (b *Kafka) topicSettings(ctx context.Context, topic string) (map[string]string, error) {
+	configs, err := b.Admin.DescribeTopicConfigs(ctx, topic)
+	described, _ := configs.On(topic, nil) // A missing topic has no settings.
+	settings := map[string]string{}
+	for _, setting := range described.Configs {
+		if setting.Value != nil {
+			settings[setting.Key] = *setting.Value
+		}
+	}
+	return settings, cmp.Or(err, described.Err)
 }
