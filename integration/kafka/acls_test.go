@@ -52,6 +52,7 @@ func testDocumentedACLsAreEnough(t *testing.T, c *cluster.Cluster) {
 		t.Parallel()
 		r := newRestrictedWorker(t, c)
 		r.grantRole("")
+		r.holdBackOutput()
 		r.startAndAwaitCheck(r.output)
 		r.wantWarnings(0)
 	})
@@ -68,6 +69,7 @@ func testDocumentedACLsAreEnough(t *testing.T, c *cluster.Cluster) {
 		allow(kadm.OpWrite)
 		tells(t, r.start(""), "Create on topic "+r.changelog, "kafka-topics.sh", "--config cleanup.policy=compact")
 		allow(kadm.OpCreate)
+		r.holdBackOutput()
 		r.startAndAwaitCheck("")
 		r.wantWarnings(0)
 	})
@@ -152,6 +154,13 @@ func (r *restrictedWorker) start(deadLetters string) error {
 	w, err := kafka.NewWorker(minute(r.t), kafka.WorkerConfig{Config: r.cfg, Handle: handle, DeadLetterTopic: deadLetters, StateTopic: r.changelog}, opts...)
 	r.t.Cleanup(func() { _ = w.Close(context.Background()) })
 	return err
+}
+
+// holdBackOutput leaves a transaction open in the output, so that the marker check must describe the producers.
+func (r *restrictedWorker) holdBackOutput() {
+	producer := r.client(r.t, kgo.TransactionalID(unique("open")), kgo.TransactionTimeout(5*time.Minute))
+	testutil.Must(r.t, producer.BeginTransaction())
+	testutil.Must(r.t, producer.ProduceSync(minute(r.t), &kgo.Record{Topic: r.output}).FirstErr())
 }
 
 func (r *restrictedWorker) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, _ kgo.BrokerE2E) {

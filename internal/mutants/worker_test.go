@@ -189,6 +189,18 @@ var kafkaFenceMutants = []mutant{
 	{"a former producer id's late marker is reported as skipped", "kafka/internal/txn/writer_markers.go", []string{
 		"p.needsEpoch || id != p.ID", "p.needsEpoch",
 	}, "TestLateMarkerOfAFormerProducerID", "kafka/internal/txn"},
+	{"any last stable offset confirms a marker", "kafka/internal/txn/writer_markers.go", []string{
+		"offset >= expected[at].stableAt", "offset >= 0",
+	}, "TestSkippedMarkerIsReplacedWithItsOutcome", "kafka/internal/txn"},
+	{"a partition without a last stable offset counts as confirmed", "kafka/internal/txn/writer_markers.go", []string{
+		"listed && offset >=", "!listed || offset >=",
+	}, "TestMarkerIsCheckedWithoutALastStableOffset", "kafka/internal/txn"},
+	{"the high watermark confirms a marker", "kafka/internal/txnclient/producers.go", []string{
+		"readCommitted = -1, 1", "readCommitted = -1, 0",
+	}, "TestSkippedMarkerIsReplacedWithItsOutcome", "kafka/internal/txn"},
+	{"an earlier commit's offset confirms the marker of an abort", "kafka/internal/txn/producer_markers.go", []string{
+		"m.stableAt = 0", "",
+	}, "TestSkippedMarkerIsReplacedWithItsOutcome", "kafka/internal/txn"},
 	{"the marker check stays off after a refusal", "kafka/internal/txn/fence_refusals.go", []string{
 		"time.Now().Before(at)", "!at.IsZero()",
 	}, "TestRefusedMarkerCheck", "kafka/internal/txn"},

@@ -70,6 +70,28 @@ func Denied(ctx context.Context, cl *kgo.Client, wanted []Permission) (denied []
 	return denied, broker.err
 }
 
+// Readable returns the topics whose metadata does not deny Read. It returns none if the request fails.
+func Readable(ctx context.Context, cl *kgo.Client, topics []string) []string {
+	if len(topics) == 0 {
+		return nil
+	}
+	var wanted []Permission
+	for _, topic := range topics {
+		wanted = append(wanted, ReadTopic(topic))
+	}
+	metadata, err := describeTopics(wanted).RequestWith(ctx, cl)
+	if err != nil {
+		return nil
+	}
+	var readable []string
+	for _, t := range metadata.Topics {
+		if t.Topic != nil && !denies(t, kmsg.ACLOperationRead) {
+			readable = append(readable, *t.Topic)
+		}
+	}
+	return readable
+}
+
 // requestor remembers that a request got no response.
 type requestor struct {
 	broker *kgo.Broker

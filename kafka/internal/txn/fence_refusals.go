@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tenure-go/tenure/kafka/internal/acl"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -17,8 +18,25 @@ const refusalRetry = time.Minute
 // refusedTopics has the output topics for which the brokers refuse DescribeProducers. The brokers log each denied request, so such a
 // topic is asked about only rarely.
 type refusedTopics struct {
-	mu      sync.Mutex
-	retryAt map[string]time.Time
+	mu       sync.Mutex
+	retryAt  map[string]time.Time
+	readable map[string]bool // The topics that have the ACL Read, as far as is known.
+}
+
+// isReadable is false for a refused topic. That one is described although no marker seems to be missing, because only the response
+// can begin or end the refusal.
+func (r *refusedTopics) isReadable(topic string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.readable[topic]
+}
+
+// isNew reports whether nothing is known of a topic's ACLs.
+func (r *refusedTopics) isNew(topic string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, refused := r.retryAt[topic]
+	return !refused && !r.readable[topic]
 }
 
 // mayAsk reports whether a request for the topic is due. For a refused topic, it is true once in refusalRetry.
@@ -44,14 +62,33 @@ func (r *refusedTopics) add(topic string) bool {
 		r.retryAt = map[string]time.Time{}
 	}
 	_, known := r.retryAt[topic]
+	delete(r.readable, topic)
 	r.retryAt[topic] = time.Now().Add(refusalRetry)
 	return !known
 }
 
+// remove records that a topic is readable.
 func (r *refusedTopics) remove(topic string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.readable == nil {
+		r.readable = map[string]bool{}
+	}
+	r.readable[topic] = true
 	delete(r.retryAt, topic)
+}
+
+// checkReadACLs finds the readable ones among new topics, so that a missing ACL is reported before a marker is missing.
+func (f *Fence) checkReadACLs(ctx context.Context, partitions []txnclient.TopicPartition) {
+	var topics []string
+	for _, at := range partitions {
+		if f.refused.isNew(at.Topic) {
+			topics = append(topics, at.Topic)
+		}
+	}
+	for _, topic := range acl.Readable(ctx, f.client.Kgo, topics) {
+		f.refused.remove(topic)
+	}
 }
 
 // describeProducer returns the state of a producer id in each partition. It omits the topics that the brokers have recently refused to

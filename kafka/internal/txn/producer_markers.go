@@ -25,7 +25,10 @@ type markersByPartition map[txnclient.TopicPartition]expectedMarker
 type expectedMarker struct {
 	commitSent   time.Time // When the last transaction's commit was sent.
 	committedEnd int64     // The offset after the last committed record, or 0.
-	aborted      bool      // The last transaction was aborted.
+	// stableAt is a last stable offset that proves the last marker, or 0. Only a committed batch has one. An aborted batch may be
+	// anywhere in the log, even above the high watermark, where it does not hold the last stable offset back.
+	stableAt     int64
+	aborted      bool // The last transaction was aborted.
 	abortedEpoch int16
 }
 
@@ -56,10 +59,12 @@ func (e *expectedMarkers) add(tx *transaction, b *txnclient.Batch) {
 	m := partitions[b.TopicPartition]
 	m.commitSent = tx.commitSent
 	m.aborted = tx.outcome == ownership.NotApplied
+	m.stableAt = 0
 	if m.aborted {
 		m.abortedEpoch = tx.producer.Epoch
 	} else if b.Offset >= 0 {
 		m.committedEnd = b.Offset + int64(len(b.Records))
+		m.stableAt = m.committedEnd
 	}
 	partitions[b.TopicPartition] = m
 }

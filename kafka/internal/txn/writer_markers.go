@@ -160,7 +160,7 @@ var (
 func (w *Writer) openTransactions(ctx context.Context, id int64, expected markersByPartition, maxAge time.Duration) (
 	open map[txnclient.TopicPartition]txnclient.ProducerState, unavailable error,
 ) {
-	states := w.f.describeProducer(ctx, id, slices.Collect(maps.Keys(expected)), maxAge)
+	states := w.f.describeProducer(ctx, id, w.f.mayLackMarkers(ctx, expected, maxAge), maxAge)
 	open = map[txnclient.TopicPartition]txnclient.ProducerState{}
 	for at, marker := range expected {
 		state := states[at]
@@ -176,6 +176,21 @@ func (w *Writer) openTransactions(ctx context.Context, id int64, expected marker
 		delete(expected, at)
 	}
 	return open, unavailable
+}
+
+// mayLackMarkers returns the partitions whose last stable offset does not prove the expected marker. Only those are described,
+// because that response lists every producer that has written to the partition in the last day.
+func (f *Fence) mayLackMarkers(ctx context.Context, expected markersByPartition, maxAge time.Duration) []txnclient.TopicPartition {
+	partitions := slices.Collect(maps.Keys(expected))
+	f.checkReadACLs(ctx, partitions)
+	provable := slices.DeleteFunc(slices.Clone(partitions), func(at txnclient.TopicPartition) bool {
+		return expected[at].stableAt == 0 || !f.refused.isReadable(at.Topic)
+	})
+	stable := f.client.LastStableOffsets(ctx, provable, maxAge)
+	return slices.DeleteFunc(partitions, func(at txnclient.TopicPartition) bool {
+		offset, listed := stable[at]
+		return listed && offset >= expected[at].stableAt
+	})
 }
 
 // confirmMarkers checks the expected markers, and replaces or reports the missing ones (rule 3). It deletes the confirmed partitions from

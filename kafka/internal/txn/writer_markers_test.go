@@ -28,10 +28,11 @@ type markerFixture struct {
 	*txnFixture
 	w *Writer
 
-	mu     sync.Mutex
-	open   []kmsg.DescribeProducersResponseTopicPartitionActiveProducer
-	late   bool     // The marker arrives while the coordinator handles InitProducerID or DescribeTransactions.
-	events []string // The records, commits and aborts since the partition began to report it.
+	mu       sync.Mutex
+	open     []kmsg.DescribeProducersResponseTopicPartitionActiveProducer
+	late     bool     // The marker arrives while the coordinator handles InitProducerID or DescribeTransactions.
+	unlisted bool     // The leader does not tell its last stable offset.
+	events   []string // The records, commits and aborts since the partition began to report it.
 }
 
 // markerWriter returns a Writer that takes the brokers for Kafka 4.3.
@@ -82,6 +83,17 @@ func (m *markerFixture) observe(request kmsg.Request) (kmsg.Response, error, boo
 		if m.late {
 			m.open = nil
 		}
+	case *kmsg.ListOffsetsRequest:
+		if req.IsolationLevel == 1 && len(m.open) > 0 {
+			resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
+			partitions := []kmsg.ListOffsetsResponseTopicPartition{{Offset: m.open[0].CurrentTxnStartOffset}}
+			if m.unlisted {
+				partitions[0] = kmsg.ListOffsetsResponseTopicPartition{Offset: math.MaxInt64, ErrorCode: kerr.OffsetNotAvailable.Code}
+			}
+			resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: "out", Partitions: partitions}}
+			m.c.KeepControl()
+			return resp, nil, true
+		}
 	case *kmsg.DescribeProducersRequest:
 		resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
 		partitions := []kmsg.DescribeProducersResponseTopicPartition{{ActiveProducers: m.open}}
@@ -123,13 +135,20 @@ func (m *markerFixture) abort() *kgo.Record {
 	return r
 }
 
+// markerChecks are the requests that can confirm a marker.
+var markerChecks = []kmsg.Key{kmsg.ListOffsets, kmsg.DescribeProducers}
+
+func (s *txnFixture) checks() int {
+	return s.net.count(kmsg.ListOffsets) + s.net.count(kmsg.DescribeProducers)
+}
+
 // wantEvents also checks that the process has stopped asking for markers.
 func (m *markerFixture) wantEvents(want ...string) {
 	m.t.Helper()
 	time.Sleep(10 * time.Second)
-	requests := m.net.count(kmsg.DescribeProducers)
+	requests := m.checks()
 	time.Sleep(time.Minute)
-	if later := m.net.count(kmsg.DescribeProducers) - requests; later > 0 {
+	if later := m.checks() - requests; later > 0 {
 		m.t.Errorf("an idle Writer sent %d more requests", later)
 	}
 	m.mu.Lock()
@@ -147,7 +166,7 @@ func TestFirstMarkerAfterAnUpgradeIsReplaced(t *testing.T) {
 		s.c.Control(m.observe)
 		m.commit()
 		time.Sleep(5 * time.Second)
-		if n := s.net.count(kmsg.DescribeProducers); n > 0 {
+		if n := s.checks(); n > 0 {
 			t.Errorf("%d checks of markers before the upgrade", n)
 		}
 		s.upgradeBrokers()
@@ -215,7 +234,7 @@ func TestUnconfirmedMarkerBlocksOnlyItsPartition(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, s *txnFixture) {
 		w := s.markerWriter()
 		wantAccepted(t, w, &kgo.Record{Topic: "out"})
-		outage := s.c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeProducers}, Partitions: []int32{0}, Err: kerr.NotLeaderForPartition, Count: -1})
+		outage := s.c.Fault(kfake.Fault{Keys: markerChecks, Partitions: []int32{0}, Err: kerr.NotLeaderForPartition, Count: -1})
 		time.Sleep(markerPause)
 		if v, err := w.Write(s.ctx(), &kgo.Record{Topic: "out"}); v != fence.NotApplied || !errors.Is(err, kerr.NotLeaderForPartition) {
 			t.Error(v, err)
@@ -223,7 +242,7 @@ func TestUnconfirmedMarkerBlocksOnlyItsPartition(t *testing.T) {
 		wantAccepted(t, w, &kgo.Record{Topic: "out", Partition: 1})
 
 		outage.Remove()
-		s.c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeProducers}, Err: kerr.TopicAuthorizationFailed, Count: -1})
+		s.c.Fault(kfake.Fault{Keys: markerChecks, Err: kerr.TopicAuthorizationFailed, Count: -1})
 		wantAccepted(t, w, &kgo.Record{Topic: "out"})
 	})
 }
@@ -234,9 +253,39 @@ func TestBusyPartitionNeedsNoConfirmation(t *testing.T) {
 			m.commit()
 			time.Sleep(markerDelay / 2)
 		}
-		if n := m.net.count(kmsg.DescribeProducers); n > 0 {
+		if n := m.checks(); n > 0 {
 			t.Errorf("the Writer sent %d requests", n)
 		}
+	})
+}
+
+func TestProducersAreDescribedOnlyIfAMarkerMayBeMissing(t *testing.T) {
+	withMarkers(t, func(t *testing.T, m *markerFixture) {
+		wantDescribed := func(want int, when string) {
+			t.Helper()
+			before := m.net.count(kmsg.DescribeProducers)
+			time.Sleep(10 * time.Second)
+			if n := m.net.count(kmsg.DescribeProducers) - before; n != want || !m.w.producer.markers.empty() {
+				t.Errorf("%s: %d requests, want %d and a confirmed marker", when, n, want)
+			}
+		}
+		other := m.w.producer.ID + 1
+		m.commit()
+		wantDescribed(0, "without an open transaction")
+
+		m.skip(&kgo.Record{ProducerID: other, Offset: m.commit().Offset + 1})
+		wantDescribed(0, "before another producer's open transaction")
+		m.commit()
+		wantDescribed(1, "behind another producer's open transaction")
+		m.wantEvents("records", "commit")
+	})
+}
+
+func TestMarkerIsCheckedWithoutALastStableOffset(t *testing.T) {
+	withMarkers(t, func(t *testing.T, m *markerFixture) {
+		m.unlisted = true
+		m.skip(m.commit())
+		m.wantEvents("commit")
 	})
 }
 
@@ -244,7 +293,7 @@ func TestTransactionEndsWhenAMarkerMayBeSkipped(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, s *txnFixture) {
 		w := s.markerWriter()
 		wantAccepted(t, w, &kgo.Record{Topic: "out"})
-		outage := s.c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce, kmsg.DescribeProducers}, Err: kerr.LeaderNotAvailable, Count: -1})
+		outage := s.c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce, kmsg.ListOffsets, kmsg.DescribeProducers}, Err: kerr.LeaderNotAvailable, Count: -1})
 		before := s.net.count(kmsg.Produce)
 		time.AfterFunc(5*time.Second, func() { outage.Remove() })
 		wantAccepted(t, w, &kgo.Record{Topic: "out"})
@@ -274,11 +323,11 @@ func TestSilentLeaderDelaysNoOtherWrite(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, s *txnFixture) {
 		w := s.markerWriter()
 		wantAccepted(t, w, &kgo.Record{Topic: "out"})
-		silence := newGate(s.c, nil, kmsg.DescribeProducers)
+		silence := newGate(s.c, nil, markerChecks...)
 		silence.close()
 		defer silence.open()
 		time.Sleep(markerPause)
-		if s.net.count(kmsg.DescribeProducers) == 0 || !w.producer.turn.TryLock() {
+		if s.checks() == 0 || !w.producer.turn.TryLock() {
 			t.Fatal("the Writer has not asked for its marker, or holds the producer's turn meanwhile")
 		}
 		w.producer.turn.Unlock()
@@ -334,15 +383,15 @@ func TestRefusedMarkerCheckWarnsOnceAndAsksRarely(t *testing.T) {
 		eachProtocol(t, func(t *testing.T, s *txnFixture) {
 			w := s.markerWriter()
 			requestsFor := func(writes int) int {
-				before := s.net.count(kmsg.DescribeProducers)
+				before := s.checks()
 				for i := range writes {
 					wantAccepted(t, w, &kgo.Record{Topic: "out", Partition: int32(i % 4)})
 					time.Sleep(markerPause)
 				}
-				return s.net.count(kmsg.DescribeProducers) - before
+				return s.checks() - before
 			}
-			denied := s.c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeProducers}, Err: refusal, Count: -1})
-			if n := requestsFor(150); n > 5 {
+			denied := s.c.Fault(kfake.Fault{Keys: markerChecks, Err: refusal, Count: -1})
+			if n := requestsFor(150); n > 1+5 { // The first check has both requests.
 				t.Errorf("%d refused requests in 5 minutes", n)
 			}
 			if n := s.verdict.Heard("needs the ACL Read"); n != 1 {

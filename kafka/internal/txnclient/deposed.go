@@ -32,6 +32,7 @@ import (
 //     markers. The stable offset fences the former owner in either case, and a restore ends at its own barrier.
 //   - DescribeProducers. A stale answer repeats a marker, which changes nothing, or misses one that Kafka 4.3 or 4.4 has
 //     skipped. That takes a partition without an in-sync replica, which docs/safety.md excludes.
+//   - The last stable offset that confirms a marker. A stale one is too low, which only costs a DescribeProducers.
 //   - DescribeGroups. The queue mode only uses it to choose the sessions for membership.ProveEmpty. The slot mode displays it,
 //     and checks an unmarked assignment with the client that has just received that assignment from the coordinator.
 //   - Fetched records. A deposed leader has a prefix of the log, and the outcomes below its last stable offset are final. It

@@ -184,6 +184,10 @@ func (c *Client) listOffset(ctx context.Context, at TopicPartition, leaderEpoch 
 
 // ListOffsets is ListOffset for many partitions. It leaves out those that fail.
 func (c *Client) ListOffsets(ctx context.Context, partitions []TopicPartition, timestamp int64, isolation int8) map[TopicPartition]int64 {
+	return listOffsets(ctx, c.Kgo, partitions, timestamp, isolation)
+}
+
+func listOffsets(ctx context.Context, to kmsg.Requestor, partitions []TopicPartition, timestamp int64, isolation int8) map[TopicPartition]int64 {
 	if len(partitions) == 0 {
 		return nil
 	}
@@ -196,7 +200,7 @@ func (c *Client) ListOffsets(ctx context.Context, partitions []TopicPartition, t
 		}
 		req.Topics = append(req.Topics, t)
 	}
-	resp, _ := req.RequestWith(ctx, c.Kgo) // kgo merges the responses of the brokers that have answered.
+	resp, _ := req.RequestWith(ctx, to) // kgo merges the responses of the brokers that have answered.
 	if resp == nil {
 		return nil
 	}

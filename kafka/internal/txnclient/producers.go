@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -21,13 +22,9 @@ type ProducerState struct {
 // DescribeProducer returns the state of a producer in each of the partitions.
 func (c *Client) DescribeProducer(ctx context.Context, id int64, partitions []TopicPartition, maxAge time.Duration) map[TopicPartition]ProducerState {
 	states := map[TopicPartition]ProducerState{}
-	byLeader := map[int32][]TopicPartition{}
-	for _, at := range partitions {
-		if leader, err := c.Leader(ctx, at, maxAge); err != nil {
-			states[at] = ProducerState{Err: err}
-		} else {
-			byLeader[leader] = append(byLeader[leader], at)
-		}
+	byLeader, leaderless := c.byLeader(ctx, partitions, maxAge)
+	for at, err := range leaderless {
+		states[at] = ProducerState{Err: err}
 	}
 	for leader, partitions := range byLeader {
 		resp, err := request[*kmsg.DescribeProducersResponse](ctx, c.Kgo.Broker(int(leader)), describeProducers(partitions))
@@ -45,6 +42,32 @@ func (c *Client) DescribeProducer(ctx context.Context, id int64, partitions []To
 		}
 	}
 	return states
+}
+
+// LastStableOffsets returns the offset below which each partition has no open transaction. It asks each leader once, and leaves out
+// the partitions that fail.
+func (c *Client) LastStableOffsets(ctx context.Context, partitions []TopicPartition, maxAge time.Duration) map[TopicPartition]int64 {
+	const latest, readCommitted = -1, 1
+	offsets := map[TopicPartition]int64{}
+	byLeader, _ := c.byLeader(ctx, partitions, maxAge)
+	for leader, partitions := range byLeader {
+		maps.Copy(offsets, listOffsets(ctx, c.Kgo.Broker(int(leader)), partitions, latest, readCommitted))
+	}
+	return offsets
+}
+
+// byLeader groups partitions by their leaders, and says why the others have none.
+func (c *Client) byLeader(ctx context.Context, partitions []TopicPartition, maxAge time.Duration) (map[int32][]TopicPartition, map[TopicPartition]error) {
+	led := map[int32][]TopicPartition{}
+	leaderless := map[TopicPartition]error{}
+	for _, at := range partitions {
+		if leader, err := c.Leader(ctx, at, maxAge); err != nil {
+			leaderless[at] = err
+		} else {
+			led[leader] = append(led[leader], at)
+		}
+	}
+	return led, leaderless
 }
 
 // ProducerAt names the producer whose open transaction begins at an offset, as exactly as the brokers and the ACLs allow.
