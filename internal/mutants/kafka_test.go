@@ -51,6 +51,9 @@ var kafkaMutants = []mutant{
 	}, "TestTokenFloor", ""},
 
 	// Claims.
+	{"an append that shares a request ignores its record's error", "kafka/internal/claimlog/batch.go", []string{
+		"joined.failures[r]; err != nil", "joined.failures[r]; false",
+	}, "TestAppendsBehindARequest", "kafka/internal/claimlog"},
 	{"a claim that was not read back was not appended", "kafka/internal/claimlog/append.go", []string{
 		"fmt.Errorf(\"%w: %d of %d claims were not read back: %w\", ownership.ErrUnknown,", "fmt.Errorf(\"%d of %d claims were not appended: %w\",",
 	}, "TestUnknownAppend", "kafka/internal/claimlog"},

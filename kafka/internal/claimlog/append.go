@@ -121,23 +121,17 @@ func (l *Log) append(ctx context.Context, records ...Record) ([]*kgo.Record, err
 	return list, nil
 }
 
-// produce does not pass ctx to kgo. When a record's context ends, kgo closes the connection and fails the buffered records of other
+// sendBatch takes no caller's context. When a record's context ends, kgo closes the connection and fails the buffered records of other
 // callers, whose retries would add to the load of a slow broker. So all records have the same timeout.
+func (l *Log) sendBatch(records []*kgo.Record) kgo.ProduceResults {
+	ctx, cancel := context.WithTimeout(l.cl.Context(), l.appendTimeout)
+	defer cancel()
+	return l.cl.ProduceSync(ctx, records...)
+}
+
+// produce appends encoded records, and explains a failure.
 func (l *Log) produce(ctx context.Context, list []*kgo.Record) error {
-	appended := make(chan error, 1)
-	if ctx.Err() == nil {
-		go func() {
-			producing, cancel := context.WithTimeout(l.cl.Context(), l.appendTimeout)
-			defer cancel()
-			appended <- l.cl.ProduceSync(producing, list...).FirstErr()
-		}()
-	}
-	var err error
-	select {
-	case err = <-appended:
-	case <-ctx.Done():
-		err = context.Cause(ctx)
-	}
+	err := l.batches.produce(ctx, list)
 	// The cause of a cancellation can be permanent too. ProducerID would then leave a goroutine behind the request in flight.
 	if Permanent(err) && ctx.Err() == nil {
 		// kgo caches a rejected InitProducerID for ever, so the log must be reopened. That happens before the

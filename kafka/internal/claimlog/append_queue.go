@@ -3,6 +3,7 @@ package claimlog
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -104,7 +105,11 @@ func (q *AppendQueue[T]) FailureOf(match func(T) bool) error {
 // Run passes batches of at most maxBatch items to send, until ctx ends.
 func (q *AppendQueue[T]) Run(ctx context.Context, maxBatch int, backoff retry.Backoff, send func(context.Context, []T) error) {
 	defer q.stop()
+	shared := false // The last batch had several items.
 	for ctx.Err() == nil {
+		if shared {
+			runtime.Gosched() // See rule 3 in batch.go.
+		}
 		n, items := q.nextBatch(maxBatch)
 		if n == 0 {
 			select {
@@ -113,6 +118,7 @@ func (q *AppendQueue[T]) Run(ctx context.Context, maxBatch int, backoff retry.Ba
 			}
 			continue
 		}
+		shared = len(items) > 1
 		var err error
 		if len(items) > 0 {
 			err = send(ctx, items)

@@ -50,6 +50,7 @@ type Log struct {
 	connect       func(context.Context) (*kgo.Client, error)
 	readOnly      bool
 	appendTimeout time.Duration
+	batches       batcher
 	forSlots      string // The group, if this process claims slots. Its reader stops when the queue mode starts.
 	admin         *kadm.Client
 	topic         string

@@ -33,10 +33,6 @@ type Config struct {
 
 // clientOptions override the user's options.
 func clientOptions(cfg Config) []kgo.Opt {
-	linger := time.Millisecond
-	if cfg.Queue {
-		linger = 0 // Each handover waits for one append.
-	}
 	return []kgo.Opt{
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{cfg.Topic: {0: kgo.NewOffset().AtStart()}}),
 		// An out-of-range offset means data loss and must not reset the position.
@@ -51,7 +47,8 @@ func clientOptions(cfg Config) []kgo.Opt {
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		// Without this, an append to a frozen leader ignores its context.
 		kgo.AllowIdempotentProduceCancellation(),
-		kgo.ProducerLinger(linger),
+		// ProduceSync ends the linger, which therefore only keeps its records in one request.
+		kgo.ProducerLinger(time.Millisecond),
 		kgo.FetchMaxWait(time.Second), // A longer wait detects a deleted topic late.
 		// An append to a frozen leader blocks later appends until it times out.
 		kgo.ProduceRequestTimeout(max(cfg.Timing.RequestTimeout, 100*time.Millisecond)),
@@ -85,6 +82,7 @@ func Open(ctx context.Context, cfg Config) (*Log, error) {
 	l := newLog(cfg.Topic)
 	l.connect = connect
 	l.appendTimeout = kclient.StepTimeout(cfg.Timing.RequestTimeout)
+	l.batches.send = l.sendBatch
 	l.cl = cl
 	l.admin = kadm.NewClient(cl)
 	l.highest = cfg.Floor
