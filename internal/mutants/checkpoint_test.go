@@ -54,7 +54,7 @@ var checkpointMutants = []mutant{
 		"if !known {", "if !known && false {",
 	}, "TestCheckpointOfAnotherVersionIsRefused", ""},
 	{"checkpoints go to a topic with retention", "kafka/checkpoint.go", []string{
-		"return ensureCompactedTopic(", "return func(error) error { return nil }(ensureCompactedTopic(", "queueSettings...)", "queueSettings...))",
+		"return ensureCompactedTopic(", "return func(error) error { return nil }(ensureCompactedTopic(", "ShortLog())...)", "ShortLog())...))",
 	}, "TestCheckpointsTopicMustBeCompacted", ""},
 	{"the fence of shards closes before their drain", "kafka/shards_member.go", []string{
 		"_ = m.member.Close(leaving)", "m.fence.close()\n_ = m.member.Close(leaving)",

@@ -51,6 +51,9 @@ var kafkaMutants = []mutant{
 	}, "TestTokenFloor", ""},
 
 	// Claims.
+	{"a claims topic with slots keeps its tombstones only briefly", "kafka/create_topics.go", []string{
+		"ClaimsLimits(cfg.queueMode())", "ClaimsLimits(true)",
+	}, "TestNewClaimsTopicsHaveSmallSegmentsInEveryMode", "kafka"},
 	{"an append that shares a request ignores its record's error", "kafka/internal/claimlog/batch.go", []string{
 		"joined.failures[r]; err != nil", "joined.failures[r]; false",
 	}, "TestAppendsBehindARequest", "kafka/internal/claimlog"},
