@@ -42,23 +42,34 @@ const (
 func BenchmarkWithLock(b *testing.B) {
 	rates := map[string]float64{} // By the name of the benchmark.
 	for _, system := range lockSystems {
+		var warmUp sync.Once
 		for _, write := range system.writes {
 			b.Run(system.name+"/"+write, func(b *testing.B) {
 				spec := system.prepare(b, write)
 				spec.System = system.name
 				spec.Write = write
 				for _, spec.Processes = range []int{1, 8} {
-					b.Run(fmt.Sprint("processes=", spec.Processes), func(b *testing.B) { measureLockers(b, spec, rates) })
+					b.Run(fmt.Sprint("processes=", spec.Processes), func(b *testing.B) {
+						lockers := startLockers(b, spec)
+						warmUp.Do(func() { lockers.warmUpServers(b) })
+						lockers.measure(b, spec, rates)
+					})
 				}
 			})
 		}
 	}
 }
 
-func measureLockers(b *testing.B, spec lockerSpec, rates map[string]float64) {
-	lockers := startLockers(b, spec)
+// warmUpServers lets new JVMs compile their code. The first case would otherwise have half of its rate.
+func (l lockers) warmUpServers(b *testing.B) {
+	for range 3 {
+		l.work(b, shift{Prefix: newName("warm")})
+	}
+}
+
+func (l lockers) measure(b *testing.B, spec lockerSpec, rates map[string]float64) {
 	pool := newName("pool")
-	lockers.work(b, shift{Prefix: pool, Reuse: true, Steps: nameSpacing}) // Uses each name of the pool, and warms up.
+	l.work(b, shift{Prefix: pool, Reuse: true, Steps: nameSpacing}) // Uses each name of the pool, and warms up.
 	for _, names := range []string{"new", "reused"} {
 		b.Run(names, func(b *testing.B) {
 			var total shiftResult
@@ -68,7 +79,7 @@ func measureLockers(b *testing.B, spec lockerSpec, rates map[string]float64) {
 				if names == "reused" {
 					next = shift{Prefix: pool, Reuse: true}
 				}
-				result := lockers.work(b, next)
+				result := l.work(b, next)
 				shiftRates = append(shiftRates, result.Rate)
 				total.add(result)
 			}
