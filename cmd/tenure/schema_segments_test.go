@@ -62,12 +62,14 @@ func TestSchemaApplyShrinksOnlyTheGroupsLargeSegments(t *testing.T) {
 			{"app-run-insurance-slots", "delete", defaultLimits, defaultLimits},
 			{"other-claims", "compact", defaultLimits, defaultLimits},
 			{"other-slots", "delete", defaultLimits, defaultLimits},
+			{"web-shards-a-claims", "compact", defaultLimits, shrunkLimits},
 		}
 		for _, topic := range topics {
 			createWithLimits(t, admin, topic.name, topic.policy, topic.before)
 		}
 		c.want(0, "topic app-claims now has segment.bytes=16777216", "schema", "apply", "--group=app")
 		c.want(0, "ready", "schema", "apply", "--job=report")
+		c.want(0, "ready", "schema", "apply", "--group=web-shards-a") // As in the warning of a shard set.
 		for _, topic := range topics {
 			wantLimits(t, admin, topic.name, topic.after)
 		}
