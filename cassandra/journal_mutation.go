@@ -18,7 +18,7 @@ func (m mutation) size() int {
 
 // at returns the statement that applies m with a write timestamp.
 func (m mutation) at(timestamp int64) cqlclient.Statement {
-	return cqlclient.Statement{CQL: m.Timestamped.Text, Args: slices.Insert(m.Args(), m.Timestamped.Timestamp.Marker, any(timestamp))}
+	return cqlclient.Statement{CQL: m.Timestamped, Args: slices.Insert(m.Args(), m.TimestampMarker, any(timestamp))}
 }
 
 // routingKey returns the partition key, or nil if the bound values do not identify one partition.

@@ -181,7 +181,7 @@ func (s Snapshot) Verify(ctx context.Context, write []Bound) error {
 		if b.schema.version == s.schema.version {
 			continue
 		}
-		current, err := s.schema.statement(ctx, b.source)
+		current, err := s.schema.statementOf(ctx, b.callerText)
 		if err != nil || !current.encodesLike(b.Statement) || (Bound{Statement: current, Values: b.Values}).check(ctx) != nil {
 			return ErrOutdated // Bind retries or reports the error
 		}

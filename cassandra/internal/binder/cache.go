@@ -29,6 +29,7 @@ type Config struct {
 // Cache holds the tables and statements of one Fence or Journal. It is safe for concurrent use.
 type Cache struct {
 	cfg         Config
+	statements  statementCache
 	seenColumns sync.Map // has the columnName of every column that has existed in any version
 	seenFields  sync.Map // has the fieldName of every field of their user-defined types
 	openBy      sync.Map // table id to the time at which AwaitOpen stops waiting; zero once the table is open
@@ -50,9 +51,8 @@ type schema struct {
 	limits    atomic.Pointer[termLimits]
 	confirmed atomic.Pointer[time.Time] // see Snapshot.Confirm
 
-	mu         sync.Mutex
-	tables     map[TableName]*Table
-	statements map[string]*Statement // by the caller's text
+	mu     sync.Mutex
+	tables map[TableName]*Table
 }
 
 // current reads the schema version of a route's coordinator.
@@ -69,12 +69,12 @@ func (c *Cache) current(ctx context.Context, route cqlclient.Route) (*schema, er
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.schemas[host] == nil || c.schemas[host].version != version {
+		c.statements.removeAllOf(c.schemas[host])
 		c.schemas[host] = &schema{
-			cache:      c,
-			node:       cqlclient.Route{Host: host, Local: true},
-			version:    version,
-			tables:     map[TableName]*Table{},
-			statements: map[string]*Statement{},
+			cache:   c,
+			node:    cqlclient.Route{Host: host, Local: true},
+			version: version,
+			tables:  map[TableName]*Table{},
 		}
 	}
 	return c.schemas[host], nil
@@ -106,14 +106,7 @@ func (s *schema) prepare(ctx context.Context, text string) (prepared cqlclient.P
 	return prepared, err
 }
 
-// maxStatements bounds the statements of a schema, because texts with literals are all different.
-const maxStatements = 1000
-
-func (s *schema) cached(text string) *Statement {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.statements[text]
-}
+func (s *schema) cached(text string) *Statement { return s.cache.statements.get(s, text) }
 
 func (s *schema) statement(ctx context.Context, src source) (*Statement, error) {
 	if known := s.cached(src.text); known != nil {
@@ -123,14 +116,24 @@ func (s *schema) statement(ctx context.Context, src source) (*Statement, error) 
 	if err != nil {
 		return nil, err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for text := range s.statements { // evicts at random
-		if len(s.statements) < maxStatements {
-			break
-		}
-		delete(s.statements, text)
-	}
-	s.statements[src.text] = statement
+	s.cache.statements.add(statement, s.cache.nodes())
 	return statement, nil
+}
+
+// statementOf is statement for a text that has not been parsed.
+func (s *schema) statementOf(ctx context.Context, text string) (*Statement, error) {
+	if known := s.cached(text); known != nil {
+		return known, nil
+	}
+	src, err := s.cache.parse(text)
+	if err != nil {
+		return nil, err
+	}
+	return s.statement(ctx, src)
+}
+
+func (c *Cache) nodes() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.schemas)
 }

@@ -51,6 +51,7 @@ type keyTerm struct {
 	typ         cqlvalue.Type // of one value
 	isList      bool          // value follows IN
 	isPartition bool
+	constant    *keyValues // replaces value and typ; see measureConstants
 }
 
 // cellTerm is a value of a column outside the primary key, or a map key.
@@ -59,6 +60,25 @@ type cellTerm struct {
 	types       []cqlvalue.Type // It has one of these.
 	isStatic    bool
 	isMultiCell bool
+	constant    *cellSize // replaces value and types; see measureConstants
+}
+
+type cellSize struct{ bytes, cells int }
+
+// measureConstants replaces the terms without markers by their sizes. No call evaluates them again, and the cache need not keep them.
+func (s *Statement) measureConstants() {
+	unbound := Bound{Statement: s}
+	for i, key := range s.shape.keys {
+		if key.value.IsConstant() {
+			s.shape.keys[i] = keyTerm{isPartition: key.isPartition, constant: new(unbound.measureKey(key))}
+		}
+	}
+	for i, cell := range s.shape.cells {
+		if cell.value.IsConstant() {
+			bytes, cells := unbound.measureCell(cell)
+			s.shape.cells[i] = cellTerm{isStatic: cell.isStatic, constant: &cellSize{bytes, cells}}
+		}
+	}
 }
 
 func (s *Statement) shapeOf(assignments []cqlcheck.Assignment) (z shape) {
@@ -128,7 +148,9 @@ func (b Bound) documentShape() shape {
 // ExpandedBytes returns the PartitionBytes of a fence's statements together. It is too slow for every write.
 func ExpandedBytes(write []Bound) (bytes int) {
 	for _, b := range write {
-		if b.Markers == len(b.Values) {
+		parsed, err := cqlcheck.Parse(b.Text) // b has only an outline.
+		if err == nil && b.Markers == len(b.Values) {
+			b.Statement = &Statement{Statement: parsed, Target: b.Target}
 			bytes += min(b.expand(b.shapeOf(b.Assignments)).PartitionBytes, maxExpansion-bytes)
 		}
 	}
@@ -175,6 +197,9 @@ func (b Bound) expand(z shape) Expansion {
 type keyValues struct{ listed, distinct, meanBytes float64 }
 
 func (b Bound) measureKey(key keyTerm) keyValues {
+	if key.constant != nil {
+		return *key.constant
+	}
 	if !key.isList {
 		size, _ := b.measureValue(key.value, key.typ)
 		return keyValues{listed: 1, distinct: 1, meanBytes: float64(withLength(size))}
@@ -213,6 +238,9 @@ func (b Bound) identityOf(term cqlcheck.Term) string {
 }
 
 func (b Bound) measureCell(cell cellTerm) (bytes, cells int) {
+	if cell.constant != nil {
+		return cell.constant.bytes, cell.constant.cells
+	}
 	cells = 1
 	for _, t := range cell.types {
 		size, encoded := b.measureValue(cell.value, t)

@@ -105,15 +105,9 @@ func StatementOf(stored string) string {
 // the mutation cannot be applied under this schema.
 func (s Snapshot) Restore(ctx context.Context, m journalentry.Mutation) (Bound, error) {
 	text := StatementOf(m.Text)
-	statement := s.schema.cached(text)
-	if statement == nil {
-		src, err := s.schema.cache.parse(text)
-		if err == nil {
-			statement, err = s.schema.statement(ctx, src)
-		}
-		if err != nil {
-			return Bound{}, err
-		}
+	statement, err := s.schema.statementOf(ctx, text)
+	if err != nil {
+		return Bound{}, err
 	}
 	b := Bound{Statement: statement, Values: m.Values, committed: true}
 	if len(b.Values) != len(b.Types) {

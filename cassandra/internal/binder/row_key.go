@@ -15,9 +15,13 @@ func (b Bound) checkRowKey(ctx context.Context) error {
 	if !b.schema.cache.cfg.Replayed || len(b.Text)+b.Bytes() <= math.MaxUint16 || b.DeletesRange() {
 		return nil
 	}
-	cells, err := b.singleValues(ctx)
-	if err != nil {
-		return err
+	cells := b.rowKey
+	if b.JSON {
+		var err error
+		cells, err = b.jsonCells(ctx, b.evaluate(*b.Document, textType), cqlvalue.DataError)
+		if err != nil {
+			return err
+		}
 	}
 	size := 0
 	for _, cell := range cells {
@@ -28,16 +32,17 @@ func (b Bound) checkRowKey(ctx context.Context) error {
 	return CheckClusteringSize(size)
 }
 
-// singleValues returns the assignments, and the equalities of the WHERE clause in the same form.
-func (b Bound) singleValues(ctx context.Context) ([]cqlcheck.Assignment, error) {
-	if b.JSON {
-		return b.jsonCells(ctx, b.evaluate(*b.Document, textType), cqlvalue.DataError)
+// clusteringValues returns the assignments of clustering columns, and their equalities of the WHERE clause in the same form.
+func (s *Statement) clusteringValues() (cells []cqlcheck.Assignment) {
+	for _, a := range s.Assignments {
+		if slices.Contains(s.Target.Clustering, a.Column) {
+			cells = append(cells, a)
+		}
 	}
-	cells := slices.Clone(b.Assignments)
-	for _, r := range b.Where {
-		if r.Operator == "=" && !r.Packed {
+	for _, r := range s.Where {
+		if r.Operator == "=" && !r.Packed && slices.Contains(s.Target.Clustering, r.Column) {
 			cells = append(cells, cqlcheck.Assignment{Column: r.Column, Value: r.Value})
 		}
 	}
-	return cells, nil
+	return cells
 }

@@ -14,6 +14,7 @@ import (
 
 // Statement holds what all statements with one text have in common under one schema version.
 type Statement struct {
+	// Statement is only an outline once newStatement has returned. The fields below have the terms that a call evaluates.
 	*cqlcheck.Statement
 	Target *Table
 	Types  []cqlvalue.Type // of the markers
@@ -26,18 +27,20 @@ type Statement struct {
 	Alterable bool
 
 	// These are set with Config.Replayed.
-	Timestamped *cqlcheck.Statement // has a marker for the write timestamp
-	Stored      string              // the text for a journal entry; see Restore
+	Timestamped     string // the text with a marker for the write timestamp
+	TimestampMarker int    // the position of that marker
+	Stored          string // the text for a journal entry; see Restore
 
-	schema   *schema
-	source   source
-	markers  []cqlclient.Column
-	checked  []cqlcheck.Assignment // the values that checkCell must see
-	assigned []int                 // the markers that checkNullElements must see
-	used     atomic.Bool           // a call has had the right number of values
+	schema     *schema
+	callerText string
+	markers    []cqlclient.Column
+	checked    []cqlcheck.Assignment // the values that checkCell must see
+	assigned   []int                 // the markers that checkNullElements must see
+	used       atomic.Bool           // a call has had the right number of values
 
-	sizing       // set with Config.Replayed
-	shape  shape // set with Config.Replayed
+	sizing                       // set with Config.Replayed
+	shape  shape                 // set with Config.Replayed
+	rowKey []cqlcheck.Assignment // set with Config.Replayed; see checkRowKey
 
 	// For the size of the clustering key.
 	clusteringMarkers      []int
@@ -49,7 +52,7 @@ func (s *schema) newStatement(ctx context.Context, src source) (*Statement, erro
 	if err != nil {
 		return nil, err
 	}
-	st := &Statement{Statement: src.parsed, Target: table, schema: s, source: src}
+	st := &Statement{Statement: src.parsed, Target: table, schema: s, callerText: src.text}
 	if err := st.checkText(ctx); err != nil {
 		return nil, err
 	}
@@ -58,17 +61,32 @@ func (s *schema) newStatement(ctx context.Context, src source) (*Statement, erro
 	}
 	st.analyze()
 	st.assigned = st.assignedMarkers()
-	if !s.cache.cfg.Replayed {
-		return st, nil
+	if s.cache.cfg.Replayed {
+		if err := st.analyzeForReplay(); err != nil {
+			return nil, err
+		}
 	}
-	if len(st.markers) != st.Markers {
-		return nil, cqlvalue.ProgramError(cqlcheck.Invalid(st.Text, "must have unambiguous bind markers", "use ? instead of :name"))
+	st.Statement = st.Outline()
+	return st, nil
+}
+
+// analyzeForReplay sets the fields that only a journal needs.
+func (s *Statement) analyzeForReplay() error {
+	if len(s.markers) != s.Markers {
+		return cqlvalue.ProgramError(cqlcheck.Invalid(s.Text, "must have unambiguous bind markers", "use ? instead of :name"))
 	}
-	st.sizing = st.measure()
-	st.shape = st.shapeOf(st.Assignments)
-	st.Stored = storedText(st.Text, st.Types)
-	st.Timestamped, err = st.WithTimestamp()
-	return st, err
+	s.sizing = s.measure()
+	s.shape = s.shapeOf(s.Assignments)
+	s.measureConstants()
+	s.rowKey = s.clusteringValues()
+	s.Stored = storedText(s.Text, s.Types)
+	timestamped, err := s.WithTimestamp()
+	if err != nil {
+		return err
+	}
+	s.Timestamped = timestamped.Text
+	s.TimestampMarker = timestamped.Timestamp.Marker
+	return nil
 }
 
 // checkText applies the rules that need no bound values, and selects the values that each call must check.
@@ -129,6 +147,7 @@ func (s *Statement) readMarkers(ctx context.Context) error {
 		return Explain(err)
 	}
 	s.markers = prepared.Markers
+	s.Types = make([]cqlvalue.Type, 0, len(s.markers))
 	for _, c := range s.markers {
 		if (TableName{c.Keyspace, c.Table}) != s.Target.TableName {
 			return cqlvalue.ProgramError(cqlcheck.Invalid(s.Text, "must write to "+s.Target.String(), "the server resolves it to another table"))

@@ -32,10 +32,19 @@ func (t token) is(texts ...string) bool {
 // punctuatedConstant matches the constants that contain symbols: UUIDs and ISO 8601 durations.
 var punctuatedConstant = regexp.MustCompile(`^(?i)([0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|P\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)`)
 
+// punctuatedLength returns the length of the punctuatedConstant that s starts with, or 0.
+func punctuatedLength(s string) int {
+	if len(s) <= 8 || s[8] != '-' { // Both forms have a hyphen there, and the expression is too slow for every token.
+		return 0
+	}
+	return len(punctuatedConstant.FindString(s[:min(len(s), 36)]))
+}
+
 // lex splits cql into tokens, ending with an endToken. It also returns the text with each comment replaced by a space.
 // Callers send that text, so the server cannot disagree about where a comment ends.
 func lex(cql string) (tokens []token, text string, err error) {
 	var out strings.Builder
+	out.Grow(len(cql))
 	for rest := cql; rest != ""; {
 		if n := commentLength(rest); n > 0 {
 			out.WriteByte(' ')
@@ -69,7 +78,7 @@ func commentLength(s string) int {
 
 // nextToken returns the token that s starts with and its length. The length is 0 for an unclosed quote or comment.
 func nextToken(s string) (token, int) {
-	if n := len(punctuatedConstant.FindString(s[:min(len(s), 36)])); n > 0 {
+	if n := punctuatedLength(s); n > 0 {
 		return token{kind: constantToken}, n
 	}
 	switch c := s[0]; {
