@@ -26,7 +26,7 @@ func (o *Ownership) claim(ctx context.Context, name string, reserved []*reservat
 	}
 	sess.claimBegins()
 	c := &claimer{
-		o: o, session: sess, bucket: b, admission: a, started: o.clock.Now(),
+		o: o, session: sess, bucket: b, admission: a, started: o.clock.Now(), lastSeen: b.highest,
 		sessions: map[ID]sessionStatus{}, unknown: unknownReporter{o: o, op: "claim", on: name},
 	}
 	unseen := b.highest == 0
@@ -98,6 +98,7 @@ type claimer struct {
 	bucket     *bucket
 	admission  *admission
 	started    time.Time
+	lastSeen   ownership.Token      // the highest fence that this process had seen before the claim
 	rows       map[string]Grant     // as last read
 	sessions   map[ID]sessionStatus // the holders' sessions, each read once
 	unknown    unknownReporter
@@ -330,8 +331,9 @@ func (c *claimer) granted(claim Claim, reserved []*reservation) []*grant {
 	for _, s := range reserved {
 		c.bucket.setFree(s.resource, false, false)
 		g := &grant{resource: s.resource, bucket: c.bucket.name, token: claim.Next, attempt: claim.Attempt, session: c.session, reservation: s}
-		g.checkAtRelease = c.admission.single && !c.admission.expectNew
 		g.contended = c.admission.contended
+		g.movesOn = c.movesOn(claim)
+		g.checkAtRelease = c.admission.single && !c.admission.expectNew && !g.movesOn
 		g.auditDue = o.clock.Now().Add(o.cfg.AuditEvery)
 		cfg := ownership.DriverConfig{
 			Resource: s.resource, Owner: o.owner, Token: claim.Next, Stall: o.timing.Stall, Delay: o.cfg.LockDelay, Hooks: o.hooks,
@@ -348,6 +350,12 @@ func (c *claimer) granted(claim Claim, reserved []*reservation) []*grant {
 	}
 	c.session.addGrants(got)
 	return got
+}
+
+// movesOn reports whether another process had the resource last, so that one will probably have it next too. The release then keeps
+// nothing for the next claim, which reads first: a claim on an outdated row would waste a transaction.
+func (c *claimer) movesOn(claim Claim) bool {
+	return c.admission.single && !c.admission.contended && claim.Fence != c.lastSeen
 }
 
 func (c *claimer) report(claim Claim, outcome ownership.Outcome, err error) {

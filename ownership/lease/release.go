@@ -167,6 +167,11 @@ func (o *Ownership) release(ctx context.Context, name string, batch []pendingRel
 		}
 	}
 	if err == nil {
+		for _, p := range batch {
+			if p.grant.movesOn {
+				b.setFree(p.grant.resource, false, false)
+			}
+		}
 		o.buckets.unlock(b)
 	}
 	for _, p := range batch {

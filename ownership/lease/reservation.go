@@ -35,6 +35,7 @@ type grant struct {
 	reservation    *reservation
 	checkAtRelease bool        // see admission
 	contended      bool        // see admission
+	movesOn        bool        // see claimer.movesOn
 	auditDue       time.Time   // after the claim, only the audit uses it
 	releasing      atomic.Bool // its work has ended and its release is queued
 }
