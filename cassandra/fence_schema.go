@@ -81,7 +81,7 @@ func (f *Fence) loadSchema(ctx context.Context, s clusterInfo, others ...syssche
 // definition in system_schema.
 func (f *Fence) loadDefinition(ctx context.Context) error {
 	route := cqlclient.Route{Keyspace: f.cfg.Keyspace} // the keyspace starts the replica lookup
-	definition, err := f.statements.Binder(route, cqlclient.Retry).Table(ctx, f.tableName())
+	definition, _, err := f.statements.Binder(route, cqlclient.Retry).Table(ctx, f.tableName())
 	if err != nil {
 		return err
 	}

@@ -49,14 +49,14 @@ func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Te
 	access.Of(&w.writerAccess).w = w
 	w.queue = groupcommit.New(w.queueConfig())
 	verdict := fence.NotApplied
-	began := f.clock.Now()
-	err := w.locate(ctx, key)
+	schema, err := w.locate(ctx, key)
 	if errors.Is(err, ErrStatement) {
 		return nil, fmt.Errorf("taking over a partition of %s: %w", f.name(), err)
 	}
 	if err == nil {
+		defer w.prepareTakeover(ctx)()
 		verdict, err = w.takeOver(ctx)
-		w.schemaVerified = f.clock.Now().Sub(began) <= maxSchemaAge
+		w.schemaVerified = schema.isFresh(f.clock.Now())
 	}
 	w.reportVerdict(verdict, err, 0)
 	if err == nil && w.batchToken > stamp.Token {

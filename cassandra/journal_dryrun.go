@@ -8,9 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
-	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -52,18 +50,6 @@ func (j *Journal) calibrateDryRun(ctx context.Context) error {
 	return nil
 }
 
-// verifiedSchema is the schema that a batch fits.
-type verifiedSchema struct {
-	binder.Snapshot
-	readAt time.Time
-}
-
-// isFresh reports whether this writer or another one has seen the schema on its node within maxSchemaAge.
-func (s verifiedSchema) isFresh(now time.Time) bool {
-	oldest := now.Add(-maxSchemaAge)
-	return !s.readAt.IsZero() && (!s.readAt.Before(oldest) || s.ConfirmedSince(oldest))
-}
-
 // verifyAndValidate returns the calls that fit the current schema, and the result of their dry run. It sends both requests at
 // once. The dry run counts only if it succeeds and the schema is still the one that the values were encoded for. Otherwise it is
 // repeated after the schema is known, so no statement is blamed for an outdated encoding.
@@ -72,14 +58,12 @@ func (w *JournalWriter) verifyAndValidate(ctx context.Context, calls []*call) ([
 	var dryRunErr error
 	early := w.newDryRun(calls) // verify clears the calls that it finishes
 	dryRun.Go(func() { dryRunErr = w.sendDryRun(ctx, early) })
-	began := w.j.log.clock.Now()
 	current, snapshot := w.log.verify(ctx, calls)
 	schema := verifiedSchema{snapshot, w.j.log.clock.Now()}
 	dryRun.Wait()
 	if len(current) == 0 {
 		return nil, schema, nil
 	}
-	snapshot.Confirm(began)
 	schemaChanged := slices.ContainsFunc(current, func(c *call) bool { return !snapshot.Encoded(c.Value.bound) })
 	if schemaChanged || len(current) < len(calls) || dryRunErr != nil && cqlclient.CauseOf(dryRunErr) != cqlclient.CauseOutage {
 		dryRunErr = w.sendDryRun(ctx, w.newDryRun(current))

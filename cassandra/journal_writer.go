@@ -46,6 +46,7 @@ type JournalWriter struct {
 
 	checkpoint atomic.Pointer[string]
 	unapplied  atomic.Pointer[pendingEntry]
+	hasWritten atomic.Bool
 	mayStage   atomic.Bool // the last transaction stored no entry's bytes, and nothing was staged since
 
 	// These belong to the sender goroutine.
@@ -101,6 +102,7 @@ func (w *JournalWriter) write(ctx context.Context, id, checkpoint *string, stmts
 	if err := cmp.Or(checkContext(ctx), w.log.queue.Err(), w.log.checkHeld()); err != nil {
 		return groupcommit.Unsent(err), err
 	}
+	defer w.prepareFirstWrite(ctx)()
 	v, err := w.submit(ctx, func() (*call, error) { return w.newCall(ctx, id, checkpoint, stmts) })
 	if v == fence.Unknown || v == fence.Accepted && err != nil {
 		w.log.abandoned.Add(1)
@@ -149,6 +151,7 @@ func (b *boundWrites) add(ctx context.Context, w *JournalWriter, stmts []Stateme
 	if b.texts == nil {
 		b.texts = map[string]bool{}
 	}
+	preload(ctx, w.log.binder, stmts)
 	for i, s := range stmts {
 		if err := cmp.Or(cqlclient.ContextError(ctx), w.j.checkSize(max(b.bytes, len(s.text)))); err != nil {
 			return err

@@ -2,6 +2,7 @@ package cassandra
 
 import (
 	"fmt"
+	"regexp"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -13,7 +14,8 @@ import (
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
-// Each cycle locks a new name, makes one fenced write and releases the name.
+// Each cycle locks a new name, makes one fenced write and releases the name. A read of a node's own state takes a quarter of a
+// transaction. The three nodes share those reads separately.
 func TestNewNameCostsFewRequests(t *testing.T) {
 	type write func(journalFixture, *ownership.Tenure) error
 	throughFence := func(s journalFixture, held *ownership.Tenure) error {
@@ -30,17 +32,24 @@ func TestNewNameCostsFewRequests(t *testing.T) {
 		}
 		return err
 	}
+	nothing := func(journalFixture, *ownership.Tenure) error { return nil }
 	for _, c := range []struct {
 		name        string
 		write       write
 		inFlight    int
 		transaction time.Duration
+		spread      time.Duration // of the first cycles
 		want        float64
 	}{
-		{"fence", throughFence, 1, 10 * time.Millisecond, 6.1},
-		{"journal", throughJournal, 1, 10 * time.Millisecond, 9.1},
-		{"fence on busy servers", throughFence, 32, 120 * time.Millisecond, 7.1},
-		{"journal on busy servers", throughJournal, 32, 120 * time.Millisecond, 9.5},
+		{"lock", nothing, 1, 10 * time.Millisecond, 0, 3.1},
+		{"fence", throughFence, 1, 10 * time.Millisecond, 0, 6.1},
+		{"journal", throughJournal, 1, 10 * time.Millisecond, 0, 9.1},
+		{"lock on busy servers", nothing, 32, 120 * time.Millisecond, 480 * time.Millisecond, 2.95},
+		{"fence on busy servers", throughFence, 32, 120 * time.Millisecond, 480 * time.Millisecond, 6.3},
+		{"journal on busy servers", throughJournal, 32, 120 * time.Millisecond, 480 * time.Millisecond, 9.3},
+		{"lock in a burst", nothing, 32, 120 * time.Millisecond, 0, 2.8},
+		{"fence in a burst", throughFence, 32, 120 * time.Millisecond, 0, 5.6},
+		{"journal in a burst", throughJournal, 32, 120 * time.Millisecond, 0, 8.7},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			withJournal(t, func(s journalFixture) {
@@ -49,6 +58,7 @@ func TestNewNameCostsFewRequests(t *testing.T) {
 				testutil.Must(s, err)
 				defer func() { testutil.Must(s, own.Close(s.Context())) }()
 				s.c.Inject(cqlfake.Fault{If: cqlfake.Request.Conditional, Times: -1, AnswerDelay: c.transaction})
+				s.c.Inject(cqlfake.Fault{Statement: regexp.MustCompile("FROM system"), Times: -1, AnswerDelay: c.transaction / 4})
 				cycle := func(name string) error {
 					held, err := own.Acquire(s.Context(), name)
 					if err != nil {
@@ -59,10 +69,12 @@ func TestNewNameCostsFewRequests(t *testing.T) {
 				}
 
 				const cycles = 96
-				runCycles(s.T, "warm-up", cycles, c.inFlight, c.transaction, cycle)
+				runCycles(s.T, "warm-up", cycles, c.inFlight, c.spread, cycle)
 				requests := s.countStatements()
-				runCycles(s.T, "name", cycles, c.inFlight, c.transaction, cycle)
-				if each := float64(requests.Load()) / cycles; each > c.want {
+				runCycles(s.T, "name", cycles, c.inFlight, c.spread, cycle)
+				each := float64(requests.Load()) / cycles
+				testutil.Figure(s, "a cycle costs %.2f requests", each)
+				if each > c.want {
 					s.Errorf("a cycle costs %.2f requests, want at most %v", each, c.want)
 				}
 			})
@@ -70,8 +82,8 @@ func TestNewNameCostsFewRequests(t *testing.T) {
 	}
 }
 
-// runCycles spreads the first cycles over four transactions, so that the goroutines do not run in step.
-func runCycles(t *testing.T, prefix string, n, inFlight int, transaction time.Duration, cycle func(name string) error) {
+// runCycles spreads the first cycles over the given time.
+func runCycles(t *testing.T, prefix string, n, inFlight int, spread time.Duration, cycle func(name string) error) {
 	var running sync.WaitGroup
 	for first := range inFlight {
 		running.Go(func() {
@@ -81,7 +93,7 @@ func runCycles(t *testing.T, prefix string, n, inFlight int, transaction time.Du
 				}
 			}
 		})
-		time.Sleep(4 * transaction / time.Duration(inFlight))
+		time.Sleep(spread / time.Duration(inFlight))
 	}
 	running.Wait()
 }

@@ -22,35 +22,38 @@ func (f *Fence) partitionKey(key ...any) ([]byte, error) {
 	return cqlclient.RoutingKey(parts), err
 }
 
-// currentTable reads the schema version. The table of a journal's log never changes, so that needs no request.
-func (f *Fence) currentTable(ctx context.Context, b *binder.Binder) (*fencedTable, error) {
+// currentTable reads the schema version. The table of a journal's log never changes, so that needs no request and returns no schema.
+func (f *Fence) currentTable(ctx context.Context, b *binder.Binder) (*fencedTable, verifiedSchema, error) {
 	if f.journal != nil {
-		return f.table.Load(), nil
+		return f.table.Load(), verifiedSchema{}, nil
 	}
-	definition, err := b.Table(ctx, f.tableName())
+	began := f.clock.Now()
+	definition, schema, err := b.Table(ctx, f.tableName())
 	if err != nil {
-		return nil, err
+		return nil, verifiedSchema{}, err
 	}
-	return f.followTable(definition)
+	schema.Confirm(began)
+	table, err := f.followTable(definition)
+	return table, verifiedSchema{schema, began}, err
 }
 
-// locate encodes the writer's partition key under the current schema.
-func (w *Writer) locate(ctx context.Context, key []any) error {
+// locate encodes the writer's partition key under the current schema, which it returns.
+func (w *Writer) locate(ctx context.Context, key []any) (verifiedSchema, error) {
 	if err := cmp.Or(cqlclient.ContextError(ctx), w.enforceHeld()); err != nil {
-		return err
+		return verifiedSchema{}, err
 	}
 	f := w.f
 	guess, _ := f.partitionKey(key...) // it only selects the node to ask
 	w.route = cqlclient.Route{Keyspace: f.cfg.Keyspace, Key: guess}
 	w.binder = f.statements.Binder(w.route, w.retry)
-	table, err := f.currentTable(ctx, w.binder)
+	table, schema, err := f.currentTable(ctx, w.binder)
 	if err != nil {
-		return err
+		return schema, err
 	}
 	w.table.Store(table)
 	w.key, err = table.EncodeKey(key)
 	if err != nil {
-		return err
+		return schema, err
 	}
 	w.route.Key = cqlclient.RoutingKey(w.key)
 	values := cqlclient.Values{}
@@ -65,5 +68,5 @@ func (w *Writer) locate(ctx context.Context, key []any) error {
 		w.binder = w.binder.Next(f.statements, w.route)
 	}
 	w.partition = &lwtPartition{f: f, table: &w.table, key: values, route: w.route}
-	return nil
+	return schema, nil
 }

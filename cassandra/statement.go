@@ -56,6 +56,20 @@ func (s Statement) bind(ctx context.Context, b *binder.Binder) (binder.Bound, er
 	return b.Bind(ctx, s.text, s.args)
 }
 
+// preload caches the new texts of a write concurrently.
+func preload(ctx context.Context, b *binder.Binder, stmts []Statement) {
+	if len(stmts) < 2 {
+		return
+	}
+	b.Preload(ctx, func(yield func(string) bool) {
+		for _, s := range stmts {
+			if !yield(s.text) {
+				return
+			}
+		}
+	})
+}
+
 // resolve refuses a statement on any table but the fenced one.
 func (f *Fence) resolve(s *cqlcheck.Statement) (binder.TableName, error) {
 	fenced := cqlcheck.Table{Keyspace: f.cfg.Keyspace, Name: f.cfg.Table}
@@ -110,6 +124,7 @@ func (w *Writer) bindAll(ctx context.Context, c *call, stmts []Statement) error 
 	if len(stmts) > MaxStatements {
 		return cqlvalue.DataError(ownership.Invalid("number of statements", len(stmts), fmt.Sprintf("must be at most MaxStatements = %d", MaxStatements), "split the write"))
 	}
+	preload(ctx, w.binder, stmts)
 	var errs []error
 	used := rowUses{}
 	for i, s := range stmts {

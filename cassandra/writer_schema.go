@@ -13,7 +13,8 @@ import (
 // A write is encoded under the last schema that its writer saw. Reading the schema version costs a request, so the sender
 // verifies a batch only where an outdated encoding could go unnoticed:
 //
-//  1. After a slow takeover. A takeover starts by reading the schema, and after it the missing fence reveals a recreated table.
+//  1. After a slow takeover, unless another writer has just seen the same schema. A takeover starts by reading the schema, and after
+//     it the missing fence reveals a recreated table.
 //  2. If ALTER or CREATE INDEX could affect a statement; see binder.Bound.MayBeOutdated.
 //  3. After the server has refused a batch, before the batch is blamed.
 //  4. Always for a journal, whose fence is not in the tables that it writes.
@@ -21,6 +22,18 @@ import (
 // maxSchemaAge is how long a takeover or a journal's commit may take before the schema is read again after it. An ordinary
 // lightweight transaction takes less time, and dropping and creating a table takes more.
 const maxSchemaAge = 100 * time.Millisecond
+
+// verifiedSchema is the schema that a takeover or a batch fits.
+type verifiedSchema struct {
+	binder.Snapshot
+	readAt time.Time
+}
+
+// isFresh reports whether this writer or another one has seen the schema on its node within maxSchemaAge.
+func (s verifiedSchema) isFresh(now time.Time) bool {
+	oldest := now.Add(-maxSchemaAge)
+	return !s.readAt.IsZero() && (!s.readAt.Before(oldest) || s.ConfirmedSince(oldest))
+}
 
 // submit queues a write, and binds it again if the sender finds it outdated.
 func (w *Writer) submit(ctx context.Context, bind func() (*call, error)) (fence.Verdict, error) {
@@ -73,9 +86,14 @@ func (w *Writer) verify(ctx context.Context, calls []*call) (current []*call, sc
 
 // refreshSchema reads the schema version, and updates the fence's own statements.
 func (w *Writer) refreshSchema(ctx context.Context) (binder.Snapshot, error) {
+	began := w.f.clock.Now()
 	schema, err := w.binder.Refresh(ctx)
-	if err != nil || w.onCommitted != nil { // the table of a journal's log never changes
+	if err != nil {
 		return schema, err
+	}
+	schema.Confirm(began)
+	if w.onCommitted != nil { // the table of a journal's log never changes
+		return schema, nil
 	}
 	definition, err := schema.Table(ctx, w.f.tableName())
 	if err != nil {

@@ -15,6 +15,16 @@ var binderMutants = []mutant{
 		"if m.Text != text && m.Text != statement.Stored {", "if false {"}, "TestJournalFollowsRecreatedTable", ""},
 	{"a table that is recreated during a takeover goes unnoticed", "cassandra/writer_schema.go", []string{
 		" || !w.schemaVerified", ""}, "TestTableRecreatedDuringTakeOver", ""},
+	{"a slow takeover relies on an old read by another writer", "cassandra/writer_schema.go", []string{
+		"s.ConfirmedSince(oldest)", "s.ConfirmedSince(s.readAt)"}, "TestSlowTakeoverReliesOnlyOn", ""},
+	{"a caller shares a read that began before its call", "cassandra/internal/cqlclient/shared_read.go", []string{
+		"previous.began.IsZero() {", "(previous.began.IsZero() || time.Since(previous.began) < 5*time.Millisecond) {"}, "TestCallersShareOnlyARead", ""},
+	{"a caller shares the answer of another node", "cassandra/internal/cqlclient/shared_read.go", []string{
+		" && round.host == c.coordinatorOf(ctx, route).host", ""}, "TestAnswerOfAnotherNodeIsNotShared", ""},
+	{"a failed read is shared", "cassandra/internal/cqlclient/shared_read.go", []string{
+		`round.host != "" && `, `round.host == "" || `}, "TestCancelledCallerFailsNoOther", ""},
+	{"the statement cache has no limit in bytes", "cassandra/internal/binder/statement_cache.go", []string{
+		" && c.bytes+bytes <= maxCachedBytes", ""}, "TestStatementCacheIsBoundedInBytes", ""},
 	{"a fence does not notice ALTER TYPE", "cassandra/writer_schema.go", []string{"b.MayBeOutdated() || ", ""}, "TestAlteredTypeIsFollowed/fence", schemaTests},
 	{"a fence does not notice a column that was added again", "cassandra/internal/binder/bound.go", []string{" || b.fromString\n", "\n"}, "TestColumnAddedAgainIsFollowed/fence", schemaTests},
 	{"a query keeps the types of a dropped table", "cassandra/internal/binder/binder.go", []string{"if b.version.Load() == nil {", "if true {\n\t\treturn cql, nil\n\t}\n\tif b.version.Load() == nil {"}, "TestQueryFollowsRecreatedTable", schemaTests},

@@ -91,13 +91,14 @@ func (b *Binder) Bind(ctx context.Context, text string, args []any) (bound Bound
 	return bound, err
 }
 
-// Table returns the current definition of a table.
-func (b *Binder) Table(ctx context.Context, name TableName) (table *Table, err error) {
+// Table returns the current definition of a table, and the schema that has it.
+func (b *Binder) Table(ctx context.Context, name TableName) (table *Table, current Snapshot, err error) {
 	err = b.withCurrent(ctx, func(s *schema) (err error) {
+		current = Snapshot{s}
 		table, err = s.table(ctx, name)
 		return err
 	})
-	return table, err
+	return table, current, err
 }
 
 // QueryText returns the text for a caller's SELECT, with a comment that makes the driver prepare it again after a schema change.
@@ -154,9 +155,13 @@ func (b *Binder) Refresh(ctx context.Context) (Snapshot, error) {
 func (s Snapshot) Version() cqlclient.UUID { return s.schema.version }
 
 // Confirm records, for all writers, that the node still had this schema at some time after at.
-func (s Snapshot) Confirm(at time.Time) { s.schema.confirmed.Store(&at) }
+func (s Snapshot) Confirm(at time.Time) {
+	if !s.ConfirmedSince(at) {
+		s.schema.confirmed.Store(&at)
+	}
+}
 
-// ConfirmedSince reports whether the last call of Confirm had a time that is not before at.
+// ConfirmedSince reports whether Confirm has recorded a time that is not before at.
 func (s Snapshot) ConfirmedSince(at time.Time) bool {
 	confirmed := s.schema.confirmed.Load()
 	return confirmed != nil && !confirmed.Before(at)

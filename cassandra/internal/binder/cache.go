@@ -29,6 +29,7 @@ type Config struct {
 // Cache holds the tables and statements of one Fence or Journal. It is safe for concurrent use.
 type Cache struct {
 	cfg         Config
+	reads       cqlclient.SharedRead[*schema]
 	statements  statementCache
 	seenColumns sync.Map // has the columnName of every column that has existed in any version
 	seenFields  sync.Map // has the fieldName of every field of their user-defined types
@@ -55,16 +56,19 @@ type schema struct {
 	tables map[TableName]*Table
 }
 
-// current reads the schema version of a route's coordinator.
+// current reads the schema version of a route's coordinator. Concurrent calls can share a request.
 func (c *Cache) current(ctx context.Context, route cqlclient.Route) (*schema, error) {
+	return c.reads.Do(ctx, c.cfg.Reader.Client, route, func(ctx context.Context) (*schema, string, error) { return c.readCurrent(ctx, route) })
+}
+
+func (c *Cache) readCurrent(ctx context.Context, route cqlclient.Route) (_ *schema, host string, _ error) {
 	var version cqlclient.UUID
-	var host string
 	err := c.request(ctx, func(ctx context.Context) (err error) {
 		version, host, err = c.cfg.Reader.SchemaVersion(ctx, route)
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("reading the schema version: %w", cqlclient.Explain(err))
+		return nil, "", fmt.Errorf("reading the schema version: %w", cqlclient.Explain(err))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -77,7 +81,7 @@ func (c *Cache) current(ctx context.Context, route cqlclient.Route) (*schema, er
 			tables:  map[TableName]*Table{},
 		}
 	}
-	return c.schemas[host], nil
+	return c.schemas[host], host, nil
 }
 
 // request bounds f by the request timeout. That timeout must not look like the caller's deadline.

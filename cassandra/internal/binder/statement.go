@@ -56,6 +56,12 @@ func (s *schema) newStatement(ctx context.Context, src source) (*Statement, erro
 	if err := st.checkText(ctx); err != nil {
 		return nil, err
 	}
+	if s.cache.cfg.Replayed {
+		if err := st.addTimestamp(); err != nil {
+			return nil, err
+		}
+		defer s.cache.cfg.Reader.PrepareAhead(ctx, s.node, st.Timestamped)() // The dry run sends it there next.
+	}
 	if err := st.readMarkers(ctx); err != nil {
 		return nil, err
 	}
@@ -70,7 +76,7 @@ func (s *schema) newStatement(ctx context.Context, src source) (*Statement, erro
 	return st, nil
 }
 
-// analyzeForReplay sets the fields that only a journal needs.
+// analyzeForReplay sets the other fields that only a journal needs.
 func (s *Statement) analyzeForReplay() error {
 	if len(s.markers) != s.Markers {
 		return cqlvalue.ProgramError(cqlcheck.Invalid(s.Text, "must have unambiguous bind markers", "use ? instead of :name"))
@@ -80,6 +86,10 @@ func (s *Statement) analyzeForReplay() error {
 	s.measureConstants()
 	s.rowKey = s.clusteringValues()
 	s.Stored = storedText(s.Text, s.Types)
+	return nil
+}
+
+func (s *Statement) addTimestamp() error {
 	timestamped, err := s.WithTimestamp()
 	if err != nil {
 		return err

@@ -95,13 +95,16 @@ func (s *schema) table(ctx context.Context, name TableName) (*Table, error) {
 }
 
 func (s *schema) readTable(ctx context.Context, name TableName) (*Table, error) {
-	all, err := s.prepare(ctx, "SELECT * FROM "+name.Quoted())
-	if err != nil {
-		return nil, Explain(err)
-	}
 	t := &Table{TableName: name, Types: map[string]cqlclient.Type{}}
-	for _, c := range all.Results {
-		t.Types[c.Name] = c.TypeInfo
+	readTypes := func(ctx context.Context) error {
+		all, err := s.prepare(ctx, "SELECT * FROM "+name.Quoted())
+		if err != nil {
+			return Explain(err)
+		}
+		for _, c := range all.Results {
+			t.Types[c.Name] = c.TypeInfo
+		}
+		return nil
 	}
 	reader := s.reader()
 	readDefinition := func(ctx context.Context) (err error) {
@@ -112,7 +115,7 @@ func (s *schema) readTable(ctx context.Context, name TableName) (*Table, error) 
 		t.indexes, err = reader.ReadIndexes(ctx, name.Keyspace, name.Name)
 		return err
 	}
-	if err := sysschema.Together(ctx, readDefinition, readIndexes); err != nil {
+	if err := sysschema.Together(ctx, readTypes, readDefinition, readIndexes); err != nil {
 		return nil, err
 	}
 	// A node writes a change to system_schema before its statements know the change.

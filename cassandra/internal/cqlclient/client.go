@@ -71,6 +71,7 @@ func CAS[R any](ctx context.Context, c *Client, r Route, to Destinations[R], stm
 		if undecodable.Load() {
 			return executeCAS(ctx, c, joinBatch(stmts), to)
 		}
+		defer c.prepareBatch(ctx, r, stmts)()
 		batch := c.newBatch(ctx, stmts)
 		a, err := executeBatch(c.sessionFor(ctx), batch, to)
 		if errors.Is(err, errUndecodable) {

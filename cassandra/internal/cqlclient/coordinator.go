@@ -31,6 +31,7 @@ type Policy struct {
 	session      *gocql.Session
 	dialer       *proxyDialer // set by Install
 	failures     connectFailures
+	prepared     preparedTexts
 	userInit     sync.Once
 	userPanic    any // what the Init of the user's policy panicked with
 
@@ -75,7 +76,7 @@ func (p *Policy) Pick(q gocql.ExecutableQuery) gocql.NextHost {
 	if p.NoHostLookup && !t.route.identifying {
 		p.identifyHosts(q.Context(), t.route)
 	}
-	hosts := p.healthyFirst(p.candidates(t.route, p.replicas(q, t.route)), t.route)
+	hosts := p.hostsFor(q, t.route)
 	return func() gocql.SelectedHost {
 		if len(hosts) == 0 {
 			if t.userExecuted {
@@ -100,6 +101,30 @@ func (p *Policy) Pick(q gocql.ExecutableQuery) gocql.NextHost {
 			watchRead(q.Context(), err)
 		})
 	}
+}
+
+// hostsFor returns the hosts that may coordinate a request, the best one first.
+func (p *Policy) hostsFor(q gocql.ExecutableQuery, r Route) []*gocql.HostInfo {
+	return p.healthyFirst(p.candidates(r, p.replicas(q, r)), r)
+}
+
+// coordinator is a node as one session reaches it.
+type coordinator struct {
+	policy *Policy
+	host   string // empty if it is unknown
+}
+
+// coordinatorOf returns the node that a request would go to now.
+func (c *Client) coordinatorOf(ctx context.Context, r Route) coordinator {
+	p := c.policyFor(ctx)
+	if p == nil {
+		return coordinator{}
+	}
+	hosts := p.hostsFor(p.session.Query(""), r)
+	if len(hosts) == 0 {
+		return coordinator{}
+	}
+	return coordinator{p, hosts[0].HostID()}
 }
 
 // watchRead reports an attempt of a writer's query. A request that reads before it writes gets no further during an outage.

@@ -164,7 +164,7 @@ func (t *requestState) report(err error) {
 	t.mu.Lock()
 	p, host, chosen := t.policy, t.host, t.pickedAt
 	t.mu.Unlock()
-	if host == "" || t.route.comparing {
+	if host == "" || t.route.unreported {
 		return
 	}
 	if t.route.Probe != nil && p.now().Sub(chosen) > slowMargin {

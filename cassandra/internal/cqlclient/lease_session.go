@@ -28,3 +28,15 @@ func (c *Client) sessionFor(ctx context.Context) *gocql.Session {
 	}
 	return c.session
 }
+
+// policyFor returns the host policy of that session, or nil if it has none from Configure.
+func (c *Client) policyFor(ctx context.Context) *Policy {
+	session := c.sessionFor(ctx)
+	if session == c.session {
+		return c.Policy()
+	}
+	if installed := installationOf(session); installed != nil {
+		return installed.policy.Value()
+	}
+	return nil
+}

@@ -72,7 +72,7 @@ func (p *Policy) ringOf(keyspace string) gocql.HostSelectionPolicy {
 }
 
 func (p *Policy) buildRing(r *ring, keyspace, partitioner string, hosts []*gocql.HostInfo) {
-	policy := gocql.TokenAwareHostPolicy(noFallback{gocql.RoundRobinHostPolicy()})
+	policy := newRingPolicy()
 	var err error
 	defer func() {
 		p.mu.Lock()
@@ -85,11 +85,33 @@ func (p *Policy) buildRing(r *ring, keyspace, partitioner string, hosts []*gocql
 		}
 	}()
 	defer ignorePanic()
-	policy.Init(p.session)
-	addHosts(policy, hosts)
-	policy.SetPartitioner(partitioner) // from here on, the policy knows at least the primary replicas
+	p.startWithPrimaries(r, partitioner, hosts)
+	p.addPrimaries(policy, partitioner, hosts)
 	if _, err = p.session.KeyspaceMetadata(keyspace); err == nil {
 		policy.KeyspaceChanged(gocql.KeyspaceUpdateEvent{Keyspace: keyspace})
+	}
+}
+
+func newRingPolicy() gocql.HostSelectionPolicy {
+	return gocql.TokenAwareHostPolicy(noFallback{gocql.RoundRobinHostPolicy()})
+}
+
+// addPrimaries makes a new policy know the primary replicas.
+func (p *Policy) addPrimaries(policy gocql.HostSelectionPolicy, partitioner string, hosts []*gocql.HostInfo) {
+	policy.Init(p.session)
+	addHosts(policy, hosts)
+	policy.SetPartitioner(partitioner)
+}
+
+// startWithPrimaries gives a new ring a policy at once, because gocql reads a keyspace's metadata in about 16 round trips. The primary
+// replica usually stays the coordinator, so a process's first statements are not prepared on two nodes.
+func (p *Policy) startWithPrimaries(r *ring, partitioner string, hosts []*gocql.HostInfo) {
+	policy := newRingPolicy()
+	p.addPrimaries(policy, partitioner, hosts)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if r.policy == nil {
+		r.policy = policy
 	}
 }
 

@@ -28,8 +28,9 @@ type Route struct {
 	changesSchema bool
 	// Probe is a cheap read of one partition. If the request is slow, the policy sends that read to compare the speed of
 	// coordinators. It is nil for requests that should start no comparison, such as those of a start.
-	Probe     *Statement
-	comparing bool // the request is such a read, and its result says nothing else about the host
+	Probe *Statement
+	// unreported is set for such a read, and for any other request whose result must not change the host's record.
+	unreported bool
 	// Repeats is set for a request that its sender repeats without cancelling it.
 	Repeats *Repeats
 }

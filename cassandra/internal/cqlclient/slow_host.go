@@ -143,7 +143,7 @@ func (p *Policy) readProbe(ctx context.Context, probe Statement, host *gocql.Hos
 	if p.DataCenter != "" {
 		level = gocql.LocalQuorum
 	}
-	route := Route{Host: host.HostID(), Direct: true, comparing: true}
+	route := Route{Host: host.HostID(), Direct: true, unreported: true}
 	_, err := Read(ctx, New(p.session, gocql.Serial), route, level, noColumns, probe)
 	return err
 }

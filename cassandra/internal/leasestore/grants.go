@@ -21,6 +21,7 @@ func (s *Store) bucketRoute(bucket string) cqlclient.Route {
 func (s *Store) Claim(ctx context.Context, c lease.Claim) lease.Result[lease.Bucket] {
 	stmts, err := s.claimStatements(c)
 	if err == nil {
+		defer s.prepareAhead(ctx, c.Bucket)()
 		err = s.admitClaim(ctx, c)
 	}
 	if err != nil {
@@ -30,6 +31,12 @@ func (s *Store) Claim(ctx context.Context, c lease.Claim) lease.Result[lease.Buc
 	defer cancel()
 	a, err := cqlclient.CAS(ctx, s.client, s.bucketRoute(c.Bucket), (*grantRow).destinations, stmts...)
 	return result(a.Applied, err, func() lease.Bucket { return bucketOf(c.Bucket, a) })
+}
+
+// prepareAhead has a bucket's coordinator prepare the statements of a claim and its release together.
+func (s *Store) prepareAhead(ctx context.Context, bucket string) (stop func()) {
+	texts := append(s.grantGuard.Texts(), s.stmts.fence.CQL, s.stmts.insert.CQL, s.stmts.take.CQL, s.stmts.freeRow.CQL)
+	return s.client.PrepareAhead(ctx, s.bucketRoute(bucket), texts...)
 }
 
 // PrepareClaim renews the guard's reading if it is too old, so that a claim that follows soon is one request.
@@ -167,6 +174,9 @@ func (s *Store) Grants(ctx context.Context, bucket string, resources []string) (
 // Peek implements [lease.Store]. It reads at quorum, because one replica that missed a commit would report a false
 // loss.
 func (s *Store) Peek(ctx context.Context, bucket string, resources []string) (lease.Bucket, error) {
+	if s.grantGuard.Used() { // This process makes claims, and one usually follows.
+		defer s.prepareAhead(ctx, bucket)()
+	}
 	return s.readBucket(ctx, bucket, resources, s.client.Quorum)
 }
 

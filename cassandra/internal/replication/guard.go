@@ -53,6 +53,7 @@ type Config struct {
 type Guard struct {
 	cfg        Config
 	clock      clock.Clock
+	reads      cqlclient.SharedRead[reading]
 	serverTime atomic.Pointer[serverTime]
 	safe       atomic.Pointer[reading]        // the last replication that was found safe; it has no replicas after an unsafe one
 	tableID    atomic.Pointer[cqlclient.UUID] // of SessionTable, as last read
@@ -100,6 +101,9 @@ func (g *Guard) Admit(ctx context.Context, route cqlclient.Route, rowMissing boo
 	}
 	return err
 }
+
+// Texts returns the statements that Admit sends while the replication stays the same.
+func (g *Guard) Texts() []string { return []string{sysschema.SelectKeyspace, g.selectRecord().CQL} }
 
 // missedChange reports whether another process may have recorded a change between two equal readings. It does not take the
 // lock, which a background repair can hold for long, and it asks only the write's own coordinator.
@@ -167,8 +171,12 @@ func (g *Guard) withLock(ctx context.Context, f func() error) error {
 	return f()
 }
 
-// read asks the coordinator of a route, whose view decides which replicas the write reaches.
+// read asks the coordinator of a route, whose view decides which replicas the write reaches. Concurrent calls can share a request.
 func (g *Guard) read(ctx context.Context, route cqlclient.Route) (reading, error) {
+	return g.reads.Do(ctx, g.cfg.Reader.Client, route, func(ctx context.Context) (reading, string, error) { return g.sendRead(ctx, route) })
+}
+
+func (g *Guard) sendRead(ctx context.Context, route cqlclient.Route) (_ reading, host string, _ error) {
 	began := time.Now()
 	sent := g.clock.Now()
 	reader := g.cfg.Reader
@@ -176,13 +184,13 @@ func (g *Guard) read(ctx context.Context, route cqlclient.Route) (reading, error
 	reader.Node.Local = true
 	keyspace, err := reader.ReadKeyspace(ctx, g.cfg.Keyspace)
 	if err != nil {
-		return reading{}, fmt.Errorf("reading the replication of keyspace %s: %w", g.cfg.Keyspace, err)
+		return reading{}, "", fmt.Errorf("reading the replication of keyspace %s: %w", g.cfg.Keyspace, err)
 	}
 	if keyspace.Found {
 		g.serverTime.Store(&serverTime{time: keyspace.ReadAt, sent: sent})
 	}
 	byDataCenter, _ := sysschema.Replicas(keyspace)
-	return reading{Deciding(byDataCenter, g.cfg.DataCenter), began}, nil
+	return reading{Deciding(byDataCenter, g.cfg.DataCenter), began}, keyspace.Host, nil
 }
 
 // makeSafe applies rules 2 to 5.

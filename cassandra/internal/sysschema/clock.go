@@ -4,8 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/scylladb/gocqlx/v2/qb"
-
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 )
 
@@ -29,8 +27,7 @@ func (i ClockOffset) MinSkew(j ClockOffset) time.Duration {
 // ReadClock measures the clock offset of one node, and returns that node's id.
 func (a Reader) ReadClock(ctx context.Context, r cqlclient.Route) (ClockOffset, string, error) {
 	before := time.Now()
-	res, err := Read(ctx, a, r, cqlclient.One, (*settingRow).destinations,
-		cqlclient.Build(qb.Select("system.local").Columns(nowInMillis)).Bind(nil))
+	res, err := Read(ctx, a, r, cqlclient.One, (*settingRow).destinations, cqlclient.Statement{CQL: SelectClock})
 	after := time.Now()
 	if err != nil || len(res.Rows) == 0 {
 		return ClockOffset{}, "", err

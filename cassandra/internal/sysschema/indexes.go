@@ -30,7 +30,7 @@ const (
 // ReadIndexes returns the indexes of a table by column. It leaves out other custom indexes than SAI.
 func (a Reader) ReadIndexes(ctx context.Context, keyspace, table string) (map[string][]Index, error) {
 	res, err := Read(ctx, a, a.Node, cqlclient.One, column[map[string]string]("options"),
-		cqlclient.Statement{CQL: "SELECT options FROM system_schema.indexes WHERE keyspace_name = ? AND table_name = ?", Args: []any{keyspace, table}})
+		cqlclient.Statement{CQL: selectIndexes, Args: []any{keyspace, table}})
 	indexes := map[string][]Index{}
 	for _, options := range res.Rows {
 		class := strings.ToLower(options["class_name"])

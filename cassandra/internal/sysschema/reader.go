@@ -15,6 +15,21 @@ type Reader struct {
 	Node    cqlclient.Route // where table definitions are read; the zero value is any node
 }
 
+// These are the texts that a first claim, takeover or write sends, and that its caller may prepare ahead.
+const (
+	SelectKeyspace      = "SELECT durable_writes,replication," + nowInMillis + " FROM system_schema.keyspaces WHERE keyspace_name=?"
+	SelectClock         = "SELECT " + nowInMillis + " FROM system.local"
+	SelectSchemaVersion = "SELECT schema_version FROM system.local WHERE key = 'local'"
+
+	// The options differ between server versions, so the statement names none.
+	selectOptions = "SELECT * FROM system_schema.tables WHERE keyspace_name = ? AND table_name IN ?"
+	selectColumns = "SELECT table_name, column_name, kind, type, position FROM system_schema.columns WHERE keyspace_name = ? AND table_name IN ?"
+	selectIndexes = "SELECT options FROM system_schema.indexes WHERE keyspace_name = ? AND table_name = ?"
+)
+
+// SelectsOfTable are the texts of ReadTable and ReadIndexes.
+var SelectsOfTable = []string{selectOptions, selectColumns, selectIndexes}
+
 // Read sends a SELECT with retries.
 func Read[R any](ctx context.Context, a Reader, r cqlclient.Route, level cqlclient.Consistency, to cqlclient.Destinations[R], s cqlclient.Statement) (res cqlclient.Result[R], err error) {
 	err = a.retry(ctx, func(ctx context.Context) error {

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/scylladb/gocqlx/v2/qb"
-
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 )
 
@@ -19,6 +17,7 @@ type Keyspace struct {
 	Durable     bool
 	Replication map[string]string
 	ReadAt      time.Time // by the clock of the node that answered, in whole milliseconds
+	Host        string    // the id of that node
 }
 
 // Table is a row of system_schema.tables, and its columns.
@@ -44,14 +43,12 @@ func (r *keyspaceRow) destinations() map[string]any {
 }
 
 func (a Reader) ReadKeyspace(ctx context.Context, name string) (Keyspace, error) {
-	res, err := Read(ctx, a, a.Node, cqlclient.One, (*keyspaceRow).destinations,
-		cqlclient.Build(qb.Select("system_schema.keyspaces").Columns("durable_writes", "replication", nowInMillis).Where(qb.Eq("keyspace_name"))).
-			Bind(cqlclient.Values{"keyspace_name": name}))
+	res, err := Read(ctx, a, a.Node, cqlclient.One, (*keyspaceRow).destinations, cqlclient.Statement{CQL: SelectKeyspace, Args: []any{name}})
 	if err != nil || len(res.Rows) == 0 {
-		return Keyspace{}, err
+		return Keyspace{Host: res.Host}, err
 	}
 	row := res.Rows[0]
-	return Keyspace{Found: true, Durable: cqlclient.OrZero(row.durable), Replication: row.replication, ReadAt: time.UnixMilli(row.millis)}, nil
+	return Keyspace{Found: true, Durable: cqlclient.OrZero(row.durable), Replication: row.replication, ReadAt: time.UnixMilli(row.millis), Host: res.Host}, nil
 }
 
 // ReadKeyspaceNames lists all keyspaces.
@@ -110,13 +107,11 @@ func (a Reader) ReadTables(ctx context.Context, keyspace string, names ...string
 	var options []tableRow
 	var columns []columnRow
 	readOptions := func(ctx context.Context) (err error) {
-		// The options differ between server versions, so the statement names none.
-		options, err = readByTable(ctx, a, "SELECT * FROM system_schema.tables", (*tableRow).destinations, keyspace, names)
+		options, err = readByTable(ctx, a, selectOptions, (*tableRow).destinations, keyspace, names)
 		return err
 	}
 	readColumns := func(ctx context.Context) (err error) {
-		const selection = "SELECT table_name, column_name, kind, type, position FROM system_schema.columns"
-		columns, err = readByTable(ctx, a, selection, (*columnRow).destinations, keyspace, names)
+		columns, err = readByTable(ctx, a, selectColumns, (*columnRow).destinations, keyspace, names)
 		return err
 	}
 	if err := Together(ctx, readOptions, readColumns); err != nil {
@@ -136,9 +131,9 @@ func (a Reader) ReadTables(ctx context.Context, keyspace string, names ...string
 }
 
 // readByTable reads only the rows of the named tables, because a keyspace can have thousands.
-func readByTable[R any](ctx context.Context, a Reader, selection string, to cqlclient.Destinations[R], keyspace string, names []string) (rows []R, _ error) {
+func readByTable[R any](ctx context.Context, a Reader, cql string, to cqlclient.Destinations[R], keyspace string, names []string) (rows []R, _ error) {
 	err := cqlclient.InChunks(names, func(chunk []string) error {
-		s := cqlclient.Statement{CQL: selection + " WHERE keyspace_name = ? AND table_name IN ?", Args: []any{keyspace, chunk}}
+		s := cqlclient.Statement{CQL: cql, Args: []any{keyspace, chunk}}
 		res, err := Read(ctx, a, a.Node, cqlclient.One, to, s)
 		rows = append(rows, res.Rows...)
 		return err
@@ -178,7 +173,7 @@ func (a Reader) ReadDroppedColumns(ctx context.Context, keyspace, table string) 
 func (a Reader) SchemaVersion(ctx context.Context, r cqlclient.Route) (version cqlclient.UUID, host string, err error) {
 	r.Local = true
 	res, err := cqlclient.Read(ctx, a.Client, r, cqlclient.One, column[cqlclient.UUID]("schema_version"),
-		cqlclient.Statement{CQL: "SELECT schema_version FROM system.local WHERE key = 'local'"})
+		cqlclient.Statement{CQL: SelectSchemaVersion})
 	if err != nil {
 		return version, "", err
 	}
