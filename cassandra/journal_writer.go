@@ -46,7 +46,7 @@ type JournalWriter struct {
 
 	checkpoint atomic.Pointer[string]
 	unapplied  atomic.Pointer[pendingEntry]
-	hasWritten atomic.Bool
+	hasWritten atomic.Bool // see prepareFirstWrite
 	mayStage   atomic.Bool // the last transaction stored no entry's bytes, and nothing was staged since
 
 	// These belong to the sender goroutine.

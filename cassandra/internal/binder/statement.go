@@ -91,8 +91,8 @@ func (s *Statement) analyzeForReplay() error {
 
 func (s *Statement) addTimestamp() error {
 	timestamped, err := s.WithTimestamp()
-	if err != nil {
-		return err
+	if err != nil { // The text uses a reserved word as a name.
+		return cqlvalue.ProgramError(err)
 	}
 	s.Timestamped = timestamped.Text
 	s.TimestampMarker = timestamped.Timestamp.Marker
