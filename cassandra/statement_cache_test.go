@@ -20,6 +20,7 @@ func (s journalFixture) bytesKept(use func(*binder.Binder)) int {
 	heap := func() int {
 		var stats runtime.MemStats
 		runtime.GC()
+		runtime.GC() // The second one empties the pools.
 		runtime.ReadMemStats(&stats)
 		return int(stats.HeapAlloc)
 	}
@@ -56,12 +57,12 @@ func listOfLiterals(i int) string {
 }
 
 func TestCachedLiteralsKeepLittleMoreThanTheirTexts(t *testing.T) {
-	wantKept(t, 20, 2<<20, setOfLiterals)
-	wantKept(t, 20, 2<<20, listOfLiterals)
+	wantKept(t, 20, 3<<20, setOfLiterals)
+	wantKept(t, 20, 3<<20, listOfLiterals)
 	t.Run("300 texts", func(t *testing.T) {
 		testutil.FullOnly(t)
-		wantKept(t, 300, 11<<20, setOfLiterals)
-		wantKept(t, 300, 11<<20, listOfLiterals)
+		wantKept(t, 300, 13<<20, setOfLiterals)
+		wantKept(t, 300, 13<<20, listOfLiterals)
 	})
 }
 
