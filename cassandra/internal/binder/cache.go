@@ -29,6 +29,8 @@ type Config struct {
 // Cache holds the tables and statements of one Fence or Journal. It is safe for concurrent use.
 type Cache struct {
 	cfg         Config
+	reads       cqlclient.SharedRead[*schema]
+	statements  statementCache
 	seenColumns sync.Map // has the columnName of every column that has existed in any version
 	seenFields  sync.Map // has the fieldName of every field of their user-defined types
 	openBy      sync.Map // table id to the time at which AwaitOpen stops waiting; zero once the table is open
@@ -50,34 +52,36 @@ type schema struct {
 	limits    atomic.Pointer[termLimits]
 	confirmed atomic.Pointer[time.Time] // see Snapshot.Confirm
 
-	mu         sync.Mutex
-	tables     map[TableName]*Table
-	statements map[string]*Statement // by the caller's text
+	mu     sync.Mutex
+	tables map[TableName]*Table
 }
 
-// current reads the schema version of a route's coordinator.
+// current reads the schema version of a route's coordinator. Concurrent calls can share a request.
 func (c *Cache) current(ctx context.Context, route cqlclient.Route) (*schema, error) {
+	return c.reads.Do(ctx, c.cfg.Reader.Client, route, func(ctx context.Context) (*schema, string, error) { return c.readCurrent(ctx, route) })
+}
+
+func (c *Cache) readCurrent(ctx context.Context, route cqlclient.Route) (_ *schema, host string, _ error) {
 	var version cqlclient.UUID
-	var host string
 	err := c.request(ctx, func(ctx context.Context) (err error) {
 		version, host, err = c.cfg.Reader.SchemaVersion(ctx, route)
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("reading the schema version: %w", cqlclient.Explain(err))
+		return nil, "", fmt.Errorf("reading the schema version: %w", cqlclient.Explain(err))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.schemas[host] == nil || c.schemas[host].version != version {
+		c.statements.removeAllOf(c.schemas[host])
 		c.schemas[host] = &schema{
-			cache:      c,
-			node:       cqlclient.Route{Host: host, Local: true},
-			version:    version,
-			tables:     map[TableName]*Table{},
-			statements: map[string]*Statement{},
+			cache:   c,
+			node:    cqlclient.Route{Host: host, Local: true},
+			version: version,
+			tables:  map[TableName]*Table{},
 		}
 	}
-	return c.schemas[host], nil
+	return c.schemas[host], host, nil
 }
 
 // request bounds f by the request timeout. That timeout must not look like the caller's deadline.
@@ -106,14 +110,7 @@ func (s *schema) prepare(ctx context.Context, text string) (prepared cqlclient.P
 	return prepared, err
 }
 
-// maxStatements bounds the statements of a schema, because texts with literals are all different.
-const maxStatements = 1000
-
-func (s *schema) cached(text string) *Statement {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.statements[text]
-}
+func (s *schema) cached(text string) *Statement { return s.cache.statements.get(s, text) }
 
 func (s *schema) statement(ctx context.Context, src source) (*Statement, error) {
 	if known := s.cached(src.text); known != nil {
@@ -123,14 +120,24 @@ func (s *schema) statement(ctx context.Context, src source) (*Statement, error) 
 	if err != nil {
 		return nil, err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for text := range s.statements { // evicts at random
-		if len(s.statements) < maxStatements {
-			break
-		}
-		delete(s.statements, text)
-	}
-	s.statements[src.text] = statement
+	s.cache.statements.add(statement, s.cache.nodes())
 	return statement, nil
+}
+
+// statementOf is statement for a text that has not been parsed.
+func (s *schema) statementOf(ctx context.Context, text string) (*Statement, error) {
+	if known := s.cached(text); known != nil {
+		return known, nil
+	}
+	src, err := s.cache.parse(text)
+	if err != nil {
+		return nil, err
+	}
+	return s.statement(ctx, src)
+}
+
+func (c *Cache) nodes() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.schemas)
 }
