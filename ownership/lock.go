@@ -63,7 +63,7 @@ func WithLock(ctx context.Context, own Ownership, resource string, maxWait time.
 }
 
 // TryWithLock is [WithLock] with one attempt, as [Ownership].TryAcquire makes it. It waits for the backend's answer, but not for
-// a holder. If the lock is busy, the result is [NotRun] and the error matches [ErrHeld].
+// a holder, so give ctx a deadline for outages. If the lock is busy, the result is [NotRun] and the error matches [ErrHeld].
 func TryWithLock(ctx context.Context, own Ownership, resource string, body func(ctx context.Context, t *Tenure) error) (LockResult, error) {
 	if err := checkRun(ctx, own, resource, body); err != nil {
 		return NotRun, err
@@ -112,7 +112,7 @@ const maxLocksPerCall = 1000
 // checkResources reports only the first invalid name, which keeps the error short.
 func checkResources(resources []string) error {
 	if n := len(resources); n == 0 || n > maxLocksPerCall {
-		return Invalid("the number of resources", n, fmt.Sprintf("must be between 1 and %d", maxLocksPerCall), "split larger work into several calls")
+		return Invalid("the number of resources", n, fmt.Sprintf("must be between 1 and %d", maxLocksPerCall), "pass each name that the work needs, and split larger work")
 	}
 	for i, resource := range resources {
 		if err := checkName(fmt.Sprintf("resources[%d]", i), resource, MaxResource); err != nil {

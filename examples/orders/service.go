@@ -31,6 +31,10 @@ type Service struct {
 // ServeHTTP ships an order under its lock.
 func (s Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	order := r.FormValue("order")
+	if order == "" || ownership.CheckResource("order/"+order) != nil { // A name has at most 512 bytes of UTF-8.
+		http.Error(w, "the order id is invalid", http.StatusBadRequest)
+		return
+	}
 	ctx, cancel := context.WithTimeout(r.Context(), 10*time.Second) // Less than the time for the shutdown.
 	defer cancel()
 	result, err := ownership.WithLock(ctx, s.Own, "order/"+order, 2*time.Second, func(ctx context.Context, t *ownership.Tenure) error {
@@ -45,6 +49,7 @@ func (s Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case errors.Is(err, ownership.ErrHeld):
 		http.Error(w, "the order is busy", http.StatusConflict)
 	default:
+		log.Printf("locking %q: %v", order, err)
 		http.Error(w, "the order was not changed", http.StatusServiceUnavailable)
 	}
 }

@@ -87,6 +87,9 @@ func TestBusyOrderAndOutage(t *testing.T) {
 		if second, first := ship(b, "7"), <-first; first != http.StatusOK || second != http.StatusConflict {
 			t.Errorf("the answers are %d and %d", first, second)
 		}
+		if status := ship(b, "%ff"); status != http.StatusBadRequest {
+			t.Errorf("the answer for a bad id is %d", status)
+		}
 		link.Cut()
 		defer link.Heal()
 		if status := ship(b, "8"); status != http.StatusServiceUnavailable {

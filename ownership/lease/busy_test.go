@@ -61,3 +61,22 @@ func TestTimeoutOfAFreeResourceDoesNotMatchErrHeld(t *testing.T) {
 		}
 	})
 }
+
+func TestUnansweredReleaseDoesNotMatchErrHeld(t *testing.T) {
+	scenario(t, func(w *world) {
+		p := w.process("p", defaults)
+		defer p.view.Heal()
+		cut := func(context.Context, *ownership.Tenure) error {
+			p.view.Cut()
+			return nil
+		}
+		_, err := ownership.WithLock(w.Context(), p, "a", 0, cut)
+		testutil.Must(w, err)
+		for range 5 {
+			_, err := ownership.WithLock(w.Context(), p, "a", time.Second, cut)
+			if err == nil || errors.Is(err, ownership.ErrHeld) {
+				w.Errorf("the error is %v", err)
+			}
+		}
+	})
+}

@@ -180,12 +180,12 @@ func (p *place) gaveUp(ctx context.Context) error {
 }
 
 // explain adds to the error of an interrupted wait why it took so long. The result matches ErrHeld if this place has seen a holder
-// or an earlier waiter, and its last request has not failed. That also covers a wait that ends during a handover.
+// or an earlier waiter, unless the store is failing. That also covers a wait that ends during a handover.
 func (p *place) explain(err error) error {
 	failure := p.failure.Load()
 	held := p.holder.Load()
 	switch {
-	case errors.Is(err, ownership.ErrHeld):
+	case errors.Is(err, ownership.ErrHeld) || p.o.releaseIsLate(p.resource):
 		return err
 	case failure != nil:
 		return fmt.Errorf("%w; the store does not answer: %v", err, *failure)

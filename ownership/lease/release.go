@@ -56,6 +56,7 @@ type pendingRelease struct {
 
 // push queues a grant; it does not wait.
 func (q *releaseQueue) push(o *Ownership, g *grant, done func(error)) {
+	g.releaseBegan = o.clock.Now()
 	g.releasing.Store(true)
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -38,6 +38,7 @@ type grant struct {
 	movesOn        bool        // see claimer.movesOn
 	auditDue       time.Time   // after the claim, only the audit uses it
 	releasing      atomic.Bool // its work has ended and its release is queued
+	releaseBegan   time.Time   // is set before releasing
 }
 
 // row is the grant as its claim wrote it.
@@ -123,9 +124,15 @@ func (o *Ownership) grantOf(resource string) *grant {
 // notReleasedError is the error of a call that waited for this process's own grant until ctx ended.
 func notReleasedError(ctx context.Context, g *grant) error {
 	if g.releasing.Load() {
-		return fmt.Errorf("%w: the store has not confirmed the release of this process's own tenure: %w", context.Cause(ctx), heldHere(g))
+		return fmt.Errorf("%w: the store has not confirmed the release of this process's own tenure", context.Cause(ctx))
 	}
 	return fmt.Errorf("%w: this process has not released its own tenure: %w", context.Cause(ctx), heldHere(g))
+}
+
+// releaseIsLate reports whether the store has left the release of this process's own grant unanswered for a request's timeout.
+func (o *Ownership) releaseIsLate(resource string) bool {
+	g := o.grantOf(resource)
+	return g != nil && g.releasing.Load() && o.clock.Now().Sub(g.releaseBegan) >= o.timing.RequestTimeout
 }
 
 // heldError is a HeldError with the holder's row, which Acquire waits on.

@@ -12,8 +12,26 @@ type grantTime struct {
 	offset  int64
 }
 
+// orphanTombstones finds the tombstones whose requests compaction has removed. A mark follows each batch of tombstones, and compaction
+// keeps only the last mark. So a later tombstone without a request is only a repeated one.
+type orphanTombstones struct {
+	afterGap bool  // No mark has followed the last gap.
+	last     int64 // The offset of the last one.
+}
+
+func (o *orphanTombstones) apply(c Change, followsGap bool) {
+	o.afterGap = (o.afterGap || followsGap) && c.Kind != kindMark
+	if !o.afterGap || c.Kind != KindTombstone || c.Removed.Attempt != "" {
+		return
+	}
+	if kind, _ := queueKind(c.Key); kind == KindRequest {
+		o.last = c.at.offset
+	}
+}
+
 // noteGrant keeps the time of a record that has granted a resource. The caller holds mu.
 func (l *Log) noteGrant(c Change, written time.Time) {
+	l.orphans.apply(c, l.gaps > 0 && c.at.offset == l.gapEnd)
 	if c.Kind == KindClaim && c.Granted > 0 {
 		l.state.resources[c.Resource].claim.writtenMilli = written.UnixMilli()
 	}
@@ -30,7 +48,7 @@ func (l *Log) HeldSince(slot string, h ownership.Holder) time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if q := l.queues.queues[h.Resource]; q != nil && q.head.Token == h.Token {
-		if granted := q.head.granted; granted.offset >= max(l.gapEnd, l.queues.unmatchedAt) {
+		if granted := q.head.granted; granted.offset >= max(l.gapEnd, l.orphans.last) {
 			return granted.written
 		}
 	}

@@ -35,15 +35,18 @@ func TestQueuedHolderCountsFromItsTurn(t *testing.T) {
 		2: request("a", "leader"),
 		3: request("b", "leader"),
 		4: {Kind: KindTombstone, Key: RequestKey(strings.Repeat("a", 32))},
-		5: request("c", "order"),
+		5: {Kind: kindMark, nonce: newNonce()},
+		6: request("c", "order"),
+		7: {Kind: kindMark, nonce: newNonce()},
+		8: {Kind: KindTombstone, Key: RequestKey(strings.Repeat("a", 32))}, // A repeated one hides nothing.
 	}
 	for _, c := range []struct {
 		removed       []int
 		leader, order time.Time
 	}{
-		{nil, time.Unix(4, 0), time.Unix(5, 0)},
-		{[]int{2}, time.Time{}, time.Unix(5, 0)},
-		{[]int{2, 4}, time.Time{}, time.Unix(5, 0)},
+		{nil, time.Unix(4, 0), time.Unix(6, 0)},
+		{[]int{2}, time.Time{}, time.Unix(6, 0)},
+		{[]int{2, 4, 5}, time.Time{}, time.Unix(6, 0)},
 	} {
 		l := readRecords(t, records, c.removed...)
 		for resource, want := range map[string]time.Time{"leader": c.leader, "order": c.order} {

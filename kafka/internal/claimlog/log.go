@@ -72,7 +72,8 @@ type Log struct {
 	queues      *queueState
 	gaps        int   // How often the reader skipped offsets.
 	gapEnd      int64 // The offset after the last gap.
-	checkedGaps int   // The value of gaps at the last complete DropCompacted.
+	orphans     orphanTombstones
+	checkedGaps int // The value of gaps at the last complete DropCompacted.
 }
 
 // Close stops the reader and the client without waiting for a broker.

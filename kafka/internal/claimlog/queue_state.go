@@ -37,8 +37,6 @@ type queueState struct {
 	sessions map[string]*sessionRecords // By session id.
 	// sessionOf maps the key of each live revocation to its session.
 	sessionOf map[string]string
-	// unmatchedAt is the offset of the last tombstone of a request that was not in the log.
-	unmatchedAt int64
 }
 
 // sessionRecords counts the live records of one session. Requests can outlast the session's own record.
@@ -117,8 +115,6 @@ func (s *queueState) remove(c *Change) {
 		if r := s.requests[id]; r != nil {
 			s.unlink(r, c)
 			s.release(r.Session)
-		} else {
-			s.unmatchedAt = c.at.offset
 		}
 	case KindRevocation:
 		if session := s.sessionOf[c.Key]; session != "" {
