@@ -1,9 +1,11 @@
 package cassandra_test
 
 import (
+	"path"
 	"testing"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/ownershiptest"
@@ -18,8 +20,14 @@ func TestOwnership(t *testing.T) {
 			s := connect(t, cfg)
 			// A waiter is skipped after four polls, which must cover Handover.
 			patient := func(c *lease.Config) { c.PollEvery = 750 * time.Millisecond }
+			store := func(t *testing.T) lease.Store {
+				if path.Base(t.Name()) == "BusyLockIsHeld" { // It needs a machine on which no request times out.
+					testutil.FullOnly(t)
+				}
+				return newStore(t, s, cfg)
+			}
 			ownershiptest.Run(t, ownershiptest.Harness{
-				New:      ownershiptest.OverStore(func(t *testing.T) lease.Store { return newStore(t, s, cfg) }, patient),
+				New:      ownershiptest.OverStore(store, patient),
 				Timing:   ownership.Timing{TTL: 8 * time.Second, Granularity: time.Second},
 				Queue:    &ownershiptest.Queue{Handover: 3 * time.Second, DeadWaiters: 12 * time.Second},
 				Packages: []string{"github.com/tenure-go/tenure/cassandra"},
