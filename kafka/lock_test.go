@@ -69,3 +69,22 @@ func TestTimeoutsOfAnOverloadedLockAreReportedAsBusy(t *testing.T) {
 		}
 	})
 }
+
+func TestUnansweredReleaseIsNoBusyLock(t *testing.T) {
+	inQueueWorld(t, func(t *testing.T, w *world) {
+		n := w.start("a")
+		defer n.Link.Heal()
+		cut := func(context.Context, *ownership.Tenure) error {
+			n.Link.Cut()
+			return nil
+		}
+		_, err := ownership.WithLock(t.Context(), n, "r", 0, cut)
+		testutil.Must(t, err)
+		for range 8 {
+			_, err := ownership.WithLock(t.Context(), n, "r", time.Second, cut)
+			if err == nil || errors.Is(err, ownership.ErrHeld) {
+				t.Errorf("the error is %v", err)
+			}
+		}
+	})
+}

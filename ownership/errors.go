@@ -101,7 +101,7 @@ func (e *InvalidError) Is(target error) bool { return target == ErrInvalid }
 var errNilContext = Invalid("ctx", "nil", "must not be nil", "pass context.Background() if there is no other")
 
 // HeldError says who holds the resource that could not be acquired. After a wait, Holder is the last one that was seen. It is
-// vacant if the call has seen only waiters ahead of it.
+// vacant if the call knows only that others were ahead of it.
 type HeldError struct {
 	Holder Holder
 }
@@ -109,7 +109,7 @@ type HeldError struct {
 // Error names the holder and what to do.
 func (e *HeldError) Error() string {
 	if e.Holder.Vacant() {
-		return fmt.Sprintf("%s goes to an earlier waiter; try again later", e.Holder.Resource)
+		return fmt.Sprintf("%s is busy with earlier calls; try again later", e.Holder.Resource)
 	}
 	return fmt.Sprintf("%s is held by %s under token %d%s; try again later",
 		e.Holder.Resource, e.Holder.Owner, e.Holder.Token, e.Holder.revocationNote())

@@ -60,10 +60,19 @@ func (l *lockRequest) acquire(ctx context.Context) (tenures []*Tenure, _ error) 
 	if l.once {
 		acquire = l.own.TryAcquire
 	}
+	began := time.Now()
+	var busy error // about the last resource that the call has had to wait for
 	for _, resource := range l.resources {
+		spent := time.Since(began)
 		t, err := acquire(ctx, resource)
+		if err != nil && ctx.Err() != nil && busy != nil && spent > time.Since(began)/2 && !errors.Is(err, ErrHeld) {
+			return tenures, fmt.Errorf("%w; most of the wait was for earlier names: %w", err, busy)
+		}
 		if err != nil {
 			return tenures, err
+		}
+		if l.call.TakeBusy() {
+			busy = &HeldError{Holder: Holder{Resource: resource}}
 		}
 		t.setUnused(true) // The wait for the next resource is no stall.
 		tenures = append(tenures, t)

@@ -14,19 +14,22 @@ import (
 )
 
 // A name may never be written again, so each Fence sweeps the expired records of all names. No index starts with the expiry. A sweep
-// therefore reads the next purgeLimit entries of the index on (name, expires), and deletes those that have expired. It follows an
-// accepted write, in transactions of its own, and obeys these rules:
+// therefore reads the next purgeLimit entries of the index on (name, expires), and deletes those that have expired. It runs in
+// transactions of its own, and obeys these rules:
 //
 //  1. A record's own expiry decides, on the server's clock. The deletion checks it again, because an id can be recorded anew.
 //  2. It skips locked records, so it waits for no writer and is part of no deadlock.
 //  3. It leaves the reservations of partial commits to recordPartialCommit, which would otherwise wait for it.
 //  4. The first sweep starts at its writer's name, so that short-lived processes do not all read the same entries.
+//  5. It delays its caller, so only new records make it due. A leader whose writes have no operation id sweeps once at most.
 const (
 	// recordsPerSweep makes the sweeps read ten entries for each new record, so about a tenth of the records are expired at most.
 	recordsPerSweep = purgeLimit / 10
 	// With few new records, a sweep is due after minSweepPause, or after sweepPauseFactor times its duration on a slow database.
 	minSweepPause    = time.Second
 	sweepPauseFactor = 50
+	// backlogPauseFactor lets a backlog take about a tenth of a writer's time.
+	backlogPauseFactor = 10
 )
 
 // sweeper is the position and the schedule of a Fence's sweeps.
@@ -46,6 +49,13 @@ type indexEntry struct {
 	expired bool
 }
 
+// sweepIfBehind is for a takeover, which usually leaves the sweep to the write that follows.
+func (w *Writer) sweepIfBehind(ctx context.Context) {
+	if w.f.sweeper.added.Load() >= 2*recordsPerSweep {
+		w.sweepIfDue(ctx)
+	}
+}
+
 // sweepIfDue never waits for another writer's sweep. A failure only keeps the records for longer.
 func (w *Writer) sweepIfDue(ctx context.Context) {
 	s := &w.f.sweeper
@@ -55,7 +65,7 @@ func (w *Writer) sweepIfDue(ctx context.Context) {
 	defer s.mu.Unlock()
 	began := time.Now()
 	added := min(s.added.Load(), recordsPerSweep)
-	if added < recordsPerSweep && began.Before(s.due) {
+	if added == 0 || added < recordsPerSweep && began.Before(s.due) {
 		return
 	}
 	s.added.Add(-added)
@@ -63,15 +73,15 @@ func (w *Writer) sweepIfDue(ctx context.Context) {
 		s.from = w.name
 	}
 	r := w.newRetrier()
-	r.minTimeout = 2 * s.took // A slow database or a full pool fits in some later sweep.
+	r.minTimeout = min(2*s.took, w.f.cfg.Timeout) // A slow database or a full pool fits in some later sweep.
 	deleted, err := s.sweep(ctx, r)
 	if err != nil && ctx.Err() == nil && !sqlcode.Conflict(err) && !errors.Is(err, errTimeout) {
 		r.reportPurgeFailure(err)
 	}
 	s.took = time.Since(began)
 	s.due = time.Now().Add(max(minSweepPause, sweepPauseFactor*s.took))
-	if deleted >= purgeLimit/2 { // There is a backlog, so the next write continues.
-		s.due = time.Time{}
+	if deleted >= purgeLimit/2 {
+		s.due = time.Now().Add(backlogPauseFactor * s.took)
 	}
 }
 

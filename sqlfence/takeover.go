@@ -61,6 +61,9 @@ func (w *Writer) takeOver(ctx context.Context) error {
 		} else if unknown && res.err == nil {
 			w.reportUnknown(fence.OpTakeOver, nil, ownership.Applied)
 		}
+		if res.err == nil {
+			w.sweepIfBehind(ctx)
+		}
 		if res.err == nil || errors.Is(res.err, fence.ErrStale) {
 			return res.err
 		}

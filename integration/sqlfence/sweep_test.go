@@ -66,7 +66,7 @@ func TestWritersPurgeFinishedNames(t *testing.T) {
 
 		w := d.takeOver(sqlfence.Config{Retention: time.Second}, "a", 1)
 		for i := 0; d.number(countExpired) > 0; i++ {
-			if i == 500 {
+			if i == 1000 {
 				t.Fatalf("%d writes have left %d expired records", i, d.number(countExpired))
 			}
 			expect(t, fence.Accepted, "")(w.Do(t.Context(), fmt.Sprint(i), d.script()))
@@ -76,7 +76,7 @@ func TestWritersPurgeFinishedNames(t *testing.T) {
 	})
 }
 
-// A process may write only once, and without an operation id.
+// A process may take an existing name over, and write only once, without an operation id.
 func TestFirstWritePurgesNamesOnBothSides(t *testing.T) {
 	t.Parallel()
 	onEach(t, all, func(t *testing.T, d *database) {
@@ -86,6 +86,32 @@ func TestFirstWritePurgesNamesOnBothSides(t *testing.T) {
 			return d.number(countExpired) == 0
 		})
 	})
+}
+
+func TestWritesThatAddNoRecordDoNotSweep(t *testing.T) {
+	t.Parallel()
+	onEach(t, all, func(t *testing.T, d *database) {
+		d.storeRecords(10, longAgo, idOfOrder)
+		w := d.takeOver(withOperations, "leader", 1)
+		for range 3 {
+			expect(t, fence.Accepted, "")(w.Write(t.Context(), d.script()))
+		}
+		d.wantNumber(countExpired, 10)
+	})
+}
+
+func TestTakeoversWithoutWritesSweep(t *testing.T) {
+	t.Parallel()
+	d := newDatabase(t, sqlfence.SQLite)
+	d.storeRecords(10, longAgo, idOfOrder)
+	f := d.fence(sqlfence.Config{})
+	for token := ownership.Token(1); d.number(countExpired) > 0; token++ {
+		if token == 1000 {
+			t.Fatalf("%d takeovers have left the expired records", token)
+		}
+		_, err := f.TakeOverAs(t.Context(), fence.Stamp{Token: token}, "reader")
+		testutil.Must(t, err)
+	}
 }
 
 func TestSweepSkipsLockedRecords(t *testing.T) {
@@ -108,7 +134,8 @@ func TestSweepSparesAnIDThatIsRecordedAnew(t *testing.T) {
 	t.Parallel()
 	onEach(t, servers, func(t *testing.T, d *database) {
 		pool, route := d.throughProxy(t)
-		w := pool.takeOver(sqlfence.Config{}, "a", 1)
+		pool.takeOver(sqlfence.Config{}, "a", 1)
+		w := pool.takeOver(sqlfence.Config{}, "a", 2) // Its record makes a sweep due.
 		d.run("TRUNCATE tenure_operation")
 		d.storeRecords(2, longAgo, idOfOrder)
 		endOfRead := route.strike(2, 1, fencetest.HoldAnswer)
@@ -161,7 +188,7 @@ func TestConcurrentSweepsDoNotConflict(t *testing.T) {
 		for p := range processes {
 			f := d.fence(noConflicts(t))
 			running.Go(func() {
-				for i := p; i < orders; i += 5 * processes {
+				for i := p; i < orders; i += processes {
 					name, id := idOfOrder(i)
 					w, err := f.TakeOverAs(t.Context(), fence.Stamp{Token: 1}, name)
 					if err == nil {
@@ -193,7 +220,7 @@ func TestPurgeAfterManyOrders(t *testing.T) {
 				f := d.fence(cfg)
 				d.storeRecords(finished, longAgo, idOfOrder)
 				placed := 0
-				for ; placed < 2*orders && d.number(countExpired) > 0; placed++ {
+				for ; placed < finished/5 && d.number(countExpired) > 0; placed++ {
 					placeOrder(t, f, fmt.Sprint("refund/", placed))
 				}
 				t.Logf("after %d orders, %d expired ids are left", placed, d.number(countExpired))

@@ -31,6 +31,7 @@ type Observer interface {
 type Call struct {
 	several   bool
 	began     time.Time
+	busy      atomic.Bool
 	observers atomic.Pointer[[]Observer]
 }
 
@@ -62,6 +63,16 @@ func UseHooks[Hook any](ctx context.Context, hooks []Hook) {
 	}
 	c.observers.Store(&observers)
 }
+
+// NoteBusy records that the call of ctx, if there is one, has waited for another user of its current resource.
+func NoteBusy(ctx context.Context) {
+	if c, ok := ctx.Value(callKey{}).(*Call); ok {
+		c.busy.Store(true)
+	}
+}
+
+// TakeBusy reports whether NoteBusy was called since the last TakeBusy.
+func (c *Call) TakeBusy() bool { return c.busy.Swap(false) }
 
 // Waited reports the time since Begin.
 func (c *Call) Waited(result WaitResult) {

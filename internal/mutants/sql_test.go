@@ -53,5 +53,7 @@ var sqlMutants = []mutant{
 	{"a sweep deletes an id that was recorded anew", "sqlfence/sweep.go", []string{"expired := tx.w.f.sql.expired", `expired := "true"`}, "TestSweepSparesAnIDThatIsRecordedAnew", ""},
 	{"a sweep waits for a lock on PostgreSQL", "sqlfence/sweep.go", []string{"FOR UPDATE SKIP LOCKED))", "FOR UPDATE))"}, "TestSweepSkipsLockedRecords/pgx", ""},
 	{"a sweep waits for a lock on MySQL", "sqlfence/sweep.go", []string{"WHERE %s FOR UPDATE SKIP LOCKED", "WHERE %s FOR UPDATE"}, "TestSweepSkipsLockedRecords/mysql", ""},
+	{"a write that adds no record sweeps", "sqlfence/sweep.go", []string{"added == 0 || ", ""}, "TestWritesThatAddNoRecord/sqlite", ""},
+	{"takeovers alone never sweep", "sqlfence/takeover.go", []string{"w.sweepIfBehind(ctx)", ""}, "TestTakeoversWithoutWrites", ""},
 	{"a sweep never passes the records that are kept", "sqlfence/sweep.go", []string{"return append(last.name, 0)", "return last.name"}, "TestWritersPurgeFinishedNames/sqlite", ""},
 }

@@ -25,6 +25,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/lockcall"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -142,7 +143,9 @@ func (ls *Lines) enter(c *call, resource string) *line {
 		ls.byResource[resource] = l
 	}
 	previous := callAt(l.calls.Back())
-	if previous == nil && l.overload != nil {
+	if previous != nil {
+		lockcall.NoteBusy(c.ctx)
+	} else if l.overload != nil {
 		l.pause = time.Since(l.emptied)
 	}
 	c.element = l.calls.PushBack(c)

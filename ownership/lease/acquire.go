@@ -54,6 +54,9 @@ func (o *Ownership) acquireForLine(ctx context.Context, resource string) (*owner
 		p.leave(0)
 		return nil, err
 	}
+	if p.holder.Load() != nil {
+		lockcall.NoteBusy(ctx)
+	}
 	p.leave(t.Token())
 	return t, nil
 }

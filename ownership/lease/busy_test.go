@@ -11,6 +11,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/testutil"
 	"github.com/tenure-go/tenure/ownership"
+	"github.com/tenure-go/tenure/ownership/memory"
 )
 
 // The work is shorter than a handover, so most waits end while the resource is vacant or a claim is in flight.
@@ -79,4 +80,25 @@ func TestUnansweredReleaseDoesNotMatchErrHeld(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The wait ends while the second name, which is free, is being claimed.
+func TestSeveralLocksAreBusyOnlyIfOneOfThemWas(t *testing.T) {
+	for _, busy := range []bool{true, false} {
+		scenario(t, func(w *world) {
+			p := w.process("p", defaults)
+			defer p.view.Heal()
+			if busy {
+				first := w.process("q", defaults).acquire("a")
+				time.AfterFunc(600*time.Millisecond, func() { _ = first.Release(context.Background()) })
+			} else {
+				p.view.Inject(memory.Fault{Op: memory.OpClaim, Times: 1, Mode: memory.Slow, Delay: 700 * time.Millisecond})
+			}
+			p.view.Inject(memory.Fault{Mode: memory.Hang, Times: -1, If: func(r memory.Request) bool { return r.Bucket == "b" }})
+			_, err := ownership.WithLocks(w.Context(), p, []string{"a", "b"}, time.Second, func(context.Context, []*ownership.Tenure) error { return nil })
+			if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, ownership.ErrHeld) != busy {
+				w.Errorf("with a busy first name %v, the error is %v", busy, err)
+			}
+		})
+	}
 }

@@ -32,6 +32,7 @@ type appendEntry[T any] struct {
 	item    T
 	barrier bool // The entry has no item. It only waits for the earlier entries.
 	done    func(error)
+	addedAt time.Time
 }
 
 // NewAppendQueue returns an empty queue, which needs a call of Run.
@@ -44,6 +45,7 @@ func (q *AppendQueue[T]) Add(item T, done func(error)) { q.add(appendEntry[T]{it
 func (q *AppendQueue[T]) add(entry appendEntry[T]) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	entry.addedAt = time.Now()
 	q.entries = append(q.entries, entry)
 	if q.stopped {
 		q.finish(1, ErrClosedUnknown)
@@ -90,6 +92,16 @@ func (q *AppendQueue[T]) Pending() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return slices.ContainsFunc(q.entries, func(e appendEntry[T]) bool { return !e.barrier })
+}
+
+// Delay returns for how long the oldest entry has waited, or 0.
+func (q *AppendQueue[T]) Delay() time.Duration {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.entries) == 0 {
+		return 0
+	}
+	return time.Since(q.entries[0].addedAt)
 }
 
 // FailureOf returns the error of the last batch if a pending item matches.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/access"
 	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/lockcall"
 	"github.com/tenure-go/tenure/internal/retry"
 	"github.com/tenure-go/tenure/internal/waitline"
 	"github.com/tenure-go/tenure/internal/wake"
@@ -210,6 +211,7 @@ func (m *Member) awaitTurn(ctx context.Context, r *Request) (*ownership.Tenure, 
 	for {
 		if head, _, _ := r.session.log.Head(r.resource); head.Attempt != r.attempt {
 			queued = true
+			lockcall.NoteBusy(ctx)
 		} else if err := waitline.CheckWanted(ctx); err != nil {
 			m.abandon(r, err, nil)
 			return nil, err

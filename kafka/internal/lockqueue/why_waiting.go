@@ -10,7 +10,10 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-var errBrokersSlow = errors.New("the brokers have not answered")
+var (
+	errBrokersSlow = errors.New("the brokers have not answered")
+	errRemovalLate = errors.New("the brokers have not confirmed the removal of an earlier request of this process")
+)
 
 // gaveUp returns the error of an Acquire whose context has ended while other calls wait.
 func (m *Member) gaveUp(ctx context.Context, resource string) error {
@@ -34,8 +37,8 @@ func (m *Member) whyWaiting(resource string, queued bool) error {
 	held := &ownership.HeldError{Holder: s.log.Holder(resource, resource).Holder}
 	own := m.requests[head.Attempt]
 	switch {
-	case head.Owner == m.owner && own == nil:
-		return fmt.Errorf("the brokers have not confirmed the removal of this process's last request: %w", held)
+	case m.removals.Delay() >= m.timing.RequestTimeout:
+		return errRemovalLate
 	case held.Holder.Vacant() || m.waiting[own] && !queued:
 		return errBrokersSlow
 	}

@@ -355,5 +355,8 @@ func (o *runOptions) limitWait(ctx context.Context) context.Context {
 }
 
 func heldError(h ownership.Holder) error {
+	if h.Vacant() {
+		return console.WithStatus(console.ExitNotAcquired, fmt.Errorf("%q was not acquired: earlier waiters come first", h.Resource))
+	}
 	return console.WithStatus(console.ExitNotAcquired, fmt.Errorf("%q is held by %s with token %d%s", h.Resource, h.Owner, h.Token, console.RevocationOf(h).Note()))
 }
