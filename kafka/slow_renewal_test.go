@@ -44,6 +44,7 @@ func TestTenureStaysHeldWhenTheBrokersSlowDown(t *testing.T) {
 		if later := a.Events()[events:]; len(later) > 0 {
 			t.Errorf("after the first minute, the process still reports %q", later)
 		}
+		link.SetRoundTrip(slowRelease)
 		w.release(x)
 		link.SetRoundTrip(0)
 	})
@@ -69,6 +70,7 @@ func TestSlowBrokersReplaceACrashedHolder(t *testing.T) {
 		if y.Token() <= x.Token() || x.State() != ownership.Lost {
 			t.Errorf("token %d follows %d, which is %v", y.Token(), x.Token(), x.State())
 		}
+		link.SetRoundTrip(slowRelease)
 		w.release(y)
 		a.Link.Heal()
 		link.SetRoundTrip(0)
@@ -141,3 +143,6 @@ func TestRenewalLeavesABrokenConnection(t *testing.T) {
 		w.release(x)
 	})
 }
+
+// slowRelease is the round trip during a release. After a pause that can take five, which at slowRequest would race with its limit of 15 s.
+const slowRelease = slowRequest * 9 / 10

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/ctxutil"
 	"github.com/tenure-go/tenure/internal/kafkaname"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
@@ -58,6 +59,10 @@ func (g *Groups) Describe(ctx context.Context, sessions []string) (map[string]Li
 		}
 		byNode[node] = append(byNode[node], g.Name(session))
 	}
+
+	// The lookup and a new connection take three round trips with the request. On slow brokers, those exceed one timeout.
+	ctx, cancel := ctxutil.NextRequest(ctx)
+	defer cancel()
 
 	// The requests run in parallel, so that a frozen coordinator hides only its own sessions.
 	var mu sync.Mutex
