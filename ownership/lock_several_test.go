@@ -139,9 +139,13 @@ func TestWaitForTheNextLockIsNoStall(t *testing.T) {
 		defer own.Close(context.Background())
 		l := &locker{T: t, own: own, control: control}
 		l.holdOrder(3 * stall)
-		var first ownership.Holder
-		time.AfterFunc(time.Second, func() { first, _ = own.Holder(t.Context(), "account") })
+		holders := make(chan ownership.Holder, 1)
+		time.AfterFunc(time.Second, func() {
+			h, _ := own.Holder(t.Context(), "account")
+			holders <- h
+		})
 		result, err := l.lockBoth(0, func(ctx context.Context, account *ownership.Tenure) error {
+			first := <-holders
 			began := time.Now()
 			<-ctx.Done()
 			if account.Token() != first.Token || time.Since(began) != stall {
