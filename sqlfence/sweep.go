@@ -56,7 +56,8 @@ func (w *Writer) sweepIfBehind(ctx context.Context) {
 	}
 }
 
-// sweepIfDue never waits for another writer's sweep. A failure only keeps the records for longer.
+// sweepIfDue deletes one batch of expired records if that is due, and no other writer of the Fence is doing so. After a failure, the
+// records stay for a later sweep.
 func (w *Writer) sweepIfDue(ctx context.Context) {
 	s := &w.f.sweeper
 	if !s.mu.TryLock() {

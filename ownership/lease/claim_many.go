@@ -87,10 +87,10 @@ func (o *Ownership) reserveMany(ctx context.Context, resources []string) (batche
 	batches = map[string][]*reservation{}
 	for _, r := range slices.Sorted(slices.Values(resources)) {
 		s, err := o.reserve(ctx, r, false)
-		if g := o.grantOf(r); err != nil && g != nil && !errors.Is(err, ownership.ErrHeld) {
-			err = fmt.Errorf("%w: %w", err, heldHere(g)) // One stuck release is no outage of the others.
-		}
 		if err != nil {
+			if g := o.grantOf(r); g != nil && !errors.Is(err, ownership.ErrHeld) {
+				err = fmt.Errorf("%w: %w", err, heldHere(g)) // A shard set must not take one unanswered release for an outage.
+			}
 			errs = append(errs, fmt.Errorf("acquiring %s: %w", r, err))
 			continue
 		}

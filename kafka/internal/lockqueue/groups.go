@@ -60,7 +60,8 @@ func (g *Groups) Describe(ctx context.Context, sessions []string) (map[string]Li
 		byNode[node] = append(byNode[node], g.Name(session))
 	}
 
-	// The lookup and a new connection take three round trips with the request. On slow brokers, those exceed one timeout.
+	// FindCoordinator, the handshake of a new connection and DescribeGroups are three round trips, which exceed one timeout on slow
+	// brokers. So the last two get a timeout of their own.
 	ctx, cancel := ctxutil.NextRequest(ctx)
 	defer cancel()
 

@@ -78,7 +78,8 @@ func (r *refusedTopics) remove(topic string) {
 	delete(r.retryAt, topic)
 }
 
-// checkReadACLs finds the readable ones among new topics, so that a missing ACL is reported before a marker is missing.
+// checkReadACLs asks, once for each output topic, whether this client has the ACL Read that DescribeProducers needs. A topic without it
+// is then described and refused, so the user is warned before a transaction marker goes missing.
 func (f *Fence) checkReadACLs(ctx context.Context, partitions []txnclient.TopicPartition) {
 	var topics []string
 	for _, at := range partitions {
