@@ -56,15 +56,18 @@ func (j *Journal) calibrateDryRun(ctx context.Context) error {
 func (w *JournalWriter) verifyAndValidate(ctx context.Context, calls []*call) ([]*call, verifiedSchema, error) {
 	var dryRun sync.WaitGroup
 	var dryRunErr error
-	early := w.newDryRun(calls) // verify clears the calls that it finishes
+	early := w.newDryRun(calls)
 	dryRun.Go(func() { dryRunErr = w.sendDryRun(ctx, early) })
-	current, snapshot := w.log.verify(ctx, calls)
-	schema := verifiedSchema{snapshot, w.j.log.clock.Now()}
+	schema, err := w.readSchema(ctx)
 	dryRun.Wait()
+	if errors.Is(err, cqlclient.ErrNoAnswer) && dryRunErr == nil { // The read may have waited behind the dry run.
+		schema, err = w.readSchema(ctx)
+	}
+	current := w.log.keepCurrent(ctx, calls, schema.Snapshot, err)
 	if len(current) == 0 {
 		return nil, schema, nil
 	}
-	schemaChanged := slices.ContainsFunc(current, func(c *call) bool { return !snapshot.Encoded(c.Value.bound) })
+	schemaChanged := slices.ContainsFunc(current, func(c *call) bool { return !schema.Encoded(c.Value.bound) })
 	if schemaChanged || len(current) < len(calls) || dryRunErr != nil && cqlclient.CauseOf(dryRunErr) != cqlclient.CauseOutage {
 		dryRunErr = w.sendDryRun(ctx, w.newDryRun(current))
 	}
@@ -72,6 +75,11 @@ func (w *JournalWriter) verifyAndValidate(ctx context.Context, calls []*call) ([
 		return current, schema, fmt.Errorf("validating the statements for %.200s: %w", tablesOf(current), w.j.log.explain(ctx, dryRunErr))
 	}
 	return current, schema, nil
+}
+
+func (w *JournalWriter) readSchema(ctx context.Context) (verifiedSchema, error) {
+	snapshot, err := w.log.refreshSchema(ctx)
+	return verifiedSchema{snapshot, w.j.log.clock.Now()}, err
 }
 
 // newDryRun returns the mutations of the calls.

@@ -117,6 +117,19 @@ func TestLargeWriteCompletesAfterTheLinkHasBecomeThin(t *testing.T) {
 	})
 }
 
+// The read of the schema is sent beside the dry run, so it can wait behind that on one connection until it times out.
+func TestUnansweredSchemaReadDoesNotRepeatTheDryRun(t *testing.T) {
+	onSlowPath(t, func(p *slowPath) {
+		w, err := p.takeOver(p.Context(), "shard", 1)
+		testutil.Must(p, err)
+		testutil.Must(p, writeBlob(p.Context(), w, "k", largeWrite))
+		p.fake.Inject(cqlfake.Fault{Statement: versionReads, Answer: cqlfake.NoAnswer})
+		sent := p.link.Sent()
+		testutil.Must(p, writeBlob(p.within(time.Minute), w, "k", largeWrite))
+		wantAboutOnce(p, p.link.Sent()-sent, 3*largeWrite)
+	})
+}
+
 // A request on the application's session waits about 4 s behind its writes. A takeover does not wait there, but a write does.
 func TestTakeoverCompletesBehindTheApplicationsWrites(t *testing.T) {
 	onSlowPath(t, func(p *slowPath) {

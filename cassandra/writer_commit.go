@@ -31,7 +31,7 @@ func (w *Writer) commit(ctx context.Context, calls []*call) {
 		return
 	}
 	if slices.ContainsFunc(calls, w.needsVerifying) {
-		calls, _ = w.verify(ctx, calls)
+		calls = w.verify(ctx, calls)
 	}
 	w.send(ctx, calls)
 }

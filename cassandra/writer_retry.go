@@ -102,7 +102,7 @@ func (w *Writer) retryOrFail(ctx context.Context, p *sentBatch, err error) {
 		w.schemaVerified = false
 	}
 	if cause == cqlclient.CauseStatement {
-		p.calls, _ = w.verify(ctx, p.calls)
+		p.calls = w.verify(ctx, p.calls)
 		err = w.binder.BlameSchema(err)
 	}
 	if len(p.calls) == 0 {

@@ -61,18 +61,23 @@ func (w *Writer) needsVerifying(c *call) bool {
 	return slices.ContainsFunc(c.Value.bound, func(b binder.Bound) bool { return b.MayBeOutdated() || !w.schemaVerified })
 }
 
-// verify returns the calls that fit the coordinator's current schema, and that schema. It finishes or requeues the other
-// calls. None of the calls may be in flight.
-func (w *Writer) verify(ctx context.Context, calls []*call) (current []*call, schema binder.Snapshot) {
+// verify returns the calls that fit the coordinator's current schema. It finishes or requeues the other calls.
+// None of the calls may be in flight.
+func (w *Writer) verify(ctx context.Context, calls []*call) []*call {
 	schema, err := w.refreshSchema(ctx)
+	return w.keepCurrent(ctx, calls, schema, err)
+}
+
+// keepCurrent is verify for the results of refreshSchema.
+func (w *Writer) keepCurrent(ctx context.Context, calls []*call, schema binder.Snapshot, err error) (current []*call) {
 	if errors.Is(err, ErrFenceGone) {
 		w.queue.Break(err)
 		w.finish(calls, fence.NotApplied, err)
-		return nil, schema
+		return nil
 	}
 	if err != nil {
 		w.requeueOrFail(ctx, calls, w.retries.allow(err), err)
-		return nil, schema
+		return nil
 	}
 	for _, c := range calls {
 		if err := schema.Verify(ctx, c.Value.bound); err != nil {
@@ -81,7 +86,7 @@ func (w *Writer) verify(ctx context.Context, calls []*call) (current []*call, sc
 			current = append(current, c)
 		}
 	}
-	return current, schema
+	return current
 }
 
 // refreshSchema reads the schema version, and updates the fence's own statements.
