@@ -32,7 +32,7 @@ func TestOneWriterAtATimeTriesASilentLeader(t *testing.T) {
 			t.Errorf("the write to the healthy broker waited for %v", took)
 		}
 
-		time.Sleep(4 * timeout)
+		time.Sleep(s.fence.silent.memory - timeout/2) // Then the breaker closes, and the other Writers may try.
 		if n := s.net.count(kmsg.TxnOffsetCommit); n != 3 {
 			t.Errorf("%d transactions, want 3: the shared one, that of the healthy write, and one that tries the silent broker", n)
 		}
