@@ -10,7 +10,7 @@ var binderMutants = []mutant{
 	{"a value is blamed under an old schema", "cassandra/internal/binder/binder.go", []string{
 		"			last = nil\n", "			return bound, err\n"}, "TestValueIsNotBlamedUnderOldSchema", ""},
 	{"the server's refusal of old bytes is blamed on the values", "cassandra/writer_retry.go", []string{
-		"p.calls, _ = w.verify(ctx, p.calls)", ""}, "TestJournalFollowsRecreatedTable", ""},
+		"p.calls = w.verify(ctx, p.calls)", ""}, "TestJournalFollowsRecreatedTable", ""},
 	{"an entry is applied to a recreated table with its old bytes", "cassandra/internal/binder/replay.go", []string{
 		"if m.Text != text && m.Text != statement.Stored {", "if false {"}, "TestJournalFollowsRecreatedTable", ""},
 	{"a table that is recreated during a takeover goes unnoticed", "cassandra/writer_schema.go", []string{
