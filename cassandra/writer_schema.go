@@ -68,7 +68,8 @@ func (w *Writer) verify(ctx context.Context, calls []*call) []*call {
 	return w.keepCurrent(ctx, calls, schema, err)
 }
 
-// keepCurrent is verify for the results of refreshSchema.
+// keepCurrent returns the calls that fit schema, and finishes the others. If err says that the schema could not be read, it requeues or
+// fails all calls.
 func (w *Writer) keepCurrent(ctx context.Context, calls []*call, schema binder.Snapshot, err error) (current []*call) {
 	if errors.Is(err, ErrFenceGone) {
 		w.queue.Break(err)

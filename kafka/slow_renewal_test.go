@@ -144,5 +144,6 @@ func TestRenewalLeavesABrokenConnection(t *testing.T) {
 	})
 }
 
-// slowRelease is the round trip during a release. After a pause that can take five, which at slowRequest would race with its limit of 15 s.
+// slowRelease is the link's round-trip time during a release. After a pause, a release can need five round trips. At slowRequest each,
+// they would end just as the release's timeout of 15 s does.
 const slowRelease = slowRequest * 9 / 10

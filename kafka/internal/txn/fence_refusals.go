@@ -78,8 +78,8 @@ func (r *refusedTopics) remove(topic string) {
 	delete(r.retryAt, topic)
 }
 
-// checkReadACLs asks, once for each output topic, whether this client has the ACL Read that DescribeProducers needs. A topic without it
-// is then described and refused, so the user is warned before a transaction marker goes missing.
+// checkReadACLs asks, once for each output topic, whether this client has the ACL Read that DescribeProducers needs. For a topic
+// without it, the caller sends DescribeProducers anyway. The broker's refusal then warns the user before a transaction marker is missing.
 func (f *Fence) checkReadACLs(ctx context.Context, partitions []txnclient.TopicPartition) {
 	var topics []string
 	for _, at := range partitions {
