@@ -85,9 +85,7 @@ run_steps() {
     heading="$step: $result ($(cat "$logs/$step.time"))"
     printf '\n=== %s\n%s\n' "$heading" "$(cat "$logs/$step.log")"
     echo "$heading" >>"$logs/summary"
-    [ $result != fail ] || grep -A 15 -E '^(FAIL|SKIP) ' "$logs/$step.log" | head -n 50 | cut -c -500 >>"$logs/summary"
   done
-  return 0 # grep fails if the step has no failed test; the total has the verdict
 }
 
 # run_lanes: runs the core.

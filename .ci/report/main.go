@@ -1,7 +1,7 @@
 // Report reads the JSON of go test and says what failed, was skipped and ran.
 //
 //	report NAME < JSON          the output of every failed test, then a count
-//	report total FILE...        one closing line over several runs
+//	report total FILE...        the last messages of every failed test, then a count over several runs
 //
 // It exits 1 if a test failed, if a package did not build, if none ran, or if one
 // was skipped for any other reason than a capability that an adapter declares not
@@ -28,6 +28,7 @@ type counts struct {
 	passed, failed, skipped int
 	missing                 int // of the skipped, those that should have run
 	broken                  []string
+	digest                  strings.Builder // the failed tests and missing ones, with their last messages
 }
 
 func main() {
@@ -46,6 +47,7 @@ func main() {
 			c.read(f, false)
 			f.Close()
 		}
+		fmt.Print(c.digest.String())
 		fmt.Printf("%d passed, %d failed, %d skipped\n", c.passed, c.failed+len(c.broken), c.skipped)
 	} else {
 		c.read(os.Stdin, true)
@@ -94,11 +96,13 @@ func (c *counts) read(r io.Reader, show bool) {
 			if e.Test != "" {
 				c.failed++
 				failedTests[e.Package] = true
+				c.addToDigest("FAIL "+key, text(output[key]))
 			} else if e.Package != "" && !failedTests[e.Package] {
 				c.broken = append(c.broken, e.Package)
+				c.addToDigest("FAIL "+key, text(output[key]))
 			}
 			if show {
-				fmt.Printf("FAIL %s\n%s%s", key, lastMessages(text(output[key])), text(output[key]))
+				fmt.Printf("FAIL %s\n%s", key, text(output[key]))
 			}
 		case "skip":
 			if e.Test != "" {
@@ -107,6 +111,7 @@ func (c *counts) read(r io.Reader, show bool) {
 					break
 				}
 				c.missing++
+				c.addToDigest("SKIP "+key, text(output[key]))
 				if show {
 					fmt.Printf("SKIP %s\nA skip fails the step, unless its message has \"left out: \" or \"not applicable: \".\n%s", key, text(output[key]))
 				}
@@ -125,23 +130,25 @@ func text(b *strings.Builder) string {
 	return b.String()
 }
 
-// summaryLines is how much of a failed test's output the summary in .ci/steps.sh repeats.
-const summaryLines = 15
+// The digest is short, so that the end of a log shows the causes of all failures.
+const (
+	digestMessages = 7
+	digestWidth    = 240
+)
 
 var testMessage = regexp.MustCompile(`^\s+\S+\.go:\d+: |^panic: |^WARNING: DATA RACE`)
 
-// lastMessages returns the last messages of a test whose output is too long for the summary. The cause of a failure is usually among
-// them, while the start of the output has only the logs of the set-up.
-func lastMessages(output string) string {
-	if strings.Count(output, "\n") <= summaryLines {
-		return ""
-	}
+// addToDigest adds the first line of each of a test's last messages. The cause of a failure is usually among them, while the start
+// of the output has only the logs of the set-up.
+func (c *counts) addToDigest(heading, output string) {
 	var messages []string
 	for line := range strings.Lines(output) {
 		if testMessage.MatchString(line) && !strings.Contains(line, "FIGURE ") {
-			messages = append(messages, line)
+			messages = append(messages, strings.TrimSpace(line))
 		}
 	}
-	messages = messages[max(0, len(messages)-summaryLines/2):]
-	return "The last messages:\n" + strings.Join(messages, "") + "The whole output:\n"
+	fmt.Fprintln(&c.digest, heading)
+	for _, message := range messages[max(0, len(messages)-digestMessages):] {
+		fmt.Fprintf(&c.digest, "    %.*s\n", digestWidth, message)
+	}
 }

@@ -27,7 +27,7 @@ work() {
   [ "$1" != "${STOP:-}" ] || kill -TERM $$
   [ "$1" != "${EDIT:-}" ] || rm fix.txt
   [ "$1" != "${SKIP:-}" ] || skip "for the test"
-  [ "$1" != "${MISS:-}" ] || { echo "SKIP project TestMissing"; return 1; }
+  [ "$1" != "${MISS:-}" ] || { echo '{"Action":"skip","Package":"project","Test":"TestMissing"}' >>"$logs/$step.json"; return 1; }
   [ "$1" != "${FAIL:-}" ]
 }
 step_unit() { work unit; }
