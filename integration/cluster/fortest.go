@@ -58,7 +58,7 @@ func Run(m interface{ Run() int }) int {
 // test run in parallel to one that faults nodes. Run ends the cluster; the test must not.
 //
 // Where no server can be had, the test fails when CI is set, and is skipped otherwise, with what to install. Any other
-// failure to start fails the test. A failed test logs the state of the nodes, and the log of dead ones.
+// failure to start fails the test. A failed test logs the nodes that do not run.
 func (cfg Cassandra) ForTest(t testing.TB) *Cluster {
 	t.Helper()
 	key, err := cfg.resolve()
@@ -110,9 +110,8 @@ func forTest(t testing.TB, key any, err error, start func(context.Context) (*Clu
 			return
 		}
 		for _, n := range c.nodes {
-			t.Logf("cluster: %s is %s", n.name, n.State())
-			if n.State() == Dead {
-				t.Log(n.Log(logLines))
+			if state := n.State(); state != Running {
+				t.Logf("cluster: %s is %s; the end of its log:\n%s", n.name, state, n.Log(logLines))
 			}
 		}
 	})

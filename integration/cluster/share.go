@@ -170,13 +170,21 @@ func (s remoteServer) status() shareReply {
 	return reply
 }
 
-func (s remoteServer) pid() int                          { return s.status().PID }
-func (s remoteServer) state() State                      { return s.status().State }
-func (s remoteServer) freeze() error                     { return s.do(context.Background(), "freeze") }
-func (s remoteServer) thaw() error                       { return s.do(context.Background(), "thaw") }
-func (s remoteServer) kill() error                       { return s.do(context.Background(), "kill") }
-func (s remoteServer) start() error                      { return s.do(context.Background(), "start") }
-func (s remoteServer) accepts(ctx context.Context) error { return s.do(ctx, "accepts") }
+func (s remoteServer) pid() int      { return s.status().PID }
+func (s remoteServer) state() State  { return s.status().State }
+func (s remoteServer) freeze() error { return s.do(context.Background(), "freeze") }
+func (s remoteServer) thaw() error   { return s.do(context.Background(), "thaw") }
+func (s remoteServer) kill() error   { return s.do(context.Background(), "kill") }
+func (s remoteServer) start() error  { return s.do(context.Background(), "start") }
+
+// accepts adds the log if ctx ends, because the reply that would have it is then lost.
+func (s remoteServer) accepts(ctx context.Context) error {
+	err := s.do(ctx, "accepts")
+	if err != nil && ctx.Err() != nil {
+		return fmt.Errorf("wait for it to take connections: %w; the end of its log:\n%s", context.Cause(ctx), s.log(logLines))
+	}
+	return err
+}
 
 func (s remoteServer) log(lines int) string {
 	s.Lines = lines
