@@ -39,6 +39,7 @@ type election struct {
 	limit        time.Duration  // For the replacement, with room for a loaded machine.
 	roundTrip    time.Duration  // From the leader's takeover on.
 	writes       atomic.Int32   // Of the leader.
+	writing      sync.Mutex     // Held during each of them.
 	replaced     chan time.Time // The standby's first write.
 	running      sync.WaitGroup
 }
@@ -98,7 +99,9 @@ func (e *election) lead(ctx context.Context, t *ownership.Tenure, f *sqlfence.Fe
 	for ; err == nil; err = retry.Sleep(ctx, time.Second) {
 		tookOver()
 		limited, cancel := context.WithTimeout(ctx, cmp.Or(e.deadline, time.Hour))
+		e.writing.Lock()
 		_, err := w.Write(limited, e.statement)
+		e.writing.Unlock()
 		timedOut := limited.Err() != nil
 		cancel()
 		if err == nil {
@@ -138,6 +141,14 @@ func (e *election) wantReplaced(since time.Time) {
 }
 
 func (e *election) dropPackets() { e.link.SetRoundTrip(time.Hour) }
+
+// dropPacketsBetweenWrites is for a pool of one connection. On MySQL, no probe can tell a statement that has lost its network there
+// from a slow one.
+func (e *election) dropPacketsBetweenWrites() {
+	e.writing.Lock()
+	defer e.writing.Unlock()
+	e.dropPackets()
+}
 
 func (e *election) dropPacketsInStatement() func() {
 	var drop atomic.Bool
@@ -199,7 +210,7 @@ func TestLeaderWithoutItsDatabaseIsReplaced(t *testing.T) {
 			e.cfg.Timeout = 8 * time.Second // Each attempt lasts until a ping is due.
 			e.limit = 70 * time.Second
 			e.db.SetMaxOpenConns(1)
-			return e.dropPackets
+			return e.dropPacketsBetweenWrites
 		},
 		"packets are dropped during a statement":                             (*election).dropPacketsInStatement,
 		"packets are dropped, with short deadlines":                          (*election).dropPacketsWithShortDeadlines,
