@@ -119,7 +119,7 @@ const addedToken = "0"
 //
 // A wrong field is reported together with all other wrong ones, before anything starts. errors.Is(err, ErrNoServer) tells
 // that this machine cannot run the servers. Every other error says what failed, and carries the end of the log of a
-// node that did not start. The limit is the end of ctx, or three minutes a step. No process and no data stay behind.
+// node that did not start. The limit is the end of ctx, or ten minutes a step. No process and no data stay behind.
 func (cfg Cassandra) Start(ctx context.Context) (*Cluster, error) {
 	cfg, err := cfg.resolve()
 	if err != nil {

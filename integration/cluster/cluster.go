@@ -13,8 +13,9 @@ import (
 // text says what is missing, what to install and which variable to set.
 var ErrNoServer = errors.New("cluster: no server can be had here")
 
-// startLimit bounds the wait for a server that was started, or for a cluster that heals.
-const startLimit = 3 * time.Minute
+// startLimit bounds the wait for a server that was started, or for a cluster that heals. It only has to end a hang. A Cassandra
+// node with the tables of several suites restarts mostly on one thread, which can get less than a tenth of a core beside other suites.
+const startLimit = 10 * time.Minute
 
 // logLines is how much of a server's log an error carries.
 const logLines = 30
@@ -100,7 +101,7 @@ func (c *Cluster) CanFault() bool { return c.release != nil }
 
 // Heal thaws what is frozen, starts what is dead, and returns when every node answers clients and sees all others up.
 // It also ends the delay of [Cluster.SetRoundTrip].
-// A cluster from the environment is only waited for. When a node cannot come back, or ctx or three minutes end, the error
+// A cluster from the environment is only waited for. When a node cannot come back, or ctx or ten minutes end, the error
 // says which node and carries the end of its log.
 func (c *Cluster) Heal(ctx context.Context) error {
 	ctx, cancel := limit(ctx)
@@ -234,7 +235,7 @@ func (n *Node) Kill() error { return n.fault("kill", server.kill) }
 
 // Restart kills the node when it is not dead, starts it with its data, and returns when it takes client connections. What
 // it can serve depends on the others, and they may take seconds to see it up: Heal waits for that. The limit is the end of
-// ctx, or three minutes.
+// ctx, or ten minutes.
 func (n *Node) Restart(ctx context.Context) error {
 	ctx, cancel := limit(ctx)
 	defer cancel()

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 )
 
 // A Change says how a node differs when [Node.Start] brings it back. The zero value changes nothing.
@@ -28,9 +27,6 @@ type installer interface {
 	install(ctx context.Context, i int, change Change) (s server, address string, err error)
 }
 
-// joinLimit exceeds startLimit, because a node that joins shares the processors with the test's traffic.
-const joinLimit = 10 * time.Minute
-
 // mostNodes is the size of a cluster after AddNode.
 const mostNodes = 4
 
@@ -44,7 +40,7 @@ func (c *Cluster) CanMaintain() error {
 }
 
 // Stop shuts the node down as an operator does (SIGTERM), and returns when the process is gone. Its data stays. The limit
-// is the end of ctx, or three minutes.
+// is the end of ctx, or ten minutes.
 func (n *Node) Stop(ctx context.Context) error {
 	if err := n.cluster.CanMaintain(); err != nil {
 		return err
@@ -95,7 +91,7 @@ func (c *Cluster) AddNode(ctx context.Context) error {
 
 // join starts the node's server, and waits until the cluster is whole.
 func (n *Node) join(ctx context.Context) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, joinLimit, fmt.Errorf("not ready after %s", joinLimit))
+	ctx, cancel := limit(ctx)
 	defer cancel()
 	return n.fault("start", func(s server) error {
 		if err := s.start(); err != nil {
