@@ -60,7 +60,9 @@ func TestCassandra(t *testing.T) {
 
 	ctx := t.Context()
 	cfg := cassandra.Config{Keyspace: "app", Owner: "reader", AllowSingleReplica: true}
-	db, err := cassandra.Open(ctx, gocql.NewCluster(node.Addresses()...), cfg)
+	driver := gocql.NewCluster(node.Addresses()...)
+	driver.Timeout = time.Minute // A schema change on a busy machine can outlast the default.
+	db, err := cassandra.Open(ctx, driver, cfg)
 	testutil.Must(t, err)
 	defer db.Close(ctx)
 	var updated time.Time
@@ -82,7 +84,7 @@ func TestCassandra(t *testing.T) {
 	}
 	testLedger(t, db, cfg)
 	testutil.Must(t, db.Ownership.Close(ctx)) // Without its keyspace, Close would retry for all of Timing.Drain.
-	testutil.Must(t, db.ChangeSchema(ctx, "DROP KEYSPACE app"))
+	testutil.Must(t, db.Session().Query("DROP KEYSPACE app").Exec())
 }
 
 func testLedger(t *testing.T, db *cassandra.Client, cfg cassandra.Config) {
