@@ -173,15 +173,19 @@ func newPausedNode(t *testing.T, config func() *gocql.ClusterConfig) *pausedNode
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
 	cfg := cassandra.Config{Keyspace: cluster.RunName("tenure_paused"), Owner: "tester", Replication: map[string]int{dataCenter: 3}, Hooks: ownership.Hooks{}}
-	open := func() *cassandra.Client {
-		db, err := cassandra.Open(ctx, config(), cfg)
+	open := func(driver *gocql.ClusterConfig) *cassandra.Client {
+		db, err := cassandra.Open(ctx, driver, cfg)
 		testutil.Must(t, err)
 		t.Cleanup(func() { db.Close(context.Background()) })
 		return db
 	}
-	p := &pausedNode{T: t, ctx: ctx, cfg: cfg, fenced: open(), plain: open(), insert: "INSERT INTO " + cfg.Keyspace + ".blobs (p, c, v) VALUES (?, 0, ?)"}
+	p := &pausedNode{T: t, ctx: ctx, cfg: cfg, fenced: open(config()), plain: open(config()), insert: "INSERT INTO " + cfg.Keyspace + ".blobs (p, c, v) VALUES (?, 0, ?)"}
 	create := "CREATE TABLE IF NOT EXISTS " + cfg.Keyspace + ".blobs (p text, c int, v blob, PRIMARY KEY (p, c))"
-	testutil.Must(t, p.fenced.ChangeSchema(ctx, create, cassandra.AddColumns(cfg.Keyspace, "blobs")))
+	patient := config()
+	patient.Timeout = time.Minute // A schema change on a busy machine can outlast the default.
+	admin := open(patient)
+	defer admin.Close(ctx)
+	testutil.Must(t, admin.ChangeSchema(ctx, create, cassandra.AddColumns(cfg.Keyspace, "blobs")))
 	return p
 }
 

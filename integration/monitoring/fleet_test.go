@@ -97,7 +97,9 @@ func (f *fleet) createTables() {
 	f.spec.Nodes = f.cassandra.Addresses()
 	keyspace := f.spec.App
 	cfg := cassandra.Config{Keyspace: keyspace, Owner: "test", Replication: map[string]int{"datacenter1": 3}, Timing: generous}
-	client, err := cassandra.Open(f.t.Context(), gocql.NewCluster(f.spec.Nodes...), cfg)
+	driver := gocql.NewCluster(f.spec.Nodes...)
+	driver.Timeout = patience // A schema change on a busy machine can outlast the default.
+	client, err := cassandra.Open(f.t.Context(), driver, cfg)
 	testutil.Must(f.t, err)
 	defer client.Close(context.Background())
 	const table = "CREATE TABLE IF NOT EXISTS %s.%s (name text, entry bigint, PRIMARY KEY (name, entry))"

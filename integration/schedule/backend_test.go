@@ -51,7 +51,7 @@ func onCassandra(t testing.TB) backend {
 	if sharedSchema.exists {
 		return b
 	}
-	db := b.session(t)
+	db := b.schemaSession(t)
 	testutil.Must(t, cassandra.CreateSchema(bounded(t), db, b.cassandraConfig()))
 	for _, cql := range createEffectTables {
 		testutil.Must(t, db.Query(cql).WithContext(bounded(t)).Exec())
@@ -169,6 +169,17 @@ func (b backend) connect(ctx context.Context, via *link) (*gocql.Session, error)
 		config.Dialer = via.proxy
 	}
 	return cassandra.Connect(ctx, config, b.cassandraConfig())
+}
+
+// schemaSession returns a session for schema changes, which can outlast the driver's default timeout.
+func (b backend) schemaSession(t testing.TB) *gocql.Session {
+	t.Helper()
+	config := gocql.NewCluster(b.Nodes...)
+	config.Timeout = patience
+	db, err := cassandra.Connect(bounded(t), config, b.cassandraConfig())
+	testutil.Must(t, err)
+	t.Cleanup(db.Close)
+	return db
 }
 
 // session returns a Cassandra session that is closed with the test.

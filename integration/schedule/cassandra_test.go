@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gocql/gocql"
-
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/internal/cqlname"
@@ -31,11 +29,7 @@ func TestJobTable(t *testing.T) {
 	createSchema := func() {
 		testutil.Must(t, cassandra.CreateSchema(bounded(t), db, b.cassandraConfig()))
 	}
-	patient := gocql.NewCluster(b.Nodes...)
-	patient.Timeout = patience // A schema change can outlast the timeout of a lease's requests.
-	admin, err := patient.CreateSession()
-	testutil.Must(t, err)
-	defer admin.Close()
+	admin := b.schemaSession(t)
 	dropTable := func() {
 		testutil.Must(t, admin.Query("DROP TABLE IF EXISTS "+b.Keyspace+"."+cqlname.JobTable).WithContext(bounded(t)).Exec())
 	}

@@ -69,7 +69,8 @@ func (s workerSpec) brokers(l *line) []kgo.Opt {
 
 func (s workerSpec) connect(ctx context.Context, l *line) (*gocql.Session, error) {
 	cluster := gocql.NewCluster(s.Nodes...)
-	cluster.Timeout, cluster.ConnectTimeout, cluster.Logger = 10*time.Second, 5*time.Second, log.New(io.Discard, "", 0)
+	cluster.ConnectTimeout, cluster.Logger = 5*time.Second, log.New(io.Discard, "", 0)
+	cluster.Timeout = time.Minute // The test's own session changes the schema.
 	if l != nil {
 		cluster.Dialer, cluster.Timeout = l, 2*time.Second
 	}

@@ -69,8 +69,12 @@ func main() {
 	s.postgres = os.Args[5]
 	s.cfg = cassandra.Config{Keyspace: s.name, AllowSingleReplica: setting.OnOneNode(), Owner: "service", Timing: timing, Hooks: hooks("lock")}
 	s.cfg.Replication = map[string]int{"datacenter1": min(3, len(s.nodes))}
+	driver := gocql.NewCluster(s.nodes...)
+	if os.Args[1] == "setup" {
+		driver.Timeout = time.Minute // A schema change on a busy machine can outlast the default.
+	}
 	var err error
-	if s.db, err = cassandra.Connect(ctx, gocql.NewCluster(s.nodes...), s.cfg); err != nil {
+	if s.db, err = cassandra.Connect(ctx, driver, s.cfg); err != nil {
 		log.Fatal(err)
 	}
 	defer s.db.Close()
