@@ -130,7 +130,7 @@ func text(b *strings.Builder) string {
 	return b.String()
 }
 
-// The digest is short, so that the end of a log shows the causes of all failures.
+// The digest lists the failed tests at the end of the log. These limits on its lines for each test, and on their length, keep it short.
 const (
 	digestMessages = 7
 	digestWidth    = 240

@@ -13,8 +13,8 @@ import (
 // text says what is missing, what to install and which variable to set.
 var ErrNoServer = errors.New("cluster: no server can be had here")
 
-// startLimit bounds the wait for a server that was started, or for a cluster that heals. It only has to end a hang. A Cassandra
-// node with the tables of several suites restarts mostly on one thread, which can get less than a tenth of a core beside other suites.
+// startLimit bounds the wait for a server that was started, or for a cluster that heals. It is long because suites share the
+// processors, and a Cassandra node with many tables restarts slowly.
 const startLimit = 10 * time.Minute
 
 // logLines is how much of a server's log an error carries.

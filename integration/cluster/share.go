@@ -177,7 +177,7 @@ func (s remoteServer) thaw() error   { return s.do(context.Background(), "thaw")
 func (s remoteServer) kill() error   { return s.do(context.Background(), "kill") }
 func (s remoteServer) start() error  { return s.do(context.Background(), "start") }
 
-// accepts adds the log if ctx ends, because the reply that would have it is then lost.
+// accepts fetches the server's log itself if ctx ends, because the call then returns without the sharing process's error.
 func (s remoteServer) accepts(ctx context.Context) error {
 	err := s.do(ctx, "accepts")
 	if err != nil && ctx.Err() != nil {

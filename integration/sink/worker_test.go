@@ -70,7 +70,7 @@ func (s workerSpec) brokers(l *line) []kgo.Opt {
 func (s workerSpec) connect(ctx context.Context, l *line) (*gocql.Session, error) {
 	cluster := gocql.NewCluster(s.Nodes...)
 	cluster.ConnectTimeout, cluster.Logger = 5*time.Second, log.New(io.Discard, "", 0)
-	cluster.Timeout = time.Minute // The test's own session changes the schema.
+	cluster.Timeout = time.Minute // A schema change on a busy machine can outlast the default.
 	if l != nil {
 		cluster.Dialer, cluster.Timeout = l, 2*time.Second
 	}

@@ -142,8 +142,8 @@ func (e *election) wantReplaced(since time.Time) {
 
 func (e *election) dropPackets() { e.link.SetRoundTrip(time.Hour) }
 
-// dropPacketsBetweenWrites is for a pool of one connection. On MySQL, a fault inside a write can leave that connection in a statement,
-// a commit or database/sql's own login, which have no deadline. The fence then has no connection for a probe, and the leader stays.
+// dropPacketsBetweenWrites is for a pool of one connection. If packets are dropped during a write to MySQL, that connection can hang
+// in a statement, a commit or a reconnect. The fence needs a free connection to detect the outage, so the leader would not be replaced.
 func (e *election) dropPacketsBetweenWrites() {
 	e.writing.Lock()
 	defer e.writing.Unlock()
