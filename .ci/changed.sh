@@ -20,7 +20,7 @@ run_changed() {
     refuse "'$name' must be a commit that shares history with HEAD; name the branch that the change starts from, or fetch it"
   changed_files=$logs/changed
   list_changes >"$changed_files" || return
-  go run ./internal/cirunner/affected <"$changed_files" >"$logs/affected" || return
+  go run ./internal/testing/cirunner/affected <"$changed_files" >"$logs/affected" || return
   parts=$(changed_pieces && sed -n 's/^part //p' "$logs/affected") || return
   if [ "$*" = list ]; then
     run_recorded "$parts" list

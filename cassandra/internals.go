@@ -7,9 +7,9 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
-	"github.com/tenure-go/tenure/internal/access"
-	"github.com/tenure-go/tenure/internal/background"
-	"github.com/tenure-go/tenure/internal/jobstore"
+	"github.com/tenure-go/tenure/internal/base/access"
+	"github.com/tenure-go/tenure/internal/base/background"
+	"github.com/tenure-go/tenure/internal/scheduling/jobstore"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
-	"github.com/tenure-go/tenure/internal/background"
-	"github.com/tenure-go/tenure/internal/cqlname"
-	"github.com/tenure-go/tenure/internal/hookutil"
+	"github.com/tenure-go/tenure/internal/adapter/hookutil"
+	"github.com/tenure-go/tenure/internal/base/background"
+	"github.com/tenure-go/tenure/internal/drivers/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/journalentry"
-	"github.com/tenure-go/tenure/internal/cqlerror"
-	"github.com/tenure-go/tenure/internal/cqlvalue"
+	"github.com/tenure-go/tenure/internal/drivers/cqlerror"
+	"github.com/tenure-go/tenure/internal/drivers/cqlvalue"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
-	"github.com/tenure-go/tenure/internal/access"
-	"github.com/tenure-go/tenure/internal/background"
+	"github.com/tenure-go/tenure/internal/base/access"
+	"github.com/tenure-go/tenure/internal/base/background"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
-	"github.com/tenure-go/tenure/internal/cqlname"
-	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/internal/drivers/cqlname"
+	"github.com/tenure-go/tenure/internal/fencing/groupcommit"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 

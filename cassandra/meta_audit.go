@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
-	"github.com/tenure-go/tenure/internal/cqlname"
+	"github.com/tenure-go/tenure/internal/drivers/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -16,9 +16,9 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/leasestore"
-	"github.com/tenure-go/tenure/internal/access"
-	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/jobstore"
+	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
+	"github.com/tenure-go/tenure/internal/base/access"
+	"github.com/tenure-go/tenure/internal/scheduling/jobstore"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 )

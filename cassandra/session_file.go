@@ -13,11 +13,11 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/leasestore"
-	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/hint"
-	"github.com/tenure-go/tenure/internal/retry"
-	"github.com/tenure-go/tenure/internal/sessionfile"
-	"github.com/tenure-go/tenure/internal/shardset/leased"
+	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
+	"github.com/tenure-go/tenure/internal/adapter/hint"
+	"github.com/tenure-go/tenure/internal/adapter/sessionfile"
+	"github.com/tenure-go/tenure/internal/base/retry"
+	"github.com/tenure-go/tenure/internal/sharding/leased"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 )

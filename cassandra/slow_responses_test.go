@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
-	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/jobstore"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
+	"github.com/tenure-go/tenure/internal/scheduling/jobstore"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // Each response takes three quarters of RequestTimeout. These operations send several requests in one call of the store.

@@ -13,8 +13,8 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/binder"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
-	"github.com/tenure-go/tenure/internal/cqldriver"
-	"github.com/tenure-go/tenure/internal/cqlvalue"
+	"github.com/tenure-go/tenure/internal/drivers/cqldriver"
+	"github.com/tenure-go/tenure/internal/drivers/cqlvalue"
 	"github.com/tenure-go/tenure/ownership"
 )
 

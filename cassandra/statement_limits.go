@@ -3,7 +3,7 @@ package cassandra
 import (
 	"fmt"
 
-	"github.com/tenure-go/tenure/internal/cqlvalue"
+	"github.com/tenure-go/tenure/internal/drivers/cqlvalue"
 	"github.com/tenure-go/tenure/ownership"
 )
 

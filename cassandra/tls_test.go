@@ -23,8 +23,8 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
-	"github.com/tenure-go/tenure/internal/cqldriver/drivertest"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/drivertest"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // certify returns a certificate without a host's name, followed by those of its issuers. Without an issuer it is self-signed.

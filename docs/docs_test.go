@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // pages maps the path of each Markdown file in the repository to its text. The paths begin with "../".

@@ -12,10 +12,10 @@ import (
 var pageInCode = regexp.MustCompile(`(?:"([^"\\]+)\\?" in )?(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
 
 // Errors, comments and the dashboard contain paths of pages, and those must exist. The search leaves out the tests in docs and
-// internal/cirunner, which contain former and invented paths on purpose.
+// internal/testing/cirunner, which contain former and invented paths on purpose.
 func TestCodeNamesExistingPages(t *testing.T) {
 	lines, err := exec.CommandContext(t.Context(), "git", "-C", "..", "grep", "-I", "docs/", "--",
-		":!*.md", ":!docs", ":!internal/cirunner").Output()
+		":!*.md", ":!docs", ":!internal/testing/cirunner").Output()
 	if err != nil {
 		t.Skip("not applicable: this is no clone:", err)
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 var released = flag.Bool("released", false, "compile the manual of the last release, which needs a clone with history")
@@ -24,7 +24,7 @@ func TestReleasedManualCompiles(t *testing.T) {
 	testutil.Must(t, err)
 	releases := strings.Fields(string(text))
 	release := releases[len(releases)-1]
-	withSteps := strings.Fields(outputOf(t, "go", "run", "./internal/cirunner/promised", "steps"))
+	withSteps := strings.Fields(outputOf(t, "go", "run", "./internal/testing/cirunner/promised", "steps"))
 
 	compiled := 0
 	for page := range strings.FieldsSeq(outputOf(t, "git", "ls-tree", "-r", "--name-only", release, "README.md", "docs")) {

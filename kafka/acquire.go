@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/tenure-go/tenure/internal/lockcall"
+	"github.com/tenure-go/tenure/internal/base/lockcall"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/compacted"
+	"github.com/tenure-go/tenure/internal/drivers/compacted"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tenure-go/tenure/internal/writeguard/guardtest"
+	"github.com/tenure-go/tenure/internal/testing/guardtest"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 

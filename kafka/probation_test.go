@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/access"
+	"github.com/tenure-go/tenure/internal/base/access"
 )
 
 // "tenure run --no-wait" gives its answer when it has joined.

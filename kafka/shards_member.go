@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/shardset"
-	"github.com/tenure-go/tenure/internal/supervise"
-	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
+	"github.com/tenure-go/tenure/internal/base/wake"
+	"github.com/tenure-go/tenure/internal/sharding/shardset"
+	"github.com/tenure-go/tenure/internal/sharding/supervise"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 )

@@ -1,7 +1,7 @@
 package kafka
 
 import (
-	"github.com/tenure-go/tenure/internal/shardset"
+	"github.com/tenure-go/tenure/internal/sharding/shardset"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 )
 

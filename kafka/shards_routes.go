@@ -7,9 +7,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tenure-go/tenure/internal/quarantine"
-	"github.com/tenure-go/tenure/internal/shardset"
-	"github.com/tenure-go/tenure/internal/shardset/plan"
+	"github.com/tenure-go/tenure/internal/sharding/plan"
+	"github.com/tenure-go/tenure/internal/sharding/quarantine"
+	"github.com/tenure-go/tenure/internal/sharding/shardset"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/kafka/internal/slotname"

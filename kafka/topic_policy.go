@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/tenure-go/tenure/internal/compacted"
+	"github.com/tenure-go/tenure/internal/drivers/compacted"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 )
 

@@ -3,7 +3,7 @@ package kafka
 import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/blame"
+	"github.com/tenure-go/tenure/internal/records/blame"
 	"github.com/tenure-go/tenure/kafka/internal/fetch"
 )
 

@@ -3,8 +3,8 @@ package ownership
 import (
 	"time"
 
-	"github.com/tenure-go/tenure/internal/access"
-	"github.com/tenure-go/tenure/internal/clock"
+	"github.com/tenure-go/tenure/internal/base/access"
+	"github.com/tenure-go/tenure/internal/base/clock"
 )
 
 // Driver is the adapter's side of a [Tenure]. Applications cannot reach it from the Tenure. An adapter that

@@ -3,10 +3,10 @@ package ownership
 import (
 	"context"
 
-	"github.com/tenure-go/tenure/internal/access"
-	"github.com/tenure-go/tenure/internal/background"
-	"github.com/tenure-go/tenure/internal/clock"
-	"github.com/tenure-go/tenure/internal/storewatch"
+	"github.com/tenure-go/tenure/internal/base/access"
+	"github.com/tenure-go/tenure/internal/base/background"
+	"github.com/tenure-go/tenure/internal/base/clock"
+	"github.com/tenure-go/tenure/internal/base/storewatch"
 )
 
 // This file has what Tenure's adapters, fences and supervisor reach through package access.

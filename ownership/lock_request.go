@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/lockcall"
+	"github.com/tenure-go/tenure/internal/base/lockcall"
 )
 
 // lockReleaseTimeout bounds how long a request waits for its release. After that the release continues in the background.

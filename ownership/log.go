@@ -8,8 +8,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/logkey"
-	"github.com/tenure-go/tenure/internal/loglimit"
+	"github.com/tenure-go/tenure/internal/base/logkey"
+	"github.com/tenure-go/tenure/internal/base/loglimit"
 	"github.com/tenure-go/tenure/ownership/internal/ending"
 )
 

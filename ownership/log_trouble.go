@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/logkey"
-	"github.com/tenure-go/tenure/internal/loglimit"
+	"github.com/tenure-go/tenure/internal/base/logkey"
+	"github.com/tenure-go/tenure/internal/base/loglimit"
 )
 
 const repairsPage = "https://github.com/tenure-go/tenure/blob/main/docs/repairs.md#"

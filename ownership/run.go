@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/storewatch"
+	"github.com/tenure-go/tenure/internal/base/storewatch"
 )
 
 // Run acquires resource and runs body while it is held, until body finishes. Use it for leader election. It can call

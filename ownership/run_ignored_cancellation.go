@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/storewatch"
+	"github.com/tenure-go/tenure/internal/base/storewatch"
 )
 
 // stopTime is how long failing work may take to return after its cancellation. A SQL fence can need 12 s to roll back.

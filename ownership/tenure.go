@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/clock"
-	"github.com/tenure-go/tenure/internal/storewatch"
+	"github.com/tenure-go/tenure/internal/base/clock"
+	"github.com/tenure-go/tenure/internal/base/storewatch"
 )
 
 // Tenure is one continuous period of ownership of one resource, by one owner, with one token. After Lost or

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tenure-go/tenure/internal/writeguard"
+	"github.com/tenure-go/tenure/internal/fencing/writeguard"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 )

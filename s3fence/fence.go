@@ -8,8 +8,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"github.com/tenure-go/tenure/internal/storewatch"
-	"github.com/tenure-go/tenure/internal/writeguard"
+	"github.com/tenure-go/tenure/internal/base/storewatch"
+	"github.com/tenure-go/tenure/internal/fencing/writeguard"
 )
 
 // Fence is the fences under one prefix of a bucket. It is safe for concurrent use, starts no goroutine and needs no Close.

@@ -11,10 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
-	"github.com/tenure-go/tenure/internal/blame"
-	"github.com/tenure-go/tenure/internal/partition"
-	"github.com/tenure-go/tenure/internal/recordcopy"
-	"github.com/tenure-go/tenure/internal/usercode"
+	"github.com/tenure-go/tenure/internal/base/usercode"
+	"github.com/tenure-go/tenure/internal/records/blame"
+	"github.com/tenure-go/tenure/internal/records/partition"
+	"github.com/tenure-go/tenure/internal/records/recordcopy"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -7,8 +7,8 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra"
-	"github.com/tenure-go/tenure/internal/blame"
-	"github.com/tenure-go/tenure/internal/cqlerror"
+	"github.com/tenure-go/tenure/internal/drivers/cqlerror"
+	"github.com/tenure-go/tenure/internal/records/blame"
 )
 
 // isInvalidKey reports whether Load failed because of the key that it was given.

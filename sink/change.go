@@ -3,7 +3,7 @@ package sink
 import (
 	"fmt"
 
-	"github.com/tenure-go/tenure/internal/sinkpos"
+	"github.com/tenure-go/tenure/internal/sinks/sinkpos"
 )
 
 // Change describes a source that differs from the one the stored offset belongs to, so that continuing could lose records

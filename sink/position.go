@@ -3,8 +3,8 @@ package sink
 import (
 	"fmt"
 
-	"github.com/tenure-go/tenure/internal/blame"
-	"github.com/tenure-go/tenure/internal/sinkpos"
+	"github.com/tenure-go/tenure/internal/records/blame"
+	"github.com/tenure-go/tenure/internal/sinks/sinkpos"
 )
 
 // position is a sinkpos.Position as it is stored, which conditions compare. Both cells are null until a sink has written.

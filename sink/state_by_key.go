@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
-	"github.com/tenure-go/tenure/internal/cqlvalue"
-	"github.com/tenure-go/tenure/internal/recordcopy"
-	"github.com/tenure-go/tenure/internal/usercode"
+	"github.com/tenure-go/tenure/internal/base/usercode"
+	"github.com/tenure-go/tenure/internal/drivers/cqlvalue"
+	"github.com/tenure-go/tenure/internal/records/recordcopy"
 	"github.com/tenure-go/tenure/ownership"
 )
 

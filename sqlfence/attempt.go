@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/sqlcode"
-	"github.com/tenure-go/tenure/internal/usercode"
+	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
+	"github.com/tenure-go/tenure/internal/base/usercode"
+	"github.com/tenure-go/tenure/internal/drivers/sqlcode"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 

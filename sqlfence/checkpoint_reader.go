@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/tenure-go/tenure/internal/access"
+	"github.com/tenure-go/tenure/internal/base/access"
 )
 
 type fenceAccess = access.To[checkpointReader]

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tenure-go/tenure/internal/errtext"
-	"github.com/tenure-go/tenure/internal/sqlcode"
+	"github.com/tenure-go/tenure/internal/drivers/errtext"
+	"github.com/tenure-go/tenure/internal/drivers/sqlcode"
 )
 
 // postgresState returns the SQLSTATE unless it is MySQL's, whose states are too coarse to classify an error.

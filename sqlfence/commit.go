@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/sqlcode"
+	"github.com/tenure-go/tenure/internal/drivers/sqlcode"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 

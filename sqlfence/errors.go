@@ -3,7 +3,7 @@ package sqlfence
 import (
 	"errors"
 
-	"github.com/tenure-go/tenure/internal/writeguard"
+	"github.com/tenure-go/tenure/internal/fencing/writeguard"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -8,9 +8,9 @@ import (
 	"reflect"
 	"sync"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/sqlcode"
-	"github.com/tenure-go/tenure/internal/usercode"
+	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
+	"github.com/tenure-go/tenure/internal/base/usercode"
+	"github.com/tenure-go/tenure/internal/drivers/sqlcode"
 )
 
 // Raw calls fn with the driver's connection of a fenced transaction, for what database/sql lacks, such as pgx's COPY and batches.

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/sqlcode"
-	"github.com/tenure-go/tenure/internal/storewatch"
-	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/internal/base/storewatch"
+	"github.com/tenure-go/tenure/internal/base/wake"
+	"github.com/tenure-go/tenure/internal/drivers/sqlcode"
 )
 
 // A statement without an answer can be slow, can wait in a pool, in a proxy or for a lock, or can have lost its network. Only the last

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/retry"
-	"github.com/tenure-go/tenure/internal/storewatch"
+	"github.com/tenure-go/tenure/internal/base/retry"
+	"github.com/tenure-go/tenure/internal/base/storewatch"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/retry"
-	"github.com/tenure-go/tenure/internal/sqlcode"
+	"github.com/tenure-go/tenure/internal/base/retry"
+	"github.com/tenure-go/tenure/internal/drivers/sqlcode"
 	"github.com/tenure-go/tenure/ownership"
 )
 

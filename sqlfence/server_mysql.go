@@ -5,7 +5,7 @@ import (
 	"database/sql"
 	"errors"
 
-	"github.com/tenure-go/tenure/internal/sqlcode"
+	"github.com/tenure-go/tenure/internal/drivers/sqlcode"
 )
 
 // mysqlServer holds the properties of a MySQL or MariaDB server on which the fence's statements depend.

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/sqlcode"
+	"github.com/tenure-go/tenure/internal/drivers/sqlcode"
 )
 
 // A name may never be written again, so each Fence sweeps the expired records of all names. No index starts with the expiry. A sweep

@@ -14,7 +14,7 @@ import (
 	"github.com/scylladb/gocqlx/v2/table"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
-	"github.com/tenure-go/tenure/internal/cqlerror"
+	"github.com/tenure-go/tenure/internal/drivers/cqlerror"
 )
 
 func TestStatements(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	v2 "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 func TestAuthentication(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	v2 "github.com/apache/cassandra-gocql-driver/v2"
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/internal/tlsfiles"
+	"github.com/tenure-go/tenure/internal/drivers/tlsfiles"
 )
 
 // convertTransport converts the dialers and TLS.

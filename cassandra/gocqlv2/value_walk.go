@@ -6,7 +6,7 @@ import (
 	v2 "github.com/apache/cassandra-gocql-driver/v2"
 )
 
-// This file resembles the walk in internal/cqlvalue, but follows the types of driver v2. It cannot call that package, because
+// This file resembles the walk in internal/drivers/cqlvalue, but follows the types of driver v2. It cannot call that package, because
 // users combine this module with other versions of the library.
 
 // checkFunc examines one value, without its parts.

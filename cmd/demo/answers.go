@@ -9,7 +9,7 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/internal/cqlname"
+	"github.com/tenure-go/tenure/internal/drivers/cqlname"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"encoding/json"
 
-	internals "github.com/tenure-go/tenure/internal/access"
-	"github.com/tenure-go/tenure/internal/supervise"
+	internals "github.com/tenure-go/tenure/internal/base/access"
+	"github.com/tenure-go/tenure/internal/sharding/supervise"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )

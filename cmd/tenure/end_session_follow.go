@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
-	"github.com/tenure-go/tenure/internal/retry"
-	"github.com/tenure-go/tenure/internal/sessionfile"
+	"github.com/tenure-go/tenure/internal/adapter/sessionfile"
+	"github.com/tenure-go/tenure/internal/base/retry"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/endpoint"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/run"
-	"github.com/tenure-go/tenure/internal/kafkaname"
+	"github.com/tenure-go/tenure/internal/drivers/kafkaname"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"

@@ -15,7 +15,7 @@ import (
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/jobstatus"
-	"github.com/tenure-go/tenure/internal/jobs"
+	"github.com/tenure-go/tenure/internal/scheduling/jobs"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/schedule"
 )

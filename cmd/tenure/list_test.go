@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 func TestListingsWithoutGroups(t *testing.T) {

@@ -23,7 +23,7 @@ import (
 	"github.com/tenure-go/tenure/cmd/tenure/internal/endpoint"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/endpoint/endpointtest"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/supervisor"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 func TestMain(m *testing.M) {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/endpoint/endpointtest"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // stubbornWork ignores SIGTERM, and prints the ids that startScript needs. The script must export them as IDS.

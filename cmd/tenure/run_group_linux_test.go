@@ -9,7 +9,7 @@ import (
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/endpoint/endpointtest"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 func (j job) awaitCommandExit(t *testing.T) {

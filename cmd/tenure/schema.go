@@ -12,8 +12,8 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
-	"github.com/tenure-go/tenure/internal/compacted"
-	"github.com/tenure-go/tenure/internal/kafkaname"
+	"github.com/tenure-go/tenure/internal/drivers/compacted"
+	"github.com/tenure-go/tenure/internal/drivers/kafkaname"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )

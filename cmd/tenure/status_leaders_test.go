@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
-	"github.com/tenure-go/tenure/internal/cqlname"
-	"github.com/tenure-go/tenure/internal/failingleader"
-	"github.com/tenure-go/tenure/internal/testutil"
-	"github.com/tenure-go/tenure/internal/testutil/outage"
+	"github.com/tenure-go/tenure/internal/adapter/failingleader"
+	"github.com/tenure-go/tenure/internal/drivers/cqlname"
+	"github.com/tenure-go/tenure/internal/testing/outage"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -24,7 +24,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/internal/base/wake"
 )
 
 // Process is one child, as its parent sees it.

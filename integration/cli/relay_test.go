@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/integration/faultproxy"
-	"github.com/tenure-go/tenure/internal/slowlink"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/slowlink"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // relay lets a test cut one process off. It listens on another port of each server's loopback address, and replaces

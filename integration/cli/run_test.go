@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // stubborn ignores SIGTERM and starts a grandchild. Both hold a file lock, so the next job detects any survivor.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/child"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 var services = []service{

@@ -10,7 +10,7 @@ import (
 	moby "github.com/moby/moby/client"
 	"github.com/testcontainers/testcontainers-go"
 
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // What a killed run leaves in Docker, frozen or not, is removed by the next one, and what a living one has is not.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // shared holds the clusters of this test process, one a description.

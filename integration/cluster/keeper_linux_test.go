@@ -20,7 +20,7 @@ import (
 	"github.com/containerd/errdefs"
 	moby "github.com/moby/moby/client"
 
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // nothingLeft checks that of a closed cluster no process and no file is left.

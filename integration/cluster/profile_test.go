@@ -3,7 +3,7 @@ package cluster
 import (
 	"testing"
 
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 func resolvedVersions(t *testing.T, brokers Kafka, nodes Cassandra) profile {

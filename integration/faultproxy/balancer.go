@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tenure-go/tenure/internal/slowlink"
+	"github.com/tenure-go/tenure/internal/testing/slowlink"
 )
 
 // balancerHost is the address of every Balancer. Outgoing connections take their

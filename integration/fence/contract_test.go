@@ -7,7 +7,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/integration/faultproxy"
-	"github.com/tenure-go/tenure/internal/writeguard/guardtest"
+	"github.com/tenure-go/tenure/internal/testing/guardtest"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
 	"github.com/tenure-go/tenure/ownership/fence/fencetest"

@@ -15,7 +15,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/gocqlv2"
 	"github.com/tenure-go/tenure/integration/cluster"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // counted counts the frames that it decompresses.

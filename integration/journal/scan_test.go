@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // The first scan comes after 10 to 15 minutes. The journals fill several of its pages.

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // TestBrokersAnswerUnknownLeaderEpoch checks the answer that the sink's TestUnknownLeaderEpochDoesNotBlock gets from kfake.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/integration/child"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // javaProcess is a JVM that runs testdata/Consumers.java, and adds its events to a log.

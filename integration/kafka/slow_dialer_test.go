@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/faultproxy"
-	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/base/retry"
 )
 
 // replicatedWriteTime is the least time of a replicated write through a slowDialer.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/cluster"
 	"github.com/tenure-go/tenure/integration/faultproxy"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // delayAppend holds back the process's next append until deliver is called. The process never gets the answer.

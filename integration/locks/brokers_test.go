@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // One broker is frozen or deposed for longer than a session lasts, while one lock stays held and another changes hands.

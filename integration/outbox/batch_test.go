@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/examples/sql/outbox"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // begin adds rows in a transaction that it leaves open.

@@ -10,7 +10,7 @@ import (
 	_ "github.com/lib/pq"
 
 	"github.com/tenure-go/tenure/examples/sql/outbox"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // The relay polls a small table, for which PostgreSQL may keep its plans and statistics. Then a backlog arrives.

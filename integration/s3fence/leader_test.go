@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/integration/cluster"
-	"github.com/tenure-go/tenure/internal/writeguard/guardtest"
+	"github.com/tenure-go/tenure/internal/testing/guardtest"
 	"github.com/tenure-go/tenure/ownership/fence/fencetest"
 )
 

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/faultproxy"
-	"github.com/tenure-go/tenure/internal/cqlname"
-	"github.com/tenure-go/tenure/internal/jobstore"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/drivers/cqlname"
+	"github.com/tenure-go/tenure/internal/scheduling/jobstore"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 func entry(revision int64, writer string) jobstore.Entry {

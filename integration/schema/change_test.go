@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/cassandra"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 const insert = "INSERT INTO ks.t (p, c, v) VALUES (?, ?, ?)"

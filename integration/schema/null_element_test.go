@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/cassandra"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // Cassandra accepts these values, and then cannot replay its commit log.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // The demo on real servers. It freezes a worker in the middle of a write, and looks at every

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // line is a worker's network. While it is cut nothing leaves the process, and nobody is

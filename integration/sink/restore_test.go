@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
-	"github.com/tenure-go/tenure/internal/access"
-	"github.com/tenure-go/tenure/internal/sinkctl"
-	"github.com/tenure-go/tenure/internal/testutil"
-	"github.com/tenure-go/tenure/internal/testutil/cqlbackup"
+	"github.com/tenure-go/tenure/internal/base/access"
+	"github.com/tenure-go/tenure/internal/records/sinkctl"
+	"github.com/tenure-go/tenure/internal/testing/cqlbackup"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/kafka"
 )
 

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/slowlink"
+	"github.com/tenure-go/tenure/internal/testing/slowlink"
 )
 
 // A path is the network between one process and the nodes. It is a gocql.Dialer that counts requests and injects faults.

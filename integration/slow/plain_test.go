@@ -5,7 +5,7 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/internal/slowlink"
+	"github.com/tenure-go/tenure/internal/testing/slowlink"
 )
 
 // A plainProcess uses gocql without Tenure.

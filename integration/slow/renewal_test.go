@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/integration/cluster"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // Between distant nodes, the servers answer every lightweight transaction with a timeout, also for plain gocql. Only the

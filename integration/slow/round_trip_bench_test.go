@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cassandra"
-	"github.com/tenure-go/tenure/internal/slowlink"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/slowlink"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // BenchmarkRoundTrips prints the table by round trip of docs/performance/ownership.md. Each round trip applies both to the client's link

@@ -11,7 +11,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 var threeBrokers = cluster.Kafka{BrokerSession: 3 * time.Second}

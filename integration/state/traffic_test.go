@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/retry"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/base/retry"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // Half of the entries are for the busy accounts, so they often read uncommitted state. The other accounts stay unchanged for

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/integration/child"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 func TestReleasedCommandsAndFlagsRemain(t *testing.T) {

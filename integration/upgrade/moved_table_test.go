@@ -17,7 +17,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // lastOrderingRelease is the last release that made write timestamps from tokens, as token<<bits | sequence.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/tenure-go/tenure/internal/logkey"
-	"github.com/tenure-go/tenure/internal/loglimit"
+	"github.com/tenure-go/tenure/internal/base/logkey"
+	"github.com/tenure-go/tenure/internal/base/loglimit"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/internal/ending"
 )

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/hookutil"
-	"github.com/tenure-go/tenure/internal/lockcall"
-	"github.com/tenure-go/tenure/internal/waitline"
+	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
+	"github.com/tenure-go/tenure/internal/adapter/hookutil"
+	"github.com/tenure-go/tenure/internal/adapter/waitline"
+	"github.com/tenure-go/tenure/internal/base/lockcall"
 	"github.com/tenure-go/tenure/ownership"
 )
 

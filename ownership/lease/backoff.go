@@ -3,7 +3,7 @@ package lease
 import (
 	"time"
 
-	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/base/retry"
 )
 
 // newBackoff returns the backoff for retried store requests.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 

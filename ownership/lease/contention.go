@@ -3,8 +3,8 @@ package lease
 import (
 	"context"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
+	"github.com/tenure-go/tenure/internal/base/retry"
 )
 
 // On Cassandra, requests that need consensus time each other out when they overlap on one partition. Under Paxos v1 that includes

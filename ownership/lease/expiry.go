@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
 )
 
 // A plain read misses a renewal that the replicas have accepted but not committed, as after its coordinator has timed out. That is

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/hint"
-	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/adapter/hint"
+	"github.com/tenure-go/tenure/internal/base/retry"
 )
 
 // A process that waits for several holders polls one inbox instead of each of them:

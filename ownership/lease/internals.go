@@ -1,9 +1,9 @@
 package lease
 
 import (
-	"github.com/tenure-go/tenure/internal/access"
-	"github.com/tenure-go/tenure/internal/clock"
-	"github.com/tenure-go/tenure/internal/jobstore"
+	"github.com/tenure-go/tenure/internal/base/access"
+	"github.com/tenure-go/tenure/internal/base/clock"
+	"github.com/tenure-go/tenure/internal/scheduling/jobstore"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -3,7 +3,7 @@ package lease
 import (
 	"context"
 
-	"github.com/tenure-go/tenure/internal/hookutil"
+	"github.com/tenure-go/tenure/internal/adapter/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 

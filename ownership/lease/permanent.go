@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/tenure-go/tenure/internal/hookutil"
+	"github.com/tenure-go/tenure/internal/adapter/hookutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/hint"
+	"github.com/tenure-go/tenure/internal/adapter/hint"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 

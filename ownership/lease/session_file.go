@@ -1,6 +1,6 @@
 package lease
 
-import "github.com/tenure-go/tenure/internal/sessionfile"
+import "github.com/tenure-go/tenure/internal/adapter/sessionfile"
 
 // A session that is listed in a session file can end right after a crash, and no grant changes then. So its id is a UUID of
 // version 8, and the waiters at the front of a queue read such a session at every poll. Waiting for any other holder costs no

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/base/retry"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/hint"
+	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
+	"github.com/tenure-go/tenure/internal/adapter/hint"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/jobs"
+	"github.com/tenure-go/tenure/internal/scheduling/jobs"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/memory"
 	"github.com/tenure-go/tenure/ownership/schedule"

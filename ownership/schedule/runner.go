@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/hookutil"
-	"github.com/tenure-go/tenure/internal/jobs"
-	"github.com/tenure-go/tenure/internal/jobstore"
-	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/adapter/hookutil"
+	"github.com/tenure-go/tenure/internal/base/retry"
+	"github.com/tenure-go/tenure/internal/scheduling/jobs"
+	"github.com/tenure-go/tenure/internal/scheduling/jobstore"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -19,9 +19,9 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/jobs"
-	"github.com/tenure-go/tenure/internal/jobstore"
+	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
+	"github.com/tenure-go/tenure/internal/scheduling/jobs"
+	"github.com/tenure-go/tenure/internal/scheduling/jobstore"
 	"github.com/tenure-go/tenure/ownership"
 )
 

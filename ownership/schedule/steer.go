@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/jobs"
+	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
+	"github.com/tenure-go/tenure/internal/scheduling/jobs"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/jobs"
-	"github.com/tenure-go/tenure/internal/storewatch"
-	"github.com/tenure-go/tenure/internal/supervise"
-	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/internal/base/storewatch"
+	"github.com/tenure-go/tenure/internal/base/wake"
+	"github.com/tenure-go/tenure/internal/scheduling/jobs"
+	"github.com/tenure-go/tenure/internal/sharding/supervise"
 	"github.com/tenure-go/tenure/ownership"
 )
 

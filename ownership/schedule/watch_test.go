@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/storewatch"
-	"github.com/tenure-go/tenure/internal/testutil"
-	"github.com/tenure-go/tenure/internal/testutil/outage"
+	"github.com/tenure-go/tenure/internal/base/storewatch"
+	"github.com/tenure-go/tenure/internal/testing/outage"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/memory"

@@ -3,7 +3,7 @@ package schedule
 import (
 	"time"
 
-	"github.com/tenure-go/tenure/internal/jobs"
+	"github.com/tenure-go/tenure/internal/scheduling/jobs"
 )
 
 // maxYield is how long a replica lets the others go first.

@@ -1,7 +1,7 @@
 package shard
 
 import (
-	"github.com/tenure-go/tenure/internal/shardset"
+	"github.com/tenure-go/tenure/internal/sharding/shardset"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"sync"
 
-	"github.com/tenure-go/tenure/internal/hookutil"
-	"github.com/tenure-go/tenure/internal/retry"
-	"github.com/tenure-go/tenure/internal/shardset"
+	"github.com/tenure-go/tenure/internal/adapter/hookutil"
+	"github.com/tenure-go/tenure/internal/base/retry"
+	"github.com/tenure-go/tenure/internal/sharding/shardset"
 	"github.com/tenure-go/tenure/ownership"
 )
 

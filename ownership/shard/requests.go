@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/internal/base/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -3,10 +3,10 @@ package shard
 import (
 	"context"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/hookutil"
-	"github.com/tenure-go/tenure/internal/quarantine"
-	"github.com/tenure-go/tenure/internal/supervise"
+	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
+	"github.com/tenure-go/tenure/internal/adapter/hookutil"
+	"github.com/tenure-go/tenure/internal/sharding/quarantine"
+	"github.com/tenure-go/tenure/internal/sharding/supervise"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tenure-go/tenure/internal/sqlcode"
+	"github.com/tenure-go/tenure/internal/drivers/sqlcode"
 	"github.com/tenure-go/tenure/sqlfence"
 )
 

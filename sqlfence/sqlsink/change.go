@@ -3,7 +3,7 @@ package sqlsink
 import (
 	"fmt"
 
-	"github.com/tenure-go/tenure/internal/sinkpos"
+	"github.com/tenure-go/tenure/internal/sinks/sinkpos"
 )
 
 // Change reports that the stored offset no longer fits the log, so continuing could lose records. It is the error that

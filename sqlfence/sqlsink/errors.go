@@ -3,8 +3,8 @@ package sqlsink
 import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/blame"
-	"github.com/tenure-go/tenure/internal/sinkrun"
+	"github.com/tenure-go/tenure/internal/records/blame"
+	"github.com/tenure-go/tenure/internal/sinks/sinkrun"
 )
 
 // ErrRetry marks an error of [Apply] that the record did not cause, such as an unreachable schema registry. The record is

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/tenure-go/tenure/internal/access"
-	"github.com/tenure-go/tenure/internal/sinkpos"
+	"github.com/tenure-go/tenure/internal/base/access"
+	"github.com/tenure-go/tenure/internal/sinks/sinkpos"
 )
 
 func (c Config) fenceName(topic string, partition int32) string {

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/sqlcode"
+	"github.com/tenure-go/tenure/internal/drivers/sqlcode"
 )
 
 // These bound how long batches stay serialized after a deadlock.

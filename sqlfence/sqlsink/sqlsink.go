@@ -11,10 +11,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/blame"
-	"github.com/tenure-go/tenure/internal/hookutil"
-	"github.com/tenure-go/tenure/internal/partition"
-	"github.com/tenure-go/tenure/internal/sinkrun"
+	"github.com/tenure-go/tenure/internal/adapter/hookutil"
+	"github.com/tenure-go/tenure/internal/records/blame"
+	"github.com/tenure-go/tenure/internal/records/partition"
+	"github.com/tenure-go/tenure/internal/sinks/sinkrun"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/sqlfence"

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
-	"github.com/tenure-go/tenure/internal/cqlvalue"
+	"github.com/tenure-go/tenure/internal/drivers/cqlvalue"
 )
 
 // jsonCells returns the assignments of an INSERT JSON. blame marks the error for a column that has never existed.

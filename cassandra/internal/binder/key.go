@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
-	"github.com/tenure-go/tenure/internal/cqlvalue"
+	"github.com/tenure-go/tenure/internal/drivers/cqlvalue"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
-	"github.com/tenure-go/tenure/internal/cqlvalue"
+	"github.com/tenure-go/tenure/internal/drivers/cqlvalue"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/journalentry"
-	"github.com/tenure-go/tenure/internal/cqlvalue"
+	"github.com/tenure-go/tenure/internal/drivers/cqlvalue"
 )
 
 // checkReplay refuses a journal's write whose form is not idempotent for the column's type.

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
-	"github.com/tenure-go/tenure/internal/cqlvalue"
+	"github.com/tenure-go/tenure/internal/drivers/cqlvalue"
 )
 
 // checkRowKey limits the clustering key of a journal's new write. Cassandra 4.1 limits only each column, and so accepts a row that

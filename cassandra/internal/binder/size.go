@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
-	"github.com/tenure-go/tenure/internal/cqlvalue"
+	"github.com/tenure-go/tenure/internal/drivers/cqlvalue"
 )
 
 // The server compares batch_size_warn_threshold with the sum of PartitionUpdate.dataSize. That leaves out the partition key, and

@@ -9,7 +9,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
 	"github.com/tenure-go/tenure/cassandra/internal/sysschema"
-	"github.com/tenure-go/tenure/internal/cqlvalue"
+	"github.com/tenure-go/tenure/internal/drivers/cqlvalue"
 )
 
 // Statement holds what all statements with one text have in common under one schema version.

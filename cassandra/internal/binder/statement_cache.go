@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tenure-go/tenure/internal/cqlvalue"
+	"github.com/tenure-go/tenure/internal/drivers/cqlvalue"
 )
 
 // Texts with literals are all different, so the cache has limits. It evicts at random: unlike the least recently used, that keeps most

@@ -6,7 +6,7 @@ import (
 	"github.com/gocql/gocql"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlcheck"
-	"github.com/tenure-go/tenure/internal/cqlerror"
+	"github.com/tenure-go/tenure/internal/drivers/cqlerror"
 )
 
 // withAddIfNotExists executes DDL, and emulates ALTER TABLE ... ADD IF NOT EXISTS for Cassandra 4.0, which lacks that syntax.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/internal/cqldriver"
+	"github.com/tenure-go/tenure/internal/drivers/cqldriver"
 )
 
 // verifiedConviction keeps a host up while its open connections work. After a rotation of the password or the certificate, all

@@ -12,10 +12,10 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/internal/background"
-	"github.com/tenure-go/tenure/internal/cqldriver"
-	"github.com/tenure-go/tenure/internal/cqlerror"
-	"github.com/tenure-go/tenure/internal/storewatch"
+	"github.com/tenure-go/tenure/internal/base/background"
+	"github.com/tenure-go/tenure/internal/base/storewatch"
+	"github.com/tenure-go/tenure/internal/drivers/cqldriver"
+	"github.com/tenure-go/tenure/internal/drivers/cqlerror"
 )
 
 // Policy chooses the coordinator. Every process sends the requests for a partition to the same replica, because

@@ -9,7 +9,7 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/internal/cqldriver/drivertest"
+	"github.com/tenure-go/tenure/internal/testing/drivertest"
 )
 
 func host(i int) *gocql.HostInfo { return drivertest.Host(byte(i)) }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/internal/cqlerror"
+	"github.com/tenure-go/tenure/internal/drivers/cqlerror"
 )
 
 // Cause says why a request failed. It decides whether a retry can help and who is to blame.

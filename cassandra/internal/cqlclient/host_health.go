@@ -9,7 +9,7 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/internal/cqlerror"
+	"github.com/tenure-go/tenure/internal/drivers/cqlerror"
 )
 
 // hostPenalty tracks a host that has failed.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/base/retry"
 )
 
 // InsertOnce sends an INSERT with IF NOT EXISTS that many processes may send at once. Their Paxos rounds can time each other out.

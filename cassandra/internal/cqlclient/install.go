@@ -5,7 +5,7 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/internal/cqldriver"
+	"github.com/tenure-go/tenure/internal/drivers/cqldriver"
 )
 
 // Install makes p the host policy of cluster, and lets the session reconnect through a proxy. onRefusal is called when a node begins

@@ -5,7 +5,7 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/internal/loglimit"
+	"github.com/tenure-go/tenure/internal/base/loglimit"
 )
 
 // LimitLog returns a logger that passes each text on once a minute. During an outage, gocql logs at least five lines a second.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/internal/cqlerror"
-	"github.com/tenure-go/tenure/internal/flow"
+	"github.com/tenure-go/tenure/internal/drivers/cqlerror"
+	"github.com/tenure-go/tenure/internal/fencing/flow"
 )
 
 // A server or a link keeps working on a request that the client has abandoned. With a fixed timeout, a request that needs longer

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/base/retry"
 )
 
 func TestTimeoutGrowsForTheNextRequest(t *testing.T) {

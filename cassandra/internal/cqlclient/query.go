@@ -6,7 +6,7 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/internal/cqldriver"
+	"github.com/tenure-go/tenure/internal/drivers/cqldriver"
 )
 
 // errPrepared stops gocql between preparing a statement and executing it.

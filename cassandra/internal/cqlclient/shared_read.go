@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
 )
 
 // SharedRead lets concurrent callers share one read of a node's own state, such as its schema version. The zero value is ready. It

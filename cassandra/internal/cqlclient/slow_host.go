@@ -8,7 +8,7 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/internal/cqldriver"
+	"github.com/tenure-go/tenure/internal/drivers/cqldriver"
 )
 
 // A partition has one coordinator, so a slow node would slow all its requests down without causing an error. The duration of a

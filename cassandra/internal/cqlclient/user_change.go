@@ -12,8 +12,8 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/internal/cqldriver"
-	"github.com/tenure-go/tenure/internal/cqlerror"
+	"github.com/tenure-go/tenure/internal/drivers/cqldriver"
+	"github.com/tenure-go/tenure/internal/drivers/cqlerror"
 )
 
 // A secrets manager can issue a new user, and then drop the former one. The open connections of that user stay logged in without

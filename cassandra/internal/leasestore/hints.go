@@ -7,8 +7,8 @@ import (
 	"github.com/scylladb/gocqlx/v2/qb"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
-	"github.com/tenure-go/tenure/internal/cqlname"
-	"github.com/tenure-go/tenure/internal/hint"
+	"github.com/tenure-go/tenure/internal/adapter/hint"
+	"github.com/tenure-go/tenure/internal/drivers/cqlname"
 )
 
 var _ hint.Store = (*Store)(nil)

@@ -5,7 +5,7 @@ import (
 	"github.com/scylladb/gocqlx/v2/table"
 
 	"github.com/tenure-go/tenure/cassandra/internal/cqlclient"
-	"github.com/tenure-go/tenure/internal/cqlname"
+	"github.com/tenure-go/tenure/internal/drivers/cqlname"
 )
 
 // sessionMeta describes the table with one row per live process. A row's cells share one TTL. A death certificate

@@ -3,7 +3,7 @@ package claimlog
 import (
 	"context"
 
-	"github.com/tenure-go/tenure/internal/hint"
+	"github.com/tenure-go/tenure/internal/adapter/hint"
 )
 
 // CurrentHints is a hint.Store on the log that the function returns, so it outlasts a reopening.

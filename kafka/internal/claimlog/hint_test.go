@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/hint"
+	"github.com/tenure-go/tenure/internal/adapter/hint"
 )
 
 func TestHintsExpireAndAreSwept(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/jobstore"
+	"github.com/tenure-go/tenure/internal/scheduling/jobstore"
 )
 
 // The log also stores the records of scheduled jobs, which affect no token.

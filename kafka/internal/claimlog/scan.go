@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/groupscan"
+	"github.com/tenure-go/tenure/internal/drivers/groupscan"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 )
 

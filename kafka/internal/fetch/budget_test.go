@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tenure-go/tenure/internal/flow"
+	"github.com/tenure-go/tenure/internal/fencing/flow"
 )
 
 func TestMeterRefusesBatchesAboveItsLimit(t *testing.T) {

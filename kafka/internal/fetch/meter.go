@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tenure-go/tenure/internal/flow"
+	"github.com/tenure-go/tenure/internal/fencing/flow"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )
 

@@ -6,8 +6,8 @@ import (
 	"encoding/json"
 	"strings"
 
-	"github.com/tenure-go/tenure/internal/blame"
-	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/records/blame"
+	"github.com/tenure-go/tenure/internal/records/sinkctl"
 	"github.com/tenure-go/tenure/kafka/internal/state"
 	"github.com/tenure-go/tenure/kafka/internal/timers"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/flow"
+	"github.com/tenure-go/tenure/internal/fencing/flow"
 )
 
 // pacer keeps the fetches of all brokers within a flow.Window. A broker returns at least one batch of any size, so small

@@ -3,7 +3,7 @@ package fetch
 import (
 	"context"
 
-	"github.com/tenure-go/tenure/internal/kafkaname"
+	"github.com/tenure-go/tenure/internal/drivers/kafkaname"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 )
 

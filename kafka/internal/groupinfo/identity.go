@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tenure-go/tenure/internal/kafkaname"
-	"github.com/tenure-go/tenure/internal/supervise"
+	"github.com/tenure-go/tenure/internal/drivers/kafkaname"
+	"github.com/tenure-go/tenure/internal/sharding/supervise"
 )
 
 // Identity is appended, after kafkaname.IdentityMarker, to the user data of a member's subscription. Assignors ignore

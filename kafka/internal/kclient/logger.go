@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/loglimit"
+	"github.com/tenure-go/tenure/internal/base/loglimit"
 )
 
 // LogWarningsOnly returns an option that limits the user's logger to warnings and errors, for a client that handles none of

@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/logkey"
-	"github.com/tenure-go/tenure/internal/usercode"
+	"github.com/tenure-go/tenure/internal/base/logkey"
+	"github.com/tenure-go/tenure/internal/base/usercode"
 )
 
 // Plugins takes the place of the user's kgo hooks in one client. Hooks such as kprom expect one client, whereas Tenure opens

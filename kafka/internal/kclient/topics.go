@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tenure-go/tenure/internal/hookutil"
-	"github.com/tenure-go/tenure/internal/kafkaname"
-	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/adapter/hookutil"
+	"github.com/tenure-go/tenure/internal/base/retry"
+	"github.com/tenure-go/tenure/internal/drivers/kafkaname"
 	"github.com/tenure-go/tenure/ownership"
 )
 

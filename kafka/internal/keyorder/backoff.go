@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/base/retry"
 )
 
 // successesPerSlot is how many later calls must succeed to free the slot of one record in backoff. As in blame.Limit, failures

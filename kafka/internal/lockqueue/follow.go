@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tenure-go/tenure/internal/retry"
-	"github.com/tenure-go/tenure/internal/sessionfile"
+	"github.com/tenure-go/tenure/internal/adapter/sessionfile"
+	"github.com/tenure-go/tenure/internal/base/retry"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/ownership"
 )

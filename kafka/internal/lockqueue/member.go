@@ -53,11 +53,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/clock"
-	"github.com/tenure-go/tenure/internal/failingleader"
-	"github.com/tenure-go/tenure/internal/storewatch"
-	"github.com/tenure-go/tenure/internal/waitline"
-	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/internal/adapter/failingleader"
+	"github.com/tenure-go/tenure/internal/adapter/waitline"
+	"github.com/tenure-go/tenure/internal/base/clock"
+	"github.com/tenure-go/tenure/internal/base/storewatch"
+	"github.com/tenure-go/tenure/internal/base/wake"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/membership"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/base/retry"
 )
 
 // maxRemovalBatch keeps one batch of tombstones well within a request's timeout.

@@ -3,7 +3,7 @@ package mode
 import (
 	"context"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
+	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 

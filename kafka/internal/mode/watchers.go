@@ -1,7 +1,7 @@
 package mode
 
 import (
-	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/internal/base/wake"
 )
 
 // Watchers wakes the calls that wait for a change under a name. Its user provides the lock.

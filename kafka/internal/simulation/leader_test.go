@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/testutil"
-	"github.com/tenure-go/tenure/internal/testutil/outage"
+	"github.com/tenure-go/tenure/internal/testing/outage"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // newOutagePlan returns a plan whose only fault is the outage of the leaders' dependency.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/testutil/outage"
+	"github.com/tenure-go/tenure/internal/testing/outage"
 )
 
 const (

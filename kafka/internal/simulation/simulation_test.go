@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 var seedCount = flag.Uint64("seeds", 0, "the number of seeds; by default 10, 1,000 in the long tests, and 1 with TENURE_SEED")

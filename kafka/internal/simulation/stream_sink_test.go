@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/sinkpos"
-	"github.com/tenure-go/tenure/internal/sinkrun"
+	"github.com/tenure-go/tenure/internal/sinks/sinkpos"
+	"github.com/tenure-go/tenure/internal/sinks/sinkrun"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"

@@ -3,7 +3,7 @@ package slotgroup
 import (
 	"time"
 
-	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/base/retry"
 	"github.com/tenure-go/tenure/ownership"
 )
 

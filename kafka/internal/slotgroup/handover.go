@@ -3,7 +3,7 @@ package slotgroup
 import (
 	"sync"
 
-	"github.com/tenure-go/tenure/internal/quarantine"
+	"github.com/tenure-go/tenure/internal/sharding/quarantine"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 )
 

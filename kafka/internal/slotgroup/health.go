@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/hint"
-	"github.com/tenure-go/tenure/internal/quarantine"
-	"github.com/tenure-go/tenure/internal/retry"
-	"github.com/tenure-go/tenure/internal/supervise"
+	"github.com/tenure-go/tenure/internal/adapter/hint"
+	"github.com/tenure-go/tenure/internal/base/retry"
+	"github.com/tenure-go/tenure/internal/sharding/quarantine"
+	"github.com/tenure-go/tenure/internal/sharding/supervise"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 )
 

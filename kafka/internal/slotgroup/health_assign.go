@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tenure-go/tenure/internal/quarantine"
-	"github.com/tenure-go/tenure/internal/shardset/plan"
-	"github.com/tenure-go/tenure/internal/supervise"
+	"github.com/tenure-go/tenure/internal/sharding/plan"
+	"github.com/tenure-go/tenure/internal/sharding/quarantine"
+	"github.com/tenure-go/tenure/internal/sharding/supervise"
 	"github.com/tenure-go/tenure/kafka/internal/groupinfo"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 )

@@ -3,9 +3,9 @@ package slotgroup
 import (
 	"context"
 
-	"github.com/tenure-go/tenure/internal/hint"
-	"github.com/tenure-go/tenure/internal/probation"
-	"github.com/tenure-go/tenure/internal/quarantine"
+	"github.com/tenure-go/tenure/internal/adapter/hint"
+	"github.com/tenure-go/tenure/internal/sharding/probation"
+	"github.com/tenure-go/tenure/internal/sharding/quarantine"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 	"github.com/tenure-go/tenure/ownership"
 )

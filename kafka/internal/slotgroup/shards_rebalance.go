@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/hint"
+	"github.com/tenure-go/tenure/internal/adapter/hint"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
 )
 

@@ -3,7 +3,7 @@ package slotgroup
 import (
 	"maps"
 
-	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/internal/base/wake"
 	"github.com/tenure-go/tenure/kafka/internal/slotname"
 	"github.com/tenure-go/tenure/ownership"
 )

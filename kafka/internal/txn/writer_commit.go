@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/groupcommit"
+	"github.com/tenure-go/tenure/internal/fencing/groupcommit"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -25,7 +25,7 @@ import (
 // owner that gets it confirms its membership and takes over again. A Worker defers the takeover of an idle id; see
 // fence_deferred.go.
 //
-// internal/models/worker.md describes a model of these rules. A comment such as "Model rule Seal" names a rule of that model.
+// internal/testing/models/worker.md describes a model of these rules. A comment such as "Model rule Seal" names a rule of that model.
 
 // commit runs calls as one transaction and gives them their verdicts.
 func (w *Writer) commit(ctx context.Context, calls []*writeCall) {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tenure-go/tenure/internal/testutil"
-	"github.com/tenure-go/tenure/internal/writeguard/guardtest"
+	"github.com/tenure-go/tenure/internal/testing/guardtest"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/internal/base/wake"
 	"github.com/tenure-go/tenure/ownership"
 )
 

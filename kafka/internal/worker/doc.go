@@ -12,22 +12,22 @@
 // Most of these decisions are shared with another package. Paths are relative to the repository's root.
 //
 //   - When a failing record becomes a dead letter: handler.retry for an error of Handle, and handler.commit for output that Kafka
-//     refuses. In internal/blame, Classify tells a bad record from an outage, and Limit blocks the partition after too many.
-//   - How large the next batch is: Partition.takeFromInputs collects this package's limits. In internal/partition, Loop.BatchSize
+//     refuses. In internal/records/blame, Classify tells a bad record from an outage, and Limit blocks the partition after too many.
+//   - How large the next batch is: Partition.takeFromInputs collects this package's limits. In internal/records/partition, Loop.BatchSize
 //     adds MaxBatch and the quarantine's limit, and Sizer shrinks batches that are slow or fail. handler.more extends a running batch.
 //   - When a timer fires: the rules are in kafka/internal/timers/clock.go. Partition.takeTimers applies them between batches, and
 //     handler.callWithTimers before a record with the timer's key.
 //   - Where a partition without a committed offset starts: Fetcher.initialOffset, in kafka/internal/fetch/start.go, chooses the
 //     offset. input.begin commits it, or the start of the log for a partition that was added later, or the last known offset.
-//   - When a failing partition moves to another member: the rules are in internal/supervise/doc.go, and rules.decideRefusals applies
-//     them. Package internal/shardset/plan chooses the next owner. Partition.onFailure lets the user give a partition up at once.
+//   - When a failing partition moves to another member: the rules are in internal/sharding/supervise/doc.go, and rules.decideRefusals applies
+//     them. Package internal/sharding/plan chooses the next owner. Partition.onFailure lets the user give a partition up at once.
 //
 // # The life of a partition
 //
 //   - worker.go joins the group, and keeps the Partition of each grant.
 //   - takeover.go fences the former owners, before anything is read.
-//   - run.go runs a partition.Loop for each tenure. That loop, in internal/partition, retries failed work and takes an operator's
-//     requests. Package internal/supervise decides when a failing partition moves.
+//   - run.go runs a partition.Loop for each tenure. That loop, in internal/records/partition, retries failed work and takes an operator's
+//     requests. Package internal/sharding/supervise decides when a failing partition moves.
 //   - start_offset.go starts the reading, commits an initial offset, and resets an offset that is outside the log.
 //   - lost_offset.go continues or blocks a partition whose offset has expired.
 //   - added_partitions.go decides whether a partition was added after the group's first start.
@@ -48,7 +48,7 @@
 // # Handle
 //
 //   - handler.go decides when a call is retried, when a record becomes a dead letter, and which results are committed.
-//     Package keyorder orders the concurrent calls, and internal/blame classifies their errors.
+//     Package keyorder orders the concurrent calls, and internal/records/blame classifies their errors.
 //   - handler_dead_letter.go builds and reports the dead letters that handler.go has decided on.
 //   - handler_link.go has what a handler needs of the brokers. offline.go and offline_partition.go replace that for package workertest.
 //   - handler_state.go gives each call its State, and keeps or drops the call's writes.

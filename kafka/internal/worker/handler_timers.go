@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/partition"
+	"github.com/tenure-go/tenure/internal/records/partition"
 	"github.com/tenure-go/tenure/kafka/internal/keyorder"
 	"github.com/tenure-go/tenure/kafka/internal/state"
 	"github.com/tenure-go/tenure/kafka/internal/timers"

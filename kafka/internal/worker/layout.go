@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/ctxutil"
-	"github.com/tenure-go/tenure/internal/partition"
+	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
+	"github.com/tenure-go/tenure/internal/records/partition"
 	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/ownership"

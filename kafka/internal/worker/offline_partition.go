@@ -10,11 +10,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/blame"
-	"github.com/tenure-go/tenure/internal/partition"
-	"github.com/tenure-go/tenure/internal/retry"
-	"github.com/tenure-go/tenure/internal/sinkctl"
-	"github.com/tenure-go/tenure/internal/usercode"
+	"github.com/tenure-go/tenure/internal/base/retry"
+	"github.com/tenure-go/tenure/internal/base/usercode"
+	"github.com/tenure-go/tenure/internal/records/blame"
+	"github.com/tenure-go/tenure/internal/records/partition"
+	"github.com/tenure-go/tenure/internal/records/sinkctl"
 	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/kafka/internal/state"

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/blame"
-	"github.com/tenure-go/tenure/internal/hookutil"
-	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/adapter/hookutil"
+	"github.com/tenure-go/tenure/internal/records/blame"
+	"github.com/tenure-go/tenure/internal/records/sinkctl"
 	"github.com/tenure-go/tenure/kafka/internal/fetch"
 	"github.com/tenure-go/tenure/kafka/internal/state"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/blame"
+	"github.com/tenure-go/tenure/internal/records/blame"
 	"github.com/tenure-go/tenure/kafka/internal/state"
 	"github.com/tenure-go/tenure/kafka/internal/timers"
 	"github.com/tenure-go/tenure/ownership"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"math"
 
-	"github.com/tenure-go/tenure/internal/partition"
+	"github.com/tenure-go/tenure/internal/records/partition"
 	"github.com/tenure-go/tenure/kafka/internal/state"
 	"github.com/tenure-go/tenure/kafka/internal/timers"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/records/sinkctl"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/kafka/internal/changelog"
 	"github.com/tenure-go/tenure/kafka/internal/kafkatest"

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/base/retry"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
 

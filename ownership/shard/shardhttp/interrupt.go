@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/base/retry"
 )
 
 // after calls f in a goroutine when event ends. stop cancels the context of f and waits for it, because a ResponseWriter must not

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/writeguard"
+	"github.com/tenure-go/tenure/internal/fencing/writeguard"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
 

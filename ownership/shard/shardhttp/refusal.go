@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/shardset"
+	"github.com/tenure-go/tenure/internal/sharding/shardset"
 )
 
 // The protocol between a sender and a receiver:

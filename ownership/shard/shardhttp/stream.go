@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/retry"
-	"github.com/tenure-go/tenure/internal/writeguard"
+	"github.com/tenure-go/tenure/internal/base/retry"
+	"github.com/tenure-go/tenure/internal/fencing/writeguard"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
 

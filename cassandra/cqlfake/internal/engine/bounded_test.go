@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 var garbage = flag.Int("garbage", 40_000, "how many statements TestMemoryIsBounded carries out; by a million the bounds must be the same")

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/access"
+	"github.com/tenure-go/tenure/internal/base/access"
 	"github.com/tenure-go/tenure/ownership"
 )
 

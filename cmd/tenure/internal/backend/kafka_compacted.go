@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/tenure-go/tenure/internal/compacted"
+	"github.com/tenure-go/tenure/internal/drivers/compacted"
 	"github.com/tenure-go/tenure/ownership"
 )
 

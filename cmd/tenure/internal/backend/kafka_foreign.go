@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/tenure-go/tenure/internal/groupscan"
-	"github.com/tenure-go/tenure/internal/kafkaname"
-	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/drivers/groupscan"
+	"github.com/tenure-go/tenure/internal/drivers/kafkaname"
+	"github.com/tenure-go/tenure/internal/records/sinkctl"
 )
 
 // Another team can have a topic such as insurance-claims, and a consumer group insurance. So a group that was found by the name of

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/tenure-go/tenure/internal/compacted"
-	"github.com/tenure-go/tenure/internal/kafkaname"
+	"github.com/tenure-go/tenure/internal/drivers/compacted"
+	"github.com/tenure-go/tenure/internal/drivers/kafkaname"
 	"github.com/tenure-go/tenure/kafka"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/gocql/gocql"
 
-	"github.com/tenure-go/tenure/internal/cqldriver"
-	"github.com/tenure-go/tenure/internal/cqlerror"
+	"github.com/tenure-go/tenure/internal/drivers/cqldriver"
+	"github.com/tenure-go/tenure/internal/drivers/cqlerror"
 )
 
 // A frozen node must leave time for the other nodes. So a connection gets a third of the time to connect, between this minimum and

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/tenure-go/tenure/internal/testutil"
-	"github.com/tenure-go/tenure/internal/tlsfiles"
+	"github.com/tenure-go/tenure/internal/drivers/tlsfiles"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // shell runs a script in which keytool and openssl read their passwords from standard input.

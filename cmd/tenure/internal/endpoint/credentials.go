@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/tlsfiles"
+	"github.com/tenure-go/tenure/internal/drivers/tlsfiles"
 )
 
 // credentials gives each new connection the current content of an endpoint's files. A file that has become unusable

@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
-	"github.com/tenure-go/tenure/internal/textfile"
-	"github.com/tenure-go/tenure/internal/tlsfiles"
+	"github.com/tenure-go/tenure/internal/drivers/textfile"
+	"github.com/tenure-go/tenure/internal/drivers/tlsfiles"
 )
 
 // Endpoint holds the flags that say how to reach one cluster.

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/tenure-go/tenure/internal/tlsfiles"
+	"github.com/tenure-go/tenure/internal/drivers/tlsfiles"
 )
 
 const maxFileSize = 1 << 20

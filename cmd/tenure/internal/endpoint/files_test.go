@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/endpoint/endpointtest"
-	"github.com/tenure-go/tenure/internal/testutil"
-	"github.com/tenure-go/tenure/internal/tlsfiles"
+	"github.com/tenure-go/tenure/internal/drivers/tlsfiles"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 func TestJoinedBundleLosesNoCA(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
-	"github.com/tenure-go/tenure/internal/textfile"
+	"github.com/tenure-go/tenure/internal/drivers/textfile"
 )
 
 const oauthBearer = "oauthbearer"

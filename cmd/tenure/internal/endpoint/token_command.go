@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/retry"
-	"github.com/tenure-go/tenure/internal/wake"
+	"github.com/tenure-go/tenure/internal/base/retry"
+	"github.com/tenure-go/tenure/internal/base/wake"
 )
 
 // A login that waits for the issuer delays the renewal of a lock. So the command runs in the background, one run at a time:

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
-	"github.com/tenure-go/tenure/internal/cqlname"
+	"github.com/tenure-go/tenure/internal/drivers/cqlname"
 )
 
 func (r *Report) onCassandra() scope { return scope{Report: r, backend: r.commands.Env.Cassandra.Name} }

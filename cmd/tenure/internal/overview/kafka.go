@@ -13,8 +13,8 @@ import (
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/jobstatus"
-	"github.com/tenure-go/tenure/internal/kafkaname"
-	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/drivers/kafkaname"
+	"github.com/tenure-go/tenure/internal/records/sinkctl"
 )
 
 func (r *Report) onKafka() scope { return scope{Report: r, backend: r.commands.Env.Kafka.Name} }

@@ -11,8 +11,8 @@ import (
 	"github.com/tenure-go/tenure/cmd/tenure/internal/endpoint"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/jobstatus"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/sinkadmin"
-	"github.com/tenure-go/tenure/internal/jobs"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/scheduling/jobs"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 func TestManyProblemsFitOneScreenAndHideNoOtherState(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/runlock"
-	"github.com/tenure-go/tenure/internal/procgroup"
-	"github.com/tenure-go/tenure/internal/retry"
+	"github.com/tenure-go/tenure/internal/adapter/procgroup"
+	"github.com/tenure-go/tenure/internal/base/retry"
 )
 
 const (

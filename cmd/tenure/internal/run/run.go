@@ -18,8 +18,8 @@ import (
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/runlock"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/supervisor"
-	"github.com/tenure-go/tenure/internal/jobs"
-	"github.com/tenure-go/tenure/internal/sessionfile"
+	"github.com/tenure-go/tenure/internal/adapter/sessionfile"
+	"github.com/tenure-go/tenure/internal/scheduling/jobs"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )

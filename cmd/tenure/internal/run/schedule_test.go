@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/jobs"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/scheduling/jobs"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 func TestTickOfACommand(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/supervisor"
-	"github.com/tenure-go/tenure/internal/sessionfile"
+	"github.com/tenure-go/tenure/internal/adapter/sessionfile"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
-	"github.com/tenure-go/tenure/internal/sessionfile"
+	"github.com/tenure-go/tenure/internal/adapter/sessionfile"
 	"github.com/tenure-go/tenure/ownership"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
-	"github.com/tenure-go/tenure/internal/kafkaname"
+	"github.com/tenure-go/tenure/internal/drivers/kafkaname"
 	"github.com/tenure-go/tenure/kafka"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
-	"github.com/tenure-go/tenure/internal/sinkctl"
-	"github.com/tenure-go/tenure/internal/sinkpos"
+	"github.com/tenure-go/tenure/internal/records/sinkctl"
+	"github.com/tenure-go/tenure/internal/sinks/sinkpos"
 )
 
 // RepairCommands returns the subcommands of 'tenure sink'.

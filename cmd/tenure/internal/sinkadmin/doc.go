@@ -1,2 +1,2 @@
-// Package sinkadmin shows and repairs the partitions of sinks and Workers. It is the operator's half of the protocol in internal/sinkctl.
+// Package sinkadmin shows and repairs the partitions of sinks and Workers. It is the operator's half of the protocol in internal/records/sinkctl.
 package sinkadmin

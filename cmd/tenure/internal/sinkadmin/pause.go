@@ -11,8 +11,8 @@ import (
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
-	"github.com/tenure-go/tenure/internal/retry"
-	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/base/retry"
+	"github.com/tenure-go/tenure/internal/records/sinkctl"
 )
 
 func pauseCommand(env *backend.Env) *cobra.Command {

@@ -3,7 +3,7 @@ package sinkadmin
 import (
 	"testing"
 
-	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/records/sinkctl"
 )
 
 func TestUnfinishedRemovalOfTimersIsNotReportedAsRefused(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/backend"
-	"github.com/tenure-go/tenure/internal/access"
-	"github.com/tenure-go/tenure/internal/quarantine"
-	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/base/access"
+	"github.com/tenure-go/tenure/internal/records/sinkctl"
+	"github.com/tenure-go/tenure/internal/sharding/quarantine"
 	"github.com/tenure-go/tenure/kafka"
 )
 

@@ -3,7 +3,7 @@ package sinkadmin
 import (
 	"testing"
 
-	"github.com/tenure-go/tenure/internal/sinkctl"
+	"github.com/tenure-go/tenure/internal/records/sinkctl"
 )
 
 // A later owner has moved the group's offset, and has published no status.

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/sessionfile"
+	"github.com/tenure-go/tenure/internal/adapter/sessionfile"
 )
 
 // Main runs the supervisor and exits, if this process was started as one. Call it first in main.

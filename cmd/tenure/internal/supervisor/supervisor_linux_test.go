@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tenure-go/tenure/internal/sessionfile"
-	"github.com/tenure-go/tenure/internal/testutil"
+	"github.com/tenure-go/tenure/internal/adapter/sessionfile"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 func TestSurvivorKeepsTheSessionFileUntilTheDeadline(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tenure-go/tenure/internal/procgroup"
+	"github.com/tenure-go/tenure/internal/adapter/procgroup"
 )
 
 const sharedClock = unix.CLOCK_BOOTTIME

@@ -3,7 +3,7 @@ package faults
 import (
 	"context"
 
-	"github.com/tenure-go/tenure/internal/hint"
+	"github.com/tenure-go/tenure/internal/adapter/hint"
 	"github.com/tenure-go/tenure/ownership/lease"
 )
 
