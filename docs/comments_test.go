@@ -22,7 +22,6 @@ var notGo = []string{
 	"Released\n",
 	"cd examples/",
 	"safe deadline =",
-	"token = highest base",
 }
 
 // TestDocCommentsCompile compiles each Go sample in the documentation of the public packages, in the module of its package.

@@ -15,10 +15,9 @@ var errSeveralSlots = ownership.Invalid("the client of WithLocks", "in the slot 
 
 // Acquire implements [ownership.Ownership]. If this process already holds the resource, Acquire waits for its release.
 //
-// In the queue mode, calls are served in order of arrival. A call goes to the back of the queue if its process loses
-// its session. Past [MaxWaiters] or [MaxNames], the error is [ownership.ErrQueueFull]. For 5 s after a call has given up,
-// the process's new calls for that name share one place in the queue. So an overloaded lock keeps its rate, and other
-// processes get their turns. In that time, a call that has used half of its timeout can be overtaken by a later call of its process.
+// In the queue mode, calls are served in order of arrival. A call goes to the back of the queue if its process loses its session.
+// See [MaxWaiters] for the limits. For 5 s after a call has given up, the process's calls for that name share one place, and can
+// overtake each other.
 //
 // With Slots or Topics, Acquire waits until the group assigns the resource's slot to this process. A resource whose slot
 // belongs to a member that never asks for it stays vacant. Acquire reports that to OnTrouble, with [ErrNotAssigned],

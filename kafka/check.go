@@ -98,9 +98,8 @@ func (r *Report) add(s Severity, field string, value any, rule, remedy string) {
 // Inspect compares cfg with the claims topic, the owned topics and the brokers' timeouts. It warns of internal topics
 // that can lose records, and of group members that do not use Tenure. It changes nothing.
 //
-// Settings that the brokers withhold, for example for lack of a DescribeConfigs ACL, are
-// listed as unchecked. An error means that cfg or opts are invalid or that the cluster did not answer.
-// An unsafe cluster causes no error, so the caller must also test [Report.Err].
+// An error means that cfg or opts are invalid or that the cluster did not answer. An unsafe cluster causes no error, so the caller
+// must also test [Report.Err].
 func Inspect(ctx context.Context, cfg Config, opts ...kgo.Opt) (Report, error) {
 	cfg = cfg.withDefaults()
 	r, err := inspect(ctx, cfg, opts, everything)

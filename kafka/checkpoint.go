@@ -17,17 +17,19 @@ import (
 const MaxCheckpoint = checkpoint.MaxSize // 1,024
 
 // ErrCheckpointLost means that a resource has committed a checkpoint that its topic no longer has, for example because the topic
-// was deleted. It matches [ownership.ErrRecoverable], and lasts until a new checkpoint is written.
+// was deleted. It matches [ownership.ErrRecoverable], and lasts until a new checkpoint is written. If the claims topic was deleted
+// too, checkpoints are empty without an error.
 var ErrCheckpointLost = txn.ErrCheckpointLost
 
 // WriteCheckpoint is [Writer.Write] that also replaces the resource's checkpoint in the same transaction. A checkpoint is any text
 // of up to [MaxCheckpoint] bytes that tells the next owner where to resume. The records are optional. Concurrent calls commit in
 // any order.
 //
-// A position in a source must follow the order of its commits. The ids of a SQL sequence do not, so a relay that resumes after the
-// highest id loses rows. See examples/sql/outbox.
+// A position in a source must follow the order of its commits, or rows are lost. The ids of a SQL sequence do not; see
+// examples/sql/outbox.
 //
-// Checkpoints are stored in the compacted topic Config.Group + "-checkpoints", which the first use creates.
+// Checkpoints are stored in the compacted topic Config.Group + "-checkpoints", which the first use creates. They never expire, and
+// a process that reads one keeps all in memory, so use a bounded set of names.
 func (w *Writer) WriteCheckpoint(ctx context.Context, checkpoint string, records ...*kgo.Record) (fence.Verdict, error) {
 	return w.txn.WriteCheckpoint(ctx, checkpoint, records...)
 }
@@ -37,8 +39,8 @@ func (w *Writer) WriteCheckpoint(ctx context.Context, checkpoint string, records
 //
 // Each call commits a transaction and can fail like [Writer.Write], so call it once after the takeover, and never during a
 // WriteCheckpoint. It waits for all earlier transactions in the checkpoints topic, including that of another resource's crashed
-// owner. That wait counts as progress for Timing.Stall. Outages are retried while ctx and the tenure last.
-// A checkpoint that was mirrored from another cluster is also reported to OnTrouble. See also [ErrCheckpointLost].
+// owner. Outages are retried while ctx and the tenure last. A checkpoint that was mirrored from another cluster is also reported
+// to OnTrouble. See also [ErrCheckpointLost].
 func (w *Writer) Checkpoint(ctx context.Context) (string, error) { return w.txn.Checkpoint(ctx) }
 
 // checkpointsTopic is kept short, because a process reads all of it for its first checkpoint.

@@ -25,8 +25,7 @@ type Client struct {
 // [NewFence], and returns a Client that the caller must close. It needs the ACL Create only while a topic is missing. Many
 // processes may call it at once.
 //
-// With Topics or Slots, Open refuses to be the first user of Tenure in a group that has consumers, because it would take their
-// partitions. To replace consumers, call [CreateClaimsTopic], and then [NewWorker] or New.
+// With Topics or Slots, Open refuses to be the first user of Tenure in a group that has consumers.
 func Open(ctx context.Context, cfg Config, opts ...kgo.Opt) (*Client, error) {
 	own, err := createAndOpen(ctx, cfg.withDefaults(), opts)
 	if err != nil {

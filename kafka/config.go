@@ -19,8 +19,8 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Config names a group of processes and what they own. Zero values select defaults. With none of Topics, TopicPattern and
-// Slots, the group is in the queue mode: any process can lock any name, and waiters take turns.
+// Config names a group of processes and what they own. Zero values select defaults. With none of Topics, TopicPattern and Slots,
+// the group is in the queue mode.
 type Config struct {
 	// Group names the processes that exclude each other, in at most 255 bytes. They must all use this package, except while
 	// Workers replace other consumers, and have the same Topics, Slots, ClaimsTopic and timings. With Topics or Slots it is
@@ -32,9 +32,11 @@ type Config struct {
 	// TopicPattern replaces Topics for a sink, or a [Worker] without StateTopic and CoPartitioned. It is a regular expression of
 	// package regexp, and must match a topic's whole name, as in `db\.public\..*`. It may match nothing yet.
 	//
-	// The topics are listed every 10 s. One that is created after the group's first start with the pattern is read from its first record,
-	// whatever kgo.ConsumeStartOffset is. A deleted one is dropped. The group's own topics, its DeadLetterTopic and names that
-	// start with two underscores never match. The topics of other groups can.
+	// The topics are listed every 10 s. One that is created after the group's first start with the pattern is read from its first
+	// record, whatever kgo.ConsumeStartOffset is. That still holds after you narrow or remove the pattern. A pause does not cover new
+	// topics. A deleted topic is dropped, and its unread records are lost. The group's own topics, its DeadLetterTopic and names that
+	// start with two underscores never match. The topics of other groups can, so start the pattern with a prefix that only your inputs
+	// have. A topic that the ACLs hide is skipped without a report.
 	TopicPattern string
 	// Slots, from 1 to 10,000, spreads long-running named jobs evenly over the members. The group then shares the
 	// partitions of an empty topic, Group + "-slots" (see [CreateSlotsTopic]), and every name hashes to one of
@@ -58,10 +60,10 @@ type Config struct {
 	// milliseconds. Skew only has to cover the drift between a broker's timer and this process's clock within
 	// one session.
 	Timing ownership.Timing
-	// RebalanceTimeout is how long the group waits for a member to give up partitions before evicting it. It
-	// must be whole milliseconds and at least Timing.TTL + Timing.RequestTimeout. Default: twice the TTL, or TTL +
-	// Timing.Drain if that is more. A lower value can shorten the drain in a rebalance, and the start warns of that. In a group
-	// with other consumers, set it to their rebalance timeout, or a rebalance that waits for one of them ends every tenure.
+	// RebalanceTimeout is how long the group waits for a member to give up partitions before evicting it. It must be whole
+	// milliseconds and at least Timing.TTL + Timing.RequestTimeout. Default: twice the TTL, or TTL + Timing.Drain if that is more. A
+	// lower value can shorten the drain in a rebalance. In a group with other consumers, set it to their rebalance timeout, or a
+	// rebalance that waits for one of them ends every tenure.
 	RebalanceTimeout time.Duration
 	// AllowShortSession accepts a TTL below the time that the cluster needs to fence a frozen broker. One
 	// frozen broker can then end every tenure in the group.
@@ -73,9 +75,8 @@ type Config struct {
 	// of that return in Unix microseconds. In the queue mode, a floor above the group's tokens ends all its tenures once. At most [MaxTokenFloor].
 	TokenFloor ownership.Token
 
-	// SessionFile is the path of a local file that makes failover quick when the process crashes and its host does not. The
-	// process locks the file, which it creates if necessary. A successor that gets the lock knows that the process has exited,
-	// and ends its session at once instead of after the TTL. So does [EndSessions].
+	// SessionFile is the path of a local file that makes failover quick when the process crashes and its host does not. A successor
+	// with the same file ends the session at once instead of after the TTL. So does [EndSessions].
 	//
 	// Each replica needs its own file, at a path that survives a restart. The clients of one process can share it. It
 	// needs Linux. Default: none.

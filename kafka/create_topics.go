@@ -25,14 +25,12 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// CreateClaimsTopic creates the claims topic unless it exists, and then checks it like [Inspect]. It is safe
-// to call from many processes at once. It needs only the Group or ClaimsTopic, Replicas and
-// AllowSingleReplica of cfg.
+// CreateClaimsTopic creates the claims topic unless it exists, and then checks it like [Inspect]. It is safe to call from many
+// processes at once. It needs only the Group or ClaimsTopic, Replicas and AllowSingleReplica of cfg. An existing topic is not
+// changed.
 //
-// The topic has one compacted partition, a majority as min.insync.replicas, and no unclean leader
-// election. It also gets small segments, so that old records are compacted away soon. Without Slots and Topics, it keeps
-// tombstones for only ten minutes. A setting that the brokers' policy refuses is left out, except for the compaction.
-// An existing topic is not changed.
+// The topic has one compacted partition, a majority as min.insync.replicas, and no unclean leader election. It also gets segments
+// of 16 MiB or an hour. A setting that the brokers' policy refuses is left out, except for the compaction.
 //
 // [Open], [NewWorker] and the sinks create this topic if it is missing. Call CreateClaimsTopic before [New], in a separate setup
 // step, or before Workers replace the other consumers of their group.
@@ -145,8 +143,7 @@ func replicationFactor(ctx context.Context, admin *kadm.Client, cfg Config, topi
 // CreateSlotsTopic creates the slots topic unless it exists, and checks that it has Config.Slots
 // partitions. It is safe to call from many processes at once.
 //
-// Prefer [Open], which creates this topic if it is missing. Call CreateSlotsTopic before [New], or in a separate setup
-// step.
+// [Open] creates this topic itself, but [New] does not.
 func CreateSlotsTopic(ctx context.Context, cfg Config, opts ...kgo.Opt) error {
 	cfg = cfg.withDefaults()
 	errs := cfg.validateClaims()

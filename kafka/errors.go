@@ -10,18 +10,16 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// ErrNotAssigned means that the group has not assigned the resource's slot to this process. Acquire waits
-// for the assignment; a process cannot take a slot from another member. For locks that any process can take, use the
-// queue mode.
+// ErrNotAssigned means that the group has not assigned the resource's slot to this process. For locks that any process can take,
+// use the queue mode.
 var ErrNotAssigned = slotgroup.ErrNotAssigned
 
 // ErrReassigned is the cause of a tenure that a rebalance ended. The next owner starts only after its work
 // has ended or its safe deadline has passed.
 var ErrReassigned = mode.ErrReassigned
 
-// ErrGroupConverted means that a consumer with group.protocol=consumer (KIP-848) has joined the group. Members keep
-// the slots that stay assigned to them, and take no others until the last such consumer has left. Members and
-// observers report it to OnTrouble, and the [Finding] of [Inspect] matches it.
+// ErrGroupConverted means that a consumer with group.protocol=consumer (KIP-848) has joined the group. Members keep the slots that
+// stay assigned to them, and take no others until the last such consumer has left. It is reported to OnTrouble.
 var ErrGroupConverted = groupinfo.ErrConverted
 
 // ErrFenced means that the slot's transactional id has a newer producer epoch. That does not prove a newer

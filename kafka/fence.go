@@ -15,15 +15,16 @@ import (
 
 // FenceConfig configures a [Fence]. The zero value is valid.
 type FenceConfig struct {
-	// TransactionTimeout is when the coordinator aborts an abandoned transaction. read_committed consumers
-	// block until then, or until a new owner takes over. A Writer aborts and retries after three quarters of
-	// it. It must be whole milliseconds, from 1 s to the brokers' transaction.max.timeout.ms. Default:
-	// Timing.TTL but at least 1 s, and four times that while the brokers answer slowly. It is 5 minutes for a transaction that the
-	// brokers' quota or a slow link would delay for more than a few seconds.
+	// TransactionTimeout is when the coordinator aborts an abandoned transaction. read_committed consumers block until then, or until
+	// a new owner takes over. A commit must finish in three quarters of it. It must be whole milliseconds, from 1 s to the brokers'
+	// transaction.max.timeout.ms, and below their transactional.id.expiration.ms. Default: Timing.TTL but at least 1 s, and four times
+	// that while the brokers answer slowly. It is 5 minutes for a transaction that the brokers' quota or a slow link would delay for
+	// more than a few seconds.
 	TransactionTimeout time.Duration
-	// MaxBatchBytes limits one uncompressed record batch, and therefore one record. A topic with a lower max.message.bytes
-	// gets smaller batches after its first refusal. From 1,024 to 1 GiB. Default: 1,000,012, just below the brokers'
-	// default, or the client option kgo.ProducerBatchMaxBytes or kgo.ProducerBatchMaxBytesFn if that is more.
+	// MaxBatchBytes limits one uncompressed record batch, and therefore one record. For a larger record, raise the topic's
+	// max.message.bytes too. Handle's input is rejected if its output or state exceeds the limit. From 1,024 to 1 GiB. Default:
+	// 1,000,012, just below the brokers' default, or the client option kgo.ProducerBatchMaxBytes or kgo.ProducerBatchMaxBytesFn if
+	// that is more.
 	MaxBatchBytes int
 	// Compression lists codecs in order of preference. Default: the client option kgo.ProducerBatchCompression or
 	// kgo.WithCompressor, or else none. With WorkerConfig.Handle it is kgo's default, snappy.
@@ -38,22 +39,18 @@ type FenceConfig struct {
 // effect.
 //
 // In the queue mode, each name has the transactional id Group + "/" + name. Otherwise each slot has one, such as
-// "payments/orders/7"; names that share a slot share the id, and their transactions run one at a time. A takeover
-// fences earlier producers of the id. Every transaction also commits an offset with the member's generation, so the
-// group rejects a former owner even if it takes the id over late.
+// "payments/orders/7"; names that share a slot share the id, and their transactions run one at a time.
 //
-// A Fence uses one client of its own for all slots, so writes cannot delay heartbeats. It is safe for
-// concurrent use.
+// A Fence runs up to 64 transactions at once. It is safe for concurrent use.
 type Fence struct {
 	own *Ownership
 	txn *txn.Fence
 }
 
-// NewFence connects to the brokers with the options of own. ctx bounds only the connection. Close the
-// Fence after own, so that work can commit while it drains. One warning to OnTrouble names the ACLs that the brokers report as missing.
+// NewFence connects to the brokers with the options of own. ctx bounds only the connection. Close the Fence after own, so that
+// work can commit while it drains. Missing ACLs are reported to OnTrouble.
 //
-// Prefer [Open] and [Client.TakeOver], because a Client creates and closes its own Fence. Use NewFence to change the
-// settings of [FenceConfig].
+// Prefer [Open], unless you need to change the settings of [FenceConfig].
 func NewFence(ctx context.Context, own *Ownership, cfg FenceConfig) (*Fence, error) {
 	if ctx == nil || !own.isOpen() {
 		return nil, fmt.Errorf("kafka.NewFence: %w", ownership.Invalid("ctx or own", "nil", "must not be nil", "open an Ownership with New"))

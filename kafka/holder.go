@@ -15,10 +15,9 @@ import (
 
 // Holder implements [ownership.Ownership] by reading the claims log to its current end.
 //
-// The result is not linearizable. In the queue mode it is the earliest request, whose Acquire may not have returned
-// yet. Otherwise owners publish their status asynchronously: a new tenure is visible when Acquire returns, unless the
-// brokers take longer than Timing.RequestTimeout. A crashed owner is reported for about Timing.TTL. Use the result for
-// routing and display; only a fence makes a write safe.
+// The result is not linearizable. In the queue mode it is the earliest request, whose Acquire may not have returned yet. Otherwise
+// a new tenure is visible when Acquire returns, unless the brokers take longer than Timing.RequestTimeout. A crashed owner is
+// reported for about Timing.TTL. Use the result for routing and display; only a fence makes a write safe.
 //
 // With Config.Slots, a name without a tenure of its own reports the holder of its whole slot, if
 // there is one (see [Ownership.Tenures]).

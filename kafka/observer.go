@@ -25,10 +25,9 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Observer implements [ownership.Observer] from the claims log and the group's member list. It needs only
-// the ACLs Read on the claims topic and Describe on the group, and in the queue mode on the groups of its sessions.
-// Like [Ownership.Holder], its results are not linearizable. A crashed owner is reported until the group evicts it,
-// after Timing.TTL.
+// Observer implements [ownership.Observer] from the claims log and the group's member list. It needs only the ACLs Read on the
+// claims topic and Describe on the group, and in the queue mode on the groups of its sessions. Its results are as approximate as
+// those of [Ownership.Holder].
 type Observer struct {
 	cfg      Config
 	opts     []kgo.Opt

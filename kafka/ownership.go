@@ -24,9 +24,7 @@ import (
 
 // Ownership implements [ownership.Ownership] on Kafka. It is safe for concurrent use.
 //
-// In the queue mode, any process can acquire any name, and a release passes it to the next waiter. With Slots or Topics,
-// the consumer group decides which process has each slot. Releasing a tenure then leaves the slot with this process;
-// only Close or a rebalance moves it to another.
+// With Slots or Topics, releasing a tenure leaves the slot with this process; only Close or a rebalance moves it to another.
 type Ownership struct {
 	cfg       Config
 	opts      []kgo.Opt // The user's options.
@@ -54,8 +52,7 @@ var _ ownership.Ownership = (*Ownership)(nil)
 //
 // New retries failed connections for one Timing.TTL, and a login or certificate that no broker accepts for 3 s.
 //
-// opts configure the connection; the package documentation lists those that are refused. Call Close at shutdown, or
-// the other members wait for the session timeout.
+// Call Close at shutdown, or the other members wait for the session timeout.
 //
 // Prefer [Open], which also creates the missing topics and provides fenced writes. Use New in a process that must never
 // create a topic, or to join a group of consumers that do not use Tenure.
@@ -152,9 +149,10 @@ func (o *Ownership) openLog(ctx context.Context, known ownership.Token, onChange
 	})
 }
 
-// Close implements [ownership.Ownership]. Work can still commit while it drains. When all work has ended,
-// Close leaves the group, so other members take over at once. If work outlasts ctx or Timing.Drain, Close
-// does not leave: the resources then move when the session expires, which is after the work's safe deadline.
+// Close implements [ownership.Ownership]. Work can still commit while it drains. When all work has ended, Close leaves the group,
+// so other members take over at once. If work outlasts ctx or Timing.Drain, Close does not leave: the resources then move when the
+// session expires, which is after the work's safe deadline. If the brokers are unreachable, Close gives up after Timing.Drain, or
+// in the queue mode about 8 s after the work has ended.
 func (o *Ownership) Close(ctx context.Context) error {
 	if !o.isOpen() {
 		return nil // New failed.

@@ -62,15 +62,13 @@ func (p *Partition) Writer() *Writer {
 	return w
 }
 
-// Next waits for records and returns at least one and at most WorkerConfig.MaxBatch, in order. The caller may keep them.
-// Calling Next counts as progress for the watchdog. While all delivered records are committed, Next also commits past
-// transaction markers and aborted records, so the group's lag reaches 0.
+// Next waits for records and returns at least one and at most WorkerConfig.MaxBatch, in order. The caller may keep them. Calling
+// Next counts as progress for the watchdog. The group's lag reaches 0 even after transaction markers and aborted records.
 //
 // Next fails when ctx ends, the tenure is not held, the topic was deleted or recreated, or fetching failed permanently.
 // Work should then return the error.
 //
-// Prefer [Partition.Poll] for work that stores its own offset, because Next shows neither the offset to resume at nor a
-// gap in the log. Next is for work that commits its offsets to the group.
+// Prefer [Partition.Poll] for work that stores its own offset, because Next does not show a gap in the log.
 func (p *Partition) Next(ctx context.Context) ([]*kgo.Record, error) { return p.engine().Next(ctx) }
 
 // Poll is [Partition.Next] for work that stores its own offset. It also returns, without records, when the position has
@@ -116,9 +114,8 @@ func (p *Partition) Verify(ctx context.Context, read ...kgo.EpochOffset) (kgo.Ep
 	return p.engine().Verify(ctx, read...)
 }
 
-// Commit commits the position after the record, if the tenure is held or draining. The verdicts are those of
-// [Writer.Write]. After Unknown it is safe to repeat the call. The commit names the topic's id, so no worker applies it
-// to a recreated topic.
+// Commit commits the position after the record, if the tenure is held or draining. The verdicts are those of [Writer.Write]. After
+// Unknown it is safe to repeat the call.
 //
 // Commit never lowers the offset: a record before the committed offset is Accepted and changes nothing. With
 // WorkerConfig.Transactions, Commit is [Partition.CommitWith] without records. Otherwise a broker can process a timed-out
@@ -143,10 +140,10 @@ func (p *Partition) CommitOffset(ctx context.Context, next int64) (fence.Verdict
 // With WorkerConfig.CoPartitioned, it commits the records of all topics that Next returned before through. With WorkerConfig.StateTopic,
 // it also commits all writes to the [State] so far, so through must be the last record that has changed it.
 //
-// If through is nil, the offsets stay where they are. Use that for writes that no record has caused, such as a periodic clean-up.
+// If through is nil, the offsets stay where they are, as a periodic clean-up needs. Pass a record of an earlier batch unchanged.
 //
-// The calls of different partitions share transactions, unless WorkerConfig.ExternalOffsets is set. One call's refused
-// record does not fail another call.
+// Partitions share transactions, so an unavailable output partition can delay the others. Output can become readable after the
+// next owner has started, so never restore state from it.
 func (p *Partition) CommitWith(ctx context.Context, through *kgo.Record, records ...*kgo.Record) (fence.Verdict, error) {
 	return p.engine().CommitWith(ctx, through, records...)
 }

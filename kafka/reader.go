@@ -11,14 +11,16 @@ import (
 )
 
 // Reader reads the committed state of a [Worker]. It is a shardhttp.Member[*State] whose shards are the partitions, so
-// shardhttp.NewHandler lets any replica answer for any key. It is safe for concurrent use.
+// shardhttp.NewHandler lets any replica answer for any key. Keep shardhttp.Config.MaxWait above the TTL plus the time of a
+// restore. If the state's keys differ from those of the records, route by the record's key. It is safe for concurrent use.
 type Reader worker.Reader
 
 func (r *Reader) engine() *worker.Reader { return (*worker.Reader)(r) }
 
 // Reader takes the partitioner of the input's producers, because keys look absent with any other. kgo.StickyKeyPartitioner(nil)
-// matches the defaults of franz-go and the Java client. If the partitioner ignores keys, or the Worker has no StateTopic, each read
-// fails and OnTrouble is told at once. Set WorkerConfig.Address on every replica.
+// matches the defaults of franz-go and the Java client. For librdkafka, replace nil with kgo.SaramaHasher(crc32.ChecksumIEEE), and
+// for sarama with a kgo.SaramaCompatHasher whose function returns the key's sum by fnv.New32a. The Worker needs StateTopic, and
+// Address on every replica.
 func (w *Worker) Reader(partitioner kgo.Partitioner) *Reader {
 	return (*Reader)(w.engine.Reader(partitioner))
 }

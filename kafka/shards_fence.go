@@ -10,10 +10,10 @@ import (
 	"github.com/tenure-go/tenure/ownership/shard"
 )
 
-// TakeOverShard is [Fence.TakeOver] for a shard. Call it at the start of the shard's Work or Load, with the backend that the member
-// has joined. That backend must come from [Shards], because the fence depends on the membership of the set's consumer group.
+// TakeOverShard is [Fence.TakeOver] for a shard. Call it at the start of the shard's Work or Load, with the backend that the
+// member has joined. That backend must come from [Shards].
 //
-// A member's shards share one Fence with the default settings. The first call opens it, and the member closes it after its drain.
+// A member's shards share one [Fence] with the default settings.
 func TakeOverShard(ctx context.Context, backend shard.Backend, t *ownership.Tenure) (*Writer, error) {
 	f, err := fenceOfShard(ctx, backend, t)
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 var ErrStateFull = state.ErrFull
 
 // State is the keys and values of one partition; see WorkerConfig.StateTopic. It is safe for concurrent use, until the call of
-// Handle or Work returns. A later use is reported to OnTrouble, and stores nothing. Its methods copy their arguments and results. A nil key is the empty key.
+// Handle or Work returns. A later use is reported to OnTrouble, and stores nothing. Its methods copy their arguments and results.
+// A nil key is the empty key, so the records without a key share one value.
 //
 // In Handle and OnTimer, the writes are committed with the record's output if the call returns no error, and are dropped otherwise. With
 // WorkerConfig.Concurrency above 1, a call may use only its record's key. Any other key blocks the partition.
@@ -22,7 +23,7 @@ var ErrStateFull = state.ErrFull
 // In Work, [Partition.CommitWith] and [Partition.Commit] commit all writes since the last commit. After any verdict but Accepted, Work
 // must return, and is called again with the committed state.
 //
-// The zero value is an empty State that is not stored, for unit tests. Package workertest gives Handle a State with timers.
+// The zero value is an empty State that is not stored, for unit tests. Package workertest also runs timers.
 type State worker.State
 
 func (s *State) engine() *worker.State { return (*worker.State)(s) }
@@ -31,7 +32,7 @@ func (s *State) engine() *worker.State { return (*worker.State)(s) }
 // WorkerConfig.StateTopic. A call that uses a nil State fails, and makes no dead letter.
 func StateOf(ctx context.Context) *State { return (*State)(worker.StateOf(ctx)) }
 
-// Get returns the value of a key, or nil if there is none. An empty value is not nil.
+// Get returns the value of a key, or nil if this partition has none. An empty value is not nil.
 func (s *State) Get(key []byte) []byte { return s.engine().Get(key) }
 
 // Put sets the value of a key. A nil value deletes the key and its timer. The key and the value must fit FenceConfig.MaxBatchBytes, about 1 MB by default, or
@@ -41,11 +42,11 @@ func (s *State) Put(key, value []byte) { s.engine().Put(key, value) }
 // SetTimer makes the worker call WorkerConfig.OnTimer for a key, once its partition has reached a time. A key has one timer, which
 // SetTimer replaces, Put keeps, and the zero time cancels. A missing key gets an empty value. The time is rounded up to milliseconds.
 //
-// The timer fires after the earlier records that have reached the topics, and never before the wall clock. Add a grace period for
-// records that are still on their way.
+// The timer fires after the earlier records that have reached the topics, before its key's first record with the same or a later
+// timestamp, and never before the wall clock. Add a grace period for records that are still on their way.
 //
-// Compute a timeout or a period from time.Now. Use the record's Timestamp only for the end of a window, because an old record's timer
-// is due at once. A timer from time.Now keeps its key until the backlog has been handled, so WorkerConfig.MaxStateBytes must allow for that.
+// Compute a timeout or a period from time.Now. Use the record's Timestamp only for the end of a window, because an old record's
+// timer is due at once. WorkerConfig.MaxStateBytes must hold the timers of a whole backlog.
 //
 // A timer that OnTimer sets must be later than the one that has fired. The zero State fires no timer.
 func (s *State) SetTimer(key []byte, at time.Time) { s.engine().SetTimer(key, at) }

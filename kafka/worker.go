@@ -40,8 +40,6 @@ import (
 //   - An operator's pause, skip or seek cancels the context of Work, as a rebalance does. Work is then called again.
 //   - Uncommitted records are delivered again. Effects outside Kafka must be idempotent, or carry the tenure's token and
 //     the record's offset (package fence).
-//
-// The example of [NewWorker] uses Handle. Prefer that to Work, unless you need whole batches or the fencing token.
 type Worker struct {
 	cfg        WorkerConfig
 	own        *Ownership
@@ -58,19 +56,16 @@ type Worker struct {
 
 // NewWorker runs the checks of [New], joins the group and starts consuming. It accepts the same options as New.
 //
-// Like [Open], it creates a missing claims topic, which needs the ACL Create. It refuses to do that for a group that already has
-// members, because it would take their partitions. To replace consumers that do not use Tenure, call [CreateClaimsTopic] first.
+// It creates a missing claims topic, unless the group already has members. To replace consumers that do not use Tenure, call
+// [CreateClaimsTopic] first.
 //
-// One error names all ACLs that the brokers report as missing. If the worker can do some work without them, it starts and
-// reports them to OnTrouble.
+// Missing ACLs cause an error, or a report to OnTrouble if the worker can do some work without them.
 //
 // The isolation level is read_committed unless kgo.FetchIsolationLevel sets another.
 //
-// A partition without a committed offset starts at kgo.ConsumeStartOffset, or at kgo.ConsumeResetOffset if only that is
-// set. The default is the start of the log. Any other position is committed at once, so a restart cannot skip records.
-// The start of the log is committed when the partition fails or is paused, so that records cannot expire unreported.
-// Partitions that are added or recreated after the group's first start are read from their first record. So are the topics that
-// are created after its first start with a TopicPattern.
+// A partition without a committed offset starts at kgo.ConsumeStartOffset, or at kgo.ConsumeResetOffset if only that is set. The
+// default is the start of the log. Any other position is committed at once, so a restart cannot skip records. Partitions that are
+// added or recreated after the group's first start are read from their first record.
 func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker, error) {
 	return newWorker(ctx, cfg, nil, opts)
 }

@@ -23,31 +23,34 @@ import (
 // WorkerConfig configures a [Worker].
 type WorkerConfig struct {
 	// Config describes the consumer group, as for [New]. Topics or TopicPattern selects the topics to consume, and Slots must be 0.
-	// Timing.Stall, if set, must exceed the time for one record. Batches then start small and adapt to a quarter of it.
+	// Timing.Stall, if set, must exceed the time for one record and its commit.
 	Config
 
 	// Handle returns the output of one record, or none. The worker commits outputs with their offsets, in the order of the
 	// input, so read_committed consumers see them exactly once. Set either Handle or Work.
 	//
-	// ctx has the values that kgo hooks gave the record, such as its trace, and so does an output without a Context. ctx is
-	// also r.Context. It ends at once if the tenure is Suspect or Lost. On Close or a rebalance only the records before the last
-	// started one still start, and ctx ends in time to commit within Timing.Drain. Handle is called again for records that were
-	// not committed.
-	// It may change r and return it, but must not overwrite the bytes of its key, value or headers.
+	// ctx is r.Context, and an output without a Context gets its values. It ends at once if the tenure is Suspect or Lost. On Close or
+	// a rebalance, calls get 7.5 s by default. If they need longer, set Timing.Drain to their time plus half the TTL. With
+	// Concurrency, that time must also cover 16 waiting records of one key. A long Drain can delay a failover during a rebalance.
 	//
-	// An error or panic blocks the partition at the record, unless the record goes to DeadLetterTopic.
+	// Handle is called again for records that were not committed, so it can see a key's earlier record after a later one. It may
+	// change r and return it, but must not overwrite the bytes of its key, value or headers, or reuse those of an output.
+	//
+	// An error or panic drops the output, and blocks the partition at the record, unless the record goes to DeadLetterTopic.
 	Handle func(ctx context.Context, r *kgo.Record) ([]*kgo.Record, error)
-	// Concurrency is the number of calls of Handle that run at once for one partition. Records with the same key are handled
-	// in order, one at a time, and those with a nil key in any order unless there is state. From 1 to 10,000; default 1.
-	// The records in progress must fit the partition's equal share of half of MaxBufferedBytes, even if the others are idle.
+	// Concurrency is the number of calls of Handle that run at once for one partition. Records with the same key are handled in order,
+	// one at a time, and those with a nil key in any order unless there is state. From 1 to 10,000; default 1. The records in progress
+	// must fit the partition's equal share of half of MaxBufferedBytes, even if the others are idle. Other keys continue behind a slow
+	// call until the partition reaches MaxBatch, or until one key has 16 waiting records and 2 s of waiting work.
 	Concurrency int
 	// MaxAttempts is how often Handle is called for a failing record, with a backoff from 50 ms to 1 s. A record that
 	// then blocks its partition is retried as [Retry] describes. [ErrBadRecord] ends the attempts. Default 3.
 	MaxAttempts int
-	// DeadLetterTopic receives a record that has failed MaxAttempts times or whose output is invalid, in the transaction
-	// that commits its offset. The errors that [ErrRetry] describes never send a record there. The topic must exist, and
-	// must not be compacted. If the partitioner fails on a dead letter, the default one places it. If a dead letter makes a
-	// produce hook panic, it is written as that hook has left it. Default: none.
+	// DeadLetterTopic receives a record that has failed MaxAttempts times or whose output is invalid, in the transaction that commits
+	// its offset. The errors that [ErrRetry] describes never send a record there. The topic must exist, and must not be compacted. A
+	// dead letter is written even if a produce hook panics on it, so a hook that encrypts must accept any input. The headers
+	// tenure-group, tenure-topic, tenure-partition, tenure-offset and tenure-timestamp (Unix milliseconds) describe the input,
+	// tenure-error has 1,000 characters of the error, and tenure-dead-letter is 1. Default: none.
 	DeadLetterTopic string
 	// MaxConsecutiveRejections limits the dead letters of an outage that looks like bad records. In each partition, a dead letter
 	// without [ErrBadRecord] adds one to a count, and three successes take one off. At the limit, the next failing record blocks
@@ -58,6 +61,10 @@ type WorkerConfig struct {
 	// StateTopic gives each partition a [State], which Handle and Work get from [StateOf]. The state is in memory, and its changes are
 	// committed to this changelog together with the output and the offsets. A new owner restores it from there. The topic belongs to
 	// one group, and NewWorker creates it if it is missing. Several Topics also need CoPartitioned. Default: no state.
+	//
+	// The topic is compacted, and has as many partitions as the input. Other programs may read it with read_committed, and must ignore
+	// the key "\x00tenure/1 barrier". A key's timer is the header tenure-timer, in Unix milliseconds. kgo's hooks do not see these
+	// records, so encrypt secret values before Put.
 	StateTopic string
 	// MaxStateBytes limits the state of all partitions of this Worker; see [ErrStateFull]. It counts the keys, the values, and 100
 	// bytes for each key and each timer. Restores can use half as much again, plus 1 MiB for each partition. Default 1 GiB.
@@ -71,17 +78,18 @@ type WorkerConfig struct {
 	// Address is where other replicas reach this process's handler for [Worker.Reader]: host:port or a URL, of at most 256 bytes.
 	// It needs StateTopic. Default: other replicas cannot forward reads to this one.
 	Address string
-	// CoPartitioned gives partition N of all Topics one owner, one State and one commit. Their records are merged by timestamp. The
-	// topics must have the same number of partitions, and their producers the same partitioner. Default: each partition of each
-	// topic is assigned on its own, so the records of one key can reach different members.
+	// CoPartitioned gives partition N of all Topics one owner, one State and one commit. Their records are merged by timestamp, so one
+	// topic's backlog or failure delays the others. Logs and commands name the partition by the topic that sorts first. The topics
+	// must have the same number of partitions, and their producers the same partitioner. Default: each partition of each topic is
+	// assigned on its own, so the records of one key can reach different members.
 	//
 	// With CoPartitioned or StateTopic, a Worker waits until the members with other Topics or another StateTopic have left the group.
 	// Adding or removing OnTimer is such a change too.
 	CoPartitioned bool
 
-	// Work is for batches and effects outside Kafka. It runs in its own goroutine for each owned partition. It calls
-	// [Partition.Next] in a loop and returns when Next fails. [Worker] describes what the result means.
-	// Prefer Handle if each record only leads to output records.
+	// Work is for batches and effects outside Kafka. It runs in its own goroutine for each owned partition. It calls [Partition.Next]
+	// in a loop and returns when Next fails. [Worker] describes what the result means. Prefer Handle, unless you need whole batches or
+	// the fencing token.
 	Work func(ctx context.Context, p *Partition) error
 	// Transactions enables [Partition.CommitWith] and [Partition.Writer]. The worker then fences a partition's
 	// former owners before it reads the partition. Default: no transactions, unless Handle, StateTopic or CoPartitioned is set.
@@ -89,17 +97,20 @@ type WorkerConfig struct {
 	// ExternalOffsets is for work that stores its own offset and must not miss a record. Fetching then starts only at
 	// [Partition.StartAtEpoch], and never resets: Next and Poll fail with kerr.OffsetOutOfRange or a *kgo.ErrDataLoss instead.
 	// Default: fetching starts at the group's offset, and continues with the records that remain.
+	//
+	// Store Batch.Next, Batch.Epoch and [Partition.TopicID] with the effects. At the start of Work, check them with [Partition.Verify]
+	// and [Partition.Log]: a log that starts above the offset has lost records. Then call StartAtEpoch and [Partition.Poll].
 	ExternalOffsets bool
 	// MaxBuffered is the number of buffered records at which fetching pauses for a partition, until Work has taken half
 	// of them. A fetch in flight can exceed it. From 1 to 10 million; default 10,000.
 	MaxBuffered int
-	// MaxBufferedBytes is the memory budget for the records of all partitions: those being fetched, those buffered, and
-	// the batch that each call of Work received last. It counts decompressed bytes and the kgo.Record structs. A record
-	// that exceeds it is still delivered. At least 1 MiB; default 256 MiB.
+	// MaxBufferedBytes is the memory budget for the records of all partitions: those being fetched, those buffered, and the batch that
+	// each call of Work received last. It counts decompressed bytes. Each partition can hold one record even if that exceeds the
+	// budget. At least 1 MiB; default 256 MiB.
 	MaxBufferedBytes int64
-	// MaxBatch limits the records that Next returns at once. From 1 to MaxBuffered; default 500, or 5,000 with Handle, or
-	// MaxBuffered if that is less. Batches are smaller if MaxBufferedBytes, a quota or a slow link requires it, and while the
-	// worker looks for the record that fails. With Handle, it limits the uncommitted records of a partition.
+	// MaxBatch limits the records that Next returns at once. From 1 to MaxBuffered; default 500, or 5,000 with Handle, or MaxBuffered
+	// if that is less. Batches can be smaller. Raise it if the rate is low with few partitions. With Handle, it limits the uncommitted
+	// records of a partition.
 	MaxBatch int
 	// OnFailure decides what happens after a [Failure]. It must not block. Default, and if it panics: Retry.
 	OnFailure func(Failure) Decision

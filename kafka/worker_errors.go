@@ -11,9 +11,15 @@ import (
 // them. The worker continues with the records that remain.
 var ErrRecordsLost = fetch.ErrRecordsLost
 
-// ErrRetry marks an error of WorkerConfig.Handle that the record did not cause, such as an HTTP status 503. The record is
-// retried with backoff and never becomes a dead letter. Known outages of the network, databases and common clients are treated
-// the same way without it; docs/reference/failing-work.md lists them.
+// ErrRetry marks an error of WorkerConfig.Handle that the record did not cause, such as an HTTP status 503. The record is retried
+// with backoff and never becomes a dead letter. Known outages of the network, databases and common clients are treated the same
+// way without it; docs/reference/failing-work.md lists those clients.
+//
+// Of SQL errors, the classes 22, 23, 44 and 54, RAISE EXCEPTION, SIGNAL 45000, sql.ErrNoRows and failed conversions blame the
+// record. The gRPC statuses Unavailable, DeadlineExceeded, Canceled, ResourceExhausted, Aborted, Internal, Unimplemented,
+// Unauthenticated and PermissionDenied are outages, unless the message is too large or cannot be encoded. So are the statuses 407,
+// 408, 429, 502 to 504, 507, 511 and 521 to 526 of the cloud SDKs, and on AWS also other 5xx, throttling, refused credentials or
+// permissions, and a missing bucket. io.EOF is an outage if the record has a value, but io.ErrUnexpectedEOF and redis.Nil are not.
 var ErrRetry = blame.ErrRetry
 
 // ErrBadRecord marks an error of WorkerConfig.Handle that the record caused, such as a parse error. The record becomes a dead

@@ -9,8 +9,8 @@ import (
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
-// Writer writes to Kafka under one tenure; see [Fence.TakeOver]. It is safe for concurrent use. Concurrent
-// writes share a transaction, and a lone write is sent at once.
+// Writer writes to Kafka under one tenure; see [Fence.TakeOver]. It is safe for concurrent use. Concurrent writes share a
+// transaction.
 type Writer struct{ txn *txn.Writer }
 
 // Limits of a [Writer]'s queue, including the transaction in flight. Further calls wait in order until
@@ -41,8 +41,7 @@ func (w *Writer) Stamp() fence.Stamp { return w.txn.Stamp() }
 // A write that provably was not applied is retried while ctx and the tenure last. If ctx ends because the
 // tenure did, a write in flight is awaited for Timing.RequestTimeout. Write never returns Duplicate.
 //
-// A record must fit FenceConfig.MaxBatchBytes, and a call must be sent within three quarters of
-// FenceConfig.TransactionTimeout. Calls wait while the queue is full; see [MaxQueuedRecords].
+// [FenceConfig] and [MaxQueuedRecords] have the limits.
 func (w *Writer) Write(ctx context.Context, records ...*kgo.Record) (fence.Verdict, error) {
 	return w.txn.Write(ctx, records...)
 }

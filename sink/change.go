@@ -6,9 +6,9 @@ import (
 	"github.com/tenure-go/tenure/internal/sinkpos"
 )
 
-// Change describes a source that differs from the one the stored offset belongs to, so that continuing could lose records
-// or misplace keys. It is the error that blocks the partition until Config.Accept or an operator accepts it. The block
-// is stored with the offset, so it outlasts restarts and changes of owner.
+// Change describes a source that differs from the one the stored offset belongs to, so that continuing could lose records or
+// misplace keys. It is the error that blocks the partition until Config.Accept or an operator accepts it. The block outlasts
+// restarts.
 type Change struct {
 	Kind ChangeKind
 	// Topic and Partition name the Kafka partition.

@@ -18,9 +18,9 @@ import (
 type Config struct {
 	// Kafka describes the consumer group and its topics.
 	Kafka kafka.Config
-	// Client holds the franz-go options, as for [kafka.NewWorker]. The default isolation level is read_committed.
-	// A new sink starts at the group's offset, or else at kgo.ConsumeStartOffset, which is the start of the log by default.
-	// If the journal has another group's position for its topics, it first waits for an operator, because Group may have been renamed.
+	// Client holds the franz-go options, as for [kafka.NewWorker]. The default isolation level is read_committed. A new sink starts at
+	// the group's offset, or else at kgo.ConsumeStartOffset, which is the start of the log by default. If the journal has another
+	// group's position for its topics, it first waits for an operator.
 	Client []kgo.Opt
 	// MaxBufferedBytes is the memory budget for fetched records, as in [kafka.WorkerConfig]. Default 256 MiB.
 	MaxBufferedBytes int64
@@ -43,8 +43,8 @@ type Config struct {
 	// record. Records with the same key must be in the same Kafka partition. It needs the table of [CreateOffsetTable].
 	// The sink keeps the result, so Key must not reuse a buffer. r is a copy, as in [Apply], which does not see its changes.
 	//
-	// With a journal, Key only divides the state of [RunStateful]: Load is called for each key when it is needed. Values
-	// that are equal in the columns to which Load binds them, such as a UUID in upper and lower case, share one state.
+	// With a journal, Key only divides the state of [RunStateful]: Load is called for each key when it is needed. Pass State.Key to
+	// [State.Query], so that keys that Cassandra treats as equal share one state.
 	Key func(r *kgo.Record) []any
 
 	// Reject handles a record that cannot be written: Apply or Key failed on it, its key or values are invalid, its

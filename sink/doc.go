@@ -17,29 +17,27 @@
 //
 // The one-time setup is [cassandra.CreateJournalTable]. [Run] creates a missing claims topic, as [kafka.NewWorker] does.
 // [RunStateful] is for writes that depend on stored state, such as balances.
-// A blocked partition is reported to Config.Kafka.Hooks with the kind "blocked", or without them to slog.Default().
 //
 // # Guarantee
 //
-// The next offset is stored in Cassandra and commits atomically with the records' statements. A new owner of a Kafka
-// partition installs its fencing token, then reads the offset, then starts there. So the previous owner's late writes are
-// refused and no record is applied twice. Side effects outside Cassandra can repeat.
+// The next offset is stored in Cassandra and commits atomically with the records' statements. A former owner's late writes are
+// refused, so no record is applied twice. Side effects outside Cassandra can repeat.
 //
 // # Layouts
 //
-//   - Journal (Config.Journal): a record may write any partitions of several tables, whose schema stays unchanged.
-//   - Co-located (Config.Table): each Kafka partition writes to one partition of one table, and many records share a
+//   - Journal (Config.Journal): a record may write any partitions of several tables, whose schema stays unchanged. Only this
+//     layout allows partition deletes, INSERT JSON and IN. It refuses IF and non-frozen lists.
+//   - Co-located (Config.Table): each Kafka partition writes to one partition of one table, and up to 1,000 statements share a
 //     lightweight transaction.
 //   - Keyed (Config.Table and Config.Key): each key has its own partition of one table, with its own token and offset.
-//     Each key in a batch costs a lightweight transaction.
+//     Each key in a batch costs a lightweight transaction, and keeps a static row that never expires.
 //
-// All records that change a row must come from one Kafka partition, and nothing else may write that row.
+// No layout can write counters. All records that change a row must come from one Kafka partition, and nothing else may write that
+// row.
 //
 // # Failures
 //
-// A record that cannot be written blocks its partition until Config.Reject handles it, within the limit
-// Config.MaxConsecutiveRejections. Expired records, a truncated log,
-// a recreated topic and added partitions block a partition with a [Change] until Config.Accept allows it. All other
-// errors are retried. The command "tenure status sink" shows what blocks a partition, and "tenure sink" skips a record, accepts a
-// change or moves an offset. The guide is docs/guides/sink.md, and docs/reference/sink.md covers these cases.
+// A record that cannot be written blocks its partition until Config.Reject handles it, and so does a [Change] until Config.Accept
+// allows it. All other errors are retried. The command "tenure status sink" shows what blocks a partition. The guide is
+// docs/guides/sink.md.
 package sink

@@ -32,8 +32,12 @@ import (
 // SET balance = ?.
 type Apply func(r *kgo.Record) ([]cassandra.Statement, error)
 
-// Load reads the stored state after a takeover, when no other process can change it, and returns an Apply that keeps the
-// state in memory. Load is called again whenever that memory may differ from what is stored.
+// Load reads the stored state after a takeover, when no other process can change it, and returns an Apply that keeps the state in
+// memory. Load is called again whenever that memory may differ from what is stored. Its errors are retried, except for
+// [ErrBadRecord] with Config.Journal and Config.Key.
+//
+// With Config.Key, about 10,000 keys of each partition are cached. So a key's Apply and Reject must not change rows that another
+// key's Load reads.
 type Load func(ctx context.Context, s *State) (Apply, error)
 
 // State gives [Load] access to the stored state.

@@ -6,9 +6,8 @@ import (
 	"github.com/tenure-go/tenure/internal/sinkpos"
 )
 
-// Change reports that the stored offset no longer fits the log, so continuing could lose records. It is the error that
-// blocks the partition until Config.Accept or an operator accepts it. The block is stored with the offset, so it outlasts
-// restarts and changes of owner.
+// Change reports that the stored offset no longer fits the log, so continuing could lose records. It is the error that blocks the
+// partition until Config.Accept or an operator accepts it. The block outlasts restarts.
 type Change struct {
 	Kind      ChangeKind
 	Topic     string

@@ -1,5 +1,5 @@
-// Package sqlsink writes Kafka records to a SQL database exactly once. Each batch commits in one fenced transaction together
-// with its offset. It is separate from package sqlfence so that sqlfence does not import the Kafka client.
+// Package sqlsink writes Kafka records to a SQL database exactly once. Each batch commits in one fenced transaction together with
+// its offset.
 package sqlsink
 
 import (
@@ -62,8 +62,9 @@ const (
 	maxBatch     = 10_000
 )
 
-// Apply writes consecutive records of one partition. The rules of [sqlfence.Func] apply. Partitions run concurrently. For pgx's COPY
-// and batches, call [sqlfence.Raw].
+// Apply writes consecutive records of one partition. The rules of [sqlfence.Func] apply. Partitions run concurrently, and each
+// batch holds a connection. If you set Timing.Stall, make it ten times a batch's wait for a connection. For pgx's COPY and
+// batches, call [sqlfence.Raw].
 //
 // Each call gets its own slice, with its own copies of the records. It may change both, but must not overwrite the bytes of a key,
 // value or header.
