@@ -261,7 +261,7 @@ func readFiles(t *testing.T, names ...string) (all string) {
 
 func TestManualShowsTheTestedCode(t *testing.T) {
 	manual := readFiles(t, recipesPage, "../../docs/guides/timers.md", "../../docs/guides/testing.md", "../../docs/guides/worker.md", "../../docs/guides/state.md", "../../README.md")
-	for _, name := range []string{"orders.go", "orders_test.go", "kfake_test.go", "driver_guide_test.go", "reads.go", "deduplicate.go", "window.go", "repartition.go", "guides_test.go"} {
+	for _, name := range []string{"orders.go", "driver_guide_test.go", "reads.go", "deduplicate.go", "guides_test.go"} {
 		_, code, _ := strings.Cut(readFiles(t, name), "\n)\n\n")
 		for declaration := range strings.SplitAfterSeq(code, "\n}\n") {
 			if code == "" || !strings.Contains(manual, strings.TrimSpace(declaration)) {

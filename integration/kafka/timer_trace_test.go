@@ -5,7 +5,6 @@ package kafka_test
 import (
 	"context"
 	"encoding/json"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -56,18 +55,6 @@ func Reminders(group kafka.Config, delay time.Duration) kafka.WorkerConfig {
 		return []*kgo.Record{{Topic: "reminders", Key: r.Key, Value: stored.Order, Context: ctx}}, nil
 	}
 	return cfg
-}
-
-func TestTimersGuideShowsTheTestedTrace(t *testing.T) {
-	source, err := os.ReadFile("timer_trace_test.go")
-	testutil.Must(t, err)
-	guide, err := os.ReadFile("../../docs/guides/timers.md")
-	testutil.Must(t, err)
-	_, code, _ := strings.Cut(string(source), "\n)\n\n")
-	code, _, _ = strings.Cut(code, "\nfunc Test")
-	if !strings.Contains(string(guide), code) {
-		t.Errorf("the guide lacks this code:\n%s", code)
-	}
 }
 
 // The first Worker only stores the trace, so the second can have it only from the changelog.

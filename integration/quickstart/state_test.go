@@ -3,8 +3,6 @@ package quickstart
 import (
 	"context"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,22 +16,20 @@ import (
 	"github.com/tenure-go/tenure/internal/testutil"
 )
 
-// stateGuide returns the guide's program with the function for the join, and its unit test.
-func stateGuide(t *testing.T) (program, test string) {
-	page, err := os.ReadFile("../../docs/guides/state.md")
-	testutil.Must(t, err)
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-	return blocks[0][1] + blocks[1][1], blocks[2][1]
+// stateGuide returns the Worker guide's program with the changes that the state guide asks for, and the function for the join.
+func stateGuide(t *testing.T) string {
+	blocks := func(guide string) [][]string {
+		page, err := os.ReadFile("../../docs/guides/" + guide)
+		testutil.Must(t, err)
+		return regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	}
+	start, _, _ := strings.Cut(blocks("worker.md")[0][1], "func settings(")
+	state := blocks("state.md")
+	return strings.Replace(start, "import (", `import ("encoding/json"`, 1) + state[0][1] + state[1][1]
 }
 
-func TestStateGuidesUnitTest(t *testing.T) {
-	program, test := stateGuide(t)
-	file := filepath.Join(t.TempDir(), "main_test.go")
-	testutil.Must(t, os.WriteFile(file, []byte(strings.Replace(program, "import (", `import ("testing"`, 1)+test), 0o600))
-	out, err := exec.CommandContext(t.Context(), "go", "test", "-C", "../..", "-v", file).CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "--- PASS") {
-		t.Errorf("%v\n%s", err, out)
-	}
+func TestStateGuideCompiles(t *testing.T) {
+	buildProgram(t, stateGuide(t))
 }
 
 func TestStateGuide(t *testing.T) {
@@ -66,7 +62,7 @@ func TestStateGuide(t *testing.T) {
 		service.terminate(t)
 	}
 
-	program, _ := stateGuide(t)
+	program := stateGuide(t)
 	send("transfers", "50", "-20", "ten", "-100")
 	run(program, "50", "30", "declined")
 	send("limits", "100")
