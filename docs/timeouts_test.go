@@ -2,21 +2,21 @@ package docs_test
 
 import (
 	"os"
-	"regexp"
+	"path/filepath"
 	"strings"
 	"testing"
 )
 
 func TestTimeoutsNameExistingTests(t *testing.T) {
-	links := regexp.MustCompile(`\[(Test\w+)\]\(([^)]+)\)`).FindAllStringSubmatch(pages(t)["../docs/timeouts.md"], -1)
-	if len(links) == 0 {
-		t.Fatal("timeouts.md links to no test")
-	}
-	for _, link := range links {
-		name, file := link[1], link[2]
-		source, err := os.ReadFile(file)
-		if err != nil || !strings.Contains(string(source), "\nfunc "+name+"(") {
-			t.Errorf("timeouts.md links to %s, which has no %s", file, name)
+	for _, entry := range timeouts {
+		if entry.effect == "" || len(entry.tests) > 0 && entry.slowest == "" {
+			t.Errorf("%s: the entry lacks its effect, or the case that its tests run", entry.name)
+		}
+		for _, test := range entry.tests {
+			source, err := os.ReadFile(filepath.Join("..", test.file))
+			if err != nil || !strings.Contains(string(source), "\nfunc "+test.function+"(") {
+				t.Errorf("%s: %s has no %s", entry.name, test.file, test.function)
+			}
 		}
 	}
 }
