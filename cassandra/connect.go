@@ -26,12 +26,11 @@ const connectTimeout = 11 * time.Second
 //
 //   - PoolConfig.HostSelectionPolicy, so that this package's requests go to one replica of their partition until it
 //     stops responding or is much slower than its peers, and stay in DataCenter. Other queries use the policy that was set before.
-//   - HostDialer and HostFilter, so that a session that reaches the cluster only through a port-forward or load balancer
-//     reconnects through it. They call the dialers and the filter that were set before, and obey SslOpts, whose files they
-//     read again for each connection. With CaPath or RootCAs, they verify a node's certificate chain even if they skip its name.
-//     HostDialer replaces a connection that a firewall or a load balancer has forgotten.
-//     HostDialer also closes a connection at its first failed write. Otherwise gocql sends further requests behind half
-//     a frame, and the server stores their bytes as the values of the first. That turns WriteCoalesceWaitTime off.
+//   - HostDialer and HostFilter, so that a session that reaches the cluster only through a port-forward or load balancer reconnects
+//     through it. They call the dialers and the filter that were set before, and obey SslOpts, whose files they read again for each
+//     connection. With CaPath or RootCAs, they verify a node's certificate chain even if they skip its name. HostDialer replaces a
+//     connection that a firewall has forgotten. It also closes a connection at its first failed write, which could otherwise corrupt
+//     a row. That turns WriteCoalesceWaitTime off.
 //   - ConnectObserver, so that errors and OnTrouble name a node that refuses the login or TLS. It calls the observer that was set before.
 //   - AuthProvider, if there is one, so that the session reconnects when it names a new user and the former one is refused.
 //   - DisableSkipMetadata. Otherwise a prepared SELECT * reads values into the wrong columns after [AddColumns].
@@ -95,13 +94,11 @@ func configure(cluster *gocql.ClusterConfig, cfg Config, driver cqldriver.Traits
 	return nil
 }
 
-// Connect opens a session on a copy of cluster, after applying [Configure]. It returns when ctx ends. The caller
-// must close the session.
+// Connect opens a session on a copy of cluster, after applying [Configure]. It returns when ctx ends. The caller must close the
+// session, after its ownerships. Do that in a goroutine, because after a network failure gocql's Close may never return.
 //
 // A majority of the nodes is enough. A frozen node can still cost ConnectTimeout (11 s by default) if gocql tries
 // it first. Connect retries for up to 30 s while the nodes answer that they are overloaded.
-//
-// In a process that acquires resources, prefer [Open], which calls Connect. [Client.Session] then returns the session.
 func Connect(ctx context.Context, cluster *gocql.ClusterConfig, cfg Config) (*gocql.Session, error) {
 	if ctx == nil {
 		return connect(ctx, cluster, cfg)

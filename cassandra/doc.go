@@ -15,9 +15,8 @@
 // [Open] connects, creates the missing tables and returns a [Client]. The client is an [ownership.Ownership], and provides
 // fences and journals with the settings of the same [Config].
 //
-// A program that manages its own session takes the steps of Open separately. [Connect] or [Configure] install a host policy that avoids Paxos
-// contention and frozen nodes, and a dialer that keeps a write that times out from corrupting rows. Whatever can write refuses any
-// other session. [CreateSchema] creates the tables, and [New] returns an ownership on them.
+// A program that manages its own session takes the steps of Open separately. It calls [Connect] or [Configure], then [CreateSchema],
+// and then [New].
 //
 // gocql sessions cannot share a host policy. To keep an existing session, give Open a copy of its configuration with a new policy:
 //
@@ -34,20 +33,22 @@
 // Leases expire by the servers' clocks, so Timing.Skew must bound the difference between any two of them. Beyond that
 // bound, only the fence protects the data.
 //
-// # Fenced writes to unchanged tables
+// # Fenced writes
 //
-// A [Journal] commits each write to a fenced log, and then applies it. The tables need no extra columns, and one write can
-// change several partitions and tables atomically. It refuses conditions, counter tables and the elements of non-frozen lists.
+// A [Journal] fences any partitions of unchanged tables. A [Fence] needs added columns, and writes to one partition in one request.
 //
-// # Fenced writes to one partition
+// # Proxies
 //
-// A [Fence] needs only one request for each write, and accepts conditions. It stores the highest token of each partition in
-// static columns. A new owner calls [Fence.TakeOver], reads with [Writer.Query], and writes with [Writer.Write]. A late write
-// by the previous owner fails with a [fence.StaleError]. [Writer.Do] also deduplicates by an operation id.
+// The contact point can be a port-forward or load balancer. If no node can be reached at its own address, the session connects
+// through that proxy, unless you have set an AddressTranslator. The proxy stands in only for the nodes of its data centre, and under
+// LOCAL_SERIAL it must not span several. It must not retry lightweight transactions, or an applied write can be reported as Stale.
+// Run [Check] from a host that reaches the nodes directly.
 //
-// Never write to a fenced table directly, truncate it or delete a partition. A default TTL is safe, but the server
-// scans to a partition's first live row on every write, so tombstones there slow writes and finally cause
-// [ErrTombstones]. It does not scan a table that has the columns of [AddOperationColumns].
+// # Schema changes
+//
+// Fences, journals and sinks follow schema changes without a restart. Add a column or field before you deploy the code that writes
+// it, because a field that a user-defined type lacks is silently left out. A gocqlx.UDT struct, or a MarshalUDT that refuses unknown
+// names, fails once the type has a field that it lacks. So first deploy the Go field without using it, and then run ALTER TYPE.
 //
 // # Adopting the fence on a live table
 //
@@ -76,15 +77,6 @@
 //   - After any other change, as from 1 to 3, 2 to 3 or 5 to 3, claims wait for the repair, which needs every replica.
 //
 // Steps that no process has repaired add up. Replicas are counted by data centre, so a move to another one removes all of them.
-//
-// # Requests that a driver's observer sees
-//
-// To notice schema changes, fences and journals read the schema version: at each takeover, for each journal entry, before they
-// refuse a value, and for a fenced batch that a change could silently affect. The version appears as a comment in their statements.
-//
-// A journal stores all concurrent writes as one entry. It validates the entry in a batch that deliberately fails, commits it in one
-// lightweight transaction, applies it in unlogged batches, and marks it as applied. A plain write can store a large entry first.
-// The write timestamps follow the server's clock to within a second, but their order depends on no clock.
 //
 // # Errors
 //

@@ -85,8 +85,9 @@ type Fence struct {
 //
 // The session must come from [Open], [Connect] or [Configure].
 //
-// If the table is less than an hour old, NewFence waits up to 30 s for all nodes to have it, and fails otherwise. A paused node
-// could still replace the table with an empty one.
+// If the table is less than an hour old, NewFence waits up to 30 s for all nodes to have it, and fails otherwise. A paused node could
+// still replace the table with an empty one. To use a new table during an outage, create it WITH ID = a random (version 4) UUID.
+// Generate that UUID once, not in each process, because this check trusts it.
 //
 // The fence follows later schema changes. After the table is recreated, take its partitions over again.
 //

@@ -36,8 +36,9 @@ type JournalConfig struct {
 	// Retention is how long [JournalWriter.Do] remembers operation ids: whole seconds, and at least a minute. Default:
 	// no operation ids.
 	Retention time.Duration
-	// MaxWriteBytes limits the encoded size of one call's statements. It must be below the server's max_mutation_size.
-	// Default 1 MiB, or the server's limit if that is lower. Larger writes may need a longer RequestTimeout.
+	// MaxWriteBytes limits the encoded size of one call's statements. It must be below the server's max_mutation_size and
+	// column_value_size_fail_threshold. Default 1 MiB, or the server's limit if that is lower. Larger writes may need a longer
+	// RequestTimeout.
 	MaxWriteBytes int
 	// Hooks receive the same events as those of a [Fence].
 	Hooks ownership.Hooks
@@ -45,8 +46,7 @@ type JournalConfig struct {
 	AllowSingleReplica bool
 }
 
-// Journal fences writes to any partitions of several tables, without changing their schema. Counter tables and the elements
-// of non-frozen lists are refused, because a repeated write would change them again. It is a write-ahead log behind a [Fence]:
+// Journal fences writes to any partitions of several tables, without changing their schema. It is a write-ahead log behind a [Fence]:
 //
 //  1. One lightweight transaction commits a batch of statements to the log, each with a write timestamp above all earlier
 //     ones. A stale owner is refused here, before any table changes.

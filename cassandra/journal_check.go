@@ -20,7 +20,6 @@ const minGCGrace = time.Hour
 // gc_grace_seconds is short enough for a paused owner to resurrect deleted rows.
 //
 // Check samples up to 2,000 rows of each table for write timestamps in the future, which would override the journal's writes.
-// It stops after about 4 MiB of a table's values, so the sample is smaller if rows exceed 2 kB.
 func (j *Journal) Check(ctx context.Context) (Report, error) {
 	if err := checkContext(ctx); err != nil {
 		return Report{}, err

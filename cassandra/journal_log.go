@@ -24,8 +24,8 @@ import (
 // so a late write cannot move them back. So do the bytes of a large entry; see journal_stage.go. 'applied' sorts first, so
 // a SELECT of the fence reads no entry and no expired ids.
 
-// CreateJournalTable returns the statement that creates tenure_journal. Whoever can write that table can make the next
-// owner change JournalConfig.Tables, so protect it like them.
+// CreateJournalTable returns the statement that creates tenure_journal. Whoever can write that table can make the next owner change
+// JournalConfig.Tables, so protect it like them. It also keeps the values of each journal's last write.
 //
 // With a [Client], prefer [Client.Journal], which executes this statement if the table is missing.
 func CreateJournalTable(keyspace string) string {

@@ -23,8 +23,7 @@ import (
 // New validates cfg against the keyspace and tables, and reports all errors together. It creates nothing; see
 // [CreateSchema]. It does not read server settings or clocks; see [Check].
 //
-// Holder on the result is linearizable. It reads at quorum, so it does not contend with the owner's renewals. Only an expiry
-// is confirmed at the serial consistency.
+// Holder on the result is linearizable.
 //
 // Prefer [Open], which also connects and creates the missing tables. Use New for a session that you manage yourself, or in a
 // process that must never change the schema.

@@ -19,13 +19,18 @@ import (
 )
 
 // Statement is an INSERT, UPDATE or DELETE on a fenced table. Create one with [CQL] or [BoundQuery].
+//
+// Fences and journals refuse gocql.NamedValue, one marker for a whole tuple, a null element in a collection, and a key over 65,535
+// bytes. An indexed value has at most 65,534 bytes, and an indexed vector must be within ±1e17. In a storage-attached index, a
+// journal allows 8 KiB, or 32 KiB for a vector. Grant SELECT on system_views.settings if those guardrails or max_mutation_size differ
+// from Cassandra's defaults, or a committed write can block the journal.
 type Statement struct {
 	text string
 	args []any
 	err  error
 }
 
-// CQL returns a statement with one value per bind marker, in order.
+// CQL returns a statement with one value per bind marker, in order. Keep values out of the text, because each new text is prepared.
 func CQL(text string, args ...any) Statement { return Statement{text: text, args: args} }
 
 // Queryx is the *Queryx of any version of gocqlx, or a type that embeds one.

@@ -158,13 +158,11 @@ func (w *Writer) report(ctx context.Context, v fence.Verdict, err error, latency
 // Query returns a SELECT for the caller to execute. It sees every write that was accepted before, and never an older value of a
 // cell than an earlier Query has seen. While a write is in flight, queries of different rows can see one part of it before another.
 //
-// The query uses the writer's coordinator, and retries on up to two other nodes without lowering the consistency. Read one
-// partition only; Query does not check that. Any other kind of statement fails with [ownership.ErrInvalid] when executed.
+// Read one partition only; Query does not check that. A statement other than SELECT fails with [ownership.ErrInvalid] when executed.
 // The fenced table needs no keyspace.
 //
-// A read of the writer's own table does not contend with its writes: Query first settles any write that has returned Unknown,
-// and the query then runs at quorum. It runs at the serial consistency for another table, if the table's read_repair is
-// not BLOCKING, or if that write cannot be settled.
+// Query first settles any write that has returned Unknown, and then reads at quorum. It reads at the serial consistency if that
+// fails, for another table, or if the table's read_repair is not BLOCKING.
 func (w *Writer) Query(ctx context.Context, cql string, args ...any) *gocql.Query {
 	query := w.pagedQuery(ctx, cql, args).PageSize(0) // pages are not one snapshot
 	if ctx != nil && w.hasMonotonicReads(cql) && w.flush(ctx) == nil {

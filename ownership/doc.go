@@ -46,15 +46,8 @@
 //	    │             ▼              │
 //	    └──────────▶ Lost ◀──────────┘
 //
-// The states mean:
-//
-//   - Acquiring: the claim is not confirmed yet. Acquire waits for that.
-//   - Held: do the work, and send the token with every write.
-//   - Suspect: ownership is unknown, so stop at once. If a renewal shows that no other process took over, the
-//     tenure is Held again with the same token, and cached state is still valid. Resolve writes with an unknown
-//     outcome before the next write.
-//   - Lost: discard cached state and acquire the resource again.
-//   - Released: the owner gave the resource up, or is shutting down.
+// Only Held permits work; see [State]. If a Suspect tenure is Held again, it has the same token, and cached state is still valid.
+// Resolve writes with an unknown outcome before the next write. After Lost, discard cached state.
 //
 // [Tenure.Context] is cancelled when the tenure leaves Held, with a *[NotHeldError] as its cause. The grant is
 // released when the work has ended. Work that ignores its context delays the release until its safe deadline, and
@@ -74,26 +67,17 @@
 //
 // # Failures
 //
-//   - The backend is slow or unreachable: renewals are retried. Work stops at the safe deadline and restarts if a
-//     renewal succeeds.
 //   - The process crashes: its resources are free after about one TTL, 15 s by default. Close frees them at once.
 //   - A virtual machine is started twice from one snapshot: both clones hold the same token. Restart the service
 //     after a restore. Package lease ends one clone's session at its next renewal.
-//   - The work keeps failing, or cannot reach its database: after 30 s, [Run] releases the resource and queues again.
 //   - The work hangs: set [Timing].Stall and call [Tenure.Progress].
-//   - An operator revokes the resource: the tenure ends with [ErrRevoked].
-//   - A request gets no response: the error is [ErrUnknown], which means neither success nor failure.
-//   - The fence answers stale: a newer owner exists. Stop.
 //
 // Errors match one of the Err variables with errors.Is, or are a context's error. [*NotHeldError], [*HeldError]
 // and [*InvalidError] carry details.
 //
 // # Monitoring
 //
-// [Hooks] receive transitions, claims, renewals, unknown outcomes, and trouble of each [TroubleKind]. [HookRecovery] reports the end
-// of a retried failure. [NewLogHook] writes them to log/slog, and with nil hooks the warnings and errors go to slog.Default().
-// docs/repairs.md in the repository explains the messages. [ExitOnLoss] exits the process, for work that cannot be cancelled.
-// An [Observer] lists owners from another process.
+// [Hooks] receive events, and [NewLogHook] writes them to log/slog. An [Observer] lists owners from another process.
 //
 // # Limits
 //

@@ -11,8 +11,9 @@ import (
 	"unicode/utf8"
 )
 
-// Token is a fencing token. It strictly increases with every grant of a resource, and a fence refuses a token below
-// the highest one that it has seen; see package fence. Valid tokens are greater than zero.
+// Token is a fencing token. It strictly increases with every grant of a resource, and a fence refuses a token below the highest one
+// that it has seen; see package fence. Valid tokens are greater than zero, and gaps between them have no meaning. On Cassandra and
+// Kafka they are above 10¹⁵. Without a TokenFloor they stay below 2⁵³, so a JSON number holds them exactly.
 type Token int64
 
 // Valid reports whether t can have been granted.

@@ -24,8 +24,10 @@ import (
 //     process try. It cancels body, releases the tenure when body has returned, and queues again. A body that has not
 //     returned after 15 s loses the tenure. In Kafka's slot mode a release would move nothing, so Run only reports the
 //     failure. A write that waits, as for a lock, is not failing. Each cancellation of a running body doubles the 30 s.
-//   - A success ends those 30 s, and resets them. That is an accepted fenced write, a call of [Tenure.Progress], or 30 s
-//     without an error or a waiting call.
+//   - A success ends those 30 s, and resets them. That is an accepted fenced write, a call of [Tenure.Progress], or 30 s without an
+//     error or a waiting call.
+//   - Run sees the fenced calls that use the context of body or of its tenure. A timeout of such a call is an error, but a SQL fence
+//     reports one only if it cannot connect. For that, a driver other than pgx needs a spare connection in its pool.
 //   - If body returns anything else while its context is alive, Run releases the tenure and returns body's result without a
 //     retry. Another process can then acquire the resource, so use package schedule for a periodic job.
 //   - If [Tenure.Release] is called while the tenure is Held, Run returns body's result. In other states Release
@@ -111,7 +113,7 @@ const releaseTimeout = 10 * time.Second
 // serve runs body under one tenure and then releases it. finished reports that body returned by itself. Otherwise
 // err says why it was stopped.
 func serve(ctx context.Context, t *Tenure, turn *turnUser, leader *leader) (finished bool, err error) {
-	defer releaseWithin(ctx, releaseTimeout, t) // only after body has returned or panicked (DESIGN 2.6)
+	defer releaseWithin(ctx, releaseTimeout, t) // Release only after body has ended, or the next owner would run beside it.
 	if err := turn.take(ctx, t); err != nil {
 		return false, err
 	}

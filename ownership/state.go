@@ -72,8 +72,8 @@ type event struct {
 //	Suspect    Held   -        Lost  Lost      -          Lost
 //
 // TestStep checks these invariants for every state, event and time:
-//  1. Lost and Released are terminal (DESIGN 8.6).
-//  2. Deadlines are applied before the event, so no event revives a tenure after end (DESIGN 8.5).
+//  1. Lost and Released are terminal.
+//  2. Deadlines are applied before the event, so no event revives a tenure after end.
 //  3. safe and end never move backwards, and safe is never after end.
 //  4. A proof whose own safe deadline has passed does not make the tenure Held.
 //  5. Releasing a tenure that is not Held makes it Lost.

@@ -306,7 +306,7 @@ func (t *Tenure) apply(now time.Time, ev event, cause error) {
 }
 
 // maybeFree schedules the release of the grant once the work has ended, or its safe deadline and the delay have
-// passed (DESIGN 2.6). The caller holds mu.
+// passed. An earlier release would let the next owner run beside the work. The caller holds mu.
 func (t *Tenure) maybeFree(now time.Time) {
 	if t.freeing || !t.term.state.Terminal() {
 		return

@@ -7,4 +7,7 @@
 // committed objects. [Writer.CleanUp] deletes the others.
 //
 // Never write or delete the keys under Config.Prefix yourself. docs/guides/s3.md in the repository is the guide.
+//
+// The policy in docs/reference/fences.md keeps an owner from deleting a head. A directory bucket needs only
+// s3express:CreateSession, which cannot prevent that. Restrict readers there to the s3express:SessionMode ReadOnly.
 package s3fence

@@ -41,8 +41,9 @@ var (
 	//
 	// If that Writer belongs to another tenure, this one's tenure has ended. Otherwise the error matches [ownership.ErrRecoverable].
 	ErrSuperseded = writeguard.Unusable(errors.New("another writer has the same token, or the head object was deleted or restored; take over again"))
-	// ErrHeadMissing means that a fence has data but no head. A new head would reset the token, and CleanUp would then
-	// delete the data.
+	// ErrHeadMissing means that a fence has data but no head. A new head would reset the token, and CleanUp would then delete the data.
+	// Stop the owners, and restore NAME/head under Config.Prefix with all objects that it lists. CleanUp then deletes the objects of
+	// later writes. To give the data up instead, delete all keys under NAME/.
 	ErrHeadMissing = errors.New("the fence has data, but its head object is missing; restore it, or delete all keys of the fence")
 	// ErrDeleted means that an object of a Snapshot has been deleted since.
 	ErrDeleted = errors.New("the object has been deleted; read a new snapshot, or raise Config.Grace")

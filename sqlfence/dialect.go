@@ -12,9 +12,17 @@ type Dialect string
 
 // The supported databases.
 const (
+	// PostgreSQL works best with pgx, because with lib/pq a call to a frozen server outlasts its context. Give all owners the same
+	// role, or grant pg_signal_backend, so that a takeover can end a frozen owner's session. A COPY or batch needs this, because
+	// the server has no timeout while it waits for the data.
 	PostgreSQL Dialect = "postgresql"
-	MySQL      Dialect = "mysql" // also MariaDB
-	SQLite     Dialect = "sqlite"
+	// MySQL also stands for MariaDB. Use at least MySQL 8.0 or MariaDB 10.6. Your tables must use InnoDB, so that a failed write
+	// rolls back. Set readTimeout in the DSN, because the driver's commit ignores its context. interpolateParams=true saves a round
+	// trip per statement.
+	MySQL Dialect = "mysql"
+	// SQLite needs a busy timeout, because all writers share one lock. A frozen owner blocks them until it resumes or is killed.
+	// Use a driver that has RegisterCommitHook, without a wrapper: the fence replaces that hook, to refuse a [Func] that commits.
+	SQLite Dialect = "sqlite"
 )
 
 // statements is the SQL of one dialect. An empty statement is skipped.

@@ -7,7 +7,7 @@
 // transaction, for example for COPY.
 //
 // Verdicts and hooks are those of package fence. Package sqlsink writes Kafka records exactly once. docs/guides/sql.md has the
-// guide, and docs/reference/fences.md each database's limits.
+// guide, and docs/reference/fences.md the rules for transactions and replication.
 //
 // # Errors and retries
 //
@@ -23,6 +23,6 @@
 //
 // # Tables
 //
-// [New] refuses fence tables that are unlogged or, on MySQL, not InnoDB. Names, operation ids and checkpoints are compared byte for
-// byte. The fence notices within a second that semi-synchronous replication has been enabled.
+// [New] refuses fence tables that are unlogged or, on MySQL, not InnoDB.
+// Names, operation ids and checkpoints are compared byte for byte.
 package sqlfence

@@ -36,10 +36,10 @@ type Config struct {
 	// Retention is how long, at least, [Writer.Do] remembers an operation id. Do requires it. Later writes delete
 	// the expired ids of all names.
 	Retention time.Duration
-	// AllowUnreplicated accepts every commit that the server reports as successful, so a failover can lose accepted writes.
-	// Set it to keep writing when MySQL's semi-synchronous replication falls back to asynchronous. By default, on a server
-	// that is configured to replicate synchronously, a write is Accepted only once it is replicated, and on PostgreSQL the
-	// fence turns synchronous_commit on for its transactions.
+	// AllowUnreplicated accepts every commit that the server reports as successful, so a failover can lose accepted writes. Set it to
+	// keep writing when MySQL's semi-synchronous replication falls back to asynchronous. By default, on a server that is configured to
+	// replicate synchronously, a write is Accepted only once it is replicated, and on PostgreSQL the fence turns synchronous_commit on
+	// for its transactions. If it cannot read the standbys' positions, it replaces pgx's Frontend.Trace.
 	AllowUnreplicated bool
 	// Hooks receive verdicts, unknown outcomes, and retried errors such as lock waits.
 	Hooks ownership.Hooks

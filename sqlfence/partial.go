@@ -34,9 +34,12 @@ func partialKey() []byte { return []byte("partial-v1") }
 
 const partialRetention = 200 * 365 * 24 * time.Hour
 
-// ClearPartialCommit unblocks the named fence after [ErrPartialCommit]. First undo what the function committed, because the
-// write will be delivered again. Any process may call it, and a running Writer or sink then continues. It does nothing if the
-// fence is not blocked, and it retries outages while ctx lasts.
+// ClearPartialCommit unblocks the named fence after [ErrPartialCommit]. First undo what the function committed, because the write
+// will be delivered again. Any process may call it, and a running Writer or sink then continues. It does nothing if the fence is not
+// blocked, and it retries outages while ctx lasts.
+//
+// It runs DELETE FROM tenure_operation WHERE name = 'NAME' AND id = 'partial-v1'. To run that yourself on SQLite, cast both strings
+// to blob.
 func (f *Fence) ClearPartialCommit(ctx context.Context, name string) error {
 	if f == nil {
 		return errNilFence

@@ -21,6 +21,8 @@ import (
 //
 // As with [sql.Conn.Raw], every use of tx waits until fn has returned, so fn itself must not use tx. Raw refuses a second call
 // meanwhile. A panic of fn becomes an error. After the transaction has ended, Raw returns an error that matches [sql.ErrTxDone].
+//
+// Build the rows of a COPY beforehand. pgx keeps only the text of a CopyFromSource's error, and a panic there ends the process.
 func Raw[C any](ctx context.Context, tx *sql.Tx, fn func(ctx context.Context, conn C) error) error {
 	if ctx == nil || tx == nil || fn == nil {
 		return fmt.Errorf("%w: ctx, tx and fn must not be nil", sqlcode.ErrRawRefused)

@@ -42,8 +42,9 @@
 //
 // # Use with testing/synctest
 //
-// An in-memory cluster works inside a synctest bubble, where waiting for a TTL takes no real time. Some of gocql's
-// goroutines outlive their session, and a bubble ends only when all its goroutines have. So follow these steps:
+// An in-memory cluster works inside a synctest bubble, where waiting for a TTL takes no real time. Some of gocql's goroutines outlive
+// their session, and a bubble ends only when all its goroutines have. ScyllaDB's fork can hang or panic in a bubble, so run it in
+// real time. With gocql, follow these steps:
 //
 //  1. Create the cluster inside the bubble.
 //  2. Sleep for a millisecond before you close a session.
@@ -51,8 +52,7 @@
 //
 // # Differences from Cassandra
 //
-// A test against the fake shows that a program sends the right statements and handles the responses. Only real
-// servers show the effects of replication and concurrency.
+// Only real servers show the effects of replication and concurrency.
 //
 //   - Replication: all nodes of a [Cluster] coordinate one copy of the data. Nothing is stale, repaired, hinted or lost.
 //   - Paxos: conditional statements run one at a time. They never contend, time out or stop halfway, unless a [Fault]

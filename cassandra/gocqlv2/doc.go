@@ -9,7 +9,7 @@
 //   - [Scan] and [Into] make driver v2 decode results.
 //   - [Error] makes an error match the variables and types of driver v2.
 //
-// In the repository, docs/reference/drivers.md is the guide.
+// The package's example is a whole program.
 //
 // # Settings
 //

@@ -18,7 +18,8 @@
 //     comparable.
 //
 // Tenure's fences for Cassandra, SQL and object stores go further: if two tenures have one token, they tell them apart by their
-// [Stamp], and end the earlier one. The contract does not require that.
+// [Stamp], and end the earlier one. The contract does not require that. TakeOverAs has no tenure to end, so its caller must stop at
+// an error that is not recoverable.
 //
 // The error is nil only if the verdict is [Accepted] or [Duplicate]. An error does not show that the write had no effect: the verdict
 // can be [Unknown], and a Cassandra journal can return Accepted with cassandra.ErrNotVisible.

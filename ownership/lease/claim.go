@@ -244,8 +244,8 @@ func (c *claimer) orphans() []Grant {
 	return list
 }
 
-// splitFree separates claimable resources from held ones, and certifies the death of expired holders (DESIGN 5,
-// takeover). The claim is conditional on exactly these rows, so it cannot replace a newer owner.
+// splitFree separates claimable resources from held ones, and certifies the death of expired holders. The claim is conditional on
+// exactly these rows, so it cannot replace a newer owner.
 func (c *claimer) splitFree(ctx context.Context, reserved []*reservation) (free []*reservation, taken []error, err error) {
 	for _, s := range reserved {
 		g := c.rows[s.resource]

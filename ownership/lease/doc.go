@@ -15,14 +15,6 @@
 // On the store of package cassandra, a token also exceeds the time in Unix microseconds, so tokens keep rising after a loss of
 // data. On any other store they count from 1. That includes a wrapper that has only the methods of [Store].
 //
-// # Takeover
-//
-// An expired session is not enough to free its grants: server clocks differ, and a renewal that started before the
-// expiry may still be applied. A claimant first writes a death certificate, a session row that makes every later
-// renewal fail, and then claims. A takeover costs one certificate per dead process.
-//
-// A session that has lost its TTL, as in a copy of the store, gets the certificate of a forced revocation.
-//
 // # Waiting
 //
 // The stores of packages cassandra and memory keep a queue of waiting processes for each resource. Acquire serves them
@@ -36,6 +28,26 @@
 // All dead waiters behind it add at most 4 s. A waiter that was skipped but is alive keeps its place, and gets up to
 // four times as long.
 //
+// # Cloned processes
+//
+// A virtual machine that is started twice from one memory snapshot has the same session and tokens twice. Each
+// renewal includes a random number, so the clone that renews second loses its session. Until then (one renewal
+// interval and one request, or its safe deadline if it cannot reach the store) a fence that compares only tokens
+// accepts both clones; the fence of package cassandra refuses one. One clone can also release what the other
+// holds, and the loser's grants stay taken while the winner runs. Restart a service after restoring its machine,
+// before it can reach the network.
+package lease
+
+// The rest of this file describes the algorithm. Tests cite the invariants of docs/design.md as DESIGN 8.1 to 8.6.
+//
+// # Takeover
+//
+// An expired session is not enough to free its grants: server clocks differ, and a renewal that started before the
+// expiry may still be applied. A claimant first writes a death certificate, a session row that makes every later
+// renewal fail, and then claims. A takeover costs one certificate per dead process.
+//
+// A session that has lost its TTL, as in a copy of the store, gets the certificate of a forced revocation.
+//
 // # Unknown outcomes
 //
 // A compare-and-set that times out may have been applied, or may be applied later. The package resolves it with a
@@ -48,17 +60,3 @@
 // The store of package cassandra promises monotonic plain reads. On it, Holder, Watch and TryAcquire use those reads, and
 // processes that compete for one row pause between their attempts. Holder and Watch confirm by a linearizable read that a session
 // has expired. Any other store gets only linearizable reads.
-//
-// # Cloned processes
-//
-// A virtual machine that is started twice from one memory snapshot has the same session and tokens twice. Each
-// renewal includes a random number, so the clone that renews second loses its session. Until then (one renewal
-// interval and one request, or its safe deadline if it cannot reach the store) a fence that compares only tokens
-// accepts both clones; the fence of package cassandra refuses one. One clone can also release what the other
-// holds, and the loser's grants stay taken while the winner runs. Restart a service after restoring its machine,
-// before it can reach the network.
-//
-// # Invariants
-//
-// Tests cite the invariants of docs/design.md as DESIGN 8.1 to 8.6.
-package lease

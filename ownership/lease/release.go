@@ -229,7 +229,7 @@ func (o *Ownership) releaseRows(ctx context.Context, s *session, b *bucket, rows
 		case res.Outcome == ownership.NotApplied && res.Err != nil: // not sent; retry
 		default:
 			// The outcome is unknown, or one row changed owner: resend the rows that are still ours. A delayed
-			// duplicate is harmless, because attempt ids are unique (DESIGN 8.3).
+			// duplicate is harmless, because attempt ids are unique.
 			if res.Outcome == ownership.Unknown {
 				d.report(res.Err)
 				retries.Failed(began)

@@ -25,7 +25,8 @@ type renewal struct {
 	unknown      unknownReporter
 	backoff      retry.Backoff
 
-	// mayApply has the requests that the store may have applied, in order. Deadlines count from the first (DESIGN 5).
+	// mayApply has the requests that the store may have applied, in order. Deadlines count from the first,
+	// because the lease may have started with it.
 	mayApply  []*renewRequest
 	awaited   *renewRequest // The last request, until it is answered.
 	responses chan *renewRequest

@@ -93,8 +93,7 @@ type session struct {
 	renewed chan struct{} // closed and replaced at each renewal, and at the end
 }
 
-// openSession inserts a session. Each try uses a new id (DESIGN 5, open): a delayed duplicate insert could
-// otherwise revive a session that has ended.
+// openSession inserts a session. Each try uses a new id: a delayed duplicate insert could otherwise revive a session that has ended.
 func (o *Ownership) openSession(ctx context.Context) (*session, error) {
 	if err := o.checkSettingsRestored(ctx); err != nil {
 		return nil, err

@@ -27,7 +27,8 @@ import (
 
 // Job is a function and the times at which it runs.
 type Job struct {
-	// Name identifies the job's record, and is the resource that a run locks. See [ownership.CheckResource].
+	// Name identifies the job's record, and is the resource that a run locks. See [ownership.CheckResource]. Each name keeps a record
+	// for ever.
 	Name string
 	// Schedule gives the ticks. All replicas must use the same one.
 	Schedule Schedule
@@ -46,8 +47,9 @@ type Job struct {
 // Run takes part in running the job until ctx ends or own is closed. It then waits for a run in progress, records its
 // result, and returns the cause of ctx or [ownership.ErrClosed]. own must come from package cassandra, kafka or memory.
 //
-// A new job or a changed schedule starts with the first tick after this call. A failed tick is retried after 1 s, and the
-// delay doubles up to 10 minutes. After three failures it is given up when the next tick is due.
+// A new job or a changed schedule starts with the first tick after this call. An unfinished tick of the old schedule is still
+// retried. A failed tick is retried after 1 s, and the delay doubles up to 10 minutes. After three failures it is given up when the
+// next tick is due.
 //
 // Run retries backend errors. It returns [ownership.ErrInvalid] for an invalid job, a schedule without a further tick,
 // and a Cassandra keyspace without the table for jobs.

@@ -29,9 +29,9 @@ var (
 	ErrNoReplica = jobs.ErrNoReplica
 )
 
-// Pause keeps a job's ticks from starting until [Resume], on every replica and from cron. It takes effect before it returns. A
-// run in progress continues, and a run that [RunNow] has queued is withdrawn. One that it has started gets no
-// further attempt. A paused job is never overdue.
+// Pause keeps a job's ticks from starting until [Resume], on every replica and from cron. It takes effect before it returns. A run in
+// progress continues, and a run that [RunNow] has queued is withdrawn. One that it has started gets no further attempt. A paused job
+// is never overdue. To stop a run, also revoke its lock.
 func Pause(ctx context.Context, b Backend, name string) error {
 	return steer(ctx, b, "pausing", name, (*jobs.Operator).Pause)
 }
@@ -42,8 +42,9 @@ func Resume(ctx context.Context, b Backend, name string) error {
 	return steer(ctx, b, "resuming", name, (*jobs.Operator).Resume)
 }
 
-// RunNow makes one replica run a job once, even if it is paused. It returns the id that Job.Run gets in place of a tick: the time
-// of the request, ending in one nanosecond. The run is retried like a tick, until it has failed three times or [Pause] is called.
+// RunNow makes one replica run a job once, even if it is paused. It returns the id that Job.Run gets in place of a tick: the time of
+// the request, ending in one nanosecond. Keep that fraction in an operation id. The run is retried like a tick, until it has failed
+// three times or [Pause] is called.
 //
 // RunNow returns when the run has started, which takes about 2 s, or when it is queued behind a run in progress. Calls share a
 // run that has not started. If none starts within 20 s or before ctx ends, RunNow withdraws the request and returns

@@ -29,7 +29,9 @@ func (e every) Next(t time.Time) time.Time {
 //   - A time that a daylight-saving change skips has its tick at the change.
 //   - A time that occurs twice has its tick the first time.
 //
-// So a schedule that ticks every minute pauses during the repeated hour. Use such a schedule without WallClock.
+// So a schedule that ticks every minute pauses during the repeated hour. Use such a schedule without WallClock, and with CRON_TZ if
+// it needs a zone. A daily expression with CRON_TZ has no tick when its time is skipped, and two when it repeats. Do not combine
+// CRON_TZ with WallClock.
 func WallClock(location *time.Location, times Schedule) Schedule {
 	return wallClock{location: location, times: times}
 }
