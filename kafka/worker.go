@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -41,14 +40,15 @@ import (
 //   - Uncommitted records are delivered again. Effects outside Kafka must be idempotent, or carry the tenure's token and
 //     the record's offset (package fence).
 type Worker struct {
-	cfg        WorkerConfig
-	own        *Ownership
-	engine     *worker.Worker
-	fence      *txn.Fence        // nil without transactions
-	client     *txnclient.Client // reads and commits offsets
-	disconnect func()
-	fetcher    *fetch.Fetcher
-	changelog  *changelog.Reader // nil without state
+	cfg            WorkerConfig
+	own            *Ownership
+	engine         *worker.Worker
+	fence          *txn.Fence        // nil without transactions
+	client         *txnclient.Client // reads and commits offsets
+	disconnect     func()
+	disconnectOnce wake.Once
+	fetcher        *fetch.Fetcher
+	changelog      *changelog.Reader // nil without state
 
 	//lint:ignore U1000 The sinks use it.
 	workerAccess
@@ -168,7 +168,7 @@ func (w *Worker) connect(ctx context.Context, opts []kgo.Opt) (err error) {
 			}
 		}
 	} else if w.client, err = txnclient.Open(ctx, cfg.Group, cfg.Timing.RequestTimeout, opts); err == nil {
-		w.disconnect = sync.OnceFunc(w.client.Close)
+		w.disconnect = w.client.Close
 	}
 	return err
 }
@@ -198,6 +198,6 @@ func (w *Worker) closeClients() {
 		w.changelog.Close()
 	}
 	if w.disconnect != nil {
-		w.disconnect()
+		w.disconnectOnce.Do(w.disconnect)
 	}
 }

@@ -36,7 +36,7 @@ type member struct {
 
 	stopBalancer, stopPublisher func()
 	stopQuarantine              func(context.Context)
-	closeOnce                   sync.Once
+	closeOnce                   wake.Once
 	closeErr                    error
 
 	mu          sync.Mutex

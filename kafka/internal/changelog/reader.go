@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
+	"github.com/tenure-go/tenure/internal/base/wake"
 	"github.com/tenure-go/tenure/internal/fencing/flow"
 	"github.com/tenure-go/tenure/kafka/internal/kclient"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
@@ -55,7 +56,7 @@ type Reader struct {
 	fetches      *kgo.Client
 	decompressor kgo.Decompressor
 	window       *flow.Window
-	closeOnce    sync.Once
+	closeOnce    wake.Once
 
 	mu      sync.Mutex
 	permits map[int32]ctxutil.Mutex // By broker.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/adapter/hookutil"
 	"github.com/tenure-go/tenure/internal/base/storewatch"
+	"github.com/tenure-go/tenure/internal/base/wake"
 	"github.com/tenure-go/tenure/internal/fencing/groupcommit"
 	"github.com/tenure-go/tenure/kafka/internal/checkpoint"
 	"github.com/tenure-go/tenure/kafka/internal/claimlog"
@@ -124,7 +125,7 @@ type Fence struct {
 	partitioners    map[string]*userPartitioner // Guarded by producers.partitioning.
 
 	mu        sync.Mutex // Ensures that nothing is added to senders once Close has begun to wait.
-	closeOnce sync.Once
+	closeOnce wake.Once
 }
 
 // Open connects to the brokers. ctx bounds only the connection.
