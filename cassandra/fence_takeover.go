@@ -40,7 +40,7 @@ func (f *Fence) takeOver(ctx context.Context, stamp fence.Stamp, t *ownership.Te
 	}
 	endWait := storewatch.Wait(ctx)
 	defer endWait()
-	ctx = f.policy.OnLeaseSession(ctx)
+	ctx = f.client.OnLeaseSession(ctx)
 	w := &Writer{f: f, stamp: stamp, tenure: t, location: fmt.Sprintf("%s partition %s", f.name(), formatKey(key))}
 	if !f.cfg.Observe { // Observe mode refuses nothing, so it ends no tenure.
 		w.identity = writeguard.NewIdentity(stamp, t)

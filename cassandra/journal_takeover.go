@@ -56,7 +56,7 @@ func (j *Journal) newWriter(ctx context.Context, log *Writer, name string) (*Jou
 func (w *JournalWriter) load(ctx context.Context) error {
 	var state journalState
 	err := w.log.retry(ctx, func(ctx context.Context) error {
-		forSmallReads := w.j.log.policy.OnLeaseSession(ctx)
+		forSmallReads := w.j.log.client.OnLeaseSession(ctx)
 		server, err := w.j.readClock(forSmallReads, w.log.route)
 		if err != nil {
 			return err

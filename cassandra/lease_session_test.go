@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/gocql/gocql"
@@ -128,23 +127,4 @@ func TestOpenLeavesNoConnection(t *testing.T) {
 			})
 		}
 	}
-}
-
-func TestOnlyTheOtherSessionsEchoOfAWarningIsDropped(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var got warningTexts
-		warnings := &connectionWarnings{hooks: ownership.Hooks{&got}, unmatched: map[string]sessionWarning{}}
-		data, leases := &sessionHook{warnings}, &sessionHook{warnings}
-		for i, step := range []struct {
-			from  *sessionHook
-			after time.Duration
-			total int
-		}{{data, 0, 1}, {leases, time.Minute, 1}, {leases, 0, 2}, {leases, 0, 3}, {data, time.Hour, 4}} {
-			time.Sleep(step.after)
-			step.from.OnTrouble(ownership.TroubleEvent{Kind: ownership.TroubleConfig, Err: errors.New("the login failed")})
-			if total := len(got.containing("")); total != step.total {
-				t.Errorf("after step %d, there are %d warnings; want %d", i, total, step.total)
-			}
-		}
-	})
 }

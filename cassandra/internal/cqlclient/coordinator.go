@@ -7,7 +7,6 @@ import (
 	"hash/fnv"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/gocql/gocql"
@@ -35,9 +34,6 @@ type Policy struct {
 	userInit     sync.Once
 	userPanic    any // what the Init of the user's policy panicked with
 
-	// LeaseSession has connections of its own for renewals and claims, which then never wait behind the data on this policy's
-	// session. It holds nil unless cassandra.Open has opened the session.
-	LeaseSession atomic.Pointer[gocql.Session]
 	// Background has the work of the journals on this session. cassandra.Client closes it. On any other session, that work ends
 	// with its first request after the session was closed.
 	Background background.Group

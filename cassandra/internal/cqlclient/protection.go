@@ -24,6 +24,7 @@ import (
 type installation struct {
 	policy    weak.Pointer[Policy] // The session keeps it alive. A strong pointer would keep the session alive in turn.
 	hasDialer atomic.Bool
+	leases    weak.Pointer[gocql.Session] // See Pair. It is weak too, because the lease session refers to this one.
 }
 
 // installations maps a weak.Pointer[gocql.Session] to its *installation, until the session is collected.

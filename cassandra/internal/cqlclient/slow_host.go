@@ -101,9 +101,14 @@ func (p *Policy) compare(speed *hostSpeed, before hostSpeed, host *gocql.HostInf
 	}
 	p.mu.Unlock()
 	if isConfirmed && !before.reported && p.OnSlowNode != nil {
-		p.OnSlowNode(fmt.Errorf("node %s is much slower than its peers, so they coordinate until it recovers; check that node and the network path to it",
-			cqldriver.Address(host)))
+		p.OnSlowNode(slowNodeWarning{cqldriver.Address(host)})
 	}
+}
+
+type slowNodeWarning struct{ address string }
+
+func (w slowNodeWarning) Error() string {
+	return fmt.Sprintf("node %s is much slower than its peers, so they coordinate until it recovers; check that node and the network path to it", w.address)
 }
 
 // isSlowerOnce reads on a host and its peers at once. It does not wait for the answer of a slow host.

@@ -22,7 +22,7 @@ import (
 type userChange struct {
 	provider func(*gocql.HostInfo) (gocql.Authenticator, error) // the user's
 	failures *connectFailures
-	follower atomic.Pointer[userChange] // see Policy.FollowUser
+	follower atomic.Pointer[userChange] // see Pair
 
 	mu        sync.Mutex
 	conns     map[string][]net.Conn // by address
@@ -145,14 +145,6 @@ func (t *requestState) afterDenial(ctx context.Context, err error) error {
 		follower.reconnected(ctx, host, sent)
 	}
 	return userChanged(cqldriver.Address(host))
-}
-
-// FollowUser makes p's session log in as a new user when the leader's session does. This package never sees the denial of a
-// plain query, so a session that has only those would keep the former user.
-func (p *Policy) FollowUser(leader *Policy) {
-	if leader != nil && leader.dialer.userChange != nil {
-		leader.dialer.userChange.follower.Store(p.dialer.userChange)
-	}
 }
 
 func userChanged(address string) connectFailure {

@@ -74,6 +74,18 @@ func (r *Reloader) Config() *tls.Config {
 	return config
 }
 
+// BrokenFile is the warning for a file that can no longer be used.
+type BrokenFile struct {
+	Content string // "CA certificates" or "client certificate"
+	Err     error
+}
+
+func (f BrokenFile) Error() string {
+	return fmt.Sprintf("still using the previous %s: %v", f.Content, f.Err)
+}
+
+func (f BrokenFile) Unwrap() error { return f.Err }
+
 func (r *Reloader) reload() (_ *tls.Config, report func(error), problems []error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -83,7 +95,7 @@ func (r *Reloader) reload() (_ *tls.Config, report func(error), problems []error
 			*reported = time.Time{}
 		case r.report != nil && time.Since(*reported) >= reportInterval:
 			*reported = time.Now()
-			problems = append(problems, fmt.Errorf("still using the previous %s: %w", what, err))
+			problems = append(problems, BrokenFile{Content: what, Err: err})
 		}
 		return err == nil
 	}

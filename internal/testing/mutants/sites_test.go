@@ -19,7 +19,7 @@ var sitesMutants = []mutant{
 	{"certificates are repeated without a pause", "ownership/lease/takeover.go", []string{"retries.Failed(began)", "_ = began"}, "TestSimultaneousCandidatesTakeOver", "ownership/lease"},
 	{"the replicas of a job do not pause", "internal/scheduling/jobs/client.go", []string{"Max: saveTimeout / 2", "Max: 0"}, "TestReplicasCreateARecordTogether", "internal/scheduling/jobs"},
 	{"a takeover reads an applied entry", "cassandra/journal_takeover.go", []string{"err == nil && state.id > state.applied", "err == nil"}, "TestTakeoverReadsNoAppliedEntry", ""},
-	{"a takeover waits behind the application's data", "cassandra/fence_takeover.go", []string{"ctx = f.policy.OnLeaseSession(ctx)", ""}, "TestTakeoverCompletesBehind", ""},
+	{"a takeover waits behind the application's data", "cassandra/fence_takeover.go", []string{"ctx = f.client.OnLeaseSession(ctx)", ""}, "TestTakeoverCompletesBehind", ""},
 	{"all large requests run at once", "cassandra/internal/cqlclient/pacer.go", []string{"if bytes >= minPacedBytes {", "if false {"}, "ShareAThinLink", ""},
 	{"a retry has the same timeout", "cassandra/internal/cqlclient/pacer.go", []string{"p.recordTimeout(request)", ""}, "TestTimeoutGrowsForTheNextRequest", clientTests},
 	{"the first large request has the usual timeout", "cassandra/internal/cqlclient/pacer.go", []string{"return longest\n", "return configured\n"}, "TestWritesThatOutlastRequestTimeout", ""},
