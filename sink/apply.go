@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/gocql/gocql"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/cassandra"
@@ -17,22 +16,6 @@ import (
 	"github.com/tenure-go/tenure/internal/records/recordcopy"
 	"github.com/tenure-go/tenure/ownership"
 )
-
-// store commits statements together with a position, under one tenure. It is for one goroutine.
-//
-//  1. The token is installed before the position is read, so no older write can arrive after that read.
-//  2. Statements and the position after them commit atomically. A record is either committed in full or delivered again.
-//  3. An unknown outcome is resolved before the next commit, or else by the next takeover.
-type store interface {
-	fmt.Stringer
-	position() position
-	// wasUnfenced reports whether the takeover has found a position without a token.
-	wasUnfenced() bool
-	commit(ctx context.Context, to position, stmts ...cassandra.Statement) error
-	// merge returns the statements of the first n writes that can commit together. The error is that of the next write.
-	merge(ctx context.Context, writes ...[]cassandra.Statement) (stmts []cassandra.Statement, n int, err error)
-	Query(ctx context.Context, cql string, args ...any) *gocql.Query
-}
 
 // applier turns records into commits on one store.
 type applier struct {

@@ -49,12 +49,3 @@ var changeKinds = map[sinkpos.Kind]ChangeKind{
 	sinkpos.Expired: Expired, sinkpos.Truncated: Truncated, sinkpos.Recreated: Recreated, sinkpos.Repartitioned: Repartitioned,
 	sinkpos.OtherCluster: OtherCluster,
 }
-
-// decide returns the change as an error, unless Config.Accept accepts it.
-func (s *runner) decide(c sinkpos.Change) error {
-	change := Change{Kind: changeKinds[c.Kind], Topic: c.Is.Topic, Partition: c.Is.Partition, Was: c.Was.String(), Is: c.Is.String(), Stored: c.Stored, Next: c.Next}
-	if s.cfg.Accept == nil || !s.cfg.Accept(change) {
-		return &change
-	}
-	return nil
-}

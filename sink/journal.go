@@ -9,7 +9,6 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/internal/base/access"
-	"github.com/tenure-go/tenure/internal/sinks/sinkpos"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -52,34 +51,6 @@ func (l journalLayout) read(ctx context.Context, topic string, partition int32) 
 		return position{}, err
 	}
 	return parseCheckpoint(checkpoint)
-}
-
-// listJournals is sinkrun.Sink.List.
-func (s *runner) listJournals(ctx context.Context, isWanted func(name string) bool) (map[string]sinkpos.Position, error) {
-	admin, err := cassandra.NewJournalAdmin(ctx, s.cfg.Session, s.cfg.Journal)
-	if err != nil {
-		return nil, err
-	}
-	names, err := admin.Names(ctx)
-	if err != nil {
-		return nil, err
-	}
-	positions := map[string]sinkpos.Position{}
-	for _, name := range names {
-		if !isWanted(name) {
-			continue
-		}
-		status, err := admin.Status(ctx, name)
-		if err != nil {
-			return nil, err
-		}
-		cells, _ := parseCheckpoint(status.Checkpoint) // A journal need not belong to a sink.
-		if stored, err := cells.decode(); err == nil {
-			stored.Unapplied = status.Pending
-			positions[name] = stored
-		}
-	}
-	return positions, nil
 }
 
 func (l journalLayout) check(ctx context.Context) (cassandra.Report, error) {

@@ -78,7 +78,7 @@ func (m migration) isSealOfAnotherGroup(ctx context.Context, p *kafka.Partition)
 	if p.Start() >= 0 && !access.Of(p).SinkControl().StartIsForeign() { // This group has consumed the partition.
 		return false, nil
 	}
-	positions, err := m.s.listJournals(ctx, func(name string) bool { return strings.HasSuffix(name, "/"+p.Tenure().Resource()) })
+	positions, err := m.s.List(ctx, func(name string) bool { return strings.HasSuffix(name, "/"+p.Tenure().Resource()) })
 	return len(positions) > 0, err
 }
 

@@ -2,7 +2,6 @@ package sink
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/gocql/gocql"
@@ -10,11 +9,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
-	"github.com/tenure-go/tenure/internal/base/access"
 	"github.com/tenure-go/tenure/internal/base/background"
-	"github.com/tenure-go/tenure/internal/records/blame"
-	"github.com/tenure-go/tenure/internal/sinks/sinkrun"
-	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -103,80 +98,4 @@ func prefixed(name string, err error) error {
 		return nil
 	}
 	return fmt.Errorf("%s: %w", name, err)
-}
-
-// runner is one call of Run.
-type runner struct {
-	cfg      Config
-	load     Load
-	stateful bool
-	layout   layout
-	sink     *sinkrun.Sink
-}
-
-// layout decides where positions and data are stored.
-type layout interface {
-	// takeOver fences out the previous owner of a Kafka partition. It returns the store of the partition's position and
-	// the function that writes its records.
-	takeOver(ctx context.Context, p *kafka.Partition) (store, writeFunc, error)
-	// read returns the position of any Kafka partition without taking it over.
-	read(ctx context.Context, topic string, partition int32) (position, error)
-	check(ctx context.Context) (cassandra.Report, error)
-}
-
-// writeFunc writes at least one record and moves the position to end. It can stop earlier, with nil or errBatchTime.
-type writeFunc func(ctx context.Context, records []*kgo.Record, end position) error
-
-// open makes scans the owner of the journal's scans, because the session outlives the sink.
-func open(ctx context.Context, cfg Config, scans *background.Group) (s *runner, err error) {
-	if ctx == nil {
-		return nil, ctxutil.ErrNil
-	}
-	s = &runner{cfg: cfg.withDefaults()}
-	cfg.Kafka = s.cfg.Kafka
-	s.sink = &sinkrun.Sink{
-		Kafka:            cfg.Kafka,
-		Client:           cfg.Client,
-		MaxBatch:         cfg.maxBatch(),
-		MaxBufferedBytes: cfg.MaxBufferedBytes,
-		Limit:            blame.Limit{Enabled: cfg.Reject != nil, Max: cfg.MaxConsecutiveRejections},
-		Keyed:            cfg.hasTable() && cfg.Key != nil,
-		TakeOver:         s.takeOver,
-		Accept:           s.decide,
-		HasAccept:        cfg.Accept != nil,
-		StoredCount:      s.storedCount,
-		Read:             s.readPosition,
-		Describe:         describe,
-	}
-	if cfg.hasJournal() {
-		s.sink.List = s.listJournals
-	}
-	kafkaErr := make(chan error, 1)
-	go func() { kafkaErr <- access.Of(new(kafka.Worker)).CheckSink(ctx, cfg.Kafka, cfg.Client...) }() // The round trips to both clusters overlap.
-	s.layout, err = s.openLayout(ctx, scans)
-	return s, errors.Join(cfg.validate(), s.sink.Validate(), err, <-kafkaErr)
-}
-
-func (s *runner) openLayout(ctx context.Context, scans *background.Group) (layout, error) {
-	if !s.cfg.hasJournal() {
-		return s.openTableLayout(ctx)
-	}
-	journal, err := access.Of(new(cassandra.Journal)).New(ctx, s.cfg.Session, s.cfg.Journal, scans)
-	if !s.cfg.hasTable() {
-		return journalLayout{s, journal}, err
-	}
-	from, tableErr := s.openTableLayout(ctx)
-	return migration{journalLayout{s, journal}, from}, errors.Join(err, tableErr)
-}
-
-func run(ctx context.Context, cfg Config, load Load, stateful bool, invalid error) error {
-	var scans background.Group
-	defer scans.Close(ctxutil.Cancelled)
-	s, err := open(ctx, cfg, &scans)
-	if err := errors.Join(invalid, err); err != nil {
-		return err
-	}
-	s.stateful = stateful
-	s.load = load
-	return s.sink.Run(ctx)
 }

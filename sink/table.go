@@ -27,26 +27,6 @@ type table struct {
 // positionTexts are the statements that depend on the names of the partition key's columns.
 type positionTexts struct{ selectPosition, selectAtQuorum, updatePosition string }
 
-func (s *runner) openTableLayout(ctx context.Context) (layout, error) {
-	data, err := s.openTable(ctx, s.cfg.Table)
-	if s.cfg.Key == nil || refusesSession(err) {
-		return colocatedLayout{data}, err
-	}
-	cfg := s.cfg.Table
-	cfg.Table = offsetTable
-	offsets, offsetsErr := s.openTable(ctx, cfg)
-	if errors.Is(offsetsErr, ownership.ErrInvalid) {
-		offsetsErr = fmt.Errorf("%w; run the statement of sink.CreateOffsetTable", offsetsErr)
-	}
-	return keyedLayout{data, offsets}, errors.Join(err, offsetsErr)
-}
-
-// refusesSession reports whether a fence has refused the session itself, which no change of a table would correct.
-func refusesSession(err error) bool {
-	invalid, ok := errors.AsType[*ownership.InvalidError](err)
-	return ok && invalid.Field == "session"
-}
-
 func (s *runner) openTable(ctx context.Context, cfg cassandra.FenceConfig) (*table, error) {
 	f, err := cassandra.NewFence(ctx, s.cfg.Session, cfg)
 	if s.cfg.Session == nil || cfg.Keyspace == "" {

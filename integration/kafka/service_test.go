@@ -202,17 +202,32 @@ func (s *service) copyRecords(ctx context.Context, cfg kafka.Config, opts []kgo.
 
 func (s *service) storeRecords(ctx context.Context, cfg kafka.Config, opts []kgo.Opt) error {
 	sink := sinkrun.Sink{
-		Kafka:  cfg,
-		Client: opts,
-		TakeOver: func(_ context.Context, p *kafka.Partition) (sinkrun.Store, error) {
-			return positionStore{s, p.ID()}, nil
-		},
-		Accept:      func(sinkpos.Change) error { return errors.New("the input has changed") },
+		Kafka:       cfg,
+		Client:      opts,
+		Database:    positionDatabase{s},
 		StoredCount: func(context.Context, string) (int, error) { return 0, nil },
-		Describe:    func(error) string { return "" },
 	}
 	return sink.Run(ctx)
 }
+
+// positionDatabase is a sink's storage, which only the owner of a partition can read.
+type positionDatabase struct{ s *service }
+
+func (d positionDatabase) TakeOver(_ context.Context, p *kafka.Partition) (sinkrun.Store, error) {
+	return positionStore{d.s, p.ID()}, nil
+}
+
+func (positionDatabase) Read(context.Context, string, int32) (*sinkpos.Position, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func (positionDatabase) List(context.Context, func(string) bool) (map[string]sinkpos.Position, error) {
+	return nil, nil
+}
+
+func (positionDatabase) Accept(sinkpos.Change) error { return errors.New("the input has changed") }
+
+func (positionDatabase) Describe(error) string { return "" }
 
 // positionStore is a sink's storage for one partition.
 type positionStore struct {

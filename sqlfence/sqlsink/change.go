@@ -34,12 +34,3 @@ func (c *Change) Error() string {
 }
 
 var changeKinds = map[sinkpos.Kind]ChangeKind{sinkpos.Expired: Expired, sinkpos.Truncated: Truncated, sinkpos.Recreated: Recreated, sinkpos.OtherCluster: OtherCluster}
-
-// decide returns the change as an error, unless Config.Accept accepts it.
-func (c Config) decide(found sinkpos.Change) error {
-	change := Change{Kind: changeKinds[found.Kind], Topic: found.Is.Topic, Partition: found.Is.Partition, Stored: found.Stored, Next: found.Next}
-	if c.Accept == nil || !c.Accept(change) {
-		return &change
-	}
-	return nil
-}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/tenure-go/tenure/internal/adapter/hookutil"
 	"github.com/tenure-go/tenure/internal/records/blame"
-	"github.com/tenure-go/tenure/internal/records/partition"
 	"github.com/tenure-go/tenure/internal/sinks/sinkrun"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
@@ -82,19 +81,9 @@ func Run(ctx context.Context, cfg Config, apply Apply) error {
 		MaxBatch:         cmp.Or(cfg.MaxBatch, defaultBatch),
 		MaxBufferedBytes: cfg.MaxBufferedBytes,
 		Limit:            blame.Limit{Enabled: cfg.Reject != nil, Max: cfg.MaxConsecutiveRejections},
-		Accept:           cfg.decide,
 		HasAccept:        cfg.Accept != nil,
-		Read:             cfg.readPosition,
-		List:             cfg.listPositions,
-		Describe:         describe,
 	}
-	serial := newSerializer(cfg.Kafka.Group)
-	sink.TakeOver = func(ctx context.Context, p *kafka.Partition) (sinkrun.Store, error) {
-		w, err := cfg.Fence.TakeOver(ctx, p.Tenure(), cfg.fenceName(p.Topic(), p.ID()))
-		sizer := sink.NewSizer(p.Tenure())
-		sizer.Target = partition.BatchTime
-		return &store{cfg: cfg, sink: sink, apply: apply, tenure: p.Tenure(), writer: w, serial: serial, sizer: sizer}, err
-	}
+	sink.Database = &database{cfg: cfg, sink: sink, apply: apply, serial: newSerializer(cfg.Kafka.Group)}
 	err := errors.Join(cfg.validate(apply), sink.Validate())
 	if err == nil {
 		err = sink.Run(ctx)

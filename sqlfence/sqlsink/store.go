@@ -28,13 +28,10 @@ var errMarked = errors.New("the callback has returned ErrBadRecord")
 
 // store writes one partition through its fence.
 type store struct {
-	cfg    Config
-	sink   *sinkrun.Sink
-	apply  Apply
+	*database
 	tenure *ownership.Tenure
 	writer *sqlfence.Writer
 	sizer  *partition.Sizer
-	serial *serializer
 	doubts blame.Doubts
 }
 

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/adapter/hookutil"
@@ -22,33 +20,44 @@ import (
 //	an earlier position               a restore, or another database          a warning; the sink continues at that position
 //	only another group's position     a renamed Group, or another sink        the group blocks, as in other_groups.go
 //
-// An owner compares them in Load. The [auditor] compares them while the partitions run.
+// An owner compares them in Load. The [audits] compare them while the partitions run.
 
-// isBehind reports whether a stored position lacks records that a sink has committed. A commit from before the last decision on an
-// operator's request proves nothing, because that may have been a backward seek.
-func isBehind(log sinkctl.Log, partition string, stored sinkpos.Position, committed sinkctl.Position) bool {
-	if stored.TopicID != committed.TopicID || stored.Next >= committed.Next || stored.Moved() {
-		return false
+// compareWithGroup reports or blocks what disagrees with the stored position, which is nil if there is none.
+func (t *target) compareWithGroup(ctx context.Context, stored *sinkpos.Position) error {
+	if err := t.blockUnfenced(ctx, stored); err != nil {
+		return err
 	}
-	return !requestTime(log, partition, committed.Request).Before(requestTime(log, partition, stored.Decision.Request))
-}
-
-// lacks is isBehind for a position that may be missing.
-func lacks(log sinkctl.Log, partition string, stored *sinkpos.Position, committed sinkctl.Position) bool {
 	if stored == nil {
-		return committed.Next > 0
+		if _, mirrored := t.control.Cluster(); mirrored && !t.loaded { // A mirror can rename the topic.
+			t.Report(t.p.Tenure(), ownership.TroubleConfig, sinkctl.MoveWarning(t.name(), t.p.Start()))
+		}
+		return nil
 	}
-	return isBehind(log, partition, *stored, committed)
+	if t.mayHaveReturned(*stored) {
+		if err := t.findGroupsAhead(ctx, *stored, time.Now().Add(-lookupReuse)); err != nil {
+			return err
+		}
+	}
+	if !t.loaded {
+		t.reportReset(*stored)
+	}
+	t.reportBehind(ctx, *stored)
+	t.loop.Loaded(t.change.Summary(), stored.Summary()) // for the status, if the next steps fail
+	return nil
 }
 
-// requestTime returns the zero time if there is no such request.
-func requestTime(log sinkctl.Log, partition, id string) time.Time {
-	return cmp.Or(sinkctl.Find(log, partition, id), &sinkctl.Request{}).Time
-}
-
-// commits returns the positions that a sink is known to have stored. Each can be the zero value.
-func (t *target) commits() []sinkctl.Position {
-	return []sinkctl.Position{t.control.StartMark(), t.loop.LastPosition()}
+// blockUnfenced treats a sink's position as missing if it has lost its token. Cassandra's TRUNCATE keeps the writes that arrive while
+// it runs, so the last position can outlast the rows before it. The block is stored at once, because the takeover has replaced the token.
+func (t *target) blockUnfenced(ctx context.Context, stored *sinkpos.Position) error {
+	t.unfenced = t.unfenced || t.store.WasUnfenced()
+	if t.unfenced && stored != nil && t.missingOffset() > 0 {
+		stored.Block.Kind = sinkpos.Missing
+		if err := t.store.Save(ctx, *stored); err != nil {
+			return err
+		}
+	}
+	t.unfenced = false
+	return nil
 }
 
 // missingOffset takes a partition without a valid position. It returns the offset that a sink had reached, or 0 if the partition is new
@@ -68,18 +77,9 @@ func (t *target) missingOffset() (offset int64) {
 	return max(offset, t.p.Start()) // The commit has no mark.
 }
 
-// blockUnfenced treats a sink's position as missing if it has lost its token. Cassandra's TRUNCATE keeps the writes that arrive while
-// it runs, so the last position can outlast the rows before it. The block is stored at once, because the takeover has replaced the token.
-func (t *target) blockUnfenced(ctx context.Context, stored *sinkpos.Position) error {
-	t.unfenced = t.unfenced || t.store.WasUnfenced()
-	if t.unfenced && stored != nil && t.missingOffset() > 0 {
-		stored.Block.Kind = sinkpos.Missing
-		if err := t.store.Save(ctx, *stored); err != nil {
-			return err
-		}
-	}
-	t.unfenced = false
-	return nil
+// commits returns the positions that a sink is known to have stored. Each can be the zero value.
+func (t *target) commits() []sinkctl.Position {
+	return []sinkctl.Position{t.control.StartMark(), t.loop.LastPosition()}
 }
 
 // reportBehind must precede Loop.Loaded, which replaces the last position.
@@ -102,20 +102,18 @@ func (t *target) reportBehind(ctx context.Context, stored sinkpos.Position) {
 	t.reportDisagreement(ctx, t.name(), found)
 }
 
-// reportFormerGroup names another group's position for a partition that has lost its own, because the backup may predate a rename.
-// The partition is blocked anyway, so a failed look-up is left to the next attempt.
-func (t *target) reportFormerGroup(ctx context.Context) {
-	if t.reportedFormer {
-		return
+// isBehind reports whether a stored position lacks records that a sink has committed. A commit from before the last decision on an
+// operator's request proves nothing, because that may have been a backward seek.
+func isBehind(log sinkctl.Log, partition string, stored sinkpos.Position, committed sinkctl.Position) bool {
+	if stored.TopicID != committed.TopicID || stored.Next >= committed.Next || stored.Moved() {
+		return false
 	}
-	found, err := t.lookUpSince(ctx, time.Now().Add(-lookupReuse))
-	t.reportedFormer = err == nil
-	offsets := found.offsetsOf(t.name())
-	maps.DeleteFunc(offsets, func(_ string, offset int64) bool { return offset < 0 })
-	if len(offsets) > 0 {
-		group := slices.Min(slices.Collect(maps.Keys(offsets)))
-		t.reportDisagreement(ctx, t.name(), sinkctl.Disagreement{Stored: -1, Committed: offsets[group], OtherGroup: group})
-	}
+	return !requestTime(log, partition, committed.Request).Before(requestTime(log, partition, stored.Decision.Request))
+}
+
+// requestTime returns the zero time if there is no such request.
+func requestTime(log sinkctl.Log, partition, id string) time.Time {
+	return cmp.Or(sinkctl.Find(log, partition, id), &sinkctl.Request{}).Time
 }
 
 // reportDisagreement tells the hooks and the status. The partition can be another member's.

@@ -44,27 +44,6 @@ type lookups struct {
 	last lookup
 }
 
-// lookUp returns the last lookup if it is usable, and otherwise makes another.
-func (t *target) lookUp(ctx context.Context, isUsable func(lookup) bool) (lookup, error) {
-	if t.List == nil {
-		return lookup{}, nil
-	}
-	defer t.Callback()() // A large table is no outage, and each request has a timeout.
-	if err := t.lookups.mu.Lock(ctx); err != nil {
-		return lookup{}, err
-	}
-	defer t.lookups.mu.Unlock()
-	if last := t.lookups.last; !last.began.IsZero() && isUsable(last) {
-		return last, nil
-	}
-	found, err := t.readGroups(ctx)
-	if err != nil {
-		return lookup{}, fmt.Errorf("looking for the positions of other groups: %w", err)
-	}
-	t.lookups.last = found
-	return found, nil
-}
-
 // lookUpStart returns the lookup by which a partition without a position starts. It is repeated only while the partition cannot start.
 func (t *target) lookUpStart(ctx context.Context) (lookup, error) {
 	since := time.Now().Add(-lookupReuse)
@@ -86,40 +65,22 @@ func (t *target) lookUpSince(ctx context.Context, since time.Time) (lookup, erro
 	return t.lookUp(ctx, func(last lookup) bool { return last.began.After(since) })
 }
 
-// formerOf returns the other group that the positions continue, or "".
-func (l lookup) formerOf(positions groupPositions) string {
-	for group := range l.others {
-		if positions.continues(group) {
-			return group
-		}
+// lookUp returns the last lookup if it is usable, and otherwise makes another.
+func (t *target) lookUp(ctx context.Context, isUsable func(lookup) bool) (lookup, error) {
+	defer t.Callback()() // A large table is no outage, and each request has a timeout.
+	if err := t.lookups.mu.Lock(ctx); err != nil {
+		return lookup{}, err
 	}
-	return ""
-}
-
-// isSuperseded reports whether another group has continued a group, and is nowhere behind it.
-func (l lookup) isSuperseded(group string) bool {
-	for _, successor := range l.others {
-		if successor.continues(group) && !successor.isBehind(l.others[group]) {
-			return true
-		}
+	defer t.lookups.mu.Unlock()
+	if last := t.lookups.last; !last.began.IsZero() && isUsable(last) {
+		return last, nil
 	}
-	return false
-}
-
-// offsetsOf returns a partition's offset in each other group that is not superseded. It is -1 if that group has positions only for
-// other partitions.
-func (l lookup) offsetsOf(partition string) map[string]int64 {
-	offsets := map[string]int64{}
-	for group, positions := range l.others {
-		if l.isSuperseded(group) {
-			continue
-		}
-		offsets[group] = -1
-		if stored, found := positions[partition]; found {
-			offsets[group] = stored.Next
-		}
+	found, err := t.readGroups(ctx)
+	if err != nil {
+		return lookup{}, fmt.Errorf("looking for the positions of other groups: %w", err)
 	}
-	return offsets
+	t.lookups.last = found
+	return found, nil
 }
 
 // readGroups reads the group's offsets before its positions. Another member moves an offset only after it has stored a position, so
@@ -158,7 +119,7 @@ func (t *target) readGroups(ctx context.Context) (lookup, error) {
 
 // listGroups returns the wanted positions by group. It leaves out those that only store a refused request.
 func (t *target) listGroups(ctx context.Context, isWanted func(group, partition string) bool) (map[string]groupPositions, error) {
-	listed, err := t.List(ctx, func(name string) bool { return isWanted(splitName(name)) })
+	listed, err := t.Database.List(ctx, func(name string) bool { return isWanted(splitName(name)) })
 	groups := map[string]groupPositions{}
 	for name, stored := range listed {
 		if stored.Block.Kind == sinkpos.OtherGroup {
@@ -171,6 +132,42 @@ func (t *target) listGroups(ctx context.Context, isWanted func(group, partition 
 		groups[group][partition] = stored
 	}
 	return groups, err
+}
+
+// formerOf returns the other group that the positions continue, or "".
+func (l lookup) formerOf(positions groupPositions) string {
+	for group := range l.others {
+		if positions.continues(group) {
+			return group
+		}
+	}
+	return ""
+}
+
+// isSuperseded reports whether another group has continued a group, and is nowhere behind it.
+func (l lookup) isSuperseded(group string) bool {
+	for _, successor := range l.others {
+		if successor.continues(group) && !successor.isBehind(l.others[group]) {
+			return true
+		}
+	}
+	return false
+}
+
+// offsetsOf returns a partition's offset in each other group that is not superseded. It is -1 if that group has positions only for
+// other partitions.
+func (l lookup) offsetsOf(partition string) map[string]int64 {
+	offsets := map[string]int64{}
+	for group, positions := range l.others {
+		if l.isSuperseded(group) {
+			continue
+		}
+		offsets[group] = -1
+		if stored, found := positions[partition]; found {
+			offsets[group] = stored.Next
+		}
+	}
+	return offsets
 }
 
 func (g groupPositions) equal(offsets map[string]sinkctl.Position) bool {

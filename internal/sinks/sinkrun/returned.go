@@ -61,24 +61,6 @@ func (t *target) reached() int64 {
 	return slices.Max(append(offsets, 0))
 }
 
-// acceptReturn continues where the other groups are now.
-func (t *target) acceptReturn(ctx context.Context, request sinkctl.Request, logStart int64) error {
-	if err := t.findGroupsAhead(ctx, t.reader.Position(), time.Now()); err != nil {
-		return err
-	}
-	for group := range t.ahead {
-		if err := t.checkApplied(group); err != nil {
-			return err
-		}
-	}
-	change := *t.change
-	if len(t.ahead) > 0 {
-		change.Next = t.reached()
-	}
-	t.ahead = nil
-	return t.reader.Decide(ctx, request, sinkctl.Applied, logStart, &change)
-}
-
 // firstName returns the hash of the group that a group continues, directly or after several renames, or else its own.
 func (l lookup) firstName(group string) string {
 	name := sinkpos.Hash(group)

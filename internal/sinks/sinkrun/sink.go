@@ -1,5 +1,3 @@
-// Package sinkrun runs a sink: it is the partition.Target that stores positions in a database.
-// Packages sink and sqlsink supply the storage, so this package must import no database driver.
 package sinkrun
 
 import (
@@ -31,40 +29,19 @@ type Sink struct {
 	Limit            blame.Limit // Run sets its names and its default.
 	Keyed            bool        // as in [sinkctl.Kind]
 
-	// TakeOver fences out the previous owner of a partition.
-	TakeOver func(context.Context, *kafka.Partition) (Store, error)
-	// Accept returns nil to accept a change, or else the error that blocks the partition.
-	Accept func(sinkpos.Change) error
-	// HasAccept says that Accept asks the user's function.
+	Database Database
+	// HasAccept says that Database.Accept asks the user's function.
 	HasAccept bool
 	// StoredCount is as in [sinkpos.Tracker].
 	StoredCount func(ctx context.Context, topic string) (int, error)
-	// Read returns the position of any partition without a takeover, or nil if there is none.
-	Read func(ctx context.Context, topic string, partition int32) (*sinkpos.Position, error)
-	// List returns the wanted positions of all groups, by GROUP/TOPIC/NUMBER. It is nil if all groups share their positions.
-	List func(ctx context.Context, isWanted func(name string) bool) (map[string]sinkpos.Position, error)
-	// Describe names the kind of a database's error, or returns "". It must not use the error's text.
-	Describe func(error) string
 
 	positions sinkpos.Tracker
 	start     startRule
 	ceilings  sync.Map // resource name to *partition.Ceiling
 	activity  activity
-	audit     *auditor
+	running   runningTargets
+	audits    *audits
 	lookups   lookups
-}
-
-// Store is the storage of one partition, after a takeover. It is for one goroutine.
-type Store interface {
-	// Position returns the last position that is known to be stored, or nil if there is none.
-	Position() (*sinkpos.Position, error)
-	// WasUnfenced reports whether the takeover has found a position without a token.
-	WasUnfenced() bool
-	// Save stores a position.
-	Save(context.Context, sinkpos.Position) error
-	// Write stores the effects of at least one record, and end with the new count of rejections. It may store only a part of
-	// them, with or without an error. Without one, it is called again with the rest.
-	Write(ctx context.Context, records []*kgo.Record, end sinkpos.Position) error
 }
 
 // Validate checks the fields that come from the user's Config.
@@ -88,7 +65,8 @@ func (s *Sink) Run(ctx context.Context) error {
 	s.start = startRule{offset: configuredStart(s.Client)}
 	s.positions.Start = s.start.resolve
 	s.positions.StoredCount = s.StoredCount
-	s.audit = newAuditor(s)
+	s.running.restarts = map[*target]context.CancelCauseFunc{}
+	s.audits = newAudits(s)
 	s.lookups.mu = make(ctxutil.Mutex, 1)
 	// With another start offset, the worker would commit it to the group, even for a partition that has a position.
 	opts := append(slices.Clip(s.Client), kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()))
@@ -97,11 +75,11 @@ func (s *Sink) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	go s.audit.run(ctx)
+	go s.audits.run(ctx)
 	<-ctx.Done()
 	deadline := time.Now().Add(s.Kafka.Timing.WithDefaults().Drain)
 	err = worker.Close(context.WithoutCancel(ctx))
-	return errors.Join(err, s.audit.wait(deadline))
+	return errors.Join(err, s.audits.wait(deadline))
 }
 
 // NewSizer returns a Sizer with the ceiling of a tenure's partition.

@@ -13,17 +13,18 @@ import (
 	"github.com/tenure-go/tenure/internal/sinks/sinkpos"
 )
 
+// Run implements partition.Target.
 func (t *target) Run(stop, writing context.Context) error {
 	if err := t.startReading(stop); err != nil {
 		return err
 	}
 	t.reportedBehind = false
 	defer t.copyOffsets(writing)()
-	stop, release := t.audit.watch(stop, t)
+	stop, release := t.running.add(stop, t)
 	defer release()
 	err := t.consume(stop, writing)
 	if writeguard.NeedsReload(err) {
-		t.audit.superseded.Notify()
+		t.audits.superseded.Notify()
 	}
 	return ctxutil.CauseOr(stop, err)
 }
@@ -63,14 +64,6 @@ func (t *target) writeAll(stop, writing context.Context, records []*kgo.Record) 
 	}
 }
 
-// From returns the records at and after an offset.
-func From(records []*kgo.Record, offset int64) []*kgo.Record {
-	for len(records) > 0 && records[0].Offset < offset {
-		records = records[1:]
-	}
-	return records
-}
-
 func (t *target) write(ctx context.Context, records []*kgo.Record) error {
 	end := t.reader.Position()
 	if len(records) == 0 {
@@ -84,6 +77,14 @@ func (t *target) write(ctx context.Context, records []*kgo.Record) error {
 func (t *target) save(ctx context.Context, to sinkpos.Position) error {
 	to.Rejections = StoredRejections(t.store)
 	return t.store.Save(ctx, to)
+}
+
+// From returns the records at and after an offset.
+func From(records []*kgo.Record, offset int64) []*kgo.Record {
+	for len(records) > 0 && records[0].Offset < offset {
+		records = records[1:]
+	}
+	return records
 }
 
 // copyOffsets copies the stored offset to the consumer group, for lag monitoring and to detect a lost position:

@@ -45,7 +45,7 @@ var journalMutants = []mutant{
 	{"an ownership closes before an interrupted write is finished", "ownership/lease/close.go", []string{"	o.unfinished.Close(ctx)\n", ""}, "TestCloseFinishesInterruptedWrites/New", ""},
 	{"a client closes before an interrupted write is finished", "cassandra/client.go", []string{"Background.Close(drain)", "Background.Start(drain)"}, "TestCloseFinishesInterruptedWrites/foreign", ""},
 	{"a Kafka ownership closes before an interrupted write is finished", "kafka/internal/mode/close.go", []string{"defer b.unfinished.Close(ctx)", ""}, "TestKafkaOwnershipFinishesJournalWritesInClose", "sink"},
-	{"a sink scans after its end", "sink/sink.go", []string{"s.cfg.Journal, scans)", "s.cfg.Journal, nil)"}, "TestSinkScansOnlyWhileItRuns", "sink"},
+	{"a sink scans after its end", "sink/run.go", []string{"s.cfg.Journal, scans)", "s.cfg.Journal, nil)"}, "TestSinkScansOnlyWhileItRuns", "sink"},
 	{"the status hides an entry that stays pending", "cmd/tenure/internal/overview/journals.go", []string{"old = append(old, j)", "s.add(s.journalRow(j.Name, j.JournalStatus))"}, "TestStatusReportsAnEntryThatStaysPending", "cmd/tenure"},
 	{"the status calls a busy journal pending", "cmd/tenure/internal/overview/journals.go", []string{" && status.Entry == entry", ""}, "TestStatusReportsAnEntryThatStaysPending", "cmd/tenure"},
 	{"a replay writes any table", "cassandra/journal_tables.go", []string{"range j.tables {\n\t\tif t.Name", "range []binder.TableName{{Keyspace: s.Keyspace, Name: s.Table}} {\nif t.Name"}, "TestJournalReplaysOnlyConfiguredWrites", ""},

@@ -3,14 +3,15 @@ package mutants
 const (
 	otherGroupsFile = "internal/sinks/sinkrun/other_groups.go"
 	returnedFile    = "internal/sinks/sinkrun/returned.go"
-	sinkTargetFile  = "internal/sinks/sinkrun/target.go"
+	openReaderFile  = "internal/sinks/sinkrun/open_reader.go"
+	sinkChangeFile  = "internal/sinks/sinkrun/change.go"
 	lostOffsetFile  = "kafka/internal/worker/lost_offset.go"
 )
 
 // startMutants break the choice of where a partition starts that has no position or offset.
 var startMutants = []mutant{
-	{"a renamed group starts from the beginning", sinkTargetFile, []string{"if t.groups.undecided {", "if false {"}, "TestRenamedGroupBlocks", ""},
-	{"Config.Accept starts a renamed group", sinkTargetFile, []string{"case sinkpos.OtherGroup, sinkpos.Returned:", "case sinkpos.Returned:"}, "TestRenamedGroupBlocks", ""},
+	{"a renamed group starts from the beginning", openReaderFile, []string{"if t.groups.undecided {", "if false {"}, "TestRenamedGroupBlocks", ""},
+	{"Config.Accept starts a renamed group", sinkChangeFile, []string{"case sinkpos.OtherGroup, sinkpos.Returned:", "case sinkpos.Returned:"}, "TestRenamedGroupBlocks", ""},
 	{"a failed look-up finds no group", otherGroupsFile, []string{"t.readGroups(ctx)\n\tif err != nil {", "t.readGroups(ctx)\n\tif err != nil && false {"}, "TestFailedLookUp", ""},
 	{"each partition looks for other groups", otherGroupsFile, []string{"t.lookups.last = found", ""}, "TestFirstStartLooksForGroupsOnce", ""},
 	{"copied offsets block a group", otherGroupsFile, []string{"if positions.equal(offsets) {", "if positions.equal(offsets) && false {"}, "TestRenamedGroupWithCopiedOffsets", ""},
@@ -22,15 +23,15 @@ var startMutants = []mutant{
 	{"another topic's position blocks a group", otherGroupsFile, []string{"stored.TopicID != offsets[name].TopicID", "false"}, "TestOtherTopicWithTheSameName", ""},
 	{"a renamed group takes an added partition for an old one", "internal/sinks/sinkpos/groups.go", []string{"case hasTopic:", "case hasTopic && false:"}, "TestPrintedCommandStartsASink/decision_by", "cmd/tenure"},
 	{"a renamed group continues at a sealed position", "sink/migration.go", []string{"return len(positions) > 0, err", "return len(positions) < 0, err"}, "TestRenameAfterAMigration", ""},
-	{"a renamed group starts before the former group's last write is applied", "sink/journal.go", []string{"stored.Unapplied = status.Pending", ""}, "TestRenamedGroupWaitsFor", ""},
+	{"a renamed group starts before the former group's last write is applied", "sink/database.go", []string{"stored.Unapplied = status.Pending", ""}, "TestRenamedGroupWaitsFor", ""},
 	{"a renamed group starts beside the former group's sink", "cmd/tenure/internal/sinkadmin/rename.go", []string{"case len(described.Members) > 0:", "case len(described.Members) < 0:"}, "TestPrintedCommandStartsASink/former_sink", "cmd/tenure"},
 	{"the rollback of a rename repeats records", "cmd/tenure/internal/sinkadmin/repair.go", []string{"r.markRenamed(sending, former)", "_ = former"}, "TestPrintedCommandStartsASink/rollback_of_two", "cmd/tenure"},
 	{"a superseded group is offered as the former one", otherGroupsFile, []string{"if l.isSuperseded(group) {", "if false {"}, "TestPrintedCommandStartsASink/rollback_of_two", "cmd/tenure"},
-	{"a sink that returns to a former group repeats records", sinkTargetFile, []string{"t.reader.BlockReturn(t.reached())", ""}, "TestPrintedCommandStartsASink/return", "cmd/tenure"},
+	{"a sink that returns to a former group repeats records", openReaderFile, []string{"t.reader.BlockReturn(t.reached())", ""}, "TestPrintedCommandStartsASink/return", "cmd/tenure"},
 	{"a group that cannot be described counts as stopped", "cmd/tenure/internal/backend/kafka_groups.go", []string{"err = cmp.Or(err, described[group].Err)", ""}, "TestPrintedCommandStartsASink/former_group_whose", "cmd/tenure"},
-	{"a returned sink starts beside its successor", sinkTargetFile, []string{"change.Groups = t.ahead", ""}, "TestPrintedCommandStartsASink/rollback_beside", "cmd/tenure"},
-	{"a returned sink continues where its successor once was", returnedFile, []string{"change.Next = t.reached()", ""}, "TestPrintedCommandStartsASink/rollback_beside", "cmd/tenure"},
-	{"a returned sink starts before its successor's last write is applied", returnedFile, []string{"t.checkApplied(group); err != nil", "t.checkApplied(group); err != nil && false"}, "TestReturnedGroupWaitsFor", ""},
+	{"a returned sink starts beside its successor", sinkChangeFile, []string{"change.Groups = t.ahead", ""}, "TestPrintedCommandStartsASink/rollback_beside", "cmd/tenure"},
+	{"a returned sink continues where its successor once was", sinkChangeFile, []string{"change.Next = t.reached()", ""}, "TestPrintedCommandStartsASink/rollback_beside", "cmd/tenure"},
+	{"a returned sink starts before its successor's last write is applied", sinkChangeFile, []string{"t.checkApplied(group); err != nil", "t.checkApplied(group); err != nil && false"}, "TestReturnedGroupWaitsFor", ""},
 	{"a second attempt of a rename repeats records", otherGroupsFile, []string{"formersOf(others, own)", "formersOf(others)"}, "TestPrintedCommandStartsASink/second_attempt", "cmd/tenure"},
 	{"a second sink counts as a renamed one", returnedFile, []string{"isCopied || isSameSink", "isCopied || isSameSink || true"}, "TestPrintedCommandStartsASink/restart_behind", "cmd/tenure"},
 

@@ -25,29 +25,33 @@ func (s streamWorker) runSink(ctx context.Context) error {
 	if err := kafka.CreateClaimsTopic(ctx, cfg, s.member.clientOptions()...); err != nil {
 		return err
 	}
-	sink := sinkrun.Sink{
-		Kafka:    cfg,
-		Client:   s.clientOptions(),
-		TakeOver: s.takeOverRow,
-		Read:     s.readRow,
-		Accept:   func(change sinkpos.Change) error { return ownership.ErrInvalid },
-		Describe: func(error) string { return "" },
-	}
+	sink := sinkrun.Sink{Kafka: cfg, Client: s.clientOptions(), Database: sinkDatabase{s}}
 	return sink.Run(ctx)
 }
 
-func (s streamWorker) takeOverRow(_ context.Context, p *kafka.Partition) (sinkrun.Store, error) {
+// sinkDatabase has one row for each partition, which all groups share.
+type sinkDatabase struct{ streamWorker }
+
+func (sinkDatabase) List(context.Context, func(string) bool) (map[string]sinkpos.Position, error) {
+	return nil, nil
+}
+
+func (sinkDatabase) Accept(sinkpos.Change) error { return ownership.ErrInvalid }
+
+func (sinkDatabase) Describe(error) string { return "" }
+
+func (s sinkDatabase) TakeOver(_ context.Context, p *kafka.Partition) (sinkrun.Store, error) {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
 	s.member.markStarted()
-	store := sinkStore{streamWorker: s, partition: position{p.Topic(), p.ID()}, token: p.Tenure().Token()}
+	store := sinkStore{streamWorker: s.streamWorker, partition: position{p.Topic(), p.ID()}, token: p.Tenure().Token()}
 	row := s.sinkRows[store.partition]
 	row.token = max(row.token, store.token)
 	s.sinkRows[store.partition] = row
 	return store, nil
 }
 
-func (s streamWorker) readRow(_ context.Context, topic string, partition int32) (*sinkpos.Position, error) {
+func (s sinkDatabase) Read(_ context.Context, topic string, partition int32) (*sinkpos.Position, error) {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
 	if stored := s.sinkRows[position{topic, partition}].position; stored != nil {

@@ -1,0 +1,118 @@
+package sinkrun
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tenure-go/tenure/internal/records/sinkctl"
+	"github.com/tenure-go/tenure/internal/sinks/sinkpos"
+	"github.com/tenure-go/tenure/ownership"
+)
+
+// publishDecision copies an unpublished decision to the claims log. It may be that of a previous owner.
+func (t *target) publishDecision(ctx context.Context) error {
+	at := t.reader.Position()
+	if at.Decision.Outcome == "" {
+		return nil
+	}
+	publish := func() error { return t.loop.PublishResult(ctx, 0, at.Decision.Request, at.Decision.Outcome, at.Next) }
+	if err := t.loop.AwaitBrokers(publish); err != nil {
+		return err
+	}
+	if at.Decision.Outcome == sinkctl.Applied {
+		t.loop.SetReset(nil)
+	}
+	return t.reader.Published(ctx)
+}
+
+// inspect compares the position with the log, and sets t.change if that blocks the partition.
+func (t *target) inspect(ctx context.Context) error {
+	change, err := t.reader.Inspect(ctx)
+	if err != nil {
+		return err
+	}
+	if change != nil && change.Kind == sinkpos.OtherGroup {
+		change.Groups = t.groups.offsetsOf(t.name())
+	}
+	if change != nil && change.Kind == sinkpos.Returned {
+		change.Groups = t.ahead
+	}
+	t.ahead = nil
+	t.change = change
+	t.loop.Loaded(change.Summary(), t.reader.Position().Summary())
+	return nil
+}
+
+// Decide implements partition.Target. The Loop calls it after Load if an operator has made a request.
+func (t *target) Decide(ctx context.Context, request sinkctl.Request, outcome sinkctl.Outcome, logStart int64) error {
+	accepts := outcome == sinkctl.Applied && request.Action == sinkctl.Accept
+	switch {
+	case accepts && t.change.Kind == sinkpos.OtherGroup:
+		return t.acceptOtherGroup(ctx, request, logStart)
+	case accepts && t.change.Kind == sinkpos.Returned:
+		return t.acceptReturn(ctx, request, logStart)
+	}
+	return t.reader.Decide(ctx, request, outcome, logStart, t.change)
+}
+
+// acceptOtherGroup stores the group's first position. The former group may have run since the last lookup.
+func (t *target) acceptOtherGroup(ctx context.Context, request sinkctl.Request, logStart int64) (err error) {
+	if t.groups, err = t.lookUpSince(ctx, time.Now()); err != nil {
+		return err
+	}
+	reader, err := t.firstReader(ctx, request.Former)
+	if err != nil {
+		return err
+	}
+	return reader.Decide(ctx, request, sinkctl.Applied, logStart, nil)
+}
+
+// acceptReturn continues where the other groups are now.
+func (t *target) acceptReturn(ctx context.Context, request sinkctl.Request, logStart int64) error {
+	if err := t.findGroupsAhead(ctx, t.reader.Position(), time.Now()); err != nil {
+		return err
+	}
+	for group := range t.ahead {
+		if err := t.checkApplied(group); err != nil {
+			return err
+		}
+	}
+	change := *t.change
+	if len(t.ahead) > 0 {
+		change.Next = t.reached()
+	}
+	t.ahead = nil
+	return t.reader.Decide(ctx, request, sinkctl.Applied, logStart, &change)
+}
+
+// startReading fails if a change blocks the partition. The Reader detects one that has occurred since the last inspection.
+func (t *target) startReading(ctx context.Context) error {
+	for t.change != nil {
+		if err := t.accept(*t.change); err != nil {
+			return fmt.Errorf("%w; %s", err, t.change.Summary().Instructions(t.Kafka.Group, t.name()))
+		}
+		t.reader.Accept(*t.change)
+		if err := t.inspect(ctx); err != nil {
+			return err
+		}
+	}
+	return t.reader.Start(ctx)
+}
+
+// accept keeps the changes of the database from Config.Accept, because a program that accepts every change would lose or repeat records.
+func (t *target) accept(c sinkpos.Change) error {
+	switch c.Kind {
+	case sinkpos.Missing:
+		return fmt.Errorf("the database has no position for %s, although a sink has committed offset %d", t.name(), c.Stored)
+	case sinkpos.OtherGroup, sinkpos.Returned:
+		return errors.New(c.Summary().Cause())
+	}
+	if c.Kind == sinkpos.Recreated && t.Kafka.TopicPattern != "" && !t.HasAccept { // Under a pattern, it is a new topic like any other.
+		const text = "the topic of %s was recreated, so the sink reads it from its first record; any records of the deleted topic from offset %d on are lost"
+		t.Report(t.p.Tenure(), ownership.TroubleDataLoss, fmt.Errorf(text, t.name(), c.Stored))
+		return nil
+	}
+	return t.Database.Accept(c)
+}
