@@ -90,8 +90,7 @@ func TestRegisterRefusesBadTokens(t *testing.T) {
 	}
 }
 
-// DESIGN 8.2: whether a late write counts is for the resource to decide, so a
-// tenure that is over still gives its stamp, with the token of its grant.
+// The data store decides whether a late write counts. So a tenure that has ended still has its stamp, with the token of its grant.
 func TestStampOf(t *testing.T) {
 	own, err := memory.New("worker")
 	if err != nil {

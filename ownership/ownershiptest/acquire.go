@@ -12,7 +12,7 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// DESIGN 1, 4: what a fresh tenure says of itself, and what others hear of it.
+// A new tenure is Held and reports its resource, owner and token. Holder reports the same to every process.
 func testFirstGrant(e *env) {
 	a, b := e.process("alice"), e.process("bob")
 	r := e.nameFor(a)
@@ -23,7 +23,7 @@ func testFirstGrant(e *env) {
 	if t.Resource() != r || t.Owner().Name != "alice" || t.Owner().Nonce == "" || !t.Token().Valid() {
 		e.Fatalf("%q, %v, token %d", t.Resource(), t.Owner(), t.Token())
 	}
-	// DESIGN 2, Time: counted from before the request was sent.
+	// The deadline is at most Timing.Usable away, because it counts from a request that has already been sent.
 	usable := e.timing.Usable()
 	if d := t.Deadline(); d.Before(before) || d.After(time.Now().Add(usable)) {
 		e.Fatalf("the deadline is in %v; a renewal allows at most %v", time.Until(d), usable)
@@ -39,7 +39,7 @@ func testFirstGrant(e *env) {
 	}
 }
 
-// DESIGN 7: every fault of the input is named, before anything is sent.
+// Every fault of a resource name is reported, before anything is sent.
 func testBadNames(e *env) {
 	p := e.process("alice")
 	var sent atomic.Int64
@@ -76,8 +76,7 @@ func testBadNames(e *env) {
 	}
 }
 
-// DESIGN 4: everything returns when the context ends; one that has ended leaves
-// nothing behind.
+// A call whose context has already ended returns at once, and leaves no grant behind.
 func testEndedContext(e *env) {
 	a, b := e.process("alice"), e.process("bob")
 	r := e.nameFor(b)
@@ -164,7 +163,7 @@ func testRaceOneWins(e *env) {
 	}
 }
 
-// DESIGN 8.1: many fast cycles, in one process and by turns in two.
+// Tokens strictly increase over many fast cycles, first in one process and then alternating between two.
 func testTokensIncreaseOverReleases(e *env) {
 	ps := []*proc{e.process("alice")}
 	if e.can(Contends) {
@@ -195,7 +194,7 @@ func testTokensIncreaseOverReleases(e *env) {
 	}
 }
 
-// DESIGN 8.1: over the crash of a process, and its restart under the same name.
+// Tokens strictly increase when a process crashes and restarts under the same name.
 func testTokensIncreaseOverCrashes(e *env) {
 	var r string
 	var last ownership.Token
@@ -319,9 +318,8 @@ func testOneProcessTakesTurns(e *env) {
 	}
 }
 
-// DESIGN 5, 8.4: a context cancelled at any point of an acquire never leaves a
-// grant that nobody holds. The session of the process lives on, so nothing but
-// the process itself would ever remove it.
+// A context that is cancelled at any point of an acquisition never leaves a grant without a holder. The session stays alive,
+// so no other process would ever remove such a grant.
 func testCancelAtEveryPoint(e *env) {
 	modes := []Failure{"", LoseAnswer, LoseRequest, Late}
 	if e.h.VirtualTime {
@@ -457,7 +455,7 @@ func testThrottledIsBackOff(e *env) {
 	}
 }
 
-// DESIGN 5: many resources in one attempt: what is free is got, the rest is named.
+// TryAcquireMany acquires the resources that are free, and its error names the one that is held.
 func testAcquireMany(e *env) {
 	a, b := e.process("alice"), e.process("bob")
 	var names []string

@@ -3,7 +3,7 @@
 // To test a [lease.Store], use [OverStore]. Any other adapter provides its own [Process] values, and lists the
 // capabilities that it lacks in Harness.Declines. See the examples of [Run].
 //
-// Each test's comment names its invariant (DESIGN 8.n) or the public bug report that it reproduces, and reports.go
+// Each test's comment states its rule or names the public bug report that it reproduces, and reports.go
 // maps the reports to the tests. Every test also checks that transitions are legal, that no two tenures of a
 // resource are Held at once, and that tokens increase.
 //

@@ -401,10 +401,10 @@ func (h *history) note(tr ownership.Transition) {
 		}
 	default:
 		if tr.Remaining <= 0 {
-			fault = fmt.Sprintf("%s (token %d) is held although its safe deadline passed %v ago (DESIGN 2.3)", resource, token, -tr.Remaining)
+			fault = fmt.Sprintf("%s (token %d) is held although its safe deadline passed %v ago", resource, token, -tr.Remaining)
 		}
 		if token <= h.highest[resource] && tr.From == ownership.Acquiring || token < h.highest[resource] && !h.early {
-			fault = fmt.Sprintf("%s is held under token %d after token %d was granted (DESIGN 8.1)", resource, token, h.highest[resource])
+			fault = fmt.Sprintf("%s is held under token %d after token %d was granted; tokens must increase", resource, token, h.highest[resource])
 		}
 		h.highest[resource] = max(h.highest[resource], token)
 		if o := h.held[resource]; o != t && !h.early {

@@ -57,9 +57,8 @@ func testStaysHeld(e *env) {
 	}
 }
 
-// consul#18271 (a silent transport ends Held within the TTL), curator#980 (work
-// never outlives the original deadline), DESIGN 2.3, 2.4, 8.5: nothing but a
-// timer says so.
+// Without a network, a timer alone ends Held within the TTL (consul#18271), and cancels the work at its original deadline
+// (curator#980). The tenure is then Lost.
 func testCutOff(e *env) {
 	a, b := e.process("alice"), e.process("bob")
 	t := a.take(e.nameFor(a))
@@ -112,7 +111,7 @@ func testCutOff(e *env) {
 		e.Fatalf("token %d after %d", u.Token(), t.Token())
 	}
 
-	// Back in touch, the old process changes nothing (8.3, 8.6).
+	// When its network is back, the old tenure stays Lost, and its release does not affect the new one.
 	a.Heal()
 	_ = t.Release(e.ctx())
 	e.pass(e.timing.TTL, "while the old owner is back", func() error {
@@ -140,8 +139,7 @@ func (e *env) wantNotHeld(t *ownership.Tenure) {
 	}
 }
 
-// DESIGN 2.1, 2.3: proven again in time, it is Held under the same token, with a
-// new context; the old one stays cancelled.
+// A Suspect tenure that is renewed in time is Held again, with the same token and a new context. The old context stays cancelled.
 func testRecoversInTime(e *env) {
 	a, b := e.process("alice", wide), e.process("bob")
 	t := a.take(e.nameFor(a))
@@ -163,8 +161,8 @@ func testRecoversInTime(e *env) {
 	b.refused(t)
 }
 
-// etcd#15247, redsync and others: a process that slept reads "not held" from its
-// first call on, before anything is sent or received (DESIGN 2.4, 8.5).
+// After a suspend past the safe deadline, the first call reports that the tenure is not held, before anything is sent or
+// received (etcd#15247, redsync and others).
 func testSuspended(e *env) {
 	a := e.process("alice")
 	for _, first := range []func(*ownership.Tenure, context.Context) error{
@@ -220,7 +218,7 @@ func testSuspended(e *env) {
 	}
 }
 
-// DESIGN 2.2, 2.3, 8.6: slept past the end, it is lost at the first call, for good.
+// After a suspend of TTL + Grace, the tenure is Lost at the first call, and stays Lost.
 func testSuspendedPastEnd(e *env) {
 	a := e.process("alice")
 	t := a.take(e.nameFor(a))
@@ -244,9 +242,8 @@ func testSuspendedPastEnd(e *env) {
 	}
 }
 
-// redsync#72, DESIGN 2, Time: time that passes before the answer counts against
-// the lease, of a claim and of a renewal; an answer from too long ago is no
-// licence to work (history looks at that).
+// The time until a response arrives counts against the lease, for a claim and for a renewal (redsync#72). A response that
+// arrives after its own safe deadline does not permit work, which history checks.
 func testSlowAnswer(e *env) {
 	a := e.process("alice")
 	slow := e.timing.RenewEvery / 2
@@ -313,9 +310,9 @@ func testTwoLostRenewals(e *env) {
 	}
 }
 
-// etcd#15247 (the store drops the lease early: lost on the next renewal),
-// kubernetes#23731 (a rival means lost, signalled exactly once), Nomad's
-// LockLeaser (a conflict cancels the work), DESIGN 8.3.
+// If the store drops a session early, its tenures are Lost at the next renewal (etcd#15247). A rival's takeover cancels the
+// work (Nomad's LockLeaser), and the loss is signalled exactly once (kubernetes#23731). The former owner's release does not
+// affect the new tenure.
 func testSessionDropped(e *env) {
 	c := e.process("carol") // dropped without a rival: the renewal alone tells
 	alone := c.take(e.nameFor(c))
@@ -355,8 +352,8 @@ func testSessionDropped(e *env) {
 	e.wantHeld(u)
 	a.refused(u)
 	a.release(other)
-	// The row still names alice, of a session that is gone: a claim that was lost
-	// must not take it for its own (DESIGN 5: never accept by owner name).
+	// The row still names alice, from a session that has ended. After a lost claim, she must not take that row for her new grant
+	// just because it has her name.
 	a.Fail(LoseRequest, 1)
 	again := a.acquire(other.Resource())
 	e.wantState(again, ownership.Held)
@@ -366,8 +363,7 @@ func testSessionDropped(e *env) {
 	}
 }
 
-// DESIGN 5, Revocation: one tenure ends, the others go on, and the resource is
-// free once the work has ended, not before.
+// A revocation ends one tenure, and the others continue. Once the owner has released it, another process acquires the resource.
 func testRevoked(e *env) {
 	a, b := e.process("alice"), e.process("bob")
 	t, other := a.take(e.name()), a.take(e.name())
@@ -394,7 +390,7 @@ func testRevoked(e *env) {
 	}
 }
 
-// DESIGN 2, Stuck work: stuck work does not stay in office, and takes nobody along.
+// With Timing.Stall set, a tenure whose work reports no progress is Lost. The other tenures of the process continue.
 func testStalled(e *env) {
 	stall := func(t *ownership.Timing) { t.Stall = max(t.RenewEvery, t.TTL/2) }
 	a := e.process("alice", stall)
@@ -429,7 +425,7 @@ func testStalled(e *env) {
 	e.wantHeld(busy)
 }
 
-// DESIGN 2.1: Run starts the body anew under the same token after doubt.
+// When a Suspect tenure is Held again, Run restarts its function with the same token.
 func testRunStartsAnew(e *env) {
 	a := e.process("alice")
 	var tokens []ownership.Token

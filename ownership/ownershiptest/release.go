@@ -11,7 +11,7 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// DESIGN 2.2, 8.3: a release is final, repeatable, and frees at once.
+// A release frees the resource at once. It is final, and repeating it does not affect the next owner.
 func testReleaseFrees(e *env) {
 	a := e.process("alice")
 	b := e.next(a, e.process("bob"))
@@ -38,8 +38,7 @@ func testReleaseFrees(e *env) {
 	}
 }
 
-// pinniped#800, kubernetes PR #139991, DESIGN 2.6: the grant goes back when the
-// work has ended, not when somebody asks for it.
+// A grant is released only when the work has ended, even if Release is called earlier (pinniped#800, kubernetes PR #139991).
 func testReleaseAfterWork(e *env) {
 	a := e.process("alice")
 	b := e.next(a, e.process("bob"))
@@ -92,7 +91,7 @@ func testReleaseAfterWork(e *env) {
 	wg.Wait()
 }
 
-// etcd#22082, nexspence#223, DESIGN 8.3: an old tenure cannot release a newer one.
+// An old tenure cannot release a newer one (etcd#22082, nexspence#223).
 func testLateRelease(e *env) {
 	a, b := e.process("alice"), e.process("bob")
 	t := a.take(e.name())
@@ -110,8 +109,8 @@ func testLateRelease(e *env) {
 	e.pass(e.timing.TTL, "after late releases", func() error { return u.Ensure(0) })
 }
 
-// DESIGN 5, Release; temporal#2272: a release whose outcome is unknown is settled,
-// and the resource is free without waiting for a lease to run out.
+// A release whose outcome is unknown is resolved, so the resource is free without waiting for the session to expire
+// (temporal#2272).
 func testReleaseLostAnswer(e *env) {
 	for _, mode := range []Failure{LoseAnswer, LoseRequest, Late, Reject} {
 		for n := 1; n <= 2; n++ {
@@ -140,8 +139,7 @@ func testReleaseInBackground(e *env) {
 	e.wantHeld(keeper)
 }
 
-// kubernetes PR #139991, DESIGN 2.6: not held, cancelled, drained, released, in
-// this order.
+// Close ends the tenure, cancels the work, waits for it, and then releases the grant (kubernetes PR #139991).
 func testCloseOrder(e *env) {
 	a, b := e.process("alice"), e.process("bob")
 	r, idle := e.nameFor(a), a.take(e.nameFor(a))

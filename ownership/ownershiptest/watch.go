@@ -9,8 +9,7 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// DESIGN 4: vacancy is an answer, before, between and after owners, and after
-// the crash of one.
+// Holder reports a vacancy without an error: before the first owner, after a release, and after an owner's crash.
 func testHolderVacancy(e *env) {
 	a, b := e.process("alice"), e.process("bob")
 	r := e.nameFor(a)
@@ -94,8 +93,8 @@ func (e *env) shows(what string, w *watcher, t *ownership.Tenure) {
 	})
 }
 
-// hashicorp/raft#426 and DESIGN 4: the current state first, every observer on its
-// own, the latest at last, never an older one after a newer.
+// Watch yields the current state first, reaches the latest one, and never yields an older state after a newer one. Watchers
+// do not take updates from each other (hashicorp/raft#426).
 func testWatch(e *env) {
 	a, b := e.process("alice"), e.process("bob")
 	t := a.take(e.name())
@@ -140,7 +139,7 @@ func testWatch(e *env) {
 	<-one.ended
 }
 
-// DESIGN 4: a slow reader misses states in between, and gets the latest.
+// A slow reader of Watch skips the intermediate states, and gets the latest one.
 func testWatchSlowReader(e *env) {
 	a := e.process("alice")
 	r := e.nameFor(a)
@@ -172,7 +171,7 @@ func testWatchSlowReader(e *env) {
 	}
 }
 
-// DESIGN 4: an error is yielded and the watch continues; Close ends it.
+// Watch yields an error and continues. Close ends it.
 func testWatchThroughTrouble(e *env) {
 	a, b := e.process("alice"), e.process("bob")
 	t := b.take(e.nameFor(b))

@@ -112,8 +112,7 @@ func (w *writer) group(n int, mixed bool, how Failure, ctx func(i int) context.C
 	return calls, s
 }
 
-// Fence 6; DESIGN 8.4: each of a group whose request, or answer, is lost or late is
-// told what became of its own.
+// Fence 6: if a group's request or response is lost or late, each caller gets the verdict of its own write.
 func testGroupUnderFaults(e *env) {
 	for _, n := range sizes {
 		for _, how := range failures {
@@ -136,7 +135,7 @@ func testGroupUnderFaults(e *env) {
 	}
 }
 
-// Fence 3, 4; DESIGN 8.2: so they are when a newer owner comes meanwhile.
+// Fence 3, 4: each caller in a group gets the verdict of its own write, even if a newer owner takes over during the fault.
 func testGroupIsTakenOver(e *env) {
 	for _, n := range sizes {
 		for _, how := range failures {

@@ -11,9 +11,8 @@ import (
 
 func same(a, b map[string]int) bool { return maps.Equal(a, b) }
 
-// Fence 2, 3; DESIGN 8.2: check and effect are one atomic step. The owner of an older
-// token sleeps at every point of a write; meanwhile a newer one takes over, reads,
-// and writes. What it read is what stays.
+// Fence 2, 3: the token check and the write are one atomic step. The older owner pauses at every point of a write, while a
+// newer one takes over, reads and writes. The paused write does not change what the newer owner has read.
 func testTakeOverAtEveryPoint(e *env) {
 	for _, how := range []Failure{HoldRequest, HoldAnswer} {
 		for _, writes := range []int{0, 1, 3} {
@@ -63,9 +62,8 @@ func closed(c <-chan struct{}) bool {
 	}
 }
 
-// Fence 2; DESIGN 8.2: the token is installed before anything is read. A newer owner
-// sleeps at every point of its takeover, and the older one writes meanwhile: either
-// that is refused, or the newer one reads it. And it can write at once.
+// Fence 2: the token is installed before anything is read. A newer owner pauses at every point of its takeover, while the
+// older one writes. Each such write is either refused or read by the newer owner, which can then write at once.
 func testWriteAtEveryPoint(e *env) {
 	for _, how := range []Failure{HoldRequest, HoldAnswer} {
 		for _, token := range []ownership.Token{2, 9} {
@@ -115,8 +113,8 @@ func testWriteAtEveryPoint(e *env) {
 	}
 }
 
-// Fence 2, 3, 4; DESIGN 8.2: owners write as fast as they can while newer ones take
-// over. Each of those reads what is accepted under all older tokens, for ever.
+// Fence 2, 3, 4: owners write as fast as they can while newer ones take over. Each new owner reads every write that is ever
+// accepted under an older token.
 func testRace(e *env) {
 	p := e.fresh()
 	writers := 1

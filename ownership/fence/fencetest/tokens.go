@@ -22,8 +22,7 @@ func testFirstToken(e *env) {
 	}
 }
 
-// Fence 1, 2; DESIGN 8.2: only a higher token takes a place over, before and after
-// anything was written there.
+// Fence 1, 2: a higher token takes a place over and a lower one is refused, whether or not anything was written there.
 func testStrictTakeover(e *env) {
 	for _, writes := range []bool{false, true} {
 		p := e.fresh()
@@ -65,9 +64,8 @@ func testSameTokenAgain(e *env) {
 	}
 }
 
-// Fence 4; DESIGN 8.2: once a higher token is installed, no write under a lower one
-// takes effect, though nothing was written under the higher one, and although the
-// owner has not heard of it.
+// Fence 4: once a higher token is installed, no write under a lower one takes effect. That holds even if nothing was written
+// under the higher token, and the former owner does not know of it.
 func testLowerTokenRefused(e *env) {
 	for _, writes := range []bool{false, true} {
 		p := e.fresh()
@@ -87,8 +85,7 @@ func testLowerTokenRefused(e *env) {
 	}
 }
 
-// Fence 4; DESIGN 8.6: stale is for ever, for every writer and takeover under that
-// token.
+// Fence 4: a stale token stays stale, for every writer and every takeover that uses it.
 func testStaleIsTerminal(e *env) {
 	p := e.fresh()
 	old := p.takeOver(3)

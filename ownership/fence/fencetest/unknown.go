@@ -27,9 +27,8 @@ func (w *writer) abandon(op string, nth int, how Failure) (*call, *Strike) {
 	}
 }
 
-// Fence 6; DESIGN 8.4: what a caller who leaves is told of a write that got lost on
-// any part of its way is not a guess, and it is found out afterwards, whatever
-// arrives late. The writer goes on.
+// Fence 6: a caller that stops waiting for a lost or late write never gets a guessed verdict. The outcome is resolved
+// afterwards, a late arrival does not change it, and the writer can continue.
 func testUnknownIsSettled(e *env) {
 	for _, how := range failures {
 		for _, op := range e.maybe() {
@@ -89,8 +88,7 @@ func testWaitingCaller(e *env) {
 	}
 }
 
-// Fence 6; DESIGN 8.4: unknown stays unknown for as long as nothing can be found out,
-// however often somebody asks.
+// Fence 6: an outcome stays unknown while the store cannot be reached, however often the caller asks.
 func testUnknownStaysUnknown(e *env) {
 	for _, how := range []Failure{LoseRequest, LoseAnswer} {
 		p := e.fresh()
@@ -139,9 +137,8 @@ func testNextWriteWaits(e *env) {
 	}
 }
 
-// Fence 4, 6; DESIGN 8.2, 8.4: a write that is unknown when a newer owner comes, who
-// may have written since, is settled all the same; by operation ids for sure.
-// Nothing of it arrives after the newer owner has read.
+// Fence 4, 6: an unknown write is resolved even after a newer owner has taken over. It may stay unknown only if it has no
+// operation id and the newer owner has written. It never takes effect after the newer owner has read.
 func testUnknownIsTakenOver(e *env) {
 	for _, how := range failures {
 		for _, writes := range []int{0, 1, 3} {

@@ -22,7 +22,7 @@ func testClaimFirst(e *env) {
 	}
 }
 
-// DESIGN 8.1: a claim under knowledge of an older fence is refused for good.
+// A claim is refused unless it expects the fence's current value, so a late claim cannot lower a token.
 func testClaimStaleFence(e *env) {
 	r := e.name()
 	first := e.claim(r)
@@ -109,8 +109,7 @@ func testClaimOverFreed(e *env) {
 	}
 }
 
-// DESIGN 5: the second copy of an applied claim is refused, and what refuses it
-// names the attempt.
+// The second copy of an applied claim is refused, and the refusal names the attempt of the first.
 func testClaimSecondCopy(e *env) {
 	r := e.name()
 	c := e.claim(r)
@@ -118,7 +117,7 @@ func testClaimSecondCopy(e *env) {
 	e.wantRow(c, r)
 }
 
-// DESIGN 5: moving the fence without a grant settles an unknown claim for good.
+// A claim without rows moves the fence and grants nothing. An earlier claim with an unknown outcome can then never be applied.
 func testClaimFenceOnly(e *env) {
 	r := e.name()
 	late := e.claimOf(r)
@@ -206,7 +205,7 @@ func testClaimMaxBatch(e *env) {
 	}
 }
 
-// DESIGN 5: of claims that race from the same knowledge exactly one is granted.
+// Of concurrent claims that expect the same state, at most one is applied. They are never all refused.
 func testClaimRace(e *env) {
 	r := e.name()
 	const rivals = 4
@@ -280,7 +279,7 @@ func testReleaseByAttempt(e *env) {
 	}
 }
 
-// DESIGN 8.3; etcd#22082: an old tenure cannot release a newer one.
+// An old tenure cannot release a newer one (etcd#22082).
 func testReleaseLate(e *env) {
 	r := e.name()
 	old := e.claim(r)
@@ -315,7 +314,7 @@ func testReleaseManyAllOrNothing(e *env) {
 	}
 }
 
-// DESIGN 8.1: the fence outlives every grant.
+// The fence keeps its value after every grant has been released.
 func testFenceSurvives(e *env) {
 	r := e.name()
 	var last ownership.Token

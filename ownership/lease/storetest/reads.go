@@ -44,8 +44,8 @@ func testGrantsContent(e *env) {
 	}
 }
 
-// The fence is read first, then the rows, so a row is never older than the fence
-// told with it (DESIGN 5, unknown outcome of a claim).
+// Grants reads the fence before the rows, so a row is never older than the fence that is returned with it. Otherwise the
+// read-back of an unknown claim could take an applied claim for a refused one.
 func testGrantsFenceFirst(e *env) {
 	r := e.name()
 	last := e.claim(r)

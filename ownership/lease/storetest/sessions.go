@@ -39,7 +39,7 @@ func testOpenAndRead(e *env) {
 	})
 }
 
-// A session id is never inserted a second time (DESIGN 5, Open).
+// Open refuses a session id that exists, and leaves that session unchanged.
 func testOpenOnce(e *env) {
 	s := e.open(5 * e.ttl)
 	rival := s
@@ -98,8 +98,7 @@ func testRenewRefused(e *env) {
 	}
 	e.wantAlive("Session", e.session(s.ID), s)
 
-	// The second copy of a renewal is refused by the first (DESIGN 5, unknown
-	// outcome: seq = n+1 → done).
+	// The second copy of a renewal is refused. The refusal has the new sequence number, which shows that the first copy was applied.
 	s = next(s)
 	applied(e, "Renew", e.store.Renew(e.ctx(), s, s.Seq-1, lease.ID{}))
 	e.toldAlive("refused copy", refused(e, "second copy of Renew", e.store.Renew(e.ctx(), s, s.Seq-1, lease.ID{})), s)
@@ -115,7 +114,7 @@ func testRenewRefused(e *env) {
 	}
 }
 
-// DESIGN 5, Revocation: the renewal is refused until it acknowledges it.
+// After a revocation, the store refuses every renewal that does not acknowledge it.
 func testRenewAcknowledges(e *env) {
 	s := e.open(5 * e.ttl)
 	attempt := lease.NewID()
@@ -155,7 +154,7 @@ func testSessionExpires(e *env) {
 	if c := e.session(s.ID); c.Alive() || c.Dead {
 		e.Fatalf("expired, it reads %+v", c)
 	}
-	// DESIGN 8.3: what has expired does not come back.
+	// An expired session cannot be renewed.
 	if c := refused(e, "late Renew", e.store.Renew(e.ctx(), next(s), s.Seq, lease.ID{})); c.Found || c.Dead {
 		e.Fatalf("a late Renew is refused by %+v", c)
 	}
@@ -195,7 +194,7 @@ func (e *env) wantDead(s lease.Session, wait time.Duration) {
 	waits("Session", e.session(s.ID))
 }
 
-// DESIGN 8.3: a session once declared dead never renews, and its id is spent.
+// A session that was declared dead never renews, and its id cannot be opened again.
 func testKillAbsent(e *env) {
 	s := lease.Session{ID: lease.NewID(), Owner: "w", TTL: 5 * e.ttl}
 	applied(e, "Kill", e.store.Kill(e.ctx(), s.ID, nil, 0))
@@ -217,7 +216,7 @@ func testKillLivingRefused(e *env) {
 	}
 }
 
-// DESIGN 5, Revocation by force: the certificate carries what claimants wait out.
+// The death certificate of a forced revocation stores how long claimants must wait.
 func testKillBySeq(e *env) {
 	s := e.open(5 * e.ttl)
 	s = next(s)
