@@ -9,7 +9,7 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// Bad names: every fault at once, naming field, value and rule (DESIGN 7).
+// All faults of a name are reported together, each with its field, value and rule.
 func TestCheckNames(t *testing.T) {
 	long := strings.Repeat("ä", ownership.MaxResource/2)
 	for _, c := range []struct {

@@ -18,8 +18,8 @@ func ended() context.Context {
 	return ctx
 }
 
-// DESIGN 2.6: not held → cancelled → drained → given back, in this order, with
-// Close or with Release. The bare Acquire: its Release says that work has ended.
+// A tenure first leaves Held, then its work is cancelled and drains, and then its grant is released. Without Run, the
+// caller's Release says that the work has ended.
 func TestOrderOfAnEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := held()
@@ -48,9 +48,8 @@ func TestOrderOfAnEnd(t *testing.T) {
 	})
 }
 
-// DESIGN 2.6 and 8.6: however a tenure ends, the grant is given back exactly once,
-// when its work has ended or when the deadline that it was told has passed, and
-// never before.
+// However a tenure ends, its grant is released exactly once. That happens when the work has ended or the deadline that it
+// was given has passed, and never before.
 func TestFreeIsCalledOnce(t *testing.T) {
 	const second = time.Second
 	release := func(r *rig) { _ = r.tenure.Release(ended()) }
@@ -181,7 +180,7 @@ func TestReleaseReportsTheOutcome(t *testing.T) {
 	})
 }
 
-// DESIGN 7: a release whose outcome is not known is neither failed nor done.
+// If its context ends before the outcome is known, Release returns ErrUnknown. A later call reports the resolved outcome.
 func TestReleaseUnderAnEndedContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := held() // answers at once: no need to wait

@@ -393,7 +393,7 @@ func TestRunBacksOff(t *testing.T) {
 	})
 }
 
-// DESIGN 7: all faults at once, before anything is done.
+// Run reports all invalid arguments together, before it does anything.
 func TestRunBadInput(t *testing.T) {
 	err := ownership.Run(t.Context(), nil, "", nil)
 	wantErr(t, err, ownership.ErrInvalid)

@@ -133,8 +133,8 @@ func TestRunAcquiresAgainAfterALoss(t *testing.T) {
 	})
 }
 
-// DESIGN 2.4: a body that slept is told by its context's Err, though no timer and
-// no callback has run, and its return means "stopped".
+// After a suspend past the safe deadline, the body's ctx.Err reports the cancellation, although no timer or callback has
+// run. Run treats the body's return as an interruption, and restarts it when the tenure is Held again.
 func TestRunBodyThatSlept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r *rig

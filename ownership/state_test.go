@@ -21,8 +21,8 @@ func at(n int) time.Time {
 	return time.Unix(int64(n), 0)
 }
 
-// byHand is the table of DESIGN 2 once more, with nothing in common with step:
-// first the column of the clock, then the column of the event.
+// byHand is a second implementation of the state transitions, which shares no code with step. It first applies the clock,
+// and then the event.
 func byHand(s small, now int, kind eventKind, safe, end int) small {
 	if s.state == Lost || s.state == Released {
 		return s
@@ -55,8 +55,8 @@ func byHand(s small, now int, kind eventKind, safe, end int) small {
 
 var eventNames = map[eventKind]string{evTick: "tick", evProof: "proof", evDoubt: "doubt", evLose: "lose", evRelease: "release"}
 
-// DESIGN 2: every state × event × position of the clock, before, at, between and
-// after each deadline, old and new, and with none yet.
+// TestStep checks every combination of state, event and time. The time is before, at, between and after the old and new
+// deadlines. A term without deadlines is covered too.
 func TestStep(t *testing.T) {
 	const limit = 5
 	allowed := map[[2]State]bool{

@@ -77,8 +77,7 @@ type stress struct {
 	contexts map[context.Context]bool
 }
 
-// onTransition: events come one at a time, in an order that the table of DESIGN 2
-// allows, and everything but Held has a cause.
+// onTransition checks that transitions arrive one at a time and in a legal order, and that each has a cause unless it leads to Held.
 func (s *stress) onTransition(e ownership.Transition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// DESIGN 2: Acquiring → Held → Released, the ordinary life.
+// Without faults, a tenure goes from Acquiring to Held to Released.
 func TestLifeOfATenure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig()
@@ -40,8 +40,8 @@ func TestLifeOfATenure(t *testing.T) {
 	})
 }
 
-// DESIGN 2.1 and 8.5: without a proof, work is told at the safe deadline, and the
-// end at the hard one, by the tenure's own timer: nobody asks and nothing answers.
+// Without a renewal, the tenure's own timer cancels the work at the safe deadline, and makes the tenure Lost at its final
+// deadline. That needs no call and no response.
 func TestDeadlinesFireByThemselves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := held()
@@ -90,7 +90,7 @@ func TestTimersThatFireEarly(t *testing.T) {
 	})
 }
 
-// DESIGN 2.5: what a renewal moves is moved, and the timer follows.
+// Each renewal extends the safe deadline, and the timer fires only at the last one.
 func TestRenewalsKeepItHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := held()
@@ -111,8 +111,7 @@ func TestRenewalsKeepItHeld(t *testing.T) {
 	})
 }
 
-// DESIGN 2.4: a process that wakes up late reads "not held" from its first call,
-// whichever that is, although no timer of the runtime has fired.
+// After a suspend past the safe deadline, the first call of any method finds that the tenure is not held, although no timer has fired.
 func TestEveryCallReadsTheClockFirst(t *testing.T) {
 	state := func(t *testing.T, r *rig, want ownership.State) { wantState(t, r.tenure, want) }
 	calls := map[string]func(*testing.T, *rig, context.Context, ownership.State){
@@ -188,9 +187,8 @@ func TestEveryCallReadsTheClockFirst(t *testing.T) {
 	}
 }
 
-// DESIGN 2.1: a proof that arrives after the safe deadline, before anybody
-// noticed that it has passed, does not paper over the gap: the old period is
-// over, and a new one begins.
+// A proof that arrives after the safe deadline does not hide the gap, even if nothing has noticed it yet. The old Held
+// period ends with a cancelled context, and a new one begins.
 func TestProofAfterAnUnnoticedGap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := held()
@@ -208,8 +206,7 @@ func TestProofAfterAnUnnoticedGap(t *testing.T) {
 	})
 }
 
-// DESIGN 2.3: doubt stops work at once; a proof, whenever it comes, starts it anew
-// under the same token.
+// Doubt cancels the work at once. A later proof makes the tenure Held again, with the same token and a new context.
 func TestDoubtThenProof(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := held()
@@ -240,8 +237,7 @@ func TestDoubtThenProof(t *testing.T) {
 	})
 }
 
-// DESIGN 2.3: doubt that nothing resolves ends in Lost at the hard deadline plus
-// the grace, and the reason of the doubt is not forgotten.
+// A Suspect tenure that gets no proof is Lost at its final deadline, and its error includes the reason for the doubt.
 func TestDoubtThenNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := held()
@@ -255,7 +251,7 @@ func TestDoubtThenNothing(t *testing.T) {
 	})
 }
 
-// DESIGN 2.5: deadlines never move backwards, whatever order proofs come in.
+// Deadlines never move backwards, even if proofs arrive out of order.
 func TestDeadlinesNeverMoveBackwards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := held()
@@ -274,8 +270,7 @@ func TestDeadlinesNeverMoveBackwards(t *testing.T) {
 	})
 }
 
-// DESIGN 2, Time: an answer whose own deadline has passed is no licence to work,
-// and neither is an earlier one that it was no worse than.
+// A proof whose own safe deadline has passed does not make a tenure Held, even if the deadline of an earlier proof is still ahead.
 func TestLateProof(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig()
@@ -321,7 +316,7 @@ func TestEndIsNeverBeforeSafe(t *testing.T) {
 	})
 }
 
-// DESIGN 2.2 and 8.6: nothing follows Lost or Released, and the cause stays.
+// Lost and Released are final, and their cause never changes.
 func TestTerminalStates(t *testing.T) {
 	ends := map[string]struct {
 		end  func(*rig)
@@ -398,8 +393,8 @@ func TestEnsure(t *testing.T) {
 	})
 }
 
-// DESIGN 2, Stuck work: stuck work does not stay in office although its session
-// renews. Only that tenure ends, at its frozen deadline its grant goes.
+// With Stall set, a tenure whose work reports no progress is Lost, although its session is renewed. Other tenures continue.
+// Its deadline stops advancing, and its grant is released at that deadline.
 func TestWatchdog(t *testing.T) {
 	stall := func(cfg *ownership.DriverConfig) { cfg.Stall = 4 * time.Second }
 	synctest.Test(t, func(t *testing.T) {

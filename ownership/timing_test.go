@@ -21,8 +21,7 @@ func usual() ownership.Timing {
 	}
 }
 
-// DESIGN 2, Time, and 7: each fault alone is named, with its value, its rule and
-// what to do, and nothing else is blamed.
+// Validate reports each invalid field with its value, rule and remedy, and reports no other field.
 func TestTimingFaults(t *testing.T) {
 	const max, min = time.Duration(math.MaxInt64), time.Duration(math.MinInt64)
 	for _, c := range []struct {

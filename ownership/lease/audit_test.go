@@ -10,8 +10,8 @@ import (
 	"github.com/tenure-go/tenure/ownership/memory"
 )
 
-// DESIGN 5: "Owners audit their rows once a minute by plain reads (hand edits,
-// TRUNCATE, restores): a mismatch is Lost." The session and the others go on.
+// An owner audits its rows once a minute by plain reads, to detect manual edits, truncations and restores. A tenure whose
+// row does not match is Lost. The session and the other tenures continue.
 func TestAudit(t *testing.T) {
 	for name, edit := range map[string]func(w *world, g lease.Grant){
 		"RowGone": func(w *world, g lease.Grant) {
@@ -93,9 +93,8 @@ func TestAuditByAnOldReadConvictsNobody(t *testing.T) {
 	})
 }
 
-// DESIGN 5: "The owner releases any row that names its session with an attempt that
-// it does not know": when it claims the resource, and when it gives a grant back
-// that was replaced by such a row.
+// An owner removes a row that names its session with an attempt that it does not know. It does so when it claims the
+// resource, and when it releases a grant that such a row has replaced.
 func TestOwnerRemovesStrays(t *testing.T) {
 	for name, opts := range stores {
 		t.Run(name+"/AtTheClaim", func(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"github.com/tenure-go/tenure/ownership/memory"
 )
 
-// DESIGN 5, claim: many free resources of a bucket are one request, under one token.
-// The tenures come in the order asked for.
+// Free resources of one bucket are claimed in one request and share a token, up to the store's batch size. The tenures are
+// returned in the order of the names.
 func TestManyAreOneClaim(t *testing.T) {
 	scenarioOn(t, memory.StoreOptions{Buckets: 1, MaxBatch: 4}, func(w *world) {
 		p := w.process("p")
@@ -116,7 +116,7 @@ func (s slowBuckets) Bucket(resource string) string {
 	return s.Store.Bucket(resource)
 }
 
-// DESIGN 7: every fault of the input at once, before anything is sent.
+// TryAcquireMany reports all invalid names together, before it sends anything.
 func TestManyBadNames(t *testing.T) {
 	scenario(t, func(w *world) {
 		p := w.process("p")
@@ -136,8 +136,7 @@ func TestManyBadNames(t *testing.T) {
 	})
 }
 
-// DESIGN 5 and kubernetes#22775: equal names are rivals all the same, in two
-// processes and within one.
+// Two processes with the same owner name still exclude each other, and so do two calls of one process (kubernetes#22775).
 func TestEqualNamesAreRivals(t *testing.T) {
 	scenario(t, func(w *world) {
 		first, second := w.process("same"), w.process("same")
@@ -155,8 +154,8 @@ func TestEqualNamesAreRivals(t *testing.T) {
 	})
 }
 
-// DESIGN 8.1: tokens of one resource strictly increase, over release, crash, expiry,
-// revocation and 1,000 fast cycles. The witness compares every grant.
+// The tokens of one resource strictly increase across 1,000 fast cycles, a crash and its expiry, and a forced revocation.
+// world.OnTransition checks every grant.
 func TestTokensRise(t *testing.T) {
 	for name, opts := range stores {
 		t.Run(name, func(t *testing.T) {
@@ -182,8 +181,8 @@ func TestTokensRise(t *testing.T) {
 	}
 }
 
-// DESIGN 5: TokenFloor for restored clusters: every token is above it, also those
-// that follow, and also where the bucket's own count is higher already.
+// A token exceeds TokenFloor, which is meant for restored clusters. Later tokens stay above it, even in a process without a
+// floor. A process with a lower floor still sees the bucket's higher counter.
 func TestTokenFloor(t *testing.T) {
 	scenario(t, func(w *world) {
 		p := w.process("p", func(c *lease.Config) { c.TokenFloor = 1000 })
@@ -203,7 +202,7 @@ func TestTokenFloor(t *testing.T) {
 	})
 }
 
-// DESIGN 7: a configuration that cannot work is refused, all faults at once.
+// New refuses an invalid configuration, and reports all invalid fields together.
 func TestConfigIsChecked(t *testing.T) {
 	_, err := lease.New(lease.Config{
 		Owner: "", Timing: ownership.Timing{TTL: time.Second, RenewEvery: time.Second},

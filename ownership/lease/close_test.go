@@ -12,9 +12,9 @@ import (
 	"github.com/tenure-go/tenure/ownership/memory"
 )
 
-// DESIGN 2.6, 5: not held → cancel → drain → release by attempt → the session is
-// deleted, last and only then. While the work drains the session is renewed and
-// nobody is let in; afterwards nobody has to wait.
+// Close ends each tenure, cancels its work, waits for the work, and releases the grant. It deletes the session last. While
+// the work drains, the session is renewed and no other process can acquire the resource. Afterwards another process acquires
+// it without waiting.
 func TestCloseInOrder(t *testing.T) {
 	scenario(t, func(w *world) {
 		p, q := w.process("p"), w.process("q")
@@ -55,8 +55,8 @@ func TestCloseInOrder(t *testing.T) {
 	})
 }
 
-// DESIGN 5: "otherwise it stops renewing and lets it expire": the work that does not
-// end in time keeps what it was told.
+// If work is still running when the context of Close ends, the process stops renewing and lets the session expire. The grant
+// therefore lasts until the deadline that the work was given.
 func TestCloseOfWorkThatGoesOn(t *testing.T) {
 	scenario(t, func(w *world) {
 		p, q := w.process("p"), w.process("q")

@@ -17,9 +17,8 @@ import (
 // reads are the requests that change nothing.
 var reads = []memory.Op{memory.OpSession, memory.OpGrants, memory.OpPeek, memory.OpPeekSession}
 
-// DESIGN 5: an acquisition is one change, after one plain read where nothing is
-// known of the resource; a release is one. The first one of a process opens its
-// session, too.
+// An acquisition costs one write, after one plain read if the process knows nothing of the resource. A release costs one
+// write. The first acquisition of a process also opens its session.
 func TestCostOfOneTenure(t *testing.T) {
 	for name, opts := range stores {
 		t.Run(name, func(t *testing.T) {
@@ -84,9 +83,8 @@ func TestCostOfOneTenure(t *testing.T) {
 	}
 }
 
-// DESIGN 1: renewal costs a process one small request, for 1 or 100,000 resources:
-// one for each interval, and one goroutine for it and one for the audit, whatever
-// the number of tenures.
+// A process sends one renewal per interval, whether it has 1 or 1,000 tenures. It runs one goroutine for the renewals and
+// one for the audit.
 func TestCostOfAThousandTenures(t *testing.T) {
 	const intervals = 10
 	var goroutines []int

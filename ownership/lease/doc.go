@@ -38,7 +38,7 @@
 // before it can reach the network.
 package lease
 
-// The rest of this file describes the algorithm. Tests cite the invariants of docs/design.md as DESIGN 8.1 to 8.6.
+// The rest of this file describes the algorithm.
 //
 // # Takeover
 //

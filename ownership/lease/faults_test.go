@@ -61,7 +61,7 @@ type drilling struct {
 // acquire notes the one result of an acquisition.
 func (d *drilling) acquire(t *ownership.Tenure, err error) {
 	if d.err = err; (t == nil) == (err == nil) {
-		d.Errorf("two results, or none: %v, %v (DESIGN 8.4)", t, err)
+		d.Errorf("want either a tenure or an error, got %v, %v", t, err)
 	}
 	if t != nil {
 		d.got = append(d.got, t)
@@ -310,8 +310,7 @@ var stores = map[string]memory.StoreOptions{
 	"OneSparseBucket":   {Buckets: 1, Sparse: true},
 }
 
-// DESIGN 5, unknown outcome, and 8.4: whatever happens to any one request of any
-// operation, there is one result, and no grant is left that nobody holds.
+// Whatever happens to any one request of an operation, the operation has one result, and no grant is left without a holder.
 func TestOneFaultAnywhere(t *testing.T) {
 	testutil.SkipIfShort(t)
 	for name, opts := range stores {
@@ -406,10 +405,8 @@ func TestTwoFaultsAnywhere(t *testing.T) {
 	}
 }
 
-// An abandoned claim, whose context is cancelled at any point of it, never leaves
-// a grant that nobody holds (DESIGN 5, unknown outcome); and whatever is cancelled
-// returns. The cancellation comes before the request is sent, after it was applied,
-// or while it is under way to every fate.
+// A cancelled call returns, and a cancelled claim never leaves a grant without a holder. The context is cancelled before a
+// request is sent, after it was applied, or while it is in flight with each kind of fault.
 func TestCancelledAnywhere(t *testing.T) {
 	testutil.SkipIfShort(t)
 	type when struct {

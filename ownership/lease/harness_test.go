@@ -101,7 +101,7 @@ func (w *world) process(name string, change ...func(*lease.Config)) *process {
 	return p
 }
 
-// OnTransition checks DESIGN 8.1 (tokens rise) and 2.2 (the end is the end).
+// OnTransition checks that the tokens of a resource increase, and that no transition follows Lost or Released.
 func (w *world) OnTransition(e ownership.Transition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -113,7 +113,7 @@ func (w *world) OnTransition(e ownership.Transition) {
 	case e.From == ownership.Acquiring && e.To == ownership.Held:
 		w.counts.Tenures++
 		if t.Token() <= w.token[r] {
-			w.Errorf("%s: token %d was granted after %d (DESIGN 8.1)", r, t.Token(), w.token[r])
+			w.Errorf("%s: token %d was granted after %d; tokens must increase", r, t.Token(), w.token[r])
 		}
 		w.token[r] = t.Token()
 		w.live[r] = append(w.live[r], t)
@@ -216,8 +216,8 @@ func (w *world) session(id lease.ID) lease.Session {
 	return s
 }
 
-// noGhost fails if a living session has a grant of the resource without a tenure
-// that is not over: nobody would ever remove it (DESIGN 5, unknown outcome).
+// noGhost fails if a live session has a grant of one of the resources, but no tenure for it that is still running. No other
+// process would ever remove such a grant.
 func (w *world) noGhost(resources ...string) {
 	w.Helper()
 	for _, r := range resources {
@@ -238,9 +238,8 @@ func (w *world) noGhost(resources ...string) {
 	}
 }
 
-// settled fails if an outcome of the process is still unknown (DESIGN 8.4). An
-// insert of a session may be, for it was given up for another id, and the moving of
-// a fence, for where the fence stands is all that matters.
+// settled fails if an outcome of the process is still unknown. Two operations may stay unknown: the insert of a session,
+// whose id is then abandoned, and a move of the fence, because only the fence's current value matters.
 func (w *world) settled(p *process, except ...string) {
 	w.Helper()
 	w.mu.Lock()

@@ -97,8 +97,7 @@ func (panicsAtTheEnd) OnTransition(e ownership.Transition) {
 	}
 }
 
-// An authority that lost its rows does not make a process that knows better grant
-// a lower token (DESIGN 8.1).
+// After the store has lost its rows, a process that remembers a token still grants only higher ones.
 func TestTokensOfATruncatedStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &swapped{Store: memory.NewStore(memory.StoreOptions{})}

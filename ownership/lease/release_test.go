@@ -11,8 +11,8 @@ import (
 	"github.com/tenure-go/tenure/ownership/memory"
 )
 
-// DESIGN 8.3, 8.6: a release touches the row of its own attempt only, even while its
-// session lives and whatever the row says of others by then.
+// A release removes only the row of its own attempt. It leaves a row that names another owner by then, even while its own
+// session is alive.
 func TestReleaseIsByAttempt(t *testing.T) {
 	for name, fault := range map[string]memory.Fault{"Refused": {}, "Unknown": {Op: memory.OpRelease, Mode: memory.Lose}} {
 		t.Run(name, func(t *testing.T) {
@@ -50,8 +50,8 @@ func TestReleaseThatArrivesLate(t *testing.T) {
 	})
 }
 
-// DESIGN 5, release: many rows of a bucket in one batch; "one mismatched row refuses
-// a batch: read again, release the rest".
+// The rows of one bucket are released in one batch. One row that does not match makes the store refuse the batch, so the
+// process reads the rows again and releases the rest.
 func TestRefusedBatchReleasesTheRest(t *testing.T) {
 	for _, sparse := range []bool{false, true} {
 		scenarioOn(t, memory.StoreOptions{Buckets: 1, Sparse: sparse}, func(w *world) {
@@ -84,9 +84,8 @@ func TestRefusedBatchReleasesTheRest(t *testing.T) {
 	}
 }
 
-// DESIGN 2.6 and kubernetes PR #139991: work stops before its grant is given back.
-// A tenure that is over without its Release goes back when the deadline that its
-// work was told has passed.
+// Work stops before its grant is released (kubernetes PR #139991). If a tenure ends and Release is not called, the grant is
+// released when the deadline that the work was given has passed.
 func TestWorkStopsBeforeTheRelease(t *testing.T) {
 	for name, revoked := range map[string]time.Duration{"WorkEnds": 3 * time.Second, "WorkIsStuck": 0} {
 		t.Run(name, func(t *testing.T) {
@@ -178,8 +177,8 @@ func TestResourceOfStoppedWorkIsHeld(t *testing.T) {
 	})
 }
 
-// DESIGN 7: a release whose outcome is not known is never reported as done. The
-// authority's word that the session is gone is knowledge; silence is not.
+// A release whose outcome is unknown is never reported as done. The store's answer that the session has ended resolves the
+// outcome, but silence does not.
 func TestReleaseThatWasNeverAnswered(t *testing.T) {
 	for name, cut := range map[string]bool{"Silence": true, "Refusal": false} {
 		t.Run(name, func(t *testing.T) {

@@ -22,8 +22,8 @@ func (w *world) wantDeadline(t *ownership.Tenure, want time.Duration) {
 	}
 }
 
-// DESIGN 2, time: a deadline counts from before the request was sent, however late
-// the answer. So does the first one, from the opening of the session.
+// A deadline counts from before the renewal was sent, however late the response is. The first deadline counts from before
+// the request that opened the session.
 func TestDeadlineCountsFromBeforeTheSend(t *testing.T) {
 	scenario(t, func(w *world) {
 		p := w.process("p")
@@ -37,8 +37,7 @@ func TestDeadlineCountsFromBeforeTheSend(t *testing.T) {
 	})
 }
 
-// DESIGN 5: "A grant lives as long as its session: its deadline is the session's,
-// never claim-send + TTL."
+// A grant lasts as long as its session. Its deadline is the session's, and does not count from the claim.
 func TestGrantLivesAsLongAsItsSession(t *testing.T) {
 	scenario(t, func(w *world) {
 		p := w.process("p")
@@ -54,7 +53,7 @@ func TestGrantLivesAsLongAsItsSession(t *testing.T) {
 	})
 }
 
-// DESIGN 5, unknown outcome of a renewal: "deadline from the first send".
+// If a renewal is repeated or read back after an unknown outcome, its deadline counts from the first send.
 func TestDeadlineCountsFromTheFirstCopy(t *testing.T) {
 	for name, fault := range map[string]memory.Fault{
 		"LostTwice":  {Op: memory.OpRenew, Mode: memory.Lose, Times: 2},
@@ -94,8 +93,8 @@ func TestRejectedCopyDoesNotCount(t *testing.T) {
 	})
 }
 
-// DESIGN 5, unknown outcome: the next seq is only asked for when the one before is
-// known. A process that skips one finds its own session refused.
+// A renewal uses the next sequence number only when the outcome of the previous one is known. The store would refuse a
+// renewal that skipped a number.
 func TestSeqIsNeverSkipped(t *testing.T) {
 	scenario(t, func(w *world) {
 		p := w.process("p")
@@ -126,9 +125,8 @@ func TestSeqIsNeverSkipped(t *testing.T) {
 	})
 }
 
-// DESIGN 2, time: "two lost renewals in a row must not end a tenure", nor put it in
-// doubt, though their read-backs are lost with them: 3 · interval + request timeout
-// fit into what is usable, and a copy with its read-back takes one interval.
+// Two lost renewals in a row neither end a tenure nor make it Suspect, even if their read-backs are lost too. The third
+// renewal is in time because 3 · RenewEvery + RequestTimeout is at most Timing.Usable.
 func TestTwoLostRenewalsChangeNothing(t *testing.T) {
 	for name, request := range map[string]time.Duration{"TimeoutBelowInterval": renewal / 2, "TimeoutIsInterval": renewal} {
 		t.Run(name, func(t *testing.T) {
@@ -177,8 +175,8 @@ func TestTwoLostRenewalsUnderALongTimeout(t *testing.T) {
 	})
 }
 
-// DESIGN 2.1, 2.3, 2.5: Suspect stops work at once; proof makes it Held again, under
-// the same token and in a new period, as long as nobody was let in.
+// Suspect cancels the work at once. If the session has not ended, a successful renewal makes the tenure Held again, with the
+// same token and a new context.
 func TestDoubtAndProof(t *testing.T) {
 	scenario(t, func(w *world) {
 		p := w.process("p")
@@ -199,8 +197,7 @@ func TestDoubtAndProof(t *testing.T) {
 	})
 }
 
-// DESIGN 2.3, 8.5: without a network a tenure is in doubt by its safe deadline and
-// lost by the hard deadline plus the grace.
+// Without a network, a tenure is Suspect at its safe deadline, and Lost after TTL + Grace.
 func TestSilenceEndsInLoss(t *testing.T) {
 	scenario(t, func(w *world) {
 		p := w.process("p")
@@ -221,8 +218,8 @@ func TestSilenceEndsInLoss(t *testing.T) {
 	})
 }
 
-// DESIGN 5, unknown outcome of a renewal, "no row or dead → lost"; etcd#15247: the
-// authority drops the session early. The next claim opens another one.
+// If a renewal or its read-back finds the session missing, dead or renewed by another process, all its tenures are Lost.
+// That covers a store that drops a session early (etcd#15247). The next claim opens a new session.
 func TestRefusedRenewalEndsTheSession(t *testing.T) {
 	for name, by := range map[string]func(w *world, s lease.Session){
 		"Killed":  func(w *world, s lease.Session) { w.store.Kill(context.Background(), s.ID, &s.Seq, 0) },
@@ -342,8 +339,7 @@ func TestCloseOfACopy(t *testing.T) {
 	})
 }
 
-// DESIGN 5, open: "A session id is never inserted a second time: after an unknown
-// outcome that does not resolve, a fresh id."
+// A session id is never inserted twice. If the outcome of an insert stays unknown, the process uses a new id.
 func TestSessionIDIsInsertedOnce(t *testing.T) {
 	scenario(t, func(w *world) {
 		p := w.process("p")
@@ -374,8 +370,7 @@ func TestSessionIDIsInsertedOnce(t *testing.T) {
 	})
 }
 
-// After a suspend a bare select on Done is told at the next renewal at the latest,
-// with or without a network (DESIGN 8.5).
+// After a system suspend, work that only selects on Done is cancelled by the time of the next renewal, even without a network.
 func TestSuspendWithoutANetwork(t *testing.T) {
 	var machine clock.Manual
 	var options memory.StoreOptions

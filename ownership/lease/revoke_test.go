@@ -14,9 +14,8 @@ import (
 	"github.com/tenure-go/tenure/ownership/memory"
 )
 
-// DESIGN 5, revocation: the operator writes into the session, the owner's next
-// renewal is refused by it, that tenure ends and is released, the cell is cleared;
-// the session goes on, and with it every other tenure, also one of the same claim.
+// Revoke writes into the owner's session, which makes the store refuse the next renewal. The owner then ends that tenure and
+// clears the revocation. The session and its other tenures continue, even those of the same claim.
 func TestRevoke(t *testing.T) {
 	scenarioOn(t, memory.StoreOptions{Buckets: 1}, func(w *world) {
 		p, operator := w.process("p"), w.process("operator")
@@ -61,8 +60,7 @@ func TestRevokeTwo(t *testing.T) {
 	})
 }
 
-// A revocation names one grant: one that comes late, when the same process has the
-// resource again, revokes nothing (DESIGN 5, revocation).
+// A revocation names one grant. If it arrives after the same process has acquired the resource again, it revokes nothing.
 func TestRevocationThatComesLate(t *testing.T) {
 	scenario(t, func(w *world) {
 		p, operator := w.process("p"), w.process("operator")
@@ -152,8 +150,7 @@ func TestRevocationThatLapses(t *testing.T) {
 	})
 }
 
-// DESIGN 7: whether the revocation was written is unknown, and called so, however
-// the reads fare that come after it.
+// If a revocation may have been written and the reads after it fail, the error is ErrUnknown.
 func TestRevokeUnknown(t *testing.T) {
 	for name, revoke := range map[string]func(p *process, ctx context.Context) error{
 		"Revoke":      func(p *process, ctx context.Context) error { return p.Revoke(ctx, "a") },
@@ -220,8 +217,8 @@ func TestRevokeOfWhatNobodyHolds(t *testing.T) {
 	})
 }
 
-// DESIGN 5: "By force: a certificate": every tenure of the session ends at its next
-// renewal, and a renewal in between does not save it.
+// RevokeForce writes a death certificate, so every tenure of the session ends at the next renewal. A renewal that overtakes
+// the certificate does not prevent that.
 func TestRevokeByForce(t *testing.T) {
 	scenario(t, func(w *world) {
 		p, operator := w.process("p"), w.process("operator")

@@ -22,11 +22,9 @@ var (
 	simSeed  = flag.Uint64("sim.seed", 0, "run only this seed of TestRandomHistories")
 )
 
-// TestRandomHistories runs processes that acquire, hold, release, revoke, get cut
-// off, close and crash, over a network that loses, delays and repeats. All the
-// while no two tenures of a resource are Held at one instant, tokens rise (DESIGN
-// 8.1) and the end is the end (8.6). Once the faults are over, no living session
-// has a grant that nobody holds (8.4), every resource can be acquired, and
+// TestRandomHistories runs processes that acquire, hold, release, revoke, get cut off, close and crash, over a network that
+// loses, delays and repeats requests. No two tenures of a resource are ever Held at once, tokens increase, and Lost and
+// Released are final. After the faults, no live session has a grant without a holder, every resource can be acquired, and
 // nothing is left running.
 func TestRandomHistories(t *testing.T) {
 	testutil.SkipIfShort(t)

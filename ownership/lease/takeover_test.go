@@ -14,9 +14,8 @@ import (
 	"github.com/tenure-go/tenure/ownership/memory"
 )
 
-// DESIGN 5, takeover: the session is read, declared dead, and only then is its
-// grant claimed. The certificate says dead and has seq -1, without which a renewal
-// that a coordinator began before the expiry brought a session back.
+// A claimant reads the expired session, writes its death certificate, and only then claims the resource. The certificate
+// also sets seq to -1. Otherwise a renewal that a coordinator began before the expiry could restore the session.
 func TestTakeoverWritesACertificateFirst(t *testing.T) {
 	scenario(t, func(w *world) {
 		q, p := w.process("q"), w.process("p")
@@ -43,8 +42,8 @@ func TestTakeoverWritesACertificateFirst(t *testing.T) {
 	})
 }
 
-// DESIGN 5, takeover: servers' clocks differ, so "expired" may be one server's
-// opinion. A certificate that is refused because the session lives means held.
+// Server clocks differ, so a session may look expired on only one server. If the certificate is refused because the session
+// is alive, the resource counts as held.
 func TestSessionThatOnlyLooksExpiredIsNotOverrun(t *testing.T) {
 	scenario(t, func(w *world) {
 		q := w.process("q")
@@ -60,8 +59,7 @@ func TestSessionThatOnlyLooksExpiredIsNotOverrun(t *testing.T) {
 	})
 }
 
-// DESIGN 5, takeover: "One such write per dead process, not per resource", however
-// many wait for it at once.
+// A takeover writes one death certificate per dead process, however many of its resources are claimed at once.
 func TestOneCertificateForADeadProcess(t *testing.T) {
 	scenario(t, func(w *world) {
 		q, p := w.process("q"), w.process("p")
@@ -151,7 +149,7 @@ func TestBucketChangesDuringAnInquiry(t *testing.T) {
 	}
 }
 
-// DESIGN 5: "dead is looked at first", by claimants and by the owner.
+// A session that is marked as dead counts as dead, whatever else its row says. That holds for claimants and for the owner.
 func TestDeadIsLookedAtFirst(t *testing.T) {
 	scenario(t, func(w *world) {
 		var dead atomic.Bool
@@ -190,8 +188,8 @@ func TestDeadIsLookedAtFirst(t *testing.T) {
 	})
 }
 
-// DESIGN 5, revocation by force: the certificate carries the lease of an owner that
-// does not know yet, and every claimant waits that out, from its own first sight.
+// After a forced revocation the owner may still be working, so the certificate stores how long its lease can last. Each
+// claimant waits that long from when it first sees the certificate.
 func TestForcedCertificateIsWaitedOut(t *testing.T) {
 	scenario(t, func(w *world) {
 		q, p, operator := w.process("q"), w.process("p"), w.process("operator")
@@ -259,8 +257,7 @@ func (w *world) deadSession() lease.ID {
 	return id
 }
 
-// DESIGN 5, optional lock-delay: after a crash nobody is let in for that long; a
-// release is no crash.
+// After an owner's crash, a claimant waits for LockDelay before it takes over. After a release it does not wait.
 func TestLockDelay(t *testing.T) {
 	const delay = 30 * time.Second
 	scenario(t, func(w *world) {
@@ -286,8 +283,7 @@ func TestLockDelay(t *testing.T) {
 	})
 }
 
-// A claim replaces exactly the row that was judged: whoever came since is not
-// overrun (DESIGN 5, claim).
+// A claim replaces only the row that the claimant has read, and never the grant of a process that took over since.
 func TestClaimReplacesTheJudgedRowOnly(t *testing.T) {
 	for name, opts := range stores {
 		t.Run(name, func(t *testing.T) {
@@ -312,8 +308,8 @@ func TestClaimReplacesTheJudgedRowOnly(t *testing.T) {
 	}
 }
 
-// DESIGN 8.3, 8.5, 8.6 and etcd#22082: an owner that slept through its lease finds
-// out by itself, and nothing that it still sends touches the next tenure.
+// An owner that was cut off past its safe deadline cancels its work without the store's help. Its late renewal and its
+// release do not affect the next tenure (etcd#22082).
 func TestOwnerThatWakesUpLate(t *testing.T) {
 	scenario(t, func(w *world) {
 		q, p := w.process("q"), w.process("p")

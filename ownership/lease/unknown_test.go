@@ -47,7 +47,7 @@ func (r *recorder) of(ops ...memory.Op) []memory.Request {
 	return list
 }
 
-// DESIGN 5, unknown outcome of a claim: "our attempt in the row → granted".
+// A claim whose response was lost counts as granted if the row has its attempt id. It is not sent again.
 func TestClaimWhoseAnswerWasLost(t *testing.T) {
 	scenario(t, func(w *world) {
 		p := w.process("p")
@@ -61,8 +61,8 @@ func TestClaimWhoseAnswerWasLost(t *testing.T) {
 	})
 }
 
-// "Fence still F → it may yet arrive: send the same again." To the letter: both
-// copies name one attempt, and cannot both apply.
+// While the fence has not moved, a lost claim may still arrive, so the process sends the same claim again. Both copies have
+// one attempt id and one token, and only one can be applied.
 func TestClaimThatWasLostIsSentAgain(t *testing.T) {
 	for _, mode := range []memory.Mode{memory.Lose, memory.Late} {
 		t.Run(string(mode), func(t *testing.T) {
@@ -87,7 +87,7 @@ func TestClaimThatWasLostIsSentAgain(t *testing.T) {
 	}
 }
 
-// "Fence beyond F without us → refused for good": a fresh attempt is made.
+// If the fence has moved and the row lacks the claim's attempt id, the claim can never be applied. The process makes a new attempt.
 func TestClaimThatTheFenceHasPassed(t *testing.T) {
 	scenarioOn(t, memory.StoreOptions{Buckets: 1}, func(w *world) {
 		p, q := w.process("p"), w.process("q")
@@ -109,9 +109,9 @@ func TestClaimThatTheFenceHasPassed(t *testing.T) {
 	})
 }
 
-// "A refused second copy proves nothing about the first: while the fence is F, only
-// moving the fence without a grant settles it." Here the row was taken when the
-// second copy came, and is free when the first does.
+// The refusal of a claim's second copy proves nothing about the first. While the fence has not moved, the first copy can
+// still be applied, so the process moves the fence without a grant. Here the row is taken when the second copy arrives, and
+// free when the first one does.
 func TestRefusedSecondCopyIsNotFinal(t *testing.T) {
 	for _, sparse := range []bool{false, true} {
 		scenarioOn(t, memory.StoreOptions{Buckets: 1, Sparse: sparse}, func(w *world) {
@@ -132,8 +132,8 @@ func TestRefusedSecondCopyIsNotFinal(t *testing.T) {
 	}
 }
 
-// "Never accept by owner name": the row that a lost claim was to replace names this
-// very process, from a session before.
+// A read-back recognizes a claim by its attempt id, never by the owner's name. Here the row that a lost claim was to replace
+// names the same process, from an earlier session.
 func TestReadBackLooksForTheAttempt(t *testing.T) {
 	scenario(t, func(w *world) {
 		p := w.process("p")
@@ -167,9 +167,8 @@ func (s *tornReads) Grants(ctx context.Context, bucket string, resources []strin
 	return lease.Bucket{Name: bucket, Fence: fence.Fence, Rows: rows.Rows}, err
 }
 
-// "Read the fence first, then the rows": a claim that lands between the two then
-// shows in the rows. It may land at any instant of the read-back, which is that of a
-// claim that somebody waits for, or of one that was given up.
+// A read-back reads the fence before the rows, so a claim that is applied in between shows in the rows. The test applies the
+// claim at each point of the read-back, both for a caller that waits and for one that has given up.
 func TestClaimLandsDuringTheReadBack(t *testing.T) {
 	const gap = 100 * time.Millisecond
 	for delay := 10 * time.Millisecond; delay <= 3*gap; delay += 10 * time.Millisecond {
@@ -203,9 +202,8 @@ func TestClaimLandsDuringTheReadBack(t *testing.T) {
 	}
 }
 
-// DESIGN 4, 5: a claim that is given up while its outcome is unknown is said to be
-// that, and nothing else; it is brought to release or to impossibility in the
-// background, and until then nobody of this process claims there.
+// If a caller gives up a claim while its outcome is unknown, it gets ErrUnknown, and not ErrHeld. The process releases or
+// invalidates the claim in the background, before it claims that resource again.
 func TestAbandonedClaim(t *testing.T) {
 	for name, mode := range map[string]memory.Mode{"Landed": memory.LoseAnswer, "Lost": memory.Lose, "StillUnderWay": memory.Late} {
 		t.Run(name, func(t *testing.T) {
@@ -315,8 +313,7 @@ func TestInvalidForTheStore(t *testing.T) {
 	})
 }
 
-// DESIGN 5: one change in flight for each bucket and each session, whatever happens
-// to them, and whoever asks.
+// A process has at most one write in flight for each bucket and each session, even with faults and concurrent calls.
 func TestOneChangeInFlight(t *testing.T) {
 	for name, opts := range stores {
 		t.Run(name, func(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 	"github.com/tenure-go/tenure/ownership/memory"
 )
 
-// DESIGN 5, waiting: plain reads as hints; the grant itself only ever by a claim. A
-// release is noticed within a poll interval and a half.
+// A waiter polls with plain reads, which are only hints: a grant always needs a claim. It notices a release within one and a
+// half poll intervals.
 func TestWaitingCostsPlainReadsOnly(t *testing.T) {
 	scenario(t, func(w *world) {
 		p, q := w.process("p"), w.process("q")
@@ -114,8 +114,8 @@ func TestWaiterSeesTheDeath(t *testing.T) {
 	})
 }
 
-// DESIGN 5, Holder: the row, then its session; dead → the row again. Vacancy is an
-// answer.
+// Holder reads the row and then its session. If the session has ended, it reads the row again, because the resource may have
+// a new owner. A vacancy is a result, not an error.
 func TestHolder(t *testing.T) {
 	scenario(t, func(w *world) {
 		p, q := w.process("p"), w.process("q")
@@ -188,8 +188,8 @@ func (w *watch) seen() (tokens []ownership.Token, errs []error) {
 	return tokens, slices.Clone(w.errs)
 }
 
-// DESIGN 4, Watch: the state now, then every change, vacancy and crash included;
-// trouble is yielded and the watch goes on; Close ends it.
+// Watch yields the current state and then each change, including the vacancy after a release or a crash. It yields an error
+// and continues. Close ends it.
 func TestWatch(t *testing.T) {
 	scenario(t, func(w *world) {
 		p, q := w.process("p"), w.process("q")

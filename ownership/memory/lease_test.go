@@ -53,7 +53,7 @@ func wantSent(t *testing.T, what string, got map[memory.Op]int, want map[memory.
 	}
 }
 
-// DESIGN 5: what each step costs in requests.
+// TestCost checks how many requests an acquisition, a release and the renewals send.
 func TestCost(t *testing.T) {
 	for _, buckets := range []int{0, 4} {
 		t.Run(fmt.Sprintf("Buckets=%d", buckets), func(t *testing.T) {
@@ -105,7 +105,7 @@ func testCost(t *testing.T, buckets int) {
 	}
 }
 
-// DESIGN 5, Takeover: one certificate a dead process, not one a resource.
+// A takeover writes one death certificate per dead process, not one per resource.
 func TestTakeoverWritesOneCertificate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memory.NewStore(memory.StoreOptions{})
@@ -224,8 +224,8 @@ func (s *inFlight) End(ctx context.Context, n lease.Session) lease.Result[lease.
 	return s.Store.End(ctx, n)
 }
 
-// temporal#2272, DESIGN 5: a process has one change in flight for each bucket and
-// for its session; the whole suite runs over a store that takes its time.
+// A process has at most one write in flight for each bucket and for its session, except that it may repeat an overdue
+// renewal (temporal#2272). The test checks that while the whole conformance suite runs over a slow store.
 func TestOneChangeInFlight(t *testing.T) {
 	ownershiptest.Run(t, ownershiptest.Harness{
 		New: ownershiptest.OverStore(
