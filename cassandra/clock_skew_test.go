@@ -26,10 +26,8 @@ func through(node *cqlfake.Node) func(*gocql.ClusterConfig) {
 	}
 }
 
-// Servers' clocks decide when a session has expired, and each has its own. As long
-// as they disagree by less than Timing.Skew, no two tenures are Held at one
-// instant. Beyond it they are, and the fence is what is left: it refuses (DESIGN 2,
-// time).
+// Each server judges the expiry of a session by its own clock. While the clocks differ by at most Timing.Skew, no two
+// tenures are Held at once. Beyond that bound two can be Held, and the fence refuses the former owner's writes.
 func TestClocksThatDisagree(t *testing.T) {
 	testutil.SkipIfShort(t)
 	const bound = time.Second

@@ -34,8 +34,7 @@ func wantFaults(t *testing.T, err error, parts ...string) {
 
 func good() Config { return Config{Keyspace: "ks", Owner: "worker"} }
 
-// Bad input is refused before anything is touched, here a session that is
-// closed, and all of it at once (DESIGN 7).
+// New reports all invalid fields together, before it uses the session. The session here is closed, so any use would fail.
 func TestNewRefusesBadInput(t *testing.T) {
 	untouched := fakeSession(t, 1, good())
 	untouched.Close()

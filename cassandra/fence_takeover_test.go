@@ -35,8 +35,7 @@ func (s *scripted) readOperations(context.Context, []*operationRow) (operationSt
 
 func (s *scripted) readFence(context.Context) (fenceState, error) { return s.now, nil }
 
-// A token that may have been installed, or was, is never reported as not applied,
-// whatever happens afterwards (DESIGN 8.4).
+// A takeover that has installed its token, or may have, is never reported as not applied, whatever fails afterwards.
 func TestTakeOverThatMayHaveInstalled(t *testing.T) {
 	token := int64(7)
 	for name, p := range map[string]*scripted{

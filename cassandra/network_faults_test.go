@@ -88,7 +88,7 @@ type network struct {
 	seen    atomic.Int64 // requests since begin
 }
 
-// OnUnknown counts what is not resolved (DESIGN 8.4).
+// OnUnknown counts the unknown outcomes that have not been resolved yet.
 func (n *network) OnUnknown(e ownership.UnknownEvent) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -162,7 +162,7 @@ func (n *network) within(d time.Duration) context.Context {
 func (n *network) acquire(ctx context.Context, resource string) error {
 	t, err := n.p.Acquire(ctx, resource)
 	if (t == nil) == (err == nil) {
-		n.Errorf("two results, or none: %v, %v (DESIGN 8.4)", t, err)
+		n.Errorf("want either a tenure or an error, got %v, %v", t, err)
 	}
 	if t != nil {
 		n.tenures = append(n.tenures, t)
@@ -458,9 +458,8 @@ func share(t *testing.T, variable string, usual int) (int, *rand.Rand) {
 	return max(1, usual), rand.New(rand.NewPCG(seed, 1))
 }
 
-// DESIGN 5, unknown outcome, and 8.4, through the real driver: whatever the
-// network does to any one request of any operation, there is one result, it
-// agrees with the tables, and no grant is left that nobody holds.
+// Whatever the network does to any one request of an operation, the operation has one result, the result agrees with the
+// tables, and no grant is left without a holder. The test uses the real driver.
 func TestTroubleAnywhere(t *testing.T) {
 	testutil.SkipIfShort(t)
 	one, rng := share(t, "TENURE_NET_FAULTS", 25)
@@ -509,9 +508,8 @@ func TestTwoTroublesAnywhere(t *testing.T) {
 	}
 }
 
-// Servers that are overloaded for a while, and say so, cost nobody a tenure: the
-// adapter backs off and tries again (DESIGN 2.3). Default timings: what a lease has
-// left when the overload begins is what it can take, and no more.
+// A short overload that the servers report ends no tenure, because the adapter backs off and retries. An overload that lasts
+// past the safe deadline cancels the work by that deadline. The test uses the default timings.
 func TestOverloadIsNoLoss(t *testing.T) {
 	timing := ownership.Timing{Granularity: time.Second}.WithDefaults()
 	good := timing.TTL - timing.Granularity - timing.Skew - timing.Margin

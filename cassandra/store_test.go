@@ -24,9 +24,8 @@ func eager(c *gocql.ClusterConfig) {
 	c.DefaultIdempotence = true
 }
 
-// A conditional statement leaves this process once, whatever retry policy, idempotence
-// or speculation the session has: a repeated one would hide that the first was
-// applied (DESIGN 5).
+// A conditional statement is sent once, whatever retry policy, idempotence or speculative execution the session has. A
+// repeat would hide that the first attempt was applied.
 func TestDriverRepeatsNothing(t *testing.T) {
 	for name, f := range map[string]cqlfake.Fault{
 		"Timeout":    {Answer: cqlfake.Timeout, Times: -1},
@@ -97,9 +96,8 @@ func (n *network) must(o ownership.Outcome) {
 	}
 }
 
-// What decides is read at the serial consistency: anything less may miss what a
-// quorum has accepted and not yet committed. A read-back reads the fence before
-// the rows: a claim that lands in between then shows in the rows (DESIGN 5).
+// Reads that decide an outcome use serial consistency, because a weaker read may miss what a quorum has accepted but not yet
+// committed. The fence is read before the rows, so a claim that is applied in between shows in the rows.
 func TestReadsAreSerial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t)
@@ -152,8 +150,7 @@ func TestReleaseOfARowWithoutAnAttempt(t *testing.T) {
 	})
 }
 
-// Tokens go on rising when everything else is long gone: sessions expire, and
-// what a release leaves is nothing (DESIGN 8.1).
+// Tokens keep increasing after every grant has been released and every session has ended.
 func TestTokensOutliveSessions(t *testing.T) {
 	for name, buckets := range map[string]cassandra.Buckets{"per resource": 0, "hashed": 1} {
 		t.Run(name, func(t *testing.T) {

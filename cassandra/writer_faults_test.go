@@ -28,9 +28,8 @@ var troubles = map[string]cqlfake.Fault{
 	"unavailable":          {Answer: cqlfake.Unavailable},
 }
 
-// Groups of 1, 2 and 64 writes, half of them operations, in all kinds of trouble at
-// any of their requests, with a newer owner who takes over before, meanwhile or
-// after, and writes: each caller's verdict is what a read shows (DESIGN 8.2, 8.4).
+// Each caller's verdict agrees with what a read shows. The test injects each kind of fault into the requests of groups of 1, 2 and 64
+// writes, half of which have operation ids. A newer owner may take over and write before, during or after the group.
 func TestGroupsInTrouble(t *testing.T) {
 	testutil.SkipIfShort(t)
 	verdicts := map[fence.Verdict]int{}

@@ -191,8 +191,7 @@ func (s *fixture) stats() (stats groupcommit.Stats) {
 	return stats
 }
 
-// When the tenure is not held any more the queue is empty at once, and what is
-// under way is settled without new effects (DESIGN 8.6).
+// When the tenure ends, queued writes fail at once and later writes are not applied. A write in flight still gets its verdict.
 func TestLostTenureEmptiesTheQueue(t *testing.T) {
 	withFixture(t, nil, func(s *fixture) {
 		own, err := memory.New("worker")

@@ -280,10 +280,9 @@ func (w *partitionModel) check(told map[string]fence.Verdict, errs map[string]er
 	return nil
 }
 
-// Every order of lost requests, lost answers and late arrivals, up to a number of
-// them, against a newer owner who takes over and writes at any moment: what the
-// writers of a group are told is what happened, for ever (DESIGN 8.2, 8.4). Writes
-// are told by their names: see item.
+// The verdicts that the writers of a group get are true, and stay true. The test tries every order of a bounded number of
+// lost requests, lost responses and late arrivals, while a newer owner takes over and writes at any moment. A write's name
+// describes the write; see item.
 func TestSettle(t *testing.T) {
 	testutil.SkipIfShort(t)
 	for _, c := range []struct {

@@ -193,10 +193,9 @@ func TestCrash(t *testing.T) {
 	})
 }
 
-// Transactions carry the generation of the last assignment. Once it has joined again, the
-// client knows the next one, in which nobody has said so far what is still its own (DESIGN
-// 6). While it gives slots up, that is said: it is the generation of those that stay, and
-// the group takes their commits under no other.
+// Transactions carry the generation of the last assignment. After rejoining, the client knows the next generation, but not
+// yet which slots it keeps, so transactions must not use it. Once the member starts to give up slots, the assignment is
+// known. Transactions then carry the new generation, because the group accepts commits under no other.
 func TestCapturedInCallbacks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 2)

@@ -85,8 +85,8 @@ func TestUnknownOutcomes(t *testing.T) {
 	})
 }
 
-// The token is installed before the offset is read, in whatever partition: what an old
-// owner still writes is then in what is read (DESIGN 5).
+// In every partition, the token is installed before the offset is read. The offset then includes every write that a former
+// owner can still make.
 func TestTokenBeforeOffset(t *testing.T) {
 	tableLayouts(t, func(w *world) {
 		var mu sync.Mutex

@@ -54,8 +54,8 @@ func parsed(t *testing.T, args ...string) options {
 	return o
 }
 
-// DESIGN 8.2: money moves while workers are frozen, killed and cut off. With the fence
-// the ledger is right; without it payments are lost, and others credited twice.
+// Payments continue while a worker is frozen or killed. With the fence, the ledger stays correct. Without it, a freeze loses
+// payments, and a kill credits some twice.
 func TestRound(t *testing.T) {
 	t.Parallel()
 	for _, fenced := range []bool{true, false} {

@@ -149,7 +149,7 @@ func (h *verdicts) count(v fence.Verdict) int {
 	return n
 }
 
-// DESIGN 8.2: a late write of an old owner changes nothing, and says why.
+// A late write of a former owner changes nothing, and its error says that the token is stale.
 func TestFenceRefusesLateWrites(t *testing.T) {
 	f := newFenced(t)
 	a := f.takeOver(1, f.region, 1)

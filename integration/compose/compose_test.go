@@ -276,9 +276,9 @@ func (d demo) refuse() {
 	}
 }
 
-// DESIGN 8.2, with containers: up ends with a page; a worker that is paused loses what it owns, and its late write is
-// refused; one that is stopped gives it back; the audit finds every payment once; and down leaves nothing.
-// It also runs once on three nodes and three brokers. TENURE_SIZE=full repeats the single-node run five times.
+// TestCompose runs the demo in containers. After "up", the page is served. A paused worker loses what it owns, and its late
+// write is refused. A stopped worker releases what it owns. The audit finds every payment once, and "down" leaves nothing
+// behind. The test also runs once on three nodes and three brokers. TENURE_SIZE=full repeats the single-node run five times.
 func TestCompose(t *testing.T) {
 	cycles := 1
 	if testutil.Full() {

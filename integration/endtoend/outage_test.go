@@ -14,8 +14,7 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// DESIGN 5: one frozen or dead node, the coordinator of the session included,
-// must not cost a tenure. Default timings.
+// With the default timings, one frozen or dead node ends no tenure, even if it coordinates the session's renewals.
 func TestOneNodeFrozenThenOneKilled(t *testing.T) {
 	cluster.FullOnly(t)
 	b := newBed(t, cluster.Cassandra{}, func(c *cassandra.Config) { c.Timing = ownership.Timing{} })
@@ -83,9 +82,8 @@ func nodeAt(t testing.TB, c *cluster.Cluster, address string) *cluster.Node {
 	return nil
 }
 
-// DESIGN 2.4, 8.5: without a quorum a tenure is Suspect by its safe deadline and
-// Lost when the hard deadline and the grace have passed; no call outlives its
-// context; and everything recovers by itself when the quorum is back.
+// Without a quorum, a tenure is Suspect by its safe deadline, and Lost after TTL + Grace. No call outlives its context. When
+// the quorum is back, the processes acquire again without a restart.
 func TestTwoOfThreeNodesDead(t *testing.T) {
 	cluster.FullOnly(t)
 	b := newBed(t, cluster.Cassandra{}, nil)

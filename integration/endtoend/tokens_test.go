@@ -14,8 +14,8 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// DESIGN 8.1: tokens strictly increase over release, crash, expiry, a restart of
-// every server, and many fast cycles.
+// Tokens strictly increase across a release, a crash and its expiry, a forced revocation, a restart of every server, and
+// many fast cycles.
 func TestTokensStrictlyIncrease(t *testing.T) {
 	cluster.FullOnly(t)
 	b := newBed(t, cluster.Cassandra{}, nil)
@@ -88,8 +88,7 @@ func TestTokensStrictlyIncrease(t *testing.T) {
 	testutil.Figure(t, "%d cycles of acquire and release in %v, last token %d", cycles, time.Since(start).Round(time.Millisecond), last)
 }
 
-// DESIGN 5: an abandoned claim is brought to release or to impossibility; it
-// never leaves a grant that nobody holds.
+// A claim whose caller has stopped waiting is released or invalidated, so it never leaves a grant without a holder.
 func TestAbandonedClaims(t *testing.T) {
 	b := newBed(t, cluster.Cassandra{}, nil)
 	p := b.process(t, "impatient", nil)

@@ -227,9 +227,8 @@ func (y *tally) print(t testing.TB, seed uint64, took time.Duration) {
 	}
 }
 
-// Many writers under three tokens, with pauses at every point of theirs, of the
-// network's and of the server's: what they are told is linearizable (DESIGN 8.2,
-// 8.4). In virtual time, against cqlfake.
+// The verdicts of many writers under three tokens are linearizable, wherever the writers, the network or the server pause.
+// The test runs against cqlfake in virtual time.
 func TestHistoriesInVirtualTime(t *testing.T) {
 	if drivertest.IsFork() {
 		t.Skip("not applicable: the fork of gocql sleeps while it holds a mutex, which stops virtual time")

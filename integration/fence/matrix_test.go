@@ -61,8 +61,7 @@ type cell struct {
 	faults             []error
 }
 
-// Every caller of a group whose batch meets a fault is told what a SERIAL read shows
-// in the end, whoever takes over when (DESIGN 8.2, 8.4).
+// When a group's batch meets a fault, each caller's verdict agrees with a final SERIAL read, whenever a newer owner takes over.
 func TestGroupMatrix(t *testing.T) {
 	cluster.FullOnly(t)
 	const need = 24

@@ -17,10 +17,9 @@ import (
 	"github.com/tenure-go/tenure/ownership/lease"
 )
 
-// A renewal and a death certificate for the same session, through two coordinators
-// at once: no session that was declared dead ever renews (DESIGN 8.3). In one half
-// of the races the session expires in that instant, so that the two coordinators
-// may disagree about it; in the other it lives, and the certificate names its seq.
+// A session that was declared dead never renews, even if a renewal races with the death certificate through another
+// coordinator. In half of the races the session expires at that instant, so the two coordinators may disagree about it. In
+// the other half it is alive, and the certificate names its sequence number.
 func TestRenewalAgainstCertificate(t *testing.T) {
 	races, batch := 100, 25
 	if testutil.Full() {

@@ -201,7 +201,7 @@ func (s *soak) finding(format string, args ...any) {
 	s.t.Errorf(format, args...)
 }
 
-// got notes a grant, and that nobody else has it (DESIGN 8.1).
+// got records a grant. It checks that no other tenure of the resource is Held, and that the token has increased.
 func (s *soak) got(tn *ownership.Tenure) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

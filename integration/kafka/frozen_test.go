@@ -30,9 +30,9 @@ var pausePoints = []struct{ name, events string }{
 	{"held, commit answered, not known", "held 12> 8> 8<"},
 }
 
-// A real process is stopped at a point past its session, while another one is let in,
-// and runs on: never two Held at one instant, not held at its first look after waking,
-// Lost after one round trip (DESIGN 8.5).
+// A real process is frozen at each pause point until its session has expired and a rival has taken over. No two tenures of a
+// slot are Held at once. After waking, the old tenures are not Held at the first check, and then become Lost. The test
+// reports how long that takes.
 func TestFrozenWorker(t *testing.T) {
 	shared := newBed(t, 2)
 	rounds := testutil.Sized(1, 20)

@@ -13,9 +13,8 @@ import (
 	"github.com/tenure-go/tenure/ownership"
 )
 
-// judge hears of every transition in all processes of a test, stamped on one clock,
-// and finds whether two tenures of a slot were Held at one instant, and whether
-// tokens of a slot rose (DESIGN 8.1).
+// judge records the transitions of all processes of a test, with timestamps from one clock. It checks that no two tenures of
+// a slot were Held at once, and that the tokens of each slot increased.
 //
 // A hook is called after a state is stored and before anybody else is let in, so a
 // period of Held lies between the two stamps; its end is its deadline where that came

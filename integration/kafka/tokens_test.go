@@ -17,8 +17,8 @@ import (
 	"github.com/tenure-go/tenure/kafka"
 )
 
-// DESIGN 8.1 through everything that a group goes through. The judge watches all
-// tenures of the test, so only what is to come about is waited for here.
+// Tokens strictly increase across joins, departures, crashes, freezes, and the deletion of the group or the claims topic.
+// The judge checks every tenure, so the test itself mostly waits for each change to finish.
 func TestTokensThroughRebalances(t *testing.T) {
 	const slots = 6
 	b, j := newBed(t, slots), newJudge(t)

@@ -29,8 +29,8 @@ func unavailable(c gocql.Consistency) error {
 	return &gocql.RequestErrUnavailable{Consistency: c, Required: 2, Alive: 1}
 }
 
-// Every error that gocql can return for a conditional statement: what is not
-// provably without effect is unknown (DESIGN 8.4; gocql#1308, ShedLock#466).
+// The outcome of a conditional statement is unknown unless its error proves that it had no effect (gocql#1308,
+// ShedLock#466). The table has every error that gocql can return for such a statement.
 func TestClassify(t *testing.T) {
 	const no, unknown = ownership.NotApplied, ownership.Unknown
 	for _, c := range []struct {

@@ -33,8 +33,7 @@ func (f *fakeBoot) read() (time.Duration, bool) {
 	return 5*time.Hour + time.Since(f.start) + f.asleep, true
 }
 
-// DESIGN 2, Time: Go's monotonic clock stands still during suspend, so elapsed
-// time must come from the boot time clock alone.
+// Go's monotonic clock stops during a system suspend, so elapsed time must come from the boot time clock alone.
 func TestBootClockCountsASuspend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		boot := fakeBoot{start: time.Now()}
@@ -92,8 +91,8 @@ func TestWallAcrossASuspend(t *testing.T) {
 	})
 }
 
-// DESIGN 2.5: a deadline never moves backwards, not even by the nanoseconds
-// between two readings of two clocks.
+// Wall returns the same time for one instant at every call. Otherwise a deadline could move backwards by the nanoseconds
+// between the readings of two clocks.
 func TestWallDoesNotJitter(t *testing.T) {
 	c := System()
 	at := c.Now().Add(time.Hour)

@@ -1,7 +1,6 @@
 package mutants
 
-// cassandraMutants are of the statements and of what the driver is allowed to do:
-// DESIGN 5, against cqlfake.
+// cassandraMutants break the Cassandra adapter's statements and its limits on the driver. Their tests run against cqlfake.
 var cassandraMutants = []mutant{
 	// Statements.
 	{"ClaimChecksFence: a claim's batch ignores the fence", "cassandra/internal/leasestore/statements.go", []string{

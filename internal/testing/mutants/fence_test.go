@@ -1,7 +1,6 @@
 package mutants
 
-// fenceMutants are of the fence for Cassandra tables: DESIGN 5, and the contract of
-// package fence.
+// fenceMutants break the fence for Cassandra tables, which must follow the contract of package fence.
 var fenceMutants = []mutant{
 	// Statements.
 	{"WriteChecksToken: a write's condition does not look at the token", "cassandra/fence_lwt.go", []string{

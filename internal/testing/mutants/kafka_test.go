@@ -1,6 +1,6 @@
 package mutants
 
-// kafkaMutants are of ownership over a consumer group and its claims log: DESIGN 6.
+// kafkaMutants break ownership over a consumer group and its claims log.
 var kafkaMutants = []mutant{
 	// Conversion to KIP-848.
 	{"assignments have no mark", "kafka/internal/slotgroup/yield.go", []string{"return markedPlan{plan}", "return plan"}, "TestMarkedAssignment", ""},

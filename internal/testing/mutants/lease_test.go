@@ -1,8 +1,8 @@
 package mutants
 
-// leaseMutants are of the algorithm: DESIGN 5, and the invariants of DESIGN 8.
+// leaseMutants break the algorithm of package lease.
 var leaseMutants = []mutant{
-	// DESIGN 5, open and renew.
+	// Opening and renewing sessions.
 	{"FreshSessionID: a session id is inserted twice", "ownership/lease/session.go", []string{
 		"	for {\n		s := &session{\n			id: o.newSessionID(), o: o,",
 		"	id := NewID()\n	for {\n		s := &session{\n			id: id, o: o,"}, "TestSessionIDIsInsertedOnce", ""},
@@ -131,7 +131,7 @@ var leaseMutants = []mutant{
 	{"a holder whose session is gone is the holder", "ownership/lease/holder.go", []string{"if s.Alive() {", "if true {"}, "TestHolder", ""},
 	{"cached state is never evicted", "ownership/lease/bucket.go", []string{"b.free == nil || len(b.free) >= maxCached", "b.free == nil"}, "TestMemoryOfManyNames", ""},
 
-	// DESIGN 5, waiting.
+	// The queue of waiters.
 	{"a new ticket goes to the front", "ownership/lease/place.go", []string{
 		"Number: q.lastNumber + 1", "Number: 1"},
 		"TestWaitersAreServedInOrderOfArrival", ""},

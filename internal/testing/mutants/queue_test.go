@@ -1,6 +1,6 @@
 package mutants
 
-// queueMutants are of the queue mode on Kafka: DESIGN 6.
+// queueMutants break the queue mode on Kafka.
 var queueMutants = []mutant{
 	{"a request is granted before it is the earliest", "kafka/internal/lockqueue/acquire.go", []string{
 		"head.Attempt != r.attempt || ", "head.Attempt == \"\" || ",

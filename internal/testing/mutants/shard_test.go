@@ -1,6 +1,6 @@
 package mutants
 
-// shardMutants are of shard sets: DESIGN 9.
+// shardMutants break shard sets.
 var shardMutants = []mutant{
 	{"a member with another size joins", "internal/sharding/leased/definition.go", []string{"stored == want:", "stored.size > 0:"}, "TestConformance/WrongSize", ""},
 	{"a move does not wait for requests", "ownership/shard/requests.go", []string{"defer s.requests.Done()", "s.requests.Done()"}, "TestConformance/CommitDuringMove", ""},

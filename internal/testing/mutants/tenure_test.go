@@ -1,6 +1,6 @@
 package mutants
 
-// tenureMutants are of the state machine and of the clock: DESIGN 2.
+// tenureMutants break the state machine of a tenure, and the clock.
 var tenureMutants = []mutant{
 	{"SubtractSkew: the safe deadline ignores clock skew", "ownership/timing.go", []string{
 		"t.TTL - t.Granularity - t.Skew - t.Margin", "t.TTL - t.Granularity - t.Margin"}, "TestTimingDefaults$", ""},

@@ -103,9 +103,8 @@ func (l *testLog) grant(t testing.TB, slot string) ownership.Token {
 	return tokens[attempt]
 }
 
-// Tokens rise through leader moves, lost tails of up to a million records, raises
-// and the recreation of the topic, as long as one process remembers the highest
-// one it has seen, which is what raises are for (DESIGN 8.1).
+// Tokens increase across leader changes, lost tails of up to a million records, raises, and the recreation of the topic.
+// That needs one process to remember the highest token that it has seen, and to raise the log above it.
 func TestTokensRise(t *testing.T) {
 	for seed := range uint64(30) {
 		rng := rand.New(rand.NewPCG(seed, 1))

@@ -1,7 +1,7 @@
 // Package lockqueue implements the queue mode of package kafka: the claims log is the queue of every name.
 //
 // Acquire appends a request, a release appends its tombstone, and the earliest remaining request holds the name.
-// Five rules keep that exclusive (DESIGN 6):
+// Five rules keep that exclusive:
 //
 //  1. A process works only until its session's safe deadline.
 //  2. It removes its own request only when the work has ended or that deadline has passed.

@@ -1,7 +1,7 @@
 // Package slotgroup implements the slot mode of package kafka: a consumer group assigns slots, and a member claims the
 // resources of its slots in the claims log.
 //
-// Four rules keep that exclusive (DESIGN 6):
+// Four rules keep that exclusive:
 //
 //  1. A member works only until its session's safe deadline.
 //  2. A claim becomes a Held tenure only after a proof of membership that was sent after the claim was read back.

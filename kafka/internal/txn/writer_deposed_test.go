@@ -15,7 +15,8 @@ import (
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
-// DESIGN 8.2: an accepted write is never lost. The deposed coordinator has committed an earlier transaction of the same epoch.
+// An accepted write is never lost. A deposed coordinator that has committed an earlier transaction of the same epoch answers
+// EndTxn with success, so its answer must not confirm the commit.
 func TestDeposedCoordinatorConfirmsNoCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newTxnFixture(t, Config{}, kfake.MaxVersions(kafkatest.Protocols["version 1"]))

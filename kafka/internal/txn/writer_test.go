@@ -262,9 +262,9 @@ func TestEvictionDuringWrite(t *testing.T) {
 	})
 }
 
-// DESIGN 6: transactions carry the metadata captured when the slot was assigned. Where
-// the slot stays it is renewed, and the write is made again; where it went, it is
-// stale, although this member is in the group, in its present generation.
+// A transaction carries the group metadata that was captured when the slot was assigned. If the slot stays after a
+// rebalance, the metadata is updated and the write is repeated. If the slot has moved, the write is stale, although the
+// member is in the group's current generation.
 func TestCapturedGeneration(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, s *txnFixture) {
 		w, g := s.writer(1)

@@ -107,7 +107,8 @@ func (w *world) startIdleSuccessor() {
 	w.Until("the successor works", started.Load)
 }
 
-// DESIGN 8.2: a write without an offset leaves the partition's offset stable.
+// A former owner cannot commit after its successor has started. That includes a write without an offset, which leaves the
+// partition's offset stable, so that the offset does not reveal the open transaction.
 func TestLateWriteWithoutOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1, kfake.SeedTopics(4, "out"))

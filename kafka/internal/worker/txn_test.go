@@ -139,7 +139,7 @@ func (w *world) read(topic string) map[string]int {
 	return kafkatest.Committed(w.T, w.Opts(w.Net.DialContext), topic)
 }
 
-// DESIGN 6: without shared transactions, the takeover precedes every read, even if the id is idle.
+// Without shared transactions, the takeover precedes every read, even if the transactional id is idle.
 func TestInitProducerBeforeReading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1, kfake.SeedTopics(4, "out"))
