@@ -6,14 +6,7 @@
 // Variables must be UTF-8. An empty variable counts as unset. White space around a variable's value is ignored, but a
 // password loses only its final line endings. The flags of a single command, such as --session-file, have no variables.
 //
-// The table of "holder" has the first 20 waiters. Its JSON has all of them in "waiters", or sets "waiters_unknown". While a revoked
-// owner may still run, "held" stays true. On Kafka, every revocation also sets "revoked". On Cassandra, only "revoke --force"
-// does, and it adds "revoked_until".
-//
-// If a plain resource named SET/NUMBER is held, "holder" and "revoke" refer to it and not to the shard.
-//
-// In a sink's keyed layout, some keys can be one batch beyond the offset. A forward seek keeps those records, and a backward seek
-// repeats them.
+// Names are compared byte by byte. --timeout limits only the start of "list", "members" and "watch".
 //
 // # Cron expressions
 //
@@ -32,8 +25,11 @@
 //
 // # Signals and the terminal
 //
-// The command of "run" leads its own process group, so these cases differ from flock too:
+// As under flock, the command of "run" inherits all file descriptors and can prompt on the terminal. But it leads its own process group:
 //
+//   - Ctrl-Z does not suspend the command, because it would keep the lock.
+//   - If the command handles Ctrl-C and exits, the calling script continues.
+//   - If a run in the background uses the terminal, it is suspended and renewals stop. Use fg before the safe deadline.
 //   - In a script or pipeline, the command gets the terminal only when it reads or configures it, so progress bars can be missing.
 //     A later pager can suspend the script; continue with fg.
 //   - In a pipeline, the command gets Ctrl-C a moment late, and can see the end of its input first.
@@ -41,9 +37,9 @@
 //   - The command's own call of setsid(2) fails. Put setsid before the command instead. On Linux, its program then counts as the
 //     command, and not as a daemon.
 //
-// Repeats of a signal within 10 ms count as one. A small sh process beside the command detects a signal that was sent to every process.
-// The command gets a signal twice if the sender includes the command, but omits that sh or needs over 0.2 s to reach it.
+// If a signal reaches every process of a service, the command normally gets it once. That needs /bin/sh; without it, set systemd's
+// KillMode=mixed.
 //
-// If INT, QUIT or TERM arrives after the command has succeeded, it stops the background processes, and the exit status is 128 plus
-// its number.
+// After INT, QUIT or TERM, "run" stops the background processes that outlive the command, unless the command handles the signal and
+// exits with 0. If the command has already succeeded, the exit status is then 128 plus the signal's number.
 package main

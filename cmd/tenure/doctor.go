@@ -46,8 +46,14 @@ func (a *app) doctorCommand() *cobra.Command {
 	d := &doctor{app: a}
 	cmd := &cobra.Command{
 		Use: "doctor", Short: "Check that the clusters are set up safely", Args: cobra.NoArgs,
-		Long: "Check that the clusters are set up safely.\n\nThe exit status is 0 if every check ran without an error, 1 after an error, and 3 if something was not checked.\n" +
-			"The rows also name the work that 'tenure status' reports. Those rows never change the exit status, even with --strict.",
+		Long: `Check that the clusters are set up safely.
+
+It checks each cluster whose address is set. Pass your service's TTL as --ttl, because some checks depend on it.
+A group in the queue mode is not checked until a process has started in it. With --tables, it also samples a
+journal's tables for timestamps in the future, which needs the journal's permissions but changes nothing.
+
+The exit status is 0 if every check ran without an error, 1 after an error, and 3 if something was not checked.
+The rows also name the work that 'tenure status' reports. Those rows never change the exit status, even with --strict.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			d.commands = a.commands(cmd)
 			if err := cmp.Or(d.check(cmd.Context(), a.Cassandra, d.checkCassandra), d.check(cmd.Context(), a.Kafka, d.checkKafka)); err != nil {

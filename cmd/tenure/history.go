@@ -35,7 +35,7 @@ func (r eventRow) Cells() []string {
 }
 
 func (a *app) historyCommand() *cobra.Command {
-	return resourceCommand("history", "Show the stored claims and releases of a resource, and the repairs of a sink's partition", func(ctx context.Context, resource string) error {
+	cmd := resourceCommand("history", "Show the stored claims and releases of a resource, and the repairs of a sink's partition", func(ctx context.Context, resource string) error {
 		ctx = a.Bounded(ctx, console.DefaultTimeout)
 		t, h, err := a.readHolder(ctx, resource)
 		if err != nil {
@@ -66,6 +66,11 @@ func (a *app) historyCommand() *cobra.Command {
 		}
 		return console.PrintRows(a.Table("TIME", "EVENT", "OWNER", "TOKEN"), rows...)
 	})
+	cmd.Long = cmd.Short + `.
+
+The record is not complete. Kafka has what compaction has kept, and a sink's repairs for 90 days.
+Cassandra stores only the current owner.`
+	return cmd
 }
 
 // insertRequests places each request of an operator by its time. The other rows keep the order of the log.

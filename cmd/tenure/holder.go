@@ -108,7 +108,7 @@ func (r changeRow) Cells() []string {
 }
 
 func (a *app) watchCommand() *cobra.Command {
-	return resourceCommand("watch", "Show the holder of a resource and every change, until interrupted", func(ctx context.Context, resource string) error {
+	cmd := resourceCommand("watch", "Show the holder of a resource and every change, until interrupted", func(ctx context.Context, resource string) error {
 		ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 		defer stop()
 		if err := a.watch(ctx, resource); ctx.Err() == nil {
@@ -116,6 +116,8 @@ func (a *app) watchCommand() *cobra.Command {
 		}
 		return nil
 	})
+	cmd.Long = cmd.Short + ".\nIt can miss a short tenure. For a shard, use 'tenure holder' or 'tenure status shards'."
+	return cmd
 }
 
 func (a *app) watch(ctx context.Context, resource string) error {

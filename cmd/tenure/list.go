@@ -53,6 +53,10 @@ func (a *app) tableWithGroup(header ...string) *console.Table {
 func (a *app) listCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "list [PREFIX]", Short: "List the held resources and owned shards", Args: cobra.MaximumNArgs(1),
+		Long: `List the held resources and owned shards. A crashed owner is shown until its session has ended.
+
+It reads all names, whatever the PREFIX, so use 'tenure holder' for one. It sorts only 1,000 rows at a time.
+On Kafka, brokers hide the groups that you may not describe, so check the ACLs if the list is empty.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.list(cmd.Context(), cmp.Or(args...))
 		},

@@ -49,10 +49,15 @@ func (a *app) revokeCommand() *cobra.Command {
 	})
 	cmd.Long = `Ask the owner to give a resource or shard up, and wait until it has.
 
-On Kafka, and after --force, the other commands show the owner as revoked while it may still run. In JSON,
-"held" stays true and "revoked" is set. After --force, "revoked_until" is the time for which successors wait.
+If no other process waits, the same owner can acquire it again. A frozen owner loses it after the TTL.
+With Kafka's Slots, the whole slot moves, and a rebalance can move it back.
 
---force does not wait. It is refused for a shard, and on Kafka, where removing a live member allows two owners.`
+--force is for an owner on Cassandra that keeps renewing but does not release. It ends all that owner's tenures,
+and does not wait. Successors start about one TTL later. Work that ignores its cancellation still runs beside them,
+so stop the process instead unless its writes are fenced. --force is refused for a shard, and on Kafka.
+
+On Kafka, and after --force, the other commands show the owner as revoked while it may still run. In JSON,
+"held" stays true and "revoked" is set. After --force, "revoked_until" is the time for which successors wait.`
 	console.AddYesFlag(cmd.Flags(), &yes)
 	cmd.Flags().BoolVar(&force, "force", false, "on Cassandra, end the owner's session and all its tenures, and show until when they may run")
 	return cmd

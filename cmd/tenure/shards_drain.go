@@ -20,7 +20,8 @@ func (a *app) drainCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "drain SET MEMBER", Short: "Move all shards off a member, and wait until they have moved",
 		Long: "Move all shards off a member, and wait until they have moved.\n" +
-			"MEMBER is NAME or NAME#NONCE. Its process keeps running, and takes no shards until it is restarted.",
+			"MEMBER is NAME or NAME#NONCE. Its process keeps running, and takes no shards until it is restarted,\n" +
+			"even if no other member is left. So drain one member at a time.",
 		Args: cobra.ExactArgs(2), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	console.AddYesFlag(cmd.Flags(), &yes)

@@ -14,9 +14,24 @@ import (
 	"github.com/tenure-go/tenure/cmd/tenure/internal/sinkadmin"
 )
 
-const statusHelp = `Show what runs in a Kafka cluster, a --group or a --keyspace, who holds its locks, and each problem with the next command to run.
-Problems with the same cause can share one entry. --json lists every partition, shard, journal and job, and the locks that were found.
-A leader is a problem if its work has had no success for 30 s.
+const statusHelp = `Show what runs, who holds the locks, and each problem with the next command to run.
+
+It reads each cluster whose address is set, or only the one that a flag names. On Kafka, pass --group in a script
+that watches one service, because the search can miss a stopped service, or one with its own --claims-topic.
+It also misses the topics that a Deny rule hides.
+
+The command after "next:" never loses or repeats a record. Problems with the same cause can share one entry.
+--json prints each item with its "kind", "name", "state" and "health", which is healthy, problem or unknown.
+
+These are not reported as problems:
+  - lag, and a lock that nobody holds
+  - a job that hangs or whose service has stopped, until a tick is over a minute late
+  - a failing leader, until its work has had no success for 30 s
+
+Work is unowned during a failover, so alert only if a problem persists. Healthy work is shown as crashing
+if it starts together with work that crashes the process.
+
+On Cassandra it reads every name that was ever locked, unless you set --timeout. 'tenure holder' reads only one.
 
 Exit status, without a subcommand:
   0  Everything was read, and no problem was found.

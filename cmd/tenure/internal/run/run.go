@@ -57,20 +57,18 @@ type runOptions struct {
 	once       *oncePer // Nil without --once-per.
 }
 
-// Command returns the command run. It stores in result how the job ended, so that this process can end by the same signal.
-func Command(env *backend.Env, result *supervisor.Result) *cobra.Command {
-	o := &runOptions{Env: env, result: result}
-	cmd := &cobra.Command{
-		Use: "run [flags] RESOURCE -- COMMAND [ARG...]", Short: "Run a command while holding a lock",
-		SuggestFor: []string{"lock", "flock", "exec"},
-		Long: `Run a command while holding a lock.
+const help = `Run a command while holding a lock.
 
-The command gets TENURE_TOKEN, TENURE_RESOURCE and TENURE_HOLDER. Signals and the exit status pass through.
-The lock is kept until the command's background processes have ended too, except for daemons that a script
-has left with setsid. A supervisor process kills the command and its descendants (outside Linux, its
-process group) by the lock's safe deadline, also if tenure is killed or frozen.
-If the supervisor is frozen too, as in a paused container or VM, the command can
-overlap with the next holder's. Only checking TENURE_TOKEN where the command writes protects against that.
+The command gets TENURE_TOKEN, TENURE_RESOURCE and TENURE_HOLDER, but not the password variables. Its exit status
+and the signals HUP, INT, QUIT, TERM, USR1, USR2 and ALRM pass through. Even a free lock can take seconds, so leave
+room in --timeout.
+
+The lock is kept until the command's background processes have ended too. Start a daemon that must outlive the
+run with 'setsid PROGRAM &'.
+
+If the lock is lost, a supervisor process stops the command and its descendants by the lock's safe deadline, also if
+tenure is killed or frozen. When renewals fail, at most a second passes between SIGTERM and SIGKILL. The command can
+still overlap with the next holder's, as in a paused container or VM, so check TENURE_TOKEN where it writes.
 
 With --listen, /readyz answers 200 while this process holds the lock or could take it over, /leader
 answers 200 only while it holds the lock, and /metrics has Prometheus metrics.
@@ -89,7 +87,15 @@ command is killed when a service takes the name. With --queue it takes the name 
 in order of arrival, and shares the services' tokens and ticks. On Cassandra, every run behaves as with --queue.
 
 Exit status: 75 the lock was not acquired, 123 --max-runtime passed, 124 the lock was lost,
-125 tenure failed, 126 the command cannot be executed, 127 it was not found.`,
+125 tenure failed, 126 the command cannot be executed, 127 it was not found.`
+
+// Command returns the command run. It stores in result how the job ended, so that this process can end by the same signal.
+func Command(env *backend.Env, result *supervisor.Result) *cobra.Command {
+	o := &runOptions{Env: env, result: result}
+	cmd := &cobra.Command{
+		Use: "run [flags] RESOURCE -- COMMAND [ARG...]", Short: "Run a command while holding a lock",
+		SuggestFor: []string{"lock", "flock", "exec"},
+		Long:       help,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.ArgsLenAtDash() != 1 || len(args) < 2 {
 				return console.UsageError("run needs a resource, then --, then a command")

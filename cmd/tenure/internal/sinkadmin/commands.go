@@ -27,6 +27,7 @@ func skipCommand(env *backend.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "skip GROUP TOPIC/PARTITION [OFFSET | TIMER]", Short: "Skip the record or timer that blocks a partition", Args: cobra.RangeArgs(2, 3),
 		Long: "Skip the record or timer that blocks a partition.\nWith OFFSET or TIMER, skip only that one, so that the command is safe to repeat.\n" +
+			"It writes no dead letter and does not call Reject, so first copy the record if you need it.\n" +
 			"The TIMER " + string(sinkctl.MissedPeriods) + " makes repeating timers continue at the present, and also takes a whole TOPIC.",
 	}
 	console.AddYesFlag(cmd.Flags(), &r.yes)
@@ -162,7 +163,8 @@ func seekCommand(env *backend.Env) *cobra.Command {
 		Use: "seek GROUP TOPIC[/PARTITION] (--offset N | --time T | --start | --end)", Args: cobra.ExactArgs(2),
 		Short: "Move a sink or Worker forwards, which skips records, or backwards, which applies them again",
 		Long: "Move a sink or Worker forwards, which skips records, or backwards, which applies them again.\n" +
-			"The partitions pause until you answer, for at most two minutes, so that you see their exact offsets.",
+			"The partitions pause until you answer, for at most two minutes, so that you see their exact offsets.\n" +
+			"That pause expires by the clock, so keep the clocks of this host and the owners within a minute.",
 	}
 	flags := cmd.Flags()
 	flags.Int64Var(&to.offset, "offset", 0, "continue at this offset, in one partition")

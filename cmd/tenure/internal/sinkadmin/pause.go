@@ -16,7 +16,10 @@ import (
 )
 
 func pauseCommand(env *backend.Env) *cobra.Command {
-	return setPausedCommand(env, true, "pause", "Stop consuming partitions until 'tenure sink resume', even through restarts")
+	cmd := setPausedCommand(env, true, "pause", "Stop consuming partitions until 'tenure sink resume', even through restarts")
+	cmd.Long = cmd.Short + ".\nA pause is stored for each partition, so repeat it after you add partitions.\n" +
+		"Resume before the topic's retention deletes unread records."
+	return cmd
 }
 
 func resumeCommand(env *backend.Env) *cobra.Command {
