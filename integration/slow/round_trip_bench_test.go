@@ -11,7 +11,7 @@ import (
 	"github.com/tenure-go/tenure/internal/testutil"
 )
 
-// BenchmarkRoundTrips prints the table by round trip of docs/performance/ownership.md. Each round trip applies both to the client's link
+// BenchmarkRoundTrips prints the table by round trip of docs/performance/README.md. Each round trip applies both to the client's link
 // and between the nodes. Run it with -benchtime 1x.
 func BenchmarkRoundTrips(b *testing.B) {
 	rows := []string{
