@@ -1,5 +1,7 @@
 # The step runner of .ci/run, and the functions that its steps share.
 
+source .ci/watch.sh
+
 readonly skipped=77 # exit status of a step that did not run
 
 skip() { echo "left out: $1"; exit $skipped; }
@@ -28,12 +30,11 @@ use_newest() {
 }
 
 # tests DIR ARGUMENT...: runs go test, keeps its events for the total, and prints failures and figures. The tests run with the
-# garbage collector's defaults.
+# garbage collector's defaults, and under the time limit of their step.
 tests() {
-  local dir=$1 limit=90m
-  [ "$TENURE_SIZE" != ci ] || limit=30m
+  local dir=$1
   shift
-  (cd "$dir" && go test -json -count 1 -exec "env -u GOGC -u GOMEMLIMIT" -timeout "$limit" "$@") | tee -a "$logs/$step.json" | "$logs/report" "$step"
+  (cd "$dir" && go test -json -count 1 -exec "env -u GOGC -u GOMEMLIMIT" -timeout 0 "$@") | tee -a "$logs/$step.json" | "$logs/report" "$step"
 }
 
 # suites ARGUMENT...: runs tests in the integration module.
@@ -69,18 +70,28 @@ parts_of() {
 
 # run_step: calls the function of $step with the piece that it names, or with all pieces. $race is a flag for go, or empty.
 run_step() {
-  local arguments=${pieces[$step]:-} race=
+  local arguments=${pieces[$step]:-} race= watcher input rc
   [ "$TENURE_SIZE" != full ] || race=-race
   [[ $step != *:* ]] || arguments=${step#*:}
-  ("step_${step%%:*}" $arguments) >"$logs/$step.log" 2>&1 </dev/null
+  exec {input}> >(watch_step)
+  watcher=$!
+  (
+    exec {input}>&-
+    echo $BASHPID >"$logs/$step.pid"
+    "step_${step%%:*}" $arguments
+  ) >"$logs/$step.log" 2>&1 </dev/null
+  rc=$?
+  exec {input}>&-
+  wait "$watcher" && return $rc
 }
 
 # run_steps STEP|PART...: leaves the last one's result in $result.
 run_steps() {
   local step heading TIMEFORMAT='%0Rs; CPU %0Us user, %0Ss system'
   for step; do
-    { time run_step; } 2>"$logs/$step.time"
+    { time run_step 2>/dev/null; } 2>"$logs/$step.time"
     case $? in 0) result=pass ;; "$skipped") result=skip ;; *) result=fail ;; esac
+    [ $result = fail ] || rm "$logs/$step.pid"
     count "$step" $result
     heading="$step: $result ($(cat "$logs/$step.time"))"
     printf '\n=== %s\n%s\n' "$heading" "$(cat "$logs/$step.log")"
@@ -146,6 +157,9 @@ check_input() {
   done
 }
 
+# remove_logs: keeps them if a step has failed or was interrupted, because only such a step leaves its process id.
+remove_logs() { compgen -G "$logs/*.pid" >/dev/null || rm -rf "$logs"; }
+
 main() {
   local mode=core base= changed_files=
   export TENURE_SIZE=ci
@@ -161,7 +175,7 @@ main() {
   esac
   check_input "$@"
   logs=$(mktemp -d)
-  trap 'rm -rf "$logs"' EXIT
+  trap remove_logs EXIT
   trap 'exit 130' INT
   mkdir -p "$cache" || return
   go build -o "$logs/report" ./.ci/report || return

@@ -2,6 +2,7 @@
 //
 //	report NAME < JSON          the output of every failed test, then a count
 //	report total FILE...        the last messages of every failed test, then a count over several runs
+//	report running FILE...      the tests that have not ended, for a run in progress
 //
 // It exits 1 if a test failed, if a package did not build, if none ran, or if one
 // was skipped for any other reason than a capability that an adapter declares not
@@ -13,8 +14,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -22,6 +25,7 @@ import (
 type event struct {
 	Action, Package, Test, Output string
 	Elapsed                       float64
+	Time                          time.Time
 }
 
 type counts struct {
@@ -33,8 +37,12 @@ type counts struct {
 
 func main() {
 	if len(os.Args) < 2 {
-		fmt.Fprintln(os.Stderr, "usage: report NAME < JSON, or report total FILE...")
+		fmt.Fprintln(os.Stderr, "usage: report NAME < JSON, report total FILE..., or report running FILE...")
 		os.Exit(2)
+	}
+	if os.Args[1] == "running" {
+		fmt.Println(describeRunning(os.Args[2:]))
+		return
 	}
 	var c counts
 	if os.Args[1] == "total" {
@@ -104,6 +112,9 @@ func (c *counts) read(r io.Reader, show bool) {
 			if show {
 				fmt.Printf("FAIL %s\n%s", key, text(output[key]))
 			}
+			if e.Test == "" {
+				c.reportUnfinished(e.Package, output, show)
+			}
 		case "skip":
 			if e.Test != "" {
 				c.skipped++
@@ -119,6 +130,25 @@ func (c *counts) read(r io.Reader, show bool) {
 		}
 		if e.Action == "pass" || e.Action == "fail" || e.Action == "skip" {
 			delete(output, key)
+		}
+	}
+}
+
+// reportUnfinished reports the tests that were running when a package's test binary died. The stacks are in the output of one of them.
+func (c *counts) reportUnfinished(pkg string, output map[string]*strings.Builder, show bool) {
+	for _, key := range slices.Sorted(maps.Keys(output)) {
+		test, inPackage := strings.CutPrefix(key, pkg+" ")
+		if !inPackage || test == "" {
+			continue
+		}
+		printed := text(output[key])
+		delete(output, key)
+		if strings.HasSuffix(printed, "=== PAUSE "+test+"\n") { // It has not begun its work.
+			continue
+		}
+		c.addToDigest("UNFINISHED "+key, printed)
+		if show {
+			fmt.Printf("UNFINISHED %s\n%s", key, printed)
 		}
 	}
 }

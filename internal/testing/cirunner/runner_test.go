@@ -85,6 +85,7 @@ func (p project) command(name string, arguments ...string) *exec.Cmd {
 			cmd.Env = append(cmd.Env, variable)
 		}
 	}
+	cmd.Env = append(cmd.Env, "TMPDIR="+p.t.TempDir()) // A failed run keeps its logs.
 	return cmd
 }
 

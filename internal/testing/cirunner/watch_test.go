@@ -1,0 +1,92 @@
+//go:build linux
+
+package cirunner_test
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/tenure-go/tenure/internal/testing/testutil"
+)
+
+const hangingTest = `package project
+
+import (
+	"os"
+	"testing"
+	"time"
+)
+
+func TestHangs(t *testing.T) {
+	os.WriteFile(".git/hangs", nil, 0o644)
+	time.Sleep(time.Hour)
+}
+`
+
+// setStep replaces the step unit, and shortens the intervals of the runner. The step's limit is in seconds.
+func (p project) setStep(commands string, limit int) {
+	overrides := fmt.Sprintf("step_unit() { %s; }\nlimit_of() { echo %d; }\nprogress_interval=1\n", commands, limit)
+	p.write(".ci/run", strings.Replace(script, `main "$@"`, overrides+`main "$@"`, 1))
+}
+
+// runUnit returns the output of the step unit, and the name of its log.
+func (p project) runUnit(wantStatus int) (output, log string) {
+	p.t.Helper()
+	cmd := p.command("bash", ".ci/run", "unit")
+	printed, _ := cmd.CombinedOutput()
+	start := regexp.MustCompile(`logs to (.*)`).FindSubmatch(printed)
+	if status := cmd.ProcessState.ExitCode(); status != wantStatus || start == nil {
+		p.t.Fatalf("the script ended with %d; want %d and the name of a log\n%s", status, wantStatus, printed)
+	}
+	return string(printed), string(start[1])
+}
+
+func TestHangingTestIsNamedAndItsStackIsPrinted(t *testing.T) {
+	p := newProject(t)
+	p.write("hang_test.go", hangingTest)
+	// The limit counts from the start of the test, because the compiler can be slow.
+	const awaitTest = "limit_of() { until grep -qs TestHangs $logs/unit.json && [ -e .git/hangs ]; do sleep 0.1; done; echo 2; }\n"
+	p.write(".ci/run", strings.Replace(script, `main "$@"`, "step_unit() { tests . .; }\n"+awaitTest+`main "$@"`, 1))
+
+	output, log := p.runUnit(1)
+
+	for _, want := range []string{"running: project.TestHangs", "has reached its time limit", "UNFINISHED project TestHangs", "hang_test.go:11"} {
+		if !strings.Contains(output, want) {
+			t.Errorf("the output lacks %q:\n%s", want, output)
+		}
+	}
+	if _, err := os.Stat(log); err != nil {
+		t.Errorf("the log of a failed step is gone: %v", err)
+	}
+}
+
+func TestHangingCommandIsStopped(t *testing.T) {
+	p := newProject(t)
+	p.setStep("sleep 3600; true", 2)
+	output, _ := p.runUnit(1)
+	if !strings.Contains(output, "has reached its time limit") || !strings.Contains(output, "sleep 3600") {
+		t.Errorf("the output names neither the limit nor the command:\n%s", output)
+	}
+}
+
+func TestSilentStepWithinItsLimitPasses(t *testing.T) {
+	p := newProject(t)
+	p.setStep("sleep 3", 3600)
+	_, log := p.runUnit(0)
+	if _, err := os.Stat(log); err == nil {
+		t.Errorf("the log of a run without a failure is still there: %s", log)
+	}
+}
+
+func TestEveryStepOfTheCoreHasALimit(t *testing.T) {
+	limits, err := os.ReadFile("../../../.ci/limits")
+	testutil.Must(t, err)
+	for _, step := range listed(t, "list") {
+		if !regexp.MustCompile(`(?m)^` + step + ` +\d`).Match(limits) {
+			t.Errorf(".ci/limits has no time for %s; add a line with twice its usual minutes", step)
+		}
+	}
+}
