@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -64,10 +63,9 @@ func TestSubjectMustExist(t *testing.T) {
 }
 
 func TestEveryPackageSelectsAPart(t *testing.T) {
-	tree := os.DirFS("../../../..")
-	g, err := readGraph(tree)
+	g, err := readGraph(repository)
 	testutil.Must(t, err)
-	parts, err := readParts(tree)
+	parts, err := readParts(repository)
 	testutil.Must(t, err)
 	parts = slices.DeleteFunc(parts, func(p part) bool { return p.name == "ports:builds" }) // It runs no test.
 	withoutServers := []string{                                                             // Tools, benchmarks, helpers of unit tests, and examples that their own tests run on fakes.
@@ -77,7 +75,7 @@ func TestEveryPackageSelectsAPart(t *testing.T) {
 	}
 	for folder := range g {
 		selects := func(p part) bool { return p.isAffected(g, []string{folder + "/new.go"}) }
-		if !slices.ContainsFunc(parts, selects) && !slices.Contains(withoutServers, folder) {
+		if !slices.ContainsFunc(parts, selects) && !isGroup(folder) && !slices.Contains(withoutServers, folder) {
 			t.Errorf("a change to %s selects no long tests; add it to .ci/subjects", folder)
 		}
 	}
