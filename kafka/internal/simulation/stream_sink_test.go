@@ -70,7 +70,7 @@ type sinkStore struct {
 func (s sinkStore) WasUnfenced() bool { return false }
 
 func (s sinkStore) Position() (*sinkpos.Position, error) {
-	return s.readRow(context.Background(), s.partition.topic, s.partition.partition)
+	return sinkDatabase{s.streamWorker}.Read(context.Background(), s.partition.topic, s.partition.partition)
 }
 
 func (s sinkStore) Save(ctx context.Context, end sinkpos.Position) error {
