@@ -52,6 +52,8 @@ func (a *app) rootCommand() *cobra.Command {
 		Use: "tenure", Version: version(), SilenceUsage: true, SilenceErrors: true,
 		Short: "Inspect and operate locks, shard sets and sinks on Cassandra or Kafka",
 		Long: "Inspect and operate locks, shard sets and sinks on Cassandra or Kafka.\n\n" +
+			"list, holder, watch, history, members and status write nothing and join no group.\n" +
+			"With TLS, the servers' certificates are always verified.\n\n" +
 			"Each global flag has a variable, such as TENURE_KAFKA_USER for --kafka-user. Passwords come from\n" +
 			"TENURE_CASSANDRA_PASSWORD, TENURE_KAFKA_PASSWORD or a file. NO_COLOR turns colours off.\n\n" +
 			"On Kafka, --group selects a service's Config.Group, with its runs (GROUP-run-*) and shard sets (GROUP-shards-*).\n" +
@@ -103,8 +105,16 @@ func (a *app) execute(ctx context.Context, args []string) int {
 }
 
 func (a *app) sinkCommand() *cobra.Command {
-	return parentCommand("sink", "Steer a sink or Worker: skip a record, seek to an offset, accept a changed topic, or pause",
+	cmd := parentCommand("sink", "Steer a sink or Worker: skip a record, seek to an offset, accept a changed topic, or pause",
 		sinkadmin.RepairCommands(a.Env)...)
+	cmd.Long = cmd.Short + `.
+
+A command stores a request for each partition. The owner applies it once, and only if the partition is still at
+the offset that you saw. A request waits up to an hour for a stopped sink, unless a newer one replaces it.
+A crashed sink has not published its last offset, so start it before you seek.
+
+The exit status is 1 unless all requests were applied, so read each partition's result.`
+	return cmd
 }
 
 func (a *app) versionCommand() *cobra.Command {

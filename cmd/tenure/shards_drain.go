@@ -21,7 +21,9 @@ func (a *app) drainCommand() *cobra.Command {
 		Use: "drain SET MEMBER", Short: "Move all shards off a member, and wait until they have moved",
 		Long: "Move all shards off a member, and wait until they have moved.\n" +
 			"MEMBER is NAME or NAME#NONCE. Its process keeps running, and takes no shards until it is restarted,\n" +
-			"even if no other member is left. So drain one member at a time.",
+			"even if no other member is left. So drain one member at a time.\n" +
+			"A member on probation cannot confirm a drain, so stop its process instead.\n" +
+			"After a timeout, the request can still take effect for 2 minutes. Repeating the command is safe.",
 		Args: cobra.ExactArgs(2), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	console.AddYesFlag(cmd.Flags(), &yes)

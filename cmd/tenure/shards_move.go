@@ -16,6 +16,8 @@ func (a *app) moveCommand() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use: "move SET/NUMBER", Short: "Move a shard to another member, and wait until it has moved",
+		Long: "Move a shard to another member, and wait until it has moved. Another shard may move the other way.\n" +
+			"After a timeout, the request can still take effect for 2 minutes. Repeating the command is safe.",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	console.AddYesFlag(cmd.Flags(), &yes)

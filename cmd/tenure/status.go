@@ -20,7 +20,8 @@ It reads each cluster whose address is set, or only the one that a flag names. O
 that watches one service, because the search can miss a stopped service, or one with its own --claims-topic.
 It also misses the topics that a Deny rule hides.
 
-The command after "next:" never loses or repeats a record. Problems with the same cause can share one entry.
+The command after "next:" never loses or repeats a record. The reason above it can name a command that does,
+and then says so. Problems with the same cause can share one entry.
 --json prints each item with its "kind", "name", "state" and "health", which is healthy, problem or unknown.
 
 These are not reported as problems:
@@ -29,14 +30,18 @@ These are not reported as problems:
   - a failing leader, until its work has had no success for 30 s
 
 Work is unowned during a failover, so alert only if a problem persists. Healthy work is shown as crashing
-if it starts together with work that crashes the process.
+if it starts together with work that crashes the process. A failing leader is shown for 75 s, even if a healthy
+process leads by then.
 
-On Cassandra it reads every name that was ever locked, unless you set --timeout. 'tenure holder' reads only one.
+The table names up to 10 held locks, and --json has all of them in "locks". On Cassandra the command reads every name
+that was ever locked, while 'tenure holder' reads only one. If --timeout ends that search, it says that locks may be
+missing, sets "locks_incomplete" in JSON, and keeps its exit status.
 
 Exit status, without a subcommand:
   0  Everything was read, and no problem was found.
   1  There is a problem.
-  3  No problem was found, but something could not be read, or no session and no work is visible.`
+  3  No problem was found, but something could not be read, or no session and no work is visible.
+     On Cassandra, a process has no session before its first request for a lock. A sink has its session on Kafka.`
 
 func (a *app) statusCommand() *cobra.Command {
 	cmd := parentCommand("status", "Show what runs and what is wrong, or the state of shard sets, sinks, journals or scheduled jobs",

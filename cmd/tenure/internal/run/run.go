@@ -64,14 +64,16 @@ and the signals HUP, INT, QUIT, TERM, USR1, USR2 and ALRM pass through. Even a f
 room in --timeout.
 
 The lock is kept until the command's background processes have ended too. Start a daemon that must outlive the
-run with 'setsid PROGRAM &'.
+run with 'setsid PROGRAM &'. If the run is stopped before it finishes, the daemon is stopped too. The exit statuses
+of background processes are ignored.
 
 If the lock is lost, a supervisor process stops the command and its descendants by the lock's safe deadline, also if
 tenure is killed or frozen. When renewals fail, at most a second passes between SIGTERM and SIGKILL. The command can
 still overlap with the next holder's, as in a paused container or VM, so check TENURE_TOKEN where it writes.
 
 With --listen, /readyz answers 200 while this process holds the lock or could take it over, /leader
-answers 200 only while it holds the lock, and /metrics has Prometheus metrics.
+answers 200 only while it holds the lock, and /metrics has Prometheus metrics. They have no authentication,
+and do not check the command.
 
 With --session-file, a restart on this host ends a crashed run's session at once instead of after the TTL.
 So does 'tenure end-session'. The file stays locked until the command's processes have ended.

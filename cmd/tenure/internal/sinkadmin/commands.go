@@ -164,7 +164,8 @@ func seekCommand(env *backend.Env) *cobra.Command {
 		Short: "Move a sink or Worker forwards, which skips records, or backwards, which applies them again",
 		Long: "Move a sink or Worker forwards, which skips records, or backwards, which applies them again.\n" +
 			"The partitions pause until you answer, for at most two minutes, so that you see their exact offsets.\n" +
-			"That pause expires by the clock, so keep the clocks of this host and the owners within a minute.",
+			"That pause expires by the clock, so keep the clocks of this host and the owners within a minute.\n" +
+			"A seek also ends most blocks, but a Cassandra sink still needs 'accept' for a changed number of partitions.",
 	}
 	flags := cmd.Flags()
 	flags.Int64Var(&to.offset, "offset", 0, "continue at this offset, in one partition")

@@ -47,7 +47,9 @@ func StatusCommand(env *backend.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "sink [GROUP]", Short: "List the sinks and Workers, or show the offset of each partition of one and what blocks it", Args: cobra.MaximumNArgs(1),
 		Long: "List the sinks and Workers, or show the offset of each partition of one and what blocks it.\n" +
-			"With --cassandra and --keyspace, also show the error of a blocked journal.",
+			"With --cassandra and --keyspace, also show the error of a blocked journal.\n" +
+			"If a seek can end a block without losing or repeating a record, --json has that command in \"remedy\".\n" +
+			"Any other offset can lose or repeat records.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			env.Group = cmp.Or(append(args, env.Group)...)
 			ctx := env.Bounded(cmd.Context(), console.DefaultTimeout)
