@@ -26,7 +26,8 @@
 //		return cassandra.Open(ctx, &cluster, cfg)
 //	}
 //
-// Each process renews one row, however many resources it holds. A claim raises a counter atomically with the
+// Each process renews one row, by default four times per TTL, however many resources it holds. A renewal, a claim and a release
+// each cost one lightweight transaction. A claim raises a counter atomically with the
 // grant, so tokens strictly increase. A token also exceeds the time in Unix microseconds, so tokens keep rising after a crash, a
 // restore or a dropped keyspace, and need 64 bits. Do not edit or truncate these tables while processes run.
 //

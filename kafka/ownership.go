@@ -152,7 +152,8 @@ func (o *Ownership) openLog(ctx context.Context, known ownership.Token, onChange
 // Close implements [ownership.Ownership]. Work can still commit while it drains. When all work has ended, Close leaves the group,
 // so other members take over at once. If work outlasts ctx or Timing.Drain, Close does not leave: the resources then move when the
 // session expires, which is after the work's safe deadline. If the brokers are unreachable, Close gives up after Timing.Drain, or
-// in the queue mode about 8 s after the work has ended.
+// in the queue mode about 8 s after the work has ended. A tenure's Release then returns ownership.ErrUnknown within one TTL, or six
+// times Timing.RequestTimeout if that is more.
 func (o *Ownership) Close(ctx context.Context) error {
 	if !o.isOpen() {
 		return nil // New failed.

@@ -43,7 +43,8 @@ func (s *State) Put(key, value []byte) { s.engine().Put(key, value) }
 // SetTimer replaces, Put keeps, and the zero time cancels. A missing key gets an empty value. The time is rounded up to milliseconds.
 //
 // The timer fires after the earlier records that have reached the topics, before its key's first record with the same or a later
-// timestamp, and never before the wall clock. Add a grace period for records that are still on their way.
+// timestamp, and never before the wall clock. Add a grace period for records that are still on their way. A record whose timestamp
+// is over a minute ahead fires no timer, and one without a timestamp delays none. Handle fails if it computes a timer from the latter.
 //
 // Compute a timeout or a period from time.Now. Use the record's Timestamp only for the end of a window, because an old record's
 // timer is due at once. WorkerConfig.MaxStateBytes must hold the timers of a whole backlog.

@@ -21,6 +21,8 @@ import (
 //
 // As with a configuration of gocql, the host policy, the retry policy and the consistency levels apply only to queries that the
 // caller makes directly on the session. Serial and DataCenter of cassandra.Config keep Tenure's requests in one data centre.
+//
+// Sessions cannot share the result, so convert the configuration again for each one.
 func ClusterConfig(cluster *v2.ClusterConfig) (*gocql.ClusterConfig, error) {
 	converted, err := convertConfig(cluster)
 	if err != nil {
