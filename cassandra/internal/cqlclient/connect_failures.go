@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"sync"
 
 	"github.com/gocql/gocql"
@@ -28,8 +27,9 @@ type connectFailures struct {
 type connectFailure struct {
 	address  string
 	cause    error
-	refused  bool // the login or TLS has failed, and cause has the remedy
-	reported bool // to onRefusal
+	refused  bool        // the login or TLS has failed, and cause has the remedy
+	kind     refusalKind // if the node has refused an attempt to connect
+	reported bool        // to onRefusal
 }
 
 func (f connectFailure) Error() string {
@@ -70,7 +70,7 @@ func (f *connectFailures) record(address string, err error) (refusal error) {
 	case err == nil, isDialFailure(err):
 		delete(f.latest, address)
 	case explained != nil:
-		f.latest[address] = connectFailure{address: address, cause: explained, refused: true, reported: f.connected}
+		f.latest[address] = connectFailure{address: address, cause: explained, refused: true, kind: classifyRefusal(err), reported: f.connected}
 		wasOutage := earlier.refused && cqlerror.IsAuthLookupFailure(earlier.cause.Error())
 		outageEnded := wasOutage && !cqlerror.IsAuthLookupFailure(err.Error())
 		if f.connected && (!earlier.reported || outageEnded) {
@@ -112,30 +112,4 @@ func (p *Policy) failureFor(r Route) (found error) {
 		found = failure
 	}
 	return found
-}
-
-// explainRefusal adds a remedy to an error of a login or of TLS, and returns nil for any other. gocql flattens them to text.
-func explainRefusal(err error) error {
-	if err == nil {
-		return nil
-	}
-	text := strings.ToLower(err.Error())
-	switch {
-	case strings.Contains(err.Error(), badTLSFiles), strings.Contains(text, "failed to initialize ssl configuration"):
-		return fmt.Errorf("%w; check CaPath, CertPath and KeyPath, which must name PEM files", err)
-	case cqlerror.IsAuthLookupFailure(err.Error()):
-		return explainAuthOutage(err)
-	case strings.Contains(text, "provided username") || strings.Contains(text, "credential") || strings.Contains(text, "authentication"),
-		strings.Contains(text, "is not permitted to log in"):
-		return answeredLogin("the login failed", err, "check the user and password of the cluster's Authenticator")
-	case strings.Contains(text, "authenticator"):
-		return answeredLogin("the login failed", err, "check that the cluster's Authenticator suits the server's")
-	case strings.Contains(text, "x509: certificate has expired"):
-		return fmt.Errorf("the TLS handshake failed: %w; renew the node's certificate, or correct this machine's clock", err)
-	case strings.Contains(text, "remote error: tls: ") && strings.Contains(text, "certificate"):
-		return fmt.Errorf("the TLS handshake failed: %w; the node needs a client certificate that it trusts and that has not expired", err)
-	case strings.Contains(text, "tls: ") || strings.Contains(text, "x509: "):
-		return fmt.Errorf("the TLS handshake failed: %w; check the CA, the server's name and the client's certificate", err)
-	}
-	return nil
 }

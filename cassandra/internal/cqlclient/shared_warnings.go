@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/adapter/hookutil"
-	"github.com/tenure-go/tenure/internal/drivers/cqlerror"
 	"github.com/tenure-go/tenure/internal/drivers/tlsfiles"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -23,12 +22,11 @@ type SharedWarnings struct {
 	unmatched map[problem]sessionWarning // The problems that only one session has reported.
 }
 
-// problem identifies what a warning is about. Only one of its fields is set.
+// problem identifies what a warning is about.
 type problem struct {
-	slowNode        string
-	refusingNode    string
-	nodeWithoutAuth string // It cannot read system_auth.
-	tlsFile         string
+	node    string
+	refusal refusalKind // noRefusal if the node is slow
+	tlsFile string
 }
 
 type sessionWarning struct {
@@ -57,14 +55,11 @@ func (h *sessionHook) OnTrouble(e ownership.TroubleEvent) {
 func problemOf(warning error) (_ problem, known bool) {
 	switch w := warning.(type) {
 	case slowNodeWarning:
-		return problem{slowNode: w.address}, true
+		return problem{node: w.address}, true
 	case tlsfiles.BrokenFile:
 		return problem{tlsFile: w.Content}, true
 	case connectFailure:
-		if cqlerror.IsAuthLookupFailure(w.cause.Error()) {
-			return problem{nodeWithoutAuth: w.address}, true
-		}
-		return problem{refusingNode: w.address}, true
+		return problem{node: w.address, refusal: w.kind}, true
 	}
 	return problem{}, false
 }

@@ -17,7 +17,8 @@ type warningCount int
 func (n *warningCount) OnTrouble(ownership.TroubleEvent) { *n++ }
 
 func refusal(address, cause string) error {
-	return connectFailure{address: address, cause: errors.New(cause), refused: true}
+	failures := connectFailures{connected: true, latest: map[string]connectFailure{}}
+	return failures.record(address, errors.New(cause))
 }
 
 func warn(session ownership.Hooks, err error) {
@@ -35,7 +36,7 @@ func TestOnlyTheOtherSessionsRepetitionOfAWarningIsDropped(t *testing.T) {
 			total warningCount
 		}{{data, 0, 1}, {leases, time.Minute, 1}, {leases, 0, 2}, {leases, 0, 3}, {data, time.Hour, 4}} {
 			time.Sleep(step.after)
-			warn(step.from, refusal("a", "the login failed"))
+			warn(step.from, refusal("a", "bad credentials"))
 			if got != step.total {
 				t.Errorf("after step %d, there are %d warnings; want %d", i, got, step.total)
 			}
@@ -54,10 +55,11 @@ func TestWarningsOfBothSessionsAreMatchedByTheirProblem(t *testing.T) {
 		"one refusal with two texts": {refusal("a", "tls: port 1"), refusal("a", "tls: port 2"), 1},
 		"one slow node":              {slowNodeWarning{"a"}, slowNodeWarning{"a"}, 1},
 		"one file":                   {roots, roots, 1},
-		"two nodes":                  {refusal("a", "tls"), refusal("b", "tls"), 2},
+		"two nodes":                  {refusal("a", "tls: alert"), refusal("b", "tls: alert"), 2},
 		"two files":                  {roots, certificate, 2},
-		"a slow node that refuses":   {slowNodeWarning{"a"}, refusal("a", "tls"), 2},
-		"a refusal after an outage":  {refusal("a", authOutage), refusal("a", "wrong password"), 2},
+		"a slow node that refuses":   {slowNodeWarning{"a"}, refusal("a", "tls: alert"), 2},
+		"a refusal after an outage":  {refusal("a", authOutage), refusal("a", "bad credentials"), 2},
+		"two refusals of one node":   {refusal("a", "x509: certificate has expired"), refusal("a", "bad credentials"), 2},
 		"another kind of warning":    {io.EOF, io.EOF, 2},
 	} {
 		var got warningCount
