@@ -24,6 +24,13 @@ type Reader struct {
 	pending *kafka.Batch // the rest of a batch with several leader epochs
 }
 
+// Start starts fetching.
+func (r *Reader) Start(ctx context.Context) error {
+	return r.p.StartAtEpoch(ctx, kgo.EpochOffset{Epoch: r.log.epoch, Offset: r.at.Next})
+}
+
+func (r *Reader) name() string { return r.p.Tenure().Resource() }
+
 // Position returns the position after the records that Next has returned.
 func (r *Reader) Position() Position { return r.at }
 

@@ -4,13 +4,10 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
-	"errors"
-	"fmt"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/tenure-go/tenure/internal/base/access"
 	"github.com/tenure-go/tenure/kafka"
 )
 
@@ -23,9 +20,8 @@ import (
 // The block of a partition without a position is stored only with an operator's decision. The group and the status keep its evidence, and on
 // Cassandra a new position would hide the older one of a snapshot that is still being loaded.
 type Tracker struct {
-	// Start returns the first offset of a partition that has no position and no group offset. added means that StoredCount
-	// shows the partition to be newer than the sink.
-	Start func(ctx context.Context, p *kafka.Partition, added bool) (int64, error)
+	// Start applies to a partition that has no position and no group offset, if its topic had it when the sink first read that.
+	Start kgo.Offset
 	// StoredCount returns the partition count in the position of a topic's partition 0, or 0 if there is none. If it is
 	// nil, added partitions are no change.
 	StoredCount func(ctx context.Context, topic string) (int, error)
@@ -63,14 +59,6 @@ func (r *Reader) blockAt(ctx context.Context, kind Kind, offset int64) (err erro
 	return err
 }
 
-// Accept removes the change that Inspect has returned. The next Inspect stores the result.
-func (r *Reader) Accept(c Change) { r.at.accept(c, r.log.epoch) }
-
-// Start starts fetching.
-func (r *Reader) Start(ctx context.Context) error {
-	return r.p.StartAtEpoch(ctx, kgo.EpochOffset{Epoch: r.log.epoch, Offset: r.at.Next})
-}
-
 func (r *Reader) load(ctx context.Context, stored *Position) (err error) {
 	if stored != nil {
 		r.at = *stored
@@ -99,7 +87,7 @@ func (r *Reader) initial(ctx context.Context, next int64) (Position, error) {
 	at := Position{Source: log.source, Next: next}
 	at.Partitions, err = r.t.knownCount(ctx, log.source)
 	if err == nil && at.Next < 0 {
-		at.Next, err = r.t.Start(ctx, r.p, at.Partitions < log.source.Partitions)
+		at.Next, err = r.t.firstOffset(ctx, r.p, at.Partitions < log.source.Partitions)
 	}
 	return at, err
 }
@@ -115,82 +103,6 @@ func (t *Tracker) knownCount(ctx context.Context, is Source) (int, error) {
 	}
 	count, err := t.StoredCount(ctx, is.Topic)
 	return cmp.Or(count, is.Partitions), err
-}
-
-// Inspect compares the position with the log and stores it, with a block if there is a change.
-func (r *Reader) Inspect(ctx context.Context) (change *Change, err error) {
-	r.log, err = r.observe(ctx)
-	if err != nil {
-		return nil, err
-	}
-	r.at.note(r.log)
-	if r.at.Moved() {
-		r.at.followMove(r.log)
-		return r.Inspect(ctx)
-	}
-	change = r.at.firstChange(r.log)
-	if change != nil && (change.Kind == Missing || change.Kind == OtherGroup) {
-		return change, nil
-	}
-	if change == nil {
-		r.at.Block = Block{}
-	} else {
-		r.at.Block.Kind = change.Kind
-		if change.Kind == OtherCluster {
-			r.at.Block.Kind = Recreated
-		}
-		r.remember()
-	}
-	if r.at.identity() != r.stored {
-		if err := r.store(ctx); err != nil {
-			return nil, err
-		}
-	}
-	r.t.unsaved.Delete(r.name())
-	return change, nil
-}
-
-func (r *Reader) store(ctx context.Context) error {
-	if err := r.save(ctx, r.at); err != nil {
-		return fmt.Errorf("storing the position: %w", err)
-	}
-	r.stored = r.at.identity()
-	return nil
-}
-
-func (r *Reader) remember() { r.t.unsaved.Store(r.name(), unsavedBlock{r.stored, r.at}) }
-
-func (r *Reader) name() string { return r.p.Tenure().Resource() }
-
-// observe reads the topic id last, so that a recreated topic is not taken for a truncated one.
-func (r *Reader) observe(ctx context.Context) (log observation, err error) {
-	var common kgo.EpochOffset
-	if r.at.TopicID == FormatID(r.p.TopicID()) {
-		if common, err = r.p.Verify(ctx, r.at.Epochs...); err != nil {
-			return log, err
-		}
-	}
-	log, err = r.describe(ctx)
-	log.common = common.Offset
-	log.epoch = common.Epoch
-	return log, err
-}
-
-func (r *Reader) describe(ctx context.Context) (observation, error) {
-	log, err := r.p.Log(ctx)
-	if err != nil {
-		return observation{}, err
-	}
-	if log.TopicID != r.p.TopicID() {
-		return observation{}, errors.New("the topic was recreated; restarting")
-	}
-	source := Source{Topic: r.p.Topic(), Partition: r.p.ID(), TopicID: FormatID(log.TopicID)}
-	if r.t.StoredCount != nil {
-		source.Partitions = log.Partitions
-		r.t.firstCounts.LoadOrStore(source.Topic, log.Partitions)
-	}
-	cluster, mirrored := access.Of(r.p).SinkControl().Cluster()
-	return observation{source: source, start: log.Start, end: log.End, cluster: Hash(cluster), groupOffset: r.p.Start(), mirrored: mirrored}, nil
 }
 
 // FormatID returns a topic id as positions store it.

@@ -2,13 +2,10 @@ package sinkrun
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/records/sinkctl"
 	"github.com/tenure-go/tenure/internal/sinks/sinkpos"
-	"github.com/tenure-go/tenure/ownership"
 )
 
 // publishDecision copies an unpublished decision to the claims log. It may be that of a previous owner.
@@ -85,34 +82,4 @@ func (t *target) acceptReturn(ctx context.Context, request sinkctl.Request, logS
 	}
 	t.ahead = nil
 	return t.reader.Decide(ctx, request, sinkctl.Applied, logStart, &change)
-}
-
-// startReading fails if a change blocks the partition. The Reader detects one that has occurred since the last inspection.
-func (t *target) startReading(ctx context.Context) error {
-	for t.change != nil {
-		if err := t.accept(*t.change); err != nil {
-			return fmt.Errorf("%w; %s", err, t.change.Summary().Instructions(t.Kafka.Group, t.name()))
-		}
-		t.reader.Accept(*t.change)
-		if err := t.inspect(ctx); err != nil {
-			return err
-		}
-	}
-	return t.reader.Start(ctx)
-}
-
-// accept keeps the changes of the database from Config.Accept, because a program that accepts every change would lose or repeat records.
-func (t *target) accept(c sinkpos.Change) error {
-	switch c.Kind {
-	case sinkpos.Missing:
-		return fmt.Errorf("the database has no position for %s, although a sink has committed offset %d", t.name(), c.Stored)
-	case sinkpos.OtherGroup, sinkpos.Returned:
-		return errors.New(c.Summary().Cause())
-	}
-	if c.Kind == sinkpos.Recreated && t.Kafka.TopicPattern != "" && !t.HasAccept { // Under a pattern, it is a new topic like any other.
-		const text = "the topic of %s was recreated, so the sink reads it from its first record; any records of the deleted topic from offset %d on are lost"
-		t.Report(t.p.Tenure(), ownership.TroubleDataLoss, fmt.Errorf(text, t.name(), c.Stored))
-		return nil
-	}
-	return t.Database.Accept(c)
 }

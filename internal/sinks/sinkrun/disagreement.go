@@ -22,20 +22,21 @@ import (
 //
 // An owner compares them in Load. The [audits] compare them while the partitions run.
 
-// compareWithGroup reports or blocks what disagrees with the stored position, which is nil if there is none.
-func (t *target) compareWithGroup(ctx context.Context, stored *sinkpos.Position) error {
+// compareWithGroup reports or blocks what disagrees with the stored position, which is nil if there is none. In that case, reached is
+// the result of missingOffset.
+func (t *target) compareWithGroup(ctx context.Context, stored *sinkpos.Position) (reached int64, _ error) {
 	if err := t.blockUnfenced(ctx, stored); err != nil {
-		return err
+		return 0, err
 	}
 	if stored == nil {
 		if _, mirrored := t.control.Cluster(); mirrored && !t.loaded { // A mirror can rename the topic.
 			t.Report(t.p.Tenure(), ownership.TroubleConfig, sinkctl.MoveWarning(t.name(), t.p.Start()))
 		}
-		return nil
+		return t.missingOffset(), nil
 	}
 	if t.mayHaveReturned(*stored) {
 		if err := t.findGroupsAhead(ctx, *stored, time.Now().Add(-lookupReuse)); err != nil {
-			return err
+			return 0, err
 		}
 	}
 	if !t.loaded {
@@ -43,7 +44,7 @@ func (t *target) compareWithGroup(ctx context.Context, stored *sinkpos.Position)
 	}
 	t.reportBehind(ctx, *stored)
 	t.loop.Loaded(t.change.Summary(), stored.Summary()) // for the status, if the next steps fail
-	return nil
+	return 0, nil
 }
 
 // blockUnfenced treats a sink's position as missing if it has lost its token. Cassandra's TRUNCATE keeps the writes that arrive while

@@ -10,13 +10,13 @@
 //  2. disagreement.go compares that position with what the group has committed. It asks returned.go whether the sink has run
 //     under another name since, and reset.go whether an operator has reset the group.
 //  3. open_reader.go chooses the position to start from. Without a stored one, it asks other_groups.go whether the group was renamed.
-//     A new partition starts at the offset from start_offset.go.
+//     A sinkpos.Tracker then returns the Reader at that position.
 //  4. change.go compares the position with the log. A change blocks the partition until the program or an operator accepts it.
 //
 // # The way of a record
 //
-// The Loop then calls Run in write.go. That takes records from a sinkpos.Reader, and passes them to [Store.Write], which calls
-// the user's function and commits its result with the new position. The Store passes a record that fails to [Sink.Reject].
+// The Loop then calls Run in write.go. That starts the Reader unless a change blocks it, and passes its records to [Store.Write],
+// which calls the user's function and commits its result with the new position. The Store passes a record that fails to [Sink.Reject].
 //
 // Meanwhile, audit.go checks that the database still has the committed positions, and activity.go tells a slow write from an outage.
 package sinkrun

@@ -11,12 +11,12 @@ import (
 	"github.com/tenure-go/tenure/internal/sinks/sinkpos"
 )
 
-// openReader chooses the position that the partition starts from. refusal is as in takeOver.
-func (t *target) openReader(ctx context.Context, stored *sinkpos.Position, refusal sinkpos.Decision) (err error) {
-	if _, err := t.start.appliesTo(ctx, t.p); err != nil { // the topic must be recorded before partitions are added
+// openReader chooses the position that the partition starts from. refusal is as in takeOver, and reached as in compareWithGroup.
+func (t *target) openReader(ctx context.Context, stored *sinkpos.Position, refusal sinkpos.Decision, reached int64) (err error) {
+	if err := t.positions.RecordTopic(ctx, t.p); err != nil {
 		return err
 	}
-	if t.reader, err = t.newReader(ctx, stored); err != nil {
+	if t.reader, err = t.newReader(ctx, stored, reached); err != nil {
 		return err
 	}
 	if stored == nil {
@@ -28,11 +28,11 @@ func (t *target) openReader(ctx context.Context, stored *sinkpos.Position, refus
 	return nil
 }
 
-func (t *target) newReader(ctx context.Context, stored *sinkpos.Position) (*sinkpos.Reader, error) {
+func (t *target) newReader(ctx context.Context, stored *sinkpos.Position, reached int64) (*sinkpos.Reader, error) {
 	if stored != nil {
 		return t.positions.Load(ctx, t.p, stored, t.save)
 	}
-	if reached := t.missingOffset(); reached > 0 {
+	if reached > 0 {
 		t.reportFormerGroup(ctx)
 		return t.positions.LoadMissing(ctx, t.p, reached, t.save)
 	}

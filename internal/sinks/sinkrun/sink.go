@@ -36,7 +36,6 @@ type Sink struct {
 	StoredCount func(ctx context.Context, topic string) (int, error)
 
 	positions sinkpos.Tracker
-	start     startRule
 	ceilings  sync.Map // resource name to *partition.Ceiling
 	activity  activity
 	running   runningTargets
@@ -62,8 +61,7 @@ func (s *Sink) Run(ctx context.Context) error {
 	s.Limit.Config = "Config"
 	s.Limit.Field = "Reject"
 	s.Limit.Max = cmp.Or(s.Limit.Max, blame.DefaultLimit)
-	s.start = startRule{offset: configuredStart(s.Client)}
-	s.positions.Start = s.start.resolve
+	s.positions.Start = sinkpos.ConfiguredStart(s.Client)
 	s.positions.StoredCount = s.StoredCount
 	s.running.restarts = map[*target]context.CancelCauseFunc{}
 	s.audits = newAudits(s)

@@ -38,11 +38,12 @@ func (t *target) Load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := t.compareWithGroup(ctx, stored); err != nil {
+	reached, err := t.compareWithGroup(ctx, stored)
+	if err != nil {
 		return err
 	}
 	t.loaded = true
-	if err := t.openReader(ctx, stored, refusal); err != nil {
+	if err := t.openReader(ctx, stored, refusal, reached); err != nil {
 		return err
 	}
 	if err := t.publishDecision(ctx); err != nil {

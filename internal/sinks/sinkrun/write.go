@@ -2,6 +2,8 @@ package sinkrun
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -11,6 +13,7 @@ import (
 	"github.com/tenure-go/tenure/internal/records/blame"
 	"github.com/tenure-go/tenure/internal/records/partition"
 	"github.com/tenure-go/tenure/internal/sinks/sinkpos"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // Run implements partition.Target.
@@ -27,6 +30,36 @@ func (t *target) Run(stop, writing context.Context) error {
 		t.audits.superseded.Notify()
 	}
 	return ctxutil.CauseOr(stop, err)
+}
+
+// startReading fails if a change blocks the partition. The Reader detects one that has occurred since the last inspection.
+func (t *target) startReading(ctx context.Context) error {
+	for t.change != nil {
+		if err := t.accept(*t.change); err != nil {
+			return fmt.Errorf("%w; %s", err, t.change.Summary().Instructions(t.Kafka.Group, t.name()))
+		}
+		t.reader.Accept(*t.change)
+		if err := t.inspect(ctx); err != nil {
+			return err
+		}
+	}
+	return t.reader.Start(ctx)
+}
+
+// accept keeps the changes of the database from Config.Accept, because a program that accepts every change would lose or repeat records.
+func (t *target) accept(c sinkpos.Change) error {
+	switch c.Kind {
+	case sinkpos.Missing:
+		return fmt.Errorf("the database has no position for %s, although a sink has committed offset %d", t.name(), c.Stored)
+	case sinkpos.OtherGroup, sinkpos.Returned:
+		return errors.New(c.Summary().Cause())
+	}
+	if c.Kind == sinkpos.Recreated && t.Kafka.TopicPattern != "" && !t.HasAccept { // Under a pattern, it is a new topic like any other.
+		const text = "the topic of %s was recreated, so the sink reads it from its first record; any records of the deleted topic from offset %d on are lost"
+		t.Report(t.p.Tenure(), ownership.TroubleDataLoss, fmt.Errorf(text, t.name(), c.Stored))
+		return nil
+	}
+	return t.Database.Accept(c)
 }
 
 func (t *target) consume(stop, writing context.Context) error {

@@ -8,8 +8,8 @@ const (
 
 // disagreementMutants break the comparison of a sink's database with its group.
 var disagreementMutants = []mutant{
-	{"a missing position starts at the group's offset", openReaderFile, []string{"; reached > 0 {", "; reached < 0 {"}, "TestMissingPositionBlocksUntilASeek", ""},
-	{"Config.Accept accepts a missing position", sinkChangeFile, []string{"case sinkpos.Missing:", `case "":`}, "TestMissingPositionBlocksUntilASeek", ""},
+	{"a missing position starts at the group's offset", openReaderFile, []string{"if reached > 0 {", "if reached < 0 {"}, "TestMissingPositionBlocksUntilASeek", ""},
+	{"Config.Accept accepts a missing position", "internal/sinks/sinkrun/write.go", []string{"case sinkpos.Missing:", `case "":`}, "TestMissingPositionBlocksUntilASeek", ""},
 	{"a sink's commit has no mark", "kafka/internal/worker/sink_control.go", []string{"Sink: sinkctl.NewMark(stored)", ""}, "TestEvidenceOfAMissingPosition/only_the_mark", ""},
 	{"an idle partition's offset stays without a mark", "internal/sinks/sinkrun/write.go", []string{"if stored == committed {", "if stored == committed || stored.Next == t.p.Start() {"}, "TestUnmarkedOffsetGetsItsMark", ""},
 	{"a mark counts for another offset", "internal/records/sinkctl/disagreement.go", []string{" || m.Next != offset", ""}, "TestEvidenceOfAMissingPosition/reset_that_keeps", ""},
@@ -18,7 +18,7 @@ var disagreementMutants = []mutant{
 	{"a Worker's status blocks a sink", "internal/records/partition/state.go", []string{"!previous.Worker && ", ""}, "TestEvidenceOfAMissingPosition/Worker", ""},
 	{"an earlier topic's commit blocks a sink", disagreementFile, []string{"committed.TopicID == sinkpos.FormatID(t.p.TopicID())", "true"}, "TestEvidenceOfAMissingPosition/recreated", ""},
 	{"a missing position is accepted before a commit without a mark", disagreementFile, []string{"return max(offset, t.p.Start())", "return offset"}, "TestEvidenceOfAMissingPosition/later_commit", ""},
-	{"the block of a missing position is stored", "internal/sinks/sinkpos/tracker.go", []string{"change.Kind == Missing || ", ""}, "TestMissingPositionIsNotStored", ""},
+	{"the block of a missing position is stored", "internal/sinks/sinkpos/inspect.go", []string{"change.Kind == Missing || ", ""}, "TestMissingPositionIsNotStored", ""},
 	{"a seek from a missing position repeats the keys' records", "internal/sinks/sinkpos/request.go", []string{" && (change == nil || change.Kind != Missing)", ""}, "TestSeekAfterLostOffsetTableRepeatsNothing", ""},
 	{"an earlier position is not reported", disagreementFile, []string{"\tt.reportBehind(ctx, *stored)\n", ""}, "TestRestoreUnderAStoppedSink", ""},
 	{"attempts with one backup count as recurring", disagreementFile, []string{"last.Count == 0 || last.Stored != found.Stored && last.Committed != found.Committed", "true"}, "TestRestoreUnderAStoppedSink", ""},

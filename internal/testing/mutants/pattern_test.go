@@ -19,5 +19,5 @@ var patternMutants = []mutant{
 	{"a list skips a new topic of a former pattern", addedPartitionsFile, []string{" || patterns.match(in.key.Topic)", " || patterns == nil && false"}, "TestDeploysBetweenLists", ""},
 	{"a new topic causes no rebalance", "kafka/internal/worker/pattern.go", []string{"w.member.Resubscribe()", ""}, "TestStartOffsetAppliesOnly", ""},
 	{"a renamed sink with a pattern starts from the beginning", otherGroupsFile, []string{"t.control.Consumes(path.Dir(partition))", "slices.Contains(t.Kafka.Topics, path.Dir(partition))"}, "TestRenamedGroupWithAPattern", "sink"},
-	{"a pattern overrides Config.Accept", sinkChangeFile, []string{" && !t.HasAccept", ""}, "TestAcceptDecidesOn", "sink"},
+	{"a pattern overrides Config.Accept", "internal/sinks/sinkrun/write.go", []string{" && !t.HasAccept", ""}, "TestAcceptDecidesOn", "sink"},
 }

@@ -28,8 +28,8 @@ var sinkMutants = []mutant{
 	{"an added partition is written without Accept", "sink/database.go", []string{"return zero.Partitions, err", "return 0, err"}, "TestAddedPartitionStaysBlockedAlone", ""},
 	{"changes are accepted by default", "sink/database.go", []string{"s.cfg.Accept == nil ||", "s.cfg.Accept != nil &&"}, "TestChanges$", ""},
 	{"the first start ignores the group's offset", "internal/sinks/sinkpos/tracker.go", []string{"r.initial(ctx, r.p.Start())", "r.initial(ctx, -1)"}, "TestGroupOffset", ""},
-	{"a block is not stored", "internal/sinks/sinkpos/tracker.go", []string{"if r.at.identity() != r.stored {", "if change == nil && r.at.identity() != r.stored {"}, "TestBlockOutlastsRegrowth", ""},
-	{"a block is forgotten if its write fails", "internal/sinks/sinkpos/tracker.go", []string{"\t\tr.remember()\n", ""}, "TestBlockOutlastsFailedWrite", ""},
+	{"a block is not stored", "internal/sinks/sinkpos/inspect.go", []string{"if r.at.identity() != r.stored {", "if change == nil && r.at.identity() != r.stored {"}, "TestBlockOutlastsRegrowth", ""},
+	{"a block is forgotten if its write fails", "internal/sinks/sinkpos/inspect.go", []string{"\t\tr.remember()\n", ""}, "TestBlockOutlastsFailedWrite", ""},
 	{"the point of a truncation rises as the log grows", "internal/sinks/sinkpos/change.go", []string{"offset < *p.Block.Diverged", "true"}, "TestStoredBlockOutlastsItsCause", "internal/sinks/sinkpos"},
 	{"a lower start of the log ends a block", "internal/sinks/sinkpos/change.go", []string{" || p.Block.Kind == Expired", ""}, "TestStoredBlockOutlastsItsCause", "internal/sinks/sinkpos"},
 	{"a stale partition count ends a block", "internal/sinks/sinkpos/change.go", []string{"max(p.Block.Partitions, ", "max(0, "}, "TestStoredBlockOutlastsItsCause", "internal/sinks/sinkpos"},
@@ -84,7 +84,7 @@ var sinkMutants = []mutant{
 	{"earlier releases can drop an unpublished decision", "internal/sinks/sinkpos/format.go", []string{` && p.Decision.Outcome == ""`, ""}, "TestFormats", "internal/sinks/sinkpos"},
 	{"a keyed sink stops before the start of a batch with a bad record", "sink/keyed.go", []string{"blame.IsAtRecord(err) && i > 0", "false"}, "TestSkip/blocked/keyed", ""},
 	{"the status has the text of an error", "internal/records/partition/batch.go", []string{"l.Target.Describe(f.Err)", "f.Err.Error()"}, "TestSkip", ""},
-	{"a sink starts an added partition at the end of its log", "internal/sinks/sinkrun/start_offset.go", []string{
+	{"a sink starts an added partition at the end of its log", "internal/sinks/sinkpos/start_offset.go", []string{
 		"if added || !applies {", "if !applies && false {"}, "TestNewSinkHonoursStartOffset", ""},
 	{"a SQL sink rejects a record for a mistake in the program", "sqlfence/sqlsink/store.go", []string{"blame.Classify(applyErr, records[0])", "blame.Record"}, "TestSinkDoesNotRejectForTheDeployment", "integration/sqlfence"},
 	{"the first record of a failed batch is rejected", "internal/records/partition/sizer.go", []string{"case a.Records <= 1:", "case true:"}, "TestSearchStopsAtTheFailingRecord", "internal/records/partition"},

@@ -1,4 +1,4 @@
-package sinkrun
+package sinkpos
 
 import (
 	"context"
@@ -10,13 +10,10 @@ import (
 	"github.com/tenure-go/tenure/kafka"
 )
 
-// startRule applies kgo.ConsumeStartOffset only to the partitions that a topic had when the sink first read it.
-type startRule struct{ offset kgo.Offset }
-
 var logStart = kgo.NewOffset().AtStart()
 
-// configuredStart leaves invalid options to the worker, which explains them.
-func configuredStart(opts []kgo.Opt) kgo.Offset {
+// ConfiguredStart returns the value for Tracker.Start. It leaves invalid options to the worker, which explains them.
+func ConfiguredStart(opts []kgo.Opt) kgo.Offset {
 	// Without the user's hooks, this client is not mistaken for one that consumes. It never connects.
 	consumerOpts := slices.DeleteFunc(slices.Clone(opts), func(o kgo.Opt) bool {
 		_, ok := o.(kgo.ConsumerOpt)
@@ -35,22 +32,29 @@ func configuredStart(opts []kgo.Opt) kgo.Offset {
 	return offset
 }
 
-// resolve is sinkpos.Tracker.Start.
-func (r *startRule) resolve(ctx context.Context, p *kafka.Partition, added bool) (int64, error) {
-	applies, err := r.appliesTo(ctx, p)
+// RecordTopic must precede a Load, so that the topic's partition count is known before partitions are added.
+func (t *Tracker) RecordTopic(ctx context.Context, p *kafka.Partition) error {
+	_, err := t.startAppliesTo(ctx, p)
+	return err
+}
+
+// firstOffset returns the offset of a partition that has no position and no group offset. added means that StoredCount shows the
+// partition to be newer than the sink.
+func (t *Tracker) firstOffset(ctx context.Context, p *kafka.Partition, added bool) (int64, error) {
+	applies, err := t.startAppliesTo(ctx, p)
 	if err != nil {
 		return 0, err
 	}
 	if added || !applies {
 		return access.Of(p).SinkControl().Resolve(ctx, logStart)
 	}
-	return access.Of(p).SinkControl().Resolve(ctx, r.offset)
+	return access.Of(p).SinkControl().Resolve(ctx, t.Start)
 }
 
-// appliesTo reports whether p starts at the configured offset. It also stores the topic's partition count if that is missing,
+// startAppliesTo reports whether p starts at the configured offset. It also stores the topic's partition count if that is missing,
 // unless the sink always starts at the start of the log.
-func (r *startRule) appliesTo(ctx context.Context, p *kafka.Partition) (bool, error) {
-	if r.offset == logStart {
+func (t *Tracker) startAppliesTo(ctx context.Context, p *kafka.Partition) (bool, error) {
+	if t.Start == logStart {
 		return true, nil
 	}
 	added, err := access.Of(p).SinkControl().IsAdded(ctx)
