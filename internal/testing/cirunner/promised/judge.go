@@ -21,6 +21,8 @@ var (
 	removedPackage = regexp.MustCompile(`^\w+ - package \S*/(\w+): removed$`)
 	// promotedMethod matches the method and the embedding type. The line lacks that type's package.
 	promotedMethod = regexp.MustCompile(`\.(\w+), method set of \*?(\w+)`)
+	changedType    = regexp.MustCompile(`: changed from (.*) to (.*)`)
+	internalGroup  = regexp.MustCompile(`/internal/(\w+/)+`)
 	receiverSyntax = regexp.MustCompile(`[(*)]|\[.*\]`)
 )
 
@@ -52,6 +54,9 @@ func namesInSteps(diff string) (names []string) {
 
 // judge returns an error if a change breaks a promised name that no step names, or if it cannot tell.
 func judge(change string, promised, withSteps []string) error {
+	if isInternalMove(change) {
+		return nil
+	}
 	broken, ok := brokenName(change)
 	if !ok {
 		return fmt.Errorf("%s\n\tcannot tell which name this breaks; undo the change, or extend internal/testing/cirunner/promised", change)
@@ -66,6 +71,12 @@ func judge(change string, promised, withSteps []string) error {
 		}
 	}
 	return nil
+}
+
+// isInternalMove reports whether a type differs only in the folder of an internal package. Users can name such a type only by its alias.
+func isInternalMove(change string) bool {
+	types := changedType.FindStringSubmatch(internalGroup.ReplaceAllString(change, "/internal/"))
+	return types != nil && types[1] == types[2]
 }
 
 // isWithin reports whether name is outer itself, or belongs to that type or package.

@@ -15,24 +15,26 @@ func TestOnlyABreakOfAPromisedNameFails(t *testing.T) {
 	}
 	withSteps := []string{"cassandra.Migrate"}
 	for change, passes := range map[string]bool{
-		"tenure - ./kafka.Check: removed":                                                true,
-		"tenure - ./kafka.(*Partition).StartAt: removed":                                 true,
-		"tenure - ./kafka.Config.Clock: removed":                                         true,
-		"tenure - ./cassandra.Migrate: removed":                                          true,
-		"tenure - ./ownership/lease.(*Ownership).Driver, method set of *Client: removed": true,
-		"tenure - package github.com/tenure-go/tenure/ownership/health: removed":         true,
+		"tenure - ./kafka.Check: removed":                                                            true,
+		"tenure - ./kafka.(*Partition).StartAt: removed":                                             true,
+		"tenure - ./kafka.Config.Clock: removed":                                                     true,
+		"tenure - ./cassandra.Migrate: removed":                                                      true,
+		"tenure - ./ownership/lease.(*Ownership).Driver, method set of *Client: removed":             true,
+		"tenure - package github.com/tenure-go/tenure/ownership/health: removed":                     true,
+		"tenure - ./kafka.Open: changed from func(m/internal/set.A) to func(m/internal/group/set.A)": true,
 
-		"tenure - ./kafka.Open: changed from func() to func(int)":                        false,
-		"tenure - ./kafka.(*Partition).StartAtEpoch: removed":                            false,
-		"tenure - ./kafka.Config.Group: removed":                                         false,
-		"tenure - ./kafka.Config: old is comparable, new is not":                         false,
-		"tenure - ./ownership.Observer.Count: added":                                     false,
-		"tenure - ./ownership/shard.(*Stateful[S]).Do: removed":                          false,
-		"tenure - package github.com/tenure-go/tenure/ownership/memory: removed":         false,
-		"tenure - ./ownership/lease.(*Ownership).Revoke, method set of *Client: removed": false,
-		"s3fence - New: removed":                                                         false,
-		"tenure - ./internal/scheduling/jobs.Tick.Due: removed":                          false,
-		"a line of another form":                                                         false,
+		"tenure - ./kafka.Open: changed from func(m/internal/set.A) to func(m/internal/group/set.B)": false,
+		"tenure - ./kafka.Open: changed from func() to func(int)":                                    false,
+		"tenure - ./kafka.(*Partition).StartAtEpoch: removed":                                        false,
+		"tenure - ./kafka.Config.Group: removed":                                                     false,
+		"tenure - ./kafka.Config: old is comparable, new is not":                                     false,
+		"tenure - ./ownership.Observer.Count: added":                                                 false,
+		"tenure - ./ownership/shard.(*Stateful[S]).Do: removed":                                      false,
+		"tenure - package github.com/tenure-go/tenure/ownership/memory: removed":                     false,
+		"tenure - ./ownership/lease.(*Ownership).Revoke, method set of *Client: removed":             false,
+		"s3fence - New: removed":                                                                     false,
+		"tenure - ./internal/scheduling/jobs.Tick.Due: removed":                                      false,
+		"a line of another form":                                                                     false,
 	} {
 		if err := judge(change, promised, withSteps); (err == nil) != passes {
 			t.Errorf("%s: got %v, want it to pass: %t", change, err, passes)
