@@ -10,7 +10,7 @@ limit_of() {
     [ "$name" = "$1" ] || { [ -z "$minutes" ] && [ "$name" = "${1%%:*}" ]; } || continue
     case $TENURE_SIZE in ci) minutes=$core ;; long) minutes=$long ;; esac
   done <.ci/limits
-  [[ $minutes =~ ^[0-9]+$ ]] || minutes=120
+  [[ $minutes =~ ^[0-9]+$ ]] || minutes=100
   echo $((minutes * 60))
 }
 
