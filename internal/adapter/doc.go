@@ -1,4 +1,4 @@
-// Package adapter groups what the Cassandra and Kafka adapters share to grant ownership. The fences use its first two packages
+// Package adapter groups what the Cassandra and Kafka adapters use to grant ownership. The fences use its first two packages
 // too.
 //
 //   - ctxutil has the context helpers, and the timeout that grows on a slow server.

@@ -1,4 +1,4 @@
-// Package base groups the helpers that lie below package ownership, and so know nothing of tenures.
+// Package base groups the helpers that lie below package ownership. They import no public package of Tenure.
 //
 //   - clock measures leases, and retry has the backoff of every retry loop.
 //   - wake has the signals between goroutines, and background the work that outlasts its call and that Close waits for.
