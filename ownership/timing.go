@@ -24,7 +24,7 @@ type Timing struct {
 	// and crashed waiters add to the time. On Kafka, a rebalance or the queue's check for ended sessions does.
 	TTL time.Duration
 	// RenewEvery is the pause between renewals. Default: TTL/4, or less if that
-	// is needed for the rule above.
+	// is needed for the rule in the comment of [Timing].
 	RenewEvery time.Duration
 	// RequestTimeout is how long a request to the backend may be unanswered before Tenure tries another connection or
 	// server. A renewal still counts when its answer arrives, and other requests get at least four times as long on a slow

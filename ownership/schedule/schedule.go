@@ -1,6 +1,6 @@
 // Package schedule runs a job once per tick across replicas. Every replica calls [Run] with the same name and schedule.
 //
-//   - A completed tick never runs again, and runs of one job do not overlap.
+//   - A tick whose completion is stored never runs again, and runs of one job do not overlap.
 //   - A failed or interrupted tick runs again with the same time, on any replica. Use that time as the operation id of a
 //     fenced write, and the effect happens once. For effects that cannot be repeated, set Job.AtMostOnce.
 //   - After downtime the latest tick runs, and the ticks before it are reported as missed.
