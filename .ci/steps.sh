@@ -30,11 +30,11 @@ use_newest() {
 }
 
 # tests DIR ARGUMENT...: runs go test, keeps its events for the total, and prints failures and figures. The tests run with the
-# garbage collector's defaults unless the caller sets $test_variables, and under the time limit of their step.
+# garbage collector's defaults, and under the time limit of their step.
 tests() {
   local dir=$1
   shift
-  (cd "$dir" && go test -json -count 1 -exec "env ${test_variables:--u GOGC -u GOMEMLIMIT}" -timeout 0 "$@") | tee -a "$logs/$step.json" | "$logs/report" "$step"
+  (cd "$dir" && go test -json -count 1 -exec "env -u GOGC -u GOMEMLIMIT" -timeout 0 "$@") | tee -a "$logs/$step.json" | "$logs/report" "$step"
 }
 
 # suites ARGUMENT...: runs tests in the integration module.
