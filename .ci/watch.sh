@@ -45,14 +45,17 @@ stop_step() {
 
 # watch_step: runs beside $step until its own input ends. It fails if it has stopped the step.
 watch_step() {
-  local limit start=$SECONDS remaining pid
+  local limit start remaining pid
   limit=$(limit_of "$step")
+  start=$SECONDS
+  remaining=$limit
   echo "--- $step starts, and logs to $logs/$step.log"
-  while remaining=$((start + limit - SECONDS)) && [ $remaining -gt 0 ]; do
+  while [ "$remaining" -gt 0 ]; do
     read -rt $((remaining < progress_interval ? remaining : progress_interval))
     [ $? -gt 128 ] || return 0 # A higher status means that read has timed out.
     pid=$(cat "$logs/$step.pid")
     echo "--- $step has run for $((SECONDS - start))s of at most ${limit}s: $(describe_step "$pid")"
+    remaining=$((start + limit - SECONDS))
   done
   echo "--- $step has reached its time limit, which .ci/limits sets"
   stop_step "$pid"
