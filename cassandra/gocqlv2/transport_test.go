@@ -19,6 +19,7 @@ import (
 	v2 "github.com/apache/cassandra-gocql-driver/v2"
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/drivers/tlsfiles"
 	"github.com/tenure-go/tenure/internal/testing/drivertest"
 	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/ownership"
@@ -249,5 +250,21 @@ func TestUnusableCAIsRefused(t *testing.T) {
 	for _, path := range []string{filepath.Join(t.TempDir(), "missing"), "doc.go"} {
 		_, err := ClusterConfig(&v2.ClusterConfig{SslOpts: &v2.SslOptions{CaPath: path}})
 		wantError(t, err, ownership.ErrInvalid, "SslOpts.CaPath")
+	}
+}
+
+// The drivers add CaPath to the caller's pool in CreateSession, which may run while a converted session dials.
+func TestLaterChangeOfTheCallersPoolIsNotRead(t *testing.T) {
+	ca := newIdentity(t, x509.Certificate{})
+	pool := x509.NewCertPool()
+	files, err := tlsfiles.SslOptions{CaPath: ca.certPath, Config: &tls.Config{RootCAs: pool}}.Load()
+	testutil.Must(t, err)
+	later, err := os.ReadFile(newIdentity(t, x509.Certificate{}).certPath)
+	testutil.Must(t, err)
+
+	pool.AppendCertsFromPEM(later)
+
+	if !files.Config().RootCAs.Equal(ca.pool) {
+		t.Error("a dial has read the caller's pool again")
 	}
 }

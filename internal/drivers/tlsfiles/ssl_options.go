@@ -26,6 +26,9 @@ func (o SslOptions) Load() (*Reloader, error) {
 	if o.EnableHostVerification {
 		o.Config.InsecureSkipVerify = false
 	}
+	if o.CaPath != "" && o.Config.RootCAs != nil { // The user's own session may add to that pool while this one dials.
+		o.Config.RootCAs = o.Config.RootCAs.Clone()
+	}
 	return Load(Source{Base: o.Config, Roots: o.roots, Certificates: o.certificates})
 }
 

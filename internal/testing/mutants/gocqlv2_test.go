@@ -9,7 +9,8 @@ var driverV2Mutants = []mutant{
 	{"a client certificate is dropped", "cassandra/gocqlv2/transport.go", []string{"CertPath: o.CertPath, KeyPath: o.KeyPath, ", ""}, "TestTLS", ""},
 	{"a HostDialer is dropped", "cassandra/gocqlv2/transport.go", []string{"if from.HostDialer != nil {", "if false {"}, "TestTLS", ""},
 	{"an unreadable CA turns TLS off", "cassandra/gocqlv2/transport.go", []string{"if err != nil {\n\t\treturn err\n", "if err != nil {\n\t\treturn nil\n"}, "TestUnusableCA", ""},
-	{"CaPath is added to the caller's pool", "internal/drivers/tlsfiles/ssl_options.go", []string{"NewCertPool()).Clone()", "NewCertPool())"}, "TestTheCallersTLS", "cassandra/gocqlv2"},
+	{"CaPath is added to the caller's pool", "internal/drivers/tlsfiles/ssl_options.go", []string{"NewCertPool()).Clone()", "NewCertPool())", "RootCAs.Clone()", "RootCAs"}, "TestTheCallersTLS", "cassandra/gocqlv2"},
+	{"each dial reads the caller's pool", "internal/drivers/tlsfiles/ssl_options.go", []string{"RootCAs.Clone()", "RootCAs"}, "TestLaterChangeOfTheCallersPool", "cassandra/gocqlv2"},
 	{"an Authenticator is dropped", "cassandra/gocqlv2/auth.go", []string{"to.Authenticator = adaptAuthenticator(from.Authenticator)", ""}, "TestAuthentication", ""},
 	{"an AuthProvider is dropped", "cassandra/gocqlv2/auth.go", []string{"if provide == nil {", "if true {"}, "TestAuthentication", ""},
 	{"an authenticator cannot check the server", "cassandra/gocqlv2/auth.go", []string{
