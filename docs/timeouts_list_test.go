@@ -14,7 +14,7 @@ type testName struct{ file, function string }
 // timeouts lists every timeout. A new one needs an entry, and also a place in timeouts.md if users can meet and change it.
 // It must follow these rules:
 //
-//  1. Only the lease has a fixed deadline. Safety depends on no other timeout.
+//  1. Safety depends only on the lease's deadline, so that is the only timeout that must not grow on a slow server.
 //  2. Silence allows a second try, but the first answer still counts.
 //  3. An error is evidence of an outage. A wait for a pool, a proxy, a lock or a quota is not, so it is only logged.
 //  4. A timeout that must cancel work grows when it expires, so that a later attempt finishes.

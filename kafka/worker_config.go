@@ -109,7 +109,7 @@ type WorkerConfig struct {
 	// budget. At least 1 MiB; default 256 MiB.
 	MaxBufferedBytes int64
 	// MaxBatch limits the records that Next returns at once. From 1 to MaxBuffered; default 500, or 5,000 with Handle, or MaxBuffered
-	// if that is less. Batches can be smaller. Raise it if the rate is low with few partitions. With Handle, it limits the uncommitted
+	// if that is less. Batches can be smaller. Raise it if few partitions limit the throughput. With Handle, it limits the uncommitted
 	// records of a partition.
 	MaxBatch int
 	// OnFailure decides what happens after a [Failure]. It must not block. Default, and if it panics: Retry.

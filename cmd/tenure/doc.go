@@ -37,7 +37,7 @@
 //   - The command's own call of setsid(2) fails. Put setsid before the command instead. On Linux, its program then counts as the
 //     command, and not as a daemon.
 //
-// If a signal reaches every process of a service, the command normally gets it once. That needs /bin/sh; without it, set systemd's
+// systemd signals both tenure and the command, which normally still gets that signal only once. That needs /bin/sh; without it, set
 // KillMode=mixed.
 //
 // After INT, QUIT or TERM, "run" stops the background processes that outlive the command, unless the command handles the signal and

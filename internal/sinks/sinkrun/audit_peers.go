@@ -35,7 +35,8 @@ type suspect struct {
 	committed sinkctl.Position
 }
 
-// check looks for a suspect, or reads the current one again.
+// check compares a few partitions of other members with this process's database. Once the stored position of one is behind its
+// committed offset, later calls read only that partition, until it has caught up.
 func (a *peerAudit) check(ctx context.Context) {
 	own := map[string]bool{}
 	var t *target

@@ -54,7 +54,8 @@ func (t *target) Decide(ctx context.Context, request sinkctl.Request, outcome si
 	return t.reader.Decide(ctx, request, outcome, logStart, t.change)
 }
 
-// acceptOtherGroup stores the group's first position. The former group may have run since the last lookup.
+// acceptOtherGroup stores the first position of a group, after an operator has said whether it continues a former one. It reads the
+// former group's positions again, because that group may have consumed more since the last lookup.
 func (t *target) acceptOtherGroup(ctx context.Context, request sinkctl.Request, logStart int64) (err error) {
 	if t.groups, err = t.lookUpSince(ctx, time.Now()); err != nil {
 		return err

@@ -22,9 +22,9 @@ import (
 //
 // An owner compares them in Load. The [audits] compare them while the partitions run.
 
-// compareWithGroup reports or blocks what disagrees with the stored position, which is nil if there is none. In that case, reached is
+// compareWithGroup reports or blocks what disagrees with the stored position, which is nil if there is none. In that case, lostOffset is
 // the result of missingOffset.
-func (t *target) compareWithGroup(ctx context.Context, stored *sinkpos.Position) (reached int64, _ error) {
+func (t *target) compareWithGroup(ctx context.Context, stored *sinkpos.Position) (lostOffset int64, _ error) {
 	if err := t.blockUnfenced(ctx, stored); err != nil {
 		return 0, err
 	}

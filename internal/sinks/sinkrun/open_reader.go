@@ -11,12 +11,13 @@ import (
 	"github.com/tenure-go/tenure/internal/sinks/sinkpos"
 )
 
-// openReader chooses the position that the partition starts from. refusal is as in takeOver, and reached as in compareWithGroup.
-func (t *target) openReader(ctx context.Context, stored *sinkpos.Position, refusal sinkpos.Decision, reached int64) (err error) {
+// openReader chooses the position that the partition starts from. Without a stored position, refusal is the refused request
+// that the database may hold instead, and lostOffset is the offset that a sink had committed, or 0.
+func (t *target) openReader(ctx context.Context, stored *sinkpos.Position, refusal sinkpos.Decision, lostOffset int64) (err error) {
 	if err := t.positions.RecordTopic(ctx, t.p); err != nil {
 		return err
 	}
-	if t.reader, err = t.newReader(ctx, stored, reached); err != nil {
+	if t.reader, err = t.newReader(ctx, stored, lostOffset); err != nil {
 		return err
 	}
 	if stored == nil {
@@ -28,13 +29,13 @@ func (t *target) openReader(ctx context.Context, stored *sinkpos.Position, refus
 	return nil
 }
 
-func (t *target) newReader(ctx context.Context, stored *sinkpos.Position, reached int64) (*sinkpos.Reader, error) {
+func (t *target) newReader(ctx context.Context, stored *sinkpos.Position, lostOffset int64) (*sinkpos.Reader, error) {
 	if stored != nil {
 		return t.positions.Load(ctx, t.p, stored, t.save)
 	}
-	if reached > 0 {
+	if lostOffset > 0 {
 		t.reportFormerGroup(ctx)
-		return t.positions.LoadMissing(ctx, t.p, reached, t.save)
+		return t.positions.LoadMissing(ctx, t.p, lostOffset, t.save)
 	}
 	var err error
 	if t.groups, err = t.lookUpStart(ctx); err != nil {

@@ -38,12 +38,12 @@ func (t *target) Load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	reached, err := t.compareWithGroup(ctx, stored)
+	lostOffset, err := t.compareWithGroup(ctx, stored)
 	if err != nil {
 		return err
 	}
 	t.loaded = true
-	if err := t.openReader(ctx, stored, refusal, reached); err != nil {
+	if err := t.openReader(ctx, stored, refusal, lostOffset); err != nil {
 		return err
 	}
 	if err := t.publishDecision(ctx); err != nil {

@@ -26,13 +26,13 @@ func TestHangs(t *testing.T) {
 }
 `
 
-// setStep replaces the step unit, and shortens the intervals of the runner. The step's limit is in seconds.
-func (p project) setStep(commands string, limit int) {
-	overrides := fmt.Sprintf("step_unit() { %s; }\nlimit_of() { echo %d; }\nprogress_interval=1\n", commands, limit)
+// setStep replaces the commands of the step named unit, and those that print its time limit in seconds. Progress appears every second.
+func (p project) setStep(commands, limit string) {
+	overrides := fmt.Sprintf("step_unit() { %s; }\nlimit_of() { %s; }\nprogress_interval=1\n", commands, limit)
 	p.write(".ci/run", strings.Replace(script, `main "$@"`, overrides+`main "$@"`, 1))
 }
 
-// runUnit returns the output of the step unit, and the name of its log.
+// runUnit runs ".ci/run unit". It returns what that has printed, and the path of the step's log file.
 func (p project) runUnit(wantStatus int) (output, log string) {
 	p.t.Helper()
 	cmd := p.command("bash", ".ci/run", "unit")
@@ -48,8 +48,7 @@ func TestHangingTestIsNamedAndItsStackIsPrinted(t *testing.T) {
 	p := newProject(t)
 	p.write("hang_test.go", hangingTest)
 	// The limit counts from the start of the test, because the compiler can be slow.
-	const awaitTest = "limit_of() { until grep -qs TestHangs $logs/unit.json && [ -e .git/hangs ]; do sleep 0.1; done; echo 2; }\n"
-	p.write(".ci/run", strings.Replace(script, `main "$@"`, "step_unit() { tests . .; }\n"+awaitTest+`main "$@"`, 1))
+	p.setStep("tests . .", "until grep -qs TestHangs $logs/unit.json && [ -e .git/hangs ]; do sleep 0.1; done; echo 2")
 
 	output, log := p.runUnit(1)
 
@@ -65,7 +64,7 @@ func TestHangingTestIsNamedAndItsStackIsPrinted(t *testing.T) {
 
 func TestHangingCommandIsStopped(t *testing.T) {
 	p := newProject(t)
-	p.setStep("sleep 3600; true", 2)
+	p.setStep("sleep 3600; true", "echo 2")
 	output, _ := p.runUnit(1)
 	if !strings.Contains(output, "has reached its time limit") || !strings.Contains(output, "sleep 3600") {
 		t.Errorf("the output names neither the limit nor the command:\n%s", output)
@@ -74,7 +73,7 @@ func TestHangingCommandIsStopped(t *testing.T) {
 
 func TestSilentStepWithinItsLimitPasses(t *testing.T) {
 	p := newProject(t)
-	p.setStep("sleep 3", 3600)
+	p.setStep("sleep 3", "echo 3600")
 	_, log := p.runUnit(0)
 	if _, err := os.Stat(log); err == nil {
 		t.Errorf("the log of a run without a failure is still there: %s", log)

@@ -8,7 +8,7 @@ const (
 
 // disagreementMutants break the comparison of a sink's database with its group.
 var disagreementMutants = []mutant{
-	{"a missing position starts at the group's offset", openReaderFile, []string{"if reached > 0 {", "if reached < 0 {"}, "TestMissingPositionBlocksUntilASeek", ""},
+	{"a missing position starts at the group's offset", openReaderFile, []string{"if lostOffset > 0 {", "if lostOffset < 0 {"}, "TestMissingPositionBlocksUntilASeek", ""},
 	{"Config.Accept accepts a missing position", "internal/sinks/sinkrun/write.go", []string{"case sinkpos.Missing:", `case "":`}, "TestMissingPositionBlocksUntilASeek", ""},
 	{"a sink's commit has no mark", "kafka/internal/worker/sink_control.go", []string{"Sink: sinkctl.NewMark(stored)", ""}, "TestEvidenceOfAMissingPosition/only_the_mark", ""},
 	{"an idle partition's offset stays without a mark", "internal/sinks/sinkrun/write.go", []string{"if stored == committed {", "if stored == committed || stored.Next == t.p.Start() {"}, "TestUnmarkedOffsetGetsItsMark", ""},
