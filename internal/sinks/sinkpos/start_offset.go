@@ -26,9 +26,6 @@ func ConfiguredStart(opts []kgo.Opt) kgo.Offset {
 	}
 	defer cl.Close()
 	offset, _ := cl.OptValue(kgo.ConsumeStartOffset).(kgo.Offset)
-	if offset == kgo.NoResetOffset() { // kgo documents it as the start of the log, but encodes it as the end
-		return logStart
-	}
 	return offset
 }
 

@@ -91,6 +91,7 @@ var kafkaFenceMutants = []mutant{
 	{"a fetch without a topic id is trusted", "kafka/internal/fetch/metadata.go", []string{"\t\tfetched.TopicID = topic.ID\n", ""}, "TestTopicRecreatedDuringBatch", engine},
 	{"an added partition starts at the end of its log", "kafka/internal/worker/added_partitions.go", []string{" || int(in.key.Partition) >= first.Partitions", ""}, "TestWorkerConsumesAddedPartitions", engine},
 	{"a group's earlier offsets do not show which partitions were added", "kafka/internal/worker/added_partitions.go", []string{"cmp.Or(started, partitions)", "cmp.Or(partitions, started)"}, "TestStartAtTheEndSkipsNothing", engine},
+	{"kgo.NoResetOffset starts a new group at the end", "kafka/internal/fetch/start.go", []string{"if o == kgo.NoResetOffset() {", "if false {"}, "TestNoResetOffsetStartsAtTheStart", engine},
 	{"expired records are skipped without a report", "kafka/internal/fetch/buffer.go", []string{" || first > expected && logStart > expected", ""}, "TestExpiredRecordsAreReported", engine},
 	{"the end of a leader epoch is ignored", "kafka/internal/fetch/verify.go", []string{"if end.Offset >= 0 && end.Offset < at.Offset {", "if false {"}, "TestVerify$", engine},
 	{"an older epoch's end confirms a position", "kafka/internal/fetch/verify.go", []string{" && end.Epoch == at.Epoch", ""}, "TestVerify$", engine},

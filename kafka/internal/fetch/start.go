@@ -207,6 +207,9 @@ type startOffset struct {
 }
 
 func parseStartOffset(o kgo.Offset) startOffset {
+	if o == kgo.NoResetOffset() { // kgo documents it as the start of the log, but encodes it as the end.
+		o = o.AtStart()
+	}
 	var fields struct{ At, Relative int64 }
 	text, _ := o.MarshalJSON() // kgo has no accessor for these
 	_ = json.Unmarshal(text, &fields)

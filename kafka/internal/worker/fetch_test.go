@@ -211,6 +211,34 @@ func TestNoOtherOffset(t *testing.T) {
 	})
 }
 
+// The option that forbids skipping records must not skip those that a new group finds.
+func TestNoResetOffsetStartsAtTheStart(t *testing.T) {
+	noReset := kgo.ConsumeResetOffset(kgo.NoResetOffset())
+	for name, c := range map[string]struct {
+		opts  []kgo.Opt
+		first int
+	}{
+		"as the reset offset":       {[]kgo.Opt{noReset}, 0},
+		"as the start offset":       {[]kgo.Opt{kgo.ConsumeStartOffset(kgo.NoResetOffset())}, 0},
+		"beside a start at the end": {[]kgo.Opt{noReset, kgo.ConsumeStartOffset(kgo.NewOffset().AtEnd())}, 20},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, 1)
+				w.Produce(1, 0, 20)
+				y := newDeliveries()
+				w.startWorker("a", func(c *kafka.WorkerConfig) { c.Work = y.each }, c.opts...)
+				time.Sleep(time.Second)
+				w.Produce(1, 20, 10)
+				w.untilCommitted(1, 30)
+				if y.len() != 30-c.first {
+					t.Errorf("worked on %d records, want those from %d on", y.len(), c.first)
+				}
+			})
+		})
+	}
+}
+
 // failure hires a worker that gives a partition up at its first failure, and returns that.
 func (w *world) failure(work func(context.Context, *kafka.Partition) error, opts ...kgo.Opt) <-chan error {
 	w.T.Helper()
