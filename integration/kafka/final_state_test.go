@@ -84,7 +84,10 @@ func TestPrintedSeekRepeatsNoOutputOfASilentSuccessor(t *testing.T) {
 	silent := new(silentProcess)
 	uncompressed := kgo.ProducerBatchCompression(kgo.NoCompression()) // silentConn looks for the key of a status.
 	successor := start(ownership.Hooks{silent}, kgo.Dialer(silent.dial), uncompressed)
-	testutil.Until(t, time.Minute, "the successor waits or commits", func() bool { return silent.waitsForStatus.Load() || b.visible(t, out, 0)["second"] > 0 })
+	// The successor reports its wait after partition.Loop.StepTimeout, which is 65 s.
+	testutil.Until(t, 2*time.Minute, "the successor waits or commits", func() bool {
+		return silent.waitsForStatus.Load() || b.visible(t, out, 0)["second"] > 0
+	})
 	silent.crashed.Store(true)
 	_ = successor.Close(minute(t))
 	testutil.Await(t, time.Minute, func() error {
