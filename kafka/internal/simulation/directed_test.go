@@ -62,11 +62,11 @@ func TestWorkerRecoversAsSoonAsTheBrokersDo(t *testing.T) {
 // Each shard has transactions of its own, so only the admission limits how many share a connection.
 func TestManyShardsRecoverAsSoonAsTheBrokersDo(t *testing.T) {
 	runSeeds(t, plan{
-		settings: settings{Service: shardService, Members: 1, Partitions: 20, Interval: 3 * sec, Replication: 10 * ms},
-		Faults:   []fault{allSlow(10*sec, 5*time.Minute, 900*ms)},
+		settings: settings{Service: shardService, Members: 1, Partitions: 64, Interval: 3 * sec, Replication: 10 * ms},
+		Faults:   []fault{allSlow(10*sec, 10*time.Minute, 900*ms)},
 	}, wantRecoveryWithin(sessionTTL), wantNoLoss, wantNoBlame, func(w *world) {
 		// The transactions that were running when the brokers became slow time out, and their shards must first start again.
-		if rate := w.outputTimes.rate(w.faults.began.Add(4*time.Minute), time.Minute); rate < 0.15 {
+		if rate := w.outputTimes.rate(w.faults.began.Add(7*time.Minute), 3*time.Minute); rate < 0.1 {
 			w.fail(checkLoad, "the shards commit %.2f writes a second on the slow brokers", rate)
 		}
 	})

@@ -129,11 +129,11 @@ func TestThrottledWriteWithSmallBatches(t *testing.T) {
 // No single delay is long enough to shrink the window, so only the timeout shows that the write is too large.
 func TestWriteWithManyShortThrottles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, q := throttledWriter(t, Config{}, 0, topicLimit(30_000))
+		w, q := throttledWriter(t, Config{}, 0, topicLimit(8_000))
 		_, err := w.Write(t.Context(), kafkatest.Kilobytes(900)...)
 		testutil.Must(t, err)
-		q.Rate.Store(70_000)
-		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second) // One timeout and one retry take 25 s.
+		q.Rate.Store(20_000)
+		ctx, cancel := context.WithTimeout(t.Context(), 70*time.Second) // One timeout and one retry take 57 s.
 		defer cancel()
 		if v, err := w.Write(ctx, kafkatest.Kilobytes(900)...); v != fence.Accepted {
 			t.Error(v, err)

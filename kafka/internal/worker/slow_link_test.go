@@ -103,18 +103,19 @@ func TestWorkerFillsASlowLink(t *testing.T) {
 	}
 }
 
+// A renewal can wait behind one broker's batch, but not behind those of all three.
 func TestInputDelaysNoRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		load := linkLoad{slowlink.Config{Rate: 100_000, SingleQueue: true}, 12, 5, 80_000, 10}
+		load := linkLoad{slowlink.Config{Rate: 100_000, SingleQueue: true}, 12, 5, 150_000, 10}
 		w := load.newWorld(t)
 		load.wantCopied(w, load.start(w, slowlink.New(t, load.link)))
 	})
 }
 
-// Each batch needs longer than kgo allows for a fetch, and than a transaction's default timeout.
+// Each batch needs longer than kgo allows for a fetch, than a transaction's default timeout, and than the first Produce request waits.
 func TestLargeRecordsCrossAVerySlowLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		load := linkLoad{slowlink.Config{Rate: 40_000}, 1, 3, 900_000, 900_000}
+		load := linkLoad{slowlink.Config{Rate: 20_000}, 1, 3, 900_000, 900_000}
 		w := load.newWorld(t)
 		load.wantCopied(w, load.start(w, slowlink.New(t, load.link)))
 	})
