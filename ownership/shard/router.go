@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
@@ -164,8 +165,23 @@ func (r *Router) awaitChange(ctx context.Context, shard int, routes, local <-cha
 	if cause == nil {
 		return nil
 	}
-	return fmt.Errorf("%w: shard %d of %s is %v: %w", ErrUnavailable, shard, r.name, r.status(shard), cause)
+	return &waitError{set: r.name, shard: shard, status: sync.OnceValue(func() Status { return r.status(shard) }), cause: cause}
 }
+
+// waitError says why a wait for a shard has ended. It reads the status only for its text, because that can cost a look at every shard,
+// and during a move each waiting HTTP request ends several waits a second and drops their errors.
+type waitError struct {
+	set    string
+	shard  int
+	status func() Status
+	cause  error
+}
+
+func (e *waitError) Error() string {
+	return fmt.Sprintf("%v: shard %d of %s is %v: %v", ErrUnavailable, e.shard, e.set, e.status(), e.cause)
+}
+
+func (e *waitError) Unwrap() []error { return []error{ErrUnavailable, e.cause} }
 
 // wait returns nil if the caller should look again, and otherwise why the wait has ended.
 func (r *Router) wait(ctx context.Context, shard int, routes, local <-chan struct{}) error {
