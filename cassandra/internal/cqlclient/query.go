@@ -19,6 +19,7 @@ type Prepared struct{ Markers, Results []Column }
 func (c *Client) Prepare(ctx context.Context, r Route, cql string) (Prepared, error) {
 	return send(ctx, r, func(ctx context.Context) (prepared Prepared, _ error) {
 		b := c.sessionFor(ctx).NewBatch(gocql.UnloggedBatch).WithContext(ctx).RetryPolicy(cqldriver.NoRetry)
+		b.Observer(nil) // The user's BatchObserver would report a failed batch, although none is sent.
 		b.Bind(cql, func(q *gocql.QueryInfo) ([]any, error) {
 			prepared = Prepared{Markers: q.Args, Results: q.Rval}
 			return nil, errPrepared
