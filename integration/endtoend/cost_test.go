@@ -65,7 +65,7 @@ func TestCostOnTheWire(t *testing.T) {
 		t.Errorf("acquire of a resource that is not known: %v, %d reads; want one LWT and one read", lwt, reads)
 	}
 	const turns = 20
-	// The replication is read for each new resource, and otherwise at most once a second.
+	// The replication is read for each new resource, and otherwise at most once a second. Concurrent claims can share a read.
 	checkReplicationReads := func(newResources int64) (done func()) {
 		before, began := p.wire.replicationReads.Load(), time.Now()
 		recordsBefore := p.wire.recordReads.Load()
@@ -76,8 +76,9 @@ func TestCostOnTheWire(t *testing.T) {
 				t.Errorf("%d reads of the recorded replication; want them only after a pause", n)
 			}
 			n := p.wire.replicationReads.Load() - before
-			if most := newResources + 2 + int64(time.Since(began).Seconds()); n < newResources || n > most {
-				t.Errorf("%d reads of the replication; want %d to %d", n, newResources, most)
+			least := newResources / concurrentClaims
+			if most := newResources + 2 + int64(time.Since(began).Seconds()); n < least || n > most {
+				t.Errorf("%d reads of the replication; want %d to %d", n, least, most)
 			}
 		}
 	}

@@ -142,7 +142,7 @@ func (w *wire) ObserveQuery(_ context.Context, q gocql.ObservedQuery) {
 		w.hintReads.Add(1)
 		return
 	}
-	if strings.HasPrefix(q.Statement, "SELECT durable_writes,replication FROM") {
+	if strings.HasPrefix(q.Statement, "SELECT durable_writes,replication,") {
 		w.replicationReads.Add(1)
 		return
 	}
