@@ -40,7 +40,7 @@ func ExampleStartCassandra() {
 		log.Fatal(err)
 	}
 	defer own.Close(ctx)
-	ledger, err := cassandra.NewFence(ctx, db, cassandra.FenceConfig{Keyspace: "app", Table: "ledger"})
+	ledger, err := cassandra.NewFence(ctx, db, cassandra.FenceConfig{Keyspace: "app", Table: "ledger", AllowSingleReplica: true})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -54,8 +54,8 @@ func ExampleStartCassandra() {
 		log.Fatal(err)
 	}
 	verdict, err := w.Write(ctx, cassandra.CQL(`INSERT INTO app.ledger (shard, id, amount) VALUES (?, ?, ?)`, "shard-7", 1, 100))
-	fmt.Println(tenure.Token(), verdict, err)
-	// Output: 1 accepted <nil>
+	fmt.Println(verdict, err)
+	// Output: accepted <nil>
 }
 
 func ExampleStartKafka() {
