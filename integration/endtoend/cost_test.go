@@ -65,7 +65,8 @@ func TestCostOnTheWire(t *testing.T) {
 		t.Errorf("acquire of a resource that is not known: %v, %d reads; want one LWT and one read", lwt, reads)
 	}
 	const turns = 20
-	// The replication is read for each new resource, and otherwise at most once a second. Concurrent claims can share a read.
+	// The first claim of a resource reads the keyspace's replication settings, and concurrent claims can share that read. Later claims
+	// read them at most once a second.
 	checkReplicationReads := func(newResources int64) (done func()) {
 		before, began := p.wire.replicationReads.Load(), time.Now()
 		recordsBefore := p.wire.recordReads.Load()

@@ -168,8 +168,9 @@ func (r *Router) awaitChange(ctx context.Context, shard int, routes, local <-cha
 	return &waitError{set: r.name, shard: shard, status: sync.OnceValue(func() Status { return r.status(shard) }), cause: cause}
 }
 
-// waitError says why a wait for a shard has ended. It reads the status only for its text, because that can cost a look at every shard,
-// and during a move each waiting HTTP request ends several waits a second and drops their errors.
+// waitError says why a wait for a shard has ended. The first call of Error reads the shard's status, which can have changed by then.
+// On Kafka, that reads the route of every shard. Most of these errors are never printed: during a move, package shardhttp repeats a
+// short wait several times a second for each request.
 type waitError struct {
 	set    string
 	shard  int
