@@ -257,6 +257,16 @@ func TestSlowWriteFinishesBesideQuickOnes(t *testing.T) {
 	})
 }
 
+// Each attempt at a table's definition begins with a quick read of the schema version, which keeps the timeout of the process low.
+func TestStartOutlastsASlowReadOfTypes(t *testing.T) {
+	readsTypes := func(r cqlfake.Request) bool { return strings.Contains(r.Statements[0].Text, "/* schema ") }
+	withStartingService(t, func(s *startingService) {
+		s.delay(cqlfake.Fault{Kind: cqlfake.KindPrepare, If: readsTypes, Delay: 9 * time.Second})
+		s.start()
+		s.write()
+	})
+}
+
 // The node that lists its peers then loses the read of its own row, so other requests avoid it.
 func TestNodeThatWasSlowIsListed(t *testing.T) {
 	withStartingService(t, func(s *startingService) {

@@ -77,14 +77,14 @@ func (b *Binder) Bind(ctx context.Context, text string, args []any) (bound Bound
 	if err != nil {
 		return Bound{}, err
 	}
-	attempt := func(s *schema) error {
+	attempt := func(ctx context.Context, s *schema) error {
 		statement, err := s.statement(ctx, source)
 		if err == nil {
 			bound, err = statement.bind(ctx, args)
 		}
 		return err
 	}
-	if last != nil && time.Since(last.at) < maxIdle && attempt(last.schema) == nil {
+	if last != nil && time.Since(last.at) < maxIdle && attempt(ctx, last.schema) == nil {
 		return bound, nil
 	}
 	err = b.withCurrent(ctx, attempt)
@@ -93,7 +93,7 @@ func (b *Binder) Bind(ctx context.Context, text string, args []any) (bound Bound
 
 // Table returns the current definition of a table, and the schema that has it.
 func (b *Binder) Table(ctx context.Context, name TableName) (table *Table, current Snapshot, err error) {
-	err = b.withCurrent(ctx, func(s *schema) (err error) {
+	err = b.withCurrent(ctx, func(ctx context.Context, s *schema) (err error) {
 		current = Snapshot{s}
 		table, err = s.table(ctx, name)
 		return err
@@ -106,21 +106,21 @@ func (b *Binder) Table(ctx context.Context, name TableName) (table *Table, curre
 // QueryText reads the schema version if the binder has never done so.
 func (b *Binder) QueryText(ctx context.Context, cql string) (string, error) {
 	if b.version.Load() == nil {
-		if err := b.withCurrent(ctx, func(*schema) error { return nil }); err != nil {
+		if err := b.withCurrent(ctx, func(context.Context, *schema) error { return nil }); err != nil {
 			return "", err
 		}
 	}
 	return fmt.Sprintf("%s /* since schema %v */", strings.TrimRight(cql, "; \t\r\n"), *b.version.Load()), nil
 }
 
-// withCurrent reads the schema version and calls f, with retries.
-func (b *Binder) withCurrent(ctx context.Context, f func(*schema) error) error {
+// withCurrent reads the schema version and calls f, with retries. f gets the attempt's context, which selects its timeouts.
+func (b *Binder) withCurrent(ctx context.Context, f func(context.Context, *schema) error) error {
 	attempt := func(ctx context.Context) error {
 		current, err := b.Refresh(ctx)
 		if err != nil {
 			return err
 		}
-		return f(current.schema)
+		return f(ctx, current.schema)
 	}
 	return b.retry(ctx, func(ctx context.Context) error {
 		err := attempt(ctx)

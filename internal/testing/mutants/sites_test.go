@@ -24,6 +24,7 @@ var sitesMutants = []mutant{
 	{"a retry has the same timeout", "cassandra/internal/cqlclient/pacer.go", []string{"p.recordTimeout(request)", ""}, "TestTimeoutGrowsForTheNextRequest", clientTests},
 	{"the first large request has the usual timeout", "cassandra/internal/cqlclient/pacer.go", []string{"return longest\n", "return configured\n"}, "TestWritesThatOutlastRequestTimeout", ""},
 	{"quick requests keep a slow one from finishing", "cassandra/internal/cqlclient/pacer.go", []string{"ctx.Value(patientKey{}) != nil", "false"}, "TestSlowWriteFinishesBesideQuickOnes", ""},
+	{"the last attempt at a definition has a short timeout", "cassandra/internal/binder/binder.go", []string{"attempt := func(ctx context.Context) error {", "attempt := func(context.Context) error {"}, "TestStartOutlastsASlowReadOfTypes", ""},
 	{"an overloaded node uses up the attempts of a start", "cassandra/internal/cqlclient/retry.go", []string{"case IsOverloaded(err), ", "case "}, "TestStartOutlastsAnOverloadAtAnyRequest", ""},
 	{"a closing session dials every node", "cassandra/internal/cqlclient/dial.go", []string{"d.isStopped.Load()", "false"}, "TestCloseHonoursItsContextAfterDroppedPackets", ""},
 	{"lost responses raise the timeout for long", "cassandra/internal/cqlclient/pacer.go", []string{"p.timedOut = pastRequest{}", ""}, "TestLostResponseDoesNotRaise", ""},
