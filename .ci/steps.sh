@@ -101,13 +101,14 @@ run_steps() {
 
 # run_lanes: runs the core.
 run_lanes() {
-  local lane pid pids=() rc=0
+  local lane pid pids=() background_pid rc=0
+  touch "$logs/foreground"
   (
     trap 'exit 130' INT
     renice -n 19 $BASHPID >/dev/null
-    run_steps "${background[@]}"
+    yields_while=$logs/foreground run_steps "${background[@]}"
   ) &
-  pids+=($!)
+  background_pid=$!
   run_steps "${first[@]}"
   for lane in "${lanes[@]}"; do
     (
@@ -117,7 +118,8 @@ run_lanes() {
     pids+=($!)
   done
   for pid in "${pids[@]}"; do wait "$pid" || rc=1; done
-  return $rc
+  rm "$logs/foreground"
+  wait "$background_pid" && return $rc
 }
 
 # run_lane STEP|PART...: shares clusters only among suites, because other steps can select other servers.

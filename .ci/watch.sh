@@ -43,19 +43,22 @@ stop_step() {
   kill -KILL "$1" $pids $(descendants "$1") 2>/dev/null
 }
 
-# watch_step: runs beside $step until its own input ends. It fails if it has stopped the step.
+# watch_step: runs beside $step until its own input ends. It fails if it has stopped the step. The step's time does not count while
+# the file that $yields_while names exists.
 watch_step() {
-  local limit start remaining pid
+  local limit start deadline remaining pid
   limit=$(limit_of "$step")
   start=$SECONDS
+  deadline=$((start + limit))
   remaining=$limit
   echo "--- $step starts, and logs to $logs/$step.log"
   while [ "$remaining" -gt 0 ]; do
     read -rt $((remaining < progress_interval ? remaining : progress_interval))
     [ $? -gt 128 ] || return 0 # A higher status means that read has timed out.
     pid=$(cat "$logs/$step.pid")
-    echo "--- $step has run for $((SECONDS - start))s of at most ${limit}s: $(describe_step "$pid")"
-    remaining=$((start + limit - SECONDS))
+    [ ! -e "${yields_while:-}" ] || deadline=$((SECONDS + limit))
+    echo "--- $step has run for $((SECONDS - start))s of at most $((deadline - start))s: $(describe_step "$pid")"
+    remaining=$((deadline - SECONDS))
   done
   echo "--- $step has reached its time limit, which .ci/limits sets"
   stop_step "$pid"

@@ -49,7 +49,7 @@ jobs:
       matrix:
         parts: ${{ fromJSON(needs.list.outputs.jobs) }}
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ inputs.mode == '' && 45 || 120 }}
+    timeout-minutes: ${{ inputs.mode == '' && 60 || 120 }}
     # .ci/run installs Debian's packages as root. The tests create network namespaces and firewall rules, and orphan processes that
     # an init process must reap. The tests of containers need the runner's own Docker engine instead.
     container:

@@ -26,10 +26,14 @@ func TestHangs(t *testing.T) {
 }
 `
 
-// setStep replaces the commands of the step named unit, and those that print its time limit in seconds. Progress appears every second.
+// override replaces variables and functions of the runner. Progress appears every second.
+func (p project) override(definitions string) {
+	p.write(".ci/run", strings.Replace(script, `main "$@"`, definitions+"\nprogress_interval=1\n"+`main "$@"`, 1))
+}
+
+// setStep replaces the commands of the step named unit, and those that print its time limit in seconds.
 func (p project) setStep(commands, limit string) {
-	overrides := fmt.Sprintf("step_unit() { %s; }\nlimit_of() { %s; }\nprogress_interval=1\n", commands, limit)
-	p.write(".ci/run", strings.Replace(script, `main "$@"`, overrides+`main "$@"`, 1))
+	p.override(fmt.Sprintf("step_unit() { %s; }\nlimit_of() { %s; }", commands, limit))
 }
 
 // runUnit runs ".ci/run unit". It returns what that has printed, and the path of the step's log file.
@@ -77,6 +81,25 @@ func TestSilentStepWithinItsLimitPasses(t *testing.T) {
 	_, log := p.runUnit(0)
 	if _, err := os.Stat(log); err == nil {
 		t.Errorf("the log of a run without a failure is still there: %s", log)
+	}
+}
+
+// The other steps can starve a background step for longer than its limit.
+func TestLimitOfABackgroundStepCountsAfterTheOtherSteps(t *testing.T) {
+	for commands, wantStop := range map[string]bool{"until [ -e .git/done ]; do sleep 0.1; done": false, "sleep 3600": true} {
+		t.Run(commands, func(t *testing.T) {
+			p := newProject(t)
+			p.override(fmt.Sprintf(`first=(unit) lanes=() background=(vet)
+step_vet() { %s; }
+step_unit() { sleep 12; touch .git/done; }
+limit_of() { if [ $1 = vet ]; then echo 10; else echo 3600; fi; }`, commands))
+
+			output, err := p.command("bash", ".ci/run").CombinedOutput()
+
+			if stopped := strings.Contains(string(output), "vet has reached its time limit"); stopped != wantStop || (err != nil) != wantStop {
+				t.Errorf("stopped is %t and the error is %v; want stopped to be %t\n%s", stopped, err, wantStop, output)
+			}
+		})
 	}
 }
 
