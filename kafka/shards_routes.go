@@ -36,6 +36,19 @@ func (r *shardRoutes) Route(shard int) shardset.Route {
 }
 
 func (r *shardRoutes) Members() []shardset.MemberInfo {
+	members, owners := r.list(0, r.Size())
+	setTargets(members, owners)
+	return members
+}
+
+func (r *shardRoutes) Reports(first, end int) []shardset.MemberInfo {
+	members, _ := r.list(first, end)
+	return members
+}
+
+// list returns the owner of each shard from first up to end, and the members with their counts of those shards. An owner is a
+// member even if the group's list lacks it.
+func (r *shardRoutes) list(first, end int) (members []shardset.MemberInfo, owners []ownership.Owner) {
 	v := r.observer.view.Load()
 	byOwner := map[ownership.Owner]shardset.MemberInfo{}
 	for _, m := range v.Members {
@@ -43,19 +56,18 @@ func (r *shardRoutes) Members() []shardset.MemberInfo {
 			byOwner[owner] = shardset.MemberInfo{Owner: owner, Address: m.Address}
 		}
 	}
-	owners := make([]ownership.Owner, r.Size())
-	for shard := range owners {
-		if route := r.Route(shard); route.Token.Valid() {
-			owners[shard] = route.Owner
+	owners = make([]ownership.Owner, end-first)
+	for i := range owners {
+		if route := r.Route(first + i); route.Token.Valid() {
+			owners[i] = route.Owner
 			byOwner[route.Owner] = shardset.MemberInfo{Owner: route.Owner, Address: route.Address, Shards: byOwner[route.Owner].Shards + 1}
 		}
 	}
 	v.addReports(byOwner)
-	members := slices.SortedFunc(maps.Values(byOwner), func(a, b shardset.MemberInfo) int {
+	members = slices.SortedFunc(maps.Values(byOwner), func(a, b shardset.MemberInfo) int {
 		return cmp.Or(b.Shards-a.Shards, cmp.Compare(a.Owner.String(), b.Owner.String()))
 	})
-	setTargets(members, owners)
-	return members
+	return members, owners
 }
 
 // addReports adds the reports of the listed members, and the members on probation.

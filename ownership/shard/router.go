@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/tenure-go/tenure/internal/adapter/ctxutil"
@@ -165,24 +164,8 @@ func (r *Router) awaitChange(ctx context.Context, shard int, routes, local <-cha
 	if cause == nil {
 		return nil
 	}
-	return &waitError{set: r.name, shard: shard, status: sync.OnceValue(func() Status { return r.status(shard) }), cause: cause}
+	return fmt.Errorf("%w: shard %d of %s is %v: %w", ErrUnavailable, shard, r.name, r.status(shard), cause)
 }
-
-// waitError says why a wait for a shard has ended. The first call of Error reads the shard's status, which can have changed by then.
-// On Kafka, that reads the route of every shard. Most of these errors are never printed: during a move, package shardhttp repeats a
-// short wait several times a second for each request.
-type waitError struct {
-	set    string
-	shard  int
-	status func() Status
-	cause  error
-}
-
-func (e *waitError) Error() string {
-	return fmt.Sprintf("%v: shard %d of %s is %v: %v", ErrUnavailable, e.shard, e.set, e.status(), e.cause)
-}
-
-func (e *waitError) Unwrap() []error { return []error{ErrUnavailable, e.cause} }
 
 // wait returns nil if the caller should look again, and otherwise why the wait has ended.
 func (r *Router) wait(ctx context.Context, shard int, routes, local <-chan struct{}) error {

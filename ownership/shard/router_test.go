@@ -8,25 +8,32 @@ import (
 	"github.com/tenure-go/tenure/internal/sharding/shardset"
 )
 
-// unownedView is a set without members. It counts the calls of Members, which on Kafka reads every shard's route.
-type unownedView struct {
+// countingView gives all shards one route, and counts the shards that are read.
+type countingView struct {
 	shardset.View
-	listings int
+	route shardset.Route
+	reads int
 }
 
-func (*unownedView) Size() int { return 8 }
+func (*countingView) Size() int { return 1000 }
 
-func (*unownedView) Route(int) shardset.Route { return shardset.Route{} }
+func (*countingView) NextChange() <-chan struct{} { return nil }
 
-func (*unownedView) NextChange() <-chan struct{} { return nil }
+func (v *countingView) Route(int) shardset.Route {
+	v.reads++
+	return v.route
+}
 
-func (v *unownedView) Members() []shardset.MemberInfo {
-	v.listings++
+func (v *countingView) Members() []shardset.MemberInfo { return v.Reports(0, v.Size()) }
+
+func (v *countingView) Reports(first, end int) []shardset.MemberInfo {
+	v.reads += end - first
 	return nil
 }
 
-func TestEndedWaitListsMembersOnlyForItsText(t *testing.T) {
-	view := new(unownedView)
+// During a move, each waiting HTTP request ends several waits a second, so one must not cost a look at every shard.
+func TestEndedWaitKeepsTheStatusOfItsShard(t *testing.T) {
+	view := new(countingView)
 	router := newRouter("carts", view)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -35,9 +42,10 @@ func TestEndedWaitListsMembersOnlyForItsText(t *testing.T) {
 	if !errors.Is(err, ErrUnavailable) || !errors.Is(err, context.Canceled) {
 		t.Fatalf("Await returned %v", err)
 	}
-	if view.listings != 0 {
-		t.Errorf("the members were listed %d times before the text was needed", view.listings)
+	if view.reads > 10 {
+		t.Errorf("the wait has read %d shards", view.reads)
 	}
+	view.route.Token = 1
 	const want = "the shard is unavailable: shard 3 of carts is unowned: context canceled"
 	if text := err.Error(); text != want {
 		t.Errorf("the text is %q, want %q", text, want)

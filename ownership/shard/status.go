@@ -58,7 +58,7 @@ func statusRange(view shardset.Routes, first, end int) []Status {
 			list[i].State = Running
 		}
 	}
-	for _, m := range view.Members() {
+	for _, m := range view.Reports(first, end) {
 		for shard, c := range m.Report.Conditions(end) {
 			if shard < first || c.State == "" {
 				continue

@@ -70,6 +70,8 @@ func (v *view) Members() []shardset.MemberInfo {
 	return list
 }
 
+func (v *view) Reports(int, int) []shardset.MemberInfo { return v.Members() }
+
 // observer is the view of a process that is not a member.
 type observer struct {
 	view

@@ -77,6 +77,8 @@ type Routes interface {
 	// Route returns the zero Route if the shard has no live owner. shard is in range.
 	Route(shard int) Route
 	Members() []MemberInfo
+	// Reports is Members for a caller that needs only Owner and Report, for the shards from first up to end. It reads no other shard.
+	Reports(first, end int) []MemberInfo
 }
 
 // View keeps Routes up to date.
