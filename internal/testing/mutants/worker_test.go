@@ -92,6 +92,7 @@ var kafkaFenceMutants = []mutant{
 	{"an added partition starts at the end of its log", "kafka/internal/worker/added_partitions.go", []string{" || int(in.key.Partition) >= first.Partitions", ""}, "TestWorkerConsumesAddedPartitions", engine},
 	{"a group's earlier offsets do not show which partitions were added", "kafka/internal/worker/added_partitions.go", []string{"cmp.Or(started, partitions)", "cmp.Or(partitions, started)"}, "TestStartAtTheEndSkipsNothing", engine},
 	{"kgo.NoResetOffset starts a new group at the end", "kafka/internal/fetch/start.go", []string{"if o == kgo.NoResetOffset() {", "if false {"}, "TestNoResetOffsetStartsAtTheStart", engine},
+	{"kgo.NoResetOffset leaves a quiet partition without an offset", "kafka/internal/fetch/fetcher.go", []string{" || isNoReset(reset)", ""}, "TestNoResetOffsetGuardsAPartitionThatWasQuiet", engine},
 	{"expired records are skipped without a report", "kafka/internal/fetch/buffer.go", []string{" || first > expected && logStart > expected", ""}, "TestExpiredRecordsAreReported", engine},
 	{"the end of a leader epoch is ignored", "kafka/internal/fetch/verify.go", []string{"if end.Offset >= 0 && end.Offset < at.Offset {", "if false {"}, "TestVerify$", engine},
 	{"an older epoch's end confirms a position", "kafka/internal/fetch/verify.go", []string{" && end.Epoch == at.Epoch", ""}, "TestVerify$", engine},

@@ -147,7 +147,9 @@ func New(client *txnclient.Client, cfg Config, opts []kgo.Opt) (*Fetcher, error)
 	}
 	f.SetTopics(slices.Clone(cfg.Topics))
 	if !cfg.ExternalOffsets {
-		f.reset = skippingReset(settings)
+		reset, _ := settings.OptValue(kgo.ConsumeResetOffset).(kgo.Offset)
+		f.reset = skippingReset(reset)
+		f.needsOffsets = f.needsOffsets || isNoReset(reset) // Only an offset reveals the records that expire while no Worker runs.
 	}
 	if f.reset != nil {
 		overrides = append(overrides, kgo.ConsumeResetOffset(defaultReset))

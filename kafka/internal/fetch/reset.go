@@ -14,13 +14,16 @@ import (
 
 var defaultReset = kgo.RewindOffset(time.Minute)
 
-// skippingReset returns the client's reset offset if it can skip records, or else nil.
-func skippingReset(user *kgo.Client) *kgo.Offset {
-	reset, _ := user.OptValue(kgo.ConsumeResetOffset).(kgo.Offset)
+// isNoReset reports whether a reset offset makes a partition fail instead of skipping records.
+func isNoReset(reset kgo.Offset) bool {
 	flagsOf := func(o kgo.Offset) kgo.Offset { return o.At(0).Relative(0).WithEpoch(-1) }
-	isNoReset := flagsOf(reset) == flagsOf(kgo.NoResetOffset())
+	return flagsOf(reset) == flagsOf(kgo.NoResetOffset())
+}
+
+// skippingReset returns a reset offset if it can skip records, or else nil.
+func skippingReset(reset kgo.Offset) *kgo.Offset {
 	isRewind := parseStartOffset(reset).at == parseStartOffset(defaultReset).at
-	if isNoReset || isRewind || reset == kgo.NewOffset().AtStart() {
+	if isNoReset(reset) || isRewind || reset == kgo.NewOffset().AtStart() {
 		return nil
 	}
 	return &reset

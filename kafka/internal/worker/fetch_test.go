@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -236,6 +237,45 @@ func TestNoResetOffsetStartsAtTheStart(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// The partition was empty while the first Worker ran. Records that had expired before then are no loss.
+func TestNoResetOffsetGuardsAPartitionThatWasQuiet(t *testing.T) {
+	for name, reset := range map[string]kgo.Offset{"plain": kgo.NoResetOffset(), "AtStart": kgo.NoResetOffset().AtStart()} {
+		for _, lost := range []int{0, 6} {
+			t.Run(fmt.Sprintf("%s/lost=%d", name, lost), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					w := newWorld(t, 1)
+					y := newDeliveries()
+					expire := func(before int) {
+						var expired kadm.Offsets
+						expired.AddOffset("work", 0, int64(before), -1)
+						_, err := w.Admin().DeleteRecords(w.Ctx(), expired)
+						testutil.Must(t, err)
+					}
+					w.Produce(1, 0, 5)
+					expire(5)
+					a := w.startWorker("a", func(c *kafka.WorkerConfig) { c.Work = y.each }, kgo.ConsumeResetOffset(reset))
+					time.Sleep(10 * time.Second)
+					testutil.Must(t, a.Close(w.Ctx()))
+					w.Produce(1, 5, 10)
+					expire(5 + lost)
+
+					var err error
+					select {
+					case err = <-w.failure(y.each, kgo.ConsumeResetOffset(reset)):
+					case <-time.After(time.Minute):
+					}
+					if lost == 0 {
+						testutil.Must(t, err)
+						y.wantOnce(t, 10)
+					} else if !errors.Is(err, kerr.OffsetOutOfRange) || y.len() > 0 {
+						t.Errorf("worked on %d records, and the error is %v", y.len(), err)
+					}
+				})
+			})
+		}
 	}
 }
 
