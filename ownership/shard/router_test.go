@@ -31,7 +31,8 @@ func (v *countingView) Reports(first, end int) []shardset.MemberInfo {
 	return nil
 }
 
-// During a move, each waiting HTTP request ends several waits a second, so one must not cost a look at every shard.
+// The error keeps the status that the shard had when the wait ended. Building it must not read all shards, because package shardhttp
+// retries with short timeouts while a shard moves, and each timeout builds this error.
 func TestEndedWaitKeepsTheStatusOfItsShard(t *testing.T) {
 	view := new(countingView)
 	router := newRouter("carts", view)

@@ -113,7 +113,8 @@ func (b *Binder) QueryText(ctx context.Context, cql string) (string, error) {
 	return fmt.Sprintf("%s /* since schema %v */", strings.TrimRight(cql, "; \t\r\n"), *b.version.Load()), nil
 }
 
-// withCurrent reads the schema version and calls f, with retries. f gets the attempt's context, which selects its timeouts.
+// withCurrent reads the schema version and calls f, with retries. f must send its requests with the context that it gets, because
+// that context gives a later attempt a longer timeout.
 func (b *Binder) withCurrent(ctx context.Context, f func(context.Context, *schema) error) error {
 	attempt := func(ctx context.Context) error {
 		current, err := b.Refresh(ctx)

@@ -77,7 +77,8 @@ type Routes interface {
 	// Route returns the zero Route if the shard has no live owner. shard is in range.
 	Route(shard int) Route
 	Members() []MemberInfo
-	// Reports is Members for a caller that needs only Owner and Report, for the shards from first up to end. It reads no other shard.
+	// Reports lists the members, including the owners of the shards in [first, end). Only Owner and Report are reliable.
+	// Unlike Members, it reads no route outside that range.
 	Reports(first, end int) []MemberInfo
 }
 

@@ -240,7 +240,8 @@ func TestNoResetOffsetStartsAtTheStart(t *testing.T) {
 	}
 }
 
-// The partition was empty while the first Worker ran. Records that had expired before then are no loss.
+// The first Worker finds the partition empty, because its five records have already expired. That must not stop the second Worker.
+// Records that arrive and expire between the two Workers must stop it.
 func TestNoResetOffsetGuardsAPartitionThatWasQuiet(t *testing.T) {
 	for name, reset := range map[string]kgo.Offset{"plain": kgo.NoResetOffset(), "AtStart": kgo.NoResetOffset().AtStart()} {
 		for _, lost := range []int{0, 6} {
