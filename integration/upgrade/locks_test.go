@@ -50,7 +50,8 @@ type lockQueue struct {
 func (q *lockQueue) join(version command, flags ...string) {
 	const script = `echo held "$TENURE_TOKEN" "$(date +%s%N)"; exec cat`
 	l := &locker{owner: uniqueName()}
-	cmd := q.tenure(version.with("--timeout=0", "--owner", l.owner, "run", "--queue").with(flags...).with(q.resource, "--", "sh", "-c", script))
+	const timeout = "--timeout=1h" // It covers the start too, which otherwise gets only 15 s.
+	cmd := q.tenure(version.with(timeout, "--owner", l.owner, "run", "--queue").with(flags...).with(q.resource, "--", "sh", "-c", script))
 	var err error
 	l.input, err = cmd.StdinPipe()
 	testutil.Must(q, err)

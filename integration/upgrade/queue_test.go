@@ -85,10 +85,14 @@ func (d *deployment) eventsOf(p *process, name string) []event {
 func (d *deployment) awaitEvent(p *process, name string) event {
 	d.Helper()
 	testutil.Await(d, patience, func() error {
-		if len(d.eventsOf(p, name)) == 0 {
-			return fmt.Errorf("%s does not report %q", p.binary, name)
+		ended := p.Ended() // All output of an ended process has been read.
+		if len(d.eventsOf(p, name)) > 0 {
+			return nil
 		}
-		return nil
+		if ended {
+			d.Fatalf("%s has ended (%v), and has not reported %q", p.binary, p.AwaitExit(), name)
+		}
+		return fmt.Errorf("%s does not report %q", p.binary, name)
 	})
 	return d.eventsOf(p, name)[0]
 }
