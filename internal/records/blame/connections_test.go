@@ -42,6 +42,8 @@ func TestConnectionFailureIsAnOutageInEveryForm(t *testing.T) {
 		&net.DNSError{Name: "users", Server: "127.0.0.1:53", Err: "server misbehaving"}, syscall.ECONNRESET, net.ErrClosed, http.ErrSchemeMismatch,
 		errors.New("stream error: stream ID 1; INTERNAL_ERROR; received from peer"),
 		errors.New("unexpected status 503 Service Unavailable"),
+		errors.New(`Get "http://users": EOF (Client.Timeout exceeded while awaiting headers)`),
+		errors.New("unexpected EOF (Client.Timeout or context cancellation while reading body)"),
 		errors.New("TLS requested but server does not support TLS"),
 		errors.New(`oauth2: "temporarily_unavailable"`),
 		errors.New("nats: no servers available for connection"),
@@ -76,6 +78,8 @@ func TestRecordThatResemblesAConnectionFailure(t *testing.T) {
 	for _, err := range []error{
 		errorOf(x509.ParseCertificate(value)), errorOf(x509.ParsePKCS1PrivateKey(value)), errorOf(tls.X509KeyPair(value, value)),
 		errorOf(strconv.Atoi("log: tls: handshake failure")),
+		errorOf(strconv.Atoi("log: EOF (Client.Timeout exceeded while awaiting headers)")),
+		errors.New("the setting is invalid (Client.Timeout must be positive)"),
 		errors.New("rpc error: code = InvalidArgument desc = field cert: x509: certificate has expired"),
 		errors.New("lookup customer: no such customer"), errors.New("unexpected status 404 Not Found"),
 	} {
