@@ -21,7 +21,7 @@ var connectionText = anyPrefix(
 	// HTTP. An error in a response's body is no url.Error.
 	`http: (server closed idle connection|server gave HTTP response|unexpected EOF reading trailer)`,
 	`net/http: (HTTP/1\.x transport connection broken|request canceled|TLS handshake timeout|timeout awaiting response headers)`,
-	`.* \(Client\.Timeout (exceeded|or context cancellation) while `,
+	`(unexpected )?EOF \(Client\.Timeout `, // The server has closed the connection as the client's timeout expired.
 	`http2: (client conn|server sent GOAWAY|timeout awaiting response headers|Transport|unexpected ALPN|no cached connection)`,
 	`(stream error: stream ID \d|connection error: ([A-Z_]+$|desc = )|invalid byte in chunk length|malformed chunked encoding)`,
 	`(Get|Head|Post|Put|Patch|Delete) "": (unexpected EOF|malformed HTTP|Forbidden|`+outageStatusText+`)`, // A proxy's answer to CONNECT.

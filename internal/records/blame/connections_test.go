@@ -79,7 +79,8 @@ func TestRecordThatResemblesAConnectionFailure(t *testing.T) {
 		errorOf(x509.ParseCertificate(value)), errorOf(x509.ParsePKCS1PrivateKey(value)), errorOf(tls.X509KeyPair(value, value)),
 		errorOf(strconv.Atoi("log: tls: handshake failure")),
 		errorOf(strconv.Atoi("log: EOF (Client.Timeout exceeded while awaiting headers)")),
-		errors.New("the setting is invalid (Client.Timeout must be positive)"),
+		errors.New("unknown level in 'EOF (Client.Timeout exceeded while awaiting headers)'"),
+		errors.New("status 422: webhook check failed (Client.Timeout exceeded while awaiting headers)"),
 		errors.New("rpc error: code = InvalidArgument desc = field cert: x509: certificate has expired"),
 		errors.New("lookup customer: no such customer"), errors.New("unexpected status 404 Not Found"),
 	} {
