@@ -64,9 +64,9 @@ type Worker struct {
 // The isolation level is read_committed unless kgo.FetchIsolationLevel sets another.
 //
 // A partition without a committed offset starts at kgo.ConsumeStartOffset, or at kgo.ConsumeResetOffset if only that is set. The
-// default is the start of the log. kgo.NoResetOffset() also means the start of the log, even with AtEnd. Any other position is
-// committed at once, so a restart cannot skip records. Partitions that are added or recreated after the group's first start are read
-// from their first record.
+// default is the start of the log. kgo.NoResetOffset() also means the start of the log, even with AtEnd. With NoResetOffset or any other
+// position, the first offset is committed at once, so a restart cannot skip records. Partitions that are added or recreated after the
+// group's first start are read from their first record.
 func NewWorker(ctx context.Context, cfg WorkerConfig, opts ...kgo.Opt) (*Worker, error) {
 	return newWorker(ctx, cfg, nil, opts)
 }

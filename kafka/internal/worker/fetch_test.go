@@ -240,8 +240,8 @@ func TestNoResetOffsetStartsAtTheStart(t *testing.T) {
 	}
 }
 
-// The first Worker finds the partition empty, because its five records have already expired. That must not stop the second Worker.
-// Records that arrive and expire between the two Workers must stop it.
+// Two Workers of one group run one after the other. Records that expired before the first one started are no loss. Records that
+// arrive and expire between the two runs are lost, and must stop the second Worker.
 func TestNoResetOffsetGuardsAPartitionThatWasQuiet(t *testing.T) {
 	for name, reset := range map[string]kgo.Offset{"plain": kgo.NoResetOffset(), "AtStart": kgo.NoResetOffset().AtStart()} {
 		for _, lost := range []int{0, 6} {
