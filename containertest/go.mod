@@ -7,7 +7,7 @@ replace github.com/tenure-go/tenure => ../
 require (
 	github.com/gocql/gocql v1.7.0
 	github.com/moby/moby/api v1.56.1
-	github.com/tenure-go/tenure v0.0.0-20270109115403-d0eb9cb27d6e
+	github.com/tenure-go/tenure v0.0.0-20270110122739-a86ec1b806b7
 	github.com/testcontainers/testcontainers-go v0.45.0
 	github.com/twmb/franz-go v1.22.4
 	github.com/twmb/franz-go/pkg/kadm v1.20.0

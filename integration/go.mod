@@ -21,7 +21,7 @@ require (
 	github.com/prometheus/client_golang v1.25.0
 	github.com/redis/go-redis/v9 v9.24.0
 	github.com/scylladb/gocqlx/v2 v2.8.0
-	github.com/tenure-go/tenure v0.0.0-20270109115403-d0eb9cb27d6e
+	github.com/tenure-go/tenure v0.0.0-20270110122739-a86ec1b806b7
 	github.com/testcontainers/testcontainers-go v0.45.0
 	github.com/twmb/franz-go v1.22.4
 	github.com/twmb/franz-go/pkg/kadm v1.20.0
@@ -114,9 +114,9 @@ require (
 	github.com/shirou/gopsutil/v4 v4.26.6 // indirect
 	github.com/sirupsen/logrus v1.9.4 // indirect
 	github.com/stretchr/testify v1.12.1 // indirect
-	github.com/tenure-go/tenure/cassandra/gocqlv2 v0.0.0-20270109115403-d0eb9cb27d6e
-	github.com/tenure-go/tenure/examples/sql v0.0.0-20270109115403-d0eb9cb27d6e
-	github.com/tenure-go/tenure/s3fence v0.0.0-20270109115403-d0eb9cb27d6e
+	github.com/tenure-go/tenure/cassandra/gocqlv2 v0.0.0-20270110122739-a86ec1b806b7
+	github.com/tenure-go/tenure/examples/sql v0.0.0-20270110122739-a86ec1b806b7
+	github.com/tenure-go/tenure/s3fence v0.0.0-20270110122739-a86ec1b806b7
 	github.com/tklauser/go-sysconf v0.4.0 // indirect
 	github.com/tklauser/numcpus v0.12.0 // indirect
 	github.com/yusufpapurcu/wmi v1.2.4 // indirect

@@ -9,7 +9,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/feature/s3/transfermanager v0.6.9
 	github.com/aws/aws-sdk-go-v2/service/s3 v1.119.2
 	github.com/aws/smithy-go v1.31.2
-	github.com/tenure-go/tenure v0.0.0-20270109115403-d0eb9cb27d6e
+	github.com/tenure-go/tenure v0.0.0-20270110122739-a86ec1b806b7
 )
 
 require (

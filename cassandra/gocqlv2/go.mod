@@ -7,7 +7,7 @@ replace github.com/tenure-go/tenure => ../..
 require (
 	github.com/apache/cassandra-gocql-driver/v2 v2.0.0
 	github.com/gocql/gocql v1.7.0
-	github.com/tenure-go/tenure v0.0.0-20270109115403-d0eb9cb27d6e
+	github.com/tenure-go/tenure v0.0.0-20270110122739-a86ec1b806b7
 )
 
 require (

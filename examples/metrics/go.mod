@@ -6,7 +6,7 @@ replace github.com/tenure-go/tenure => ../..
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/tenure-go/tenure v0.0.0-20270109115403-d0eb9cb27d6e
+	github.com/tenure-go/tenure v0.0.0-20270110122739-a86ec1b806b7
 	go.opentelemetry.io/otel/exporters/prometheus v0.70.0
 	go.opentelemetry.io/otel/sdk/metric v1.48.0
 )

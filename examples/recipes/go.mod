@@ -8,7 +8,7 @@ require (
 	github.com/go-co-op/gocron/v2 v2.23.2
 	github.com/gocql/gocql v1.7.0
 	github.com/golang-migrate/migrate/v4 v4.20.1
-	github.com/tenure-go/tenure v0.0.0-20270109115403-d0eb9cb27d6e
+	github.com/tenure-go/tenure v0.0.0-20270110122739-a86ec1b806b7
 )
 
 require (

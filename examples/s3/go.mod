@@ -10,8 +10,8 @@ replace (
 require (
 	github.com/aws/aws-sdk-go-v2 v1.51.1
 	github.com/aws/aws-sdk-go-v2/service/s3 v1.119.2
-	github.com/tenure-go/tenure v0.0.0-20270109115403-d0eb9cb27d6e
-	github.com/tenure-go/tenure/s3fence v0.0.0-20270109115403-d0eb9cb27d6e
+	github.com/tenure-go/tenure v0.0.0-20270110122739-a86ec1b806b7
+	github.com/tenure-go/tenure/s3fence v0.0.0-20270110122739-a86ec1b806b7
 )
 
 require (

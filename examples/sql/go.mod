@@ -6,7 +6,7 @@ replace github.com/tenure-go/tenure => ../..
 
 require (
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/tenure-go/tenure v0.0.0-20270109115403-d0eb9cb27d6e
+	github.com/tenure-go/tenure v0.0.0-20270110122739-a86ec1b806b7
 	github.com/twmb/franz-go v1.22.4
 	modernc.org/sqlite v1.63.0
 )
