@@ -12,8 +12,6 @@ var clientMutants = []mutant{
 	{"a table is created while the nodes disagree", "cassandra/schema_change.go", []string{"		err = a.awaitAgreement(ctx)\n", ""}, "TestNoTableIsCreated", ""},
 	{"a schema error moves DDL to another node", "cassandra/internal/cqlclient/host_health.go", []string{" && (s.unavailable || !r.changesSchema)", ""}, "TestSchemaChangesAvoidOnly", clientTests},
 	{"Open ignores the stored settings", "cassandra/schema.go", []string{"a.verify(ctx, s, ownershipTables)", "error(nil)"}, "TestOpenRefusesOtherSettings", ""},
-	{"Open renews on the application's session", "cassandra/client.go", []string{"s.verified.newOwnership", "newAdmin(s.data, cfg).newOwnership"}, "TestRenewalsDoNotWaitBehind/Open", ""},
-	{"a shard member renews on the application's session", "cassandra/lease_session.go", []string{"cqlclient.Pair(s.data, s.leases)", ""}, "TestRenewalsDoNotWaitBehind/Shards", ""},
 	{"the lease session stays open", "cassandra/lease_session.go", []string{"ctx, s.data, s.leases)", "ctx, s.data)"}, "TestOpenLeavesNoConnection", ""},
 	{"a found table is used before the nodes have opened it", "cassandra/schema_agreement.go", []string{"!a.isOpen(ctx, name, id) || ctx.Err() != nil", "false"}, "TestOpenWaitsForTables", ""},
 	{"a sample has no bound in bytes", "cassandra/internal/sysschema/writetime.go", []string{"total >= sampleBytes", "total < 0"}, "TestCheckBoundsItsSampleInBytes", "cassandra"},

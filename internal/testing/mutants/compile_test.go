@@ -24,7 +24,7 @@ import (
 	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
-// A run builds only the mutants of the changed files, so a renamed identifier would otherwise fail a later, unrelated commit.
+// Of the regular runs, only .ci/run full builds the mutants, so a renamed identifier would otherwise be found late.
 func TestEveryMutantTypeChecks(t *testing.T) {
 	byFolder := map[string][]mutant{}
 	for _, g := range groups {

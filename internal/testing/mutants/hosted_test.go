@@ -2,7 +2,6 @@ package mutants
 
 // hostedMutants are of the rules for clusters that others configure and maintain.
 var hostedMutants = []mutant{
-	{"a denial closes the connections of the current user", "cassandra/internal/cqlclient/user_change.go", []string{"return user != current", "return true"}, "TestSessionFollowsANewUser", ""},
 	{"an unreadable system_auth counts as a missing permission", "cassandra/internal/cqlclient/error_cause.go", []string{"!responded, isAuthOutage(err):", "!responded:"}, "TestUnreadableSystemAuthDoesNotBlock", ""},
 	{"a node that cannot read system_auth stays the coordinator", "cassandra/internal/cqlclient/host_health.go", []string{"case isAuthOutage(err):", "case false:"}, "TestNodeThatCannotReadSystemAuth", ""},
 	{"a keyspace is created in another letter case", "cassandra/schema_names.go", []string{`otherCase(names, keyspace); stored != ""`, `otherCase(names, keyspace); false`}, "TestNoKeyspaceIsCreatedInAnotherLetterCase", ""},

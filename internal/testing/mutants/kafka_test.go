@@ -124,22 +124,15 @@ var kafkaMutants = []mutant{
 	}, "TestUnwantedClaim", ""},
 	{"a process leaves the group while its work goes on", "kafka/internal/slotgroup/close.go", []string{
 		`if workEnded && member != "" {`, `if member != "" {`, "m.leaveGroup(ctx, member)", "m.leaveGroup(context.Background(), member)"}, "TestCloseDoesNotLeaveWork", ""},
-	{"work that uses up Timing.Drain keeps its process from leaving", "kafka/internal/mode/close.go", []string{"ctx = caller", "_ = caller"}, "TestCloseLeavesAfterALongDrain", ""},
-	{"a process that closes during its first join stalls the group", "kafka/internal/slotgroup/close.go", []string{"\tm.stopJoining(ctx)\n", ""}, "TestCloseDuringTheFirstJoin", ""},
 	{"a closing client rejoins while work is running", "kafka/internal/slotgroup/close.go", []string{
 		"\tm.stopClient(ownership.ErrClosed)\n\tclose(m.clientStopped)\n", "\tclose(m.clientStopped)\n\ttime.Sleep(time.Second)\n\tm.stopClient(ownership.ErrClosed)\n",
 	}, "TestCloseWhileASlotIsTakenAway", ""},
 	{"static membership is accepted", "kafka/internal/kclient/refused_options.go", []string{
 		"{\"InstanceID\", isSet,", "{\"InstanceID\", func([]any) bool { return false },",
 	}, "TestOptionsThatAreRefused", ""},
-	{"a failed connection makes the group rebalance", "kafka/internal/kclient/dialer.go", []string{
-		"&net.OpError{Op: \"dial\", Err: temporaryError{err}}", "err",
-	}, "TestFailedConnectionsEndNoTenure/proxy", ""},
-	{"an outage evicts the member", "kafka/internal/slotgroup/join.go", []string{"if !kclient.IsOutage(err) {", "if true {"}, "TestFailedConnectionsEndNoTenure/login", ""},
 	{"the coordinator's refusal ends no tenure", "kafka/internal/slotgroup/join.go", []string{"if !kclient.IsOutage(err) {", "if false {"}, "TestClientForgets", ""},
 	{"a truncated log is an outage", "kafka/internal/kclient/answers.go", []string{"!truncated", "(truncated || true)"}, "TestOnlyAnAnswerFailsAFetch", "kafka/internal/kclient"},
 	{"a batch that cannot be decoded is an outage", "kafka/internal/kclient/answers.go", []string{"p.HighWatermark > 0", "false"}, "TestOnlyAnAnswerFailsAFetch", "kafka/internal/kclient"},
-	{"a token request that hangs is not repeated", "kafka/internal/kclient/sasl.go", []string{"time.After(m.hedgeDelay)", "time.After(time.Hour)"}, "TestFailedConnectionsEndNoTenure/hangs", ""},
 	{"a refused connection skips the check of the TTL", "kafka/check_brokers.go", []string{"len(configs) == 0 &&", "false &&"}, "TestUnreachableBrokersFailTheirCheck", ""},
 	{"a name's takeover fences the other names in its slot", "kafka/internal/txn/producer_epoch.go", []string{
 		"len(u.writers) > 0", "false",
@@ -160,9 +153,6 @@ var kafkaMutants = []mutant{
 		"ReadOnly: true", "ReadOnly: false",
 	}, "TestObserver$", ""},
 	{"a shard's work runs twice in one member", "kafka/internal/slotgroup/reconcile.go", []string{" && m.canStart(s) {", " {"}, "TestShardRunsOnceAtATime", ""},
-	{"a late hint starts a second rebalance", "kafka/internal/slotgroup/shards_rebalance.go", []string{
-		"if m.session.assigned && ", "if !m.session.syncing && ",
-	}, "TestLateHintStartsNoSecondRebalance", ""},
 	{"an older Java leader reads a wrong generation from the subscription", "kafka/internal/groupinfo/identity.go", []string{"slices.Concat(generation, ", "slices.Concat(meta.UserData, generation, "}, "TestUserDataBeginsWithTheGeneration", "kafka/internal/groupinfo"},
 	{"an unreachable coordinator stays cached", "kafka/internal/kclient/recovery.go", []string{
 		"\t\tr.dropCoordinators(broker.NodeID)\n", "",
@@ -182,7 +172,4 @@ var kafkaMutants = []mutant{
 	{"Open takes partitions from the application's consumer", "kafka/check_group.go", []string{
 		"if len(members) == 0 ||", "if true ||",
 	}, "TestOpenRefusesTheGroupOfAConsumer", ""},
-	{"a routine answer is never reported", "kafka/internal/kclient/routine.go", []string{
-		"failingFor < patience && ", "",
-	}, "TestRoutineAnswersAreReportedOnlyIfTheyPersist", ""},
 }

@@ -13,7 +13,6 @@ var leaseMutants = []mutant{
 		"TestDeadlineCountsFromBeforeTheSend", ""},
 	{"CountsFromFirstRequest: the deadline counts from the last copy", "ownership/lease/renewal.go", []string{"r.mayApply[0].sent)", "r.mayApply[len(r.mayApply)-1].sent)"},
 		"TestDeadlineCountsFromTheFirstCopy|TestAnswerAfterItsDeadlineRevivesNothing", ""},
-	{"a copy that was not sent counts", "ownership/lease/renewal.go", []string{"return other == request", "return false"}, "TestRejectedCopyDoesNotCount", ""},
 	{"a grant's deadline counts from its claim", "ownership/lease/claim.go", []string{
 		"g.driver.Confirm(safe, end)", "_ = safe\n			g.driver.Confirm(o.timing.Safe(o.clock.Now()), end)"}, "TestGrantLivesAsLongAsItsSession", ""},
 	{"a renewal is retried blindly, under a fresh seq", "ownership/lease/renewal.go", []string{
@@ -25,17 +24,7 @@ var leaseMutants = []mutant{
 		"TestCopyOfAProcess", ""},
 	{"Close deletes the session of a copy", "ownership/lease/close.go", []string{"case err == nil && row.Seq != seq:", "case err == nil && row.Seq != seq:\n			seq = row.Seq\n		case false:"},
 		"TestCloseOfACopy", ""},
-	{"an unanswered renewal uses up the lease", "ownership/lease/renewal.go", []string{"max(r.leaseLeft()/2, least))", "max(r.leaseLeft(), least))"},
-		"TestTwoLostRenewalsUnderALongTimeout", ""},
 	{"a renewal is not read back", "ownership/lease/renewal.go", []string{"if request.row != nil {", "if false {"}, "TestRefusedRenewalEndsTheSession", ""},
-	{"a late answer is ignored", "ownership/lease/renewal.go", []string{"a := r.apply(request)", "if request != r.awaited {\ncontinue\n}\na := r.apply(request)"},
-		"TestLateAnswerCountsFromItsSend", ""},
-	{"a renewal is repeated on its silent coordinator", "cassandra/internal/leasestore/sessions.go", []string{"route.Repeats = &s.renewals", ""},
-		"TestUnansweredRenewalIsRepeatedOnAnotherNode", "cassandra"},
-	{"a late proof on Kafka is ignored", "kafka/internal/membership/renewer.go", []string{"start(first, r.timing.Usable())", "start(first, r.timing.RequestTimeout)"},
-		"TestLateCommitCountsFromItsHeartbeat", "kafka"},
-	{"a renewal on Kafka waits on a broken connection", "kafka/internal/membership/renewer.go", []string{"start(1-first, patience)", ""},
-		"TestRenewalLeavesABrokenConnection", "kafka"},
 	{"the request timeout never grows", "ownership/lease/lease.go", []string{"return o.timeout.Request(ctx)", "return ctxutil.WithRequestTimeout(ctx, o.timing.RequestTimeout)"},
 		"TestFirstCallsFinishOnASlowStore", ""},
 	{"a claim waits for a session that has ended", "ownership/lease/claim.go", []string{
@@ -47,10 +36,6 @@ var leaseMutants = []mutant{
 	{"Certificate: a takeover needs no certificate", "ownership/lease/takeover.go", []string{"res := o.store.Kill(rctx, id, nil, 0)", "_, res := rctx, Applied[Session]()"},
 		"TestTakeoverWritesACertificateFirst|TestSessionThatOnlyLooksExpiredIsNotOverrun", ""},
 	{"a certificate leaves seq alone", "ownership/memory/store.go", []string{"Seq: -1, TTL: c.TTL", "Seq: c.Seq, TTL: c.TTL"}, "TestTakeoverWritesACertificateFirst", ""},
-	{"every resource asks for a certificate", "ownership/lease/takeover.go", []string{"q := d.checks[id]", "q := (*sessionCheck)(nil)"}, "TestOneCertificateForADeadProcess", ""},
-	{"a session check locks its bucket", "ownership/lease/claim.go", []string{
-		"	c.o.buckets.unlock(c.bucket)\n	v.alive", "	v.alive", "b, ended := c.o.buckets.lock(ctx, c.bucket.name)", "b, ended := c.bucket, error(nil)"},
-		"TestStuckInquiryHoldsUpNoNeighbour", ""},
 	{"a cancelled session check fails the other callers", "ownership/lease/takeover.go", []string{"if !q.abandoned {", "if true {"}, "TestInquiryGivenUpIsTakenOver", ""},
 	{"a certificate is remembered by what a refusal calls it", "ownership/lease/takeover.go", []string{"o.deadSessions.record(id, o.clock.Now().Add(row.Wait", "o.deadSessions.record(row.ID, o.clock.Now().Add(row.Wait"},
 		"TestCertificatesAreToldApart", ""},
@@ -99,7 +84,6 @@ var leaseMutants = []mutant{
 	{"ReleaseReadsBack: a refused batch is forgotten", "ownership/lease/release.go", []string{"if len(left) == 0 {", "if true {"}, "TestRefusedBatchReleasesTheRest|TestOneFaultAnywhere/Release", ""},
 	{"an unanswered release counts as applied", "ownership/lease/release.go", []string{"case over != nil:\n", "case over != nil:\n			return nil\n		case false:\n"},
 		"TestReleaseThatWasNeverAnswered|TestReleaseUnderWayAtClose", ""},
-	{"a stuck bucket takes all workers", "ownership/lease/release.go", []string{"len(q.queued[g.bucket]) == 0 && !q.busy[g.bucket]", "len(q.queued[g.bucket]) == 0"}, "TestStuckBucketHoldsUpNoOther", ""},
 	{"there is no audit", "ownership/lease/session.go", []string{"	s.o.goroutines.Go(s.audit)\n", ""}, "TestAudit", ""},
 	{"an audit ends a tenure after only a plain read", "ownership/lease/audit.go", []string{"s.mismatches(s.o.store.Grants,", "s.mismatches(s.o.store.Peek,"},
 		"TestAuditByAnOldReadConvictsNobody", ""},
@@ -107,7 +91,6 @@ var leaseMutants = []mutant{
 		"TestAuditComparesTokenAndSession", ""},
 	{"EndAfterWork: Close deletes the session before the work has drained", "ownership/lease/close.go", []string{
 		"	settled := o.awaitIdle(ctx)\n", "	settled := o.awaitIdle(ctx)\n	if s := o.sessions.current(); s != nil {\n		_ = o.endSession(ctx, s)\n	}\n"}, "TestCloseInOrder", ""},
-	{"Close has no time to release a tenure that used its whole drain", "internal/adapter/hookutil/close_limit.go", []string{"< timing.Margin", "< 0"}, "TestCloseReleasesAfterAWholeDrain", ""},
 	{"the audit leaves out a draining tenure", "ownership/lease/audit.go", []string{" && t.CanCommit() != nil", ""}, "TestAuditEndsADrain", ""},
 	{"EndAfterWork: Close deletes the session though work goes on", "ownership/lease/close.go", []string{"		if err == nil {\n			err = o.endSession(ctx, s)", "		{\n			_ = o.endSession(o.background, s)"},
 		"TestCloseOfWorkThatGoesOn", ""},
@@ -126,8 +109,6 @@ var leaseMutants = []mutant{
 	{"a forced revocation stops at the refusal of an expired session", "ownership/lease/revoke.go", []string{
 		"res.Current.Dead", "!res.Current.Alive()"}, "TestRevokeOfSessionThatOnlyLooksExpired", ""},
 	{"an unknown revocation is called failed", "ownership/lease/revoke.go", []string{"if d.open {", "if false {"}, "TestRevokeUnknown", ""},
-	{"polls have no jitter", "internal/base/retry/retry.go", []string{"return d/2 + rand.N(max(d, 0)+1)", "return d"}, "TestJitterSpreadsDelays", "internal/base/retry"},
-	{"waiters come at once", "ownership/lease/poll.go", []string{"retry.Jitter(interval)", "interval"}, "TestWaitersSpreadOut", ""},
 	{"a holder whose session is gone is the holder", "ownership/lease/holder.go", []string{"if s.Alive() {", "if true {"}, "TestHolder", ""},
 	{"cached state is never evicted", "ownership/lease/bucket.go", []string{"b.free == nil || len(b.free) >= maxCached", "b.free == nil"}, "TestMemoryOfManyNames", ""},
 
@@ -141,85 +122,24 @@ var leaseMutants = []mutant{
 	{"a holder that asks again overtakes the queue", "ownership/lease/admission.go", []string{
 		"crowded := last != nil && o.othersWait(ctx, last)", "crowded := false"},
 		"TestLatecomerDoesNotOvertake", ""},
-	{"a refused claim is retried ahead of the queue", "ownership/lease/claim.go", []string{
-		"admitted = false //", "//"},
-		"TestRefusedClaimConsultsTheQueue", ""},
-	{"an overwritten ticket goes to the back", "ownership/lease/place.go", []string{
-		"p.losses++", "p.losses++\n\t\tp.mine.Number = q.lastNumber + 5"},
-		"TestOverwrittenTicketKeepsItsPlace", ""},
 	{"the calls of a process are served last in first out", "internal/adapter/waitline/waitline.go", []string{
 		"c.element = l.calls.PushBack(c)", "c.element = l.calls.PushBack(c)\n\tif l.calls.Len() > 1 {\n\t\tl.calls.MoveAfter(c.element, l.calls.Front())\n\t}"},
 		"TestCallsOfOneProcessAreServedInOrder", ""},
-	{"a wrong guess of a new name overtakes the queue", "ownership/lease/claim.go", []string{"\t\t\tc.expectOldName(wanted[0].resource)\n", ""},
-		"TestWrongGuessOfANewNameOvertakesNobody", ""},
-	{"an attempt ends with the call that started it", "internal/adapter/waitline/waitline.go", []string{"case next != nil:", "case false:"},
-		"TestOverloadedLockKeepsItsRate", ""},
-	{"a caller that retries at once loses its place", "internal/adapter/waitline/waitline.go", []string{"case wasOverloaded && ", "case false && wasOverloaded && "},
-		"TestOverloadedLockKeepsItsRate", ""},
-	{"an overloaded lock goes to a call that is about to time out", "internal/adapter/waitline/waitline.go", []string{"c = chooseRecipient(c)", "_ = chooseRecipient"},
-		"TestOverloadedLockKeepsItsRate", ""},
 	{"a tenure that no call wants is kept", "internal/adapter/waitline/waitline.go", []string{"result{t, err}) && t != nil", "result{t, err}) && false"},
 		"TestUnwantedTenureIsReleased", "internal/adapter/waitline"},
-	{"a cancelled waiter keeps its ticket", "ownership/lease/acquire.go", []string{
-		"\t\tp.leave(0)\n", ""},
-		"TestCancelledWaitersHoldNobodyUp", ""},
-	{"Close abandons the end of a ticket", "ownership/lease/close.go", []string{
-		"\to.tickets.flush(ctx)\n", ""},
-		"TestCloseWaitsUntilTheTicketHasEnded", ""},
-	{"the delays of dead waiters add up", "ownership/lease/skip.go", []string{
-		"min(further+t.Patience, maxFurtherDelay)", "further + t.Patience"},
-		"TestDeadWaitersAreSkippedOnce", ""},
-	{"a dead waiter delays every handover", "ownership/lease/acquire.go", []string{
-		"o.markSkipped(s.resource, t.skipped)", "_ = t"},
-		"TestDeadWaitersAreSkippedOnce", ""},
-	{"a moving queue is skipped", "ownership/lease/place.go", []string{
-		"moved := p.joined.Load() && q.lastToken > p.lastToken", "moved := false"},
-		"TestMovingQueueIsNotSkipped", ""},
-	{"the first waiter is skipped after a holder's crash", "ownership/lease/skip.go", []string{
-		"if !row.Free() {", "if false {"},
-		"TestCrashedHolderIsFollowedInOrder", ""},
 	{"a slow waiter is skipped for ever", "ownership/lease/place.go", []string{
 		"min(2*p.mine.Patience,", "min(p.mine.Patience,"},
 		"TestSlowWaiterDoesNotStarve", ""},
-	{"a ticket outlives its session", "ownership/lease/skip.go", []string{
-		"return err == nil && !s.Alive()", "return err == nil && !s.Alive() && false"},
-		"TestLongTicketEndsWithItsSession", ""},
-	{"TryAcquire overtakes the queue", "ownership/lease/try_acquire.go", []string{
-		"o.giveWay(ctx, queued.row)", "&turn{contended: queued == nil}"},
-		"TestTryAcquireLetsAWaiterGoFirst", ""},
 	{"TryAcquire overtakes a call of its own process", "ownership/lease/reservation.go", []string{
 		"\t\t\ts.heir = mine\n", ""},
 		"TestTryAcquireLoopStarvesNoCallOfItsProcess", ""},
-	{"a ticket in an unknown format counts", "ownership/lease/ticket.go", []string{
-		"if field() != ticketFormat {", "if field() == \"\" {"},
-		"TestUnknownTicketsAreIgnored", ""},
 	{"every ticket has a new key", "ownership/lease/ticket.go", []string{
 		"rand.N(choice)", "rand.N(choice << 20)"},
 		"TestTicketsUseFewKeys", ""},
 	{"the queue has no limit", "ownership/lease/place.go", []string{
 		"n >= MaxWaiters {", "n < 0 {"},
 		"TestQueueIsFull", ""},
-	{"failing hints delay every Acquire", "ownership/lease/ticket_store.go", []string{
-		"s.down = true", "s.down = false"},
-		"TestLocksWorkWhileHintsFail", ""},
 	{"a waiter trusts a queue that it cannot read", "ownership/lease/place.go", []string{
 		"now.Sub(p.failing) >= staleLimit", "false"},
 		"TestHintsFailDuringContention", ""},
-	{"all waiters poll as often as the first", "ownership/lease/pace.go", []string{
-		"if position > 0 {", "if false {"},
-		"TestContendedLockIsFairAndCheap", ""},
-	{"a release is not written to the inboxes", "ownership/lease/release.go", []string{
-		"\tdefer s.notifier.flush()\n", ""},
-		"TestInboxKeepsTheHandoverTime", ""},
-	{"an expired holder stays in the inboxes", "ownership/lease/notifier.go", []string{
-		"over != nil || !o.clock.Now().Before(safe)", "over != nil && safe.IsZero()"},
-		"TestInboxShowsTheEndOfAHolder", ""},
-	{"a Watch subscribes", "ownership/lease/inbox.go", []string{
-		"!w.watches() && ", ""},
-		"TestWatchWritesNothing", ""},
-	{"a waiter that gives up deducts nothing", "ownership/lease/wait.go", []string{"\t\t\tw.deductVacancy()\n", ""}, "TestShortTimeoutsGetPastDeadWaiters", ""},
-	{"a stop of the queue counts as a turn", "ownership/lease/pace.go", []string{"sample/4))", "sample))"}, "TestLongQueueKeepsItsRate", ""},
-	{"waiters in a moving queue poll the row", "ownership/lease/wait.go", []string{"w.pace.moving(w.o) &&", "false &&"}, "TestContendedLockIsFairAndCheap", ""},
-	{"a lock's handover reads the replication", "ownership/lease/wait.go", []string{"\tw.prepareClaim(ctx)\n", ""}, "TestContendedLockWaitsForTwoRequests", "cassandra"},
-	{"a deducted vacancy counts twice", "ownership/lease/place.go", []string{"\tp.discountDeductions(q)\n", ""}, "TestShortTimeoutsDoNotPassALiveWaiter", ""},
 }

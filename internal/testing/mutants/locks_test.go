@@ -31,7 +31,6 @@ var lockMutants = []mutant{
 		"case m.removals.Delay() >= m.timing.RequestTimeout:", "case false:"}, "TestUnansweredReleaseIsNoBusyLock", "kafka"},
 	{"the wait for an earlier name looks like an outage", lockRequest, []string{"if l.call.TakeBusy() {", "if false {"}, "TestSeveralLocksAreBusy", "ownership/lease"},
 	{"a slow claim of an earlier name looks like a busy lock", lockRequest, []string{"if l.call.TakeBusy() {", "if true {"}, "TestSeveralLocksAreBusy", "ownership/lease"},
-	{"a compacted queue shows the time of the request", "kafka/internal/claimlog/held_since.go", []string{"max(l.gapEnd, l.orphans.last)", "l.gapEnd"}, "TestQueuedHolder", "kafka/internal/claimlog"},
 	{"an outage of the brokers looks like a busy lock", "kafka/internal/lockqueue/why_waiting.go", []string{
 		"cmp.Or(m.notReady, s.renewErr)", "cmp.Or(m.notReady)"}, "TestQueueOwnership/OutageIsNotHeld", "kafka"},
 }

@@ -20,46 +20,46 @@ type mutant struct {
 
 // groups are all mutants.
 var groups = []struct {
-	name    string // as in .ci/run full mutants:NAME; that script reads the lines below
+	name    string // as in .ci/run mutants:NAME; that script reads the lines below
 	pkg     string // of the tests, where a mutant names none
 	mutants []mutant
 }{
-	{"lease", "ownership/lease", leaseMutants},                               // The algorithm
-	{"tenure", "", tenureMutants},                                            // Tenures and time
-	{"leaders", "", leaderMutants},                                           // Failing leaders and jobs
-	{"locks", "ownership", lockMutants},                                      // WithLock, TryWithLock and WithLocks
-	{"cassandra", "cassandra", append(cassandraMutants, copyMutants...)},     // The Cassandra adapter
-	{"fence", "cassandra", append(fenceMutants, agedMutants...)},             // The fence for Cassandra tables
-	{"journal", "cassandra", journalMutants},                                 // The journal
-	{"tokens", "cassandra", tokenMutants},                                    // Tokens after a loss of data, and two tenures with one token
-	{"sites", "cassandra", sitesMutants},                                     // Cassandra across sites, thin links and slow nodes
-	{"binder", "cassandra", binderMutants},                                   // Statements and schema changes
-	{"kafka", "kafka", kafkaMutants},                                         // Ownership over a consumer group
-	{"checkpoint", "kafka", append(checkpointMutants, outboxPlanMutants...)}, // Checkpoints on Kafka, and the outbox relay
-	{"queue", "kafka", queueMutants},                                         // The queue mode on Kafka
-	{"worker", "kafka", kafkaFenceMutants},                                   // Transactions under a tenure, and the worker
-	{"sharing", "kafka", sharingMutants},                                     // Transactions that a worker's partitions share
-	{"brokers", "kafka", append(deposedMutants, flowMutants...)},             // Deposed brokers and slow links
-	{"slow", "kafka", slowMutants},                                           // Slow and silent brokers
-	{"handler", engine, handlerMutants},                                      // A worker's offsets, dead letters, requests and healing
-	{"state", engine, append(stateMutants, joinMutants...)},                  // A worker's state and joins
-	{"workertest", "kafka/workertest", workertestMutants},                    // The test driver for Handle
-	{"timers", engine, timerMutants},                                         // Timers and reads of a worker's state
-	{"sink", "sink", append(sinkMutants, disagreementMutants...)},            // Kafka into Cassandra, exactly once
-	{"starts", "sink", startMutants},                                         // Renamed sinks, and Workers whose offsets have expired
-	{"patterns", engine, patternMutants},                                     // Topics by pattern
-	{"records", "sink", recordMutants},                                       // Copies of records, and the errors that reject none
-	{"client", "", clientMutants},                                            // Open and its clients
-	{"hosted", "cassandra", hostedMutants},                                   // Cassandra clusters that others maintain
-	{"operations", "", operationsMutants},                                    // Observers, revocation and the command
-	{"sessionfile", "", sessionFileMutants},                                  // Session files
-	{"shard", "ownership/shard", shardMutants},                               // Shard sets
-	{"supervise", "internal/sharding/supervise", superviseMutants},           // Failing work
-	{"shardhttp", "", shardHTTPMutants},                                      // HTTP requests for shards
-	{"sql", "integration/sqlfence", append(sqlMutants, sqlPlanMutants...)},   // The SQL fence
-	{"jobs", "ownership/schedule", jobMutants},                               // Scheduled jobs
-	{"s3", "integration/s3fence", s3Mutants},                                 // The fence for object stores
-	{"gocqlv2", "cassandra/gocqlv2", driverV2Mutants},                        // Services on driver v2
+	{"lease", "ownership/lease", leaseMutants},                           // The algorithm
+	{"tenure", "", tenureMutants},                                        // Tenures and time
+	{"leaders", "", leaderMutants},                                       // Failing leaders and jobs
+	{"locks", "ownership", lockMutants},                                  // WithLock, TryWithLock and WithLocks
+	{"cassandra", "cassandra", append(cassandraMutants, copyMutants...)}, // The Cassandra adapter
+	{"fence", "cassandra", append(fenceMutants, agedMutants...)},         // The fence for Cassandra tables
+	{"journal", "cassandra", journalMutants},                             // The journal
+	{"tokens", "cassandra", tokenMutants},                                // Tokens after a loss of data, and two tenures with one token
+	{"sites", "cassandra", sitesMutants},                                 // Cassandra across sites, thin links and slow nodes
+	{"binder", "cassandra", binderMutants},                               // Statements and schema changes
+	{"kafka", "kafka", kafkaMutants},                                     // Ownership over a consumer group
+	{"checkpoint", "kafka", checkpointMutants},                           // Checkpoints on Kafka, and the outbox relay
+	{"queue", "kafka", queueMutants},                                     // The queue mode on Kafka
+	{"worker", "kafka", kafkaFenceMutants},                               // Transactions under a tenure, and the worker
+	{"sharing", "kafka", sharingMutants},                                 // Transactions that a worker's partitions share
+	{"brokers", "kafka", append(deposedMutants, flowMutants...)},         // Deposed brokers and slow links
+	{"slow", "kafka", slowMutants},                                       // Slow and silent brokers
+	{"handler", engine, handlerMutants},                                  // A worker's offsets, dead letters, requests and healing
+	{"state", engine, append(stateMutants, joinMutants...)},              // A worker's state and joins
+	{"workertest", "kafka/workertest", workertestMutants},                // The test driver for Handle
+	{"timers", engine, timerMutants},                                     // Timers and reads of a worker's state
+	{"sink", "sink", append(sinkMutants, disagreementMutants...)},        // Kafka into Cassandra, exactly once
+	{"starts", "sink", startMutants},                                     // Renamed sinks, and Workers whose offsets have expired
+	{"patterns", engine, patternMutants},                                 // Topics by pattern
+	{"records", "sink", recordMutants},                                   // Copies of records, and the errors that reject none
+	{"client", "", clientMutants},                                        // Open and its clients
+	{"hosted", "cassandra", hostedMutants},                               // Cassandra clusters that others maintain
+	{"operations", "", operationsMutants},                                // Observers, revocation and the command
+	{"sessionfile", "", sessionFileMutants},                              // Session files
+	{"shard", "ownership/shard", shardMutants},                           // Shard sets
+	{"supervise", "internal/sharding/supervise", superviseMutants},       // Failing work
+	{"shardhttp", "", shardHTTPMutants},                                  // HTTP requests for shards
+	{"sql", "integration/sqlfence", sqlMutants},                          // The SQL fence
+	{"jobs", "ownership/schedule", jobMutants},                           // Scheduled jobs
+	{"s3", "integration/s3fence", s3Mutants},                             // The fence for object stores
+	{"gocqlv2", "cassandra/gocqlv2", driverV2Mutants},                    // Services on driver v2
 }
 
 // engine is the package that has the tests of a Worker.

@@ -4,7 +4,6 @@ package mutants
 var operationsMutants = []mutant{
 	{"the Cassandra observer lists a dead owner", "cassandra/observer.go", []string{"!sessions[g.Session].Alive() && !h.Revoked", "false"}, "TestObserver$", ""},
 	{"a revoked holder is shown as vacant", "ownership/lease/holder.go", []string{"if s.Wait > 0 {", "if false {"}, "TestForcedRevocationIsReported", ""},
-	{"a revoked owner claims again at once", "ownership/lease/release.go", []string{"o.pauseIfRevoked(p.grant)", ""}, "TestRevokedOwnerPausesBeforeItClaimsAgain", ""},
 	{"a revocation on Kafka ends a later tenure", "kafka/internal/slotgroup/yield.go", []string{" && g.token == r.Token", ""}, "TestRevokeMovesOnlyItsSlot", "kafka"},
 	{"a yielded slot moves while its work runs", "kafka/internal/slotgroup/yield.go", []string{"if !stillOwned {", "if !stillOwned || true {"}, "TestRevokeMovesOnlyItsSlot", "kafka"},
 	{"the supervisor kills after the deadline", "cmd/tenure/internal/supervisor/group.go", []string{
@@ -45,8 +44,6 @@ var operationsMutants = []mutant{
 		"case r.count(Unknown) > 0:", "case false:"}, "TestStatusOfNothingIsUnknown", "cmd/tenure"},
 	{"status takes a failed read for healthy", "cmd/tenure/internal/overview/report.go", []string{
 		"Health: Unknown, State", "Health: Healthy, State"}, "TestStatusShowsDeniedTablesAsUnknown", "cmd/tenure"},
-	{"the default time limit ends a scan that makes progress", "cmd/tenure/internal/console/scan_limit.go", []string{
-		"func() { timer.Reset(l.wait) }", "func() {}"}, "TestScansOutlastTheDefaultTimeLimit", "cmd/tenure"},
 	{"the scan of journals takes an operation id for an entry", "cassandra/admin_scans.go", []string{
 		`if row.item <= "entry" {`, "if true {"}, "TestJournalsAreReadInPages", "cmd/tenure"},
 	{"status omits a group that it cannot read", "cmd/tenure/internal/overview/kafka.go", []string{

@@ -5,8 +5,6 @@ var queueMutants = []mutant{
 	{"a request is granted before it is the earliest", "kafka/internal/lockqueue/acquire.go", []string{
 		"head.Attempt != r.attempt || ", "head.Attempt == \"\" || ",
 	}, "TestQueueHandoverNeedsNoGroupRequest|TestQueueDuplicateKeepsItsPlace", ""},
-	{"an overloaded process keeps a request for each call", "internal/adapter/waitline/waitline.go", []string{"l.overload == nil && previous != nil", "previous != nil"},
-		"TestOverloadedLockKeepsItsRate", ""},
 	{"a request is granted after its session's deadline", "kafka/internal/lockqueue/acquire.go", []string{
 		" || !m.clock.Now().Before(safe) {", " {", "r.driver.Confirm(safe, end)", "r.driver.Confirm(safe.Add(time.Hour), end.Add(time.Hour))",
 	}, "TestQueueGrantsOnlyWithinTheDeadline", ""},

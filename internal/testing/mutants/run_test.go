@@ -17,7 +17,7 @@ import (
 // TestMutants builds each mutant and requires one of its tests to fail. A build error or a timeout does not count.
 func TestMutants(t *testing.T) {
 	for _, g := range groups {
-		for _, m := range selected(t, g.mutants, g.pkg) {
+		for _, m := range g.mutants {
 			t.Run(g.name+"/"+m.rule, func(t *testing.T) {
 				t.Parallel()
 				m.run(t, m.testPackage(g.pkg))

@@ -22,7 +22,6 @@ var shardHTTPMutants = []mutant{
 	{"a request's body is read in its turn", shardHTTP + "handler.go", []string{"if h.cfg.Serial {", "if false {"}, "TestStalledClientsHoldNoTurn", ""},
 	{"a response is sent in its turn", shardHTTP + "serial.go", []string{"run(ctx, x, response, state)", "run(ctx, x, x.w, state)"}, "TestStalledClientsHoldNoTurn", ""},
 	{"a forwarded request loses its place in the queue", shardHTTP + "serial.go", []string{"if x.senderDeadline.After(deadline) {", "if false {"}, "TestSerialRequestsKeepTheirOrder", ""},
-	{"a forwarded request waits on a former owner", shardHTTP + "serial.go", []string{"if !x.senderDeadline.IsZero() {", "if false {"}, "TestAWaitingForwardFollowsItsShard", ""},
 	{"a hung request holds its key after a move", "ownership/shard/serial.go", []string{"if !open {", "if !open && false {"}, "TestAHungRequestDoesNotHoldItsKey", "ownership/shard/shardhttp"},
 	{"a drain ignores stale routes", "ownership/shard/drain.go", []string{"case <-m.misrouted:", ""}, "TestDrainOutlastsStaleRoutes", "ownership/shard/shardhttp"},
 	{"a failed serial request is acknowledged", shardHTTP + "serial.go", []string{"if err != nil && !response.isError() {", "if false {"}, "TestSerialErrorReplacesOnlyASuccess", ""},

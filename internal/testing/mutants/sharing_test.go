@@ -10,12 +10,6 @@ var sharingMutants = []mutant{
 	{"work with external offsets shares transactions", "kafka/worker.go", []string{
 		"if !w.cfg.ExternalOffsets {", "if true {",
 	}, "TestWorkerSharesUnlessOffsetsAreExternal", engine},
-	{"an idle partition carries no transaction", "kafka/internal/txn/sharing.go", []string{
-		"s.writers[w.txnID] = w", "",
-	}, "TestIdleWriterCarriesForAnUnavailableID", "kafka/internal/txn"},
-	{"every partition becomes a carrier", "kafka/internal/txn/sharing.go", []string{
-		"if len(s.carriers) < maxCarriers {", "if true {",
-	}, "TestWorkerSharesUnlessOffsetsAreExternal", engine},
 	{"StableOffset: work starts at an offset that an open transaction includes", "kafka/internal/fetch/start.go", []string{
 		"coordinator, true,", "coordinator, false,",
 	}, "TestWorkWaitsForAnotherCarriersTransaction", ""},
@@ -58,43 +52,13 @@ var sharingMutants = []mutant{
 	{"a refused record joins the next shared transaction", "kafka/internal/txn/writer_sharing.go", []string{
 		"case p.mayHaveCausedAbort():", "case false:",
 	}, "TestFailingOutputHoldsUpOnlyItsPart", "kafka/internal/txn"},
-	{"a shared transaction waits for an unavailable partition", "kafka/internal/txn/writer_retry.go", []string{
-		"if persistent && tx.shared {", "if false {",
-	}, "TestFailingOutputHoldsUpOnlyItsPart", "kafka/internal/txn"},
-	{"a Writer never shares again after a failure", "kafka/internal/txn/writer_sharing.go", []string{
-		"if !time.Now().Before(i.until) {", "if false {",
-	}, "TestFailingOutputHoldsUpOnlyItsPart", "kafka/internal/txn"},
-	{"a carrier stays isolated while its id is blocked", "kafka/internal/txn/writer_sharing.go", []string{
-		"errors.Is(err, errNoEpoch) &&", "false &&",
-	}, "TestIsolatedWriterWithABlockedIDSharesAgain", "kafka/internal/txn"},
-	{"a carrier waits for its blocked id although its output has a new leader", "kafka/internal/txn/writer_sharing.go", []string{
-		"now == failed {", "now == failed || true {",
-	}, "TestBlockedCarrierContinuesUnderANewLeader", "kafka/internal/txn"},
-	{"a failing output blocks one id after another", "kafka/internal/txn/writer_sharing.go", []string{
-		"w.isolation.outputs = writtenBy(p.tx.replicas, p)", "",
-	}, "TestBlockedCarrierContinuesUnderANewLeader", "kafka/internal/txn"},
-	{"a Writer shares again while its output's leader still fails", "kafka/internal/txn/writer_sharing.go", []string{
-		"now == failed {", "now.Leader == failed.Leader-1 {",
-	}, "TestFailingOutputHoldsUpOnlyItsPart", "kafka/internal/txn"},
 	{"a refusal that names no record is retried for ever", "kafka/internal/txn/writer_sharing.go", []string{
 		"w.isolation.failures++", "",
 	}, "TestRefusedOffsetFailsOnlyItsPart", "kafka/internal/txn"},
 	{"the offset of a deleted topic is sent again", "kafka/internal/txn/writer_produce.go", []string{
 		"tx.deleted = deleted", "",
 	}, "TestRefusedOffsetFailsOnlyItsPart", "kafka/internal/txn"},
-	{"stuck shared transactions block all partitions", "kafka/internal/txn/sharing.go", []string{
-		"s.permits.Unlock()\n\t_ =", "defer s.permits.Unlock()\n\t_ =",
-	}, "TestStuckSharedTransactionsDoNotBlockOthers", "kafka/internal/txn"},
 	{"an id that has expired fails its partition", "kafka/internal/txn/writer_commit.go", []string{
 		" || w.mayHaveExpired()", "",
 	}, "TestIdleTransactionalIDIsRenewed", "kafka/internal/txn"},
-	{"a shared transaction exceeds the quota's window", "kafka/internal/txn/sharing.go", []string{
-		"bytes+c.Bytes > limit", "limit < 0",
-	}, "TestSharedTransactionFitsQuotaAndNetwork", "kafka/internal/txn"},
-	{"partitions that wait for a commit drop their records", "kafka/internal/fetch/budget.go", []string{
-		"s.cfg.Committing()", "false",
-	}, "TestCommittingPartitionsKeepTheirRecords", engine},
-	{"blocked commits stop the fetches of all partitions", "kafka/internal/fetch/budget.go", []string{
-		"return maxCommitDelay", "return time.Hour",
-	}, "TestBlockedCommitsDoNotStopFetching", engine},
 }

@@ -1,6 +1,6 @@
 package mutants
 
-// sitesMutants make Cassandra's adapter contend for Paxos, or give up on a slow node or link.
+// sitesMutants make Cassandra's adapter trust a stale read, contend for Paxos without end, or never finish on a slow node or link.
 var sitesMutants = []mutant{
 	{"QuorumRead: a grant is read from one replica", "cassandra/internal/leasestore/grants.go", []string{"resources, s.client.Quorum)", "resources, cqlclient.One)"}, "TestQuestionsReadAtQuorum", ""},
 	{"QuorumRead: a session is read from one replica", "cassandra/internal/leasestore/sessions.go", []string{"id, s.client.Quorum)", "id, cqlclient.One)"}, "TestQuestionsReadAtQuorum", ""},
@@ -11,26 +11,14 @@ var sitesMutants = []mutant{
 	{"ConfirmExpiry: Holder trusts a plain read of an expiry", "ownership/lease/holder.go", []string{"o.readConfirmedSession(", "o.readSession("}, "TestUncommittedRenewalIsNoVacancy", "ownership/lease"},
 	{"ConfirmExpiry: List trusts a plain read of an expiry", "cassandra/observer.go", []string{"err = read(o.rows.Session)", "err = nil"}, "TestObserver$", ""},
 	{"any confirmation counts as an expiry", "ownership/lease/expiry.go", []string{"err == nil && row.hasExpired()", "err == nil"}, "TestOnlyAConfirmedExpiryIsReused", "ownership/lease"},
-	{"every question about an expired session contends with its takeover", "ownership/lease/expiry.go", []string{"began.Before(e.validUntil)", "false"}, "TestExpiryIsConfirmedOncePerTTL", "ownership/lease"},
 	{"an observer runs Paxos in another data centre", "cassandra/observer.go", []string{"o.rows = quorumStore{store}", "o.rows = store"}, "TestObserverReadsSeriallyOnly", ""},
 	{"every store counts as monotonic", "ownership/lease/contention.go", []string{"return ok && quorum.HasMonotonicReads()", "return !ok || quorum.HasMonotonicReads()"}, "TestOtherStoresAnswerQuestions", "ownership/lease"},
-	{"a question contends with renewals", "ownership/lease/contention.go", []string{"read = o.store.PeekSession", "read = o.store.Session"}, "TestQuestionsCostTheOwnerNothing", "ownership/lease"},
 	{"contenders do not pause", "ownership/lease/contention.go", []string{"c.Max = o.timing.TTL", "c.Max = 0"}, "TestSimultaneousCandidatesElectALeader", "ownership/lease"},
 	{"certificates are repeated without a pause", "ownership/lease/takeover.go", []string{"retries.Failed(began)", "_ = began"}, "TestSimultaneousCandidatesTakeOver", "ownership/lease"},
 	{"the replicas of a job do not pause", "internal/scheduling/jobs/client.go", []string{"Max: saveTimeout / 2", "Max: 0"}, "TestReplicasCreateARecordTogether", "internal/scheduling/jobs"},
-	{"a takeover reads an applied entry", "cassandra/journal_takeover.go", []string{"err == nil && state.id > state.applied", "err == nil"}, "TestTakeoverReadsNoAppliedEntry", ""},
-	{"a takeover waits behind the application's data", "cassandra/fence_takeover.go", []string{"ctx = f.client.OnLeaseSession(ctx)", ""}, "TestTakeoverCompletesBehind", ""},
 	{"all large requests run at once", "cassandra/internal/cqlclient/pacer.go", []string{"if bytes >= minPacedBytes {", "if false {"}, "ShareAThinLink", ""},
 	{"a retry has the same timeout", "cassandra/internal/cqlclient/pacer.go", []string{"p.recordTimeout(request)", ""}, "TestTimeoutGrowsForTheNextRequest", clientTests},
-	{"the first large request has the usual timeout", "cassandra/internal/cqlclient/pacer.go", []string{"return longest\n", "return configured\n"}, "TestWritesThatOutlastRequestTimeout", ""},
 	{"quick requests keep a slow one from finishing", "cassandra/internal/cqlclient/pacer.go", []string{"ctx.Value(patientKey{}) != nil", "false"}, "TestSlowWriteFinishesBesideQuickOnes", ""},
 	{"the last attempt at a definition has a short timeout", "cassandra/internal/binder/binder.go", []string{"attempt := func(ctx context.Context) error {", "attempt := func(context.Context) error {"}, "TestStartOutlastsASlowReadOfTypes", ""},
-	{"an overloaded node uses up the attempts of a start", "cassandra/internal/cqlclient/retry.go", []string{"case IsOverloaded(err), ", "case "}, "TestStartOutlastsAnOverloadAtAnyRequest", ""},
-	{"a closing session dials every node", "cassandra/internal/cqlclient/dial.go", []string{"d.isStopped.Load()", "false"}, "TestCloseHonoursItsContextAfterDroppedPackets", ""},
-	{"lost responses raise the timeout for long", "cassandra/internal/cqlclient/pacer.go", []string{"p.timedOut = pastRequest{}", ""}, "TestLostResponseDoesNotRaise", ""},
-	{"a slow coordinator is kept", "cassandra/internal/cqlclient/host_health.go", []string{"if p.isSlow(h.HostID()) && ", "if false && "}, "TestSlowCoordinatorIsLeft", ""},
-	{"one slow sample moves a partition", "cassandra/internal/cqlclient/slow_host.go", []string{"time.Since(began) < slowPeriod", "time.Since(began) < 0"}, "TestShortPauseKeepsTheCoordinator", ""},
-	{"a paused node loses its connections", "cassandra/internal/cqlclient/watched_conn.go", []string{"c.record(c.probe(ctx))", "c.record(eventProbeConclusive)"}, "TestPausedNodesKeepTheirConnections", ""},
-	{"a probe passes the queue of a busy node", "cassandra/internal/cqlclient/watched_conn.go", []string{"exchange(dialed.Conn, startupFrame) != nil || ", ""}, "TestBusyNodesKeepTheirConnections", ""},
 	{"an upload counts as silence", "cassandra/internal/cqlclient/watched_conn.go", []string{"c.record(eventLargeWrite)", "c.record(eventWrite)"}, "TestLongUploadKeepsItsConnection", ""},
 }

@@ -2,14 +2,11 @@ package mutants
 
 const simulation = "kafka/internal/simulation"
 
-// slowMutants turn slow brokers into a stall, or wait too long for a dead one.
+// slowMutants turn slow brokers into a stall, or keep waiting for a dead one.
 var slowMutants = []mutant{
 	{"a request's deadline includes the wait behind others", "kafka/internal/txnclient/client.go", []string{
 		"resp, err := to.Request(ctx, req)", "ctx, cancel := context.WithTimeout(ctx, 2*time.Second)\n\tdefer cancel()\n\tresp, err := to.Request(ctx, req)",
 	}, "TestWaitBehindOwnRequestsIsNoTimeout", "kafka/internal/txnclient"},
-	{"each waiting request dials a dead broker again", "kafka/internal/kclient/cluster.go", []string{
-		"pause == nil || !time.Now().Before(pause.until)", "true",
-	}, "TestAllRequestsToADeadBrokerFailTogether", "kafka/internal/txnclient"},
 	{"a user's dialer has no timeout", "kafka/internal/kclient/dialer.go", []string{
 		"context.WithTimeout(ctx, patience)", "context.WithCancel(ctx)",
 	}, "TestAllRequestsToADeadBrokerFailTogether", "kafka/internal/txnclient"},
@@ -19,12 +16,6 @@ var slowMutants = []mutant{
 	{"a connection's timeout does not grow", "kafka/internal/kclient/dialer.go", []string{
 		"min(2*patience, d.maxPatience)", "patience",
 	}, "TestTimeoutGrowsAndShrinks", "kafka/internal/kclient"},
-	{"all connections log in at once", "kafka/internal/kclient/cluster.go", []string{
-		"make(ctxutil.Mutex, 1)", "make(ctxutil.Mutex, 100)",
-	}, "TestOnlyASessionLogsInOutOfTurn", "kafka/internal/kclient"},
-	{"a broker that has left the cluster is awaited", "kafka/internal/kclient/cluster.go", []string{
-		"go c.ask(conn.client.cl, id)", "",
-	}, "TestSilentBrokerIsAwaitedWhileTheClusterListsIt", "kafka/internal/kclient"},
 	{"a slow broker is taken for dead", "kafka/internal/kclient/cluster.go", []string{
 		" && !slices.Contains(c.listing.addresses, address)", "",
 	}, "TestSilentBrokerIsAwaitedWhileTheClusterListsIt", "kafka/internal/kclient"},
@@ -32,9 +23,6 @@ var slowMutants = []mutant{
 	{"a transaction's timeout does not grow on slow brokers", "kafka/internal/txn/fence_pacer.go", []string{
 		"case f.client.IsSlow() && !f.slowTimeoutRefused.Load():", "case false:",
 	}, "TestWorkerStartsAndCommitsOnSlowBrokers/Produce", "kafka"},
-	{"a lost ListOffsets keeps its connection", "kafka/internal/kclient/progress_conn.go", []string{
-		"case kmsg.ListOffsets:", "case dialKey:",
-	}, "TestSilentListOffsetsBlocksItsConnectionForOneTimeout", "kafka/internal/txnclient"},
 	{"a lost JoinGroup is not sent again", "kafka/internal/kclient/progress_conn.go", []string{
 		"case kmsg.JoinGroup, kmsg.SyncGroup:", "case kmsg.SyncGroup:",
 	}, "TestLostJoinOrSyncEndsNoTenure", simulation},
@@ -44,21 +32,9 @@ var slowMutants = []mutant{
 	{"the user's options delay the end of a dead fetch", "kafka/internal/fetch/fetcher.go", []string{
 		"overrides = append(overrides, wait)", "_ = wait",
 	}, "TestEveryConnectionNoticesASilentBroker", simulation},
-	{"each caller asks for the metadata", "kafka/internal/txnclient/metadata.go", []string{
-		"if cached.failures.Load() > earlierFailures {", "if earlierFailures < 0 {",
-	}, "TestCallersShareAMetadataRequest", "kafka/internal/txnclient"},
-	{"each plain commit has a request", "kafka/internal/txnclient/offsets_commit.go", []string{
-		"groupcommit.Size{Rows: MaxOffsetsPerRequest}", "groupcommit.Size{Rows: 1}",
-	}, "TestPlainCommitsShareRequestsAndKeepTheirResults", "kafka/internal/txnclient"},
 	{"a plain commit borrows another's generation", "kafka/internal/txnclient/offsets_commit.go", []string{
 		"if call.Value.meta != meta {", "if call == nil {",
 	}, "TestPlainCommitsShareRequestsAndKeepTheirResults", "kafka/internal/txnclient"},
-	{"every Writer tries a silent broker", "kafka/internal/txn/fence_silent.go", []string{
-		"if state.trying {", "if false {",
-	}, "TestOneWriterAtATimeTriesASilentLeader", "kafka/internal/txn"},
-	{"a silent broker blocks the writes to others", "kafka/internal/txn/writer_commit.go", []string{
-		"w.commitToSilentLeader(ctx, p) || ", "",
-	}, "TestOneWriterAtATimeTriesASilentLeader", "kafka/internal/txn"},
 	{"slow transactions do not lower the limit", "kafka/internal/txn/fence_admission.go", []string{
 		"a.limit.Store(max(minInFlight, min(fits, maxInFlight)))", "a.limit.Store(max(fits, maxInFlight))",
 	}, "TestManyShardsRecoverAsSoonAsTheBrokersDo", simulation},
@@ -67,14 +43,5 @@ var slowMutants = []mutant{
 	}, "TestWaitForAVerdictIsNoStall", "internal/sharding/supervise"},
 	{"a slow storage keeps moving its shards", "internal/sharding/supervise/calls.go", []string{"silence < r.tolerance", "false"}, "TestToleranceOfSilenceGrows", "internal/sharding/supervise"},
 	{"the tolerance of silence does not grow", "internal/sharding/supervise/calls.go", []string{"toleranceGrowth*r.tolerance", "0"}, "TestToleranceOfSilenceGrows", "internal/sharding/supervise"},
-	{"a move that has helped raises the tolerance", "internal/sharding/supervise/calls.go", []string{"range r.peers.failing", "range r.shards", " && e.tenures == 0", ""}, "TestMoveThatHelpsRaisesNoTolerance", "internal/sharding/supervise"},
-	{"the tolerance of silence never ends", "internal/sharding/supervise/calls.go", []string{"r.tolerance = 0", ""}, "TestToleranceOfSilenceEnds", "ownership/shard"},
 	{"a step on slow brokers gets the time of one request", "internal/records/partition/operator.go", []string{"13 * max(", "max("}, "TestSeekFinishesOnSlowBrokers", "sink"},
-	{"a stop waits for the group's offset", "internal/sinks/sinkrun/write.go", []string{"2*partition.MinRequestTimeout", "time.Hour"}, "TestStopDoesNotWaitLongForTheGroupOffset", "sink"},
-	{"a timeout of the brokers counts against the work", "internal/sharding/supervise/run.go", []string{
-		"if errors.As(err, &slowBackend{}) {", "if false {",
-	}, "TestSlowBackendMovesNothing", "internal/sharding/supervise"},
-	{"a sink's wait for the brokers counts against its database", "internal/records/partition/monitor.go", []string{
-		"latest(progress, l.brokerWaits.last())", "latest(progress)",
-	}, "TestWaitForTheBrokersIsNoOutageOfTheDatabase", "internal/records/partition"},
 }

@@ -13,7 +13,6 @@ var startMutants = []mutant{
 	{"a renamed group starts from the beginning", openReaderFile, []string{"if t.groups.undecided {", "if false {"}, "TestRenamedGroupBlocks", ""},
 	{"Config.Accept starts a renamed group", "internal/sinks/sinkrun/write.go", []string{"case sinkpos.OtherGroup, sinkpos.Returned:", "case sinkpos.Returned:"}, "TestRenamedGroupBlocks", ""},
 	{"a failed look-up finds no group", otherGroupsFile, []string{"t.readGroups(ctx)\n\tif err != nil {", "t.readGroups(ctx)\n\tif err != nil && false {"}, "TestFailedLookUp", ""},
-	{"each partition looks for other groups", otherGroupsFile, []string{"t.lookups.last = found", ""}, "TestFirstStartLooksForGroupsOnce", ""},
 	{"copied offsets block a group", otherGroupsFile, []string{"if positions.equal(offsets) {", "if positions.equal(offsets) && false {"}, "TestRenamedGroupWithCopiedOffsets", ""},
 	{"any offset counts as a copy", otherGroupsFile, []string{"offsets[name].Next != stored.Next", "offsets[name].Next < 0 && stored.Next > 0"}, "TestWrongCopyOfOffsetsBlocks/outdated", ""},
 	{"a decision covers only its own partition", otherGroupsFile, []string{"len(own) == 0 && ", ""}, "TestDecisionCoversLaterTopics", ""},

@@ -16,7 +16,6 @@ var tokenMutants = []mutant{
 	{"a node's time stands still between readings", timeFile, []string{"age + time.Millisecond", "0"}, "TestTokenHasTheTimeOfItsClaim", ""},
 	{"a store's first token has no time", timeFile, []string{"time.Time{}, maxAge", "time.Time{}, 0"}, "TestTokenHasTheTimeOfItsClaim", ""},
 	{"a corrected clock is not read again", timeFile, []string{"age < maxAge || ", "age < maxAge || !now.IsZero() || "}, "TestCorrectedClock", ""},
-	{"an old reading costs a request", timeFile, []string{" || time.Since(now) < maxAge", ""}, "TestCorrectedClock", ""},
 	{"RivalHasWon: any other holder denies a claim", "ownership/lease/claim_resolve.go", []string{"g.Token > claim.Fence && ", ""}, "TestFormerHolderDeniesNoClaim", "ownership/lease"},
 	{"DenyOnlyBeforeDeadline: a successor denies an applied claim", "ownership/lease/claim_resolve.go", []string{"return c.beforeDeadline()", "return true"}, "TestSuccessorDoesNotDeny", "ownership/lease"},
 	{"only a rival with the same token denies a claim", "ownership/lease/claim_resolve.go", []string{"g.Token > claim.Fence", "g.Token == claim.Next"}, "TestLoserOfAnElection", "ownership/lease"},

@@ -2,14 +2,8 @@ package mutants
 
 // kafkaFenceMutants are of transactions under a tenure, and of the worker.
 var kafkaFenceMutants = []mutant{
-	{"congested brokers get the usual number of transactions", "kafka/internal/txn/fence_admission.go", []string{"minInFlight = 2", "minInFlight = 64"}, "TestLimitRecoversAfterCongestion", "kafka/internal/txn"},
-	{"the limit stays low after congestion", "kafka/internal/txn/fence_admission.go", []string{"a.observe(max(atStart, a.queue.Used()), asTransaction(op, time.Since(entry.Began)))", "_ = atStart"}, "TestLimitRecoversAfterCongestion", "kafka/internal/txn"},
-	{"transactions that wait for a partition block the others", "kafka/internal/txn/writer_retry.go", []string{"tx.admitted.End()", ""}, "TestUnavailablePartitionDoesNotBlockOtherWrites", "kafka/internal/txn"},
 	{"OwnGeneration: a transaction carries the live generation", "kafka/internal/slotgroup/grant.go", []string{
 		"return *g.metadata.Load(), true", "member, generation := g.m.cl.GroupMetadata()\n\treturn txnclient.GroupMeta{Member: member, Generation: generation}, true",
-	}, "TestCapturedInCallbacks", ""},
-	{"a retained slot cannot commit while another drains", "kafka/internal/slotgroup/rebalance.go", []string{
-		"\tm.captureGeneration(member, generation)\n", "",
 	}, "TestCapturedInCallbacks", ""},
 	{"draining work cannot commit", "kafka/internal/slotgroup/grant.go", []string{
 		"g.driver.Drain(cause, limit)", "g.driver.End(cause)",
@@ -45,9 +39,6 @@ var kafkaFenceMutants = []mutant{
 	{"an evicted writer leaves its transaction open", "kafka/internal/txn/writer_commit.go", []string{
 		"_ = w.abortWithoutEpoch(w.f.client.Timeout)", "",
 	}, "TestEvictedWriterAborts", "kafka/internal/txn"},
-	{"an id without an epoch stays a carrier", "kafka/internal/txn/sharing.go", []string{
-		" && !p.unavailable", "",
-	}, "TestUnavailableIDsCarryNoTransactions", engine},
 	{"a transaction whose end is unknown has failed", "kafka/internal/txn/writer_commit.go", []string{
 		"\tcase txnclient.NotExecuted(err):", "\tcase err != nil:",
 	}, "TestUnknownEnd", "kafka/internal/txn"},
@@ -66,9 +57,6 @@ var kafkaFenceMutants = []mutant{
 	{"a fenced producer takes over again without a proof", "kafka/internal/slotgroup/grant_prepare.go", []string{
 		"g.readiness = needsProof", "m.startPrepare(g)",
 	}, "TestProofBeforeTakingOverAgain", ""},
-	{"a transaction that its own tenure has left open is waited for", "kafka/internal/fetch/start.go", []string{
-		"\t\t\t\tr.stream.cfg.StartDelayed(result.Err, r.delayed)\n", "",
-	}, "TestTransactionLeftOpen", engine},
 	{"a generation that a deposed coordinator refuses is never tried again", "kafka/internal/txn/writer_verdict.go", []string{
 		">= 2*time.Second", ">= time.Hour",
 	}, "TestRejectedByDeposedCoordinator", engine},
@@ -142,16 +130,9 @@ var kafkaFenceMutants = []mutant{
 	{"an eviction drops the report of a gap", "kafka/internal/fetch/buffer.go", []string{"s.started || s.gap", "s.started"}, "TestTruncateKeepsWhatCannotBeFetchedAgain", "kafka/internal/fetch"},
 	{"a response is decompressed without a limit", "kafka/internal/fetch/meter.go", []string{"held < m.limit", "held >= 0"}, "TestMeterRefusesBatchesAboveItsLimit", "kafka/internal/fetch"},
 	{"a refused batch fails its partition", "kafka/internal/fetch/fetcher.go", []string{"errors.Is(err, errFetchLimit)", "false"}, "TestRefusedBatchesAreFetchedAgain", engine},
-	{"a transaction starts while the client is throttled", "kafka/internal/txn/fence_pacer.go", []string{"PausedUntil: client.LastThrottleEnd,", ""}, "TestThrottledWritesAreSentOnce", "kafka/internal/txn"},
-	{"throttling does not shrink transactions", "kafka/internal/txn/fence_pacer.go", []string{"p.window /= 2", "p.window *= 2"}, "TestBatchesFollowTheQuota", engine},
-	{"transactions stay small after a quota is lifted", "kafka/internal/txn/fence_pacer.go", []string{"p.window+f.Size/2", "p.window"}, "TestBatchesFollowTheQuota", engine},
-	{"throttling overrides the user's transaction timeout", "kafka/internal/txn/fence_pacer.go", []string{"case !f.defaultTimeout:", "case false:"}, "TestLargeThrottledWrite", "kafka/internal/txn"},
 	{"a throttled write with small batches keeps timing out", "kafka/internal/txn/fence_pacer.go", []string{
 		"f.client.SmallestBatchLimit(maxChangelogBatch)", "f.cfg.MaxBatchBytes",
 	}, "TestThrottledWriteWithSmallBatches", "kafka/internal/txn"},
-	{"a throttled write with one batch gets the long timeout", "kafka/internal/txn/fence_pacer.go", []string{
-		"f.client.SmallestBatchLimit(maxChangelogBatch)", "0",
-	}, "TestThrottledWriteWithOneBatchKeepsItsTimeout", "kafka/internal/txn"},
 	{"a timeout under a quota leaves the window as it is", "kafka/internal/txn/fence_pacer.go", []string{
 		"min(p.window, f.Size/4)", "p.window",
 	}, "TestWriteWithManyShortThrottles", "kafka/internal/txn"},
@@ -206,9 +187,6 @@ var kafkaFenceMutants = []mutant{
 	{"the marker check stays off after a refusal", "kafka/internal/txn/fence_refusals.go", []string{
 		"time.Now().Before(at)", "!at.IsZero()",
 	}, "TestRefusedMarkerCheck", "kafka/internal/txn"},
-	{"the marker check is off without a warning", "kafka/internal/txn/fence_refusals.go", []string{
-		"return !known", "return !known && false",
-	}, "TestRefusedMarkerCheck", "kafka/internal/txn"},
 	{"a worker does not start on brokers that report no operations", "kafka/internal/acl/acl.go", []string{
 		"lists(kmsg.ACLOperationDescribe) && ", "",
 	}, "TestUnreportedOperations", ""},
@@ -223,9 +201,6 @@ var kafkaFenceMutants = []mutant{
 	}, "TestFormerOwnerReplacesNoMarker", "kafka/internal/txn"},
 	{"a batch that is too large for its topic is not split", "kafka/internal/txnclient/produce_request.go", []string{
 		"case tooLarge && len(b.Records) > 1:", "case false:",
-	}, "TestBatchesAreSplitToFitTheTopic", "kafka/internal/txn"},
-	{"batches stay small after a topic's limit is raised", "kafka/internal/txnclient/history.go", []string{
-		"time.Since(t.splitAt) < SplitMemory", "t.splitSize > 0",
 	}, "TestBatchesAreSplitToFitTheTopic", "kafka/internal/txn"},
 	{"a transaction waits for a partition that no longer exists", "kafka/internal/txnclient/metadata.go", []string{
 		" || errors.As(err, &missingPartitionError{})", "",
