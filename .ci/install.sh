@@ -1,5 +1,9 @@
 # Installs what the steps of .ci/run need.
 
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/tenure-servers
+
+retry() { "$@" || { sleep 5; "$@"; } || { sleep 30; "$@"; }; }
+
 # install_for SUITE: installs the servers and tools of a folder in integration, except Cassandra and Kafka.
 install_for() {
   install_packages nftables libfaketime || return
@@ -36,64 +40,66 @@ install_deployment_tools() {
 
 # Only installs the program of the package redis-server, whose installation would start a server.
 install_redis() {
-  PATH=$PATH:$logs/redis
+  PATH=$PATH:$scratch/redis
   ! command -v redis-server >/dev/null || return 0
-  install_packages redis-tools && mkdir -p "$logs/redis" && ln -sf "$(command -v redis-check-rdb)" "$logs/redis/redis-server"
+  install_packages redis-tools && mkdir -p "$scratch/redis" && ln -sf "$(command -v redis-check-rdb)" "$scratch/redis/redis-server"
 }
 
 # A test compares cron expressions with crontab -n, which needs root. The package is only unpacked, because its installation
 # would start the daemon.
 install_crontab() {
-  PATH=$PATH:$logs/cron/usr/bin
+  PATH=$PATH:$scratch/cron/usr/bin
   ! command -v crontab >/dev/null && command -v apt-get >/dev/null && [ "$(id -u)" = 0 ] || return 0
-  mkdir -p /var/spool/cron/crontabs && unpack_package crontab "$logs/cron" cron
+  mkdir -p /var/spool/cron/crontabs && unpack_package crontab "$scratch/cron" cron
 }
 
 # A long test runs PgBouncer. The package is only unpacked, because its installation would start a server.
 install_pgbouncer() {
   [ "$TENURE_SIZE" != ci ] || return 0
-  PATH=$PATH:$logs/pgbouncer/usr/sbin
+  PATH=$PATH:$scratch/pgbouncer/usr/sbin
   install_packages libc-ares2 libevent-2.1-7 || return
-  command -v pgbouncer >/dev/null || ! command -v apt-get >/dev/null || unpack_package pgbouncer "$logs/pgbouncer" pgbouncer
+  command -v pgbouncer >/dev/null || ! command -v apt-get >/dev/null || unpack_package pgbouncer "$scratch/pgbouncer" pgbouncer
 }
 
 # install_prometheus promtool|prometheus: only unpacks the package, because its installation would start a server.
 install_prometheus() {
-  PATH=$PATH:$logs/prometheus/usr/bin
-  command -v "$1" >/dev/null || ! command -v apt-get >/dev/null || unpack_package "$1" "$logs/prometheus" prometheus
+  PATH=$PATH:$scratch/prometheus/usr/bin
+  command -v "$1" >/dev/null || ! command -v apt-get >/dev/null || unpack_package "$1" "$scratch/prometheus" prometheus
 }
 
 # unpack_package PROGRAM FOLDER PACKAGE: unpacks the package that has the program's name, or else PACKAGE.
 unpack_package() (
   program=$1 folder=$2 package=$3
   download() { apt-get download -qq "$program" 2>/dev/null || apt-get download -qq "$package"; }
-  flock 9
-  ! command -v "$program" >/dev/null || exit 0 # another lane has unpacked it
-  cd "$(mktemp -d -p "$logs")" || exit
+  cd "$(mktemp -d -p "$scratch")" || exit
   download || { retry apt-get update -qq && retry download; } || exit
   dpkg-deb -x ./*.deb "$folder"
-) 9>"$cache/apt.lock"
+)
 
-# install_packages PACKAGE...: installs missing Debian packages, one lane at a time.
-install_packages() (
-  command -v apt-get >/dev/null || exit 0 # the tests name what is missing
-  flock 9
-  missing=()
+# install_packages PACKAGE...: installs missing Debian packages.
+install_packages() {
+  local package missing=()
+  command -v apt-get >/dev/null || return 0 # the tests name what is missing
   for package; do
     [ "$(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || missing+=("$package")
   done
-  [ ${#missing[@]} -gt 0 ] || exit 0
+  [ ${#missing[@]} -gt 0 ] || return 0
   retry apt-get update -qq && DEBIAN_FRONTEND=noninteractive retry apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
-) 9>"$cache/apt.lock"
+}
 
 # install_conda PROGRAM FOLDER PACKAGE...: installs a program that Debian lacks from conda-forge, into a folder of the cache.
 install_conda() {
-  local program=$1 folder=$cache/$2
+  local folder=$cache/$2
   PATH=$PATH:$folder/bin
-  (
-    flock 9
-    ! command -v "$program" >/dev/null || exit 0
-    command -v micromamba >/dev/null || refuse "the tests need $program ($3); put it on the PATH, or install micromamba"
-    retry micromamba create -q -y -p "$folder" -c conda-forge "${@:3}" >/dev/null
-  ) 9>"$cache/conda.lock"
+  ! command -v "$1" >/dev/null || return 0
+  command -v micromamba >/dev/null || refuse "the tests need $1 ($3); put it on the PATH, or install micromamba"
+  retry micromamba create -q -y -p "$folder" -c conda-forge "${@:3}" >/dev/null
+}
+
+# install_go_tool PACKAGE@VERSION: installs a command into a folder of the cache. Linters must be built with the Go that they check.
+install_go_tool() {
+  local folder
+  folder=$cache/${1##*/}-$(go env GOVERSION)
+  PATH=$folder:$PATH
+  compgen -G "$folder/*" >/dev/null || GOBIN=$folder retry go install "$1"
 }
