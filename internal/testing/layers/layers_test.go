@@ -1,4 +1,5 @@
-package main
+// Package layers_test checks the imports of all packages against the map in CONTRIBUTING.md.
+package layers_test
 
 import (
 	"io/fs"
@@ -12,7 +13,7 @@ import (
 	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
-var repository = os.DirFS("../../../..")
+var repository = os.DirFS("../../..")
 
 // layers maps each folder in the map of CONTRIBUTING.md to its row. The first row is the highest layer.
 type layers map[string]int
@@ -49,7 +50,7 @@ func (l layers) violations(g graph) (found []string) {
 		if l.rowOf(folder) < 0 {
 			found = append(found, folder+" is in no layer")
 		}
-		for _, imported := range imports.code {
+		for _, imported := range imports {
 			if l.rowOf(imported) < l.rowOf(folder) {
 				found = append(found, folder+" imports "+imported+", which is in a higher layer")
 			}
@@ -75,8 +76,8 @@ func TestImportsRunDownwards(t *testing.T) {
 
 func TestUpwardImportAndUngroupedPackageAreFound(t *testing.T) {
 	g := graph{
-		"internal/records/blame": {code: []string{"kafka", "ownership"}, tests: []string{"sink"}},
-		"internal/sinks/sinkrun": {code: []string{"kafka", "internal/sinks/sinkpos"}},
+		"internal/records/blame": {"kafka", "ownership"},
+		"internal/sinks/sinkrun": {"kafka", "internal/sinks/sinkpos"},
 		"internal/loose":         {},
 	}
 	want := []string{"internal/loose is in no layer", "internal/records/blame imports kafka, which is in a higher layer"}
@@ -95,7 +96,8 @@ func TestEachGroupDescribesItsPackages(t *testing.T) {
 	testutil.Must(t, err)
 	for folder := range g {
 		group := path.Dir(folder)
-		if !isGroup(group) || g[group] == nil && path.Dir(group) != "internal" { // A small folder such as ownership/internal needs none.
+		_, hasCode := g[group]
+		if !isGroup(group) || !hasCode && path.Dir(group) != "internal" { // A small folder such as ownership/internal needs none.
 			continue
 		}
 		comment, err := fs.ReadFile(repository, group+"/doc.go")
