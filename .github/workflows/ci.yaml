@@ -16,17 +16,15 @@ jobs:
   core:
     uses: ./.github/workflows/run.yaml
 
-  changed:
-    if: github.event_name == 'pull_request'
+  wide:
     uses: ./.github/workflows/run.yaml
     with:
-      # The checkout merges the pull request into its target, which is the first parent.
-      mode: changed HEAD^1
+      mode: wide
 
-  # Branch protection can require this job. The names of the others depend on the change.
+  # Branch protection can require this job. The names of the others change with their steps.
   tests:
     if: always()
-    needs: [core, changed, vulnerabilities]
+    needs: [core, wide, vulnerabilities]
     runs-on: ubuntu-24.04
     steps:
       - if: contains(needs.*.result, 'failure') || contains(needs.*.result, 'cancelled')

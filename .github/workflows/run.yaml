@@ -5,7 +5,7 @@ on:
   workflow_call:
     inputs:
       mode:
-        description: Empty for the core, "changed BASE" or "full".
+        description: Empty for the core, "wide" or "full".
         type: string
         default: ""
 
@@ -28,28 +28,24 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26"
       - id: list
-        # Two spaces separate a part from its recorded result.
         run: |
-          read -ra mode <<<"$MODE"
-          jobs=$(.ci/run "${mode[@]}" list | jq -Rnc '[inputs | split("  ")[0]]')
+          jobs=$(.ci/run ${MODE:+"$MODE"} list | jq -Rnc '[inputs]')
           echo "jobs=$jobs" >>"$GITHUB_OUTPUT"
 
   run:
     name: ${{ matrix.parts }}
     needs: list
-    if: needs.list.outputs.jobs != '[]'
     strategy:
       fail-fast: false
       matrix:
         parts: ${{ fromJSON(needs.list.outputs.jobs) }}
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ inputs.mode == '' && 60 || 120 }}
+    timeout-minutes: ${{ inputs.mode == 'full' && 120 || 60 }}
     # .ci/run installs Debian's packages as root. The tests create network namespaces and firewall rules, and orphan processes that
     # an init process must reap. The tests of containers need the runner's own Docker engine instead.
     container:
