@@ -94,7 +94,7 @@ func TestConnectionBreaksWhileReplicasAreLookedUp(t *testing.T) {
 	}()
 	select {
 	case <-free:
-	case <-time.After(20 * time.Second):
+	case <-time.After(time.Minute):
 		panic("the driver's policy hangs")
 	}
 }

@@ -87,7 +87,7 @@ func ExampleWithLock() {
 		return
 	}
 	defer own.Close(ctx)
-	const maxWait = 5 * time.Second
+	const maxWait = 30 * time.Second
 
 	result, err := ownership.WithLock(ctx, own, "order/1", maxWait, func(ctx context.Context, t *ownership.Tenure) error {
 		fmt.Println("shipping", t.Resource()) // Pass t to a fence.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/internal/drivers/cqlerror"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 func isA[E error](err error) bool {
@@ -21,7 +22,7 @@ func isA[E error](err error) bool {
 
 // What gocql makes of each fault, and whether the row is there afterwards.
 func TestFaults(t *testing.T) {
-	each(t, 1, func(t *testing.T, c *cqlfake.Cluster) {
+	test := func(t *testing.T, c *cqlfake.Cluster) {
 		schema(t, c)
 		cfg := c.ClusterConfig()
 		cfg.Timeout = 300 * time.Millisecond
@@ -69,6 +70,13 @@ func TestFaults(t *testing.T) {
 				t.Errorf("%s: %d hits, %d rows", f.name, i.Hits(), n)
 			}
 		}
+	}
+	t.Run("memory", func(t *testing.T) {
+		bubble(t, func(t *testing.T) { test(t, cqlfake.Start(t, cqlfake.Options{})) })
+	})
+	t.Run("TCP", func(t *testing.T) {
+		testutil.SkipIfShort(t) // It needs a short timeout in real time.
+		test(t, cqlfake.Start(t, cqlfake.Options{Listen: "127.0.0.1:0"}))
 	})
 }
 

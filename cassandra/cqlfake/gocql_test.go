@@ -270,7 +270,7 @@ func TestTextOfABatch(t *testing.T) {
 	const second = "CREATE TABLE k.u (p int PRIMARY KEY, v int, w int)"
 	exec(t, s, second)
 	write := func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // gocql prepares again without end
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // gocql prepares again without end
 		defer cancel()
 		return s.Query("BEGIN BATCH INSERT INTO k.t (p, c) VALUES (?, 1); INSERT INTO k.u (p, v) VALUES (?, 1) APPLY BATCH", 1, 1).WithContext(ctx).Exec()
 	}

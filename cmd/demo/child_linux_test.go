@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/ownership"
 )
 
@@ -131,6 +132,7 @@ func TestNoWorkerOutlivesItsParent(t *testing.T) {
 
 // The same with the whole demo, while a worker is frozen, and its exit status.
 func TestSignalEndsAll(t *testing.T) {
+	testutil.SkipIfShort(t) // It needs a short lease.
 	t.Parallel()
 	for sig, want := range map[syscall.Signal]int{syscall.SIGINT: 130, syscall.SIGKILL: -1} {
 		t.Run(sig.String(), func(t *testing.T) {

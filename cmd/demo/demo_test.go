@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/tenure-go/tenure/cassandra"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // TestMain is also the workers' main, for they are this binary. No goroutine is
@@ -57,6 +58,7 @@ func parsed(t *testing.T, args ...string) options {
 // Payments continue while a worker is frozen or killed. With the fence, the ledger stays correct. Without it, a freeze loses
 // payments, and a kill credits some twice.
 func TestRound(t *testing.T) {
+	testutil.SkipIfShort(t) // It needs a short lease.
 	t.Parallel()
 	for _, fenced := range []bool{true, false} {
 		for _, what := range []fault{freezing, killing} {

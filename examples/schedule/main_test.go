@@ -5,10 +5,14 @@ import (
 	"testing"
 
 	"github.com/tenure-go/tenure/examples/internal/example"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 func TestEachTickAddsInterestOnce(t *testing.T) {
-	runs := example.Start(t, run).Await(5, `ran tick (\S+): (\w+), total (\d+)`)
+	var runs [][]string
+	testutil.Bubble(t, func(t *testing.T) {
+		runs = example.Start(t, run).Await(5, `ran tick (\S+): (\w+), total (\d+)`)
+	})
 	ticks := map[string]bool{}
 	for _, r := range runs {
 		want := "accepted"

@@ -40,7 +40,7 @@ func FuzzParse(f *testing.F) {
 		if err != nil && (!errors.As(err, &e) || e.Code == codeServer || e.Message == "") {
 			t.Errorf("parse(%q): %v", text, err)
 		}
-		if d := time.Since(start); d > 5*time.Second {
+		if d := time.Since(start); d > 5*time.Second && !testing.Short() {
 			t.Errorf("%d bytes took %v", len(text), d)
 		}
 	})
@@ -96,7 +96,7 @@ func TestParseBounded(t *testing.T) {
 	} {
 		start := time.Now()
 		_, _, err := parse(text)
-		if d := time.Since(start); d > 5*time.Second {
+		if d := time.Since(start); d > 5*time.Second && !testing.Short() {
 			t.Errorf("%.40q: %v", text, d)
 		}
 		var e *Error

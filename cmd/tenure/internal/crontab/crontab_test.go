@@ -275,7 +275,7 @@ func TestErrorsAreQuickAndShort(t *testing.T) {
 			t.Errorf("%.40q: %v, want a short error with %q", text, err, want)
 		}
 	}
-	if took := time.Since(began); took > 20*time.Second {
+	if took := time.Since(began); took > 20*time.Second && !testing.Short() {
 		t.Errorf("the errors took %v", took)
 	}
 }

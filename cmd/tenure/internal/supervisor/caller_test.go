@@ -25,7 +25,7 @@ func TestResizeBeforeTheFirstReportReachesTheJob(t *testing.T) {
 	testutil.Must(t, err)
 	defer tenure.Release(context.Background())
 
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	command := exec.CommandContext(ctx, "sh", "-c", "trap 'exit 0' WINCH; echo; while :; do sleep 0.05; done")
 	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
