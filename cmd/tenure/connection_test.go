@@ -66,7 +66,7 @@ func TestConnectionErrors(t *testing.T) {
 		c.want(1, "security.md#convert-certificates-and-keys", flag+"-ca", endpointtest.File(t, string(server.Certificate().Raw)))
 		silent, err := net.Listen("tcp", "127.0.0.1:0")
 		testutil.Must(t, err)
-		c.want(1, silent.Addr().String(), flag, silent.Addr().String(), "--timeout=300ms")
+		c.wantTimeout(1, silent.Addr().String(), flag+"="+silent.Addr().String())
 		silent.Close()
 		c.want(1, "refused", flag, silent.Addr().String())
 	}

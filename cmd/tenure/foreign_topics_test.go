@@ -98,6 +98,7 @@ func (f fakeKafka) hideLeader(t *testing.T, client *kgo.Client, topic string) {
 }
 
 func TestNameAloneMakesNoTopicOurs(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Setenv("TENURE_KAFKA_PASSWORD", "secret")
 	readTopics := allowed(kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "*")
 	for name, c := range map[string]struct {

@@ -68,6 +68,7 @@ func TestJournalsAreReadInPages(t *testing.T) {
 
 // Each page is quick enough, but all of them together take longer than the default time limit.
 func TestScansOutlastTheDefaultTimeLimit(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const leaders, pages, pageTime = 8, 12, 1500 * time.Millisecond
 	testutil.Bubble(t, func(t *testing.T) {
 		c, fake, db := locksOnCassandra(t)

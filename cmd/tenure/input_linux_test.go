@@ -7,7 +7,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/tenure-go/tenure/cmd/tenure/internal/console"
 	"github.com/tenure-go/tenure/cmd/tenure/internal/endpoint/endpointtest"
@@ -121,17 +120,19 @@ func TestRunInsideARunOfTheSameNameIsRefused(t *testing.T) {
 }
 
 func TestRunThatADaemonStartsWaitsForTheLock(t *testing.T) {
+	testutil.SkipIfShort(t) // The inner run must start within the 3 s of the outer one.
 	t.Parallel()
 	c, _, _ := onCassandra(t)
 	done := filepath.Join(t.TempDir(), "done")
 	c.want(0, "", slices.Concat([]string{"run", "job", "--", "sh", "-c", `setsid "$@" >/dev/null 2>&1 & sleep 3`, "sh"}, c.inner("run", "job", "--", "touch", done))...)
-	testutil.Until(t, 20*time.Second, "the inner command has run", func() bool {
+	testutil.Until(t, patience, "the inner command has run", func() bool {
 		_, err := os.Stat(done)
 		return err == nil
 	})
 }
 
 func TestDetachedRunThatKeepsWaitingForItsOuterRunSaysSo(t *testing.T) {
+	testutil.SkipIfShort(t) // The message is due only 3 s before the timeout.
 	t.Parallel()
 	c, _, _ := onCassandra(t)
 	c.want(console.ExitNotAcquired, "neither will end", slices.Concat([]string{"run", "job", "--", "setsid"}, c.inner("run", "--timeout=13s", "job", "--", "true"))...)

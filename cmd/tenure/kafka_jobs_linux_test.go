@@ -15,6 +15,7 @@ import (
 )
 
 func TestJobStaysListedAfterItsGroupIsRemoved(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	c, fake := onKafka(t)
 	client, err := kgo.NewClient(fake.options()...)
@@ -48,6 +49,7 @@ func TestJobStaysListedAfterItsGroupIsRemoved(t *testing.T) {
 }
 
 func TestGroupsShareTheRequestsOfAListing(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	const count = 30
 	c, fake := onKafka(t)

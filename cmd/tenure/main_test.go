@@ -97,7 +97,7 @@ func (c cli) want(status int, text string, args ...string) string {
 }
 
 // wantTimeout is want for a command that waits until its --timeout. On a busy machine the time can end while the command is still
-// connecting, so the timeout doubles until the command gets far enough. The first argument is the subcommand.
+// connecting, so the timeout doubles until the command gets far enough. It is inserted after the first argument.
 func (c cli) wantTimeout(status int, text string, args ...string) {
 	c.Helper()
 	with := func(timeout time.Duration) []string {

@@ -42,6 +42,7 @@ func (s *site) wantQuietLog() {
 }
 
 func TestWorkerContinuesAfterItsOffsetsHaveExpired(t *testing.T) {
+	testutil.SkipIfShort(t)
 	continues := func(settings ...setting) func(*site) {
 		return func(s *site) {
 			s.startAdder("app", settings...).stop()
@@ -114,6 +115,7 @@ func TestWorkerContinuesAfterItsOffsetsHaveExpired(t *testing.T) {
 }
 
 func TestWorkerBlocksWithoutOffsetsOrAnOrderlyStop(t *testing.T) {
+	testutil.SkipIfShort(t)
 	// crashed leaves the output 1 2 4 8, and a status with offset 3.
 	crashed := func(s *site, settings ...setting) {
 		s.startAdder("app", settings...).stop()

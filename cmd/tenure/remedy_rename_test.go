@@ -69,6 +69,7 @@ func (s numberSink) wantStored(want ...int) {
 }
 
 func TestPrintedCommandStartsASinkBesideAnotherGroup(t *testing.T) {
+	testutil.SkipIfShort(t)
 	onEachSite(t, map[string]func(*site){
 		"rename": func(s *site) {
 			table := s.withSecondPartition()

@@ -93,6 +93,7 @@ func TestPrintedCommandRepairsASinkExactly(t *testing.T) {
 }
 
 func TestSinkWithoutAnExactRemedyHasNoCommand(t *testing.T) {
+	testutil.SkipIfShort(t)
 	onEachSite(t, map[string]func(*site){
 		"move": func(s *site) {
 			table := s.storeNumbers()
@@ -189,6 +190,7 @@ func TestSinkWithoutAnExactRemedyHasNoCommand(t *testing.T) {
 }
 
 func TestStatusShowsADisagreementThatRecurs(t *testing.T) {
+	testutil.SkipIfShort(t)
 	onEachSite(t, map[string]func(*site){
 		"two databases": func(s *site) {
 			production := s.storeNumbers()

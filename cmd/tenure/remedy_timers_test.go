@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/kafka"
 )
 
@@ -29,6 +30,7 @@ func withBadTimer(c *kafka.WorkerConfig) {
 }
 
 func TestOperatorDropsTimersAndNoRecord(t *testing.T) {
+	testutil.SkipIfShort(t)
 	onEachSite(t, map[string]func(*site){
 		"skip": func(s *site) {
 			s.startAdder("app", withBadTimer)

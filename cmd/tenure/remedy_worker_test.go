@@ -12,6 +12,7 @@ import (
 )
 
 func TestPrintedCommandRepairsAStateExactly(t *testing.T) {
+	testutil.SkipIfShort(t)
 	// The successor's records leave the state as it is. It crashes before any of its statuses has arrived.
 	silentSuccessor := func(settings ...setting) func(*site) {
 		return func(s *site) {
@@ -85,6 +86,7 @@ func TestPrintedCommandRepairsAStateExactly(t *testing.T) {
 }
 
 func TestPrintedSettingRepairsAWorkerExactly(t *testing.T) {
+	testutil.SkipIfShort(t)
 	// mistake blocks with a wrong setting, and continues without it.
 	mistake := func(wrong setting, advice string) func(*site) {
 		return func(s *site) {
@@ -160,6 +162,7 @@ func TestPrintedSettingRepairsAWorkerExactly(t *testing.T) {
 }
 
 func TestStateWithoutAnExactRemedyHasNoCommand(t *testing.T) {
+	testutil.SkipIfShort(t)
 	onEachSite(t, map[string]func(*site){
 		"crash": func(s *site) {
 			s.startAdder("app").stop()
@@ -211,6 +214,7 @@ func TestStateWithoutAnExactRemedyHasNoCommand(t *testing.T) {
 }
 
 func TestWorkerNamesAMove(t *testing.T) {
+	testutil.SkipIfShort(t)
 	join := func(translates bool, advice string) func(*site) {
 		return func(s *site) {
 			s.send("refunds", "-2")

@@ -300,6 +300,7 @@ func TestDoctorNamesTheBrokerWithABadCertificate(t *testing.T) {
 }
 
 func TestWatchOfANewNameOutlastsARefusal(t *testing.T) {
+	testutil.SkipIfShort(t)
 	t.Parallel()
 	old, next := endpointtest.NewIdentity(t, "old"), endpointtest.NewIdentity(t, "next")
 	l := listenWithTLS(t, old)

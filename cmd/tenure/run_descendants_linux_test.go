@@ -69,8 +69,12 @@ func TestNoDescendantOutlivesTheLock(t *testing.T) {
 		"killed supervisor":       {"setsid WORK; echo done", toSupervisor(syscall.SIGKILL), console.ExitRunFailed},
 		"frozen supervisor":       {"setsid WORK; echo done", toSupervisor(syscall.SIGSTOP), console.ExitLost},
 	}, func(t *testing.T, f fault) {
+		flags := []string{"--kill-after=300ms"}
+		if f.status == console.ExitLost || f.status == console.ExitRunFailed || strings.HasSuffix(t.Name(), "SIGKILL") {
+			flags = append(flags, shortTTL(t))
+		}
 		c, _, _ := onCassandra(t)
-		j := c.startWork(f.script, "--kill-after=300ms")
+		j := c.startWork(f.script, flags...)
 		f.apply(c, j)
 		c.want(0, "", "run", "--timeout=30s", "job", "--", "true")
 		if j.running() {
@@ -126,6 +130,7 @@ func TestDaemonOfAFinishedCommandSurvives(t *testing.T) {
 
 // Without CAP_KILL, root may signal only its own processes.
 func TestProcessThatCannotBeStoppedIsNamed(t *testing.T) {
+	ttl := shortTTL(t)
 	t.Parallel()
 	withoutKill := []string{"--bounding-set=-kill", "--inh-caps=-kill"}
 	if out, err := exec.Command("setpriv", append(withoutKill, "setpriv", "--reuid=65534", "true")...).CombinedOutput(); err != nil {
@@ -137,7 +142,7 @@ func TestProcessThatCannotBeStoppedIsNamed(t *testing.T) {
 	bin := t.TempDir()
 	testutil.Must(t, os.Symlink(self, filepath.Join(bin, "tenure")))
 	script := `setsid setpriv --reuid=65534 sh -c 'echo $$; exec sleep 60'; echo done`
-	run := exec.CommandContext(t.Context(), "setpriv", slices.Concat(withoutKill, []string{"tenure"}, c.flags, []string{"--ttl=7s", "run", "--kill-after=0", "job", "--", "sh", "-c", script})...)
+	run := exec.CommandContext(t.Context(), "setpriv", slices.Concat(withoutKill, []string{"tenure"}, c.flags, []string{ttl, "run", "--kill-after=0", "job", "--", "sh", "-c", script})...)
 	var out transcript
 	run.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"))
 	run.Stdout, run.Stderr, run.WaitDelay = &out, &out, 100*time.Millisecond
@@ -159,7 +164,14 @@ func TestProcessThatCannotBeStoppedIsNamed(t *testing.T) {
 	}
 }
 
+func TestMaxRuntimeStopsTheCommand(t *testing.T) {
+	t.Parallel()
+	c, _, _ := onCassandra(t)
+	c.want(console.ExitTimedOut, "", "run", "--max-runtime=100ms", "job", "--", "sleep", "60")
+}
+
 func TestMaxRuntimeStopsTheJobAndFailsItsTick(t *testing.T) {
+	testutil.SkipIfShort(t) // The work must start within the time limit.
 	onEachBackend(t, func(c cli) {
 		flag, _ := daily()
 		j := c.startWork(`trap "exit 0" TERM; setsid WORK & wait`, flag, "--max-runtime=1s", "--kill-after=100ms")
@@ -175,11 +187,15 @@ func TestMaxRuntimeStopsTheJobAndFailsItsTick(t *testing.T) {
 func TestStopIncludesTheDaemonOfAFinishedCommand(t *testing.T) {
 	t.Parallel()
 	together(t, map[string]int{"time limit": console.ExitTimedOut, "revocation": console.ExitLost, "frozen supervisor": console.ExitLost, "killed supervisor": console.ExitRunFailed, "SIGTERM": 143, "SIGHUP": 129}, func(t *testing.T, status int) {
-		c, _, _ := onCassandra(t)
 		flags := []string{"--kill-after=100ms"}
-		if status == console.ExitTimedOut {
+		switch status {
+		case console.ExitTimedOut:
+			testutil.SkipIfShort(t) // The work must start within the time limit.
 			flags = append(flags, "--max-runtime=2s")
+		case console.ExitLost:
+			flags = append(flags, shortTTL(t))
 		}
+		c, _, _ := onCassandra(t)
 		j := c.startWork("setsid WORK & sleep 60 &", flags...)
 		j.awaitCommandExit(t)
 		if strings.Contains(t.Name(), "frozen") {
@@ -207,7 +223,7 @@ func TestCommandUnderSetsidIsWaitedFor(t *testing.T) {
 		"with --wait":        {"setsid", "-w", "sh", "-c", late},
 		"executed by bash":   {"bash", "-c", `setsid sh -c "$0"`, late},
 		"beside a daemon":    {"bash", "-c", `setsid -f sleep 0.6; setsid sh -c "$0"`, late},
-		"background process": {"setsid", "sh", "-c", "timeout 9 sh -c 'sleep 0.5; echo late' & sleep 0.2; exit 7"},
+		"background process": {"setsid", "sh", "-c", "timeout 60 sh -c 'sleep 0.5; echo late' & sleep 0.2; exit 7"},
 	}, func(t *testing.T, command []string) {
 		c, _, _ := onCassandra(t)
 		log := endpointtest.File(t, "") // A pipe would be read until its last writer has ended.
@@ -234,10 +250,14 @@ func TestCommandUnderSetsidGetsSignalsAndStops(t *testing.T) {
 	j := c.startWork(`exec setsid sh -c 'trap "exit 9" USR1; sleep 60 & echo $IDS $!; wait'`)
 	testutil.Must(t, j.Process.Signal(syscall.SIGUSR1))
 	j.wantStatus(t, 9)
+	if testing.Short() { // Below, the work must start within the time limit.
+		return
+	}
 	c.startWork("exec setsid WORK", "--max-runtime=1s", "--kill-after=0").wantStatus(t, console.ExitTimedOut)
 }
 
 func TestWaitForBackgroundProcessesIsAnnouncedWithoutATerminal(t *testing.T) {
+	testutil.SkipIfShort(t) // The announcement is due only 2 s before the process ends.
 	t.Parallel()
 	c, _, _ := onCassandra(t)
 	out := c.want(0, "waiting for the command's background processes, such as process ", "run", "job", "--", "sh", "-c", "sleep 7 &")

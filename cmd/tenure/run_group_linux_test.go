@@ -34,6 +34,7 @@ func (j job) wantStatus(t *testing.T, status int) {
 }
 
 func TestRunWaitsForProcessSubstitution(t *testing.T) {
+	testutil.SkipIfShort(t)
 	c, _, _ := onCassandra(t)
 	dump := filepath.Join(t.TempDir(), "dump.gz")
 	c.want(0, "", "run", "job", "--", "bash", "-c", `seq 1000000 | tee >(sort -r | gzip >"$0") >/dev/null`, dump)
@@ -79,16 +80,20 @@ func TestRunSignalsBackgroundProcesses(t *testing.T) {
 
 func TestRunLosesTheLockAfterTheCommand(t *testing.T) {
 	t.Parallel()
-	for _, frozen := range []bool{false, true} {
+	together(t, map[string]bool{"running supervisor": false, "frozen supervisor": true}, func(t *testing.T, frozen bool) {
+		var flags []string
+		if frozen {
+			flags = append(flags, shortTTL(t))
+		}
 		c, _, _ := onCassandra(t)
-		j := c.startScript("sleep 60 & " + printIDs)
+		j := c.startScript("sleep 60 & "+printIDs, flags...)
 		j.awaitCommandExit(t)
 		if frozen {
 			testutil.Must(t, syscall.Kill(j.supervisor, syscall.SIGSTOP))
 		}
 		c.want(0, "", "revoke", "--yes", fmt.Sprint("--force=", frozen), "job")
 		j.wantStatus(t, console.ExitLost)
-	}
+	})
 }
 
 func TestRunDoesNotWaitForZombies(t *testing.T) {

@@ -27,6 +27,14 @@ const printIDs = "echo $PPID $$ $!"
 // longTTL outlasts a stall of the machine. It suits every test that waits for no renewal and no expiry.
 const longTTL = "--ttl=5m"
 
+// shortTTL returns the flag for a test that waits for an expiry or for several renewals. A stall of the machine ends such a lease, so
+// it also keeps the test out of go test -short.
+func shortTTL(t *testing.T) string {
+	t.Helper()
+	testutil.SkipIfShort(t)
+	return "--ttl=7s"
+}
+
 func (c cli) startJob(trap string, flags ...string) job {
 	return c.startScript(trap+"; sleep 60 & "+printIDs+"; wait", flags...)
 }
@@ -34,7 +42,7 @@ func (c cli) startJob(trap string, flags ...string) job {
 // startScript runs a script that starts a background process and then runs printIDs.
 func (c cli) startScript(script string, flags ...string) job {
 	out, j := new(transcript), job{Cmd: exec.CommandContext(c.Context(), "/proc/self/exe")}
-	j.Args = slices.Concat([]string{"tenure"}, c.flags, []string{"--ttl=7s", "run"}, flags, []string{"job", "--", "sh", "-c", script})
+	j.Args = slices.Concat([]string{"tenure"}, c.flags, []string{"run"}, flags, []string{"job", "--", "sh", "-c", script})
 	j.Stdout, j.WaitDelay = out, time.Second
 	j.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // The terminal of go test would change how signals are forwarded.
 	testutil.Must(c.T, j.Start())
@@ -75,6 +83,7 @@ func TestRun(t *testing.T) {
 }
 
 func TestRunStopsTheGroupBeforeTheLockEnds(t *testing.T) {
+	ttl := shortTTL(t)
 	t.Parallel()
 	type scenario struct {
 		cli
@@ -83,7 +92,7 @@ func TestRunStopsTheGroupBeforeTheLockEnds(t *testing.T) {
 	pending := map[string]scenario{}
 	for _, fault := range []string{"killed", "frozen", "cut off", "supervisor killed", "supervisor frozen and cut off"} {
 		c, fake, _ := onCassandra(t)
-		j := c.startJob(`trap "" TERM`)
+		j := c.startJob(`trap "" TERM`, ttl)
 		pid := j.Process.Pid
 		if strings.Contains(fault, "supervisor") {
 			pid = j.supervisor

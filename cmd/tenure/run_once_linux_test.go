@@ -101,7 +101,7 @@ func TestOncePerAfterACrash(t *testing.T) {
 			c, _, _ := onCassandra(t)
 			flag, tick := daily()
 			flags := append([]string{flag}, extra...)
-			j := c.startScript("sleep 60 & "+printIDs+"; wait", flags...)
+			j := c.startScript("sleep 60 & "+printIDs+"; wait", append(flags, shortTTL(t))...)
 			c.want(0, "running", "status", "jobs")
 			testutil.Must(t, j.Process.Signal(syscall.SIGKILL))
 			testutil.Until(t, patience, "the crash is shown", func() bool {

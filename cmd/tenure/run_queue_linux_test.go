@@ -107,5 +107,5 @@ func TestRunTimesOutWhileItsSessionOpens(t *testing.T) {
 		fake.KeepControl()
 		return nil, nil, true
 	})
-	c.want(console.ExitNotAcquired, "within --timeout", "run", "--queue", "--group=app", "--timeout=3s", "job", "--", "true")
+	c.wantTimeout(console.ExitNotAcquired, "within --timeout", "run", "--queue", "--group=app", "job", "--", "true")
 }

@@ -27,6 +27,7 @@ func inGroupApp(t *testing.T) (cli, fakeKafka) {
 }
 
 func TestRunExcludesAServiceInTheQueue(t *testing.T) {
+	testutil.SkipIfShort(t)
 	c, fake := inGroupApp(t)
 	c.want(0, "ready", "schema", "apply")
 	service := member(t, fake, kafka.Config{Group: "app"})

@@ -117,6 +117,7 @@ func TestCommandUnderNohupIgnoresAHangup(t *testing.T) {
 }
 
 func TestRunDoesNotRepeatABroadcast(t *testing.T) {
+	testutil.SkipIfShort(t) // The witness must report within the supervisor's broadcastWindow.
 	t.Parallel()
 	j, log := startRecorder(t)
 	witness := j.witness(t)
@@ -135,6 +136,7 @@ func TestRunDoesNotRepeatABroadcast(t *testing.T) {
 }
 
 func TestRunForwardsEverySignalThatIsNoBroadcast(t *testing.T) {
+	testutil.SkipIfShort(t) // The witness must report within the supervisor's broadcastWindow.
 	t.Parallel()
 	j, log := startRecorder(t)
 	witness := j.witness(t)
@@ -159,6 +161,7 @@ func TestRunForwardsEverySignalThatIsNoBroadcast(t *testing.T) {
 
 // The wrapper is the command, as in sh -c 'setup; program'. The broadcast ends it while the program is cleaning up.
 func TestRunDoesNotRepeatABroadcastAfterAWrapperEnds(t *testing.T) {
+	testutil.SkipIfShort(t) // The witness must report within the supervisor's broadcastWindow.
 	t.Parallel()
 	for trap, status := range map[string]int{"true": 143, `trap "exit 0" TERM`: 0} {
 		c, _, _ := onCassandra(t)

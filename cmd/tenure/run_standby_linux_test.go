@@ -94,11 +94,12 @@ func inEveryMode(t *testing.T, test func(c cli, flags ...string)) {
 		c, _, _ := onCassandra(t)
 		test(c)
 	})
-	for name, flags := range map[string][]string{"kafka": {"--ttl=7s"}, "kafka queue": {"--ttl=7s", "--group=app", "--queue"}} {
+	for name, flags := range map[string][]string{"kafka": nil, "kafka queue": {"--group=app", "--queue"}} {
 		t.Run(name, func(t *testing.T) {
+			ttl := shortTTL(t)
 			t.Parallel()
 			c, _ := onKafka(t)
-			test(c, flags...)
+			test(c, append(flags, ttl)...)
 		})
 	}
 }
@@ -127,6 +128,7 @@ func TestStandbyIsReadyAndDoesNotLead(t *testing.T) {
 }
 
 func TestStandbyNamesTheHolderOnlyOnATerminal(t *testing.T) {
+	testutil.SkipIfShort(t)
 	inEveryMode(t, func(c cli, flags ...string) {
 		c.startReplica("first\x1b[2J", false, flags...).awaitRole(true)
 		fromCron := c.startReplica("second", false, flags...)
@@ -141,6 +143,7 @@ func TestStandbyNamesTheHolderOnlyOnATerminal(t *testing.T) {
 }
 
 func TestStandbyIsNotReadyDuringAnOutage(t *testing.T) {
+	testutil.SkipIfShort(t) // It needs a short lease.
 	t.Parallel()
 	c, fake, _ := onCassandra(t)
 	c.startReplica("first", false, "--ttl=2m").awaitRole(true)

@@ -53,6 +53,7 @@ func TestRunWaitsWithoutTheQueuesGrants(t *testing.T) {
 }
 
 func TestMissingGrantOfTheLockEndsTheWait(t *testing.T) {
+	ttl := shortTTL(t)
 	t.Parallel()
 	for _, grant := range []string{"SELECT ON app.tenure_ownership", "MODIFY ON app.tenure_ownership"} {
 		t.Run(grant, func(t *testing.T) {
@@ -60,7 +61,7 @@ func TestMissingGrantOfTheLockEndsTheWait(t *testing.T) {
 			root, owner, exec := asOwner(t)
 			holder := root.hold()
 			holder.await("started")
-			waiter := owner.hold("--ttl=7s")
+			waiter := owner.hold(ttl)
 			waiter.await("the queue is unavailable")
 			exec("REVOKE " + grant + " FROM owner")
 			holder.release()
@@ -73,6 +74,7 @@ func TestMissingGrantOfTheLockEndsTheWait(t *testing.T) {
 }
 
 func TestLostLockNamesTheFailedRenewal(t *testing.T) {
+	testutil.SkipIfShort(t) // It needs a short lease.
 	t.Parallel()
 	_, owner, exec := asOwner(t)
 	holder := owner.hold("--ttl=4s")

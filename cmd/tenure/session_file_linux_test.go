@@ -86,14 +86,15 @@ func (j job) awaitDaemon(t *testing.T) {
 }
 
 func TestDaemonDoesNotKeepTheFileLocked(t *testing.T) {
+	ttl := shortTTL(t)
 	t.Parallel()
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		c, _, _ := onCassandra(t)
-		j, path := c.startWithFile("sleep 60 & setsid sleep 60 >/dev/null & "+printIDs, "--ttl=7s")
+		j, path := c.startWithFile("sleep 60 & setsid sleep 60 >/dev/null & "+printIDs, ttl)
 		j.awaitDaemon(t)
 		j.awaitCommandExit(t)
 		testutil.Must(t, j.Process.Signal(s))
-		testutil.Until(t, 30*time.Second, "the file is unlocked", func() bool { return !isLocked(path) })
+		testutil.Until(t, patience, "the file is unlocked", func() bool { return !isLocked(path) })
 		if j.running() {
 			t.Errorf("the daemon survived %v", s)
 		}
@@ -195,12 +196,13 @@ func TestBadSessionFiles(t *testing.T) {
 }
 
 func TestRestartStartsAfterTheTTLIfADaemonHasTheFile(t *testing.T) {
+	ttl := shortTTL(t)
 	t.Parallel()
 	c, _, _ := onCassandra(t)
-	j, path := c.startWithFile("setsid sleep 60 >/dev/null & "+printIDs+"; wait", "--ttl=7s")
+	j, path := c.startWithFile("setsid sleep 60 >/dev/null & "+printIDs+"; wait", ttl)
 	j.awaitDaemon(t)
 	j.killCaller(t, true)
-	restart := []string{"--ttl=7s", "run", "--session-file", path, "job", "--", "echo", "restarted"}
+	restart := []string{ttl, "run", "--session-file", path, "job", "--", "echo", "restarted"}
 	daemon := fmt.Sprintf(`process %d ("sleep")`, j.grandchild)
 	c.want(console.ExitNotAcquired, daemon, append([]string{"--timeout=3s"}, restart...)...)
 	if out := c.want(0, "restarted", restart...); !strings.Contains(out, "replaced the session file, because it is still in use by "+daemon) {

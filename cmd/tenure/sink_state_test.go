@@ -16,6 +16,7 @@ import (
 
 // The tenures belong to "accounts", and the operator names "orders".
 func TestJoinedTopicWithStateIsSteered(t *testing.T) {
+	testutil.SkipIfShort(t)
 	testutil.Bubble(t, func(t *testing.T) {
 		s, cfg := newNumberSink(t)
 		_, err := kadm.NewClient(s.client).CreateTopic(t.Context(), 2, 1, nil, "accounts")

@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/tenure-go/tenure/internal/testing/outage"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/schedule"
 )
 
 func TestStatusShowsAJobWhoseDatabaseIsDown(t *testing.T) {
+	testutil.SkipIfShort(t)
 	inModes(t, []int{0}, func(c lockCLI) {
 		const period = time.Hour
 		repaired := time.Now().Truncate(period).Add(period + 5*time.Minute)

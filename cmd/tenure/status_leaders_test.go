@@ -34,6 +34,7 @@ func (c lockCLI) lead(owner string, kind outage.Kind, isDown func() bool) {
 }
 
 func TestStatusShowsALeaderThatAlwaysFails(t *testing.T) {
+	testutil.SkipIfShort(t)
 	inModes(t, []int{0, 2}, func(c lockCLI) {
 		var repaired atomic.Bool
 		isDown := func() bool { return !repaired.Load() }
@@ -72,6 +73,7 @@ func TestUnreadableReportsOfLeadersAreUnknown(t *testing.T) {
 
 // A request that fails must never leave the status healthy while a leader fails.
 func TestNoFailedKafkaRequestHidesAFailingLeader(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, key := range []kmsg.Key{kmsg.Metadata, kmsg.ListOffsets, kmsg.Fetch, kmsg.FindCoordinator, kmsg.ListGroups, kmsg.DescribeGroups, kmsg.OffsetFetch} {
 		t.Run(key.Name(), inBubble(func(t *testing.T) {
 			base, fake := onVirtualKafka(t)

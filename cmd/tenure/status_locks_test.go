@@ -130,6 +130,7 @@ func TestStatusOmitsAReleasedLock(t *testing.T) {
 }
 
 func TestManyLocksFitOneScreenAndHideNoLeader(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const count = 1100 // That exceeds a page on Cassandra, and a shared scan on Kafka.
 	inModes(t, []int{0, 2}, func(c lockCLI) {
 		c.hold("web-1", append(orderNames(count), "s3-export-leader")...)
@@ -175,6 +176,7 @@ func TestStatusNamesTheHolderOfARunButNoPartitionOrShard(t *testing.T) {
 }
 
 func TestSearchForLocksStopsAtTheTimeoutAndIsNoFailure(t *testing.T) {
+	testutil.SkipIfShort(t)
 	testutil.Bubble(t, func(t *testing.T) {
 		c, fake, _ := locksOnCassandra(t)
 		c.hold("web-1", orderNames(1100)...)
@@ -194,6 +196,7 @@ func TestSearchForLocksStopsAtTheTimeoutAndIsNoFailure(t *testing.T) {
 }
 
 func TestManyOwnersCostFewRoundTrips(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const owners, roundTrip = 40, 50 * time.Millisecond
 	testutil.Bubble(t, func(t *testing.T) {
 		c, fake, _ := locksOnCassandra(t)

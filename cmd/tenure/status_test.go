@@ -88,6 +88,7 @@ func handleFor(d time.Duration) setting {
 }
 
 func TestStatusLeadsToTheRepair(t *testing.T) {
+	testutil.SkipIfShort(t)
 	onEachSite(t, map[string]func(*site){
 		"timer": func(s *site) {
 			s.startAdder("app", withBadTimer)
@@ -184,6 +185,7 @@ func TestStatusLeadsToTheRepair(t *testing.T) {
 }
 
 func TestStatusRaisesNoFalseAlarm(t *testing.T) {
+	testutil.SkipIfShort(t)
 	onEachSite(t, map[string]func(*site){
 		"foreign groups": func(s *site) {
 			s.startAdder("app")
@@ -436,6 +438,7 @@ func TestDoctorChecksWorkers(t *testing.T) {
 }
 
 func TestStatusShowsALongLoadWithoutMovingIt(t *testing.T) {
+	testutil.SkipIfShort(t)
 	onBothBackends(t, func(c shardCLI) {
 		var loads atomic.Int32
 		load := func(ctx context.Context, _ int, _ *ownership.Tenure) (int, error) {
@@ -489,6 +492,7 @@ func TestStatusShowsACrashLoopOfAWorker(t *testing.T) {
 }
 
 func TestStatusShowsACrashLoopOfAShard(t *testing.T) {
+	testutil.SkipIfShort(t)
 	test := func(c shardCLI, put func(value string)) {
 		m := c.join("worker", orders, idle)
 		restart := func(value string) {
