@@ -10,11 +10,13 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/sink"
 )
 
 // Each text needs its own PREPARE, and together they exceed the driver's cache.
 func TestBacklogOfDifferentTexts(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, layout := range map[string]func(*sink.Config){"journal": onlyJournal, "colocated": func(*sink.Config) {}} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, false, func(w *world) {
@@ -40,6 +42,7 @@ func TestBacklogOfDifferentTexts(t *testing.T) {
 }
 
 func TestBatchShrinksAndRecovers(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, answer := range map[string]cqlfake.Answer{"no answer": cqlfake.NoAnswer, "timeout": cqlfake.Timeout} {
 		t.Run(name, func(t *testing.T) {
 			layouts(t, func(w *world) {

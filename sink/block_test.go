@@ -21,6 +21,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/sink"
 )
 
@@ -104,6 +105,7 @@ func (w *world) commitGroupOffset(at int64, epoch int32, metadata string) {
 
 // The offset is 9 and the log ends at 6. It grows to 12 in the same epoch, so only the stored block shows the truncation.
 func TestBlockOutlastsRegrowth(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, prepare := range map[string]func(*world){
 		"truncated":    func(w *world) { w.consumed(w.deposit(9, 1)); w.truncate(6) },
 		"moved":        func(w *world) { w.consumed(w.deposit(6, 1)); w.moveOffset(9) },

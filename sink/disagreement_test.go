@@ -16,6 +16,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/internal/records/sinkctl"
 	"github.com/tenure-go/tenure/internal/testing/cqlbackup"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/sink"
 )
 
@@ -211,6 +212,7 @@ func TestMovedOffsetIsNoDisagreement(t *testing.T) {
 }
 
 func TestCrashesAndDeploysAreNoDisagreement(t *testing.T) {
+	testutil.SkipIfShort(t)
 	layouts(t, func(w *world) {
 		all := []*worker{w.start("p0")}
 		for round := range 6 {
@@ -269,6 +271,7 @@ func (o operator) recurring() (count int) {
 }
 
 func TestTwoDatabasesShareAGroup(t *testing.T) {
+	testutil.SkipIfShort(t)
 	layouts(t, func(w *world) {
 		production := w.start("production")
 		time.Sleep(time.Minute)

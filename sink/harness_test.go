@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"log"
 	"maps"
@@ -50,16 +51,43 @@ const (
 	accounts = 3 // of each partition
 )
 
+// A layout is a way to store a sink's positions.
+type layout struct {
+	name           string
+	keyed, journal bool
+}
+
+var (
+	colocatedLayout    = layout{name: "colocated"}
+	keyedLayout        = layout{name: "keyed", keyed: true}
+	journalLayout      = layout{name: "journal", journal: true}
+	journalByKeyLayout = layout{name: "journal by key", keyed: true, journal: true}
+)
+
 func layouts(t *testing.T, test func(w *world)) {
-	tableLayouts(t, test)
-	withJournal := func(w *world) { onlyJournal(&w.cfg); test(w) }
-	t.Run("journal", func(t *testing.T) { inWorld(t, false, withJournal) })
-	t.Run("journal by key", func(t *testing.T) { inWorld(t, true, withJournal) })
+	inLayouts(t, test, colocatedLayout, keyedLayout, journalLayout, journalByKeyLayout)
 }
 
 func tableLayouts(t *testing.T, test func(w *world)) {
-	t.Run("colocated", func(t *testing.T) { inWorld(t, false, test) })
-	t.Run("keyed", func(t *testing.T) { inWorld(t, true, test) })
+	inLayouts(t, test, colocatedLayout, keyedLayout)
+}
+
+// inLayouts runs a test in each layout. With -short it runs only one, which depends on the test's name.
+func inLayouts(t *testing.T, test func(w *world), all ...layout) {
+	sample := all[crc32.ChecksumIEEE([]byte(t.Name()))%uint32(len(all))]
+	for _, l := range all {
+		t.Run(l.name, func(t *testing.T) {
+			if l != sample {
+				testutil.SkipIfShort(t)
+			}
+			inWorld(t, l.keyed, func(w *world) {
+				if l.journal {
+					onlyJournal(&w.cfg)
+				}
+				test(w)
+			})
+		})
+	}
 }
 
 func inWorld(t *testing.T, keyed bool, test func(w *world)) {

@@ -18,6 +18,7 @@ import (
 )
 
 func TestSinkScansOnlyWhileItRuns(t *testing.T) {
+	testutil.SkipIfShort(t)
 	inWorld(t, false, func(w *world) {
 		onlyJournal(&w.cfg)
 		var wakes atomic.Int64

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/internal/records/sinkctl"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/kafka"
 )
 
@@ -45,6 +46,7 @@ func TestMissingPositionIsAccepted(t *testing.T) {
 }
 
 func TestEvidenceOfAMissingPosition(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const none = -1
 	for name, c := range map[string]struct {
 		change func(w *world, o operator)

@@ -13,6 +13,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/internal/drivers/cqlname"
 	"github.com/tenure-go/tenure/internal/records/sinkctl"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/sink"
 )
@@ -84,6 +85,7 @@ func TestTableLayoutsShareTheirPositionsWithARenamedGroup(t *testing.T) {
 }
 
 func TestRefusedRequestDecidesNoGroup(t *testing.T) {
+	testutil.SkipIfShort(t)
 	afterARename(t, func(w *world) {
 		first := w.start("first")
 		o := w.operator()
@@ -123,6 +125,7 @@ func TestWrongCopyOfOffsetsBlocks(t *testing.T) {
 }
 
 func TestFailedLookUpOfGroupsIsRetried(t *testing.T) {
+	testutil.SkipIfShort(t)
 	afterARename(t, func(w *world) {
 		isScan := func(r cqlfake.Request) bool { return strings.Contains(r.Statements[0].Text, "DISTINCT") }
 		outage := w.cql.Inject(cqlfake.Fault{Table: cqlname.JournalTable, Times: -1, Answer: cqlfake.Unavailable, If: isScan})
@@ -155,6 +158,7 @@ func TestFirstStartLooksForGroupsOnce(t *testing.T) {
 
 // The former group has also read a second topic, which the new group gets only after the decision.
 func TestDecisionCoversLaterTopics(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for former, want := range map[string]int{"ledger": 0, "": 1} {
 		t.Run("former="+former, func(t *testing.T) {
 			inWorld(t, false, func(w *world) {
@@ -196,6 +200,7 @@ func countRefunds(count *int) sink.Load {
 }
 
 func TestRenamedGroupReadsAPartitionThatWasAddedMeanwhile(t *testing.T) {
+	testutil.SkipIfShort(t)
 	afterARename(t, func(w *world) {
 		must(w.admin.UpdatePartitions(w.ctx(), 3, topic))
 		added := &kgo.Record{Topic: topic, Partition: 2, Key: []byte("a0"), Value: []byte("5")}
@@ -252,6 +257,7 @@ func TestRenamedGroupWaitsForAnUnappliedWrite(t *testing.T) {
 }
 
 func TestReturnedGroupWaitsForAnUnappliedWrite(t *testing.T) {
+	testutil.SkipIfShort(t)
 	inWorld(t, false, func(w *world) {
 		onlyJournal(&w.cfg)
 		w.pay(3)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/sink"
 )
@@ -55,6 +56,7 @@ func TestCallbacksExit(t *testing.T) {
 // The key of the middle record fails until it is repaired. If the key's last record were written meanwhile, the middle one
 // would count as a duplicate.
 func TestFailedKeyIsNotOvertaken(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, fail := range map[string]func() []any{
 		"outage":      func() []any { panic(sink.ErrRetry) },
 		"panic":       func() []any { panic("bad record") },

@@ -17,6 +17,7 @@ import (
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/internal/base/access"
 	"github.com/tenure-go/tenure/internal/records/sinkctl"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/sink"
 )
@@ -245,6 +246,7 @@ func TestPauseExpires(t *testing.T) {
 }
 
 func TestStatusIsNotRewrittenWithoutAChange(t *testing.T) {
+	testutil.SkipIfShort(t)
 	inWorld(t, false, func(w *world) {
 		w.sendPoison("a0")
 		w.run("a", w.poisoned(func(*kgo.Record) ([]cassandra.Statement, error) { return nil, errors.New("bad") }))

@@ -33,6 +33,7 @@ func TestSlowApplyCommitsEverySecond(t *testing.T) {
 }
 
 func TestSlowKeyCommitsEverySecond(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, journal := range map[string]bool{"keyed": false, "journal by key": true} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, true, func(w *world) {
@@ -87,6 +88,7 @@ func TestSlowDatabaseLosesAndRejectsNoRecord(t *testing.T) {
 
 // Only the first partition has input, so the other member is idle and gets it as a probe.
 func TestSlowWritesStopMovingTheirPartition(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, took := range testutil.Sized([]time.Duration{40 * time.Second}, []time.Duration{10 * time.Second, 40 * time.Second, 5 * time.Minute}) {
 		t.Run(took.String(), func(t *testing.T) {
 			inWorld(t, false, func(w *world) {
@@ -126,6 +128,7 @@ func TestSlowWritesStopMovingTheirPartition(t *testing.T) {
 }
 
 func TestSeekFinishesOnSlowBrokers(t *testing.T) {
+	testutil.SkipIfShort(t)
 	inWorld(t, false, func(w *world) {
 		link := slowlink.New(w.t, slowlink.Config{})
 		defer link.SetRoundTrip(0)

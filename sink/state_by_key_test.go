@@ -103,8 +103,7 @@ func TestEqualKeysHaveOneTotal(t *testing.T) {
 }
 
 func keyedLayouts(t *testing.T, test func(*world)) {
-	t.Run("keyed", func(t *testing.T) { inWorld(t, true, test) })
-	t.Run("journal", func(t *testing.T) { inWorld(t, true, func(w *world) { onlyJournal(&w.cfg); test(w) }) })
+	inLayouts(t, test, keyedLayout, journalByKeyLayout)
 }
 
 func TestKeysFollowRecreatedTable(t *testing.T) {
