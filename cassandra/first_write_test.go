@@ -13,6 +13,7 @@ import (
 
 // The count is that of a whole WithLock. The fake's tables always count as new, which costs one round trip.
 func TestFirstJournalWriteTakesFewRoundTrips(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const roundTrip, want = 80 * time.Millisecond, 25
 	for _, c := range []struct {
 		name       string

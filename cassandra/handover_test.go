@@ -11,6 +11,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/internal/drivers/cqlname"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
 )
@@ -42,6 +43,7 @@ func (s *fixture) wantTwoRequests(handovers []time.Duration) {
 }
 
 func TestPlannedMoveWaitsForTwoRequests(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withSchema(t, func(s *fixture) {
 		s.countRoundTrips(cqlname.ShardTable)
 		events := make(chan time.Time, 2)
@@ -76,6 +78,7 @@ func TestPlannedMoveWaitsForTwoRequests(t *testing.T) {
 }
 
 func TestContendedLockWaitsForTwoRequests(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withSchema(t, func(s *fixture) {
 		s.countRoundTrips(cqlname.OwnershipTable)
 		var mu sync.Mutex

@@ -130,6 +130,7 @@ func TestJournalHalvesPartsThatTimeOut(t *testing.T) {
 
 // An outage looks the same, and must not turn a statement into a request for each row.
 func TestJournalStopsHalvingPartsDuringAnOutage(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const teams = 1001
 	withInbox(t, func(s journalFixture, w *JournalWriter) {
 		outage := s.c.Inject(cqlfake.Fault{Table: "inbox", Times: -1, Err: &cqlfake.Error{Code: cqlfake.CodeWriteTimeout}, If: isInboxWrite})

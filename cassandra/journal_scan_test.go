@@ -159,6 +159,7 @@ func TestScanDoesNotApplyAfterLongPause(t *testing.T) {
 }
 
 func TestReplicasAndJournalsShareScans(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withScans(t, func(s journalFixture) {
 		s.want(s.setBoth(s.own(1), 1), fence.Accepted, nil)
 		for range 4 {

@@ -38,6 +38,7 @@ func holdLock(t *testing.T, own ownership.Ownership) {
 }
 
 func TestRenewalsDoNotWaitBehindTheApplicationsWrites(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, start := range map[string]func(*testing.T, *Client, Config){
 		"Open": func(t *testing.T, db *Client, _ Config) { holdLock(t, db) },
 		"New": func(t *testing.T, db *Client, cfg Config) {

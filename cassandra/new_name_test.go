@@ -17,6 +17,7 @@ import (
 // Each cycle locks a new name, makes one fenced write and releases the name. A read of a node's own state takes a quarter of a
 // transaction. The three nodes share those reads separately.
 func TestNewNameCostsFewRequests(t *testing.T) {
+	testutil.SkipIfShort(t)
 	type write func(journalFixture, *ownership.Tenure) error
 	throughFence := func(s journalFixture, held *ownership.Tenure) error {
 		w, err := s.f.TakeOver(s.Context(), held, held.Resource())

@@ -124,6 +124,7 @@ func behindProxy(t *testing.T, options cqlfake.Options, test func(*testing.T, *p
 func knowsNodeAtProxy() bool { return !drivertest.IsFork() }
 
 func TestSessionReconnectsThroughAProxy(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, c := range map[string]struct {
 		nodes                                int
 		silent, balanced, noLookup, filtered bool

@@ -55,6 +55,7 @@ func (w *warningTexts) containing(part string) []string {
 }
 
 func TestNodeThatCannotReadSystemAuthIsAvoided(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for node := range 3 {
 		withJournal(t, func(s journalFixture) {
 			var warnings warningTexts
@@ -136,6 +137,7 @@ type connectCounter struct{ atomic.Int64 }
 func (c *connectCounter) ObserveConnect(gocql.ObservedConnect) { c.Add(1) }
 
 func TestRotatedPasswordIsNamed(t *testing.T) {
+	testutil.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		testutil.Linger(t)
 		c := cqlfake.Start(t, cqlfake.Options{Nodes: 3, Users: map[string]string{"app": "old"}})

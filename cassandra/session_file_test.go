@@ -17,6 +17,7 @@ import (
 	"github.com/tenure-go/tenure/internal/adapter/sessionfile"
 	"github.com/tenure-go/tenure/internal/drivers/cqlname"
 	"github.com/tenure-go/tenure/internal/testing/sessionfiletest"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/lease"
 	"github.com/tenure-go/tenure/ownership/schedule"
@@ -135,6 +136,7 @@ func TestWaiterWithAnInboxNoticesAnEndedSession(t *testing.T) {
 }
 
 func TestOnlyAHolderWithAFileCostsMoreReads(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, withFile := range []bool{false, true} {
 		withSchema(t, func(s *fixture) {
 			holder := s.newProcess("holder")
@@ -285,6 +287,7 @@ func TestShardsMoveWhenTheSessionIsEnded(t *testing.T) {
 }
 
 func TestJobDoesNotWaitForTheResultOfAnExitedProcess(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withSchema(t, func(s *fixture) {
 		started := make(chan time.Time, 2)
 		job := schedule.Job{Name: "report", Schedule: schedule.Every(time.Hour), Run: func(ctx context.Context, _ *ownership.Tenure, _ time.Time) error {

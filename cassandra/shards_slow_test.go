@@ -60,6 +60,7 @@ func (s *fixture) meteredSession() (*gocql.Session, *meteredLink) {
 }
 
 func TestShardsLeaveAMemberThatIsCutOffFromCassandra(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, request := range map[string]func(context.Context, *JournalWriter) error{
 		"write": func(ctx context.Context, w *JournalWriter) error {
 			_, err := w.Write(ctx, CQL("UPDATE app.b SET v = ? WHERE k = ?", 1, "k"))
@@ -119,6 +120,7 @@ func (s journalFixture) serveRequests(sets *memory.Store, name string, request f
 // stays for up to 20 minutes. With TENURE_SIZE=full, which has 64 shards and lasts 26 minutes, the responses stayed at 1.5 to 1.7 MB in
 // each 2 minutes.
 func TestDepartedMembersDoNotGrowTheResponses(t *testing.T) {
+	testutil.SkipIfShort(t)
 	periods := 3
 	if testutil.Full() {
 		periods = 13

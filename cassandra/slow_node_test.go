@@ -15,6 +15,7 @@ import (
 )
 
 func TestSlowCoordinatorIsLeftAndNamed(t *testing.T) {
+	testutil.SkipIfShort(t)
 	readsOtherNodes := func(r cqlfake.Request) bool { return len(r.Statements) > 0 && r.Statements[0].Keyspace == "app" }
 	for name, fault := range map[string]cqlfake.Fault{
 		"by 0.3 s":          {Kind: cqlfake.Everything, AnswerDelay: 300 * time.Millisecond},
@@ -78,6 +79,7 @@ func TestPauseOfTwoSecondsIsNotReported(t *testing.T) {
 }
 
 func TestConnectionsThatAFirewallHasForgottenAreReplaced(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for offset := range 5 {
 		t.Run(fmt.Sprint("after ", offset, " s"), func(t *testing.T) {
 			raiseConnectTimeout := func(cluster *gocql.ClusterConfig) { cluster.ConnectTimeout = 4 * time.Minute }
@@ -123,6 +125,7 @@ func TestPausedNodesKeepTheirConnections(t *testing.T) {
 
 // The plain driver completes these queries, because they take less than its Timeout.
 func TestBusyNodesKeepTheirConnections(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, c := range map[string]struct {
 		queue, timeout, dial time.Duration
 		isFull               bool

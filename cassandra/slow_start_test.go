@@ -116,6 +116,7 @@ func (s *startingService) overloadFrom(n int64, period time.Duration) *atomic.In
 }
 
 func TestStartOutlastsAnOverloadAtAnyRequest(t *testing.T) {
+	testutil.SkipIfShort(t)
 	step := int64(37)
 	if testutil.Long(t) {
 		step = 1
@@ -175,6 +176,7 @@ func (s *startingService) delayDials(d time.Duration) {
 }
 
 func TestServiceWorksWhereThePlainDriverDoes(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const queued = cqlfake.Statements | cqlfake.KindPrepare
 	for name, slowDown := range map[string]func(*startingService){
 		"logins of 3 s":   func(s *startingService) { s.delay(cqlfake.Fault{Kind: cqlfake.KindAuth, Delay: 3 * time.Second}) },

@@ -59,6 +59,7 @@ func isPartOfStart(r cqlfake.Request) bool {
 // The fake's table ids contain no time, so each start also checks that all nodes have opened its tables.
 // The requests include those of gocql, which connects and reads the keyspace's metadata for each session.
 func TestStartTakesAtMostFourTimesTheDriversConnect(t *testing.T) {
+	testutil.SkipIfShort(t)
 	journal := func(ctx context.Context, db *Client) error {
 		_, err := db.Journal(ctx, "a", "b")
 		return err
@@ -156,6 +157,7 @@ func TestStartObeysTheGuardrailForIN(t *testing.T) {
 }
 
 func TestCheckBoundsItsSampleInBytes(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, c := range []struct{ rows, size int }{{1000, 10}, {100, 100_000}, {10, 1 << 20}} {
 		withJournal(t, func(s journalFixture) {
 			execute(s.T, s.session, "CREATE TABLE app.large (p int, c int, pair tuple<int, int>, v blob, PRIMARY KEY (p, c))")

@@ -57,6 +57,7 @@ func listOfLiterals(i int) string {
 }
 
 func TestCachedLiteralsKeepLittleMoreThanTheirTexts(t *testing.T) {
+	testutil.SkipIfShort(t)
 	wantKept(t, 20, 3<<20, setOfLiterals)
 	wantKept(t, 20, 3<<20, listOfLiterals)
 	t.Run("300 texts", func(t *testing.T) {
@@ -67,6 +68,7 @@ func TestCachedLiteralsKeepLittleMoreThanTheirTexts(t *testing.T) {
 }
 
 func TestStatementCacheIsBoundedInBytes(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const limit = 36 << 20 // The allocator rounds up.
 	wantKept(t, 300, limit, func(i int) string { return fmt.Sprintf("DELETE FROM wide WHERE k = ? -- %200000d", i) })
 	t.Run("a marker among literals", func(t *testing.T) {

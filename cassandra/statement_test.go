@@ -118,6 +118,7 @@ func TestShow(t *testing.T) {
 }
 
 func TestInvalidWritesGetShortErrors(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withFixture(t, func(c *FenceConfig) { c.MaxWriteBytes = 1 << 20 }, func(s *fixture) {
 		const update = "UPDATE app.shelf SET n = ? WHERE id = ? AND k = ?"
 		long := strings.Repeat("x", 1<<19)

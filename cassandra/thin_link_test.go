@@ -35,6 +35,7 @@ func TestTakeoverReadsNoAppliedEntry(t *testing.T) {
 
 // The entries need 16 s to arrive, which is longer than the driver's Timeout, and as long to be written again.
 func TestReplaysShareAThinLink(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const shards = 64
 	onSlowPath(t, func(p *slowPath) {
 		p.fake.Inject(cqlfake.Fault{Times: -1, Err: &cqlfake.Error{Code: 0x2100, Message: "denied"}, If: func(r cqlfake.Request) bool {
@@ -70,6 +71,7 @@ func wantAboutOnce(p *slowPath, carried, needed int64) {
 
 // A journal sends a write three times: as a dry run, as its entry, and to the table.
 func TestLargeWritesShareAThinLink(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const shards = 64
 	onSlowPath(t, func(p *slowPath) {
 		p.link.SetRate(megabytePerSecond)

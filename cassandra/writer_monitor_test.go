@@ -114,6 +114,7 @@ func TestFailingCallsReachTheLimitOfALeader(t *testing.T) {
 }
 
 func TestDroppedPacketsReachTheLimitOfALeader(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, deadline := range []time.Duration{500 * time.Millisecond, 5 * time.Second, 10 * time.Second, time.Hour} {
 		for _, call := range []string{"takeover", "write"} {
 			t.Run(fmt.Sprint(call, "/", deadline), func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tenure-go/tenure/cassandra/cqlfake"
 	"github.com/tenure-go/tenure/internal/drivers/cqldriver"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/ownership/fence"
 )
 
@@ -138,6 +139,7 @@ func TestJournalWaitsForNodesToOpenNewTable(t *testing.T) {
 }
 
 func TestWriteWithManyTexts(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withJournal(t, func(s journalFixture) {
 		var fenced, journaled []Statement
 		for i := range 1200 {

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -44,6 +45,7 @@ func (c *requestCount) take() map[string]int {
 // What a member costs does not depend on how many slots it holds: in each interval a
 // proof of two requests, the client's own heartbeats, and long polls of the log.
 func TestSteadyCost(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const intervals = 20
 	cost := map[int]map[string]int{}
 	for _, partitions := range []int{1, 1000} {

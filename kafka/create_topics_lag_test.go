@@ -45,6 +45,9 @@ func TestStartWaitsUntilBrokersHostANewTopic(t *testing.T) {
 	for lag, faults := range lags {
 		for name, start := range starts {
 			t.Run(lag+"/"+name, func(t *testing.T) {
+				if lag != "unknown topic" || name != "Open" {
+					testutil.SkipIfShort(t)
+				}
 				onEmptyCluster(t, 3, func(t *testing.T, brokers *kfake.Cluster, opts []kgo.Opt) {
 					hosted := time.Now().Add(time.Minute)
 					injectUntil(brokers, hosted, faults)

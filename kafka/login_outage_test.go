@@ -273,6 +273,9 @@ func forEachFeature(t *testing.T, name string, fault connectFault, test func(w *
 
 func TestFailedConnectionsEndNoTenure(t *testing.T) {
 	for name, fault := range connectFaults {
+		if testing.Short() && name != "proxy error" {
+			continue
+		}
 		forEachFeature(t, name, fault, func(w *loginWorld, start func() (func(), error)) {
 			use, err := start()
 			testutil.Must(w.T, err)
@@ -299,6 +302,9 @@ func TestFailedConnectionsEndNoTenure(t *testing.T) {
 
 func TestStartOutlastsFailedConnections(t *testing.T) {
 	for name, fault := range connectFaults {
+		if testing.Short() && name != "proxy error" {
+			continue
+		}
 		for after := range 12 {
 			if after > 0 && (!testutil.Long(t) || !slices.Contains([]string{"proxy error", "connection limit", "issuer fails", "login refused"}, name)) {
 				break

@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/ownership"
@@ -43,6 +44,9 @@ func TestShortOutage(t *testing.T) {
 	} {
 		for _, length := range []time.Duration{time.Second, 4 * time.Second, 8 * time.Second} {
 			t.Run(fmt.Sprint(name, " ", length), func(t *testing.T) {
+				if name != "refused" {
+					testutil.SkipIfShort(t)
+				}
 				synctest.Test(t, func(t *testing.T) {
 					w := newWorld(t, 1)
 					var down atomic.Bool

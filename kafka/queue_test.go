@@ -435,6 +435,7 @@ func TestQueueLeavesNothingBehind(t *testing.T) {
 }
 
 func TestQueueIdleTrafficIsConstant(t *testing.T) {
+	testutil.SkipIfShort(t)
 	inQueueWorld(t, func(t *testing.T, w *world) {
 		leader, standby := w.start("leader"), w.start("standby")
 		for i := range 8 {

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tenure-go/tenure/internal/base/access"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 	"github.com/tenure-go/tenure/kafka/internal/slotgroup"
 	"github.com/tenure-go/tenure/kafka/internal/txnclient"
@@ -135,6 +136,7 @@ func TestJoinAndLeave(t *testing.T) {
 }
 
 func TestTenJoinAtOnce(t *testing.T) {
+	testutil.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 30)
 		c := newMembers(w, kafkatest.NewOverlapChecker(t))

@@ -175,6 +175,9 @@ func TestRolloutFinishes(t *testing.T) {
 		"replace range consumers":      {groupSettings{topics: "work", assignor: kgo.RangeBalancer()}, plainRelease, `the assignor "range"`, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "add state" {
+				testutil.SkipIfShort(t)
+			}
 			withRollout(t, func(w *world, in *rolloutInput) {
 				old, next := c.old.template(), c.next.template()
 				d := w.deploy(old)
@@ -204,6 +207,7 @@ func TestRolloutFinishes(t *testing.T) {
 
 // These changes separate the state from its offsets, so the new members block until an operator decides.
 func TestRolloutThatBlocksCanBeUndone(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for reason, next := range map[string]groupSettings{
 		"StateTopic differs":  {topics: "work", state: "renamed"},
 		"other Topics (work)": {topics: "xtra", state: "state"},
@@ -224,6 +228,7 @@ func TestRolloutThatBlocksCanBeUndone(t *testing.T) {
 }
 
 func TestBrokenReleaseReplacesNoPod(t *testing.T) {
+	testutil.SkipIfShort(t)
 	refused := kgo.Dialer(func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED })
 	for reason, broken := range map[string]*podTemplate{
 		"connection refused": {run: func(ctx context.Context, cfg Config, opts []kgo.Opt) error {
@@ -285,6 +290,7 @@ func TestWaitingWorkerClosesAtOnce(t *testing.T) {
 
 // The last old member loses its session, so it finds the new members in its group.
 func TestEvictedPodWaitsLikeANewOne(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withRollout(t, func(w *world, in *rolloutInput) {
 		d := w.deploy(plainRelease.template())
 		next := stateRelease.template()
@@ -302,6 +308,7 @@ func TestEvictedPodWaitsLikeANewOne(t *testing.T) {
 
 // Two services without state have shared a Group unnoticed, and one of them adds state. The test follows the manual's steps.
 func TestRolloutDoesNotWaitForAnotherService(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withRollout(t, func(w *world, in *rolloutInput) {
 		other := groupSettings{topics: "xtra"}
 		w.deploy(other.template())
@@ -326,6 +333,7 @@ func TestRolloutDoesNotWaitForAnotherService(t *testing.T) {
 }
 
 func TestReleaseWithTheGroupOfAnotherServiceReplacesNoPod(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withRollout(t, func(w *world, in *rolloutInput) {
 		other := groupSettings{topics: "xtra", state: "other-state"}
 		w.deploy(other.template())
@@ -381,6 +389,7 @@ func (l *leadership) withSlots(slots int) *podTemplate {
 }
 
 func TestRolloutFromSlotsToTheQueue(t *testing.T) {
+	testutil.SkipIfShort(t)
 	inQueueWorld(t, func(t *testing.T, w *world) {
 		l := &leadership{t: t}
 		slots, queue := l.withSlots(1), l.withSlots(0)
@@ -432,6 +441,7 @@ func (l *leadership) withShards(size int) *podTemplate {
 }
 
 func TestRolloutOfAShardSet(t *testing.T) {
+	testutil.SkipIfShort(t)
 	inQueueWorld(t, func(t *testing.T, w *world) {
 		l := &leadership{t: t}
 		old, next := l.withShards(1), l.withShards(1)

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tenure-go/tenure/internal/testing/shardtest"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 	"github.com/tenure-go/tenure/ownership"
 	"github.com/tenure-go/tenure/ownership/shard"
@@ -45,6 +46,7 @@ func TestShardDrainBesideACrashedMember(t *testing.T) {
 
 // In a deploy, a member drains while the others wait for further members before they give shards to a new one.
 func TestShardDrainBesideANewMember(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for delay := time.Duration(0); delay < 1500*time.Millisecond; delay += 300 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, 1)

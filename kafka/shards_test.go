@@ -65,6 +65,7 @@ func TestShardOptionsAreRefused(t *testing.T) {
 }
 
 func TestMembersThatStartTogetherMoveShardsOnce(t *testing.T) {
+	testutil.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		w, ledger := newWorld(t, 1), shardtest.NewLedger(t)
 		w.joinShards("first", 256, ledger.Work)

@@ -176,6 +176,7 @@ func (w *slowWorld) wantNoLoss() {
 }
 
 func TestWorkerStartsAndCommitsOnSlowBrokers(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const sec = time.Second
 	only := func(key kmsg.Key, delay time.Duration) kafkatest.Delays {
 		return kafkatest.Delays{Request: delay, Key: &key}
@@ -225,6 +226,7 @@ func TestWorkerStartsAndCommitsOnSlowBrokers(t *testing.T) {
 }
 
 func TestWorkerKeepsCommittingWhenEveryRequestTakesThreeSeconds(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, brokers := range []int{1, 3} {
 		t.Run(fmt.Sprint(brokers, " brokers"), func(t *testing.T) {
 			measure := func(service slowService) (rounds []time.Duration) {

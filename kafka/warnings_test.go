@@ -24,6 +24,7 @@ import (
 )
 
 func TestRoutineAnswersAreReportedOnlyIfTheyPersist(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, c := range []struct {
 		request kmsg.Key
 		code    *kerr.Error
@@ -176,6 +177,7 @@ func TestLogShowsTheEndOfAShardsFailure(t *testing.T) {
 }
 
 func TestOutageOfTheBrokersLogsRarelyAndAtItsEnd(t *testing.T) {
+	testutil.SkipIfShort(t)
 	eachMode(t, func(t *testing.T, w *world) {
 		log := kafkatest.LogWarnings(&w.cfg.Hooks)
 		a := w.start("a")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/kafka/workertest"
 	"github.com/tenure-go/tenure/ownership"
@@ -85,6 +86,9 @@ func TestEveryProgramIsRightWithEveryTraffic(t *testing.T) {
 	for name, p := range programs {
 		for kind, events := range traffic() {
 			t.Run(name+"/"+kind+"/kfake", func(t *testing.T) {
+				if kind != "duplicates" {
+					testutil.SkipIfShort(t)
+				}
 				synctest.Test(t, func(t *testing.T) { p.run(t, events, p.onKafka) })
 			})
 			if p.handlers == nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/ownership"
 )
@@ -61,6 +62,7 @@ func recordOf(topic, key string) *kgo.Record {
 }
 
 func TestLateRecordsOfAnOrderAndItsReads(t *testing.T) {
+	testutil.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		opts := fakeKafka(t, "orders", "payments", "results", "orders-dead")
 		handler, err := Reads(startWorker(t, Orders(groupOf("orders")), opts))

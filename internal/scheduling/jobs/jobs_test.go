@@ -114,7 +114,11 @@ func (h host) attempt(t *testing.T) (time.Time, error) {
 }
 
 func TestNoClockRepeatsATick(t *testing.T) {
-	for seed := range uint64(20) {
+	seeds := uint64(20)
+	if testing.Short() {
+		seeds = 3
+	}
+	for seed := range seeds {
 		random := rand.New(rand.NewPCG(seed, 0))
 		store := new(jobstore.Memory)
 		now := midnight

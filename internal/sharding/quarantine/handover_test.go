@@ -113,6 +113,7 @@ func TestOtherStartsWaitForTheEvidence(t *testing.T) {
 
 // The guard passes over its entries a fixed number of times for each request, so the requests also bound its work.
 func TestManyStartsShareFewRequests(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, c := range []struct {
 		size     int
 		within   time.Duration

@@ -334,6 +334,7 @@ func TestQuarantineEndsIfTheCrashesContinue(t *testing.T) {
 }
 
 func TestCrashesThatFollowEveryShardQuarantineNothing(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withService(t, 12, func(s *service) {
 		s.crashAfter = func(int) time.Duration { return 0 }
 		s.run(25 * time.Minute)

@@ -217,6 +217,8 @@ func TestRandomScenarios(t *testing.T) {
 	seeds := uint64(10)
 	if testutil.Full() {
 		seeds = 1000
+	} else if testing.Short() {
+		seeds = 1
 	}
 	first := testutil.Seed(t, 1)
 	mixes := map[string]func(*mix){

@@ -17,6 +17,7 @@ const (
 )
 
 func TestServicesWorkUnderAPermanentDelay(t *testing.T) {
+	testutil.SkipIfShort(t)
 	seed := testutil.Seed(t, 1)
 	for _, s := range services {
 		for _, affected := range targets {

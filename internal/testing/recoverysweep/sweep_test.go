@@ -34,6 +34,7 @@ const (
 const joinAfter = 5 * time.Second
 
 func TestRecoverySweep(t *testing.T) {
+	testutil.SkipIfShort(t)
 	seed := testutil.Seed(t, 1)
 	points := sample(seed)
 	if testutil.Long(t) {

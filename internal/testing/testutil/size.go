@@ -7,7 +7,7 @@ import (
 )
 
 // Full reports whether TENURE_SIZE is full. Use it for the number of repetitions. Use [Long] for a case that other runs
-// lack, so that .ci/run changed reaches the case.
+// lack, so that TENURE_SIZE=long .ci/run STEP reaches the case, as .ci/run full does.
 func Full() bool { return os.Getenv("TENURE_SIZE") == "full" }
 
 // Sized returns full in a full run, and usual in any other.
@@ -36,7 +36,7 @@ func FullOnly(t testing.TB) {
 	}
 }
 
-// Soak skips a test that is too long to run for every change to its feature, except in a full run.
+// Soak skips a test that is too long even for TENURE_SIZE=long, except in a full run.
 func Soak(t testing.TB) {
 	t.Helper()
 	if !Full() {
@@ -44,7 +44,7 @@ func Soak(t testing.TB) {
 	}
 }
 
-// SkipIfShort keeps a sweep or another slow test out of go test -short. Every CI run includes the test.
+// SkipIfShort keeps a slow test, or one that a stall of the machine would fail, out of go test -short. .ci/run wide includes it.
 func SkipIfShort(t testing.TB) {
 	t.Helper()
 	if testing.Short() {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // runSeeds executes a plan under several seeds and versions, because a seed does not fix the order of goroutines.
@@ -49,6 +51,7 @@ func wantNoBlame(w *world) {
 }
 
 func TestWorkerRecoversAsSoonAsTheBrokersDo(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, partitions := range []int{32, 256} {
 		t.Run(fmt.Sprint(partitions), func(t *testing.T) {
 			runSeeds(t, plan{
@@ -61,6 +64,7 @@ func TestWorkerRecoversAsSoonAsTheBrokersDo(t *testing.T) {
 
 // Each shard has transactions of its own, so only the admission limits how many share a connection.
 func TestManyShardsRecoverAsSoonAsTheBrokersDo(t *testing.T) {
+	testutil.SkipIfShort(t)
 	runSeeds(t, plan{
 		settings: settings{Service: shardService, Members: 1, Partitions: 64, Interval: 3 * sec, Replication: 10 * ms},
 		Faults:   []fault{allSlow(10*sec, 10*time.Minute, 900*ms)},
@@ -74,6 +78,7 @@ func TestManyShardsRecoverAsSoonAsTheBrokersDo(t *testing.T) {
 
 // The handler returns at once here, and never fails.
 func TestSlowBrokersAreNotBlamedOnTheWork(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, name := range []string{"handle", "state", "sink"} {
 		t.Run(name, func(t *testing.T) {
 			p := plan{settings: slowServices[name]}
@@ -85,6 +90,7 @@ func TestSlowBrokersAreNotBlamedOnTheWork(t *testing.T) {
 }
 
 func TestLogNamesTheSlowBroker(t *testing.T) {
+	testutil.SkipIfShort(t)
 	silent := allSlow(10*sec, 2*slowFor, slowFor) // Longer than the longest wait of a connection.
 	silent.AllBrokers = false
 	silent.Broker = 2
@@ -110,6 +116,7 @@ func TestLogNamesTheSlowBroker(t *testing.T) {
 
 // A member closes, and one connection of another goes silent during the rebalance. Either of the two others can be the leader.
 func TestLostJoinOrSyncEndsNoTenure(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, request := range []string{"JoinGroup", "SyncGroup"} {
 		for _, kind := range []faultKind{loseRequest, loseResponse} {
 			t.Run(fmt.Sprint(request, "/", kind), func(t *testing.T) {
@@ -125,6 +132,7 @@ func TestLostJoinOrSyncEndsNoTenure(t *testing.T) {
 
 // Connections of every kind go silent, while members start, rebalance, restore and close.
 func TestEveryConnectionNoticesASilentBroker(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const limit = 20 * requestTimeout // A fetch lets the broker wait for 8 s, and a third loss in a row is awaited for 32 s.
 	for _, name := range []string{"state", "sink", "shards", "locks"} {
 		t.Run(name, func(t *testing.T) {

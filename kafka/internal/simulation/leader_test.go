@@ -31,6 +31,7 @@ func newOutagePlan(seed uint64) plan {
 // Each seed gives one replica or all of them one of the five outages of package outage. In the 1,000 seeds of TENURE_SIZE=long, a
 // standby wrote within about 45 s. If all replicas failed, the work resumed within 14 s of the outage's end.
 func TestLeadersWithAFailingDependency(t *testing.T) {
+	testutil.SkipIfShort(t)
 	requireBuildTag(t)
 	var mu sync.Mutex
 	var replaced, resumed time.Duration
@@ -64,6 +65,7 @@ func TestLeadersWithAFailingDependency(t *testing.T) {
 }
 
 func TestFailingLeaderInTheSlotModeOnlyLogs(t *testing.T) {
+	testutil.SkipIfShort(t)
 	runSeeds(t, plan{
 		settings: settings{Service: slotService, Members: 1, Partitions: maxMembers, Interval: sec, Counter: counterSettings{Dependency: outage.Refused}},
 		Faults:   []fault{{Kind: failHandler, For: 70 * sec}},

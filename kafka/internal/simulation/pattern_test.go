@@ -49,6 +49,7 @@ func newPatternPlan(seed uint64) plan {
 }
 
 func TestPatternsUnderRandomFaults(t *testing.T) {
+	testutil.SkipIfShort(t)
 	requireBuildTag(t)
 	first := testutil.Seed(t, 1)
 	for i := range max(1, numberOfSeeds(t)/3) {

@@ -27,6 +27,7 @@ func numberOfSeeds(t *testing.T) uint64 {
 }
 
 func TestRandomFaults(t *testing.T) {
+	testutil.SkipIfShort(t)
 	requireBuildTag(t)
 	var mu sync.Mutex
 	var recoveries []time.Duration

@@ -113,6 +113,7 @@ func (c slowCase) plan(seed uint64) plan {
 
 // TestRecoverySweep runs every case in the long tests, and otherwise a sample.
 func TestRecoverySweep(t *testing.T) {
+	testutil.SkipIfShort(t)
 	requireBuildTag(t)
 	const sampleEvery = 53 // A prime, so that the sample has all values of each dimension.
 	first := testutil.Seed(t, 1)
@@ -159,6 +160,7 @@ func (c slowCase) check(w *world) {
 
 // TestServicesWorkUnderAPermanentDelay delays every request by 3 s for ten minutes. The members run before that, or start meanwhile.
 func TestServicesWorkUnderAPermanentDelay(t *testing.T) {
+	testutil.SkipIfShort(t)
 	requireBuildTag(t)
 	const length, window = 10 * time.Minute, 3 * time.Minute
 	for i, service := range slices.Sorted(maps.Keys(slowServices)) {

@@ -67,6 +67,7 @@ func readInOrder(t *testing.T, read *atomic.Int64, hold func(context.Context, *k
 }
 
 func TestStalledPartitionsKeepToTheBudget(t *testing.T) {
+	testutil.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		const partitions, records, budget = 32, 200, 8 << 20
 		w := newWorld(t, partitions)

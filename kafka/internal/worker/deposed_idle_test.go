@@ -111,6 +111,7 @@ func withDeposedBroker(t *testing.T, test func(w *world, broker int32, delay tim
 }
 
 func TestDeposedLeaderFiresNoTimer(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, payments := range []string{"work", "xtra"} {
 		t.Run(payments, func(t *testing.T) {
 			withDeposedBroker(t, func(w *world, broker int32, delay time.Duration) {
@@ -133,6 +134,7 @@ func TestDeposedLeaderFiresNoTimer(t *testing.T) {
 }
 
 func TestDeposedLeaderLetsNoJoinPassItsRecords(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withDeposedBroker(t, func(w *world, broker int32, delay time.Duration) {
 		w.startOrders("a", joined)
 		w.leadOnly(broker, "xtra")
@@ -193,6 +195,7 @@ func (d *timerDelays) onTimer(_ context.Context, r *kgo.Record) ([]*kgo.Record, 
 }
 
 func TestIdlePartitionsFireTheirTimersPromptly(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, test := range map[string]struct {
 		partitions int
 		cluster    []kfake.Opt

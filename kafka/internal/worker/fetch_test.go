@@ -344,6 +344,7 @@ func TestNoPermissionToRead(t *testing.T) {
 // nothing from then on: not what comes while the tenure is in doubt, nor while nobody works,
 // though no record was committed before.
 func TestBeginsAtTheEnd(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, transactions := range []*kafka.FenceConfig{nil, {}} {
 		for _, c := range []struct {
 			start kgo.Offset

@@ -124,6 +124,7 @@ func slowHandler(took time.Duration, started *deliveries) func(*kafka.WorkerConf
 
 // A third member starts a further rebalance, which must wait for the drain without ending the tenures that stay.
 func TestWholeDrainApplies(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, how := range []string{"close", "revoke"} {
 		t.Run(how, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

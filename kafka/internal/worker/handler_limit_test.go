@@ -18,6 +18,7 @@ import (
 var errUnrecognised = errors.New("status 503")
 
 func TestLimitOfDeadLettersHoldsThroughAFilter(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for every, want := range map[int64]int{5: 11, 2: 15} {
 		withOutputs(t, 1, func(t *testing.T, w *world) {
 			w.Produce(1, 0, 300)
@@ -48,6 +49,7 @@ func TestLimitOfDeadLettersHoldsThroughAFilter(t *testing.T) {
 
 // A faulty release runs beside a healthy one, so its partitions keep leaving and returning.
 func TestLimitOfDeadLettersHoldsThroughMoves(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const partitions = 4
 	withOutputs(t, partitions, func(t *testing.T, w *world) {
 		w.startHandler("healthy", forward)
@@ -78,6 +80,7 @@ func TestLimitOfDeadLettersHoldsThroughMoves(t *testing.T) {
 }
 
 func TestTenthOfBadRecordsFlowsAgainAfterAnOutage(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withOutputs(t, 1, func(t *testing.T, w *world) {
 		w.Produce(1, 0, 500)
 		handle := func(outage bool) handleFunc {

@@ -167,6 +167,7 @@ func TestOutageMakesNoDeadLetter(t *testing.T) {
 }
 
 func TestRetriesRepeatFewGoodRecords(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const records = 200
 	for name, c := range map[string]struct {
 		lasts       time.Duration
@@ -210,6 +211,7 @@ func TestRetriesRepeatFewGoodRecords(t *testing.T) {
 }
 
 func TestBatchesGrowAgainInARecreatedTopic(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withOutputs(t, 1, func(t *testing.T, w *world) {
 		w.Produce(1, 0, 100)
 		var largest atomic.Int64

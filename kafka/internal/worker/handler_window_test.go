@@ -50,6 +50,7 @@ func (w *world) produceKeyed(n int, key func(offset int) int, pause time.Duratio
 }
 
 func TestSlowCallsLeaveNoSlotIdle(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const records, ideal = 13_000, 32 / 0.0995
 	const warmUp, round = 8 * time.Second, 30 * time.Second
 	for name, c := range map[string]struct {
@@ -109,6 +110,7 @@ func TestResultIsCommittedAtOnceIfNoRecordWaits(t *testing.T) {
 }
 
 func TestRecordsBehindASlowCallAreLimited(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const records, size = 400, 10_000
 	smallBudget := func(c *kafka.WorkerConfig) { c.MaxBufferedBytes = 200 * size }
 	for name, limits := range map[string][]func(*kafka.WorkerConfig){
@@ -142,6 +144,7 @@ func TestRecordsBehindASlowCallAreLimited(t *testing.T) {
 }
 
 func TestRestartWithAHotKeyRepeatsFewCalls(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const records = 1000
 	for _, c := range []struct {
 		call, close time.Duration
@@ -192,6 +195,7 @@ func TestSuspectTenureStartsNoQueuedRecord(t *testing.T) {
 }
 
 func TestRetriesOfBadRecordsLeaveNoSlotIdle(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const records = 2000
 	for concurrency, want := range map[int]float64{1: 75, 2: 1000, 32: 3000} {
 		withOutputs(t, 1, func(t *testing.T, w *world) {
@@ -218,6 +222,7 @@ func TestRetriesOfBadRecordsLeaveNoSlotIdle(t *testing.T) {
 
 // The attempts of a record span at least 75 ms, so a shorter outage must reach only one record in each slot.
 func TestOutageReachesOneRecordInEachSlot(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const records = 1000
 	for name, c := range map[string]struct {
 		concurrency int

@@ -58,6 +58,7 @@ func TestPartitionsLeaveASickWorker(t *testing.T) {
 
 // The move must not wait for the calls that are still running, however long Timing.Drain is.
 func TestPartitionsLeaveAWorkerWhoseCallsTimeOut(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const timeout = 30 * time.Second
 	withOutputs(t, 2, func(t *testing.T, w *world) {
 		w.cfg.Timing.Drain = time.Minute
@@ -218,6 +219,7 @@ func TestRecordThatFailsEverywhereStopsMoving(t *testing.T) {
 }
 
 func TestFatalRecordIsQuarantinedAndNamed(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const partitions, records, fatal = 6, 700, 421
 	for _, form := range []string{"Handle", "Work"} {
 		t.Run(form, func(t *testing.T) {
@@ -293,6 +295,7 @@ func TestFatalRecordIsQuarantinedAndNamed(t *testing.T) {
 }
 
 func TestRepeatedOutagesOfTheBrokersKeepTheSharesEven(t *testing.T) {
+	testutil.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 12)
 		var networks [4]kafkatest.Link
@@ -375,6 +378,7 @@ func (w *world) startCountingWorker(owner string, running *atomic.Int32) (crash 
 }
 
 func TestWorkerInACrashLoopStaysOutOfTheGroup(t *testing.T) {
+	testutil.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		const partitions = 12
 		w := newWorld(t, partitions)

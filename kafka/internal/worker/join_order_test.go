@@ -16,6 +16,7 @@ import (
 )
 
 func TestPausedTopicKeepsItsPlaceInAJoin(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, limit := range map[string]func(*kafka.WorkerConfig){
 		"records": func(c *kafka.WorkerConfig) { c.MaxBatch, c.MaxBuffered = 10, 100 },
 		"memory":  func(c *kafka.WorkerConfig) { c.MaxBufferedBytes = 16 << 20 },
@@ -55,6 +56,7 @@ func TestPausedTopicKeepsItsPlaceInAJoin(t *testing.T) {
 }
 
 func TestJoinWaitsForRecordsThatNoFetchHasShown(t *testing.T) {
+	testutil.SkipIfShort(t)
 	inEachForm(t, func(t *testing.T, w *world, form func(*kafka.WorkerConfig)) {
 		fetches := w.delayXtra()
 		w.startHandler("a", concatenate, stateful, joined, form)
@@ -115,6 +117,7 @@ func TestSilentLeaderStopsOnlyItsOwnJoins(t *testing.T) {
 }
 
 func TestIdleJoinedTopicCostsNoWaitAndFewRequests(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withState(t, 12, func(t *testing.T, w *world) {
 		var requests, handled atomic.Int32
 		w.startHandler("a", func(_ context.Context, r *kgo.Record) ([]*kgo.Record, error) {

@@ -99,6 +99,7 @@ func TestTableThatIsLoadedFirstHasAllRows(t *testing.T) {
 }
 
 func TestBacklogThatMissesRowsIsReportedAndRepeated(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withTable(t, func(t *testing.T, w *tableWorld) {
 		first := w.deploy(eventsAndTable)
 		first.awaitReport("use a new Group and StateTopic, and first run with only the table")
@@ -117,6 +118,7 @@ func TestBacklogThatMissesRowsIsReportedAndRepeated(t *testing.T) {
 }
 
 func TestTableThatStartsAtItsEndIsReportedAndLoaded(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, added := range []bool{false, true} {
 		withTable(t, func(t *testing.T, w *tableWorld) {
 			if added {
@@ -140,6 +142,7 @@ func TestTableThatStartsAtItsEndIsReportedAndLoaded(t *testing.T) {
 }
 
 func TestAddedTableIsReportedOnlyIfTheBacklogCanMissRows(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, c := range map[string]struct {
 		setting, value, update string
 		warnings               int32
@@ -199,6 +202,7 @@ func TestJoinNeedsNoDescribeConfigsOnItsInputs(t *testing.T) {
 }
 
 func TestReplacingAJoinedTopicTakesTwoDeploys(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withTable(t, func(t *testing.T, w *tableWorld) {
 		created, err := w.Admin().CreateTopics(w.Ctx(), 1, 1, nil, "xtra2")
 		testutil.Must(t, errors.Join(err, created.Error()))

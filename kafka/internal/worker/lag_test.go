@@ -97,6 +97,7 @@ func TestPartitionWithoutALeaderIsStalled(t *testing.T) {
 }
 
 func TestWorkThatNeedNotCommitIsNotStalled(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withOutputs(t, 2, func(t *testing.T, w *world) {
 		w.Produce(2, 0, 10)
 		var got [2]groupLagHook
@@ -145,6 +146,7 @@ type timerDelayHook struct{ atomic.Int64 }
 func (h *timerDelayHook) OnStateSize(e ownership.StateSizeEvent) { h.Store(int64(e.TimerDelay)) }
 
 func TestTimerDelayRisesUntilTheTimerFires(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, obstacle := range []string{"paused", "blocked"} {
 		t.Run(obstacle, func(t *testing.T) {
 			withState(t, 1, func(t *testing.T, w *world) {

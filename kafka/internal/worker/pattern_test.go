@@ -113,6 +113,7 @@ func (w *patternWorld) group() kadm.DescribedGroup {
 }
 
 func TestStartOffsetAppliesOnlyToTheTopicsOfAPatternsFirstStart(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withPattern(t, func(t *testing.T, w *patternWorld) {
 		w.createIgnored("db.old", 2)
 		a := w.startCopier("a")
@@ -156,6 +157,7 @@ func TestPatternWithoutMatchesJoinsTheGroupAndWarns(t *testing.T) {
 }
 
 func TestDeploysBetweenListsAndPatternsSkipNoNewTopic(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withPattern(t, func(t *testing.T, w *patternWorld) {
 		w.createIgnored("db.listed", 2)
 		w.createIgnored("db.unlisted", 2)
@@ -187,6 +189,7 @@ func TestDeploysBetweenListsAndPatternsSkipNoNewTopic(t *testing.T) {
 }
 
 func TestMembersThatSeeATopicAtDifferentTimesReadItOnce(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withPattern(t, func(t *testing.T, w *patternWorld) {
 		w.startCopier("leader")
 		time.Sleep(7 * time.Second)
@@ -220,6 +223,7 @@ func (w *patternWorld) wantNoIdleMember() {
 }
 
 func TestDeletedTopicStopsNoOtherTopic(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withPattern(t, func(t *testing.T, w *patternWorld) {
 		var lag groupLagHook
 		var deleted atomic.Bool
@@ -335,6 +339,7 @@ func TestGroupLagIncludesNewTopics(t *testing.T) {
 
 // The members start with different topics, so they agree on a partition's number only if that does not depend on the other topics.
 func TestPartitionsOfAPatternLeaveASickWorker(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withPattern(t, func(t *testing.T, w *patternWorld) {
 		var healthy atomic.Int32
 		w.startCountingWorker("healthy", &healthy)
@@ -350,6 +355,7 @@ func TestPartitionsOfAPatternLeaveASickWorker(t *testing.T) {
 }
 
 func TestDeletedTopicThatFailedEverywhereLeavesNoMemberSick(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withPattern(t, func(t *testing.T, w *patternWorld) {
 		for _, name := range []string{"a", "b"} {
 			w.startWorker(name, func(c *kafka.WorkerConfig) {

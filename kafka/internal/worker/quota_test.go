@@ -7,12 +7,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 	"github.com/tenure-go/tenure/kafka/internal/txn"
 )
 
 func TestBatchesFollowTheQuota(t *testing.T) {
+	testutil.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 4)
 		if _, err := w.Admin().CreateTopic(w.Ctx(), 1, 1, nil, "out"); err != nil {

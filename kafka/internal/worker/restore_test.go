@@ -104,6 +104,7 @@ func TestRestoreIncludesALateChange(t *testing.T) {
 }
 
 func TestLongRestoreShowsItsProgressAndIsNoStall(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withState(t, 1, func(t *testing.T, w *world) {
 		words := "a=1 b=1 c=1 d=1 e=1 f=1 g=1 h=1 "
 		w.Send("work", 0, words)
@@ -155,6 +156,7 @@ func TestRestoreThatMissesATombstoneIsRepeated(t *testing.T) {
 }
 
 func TestStateThatDoesNotMatchBlocksUntilItIsAccepted(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, c := range map[string]struct {
 		damage   func(*world)
 		accepted string

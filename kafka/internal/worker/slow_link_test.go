@@ -74,6 +74,7 @@ func (l linkLoad) wantCopied(w *world, worker *testWorker) time.Duration {
 }
 
 func TestWorkerFillsASlowLink(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const startAndEnd = 8 * time.Second // Before the first fetch and after the last, only one direction is in use.
 	slow := slowlink.Config{RoundTrip: 30 * time.Millisecond, Rate: 100_000}
 	for name, load := range map[string]linkLoad{
@@ -114,6 +115,7 @@ func TestInputDelaysNoRenewal(t *testing.T) {
 
 // Each batch needs longer than kgo allows for a fetch, than a transaction's default timeout, and than the first Produce request waits.
 func TestLargeRecordsCrossAVerySlowLink(t *testing.T) {
+	testutil.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		load := linkLoad{slowlink.Config{Rate: 20_000}, 1, 3, 900_000, 900_000}
 		w := load.newWorld(t)
@@ -122,6 +124,7 @@ func TestLargeRecordsCrossAVerySlowLink(t *testing.T) {
 }
 
 func TestWorkerFollowsTheBandwidth(t *testing.T) {
+	testutil.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		load := linkLoad{slowlink.Config{RoundTrip: 2 * time.Millisecond, Rate: 2_000_000}, 4, 1000, 10, 10_000}
 		w := load.newWorld(t)
@@ -147,6 +150,7 @@ func TestWorkerFollowsTheBandwidth(t *testing.T) {
 }
 
 func TestCloseDrainsOnASlowLink(t *testing.T) {
+	testutil.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		load := linkLoad{slowlink.Config{Rate: 200_000}, 30, 1000, 10, 2000}
 		w := load.newWorld(t)
@@ -161,6 +165,7 @@ func TestCloseDrainsOnASlowLink(t *testing.T) {
 }
 
 func TestRestoreCrossesASlowLink(t *testing.T) {
+	testutil.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		load := linkLoad{slowlink.Config{RoundTrip: 30 * time.Millisecond, Rate: 60_000}, 2, 1500, 1000, 0}
 		storing := func(c *kafka.WorkerConfig) {

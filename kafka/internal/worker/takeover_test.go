@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 )
@@ -184,6 +185,7 @@ func TestTakeoversInTurns(t *testing.T) {
 
 // The refusal of a deferred takeover is not the fault of the record whose commit needs it.
 func TestRefusedTakeoverRejectsNoRecord(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, refusal := range []*kerr.Error{kerr.InvalidTransactionTimeout, kerr.TransactionalIDAuthorizationFailed} {
 		for refusals := 1; refusals < 8; refusals++ {
 			synctest.Test(t, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tenure-go/tenure/internal/base/retry"
 	"github.com/tenure-go/tenure/internal/records/sinkctl"
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/kafka"
 )
 
@@ -92,6 +93,7 @@ func TestBusyWorkWithOwnOffsetsCeasesToBeFailing(t *testing.T) {
 }
 
 func TestRepeatedCallsCountAsFailures(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withOutputs(t, 2, func(t *testing.T, w *world) {
 		w.startHandler("sick", func(ctx context.Context, _ *kgo.Record) ([]*kgo.Record, error) {
 			return nil, cmp.Or(retry.Sleep(ctx, 10*time.Second), context.DeadlineExceeded)

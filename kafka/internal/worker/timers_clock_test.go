@@ -125,6 +125,7 @@ func TestTimerWaitsForAnInputThatTheJoinHasPassed(t *testing.T) {
 }
 
 func TestReplayFreesMemoryOnItsWay(t *testing.T) {
+	testutil.SkipIfShort(t)
 	const orders = 40_000
 	for name, inputs := range map[string]func(*kafka.WorkerConfig){"one topic": stateful, "sparse join": joined} {
 		t.Run(name, func(t *testing.T) {
@@ -164,6 +165,7 @@ func TestPauseOfAReplayingProducerFiresNoTimer(t *testing.T) {
 
 // The old record comes at each phase of the rounds. Its timer must wait a second for other old records, and not for the rest of a round too.
 func TestTimerOfAnOldRecordFiresASecondAfterItInLiveTraffic(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withState(t, 1, func(t *testing.T, w *world) {
 		fired := make(chan time.Time, 1)
 		w.startOrders("a", onTimer(func(context.Context, *kgo.Record) ([]*kgo.Record, error) {
@@ -203,6 +205,7 @@ func TestIdleTimersAreAtMostThreeSecondsLate(t *testing.T) {
 }
 
 func TestTimersFireWhileConcurrentCallsNeverPause(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withState(t, 1, func(t *testing.T, w *world) {
 		fired := make(chan time.Duration, 1)
 		slow := func(ctx context.Context, r *kgo.Record) ([]*kgo.Record, error) {
@@ -277,6 +280,7 @@ func TestFailureBetweenTwoFetchesFiresNoTimer(t *testing.T) {
 }
 
 func TestTimerWaitsForTheRetriesOfProducersAfterAnOutage(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withState(t, 1, func(t *testing.T, w *world) {
 		w.sendRecords(aged("work", 0, "a=order"), aged("work", 0, "b=order"))
 		worker := w.startOrders("a")

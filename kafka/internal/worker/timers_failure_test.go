@@ -56,6 +56,7 @@ func withBadTimer(t *testing.T, partitions int, test func(t *testing.T, w *world
 }
 
 func TestBadTimerIsADeadLetterAndItsRecordIsNot(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, fail := range map[string]handleFunc{
 		"error":          failWith(errors.New("bad")),
 		"invalid output": func(context.Context, *kgo.Record) ([]*kgo.Record, error) { return []*kgo.Record{nil}, nil },
@@ -72,6 +73,7 @@ func TestBadTimerIsADeadLetterAndItsRecordIsNot(t *testing.T) {
 }
 
 func TestOperatorSkipsATimerAndNoRecord(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for name, fail := range map[string]handleFunc{
 		"error":  failWith(errors.New("bad")),
 		"outage": failWith(kafka.ErrRetry),
@@ -180,6 +182,7 @@ func TestFatalTimerIsQuarantinedAndNamed(t *testing.T) {
 }
 
 func TestSeekPrecedesTheTimersThatWereDue(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withState(t, 1, func(t *testing.T, w *world) {
 		w.sendRecords(aged("xtra", aDay+time.Second, "bad=pay"), aged("work", aDay, "bad=order"))
 		failing := onBadTimer(failWith(kafka.ErrRetry))

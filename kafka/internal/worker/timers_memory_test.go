@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
 // orderBytes is at least what the state counts for an open order with a short key.
@@ -32,6 +34,7 @@ func (h *testWorker) wantCancelledWithoutABlock(orders int) {
 }
 
 func TestDueTimersFireBeforeTheStateIsFull(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, c := range []struct{ partitions, concurrency, fittingOrders int }{{1, 1, 900}, {1, 16, 900}, {1, 1, 62}, {12, 1, 900}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			withState(t, c.partitions, func(t *testing.T, w *world) {
@@ -46,6 +49,7 @@ func TestDueTimersFireBeforeTheStateIsFull(t *testing.T) {
 
 // The earlier records say nothing about the size of the next ones, and their timestamps make no timer due.
 func TestDueTimersMakeRoomForASuddenlyLargeValue(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, concurrency := range []int{1, 16} {
 		withState(t, 1, func(t *testing.T, w *world) {
 			records := ignored(100, aDay)
@@ -60,6 +64,7 @@ func TestDueTimersMakeRoomForASuddenlyLargeValue(t *testing.T) {
 }
 
 func TestFullStateFiresNoTimerEarly(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for _, concurrency := range []int{1, 16} {
 		withState(t, 1, func(t *testing.T, w *world) {
 			w.sendRecords(append(orderBacklog(200, 1), aged("work", aDay, "0=pay"))...)
@@ -77,6 +82,7 @@ func TestFullStateFiresNoTimerEarly(t *testing.T) {
 }
 
 func TestOpenTransactionStopsNoRecordWhileTheStateHasRoom(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withState(t, 1, func(t *testing.T, w *world) {
 		finish := w.sendUncommitted(aged("xtra", aDay, "0=pay"))
 		w.sendRecords(orderBacklog(800, 1)...)

@@ -50,6 +50,7 @@ func TestLogOfABlockedPartitionHasItsRecordAndEnd(t *testing.T) {
 }
 
 func TestOutageOfADependencyLogsOnceForAllPartitions(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withOutputs(t, 12, func(t *testing.T, w *world) {
 		log := kafkatest.LogWarnings(&w.cfg.Hooks)
 		w.Produce(12, 0, 5)
@@ -88,6 +89,7 @@ func TestCloseUnderABacklogLogsNoWarning(t *testing.T) {
 }
 
 func TestLogExplainsTheMoveOfAFailingPartition(t *testing.T) {
+	testutil.SkipIfShort(t)
 	withOutputs(t, 2, func(t *testing.T, w *world) {
 		w.startHandler("healthy", forward)
 		log := kafkatest.LogWarnings(&w.cfg.Hooks)

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tenure-go/tenure/internal/testing/testutil"
 	"github.com/tenure-go/tenure/kafka"
 	"github.com/tenure-go/tenure/kafka/internal/kafkatest"
 	"github.com/tenure-go/tenure/ownership/fence"
@@ -343,6 +344,7 @@ func testTransactionLeftOpen(t *testing.T, externalOffsets bool) {
 // A worker is closed at every moment of a rebalance, with transactions under way: nothing
 // of it is left, no connection either.
 func TestCloseWorkerInARebalance(t *testing.T) {
+	testutil.SkipIfShort(t)
 	for delay := time.Duration(0); delay <= 4*time.Second; delay += 400 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, 4, kfake.SeedTopics(4, "out"))
