@@ -24,6 +24,7 @@ import (
 
 	"github.com/tenure-go/tenure/integration/child"
 	"github.com/tenure-go/tenure/integration/cluster"
+	"github.com/tenure-go/tenure/integration/upgrade/setting"
 	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
@@ -55,6 +56,30 @@ func TestUpgrade(t *testing.T) {
 	d.checkAccept(current, d.repairs.current, released)
 	d.checkAccept(released, d.repairs.released, current)
 	d.checkReplay(released, current, released)
+	d.checkNumbersRise()
+}
+
+// TestRollingDeploy is the part of TestUpgrade that needs no lease to expire: a deploy and its rollback.
+func TestRollingDeploy(t *testing.T) {
+	t.Setenv(setting.LongLeaseVariable, "1")
+	commit := child.PreviousRelease(t)
+	released, current := build(t, commit, "service")
+	d := newDeployment(t, commit)
+	d.setup(released)
+
+	running := d.start(released)
+	for _, version := range []string{current, released} {
+		d.awaitOwns(running, "elected")
+		next := d.start(version)
+		d.awaitRoutes(running, next)
+		d.setup(version)
+		d.stop(running, syscall.SIGTERM)
+		running = next
+	}
+	d.awaitOwns(running, "elected")
+	d.awaitTotals()
+	running.End(syscall.SIGTERM)
+	testutil.Must(d, d.compareTotals())
 	d.checkNumbersRise()
 }
 

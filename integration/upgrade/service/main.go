@@ -33,7 +33,7 @@ import (
 type job func(service, context.Context) error
 
 var (
-	timing = ownership.Timing{TTL: 6 * time.Second}
+	timing = setting.Timing(6 * time.Second)
 	setups = []job{service.setupTablesAndTopics}
 	// The jobs of a verb run concurrently.
 	verbs = map[string][]job{"setup": {service.setup}, "run": {service.copyRecords, service.sumRecords, service.count, service.lead}}

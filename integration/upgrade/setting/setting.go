@@ -4,9 +4,11 @@ package setting
 import (
 	"os"
 	"reflect"
+	"time"
 
 	"github.com/tenure-go/tenure/cassandra"
 	"github.com/tenure-go/tenure/kafka"
+	"github.com/tenure-go/tenure/ownership"
 )
 
 // SessionFileVariable has the path of a program's session file.
@@ -17,6 +19,17 @@ func SessionFile[Config cassandra.Config | kafka.Config](cfg *Config) {
 	if path := os.Getenv(SessionFileVariable); path != "" {
 		reflect.ValueOf(cfg).Elem().FieldByName("SessionFile").SetString(path)
 	}
+}
+
+// LongLeaseVariable is set for a program that no test kills or freezes.
+const LongLeaseVariable = "TENURE_TEST_LONG_LEASE"
+
+// Timing returns a lease with this TTL. With LongLeaseVariable, it returns one that outlasts a stall of the machine.
+func Timing(ttl time.Duration) ownership.Timing {
+	if os.Getenv(LongLeaseVariable) != "" {
+		return ownership.Timing{TTL: time.Minute, RenewEvery: time.Second}
+	}
+	return ownership.Timing{TTL: ttl}
 }
 
 // OnOneNode reports whether the test clusters have a single node. Released versions of package cluster have no such function.

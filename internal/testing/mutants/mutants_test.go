@@ -60,6 +60,7 @@ var groups = []struct {
 	{"jobs", "ownership/schedule", jobMutants},                           // Scheduled jobs
 	{"s3", "integration/s3fence", s3Mutants},                             // The fence for object stores
 	{"gocqlv2", "cassandra/gocqlv2", driverV2Mutants},                    // Services on driver v2
+	{"promises", "integration/manual", promiseMutants},                   // One for each promise, caught by the core
 }
 
 // engine is the package that has the tests of a Worker.
