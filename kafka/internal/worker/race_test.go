@@ -2,7 +2,11 @@
 
 package worker_test
 
-import "runtime"
+import (
+	"runtime"
+
+	"github.com/tenure-go/tenure/internal/testing/racetest"
+)
 
 // The race detector crashes when two threads run timers of one bubble of
 // testing/synctest at the same time (golang/go#78156; seen with Go 1.26.8). With
@@ -10,3 +14,5 @@ import "runtime"
 func init() { runtime.GOMAXPROCS(1) }
 
 func init() { raceDetector = true }
+
+func init() { racetest.ShortenIfDefaultTimeout() }
