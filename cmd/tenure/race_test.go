@@ -2,9 +2,4 @@
 
 package main
 
-import "github.com/tenure-go/tenure/internal/testing/racetest"
-
-func init() {
-	raceDetector = true
-	racetest.ShortenIfDefaultTimeout()
-}
+func init() { raceDetector = true }

@@ -5,7 +5,7 @@
 //   - recoverysweep checks in virtual time that a leader, a shard set and a sink recover from slow Cassandra nodes.
 //   - cirunner tests the scripts in .ci and checks the promised names, and layers checks the direction of imports.
 //   - shardtest and guardtest are the conformance suites of shard backends and of write guards.
-//   - testutil has the checks, waits and sizes that all tests share, and racetest keeps go test -race within its time limit.
+//   - testutil has the checks, waits and sizes that all tests share.
 //   - slowlink is a proxy with delay and bandwidth, outage is a failing dependency, and overload asks for a lock too often.
 //   - cqlbackup copies tables, drivertest builds values of gocql, and sessionfiletest simulates the exit of a process.
 package testing

@@ -2,11 +2,7 @@
 
 package worker_test
 
-import (
-	"runtime"
-
-	"github.com/tenure-go/tenure/internal/testing/racetest"
-)
+import "runtime"
 
 // The race detector crashes when two threads run timers of one bubble of
 // testing/synctest at the same time (golang/go#78156; seen with Go 1.26.8). With
@@ -14,5 +10,3 @@ import (
 func init() { runtime.GOMAXPROCS(1) }
 
 func init() { raceDetector = true }
-
-func init() { racetest.ShortenIfDefaultTimeout() }
