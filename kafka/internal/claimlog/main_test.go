@@ -11,11 +11,15 @@ import (
 	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
-// TestMain checks that no goroutine is left. Those of the tests that run in real time are given time to end.
+// TestMain checks that no goroutine is left. With -short, the check outlasts a stall of the machine.
 func TestMain(m *testing.M) {
 	code := m.Run()
+	var limit time.Duration
+	if testing.Short() {
+		limit = 30 * time.Second
+	}
 	if code == 0 {
-		if err := testutil.Poll(30*time.Second, func() error { return goleak.Find() }); err != nil {
+		if err := testutil.Poll(limit, func() error { return goleak.Find() }); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			code = 1
 		}
