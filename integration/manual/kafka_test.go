@@ -140,21 +140,27 @@ func (p *topic) send(values ...string) {
 	testutil.Must(p.t, p.client.ProduceSync(patient(p.t), records...).FirstErr())
 }
 
-// readThrough returns the committed values from the start of the topic, once they include last.
-func (p *topic) readThrough(last string) []string {
+// readUntil returns the committed values from the start of the topic, once they are enough.
+func (p *topic) readUntil(enough func() bool) []string {
 	p.t.Helper()
 	ctx := patient(p.t)
-	for !slices.Contains(p.received, last) {
+	for !enough() {
 		if ctx.Err() != nil {
-			p.t.Fatalf("the topic has %q, and still lacks %q", p.received, last)
+			p.t.Fatalf("the topic still has only %q", p.received)
 		}
 		p.client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { p.received = append(p.received, string(r.Value)) })
 	}
 	return p.received
 }
 
-// want waits for the last of the values, and checks that the topic has exactly these.
+func (p *topic) readThrough(last string) []string {
+	p.t.Helper()
+	return p.readUntil(func() bool { return slices.Contains(p.received, last) })
+}
+
+// want waits for this many values, and checks that the topic has exactly these.
 func (p *topic) want(values ...string) {
 	p.t.Helper()
-	wantValues(p.t, p.readThrough(values[len(values)-1]), values...)
+	received := p.readUntil(func() bool { return len(p.received) >= len(values) })
+	wantValues(p.t, received, values...)
 }

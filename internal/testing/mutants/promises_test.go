@@ -18,8 +18,8 @@ var promiseMutants = []mutant{
 	{"maintenance: a write needs every replica", "cassandra/internal/cqlclient/client.go", []string{
 		"Quorum: gocql.Quorum", "Quorum: gocql.All",
 	}, "TestOwnersOutlastMaintenance/cassandra", ""},
-	{"output once: a transaction lacks its offset", "kafka/internal/txn/writer_produce.go", []string{
-		"deleted, err :=", "if tx != nil { return nil }; deleted, err :=",
+	{"output once: the committed offset leaves out the last record", "kafka/internal/worker/commit.go", []string{
+		"Offset: at.Offset, Epoch: at.Epoch, Metadata", "Offset: max(0, at.Offset-1), Epoch: at.Epoch, Metadata",
 	}, "TestWorkerOutputAppearsOnce", ""},
 	{"ticks: a repeated operation id is applied again", "cassandra/fence_lwt.go", []string{
 		"Columns(opTokenColumn, opBatchColumn).Unique()", "Columns(opTokenColumn, opBatchColumn)",
