@@ -13,15 +13,23 @@ install_for() {
     cli) install_sql && install_packages python3-cassandra python3-psycopg && install_deployment_tools ;;
     monitoring) install_sql && install_prometheus prometheus ;;
     sqlfence) install_sql && install_pgbouncer ;;
-    cluster | s3fence | upgrade) install_sql && install_seaweedfs ;;
+    cluster | manual | s3fence | upgrade) install_sql && install_seaweedfs ;;
     *) install_sql ;;
   esac
+}
+
+# install_runner: installs what runs go test and reads its events.
+install_runner() {
+  install_packages jq || return
+  command -v jq >/dev/null || refuse "the tests need jq; put it on the PATH"
+  install_go_tool gotest.tools/gotestsum@v1.13.0
 }
 
 install_java() {
   ls /usr/lib/jvm/*17*/bin/java >/dev/null 2>&1 || install_packages openjdk-17-jre-headless || return
   command -v mvn >/dev/null || install_packages maven
 }
+install_spin() { install_packages spin gcc tcc; }
 install_sql() { install_packages postgresql mariadb-server-core util-linux; }
 install_seaweedfs() { install_conda weed seaweedfs-4.18 seaweedfs=4.18; }
 

@@ -16,12 +16,23 @@ in_workspace() (
   "$@"
 )
 
+# time_limit: prints how long the tests of one package may take in $step. go test then prints their stacks.
+time_limit() {
+  if [ "$TENURE_SIZE" != ci ] || [[ $step = mutants:* ]]; then
+    echo 100m
+  elif is_one_of "$step" "${core[@]}"; then
+    echo 10m
+  else
+    echo 30m
+  fi
+}
+
 # tests DIR ARGUMENT...: runs go test, and prints the failures and figures. The tests get the garbage collector's defaults.
 tests() {
   local dir=$1 events=$scratch/last.json rc
   shift
   (cd "$dir" && gotestsum --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile "$events" -- \
-    -count 1 -timeout "$timeout" -exec "env -u GOGC -u GOMEMLIMIT" "$@")
+    -count 1 -timeout "$(time_limit)" -exec "env -u GOGC -u GOMEMLIMIT" "$@")
   rc=$?
   cat "$events" >>"$results/$step.json"
   grep -F 'FIGURE ' "$events" | jq -j .Output
@@ -104,15 +115,15 @@ check_input() {
   done
 }
 
-# main sets the variables of the steps: $race is a flag for go or empty, and $timeout limits the tests of one package.
+# main sets the variables of the steps: $race is a flag for go or empty, and $results keeps the events of go test.
 main() {
-  local part parts=("${core[*]}") race= timeout=10m results=$PWD/bin/ci
+  local part parts=("${core[*]}") race= results=$PWD/bin/ci
   case ${1:-} in
     -h | --help) sed -n '2,/^set /s/^# \?//p' .ci/run; return ;;
-    "") export TENURE_SIZE=ci ;;
-    wide) export TENURE_SIZE=ci; race=-race timeout=30m parts=("${wide[@]}"); shift ;;
-    full) export TENURE_SIZE=full; race=-race timeout=100m parts=($(expand "${full[@]}")); shift ;;
-    *) export TENURE_SIZE=${TENURE_SIZE:-ci}; timeout=100m ;;
+    "") export TENURE_SIZE=ci TENURE_PROFILE=current ;;
+    wide) export TENURE_SIZE=ci TENURE_PROFILE=current; race=-race parts=("${wide[@]}"); shift ;;
+    full) export TENURE_SIZE=full TENURE_PROFILE=current; race=-race parts=($(expand "${full[@]}")); shift ;;
+    *) export TENURE_SIZE=${TENURE_SIZE:-ci} ;;
   esac
   if [ "$*" = list ]; then
     printf '%s\n' "${parts[@]}"
@@ -124,7 +135,7 @@ main() {
   scratch=$(mktemp -d) || return
   trap 'rm -rf "$scratch"' EXIT
   trap 'exit 130' INT
-  mkdir -p "$results" && install_packages jq && install_go_tool gotest.tools/gotestsum@v1.13.0 || return
+  mkdir -p "$results" && install_runner || return
   for part in "${parts[@]}"; do run_part $part; done
   printf '\n=== summary after %ds; the events of go test are in bin/ci\n' $SECONDS
   cat "$scratch/summary" && ! grep -q ^FAIL "$scratch/summary"

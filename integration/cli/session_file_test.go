@@ -30,7 +30,7 @@ const (
 	quiet = 2 * time.Second
 )
 
-// TestSessionFile has the cases that every CI run includes, and TestSessionFileOfEveryService has the rest.
+// TestSessionFile has the cases of the usual size, and TestSessionFileOfEveryService has the rest.
 func TestSessionFile(t *testing.T) {
 	f := sharedFixture(t)
 	for _, s := range []service{{"cassandra", "shards"}, {"kafka", "worker"}} {

@@ -30,6 +30,7 @@ const patience = 30 * time.Second
 func configFor(c *cluster.Cluster) *v2.ClusterConfig {
 	cfg := v2.NewCluster(c.Addresses()...)
 	cfg.Timeout = patience
+	cfg.ConnectTimeout = patience
 	cfg.PoolConfig.HostSelectionPolicy = v2.TokenAwareHostPolicy(v2.DCAwareRoundRobinPolicy("datacenter1"), v2.ShuffleReplicas())
 	cfg.RetryPolicy = &v2.ExponentialBackoffRetryPolicy{NumRetries: 3}
 	if user, password := c.Credentials(); user != "" {

@@ -19,7 +19,7 @@ import (
 // breakage is an operator's mistake on the server.
 type breakage struct {
 	name    string
-	kinds   []string // The services that it affects. CI runs only the first.
+	kinds   []string // The services that it affects. The usual size has only the first.
 	warning string   // What the service logs, if anything.
 	apply   func(s *service, network *testutil.Dialer) (repair func())
 }

@@ -1,4 +1,4 @@
-// Package manual has one short test on real servers for each promise in docs/safety.md, and for each guide. The core of .ci/run
+// Package manual has one short test on real servers for each promise in docs/safety.md, and for each feature of the guides. The core of .ci/run
 // names them, so they must fail only for a fault:
 //
 //   - They use the shared clusters of three nodes.

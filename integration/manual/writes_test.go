@@ -177,7 +177,7 @@ func writeThroughBrokenConnections(t *testing.T, s store, proxy *faultproxy.Netw
 	}
 
 	commit.Reply = faultproxy.Cut
-	for name, fate := range map[string]faultproxy.Fate{"lost request": faultproxy.Withhold, "lost response": faultproxy.Forward} {
+	lose := func(name string, fate faultproxy.Fate) {
 		commit.Fate = fate
 		fault := proxy.Add(commit)
 		writeUntilAccepted(name)
@@ -189,6 +189,8 @@ func writeThroughBrokenConnections(t *testing.T, s store, proxy *faultproxy.Netw
 			t.Fatalf("the %s did not happen: %+v", name, seen)
 		}
 	}
+	lose("lost request", faultproxy.Withhold)
+	lose("lost response", faultproxy.Forward)
 	writeUntilAccepted("healthy")
 	wantValues(t, s.values(accepted[len(accepted)-1]), accepted...)
 }

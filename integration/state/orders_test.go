@@ -21,7 +21,7 @@ import (
 func TestOrdersArePaidOrCancelledOnceAndReadsAreLinearizable(t *testing.T) {
 	s := newShop(newFleet(t, threeBrokers.ForTest(t)))
 	backlog := 3000
-	faults := s.coreFaults
+	faults := s.usualFaults
 	if testutil.Long(t) {
 		backlog = 70_000
 		faults = s.longFaults
@@ -44,8 +44,8 @@ func TestOrdersArePaidOrCancelledOnceAndReadsAreLinearizable(t *testing.T) {
 	s.checkOrders()
 }
 
-// coreFaults overlaps the kill with the freeze, so that it waits for only one session timeout.
-func (s *shop) coreFaults() {
+// usualFaults overlaps the kill with the freeze, so that it waits for only one session timeout.
+func (s *shop) usualFaults() {
 	s.step("rebalance to four members", s.growToFour)
 	s.step("lost responses", s.loseResponses)
 	s.step("reads before a commit's response", s.readInCommit)

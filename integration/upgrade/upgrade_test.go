@@ -74,12 +74,15 @@ func TestRollingDeploy(t *testing.T) {
 		d.awaitRoutes(running, next)
 		d.setup(version)
 		d.stop(running, syscall.SIGTERM)
+		if exit := running.AwaitExit(); !exit.Success() {
+			t.Errorf("%s has ended with %v", running.binary, exit)
+		}
 		running = next
 	}
 	d.awaitOwns(running, "elected")
 	d.awaitTotals()
 	running.End(syscall.SIGTERM)
-	testutil.Must(d, d.compareTotals())
+	testutil.Await(d, patience, d.compareTotals) // Nobody writes, so only a failed read can change.
 	d.checkNumbersRise()
 }
 

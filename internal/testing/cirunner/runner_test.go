@@ -19,8 +19,7 @@ full=()
 declare -A pieces=()
 step_first() { tests . -run "$(pattern_of $RUN)" . && require_passes $LISTED; }
 step_last() { echo "the last step has run"; }
-install_packages() { :; }
-install_go_tool() { :; }
+install_runner() { :; }
 source .ci/runner.sh
 main "$@"
 `
