@@ -14,6 +14,8 @@
 //
 // # The tests of each promise
 //
+// ./manual has one short test of each promise, which every CI run includes. The following tests go further.
+//
 // Late writes are refused:
 //   - ./safety TestLinearizable and TestDataCenterLinkCut, which keep the assumptions.
 //   - ./s3fence TestFrozenOwner, which also needs SeaweedFS.
