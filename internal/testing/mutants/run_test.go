@@ -39,7 +39,8 @@ func (m mutant) run(t *testing.T, pkg string) {
 	if err := caught(string(out)); err != nil {
 		t.Fatalf("%s: %v\n%.20000s", m.tests, err, out)
 	}
-	t.Logf("caught after %.1f s:\n%.1000s", time.Since(start).Seconds(), out)
+	fromFailure := out[failure.FindIndex(out)[0]:] // The library's log comes first, and can be long.
+	t.Logf("caught after %.1f s:\n%.1000s", time.Since(start).Seconds(), fromFailure)
 }
 
 // The build of a mutant takes longer than its test.
