@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -27,9 +26,6 @@ import (
 	"github.com/tenure-go/tenure/internal/testing/testutil"
 )
 
-// raceDetector is set by race_test.go.
-var raceDetector bool
-
 func TestMain(m *testing.M) {
 	if supervisor.Main(); os.Args[0] == "tenure" {
 		main()
@@ -38,11 +34,6 @@ func TestMain(m *testing.M) {
 	os.Setenv("GORACE", "atexit_sleep_ms=0") // for child processes
 	catchIgnoredSignals()
 	startSignalHandling()
-	if raceDetector {
-		// The race detector crashes when two threads run timers of one synctest bubble at once (golang/go#78156).
-		// In init, this would also limit the child processes and the default of -parallel.
-		runtime.GOMAXPROCS(1)
-	}
 	os.Exit(m.Run())
 }
 
